@@ -20,7 +20,7 @@ type hotPath struct {
 
 func newHotPath(t testing.TB, batchBytes int) *hotPath {
 	c := newTestCluster(t, 3, Config{Seed: 1})
-	for c.node(1).r.role != Leader {
+	for c.node(1).r.election.role != Leader {
 		c.tick(c.node(1))
 		if !c.settle(1, func() bool { return len(c.net) == 0 }) {
 			continue
@@ -47,14 +47,14 @@ func (h *hotPath) slot(t testing.TB) {
 	var accepted *wire.Buffer
 	h.drain(h.follower, wire.KindAccepted, 1, &accepted)
 	h.step(h.leader, accepted)
-	if h.leader.chosen != s {
-		t.Fatalf("slot %d not chosen: prefix %d", s, h.leader.chosen)
+	if h.leader.learner.chosen != s {
+		t.Fatalf("slot %d not chosen: prefix %d", s, h.leader.learner.chosen)
 	}
 	var none *wire.Buffer
 	h.drain(h.leader, 0, 0, &none)
 	for _, r := range []*Replica{h.leader, h.follower} {
-		r.Applied(r.chosen)
-		r.Trim(r.chosen)
+		r.Applied(r.learner.chosen)
+		r.Trim(r.learner.chosen)
 	}
 }
 
@@ -145,8 +145,8 @@ func (p *fastPath) slot(t testing.TB, at int) {
 	}
 	p.net = p.net[:0]
 	for i, r := range p.nodes {
-		if r.chosen != s {
-			t.Fatalf("node %d: slot %d not learned: prefix %d", i+1, s, r.chosen)
+		if r.learner.chosen != s {
+			t.Fatalf("node %d: slot %d not learned: prefix %d", i+1, s, r.learner.chosen)
 		}
 		r.Applied(s)
 		r.Trim(s)
@@ -164,7 +164,7 @@ func (p *fastPath) collect(i int) {
 		for _, ch := range out.Chosen {
 			ch.Frame.Release()
 		}
-		if out.LastLSN == r.durable {
+		if out.LastLSN == r.disk.durable {
 			return
 		}
 		r.Durable(out.LastLSN)

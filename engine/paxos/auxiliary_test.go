@@ -121,8 +121,8 @@ func TestEngagedCosts(t *testing.T) {
 	}
 	c.start(c.node(2))
 	run(60)
-	if st := c.node(3).r.Status(); st.LogBytes != 0 || st.Trimmed != c.node(1).r.chosen || c.node(1).r.Status().Engaged {
-		t.Errorf("node 2 is back, and node 3 holds %d bytes, has forgotten slots up to %d of %d", st.LogBytes, st.Trimmed, c.node(1).r.chosen)
+	if st := c.node(3).r.Status(); st.LogBytes != 0 || st.Trimmed != c.node(1).r.learner.chosen || c.node(1).r.Status().Engaged {
+		t.Errorf("node 2 is back, and node 3 holds %d bytes, has forgotten slots up to %d of %d", st.LogBytes, st.Trimmed, c.node(1).r.learner.chosen)
 	}
 	got = c.commands(t, n)
 	if want := (commandCosts{n, n, map[int]int{0: n, 1: n}, map[int]int{0: n, 1: n}}); fmt.Sprint(got) != fmt.Sprint(want) {
@@ -151,7 +151,7 @@ func TestAuxiliaryLogIsBounded(t *testing.T) {
 			if b := c.node(3).r.Status().LogBytes; b > most+200 {
 				t.Fatalf("%d bytes are held, the bound is %d", b, most)
 			}
-			last = c.node(1).r.chosen
+			last = c.node(1).r.learner.chosen
 			return false
 		})
 	}
@@ -225,9 +225,9 @@ func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
 		{first + 1, first + 1, false},                                           // chosen already
 		{first + 2, first, true},
 	} {
-		before := r.ignored
+		before := r.count.ignored
 		recs := feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: m.slot, Chosen: m.chosen, Value: testNoop(t)})
-		if votes := len(recs) > 0; votes != m.votes || r.ignored == before != m.votes {
+		if votes := len(recs) > 0; votes != m.votes || r.count.ignored == before != m.votes {
 			t.Errorf("slot %d, chosen %d: it votes %v", m.slot, m.chosen, votes)
 		}
 		release(recs)

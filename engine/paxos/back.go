@@ -35,7 +35,7 @@ import (
 // and answers within half of ElectionTicks. A leader tells nobody of its own votes.
 //
 // Y doesn't know what X said if that is still under way when Y answers. Over connections that end with the process,
-// nothing is. A leader that is heard of later still tells (heardVote), but X may have voted by then. If all who knew
+// nothing is. A leader that is heard of later still tells (checkVote), but X may have voted by then. If all who knew
 // have been restarted, nobody can tell.
 type comeback struct {
 	until  uint64 // tick at which it ends; 0: it takes part
@@ -43,73 +43,65 @@ type comeback struct {
 	asked  uint64 // tick of the last question
 }
 
+func (c *comeback) waiting() bool { return c.until != 0 }
+
 // startBack makes a replica that ran before ask the others what they have seen of it.
-func (r *Replica) startBack() {
-	if r.c.Fresh || r.suspect.on || r.members.without(r.self) == 0 || plant.Is(plant.BackAtOnce) {
+func (h *healing) startBack() {
+	if h.c.Fresh || h.suspect.on || h.members.voters.without(h.self) == 0 || plant.Is(plant.BackAtOnce) {
 		return
 	}
-	r.back = comeback{until: r.now + uint64(r.c.ElectionTicks+1)/2, number: 1 + r.rng.below(math.MaxInt64)}
-	r.askSeen()
+	h.back = comeback{until: h.now + uint64(h.c.ElectionTicks+1)/2, number: 1 + h.rng.below(math.MaxInt64)}
+	h.askSeen()
 }
 
-func (r *Replica) askSeen() {
-	r.back.asked = r.now
-	ask := r.members.without(r.self)
-	for i := range r.peers {
-		if r.peers[i].answered {
+func (h *healing) askSeen() {
+	h.back.asked = h.now
+	ask := h.members.voters.without(h.self)
+	for i := range h.peers {
+		if h.peers[i].answered {
 			ask = ask.without(i)
 		}
 	}
-	r.sendTo(ask, &wire.Message{Kind: wire.KindBack, Round: r.back.number, Incarnations: r.stamp}, 0)
+	h.sendTo(ask, &wire.Message{Kind: wire.KindBack, Round: h.back.number, Incarnations: h.incarnations.stamp}, 0)
 }
 
 // backTick repeats the question, and ends the wait.
-func (r *Replica) backTick() {
+func (h *healing) backTick() {
 	switch {
-	case r.now >= r.back.until:
-		r.back.until = 0
-	case r.now-r.back.asked >= uint64(r.c.HeartbeatTicks):
-		r.askSeen()
+	case h.now >= h.back.until:
+		h.back.until = 0
+	case h.now-h.back.asked >= uint64(h.c.HeartbeatTicks):
+		h.askSeen()
 	}
 }
 
 // onBack tells a replica that has started what it said before, as far as this one was told and has not been restarted
 // since. Suspect replicas answer as well: they were told all the same.
-func (r *Replica) onBack(m *wire.Message, from int) {
-	r.sought(from)
-	p := &r.peers[from]
-	r.send(m.From, &wire.Message{
-		Kind: wire.KindSeen, Ballot: p.promised, Slot: p.voted, Round: m.Round, Incarnations: r.stamp,
+func (h *healing) onBack(m *wire.Message, from int) {
+	p := &h.peers[from]
+	h.send(m.From, &wire.Message{
+		Kind: wire.KindSeen, Ballot: p.promised, Slot: p.voted, Round: m.Round, Incarnations: h.incarnations.stamp,
 	}, 0)
 }
 
 // onSeen compares what another node has seen of this replica with what is on its disk. An answer that doesn't know our
 // present incarnation tells of an earlier one, and what was said then doesn't count any more.
-func (r *Replica) onSeen(m *wire.Message, from int) {
-	if r.back.until == 0 || m.Round != r.back.number || number(m, r.c.Self) < r.incarnations[r.self] {
+func (h *healing) onSeen(m *wire.Message, from int) {
+	if !h.back.waiting() || m.Round != h.back.number || number(m, h.c.Self) < h.incarnations.own() {
 		return
 	}
-	if m.Ballot > r.promised {
-		r.becomeSuspect(fmt.Sprintf("node %d has its promise of ballot %v, its log knows of %v", m.From, m.Ballot, r.promised))
+	if m.Ballot > h.acceptor.promised {
+		h.becomeSuspect(fmt.Sprintf("node %d has its promise of ballot %v, its log knows of %v", m.From, m.Ballot, h.acceptor.promised))
 		return
 	}
-	if r.heardVote(m); r.suspect.on {
+	if h.checkVote(m); h.suspect.on {
 		return
 	}
-	r.peers[from].answered = true
-	for i := range r.peers {
-		if i != r.self && r.members.has(i) && !r.peers[i].answered {
+	h.peers[from].answered = true
+	for i := range h.peers {
+		if i != h.self && h.members.voters.has(i) && !h.peers[i].answered {
 			return
 		}
 	}
-	r.back.until = 0
-}
-
-// stepBack is Step while this replica waits for these answers.
-func (r *Replica) stepBack(m *wire.Message, from int) {
-	if m.Kind == wire.KindHealRequest { // this replica may not know enough to heal others, and will be asked again
-		r.serve(m)
-		return
-	}
-	r.stepSuspect(m, from)
+	h.back.until = 0
 }

@@ -15,12 +15,11 @@ import (
 // A value that loses its slot is proposed again in a later one. A slot that its proposer has left open is finished by
 // another node (beacon.go).
 type basic struct {
-	*Replica
+	perSlot
 
 	runs []*run    // under way, by slot
 	ours int       // of these, the ones with a value from Propose
 	next wire.Slot // no own value goes below this slot
-	tag  uint64    // of the last value
 
 	// Holes: the first slot that is open, since when it has been, and how long it may stay so.
 	open     wire.Slot
@@ -65,15 +64,14 @@ const (
 
 // start begins to take proposals. It is called once the replica is set up.
 func (r *basic) start() {
-	r.tag = r.rng.below(1 << tagBits)
-	r.question = r.rng.below(1 << roundBits)
+	r.drawNumbers()
 	r.qualify()
 }
 
 func (r *basic) step(m *wire.Message, from int) {
 	switch m.Kind {
 	case wire.KindPrepare:
-		if r.onPrepareSlot(m) {
+		if r.acceptor.onPrepareSlot(m) {
 			r.overtaken(m.Slot, m.Ballot)
 		}
 	case wire.KindPromise:
@@ -91,20 +89,20 @@ func (r *basic) step(m *wire.Message, from int) {
 	case wire.KindHeartbeatAck:
 		r.onVoted(m, from)
 	default:
-		r.ignored++
+		r.count.ignored++
 	}
 }
 
 // propose starts an instance for a value, in a slot that nobody uses yet.
 func (r *basic) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
-	if r.role != Proposer {
+	if r.election.role != Proposer {
 		return 0, NotLeader
 	}
-	if r.ours >= r.c.Window || r.chosen-r.applied > wire.Slot(r.c.ApplyLagMax) {
+	if r.ours >= r.c.Window || r.learner.applyLags() {
 		return 0, Busy
 	}
 	s := r.freeSlot()
-	if s-r.chosen > r.reach() || r.full(s) {
+	if s-r.learner.chosen > r.reach() || r.learner.full(s) {
 		return 0, Busy // a hole holds up the chosen prefix, or this replica is far behind
 	}
 	r.tag++
@@ -116,7 +114,7 @@ func (r *basic) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 // freeSlot is the lowest slot in which nobody is known to have begun anything. If others pick the same one, only one
 // value stays there.
 func (r *basic) freeSlot() wire.Slot {
-	s := max(r.next, r.chosen+1, min(r.chosenElsewhere(), r.chosen+r.reach())+1)
+	s := max(r.next, r.learner.chosen+1, min(r.chosenElsewhere(), r.learner.chosen+r.reach())+1)
 	for e := r.log.get(s); e != nil && (e.frame != nil || e.promised != 0 || e.votes.ballot != 0); e = r.log.get(s) {
 		s++
 	}
@@ -148,17 +146,17 @@ func (r *basic) begins(s wire.Slot, value *wire.Buffer) {
 // durable, so no ballot is used twice in a slot, even after a crash.
 func (r *basic) startRound(u *run) {
 	e := r.log.ensure(u.slot)
-	counter := max(u.above, r.above, r.promisedIn(e).Counter(), u.ballot.Counter()) + 1
+	counter := max(u.above, r.above, r.acceptor.promisedIn(e).Counter(), u.ballot.Counter()) + 1
 	u.ballot = wire.NewBallot(counter, r.c.Self)
-	r.counter = max(r.counter, counter)
+	r.ballots.use(u.ballot)
 	u.phase, u.at, u.start = preparing, r.now, r.now
 	u.grants.reset(u.ballot)
 	u.forget()
 	if e.frame != nil {
 		u.see(wire.Vote{Slot: u.slot, Ballot: e.ballot, Value: e.value()}, e.frame)
 	}
-	u.lsn = r.recordSlotPromise(u.slot, e, u.ballot)
-	r.own.push(ownRecord{slot: u.slot, ballot: u.ballot, lsn: u.lsn, promise: true})
+	u.lsn = r.acceptor.promiseSlot(u.slot, e, u.ballot)
+	r.acceptor.own.push(ownRecord{slot: u.slot, ballot: u.ballot, lsn: u.lsn, promise: true})
 	r.stats.Rounds++
 	r.askSlot(u)
 }
@@ -166,21 +164,21 @@ func (r *basic) startRound(u *run) {
 // askSlot sends Prepare to the nodes that have not promised.
 func (r *basic) askSlot(u *run) {
 	u.at = r.now
-	r.sendTo(r.members&^u.grants.nodes, &wire.Message{
-		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.ballot, Slot: u.slot, Incarnations: r.stamp,
+	r.sendTo(r.members.voters&^u.grants.nodes, &wire.Message{
+		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.ballot, Slot: u.slot, Incarnations: r.incarnations.stamp,
 	}, u.lsn)
 }
 
 // onSlotPromise counts a peer's promise for one slot.
 func (r *basic) onSlotPromise(m *wire.Message, from int) {
 	u, _ := r.find(m.Slot)
-	if !r.fresh(m, from) || u == nil || u.phase != preparing || u.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
+	if !r.incarnations.fresh(m, from) || u == nil || u.phase != preparing || u.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
 		return
 	}
 	if m.Trimmed >= u.slot {
 		// The slot is only in that peer's snapshot: ask for it.
 		u.phase, u.at = waiting, r.now+uint64(r.c.RetransmitTicks)
-		r.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: r.chosen + 1, Until: max(m.Trimmed, r.chosen+1)}, 0)
+		r.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: r.learner.chosen + 1, Until: max(m.Trimmed, r.learner.chosen+1)}, 0)
 		return
 	}
 	for it := m.IterVotes(); ; {
@@ -198,7 +196,7 @@ func (r *basic) onSlotPromise(m *wire.Message, from int) {
 // recorded counts our own promise or vote.
 func (r *basic) recorded(o ownRecord) {
 	if !o.promise {
-		r.counted(o.slot, o.ballot, r.self)
+		r.learner.countVote(o.slot, o.ballot, r.self)
 	} else if u, _ := r.find(o.slot); u != nil && u.phase == preparing && u.ballot == o.ballot {
 		r.promisedBy(u, r.self)
 	}
@@ -206,7 +204,7 @@ func (r *basic) recorded(o ownRecord) {
 
 // promisedBy counts node i's promise. A quorum begins phase 2.
 func (r *basic) promisedBy(u *run, i int) {
-	if u.grants.add(u.ballot, i) >= r.configOf(u.slot).prepare {
+	if u.grants.add(u.ballot, i) >= r.members.configOf(u.slot).prepare {
 		r.startAccept(u)
 	}
 }
@@ -234,20 +232,20 @@ func (r *basic) startAccept(u *run) {
 		f, u.sent = u.value, u.ballot
 	}
 	e := r.log.ensure(u.slot)
-	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, u.ballot, u.slot, r.chosen, wire.ScopeSlot)
+	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, u.ballot, u.slot, r.learner.chosen, wire.ScopeSlot)
 	if f == u.value {
 		f.Retain()
 	}
 	r.log.put(e, f, u.ballot)
 	u.phase, u.at = accepting, r.now
-	u.tight = u.slot > r.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
+	u.tight = u.slot > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
 	e.sent = r.now
-	r.broadcastFrame(f, 0, r.configOf(u.slot).nodes)
+	r.sendFrameTo(f, 0, r.members.configOf(u.slot).nodes)
 	r.record(wire.Record{
-		Kind: wire.KindAccept, Group: r.c.Group, Ballot: u.ballot, Slot: u.slot, Chosen: r.chosen, Scope: wire.ScopeSlot,
+		Kind: wire.KindAccept, Group: r.c.Group, Ballot: u.ballot, Slot: u.slot, Chosen: r.learner.chosen, Scope: wire.ScopeSlot,
 		Frame: f.Retain(),
 	})
-	r.acked(r.self, u.ballot, u.slot, 0)
+	r.acceptor.acknowledge(r.self, u.ballot, u.slot, 0)
 }
 
 // onAccept answers phase 2 (P1a again: vote unless a higher ballot was promised).
@@ -256,38 +254,38 @@ func (r *basic) startAccept(u *run) {
 // that lost looks like one for the value that won. (A leader's Accept doesn't: the promise for all slots refuses an old
 // one.) The proposer is behind, and finds out by itself.
 func (r *basic) onAccept(m *wire.Message, from int) {
-	if m.Slot <= r.trimmed {
+	if m.Slot <= r.learner.trimmed {
 		if plant.Is(plant.TrimmedSlotAcked) {
-			r.acked(from, m.Ballot, m.Slot, 0)
+			r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
 		}
 		return
 	}
 	e := r.log.ensure(m.Slot)
 	if e.chosen {
-		r.teach(m.From, m.Slot, e)
+		r.learner.teach(m.From, m.Slot, e)
 		return
 	}
-	if higher := e.accept(m.Ballot, r.promised); higher != 0 {
-		r.reject(m, m.Ballot, higher)
+	if higher := e.accept(m.Ballot, r.acceptor.promised); higher != 0 {
+		r.acceptor.reject(m, m.Ballot, higher)
 		return
 	}
-	voted := r.vote(m)
+	voted := r.acceptor.vote(m)
 	if voted || plant.Is(plant.PromiseWithoutVote) {
-		r.raiseSlot(e, m.Ballot) // the vote's record is that of the promise: without it there is none
+		r.acceptor.raiseSlot(e, m.Ballot) // the vote's record is that of the promise: without it there is none
 	}
 	if voted {
-		r.acked(from, m.Ballot, m.Slot, 0)
+		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
 	}
 	if plant.Is(plant.SlotBallotsAnnounce) {
-		r.noteChosen(m.Ballot, m.Chosen)
+		r.learner.noteChosen(m.Ballot, m.Chosen)
 	}
-	r.checkQuorum(m.Slot, e, e.votes.nodes.size())
+	r.learner.checkQuorum(m.Slot, e, e.votes.nodes.size())
 	r.overtaken(m.Slot, m.Ballot)
-	r.learnAnnounced()
+	r.learner.advance()
 }
 
 func (r *basic) onAccepted(m *wire.Message, from int) {
-	if r.fresh(m, from) {
+	if r.incarnations.fresh(m, from) {
 		r.peers[from].voted = max(r.peers[from].voted, m.Slot+wire.Slot(m.Count-1))
 		r.countVotes(m, from)
 	}
@@ -328,7 +326,7 @@ func (r *basic) endRun(s wire.Slot, e *entry) {
 // unknown.
 func (r *basic) displace(u *run) {
 	f := u.value
-	if r.role != Proposer {
+	if r.election.role != Proposer {
 		r.out.Moved = append(r.out.Moved, Moved{From: u.slot})
 		f.Release()
 		u.value = nil
@@ -407,7 +405,7 @@ const backoffDoublings = 6
 // skipTo drops what is under way in slots that a snapshot holds. Whether a value that was proposed there is in the
 // snapshot is unknown.
 func (r *basic) skipTo(s wire.Slot) {
-	for k := r.chosen + 1; k <= min(s, r.log.last()); k++ {
+	for k := r.learner.chosen + 1; k <= min(s, r.log.last()); k++ {
 		if e := r.log.get(k); e.own {
 			r.out.Moved = append(r.out.Moved, Moved{From: k})
 		}
@@ -434,7 +432,7 @@ func (r *basic) suspend() {
 		u.release()
 	}
 	r.runs, r.ours, r.announced = nil, 0, ackRun{}
-	if r.role == Proposer {
+	if r.election.role == Proposer {
 		r.retire("it does not vote")
 	}
 }
@@ -446,7 +444,7 @@ func (r *basic) listen(m *wire.Message) {
 }
 
 // rejoin is an own ballot. Others don't need a promise for all slots: each slot has its own.
-func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.counter, r.c.Self) }
+func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.ballots.counter, r.c.Self) }
 
 func (r *basic) uncount(i int) {
 	for _, u := range r.runs {
@@ -462,7 +460,7 @@ func (r *basic) status(st *Status) { st.InFlight, st.Last, st.Basic = r.ours, r.
 
 func (r *basic) lead([]foundVote) {}
 
-func (r *basic) output() {}
+func (r *basic) output() { r.flushTold() }
 
 func (r *basic) close() {
 	for _, run := range r.runs {
@@ -516,11 +514,3 @@ func copyAccept(batch []byte) *wire.Buffer {
 
 // batchOf is the batch in an Accept frame, sealed or not.
 func batchOf(f *wire.Buffer) []byte { return f.Bytes()[wire.AcceptHeadroom:] }
-
-// tagBits is how many bits of a tag count a node's proposals. The count starts at random, so tags differ from those of
-// an earlier life.
-const tagBits = 56
-
-// roundBits bounds the random number from which questions count. An answer to a question of an earlier life knows
-// nothing of what was done since, and must not pass for an answer to a present one. (A leader has its ballot for that.)
-const roundBits = 60

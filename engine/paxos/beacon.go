@@ -13,22 +13,22 @@ func (r *basic) tick() {
 		switch {
 		case u.phase == waiting && r.now >= u.at:
 			r.startRound(u)
-		case u.phase == preparing && r.durable < u.lsn:
+		case u.phase == preparing && r.disk.durable < u.lsn:
 			u.at = r.now // as in repeatPrepare
 		case u.phase == preparing && r.now-u.at >= uint64(r.c.RetransmitTicks):
 			r.askSlot(u)
-		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) || u.tight && u.slot == r.chosen+1):
+		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) || u.tight && u.slot == r.learner.chosen+1):
 			// Every node has room for the next slot's value, so it is sent at once. If it came too late, the others would fill the slot
 			// with a no-op, the value would go to another slot, and the same would happen there.
-			u.at, u.tight = r.now, u.tight && u.slot > r.chosen+1
+			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
 			e := r.log.get(u.slot)
-			missing := (r.configOf(u.slot).nodes &^ e.votes.nodes).without(r.self)
-			r.resent += uint64(missing.size())
-			r.broadcastFrame(e.frame, 0, missing)
+			missing := (r.members.configOf(u.slot).nodes &^ e.votes.nodes).without(r.self)
+			r.count.resent += uint64(missing.size())
+			r.sendFrameTo(e.frame, 0, missing)
 		}
 	}
 	r.finishHoles()
-	if r.now-r.beat >= uint64(r.c.HeartbeatTicks) {
+	if r.election.beatDue() {
 		r.sendBeacon()
 	}
 }
@@ -41,7 +41,7 @@ func (r *basic) hears() bool {
 			n++
 		}
 	}
-	return n >= max(r.configs[0].prepare, r.configs[0].accept) && !r.stalled && !r.suspect.on && !r.dispute.on && r.back.until == 0
+	return n >= max(r.members.current().prepare, r.members.current().accept) && !r.disk.stalled && !r.passive()
 }
 
 // qualify decides whether this replica takes proposals: only while it hears a quorum. With a distinguished proposer,
@@ -63,7 +63,7 @@ func (r *basic) qualify() {
 	if leader == r.c.Self {
 		role = Proposer
 	}
-	was := r.role
+	was := r.election.role
 	switch {
 	case was == role:
 	case role == Proposer:
@@ -73,84 +73,84 @@ func (r *basic) qualify() {
 	default:
 		r.retire("no quorum answers")
 	}
-	r.role, r.leader = role, leader
+	r.election.role, r.election.leader = role, leader
 }
 
 // retire ends the taking of proposals.
 func (r *basic) retire(why string) {
-	r.role, r.leader = Follower, 0
-	r.failReads()
+	r.election.role, r.election.leader = Follower, 0
+	r.reads.fail()
 	r.event(Event{Kind: EventResting, Reason: why})
 }
 
 // sendBeacon tells the others how far this replica has come, and whether it hears a quorum (the ballot's counter).
 // While reads wait, it also asks how far the others have voted.
 func (r *basic) sendBeacon() {
-	r.beat = r.now
-	m := wire.Message{Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Slot: r.lastUsed(), Incarnations: r.stamp}
+	r.election.beat = r.now
+	m := wire.Message{Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Slot: r.lastUsed(), Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp}
 	if r.hears() {
 		m.Ballot = wire.NewBallot(1, r.c.Self)
 	}
-	if len(r.reads) > 0 || r.roundOpen {
+	if len(r.reads.queue) > 0 || r.reads.roundOpen {
 		m.Round = r.question
 	}
-	r.broadcast(&m, 0)
+	r.members.broadcast(&m, 0)
 }
 
 func (r *basic) onBeacon(m *wire.Message, from int) {
 	p := &r.peers[from]
 	p.fit = m.Ballot.Counter() > 0
-	r.heardChain(m)
-	if m.Slot <= r.chosen+wire.SlotsAheadMax {
+	r.audit.compareChain(m)
+	if m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		r.uses(m.Slot)
 	}
 	if m.Round != 0 {
-		r.tellVoted(m.From, m.Ballot, m.Round)
+		r.acceptor.tellVoted(m.From, m.Ballot, m.Round)
 	}
 }
 
 // read asks a quorum, with a beacon, how far it has voted.
 func (r *basic) read(token uint64) Outcome {
-	if r.role != Proposer {
+	if r.election.role != Proposer {
 		return NotLeader
 	}
-	if !r.roundOpen {
-		r.roundOpen = true
+	if !r.reads.roundOpen {
+		r.reads.roundOpen = true
 		r.question++
 		r.sendBeacon()
 	}
-	r.await(pendingRead{token: token, round: r.question}, r.canPromise)
+	r.reads.await(pendingRead{token: token, round: r.question})
 	return Taken
 }
 
 // lastUsed is the highest slot that anybody is known to have begun.
-func (r *basic) lastUsed() wire.Slot { return max(r.used, r.log.last(), r.chosen) }
+func (r *basic) lastUsed() wire.Slot { return max(r.used, r.log.last(), r.learner.chosen) }
 
 // finishHoles finishes slots that others have left open, or never begun, while later slots go on. The state machine
 // can't pass them. Each is run like any other, without a value of our own: with what phase 1 finds, else a no-op.
 func (r *basic) finishHoles() {
 	last := r.lastUsed()
 	switch {
-	case r.role != Proposer || last <= r.chosen: // not our task, or nothing is open
+	case r.election.role != Proposer || last <= r.learner.chosen: // not our task, or nothing is open
 		r.open = 0
 		return
-	case r.open != r.chosen+1:
-		r.open, r.since = r.chosen+1, r.now
+	case r.open != r.learner.chosen+1:
+		r.open, r.since = r.learner.chosen+1, r.now
 		r.patience = uint64(r.c.HoleTicks) + r.rng.below(uint64(r.c.HoleTicks))
 		return
 	case r.now-r.since < r.patience:
 		return
 	}
-	if _, upTo := r.whoIsAhead(); upTo > r.chosen && r.now-r.since < 4*r.patience {
+	if _, upTo := r.whoIsAhead(); upTo > r.learner.chosen && r.now-r.since < 4*r.patience {
 		return // others know what is chosen, and are asked; but perhaps none of them answers
 	}
-	for s := r.open; s <= min(last, r.chosen+wire.Slot(r.c.Window)); s++ {
+	for s := r.open; s <= min(last, r.learner.chosen+wire.Slot(r.c.Window)); s++ {
 		e := r.log.ensure(s)
 		began := max(e.sent, r.since)
 		if u, _ := r.find(s); u != nil || e.chosen || r.now-began < r.patience {
 			continue
 		}
-		if e.frame == nil && r.full(s) { // its value may have found no room here, and comes again when the slot is the next one
+		if e.frame == nil && r.learner.full(s) { // its value may have found no room here, and comes again when the slot is the next one
 			continue
 		}
 		r.event(Event{Kind: EventFinishing, Slot: s})

@@ -72,8 +72,8 @@ func TestPromiseRaisedByAcceptIsRecorded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if r.promised != b5 || st.promised != b5 {
-		t.Errorf("promised %v in memory and %v on the disk, want %v in both", r.promised, st.promised, b5)
+	if r.acceptor.promised != b5 || st.promised != b5 {
+		t.Errorf("promised %v in memory and %v on the disk, want %v in both", r.acceptor.promised, st.promised, b5)
 	}
 }
 
@@ -85,14 +85,14 @@ func TestBallotsAreNotUsedUp(t *testing.T) {
 	for n := uint32(1); n <= 4095; n++ {
 		feed(r, wire.Message{Kind: wire.KindReject, From: 1, Ballot: own, Promised: wire.NewBallot(n*wire.BallotJumpMax, 1)})
 	}
-	if r.counter > wire.BallotJumpMax {
-		t.Errorf("the counter was lifted to %d in one tick, the bound is %d", r.counter, wire.BallotJumpMax)
+	if r.ballots.counter > wire.BallotJumpMax {
+		t.Errorf("the counter was lifted to %d in one tick, the bound is %d", r.ballots.counter, wire.BallotJumpMax)
 	}
 	for range 100 {
 		r.Tick()
 		take(r)
 	}
-	if r.role == Follower {
+	if r.election.role == Follower {
 		t.Error("never asks for votes again")
 	}
 }
@@ -100,7 +100,7 @@ func TestBallotsAreNotUsedUp(t *testing.T) {
 // What can go wrong: the leader's queue of own votes grows by an entry a slot while its pipeline never runs empty.
 func TestOwnVotesStayBounded(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 1, Nodes: []wire.NodeID{1}}, nil)
-	for i := 0; r.role != Leader || r.chosen == 0; i++ {
+	for i := 0; r.election.role != Leader || r.learner.chosen == 0; i++ {
 		if i > 1000 {
 			t.Fatal("a cluster of one elects nobody")
 		}
@@ -108,7 +108,7 @@ func TestOwnVotesStayBounded(t *testing.T) {
 		release(take(r))
 	}
 	release(take(r))
-	previous := r.lsn
+	previous := r.disk.lsn
 	for range 20_000 {
 		if _, o := r.Propose(testAccept("x")); o != Taken {
 			t.Fatal(o)
@@ -121,10 +121,10 @@ func TestOwnVotesStayBounded(t *testing.T) {
 			c.Frame.Release()
 		}
 		previous = last
-		r.Applied(r.chosen)
-		r.Trim(r.chosen)
+		r.Applied(r.learner.chosen)
+		r.Trim(r.learner.chosen)
 	}
-	if n := len(r.own.q); n > 1000 {
+	if n := len(r.acceptor.own.q); n > 1000 {
 		t.Errorf("%d own votes queued with at most 2 in flight", n)
 	}
 }
@@ -151,7 +151,7 @@ func TestRepeatedOffersStayBounded(t *testing.T) {
 	for range 100 {
 		c.hand(offers[0])
 	}
-	if own := &c.node(1).r.own; len(own.q)-own.head > 1 {
+	if own := &c.node(1).r.acceptor.own; len(own.q)-own.head > 1 {
 		t.Errorf("%d own records wait after 100 repeats", len(own.q)-own.head)
 	}
 }
@@ -174,7 +174,7 @@ func TestFastLogKeepsChosenPrefix(t *testing.T) {
 	const slots = 200
 	for i := range slots {
 		s, o := c.propose(c.node(2), strconv.Itoa(i))
-		if o != Taken || !c.settle(10, func() bool { return c.node(2).r.chosen >= s }) {
+		if o != Taken || !c.settle(10, func() bool { return c.node(2).r.learner.chosen >= s }) {
 			t.Fatalf("slot %d: %v", s, o)
 		}
 	}

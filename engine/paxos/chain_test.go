@@ -17,7 +17,7 @@ func TestChainBeginsAnew(t *testing.T) {
 	tr.elect(t, c.node(1))
 	n := 0
 	propose := func(until wire.Slot) {
-		for c.node(1).r.chosen < until {
+		for c.node(1).r.learner.chosen < until {
 			if _, o := c.propose(c.node(1), fmt.Sprint("v", n)); o != Taken {
 				t.Fatal(o)
 			}
@@ -30,7 +30,7 @@ func TestChainBeginsAnew(t *testing.T) {
 		tr.settle()
 	}
 	propose(10)
-	if a, b := c.node(1).r.sums.last, c.node(2).r.sums.last; a == 0 || a != b {
+	if a, b := c.node(1).r.audit.sums.last, c.node(2).r.audit.sums.last; a == 0 || a != b {
 		t.Fatalf("sums %08x and %08x", a, b)
 	}
 	c.isolated = 3
@@ -39,7 +39,7 @@ func TestChainBeginsAnew(t *testing.T) {
 	c.isolated = 0
 	c.install(c.node(1), c.node(3))
 	propose(30)
-	if s := c.node(3).r.sums.last; s != 0 {
+	if s := c.node(3).r.audit.sums.last; s != 0 {
 		t.Fatalf("node 3, which has not seen slots 11 to 20, says that their sum is %08x", s)
 	}
 	// The same of a restart from a snapshot.
@@ -48,13 +48,13 @@ func TestChainBeginsAnew(t *testing.T) {
 	c.start(c.node(2))
 	tr.settle() // it votes again
 	propose(40)
-	if s := c.node(2).r.sums.last; s != 0 {
+	if s := c.node(2).r.audit.sums.last; s != 0 {
 		t.Fatalf("node 2, restarted from a snapshot, says that the sum is %08x", s)
 	}
 	propose(wire.ChainLength + 8)
 	for _, nd := range c.nodes[1:] {
-		if nd.r.chosen != c.node(1).r.chosen || nd.r.sums.last == 0 || nd.r.sums.last != c.node(1).r.sums.last {
-			t.Errorf("node %d: sum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.sums.last, nd.r.chosen, c.node(1).r.sums.last, c.node(1).r.chosen)
+		if nd.r.learner.chosen != c.node(1).r.learner.chosen || nd.r.audit.sums.last == 0 || nd.r.audit.sums.last != c.node(1).r.audit.sums.last {
+			t.Errorf("node %d: sum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.audit.sums.last, nd.r.learner.chosen, c.node(1).r.audit.sums.last, c.node(1).r.learner.chosen)
 		}
 	}
 }
@@ -71,8 +71,8 @@ func TestChainOfInstances(t *testing.T) {
 		tr.settle()
 	}
 	r := c.node(2).r
-	if r.chosen != 3 || r.sums.last == 0 {
-		t.Fatalf("chosen %d, sum %08x", r.chosen, r.sums.last)
+	if r.learner.chosen != 3 || r.audit.sums.last == 0 {
+		t.Fatalf("chosen %d, sum %08x", r.learner.chosen, r.audit.sums.last)
 	}
 	beacon := func(chosen wire.Slot, sum uint32) (stops string) {
 		defer func() {
@@ -86,12 +86,12 @@ func TestChainOfInstances(t *testing.T) {
 	for _, fine := range []struct {
 		slot wire.Slot
 		sum  uint32
-	}{{3, r.sums.last}, {3, 0}, {4, r.sums.last ^ 1}, {0, 1}} {
+	}{{3, r.audit.sums.last}, {3, 0}, {4, r.audit.sums.last ^ 1}, {0, 1}} {
 		if s := beacon(fine.slot, fine.sum); s != "" {
 			t.Errorf("slot %d, sum %08x: %s", fine.slot, fine.sum, s)
 		}
 	}
-	if s := beacon(3, r.sums.last^1); !strings.Contains(s, "up to slot 3") {
+	if s := beacon(3, r.audit.sums.last^1); !strings.Contains(s, "up to slot 3") {
 		t.Errorf("it does not stop: %q", s)
 	}
 }

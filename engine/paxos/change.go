@@ -94,10 +94,10 @@ func (r *Replica) ChangeMembers(ch Change) (Outcome, error) {
 	if why := r.c.Fixed(); why != "" {
 		return Busy, &ChangeError{why}
 	}
-	if r.leading == nil {
+	if r.proposer.leading == nil {
 		return NotLeader, nil
 	}
-	return r.leading.begin(ch)
+	return r.proposer.leading.beginChange(ch)
 }
 
 // Fixed says why the membership cannot be changed; "": it can. c has its defaults.
@@ -113,16 +113,16 @@ func (c Config) Fixed() string {
 	return ""
 }
 
-// begin begins a change of the membership.
-func (l *leader) begin(ch Change) (Outcome, error) {
-	if l.change.on || len(l.configs) > 1 || len(l.proposed) > 0 || l.chosen < l.barrier || !l.inherited {
+// beginChange begins a change of the membership.
+func (l *leader) beginChange(ch Change) (Outcome, error) {
+	if l.change.on || !l.members.stable() || l.learner.chosen < l.barrier || !l.inherited {
 		return Busy, nil
 	}
 	next, err := l.plan(ch)
 	if err != nil {
 		return Busy, err
 	}
-	now := &l.configs[0]
+	now := l.members.current()
 	if ch.Move.Node != 0 && now.Slot != 0 && slices.Equal(next.All(), now.All()) { // else it is only what this node was started with
 		l.event(Event{Kind: EventChanged, Slot: now.Slot, To: now.From})
 		return Taken, nil
@@ -131,23 +131,23 @@ func (l *leader) begin(ch Change) (Outcome, error) {
 		l.handOver("its address changes, and others have to reach it there")
 		return NotLeader, nil
 	}
-	g := changing{on: true, next: next, join: -1, move: -1, since: l.now, better: l.now, mark: l.lsn, round: catchUp{l.chosen, l.now, uint64(l.c.ElectionTicks), 0}}
+	g := changing{on: true, next: next, join: -1, move: -1, since: l.now, better: l.now, mark: l.disk.lsn, round: catchUp{l.learner.chosen, l.now, uint64(l.c.ElectionTicks), 0}}
 	switch {
 	case ch.Add.Node != 0:
-		g.join = l.contact(ch.Add, true)
-		l.call(g.join, ch.Add.Addr, true)
+		g.join = l.members.contact(ch.Add, true)
+		l.members.call(g.join, ch.Add.Addr, true)
 	case ch.Promote != 0:
 		g.join = l.index(ch.Promote)
 	case ch.Move.Node != 0 && ch.Move.Node != l.c.Self:
 		g.move = l.index(ch.Move.Node)
-		g.back = l.addrs[g.move]
+		g.back = l.members.addrs[g.move]
 		l.round++
-		g.asked, l.roundOpen = l.round, false
-		l.call(g.move, ch.Move.Addr, true)
+		g.asked, l.reads.roundOpen = l.round, false
+		l.members.call(g.move, ch.Move.Addr, true)
 	}
 	if g.join >= 0 {
 		l.peers[g.join].chosen, l.followers[g.join].seen = 0, 0
-		l.joining = nodeSet(0).with(g.join)
+		l.members.joining = nodeSet(0).with(g.join)
 	}
 	l.change = g
 	l.driveChange()
@@ -159,7 +159,7 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	refuse := func(format string, args ...any) (wire.Membership, error) {
 		return wire.Membership{}, &ChangeError{fmt.Sprintf(format, args...)}
 	}
-	now := &l.configs[0]
+	now := l.members.current()
 	next = wire.Membership{Base: now.Slot, Last: now.Last}
 	n, all := len(now.Members), now.All()
 	known := func(n wire.NodeID) bool { return now.Has(n) || now.HasReadReplica(n) }
@@ -252,22 +252,22 @@ func (l *leader) driveChange() {
 			g.best, g.better = max(g.best, p.chosen), l.now
 		}
 	}
-	c := l.configure(g.next)
+	c := l.members.configure(g.next)
 	if !(l.reached() && l.caughtUp(&c)) && !plant.Is(plant.ChangeUncovered) {
 		if l.changeStands() {
 			l.abortChange(l.whoLags(&c))
 		}
 		return
 	}
-	learned := l.learned(l.configs[0].From-1, g.mark)
+	learned := l.learned(l.members.current().From-1, g.mark)
 	if !(c.prepared(l.grants.nodes) && c.chooses(learned)) && !plant.Is(plant.ChangeUncovered) {
-		l.askLate(c.nodes&^(l.grants.nodes&learned), l.configs[0].From-1)
+		l.askLate(c.nodes&^(l.grants.nodes&learned), l.members.current().From-1)
 		if l.changeStands() {
 			l.abortChange("not enough of the new members promise, or have learned what former members decided")
 		}
 		return
 	}
-	if g.waits = l.inFlight() >= l.c.Window || len(l.pending) > 0 || l.full(l.next); g.waits {
+	if g.waits = l.inFlight() >= l.c.Window || len(l.pending) > 0 || l.learner.full(l.next); g.waits {
 		return
 	}
 	s := l.next
@@ -276,11 +276,11 @@ func (l *leader) driveChange() {
 	c.Slot, c.From = s, s+wire.Slot(l.c.Alpha)
 	if plant.Is(plant.ConfigAtProposal) {
 		c.From = s + 1
-		l.configs = append(l.configs, c)
+		l.members.configs = append(l.members.configs, c)
 	}
-	l.proposed = append(l.proposed, c)
-	l.unite()
-	l.event(Event{Kind: EventChanging, Slot: s, Ballot: l.ballot})
+	l.members.proposed = append(l.members.proposed, c)
+	l.members.unite()
+	l.event(Event{Kind: EventChanging, Slot: s, Ballot: l.election.ballot})
 	l.proposeIn(s, wire.NewMembersAccept(&g.next))
 }
 
@@ -290,13 +290,13 @@ func (l *leader) driveChange() {
 //
 // A round lasts for an election timeout. Under a load that leaves nodes further behind, the next rounds are longer, up
 // to a bound: a short pause is better than a change that is never made.
-func (l *leader) caughtUp(next *members) bool {
+func (l *leader) caughtUp(next *configuration) bool {
 	g := &l.change.round
 	if l.now-g.began > g.ticks {
 		if l.change.join < 0 || l.change.best > g.best { // not while a snapshot is under way
 			g.ticks = min(2*g.ticks, changeStuck*uint64(l.c.ElectionTicks))
 		}
-		g.goal, g.began, g.best = l.chosen, l.now, l.change.best
+		g.goal, g.began, g.best = l.learner.chosen, l.now, l.change.best
 	}
 	up := nodeSet(0).with(l.self)
 	for i := range l.peers {
@@ -314,12 +314,12 @@ func (l *leader) reached() bool {
 }
 
 // whoLags says which node keeps the members of next from deciding.
-func (l *leader) whoLags(next *members) string {
+func (l *leader) whoLags(next *configuration) string {
 	if i := max(l.change.join, l.change.move); !l.reached() {
-		return fmt.Sprintf("node %d does not answer at %q", l.nodes[i], l.addrs[i].addr)
+		return fmt.Sprintf("node %d does not answer at %q", l.nodes[i], l.members.addrs[i].addr)
 	}
 	if i := l.change.join; i >= 0 {
-		return fmt.Sprintf("node %d does not catch up: it has learned slots up to %d, chosen is %d", l.nodes[i], l.peers[i].chosen, l.chosen)
+		return fmt.Sprintf("node %d does not catch up: it has learned slots up to %d, chosen is %d", l.nodes[i], l.peers[i].chosen, l.learner.chosen)
 	}
 	last := l.self
 	for i := range l.peers {
@@ -328,13 +328,13 @@ func (l *leader) whoLags(next *members) string {
 		}
 	}
 	return fmt.Sprintf("%d of the %d members that stay must vote, and node %d has learned slots up to %d only, chosen is %d: try again when it has caught up",
-		next.accept, len(next.Members), l.nodes[last], l.peers[last].chosen, l.chosen)
+		next.accept, len(next.Members), l.nodes[last], l.peers[last].chosen, l.learner.chosen)
 }
 
 // learned is the nodes that have durably learned every slot up to s. This replica has when record mark is durable.
 func (l *leader) learned(s wire.Slot, mark wire.LSN) (set nodeSet) {
 	for i := range l.peers {
-		if i == l.self && l.durable >= mark || i != l.self && l.followers[i].learned >= s {
+		if i == l.self && l.disk.durable >= mark || i != l.self && l.followers[i].learned >= s {
 			set = set.with(i)
 		}
 	}
@@ -351,19 +351,19 @@ func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	}
 	if g := &l.lateAsked; nodes != 0 && (*g == 0 || l.now-*g >= uint64(l.c.RetransmitTicks)) {
 		*g = l.now
-		m := wire.Message{Kind: wire.KindPrepare, Ballot: l.ballot, Slot: l.next + wire.Slot(l.c.Alpha), Incarnations: l.stamp}
+		m := wire.Message{Kind: wire.KindPrepare, Ballot: l.election.ballot, Slot: l.next + wire.Slot(l.c.Alpha), Incarnations: l.incarnations.stamp}
 		l.sendTo(nodes.without(l.self), &m, 0)
 	}
 }
 
 // checkInherited notices that a quorum of the members in force has learned what earlier members decided.
 func (l *leader) checkInherited() {
-	if l.inherited || len(l.configs) > 1 || len(l.proposed) > 0 {
+	if l.inherited || !l.members.stable() {
 		return
 	}
-	c := &l.configs[0]
+	c := l.members.current()
 	if l.inheritMark == 0 {
-		l.inheritMark = l.lsn
+		l.inheritMark = l.disk.lsn
 	}
 	learned := l.learned(c.From-1, l.inheritMark)
 	if !c.chooses(learned) && !plant.Is(plant.ChangeUncovered) {
@@ -372,7 +372,7 @@ func (l *leader) checkInherited() {
 	}
 	l.inherited = true
 	if l.change.on && l.change.slot == c.Slot {
-		l.change, l.joining = changing{}, 0
+		l.change, l.members.joining = changing{}, 0
 	}
 	l.event(Event{Kind: EventChanged, Slot: c.Slot, To: c.From})
 }
@@ -387,11 +387,11 @@ func (l *leader) changeStands() bool {
 func (l *leader) abortChange(why string) {
 	if g := &l.change; g.on {
 		l.event(Event{Kind: EventChangeFailed, Slot: g.slot, Reason: why})
-		if g.move >= 0 && l.addrs[g.move].slot == g.back.slot { // else the log has said where it is
-			l.call(g.move, g.back.addr, false)
+		if g.move >= 0 && l.members.addrs[g.move].slot == g.back.slot { // else the log has said where it is
+			l.members.call(g.move, g.back.addr, false)
 		}
 	}
-	l.change, l.joining = changing{}, 0
+	l.change, l.members.joining = changing{}, 0
 }
 
 // onLatePromise counts a promise to a leader, from a node of the configuration to come. The promise reports votes from
@@ -409,37 +409,20 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 		if !ok {
 			break
 		}
-		if v.Slot >= first && v.Ballot != l.ballot {
+		if v.Slot >= first && v.Ballot != l.election.ballot {
 			l.stepDown(fmt.Sprintf("node %d voted in slot %d at ballot %v, of which nothing is known", m.From, v.Slot, v.Ballot))
 			return
 		}
 	}
-	l.grants.add(l.ballot, from)
+	l.grants.add(l.election.ballot, from)
 	l.driveChange()
-}
-
-// proposePending proposes what phase 1 found in slots whose configuration was not known then.
-func (l *leader) proposePending() {
-	for len(l.pending) > 0 && l.next <= l.chosen+wire.Slot(l.c.Alpha) {
-		f, s := l.pending[0], l.next
-		l.pending = l.pending[1:]
-		l.next++
-		if f == nil {
-			continue // it was known to be chosen
-		}
-		if e := l.log.get(s); e != nil && e.chosen {
-			f.Release()
-			continue
-		}
-		l.proposeIn(s, f)
-	}
 }
 
 // fill proposes no-ops up to the first slot of the configuration to come, so that it comes into force without clients
 // as well. Half of the window stays free for clients.
 func (l *leader) fill() {
-	for len(l.configs) > 1 && l.next < l.newest().From && l.inFlight() < (l.c.Window+1)/2 && len(l.pending) == 0 &&
-		l.chosen-l.applied <= wire.Slot(l.c.ApplyLagMax) && !l.full(l.next) {
+	for l.members.upcoming() && l.next < l.members.newest().From && l.inFlight() < (l.c.Window+1)/2 && len(l.pending) == 0 &&
+		!l.learner.applyLags() && !l.learner.full(l.next) {
 		s := l.next
 		l.next++
 		l.proposeIn(s, wire.NewNoopAccept())
@@ -448,7 +431,7 @@ func (l *leader) fill() {
 
 // leadOn is what a leader does after slots were chosen.
 func (l *leader) leadOn() {
-	if len(l.pending) > 0 || len(l.configs) > 1 {
+	if len(l.pending) > 0 || l.members.upcoming() {
 		l.proposePending()
 		l.fill()
 	}
@@ -460,18 +443,18 @@ func (l *leader) leadOn() {
 // findChanges looks for changes of the members among what phase 1 found and this candidate would propose again. It
 // reports whether there are any. The candidate needs promises in the configurations that they lead to as well, because
 // slots of these may have been decided.
-func (r *Replica) findChanges(found []foundVote) bool {
-	h := r.Memberships()
+func (p *proposer) findChanges(found []foundVote) bool {
+	h := p.members.chosen()
 	for i := range found {
-		s, v := r.prepFrom+wire.Slot(i), &found[i]
-		if s <= r.chosen || v.Ballot == 0 || !v.Value.IsMembers() {
+		s, v := p.promises.from+wire.Slot(i), &found[i]
+		if s <= p.learner.chosen || v.Ballot == 0 || !v.Value.IsMembers() {
 			continue
 		}
-		h = h.After(s, v.Value, r.c.Alpha)
+		h = h.After(s, v.Value, p.c.Alpha)
 		if m := h[len(h)-1]; m.Slot == s {
-			r.proposed = append(r.proposed, r.configure(m))
+			p.members.proposed = append(p.members.proposed, p.members.configure(m))
 		}
 	}
-	r.unite()
-	return len(r.proposed) > 0
+	p.members.unite()
+	return len(p.members.proposed) > 0
 }

@@ -139,8 +139,8 @@ func TestBallotPairs(t *testing.T) {
 	var last wire.Ballot
 	for above := uint32(0); above < 2000; above++ {
 		for _, n := range []wire.NodeID{1, 2, 63, 64, 1000} {
-			r := &Replica{c: Config{Self: n}, pairs: true}
-			b := r.ownBallot(above)
+			bs := ballots{self: n, pairs: true}
+			b := bs.above(above)
 			if b.Counter() <= above || !isFast(b) || isFast(classicOf(b)) || fastOf(classicOf(b)) != b || !pairOwner(b) || !pairOwner(classicOf(b)) {
 				t.Fatalf("node %d above counter %d: %v, %v", n, above, b, classicOf(b))
 			}
@@ -152,8 +152,8 @@ func TestBallotPairs(t *testing.T) {
 			last = max(last, b)
 		}
 	}
-	r := &Replica{c: Config{Self: 3}, pairs: true}
-	if b := r.ownBallot(1<<32 - 1); b != 0 || last == 0 {
+	bs := ballots{self: 3, pairs: true}
+	if b := bs.above(1<<32 - 1); b != 0 || last == 0 {
 		t.Errorf("there is a ballot above the last: %v", b)
 	}
 }

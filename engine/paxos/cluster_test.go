@@ -166,8 +166,8 @@ func (c *simCluster) newlyChosen(nd *testNode, ch *Chosen) {
 // agrees demands that a node that has just learned a change goes by the configuration that is true.
 func (c *simCluster) agrees(nd *testNode) {
 	for _, m := range slices.Backward(c.configs) {
-		if m.Slot <= nd.r.chosen {
-			if got := nd.r.newest(); got.Slot != m.Slot || got.From != m.From {
+		if m.Slot <= nd.r.learner.chosen {
+			if got := nd.r.members.newest(); got.Slot != m.Slot || got.From != m.From {
 				c.t.Fatalf("CONFIGURATION: node %d goes by the one %v, true is %v", nd.id, got.Membership, m)
 			}
 			return
@@ -275,8 +275,8 @@ func (c *simCluster) start(nd *testNode) {
 		nd.r.lease.unknown = true
 	}
 	nd.r.Clock(nd.now(c))
-	if nd.r.chosen < vouched {
-		c.t.Fatalf("RECOVERY: node %d knew slots up to %d when it last promised, and up to %d after a restart", nd.id, vouched, nd.r.chosen)
+	if nd.r.learner.chosen < vouched {
+		c.t.Fatalf("RECOVERY: node %d knew slots up to %d when it last promised, and up to %d after a restart", nd.id, vouched, nd.r.learner.chosen)
 	}
 	c.collect(nd)
 }
@@ -287,7 +287,7 @@ func (nd *testNode) auxiliary(c *simCluster) bool { return slices.Contains(c.cfg
 // told is the slot up to which an Accepted needs no vote.
 func (nd *testNode) told(c *simCluster) wire.Slot {
 	if nd.auxiliary(c) {
-		return nd.r.trimmed
+		return nd.r.learner.trimmed
 	}
 	return nd.snapshot
 }
@@ -496,7 +496,7 @@ func (c *simCluster) emit(nd *testNode, to wire.NodeID, frame []byte) {
 	switch m.Kind {
 	case wire.KindLearn, wire.KindFetch, wire.KindHealRequest, wire.KindSeen, wire.KindHeld:
 	default:
-		if nd.suspect != "" && nd.r.suspect.on {
+		if nd.suspect != "" && nd.r.healing.suspect.on {
 			c.t.Fatalf("AMNESIA: node %d sends %v while it is suspect", nd.id, m.Kind)
 		}
 	}
@@ -711,12 +711,12 @@ func (c *simCluster) answerByLease(i int) {
 // oneHolder demands that nobody leads beside a lease.
 func (c *simCluster) oneHolder() {
 	for _, a := range c.nodes {
-		if a.r == nil || a.r.role != Leader || a.r.c.Lease == 0 || a.r.leading.leaseUntil() <= a.now(c) {
+		if a.r == nil || a.r.election.role != Leader || a.r.c.Lease == 0 || a.r.proposer.leading.leaseUntil() <= a.now(c) {
 			continue
 		}
 		for _, b := range c.nodes {
-			if b.r != nil && b.r.role == Leader && b.r.ballot > a.r.ballot {
-				c.t.Fatalf("LEASE: node %d leads at ballot %v, the lease of node %d at ballot %v is not over", b.id, b.r.ballot, a.id, a.r.ballot)
+			if b.r != nil && b.r.election.role == Leader && b.r.election.ballot > a.r.election.ballot {
+				c.t.Fatalf("LEASE: node %d leads at ballot %v, the lease of node %d at ballot %v is not over", b.id, b.r.election.ballot, a.id, a.r.election.ballot)
 			}
 		}
 	}
@@ -727,7 +727,7 @@ func (c *simCluster) snap(nd *testNode) {
 	s := nd.applied
 	nd.r.Trim(s)
 	c.collect(nd)
-	nd.trimDisk(s, nd.r.promised)
+	nd.trimDisk(s, nd.r.acceptor.promised)
 	nd.snapped = nd.members
 }
 
@@ -773,10 +773,10 @@ func (c *simCluster) settle(rounds int, done func() bool) bool {
 // leader returns the node that leads at the highest ballot, or the first that takes proposals, or nil.
 func (c *simCluster) leader() (best *testNode) {
 	for _, nd := range c.nodes {
-		if nd.r != nil && nd.r.role == Proposer {
+		if nd.r != nil && nd.r.election.role == Proposer {
 			return nd
 		}
-		if nd.r != nil && nd.r.role == Leader && (best == nil || nd.r.ballot > best.r.ballot) {
+		if nd.r != nil && nd.r.election.role == Leader && (best == nil || nd.r.election.ballot > best.r.election.ballot) {
 			best = nd
 		}
 	}

@@ -302,3 +302,70 @@ func (c Config) Validate() error {
 	}
 	return errors.Join(errs...)
 }
+
+// isAuxiliary reports whether node n is an auxiliary.
+func (c *Config) isAuxiliary(n wire.NodeID) bool { return slices.Contains(c.Auxiliary, n) }
+
+// CheckAuxiliary is the part of Validate that is about auxiliary nodes.
+func (c Config) CheckAuxiliary() error {
+	c = c.withDefaults()
+	var errs []error
+	c.checkAuxiliary(func(bad bool, format string, args ...any) {
+		if bad {
+			errs = append(errs, fmt.Errorf("paxos: "+format, args...))
+		}
+	})
+	return errors.Join(errs...)
+}
+
+// checkAuxiliary joins every fault of Config.Auxiliary, zero values counting as their defaults.
+func (c Config) checkAuxiliary(fault func(bad bool, format string, args ...any)) {
+	if len(c.Auxiliary) == 0 {
+		return
+	}
+	for i, a := range c.Auxiliary {
+		known := false
+		for _, n := range c.Nodes {
+			known = known || n == a
+		}
+		fault(!known, "auxiliary node %d is not among the nodes %v", a, c.Nodes)
+		fault(i > 0 && a <= c.Auxiliary[i-1], "auxiliary nodes %v: need ascending order without repeats", c.Auxiliary)
+	}
+	n, mains := len(c.Nodes), len(c.Nodes)-len(c.Auxiliary)
+	need := c.Quorums.of(n).Accept
+	fault(mains < 1, "all of %d nodes are auxiliary: need one that keeps the state and leads", n)
+	fault(mains >= 1 && mains != need, "%d main nodes and %d auxiliary ones, of which %d must vote: need as many main nodes as must vote: with fewer auxiliary ones would always be asked, with more hardly ever",
+		mains, len(c.Auxiliary), need)
+	fault(c.Mode != ModeMulti, "auxiliary nodes in mode %v: only mode %v has a leader that decides whom to ask", c.Mode, ModeMulti)
+	fault(c.Learn != LearnOne, "auxiliary nodes with learners %v: need %v", c.Learn, LearnOne)
+	fault(c.Lease != 0, "auxiliary nodes with leases of %d ns: not supported together", c.Lease)
+	fault(c.Join, "a node cannot join a cluster with auxiliary nodes")
+	fault(c.SuspectTicks < 2*c.HeartbeatTicks, "main nodes suspected after %d ticks: need at least two heartbeats (%d ticks)", c.SuspectTicks, 2*c.HeartbeatTicks)
+}
+
+// ParseAuxiliary is the inverse of FormatAuxiliary: ids in ascending order, as in "4,5", or "none".
+func ParseAuxiliary(s string) (nodes []wire.NodeID, err error) {
+	if s == "none" {
+		return nil, nil
+	}
+	for word := range strings.SplitSeq(s, ",") {
+		n, err := strconv.ParseUint(word, 10, 32)
+		if err != nil || n == 0 || len(nodes) > 0 && wire.NodeID(n) <= nodes[len(nodes)-1] {
+			return nil, fmt.Errorf("paxos: auxiliary nodes %q: need none, or ids in ascending order, as in 4,5", s)
+		}
+		nodes = append(nodes, wire.NodeID(n))
+	}
+	return nodes, nil
+}
+
+// FormatAuxiliary writes the ids of auxiliary nodes.
+func FormatAuxiliary(nodes []wire.NodeID) string {
+	if len(nodes) == 0 {
+		return "none"
+	}
+	words := make([]string, len(nodes))
+	for i, n := range nodes {
+		words[i] = strconv.FormatUint(uint64(n), 10)
+	}
+	return strings.Join(words, ",")
+}

@@ -111,7 +111,7 @@ func idle(t testing.TB, cfg Config, nodes int) *simCluster {
 		c.deliver(0)
 	}
 	c.syncAll()
-	if !ok || cfg.Mode != ModeBasic && c.node(1).r.role != Leader {
+	if !ok || cfg.Mode != ModeBasic && c.node(1).r.election.role != Leader {
 		t.Fatalf("not idle: %+v, %d on the net", c.node(1).r.Status(), len(c.net))
 	}
 	return c

@@ -27,25 +27,32 @@
 //
 // # Where to look
 //
-// Replica takes the inputs, and has what all algorithms share. What differs stands behind one interface, mode, and each algorithm's step
-// function lists its messages.
+// Begin with the three roles of Paxos Made Simple. Each is a type with its own state and rules.
 //
-//	replica.go    inputs and outputs                   mode.go       what an algorithm has to say
-//	multi.go      Multi-Paxos                          basic.go      independent instances; beacon.go: who proposes, holes
-//	fast.go       fast rounds: proposer                fastvote.go   acceptor and learner; recovery.go: coordinator
+//	proposer   proposer.go: phase 1; promises.go: the value to propose; leader.go: phase 2
+//	acceptor   acceptor.go: promises and votes; seat.go: the rules for one slot; ack.go: telling the learners
+//	learner    learner.go: counting votes, the chosen prefix; fetch.go: catching up
 //
-//	election.go   silence, Probe, stepping down        acceptor.go   promises and votes
-//	prepare.go    phase 1 for all slots                seat.go       an acceptor's rules for one slot
-//	leader.go     phase 2, heartbeats, repeats         learner.go    counting votes, the chosen prefix, catching up
-//	read.go       linearizable reads                   lease.go      the leader's lease
-//	slots.go      ballots of single slots              ballot.go     numbers of ballots
-//	quorum.go     tallies and the choice of a value    log.go        slots in a ring; state.go: recovered from records
+// Replica puts the roles together (replica.go), and routes messages to them (step.go, follower.go). A mode directs them
+// (mode.go), and its step function lists its messages.
 //
-//	members.go    who decides which slot               change.go     the leader's part in a change
-//	auxiliary.go  acceptors without a state            spread.go     many groups, many leaders
-//	suspect.go    damaged disks, healing               back.go       older copies of a directory
-//	chain.go      sums of what was learned             dispute.go    whose sum is right
-//	rest.go       groups in which nothing happens
+//	multi   multi.go: Multi-Paxos
+//	basic   basic.go: both phases in every slot; beacon.go: who proposes, holes
+//	fast    fast.go: Fast Paxos; fastvote.go: votes by value; recovery.go: the coordinator
+//	        slots.go: what basic and fast share
+//
+// The other parts are what a running system needs beyond the paper.
+//
+//	election      election.go: who leads; silence.go: timeouts; spread.go: hand-overs; rest.go: idle groups
+//	membership    members.go: who decides which slot; change.go: the leader's part in a change
+//	healing       suspect.go: damaged disks; back.go: older copies of a directory; incarnation.go
+//	audit         chain.go: sums of the learned values; dispute.go: whose sum is right
+//	reads         read.go: linearizable reads
+//	grantor       lease.go: the leader's lease, on both sides
+//	auxiliaries   auxiliary.go: acceptors without a state machine, and what they mean to each role
+//
+// All of them build on env.go (time, peers, output), log.go, ballot.go and quorum.go. state.go recovers a replica from
+// its records, and salvage.go a group that has lost its quorum.
 //
 //	single/       one decree: the roles as small types
 //	conform/      a suite for any implementation; conform/toy/: one with every classic mistake

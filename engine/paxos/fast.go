@@ -20,13 +20,12 @@ import (
 //
 // docs/protocol.md, "Mode fast", says what makes it safe.
 type fast struct {
-	*Replica
+	perSlot
 
 	// Proposer.
 	open   opening
 	taking wire.Ballot // the fast ballot at which proposals are taken here; 0: none are
 	offers []offer     // own values under way, by slot
-	tag    uint64      // of the last value
 	asked  uint64      // tick at which askVoted last asked
 
 	noted wire.Slot    // the chosen prefix that notePrefix has recorded last
@@ -51,19 +50,22 @@ type offer struct {
 }
 
 func newFast(r *Replica) *fast {
-	f := &fast{Replica: r, tag: r.rng.below(1 << tagBits)}
-	r.question = r.rng.below(1 << roundBits)
+	r.ballots.pairs = true
+	f := &fast{perSlot: newPerSlot(r)}
+	f.drawNumbers()
 	return f
 }
+
+func (r *fast) start() {}
 
 func (r *fast) step(m *wire.Message, from int) {
 	switch all := isFast(m.Ballot); {
 	// Phase 1 for all slots, at a fast ballot.
 	case m.Kind == wire.KindPrepare && all:
-		r.onPrepare(m)
+		r.onPrepare(m, from)
 	case m.Kind == wire.KindPromise && all:
-		if r.fresh(m, from) {
-			r.onPromise(m, from)
+		if r.incarnations.fresh(m, from) {
+			r.proposer.onPromise(m, from)
 		}
 	case m.Kind == wire.KindAny:
 		r.onAny(m)
@@ -79,7 +81,7 @@ func (r *fast) step(m *wire.Message, from int) {
 	// The recovery of a single slot, at the classic ballot.
 	case m.Kind == wire.KindPrepare:
 		if r.fromCoordinator(m) {
-			r.onPrepareSlot(m)
+			r.acceptor.onPrepareSlot(m)
 		}
 	case m.Kind == wire.KindPromise:
 		r.onRecoveryPromise(m, from)
@@ -90,9 +92,9 @@ func (r *fast) step(m *wire.Message, from int) {
 
 	// Reads.
 	case m.Kind == wire.KindHeartbeat && m.Ballot.Counter() == 0:
-		r.tellVoted(m.From, m.Ballot, m.Round)
+		r.acceptor.tellVoted(m.From, m.Ballot, m.Round)
 	case m.Kind == wire.KindHeartbeatAck && m.Ballot.Counter() == 0:
-		if m.Ballot.Node() == r.c.Self && m.Slot <= r.chosen+wire.SlotsAheadMax {
+		if m.Ballot.Node() == r.c.Self && m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 			r.uses(m.Slot)
 			r.onVoted(m, from)
 		}
@@ -103,33 +105,32 @@ func (r *fast) step(m *wire.Message, from int) {
 
 // onAny joins the fast round of a coordinator whose phase 1 has ended.
 func (r *fast) onAny(m *wire.Message) {
-	if r.refuses(m.Ballot) {
-		r.reject(m, m.Ballot, r.promised)
+	if !r.acceptor.admits(m, m.Ballot) {
 		return
 	}
-	if m.Ballot > r.promised {
+	if m.Ballot > r.acceptor.promised {
 		r.raise(m.Ballot, "another node leads")
 	}
 	r.follow(m.From, m.Ballot)
 	r.open = opening{m.Ballot, m.Slot}
-	r.noteChosen(classicOf(m.Ballot), m.Chosen)
-	r.tellVoted(m.From, wire.NewBallot(0, m.From), 0) // the coordinator may not know of these slots
+	r.learner.noteChosen(classicOf(m.Ballot), m.Chosen)
+	r.acceptor.tellVoted(m.From, wire.NewBallot(0, m.From), 0) // the coordinator may not know of these slots
 }
 
 // openNow is the fast ballot at which this replica may offer values now; 0: none. Its coordinator has to be alive,
 // because slots that collide or stay open wait for it.
 func (r *fast) openNow() wire.Ballot {
 	o := r.open
-	follows := r.role == Follower && r.leader == o.ballot.Node()
-	if o.ballot == 0 || o.ballot != r.promised || r.suspect.on || r.dispute.on || r.back.until != 0 || r.stalled || !follows && r.leading == nil {
+	follows := r.election.role == Follower && r.election.leader == o.ballot.Node()
+	if o.ballot == 0 || o.ballot != r.acceptor.promised || r.passive() || r.disk.stalled || !follows && r.proposer.leading == nil {
 		return 0
 	}
 	return o.ballot
 }
 
-// output decides whether this replica takes proposals. When a fast ballot ends, what was offered at it may be chosen or
+// qualify decides whether this replica takes proposals. When a fast ballot ends, what was offered at it may be chosen or
 // not, as when a leader loses its place.
-func (r *fast) output() {
+func (r *fast) qualify() {
 	now := r.openNow()
 	if now == r.taking {
 		return
@@ -141,26 +142,31 @@ func (r *fast) output() {
 			o.frame.Release()
 		}
 		r.offers = r.offers[:0]
-		r.failReads()
+		r.reads.fail()
 		r.event(Event{Kind: EventResting, Reason: "its fast round has ended"})
 	}
 	if r.taking = now; now != 0 {
-		r.used = max(r.open.from-1, r.chosen)
+		r.used = max(r.open.from-1, r.learner.chosen)
 		r.event(Event{Kind: EventProposing, Ballot: now})
 	}
 }
 
+func (r *fast) output() {
+	r.qualify()
+	r.flushTold()
+}
+
 // propose offers a value to the acceptors, in a slot that nobody uses yet.
 func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
-	r.output()
+	r.qualify()
 	if r.taking == 0 {
 		return 0, NotLeader
 	}
-	if len(r.offers) >= r.c.Window || r.chosen-r.applied > wire.Slot(r.c.ApplyLagMax) {
+	if len(r.offers) >= r.c.Window || r.learner.applyLags() {
 		return 0, Busy
 	}
 	s := r.unusedSlot()
-	if s-r.chosen > r.reach() || r.full(s) {
+	if s-r.learner.chosen > r.reach() || r.learner.full(s) {
 		return 0, Busy
 	}
 	r.tag++
@@ -172,7 +178,7 @@ func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 // unusedSlot is the slot after all that anybody is known to have used. So no slot is left out, unless a message is lost
 // or late. Two proposers that don't know of each other yet take the same slot, and collide.
 func (r *fast) unusedSlot() wire.Slot {
-	s := max(r.used, r.chosen) + 1
+	s := max(r.used, r.learner.chosen) + 1
 	for e := r.log.get(s); e != nil && (e.chosen || e.ballot >= r.taking || e.promised > r.taking); e = r.log.get(s) {
 		s++
 	}
@@ -182,15 +188,15 @@ func (r *fast) unusedSlot() wire.Slot {
 // offer sends a value for slot s to the acceptors, this replica among them.
 func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
 	b := r.taking
-	wire.SealAcceptIn(accept, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.chosen, wire.ScopeAny)
+	wire.SealAcceptIn(accept, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeAny)
 	i, _ := r.find(s)
 	r.offers = slices.Insert(r.offers, i, offer{slot: s, ballot: b, frame: accept, at: r.now}) // it takes over the reference
 	r.uses(s)
 	e := r.log.ensure(s)
-	r.voteFast(e, s, b, accept, r.chosen)
-	r.offers[i].tight = s > r.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
-	r.broadcastFrame(accept, 0, r.configOf(s).nodes)
-	r.acked(r.self, b, s, e.tag())
+	r.voteFast(e, s, b, accept, r.learner.chosen)
+	r.offers[i].tight = s > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
+	r.sendFrameTo(accept, 0, r.members.configOf(s).nodes)
+	r.acceptor.acknowledge(r.self, b, s, e.tag())
 }
 
 // learned ends the count of votes in slot s. The coordinator tells those who count no votes what it has recovered.
@@ -198,7 +204,7 @@ func (r *fast) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	r.dropVotes(e)
 	r.dropRecoveries(s, s)
 	r.endOffer(s, e)
-	if by != 0 && r.leading != nil && by == classicOf(r.ballot) {
+	if by != 0 && r.proposer.leading != nil && by == classicOf(r.election.ballot) {
 		r.announce(s, by)
 	}
 }
@@ -237,23 +243,23 @@ func (r *fast) displace(o offer) {
 // tick repeats our offers. Like every leader, the coordinator sends heartbeats; it also recovers slots that stay open.
 func (r *fast) tick() {
 	r.notePrefix(noteAlone)
-	l := r.leading
+	l := r.proposer.leading
 	if l == nil {
 		r.resendOffers()
-		r.electionTick()
+		r.proposer.campaign()
 		return
 	}
-	if !r.canPromise(l.alive()) {
-		r.stepDown("no quorum answers")
+	if !r.members.canPromise(l.alive()) {
+		r.proposer.stepDown("no quorum answers")
 		return
 	}
 	if !l.tick() {
 		return
 	}
-	if r.beat == r.now { // with each heartbeat
+	if r.election.beat == r.now { // with each heartbeat
 		r.sendAny()
 	}
-	r.checkFetch()
+	r.learner.fetchTick()
 	r.recoverOpen()
 	r.resendOffers()
 }
@@ -263,37 +269,37 @@ func (r *fast) resendOffers() {
 	for i := range r.offers {
 		o := &r.offers[i]
 		e := r.log.get(o.slot)
-		if next := o.tight && o.slot == r.chosen+1; !next && r.now-o.at < uint64(r.c.RetransmitTicks) || e.ballot > o.ballot {
+		if next := o.tight && o.slot == r.learner.chosen+1; !next && r.now-o.at < uint64(r.c.RetransmitTicks) || e.ballot > o.ballot {
 			continue
 		}
 		// Every node has room for the next slot's value, so it is sent at once. After a timeout, the slot would have been recovered
 		// without it, and the same would happen in the next slot.
-		o.at, o.tight = r.now, o.tight && o.slot > r.chosen+1
-		missing := (r.configOf(o.slot).nodes &^ e.votersAt(o.ballot)).without(r.self)
-		r.resent += uint64(missing.size())
-		r.broadcastFrame(o.frame, 0, missing)
+		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
+		missing := (r.members.configOf(o.slot).nodes &^ e.votersAt(o.ballot)).without(r.self)
+		r.count.resent += uint64(missing.size())
+		r.sendFrameTo(o.frame, 0, missing)
 	}
-	if len(r.reads) > 0 && r.now-r.asked >= uint64(r.c.HeartbeatTicks) {
+	if len(r.reads.queue) > 0 && r.now-r.asked >= uint64(r.c.HeartbeatTicks) {
 		r.askVoted()
 	}
 }
 
 // read asks a quorum how far it has voted.
 func (r *fast) read(token uint64) Outcome {
-	r.output()
-	if r.taking == 0 && r.leading == nil {
+	r.qualify()
+	if r.taking == 0 && r.proposer.leading == nil {
 		return NotLeader
 	}
-	if !r.roundOpen {
-		r.roundOpen = true
+	if !r.reads.roundOpen {
+		r.reads.roundOpen = true
 		r.question++
 		r.askVoted()
 	}
 	q := pendingRead{token: token, round: r.question}
 	if plant.Is(plant.FastReadByAcks) {
-		q.slot = r.chosen
+		q.slot = r.learner.chosen
 	}
-	r.await(q, r.canPromise)
+	r.reads.await(q)
 	return Taken
 }
 
@@ -301,18 +307,17 @@ func (r *fast) read(token uint64) Outcome {
 // the leader still leads, but values are chosen without its knowing.
 func (r *fast) askVoted() {
 	r.asked = r.now
-	r.broadcast(&wire.Message{Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Round: r.question, Incarnations: r.stamp}, 0)
+	r.members.broadcast(&wire.Message{Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Round: r.question, Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp}, 0)
 }
 
 // fromCoordinator reports whether a Prepare for one slot comes from the coordinator that this replica has promised, or
 // from a later one.
 func (r *fast) fromCoordinator(m *wire.Message) bool {
 	base := fastOf(m.Ballot)
-	if r.refuses(base) {
-		r.reject(m, base, r.promised)
+	if !r.acceptor.admits(m, base) {
 		return false
 	}
-	if base > r.promised {
+	if base > r.acceptor.promised {
 		r.raise(base, "another node leads")
 	}
 	r.follow(m.From, base)
@@ -322,7 +327,7 @@ func (r *fast) fromCoordinator(m *wire.Message) bool {
 
 // skipTo drops our offers in slots that a snapshot holds. Whether their values are in it is unknown.
 func (r *fast) skipTo(s wire.Slot) {
-	for k := r.chosen + 1; k <= min(s, r.log.last()); k++ {
+	for k := r.learner.chosen + 1; k <= min(s, r.log.last()); k++ {
 		e := r.log.get(k)
 		r.dropVotes(e)
 		if e.own {
@@ -336,8 +341,8 @@ func (r *fast) skipTo(s wire.Slot) {
 	}
 	r.dropRecoveries(0, s)
 	r.uses(s)
-	if r.role == Preparing {
-		r.stepDown("a snapshot overtook its prepare")
+	if r.election.role == Preparing {
+		r.proposer.stepDown("a snapshot overtook its prepare")
 	}
 }
 
@@ -356,10 +361,10 @@ func (r *fast) listen(m *wire.Message) {
 
 // rejoin promises more than the fast ballot of now: this replica may have voted at it, and must not vote again.
 func (r *fast) rejoin(promised wire.Ballot) wire.Ballot {
-	if b := r.ownBallot(r.counter); b != 0 {
+	if b := r.ballots.next(); b != 0 {
 		promised = b
 	}
-	r.counter = max(r.counter, promised.Counter())
+	r.ballots.use(promised)
 	return promised
 }
 
@@ -385,7 +390,7 @@ func (r *fast) sensible(m *wire.Message) bool {
 }
 
 func (r *fast) status(st *Status) {
-	st.InFlight, st.Last, st.Fast, st.Taking = len(r.offers), r.lastVoted(), r.stats, r.taking != 0
+	st.InFlight, st.Last, st.Fast, st.Taking = len(r.offers), r.acceptor.lastVoted(), r.stats, r.taking != 0
 }
 
 // close releases the frames that fast rounds hold.
@@ -394,7 +399,7 @@ func (r *fast) close() {
 		o.frame.Release()
 	}
 	r.offers = nil
-	for s := r.chosen + 1; s <= r.log.last(); s++ {
+	for s := r.learner.chosen + 1; s <= r.log.last(); s++ {
 		r.dropVotes(r.log.get(s))
 	}
 }

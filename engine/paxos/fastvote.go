@@ -107,9 +107,9 @@ const (
 // notePrefix records the chosen prefix if it has grown by so many slots. A fast vote may be for a value that lost, so
 // votes alone would leave every slot since the snapshot open after a restart.
 func (r *fast) notePrefix(slots wire.Slot) {
-	if r.chosen >= r.noted+slots && r.promised != 0 {
-		r.noted = r.chosen
-		r.recordPromise(r.promised)
+	if r.learner.chosen >= r.noted+slots && r.acceptor.promised != 0 {
+		r.noted = r.learner.chosen
+		r.acceptor.renew()
 	}
 }
 
@@ -129,43 +129,43 @@ func (r *fast) voteFast(e *entry, s wire.Slot, b wire.Ballot, frame *wire.Buffer
 // as good as Any, which is how it learned of it.
 func (r *fast) onAccept(m *wire.Message, from int) {
 	base := fastOf(m.Ballot)
-	if r.refuses(base) {
+	if r.acceptor.refuses(base) {
 		if m.From == base.Node() {
-			r.reject(m, base, r.promised)
+			r.acceptor.reject(m, base, r.acceptor.promised)
 		} else {
-			r.stale++
+			r.count.stale++
 		}
 		return
 	}
-	if base > r.promised && !plant.Is(plant.AcceptKeepsPromise) {
+	if base > r.acceptor.promised && !plant.Is(plant.AcceptKeepsPromise) {
 		r.raise(base, "another node leads")
-		r.leader = 0
+		r.election.leader = 0
 	}
 	if m.From == base.Node() {
 		r.follow(m.From, base)
-		r.noteChosen(classicOf(base), m.Chosen)
+		r.learner.noteChosen(classicOf(base), m.Chosen)
 	}
-	if m.Slot <= r.trimmed {
+	if m.Slot <= r.learner.trimmed {
 		return // our votes there are forgotten: see basic.onAccept
 	}
 	r.uses(m.Slot)
 	e := r.log.ensure(m.Slot)
 	if e.chosen {
-		r.teach(m.From, m.Slot, e)
+		r.learner.teach(m.From, m.Slot, e)
 		return
 	}
-	if m.Ballot < r.promisedIn(e) {
-		r.stale++ // its slot is being recovered
+	if m.Ballot < r.acceptor.promisedIn(e) {
+		r.count.stale++ // its slot is being recovered
 		return
 	}
 	if m.Scope == wire.ScopeAny {
 		r.onOffer(m, from, e)
-	} else if r.vote(m) {
-		r.raiseSlot(e, m.Ballot)
-		r.acked(from, m.Ballot, m.Slot, 0)
-		r.checkQuorum(m.Slot, e, e.votes.nodes.size())
+	} else if r.acceptor.vote(m) {
+		r.acceptor.raiseSlot(e, m.Ballot)
+		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
+		r.learner.checkQuorum(m.Slot, e, e.votes.nodes.size())
 	}
-	r.learnAnnounced()
+	r.learner.advance()
 }
 
 // onOffer votes at a fast ballot, for the first value that comes and for no other (Fast Paxos, section 3.1, action 2b).
@@ -175,39 +175,39 @@ func (r *fast) onOffer(m *wire.Message, from int, e *entry) {
 	case e.frame != nil && e.ballot == m.Ballot && e.tag() != m.Value.Tag() && !plant.Is(plant.FastVotesTwice):
 		r.collided(m, e)
 	case e.frame != nil && e.ballot == m.Ballot && e.tag() == m.Value.Tag():
-	case r.full(m.Slot) && !e.fits(m.Frame):
-		r.refused++
+	case r.learner.full(m.Slot) && !e.fits(m.Frame):
+		r.count.refused++
 		return
 	default:
 		r.voteFast(e, m.Slot, m.Ballot, m.Frame, m.Chosen)
 	}
-	r.acked(from, m.Ballot, m.Slot, e.tag())
+	r.acceptor.acknowledge(from, m.Ballot, m.Slot, e.tag())
 	r.checkFastQuorum(m.Slot, e)
 }
 
 // onFastAccepted counts a peer's votes at a fast ballot.
 func (r *fast) onFastAccepted(m *wire.Message, from int) {
-	if !r.fresh(m, from) {
+	if !r.incarnations.fresh(m, from) {
 		return
 	}
 	r.peers[from].voted = max(r.peers[from].voted, m.Slot+wire.Slot(m.Count-1))
-	if r.leading != nil && m.Ballot == r.ballot {
-		r.leading.followers[from].seen = r.now
+	if r.proposer.leading != nil && m.Ballot == r.election.ballot {
+		r.proposer.leading.followers[from].seen = r.now
 	}
 	for i := range m.Count {
 		r.countedFast(m.Slot+wire.Slot(i), m.Ballot, m.Tag+uint64(i), from)
 	}
-	r.learnAnnounced()
+	r.learner.advance()
 }
 
 // onAccepted counts a peer's votes at a classic ballot.
 func (r *fast) onAccepted(m *wire.Message, from int) {
-	if !r.fresh(m, from) {
+	if !r.incarnations.fresh(m, from) {
 		return
 	}
 	r.peers[from].voted = max(r.peers[from].voted, m.Slot+wire.Slot(m.Count-1))
-	if r.leading != nil && m.Ballot == classicOf(r.ballot) {
-		r.leading.heardFrom(m, from)
+	if r.proposer.leading != nil && m.Ballot == classicOf(r.election.ballot) {
+		r.proposer.leading.heardFrom(m, from)
 	}
 	r.countVotes(m, from)
 }
@@ -219,13 +219,13 @@ func (r *fast) recorded(o ownRecord) {
 	case o.tag != 0:
 		r.countedFast(o.slot, o.ballot, o.tag, r.self)
 	default:
-		r.counted(o.slot, o.ballot, r.self)
+		r.learner.countVote(o.slot, o.ballot, r.self)
 	}
 }
 
 // countedFast counts a vote of node index i, perhaps our own, in slot s at fast ballot b. tag names the value.
 func (r *fast) countedFast(s wire.Slot, b wire.Ballot, tag uint64, i int) {
-	if s <= r.trimmed {
+	if s <= r.learner.trimmed {
 		return
 	}
 	r.uses(s)
@@ -241,11 +241,11 @@ func (r *fast) countedFast(s wire.Slot, b wire.Ballot, tag uint64, i int) {
 		e.sent = r.now
 	}
 	values := len(v.values)
-	if m := r.configOf(s); m.nodes.has(i) && v.add(tag, i) >= m.fast {
+	if m := r.members.configOf(s); m.nodes.has(i) && v.add(tag, i) >= m.fast {
 		v.won = tag
 		r.checkFastQuorum(s, e)
 	}
-	if r.leading == nil || b != r.ballot || e.chosen {
+	if r.proposer.leading == nil || b != r.election.ballot || e.chosen {
 		return
 	}
 	if values == 1 && len(v.values) == 2 {
@@ -270,14 +270,14 @@ func (r *fast) checkFastQuorum(s wire.Slot, e *entry) {
 		if f == nil {
 			return // it will come, or be asked for
 		}
-		r.learn(s, &wire.Vote{Slot: s, Ballot: v.ballot, Value: wire.TrustedValue(f)})
+		r.learner.learn(s, &wire.Vote{Slot: s, Ballot: v.ballot, Value: wire.TrustedValue(f)})
 		return
 	}
 	b, tag := v.ballot, v.won
-	r.nowChosen(s, e, 0)
+	r.learner.markChosen(s, e, 0)
 	if e.own {
 		r.stats.Fast++
-		r.tellChosen(r.audience(r.self, tag), b, s, tag)
+		r.tellChosen(r.acceptor.audience(r.self, tag), b, s, tag)
 	}
 }
 
@@ -285,7 +285,7 @@ func (r *fast) checkFastQuorum(s wire.Slot, e *entry) {
 func (r *fast) onFastChosen(m *wire.Message) {
 	for i := range m.Count {
 		s := m.Slot + wire.Slot(i)
-		if s <= r.trimmed {
+		if s <= r.learner.trimmed {
 			continue
 		}
 		r.uses(s)
@@ -298,14 +298,14 @@ func (r *fast) onFastChosen(m *wire.Message) {
 			r.checkFastQuorum(s, e)
 		}
 	}
-	r.learnAnnounced()
+	r.learner.advance()
 }
 
 func (r *fast) uncount(i int) {
-	if r.leading != nil {
-		r.leading.release() // what is still needed begins again
+	if r.proposer.leading != nil {
+		r.proposer.leading.release() // what is still needed begins again
 	}
-	for s := r.chosen + 1; s <= r.log.last(); s++ {
+	for s := r.learner.chosen + 1; s <= r.log.last(); s++ {
 		if e := r.log.get(s); e.fast != nil {
 			for k := range e.fast.values {
 				e.fast.values[k].nodes = e.fast.values[k].nodes.without(i)

@@ -10,7 +10,7 @@ import (
 // leader is the state that a replica has only while it leads. Stepping down drops it. newLeader makes one at the end of
 // phase 1; this file is phase 2, heartbeats, and the reasons to resign.
 type leader struct {
-	*Replica
+	*proposer
 
 	next      wire.Slot      // the next slot to propose in
 	pending   []*wire.Buffer // what phase 1 found from slot next on, where the configuration is not known yet; nil: chosen
@@ -41,6 +41,44 @@ type follower struct {
 	seeks   bool      // it has looked for a leader since its last answer
 }
 
+// finish ends phase 1. For each slot that the promises report, it learns the value if that is known to be chosen, and
+// else proposes the vote of the highest ballot again (P2c). Holes get no-ops. Then it opens the log with a slot of its
+// own, the barrier. put proposes a frame in the next slot; nil is for a slot that is known to be chosen.
+func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
+	ev := Event{Kind: EventLeading, Ballot: l.election.ballot}
+	for i := range found {
+		v := &found[i]
+		s := l.promises.from + wire.Slot(i)
+		switch {
+		case s <= l.learner.chosen:
+			put(s, nil)
+		case v.chosen:
+			l.learner.learn(s, &v.Vote)
+			put(s, nil)
+		case v.Ballot != 0 && !plant.Is(plant.BarrierOverVotes):
+			f := wire.NewAccept(len(v.Value.Bytes()))
+			f.Append(v.Value.Bytes())
+			put(s, f)
+			ev.Reproposed++
+		case plant.Is(plant.GapsSkipped):
+			put(s, nil)
+		default:
+			put(s, wire.NewNoopAccept())
+			ev.Holes++
+		}
+	}
+	l.promises.drop()
+	l.learner.advance()
+	for s := l.promises.from + wire.Slot(len(found)); s <= l.learner.chosen; s++ {
+		put(s, nil)
+	}
+	l.barrier = max(l.promises.from+wire.Slot(len(found)), l.learner.chosen+1)
+	put(l.barrier, wire.NewNoopAccept())
+	l.proposePending()
+	ev.Slot = l.barrier
+	l.event(ev)
+}
+
 // put proposes in slot s, the next one, what phase 1 found there; nil: the slot is known to be chosen. If the slot's
 // configuration is not known yet, the value waits in pending.
 func (l *leader) put(s wire.Slot, f *wire.Buffer) {
@@ -48,7 +86,7 @@ func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 		panic(fmt.Sprintf("BUG: paxos: slot %d is found after slot %d, %d wait", s, l.next, len(l.pending)))
 	}
 	switch {
-	case len(l.pending) > 0 || s > l.chosen+wire.Slot(l.c.Alpha):
+	case len(l.pending) > 0 || s > l.learner.chosen+wire.Slot(l.c.Alpha):
 		l.pending = append(l.pending, f)
 	case f == nil:
 		l.next++
@@ -58,9 +96,26 @@ func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	}
 }
 
+// proposePending proposes what phase 1 found in slots whose configuration was not known then.
+func (l *leader) proposePending() {
+	for len(l.pending) > 0 && l.next <= l.learner.chosen+wire.Slot(l.c.Alpha) {
+		f, s := l.pending[0], l.next
+		l.pending = l.pending[1:]
+		l.next++
+		if f == nil {
+			continue // it was known to be chosen
+		}
+		if e := l.log.get(s); e != nil && e.chosen {
+			f.Release()
+			continue
+		}
+		l.proposeIn(s, f)
+	}
+}
+
 // propose puts a batch into the next slot.
 func (l *leader) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
-	if l.inFlight() >= l.c.Window || len(l.pending) > 0 || l.change.waits || l.chosen-l.applied > wire.Slot(l.c.ApplyLagMax) || l.full(l.next) {
+	if l.inFlight() >= l.c.Window || len(l.pending) > 0 || l.change.waits || l.learner.applyLags() || l.learner.full(l.next) {
 		return 0, Busy
 	}
 	s := l.next
@@ -70,37 +125,62 @@ func (l *leader) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 }
 
 // inFlight is the number of slots proposed and not yet in the chosen prefix.
-func (l *leader) inFlight() int { return int(l.next - 1 - l.chosen) }
+func (l *leader) inFlight() int { return int(l.next - 1 - l.learner.chosen) }
+
+// readSlot is a slot whose state includes every write acknowledged so far. A new leader knows how far its predecessors
+// got once the barrier is chosen.
+func (l *leader) readSlot() wire.Slot {
+	s := max(l.learner.chosen, l.barrier)
+	if l.c.Learn != LearnOne {
+		s = max(s, l.next-1) // others may have learned what this replica has not
+	}
+	return s
+}
 
 // proposeIn runs phase 2 for one slot. The same bytes go to every peer and into our own log. Accept doesn't wait for
 // our disk; our own vote does (ownRecords).
 func (l *leader) proposeIn(s wire.Slot, f *wire.Buffer) {
-	wire.SealAccept(f, l.c.Cluster, l.c.Group, l.c.Self, l.ballot, s, l.chosen)
+	wire.SealAccept(f, l.c.Cluster, l.c.Group, l.c.Self, l.election.ballot, s, l.learner.chosen)
 	e := l.log.ensure(s)
-	if e.chosen || e.frame != nil && e.ballot >= l.ballot {
-		panic(fmt.Sprintf("BUG: paxos: proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, l.ballot, e.ballot, e.chosen))
+	if e.chosen || e.frame != nil && e.ballot >= l.election.ballot {
+		panic(fmt.Sprintf("BUG: paxos: proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, l.election.ballot, e.ballot, e.chosen))
 	}
-	l.log.put(e, f, l.ballot)
+	l.log.put(e, f, l.election.ballot)
 	e.sent = l.now
-	l.broadcastFrame(f, 0, l.asked(s)|l.replicas)
+	l.sendFrameTo(f, 0, l.asked(s)|l.members.replicas)
 	l.record(wire.Record{
-		Kind: wire.KindAccept, Group: l.c.Group, Ballot: l.ballot, Slot: s, Chosen: l.chosen, Frame: f.Retain(),
+		Kind: wire.KindAccept, Group: l.c.Group, Ballot: l.election.ballot, Slot: s, Chosen: l.learner.chosen, Frame: f.Retain(),
 	})
-	l.acked(l.self, l.ballot, s, 0)
+	l.acceptor.acknowledge(l.self, l.election.ballot, s, 0)
 }
 
 // resend repeats an Accept to the nodes that have not answered it for RetransmitTicks. A follower that misses chosen
 // slots asks for them itself (Fetch).
 func (l *leader) resend() {
-	for s := l.chosen + 1; s < l.next; s++ {
+	for s := l.learner.chosen + 1; s < l.next; s++ {
 		e := l.log.get(s)
 		if e.chosen || l.now-e.sent < uint64(l.c.RetransmitTicks) {
 			continue
 		}
 		e.sent = l.now
 		missing := (l.asked(s) &^ e.votes.nodes).without(l.self)
-		l.resent += uint64(missing.size())
-		l.broadcastFrame(e.frame, 0, missing)
+		l.count.resent += uint64(missing.size())
+		l.sendFrameTo(e.frame, 0, missing)
+	}
+}
+
+// resendFetched repeats our proposals in the slots of Fetch m that aren't chosen yet. The answer has sent bytes so far.
+func (l *leader) resendFetched(m *wire.Message, from, sent int) {
+	if !l.asks(from) {
+		return
+	}
+	b := l.ballots.classic(l.election.ballot)
+	for s := max(m.Slot, l.learner.chosen+1); s <= min(m.Until, l.log.last(), m.Slot+fetchSlots) && sent < 2*fetchBytes; s++ {
+		if e := l.log.get(s); e.frame != nil && e.ballot == b && !e.votes.nodes.has(from) {
+			sent += e.frame.Len()
+			l.count.resent++
+			l.sendFrame(m.From, e.frame.Retain(), 0)
+		}
 	}
 }
 
@@ -125,18 +205,18 @@ const aloneBeats = 4
 // tick sends heartbeats, and resigns when no quorum answers. A leader that is cut off must not let its clients wait for
 // ever, nor keep a returning node from electing one that is connected. tick reports whether this replica still leads.
 func (l *leader) tick() bool {
-	if !l.canChoose(l.alive()) {
+	if !l.members.canChoose(l.alive()) {
 		l.stepDown("no quorum answers")
 		return false
 	}
 	if l.crowdedOut() {
 		l.stepDown("its log is full, and those of others are not")
-		l.deadline += 4 * uint64(l.c.ElectionTicks) // they come first
+		l.election.letOthersLead()
 		return false
 	}
-	if l.now-l.beat >= uint64(l.c.HeartbeatTicks) {
+	if l.election.beatDue() {
 		l.sendHeartbeat()
-		if l.removed && l.inherited { // the members find a leader among themselves
+		if l.members.removed && l.inherited { // the members find a leader among themselves
 			l.stepDown("it is no member any more")
 			return false
 		}
@@ -158,32 +238,35 @@ func (l *leader) roomy() (set nodeSet) {
 // then, or the disk stalls under them, which checkDisk doesn't notice because there are no records to write. If the
 // others have no room either, a new leader could do no better.
 func (l *leader) crowdedOut() bool {
-	if l.hasRoom() {
+	if l.learner.hasRoom() {
 		l.crowded = 0
 		return false
 	}
 	if l.crowded == 0 {
 		l.crowded = l.now
 	}
-	return l.now-l.crowded >= uint64(l.c.StallTicks) && l.canChoose((l.alive() & l.roomy()).without(l.self))
+	return l.now-l.crowded >= uint64(l.c.StallTicks) && l.members.canChoose((l.alive() & l.roomy()).without(l.self))
 }
 
-// sendHeartbeat tells each peer its last vote that this replica knows of (heardVote), so each gets a frame of its own.
+// sendHeartbeat tells each peer its last vote that this replica knows of (checkVote), so each gets a frame of its own.
 func (l *leader) sendHeartbeat() {
-	l.beat = l.now
+	l.election.beat = l.now
 	for i, n := range l.nodes {
-		if l.fed().has(i) && i != l.self {
-			m := wire.Message{Kind: wire.KindHeartbeat, Ballot: l.ballot, Slot: l.peers[i].voted, Round: l.round, Incarnations: l.stamp}
+		if l.members.fed().has(i) && i != l.self {
+			m := wire.Message{Kind: wire.KindHeartbeat, Ballot: l.election.ballot, Slot: l.peers[i].voted, Round: l.round, Chain: l.audit.sums.last, Incarnations: l.incarnations.stamp}
+			if plant.Is(plant.AnnouncedBeyondPrefix) && l.inFlight() != 0 {
+				m.Chosen, m.Chain = l.next-1, 0
+			}
 			l.askLease(&m)
 			l.send(n, &m, 0)
 		}
 	}
-	l.introduce(l.fed())
+	l.members.introduce(l.members.fed(), ^l.alive())
 	l.tellHeld()
 }
 
 func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
-	if m.Ballot != l.ballot && !plant.Is(plant.AcksOfEarlierLead) {
+	if m.Ballot != l.election.ballot && !plant.Is(plant.AcksOfEarlierLead) {
 		return
 	}
 	p, f := &l.peers[from], &l.followers[from]
@@ -192,7 +275,7 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 	l.leaseGranted(m, from)
 	if m.Round > p.round && m.Round <= l.round {
 		p.round = m.Round
-		l.confirmReads(l.canChoose)
+		l.reads.confirm()
 	}
 }
 

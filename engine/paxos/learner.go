@@ -1,214 +1,54 @@
 package paxos
 
 import (
+	"fmt"
+
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// learner is what a replica knows to be chosen.
+// learner finds out which values are chosen (Paxos Made Simple, section 2.3), and delivers them in slot order. It
+// learns a slot in one of three ways:
+//
+//	countVote    a quorum has voted at one ballot
+//	noteChosen   a leader announces its chosen prefix, and we have voted at its ballot
+//	onLearn      another replica sends the chosen value (fetch.go)
 //
 // Invariant: trimmed <= applied <= chosen; log.base == trimmed+1.
 type learner struct {
+	*env
+	log      *slotLog
+	ballots  *ballots
+	members  *membership
+	election *election
+	audit    *audit
+	mode     learnerMode
+
 	chosen  wire.Slot // chosen prefix: every slot up to here is learned
 	applied wire.Slot // the state machine has executed every slot up to here
 	trimmed wire.Slot // slots up to here are only in a snapshot
 	told    announcement
 	fetch   fetchState
-
-	announced ackRun // in the current output: chosen slots that nodes which count no votes have yet to be told of
 }
 
-// fetchSlots is how many slots a follower asks for at a time, fetchBytes how much a replica sends in answer at most:
-// enough to keep a link busy for a round trip, little enough not to stand in the way of Accepts.
-const (
-	fetchSlots    = 128
-	fetchSlotsMin = 4
-	fetchBytes    = 4 << 20
-)
+// learnerMode is what the learner needs of the mode.
+type learnerMode interface {
+	// learned is called when slot s is chosen, perhaps twice. by is the ballot at which this replica has counted a
+	// quorum of votes; 0 if it was told.
+	learned(s wire.Slot, e *entry, by wire.Ballot)
 
-// fetchState is how a follower catches up with slots that it missed.
-type fetchState struct {
-	stuck wire.Slot // the slot after the chosen prefix when it was last looked at
-	since uint64    // tick at which stuck was first seen
-	until wire.Slot // last slot asked for; 0: nothing asked
-	sent  uint64    // tick of the last Fetch
-	size  int       // bytes of the last Learn frame, from which the next Fetch estimates how many slots to ask for
-
-	missed wire.Slot // the highest slot whose Accept from the leader found no room here
-	again  bool      // frames were dropped since the last Fetch, and there is room now
+	// source returns the node to fetch missing slots from, and up to which slot it has them; 0 if there is none.
+	source() (from wire.NodeID, upTo wire.Slot)
 }
 
-// Missed tells that frames with values for this replica were dropped, and that there is room again. They were proposals
-// of ballot b up to slot s, or, with s 0, chosen values only. The replica soon asks for what it still lacks. Otherwise
-// a follower whose vote completes the quorum would get one slot with each of the leader's repeats, for seconds after an
-// election with many open slots.
-func (r *Replica) Missed(b wire.Ballot, s wire.Slot) {
-	r.begin()
-	if r.fetch.again = true; b == r.classic(r.ballot) && s > r.chosen && s-r.chosen <= wire.SlotsAheadMax {
-		r.fetch.missed = max(r.fetch.missed, s)
-	}
-}
-
-// noteChosen notes that every slot up to s is chosen, as the leader of ballot b says.
-func (r *Replica) noteChosen(b wire.Ballot, s wire.Slot) {
-	r.told.note(b, s)
-	r.learnAnnounced()
-}
-
-// learnAnnounced extends the chosen prefix as far as it is known, and delivers the new slots.
-func (r *Replica) learnAnnounced() {
-	from := r.chosen
-	to := advance(&r.log, from, r.told)
-	for s := from + 1; s <= to; s++ {
-		r.mode.learned(s, r.log.get(s), 0) // perhaps only the watermark told of it
-		r.deliver(s)
-	}
-	if r.chosen >= r.fetch.until && r.fetch.until != 0 {
-		r.fetch.until = 0
-		if to > from {
-			r.sendFetch()
-		}
-	}
-}
-
-// deliver adds slot s, the next one, to the chosen prefix and to the output.
-func (r *Replica) deliver(s wire.Slot) {
-	e := r.log.get(s)
-	r.log.deliver(e)
-	r.chosen = s
-	r.extendChain(s, e)
-	if r.onlyVotes() { // nobody executes it here
-		r.applied = s
-		return
-	}
-	c, _ := r.ChosenAt(s)
-	c.Frame.Retain()
-	r.out.Chosen = append(r.out.Chosen, c)
-	if c.Value.IsMembers() || len(r.configs) > 1 {
-		r.delivered(s, c.Value)
-	}
-}
-
-// ChosenAt returns slot s of the chosen prefix. ok is false if it isn't chosen yet, or trimmed. The frame stays the
-// replica's: Retain it before the next call.
-func (r *Replica) ChosenAt(s wire.Slot) (c Chosen, ok bool) {
-	e := r.log.get(s)
-	if e == nil || s > r.chosen {
-		return c, false
-	}
-	return Chosen{Slot: s, Ballot: e.ballot, Own: e.own, Value: e.value(), Frame: e.frame}, true
-}
-
-// source returns the node to fetch missing chosen slots from, and up to which slot it has them. That is the leader;
-// where any node proposes, it may be anybody who is ahead.
-func (r *Replica) source() (from wire.NodeID, upTo wire.Slot) {
-	upTo = r.told.upTo
-	if r.hasRoom() { // else they would be refused again
-		upTo = max(upTo, r.fetch.missed)
-	}
-	switch {
-	case r.anyone && (r.leader == r.c.Self || r.leader == 0 || upTo <= r.chosen):
-		return r.whoIsAhead()
-	case r.leader == r.c.Self:
-		return 0, 0
-	}
-	return r.leader, r.worthLearning(upTo)
-}
-
-// checkFetch runs once a tick on a follower. It asks for a gap that nothing under way has filled for two ticks, and for
-// what found no room before.
-func (r *Replica) checkFetch() {
-	f := &r.fetch
-	if from, upTo := r.source(); from == 0 || upTo <= r.chosen {
-		f.until = 0
-		return
-	}
-	if f.stuck != r.chosen+1 {
-		f.stuck, f.since = r.chosen+1, r.now
-		return
-	}
-	patience := uint64(2)
-	if f.until != 0 && !f.again {
-		patience = uint64(r.c.RetransmitTicks)
-	}
-	if r.now-f.since >= patience && (f.until == 0 || r.now-f.sent >= patience) {
-		r.sendFetch()
-	}
-}
-
-// sendFetch asks the source for the next slots above the chosen prefix.
-func (r *Replica) sendFetch() {
-	from, upTo := r.source()
-	if from == 0 || upTo <= r.chosen {
-		return
-	}
-	n := fetchSlots
-	if r.fetch.size > 0 {
-		n = min(max(fetchBytes/r.fetch.size, fetchSlotsMin), fetchSlots)
-	}
-	r.fetch.until = min(upTo, r.chosen+wire.Slot(n))
-	r.fetch.sent, r.fetch.again = r.now, false
-	r.send(from, &wire.Message{Kind: wire.KindFetch, Slot: r.chosen + 1, Until: r.fetch.until}, 0)
-}
-
-// onFetch sends a replica the chosen values that it asks for. Any replica that has them may answer. A leader also
-// repeats its own proposals for the slots that aren't chosen yet; other nodes repeat theirs.
-func (r *Replica) onFetch(m *wire.Message, from int) {
-	if m.Slot == 0 {
-		return
-	}
-	if m.Slot <= r.trimmed {
-		if !r.goesWithoutSnapshot(m, from) {
-			r.event(Event{Kind: EventPeerBehind, Peer: m.From, Slot: m.Slot})
-		}
-		return
-	}
-	sent := 0
-	for s := m.Slot; s <= min(m.Until, r.chosen, m.Slot+fetchSlots) && sent < 2*fetchBytes; s++ {
-		e := r.log.get(s)
-		sent += e.frame.Len()
-		r.teach(m.From, s, e)
-	}
-	if r.leading == nil || !r.leading.asks(from) {
-		return
-	}
-	for s := max(m.Slot, r.chosen+1); s <= min(m.Until, r.log.last(), m.Slot+fetchSlots) && sent < 2*fetchBytes; s++ {
-		if e := r.log.get(s); e.frame != nil && e.ballot == r.classic(r.ballot) && !e.votes.nodes.has(from) {
-			sent += e.frame.Len()
-			r.resent++
-			r.sendFrame(m.From, e.frame.Retain(), 0)
-		}
-	}
-}
-
-// teach sends a replica the chosen value of slot s.
-func (r *Replica) teach(to wire.NodeID, s wire.Slot, e *entry) {
-	r.send(to, &wire.Message{Kind: wire.KindLearn, Ballot: e.ballot, Slot: s, Value: e.value()}, 0)
-}
-
-// learners is the nodes that acceptors tell of a vote which node index owner asked for.
-func (r *Replica) learners(owner int) nodeSet {
-	switch n := len(r.nodes); {
-	case r.c.Learn == LearnOne:
-		return nodeSet(0).with(owner)
-	case r.c.Learn == LearnAll:
-		return r.members
-	default:
-		set := nodeSet(0)
-		for i := range int(r.c.Learn) {
-			set = set.with((owner + i) % n)
-		}
-		return set
-	}
-}
-
-// counted counts a vote of node index i, perhaps our own, in slot s at ballot b.
-func (r *Replica) counted(s wire.Slot, b wire.Ballot, i int) {
-	e := r.log.get(s)
+// countVote counts a vote of node index i, perhaps our own, in slot s at ballot b.
+func (l *learner) countVote(s wire.Slot, b wire.Ballot, i int) {
+	e := l.log.get(s)
 	if e == nil {
-		if s <= r.trimmed {
+		if s <= l.trimmed {
 			return
 		}
-		e = r.log.ensure(s) // our own Accept for it is late, or lost
+		e = l.log.ensure(s) // our own Accept for it is late, or lost
 	}
 	if e.chosen {
 		return
@@ -216,50 +56,202 @@ func (r *Replica) counted(s wire.Slot, b wire.Ballot, i int) {
 	if b > e.votes.ballot {
 		e.votes.reset(b)
 	}
-	if r.configOf(s).nodes.has(i) {
-		r.checkQuorum(s, e, e.votes.add(b, i))
+	if l.members.configOf(s).nodes.has(i) {
+		l.checkQuorum(s, e, e.votes.add(b, i))
 	}
 }
 
 // checkQuorum marks slot s as chosen if a quorum has voted at one ballot and this replica has the value. votes is how
 // many have voted. Our own vote has the value if it is at the quorum's ballot or a higher one (P2b).
-func (r *Replica) checkQuorum(s wire.Slot, e *entry, votes int) {
-	if e.chosen || e.frame == nil || votes < r.configOf(s).accept || e.ballot < e.votes.ballot {
+func (l *learner) checkQuorum(s wire.Slot, e *entry, votes int) {
+	if e.chosen || e.frame == nil || votes < l.members.configOf(s).accept || e.ballot < e.votes.ballot {
 		return
 	}
 	by := e.votes.ballot
 	if e.told {
 		by = 0
 	}
-	r.nowChosen(s, e, by)
+	l.markChosen(s, e, by)
 }
 
-// nowChosen marks slot s, whose value is known, as chosen; by is as in mode.learned.
-func (r *Replica) nowChosen(s wire.Slot, e *entry, by wire.Ballot) {
+// markChosen marks slot s, whose value is known, as chosen; by is as in mode.learned.
+func (l *learner) markChosen(s wire.Slot, e *entry, by wire.Ballot) {
 	e.chosen = true
-	r.mode.learned(s, e, by)
+	l.mode.learned(s, e, by)
+}
+
+// uncount removes node i's votes from the tallies that still matter.
+func (l *learner) uncount(i int) {
+	for s := l.log.base; s <= l.log.last(); s++ {
+		if e := l.log.get(s); l.stillCounts(e) {
+			e.votes.nodes = e.votes.nodes.without(i)
+		}
+	}
+}
+
+// announcement is how far the log is chosen, according to the leader of the highest ballot heard of.
+type announcement struct {
+	ballot wire.Ballot
+	upTo   wire.Slot
+}
+
+// note adds that every slot up to s is chosen, according to ballot b's leader.
+func (a *announcement) note(b wire.Ballot, s wire.Slot) {
+	if b > a.ballot {
+		*a = announcement{b, s}
+	} else if b == a.ballot {
+		a.upTo = max(a.upTo, s)
+	}
+}
+
+// noteChosen notes that every slot up to s is chosen, as the leader of ballot b says.
+func (l *learner) noteChosen(b wire.Ballot, s wire.Slot) {
+	l.told.note(b, s)
+	l.advance()
 }
 
 // onLearn stores a chosen value. The record is like that of a vote: if this acceptor reports it to a later candidate it
 // reports the chosen value, whatever ballot it names.
-func (r *Replica) onLearn(m *wire.Message) {
-	r.fetch.size = m.Frame.Len()
-	if m.Slot <= r.chosen {
+func (l *learner) onLearn(m *wire.Message) {
+	l.fetch.size = m.Frame.Len()
+	if m.Slot <= l.chosen {
 		return
 	}
-	if r.full(m.Slot) && !r.log.get(m.Slot).fits(m.Frame) {
-		r.refused++
+	if l.full(m.Slot) && !l.log.get(m.Slot).fits(m.Frame) {
+		l.count.refused++
 		return
 	}
-	e := r.log.ensure(m.Slot)
+	e := l.log.ensure(m.Slot)
 	if e.chosen {
 		return
 	}
-	r.log.put(e, m.Frame.Retain(), m.Ballot)
-	r.nowChosen(m.Slot, e, 0)
-	r.record(wire.Record{
-		Kind: wire.KindLearn, Group: r.c.Group, Ballot: m.Ballot, Slot: m.Slot, Chosen: m.Chosen,
+	l.log.put(e, m.Frame.Retain(), m.Ballot)
+	l.markChosen(m.Slot, e, 0)
+	l.record(wire.Record{
+		Kind: wire.KindLearn, Group: l.c.Group, Ballot: m.Ballot, Slot: m.Slot, Chosen: m.Chosen,
 		Frame: m.Frame.Retain(),
 	})
-	r.learnAnnounced()
+	l.advance()
+}
+
+// learn stores a value that phase 1 showed to be chosen.
+func (l *learner) learn(s wire.Slot, v *wire.Vote) {
+	e := l.log.ensure(s)
+	if e.chosen {
+		return
+	}
+	m := wire.Message{Kind: wire.KindLearn, Group: l.c.Group, From: l.c.Self, Ballot: v.Ballot, Slot: s, Chosen: l.chosen, Value: v.Value}
+	f := m.Encode(l.c.Cluster)
+	l.log.put(e, f, v.Ballot)
+	l.markChosen(s, e, 0)
+	l.record(wire.Record{Kind: wire.KindLearn, Group: l.c.Group, Ballot: v.Ballot, Slot: s, Chosen: l.chosen, Frame: f.Retain()})
+}
+
+// advance extends the chosen prefix as far as it is known, and delivers the new slots.
+func (l *learner) advance() {
+	from := l.chosen
+	to := extendPrefix(l.log, from, l.told)
+	for s := from + 1; s <= to; s++ {
+		l.mode.learned(s, l.log.get(s), 0) // perhaps only the watermark told of it
+		l.deliver(s)
+	}
+	if l.chosen >= l.fetch.until && l.fetch.until != 0 {
+		l.fetch.until = 0
+		if to > from {
+			l.sendFetch()
+		}
+	}
+}
+
+// extendPrefix returns the new end of the chosen prefix. It marks as chosen the slots above prefix that were learned as
+// such, or in which this replica voted at the ballot whose leader announced that they are chosen.
+//
+// Why the ballots must match: a vote at a lower ballot may be for a value that lost. But in a slot that it knows to be
+// chosen, a leader proposes the chosen value (P2c), and a vote at its ballot is for what it proposed.
+func extendPrefix(l *slotLog, prefix wire.Slot, a announcement) wire.Slot {
+	for {
+		e := l.get(prefix + 1)
+		if e == nil || e.frame == nil {
+			return prefix
+		}
+		if !e.chosen && (e.ballot != a.ballot && !plant.Is(plant.LearnsOtherBallots) || prefix+1 > a.upTo) {
+			return prefix
+		}
+		e.chosen = true
+		prefix++
+	}
+}
+
+// deliver adds slot s, the next one, to the chosen prefix and to the output.
+func (l *learner) deliver(s wire.Slot) {
+	e := l.log.get(s)
+	l.log.deliver(e)
+	l.chosen = s
+	l.audit.extendChain(s, e)
+	if l.onlyVotes() { // nobody executes it here
+		l.applied = s
+		return
+	}
+	c, _ := l.at(s)
+	c.Frame.Retain()
+	l.out.Chosen = append(l.out.Chosen, c)
+	if c.Value.IsMembers() || l.members.upcoming() {
+		l.members.learn(s, c.Value)
+	}
+}
+
+// at returns slot s of the chosen prefix, if the log holds it.
+func (l *learner) at(s wire.Slot) (c Chosen, ok bool) {
+	e := l.log.get(s)
+	if e == nil || s > l.chosen {
+		return c, false
+	}
+	return Chosen{Slot: s, Ballot: e.ballot, Own: e.own, Value: e.value(), Frame: e.frame}, true
+}
+
+// markApplied notes that the state machine has executed every slot up to s.
+func (l *learner) markApplied(s wire.Slot) {
+	if s > l.chosen {
+		panic(fmt.Sprintf("BUG: paxos: slot %d applied, chosen prefix is %d", s, l.chosen))
+	}
+	l.applied = max(l.applied, s)
+}
+
+// applyLags reports whether the state machine is too far behind for more proposals.
+func (l *learner) applyLags() bool { return l.chosen-l.applied > wire.Slot(l.c.ApplyLagMax) }
+
+// trim drops the slots up to s from the log.
+func (l *learner) trim(s wire.Slot) {
+	if s > l.applied {
+		panic(fmt.Sprintf("BUG: paxos: trim of slot %d, applied is %d", s, l.applied))
+	}
+	if s > l.trimmed {
+		l.trimmed = s
+		l.log.dropTo(s)
+	}
+}
+
+// skipTo moves the chosen prefix up to slot s without delivering the slots between.
+func (l *learner) skipTo(s wire.Slot) {
+	l.chosen, l.applied = s, s
+	l.audit.breakChain()
+	l.fetch.reset()
+}
+
+// hasRoom reports whether the log in memory can grow: its chosen slots, which no snapshot has replaced yet, are within
+// their bound.
+func (l *learner) hasRoom() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
+
+// full reports whether the log in memory has no room for a value in slot s. There are two bounds: on chosen slots that
+// no snapshot has replaced yet, and on what lies above the chosen prefix. The second doesn't apply to the next slot and
+// to answers to a Fetch, because these make the prefix grow. What is refused is sent again (resend, Fetch).
+func (l *learner) full(s wire.Slot) bool {
+	if l.onlyVotes() { // one bound for everything: it doesn't matter to it what is chosen
+		return l.log.bytes > l.c.LogBytesMax
+	}
+	ahead := l.c.AheadBytesMax
+	if s <= l.fetch.until {
+		ahead += 2 * fetchBytes // an answer; the leader may repeat more
+	}
+	return !l.hasRoom() || s > l.chosen+1 && l.log.ahead() > ahead
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// leaseState is what a replica has granted to a leader. The leader's lease: while it lasts no other node can have chosen anything, so the
-// leader answers reads from what it has applied, without a round (Paxos Made Live, section 5.2, master leases).
+// grantor grants leases to leaders, and remembers the last grant. While a lease lasts, no other node can have anything
+// chosen. So the leader answers reads from its own state, without a round (Paxos Made Live, section 5.2, master leases).
 //
 //	leader of ballot b                                  follower
 //	Heartbeat(b, stamp = own clock, span)           ->  promises nobody but the leader until own clock + span
@@ -43,43 +43,80 @@ import (
 //
 // The core knows the time of the last call of Clock only. A process may stand still for any time after it (F9), so whoever answers a
 // read looks at the clock himself, after he has read the state: see Lease.
-type leaseState struct {
-	now     int64
+type grantor struct {
+	span    int64 // Config.Lease
+	now     int64 // of the last call of Clock
 	grant   lease.Grant
 	unknown bool // restarted, and the time is not known yet
 }
 
-func (r *Replica) startLeases() {
-	r.lease.unknown = r.c.Lease > 0 && !r.c.Fresh && !plant.Is(plant.GrantForgotten)
+func newGrantor(c *Config) grantor {
+	return grantor{span: c.Lease, unknown: c.Lease > 0 && !c.Fresh && !plant.Is(plant.GrantForgotten)}
 }
 
 // Clock tells the time, in nanoseconds of a monotonic clock of any origin, not negative. Call it before stepping what
 // came in. A time that is too early only makes our lease shorter and our grants longer. Without leases Clock does
 // nothing.
-func (r *Replica) Clock(now int64) {
-	l := &r.lease
-	l.now = max(l.now, now)
-	if l.unknown {
-		l.unknown = false
-		l.grant.Wait(l.now + r.c.Lease)
+func (r *Replica) Clock(now int64) { r.lease.setClock(now) }
+
+func (g *grantor) setClock(now int64) {
+	g.now = max(g.now, now)
+	if g.unknown {
+		g.unknown = false
+		g.grant.Wait(g.now + g.span)
 	}
 }
 
-// leasedFrom reports whether a grant forbids to promise node n anything.
-func (r *Replica) leasedFrom(n wire.NodeID) bool {
-	if plant.Is(plant.GrantOutwaited) && r.now-r.heard >= r.patience() {
-		return false
+// give grants the lease that heartbeat m asks for, and adds it to the answer.
+func (g *grantor) give(m, ack *wire.Message) {
+	span := min(int64(m.Span), g.span)
+	if span <= 0 || g.unknown {
+		return
 	}
-	return r.c.Lease > 0 && (r.lease.unknown || r.lease.grant.Blocks(r.lease.now, n))
+	g.grant.Give(m.From, m.Ballot, g.now+span)
+	ack.Stamp, ack.Span = m.Stamp, uint64(span)
+}
+
+// blocks reports whether a grant, perhaps a forgotten one, forbids a promise to node n.
+func (g *grantor) blocks(n wire.NodeID) bool {
+	return g.span > 0 && (g.unknown || g.grant.Blocks(g.now, n))
+}
+
+// release ends the grant to node n, which no longer leads at ballot b.
+func (g *grantor) release(n wire.NodeID, b wire.Ballot) { g.grant.Release(n, b) }
+
+// askLease adds to a heartbeat the lease that it asks for.
+func (l *leader) askLease(m *wire.Message) {
+	if l.c.Lease > 0 {
+		m.Stamp, m.Span = uint64(l.lease.now), uint64(l.c.Lease)
+	}
+}
+
+// leaseGranted counts a grant. It ignores a stamp that was never given, and a span that was never asked for.
+func (l *leader) leaseGranted(m *wire.Message, from int) {
+	stamp, span := int64(m.Stamp), int64(m.Span)
+	if span <= 0 || span > l.c.Lease || stamp > l.lease.now {
+		return
+	}
+	drift := l.c.LeaseDrift
+	if plant.Is(plant.LeaseWithoutDrift) {
+		drift = 0
+	}
+	if plant.Is(plant.LeaseFromReceipt) {
+		stamp = l.lease.now
+	}
+	l.tellEnd = true
+	f := &l.followers[from]
+	f.leased = max(f.leased, lease.End(stamp, span, drift))
 }
 
 // leaseUntil is until when this leader holds the lease. In every configuration that is or may come into force, so many
 // nodes have granted it that each quorum of promises contains one of them.
 func (l *leader) leaseUntil() int64 {
-	return min(l.leasedIn(l.configs), l.leasedIn(l.proposed))
+	return min(l.leasedIn(l.members.configs), l.leasedIn(l.members.proposed))
 }
 
-func (l *leader) leasedIn(configs []members) int64 {
+func (l *leader) leasedIn(configs []configuration) int64 {
 	until := int64(math.MaxInt64)
 	for c := range configs {
 		m := &configs[c]
@@ -106,43 +143,8 @@ func (l *leader) leasedIn(configs []members) int64 {
 // endLease gives the lease up. If others have granted any, they are told, and need not wait for its end.
 func (l *leader) endLease() {
 	if l.tellEnd {
-		l.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: l.ballot}, 0)
+		l.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: l.election.ballot}, 0)
 	}
-}
-
-// askLease adds to a heartbeat the lease that it asks for.
-func (l *leader) askLease(m *wire.Message) {
-	if l.c.Lease > 0 {
-		m.Stamp, m.Span = uint64(l.lease.now), uint64(l.c.Lease)
-	}
-}
-
-// grantLease adds to the answer to heartbeat m the lease that this replica grants.
-func (r *Replica) grantLease(m, ack *wire.Message) {
-	span := min(int64(m.Span), r.c.Lease)
-	if span <= 0 || r.lease.unknown {
-		return
-	}
-	r.lease.grant.Give(m.From, m.Ballot, r.lease.now+span)
-	ack.Stamp, ack.Span = m.Stamp, uint64(span)
-}
-
-// leaseGranted counts a grant. It ignores a stamp that was never given, and a span that was never asked for.
-func (l *leader) leaseGranted(m *wire.Message, from int) {
-	stamp, span := int64(m.Stamp), int64(m.Span)
-	if span <= 0 || span > l.c.Lease || stamp > l.lease.now {
-		return
-	}
-	drift := l.c.LeaseDrift
-	if plant.Is(plant.LeaseWithoutDrift) {
-		drift = 0
-	}
-	if plant.Is(plant.LeaseFromReceipt) {
-		stamp = l.lease.now
-	}
-	l.tellEnd = true
-	f := &l.followers[from]
-	f.leased = max(f.leased, lease.End(stamp, span, drift))
 }
 
 // Lease is the leader's lease, for callers that look at the clock themselves.
@@ -159,50 +161,17 @@ type Lease struct {
 // it has come to From. Then take Until, of the same Ballot, and after that the time. If that is before Until, no other
 // leader has had anything chosen between the first step and the last. So the state held everything that anybody can
 // have known to be chosen at the first step.
-func (r *Replica) Lease() (l Lease) {
-	lead := r.leading
-	if r.c.Lease == 0 || lead == nil || r.anyone {
-		return l
-	}
-	l = Lease{r.ballot, lead.leaseUntil(), max(r.chosen, lead.barrier)}
-	if r.c.Learn != LearnOne {
-		l.From = max(l.From, lead.next-1) // others may have learned what this replica has not
-	}
-	if plant.Is(plant.LeaseBeforeBarrier) {
-		l.From = r.chosen
-		return l
-	}
-	if r.chosen < lead.barrier {
+func (r *Replica) Lease() Lease { return r.mode.heldLease() }
+
+func (r multi) heldLease() Lease {
+	l := r.proposer.leading
+	switch {
+	case r.c.Lease == 0 || l == nil:
+		return Lease{}
+	case plant.Is(plant.LeaseBeforeBarrier):
+		return Lease{r.election.ballot, l.leaseUntil(), r.learner.chosen}
+	case r.learner.chosen < l.barrier:
 		return Lease{}
 	}
-	return l
-}
-
-// Resign ends this replica's leadership because it is about to stop. It releases the lease, and the others need not
-// wait for its silence.
-func (r *Replica) Resign(why string) {
-	r.begin()
-	if r.leading != nil {
-		r.stepDown(why)
-	}
-}
-
-// handOver ends this replica's leadership so that another node leads.
-func (r *Replica) handOver(why string) {
-	b := r.ballot
-	r.stepDown(why)
-	r.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
-	r.deadline += 4 * uint64(r.c.ElectionTicks) // they come first
-}
-
-// onResign is told by a leader that it leads no more at a ballot.
-func (r *Replica) onResign(m *wire.Message) {
-	r.lease.grant.Release(m.From, m.Ballot)
-	if m.Ballot == r.ballot && r.leader == m.From {
-		late := r.now-r.heard >= farewellTicks // after its last heartbeat: it has told its successor first
-		r.leaderGone(m.From)
-		if f := r.favourite(); late || f != 0 && f != m.From && f != r.c.Self {
-			r.deadline += 4 * uint64(r.c.HeartbeatTicks) // it leaves in favour of that one
-		}
-	}
+	return Lease{r.election.ballot, l.leaseUntil(), l.readSlot()}
 }

@@ -38,13 +38,13 @@ func TestGrantOfTheFuture(t *testing.T) {
 	tr := &trace{c: c, quiet: true}
 	tr.elect(t, c.node(1))
 	r := c.node(1).r
-	until := r.leading.leaseUntil()
+	until := r.proposer.leading.leaseUntil()
 	if until == 0 {
 		t.Fatal("there is no lease")
 	}
-	grant := wire.Message{Kind: wire.KindHeartbeatAck, Group: 1, From: 2, Ballot: r.ballot, Stamp: uint64(r.lease.now) + 1, Span: 1000}
-	if r.Step(&grant); r.leading.leaseUntil() != until {
-		t.Errorf("the lease lasts until %d, and not %d", r.leading.leaseUntil(), until)
+	grant := wire.Message{Kind: wire.KindHeartbeatAck, Group: 1, From: 2, Ballot: r.election.ballot, Stamp: uint64(r.lease.now) + 1, Span: 1000}
+	if r.Step(&grant); r.proposer.leading.leaseUntil() != until {
+		t.Errorf("the lease lasts until %d, and not %d", r.proposer.leading.leaseUntil(), until)
 	}
 	c.collect(c.node(1))
 }

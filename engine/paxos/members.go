@@ -2,7 +2,6 @@ package paxos
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -58,30 +57,47 @@ func (h Memberships) After(s wire.Slot, value wire.Batch, alpha int) Memberships
 	return h
 }
 
-// membership is the nodes that a replica deals with, and which of them decide which slots. Sets of nodes go by the
-// index in nodes.
+// membership knows which nodes decide which slots, and where they are reached. It keeps env.nodes.
 type membership struct {
-	self     int           // index of this replica's node
-	nodes    []wire.NodeID // contacts: members, former members, and perhaps future ones
-	addrs    []place       // by the same index
-	configs  []members     // the configuration of the next slot above the chosen prefix, and the chosen ones after it
-	proposed []members     // changes that this leader or candidate proposes; not chosen yet
-	members  nodeSet       // all that vote in any of these configurations
-	replicas nodeSet       // the read replicas of any of them
-	joining  nodeSet       // a node that this leader is to make a member
-	met      bool          // there are contacts that Config didn't name
-	others   bool          // another node has told of members that are not the founders
-	removed  bool          // this replica was a member and isn't any more
+	*env
+	host membershipHost
+
+	addrs    []place         // by node index
+	configs  []configuration // that of the next slot above the chosen prefix, and the chosen ones after it
+	proposed []configuration // changes that this leader or candidate proposes; not chosen yet
+	voters   nodeSet         // all that vote in any of these configurations
+	replicas nodeSet         // the read replicas of any of them
+	joining  nodeSet         // a node that this leader is about to make a member
+	fixed    bool            // the mode has no way to change the members
+	met      bool            // there are contacts that Config didn't name
+	others   bool            // another node has reported members that are not the founders
+	removed  bool            // this replica was a member and isn't any more
 }
 
-// index returns the index of node n, or -1.
-func (m *membership) index(n wire.NodeID) int { return slices.Index(m.nodes, n) }
+// membershipHost passes changes on to the roles, which keep state by node index.
+type membershipHost interface {
+	contactAdded(i int)   // index i, perhaps a new one, now stands for nodes[i]
+	contactDropped(i int) // index i is about to be given to another node
+	membersInForce()      // another configuration decides the next slot
+}
+
+// start sets up the known configurations: those of a snapshot, or the founding one if h is nil.
+func (ms *membership) start(h Memberships) {
+	ms.addrs = make([]place, len(ms.nodes))
+	for i, addr := range ms.c.Addrs {
+		ms.addrs[i].addr = addr
+	}
+	if h == nil || plant.Is(plant.MembersNotInSnapshot) {
+		h = ms.c.Founding()
+	}
+	ms.set(h)
+}
 
 // onlyReads reports whether node i is a read replica, and no change under way gives it a vote.
-func (m *membership) onlyReads(i int) bool { return (m.replicas &^ m.members).has(i) }
+func (ms *membership) onlyReads(i int) bool { return (ms.replicas &^ ms.voters).has(i) }
 
-// members is a configuration with what the replica counts with.
-type members struct {
+// configuration is one set of members, with the sizes of its quorums.
+type configuration struct {
 	wire.Membership
 	nodes           nodeSet // who votes
 	replicas        nodeSet // read replicas: nobody counts them
@@ -90,16 +106,16 @@ type members struct {
 }
 
 // prepared reports whether a set of nodes holds a quorum of promises.
-func (m *members) prepared(set nodeSet) bool { return (set & m.nodes).size() >= m.prepare }
+func (m *configuration) prepared(set nodeSet) bool { return (set & m.nodes).size() >= m.prepare }
 
 // chooses reports whether a set of nodes holds a quorum of votes.
-func (m *members) chooses(set nodeSet) bool { return (set & m.nodes).size() >= m.accept }
+func (m *configuration) chooses(set nodeSet) bool { return (set & m.nodes).size() >= m.accept }
 
 // configure makes a configuration ready to count with. Its nodes become contacts.
-func (r *Replica) configure(m wire.Membership) members {
-	c := members{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1} // of nobody: never enough
+func (ms *membership) configure(m wire.Membership) configuration {
+	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1} // of nobody: never enough
 	if n := len(m.Members); n > 0 {
-		q := r.c.Quorums.of(n)
+		q := ms.c.Quorums.of(n)
 		if plant.Is(plant.QuorumsApart) {
 			q.Prepare = max(1, n-q.Accept)
 		}
@@ -109,10 +125,10 @@ func (r *Replica) configure(m wire.Membership) members {
 		c.prepare, c.accept, c.fast = q.Prepare, q.Accept, q.Fast
 	}
 	for _, n := range m.Members {
-		c.nodes = c.nodes.with(r.contact(n, false))
+		c.nodes = c.nodes.with(ms.contact(n, false))
 	}
 	for _, n := range m.ReadReplicas {
-		if i := r.contact(n, false); plant.Is(plant.ReadReplicaVotes) {
+		if i := ms.contact(n, false); plant.Is(plant.ReadReplicaVotes) {
 			c.nodes = c.nodes.with(i)
 		} else {
 			c.replicas = c.replicas.with(i)
@@ -121,78 +137,56 @@ func (r *Replica) configure(m wire.Membership) members {
 	return c
 }
 
-// found sets up the contacts and the known configurations: those of a snapshot, or the founding one.
-func (r *Replica) found(h Memberships) {
-	r.nodes = append([]wire.NodeID(nil), r.c.Nodes...)
-	r.addrs = make([]place, len(r.nodes))
-	for i := range r.c.Addrs {
-		r.addrs[i].addr = r.c.Addrs[i]
-	}
-	r.peers, r.incarnations = make([]peer, len(r.nodes)), make([]uint64, len(r.nodes))
-	r.self = r.index(r.c.Self)
-	if h == nil || plant.Is(plant.MembersNotInSnapshot) {
-		h = r.c.Founding()
-	}
-	r.setMemberships(h)
-}
-
-// setMemberships replaces the known configurations.
-func (r *Replica) setMemberships(h Memberships) {
-	r.configs = r.configs[:0]
+// set replaces the known configurations.
+func (ms *membership) set(h Memberships) {
+	ms.configs = ms.configs[:0]
 	for _, m := range h {
-		r.configs = append(r.configs, r.configure(m))
-		r.locate(&m)
+		ms.configs = append(ms.configs, ms.configure(m))
+		ms.locate(&m)
 	}
-	r.unite()
+	ms.unite()
 }
 
 // Contacts is how many nodes this replica may hear from, itself included.
 func (r *Replica) Contacts() int { return len(r.nodes) }
 
 // Memberships is what the chosen prefix says of who decides the slots behind it.
-func (r *Replica) Memberships() Memberships {
-	h := make(Memberships, len(r.configs))
+func (r *Replica) Memberships() Memberships { return r.members.chosen() }
+
+// chosen returns a copy of the chosen configurations.
+func (ms *membership) chosen() Memberships {
+	h := make(Memberships, len(ms.configs))
 	for i := range h {
-		h[i] = r.configs[i].Membership
+		h[i] = ms.configs[i].Membership
 	}
 	return h
 }
 
+// current is the configuration that decides the next slot above the chosen prefix.
+func (ms *membership) current() *configuration { return &ms.configs[0] }
+
+// upcoming reports whether a configuration is chosen and not yet in force.
+func (ms *membership) upcoming() bool { return len(ms.configs) > 1 }
+
+// stable reports whether no other configuration is upcoming or proposed.
+func (ms *membership) stable() bool { return !ms.upcoming() && len(ms.proposed) == 0 }
+
 // newest is the configuration that was chosen last.
-func (m *membership) newest() *members { return &m.configs[len(m.configs)-1] }
+func (ms *membership) newest() *configuration { return &ms.configs[len(ms.configs)-1] }
 
 // configOf is the configuration that decides slot s, which is above the chosen prefix, by Config.Alpha at most.
-func (m *membership) configOf(s wire.Slot) *members {
-	i := len(m.configs) - 1
-	for i > 0 && m.configs[i].From > s && !plant.Is(plant.TodaysQuorum) {
+func (ms *membership) configOf(s wire.Slot) *configuration {
+	i := len(ms.configs) - 1
+	for i > 0 && ms.configs[i].From > s && !plant.Is(plant.TodaysQuorum) {
 		i--
 	}
-	return &m.configs[i]
-}
-
-// grant counts that node i grants ballot b, and reports whether that makes a quorum in every configuration.
-func (r *Replica) grant(b wire.Ballot, i int) bool {
-	if b != r.grants.ballot {
-		return false
-	}
-	twice := r.grants.add(b, i) - r.grants.nodes.size() // a planted fault
-	return r.granting(r.configs, twice) && r.granting(r.proposed, twice)
-}
-
-// granting reports whether the grants are a quorum in each of these configurations.
-func (r *Replica) granting(configs []members, twice int) bool {
-	for i := range configs {
-		if c := &configs[i]; (r.grants.nodes&c.nodes).size()+twice < c.prepare {
-			return false
-		}
-	}
-	return true
+	return &ms.configs[i]
 }
 
 // canPromise reports whether a set of nodes holds a quorum of promises in every configuration.
-func (m *membership) canPromise(set nodeSet) bool {
-	for c := range m.configs {
-		if !m.configs[c].prepared(set) {
+func (ms *membership) canPromise(set nodeSet) bool {
+	for c := range ms.configs {
+		if !ms.configs[c].prepared(set) {
 			return false
 		}
 	}
@@ -200,14 +194,14 @@ func (m *membership) canPromise(set nodeSet) bool {
 }
 
 // canChoose reports whether a set of nodes holds a quorum of votes in every configuration.
-func (m *membership) canChoose(set nodeSet) bool {
-	for i := range m.configs {
-		if !m.configs[i].chooses(set) {
+func (ms *membership) canChoose(set nodeSet) bool {
+	for i := range ms.configs {
+		if !ms.configs[i].chooses(set) {
 			return false
 		}
 	}
-	for i := range m.proposed {
-		if !m.proposed[i].chooses(set) {
+	for i := range ms.proposed {
+		if !ms.proposed[i].chooses(set) {
 			return false
 		}
 	}
@@ -215,21 +209,42 @@ func (m *membership) canChoose(set nodeSet) bool {
 }
 
 // unite works out which nodes belong to any configuration.
-func (m *membership) unite() {
-	m.members, m.replicas = 0, 0
-	for _, configs := range [...][]members{m.configs, m.proposed} {
+func (ms *membership) unite() {
+	ms.voters, ms.replicas = 0, 0
+	for _, configs := range [...][]configuration{ms.configs, ms.proposed} {
 		for i := range configs {
-			m.members |= configs[i].nodes
-			m.replicas |= configs[i].replicas
+			ms.voters |= configs[i].nodes
+			ms.replicas |= configs[i].replicas
 		}
 	}
 }
 
 // fed is the nodes that a leader keeps up to date.
-func (m *membership) fed() nodeSet { return m.members | m.replicas | m.joining }
+func (ms *membership) fed() nodeSet { return ms.voters | ms.replicas | ms.joining }
+
+// broadcast adds a message to every peer. It is encoded once.
+func (ms *membership) broadcast(m *wire.Message, gate wire.LSN) {
+	ms.sendTo(ms.voters.without(ms.self), m, gate)
+}
+
+// learners is the nodes that acceptors tell of a vote which node index owner asked for.
+func (ms *membership) learners(owner int) nodeSet {
+	switch n := len(ms.nodes); {
+	case ms.c.Learn == LearnOne:
+		return nodeSet(0).with(owner)
+	case ms.c.Learn == LearnAll:
+		return ms.voters
+	default:
+		set := nodeSet(0)
+		for i := range int(ms.c.Learn) {
+			set = set.with((owner + i) % n)
+		}
+		return set
+	}
+}
 
 // changed reports whether the members are, or may be, others than the founders.
-func (r *Replica) changed() bool { return r.others || !r.c.Founded(&r.newest().Membership) }
+func (ms *membership) changed() bool { return ms.others || !ms.c.Founded(&ms.newest().Membership) }
 
 // Founded reports whether a configuration has exactly the founding members, and every one before it had them too. That
 // is so if every other id that was ever used is that of a read replica now, because nobody who stays loses its vote or
@@ -239,20 +254,22 @@ func (c Config) Founded(m *wire.Membership) bool {
 }
 
 // Afresh says, for an operator, how a member whose data is of no use comes back. Where the members are not the founders nobody is healed.
-func (r *Replica) Afresh() string {
-	if r.changed() {
+func (r *Replica) Afresh() string { return r.members.afresh() }
+
+func (ms *membership) afresh() string {
+	if ms.changed() {
 		return "while a majority of the members works, remove it and add a new one (Group.ChangeMembers, 'paxbench members')"
 	}
 	return "move its data directory away and start it once with Rejoin (serve --rejoin)"
 }
 
 // Changed reports whether the membership is, or may be, another one than that of the founding.
-func (r *Replica) Changed() bool { return r.changed() }
+func (r *Replica) Changed() bool { return r.members.changed() }
 
 // mayLead reports whether this replica may become the leader. It has to belong to the newest configuration, and to know
 // the configuration of the next slot.
-func (r *Replica) mayLead() bool {
-	return !r.removed && !r.onlyVotes() && r.newest().nodes.has(r.self) && len(r.configs[0].Members) > 0
+func (ms *membership) mayLead() bool {
+	return !ms.removed && !ms.onlyVotes() && ms.newest().nodes.has(ms.self) && len(ms.configs[0].Members) > 0
 }
 
 // place is where a node is reached.
@@ -263,14 +280,14 @@ type place struct {
 }
 
 // contact returns the index of a node, by which sets of nodes know it. A new node gets one.
-func (r *Replica) contact(n wire.Member, trial bool) int {
-	i := r.index(n.Node)
+func (ms *membership) contact(n wire.Member, trial bool) int {
+	i := ms.index(n.Node)
 	if i < 0 {
-		i = r.free()
-		r.nodes[i], r.addrs[i] = n.Node, place{addr: n.Addr, trial: trial}
-		r.incarnations[i] = r.remembered[n.Node]
-		r.met = true
-		r.event(Event{Kind: EventContact, Peer: n.Node, Addr: n.Addr, Trial: trial})
+		i = ms.free()
+		ms.nodes[i], ms.addrs[i] = n.Node, place{addr: n.Addr, trial: trial}
+		ms.host.contactAdded(i)
+		ms.met = true
+		ms.event(Event{Kind: EventContact, Peer: n.Node, Addr: n.Addr, Trial: trial})
 	}
 	return i
 }
@@ -278,155 +295,145 @@ func (r *Replica) contact(n wire.Member, trial bool) int {
 // locate has the members called at the addresses in a chosen configuration. A replica that catches up learns old
 // configurations after it has heard of newer ones. It ignores the old addresses, or it would lose the nodes that feed
 // it. It also ignores what is only proposed.
-func (r *Replica) locate(m *wire.Membership) {
+func (ms *membership) locate(m *wire.Membership) {
 	for _, n := range m.All() {
-		i := r.index(n.Node)
-		if p := &r.addrs[i]; n.Addr != "" && m.Slot >= p.slot {
+		i := ms.index(n.Node)
+		if p := &ms.addrs[i]; n.Addr != "" && m.Slot >= p.slot {
 			p.slot = m.Slot
-			r.call(i, n.Addr, false)
+			ms.call(i, n.Addr, false)
 		}
 	}
 }
 
 // call has a node called at an address from now on.
-func (r *Replica) call(i int, addr string, trial bool) {
-	if p := &r.addrs[i]; p.addr != addr || p.trial != trial {
+func (ms *membership) call(i int, addr string, trial bool) {
+	if p := &ms.addrs[i]; p.addr != addr || p.trial != trial {
 		p.addr, p.trial = addr, trial
-		r.event(Event{Kind: EventContact, Peer: r.nodes[i], Addr: addr, Trial: trial})
+		ms.event(Event{Kind: EventContact, Peer: ms.nodes[i], Addr: addr, Trial: trial})
 	}
 }
 
 // free returns a free index, if necessary that of a former member.
-func (r *Replica) free() int {
-	if i := len(r.nodes); i < wire.NodesMax {
-		r.nodes, r.addrs, r.peers = append(r.nodes, 0), append(r.addrs, place{}), append(r.peers, peer{})
-		r.incarnations = append(r.incarnations, 0) // filled in by the caller
-		r.peers[i].promise.restart(r.prepFrom)
+func (ms *membership) free() int {
+	if i := len(ms.nodes); i < wire.NodesMax {
+		ms.nodes, ms.addrs, ms.peers = append(ms.nodes, 0), append(ms.addrs, place{}), append(ms.peers, peer{})
 		return i
 	}
-	for i := range r.nodes {
-		if i == r.self || r.fed().has(i) {
-			continue
+	for i := range ms.nodes {
+		if i != ms.self && !ms.fed().has(i) {
+			ms.host.contactDropped(i)
+			ms.peers[i] = peer{}
+			return i
 		}
-		r.flushAck()
-		r.forget(i)
-		r.promisedTo, r.suspect.others = r.promisedTo.without(i), r.suspect.others.without(i)
-		r.peers[i], r.incarnations[i] = peer{}, 0
-		if r.leading != nil {
-			r.leading.followers[i] = follower{}
-		}
-		r.peers[i].promise.restart(r.prepFrom)
-		r.restamp()
-		return i
 	}
-	panic(fmt.Sprintf("BUG: paxos: %d nodes are members", len(r.nodes))) // MembersMax leaves room
+	panic(fmt.Sprintf("BUG: paxos: %d nodes are members", len(ms.nodes))) // MembersMax leaves room
 }
 
-// delivered updates the configurations for slot s, which has just entered the chosen prefix.
-func (r *Replica) delivered(s wire.Slot, value wire.Batch) {
+// learn updates the configurations for slot s, which has just entered the chosen prefix.
+func (ms *membership) learn(s wire.Slot, value wire.Batch) {
 	if value.IsMembers() {
-		h := r.Memberships()
-		after := h.After(s, value, r.c.Alpha)
-		r.withdraw(s)
+		h := ms.chosen()
+		after := h.After(s, value, ms.c.Alpha)
+		ms.withdraw(s)
 		if m := after[len(after)-1]; m.Slot == s {
-			r.configs = append(r.configs, r.configure(m))
-			r.locate(&m)
-			r.event(Event{Kind: EventMembers, Slot: s, To: m.From})
+			ms.configs = append(ms.configs, ms.configure(m))
+			ms.locate(&m)
+			ms.event(Event{Kind: EventMembers, Slot: s, To: m.From})
 		}
-		r.unite()
+		ms.unite()
 	}
-	if len(r.configs) > 1 && r.configs[1].From <= s+1 {
-		r.configs = append(r.configs[:0], r.configs[1:]...)
-		r.unite()
-		r.event(Event{Kind: EventInForce, Slot: r.configs[0].Slot, To: r.configs[0].From})
-		if l := r.leading; l != nil {
-			l.inherited, l.inheritMark, l.lateAsked = false, 0, 0
-		}
-		r.checkRemoved(&r.configs[0].Membership)
+	if len(ms.configs) > 1 && ms.configs[1].From <= s+1 {
+		ms.configs = append(ms.configs[:0], ms.configs[1:]...)
+		ms.unite()
+		ms.event(Event{Kind: EventInForce, Slot: ms.configs[0].Slot, To: ms.configs[0].From})
+		ms.host.membersInForce()
+		ms.checkRemoved(&ms.configs[0].Membership)
 	}
 }
 
 // withdraw drops the proposed changes up to slot s: what was chosen there is known now.
-func (m *membership) withdraw(s wire.Slot) {
-	kept := m.proposed[:0]
-	for _, c := range m.proposed {
+func (ms *membership) withdraw(s wire.Slot) {
+	kept := ms.proposed[:0]
+	for _, c := range ms.proposed {
 		if c.Slot > s {
 			kept = append(kept, c)
 		}
 	}
-	m.proposed = kept
+	ms.proposed = kept
+}
+
+// dropProposed drops all proposed changes.
+func (ms *membership) dropProposed() {
+	ms.proposed = nil
+	ms.unite()
 }
 
 // Last is the last slot that this replica will ever learn: for one that was removed, the chosen prefix.
 func (r *Replica) Last() wire.Slot {
-	if r.removed && r.leading == nil {
-		return r.chosen
+	if r.members.removed && r.proposer.leading == nil {
+		return r.learner.chosen
 	}
 	return wire.SlotMax
 }
 
 // checkRemoved notices that this replica was a member and isn't any more.
-func (r *Replica) checkRemoved(m *wire.Membership) {
-	if r.removed || len(m.Members) == 0 || m.Has(r.c.Self) || m.HasReadReplica(r.c.Self) || m.Last < r.c.Self {
+func (ms *membership) checkRemoved(m *wire.Membership) {
+	if ms.removed || len(m.Members) == 0 || m.Has(ms.c.Self) || m.HasReadReplica(ms.c.Self) || m.Last < ms.c.Self {
 		return
 	}
-	r.removed = true
-	r.event(Event{Kind: EventRemoved, Slot: m.Slot, To: m.From})
+	ms.removed = true
+	ms.event(Event{Kind: EventRemoved, Slot: m.Slot, To: m.From})
 }
 
 // expels reports whether node n was removed, as far as is known here. It is told so, and must not disturb anybody.
-func (m *membership) expels(n wire.NodeID) bool {
-	c := &m.configs[0]
+func (ms *membership) expels(n wire.NodeID) bool {
+	c := &ms.configs[0]
 	if c.Slot == 0 || n > c.Last {
 		return false
 	}
-	i := m.index(n)
-	return i < 0 || !m.fed().has(i)
+	i := ms.index(n)
+	return i < 0 || !ms.fed().has(i)
 }
 
-// tellMembers sends a node the newest configuration. From it the node learns whom it will hear of, or that it is no
+// tell sends a node the newest configuration. From it the node learns whom it will hear of, or that it is no
 // member.
-func (r *Replica) tellMembers(to wire.NodeID) {
-	c := r.newest()
-	r.send(to, &wire.Message{Kind: wire.KindMembers, Slot: c.Slot, Members: wire.AppendMembership(nil, &c.Membership)}, 0)
+func (ms *membership) tell(to wire.NodeID) {
+	c := ms.newest()
+	ms.send(to, &wire.Message{Kind: wire.KindMembers, Slot: c.Slot, Members: wire.AppendMembership(nil, &c.Membership)}, 0)
 }
 
-// introduce sends the newest configuration to those nodes that perhaps haven't learned it. Without it, a node that was
-// away while all others were replaced would listen to nobody. So would a node that joins, or a read replica that begins
-// anew on an empty directory, if it wasn't told of this replica: it learns the founding configuration from this message
-// alone.
-func (r *Replica) introduce(to nodeSet) {
-	silent := nodeSet(0)
-	if r.leading != nil {
-		silent = to &^ r.members &^ r.leading.alive()
-	}
-	for i, n := range r.nodes {
-		if i != r.self && to.has(i) && (r.peers[i].chosen < r.newest().Slot || silent.has(i)) {
-			r.tellMembers(n)
+// introduce sends the newest configuration to those nodes in to that may not have learned it. Without it, a node that
+// was away while all others were replaced would listen to nobody.
+//
+// Nodes without a vote also get it while they are silent. A joining node, or a read replica on an empty directory, may
+// not know this replica, and learns the founding configuration from this message alone.
+func (ms *membership) introduce(to, silent nodeSet) {
+	silent &^= ms.voters
+	for i, n := range ms.nodes {
+		if i != ms.self && to.has(i) && (ms.peers[i].chosen < ms.newest().Slot || silent.has(i)) {
+			ms.tell(n)
 		}
 	}
 }
 
-// onMembers takes a configuration that another node has learned. It decides nothing here before this replica learns it
-// from the log. But it says whom this replica may hear from, and that it was removed.
-func (r *Replica) onMembers(m *wire.Message) {
+// onMembers handles a configuration that another node has learned. It decides nothing here until this replica learns it
+// from the log. But it says whom this replica may hear from, and whether it was removed.
+func (ms *membership) onMembers(m *wire.Message) (removed bool) {
 	c, _, err := wire.ParseMembership(m.Members)
 	if err != nil {
 		panic("BUG: paxos: " + err.Error())
 	}
-	news := c.Slot > r.newest().Slot || len(r.newest().Members) == 0 && r.newest().Slot == 0
+	news := c.Slot > ms.newest().Slot || len(ms.newest().Members) == 0 && ms.newest().Slot == 0
 	all := c.All()
-	if r.anyone || !news || len(all) > MembersMax {
-		r.ignored++
-		return
+	if ms.fixed || !news || len(all) > MembersMax {
+		ms.count.ignored++
+		return false
 	}
-	r.others = r.others || !r.c.Founded(&c)
+	ms.others = ms.others || !ms.c.Founded(&c)
 	for _, n := range all {
-		r.contact(n, false)
+		ms.contact(n, false)
 	}
-	r.locate(&c)
-	r.checkRemoved(&c)
-	if r.removed && r.role != Follower {
-		r.stepDown("it is no member any more")
-	}
+	ms.locate(&c)
+	ms.checkRemoved(&c)
+	return ms.removed
 }

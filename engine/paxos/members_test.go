@@ -104,7 +104,7 @@ func randomChanges(t testing.TB, seed uint64) map[string]int {
 			c.stats["crashes"]++
 		case k < 980 && nd.r == nil:
 			c.start(nd)
-		case k < 985 && nd.r != nil && nd.applied > nd.r.trimmed:
+		case k < 985 && nd.r != nil && nd.applied > nd.r.learner.trimmed:
 			c.snap(nd)
 		case k < 990:
 			cut = [2]wire.NodeID{wire.NodeID(1 + rng.IntN(nodes)), wire.NodeID(1 + rng.IntN(nodes))}
@@ -139,7 +139,7 @@ func (c *simCluster) countChange(nd *testNode, e Event) {
 	switch {
 	case e.Kind == EventLost && e.Reason == "it is no member any more":
 		c.stats["removed leaders"]++
-	case e.Kind == EventLeading && len(nd.r.proposed) > 0:
+	case e.Kind == EventLeading && len(nd.r.members.proposed) > 0:
 		c.stats["changes by the next leader"]++
 	case e.Kind == EventChanged && c.cfg.Quorums != (Quorums{}):
 		c.stats["changes with quorums that are no majorities"]++
@@ -153,7 +153,7 @@ func (c *simCluster) randomChange(rng *rand.Rand) {
 	if nd == nil {
 		return
 	}
-	m := nd.r.newest()
+	m := nd.r.members.newest()
 	all := m.All()
 	if len(m.ReadReplicas) > 0 && rng.IntN(2) == 0 {
 		c.change(nd, Change{Promote: m.ReadReplicas[rng.IntN(len(m.ReadReplicas))].Node})
@@ -178,7 +178,7 @@ func (c *simCluster) randomChange(rng *rand.Rand) {
 
 // randomMove has a member come up at another address, or nobody: then the leader is told a wrong one.
 func (c *simCluster) randomMove(rng *rand.Rand, leader *testNode) {
-	all := leader.r.newest().All()
+	all := leader.r.members.newest().All()
 	nd := c.node(all[rng.IntN(len(all))].Node)
 	addr := fmt.Sprint("abc"[rng.IntN(3):][:1], nd.id)
 	if rng.IntN(3) > 0 {

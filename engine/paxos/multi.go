@@ -8,20 +8,24 @@ import (
 // multi is Multi-Paxos (Paxos Made Simple, section 3). A leader runs phase 1 once, for all slots, and then only phase 2
 // for each slot.
 //
-//	election.go   nobody leads: Probe
-//	prepare.go    phase 1: Prepare, Promise
+//	election.go   nobody leads
+//	proposer.go   Probe, then phase 1: Prepare, Promise
 //	leader.go     phase 2: Accept to all; heartbeats, repeats
+//	follower.go   the answers to a candidate or a leader
 //	this file     what each message means; votes; reads
 type multi struct{ *Replica }
+
+func (r multi) start() {}
 
 func (r multi) step(m *wire.Message, from int) {
 	switch m.Kind {
 	case wire.KindPrepare:
-		r.onPrepare(m)
+		r.onPrepare(m, from)
 	case wire.KindPromise:
-		if r.fresh(m, from) || plant.Is(plant.PromiseOfEarlierLife) {
+		if r.incarnations.fresh(m, from) || plant.Is(plant.PromiseOfEarlierLife) {
 			r.peers[from].promised = max(r.peers[from].promised, m.Ballot)
-			r.onPromise(m, from)
+			r.checkHeld(m, from)
+			r.proposer.onPromise(m, from)
 		}
 	case wire.KindAccept:
 		r.onAccept(m, from)
@@ -39,39 +43,38 @@ func (r multi) lead(found []foundVote) {
 			r.peers[i].round = 0
 		}
 	}
-	r.roundOpen = false
-	l := r.newLeader(len(found))
+	r.reads.roundOpen = false
+	l := r.proposer.newLeader(len(found))
 	l.finish(found, l.put)
 	l.sendHeartbeat()
 }
 
 // propose has the leader put a batch into the next slot.
 func (r multi) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
-	if r.leading == nil {
+	if r.proposer.leading == nil {
 		return 0, NotLeader
 	}
-	return r.leading.propose(accept)
+	return r.proposer.leading.propose(accept)
 }
 
 // onAccept answers phase 2 (P1a again: vote unless a higher ballot was promised).
 func (r multi) onAccept(m *wire.Message, from int) {
-	if r.refuses(m.Ballot) {
-		r.reject(m, m.Ballot, r.promised)
+	if !r.acceptor.admits(m, m.Ballot) {
 		return
 	}
-	if m.Ballot > r.promised && !plant.Is(plant.AcceptKeepsPromise) {
+	if m.Ballot > r.acceptor.promised && !plant.Is(plant.AcceptKeepsPromise) {
 		r.raise(m.Ballot, "another node leads")
 	}
 	r.follow(m.From, m.Ballot)
-	r.noteChosen(m.Ballot, m.Chosen)                           // first: it makes room for the vote
-	if r.vote(m) && !r.configOf(m.Slot).replicas.has(r.self) { // a read replica only keeps the value
-		r.acked(from, m.Ballot, m.Slot, 0)
+	r.learner.noteChosen(m.Ballot, m.Chosen)                                    // first: it makes room for the vote
+	if r.acceptor.vote(m) && !r.members.configOf(m.Slot).replicas.has(r.self) { // a read replica only keeps the value
+		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
 	}
 }
 
 // onAccepted counts a peer's votes. Slots may reach their quorum in any order.
 func (r multi) onAccepted(m *wire.Message, from int) {
-	if !r.fresh(m, from) || r.onlyReads(from) { // it has yet to learn that it is a read replica
+	if !r.incarnations.fresh(m, from) || r.members.onlyReads(from) { // it has yet to learn that it is a read replica
 		return
 	}
 	p := &r.peers[from]
@@ -82,38 +85,38 @@ func (r multi) onAccepted(m *wire.Message, from int) {
 	if !r.countsAt(m.Ballot) {
 		return
 	}
-	if r.leading != nil && m.Ballot == r.ballot {
-		r.leading.heardFrom(m, from)
+	if r.proposer.leading != nil && m.Ballot == r.election.ballot {
+		r.proposer.leading.heardFrom(m, from)
 	}
 	for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
 		if r.log.get(s) != nil {
-			r.counted(s, m.Ballot, from)
+			r.learner.countVote(s, m.Ballot, from)
 		}
 	}
-	r.learnAnnounced()
-	if r.leading != nil {
-		r.leading.leadOn()
+	r.learner.advance()
+	if r.proposer.leading != nil {
+		r.proposer.leading.leadOn()
 	}
 }
 
 func (r multi) recorded(o ownRecord) {
 	if r.countsAt(o.ballot) {
-		r.counted(o.slot, o.ballot, r.self)
+		r.learner.countVote(o.slot, o.ballot, r.self)
 	}
 }
 
 // countsAt reports whether this replica counts votes at ballot b. A leader counts those at its own ballot. With other
 // learners than one, everybody who is told of votes counts them.
 func (r multi) countsAt(b wire.Ballot) bool {
-	return r.leading != nil && b == r.ballot || r.c.Learn != LearnOne
+	return r.proposer.leading != nil && b == r.election.ballot || r.c.Learn != LearnOne
 }
 
 func (r multi) tick() {
-	r.farewellTick()
-	l := r.leading
+	r.election.farewellTick()
+	l := r.proposer.leading
 	if l == nil {
-		r.recallTick()
-		r.electionTick()
+		r.election.recallTick()
+		r.proposer.campaign()
 		return
 	}
 	if !l.tick() {
@@ -129,26 +132,29 @@ func (r multi) tick() {
 
 // read makes the leader ask, with its next heartbeat, whether a quorum still follows it.
 func (r multi) read(token uint64) Outcome {
-	l := r.leading
+	l := r.proposer.leading
 	if l == nil {
 		return NotLeader
 	}
-	if !r.roundOpen {
-		r.roundOpen = true
+	if !r.reads.roundOpen {
+		r.reads.roundOpen = true
 		l.round++
 		l.sendHeartbeat()
 	}
-	// A new leader knows how far its predecessors got once the barrier is chosen.
-	slot := max(r.chosen, l.barrier)
-	if r.c.Learn != LearnOne {
-		slot = max(slot, l.next-1) // others may have learned what this replica has not
-	}
+	slot := l.readSlot()
 	if plant.Is(plant.ReadBeforeBarrier) {
-		slot = r.chosen
+		slot = r.learner.chosen
 	}
-	r.await(pendingRead{token, slot, l.round}, r.canChoose)
+	r.reads.await(pendingRead{token, slot, l.round})
 	return Taken
 }
+
+// confirms asks for a quorum of votes: while these nodes follow us, no other leader can finish phase 1.
+func (r multi) confirms(answered nodeSet) bool { return r.members.canChoose(answered) }
+
+func (r multi) readSlot() wire.Slot { return r.acceptor.lastVoted() }
+
+func (r multi) source() (wire.NodeID, wire.Slot) { return r.learner.fromLeader() }
 
 // learned does nothing: followers learn from the watermark in the leader's next message.
 func (r multi) learned(wire.Slot, *entry, wire.Ballot) {}
@@ -156,8 +162,8 @@ func (r multi) learned(wire.Slot, *entry, wire.Ballot) {}
 // skipTo ends phase 1, or a leadership. Its Prepare asked for slots that are now in the snapshot, and what it proposed
 // there is decided.
 func (r multi) skipTo(wire.Slot) {
-	if r.role == Preparing || r.role == Leader {
-		r.stepDown("a snapshot overtook its prepare")
+	if r.election.role == Preparing || r.election.role == Leader {
+		r.proposer.stepDown("a snapshot overtook its prepare")
 	}
 }
 
@@ -180,9 +186,10 @@ func (r multi) sensible(m *wire.Message) bool {
 func (r multi) output() {}
 
 func (r multi) status(st *Status) {
-	if r.leading != nil {
-		st.InFlight, st.LeaseUntil = r.leading.inFlight(), r.Lease().Until
-		st.Alone = !r.canChoose(r.leading.heardWithin(aloneBeats * r.c.HeartbeatTicks))
+	if r.proposer.leading != nil {
+		st.InFlight, st.LeaseUntil = r.proposer.leading.inFlight(), r.heldLease().Until
+		st.Engaged = r.proposer.leading.standby.engaged
+		st.Alone = !r.members.canChoose(r.proposer.leading.heardWithin(aloneBeats * r.c.HeartbeatTicks))
 	}
 }
 

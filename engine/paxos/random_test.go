@@ -145,7 +145,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 			}
 		case k < 980 && nd.r == nil:
 			c.start(nd)
-		case k < 985 && nd.r != nil && nd.applied > nd.r.trimmed:
+		case k < 985 && nd.r != nil && nd.applied > nd.r.learner.trimmed:
 			c.snap(nd)
 		case k < 990:
 			cut = [2]wire.NodeID{wire.NodeID(1 + rng.IntN(nodes)), wire.NodeID(1 + rng.IntN(nodes))}

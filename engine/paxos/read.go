@@ -5,6 +5,21 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
+// reads holds linearizable reads until a quorum has answered a question that was asked after them. The mode asks.
+type reads struct {
+	*env
+	mode readMode
+
+	queue     []pendingRead
+	roundOpen bool // the current output has a question, which further reads can share
+}
+
+// readMode is what reads need of the mode.
+type readMode interface {
+	confirms(answered nodeSet) bool // whether the answers of these nodes are enough
+	readSlot() wire.Slot            // for a confirmed read that has no slot yet
+}
+
 // pendingRead is a read that waits for answers to a question that was asked after it.
 type pendingRead struct {
 	token uint64
@@ -24,40 +39,40 @@ func (r *Replica) Read(token uint64) Outcome {
 	return r.mode.read(token)
 }
 
-// await queues a read. enough reports whether it may be answered when a set of nodes has answered: at once, if this one is enough.
-func (r *Replica) await(q pendingRead, enough func(nodeSet) bool) {
-	r.reads = append(r.reads, q)
-	if enough(nodeSet(0).with(r.self)) || plant.Is(plant.ReadUnconfirmed) {
-		r.confirmReads(enough)
+// await queues a read. It is answered at once if this replica is a quorum by itself.
+func (rs *reads) await(q pendingRead) {
+	rs.queue = append(rs.queue, q)
+	if rs.mode.confirms(nodeSet(0).with(rs.self)) || plant.Is(plant.ReadUnconfirmed) {
+		rs.confirm()
 	}
 }
 
-// confirmReads answers the reads of every round that enough nodes, this replica included, have answered.
-func (r *Replica) confirmReads(enough func(nodeSet) bool) {
+// confirm answers the reads of every round that enough nodes, this replica included, have answered.
+func (rs *reads) confirm() {
 	n := 0
-	for _, q := range r.reads {
-		answered := nodeSet(0).with(r.self)
-		for i := range r.peers {
-			if i != r.self && r.peers[i].round >= q.round {
+	for _, q := range rs.queue {
+		answered := nodeSet(0).with(rs.self)
+		for i := range rs.peers {
+			if i != rs.self && rs.peers[i].round >= q.round {
 				answered = answered.with(i)
 			}
 		}
-		if !enough(answered) && !plant.Is(plant.ReadUnconfirmed) {
+		if !rs.mode.confirms(answered) && !plant.Is(plant.ReadUnconfirmed) {
 			break // rounds only grow along the queue
 		}
 		if q.slot == 0 {
-			q.slot = r.readSlot()
+			q.slot = rs.mode.readSlot()
 		}
-		r.out.Reads = append(r.out.Reads, ReadReady{Token: q.token, Slot: q.slot, OK: true})
+		rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token, Slot: q.slot, OK: true})
 		n++
 	}
-	r.reads = append(r.reads[:0], r.reads[n:]...)
+	rs.queue = append(rs.queue[:0], rs.queue[n:]...)
 }
 
-// failReads tells that no read under way can be answered here.
-func (r *Replica) failReads() {
-	for _, q := range r.reads {
-		r.out.Reads = append(r.out.Reads, ReadReady{Token: q.token})
+// fail tells that no read under way can be answered here.
+func (rs *reads) fail() {
+	for _, q := range rs.queue {
+		rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token})
 	}
-	r.reads = r.reads[:0]
+	rs.queue = rs.queue[:0]
 }

@@ -31,27 +31,27 @@ type recovery struct {
 // lead finishes at the classic ballot what phase 1 found, and opens the fast round: from the next slot on, any node's
 // value may be voted for.
 func (r *fast) lead(found []foundVote) {
-	l := r.newLeader(len(found))
+	l := r.proposer.newLeader(len(found))
 	l.finish(found, func(s wire.Slot, f *wire.Buffer) {
 		if l.next = s + 1; f != nil {
 			r.proposeIn(s, f)
 		}
 	})
-	r.open = opening{r.ballot, l.next}
+	r.open = opening{r.election.ballot, l.next}
 	r.used = l.next - 1
 	r.sendAny()
 	l.sendHeartbeat()
 }
 
 func (r *fast) sendAny() {
-	r.broadcast(&wire.Message{Kind: wire.KindAny, Ballot: r.open.ballot, Slot: r.open.from}, 0)
+	r.members.broadcast(&wire.Message{Kind: wire.KindAny, Ballot: r.open.ballot, Slot: r.open.from}, 0)
 }
 
 // reachable reports whether enough nodes answer for a fast quorum. Otherwise there is no point in waiting for one.
 func (l *leader) reachable() bool {
 	alive := l.alive()
-	for c := range l.configs {
-		if m := &l.configs[c]; (alive & m.nodes).size() < m.fast {
+	for c := range l.members.configs {
+		if m := &l.members.configs[c]; (alive & m.nodes).size() < m.fast {
 			return false
 		}
 	}
@@ -60,15 +60,15 @@ func (l *leader) reachable() bool {
 
 // recoverEarly recovers slot s if a quorum has voted there and no value can get a fast quorum any more.
 func (r *fast) recoverEarly(s wire.Slot, e *entry) {
-	m, voters := r.configOf(s), e.fast.voters()
-	if !m.prepared(voters) || e.ballot >= classicOf(r.ballot) || r.recoveryOf(s) != nil {
+	m, voters := r.members.configOf(s), e.fast.voters()
+	if !m.prepared(voters) || e.ballot >= classicOf(r.election.ballot) || r.recoveryOf(s) != nil {
 		return
 	}
 	best := 0
 	for _, v := range e.fast.values {
 		best = max(best, v.nodes.size())
 	}
-	if best+(m.nodes&^voters).size() < m.fast || !r.leading.reachable() {
+	if best+(m.nodes&^voters).size() < m.fast || !r.proposer.leading.reachable() {
 		r.recoverByVotes(s, e)
 	}
 }
@@ -81,7 +81,7 @@ func (r *fast) recoverByVotes(s wire.Slot, e *entry) {
 	for i := range v.values {
 		counts[i] = v.values[i].nodes.size()
 	}
-	i, must := chooseFast(counts, r.rule(s, v.voters()))
+	i, must := chooseFast(counts, r.ballots.rule(r.members.configOf(s), v.voters()))
 	f := r.valueAt(e, v.values[i].tag)
 	if f == nil && !must { // any will do
 		f = e.frame
@@ -110,7 +110,7 @@ const keptMax = 2
 
 // collided keeps the value of an Accept that came second, in case this replica has to recover the slot.
 func (r *fast) collided(m *wire.Message, e *entry) {
-	if r.leading == nil || m.Ballot != r.ballot {
+	if r.proposer.leading == nil || m.Ballot != r.election.ballot {
 		return
 	}
 	v := r.votesAt(e, m.Ballot)
@@ -140,8 +140,8 @@ func (r *fast) unkeep(v *fastVotes) {
 
 // recoveryOf returns the recovery of slot s, or nil.
 func (r *fast) recoveryOf(s wire.Slot) *recovery {
-	if r.leading != nil {
-		for _, u := range r.leading.recoveries {
+	if r.proposer.leading != nil {
+		for _, u := range r.proposer.leading.recoveries {
 			if u.slot == s {
 				return u
 			}
@@ -152,10 +152,10 @@ func (r *fast) recoveryOf(s wire.Slot) *recovery {
 
 // dropRecoveries ends the recoveries of the slots first to last.
 func (r *fast) dropRecoveries(first, last wire.Slot) {
-	if r.leading == nil {
+	if r.proposer.leading == nil {
 		return
 	}
-	r.leading.recoveries = slices.DeleteFunc(r.leading.recoveries, func(u *recovery) bool {
+	r.proposer.leading.recoveries = slices.DeleteFunc(r.proposer.leading.recoveries, func(u *recovery) bool {
 		if u.slot < first || u.slot > last {
 			return false
 		}
@@ -173,11 +173,11 @@ func (u *recovery) release() {
 
 // startRecovery asks for promises in slot s alone.
 func (r *fast) startRecovery(s wire.Slot, e *entry) {
-	b := classicOf(r.ballot)
+	b := classicOf(r.election.ballot)
 	u := &recovery{slot: s, grants: tally{ballot: b}, at: r.now, began: e.sent}
-	r.leading.recoveries = append(r.leading.recoveries, u)
-	u.lsn = r.recordSlotPromise(s, e, b)
-	r.own.push(ownRecord{slot: s, ballot: b, lsn: u.lsn, promise: true})
+	r.proposer.leading.recoveries = append(r.proposer.leading.recoveries, u)
+	u.lsn = r.acceptor.promiseSlot(s, e, b)
+	r.acceptor.own.push(ownRecord{slot: s, ballot: b, lsn: u.lsn, promise: true})
 	r.stats.Prepared++
 	r.event(Event{Kind: EventFinishing, Ballot: b, Slot: s})
 	r.askRecovery(u)
@@ -185,19 +185,19 @@ func (r *fast) startRecovery(s wire.Slot, e *entry) {
 
 func (r *fast) askRecovery(u *recovery) {
 	u.at = r.now
-	r.sendTo((r.configOf(u.slot).nodes &^ u.grants.nodes).without(r.self), &wire.Message{
-		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.grants.ballot, Slot: u.slot, Incarnations: r.stamp,
+	r.sendTo((r.members.configOf(u.slot).nodes &^ u.grants.nodes).without(r.self), &wire.Message{
+		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.grants.ballot, Slot: u.slot, Incarnations: r.incarnations.stamp,
 	}, u.lsn)
 }
 
 // onRecoveryPromise counts a peer's promise for one slot.
 func (r *fast) onRecoveryPromise(m *wire.Message, from int) {
 	u := r.recoveryOf(m.Slot)
-	if !r.fresh(m, from) || u == nil || u.grants.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
+	if !r.incarnations.fresh(m, from) || u == nil || u.grants.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
 		return
 	}
 	if m.Trimmed >= u.slot { // the slot is only in that peer's snapshot
-		r.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: r.chosen + 1, Until: max(m.Trimmed, r.chosen+1)}, 0)
+		r.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: r.learner.chosen + 1, Until: max(m.Trimmed, r.learner.chosen+1)}, 0)
 		return
 	}
 	if u.grants.nodes.has(from) {
@@ -232,13 +232,13 @@ func (r *fast) recoveryRecorded(s wire.Slot, b wire.Ballot) {
 // promisedFor counts node i's promise. A quorum is then asked to vote for the value that the choice rule picks, or for
 // a no-op.
 func (r *fast) promisedFor(u *recovery, i int) {
-	if u.grants.add(u.grants.ballot, i); !r.configOf(u.slot).prepared(u.grants.nodes) {
+	if u.grants.add(u.grants.ballot, i); !r.members.configOf(u.slot).prepared(u.grants.nodes) {
 		return
 	}
 	f := wire.NewNoopAccept()
 	if u.found.Ballot != 0 {
 		f.Release()
-		v, _ := u.found.pick(r.rule(u.slot, u.grants.nodes))
+		v, _ := u.found.pick(r.ballots.rule(r.members.configOf(u.slot), u.grants.nodes))
 		f = copyAccept(v.Value.Bytes())
 	} else {
 		r.stats.Holes++
@@ -252,24 +252,24 @@ func (r *fast) promisedFor(u *recovery, i int) {
 
 // proposeIn runs phase 2 of slot s at the classic ballot, with an Accept that is not sealed yet.
 func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
-	b := classicOf(r.ballot)
+	b := classicOf(r.election.ballot)
 	e := r.log.ensure(s)
 	if e.chosen || e.frame != nil && e.ballot >= b {
 		panic(fmt.Sprintf("BUG: paxos: recovering slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot, e.chosen))
 	}
-	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.chosen, wire.ScopeSlot)
+	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeSlot)
 	r.log.put(e, f, b)
-	r.raiseSlot(e, b)
-	r.broadcastFrame(f, 0, r.configOf(s).nodes)
+	r.acceptor.raiseSlot(e, b)
+	r.sendFrameTo(f, 0, r.members.configOf(s).nodes)
 	r.record(wire.Record{
-		Kind: wire.KindAccept, Group: r.c.Group, Ballot: b, Slot: s, Chosen: r.chosen, Scope: wire.ScopeSlot, Frame: f.Retain(),
+		Kind: wire.KindAccept, Group: r.c.Group, Ballot: b, Slot: s, Chosen: r.learner.chosen, Scope: wire.ScopeSlot, Frame: f.Retain(),
 	})
-	r.acked(r.self, b, s, 0)
+	r.acceptor.acknowledge(r.self, b, s, 0)
 }
 
 // recoverOpen repeats what recoveries wait for, and begins one for each slot that has been open for too long.
 func (r *fast) recoverOpen() {
-	for s := r.chosen + 1; s <= min(r.used, r.chosen+r.reach()); s++ {
+	for s := r.learner.chosen + 1; s <= min(r.used, r.learner.chosen+r.reach()); s++ {
 		e := r.log.ensure(s)
 		switch u := r.recoveryOf(s); {
 		case e.chosen:
@@ -277,15 +277,15 @@ func (r *fast) recoverOpen() {
 			if r.now-u.at >= uint64(r.c.RetransmitTicks) {
 				r.askRecovery(u)
 			}
-		case e.frame != nil && e.ballot == classicOf(r.ballot):
+		case e.frame != nil && e.ballot == classicOf(r.election.ballot):
 			if r.now-e.sent >= uint64(r.c.RetransmitTicks) {
 				e.sent = r.now
-				missing := (r.configOf(s).nodes &^ e.votes.nodes).without(r.self)
-				r.resent += uint64(missing.size())
-				r.broadcastFrame(e.frame, 0, missing)
+				missing := (r.members.configOf(s).nodes &^ e.votes.nodes).without(r.self)
+				r.count.resent += uint64(missing.size())
+				r.sendFrameTo(e.frame, 0, missing)
 			}
 		default:
-			if e.sent < r.leading.began || e.sent == 0 || e.frame == nil && r.full(s) {
+			if e.sent < r.proposer.leading.began || e.sent == 0 || e.frame == nil && r.learner.full(s) {
 				// The wait starts now: the slot is news, or its value was refused for lack of room until it is the next slot.
 				e.sent = r.now
 			}
@@ -298,10 +298,10 @@ func (r *fast) recoverOpen() {
 
 // recoverLate recovers a slot that has been open for too long.
 func (r *fast) recoverLate(s wire.Slot, e *entry) {
-	if len(r.leading.recoveries) >= r.c.Window {
+	if len(r.proposer.leading.recoveries) >= r.c.Window {
 		return
 	}
-	if r.configOf(s).prepared(e.votersAt(r.ballot)) {
+	if r.members.configOf(s).prepared(e.votersAt(r.election.ballot)) {
 		r.recoverByVotes(s, e)
 		return
 	}

@@ -20,79 +20,80 @@ import (
 
 // Restful reports whether this replica needs no ticks for now. up is the other nodes that are heard of. Ask again after each input, and when up has
 // changed.
-func (r *Replica) Restful(up []wire.NodeID) bool {
-	if r.anyone || r.c.Lease != 0 || r.aux.nodes != 0 || r.suspect.on || r.dispute.on || r.back.until != 0 || r.spread.farewell.at != 0 ||
-		len(r.configs) > 1 || len(r.proposed) > 0 {
+func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.restful(up) }
+
+func (r multi) restful(up []wire.NodeID) bool {
+	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || r.election.spread.farewell.at != 0 || !r.members.stable() {
 		return false
 	}
-	if r.leading != nil {
-		return r.leading.restful(up)
+	if r.proposer.leading != nil {
+		return r.proposer.leading.restful(up)
 	}
-	if r.role != Follower {
+	if r.election.role != Follower {
 		return false
 	}
-	if r.removed || len(r.configs[0].Members) == 0 && r.leader == 0 { // others call it, if anybody does
+	if r.members.removed || len(r.members.current().Members) == 0 && r.election.leader == 0 { // others call it, if anybody does
 		return true
 	}
-	if !r.configs[0].Has(r.leader) { // there is no leader, or it was removed and steps down without a word
+	if !r.members.current().Has(r.election.leader) { // there is no leader, or it was removed and steps down without a word
 		return false
 	}
 	from, upTo := r.source()
-	return !r.doubted && r.ballot == r.promised && (from == 0 || upTo <= r.chosen) && (slices.Contains(up, r.leader) || plant.Is(plant.RestsBesideDead))
+	return !r.election.doubted && r.election.ballot == r.acceptor.promised && (from == 0 || upTo <= r.learner.chosen) && (slices.Contains(up, r.election.leader) || plant.Is(plant.RestsBesideDead))
 }
 
 func (l *leader) restful(up []wire.NodeID) bool {
-	if l.inFlight() > 0 || len(l.pending) > 0 || l.chosen < l.barrier || len(l.reads) > 0 || l.lsn != l.durable || !l.hasRoom() ||
-		!l.inherited || l.change.on || l.joining != 0 || l.removed || l.handover != (handover{}) {
+	if l.inFlight() > 0 || len(l.pending) > 0 || l.learner.chosen < l.barrier || len(l.reads.queue) > 0 || l.disk.busy() || !l.learner.hasRoom() ||
+		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.handover != (handover{}) {
 		return false
 	}
-	if f := l.favourite(); f != l.c.Self && slices.Contains(up, f) {
+	if f := l.members.favourite(); f != l.c.Self && slices.Contains(up, f) {
 		return false // it is to take over
 	}
 	here := nodeSet(0).with(l.self)
 	for i, n := range l.nodes {
-		if i == l.self || !l.fed().has(i) || !slices.Contains(up, n) {
+		if i == l.self || !l.members.fed().has(i) || !slices.Contains(up, n) {
 			continue
 		}
-		if f := &l.followers[i]; f.seeks || f.crowded || l.peers[i].prefix != l.chosen || l.now-f.seen >= uint64(aloneBeats*l.c.HeartbeatTicks) {
+		if f := &l.followers[i]; f.seeks || f.crowded || l.peers[i].prefix != l.learner.chosen || l.now-f.seen >= uint64(aloneBeats*l.c.HeartbeatTicks) {
 			return false
 		}
 		here = here.with(i)
 	}
-	return l.canChoose(here)
+	return l.members.canChoose(here)
 }
 
 // recallTicks is how often a replica that leads no more says so again while it knows of no successor.
 const recallTicks = 2 * farewellTicks
 
 // recallTick tells those who rest that this replica leads no more. They were told when it ended, but a message may be lost, and the node is still up.
-func (r *Replica) recallTick() {
-	if r.c.Spread && r.role == Follower && r.leader == 0 && r.ballot.Node() == r.c.Self && r.now-r.beat >= recallTicks {
-		r.beat = r.now
-		r.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: r.ballot}, 0)
+func (e *election) recallTick() {
+	if e.c.Spread && e.role == Follower && e.leader == 0 && e.ballot.Node() == e.c.Self && e.now-e.beat >= recallTicks {
+		e.beat = e.now
+		e.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: e.ballot}, 0)
 	}
 }
 
 // PeerBack tells that node n is heard of again after a while. If this replica leads, that one may have forgotten it.
 func (r *Replica) PeerBack(n wire.NodeID) {
 	r.begin()
-	if i := r.index(n); i >= 0 && r.leading != nil {
-		r.sought(i)
+	if i := r.index(n); i >= 0 && r.proposer.leading != nil {
+		r.proposer.sought(i)
 	}
 }
 
 // sought notes that node index i looks for a leader. A leader has to tell it who leads. A follower has to find out whether its own one still does.
-func (r *Replica) sought(i int) {
-	if r.leading != nil {
-		r.leading.followers[i].seeks = true
+func (p *proposer) sought(i int) {
+	if p.leading != nil {
+		p.leading.followers[i].seeks = true
 	} else {
-		r.doubted = true
+		p.election.doubted = true
 	}
 }
 
 // abstains notes that node n is suspect or in a dispute. If it led, it has stepped down. It sends no probes, so nothing else wakes its followers.
-func (r *Replica) abstains(n wire.NodeID) {
-	if n == r.leader {
-		r.doubted = true
+func (e *election) abstains(n wire.NodeID) {
+	if n == e.leader {
+		e.doubted = true
 	}
 }

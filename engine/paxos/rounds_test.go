@@ -100,7 +100,7 @@ func (r *rounds) aside(fn func()) {
 // terms has a node be elected by some others, and some of them vote.
 func (r *rounds) terms() {
 	nd, others := r.one(), []wire.NodeID(nil)
-	if nd.r.suspect.on {
+	if nd.r.healing.suspect.on {
 		return
 	}
 	others = r.some(nd)
@@ -120,7 +120,7 @@ func (r *rounds) goesOn() {
 }
 
 func (r *rounds) votes(nd *testNode, others []wire.NodeID) {
-	if nd.r.role != Leader {
+	if nd.r.election.role != Leader {
 		return
 	}
 	r.values++ // where one proposes a no-op and the other a value they differ
@@ -131,7 +131,7 @@ func (r *rounds) votes(nd *testNode, others []wire.NodeID) {
 
 // reads has a leader ask others whether it still leads.
 func (r *rounds) reads() {
-	if nd := r.one(); nd.r.role == Leader {
+	if nd := r.one(); nd.r.election.role == Leader {
 		r.aside(func() {
 			for range 1 + r.rng.IntN(2) {
 				r.read(nd)
@@ -155,7 +155,7 @@ func (r *rounds) heals() {
 // forgets has a candidate reach one node only, which loses its promise and is healed by those who know nothing of it. Its answer is late.
 func (r *rounds) forgets() {
 	nd := r.one()
-	if nd.r.suspect.on || r.suspects() > 0 {
+	if nd.r.healing.suspect.on || r.suspects() > 0 {
 		return
 	}
 	r.aside(func() {
@@ -181,7 +181,7 @@ func (r *rounds) installs() {
 	nd := r.one()
 	for _, o := range r.but(nd) {
 		if from := r.node(o); from.applied > nd.applied {
-			if from.applied > from.r.trimmed {
+			if from.applied > from.r.learner.trimmed {
 				r.snap(from)
 			}
 			r.install(from, nd)
@@ -193,7 +193,7 @@ func (r *rounds) installs() {
 // fetches has followers hear how much is chosen, and ask for what they missed.
 func (r *rounds) fetches() {
 	nd := r.one()
-	if nd.r.role != Leader {
+	if nd.r.election.role != Leader {
 		return
 	}
 	r.aside(func() {
@@ -237,9 +237,9 @@ func (r *rounds) countLate(nd *testNode, frame []byte) {
 	f := wire.GetCopy(frame)
 	defer f.Release()
 	switch m := mustDecode(f); {
-	case m.Kind == wire.KindHeartbeatAck && nd.r.role == Leader && m.Ballot < nd.r.ballot && m.Round > 0:
+	case m.Kind == wire.KindHeartbeatAck && nd.r.election.role == Leader && m.Ballot < nd.r.election.ballot && m.Round > 0:
 		r.stats["answers to an earlier leadership"]++
-	case m.Kind == wire.KindPromise && nd.r.role == Preparing && m.Ballot == nd.r.ballot && number(&m, m.From) < nd.r.incarnations[nd.r.index(m.From)]:
+	case m.Kind == wire.KindPromise && nd.r.election.role == Preparing && m.Ballot == nd.r.election.ballot && number(&m, m.From) < nd.r.incarnations.numbers[nd.r.index(m.From)]:
 		r.stats["promises from before a healing"]++
 	}
 }
@@ -248,8 +248,8 @@ func (r *rounds) countLate(nd *testNode, frame []byte) {
 func (c *simCluster) candidate(n wire.NodeID) {
 	r := c.node(n).r
 	r.begin()
-	r.startProbe()
-	r.startPrepare()
+	r.proposer.startProbe()
+	r.proposer.startPrepare()
 	c.collect(c.node(n))
 	c.sync(c.node(n), 1<<30)
 }

@@ -44,7 +44,9 @@ func (e *entry) accept(b, all wire.Ballot) (higher wire.Ballot) {
 	return 0
 }
 
-// agrees is Replica.consistent without its counters.
+// agrees reports whether m asks for the value that the slot already has, chosen or proposed at m's ballot. A proposer
+// whose ballot is lower than the chosen value's may ask for another one: it was overtaken, and gets no answer. At the
+// same or a higher ballot that is impossible by P2c. Agreement is broken then, so the node stops rather than spread it.
 func (e *entry) agrees(m *wire.Message) bool {
 	if bytes.Equal(e.value().Bytes(), m.Value.Bytes()) {
 		return true

@@ -33,30 +33,30 @@ const (
 )
 
 // patience is how many ticks of the leader's silence are too long.
-func (r *Replica) patience() uint64 {
-	most := uint64(r.c.ElectionTicks)
-	if r.c.SilenceTicks == 0 || !r.silence.known || r.now-r.silence.since < silenceLearn*most {
+func (e *election) patience() uint64 {
+	most := uint64(e.c.ElectionTicks)
+	if e.c.SilenceTicks == 0 || !e.silence.known || e.now-e.silence.since < silenceLearn*most {
 		return most
 	}
-	longest := max(r.silence.longest[0], r.silence.longest[1], uint64(r.c.HeartbeatTicks)+r.silence.trip)
+	longest := max(e.silence.longest[0], e.silence.longest[1], uint64(e.c.HeartbeatTicks)+e.silence.trip)
 	if plant.Is(plant.PatienceForgotten) {
 		longest = 0
 	}
-	return min(most, max(uint64(r.c.SilenceTicks), silenceFactor*longest))
+	return min(most, max(uint64(e.c.SilenceTicks), silenceFactor*longest))
 }
 
 // waited notes that a sign of life came so many ticks after the one before. A silence of ElectionTicks does not count:
 // no patience would have been long enough.
-func (r *Replica) waited(ticks uint64) {
-	s := &r.silence
-	if n := r.now / (silencePeriod * uint64(r.c.ElectionTicks)); n != s.period {
+func (e *election) waited(ticks uint64) {
+	s := &e.silence
+	if n := e.now / (silencePeriod * uint64(e.c.ElectionTicks)); n != s.period {
 		s.longest[1] = s.longest[0]
 		if n != s.period+1 {
 			s.longest[1] = 0
 		}
 		s.longest[0], s.period = 0, n
 	}
-	if ticks < uint64(r.c.ElectionTicks) {
+	if ticks < uint64(e.c.ElectionTicks) {
 		s.longest[0] = max(s.longest[0], ticks)
 	}
 }
@@ -65,27 +65,27 @@ func (r *Replica) waited(ticks uint64) {
 // be as late.
 func (r *Replica) Late(ticks int) {
 	r.begin()
-	r.waited(uint64(r.c.HeartbeatTicks + ticks))
-	r.extend()
+	r.election.waited(uint64(r.c.HeartbeatTicks + ticks))
+	r.election.extend()
 }
 
 // RoundTrip tells how many whole ticks a message to the leader and its answer take at least. A message that the network
 // loses is sent again after about as long. Before the first call, ElectionTicks count.
 func (r *Replica) RoundTrip(ticks int) {
 	r.begin()
-	r.silence.trip, r.silence.known = uint64(ticks), true
-	r.extend()
+	r.election.silence.trip, r.election.silence.known = uint64(ticks), true
+	r.election.extend()
 }
 
 // extend has the present silence last as long as patience has it now.
-func (r *Replica) extend() {
-	if r.role == Follower && r.leader != 0 {
-		r.deadline = max(r.deadline, r.heard+r.patience())
+func (e *election) extend() {
+	if e.role == Follower && e.leader != 0 {
+		e.deadline = max(e.deadline, e.heard+e.patience())
 	}
 }
 
 // heardAgain notes how long a leader was silent that this replica has given up, and that is alive after all.
-func (r *Replica) heardAgain(from int) {
-	r.silence.given = 0
-	r.waited(r.now - r.peers[from].heard)
+func (e *election) heardAgain(from int) {
+	e.silence.given = 0
+	e.waited(e.now - e.peers[from].heard)
 }

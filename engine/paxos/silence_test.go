@@ -27,7 +27,7 @@ func survivedSilence(c *simCluster) {
 	run(4 * c.node(1).r.c.ElectionTicks)
 	leader := func() *testNode {
 		for _, nd := range c.nodes {
-			if nd.r.leading != nil {
+			if nd.r.proposer.leading != nil {
 				return nd
 			}
 		}

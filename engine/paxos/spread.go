@@ -47,25 +47,25 @@ type handover struct {
 }
 
 // favourite is the node that should lead this group; 0: nobody in particular.
-func (r *Replica) favourite() wire.NodeID {
-	if p := r.c.Prefer; p != 0 {
-		if !r.newest().Has(p) {
+func (ms *membership) favourite() wire.NodeID {
+	if p := ms.c.Prefer; p != 0 {
+		if !ms.newest().Has(p) {
 			return 0
 		}
 		return p
 	}
-	if !r.c.Spread {
+	if !ms.c.Spread {
 		return 0
 	}
-	all := r.newest().Members
-	n := len(all) - len(r.c.Auxiliary)
+	all := ms.newest().Members
+	n := len(all) - len(ms.c.Auxiliary)
 	if n < 2 {
 		return 0
 	}
-	k := int((uint64(r.c.Group) - 1) % uint64(n))
+	k := int((uint64(ms.c.Group) - 1) % uint64(n))
 	for _, m := range all {
 		switch {
-		case r.c.isAuxiliary(m.Node):
+		case ms.c.isAuxiliary(m.Node):
 		case k == 0:
 			return m.Node
 		default:
@@ -76,16 +76,18 @@ func (r *Replica) favourite() wire.NodeID {
 }
 
 // standsBack reports whether node n should leave the election to the favourite, because this replica has started a moment ago.
-func (r *Replica) standsBack(n wire.NodeID) bool {
-	if !r.c.Spread && r.c.Prefer == 0 || r.now >= 3*uint64(r.c.ElectionTicks) {
+func (e *election) standsBack(n wire.NodeID) bool {
+	if !e.c.Spread && e.c.Prefer == 0 || e.now >= 3*uint64(e.c.ElectionTicks) {
 		return false
 	}
-	f := r.favourite()
+	f := e.members.favourite()
 	return f != 0 && f != n
 }
 
 // Yielding reports whether this replica, which leads, is about to hand over: it should not be given any more to propose.
-func (r *Replica) Yielding() bool { return r.leading != nil && r.leading.handover.yields != 0 }
+func (r *Replica) Yielding() bool {
+	return r.proposer.leading != nil && r.proposer.leading.handover.yields != 0
+}
 
 // TransferError: this replica cannot hand over to the node.
 type TransferError struct{ Reason string }
@@ -98,17 +100,19 @@ func (e *TransferError) Error() string { return "paxos: not handed over: " + e.R
 // it is not possible; the outcome is then Busy.
 func (r *Replica) Transfer(to wire.NodeID) (Outcome, error) {
 	r.begin()
-	l := r.leading
+	return r.mode.transfer(to)
+}
+
+func (r multi) transfer(to wire.NodeID) (Outcome, error) {
+	l := r.proposer.leading
 	switch {
-	case r.anyone:
-		return Busy, &TransferError{fmt.Sprintf("in mode %v any node proposes", r.c.Mode)}
 	case l == nil:
 		return NotLeader, nil
 	case to == r.c.Self:
 		return Taken, nil
-	case r.newest().HasReadReplica(to):
+	case r.members.newest().HasReadReplica(to):
 		return Busy, &TransferError{fmt.Sprintf("node %d is a read replica, which never leads: promote it first", to)}
-	case !r.newest().Has(to):
+	case !r.members.newest().Has(to):
 		return Busy, &TransferError{fmt.Sprintf("node %d is not a member", to)}
 	case r.c.isAuxiliary(to):
 		return Busy, &TransferError{fmt.Sprintf("node %d is an auxiliary node, which never leads", to)}
@@ -121,24 +125,24 @@ func (r *Replica) Transfer(to wire.NodeID) (Outcome, error) {
 
 // transferTick hands over to the node that was named.
 func (l *leader) transferTick() {
-	r, to, b := l.Replica, l.handover.named, l.ballot
+	to, b := l.handover.named, l.election.ballot
 	switch {
 	case l.couldLead(l.index(to)) && l.inFlight() == 0:
 		l.tellEnd = false // the farewell ends the leases of the others: told now, they would stand for election as well
 		l.stepDown(fmt.Sprintf("node %d is to lead", to))
-		r.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
-		r.deadline += 4 * uint64(r.c.ElectionTicks) // that one comes first
-		r.spread.farewell = farewell{r.now + farewellTicks, b, r.members.without(r.self).without(r.index(to))}
+		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
+		l.election.letOthersLead()
+		l.election.spread.farewell = farewell{l.now + farewellTicks, b, l.members.voters.without(l.self).without(l.index(to))}
 	case l.now-l.handover.yields >= uint64(l.c.ElectionTicks)/2:
 		l.handover = handover{}
 	}
 }
 
 // farewellTick tells the others that this replica leads no more.
-func (r *Replica) farewellTick() {
-	if f := r.spread.farewell; f.at != 0 && r.now >= f.at {
-		r.spread.farewell = farewell{}
-		r.sendTo(f.to&r.members, &wire.Message{Kind: wire.KindResign, Ballot: f.ballot}, 0)
+func (e *election) farewellTick() {
+	if f := e.spread.farewell; f.at != 0 && e.now >= f.at {
+		e.spread.farewell = farewell{}
+		e.sendTo(f.to&e.members.voters, &wire.Message{Kind: wire.KindResign, Ballot: f.ballot}, 0)
 	}
 }
 
@@ -148,7 +152,7 @@ func (l *leader) spreadTick() {
 		l.transferTick()
 		return
 	}
-	h, s, f := &l.handover, &l.spread, l.favourite()
+	h, s, f := &l.handover, &l.election.spread, l.members.favourite()
 	if f == 0 || f == l.c.Self || !l.couldLead(l.index(f)) {
 		*h = handover{}
 		return
@@ -165,7 +169,7 @@ func (l *leader) spreadTick() {
 		s.last = l.now
 		l.tellEnd = true // so that the others are told
 		l.stepDown(fmt.Sprintf("node %d is back, and this group is its to lead", f))
-		l.deadline += 4 * uint64(l.c.ElectionTicks) // it comes first
+		l.election.letOthersLead()
 	case h.yields == 0:
 		h.yields = l.now
 	case l.now-h.yields >= uint64(l.c.ElectionTicks)/2: // a vote is missing: this is no time for a change
@@ -175,9 +179,9 @@ func (l *leader) spreadTick() {
 
 // couldLead reports whether peer i is there, and has room and what is chosen.
 func (l *leader) couldLead(i int) bool {
-	if i < 0 || l.change.on || len(l.configs) > 1 || l.chosen < l.barrier || l.standby.engaged {
+	if i < 0 || l.change.on || l.members.upcoming() || l.learner.chosen < l.barrier || l.standby.engaged {
 		return false
 	}
 	f := &l.followers[i]
-	return l.now-f.seen <= 3*uint64(l.c.HeartbeatTicks) && !f.crowded && l.peers[i].chosen+wire.WindowMax >= l.chosen
+	return l.now-f.seen <= 3*uint64(l.c.HeartbeatTicks) && !f.crowded && l.peers[i].chosen+wire.WindowMax >= l.learner.chosen
 }

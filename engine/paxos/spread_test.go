@@ -14,10 +14,12 @@ func TestLeadersAreSpread(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()
 	for group, want := range []wire.NodeID{1: 1, 2: 2, 3: 3, 4: 1} {
-		r := *c.nodes[0].r // the cluster of the tests has group 1 only
-		if r.c.Group = wire.GroupID(group); group > 0 && r.favourite() != want {
-			t.Errorf("the favourite of group %d is node %d", group, r.favourite())
+		r := New(c.nodes[0].r.c, nil) // not one of the cluster, which has group 1 only
+		if r.c.Group = wire.GroupID(group); group > 0 && r.members.favourite() != want {
+			t.Errorf("the favourite of group %d is node %d", group, r.members.favourite())
 		}
+		take(r)
+		r.Close()
 	}
 	leads := func(id wire.NodeID) func() bool {
 		return func() bool { l := c.leader(); return l != nil && l.id == id }
@@ -36,7 +38,7 @@ func TestLeadersAreSpread(t *testing.T) {
 	c.onEvent = func(n *testNode, e Event) {
 		if e.Kind == EventLost && strings.Contains(e.Reason, "its to lead") {
 			moved++
-			if open := n.r.log.last() - n.r.chosen; open != 0 {
+			if open := n.r.log.last() - n.r.learner.chosen; open != 0 {
 				t.Errorf("node %d resigns with %d slots under way", n.id, open)
 			}
 		}
@@ -82,7 +84,7 @@ func TestHandingOverIsNotRepeated(t *testing.T) {
 		c.settle(10, func() bool { return false })
 		if l := c.leader(); l != nil && l.id == 1 {
 			l.r.Resign("its disk stalls")
-			l.r.deadline += 200 // the others come first
+			l.r.election.deadline += 200 // the others come first
 			c.collect(l)
 		}
 	}

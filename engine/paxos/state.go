@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // State is what a replica recovers from its disk. Feed it every record in log order, then give it to New. It follows
@@ -100,7 +99,7 @@ func (s *State) Load(r *wire.Record) error {
 	if r.Kind == wire.KindAccept && r.Scope == wire.ScopeRange {
 		s.told.note(r.Ballot, r.Chosen)
 	}
-	s.chosen = advance(&s.log, s.chosen, s.told)
+	s.chosen = extendPrefix(&s.log, s.chosen, s.told)
 	return nil
 }
 
@@ -118,6 +117,20 @@ func (s *State) promise(r *wire.Record) {
 	}
 }
 
+// loadIncarnations takes the incarnations in a record. They only grow.
+func (s *State) loadIncarnations(p []byte) {
+	for it := wire.IterIncarnations(p); ; {
+		in, ok := it.Next()
+		if !ok {
+			return
+		}
+		if s.incarnations == nil {
+			s.incarnations = make(map[wire.NodeID]uint64)
+		}
+		s.incarnations[in.Node] = max(s.incarnations[in.Node], in.Number)
+	}
+}
+
 // learned is what a promise record says: when it was made, every slot up to upTo was learned. So the votes read so far
 // for those slots are for the chosen values.
 func (s *State) learned(upTo wire.Slot) {
@@ -126,39 +139,5 @@ func (s *State) learned(upTo wire.Slot) {
 			e.chosen = true
 		}
 	}
-	s.chosen = advance(&s.log, s.chosen, s.told)
-}
-
-// announcement is how far the log is chosen, according to the leader of the highest ballot heard of.
-type announcement struct {
-	ballot wire.Ballot
-	upTo   wire.Slot
-}
-
-// note adds that every slot up to s is chosen, according to ballot b's leader.
-func (a *announcement) note(b wire.Ballot, s wire.Slot) {
-	if b > a.ballot {
-		*a = announcement{b, s}
-	} else if b == a.ballot {
-		a.upTo = max(a.upTo, s)
-	}
-}
-
-// advance returns the new end of the chosen prefix. It marks as chosen the slots above prefix that were learned as
-// such, or in which this replica voted at the ballot whose leader announced that they are chosen.
-//
-// Why the ballots must match: a vote at a lower ballot may be for a value that lost. But in a slot that it knows to be
-// chosen, a leader proposes the chosen value (P2c), and a vote at its ballot is for what it proposed.
-func advance(l *slotLog, prefix wire.Slot, a announcement) wire.Slot {
-	for {
-		e := l.get(prefix + 1)
-		if e == nil || e.frame == nil {
-			return prefix
-		}
-		if !e.chosen && (e.ballot != a.ballot && !plant.Is(plant.LearnsOtherBallots) || prefix+1 > a.upTo) {
-			return prefix
-		}
-		e.chosen = true
-		prefix++
-	}
+	s.chosen = extendPrefix(&s.log, s.chosen, s.told)
 }

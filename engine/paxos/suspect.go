@@ -1,16 +1,14 @@
 package paxos
 
 import (
-	"cmp"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// healing is what a replica knows of forgotten promises and votes, its own and others'.
+// healing restores the promises and votes that a replica may have forgotten, and helps others to restore theirs.
 //
 // A replica is suspect if it may have forgotten a promise or a vote: its log ended in something that may have been durable,
 // or another node proves that it once knew more. It still learns and serves what is chosen. It does not promise, vote, refuse,
@@ -36,7 +34,7 @@ import (
 //
 //   - Y promised before it answered X: X adopts a promise >= m, and keeps what it forgot that it had promised.
 //   - Y promised after: its Promise carries X's new number, P hears of it before it counts Y, and drops X's earlier
-//     promise (forget). Also when P is not in H (5 nodes: P, X and Y promise, H is Y and the two others).
+//     promise (peerForgot). Also when P is not in H (5 nodes: P, X and Y promise, H is Y and the two others).
 //
 // 2. X's forgotten vote in slot s at ballot b, counted by leader P in a quorum of votes. Y of its rest voted.
 //
@@ -64,14 +62,26 @@ import (
 // (two of three suspect, or one suspect and one gone; always with two nodes), X stays suspect: what the others lack may have
 // been chosen, and inventing a no-op would lose it (docs/faults.md F25). EventCannotHeal says so.
 type healing struct {
-	suspect suspicion
-	back    comeback // it has just started, and asks others what they have seen of it
+	*env
+	log          *slotLog
+	ballots      *ballots
+	members      *membership
+	incarnations *incarnations
+	election     *election
+	learner      *learner
+	acceptor     *acceptor
+	promises     *promises
+	mode         interface{ rejoin(wire.Ballot) wire.Ballot }
+	host         healingHost
 
-	incarnations  []uint64               // by node index: the highest known of each; 0: never healed
-	remembered    map[wire.NodeID]uint64 // recorded incarnations, for contacts that may come
-	stamp         []byte                 // incarnations as messages and records carry them; empty: all are 0
-	stampRecorded bool                   // the last promise record has the present stamp
-	order         []int                  // scratch
+	suspect suspicion
+	back    comeback
+}
+
+// healingHost passes findings on to the proposer and the mode.
+type healingHost interface {
+	standAside(why string) // this replica becomes passive
+	peerForgot(i int)      // node i is in a new incarnation
 }
 
 // suspicion is why a replica is suspect, and how far its healing has got.
@@ -84,35 +94,20 @@ type suspicion struct {
 	lsn     wire.LSN // the record that ends it; 0: answers are still collected
 }
 
-// healSkip is how many ballot counters a healed replica leaves out. It may have forgotten Prepares of its own whose
-// records were in one unfinished write, and far fewer elections fit into a write.
-const healSkip = 64
-
-// leaveOut makes sure that our next ballot lies healSkip above the counter seen, and above all others.
-func (r *Replica) leaveOut(seen uint32) {
-	r.counter = max(r.counter, seen)
-	r.counter += min(healSkip, math.MaxUint32-r.counter)
-}
-
-// recoverIncarnations takes over the recorded incarnations, and whether the disk can be trusted.
-func (r *Replica) recoverIncarnations(st *State) {
-	for i, n := range r.nodes {
-		r.incarnations[i] = st.incarnations[n]
-	}
-	r.restamp()
-	r.stampRecorded = true
-	if r.incarnations[r.self] != 0 && !plant.Is(plant.LeftOutBallotsReused) {
+// start decides whether the recovered state can be trusted.
+func (h *healing) start(st *State) {
+	if h.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
 		// This replica was healed before, and left out ballots. They are on record only if it has used a higher one since. It left
 		// out more each time, above those that it may have used in between.
-		for range min(max(heals(r.incarnations[r.self]), 1), healsMost) {
-			r.leaveOut(r.counter)
+		for range min(max(heals(h.incarnations.own()), 1), healsMost) {
+			h.ballots.leaveOut(h.ballots.counter)
 		}
 	}
 	switch {
 	case st.vouched:
-		r.vouched()
+		h.vouched()
 	case st.suspect != "" && !plant.Is(plant.SuspectVotes):
-		r.becomeSuspect(st.suspect)
+		h.becomeSuspect(st.suspect)
 	}
 }
 
@@ -129,84 +124,41 @@ const healsMost = wire.BallotJumpMax / healSkip / 4
 // vouched trusts an operator's word that the disk has lost nothing. The replica keeps all its memory, and lives on in a
 // new incarnation of its own choice. It needs a new one: it may have asked others to heal it in incarnations that it
 // doesn't know, and they would ignore what it says in the present one. It votes once the record is durable.
-func (r *Replica) vouched() {
-	r.incarnations[r.self] += vouchJump
-	r.restamp()
-	r.suspect = suspicion{on: true, why: "an operator vouches for its disk; the record of it is not durable yet", lsn: r.recordPromise(r.promised)}
-}
-
-// loadIncarnations takes the incarnations in a record. They only grow.
-func (s *State) loadIncarnations(p []byte) {
-	for it := wire.IterIncarnations(p); ; {
-		in, ok := it.Next()
-		if !ok {
-			return
-		}
-		if s.incarnations == nil {
-			s.incarnations = make(map[wire.NodeID]uint64)
-		}
-		s.incarnations[in.Node] = max(s.incarnations[in.Node], in.Number)
-	}
-}
-
-// appendIncarnations encodes the known incarnations, with own as this replica's number.
-func (r *Replica) appendIncarnations(dst []byte, own uint64) []byte {
-	for _, i := range r.ascending() {
-		n, number := r.nodes[i], r.incarnations[i]
-		if i == r.self {
-			number = own
-		}
-		if number != 0 {
-			dst = wire.AppendIncarnation(dst, wire.Incarnation{Node: n, Number: number})
-		}
-	}
-	return dst
-}
-
-func (r *Replica) restamp() {
-	r.stamp = r.appendIncarnations(r.stamp[:0], r.incarnations[r.self])
-	r.stampRecorded = false
+func (h *healing) vouched() {
+	h.incarnations.set(h.self, h.incarnations.own()+vouchJump)
+	h.suspect = suspicion{on: true, why: "an operator vouches for its disk; the record of it is not durable yet", lsn: h.acceptor.renew()}
 }
 
 // hear notes the incarnations in a message. If a node lives in a higher one than was known, its promises and votes
 // leave every open tally.
-func (r *Replica) hear(m *wire.Message) {
+func (h *healing) hear(m *wire.Message) {
 	for it := wire.IterIncarnations(m.Incarnations); ; {
 		in, ok := it.Next()
 		if !ok {
 			return
 		}
-		switch i := r.index(in.Node); {
-		case i < 0 || in.Number <= r.incarnations[i] || r.spokenFor(m, in):
-		case i == r.self:
-			r.hearOf(in.Number, m.From)
+		switch i := h.index(in.Node); {
+		case i < 0 || in.Number <= h.incarnations.numbers[i] || h.incarnations.spokenFor(m, in):
+		case i == h.self:
+			h.hearOf(in.Number, m.From)
 		default:
-			r.incarnations[i] = in.Number
-			r.restamp()
-			r.forget(i)
+			h.incarnations.set(i, in.Number)
+			h.host.peerForgot(i)
 		}
 	}
 }
 
-// spokenFor reports whether m asks for healing in an incarnation whose counter another known one has. Its sender may
-// have been healed in that one, and has forgotten it; or the request is late, from an earlier life. The first one known
-// stays. The answer names it, and the sender, if it still waits, asks again with a higher counter.
-func (r *Replica) spokenFor(m *wire.Message, in wire.Incarnation) bool {
-	known := r.incarnations[r.index(in.Node)]
-	return m.Kind == wire.KindHealRequest && in.Node == m.From && known != 0 && in.Number>>32 == known>>32
-}
-
 // hearOf is called when node from says that this replica lives in an incarnation that it doesn't know. It once asked to
 // be healed in it, and has forgotten that. So it may have forgotten other things as well.
-func (r *Replica) hearOf(number uint64, from wire.NodeID) {
-	own := r.incarnations[r.self]
+func (h *healing) hearOf(number uint64, from wire.NodeID) {
+	own := h.incarnations.own()
 	switch {
-	case own != 0 && number>>32 == own>>32 && (!r.suspect.on || r.suspect.lsn != 0):
-		r.liveOnAs(number)
-	case r.suspect.on && number != r.suspect.attempt && number>>32 >= r.suspect.attempt>>32:
-		r.beginHeal(number)
-	case !r.suspect.on:
-		r.becomeSuspect(fmt.Sprintf("node %d knows of a later incarnation of it: its data directory is an older copy", from))
+	case own != 0 && number>>32 == own>>32 && (!h.suspect.on || h.suspect.lsn != 0):
+		h.liveOnAs(number)
+	case h.suspect.on && number != h.suspect.attempt && number>>32 >= h.suspect.attempt>>32:
+		h.beginHeal(number)
+	case !h.suspect.on:
+		h.becomeSuspect(fmt.Sprintf("node %d knows of a later incarnation of it: its data directory is an older copy", from))
 	}
 }
 
@@ -214,118 +166,43 @@ func (r *Replica) hearOf(number uint64, from wire.NodeID) {
 // the one that it was healed in, and the request came late to a node that didn't know the other. Nobody was ever healed
 // in it: two healing quorums share a node, and that node goes by the first number that it knew (spokenFor). So nothing
 // was forgotten, and the number is as good as any. Others count no other one any more.
-func (r *Replica) liveOnAs(number uint64) {
-	r.incarnations[r.self] = number
-	r.restamp()
-	lsn := r.recordPromise(r.promised)
-	if r.suspect.on {
-		r.suspect.lsn = lsn
+func (h *healing) liveOnAs(number uint64) {
+	h.incarnations.set(h.self, number)
+	lsn := h.acceptor.renew()
+	if h.suspect.on {
+		h.suspect.lsn = lsn
 	}
 }
 
-// forget removes node i's promises and votes from open tallies. What was counted to the end stays: see above.
-func (r *Replica) forget(i int) {
-	p := &r.peers[i]
-	p.promise.restart(r.prepFrom)
-	p.voted, p.promised = 0, 0
-	if r.leading != nil {
-		r.leading.followers[i].learned = 0
-	}
-	r.grants.nodes = r.grants.nodes.without(i)
-	r.mode.uncount(i)
-	for s := r.log.base; s <= r.log.last(); s++ {
-		if e := r.log.get(s); r.stillCounts(e) {
-			e.votes.nodes = e.votes.nodes.without(i)
-		}
-	}
-}
-
-// fresh reports whether m comes from the incarnation in which its sender lives now. Call it before counting a promise
-// or a vote, and after hear.
-func (r *Replica) fresh(m *wire.Message, from int) bool {
-	if r.incarnations[from] == 0 || plant.Is(plant.IncarnationIgnored) {
-		return true
-	}
-	if number(m, m.From) < r.incarnations[from] {
-		r.stale++
-		return false
-	}
-	return true
-}
-
-// number is the incarnation of a node according to m; 0: none.
-func number(m *wire.Message, of wire.NodeID) uint64 {
-	for it := wire.IterIncarnations(m.Incarnations); ; {
-		in, ok := it.Next()
-		if !ok || in.Node == of {
-			return in.Number
-		}
-	}
-}
-
-// heardVote compares the highest vote that a leader knows of this replica with our log. If the log ends earlier, the
+// checkVote compares the highest vote that a leader knows of this replica with our log. If the log ends earlier, the
 // data directory is an older copy (docs/faults.md F21) or empty (F32). Slots only grow, so an old message proves no
 // less than a new one.
-func (r *Replica) heardVote(m *wire.Message) {
-	if last := max(r.log.last(), r.chosen); m.Slot > last {
-		r.becomeSuspect(fmt.Sprintf("node %d has its vote for slot %d, its log ends at slot %d", m.From, m.Slot, last))
+func (h *healing) checkVote(m *wire.Message) {
+	if last := max(h.log.last(), h.learner.chosen); m.Slot > last {
+		h.becomeSuspect(fmt.Sprintf("node %d has its vote for slot %d, its log ends at slot %d", m.From, m.Slot, last))
 	}
 }
 
 // Doubt tells that this replica may have forgotten votes, although its own disk shows nothing of it.
 func (r *Replica) Doubt(why string) {
 	r.begin()
-	if !r.suspect.on {
-		r.becomeSuspect(why)
+	if !r.healing.suspect.on {
+		r.healing.becomeSuspect(why)
 	}
 }
 
 // becomeSuspect ends this replica's part in votes and promises.
-func (r *Replica) becomeSuspect(why string) {
-	r.mode.suspend()
-	if r.role != Follower {
-		r.stepDown("it is suspect")
-	}
-	r.suspect, r.back = suspicion{on: true, why: why}, comeback{}
-	r.event(Event{Kind: EventSuspect, Reason: why})
+func (h *healing) becomeSuspect(why string) {
+	h.host.standAside("it is suspect")
+	h.suspect, h.back = suspicion{on: true, why: why}, comeback{}
+	h.event(Event{Kind: EventSuspect, Reason: why})
 }
 
-// stepSuspect is Step of a suspect replica. It learns, and serves what it knows to be chosen.
-func (r *Replica) stepSuspect(m *wire.Message, from int) {
-	switch m.Kind {
-	case wire.KindFetch:
-		r.onFetch(m, from)
-	case wire.KindLearn:
-		r.onLearn(m)
-	case wire.KindHealRequest:
-		r.suspect.others = r.suspect.others.with(from)
-		r.serve(m)
-		r.checkStuck()
-	case wire.KindHealReply:
-		r.onHealReply(m, from)
-	case wire.KindHeld:
-		r.onHeld(m)
-	default:
-		r.mode.listen(m)
-	}
-}
-
-// hearLeader learns from a leader's Accept or Heartbeat, for a replica that takes no part.
-func (r *Replica) hearLeader(m *wire.Message) {
-	if m.Kind == wire.KindHeartbeat && r.back.until != 0 {
-		r.heardVote(m)
-	}
-	if m.Ballot >= max(r.promised, r.ballot) {
-		r.follow(m.From, m.Ballot)
-	}
-	r.noteChosen(r.classic(m.Ballot), m.Chosen)
-}
-
-// healQuorum is how many others have to answer. One of them has to be in every quorum without this replica, and any two
+// quorum is how many others have to answer. One of them has to be in every quorum without this replica, and any two
 // healing quorums have to share a node.
-func (r *Replica) healQuorum() int {
-	c := &r.configs[0]
-	return healQuorum(c.nodes.size(), Quorums{c.prepare, c.accept, c.fast}, r.c.Mode)
+func (h *healing) quorum() int {
+	c := h.members.current()
+	return healQuorum(c.nodes.size(), Quorums{c.prepare, c.accept, c.fast}, h.c.Mode)
 }
 
 // HealQuorum is how many other founding members have to answer until one of them surely knows of any vote that this
@@ -355,142 +232,145 @@ func healQuorum(n int, q Quorums, m Mode) int {
 //
 // Where any node proposes, or some are auxiliary, the members never change. Slots may be in use however far above the
 // chosen prefix.
-func (r *Replica) mayHeal() bool {
-	if r.anyone || len(r.c.Auxiliary) > 0 {
+func (h *healing) mayHeal() bool {
+	if h.members.fixed || len(h.c.Auxiliary) > 0 {
 		return true
 	}
-	return !r.changed() && r.log.last() <= r.chosen+wire.Slot(r.c.Alpha)
-}
-
-// ascending is the indices of the contacts in the order of their ids.
-func (r *Replica) ascending() []int {
-	order := r.order[:0]
-	for i := range r.nodes {
-		order = append(order, i)
-	}
-	if r.met { // else they are in order
-		slices.SortFunc(order, func(a, b int) int { return cmp.Compare(r.nodes[a], r.nodes[b]) })
-	}
-	r.order = order
-	return order
+	return !h.members.changed() && h.log.last() <= h.learner.chosen+wire.Slot(h.c.Alpha)
 }
 
 // checkStuck tells once that too few others are left to heal this replica.
-func (r *Replica) checkStuck() {
-	if r.changed() && !r.suspect.stuck {
-		r.suspect.stuck = true
-		r.event(Event{Kind: EventCannotHeal, Reason: "the membership was changed since the founding: such a node is replaced by a new one, not healed"})
+func (h *healing) checkStuck() {
+	if h.members.changed() && !h.suspect.stuck {
+		h.suspect.stuck = true
+		h.event(Event{Kind: EventCannotHeal, Reason: "the membership was changed since the founding: such a node is replaced by a new one, not healed"})
 	}
-	members := r.configs[0].nodes
-	if left := (members &^ r.suspect.others).without(r.self).size(); left < r.healQuorum() && !r.suspect.stuck {
-		r.suspect.stuck = true
-		r.event(Event{Kind: EventCannotHeal, Reason: fmt.Sprintf("%d of %d nodes are suspect or alone, %d others that are not are needed",
-			members.size()-left, members.size(), r.healQuorum())})
+	members := h.members.current().nodes
+	if left := (members &^ h.suspect.others).without(h.self).size(); left < h.quorum() && !h.suspect.stuck {
+		h.suspect.stuck = true
+		h.event(Event{Kind: EventCannotHeal, Reason: fmt.Sprintf("%d of %d nodes are suspect or alone, %d others that are not are needed",
+			members.size()-left, members.size(), h.quorum())})
 	}
 }
 
-// healTick begins the healing, or repeats questions that have had no answer.
-func (r *Replica) healTick() {
+// tick begins the healing, or repeats questions that have had no answer.
+func (h *healing) tick() {
 	switch {
-	case r.suspect.lsn != 0: // it knows all it needs; the disk has to finish
-	case r.suspect.attempt == 0:
-		r.beginHeal(0)
-		r.checkStuck()
+	case h.suspect.lsn != 0: // it knows all it needs; the disk has to finish
+	case h.suspect.attempt == 0:
+		h.beginHeal(0)
+		h.checkStuck()
 	default:
-		r.repeatPrepare()
+		for i := range h.peers {
+			if h.members.voters.has(i) && h.promises.overdue(i) {
+				h.ask(i)
+			}
+		}
 	}
 }
 
 // beginHeal asks everybody, in an incarnation above all that are known. above is one that somebody has named.
-func (r *Replica) beginHeal(above uint64) {
-	counter := max(above, r.suspect.attempt, r.incarnations[r.self])>>32 + 1
-	r.suspect.attempt = counter<<32 | r.rng.below(math.MaxUint32)
-	r.suspect.lsn = 0
-	r.prepFrom = r.chosen + 1
-	r.dropPromises()
-	for i := range r.peers {
-		r.askPromise(i)
+func (h *healing) beginHeal(above uint64) {
+	counter := max(above, h.suspect.attempt, h.incarnations.own())>>32 + 1
+	h.suspect.attempt = counter<<32 | h.rng.below(math.MaxUint32)
+	h.suspect.lsn = 0
+	h.promises.restart()
+	h.askAll()
+}
+
+// askAll asks every peer at once, if this replica is collecting answers.
+func (h *healing) askAll() {
+	if h.suspect.on && h.suspect.attempt != 0 && h.suspect.lsn == 0 {
+		for i := range h.peers {
+			h.ask(i)
+		}
 	}
 }
 
-// askHeal asks peer i for its promise, and for its votes in the slots that its answer doesn't cover yet. Slots learned
+// ask asks peer i for its promise, and for its votes in the slots that its answer doesn't cover yet. Slots learned
 // meanwhile are not needed any more.
-func (r *Replica) askHeal(i int) {
-	p := &r.peers[i].promise
-	if p.need <= r.chosen {
-		p.restart(r.chosen + 1)
-		p.asked = r.now
+func (h *healing) ask(i int) {
+	p := &h.promises.parts[i]
+	if i == h.self || p.whole {
+		return
 	}
-	r.send(r.nodes[i], &wire.Message{
-		Kind: wire.KindHealRequest, Slot: p.need, Incarnations: r.appendIncarnations(nil, r.suspect.attempt),
+	if p.need <= h.learner.chosen {
+		p.restart(h.learner.chosen + 1)
+	}
+	p.asked = h.now
+	h.send(h.nodes[i], &wire.Message{
+		Kind: wire.KindHealRequest, Slot: p.need, Incarnations: h.incarnations.encode(nil, h.suspect.attempt),
 	}, 0)
 }
 
 // serve sends a suspect replica what is chosen, and reports whether it is near. If it isn't, it has to catch up first.
-func (r *Replica) serve(m *wire.Message) (near bool) {
-	if m.Slot > r.trimmed && m.Slot+2*wire.WindowMax >= r.chosen {
+func (h *healing) serve(m *wire.Message) (near bool) {
+	if m.Slot > h.learner.trimmed && m.Slot+2*wire.WindowMax >= h.learner.chosen {
 		return true
 	}
-	r.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: r.chosen}, r.index(m.From))
+	h.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: h.learner.chosen}, h.index(m.From))
 	return false
 }
 
 // onHealRequest answers a suspect replica. The answer waits for the record of its new incarnation. From then on this
 // replica tells everybody, even after a crash, that what the other said in earlier ones is void.
-func (r *Replica) onHealRequest(m *wire.Message, from int) {
+func (h *healing) onHealRequest(m *wire.Message, from int) {
 	if number(m, m.From) == 0 {
-		r.ignored++
+		h.count.ignored++
 		return
 	}
-	r.abstains(m.From)
-	if !r.serve(m) || !r.mayHeal() {
+	h.election.abstains(m.From)
+	if !h.serve(m) || !h.mayHeal() {
 		return
 	}
-	if !r.stampRecorded {
-		r.recordPromise(r.promised)
+	if !h.incarnations.recorded {
+		h.acceptor.renew()
 	}
-	if r.promisedTo.has(from) {
-		return // as in onPrepare
-	}
-	r.promisedTo = r.promisedTo.with(from)
-	r.promise(wire.KindHealReply, m.From, r.highestPromise(), m.Slot)
+	h.acceptor.report(wire.KindHealReply, from, h.acceptor.highestPromise(), m.Slot)
+}
+
+// onFellowSuspect handles a HealRequest while this replica cannot be trusted either. Neither can heal the other.
+func (h *healing) onFellowSuspect(m *wire.Message, from int) {
+	h.suspect.others = h.suspect.others.with(from)
+	h.serve(m)
+	h.checkStuck()
 }
 
 // onHealReply adds a part of an answer, as onPromise adds a part of a promise.
-func (r *Replica) onHealReply(m *wire.Message, from int) {
-	p := &r.peers[from].promise
-	if !r.suspect.on || r.suspect.lsn != 0 || number(m, r.c.Self) != r.suspect.attempt || !r.fresh(m, from) || p.whole {
+func (h *healing) onHealReply(m *wire.Message, from int) {
+	p := &h.promises.parts[from]
+	if !h.suspect.on || h.suspect.lsn != 0 || number(m, h.c.Self) != h.suspect.attempt || !h.incarnations.fresh(m, from) || p.whole {
 		return
 	}
-	r.suspect.others, r.suspect.stuck = r.suspect.others.without(from), false
+	h.suspect.others, h.suspect.stuck = h.suspect.others.without(from), false
 	if m.Trimmed >= p.need {
-		if m.Trimmed > r.chosen {
-			r.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: r.chosen + 1, Until: m.Trimmed}, 0)
+		if m.Trimmed > h.learner.chosen {
+			h.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: h.learner.chosen + 1, Until: m.Trimmed}, 0)
 		}
-		p.restart(r.chosen + 1)
-		p.asked = r.now
+		p.restart(h.learner.chosen + 1)
+		p.asked = h.now
 		return
 	}
 	if !p.add(m) {
 		return
 	}
 	switch {
-	case r.promiseBytes() > r.c.PromiseTotalMax: // there is less to tell of what is learned
-		r.dropPromises()
-		r.fetchFrom(m)
+	case h.promises.bytes() > h.c.PromiseTotalMax: // there is less to tell of what is learned
+		h.promises.drop()
+		h.learner.catchUpWith(m)
 	case p.whole:
-		if r.answered() >= r.healQuorum() {
-			r.heal()
+		if h.answered() >= h.quorum() {
+			h.heal()
 		}
 	case p.ended:
-		r.askPromise(from)
+		h.ask(from)
 	}
 }
 
 // answered is the number of others that have told all they know.
-func (r *Replica) answered() (n int) {
-	for i := range r.peers {
-		if r.peers[i].promise.whole {
+func (h *healing) answered() (n int) {
+	for i := range h.peers {
+		if h.promises.parts[i].whole {
 			n++
 		}
 	}
@@ -501,64 +381,43 @@ func (r *Replica) answered() (n int) {
 }
 
 // heal adopts what the healing quorum has told.
-func (r *Replica) heal() {
-	r.prepFrom = r.chosen + 1
-	found, ok := r.collect()
+func (h *healing) heal() {
+	h.promises.from = h.learner.chosen + 1
+	found, ok := h.promises.merge(false)
 	if !ok { // votes too far up to be held: what is chosen below has to be learned first
-		r.dropPromises()
+		h.promises.drop()
 		return
 	}
-	promised := r.promised
-	for i := range r.peers {
-		for _, f := range r.peers[i].promise.frames {
-			if r.peers[i].promise.whole {
-				m := mustDecode(f)
-				promised = max(promised, m.Ballot)
-			}
-		}
-	}
+	promised := max(h.acceptor.promised, h.promises.highest())
 	for i := range found {
 		v := &found[i]
-		s := r.prepFrom + wire.Slot(i)
+		s := h.promises.from + wire.Slot(i)
 		if v.chosen {
-			r.learn(s, &v.Vote)
+			h.learner.learn(s, &v.Vote)
 		} else if v.Ballot != 0 && v.must {
-			r.adopt(s, v.Vote)
+			h.acceptor.adopt(s, v.Vote)
 		}
 	}
-	r.incarnations[r.self] = r.suspect.attempt
-	r.restamp()
-	r.leaveOut(promised.Counter())
-	r.suspect.lsn = r.recordPromise(r.mode.rejoin(promised))
-	r.dropPromises()
-	r.learnAnnounced()
+	h.incarnations.set(h.self, h.suspect.attempt)
+	h.ballots.leaveOut(promised.Counter())
+	h.suspect.lsn = h.acceptor.promise(h.mode.rejoin(promised))
+	h.promises.drop()
+	h.learner.advance()
 }
 
-// adopt takes over a vote, unless this replica still has one of the same or a higher ballot.
-func (r *Replica) adopt(s wire.Slot, v wire.Vote) {
-	e := r.log.ensure(s)
-	if e.chosen || e.frame != nil && e.ballot >= v.Ballot {
-		return
-	}
-	v.Slot = s
-	rec := wire.VoteRecord(r.c.Cluster, r.c.Group, r.c.Self, v)
-	r.log.put(e, rec.Frame.Retain(), v.Ballot)
-	r.record(rec)
-}
-
-// healDurable ends the suspicion once everything adopted is durable.
-func (r *Replica) healDurable() {
-	if r.suspect.on && r.suspect.lsn != 0 && r.durable >= r.suspect.lsn {
-		r.suspect = suspicion{}
-		r.restartElection()
-		r.event(Event{Kind: EventHealed, Ballot: r.promised})
+// checkDurable ends the suspicion once everything adopted is durable.
+func (h *healing) checkDurable() {
+	if h.suspect.on && h.suspect.lsn != 0 && h.disk.durable >= h.suspect.lsn {
+		h.suspect = suspicion{}
+		h.election.restart()
+		h.event(Event{Kind: EventHealed, Ballot: h.acceptor.promised})
 	}
 }
 
-func (r *Replica) suspectStatus(st *Status) {
-	st.Incarnation = r.incarnations[r.self]
-	if r.suspect.on {
-		st.Suspect, st.HealQuorum = r.suspect.why, r.healQuorum()
-		st.Healing = r.answered()
+func (h *healing) status(st *Status) {
+	st.Incarnation = h.incarnations.own()
+	if h.suspect.on {
+		st.Suspect, st.HealQuorum = h.suspect.why, h.quorum()
+		st.Healing = h.answered()
 	}
 }

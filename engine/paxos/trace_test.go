@@ -140,14 +140,14 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.r.Late(arg("ticks", 0))
 	case "patience":
 		for _, nd := range tr.c.nodes {
-			fmt.Fprintf(&tr.out, "%d: %d ticks\n", nd.id, nd.r.patience())
+			fmt.Fprintf(&tr.out, "%d: %d ticks\n", nd.id, nd.r.election.patience())
 		}
 	case "rests":
 		up := nodesArg(t, d, "up")
 		for _, nd := range tr.c.nodes {
 			if slices.Contains(up, nd.id) {
 				others := slices.DeleteFunc(slices.Clone(up), func(n wire.NodeID) bool { return n == nd.id })
-				fmt.Fprintf(&tr.out, "%d %v: %v\n", nd.id, nd.r.role, nd.r.Restful(others))
+				fmt.Fprintf(&tr.out, "%d %v: %v\n", nd.id, nd.r.election.role, nd.r.Restful(others))
 			}
 		}
 	case "gone":
@@ -205,7 +205,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.suspect, nd.vouched = "", true
 	case "spoil":
 		if d.HasArg("sum") {
-			nd.r.sums.last ^= 0xff
+			nd.r.audit.sums.last ^= 0xff
 			return
 		}
 		s := wire.Slot(arg("slot", 0))
@@ -272,11 +272,11 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 // elect lets the others fall silent for as long as they may without probing themselves, and nd until it probes.
 func (tr *trace) elect(t testing.TB, nd *testNode) {
 	for _, other := range tr.c.nodes {
-		for i := 0; other != nd && other.r != nil && other.r.role == Follower && i < 28; i++ {
+		for i := 0; other != nd && other.r != nil && other.r.election.role == Follower && i < 28; i++ {
 			tr.c.tick(other)
 		}
 	}
-	for i := 0; nd.r.role == Follower; i++ {
+	for i := 0; nd.r.election.role == Follower; i++ {
 		if i > 1000 {
 			t.Fatalf("node %d never probes", nd.id)
 		}

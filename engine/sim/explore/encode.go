@@ -16,33 +16,32 @@ import (
 
 // leftOut are the fields that cannot matter, each with its reason.
 var leftOut = map[string]string{
-	"Replica.c":          "the same for ever",
-	"Replica.membership": "the same for ever: no scope changes the membership",
-	"leader.Replica":     "the replica itself",
-	"leader.change":      "no scope changes the membership",
-	"leader.inherited":   "no scope changes the membership",
-	"leader.inheritMark": "no scope changes the membership",
-	"leader.lateAsked":   "no scope changes the membership",
-	"leader.pending":     "no scope goes beyond the first slots",
-	"leader.ends":        "scratch",
-	"leader.followers":   "time, and followers with full logs, leases or auxiliaries: no scope has these",
-	"healing.remembered": "of contacts that do not come",
-	"healing.order":      "scratch",
-	"peer.heard":         "among independent instances, where the membership is changed, and for Fetches in fast rounds: no scope has any of these",
-	"peer.prefix":        "as peer.heard",
-	"peer.chosen":        "as peer.heard",
-	"Replica.ignored":    "a counter for people",
-	"Replica.stale":      "a counter for people",
-	"Replica.resent":     "a counter for people",
-	"election.jump":      "a budget of a million ballots, refilled each tick: out of reach of any scope",
+	"env.self":                "the same for ever",
+	"env.nodes":               "no scope changes the membership",
+	"env.c":                   "the same for ever",
+	"Replica.members":         "the same for ever: no scope changes the membership",
+	"leader.change":           "no scope changes the membership",
+	"leader.inherited":        "no scope changes the membership",
+	"leader.inheritMark":      "no scope changes the membership",
+	"leader.lateAsked":        "no scope changes the membership",
+	"leader.pending":          "no scope goes beyond the first slots",
+	"leader.ends":             "scratch",
+	"leader.followers":        "time, and followers with full logs, leases or auxiliaries: no scope has these",
+	"incarnations.remembered": "of contacts that do not come",
+	"incarnations.order":      "scratch",
+	"peer.heard":              "among independent instances, where the membership is changed, and for Fetches in fast rounds: no scope has any of these",
+	"peer.prefix":             "as peer.heard",
+	"peer.chosen":             "as peer.heard",
+	"env.count":               "counters for people",
+	"ballots.jump":            "a budget of a million ballots, refilled each tick: out of reach of any scope",
 
 	// Time. What ticks bring about happens when the search says so, and never else: lateTicks are out of reach, and a
 	// campaign ticks until the election starts, whenever that is. node.tick holds the search to it.
-	"Replica.now":        "time",
+	"env.now":            "time",
 	"disk.moved":         "time: compared with StallTicks only, which are out of reach",
 	"election.deadline":  "time: a campaign ticks until it has passed",
 	"election.heard":     "time: compared when a probe is answered; see quiet",
-	"Replica.rng":        "draws deadlines only",
+	"env.rng":            "draws deadlines only",
 	"election.silence":   "time: SilenceTicks are 0, so ElectionTicks count",
 	"election.doubted":   "for Restful alone, which no search asks",
 	"election.beat":      "time: HeartbeatTicks is 1, so each tick is late enough",
@@ -53,10 +52,18 @@ var leftOut = map[string]string{
 	"fetchState.sent":    "time: compared with RetransmitTicks only, which are out of reach",
 	"fetchState.size":    "bounds a Fetch to four slots or more, which is all a scope has",
 
+	// Links between the parts of a replica that isLink cannot tell by their type.
+	"env.prefix":    "learner.chosen",
+	"audit.host":    "the replica itself",
+	"healing.host":  "the replica itself",
+	"healing.mode":  "Replica.mode",
+	"learner.mode":  "Replica.mode",
+	"proposer.mode": "Replica.mode",
+	"reads.mode":    "Replica.mode",
+
 	"entry.sum": "follows from the values learned, which are the same everywhere, or the search ends",
 	"sums.last": "as entry.sum",
 
-	"fast.Replica":    "the replica itself",
 	"fast.noted":      "no scope goes beyond the first slots",
 	"fast.spare":      "tallies for reuse",
 	"fast.stats":      "counters for people",
@@ -95,7 +102,7 @@ func init() { // not where it is declared: the functions look it up
 // else; so without Fetches and Probes it does not count.
 var idle = map[string]func(paxos.Role) bool{
 	"election.leader": following, "election.ballot": following, "learner.fetch": always,
-	"election.prepFrom": notPreparing, "election.prepLSN": notPreparing, "election.grants": notAsking, "peer.promise": notPreparing,
+	"promises.from": notPreparing, "proposer.prepLSN": notPreparing, "proposer.grants": notAsking, "promises.parts": notPreparing,
 	"acceptor.own": notLeading, "peer.round": notLeading, "entry.votes": notLeading,
 }
 
@@ -140,7 +147,7 @@ func newEncoder(c *Scope, v *vocabulary, r Reductions) *encoder {
 // replica appends the canonical form of r.
 func (e *encoder) replica(buf []byte, r *paxos.Replica) []byte {
 	v := reflect.ValueOf(r).Elem()
-	e.buf, e.role, e.durable = buf, r.Status().Role, v.FieldByName("durable").Uint()
+	e.buf, e.role, e.durable = buf, r.Status().Role, field(r, "env", "disk").FieldByName("durable").Uint()
 	if l := leaderOf(r); e.fast && l.IsValid() {
 		e.led = l.FieldByName("began").Uint()
 	} else {
@@ -164,6 +171,9 @@ func (e *encoder) plan(t reflect.Type) []fieldPlan {
 			e.met[name] = true
 			continue
 		}
+		if isLink(t.Field(i).Type) {
+			continue
+		}
 		f := fieldPlan{index: i, special: special[name]}
 		if e.drop && !(e.fast && everybodys[name]) {
 			f.idle = idle[name]
@@ -178,6 +188,22 @@ func (e *encoder) plan(t reflect.Type) []fieldPlan {
 	}
 	e.plans[t] = p
 	return p
+}
+
+// isLink reports whether t points to the replica or to one of its parts. Each part is encoded once, where the replica holds it.
+func isLink(t reflect.Type) bool {
+	replica := reflect.TypeFor[paxos.Replica]()
+	for i := range replica.NumField() {
+		if t == reflect.PointerTo(replica.Field(i).Type) {
+			return true
+		}
+	}
+	return t == reflect.PointerTo(replica)
+}
+
+// field reads a field of one of a replica's parts.
+func field(r *paxos.Replica, part, name string) reflect.Value {
+	return reflect.ValueOf(r).Elem().FieldByName(part).FieldByName(name)
 }
 
 var (
@@ -365,13 +391,13 @@ func entries(v *vocabulary, r *paxos.Replica) (list []entryView) {
 
 // grants reads the tally of promises.
 func grants(r *paxos.Replica) (b wire.Ballot, nodes uint64) {
-	g := reflect.ValueOf(r).Elem().FieldByName("grants")
+	g := field(r, "proposer", "grants")
 	return wire.Ballot(g.FieldByName("ballot").Uint()), g.FieldByName("nodes").Uint()
 }
 
 // leaderOf reads what a replica has while it leads; not valid: it does not.
 func leaderOf(r *paxos.Replica) reflect.Value {
-	return reflect.ValueOf(r).Elem().FieldByName("leading").Elem()
+	return field(r, "proposer", "leading").Elem()
 }
 
 // nextSlot reads where a leader will propose next.
@@ -381,6 +407,5 @@ func nextSlot(r *paxos.Replica) wire.Slot {
 
 // quiet reports whether a replica would grant a probe as far as its leader's silence goes: what the times in it amount to.
 func quiet(r *paxos.Replica) bool {
-	v := reflect.ValueOf(r).Elem()
-	return v.FieldByName("now").Uint()-v.FieldByName("heard").Uint()+2 >= electionTicks
+	return field(r, "env", "now").Uint()-field(r, "election", "heard").Uint()+2 >= electionTicks
 }

@@ -162,7 +162,7 @@ func (n *node) isOpen(st *paxos.Status) bool {
 	if st.Role != paxos.Leader {
 		return false
 	}
-	used, recoveries := wire.Slot(reflect.ValueOf(n.r).Elem().FieldByName("used").Uint()), leaderOf(n.r).FieldByName("recoveries")
+	used, recoveries := wire.Slot(fastOf(n.r).FieldByName("used").Uint()), leaderOf(n.r).FieldByName("recoveries")
 	log := reflect.ValueOf(n.r).Elem().FieldByName("log")
 	base := wire.Slot(log.FieldByName("base").Uint())
 	for s := st.Chosen + 1; s <= min(used, n.c.Slots); s++ {
@@ -245,7 +245,7 @@ func fastTallies(r *paxos.Replica) (votes []fastTally, promises []slotTally) {
 // promisedIn reads a replica's promise for a slot.
 func promisedIn(r *paxos.Replica, s wire.Slot) wire.Ballot {
 	v := reflect.ValueOf(r).Elem()
-	all, log := wire.Ballot(v.FieldByName("promised").Uint()), v.FieldByName("log")
+	all, log := wire.Ballot(v.FieldByName("acceptor").FieldByName("promised").Uint()), v.FieldByName("log")
 	base := log.FieldByName("base").Uint()
 	if i := int(uint64(s) - base); uint64(s) >= base && i < int(log.FieldByName("count").Int()) {
 		return max(all, wire.Ballot(entryAt(log, i).FieldByName("promised").Uint()))

@@ -1,0 +1,116 @@
+package paxos
+
+import "github.com/paxbench/paxbench/wire"
+
+// How the learner catches up: it sends Fetch for the chosen slots that it has missed, and gets a Learn for each.
+
+// fetchSlots is how many slots a follower asks for at a time, fetchBytes how much a replica sends in answer at most:
+// enough to keep a link busy for a round trip, little enough not to stand in the way of Accepts.
+const (
+	fetchSlots    = 128
+	fetchSlotsMin = 4
+	fetchBytes    = 4 << 20
+)
+
+// fetchState is how a follower catches up with slots that it missed.
+type fetchState struct {
+	stuck wire.Slot // the slot after the chosen prefix when it was last looked at
+	since uint64    // tick at which stuck was first seen
+	until wire.Slot // last slot asked for; 0: nothing asked
+	sent  uint64    // tick of the last Fetch
+	size  int       // bytes of the last Learn frame, from which the next Fetch estimates how many slots to ask for
+
+	missed wire.Slot // the highest slot whose Accept from the leader found no room here
+	again  bool      // frames were dropped since the last Fetch, and there is room now
+}
+
+// reset forgets all but the size of the values.
+func (f *fetchState) reset() { *f = fetchState{size: f.size} }
+
+// missed notes that proposals of ballot b up to slot s found no room here. See Replica.Missed.
+func (l *learner) missed(b wire.Ballot, s wire.Slot) {
+	l.fetch.again = true
+	if b == l.ballots.classic(l.election.ballot) && s > l.chosen && s-l.chosen <= wire.SlotsAheadMax {
+		l.fetch.missed = max(l.fetch.missed, s)
+	}
+}
+
+// fromLeader returns the leader, and the last slot to fetch from it; 0 if no other node is known to lead.
+func (l *learner) fromLeader() (leader wire.NodeID, upTo wire.Slot) {
+	if l.election.leader == l.c.Self {
+		return 0, 0
+	}
+	upTo = l.told.upTo
+	if l.hasRoom() { // else they would be refused again
+		upTo = max(upTo, l.fetch.missed)
+	}
+	return l.election.leader, l.worthLearning(upTo)
+}
+
+// fetchTick runs once a tick on a follower. It asks for a gap that nothing under way has filled for two ticks, and for
+// what found no room before.
+func (l *learner) fetchTick() {
+	f := &l.fetch
+	if from, upTo := l.mode.source(); from == 0 || upTo <= l.chosen {
+		f.until = 0
+		return
+	}
+	if f.stuck != l.chosen+1 {
+		f.stuck, f.since = l.chosen+1, l.now
+		return
+	}
+	patience := uint64(2)
+	if f.until != 0 && !f.again {
+		patience = uint64(l.c.RetransmitTicks)
+	}
+	if l.now-f.since >= patience && (f.until == 0 || l.now-f.sent >= patience) {
+		l.sendFetch()
+	}
+}
+
+// sendFetch asks the source for the next slots above the chosen prefix.
+func (l *learner) sendFetch() {
+	from, upTo := l.mode.source()
+	if from == 0 || upTo <= l.chosen {
+		return
+	}
+	n := fetchSlots
+	if l.fetch.size > 0 {
+		n = min(max(fetchBytes/l.fetch.size, fetchSlotsMin), fetchSlots)
+	}
+	l.fetch.until = min(upTo, l.chosen+wire.Slot(n))
+	l.fetch.sent, l.fetch.again = l.now, false
+	l.send(from, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: l.fetch.until}, 0)
+}
+
+// catchUpWith asks the sender of m for chosen slots, in whatever form it has them. Then there is less to promise.
+func (l *learner) catchUpWith(m *wire.Message) {
+	if until := max(m.Trimmed, min(m.Chosen, l.chosen+fetchSlots)); until > l.chosen {
+		l.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: until}, 0)
+	}
+}
+
+// onFetch sends a replica the chosen values that it asks for, and returns their size in bytes. Any replica that has
+// them may answer. ok is false if the log no longer holds the first one.
+func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
+	if m.Slot == 0 {
+		return 0, false
+	}
+	if m.Slot <= l.trimmed {
+		if !l.goesWithoutSnapshot(m, from) {
+			l.event(Event{Kind: EventPeerBehind, Peer: m.From, Slot: m.Slot})
+		}
+		return 0, false
+	}
+	for s := m.Slot; s <= min(m.Until, l.chosen, m.Slot+fetchSlots) && sent < 2*fetchBytes; s++ {
+		e := l.log.get(s)
+		sent += e.frame.Len()
+		l.teach(m.From, s, e)
+	}
+	return sent, true
+}
+
+// teach sends a replica the chosen value of slot s.
+func (l *learner) teach(to wire.NodeID, s wire.Slot, e *entry) {
+	l.send(to, &wire.Message{Kind: wire.KindLearn, Ballot: e.ballot, Slot: s, Value: e.value()}, 0)
+}

@@ -1,0 +1,108 @@
+package paxos
+
+import "github.com/paxbench/paxbench/wire"
+
+// What the messages of a candidate or a leader mean to the roles of another replica. Modes multi and fast share this.
+
+// leadershipStep takes the messages with which the modes that have a leader find and keep one.
+func (r *Replica) leadershipStep(m *wire.Message, from int) {
+	switch m.Kind {
+	case wire.KindReject:
+		r.proposer.onReject(m)
+	case wire.KindHeartbeat:
+		r.onHeartbeat(m)
+	case wire.KindHeartbeatAck:
+		if r.proposer.leading != nil {
+			r.proposer.leading.onHeartbeatAck(m, from)
+		}
+	case wire.KindProbe:
+		r.onProbe(m)
+	case wire.KindProbeAck:
+		r.proposer.onProbeAck(m, from)
+	case wire.KindResign:
+		r.election.onResign(m)
+	default:
+		r.count.ignored++
+	}
+}
+
+// onProbe answers whether this replica would promise. It would if it hears no leader, and if the prober isn't so far
+// behind that its Prepare would ask for slots that are only in a snapshot here, or for more than a window or two.
+func (r *Replica) onProbe(m *wire.Message) {
+	r.proposer.sought(r.index(m.From))
+	if m.Ballot <= r.acceptor.promised {
+		r.acceptor.reject(m, m.Ballot, r.acceptor.promised)
+		return
+	}
+	near := r.acceptor.canReport(m.Chosen+1) && m.Chosen+2*wire.WindowMax >= r.learner.chosen
+	r.send(m.From, &wire.Message{Kind: wire.KindProbeAck, Ballot: m.Ballot, Granted: near && r.election.welcomes(m.From)}, 0)
+}
+
+// onPrepare answers phase 1 (Paxos Made Simple, section 2.2, P1a): promise and report the votes, or refuse.
+func (r *Replica) onPrepare(m *wire.Message, from int) {
+	if !r.acceptor.admits(m, m.Ballot) {
+		return
+	}
+	if m.Ballot > r.acceptor.promised {
+		if r.election.leasedFrom(m.From) {
+			r.count.leased++
+			return // no answer: it asks again
+		}
+		r.raise(m.Ballot, "another node prepares")
+		r.election.leader = 0
+	}
+	r.election.restart()
+	r.acceptor.report(wire.KindPromise, from, m.Ballot, m.Slot)
+}
+
+// onHeartbeat keeps a follower following. If the ballot is above the promise, the leader's Prepare did not reach this
+// replica. A quorum has promised it, so this replica records the promise and follows.
+func (r *Replica) onHeartbeat(m *wire.Message) {
+	if !r.acceptor.admits(m, m.Ballot) {
+		return
+	}
+	if r.healing.checkVote(m); r.healing.suspect.on {
+		r.mode.listen(m)
+		return
+	}
+	if m.Ballot > r.acceptor.promised {
+		r.raise(m.Ballot, "another node leads")
+	}
+	r.follow(m.From, m.Ballot)
+	r.learner.noteChosen(r.ballots.classic(m.Ballot), m.Chosen)
+	r.audit.compareChain(m)
+	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round}
+	if !r.learner.hasRoom() {
+		ack.Slot = r.learner.chosen + 1
+	}
+	r.lease.give(m, &ack)
+	r.send(m.From, &ack, 0)
+}
+
+// hearLeader learns from a leader's Accept or Heartbeat, for a replica that takes no part.
+func (r *Replica) hearLeader(m *wire.Message) {
+	if m.Kind == wire.KindHeartbeat && r.healing.back.waiting() {
+		r.healing.checkVote(m)
+	}
+	if m.Ballot >= max(r.acceptor.promised, r.election.ballot) {
+		r.follow(m.From, m.Ballot)
+	}
+	r.learner.noteChosen(r.ballots.classic(m.Ballot), m.Chosen)
+}
+
+// raise raises the promise to b, and ends whatever this replica was doing at a lower ballot.
+func (r *Replica) raise(b wire.Ballot, why string) {
+	if l := r.proposer.leading; l != nil {
+		l.tellEnd = false // another node is about to lead: elections would disturb it
+	}
+	r.proposer.stepDown(why)
+	r.acceptor.promise(b)
+}
+
+// follow notes a sign of life of the leader of ballot b, which this replica has promised.
+func (r *Replica) follow(leader wire.NodeID, b wire.Ballot) {
+	r.proposer.stepDown("another node leads")
+	if r.election.follow(leader, b) {
+		r.learner.fetch.reset()
+	}
+}

@@ -1,0 +1,305 @@
+package paxos
+
+import (
+	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
+)
+
+// proposer makes this replica the leader: the distinguished proposer of Paxos Made Simple, section 3.
+//
+//	Follower    the election is due: startProbe
+//	Probing     a quorum would promise: startPrepare
+//	Preparing   phase 1 for all slots. A quorum has promised: newLeader
+//	Leader      phase 2, slot by slot (leader.go)
+//
+// stepDown leads back from each of these. Mode basic has no leader, and doesn't use the proposer.
+type proposer struct {
+	*env
+	log          *slotLog
+	ballots      *ballots
+	members      *membership
+	incarnations *incarnations
+	lease        *grantor
+	election     *election
+	audit        *audit
+	learner      *learner
+	acceptor     *acceptor
+	promises     *promises
+	reads        *reads
+	mode         interface{ lead(found []foundVote) }
+
+	grants  tally    // answers to Probe, then to Prepare
+	prepLSN wire.LSN // record of our own promise
+	leading *leader  // nil unless the role is Leader
+}
+
+// campaign starts an election when the leader has been silent for too long, and repeats the questions of one under
+// way.
+func (p *proposer) campaign() {
+	switch {
+	case p.election.due():
+		p.startProbe()
+	case p.election.role == Probing && p.election.beatDue():
+		p.sendProbe()
+	case p.election.role == Preparing:
+		p.repeatPrepare()
+	}
+}
+
+// startProbe asks the others whether an election could succeed, before it uses up a ballot and disturbs a working
+// leader. Without it, a node that was cut off would depose the leader each time it comes back.
+func (p *proposer) startProbe() {
+	p.stepDown("its election failed")
+	if p.election.leasedFrom(p.c.Self) {
+		return // at the next tick again
+	}
+	p.election.restart()
+	if p.election.standsBack(p.c.Self) {
+		return
+	}
+	// A removed member may never learn the last slots that it voted in: the leader falls silent when the others decide alone.
+	p.members.checkRemoved(&p.members.newest().Membership)
+	next := p.ballots.next()
+	p.election.giveUpLeader()
+	if p.members.onlyReads(p.self) { // its leader may rest (rest.go), and this wakes it as a probe would
+		p.sendTo(p.members.voters, &wire.Message{Kind: wire.KindBack, Incarnations: p.incarnations.stamp}, 0)
+	}
+	if p.disk.busy() && p.disk.stalled || next == 0 || !p.members.mayLead() {
+		return
+	}
+	p.election.role = Probing
+	p.election.ballot = next
+	p.grants.reset(p.election.ballot)
+	p.event(Event{Kind: EventProbing, Ballot: p.election.ballot})
+	p.sendProbe()
+	p.countProbe(p.election.ballot, p.self)
+}
+
+func (p *proposer) sendProbe() {
+	p.election.beat = p.now
+	p.members.introduce(p.members.voters, 0)
+	p.members.broadcast(&wire.Message{Kind: wire.KindProbe, Ballot: p.election.ballot, Incarnations: p.incarnations.stamp}, 0)
+}
+
+func (p *proposer) onProbeAck(m *wire.Message, from int) {
+	if m.Granted {
+		p.countProbe(m.Ballot, from)
+		return
+	}
+	// Refused by a node that is ahead, perhaps because this one is too far behind. Perhaps no other node reaches a quorum
+	// (docs/faults.md F4), so catch up from that node. The next refusal asks for more.
+	if p.election.role == Probing && m.Ballot == p.election.ballot && m.Chosen > p.learner.chosen {
+		p.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: p.learner.chosen + 1, Until: min(m.Chosen, p.learner.chosen+fetchSlots)}, 0)
+	}
+}
+
+// countProbe counts a grant. A quorum of them starts phase 1.
+func (p *proposer) countProbe(b wire.Ballot, from int) {
+	if p.election.role == Probing && p.grant(b, from) {
+		p.startPrepare()
+	}
+}
+
+// grant counts that node i grants ballot b, and reports whether that makes a quorum in every configuration.
+func (p *proposer) grant(b wire.Ballot, i int) bool {
+	if b != p.grants.ballot {
+		return false
+	}
+	twice := p.grants.add(b, i) - p.grants.nodes.size() // a planted fault
+	return p.granting(p.members.configs, twice) && p.granting(p.members.proposed, twice)
+}
+
+// granting reports whether the grants are a quorum in each of these configurations.
+func (p *proposer) granting(configs []configuration, twice int) bool {
+	for i := range configs {
+		if c := &configs[i]; (p.grants.nodes&c.nodes).size()+twice < c.prepare {
+			return false
+		}
+	}
+	return true
+}
+
+// startPrepare begins phase 1, at once for every slot above the chosen prefix (Paxos Made Simple, section 3: one
+// prepare for infinitely many instances). Prepare waits until our own promise is durable, so no ballot is ever used
+// twice, even after a crash.
+func (p *proposer) startPrepare() {
+	if p.election.ballot <= p.acceptor.promised {
+		p.stepDown("a higher ballot was promised")
+		return
+	}
+	if p.election.leasedFrom(p.c.Self) {
+		p.stepDown("it has granted a lease")
+		return
+	}
+	p.election.role = Preparing
+	p.ballots.use(p.election.ballot)
+	p.prepLSN = p.acceptor.promise(p.election.ballot)
+	p.promises.restart()
+	if !plant.Is(plant.PromisesCarriedOver) {
+		p.grants.reset(p.election.ballot)
+	}
+	p.election.restart()
+	p.event(Event{Kind: EventPreparing, Ballot: p.election.ballot, Slot: p.promises.from})
+	for i := range p.peers {
+		if p.members.voters.has(i) {
+			p.askPromise(i)
+		}
+	}
+	if plant.Is(plant.AnyBeforePromises) {
+		p.members.broadcast(&wire.Message{Kind: wire.KindAny, Ballot: p.election.ballot, Slot: p.promises.from}, p.prepLSN)
+	}
+}
+
+// askPromise sends peer i a Prepare for the slots that its promise doesn't cover yet.
+func (p *proposer) askPromise(i int) {
+	if answer := &p.promises.parts[i]; i != p.self && !answer.whole {
+		answer.asked = p.now
+		p.send(p.nodes[i], &wire.Message{Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: answer.need, Incarnations: p.incarnations.stamp}, p.prepLSN)
+	}
+}
+
+// repeatPrepare asks the nodes again that have not answered for RetransmitTicks. Those that have promised everything
+// get a Prepare for no slot, as often as a leader would send heartbeats. Otherwise their patience would end while the
+// candidate still collects long promises from others, and they would begin an election at a higher ballot.
+func (p *proposer) repeatPrepare() {
+	for i := range p.peers {
+		answer := &p.promises.parts[i]
+		switch {
+		case i == p.self || !p.members.voters.has(i):
+		case p.disk.durable < p.prepLSN:
+			answer.asked = p.now // the first Prepare still waits for the disk, and more would only wait with it
+		case p.promises.overdue(i):
+			p.askPromise(i)
+		case answer.whole && p.now-answer.asked >= uint64(p.c.HeartbeatTicks):
+			answer.asked = p.now
+			p.send(p.nodes[i], &wire.Message{Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: wire.SlotMax}, p.prepLSN)
+		}
+	}
+}
+
+// ownPromiseDurable counts our own promise once it is durable.
+func (p *proposer) ownPromiseDurable() {
+	if p.election.role == Preparing && p.disk.durable >= p.prepLSN {
+		p.countPromise(p.self)
+	}
+}
+
+// awaits reports whether phase 1 still needs Promise m.
+func (p *proposer) awaits(m *wire.Message, from int) bool {
+	return p.election.role == Preparing && m.Ballot == p.election.ballot && !p.promises.parts[from].whole
+}
+
+// onPromise adds a part of a promise. After the last part of a burst it asks for the next one.
+func (p *proposer) onPromise(m *wire.Message, from int) {
+	answer := &p.promises.parts[from]
+	if l := p.leading; l != nil && m.Ballot == p.election.ballot {
+		l.onLatePromise(m, from)
+		return
+	}
+	if !p.awaits(m, from) {
+		return
+	}
+	if m.Trimmed >= answer.need && !p.aux.nodes.has(from) { // only its snapshot has these slots; for auxiliaries see checkHeld
+		p.stepDown("it is behind a snapshot")
+		p.learner.catchUpWith(m)
+		return
+	}
+	if !answer.add(m) {
+		return
+	}
+	if p.promises.bytes() > p.c.PromiseTotalMax {
+		p.stepDown("its promises are too large")
+		p.learner.catchUpWith(m)
+		return
+	}
+	p.election.restart() // there is progress, however much there is to report
+	switch {
+	case answer.whole:
+		p.countPromise(from)
+	case answer.ended: // other parts may have come later
+		p.askPromise(from)
+	}
+}
+
+// countPromise counts node i's whole promise. A quorum makes this replica the leader.
+func (p *proposer) countPromise(i int) {
+	p.members.proposed = p.members.proposed[:0] // found again below
+	if !p.grant(p.election.ballot, i) {
+		return
+	}
+	found, ok := p.promises.merge(p.grants.nodes.has(p.self))
+	if ok && p.findChanges(found) && !p.granting(p.members.proposed, 0) {
+		for j := range p.peers {
+			if p.members.voters.has(j) && p.promises.parts[j].asked == 0 {
+				p.askPromise(j)
+			}
+		}
+		return
+	}
+	if !ok {
+		p.stepDown("it is too far behind")
+		return
+	}
+	p.mode.lead(found)
+}
+
+// newLeader makes this replica the leader. found is the number of slots that phase 1 has reported.
+func (p *proposer) newLeader(found int) *leader {
+	l := &leader{proposer: p, began: p.now, next: p.promises.from, inherited: p.members.newest().Slot == 0}
+	p.election.role, p.election.leader, p.leading = Leader, p.c.Self, l
+	for i := range p.peers {
+		l.followers[i] = follower{seen: p.now, seeks: true}
+	}
+	l.startStandby(p.promises.from + wire.Slot(found))
+	return l
+}
+
+// onReject ends the use of a ballot because of a higher one. A prober has disturbed nobody yet, and asks again above
+// it. Others wait for a random while.
+func (p *proposer) onReject(m *wire.Message) {
+	if m.Ballot != p.election.ballot || p.election.role == Follower || m.Promised <= m.Ballot {
+		return
+	}
+	if p.election.role == Probing {
+		p.startProbe()
+		return
+	}
+	p.stepDown("a higher ballot was promised")
+}
+
+// uncount forgets node i's promise, and what it said that it had learned.
+func (p *proposer) uncount(i int) {
+	p.grants.nodes = p.grants.nodes.without(i)
+	if p.leading != nil {
+		p.leading.followers[i].learned = 0
+	}
+}
+
+// stepDown ends probing, preparing or leading. Our votes for what was proposed stay; the next leader finds out whether
+// it is chosen.
+func (p *proposer) stepDown(why string) {
+	if p.election.role == Follower {
+		return
+	}
+	if l := p.leading; l != nil {
+		p.event(Event{Kind: EventLost, Ballot: p.election.ballot, Reason: why})
+		p.reads.fail()
+		l.endLease()
+		l.abortChange(why)
+		l.release()
+		p.leading = nil
+	}
+	p.promises.drop()
+	p.members.dropProposed()
+	p.grants.reset(0)
+	p.election.role, p.election.leader = Follower, 0
+	p.election.restart()
+}
+
+// handOver ends this replica's leadership so that another node leads.
+func (p *proposer) handOver(why string) {
+	b := p.election.ballot
+	p.stepDown(why)
+	p.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
+	p.election.letOthersLead()
+}

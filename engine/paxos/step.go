@@ -1,0 +1,137 @@
+package paxos
+
+import "github.com/paxbench/paxbench/wire"
+
+// Step takes a message from a peer. Messages may be lost, repeated, late or overtaken. A message that makes no sense is
+// counted and dropped. The frame stays the caller's: Step retains what it keeps.
+func (r *Replica) Step(m *wire.Message) {
+	r.begin()
+	from := r.index(m.From)
+	if m.Kind == wire.KindMembers && m.From != r.c.Self && m.Group == r.c.Group {
+		if removed := r.members.onMembers(m); removed {
+			r.proposer.stepDown("it is no member any more")
+		}
+		return
+	}
+	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) && r.members.expels(m.From) { // but follow a leader that completes its own removal
+		r.members.tell(m.From)
+		return
+	}
+	if from < 0 || from == r.self || m.Group != r.c.Group || !r.sensible(m) {
+		r.count.ignored++
+		return
+	}
+	r.healing.hear(m)
+	if m.From == r.election.silence.given {
+		r.election.heardAgain(from)
+	}
+	r.peers[from].heard, r.peers[from].prefix = r.now, m.Chosen
+	r.route(m, from)
+}
+
+// route hands a message to the role that it is for.
+func (r *Replica) route(m *wire.Message, from int) {
+	distrusted := r.healing.suspect.on || r.audit.dispute.on
+	switch m.Kind {
+	case wire.KindFetch:
+		if sent, ok := r.learner.onFetch(m, from); ok && r.proposer.leading != nil {
+			r.proposer.leading.resendFetched(m, from, sent)
+		}
+	case wire.KindLearn:
+		r.learner.onLearn(m)
+	case wire.KindHeld:
+		r.onHeld(m)
+	case wire.KindSum:
+		r.audit.onSum(m, from)
+	case wire.KindBack:
+		r.proposer.sought(from)
+		r.healing.onBack(m, from)
+	case wire.KindSeen:
+		if !distrusted {
+			r.healing.onSeen(m, from)
+		}
+	case wire.KindHealRequest:
+		switch {
+		case distrusted:
+			r.healing.onFellowSuspect(m, from)
+		case r.passive(): // just started: it may not know enough to heal others, and will be asked again
+			r.healing.serve(m)
+		default:
+			r.healing.onHealRequest(m, from)
+		}
+	case wire.KindHealReply:
+		if r.passive() {
+			r.healing.onHealReply(m, from)
+		} else {
+			r.count.ignored++
+		}
+	default:
+		if r.passive() {
+			r.mode.listen(m)
+		} else {
+			r.mode.step(m, from)
+		}
+	}
+}
+
+// passive reports whether this replica only learns and serves what is chosen. It then doesn't promise, vote, refuse,
+// grant or lead.
+func (r *Replica) passive() bool {
+	return r.healing.suspect.on || r.audit.dispute.on || r.healing.back.waiting()
+}
+
+// sensible reports whether m makes sense. It refuses ballots that their sender cannot own or that would use up the
+// counter, and slots beyond reach (docs/faults.md F36 and F40). It also notes the highest ballot seen, which our next
+// ballot exceeds.
+func (r *Replica) sensible(m *wire.Message) bool {
+	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
+		if r.ballots.tooHigh(b) {
+			return false
+		}
+		if b != 0 && r.index(b.Node()) < 0 && !r.members.met && !r.members.changed() {
+			return false
+		}
+	}
+	switch m.Kind {
+	case wire.KindPrepare, wire.KindAccept, wire.KindHeartbeat, wire.KindProbe, wire.KindAny, wire.KindResign:
+		if m.Ballot.Node() != m.From && m.Scope != wire.ScopeAny {
+			return false
+		}
+	case wire.KindReject:
+		if m.Ballot.Node() != r.c.Self {
+			return false
+		}
+	case wire.KindLearn:
+		if m.Ballot == 0 {
+			return false
+		}
+	}
+	if !r.mode.sensible(m) || !r.withinReach(m) {
+		return false
+	}
+	if m.Kind != wire.KindProbe { // a probe's ballot is not in use yet
+		r.ballots.see(max(m.Ballot, m.Promised))
+	}
+	return true
+}
+
+// withinReach reports whether this replica can hold the slots that m is about.
+func (r *Replica) withinReach(m *wire.Message) bool {
+	last := m.Slot
+	switch m.Kind {
+	case wire.KindLearn:
+	case wire.KindPrepare:
+		if m.Scope == wire.ScopeRange {
+			return true
+		}
+	case wire.KindAccept:
+		if r.onlyVotes() {
+			return r.acceptor.reaches(m)
+		}
+	case wire.KindAccepted, wire.KindChosen, wire.KindFastAccepted, wire.KindFastChosen:
+		last += wire.Slot(m.Count) - 1
+	default:
+		return true
+	}
+	return m.Slot > 0 && (last <= r.learner.chosen || last-r.learner.chosen <= wire.SlotsAheadMax)
+}
