@@ -102,7 +102,7 @@ func (a *acceptor) cutPromise(from wire.Slot) []promisePart {
 		if e.frame == nil {
 			continue
 		}
-		v := wire.Vote{Slot: s, Ballot: e.ballot, Value: e.value()}
+		v := e.vote(s)
 		p := &parts[len(parts)-1]
 		if len(p.votes) > 0 && len(p.votes)+wire.VoteSize(v) > a.c.PromiseBytes {
 			p.last = s - 1
@@ -139,12 +139,15 @@ func (a *acceptor) vote(m *wire.Message) bool {
 			return true
 		}
 	}
-	a.log.put(e, m.Frame.Retain(), m.Ballot)
-	a.record(wire.Record{
-		Kind: wire.KindAccept, Group: a.c.Group, Ballot: m.Ballot, Slot: m.Slot, Chosen: m.Chosen,
-		Scope: m.Scope, Frame: m.Frame.Retain(),
-	})
+	a.cast(e, m.Slot, m.Ballot, m.Scope, m.Chosen, m.Frame.Retain())
 	return true
+}
+
+// cast puts a vote into the log and records it. The Accept frame is both the value and the record, and the log keeps
+// the caller's reference. chosen is the chosen prefix that the frame announces.
+func (a *acceptor) cast(e *entry, s wire.Slot, b wire.Ballot, scope wire.Scope, chosen wire.Slot, accept *wire.Buffer) {
+	a.log.put(e, accept, b)
+	a.record(wire.Record{Kind: wire.KindAccept, Group: a.c.Group, Ballot: b, Slot: s, Chosen: chosen, Scope: scope, Frame: accept.Retain()})
 }
 
 // adopt takes over a vote, unless this replica still has one of the same or a higher ballot.
@@ -210,6 +213,13 @@ func (a *acceptor) promiseSlot(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
 	return a.record(wire.SlotPromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, s, a.learner.chosen, a.incarnations.stamp))
 }
 
+// promiseOwn is promiseSlot for our own ballot. The mode counts the promise once it is durable.
+func (a *acceptor) promiseOwn(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
+	lsn := a.promiseSlot(s, e, b)
+	a.own.push(ownRecord{slot: s, ballot: b, lsn: lsn, promise: true})
+	return lsn
+}
+
 // raiseSlot raises the promise for one slot to b.
 func (a *acceptor) raiseSlot(e *entry, b wire.Ballot) {
 	e.promised, e.sent = b, a.now
@@ -218,9 +228,11 @@ func (a *acceptor) raiseSlot(e *entry, b wire.Ballot) {
 
 // reportSlot sends our vote in one slot to a proposer.
 func (a *acceptor) reportSlot(to wire.NodeID, b wire.Ballot, s wire.Slot) {
-	m := wire.Message{Kind: wire.KindPromise, Ballot: b, Slot: s, Trimmed: a.learner.trimmed, Parts: 1, First: s, Last: s, Incarnations: a.incarnations.stamp}
+	m := wire.Message{
+		Kind: wire.KindPromise, Ballot: b, Slot: s, Trimmed: a.learner.trimmed, Parts: 1, First: s, Last: s, Incarnations: a.incarnations.stamp,
+	}
 	if e := a.log.get(s); e != nil && e.frame != nil {
-		m.Votes = wire.AppendVote(nil, wire.Vote{Slot: s, Ballot: e.ballot, Value: e.value()})
+		m.Votes = wire.AppendVote(nil, e.vote(s))
 	}
 	a.send(to, &m, a.disk.lsn)
 }

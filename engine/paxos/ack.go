@@ -55,7 +55,9 @@ func (a *acceptor) flushAck() {
 		if run.tag != 0 {
 			kind = wire.KindFastAccepted
 		}
-		a.sendTo(run.to, &wire.Message{Kind: kind, Ballot: run.ballot, Slot: run.first, Count: run.count, Tag: run.tag, Incarnations: a.incarnations.stamp}, gate)
+		a.sendTo(run.to, &wire.Message{
+			Kind: kind, Ballot: run.ballot, Slot: run.first, Count: run.count, Tag: run.tag, Incarnations: a.incarnations.stamp,
+		}, gate)
 	}
 }
 

@@ -105,8 +105,7 @@ func (r *basic) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	if s-r.learner.chosen > r.reach() || r.learner.full(s) {
 		return 0, Busy // a hole holds up the chosen prefix, or this replica is far behind
 	}
-	r.tag++
-	wire.TagBatch(accept, uint64(r.self+1)<<tagBits|r.tag&(1<<tagBits-1))
+	r.tagValue(accept)
 	r.begins(s, accept)
 	return s, Taken
 }
@@ -153,10 +152,9 @@ func (r *basic) startRound(u *run) {
 	u.grants.reset(u.ballot)
 	u.forget()
 	if e.frame != nil {
-		u.see(wire.Vote{Slot: u.slot, Ballot: e.ballot, Value: e.value()}, e.frame)
+		u.see(e.vote(u.slot), e.frame)
 	}
-	u.lsn = r.acceptor.promiseSlot(u.slot, e, u.ballot)
-	r.acceptor.own.push(ownRecord{slot: u.slot, ballot: u.ballot, lsn: u.lsn, promise: true})
+	u.lsn = r.acceptor.promiseOwn(u.slot, e, u.ballot)
 	r.stats.Rounds++
 	r.askSlot(u)
 }
@@ -178,7 +176,7 @@ func (r *basic) onSlotPromise(m *wire.Message, from int) {
 	if m.Trimmed >= u.slot {
 		// The slot is only in that peer's snapshot: ask for it.
 		u.phase, u.at = waiting, r.now+uint64(r.c.RetransmitTicks)
-		r.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: r.learner.chosen + 1, Until: max(m.Trimmed, r.learner.chosen+1)}, 0)
+		r.learner.ask(m.From, max(m.Trimmed, r.learner.chosen+1))
 		return
 	}
 	for it := m.IterVotes(); ; {
@@ -236,15 +234,11 @@ func (r *basic) startAccept(u *run) {
 	if f == u.value {
 		f.Retain()
 	}
-	r.log.put(e, f, u.ballot)
+	r.acceptor.cast(e, u.slot, u.ballot, wire.ScopeSlot, r.learner.chosen, f)
 	u.phase, u.at = accepting, r.now
 	u.tight = u.slot > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
 	e.sent = r.now
 	r.sendFrameTo(f, 0, r.members.configOf(u.slot).nodes)
-	r.record(wire.Record{
-		Kind: wire.KindAccept, Group: r.c.Group, Ballot: u.ballot, Slot: u.slot, Chosen: r.learner.chosen, Scope: wire.ScopeSlot,
-		Frame: f.Retain(),
-	})
 	r.acceptor.acknowledge(r.self, u.ballot, u.slot, 0)
 }
 
@@ -286,7 +280,7 @@ func (r *basic) onAccept(m *wire.Message, from int) {
 
 func (r *basic) onAccepted(m *wire.Message, from int) {
 	if r.incarnations.fresh(m, from) {
-		r.peers[from].voted = max(r.peers[from].voted, m.Slot+wire.Slot(m.Count-1))
+		r.peers[from].noteVotes(m)
 		r.countVotes(m, from)
 	}
 }
@@ -327,7 +321,7 @@ func (r *basic) endRun(s wire.Slot, e *entry) {
 func (r *basic) displace(u *run) {
 	f := u.value
 	if r.election.role != Proposer {
-		r.out.Moved = append(r.out.Moved, Moved{From: u.slot})
+		r.outcomeUnknown(u.slot)
 		f.Release()
 		u.value = nil
 		r.ours--
@@ -341,8 +335,7 @@ func (r *basic) displace(u *run) {
 	r.ours--
 	r.stats.Displaced++
 	to := r.freeSlot()
-	r.out.Moved = append(r.out.Moved, Moved{u.slot, to})
-	r.event(Event{Kind: EventDisplaced, Slot: u.slot, To: to})
+	r.displaced(u.slot, to)
 	r.begins(to, f)
 }
 
@@ -407,7 +400,7 @@ const backoffDoublings = 6
 func (r *basic) skipTo(s wire.Slot) {
 	for k := r.learner.chosen + 1; k <= min(s, r.log.last()); k++ {
 		if e := r.log.get(k); e.own {
-			r.out.Moved = append(r.out.Moved, Moved{From: k})
+			r.outcomeUnknown(k)
 		}
 	}
 	for len(r.runs) > 0 && r.runs[0].slot <= s {
@@ -417,7 +410,7 @@ func (r *basic) skipTo(s wire.Slot) {
 			r.next = max(r.next, s+1)
 			r.displace(u)
 		case u.value != nil:
-			r.out.Moved = append(r.out.Moved, Moved{From: u.slot})
+			r.outcomeUnknown(u.slot)
 		}
 		r.remove(u, 0)
 	}
@@ -427,7 +420,7 @@ func (r *basic) skipTo(s wire.Slot) {
 func (r *basic) suspend() {
 	for _, u := range r.runs {
 		if u.value != nil {
-			r.out.Moved = append(r.out.Moved, Moved{From: u.slot})
+			r.outcomeUnknown(u.slot)
 		}
 		u.release()
 	}

@@ -22,9 +22,7 @@ func (r *basic) tick() {
 			// with a no-op, the value would go to another slot, and the same would happen there.
 			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
 			e := r.log.get(u.slot)
-			missing := (r.members.configOf(u.slot).nodes &^ e.votes.nodes).without(r.self)
-			r.count.resent += uint64(missing.size())
-			r.sendFrameTo(e.frame, 0, missing)
+			r.resendFrame(e.frame, r.members.configOf(u.slot).nodes&^e.votes.nodes)
 		}
 	}
 	r.finishHoles()
@@ -87,7 +85,10 @@ func (r *basic) retire(why string) {
 // While reads wait, it also asks how far the others have voted.
 func (r *basic) sendBeacon() {
 	r.election.beat = r.now
-	m := wire.Message{Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Slot: r.lastUsed(), Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp}
+	m := wire.Message{
+		Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Slot: r.lastUsed(),
+		Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp,
+	}
 	if r.hears() {
 		m.Ballot = wire.NewBallot(1, r.c.Self)
 	}

@@ -131,7 +131,10 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 		l.handOver("its address changes, and others have to reach it there")
 		return NotLeader, nil
 	}
-	g := changing{on: true, next: next, join: -1, move: -1, since: l.now, better: l.now, mark: l.disk.lsn, round: catchUp{l.learner.chosen, l.now, uint64(l.c.ElectionTicks), 0}}
+	g := changing{
+		on: true, next: next, join: -1, move: -1, since: l.now, better: l.now, mark: l.disk.lsn,
+		round: catchUp{l.learner.chosen, l.now, uint64(l.c.ElectionTicks), 0},
+	}
 	switch {
 	case ch.Add.Node != 0:
 		g.join = l.members.contact(ch.Add, true)
@@ -214,7 +217,7 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	if ch.Remove != 0 {
 		alive, need := 0, l.c.Quorums.of(len(next.Members)).Accept
 		for _, m := range next.Members {
-			if i := l.index(m.Node); i == l.self || l.now-l.followers[i].seen < uint64(l.c.ElectionTicks) {
+			if l.alive().has(l.index(m.Node)) {
 				alive++
 			}
 		}
@@ -267,21 +270,19 @@ func (l *leader) driveChange() {
 		}
 		return
 	}
-	if g.waits = l.inFlight() >= l.c.Window || len(l.pending) > 0 || l.learner.full(l.next); g.waits {
+	if g.waits = !l.canPropose(l.c.Window); g.waits {
 		return
 	}
 	s := l.next
-	l.next++
 	g.slot = s
 	c.Slot, c.From = s, s+wire.Slot(l.c.Alpha)
 	if plant.Is(plant.ConfigAtProposal) {
 		c.From = s + 1
 		l.members.configs = append(l.members.configs, c)
 	}
-	l.members.proposed = append(l.members.proposed, c)
-	l.members.unite()
+	l.members.propose(c)
 	l.event(Event{Kind: EventChanging, Slot: s, Ballot: l.election.ballot})
-	l.proposeIn(s, wire.NewMembersAccept(&g.next))
+	l.proposeNext(wire.NewMembersAccept(&g.next))
 }
 
 // caughtUp reports whether the members of next can decide slots at once. As many of them as must vote, and the joining
@@ -351,7 +352,9 @@ func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	}
 	if g := &l.lateAsked; nodes != 0 && (*g == 0 || l.now-*g >= uint64(l.c.RetransmitTicks)) {
 		*g = l.now
-		m := wire.Message{Kind: wire.KindPrepare, Ballot: l.election.ballot, Slot: l.next + wire.Slot(l.c.Alpha), Incarnations: l.incarnations.stamp}
+		m := wire.Message{
+			Kind: wire.KindPrepare, Ballot: l.election.ballot, Slot: l.next + wire.Slot(l.c.Alpha), Incarnations: l.incarnations.stamp,
+		}
 		l.sendTo(nodes.without(l.self), &m, 0)
 	}
 }
@@ -421,11 +424,8 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 // fill proposes no-ops up to the first slot of the configuration to come, so that it comes into force without clients
 // as well. Half of the window stays free for clients.
 func (l *leader) fill() {
-	for l.members.upcoming() && l.next < l.members.newest().From && l.inFlight() < (l.c.Window+1)/2 && len(l.pending) == 0 &&
-		!l.learner.applyLags() && !l.learner.full(l.next) {
-		s := l.next
-		l.next++
-		l.proposeIn(s, wire.NewNoopAccept())
+	for l.members.upcoming() && l.next < l.members.newest().From && l.canPropose((l.c.Window+1)/2) && !l.learner.applyLags() {
+		l.proposeNext(wire.NewNoopAccept())
 	}
 }
 
@@ -438,23 +438,4 @@ func (l *leader) leadOn() {
 	if l.change.waits {
 		l.driveChange()
 	}
-}
-
-// findChanges looks for changes of the members among what phase 1 found and this candidate would propose again. It
-// reports whether there are any. The candidate needs promises in the configurations that they lead to as well, because
-// slots of these may have been decided.
-func (p *proposer) findChanges(found []foundVote) bool {
-	h := p.members.chosen()
-	for i := range found {
-		s, v := p.promises.from+wire.Slot(i), &found[i]
-		if s <= p.learner.chosen || v.Ballot == 0 || !v.Value.IsMembers() {
-			continue
-		}
-		h = h.After(s, v.Value, p.c.Alpha)
-		if m := h[len(h)-1]; m.Slot == s {
-			p.members.proposed = append(p.members.proposed, p.members.configure(m))
-		}
-	}
-	p.members.unite()
-	return len(p.members.proposed) > 0
 }

@@ -183,7 +183,7 @@ func (c *simCluster) changeChosen(s wire.Slot, next wire.Membership) {
 		c.stats["changes too late"]++
 		return
 	}
-	next.Slot, next.From = s, s+wire.Slot(c.cfg.withDefaults().Alpha)
+	next.Slot, next.From = s, s+wire.Slot(c.cfg.WithDefaults().Alpha)
 	apart := map[wire.NodeID]bool{} // nodes that are not in both, with the same address and kind
 	for _, of := range [...][2]wire.Membership{{last, next}, {next, last}} {
 		for _, x := range of[0].Members {

@@ -224,10 +224,7 @@ func (c Config) LogBytesBound(frame int64) int64 {
 }
 
 // WithDefaults returns c with every zero field set to its default.
-func (c Config) WithDefaults() Config { return c.withDefaults() }
-
-// withDefaults returns c with every zero field set to its default.
-func (c Config) withDefaults() Config {
+func (c Config) WithDefaults() Config {
 	def := func(p *int, v int) {
 		if *p == 0 {
 			*p = v
@@ -257,7 +254,7 @@ func (c Config) withDefaults() Config {
 
 // Validate joins all faults of the configuration. Zero values count as their defaults.
 func (c Config) Validate() error {
-	c = c.withDefaults()
+	c = c.WithDefaults()
 	var errs []error
 	fault := func(bad bool, format string, args ...any) {
 		if bad {
@@ -308,7 +305,7 @@ func (c *Config) isAuxiliary(n wire.NodeID) bool { return slices.Contains(c.Auxi
 
 // CheckAuxiliary is the part of Validate that is about auxiliary nodes.
 func (c Config) CheckAuxiliary() error {
-	c = c.withDefaults()
+	c = c.WithDefaults()
 	var errs []error
 	c.checkAuxiliary(func(bad bool, format string, args ...any) {
 		if bad {
@@ -324,11 +321,7 @@ func (c Config) checkAuxiliary(fault func(bad bool, format string, args ...any))
 		return
 	}
 	for i, a := range c.Auxiliary {
-		known := false
-		for _, n := range c.Nodes {
-			known = known || n == a
-		}
-		fault(!known, "auxiliary node %d is not among the nodes %v", a, c.Nodes)
+		fault(!slices.Contains(c.Nodes, a), "auxiliary node %d is not among the nodes %v", a, c.Nodes)
 		fault(i > 0 && a <= c.Auxiliary[i-1], "auxiliary nodes %v: need ascending order without repeats", c.Auxiliary)
 	}
 	n, mains := len(c.Nodes), len(c.Nodes)-len(c.Auxiliary)

@@ -45,6 +45,9 @@ type peer struct {
 	answered bool        // it has said what it saw of this replica before the start (back.go)
 }
 
+// noteVotes notes the last slot that the peer acknowledges in m.
+func (p *peer) noteVotes(m *wire.Message) { p.voted = max(p.voted, m.Slot+wire.Slot(m.Count-1)) }
+
 // index returns the index of node n, or -1.
 func (x *env) index(n wire.NodeID) int { return slices.Index(x.nodes, n) }
 
@@ -122,6 +125,12 @@ func (x *env) sendFrameTo(f *wire.Buffer, gate wire.LSN, to nodeSet) {
 			x.sendFrame(n, f.Retain(), gate)
 		}
 	}
+}
+
+// resendFrame repeats an Accept frame to the peers in the set.
+func (x *env) resendFrame(f *wire.Buffer, to nodeSet) {
+	x.count.resent += uint64(to.without(x.self).size())
+	x.sendFrameTo(f, 0, to)
 }
 
 // disk is how far our records are durable.

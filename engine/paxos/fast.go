@@ -108,10 +108,7 @@ func (r *fast) onAny(m *wire.Message) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
 	}
-	if m.Ballot > r.acceptor.promised {
-		r.raise(m.Ballot, "another node leads")
-	}
-	r.follow(m.From, m.Ballot)
+	r.promiseAndFollow(m.From, m.Ballot)
 	r.open = opening{m.Ballot, m.Slot}
 	r.learner.noteChosen(classicOf(m.Ballot), m.Chosen)
 	r.acceptor.tellVoted(m.From, wire.NewBallot(0, m.From), 0) // the coordinator may not know of these slots
@@ -138,7 +135,7 @@ func (r *fast) qualify() {
 	if r.taking != 0 {
 		r.taking = 0
 		for _, o := range r.offers {
-			r.out.Moved = append(r.out.Moved, Moved{From: o.slot})
+			r.outcomeUnknown(o.slot)
 			o.frame.Release()
 		}
 		r.offers = r.offers[:0]
@@ -169,8 +166,7 @@ func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	if s-r.learner.chosen > r.reach() || r.learner.full(s) {
 		return 0, Busy
 	}
-	r.tag++
-	wire.TagBatch(accept, uint64(r.self+1)<<tagBits|r.tag&(1<<tagBits-1))
+	r.tagValue(accept)
 	r.offer(s, accept)
 	return s, Taken
 }
@@ -230,13 +226,12 @@ func (r *fast) endOffer(s wire.Slot, e *entry) {
 func (r *fast) displace(o offer) {
 	defer o.frame.Release()
 	if r.openNow() == 0 || r.openNow() != r.taking {
-		r.out.Moved = append(r.out.Moved, Moved{From: o.slot})
+		r.outcomeUnknown(o.slot)
 		return
 	}
 	r.stats.Displaced++
 	to := r.unusedSlot()
-	r.out.Moved = append(r.out.Moved, Moved{o.slot, to})
-	r.event(Event{Kind: EventDisplaced, Slot: o.slot, To: to})
+	r.displaced(o.slot, to)
 	r.offer(to, copyAccept(batchOf(o.frame)))
 }
 
@@ -275,9 +270,7 @@ func (r *fast) resendOffers() {
 		// Every node has room for the next slot's value, so it is sent at once. After a timeout, the slot would have been recovered
 		// without it, and the same would happen in the next slot.
 		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
-		missing := (r.members.configOf(o.slot).nodes &^ e.votersAt(o.ballot)).without(r.self)
-		r.count.resent += uint64(missing.size())
-		r.sendFrameTo(o.frame, 0, missing)
+		r.resendFrame(o.frame, r.members.configOf(o.slot).nodes&^e.votersAt(o.ballot))
 	}
 	if len(r.reads.queue) > 0 && r.now-r.asked >= uint64(r.c.HeartbeatTicks) {
 		r.askVoted()
@@ -307,7 +300,10 @@ func (r *fast) read(token uint64) Outcome {
 // the leader still leads, but values are chosen without its knowing.
 func (r *fast) askVoted() {
 	r.asked = r.now
-	r.members.broadcast(&wire.Message{Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Round: r.question, Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp}, 0)
+	r.members.broadcast(&wire.Message{
+		Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Round: r.question,
+		Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp,
+	}, 0)
 }
 
 // fromCoordinator reports whether a Prepare for one slot comes from the coordinator that this replica has promised, or
@@ -317,10 +313,7 @@ func (r *fast) fromCoordinator(m *wire.Message) bool {
 	if !r.acceptor.admits(m, base) {
 		return false
 	}
-	if base > r.acceptor.promised {
-		r.raise(base, "another node leads")
-	}
-	r.follow(m.From, base)
+	r.promiseAndFollow(m.From, base)
 	r.uses(m.Slot)
 	return true
 }
@@ -331,11 +324,11 @@ func (r *fast) skipTo(s wire.Slot) {
 		e := r.log.get(k)
 		r.dropVotes(e)
 		if e.own {
-			r.out.Moved = append(r.out.Moved, Moved{From: k})
+			r.outcomeUnknown(k)
 		}
 	}
 	for len(r.offers) > 0 && r.offers[0].slot <= s {
-		r.out.Moved = append(r.out.Moved, Moved{From: r.offers[0].slot})
+		r.outcomeUnknown(r.offers[0].slot)
 		r.offers[0].frame.Release()
 		r.offers = slices.Delete(r.offers, 0, 1)
 	}

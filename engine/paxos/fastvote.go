@@ -116,13 +116,10 @@ func (r *fast) notePrefix(slots wire.Slot) {
 // voteFast records our vote in slot s at fast ballot b: the first and only one.
 func (r *fast) voteFast(e *entry, s wire.Slot, b wire.Ballot, frame *wire.Buffer, chosen wire.Slot) {
 	r.notePrefix(noteWithVote)
-	r.log.put(e, frame.Retain(), b)
+	r.acceptor.cast(e, s, b, wire.ScopeAny, chosen, frame.Retain())
 	if e.sent == 0 {
 		e.sent = r.now
 	}
-	r.record(wire.Record{
-		Kind: wire.KindAccept, Group: r.c.Group, Ballot: b, Slot: s, Chosen: chosen, Scope: wire.ScopeAny, Frame: frame.Retain(),
-	})
 }
 
 // onAccept answers phase 2, at the fast ballot or at the classic one. If a proposer says that ballot b is open, that is
@@ -190,7 +187,7 @@ func (r *fast) onFastAccepted(m *wire.Message, from int) {
 	if !r.incarnations.fresh(m, from) {
 		return
 	}
-	r.peers[from].voted = max(r.peers[from].voted, m.Slot+wire.Slot(m.Count-1))
+	r.peers[from].noteVotes(m)
 	if r.proposer.leading != nil && m.Ballot == r.election.ballot {
 		r.proposer.leading.followers[from].seen = r.now
 	}
@@ -205,7 +202,7 @@ func (r *fast) onAccepted(m *wire.Message, from int) {
 	if !r.incarnations.fresh(m, from) {
 		return
 	}
-	r.peers[from].voted = max(r.peers[from].voted, m.Slot+wire.Slot(m.Count-1))
+	r.peers[from].noteVotes(m)
 	if r.proposer.leading != nil && m.Ballot == classicOf(r.election.ballot) {
 		r.proposer.leading.heardFrom(m, from)
 	}

@@ -80,13 +80,18 @@ func (l *learner) sendFetch() {
 	}
 	l.fetch.until = min(upTo, l.chosen+wire.Slot(n))
 	l.fetch.sent, l.fetch.again = l.now, false
-	l.send(from, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: l.fetch.until}, 0)
+	l.ask(from, l.fetch.until)
+}
+
+// ask asks node n for the slots above the chosen prefix, up to slot until.
+func (l *learner) ask(n wire.NodeID, until wire.Slot) {
+	l.send(n, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: until}, 0)
 }
 
 // catchUpWith asks the sender of m for chosen slots, in whatever form it has them. Then there is less to promise.
 func (l *learner) catchUpWith(m *wire.Message) {
 	if until := max(m.Trimmed, min(m.Chosen, l.chosen+fetchSlots)); until > l.chosen {
-		l.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: until}, 0)
+		l.ask(m.From, until)
 	}
 }
 

@@ -55,8 +55,7 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 	r.acceptor.report(wire.KindPromise, from, m.Ballot, m.Slot)
 }
 
-// onHeartbeat keeps a follower following. If the ballot is above the promise, the leader's Prepare did not reach this
-// replica. A quorum has promised it, so this replica records the promise and follows.
+// onHeartbeat keeps a follower following. The answer confirms reads, grants the lease, and reports a full log.
 func (r *Replica) onHeartbeat(m *wire.Message) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -65,10 +64,7 @@ func (r *Replica) onHeartbeat(m *wire.Message) {
 		r.mode.listen(m)
 		return
 	}
-	if m.Ballot > r.acceptor.promised {
-		r.raise(m.Ballot, "another node leads")
-	}
-	r.follow(m.From, m.Ballot)
+	r.promiseAndFollow(m.From, m.Ballot)
 	r.learner.noteChosen(r.ballots.classic(m.Ballot), m.Chosen)
 	r.audit.compareChain(m)
 	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round}
@@ -97,6 +93,15 @@ func (r *Replica) raise(b wire.Ballot, why string) {
 	}
 	r.proposer.stepDown(why)
 	r.acceptor.promise(b)
+}
+
+// promiseAndFollow follows the leader of ballot b, which the acceptor admits. If b is above our promise, we have missed
+// the leader's Prepare. A quorum has promised b, so we do the same.
+func (r *Replica) promiseAndFollow(leader wire.NodeID, b wire.Ballot) {
+	if b > r.acceptor.promised {
+		r.raise(b, "another node leads")
+	}
+	r.follow(leader, b)
 }
 
 // follow notes a sign of life of the leader of ballot b, which this replica has promised.

@@ -56,9 +56,7 @@ func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
 			l.learner.learn(s, &v.Vote)
 			put(s, nil)
 		case v.Ballot != 0 && !plant.Is(plant.BarrierOverVotes):
-			f := wire.NewAccept(len(v.Value.Bytes()))
-			f.Append(v.Value.Bytes())
-			put(s, f)
+			put(s, copyAccept(v.Value.Bytes()))
 			ev.Reproposed++
 		case plant.Is(plant.GapsSkipped):
 			put(s, nil)
@@ -91,37 +89,52 @@ func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	case f == nil:
 		l.next++
 	default:
-		l.next++
-		l.proposeIn(s, f)
+		l.proposeNext(f)
 	}
 }
 
 // proposePending proposes what phase 1 found in slots whose configuration was not known then.
 func (l *leader) proposePending() {
 	for len(l.pending) > 0 && l.next <= l.learner.chosen+wire.Slot(l.c.Alpha) {
-		f, s := l.pending[0], l.next
+		f := l.pending[0]
 		l.pending = l.pending[1:]
-		l.next++
-		if f == nil {
-			continue // it was known to be chosen
-		}
-		if e := l.log.get(s); e != nil && e.chosen {
+		if e := l.log.get(l.next); f == nil || e != nil && e.chosen {
 			f.Release()
-			continue
+			l.next++
+		} else {
+			l.proposeNext(f)
 		}
-		l.proposeIn(s, f)
 	}
 }
 
 // propose puts a batch into the next slot.
 func (l *leader) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
-	if l.inFlight() >= l.c.Window || len(l.pending) > 0 || l.change.waits || l.learner.applyLags() || l.learner.full(l.next) {
+	if !l.canPropose(l.c.Window) || l.change.waits || l.learner.applyLags() {
 		return 0, Busy
 	}
-	s := l.next
+	return l.proposeNext(accept), Taken
+}
+
+// canPropose reports whether the next slot is free for a new value, with room in the log and in a window of this size.
+func (l *leader) canPropose(window int) bool {
+	return l.inFlight() < window && len(l.pending) == 0 && !l.learner.full(l.next)
+}
+
+// proposeNext runs phase 2 in the next slot. The same bytes go to every peer and into our own log. Accept doesn't wait
+// for our disk; our own vote does (ownRecords).
+func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
+	s, b := l.next, l.election.ballot
 	l.next++
-	l.proposeIn(s, accept)
-	return s, Taken
+	wire.SealAccept(f, l.c.Cluster, l.c.Group, l.c.Self, b, s, l.learner.chosen)
+	e := l.log.ensure(s)
+	if e.chosen || e.frame != nil && e.ballot >= b {
+		panic(fmt.Sprintf("BUG: paxos: proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot, e.chosen))
+	}
+	l.acceptor.cast(e, s, b, wire.ScopeRange, l.learner.chosen, f)
+	e.sent = l.now
+	l.sendFrameTo(f, 0, l.asked(s)|l.members.replicas)
+	l.acceptor.acknowledge(l.self, b, s, 0)
+	return s
 }
 
 // inFlight is the number of slots proposed and not yet in the chosen prefix.
@@ -137,23 +150,6 @@ func (l *leader) readSlot() wire.Slot {
 	return s
 }
 
-// proposeIn runs phase 2 for one slot. The same bytes go to every peer and into our own log. Accept doesn't wait for
-// our disk; our own vote does (ownRecords).
-func (l *leader) proposeIn(s wire.Slot, f *wire.Buffer) {
-	wire.SealAccept(f, l.c.Cluster, l.c.Group, l.c.Self, l.election.ballot, s, l.learner.chosen)
-	e := l.log.ensure(s)
-	if e.chosen || e.frame != nil && e.ballot >= l.election.ballot {
-		panic(fmt.Sprintf("BUG: paxos: proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, l.election.ballot, e.ballot, e.chosen))
-	}
-	l.log.put(e, f, l.election.ballot)
-	e.sent = l.now
-	l.sendFrameTo(f, 0, l.asked(s)|l.members.replicas)
-	l.record(wire.Record{
-		Kind: wire.KindAccept, Group: l.c.Group, Ballot: l.election.ballot, Slot: s, Chosen: l.learner.chosen, Frame: f.Retain(),
-	})
-	l.acceptor.acknowledge(l.self, l.election.ballot, s, 0)
-}
-
 // resend repeats an Accept to the nodes that have not answered it for RetransmitTicks. A follower that misses chosen
 // slots asks for them itself (Fetch).
 func (l *leader) resend() {
@@ -163,9 +159,7 @@ func (l *leader) resend() {
 			continue
 		}
 		e.sent = l.now
-		missing := (l.asked(s) &^ e.votes.nodes).without(l.self)
-		l.count.resent += uint64(missing.size())
-		l.sendFrameTo(e.frame, 0, missing)
+		l.resendFrame(e.frame, l.asked(s)&^e.votes.nodes)
 	}
 }
 
@@ -253,7 +247,10 @@ func (l *leader) sendHeartbeat() {
 	l.election.beat = l.now
 	for i, n := range l.nodes {
 		if l.members.fed().has(i) && i != l.self {
-			m := wire.Message{Kind: wire.KindHeartbeat, Ballot: l.election.ballot, Slot: l.peers[i].voted, Round: l.round, Chain: l.audit.sums.last, Incarnations: l.incarnations.stamp}
+			m := wire.Message{
+				Kind: wire.KindHeartbeat, Ballot: l.election.ballot, Slot: l.peers[i].voted, Round: l.round,
+				Chain: l.audit.sums.last, Incarnations: l.incarnations.stamp,
+			}
 			if plant.Is(plant.AnnouncedBeyondPrefix) && l.inFlight() != 0 {
 				m.Chosen, m.Chain = l.next-1, 0
 			}

@@ -125,12 +125,7 @@ func (l *learner) onLearn(m *wire.Message) {
 	if e.chosen {
 		return
 	}
-	l.log.put(e, m.Frame.Retain(), m.Ballot)
-	l.markChosen(m.Slot, e, 0)
-	l.record(wire.Record{
-		Kind: wire.KindLearn, Group: l.c.Group, Ballot: m.Ballot, Slot: m.Slot, Chosen: m.Chosen,
-		Frame: m.Frame.Retain(),
-	})
+	l.store(e, m.Slot, m.Ballot, m.Chosen, m.Frame.Retain())
 	l.advance()
 }
 
@@ -141,10 +136,14 @@ func (l *learner) learn(s wire.Slot, v *wire.Vote) {
 		return
 	}
 	m := wire.Message{Kind: wire.KindLearn, Group: l.c.Group, From: l.c.Self, Ballot: v.Ballot, Slot: s, Chosen: l.chosen, Value: v.Value}
-	f := m.Encode(l.c.Cluster)
-	l.log.put(e, f, v.Ballot)
+	l.store(e, s, v.Ballot, l.chosen, m.Encode(l.c.Cluster))
+}
+
+// store puts a Learn frame into the log, which keeps the caller's reference, and records it.
+func (l *learner) store(e *entry, s wire.Slot, b wire.Ballot, chosen wire.Slot, f *wire.Buffer) {
+	l.log.put(e, f, b)
 	l.markChosen(s, e, 0)
-	l.record(wire.Record{Kind: wire.KindLearn, Group: l.c.Group, Ballot: v.Ballot, Slot: s, Chosen: l.chosen, Frame: f.Retain()})
+	l.record(wire.Record{Kind: wire.KindLearn, Group: l.c.Group, Ballot: b, Slot: s, Chosen: chosen, Frame: f.Retain()})
 }
 
 // advance extends the chosen prefix as far as it is known, and delivers the new slots.

@@ -24,6 +24,11 @@ type entry struct {
 
 func (e *entry) value() wire.Batch { return wire.TrustedValue(e.frame) }
 
+// vote is the vote in e, which is the entry of slot s.
+func (e *entry) vote(s wire.Slot) wire.Vote {
+	return wire.Vote{Slot: s, Ballot: e.ballot, Value: e.value()}
+}
+
 // slotLog holds the entries of the slots above the snapshot: a ring indexed by slot, so that a slot is found without a
 // search and trimming moves nothing.
 //

@@ -351,6 +351,30 @@ func (ms *membership) learn(s wire.Slot, value wire.Batch) {
 	}
 }
 
+// propose adds a configuration that our leader proposes.
+func (ms *membership) propose(c configuration) {
+	ms.proposed = append(ms.proposed, c)
+	ms.unite()
+}
+
+// findChanges reports whether phase 1 has found changes of the members, and adds them to the proposed ones. found begins
+// at slot first. The candidate needs promises in these configurations as well, because they may have decided slots.
+func (ms *membership) findChanges(found []foundVote, first, chosen wire.Slot) bool {
+	h := ms.chosen()
+	for i := range found {
+		s, v := first+wire.Slot(i), &found[i]
+		if s <= chosen || v.Ballot == 0 || !v.Value.IsMembers() {
+			continue
+		}
+		h = h.After(s, v.Value, ms.c.Alpha)
+		if m := h[len(h)-1]; m.Slot == s {
+			ms.proposed = append(ms.proposed, ms.configure(m))
+		}
+	}
+	ms.unite()
+	return len(ms.proposed) > 0
+}
+
 // withdraw drops the proposed changes up to slot s: what was chosen there is known now.
 func (ms *membership) withdraw(s wire.Slot) {
 	kept := ms.proposed[:0]

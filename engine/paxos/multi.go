@@ -78,7 +78,7 @@ func (r multi) onAccepted(m *wire.Message, from int) {
 		return
 	}
 	p := &r.peers[from]
-	p.voted = max(p.voted, m.Slot+wire.Slot(m.Count-1)) // even if it counts for nothing
+	p.noteVotes(m) // even if it counts for nothing
 	if !plant.Is(plant.VoteNoPromise) {
 		p.promised = max(p.promised, m.Ballot)
 	}

@@ -104,7 +104,7 @@ func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 	}
 	for s := max(ps.from, ps.log.base); s <= ps.log.last(); s++ {
 		if e := ps.log.get(s); e.frame != nil && (own || e.chosen) {
-			add(wire.Vote{Slot: s, Ballot: e.ballot, Value: e.value()}, e.chosen)
+			add(e.vote(s), e.chosen)
 		}
 	}
 	for i := range ps.parts {

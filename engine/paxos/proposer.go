@@ -89,7 +89,7 @@ func (p *proposer) onProbeAck(m *wire.Message, from int) {
 	// Refused by a node that is ahead, perhaps because this one is too far behind. Perhaps no other node reaches a quorum
 	// (docs/faults.md F4), so catch up from that node. The next refusal asks for more.
 	if p.election.role == Probing && m.Ballot == p.election.ballot && m.Chosen > p.learner.chosen {
-		p.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: p.learner.chosen + 1, Until: min(m.Chosen, p.learner.chosen+fetchSlots)}, 0)
+		p.learner.ask(m.From, min(m.Chosen, p.learner.chosen+fetchSlots))
 	}
 }
 
@@ -154,7 +154,9 @@ func (p *proposer) startPrepare() {
 func (p *proposer) askPromise(i int) {
 	if answer := &p.promises.parts[i]; i != p.self && !answer.whole {
 		answer.asked = p.now
-		p.send(p.nodes[i], &wire.Message{Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: answer.need, Incarnations: p.incarnations.stamp}, p.prepLSN)
+		p.send(p.nodes[i], &wire.Message{
+			Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: answer.need, Incarnations: p.incarnations.stamp,
+		}, p.prepLSN)
 	}
 }
 
@@ -228,16 +230,16 @@ func (p *proposer) countPromise(i int) {
 		return
 	}
 	found, ok := p.promises.merge(p.grants.nodes.has(p.self))
-	if ok && p.findChanges(found) && !p.granting(p.members.proposed, 0) {
+	if !ok {
+		p.stepDown("it is too far behind")
+		return
+	}
+	if p.members.findChanges(found, p.promises.from, p.learner.chosen) && !p.granting(p.members.proposed, 0) {
 		for j := range p.peers {
 			if p.members.voters.has(j) && p.promises.parts[j].asked == 0 {
 				p.askPromise(j)
 			}
 		}
-		return
-	}
-	if !ok {
-		p.stepDown("it is too far behind")
 		return
 	}
 	p.mode.lead(found)

@@ -176,8 +176,7 @@ func (r *fast) startRecovery(s wire.Slot, e *entry) {
 	b := classicOf(r.election.ballot)
 	u := &recovery{slot: s, grants: tally{ballot: b}, at: r.now, began: e.sent}
 	r.proposer.leading.recoveries = append(r.proposer.leading.recoveries, u)
-	u.lsn = r.acceptor.promiseSlot(s, e, b)
-	r.acceptor.own.push(ownRecord{slot: s, ballot: b, lsn: u.lsn, promise: true})
+	u.lsn = r.acceptor.promiseOwn(s, e, b)
 	r.stats.Prepared++
 	r.event(Event{Kind: EventFinishing, Ballot: b, Slot: s})
 	r.askRecovery(u)
@@ -197,7 +196,7 @@ func (r *fast) onRecoveryPromise(m *wire.Message, from int) {
 		return
 	}
 	if m.Trimmed >= u.slot { // the slot is only in that peer's snapshot
-		r.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: r.learner.chosen + 1, Until: max(m.Trimmed, r.learner.chosen+1)}, 0)
+		r.learner.ask(m.From, max(m.Trimmed, r.learner.chosen+1))
 		return
 	}
 	if u.grants.nodes.has(from) {
@@ -223,7 +222,7 @@ func (r *fast) recoveryRecorded(s wire.Slot, b wire.Ballot) {
 		return
 	}
 	if e := r.log.get(s); e.frame != nil {
-		u.found.add(wire.Vote{Slot: s, Ballot: e.ballot, Value: e.value()})
+		u.found.add(e.vote(s))
 		u.frames = append(u.frames, e.frame.Retain())
 	}
 	r.promisedFor(u, r.self)
@@ -258,12 +257,9 @@ func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
 		panic(fmt.Sprintf("BUG: paxos: recovering slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot, e.chosen))
 	}
 	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeSlot)
-	r.log.put(e, f, b)
+	r.acceptor.cast(e, s, b, wire.ScopeSlot, r.learner.chosen, f)
 	r.acceptor.raiseSlot(e, b)
 	r.sendFrameTo(f, 0, r.members.configOf(s).nodes)
-	r.record(wire.Record{
-		Kind: wire.KindAccept, Group: r.c.Group, Ballot: b, Slot: s, Chosen: r.learner.chosen, Scope: wire.ScopeSlot, Frame: f.Retain(),
-	})
 	r.acceptor.acknowledge(r.self, b, s, 0)
 }
 
@@ -280,9 +276,7 @@ func (r *fast) recoverOpen() {
 		case e.frame != nil && e.ballot == classicOf(r.election.ballot):
 			if r.now-e.sent >= uint64(r.c.RetransmitTicks) {
 				e.sent = r.now
-				missing := (r.members.configOf(s).nodes &^ e.votes.nodes).without(r.self)
-				r.count.resent += uint64(missing.size())
-				r.sendFrameTo(e.frame, 0, missing)
+				r.resendFrame(e.frame, r.members.configOf(s).nodes&^e.votes.nodes)
 			}
 		default:
 			if e.sent < r.proposer.leading.began || e.sent == 0 || e.frame == nil && r.learner.full(s) {

@@ -37,7 +37,7 @@ func New(c Config, st *State) *Replica {
 	if err := c.Validate(); err != nil {
 		panic("BUG: " + err.Error())
 	}
-	c = c.withDefaults()
+	c = c.WithDefaults()
 	if st == nil {
 		st = c.newState()
 	}

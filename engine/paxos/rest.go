@@ -39,7 +39,8 @@ func (r multi) restful(up []wire.NodeID) bool {
 		return false
 	}
 	from, upTo := r.source()
-	return !r.election.doubted && r.election.ballot == r.acceptor.promised && (from == 0 || upTo <= r.learner.chosen) && (slices.Contains(up, r.election.leader) || plant.Is(plant.RestsBesideDead))
+	return !r.election.doubted && r.election.ballot == r.acceptor.promised && (from == 0 || upTo <= r.learner.chosen) &&
+		(slices.Contains(up, r.election.leader) || plant.Is(plant.RestsBesideDead))
 }
 
 func (l *leader) restful(up []wire.NodeID) bool {

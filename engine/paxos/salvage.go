@@ -31,7 +31,7 @@ func Salvage(c Config, first wire.Slot, states []*State, fn func(wire.Slot, Salv
 			if e == nil || e.frame == nil || kept.Known {
 				continue
 			}
-			v := wire.Vote{Slot: slot, Ballot: e.ballot, Value: e.value()}
+			v := e.vote(slot)
 			if e.chosen {
 				kept = Salvaged{v, true}
 			} else {

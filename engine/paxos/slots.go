@@ -37,6 +37,21 @@ func (r *perSlot) drawNumbers() {
 	r.question = r.rng.below(1 << roundBits)
 }
 
+// tagValue gives our value a tag that no other proposal has.
+func (r *perSlot) tagValue(accept *wire.Buffer) {
+	r.tag++
+	wire.TagBatch(accept, uint64(r.self+1)<<tagBits|r.tag&(1<<tagBits-1))
+}
+
+// displaced tells the caller that our value has lost its slot, and is proposed in another.
+func (r *perSlot) displaced(from, to wire.Slot) {
+	r.out.Moved = append(r.out.Moved, Moved{from, to})
+	r.event(Event{Kind: EventDisplaced, Slot: from, To: to})
+}
+
+// outcomeUnknown tells the caller that we no longer follow our value in slot s. It may be chosen or not.
+func (r *perSlot) outcomeUnknown(s wire.Slot) { r.out.Moved = append(r.out.Moved, Moved{From: s}) }
+
 // uses notes that somebody has begun slot s.
 func (r *perSlot) uses(s wire.Slot) { r.used = max(r.used, s) }
 

@@ -345,7 +345,7 @@ func (h *healing) onHealReply(m *wire.Message, from int) {
 	h.suspect.others, h.suspect.stuck = h.suspect.others.without(from), false
 	if m.Trimmed >= p.need {
 		if m.Trimmed > h.learner.chosen {
-			h.send(m.From, &wire.Message{Kind: wire.KindFetch, Slot: h.learner.chosen + 1, Until: m.Trimmed}, 0)
+			h.learner.ask(m.From, m.Trimmed)
 		}
 		p.restart(h.learner.chosen + 1)
 		p.asked = h.now
