@@ -150,7 +150,7 @@ func (a *acceptor) cast(e *entry, s wire.Slot, b wire.Ballot, scope wire.Scope, 
 	a.record(wire.Record{Kind: wire.KindAccept, Group: a.c.Group, Ballot: b, Slot: s, Chosen: chosen, Scope: scope, Frame: accept.Retain()})
 }
 
-// adopt takes over a vote, unless this replica still has one of the same or a higher ballot.
+// adopt records another node's vote as ours, unless this replica still has one of the same or a higher ballot.
 func (a *acceptor) adopt(s wire.Slot, v wire.Vote) {
 	e := a.log.ensure(s)
 	if e.chosen || e.frame != nil && e.ballot >= v.Ballot {

@@ -8,7 +8,8 @@ import (
 // How the acceptor's votes reach the learners: by an Accepted message to other nodes, and through a queue to our own.
 // Both wait until the vote is durable.
 
-// acknowledge queues word of a vote that node index from asked for. tag is the value's at a fast ballot, else 0.
+// acknowledge queues the Accepted for a vote that node index from asked for. At a fast ballot, tag names the value; else
+// it is 0.
 func (a *acceptor) acknowledge(from int, b wire.Ballot, s wire.Slot, tag uint64) {
 	to := a.audience(from, tag)
 	if to.has(a.self) {
@@ -40,7 +41,7 @@ func (a *acceptor) audience(from int, tag uint64) nodeSet {
 	return to
 }
 
-// flushAck tells of the queued votes, gated by every record so far: theirs are among them.
+// flushAck sends the queued Accepted. It waits for every record so far, which includes those of its votes.
 func (a *acceptor) flushAck() {
 	if run := a.ack; run.count > 0 {
 		a.ack = ackRun{}
@@ -95,7 +96,7 @@ type ownRecords struct {
 	head int
 }
 
-// ownRecord is an own vote or promise. It names its ballot, because the slot may have moved on to another one when the
+// ownRecord is our own vote or promise. It names its ballot, because the slot may have moved on to another one when the
 // record is durable.
 type ownRecord struct {
 	slot    wire.Slot

@@ -44,7 +44,7 @@ import (
 // # What it costs
 //
 // No more nodes keep the state than must vote, so each of them counts. While one is away, the auxiliaries keep every
-// vote that it lacks, up to Config.LogBytesMax. Beyond that they take no more, and nothing is chosen until the node is
+// vote that it lacks, up to Config.LogBytesMax. Beyond that they refuse to vote, and nothing is chosen until the node is
 // back. A node that is away for good must be brought back under its id (Rejoin of the shell), because memberships with
 // auxiliaries do not change.
 //
@@ -180,9 +180,8 @@ func (l *leader) engage() {
 	}
 }
 
-// holds is up to where node i, a main one, durably holds what is chosen: the slots that it said it had learned, when
-// all that it told was durable, and after these the ones in which its vote was counted at this leader's ballot, at
-// which they were chosen.
+// holds is the slot up to which main node i durably holds the chosen values. That is the prefix that it has reported,
+// and the chosen slots after it in which it has voted at this leader's ballot.
 func (l *leader) holds(i int) wire.Slot {
 	f := &l.followers[i]
 	for {
@@ -194,7 +193,7 @@ func (l *leader) holds(i int) wire.Slot {
 	}
 }
 
-// held is up to where every main node holds what is chosen.
+// held is the slot up to which every main node holds the chosen values.
 func (l *leader) held() wire.Slot {
 	all := l.learner.chosen
 	for i := range l.peers {

@@ -10,9 +10,9 @@ import (
 
 // comeback is the time after a start in which a replica asks the others what they have seen of it.
 //
-// A replica that starts on a log cannot see whether the directory is an older copy of itself (docs/faults.md F21): such a log is good,
-// it only ends too early. Others may know. So it asks them, and until they have answered it is as good as suspect: it
-// learns and serves what is chosen, and does not promise, vote, refuse, grant or lead.
+// A replica that starts on a log cannot see whether the directory is an older copy of itself (docs/faults.md F21): such
+// a log is good, it only ends too early. Others may know. So it asks them, and until they have answered it is as good
+// as suspect: it learns and serves what is chosen, and does not promise, vote, refuse, grant or lead.
 //
 //	started X                               every other member Y
 //	Back(number)                        ->
@@ -20,9 +20,9 @@ import (
 //	X had promised less, or its log ends before: suspect, to be healed (suspect.go)
 //	all have answered, or half of ElectionTicks are over: takes part
 //
-// When all are up this takes a round trip. When one is down it takes half of ElectionTicks. X would not have begun an election before
-// ElectionTicks, so that a cluster that was restarted whole elects no later; and a leader whose last follower X is has not given up
-// by then. A replica that never ran, and one alone, do not wait.
+// The wait lasts a round trip if all nodes are up, and else half of ElectionTicks. X would not begin an election
+// before ElectionTicks anyway, so a restarted cluster elects no later. A leader whose last follower is X has not given
+// up by then. A replica doesn't wait if it never ran, or is the only member.
 //
 // # What is promised
 //
@@ -39,7 +39,7 @@ import (
 // have been restarted, nobody can tell.
 type comeback struct {
 	until  uint64 // tick at which it ends; 0: it takes part
-	number uint64 // of this start: answers to questions of an earlier one are older than what was said since
+	number uint64 // identifies this start: answers to an earlier start's questions are out of date
 	asked  uint64 // tick of the last question
 }
 
@@ -75,8 +75,8 @@ func (h *healing) backTick() {
 	}
 }
 
-// onBack tells a replica that has started what it said before, as far as this one was told and has not been restarted
-// since. Suspect replicas answer as well: they were told all the same.
+// onBack tells a restarted replica the highest promise and vote that we have had from it since our own start. A suspect
+// replica answers too: this knowledge is not from its disk.
 func (h *healing) onBack(m *wire.Message, from int) {
 	p := &h.peers[from]
 	h.send(m.From, &wire.Message{

@@ -50,7 +50,7 @@ type run struct {
 	start  uint64       // tick at which the round began
 	hole   bool         // others left the slot open
 	began  uint64       // tick of the last sign of life in the slot, when it is being finished
-	lsn    wire.LSN     // record of the own promise
+	lsn    wire.LSN     // record of our own promise
 	tight  bool         // others probably had no room for the value, as its slot was not the next one
 }
 
@@ -106,7 +106,7 @@ func (r *basic) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 		return 0, Busy // a hole holds up the chosen prefix, or this replica is far behind
 	}
 	r.tagValue(accept)
-	r.begins(s, accept)
+	r.startRun(s, accept)
 	return s, Taken
 }
 
@@ -128,8 +128,8 @@ func (r *basic) chosenElsewhere() (s wire.Slot) {
 	return s
 }
 
-// begins starts the instance of slot s. value is nil to finish the slot for others.
-func (r *basic) begins(s wire.Slot, value *wire.Buffer) {
+// startRun starts the instance of slot s. value is nil to finish the slot for others.
+func (r *basic) startRun(s wire.Slot, value *wire.Buffer) {
 	u := &run{slot: s, value: value}
 	_, i := r.find(s)
 	r.runs = slices.Insert(r.runs, i, u)
@@ -137,7 +137,7 @@ func (r *basic) begins(s wire.Slot, value *wire.Buffer) {
 		r.ours++
 		r.next = max(r.next, s+1)
 	}
-	r.uses(s)
+	r.markUsed(s)
 	r.startRound(u)
 }
 
@@ -188,7 +188,7 @@ func (r *basic) onSlotPromise(m *wire.Message, from int) {
 			u.see(v, m.Frame)
 		}
 	}
-	r.promisedBy(u, from)
+	r.countPromise(u, from)
 }
 
 // recorded counts our own promise or vote.
@@ -196,12 +196,12 @@ func (r *basic) recorded(o ownRecord) {
 	if !o.promise {
 		r.learner.countVote(o.slot, o.ballot, r.self)
 	} else if u, _ := r.find(o.slot); u != nil && u.phase == preparing && u.ballot == o.ballot {
-		r.promisedBy(u, r.self)
+		r.countPromise(u, r.self)
 	}
 }
 
-// promisedBy counts node i's promise. A quorum begins phase 2.
-func (r *basic) promisedBy(u *run, i int) {
+// countPromise counts node i's promise. A quorum begins phase 2.
+func (r *basic) countPromise(u *run, i int) {
 	if u.grants.add(u.ballot, i) >= r.members.configOf(u.slot).prepare {
 		r.startAccept(u)
 	}
@@ -299,7 +299,7 @@ func (r *basic) endRun(s wire.Slot, e *entry) {
 		return
 	}
 	if u.phase == accepting {
-		r.pace = (3*r.pace + r.took(u)) / 4
+		r.pace = (3*r.pace + r.roundTicks(u)) / 4
 	}
 	if u.hole {
 		r.stats.Holes++
@@ -336,7 +336,7 @@ func (r *basic) displace(u *run) {
 	r.stats.Displaced++
 	to := r.freeSlot()
 	r.displaced(u.slot, to)
-	r.begins(to, f)
+	r.startRun(to, f)
 }
 
 // onSlotReject ends a round because of a higher ballot.
@@ -352,7 +352,7 @@ func (r *basic) overtaken(s wire.Slot, b wire.Ballot) {
 	if b.Node() == r.c.Self {
 		return
 	}
-	r.uses(s)
+	r.markUsed(s)
 	u, i := r.find(s)
 	if u == nil || b <= u.ballot {
 		return
@@ -375,7 +375,7 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 		return
 	}
 	u.lost++
-	r.pace = max(r.pace, r.took(u)) // a whole round takes longer
+	r.pace = max(r.pace, r.roundTicks(u)) // a whole round takes longer
 	r.stats.Duels++
 	r.event(Event{Kind: EventDuel, Ballot: b, Slot: u.slot})
 	u.forget()
@@ -387,8 +387,8 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 	u.at = r.now + 1 + r.rng.below(max(r.pace, 1)<<min(u.lost, backoffDoublings))
 }
 
-// took is how many ticks u's round has taken, without its repeats.
-func (r *basic) took(u *run) uint64 { return min(r.now-u.start, 2*uint64(r.c.RetransmitTicks)) }
+// roundTicks is how many ticks u's round has taken, without its repeats.
+func (r *basic) roundTicks(u *run) uint64 { return min(r.now-u.start, 2*uint64(r.c.RetransmitTicks)) }
 
 // backoffDoublings bounds the longest back-off, at 2^n rounds. A proposer wins when the others leave it alone for a
 // round. So the back-offs of all proposers have to spread over several rounds each: with back-offs shorter than that,
@@ -416,7 +416,7 @@ func (r *basic) skipTo(s wire.Slot) {
 	}
 }
 
-// suspend drops everything under way: this replica takes no part any more, perhaps for long.
+// suspend drops everything under way: this replica becomes passive, perhaps for long.
 func (r *basic) suspend() {
 	for _, u := range r.runs {
 		if u.value != nil {
@@ -436,7 +436,7 @@ func (r *basic) listen(m *wire.Message) {
 	}
 }
 
-// rejoin is an own ballot. Others don't need a promise for all slots: each slot has its own.
+// rejoin returns a ballot of our own. Others don't need a promise for all slots: each slot has its own.
 func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.ballots.counter, r.c.Self) }
 
 func (r *basic) uncount(i int) {
@@ -453,7 +453,7 @@ func (r *basic) status(st *Status) { st.InFlight, st.Last, st.Basic = r.ours, r.
 
 func (r *basic) lead([]foundVote) {}
 
-func (r *basic) output() { r.flushTold() }
+func (r *basic) output() { r.flushChosen() }
 
 func (r *basic) close() {
 	for _, run := range r.runs {

@@ -5,7 +5,7 @@ import "github.com/paxbench/paxbench/wire"
 // Independent instances have no leader whose heartbeats tell how far the log goes. Instead, every node sends a beacon.
 // Beacons also show holes, slow nodes and dead nodes.
 
-// tick takes each run a step further, finishes holes, and sends a beacon.
+// tick advances each run, finishes holes, and sends a beacon.
 func (r *basic) tick() {
 	r.qualify()
 	for i := 0; i < len(r.runs); i++ {
@@ -74,7 +74,7 @@ func (r *basic) qualify() {
 	r.election.role, r.election.leader = role, leader
 }
 
-// retire ends the taking of proposals.
+// retire stops taking proposals.
 func (r *basic) retire(why string) {
 	r.election.role, r.election.leader = Follower, 0
 	r.reads.fail()
@@ -103,7 +103,7 @@ func (r *basic) onBeacon(m *wire.Message, from int) {
 	p.fit = m.Ballot.Counter() > 0
 	r.audit.compareChain(m)
 	if m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
-		r.uses(m.Slot)
+		r.markUsed(m.Slot)
 	}
 	if m.Round != 0 {
 		r.acceptor.tellVoted(m.From, m.Ballot, m.Round)
@@ -155,7 +155,7 @@ func (r *basic) finishHoles() {
 			continue
 		}
 		r.event(Event{Kind: EventFinishing, Slot: s})
-		r.begins(s, nil)
+		r.startRun(s, nil)
 		u, _ := r.find(s)
 		u.hole, u.began = true, began
 	}

@@ -14,14 +14,14 @@ func feed(r *Replica, m wire.Message) []wire.Record {
 	d := mustDecode(f)
 	r.Step(&d)
 	f.Release()
-	return take(r)
+	return drain(r)
 }
 
-// take releases an output's frames but those of its records, and makes the records durable.
-func take(r *Replica) []wire.Record { return takeSeeing(r, func(*wire.Message) {}) }
+// drain releases an output's frames but those of its records, and makes the records durable.
+func drain(r *Replica) []wire.Record { return drainSeeing(r, func(*wire.Message) {}) }
 
-// takeSeeing is take, and shows the messages.
-func takeSeeing(r *Replica, see func(*wire.Message)) []wire.Record {
+// drainSeeing is drain, and shows the messages.
+func drainSeeing(r *Replica, see func(*wire.Message)) []wire.Record {
 	out := r.Output()
 	recs := append([]wire.Record(nil), out.Records...)
 	for _, m := range out.Messages {
@@ -46,7 +46,7 @@ func release(recs []wire.Record) {
 func answer(r *Replica, m wire.Message, kind wire.Kind) (sent wire.Message, ok bool) {
 	m.Group = 1
 	r.Step(&m)
-	release(takeSeeing(r, func(d *wire.Message) {
+	release(drainSeeing(r, func(d *wire.Message) {
 		if d.Kind == kind {
 			sent, ok = *d, true
 		}
@@ -90,7 +90,7 @@ func TestBallotsAreNotUsedUp(t *testing.T) {
 	}
 	for range 100 {
 		r.Tick()
-		take(r)
+		drain(r)
 	}
 	if r.election.role == Follower {
 		t.Error("never asks for votes again")
@@ -105,9 +105,9 @@ func TestOwnVotesStayBounded(t *testing.T) {
 			t.Fatal("a cluster of one elects nobody")
 		}
 		r.Tick()
-		release(take(r))
+		release(drain(r))
 	}
-	release(take(r))
+	release(drain(r))
 	previous := r.disk.lsn
 	for range 20_000 {
 		if _, o := r.Propose(testAccept("x")); o != Taken {

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// The leader's part in a change of the membership. It goes through these steps, and is aborted, having changed nothing, when one
-// before the last does not end:
+// The leader's part in a change of the membership. It goes through these steps, and is aborted, having changed nothing,
+// when one before the last does not end:
 //
 //	catching up   a new node hears heartbeats and fetches what is chosen, snapshot included; it votes nowhere, and the members of
 //	              today go on without it. A member that must vote once another has left catches up here as well
@@ -31,8 +31,8 @@ import (
 // A read replica goes through the same steps. It is not asked for promises, as it decides nothing. Promoting it is the
 // same as adding a node that has caught up before.
 
-// MembersMax is the most members that a change may make, read replicas included. Their sets, leaving members and a joining node have to fit
-// into wire.NodesMax bits.
+// MembersMax is the most members that a change may make, read replicas included. Their sets, leaving members and a
+// joining node have to fit into wire.NodesMax bits.
 const MembersMax = wire.NodesMax - 4
 
 // Change asks for one more node, one less, a vote for a read replica, or another address for a node: only one of these.
@@ -55,7 +55,7 @@ type changing struct {
 	asked  uint64    // it has answered at the new address when it answers in this round of heartbeats
 	slot   wire.Slot // in which it was proposed; 0: not yet
 	since  uint64    // tick at which it began
-	better uint64    // tick at which it last got nearer
+	better uint64    // tick of its last progress
 	best   wire.Slot // chosen prefix of the node that joins, the highest
 	mark   wire.LSN  // record that holds all that this leader had learned
 	waits  bool      // it will be proposed as soon as there is room, before anything else, or a busy cluster would never make it
@@ -70,14 +70,14 @@ type catchUp struct {
 	best  wire.Slot // changing.best then
 }
 
-// How long a change may stand still, and last, before it is proposed, in ElectionTicks. The second is an hour with the defaults: the
-// snapshot for a new node may be large. Who does not want to wait stops that node.
+// How long a change may stand still, and last, before it is proposed, in ElectionTicks. The second is an hour with the
+// defaults: the snapshot for a new node may be large. To abort the change earlier, stop that node.
 const (
 	changeStuck = 20
 	changeLong  = 12_000
 )
 
-// ChangeError: what was asked of ChangeMembers is not possible. Nothing was done.
+// ChangeError says why ChangeMembers refused a change. Nothing was done.
 type ChangeError struct{ Reason string }
 
 func (e *ChangeError) Error() string { return "paxos: membership not changed: " + e.Reason }
@@ -242,7 +242,7 @@ func (q Quorums) adjacent(n, next int) error {
 	return nil
 }
 
-// driveChange takes a change a step further.
+// driveChange advances a change.
 func (l *leader) driveChange() {
 	g := &l.change
 	if !g.on || g.slot != 0 {
@@ -257,7 +257,7 @@ func (l *leader) driveChange() {
 	}
 	c := l.members.configure(g.next)
 	if !(l.reached() && l.caughtUp(&c)) && !plant.Is(plant.ChangeUncovered) {
-		if l.changeStands() {
+		if l.changeStalled() {
 			l.abortChange(l.whoLags(&c))
 		}
 		return
@@ -265,7 +265,7 @@ func (l *leader) driveChange() {
 	learned := l.learned(l.members.current().From-1, g.mark)
 	if !(c.prepared(l.grants.nodes) && c.chooses(learned)) && !plant.Is(plant.ChangeUncovered) {
 		l.askLate(c.nodes&^(l.grants.nodes&learned), l.members.current().From-1)
-		if l.changeStands() {
+		if l.changeStalled() {
 			l.abortChange("not enough of the new members promise, or have learned what former members decided")
 		}
 		return
@@ -380,8 +380,8 @@ func (l *leader) checkInherited() {
 	l.event(Event{Kind: EventChanged, Slot: c.Slot, To: c.From})
 }
 
-// changeStands reports whether a change has made no progress for so long that the leader gives it up.
-func (l *leader) changeStands() bool {
+// changeStalled reports whether a change has made no progress for so long that the leader gives it up.
+func (l *leader) changeStalled() bool {
 	g := &l.change
 	return l.now-g.better >= changeStuck*uint64(l.c.ElectionTicks) || l.now-g.since >= changeLong*uint64(l.c.ElectionTicks)
 }
@@ -429,7 +429,7 @@ func (l *leader) fill() {
 	}
 }
 
-// leadOn is what a leader does after slots were chosen.
+// leadOn proposes the values that have waited for the chosen prefix to grow.
 func (l *leader) leadOn() {
 	if len(l.pending) > 0 || l.members.upcoming() {
 		l.proposePending()

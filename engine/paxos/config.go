@@ -40,7 +40,7 @@ var backoffNames = [...]string{"random", "none", "distinguished"}
 
 func (b Backoff) String() string { return backoffNames[b] }
 
-// Learn is whom acceptors tell of their votes (Paxos Made Simple, section 2.3).
+// Learn selects the nodes to which acceptors report their votes (Paxos Made Simple, section 2.3).
 type Learn int
 
 const (
@@ -101,7 +101,8 @@ func ParseLearn(s string) (Learn, error) {
 // Paxos, section 3.1). 0 is the smallest size that does; with majorities that is three quarters of the nodes.
 type Quorums struct{ Prepare, Accept, Fast int }
 
-// ParseQuorums is the inverse of Quorums.String: "majority", or "p1=4,p2=2" for sizes of Prepare and Accept, with ",fast=4" behind.
+// ParseQuorums is the inverse of Quorums.String: "majority", or "p1=4,p2=2" for sizes of Prepare and Accept, with
+// ",fast=4" behind.
 func ParseQuorums(s string) (q Quorums, err error) {
 	if s == "majority" {
 		return q, nil
@@ -186,8 +187,8 @@ type Config struct {
 	StallTicks      int   // a leader resigns when its disk has finished nothing for so long; default 2*ElectionTicks
 	ApplyLagMax     int   // chosen slots not yet applied beyond which Propose answers Busy; default 1024
 	PromiseBytes    int   // votes in one part of a promise, in bytes; default wire.PromiseBytesMax
-	LogBytesMax     int64 // frames of chosen slots kept until Trim, beyond which no vote for more is taken; default 1 GiB
-	AheadBytesMax   int64 // frames of votes above the chosen prefix, beyond which only the next slot's is taken; default 256 MiB
+	LogBytesMax     int64 // frames of chosen slots kept until Trim, beyond which further votes are refused; default 1 GiB
+	AheadBytesMax   int64 // frames of votes above the chosen prefix, beyond which only the next slot gets a vote; default 256 MiB
 	PromiseTotalMax int64 // frames of promises, beyond which a candidate gives up; default 1 GiB
 
 	// Lease is how long a follower's grant of the leader's lease lasts, in nanoseconds of Clock; 0: no leases. LeaseDrift is how far two

@@ -176,7 +176,7 @@ func measure(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) (g
 }
 
 // critical is how long it takes until the node that was asked to propose knows that the command is chosen, when a message and a disk write
-// take one unit of time each.
+// drain one unit of time each.
 func critical(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) int {
 	c := idle(t, Config{Mode: mode, Learn: learn}, nodes)
 	defer c.close()

@@ -25,7 +25,7 @@ type dispute struct {
 	asked uint64   // tick of the last question
 }
 
-// Compare tells that every member understands messages about sums.
+// Compare tells the replica that every member understands messages about sums.
 func (r *Replica) Compare() { r.audit.sums.on = true }
 
 // asks marks a Sum that wants an answer.
@@ -97,8 +97,8 @@ func (a *audit) status(st *Status) {
 	}
 }
 
-// witnesses is the nodes of whose sums a majority decides: the members. A node that joins may know no members yet, only whom
-// it hears from.
+// witnesses is the nodes whose sums decide a dispute: the members. A joining node may know no members yet, and then
+// asks its contacts.
 func (a *audit) witnesses() nodeSet {
 	if m := a.members.current().nodes; m != 0 {
 		return m

@@ -17,8 +17,8 @@
 //   - A vote raises the promise. A record of a vote is also a record of the promise.
 //   - A follower learns from an announcement only what it voted for at the announcer's ballot.
 //   - A candidate that finds a vote in a slot too far up to hold gives up. Leaving the vote out could lose a chosen value.
-//   - A replica that may have forgotten something takes no part until others have told it what that may be. What it said before
-//     no longer counts (suspect.go).
+//   - A replica that may have forgotten something is passive until others have healed it. Its earlier promises and
+//     votes no longer count (suspect.go).
 //   - A replica that starts on a log first asks the others whether they have seen more of it (back.go).
 //   - Only members count, each once. Whose messages reach a replica, and whether its own votes may be trusted after a start, is decided
 //     before this package sees anything (engine/internal/standing).
@@ -61,5 +61,5 @@
 //
 // TestTraces tells the stories; TestRandomSchedules tries thousands of random schedules with crashes, loss, repetition and
 // reordering against agreement, durability, linearizability of reads, and progress once the faults stop. TestRandomRounds draws whole
-// exchanges between some of five nodes, and finds what takes several leaderships.
+// exchanges between some of five nodes, and finds bugs that need several leaderships.
 package paxos

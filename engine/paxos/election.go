@@ -92,7 +92,7 @@ func (e *election) leaderGone(n wire.NodeID) {
 	e.deadline = min(e.deadline, soon)
 }
 
-// onResign is told by a leader that it leads no more at a ballot.
+// onResign handles a leader's word that it no longer leads at a ballot.
 func (e *election) onResign(m *wire.Message) {
 	e.lease.release(m.From, m.Ballot)
 	if m.Ballot == e.ballot && e.leader == m.From {

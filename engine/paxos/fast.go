@@ -23,10 +23,10 @@ type fast struct {
 	perSlot
 
 	// Proposer.
-	open   opening
-	taking wire.Ballot // the fast ballot at which proposals are taken here; 0: none are
-	offers []offer     // own values under way, by slot
-	asked  uint64      // tick at which askVoted last asked
+	open     opening
+	offering wire.Ballot // the fast ballot at which proposals are taken here; 0: none are
+	offers   []offer     // own values under way, by slot
+	asked    uint64      // tick at which askVoted last asked
 
 	noted wire.Slot    // the chosen prefix that notePrefix has recorded last
 	spare []*fastVotes // tallies for reuse
@@ -34,13 +34,14 @@ type fast struct {
 	stats FastStats
 }
 
-// opening is what the coordinator of a fast ballot has announced with Any: slots from here on take any node's value.
+// opening is what the coordinator of a fast ballot has announced with Any: slots from here on are open to any node's
+// value.
 type opening struct {
 	ballot wire.Ballot
 	from   wire.Slot
 }
 
-// offer is an own value that was sent to the acceptors.
+// offer is our own value that was sent to the acceptors.
 type offer struct {
 	slot   wire.Slot
 	ballot wire.Ballot
@@ -95,7 +96,7 @@ func (r *fast) step(m *wire.Message, from int) {
 		r.acceptor.tellVoted(m.From, m.Ballot, m.Round)
 	case m.Kind == wire.KindHeartbeatAck && m.Ballot.Counter() == 0:
 		if m.Ballot.Node() == r.c.Self && m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
-			r.uses(m.Slot)
+			r.markUsed(m.Slot)
 			r.onVoted(m, from)
 		}
 	default:
@@ -129,11 +130,11 @@ func (r *fast) openNow() wire.Ballot {
 // not, as when a leader loses its place.
 func (r *fast) qualify() {
 	now := r.openNow()
-	if now == r.taking {
+	if now == r.offering {
 		return
 	}
-	if r.taking != 0 {
-		r.taking = 0
+	if r.offering != 0 {
+		r.offering = 0
 		for _, o := range r.offers {
 			r.outcomeUnknown(o.slot)
 			o.frame.Release()
@@ -142,7 +143,7 @@ func (r *fast) qualify() {
 		r.reads.fail()
 		r.event(Event{Kind: EventResting, Reason: "its fast round has ended"})
 	}
-	if r.taking = now; now != 0 {
+	if r.offering = now; now != 0 {
 		r.used = max(r.open.from-1, r.learner.chosen)
 		r.event(Event{Kind: EventProposing, Ballot: now})
 	}
@@ -150,13 +151,13 @@ func (r *fast) qualify() {
 
 func (r *fast) output() {
 	r.qualify()
-	r.flushTold()
+	r.flushChosen()
 }
 
 // propose offers a value to the acceptors, in a slot that nobody uses yet.
 func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	r.qualify()
-	if r.taking == 0 {
+	if r.offering == 0 {
 		return 0, NotLeader
 	}
 	if len(r.offers) >= r.c.Window || r.learner.applyLags() {
@@ -172,10 +173,10 @@ func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 }
 
 // unusedSlot is the slot after all that anybody is known to have used. So no slot is left out, unless a message is lost
-// or late. Two proposers that don't know of each other yet take the same slot, and collide.
+// or late. Two proposers that don't know of each other yet pick the same slot, and collide.
 func (r *fast) unusedSlot() wire.Slot {
 	s := max(r.used, r.learner.chosen) + 1
-	for e := r.log.get(s); e != nil && (e.chosen || e.ballot >= r.taking || e.promised > r.taking); e = r.log.get(s) {
+	for e := r.log.get(s); e != nil && (e.chosen || e.ballot >= r.offering || e.promised > r.offering); e = r.log.get(s) {
 		s++
 	}
 	return s
@@ -183,11 +184,11 @@ func (r *fast) unusedSlot() wire.Slot {
 
 // offer sends a value for slot s to the acceptors, this replica among them.
 func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
-	b := r.taking
+	b := r.offering
 	wire.SealAcceptIn(accept, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeAny)
 	i, _ := r.find(s)
-	r.offers = slices.Insert(r.offers, i, offer{slot: s, ballot: b, frame: accept, at: r.now}) // it takes over the reference
-	r.uses(s)
+	r.offers = slices.Insert(r.offers, i, offer{slot: s, ballot: b, frame: accept, at: r.now}) // it keeps the reference
+	r.markUsed(s)
 	e := r.log.ensure(s)
 	r.voteFast(e, s, b, accept, r.learner.chosen)
 	r.offers[i].tight = s > r.learner.chosen+1 && r.log.ahead() > r.c.AheadBytesMax
@@ -225,7 +226,7 @@ func (r *fast) endOffer(s wire.Slot, e *entry) {
 // then a later coordinator may find a vote for the value there, and have it chosen.
 func (r *fast) displace(o offer) {
 	defer o.frame.Release()
-	if r.openNow() == 0 || r.openNow() != r.taking {
+	if r.openNow() == 0 || r.openNow() != r.offering {
 		r.outcomeUnknown(o.slot)
 		return
 	}
@@ -280,7 +281,7 @@ func (r *fast) resendOffers() {
 // read asks a quorum how far it has voted.
 func (r *fast) read(token uint64) Outcome {
 	r.qualify()
-	if r.taking == 0 && r.proposer.leading == nil {
+	if r.offering == 0 && r.proposer.leading == nil {
 		return NotLeader
 	}
 	if !r.reads.roundOpen {
@@ -314,7 +315,7 @@ func (r *fast) fromCoordinator(m *wire.Message) bool {
 		return false
 	}
 	r.promiseAndFollow(m.From, base)
-	r.uses(m.Slot)
+	r.markUsed(m.Slot)
 	return true
 }
 
@@ -333,7 +334,7 @@ func (r *fast) skipTo(s wire.Slot) {
 		r.offers = slices.Delete(r.offers, 0, 1)
 	}
 	r.dropRecoveries(0, s)
-	r.uses(s)
+	r.markUsed(s)
 	if r.election.role == Preparing {
 		r.proposer.stepDown("a snapshot overtook its prepare")
 	}
@@ -383,7 +384,7 @@ func (r *fast) sensible(m *wire.Message) bool {
 }
 
 func (r *fast) status(st *Status) {
-	st.InFlight, st.Last, st.Fast, st.Taking = len(r.offers), r.acceptor.lastVoted(), r.stats, r.taking != 0
+	st.InFlight, st.Last, st.Fast, st.Taking = len(r.offers), r.acceptor.lastVoted(), r.stats, r.offering != 0
 }
 
 // close releases the frames that fast rounds hold.

@@ -145,7 +145,7 @@ func (r *fast) onAccept(m *wire.Message, from int) {
 	if m.Slot <= r.learner.trimmed {
 		return // our votes there are forgotten: see basic.onAccept
 	}
-	r.uses(m.Slot)
+	r.markUsed(m.Slot)
 	e := r.log.ensure(m.Slot)
 	if e.chosen {
 		r.learner.teach(m.From, m.Slot, e)
@@ -192,7 +192,7 @@ func (r *fast) onFastAccepted(m *wire.Message, from int) {
 		r.proposer.leading.followers[from].seen = r.now
 	}
 	for i := range m.Count {
-		r.countedFast(m.Slot+wire.Slot(i), m.Ballot, m.Tag+uint64(i), from)
+		r.countFastVote(m.Slot+wire.Slot(i), m.Ballot, m.Tag+uint64(i), from)
 	}
 	r.learner.advance()
 }
@@ -214,18 +214,18 @@ func (r *fast) recorded(o ownRecord) {
 	case o.promise:
 		r.recoveryRecorded(o.slot, o.ballot)
 	case o.tag != 0:
-		r.countedFast(o.slot, o.ballot, o.tag, r.self)
+		r.countFastVote(o.slot, o.ballot, o.tag, r.self)
 	default:
 		r.learner.countVote(o.slot, o.ballot, r.self)
 	}
 }
 
-// countedFast counts a vote of node index i, perhaps our own, in slot s at fast ballot b. tag names the value.
-func (r *fast) countedFast(s wire.Slot, b wire.Ballot, tag uint64, i int) {
+// countFastVote counts a vote of node index i, perhaps our own, in slot s at fast ballot b. tag names the value.
+func (r *fast) countFastVote(s wire.Slot, b wire.Ballot, tag uint64, i int) {
 	if s <= r.learner.trimmed {
 		return
 	}
-	r.uses(s)
+	r.markUsed(s)
 	e := r.log.ensure(s)
 	if e.chosen {
 		return
@@ -285,7 +285,7 @@ func (r *fast) onFastChosen(m *wire.Message) {
 		if s <= r.learner.trimmed {
 			continue
 		}
-		r.uses(s)
+		r.markUsed(s)
 		e := r.log.ensure(s)
 		if e.chosen {
 			continue

@@ -4,7 +4,7 @@ import "github.com/paxbench/paxbench/wire"
 
 // What the messages of a candidate or a leader mean to the roles of another replica. Modes multi and fast share this.
 
-// leadershipStep takes the messages with which the modes that have a leader find and keep one.
+// leadershipStep routes the messages with which the modes that have a leader find and keep one.
 func (r *Replica) leadershipStep(m *wire.Message, from int) {
 	switch m.Kind {
 	case wire.KindReject:
@@ -75,7 +75,7 @@ func (r *Replica) onHeartbeat(m *wire.Message) {
 	r.send(m.From, &ack, 0)
 }
 
-// hearLeader learns from a leader's Accept or Heartbeat, for a replica that takes no part.
+// hearLeader learns from a leader's Accept or Heartbeat, while this replica is passive.
 func (r *Replica) hearLeader(m *wire.Message) {
 	if m.Kind == wire.KindHeartbeat && r.healing.back.waiting() {
 		r.healing.checkVote(m)

@@ -22,7 +22,7 @@ type leader struct {
 
 	change      changing // of the membership
 	inherited   bool     // a quorum of the members in force has learned what earlier members decided
-	inheritMark wire.LSN // the record by which this replica has it itself
+	inheritMark wire.LSN // once this record is durable, this replica has learned it too
 	lateAsked   uint64   // tick of the last late request for promises
 
 	standby    standby     // whether auxiliary nodes are needed
@@ -192,7 +192,7 @@ func (l *leader) heardWithin(ticks int) nodeSet {
 	return alive
 }
 
-// aloneBeats is for how many heartbeats no quorum must have answered for a leader to take itself to be alone. It then
+// aloneBeats is how many heartbeats may go without a quorum of answers before a leader reports that it is alone. It
 // leads on, but clients should ask others as well.
 const aloneBeats = 4
 
@@ -242,7 +242,7 @@ func (l *leader) crowdedOut() bool {
 	return l.now-l.crowded >= uint64(l.c.StallTicks) && l.members.canChoose((l.alive() & l.roomy()).without(l.self))
 }
 
-// sendHeartbeat tells each peer its last vote that this replica knows of (checkVote), so each gets a frame of its own.
+// sendHeartbeat sends each peer its own frame, because the frame names that peer's last known vote (healing.checkVote).
 func (l *leader) sendHeartbeat() {
 	l.election.beat = l.now
 	for i, n := range l.nodes {
@@ -282,7 +282,7 @@ func (l *leader) heardFrom(m *wire.Message, from int) {
 	f.seen, f.learned, f.seeks = l.now, max(f.learned, m.Chosen), false
 }
 
-// release releases the frames of what was not proposed yet.
+// release releases the frames of the values that are not proposed yet.
 func (l *leader) release() {
 	for _, f := range l.pending {
 		f.Release()

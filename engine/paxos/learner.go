@@ -74,7 +74,7 @@ func (l *learner) checkQuorum(s wire.Slot, e *entry, votes int) {
 	l.markChosen(s, e, by)
 }
 
-// markChosen marks slot s, whose value is known, as chosen; by is as in mode.learned.
+// markChosen marks slot s, whose value is known, as chosen; by is as in learnerMode.learned.
 func (l *learner) markChosen(s wire.Slot, e *entry, by wire.Ballot) {
 	e.chosen = true
 	l.mode.learned(s, e, by)

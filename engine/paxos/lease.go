@@ -15,14 +15,14 @@ import (
 //	Heartbeat(b, stamp = own clock, span)           ->  promises nobody but the leader until own clock + span
 //	counts on it until stamp + span - drift         <-  HeartbeatAck(b, the same stamp, span)
 //
-// It is PaxosLease (package lease) with the leadership as its first phase: the ballot was prepared already, so that a heartbeat is
-// the request and its answer the grant, and nothing is sent that is not sent anyway. What the two share is in package lease:
-// Grant, End, Until.
+// It is PaxosLease (package lease) with the leadership as its first phase: the ballot was prepared already, so that a
+// heartbeat is the request and its answer the grant, and nothing is sent that is not sent anyway. What the two share is
+// in package lease: Grant, End, Until.
 //
 // # Why it is safe
 //
-// The leader holds the lease as long as so many nodes have granted it that no quorum of promises is left without one of them:
-// n - prepare + 1, itself included (leaseUntil); with flexible quorums that may be one node, or all. It needs no
+// The leader holds the lease as long as so many nodes have granted it that no quorum of promises is left without one of
+// them: n - prepare + 1, itself included (leaseUntil); with flexible quorums that may be one node, or all. It needs no
 // grant of itself: before it promises anybody anything it ends its leadership, and its lease with it.
 //
 //  1. A granter promised nothing above b when it granted, or it would have refused the heartbeat, and promises nobody else
@@ -31,18 +31,19 @@ import (
 //     it proposes. A vote for, or a heartbeat of, a higher ballot needs no check of its own: there is none before.
 //  3. What was chosen at lower ballots is at most the barrier, and the lease says nothing before that is chosen.
 //
-// A granter that restarts has forgotten its grant. It promises nobody, itself included, until the longest that it can have
-// granted is over (Grant.Wait), and needs no disk for that. That its promise of b may be gone as well (a
-// HeartbeatAck does not wait for the record) changes nothing: the wait covers it. A node that is suspect does not answer
-// heartbeats, so it grants nothing; what it granted before still binds it when it is healed.
+// A granter that restarts has forgotten its grant. It promises nobody, itself included, until the longest that it can
+// have granted is over (Grant.Wait), and needs no disk for that. That its promise of b may be gone as well (a
+// HeartbeatAck does not wait for the record) changes nothing: the wait covers it. A node that is suspect does not
+// answer heartbeats, so it grants nothing; what it granted before still binds it when it is healed.
 //
-// Clocks are monotonic, may show any time, and are bounded in how fast they run against each other (Config.LeaseDrift). Beyond the
-// bound leases promise nothing, and everything else still holds: reads by Replica.Read do not look at a clock (docs/faults.md F8).
+// Clocks are monotonic, may show any time, and are bounded in how fast they run against each other (Config.LeaseDrift).
+// Beyond the bound leases promise nothing, and everything else still holds: reads by Replica.Read do not look at a
+// clock (docs/faults.md F8).
 //
 // # Who looks at the clock
 //
-// The core knows the time of the last call of Clock only. A process may stand still for any time after it (F9), so whoever answers a
-// read looks at the clock himself, after he has read the state: see Lease.
+// The core knows the time of the last call of Clock only. A process may stand still for any time after it (F9), so the
+// caller that answers a read checks the clock itself, after reading the state: see Lease.
 type grantor struct {
 	span    int64 // Config.Lease
 	now     int64 // of the last call of Clock
@@ -157,8 +158,8 @@ type Lease struct {
 // Lease returns the lease that this replica holds, which may be over by now. There is none before the first slot of a
 // new leader's own is chosen, because it doesn't know yet how far its predecessors got.
 //
-// To answer a read by lease, keep this order. After the read was asked for, take Ballot and From. Read the state once
-// it has come to From. Then take Until, of the same Ballot, and after that the time. If that is before Until, no other
+// To answer a read by lease, keep this order. After the read was asked for, note Ballot and From. Read the state once
+// it has come to From. Then get Until, of the same Ballot, and after that the time. If that is before Until, no other
 // leader has had anything chosen between the first step and the last. So the state held everything that anybody can
 // have known to be chosen at the first step.
 func (r *Replica) Lease() Lease { return r.mode.heldLease() }

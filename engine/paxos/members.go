@@ -9,12 +9,11 @@ import (
 
 // Who decides which slot. docs/protocol.md has the argument; change.go is the leader's part in a change.
 
-// Memberships is what a prefix of the chosen slots says of who decides the slots behind it: the configuration of the
-// next slot, and those that will follow, in the order in which they were chosen. It is never empty, and every snapshot
-// of that prefix has to contain it. Values are not changed once made.
+// Memberships lists the configurations that decide the slots above a chosen prefix: that of the next slot, then those
+// chosen after it. It is never empty, and every snapshot of that prefix has to contain it. A value never changes.
 type Memberships []wire.Membership
 
-// Founding is what is known without any slot: the cluster's nodes, or, on a node that joins, nothing.
+// Founding returns the configuration before any slot is chosen: the cluster's nodes, or an empty one on a joining node.
 func (c Config) Founding() Memberships {
 	m := wire.Membership{From: 1}
 	if !c.Join {
@@ -111,7 +110,7 @@ func (m *configuration) prepared(set nodeSet) bool { return (set & m.nodes).size
 // chooses reports whether a set of nodes holds a quorum of votes.
 func (m *configuration) chooses(set nodeSet) bool { return (set & m.nodes).size() >= m.accept }
 
-// configure makes a configuration ready to count with. Its nodes become contacts.
+// configure works out a configuration's node sets and quorum sizes. Its nodes become contacts.
 func (ms *membership) configure(m wire.Membership) configuration {
 	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1} // of nobody: never enough
 	if n := len(m.Members); n > 0 {
@@ -150,7 +149,7 @@ func (ms *membership) set(h Memberships) {
 // Contacts is how many nodes this replica may hear from, itself included.
 func (r *Replica) Contacts() int { return len(r.nodes) }
 
-// Memberships is what the chosen prefix says of who decides the slots behind it.
+// Memberships returns the configurations that decide the slots above the chosen prefix.
 func (r *Replica) Memberships() Memberships { return r.members.chosen() }
 
 // chosen returns a copy of the chosen configurations.
@@ -253,7 +252,7 @@ func (c Config) Founded(m *wire.Membership) bool {
 	return !c.Join && len(m.Members) == len(c.Nodes) && m.Last == c.Nodes[len(c.Nodes)-1]+wire.NodeID(len(m.ReadReplicas))
 }
 
-// Afresh says, for an operator, how a member whose data is of no use comes back. Where the members are not the founders nobody is healed.
+// Afresh tells an operator how to bring back a member whose data is useless. Healing works only among the founders.
 func (r *Replica) Afresh() string { return r.members.afresh() }
 
 func (ms *membership) afresh() string {
@@ -263,7 +262,7 @@ func (ms *membership) afresh() string {
 	return "move its data directory away and start it once with Rejoin (serve --rejoin)"
 }
 
-// Changed reports whether the membership is, or may be, another one than that of the founding.
+// Changed reports whether the members differ from the founders, or may.
 func (r *Replica) Changed() bool { return r.members.changed() }
 
 // mayLead reports whether this replica may become the leader. It has to belong to the newest configuration, and to know
@@ -305,7 +304,7 @@ func (ms *membership) locate(m *wire.Membership) {
 	}
 }
 
-// call has a node called at an address from now on.
+// call asks the shell to reach node i at addr from now on.
 func (ms *membership) call(i int, addr string, trial bool) {
 	if p := &ms.addrs[i]; p.addr != addr || p.trial != trial {
 		p.addr, p.trial = addr, trial

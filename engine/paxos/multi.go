@@ -152,6 +152,7 @@ func (r multi) read(token uint64) Outcome {
 // confirms asks for a quorum of votes: while these nodes follow us, no other leader can finish phase 1.
 func (r multi) confirms(answered nodeSet) bool { return r.members.canChoose(answered) }
 
+// readSlot is only a fallback: read gives each read the leader's slot.
 func (r multi) readSlot() wire.Slot { return r.acceptor.lastVoted() }
 
 func (r multi) source() (wire.NodeID, wire.Slot) { return r.learner.fromLeader() }

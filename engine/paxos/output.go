@@ -166,7 +166,7 @@ type Status struct {
 
 	LeaseUntil int64 // leader: until when it holds the lease, by the time of Clock; 0: it does not
 
-	Refused uint64 // values not taken because the log was full (Config.LogBytesMax, AheadBytesMax)
+	Refused uint64 // values refused because the log was full (Config.LogBytesMax, AheadBytesMax)
 
 	Basic  BasicStats // independent instances
 	Fast   FastStats  // fast rounds

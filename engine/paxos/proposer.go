@@ -95,22 +95,22 @@ func (p *proposer) onProbeAck(m *wire.Message, from int) {
 
 // countProbe counts a grant. A quorum of them starts phase 1.
 func (p *proposer) countProbe(b wire.Ballot, from int) {
-	if p.election.role == Probing && p.grant(b, from) {
+	if p.election.role == Probing && p.countGrant(b, from) {
 		p.startPrepare()
 	}
 }
 
-// grant counts that node i grants ballot b, and reports whether that makes a quorum in every configuration.
-func (p *proposer) grant(b wire.Ballot, i int) bool {
+// countGrant counts that node i grants ballot b, and reports whether that makes a quorum in every configuration.
+func (p *proposer) countGrant(b wire.Ballot, i int) bool {
 	if b != p.grants.ballot {
 		return false
 	}
-	twice := p.grants.add(b, i) - p.grants.nodes.size() // a planted fault
-	return p.granting(p.members.configs, twice) && p.granting(p.members.proposed, twice)
+	twice := p.grants.add(b, i) - p.grants.nodes.size() // 0, unless a bug is planted
+	return p.hasQuorum(p.members.configs, twice) && p.hasQuorum(p.members.proposed, twice)
 }
 
-// granting reports whether the grants are a quorum in each of these configurations.
-func (p *proposer) granting(configs []configuration, twice int) bool {
+// hasQuorum reports whether the grants are a quorum in each of these configurations.
+func (p *proposer) hasQuorum(configs []configuration, twice int) bool {
 	for i := range configs {
 		if c := &configs[i]; (p.grants.nodes&c.nodes).size()+twice < c.prepare {
 			return false
@@ -226,7 +226,7 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 // countPromise counts node i's whole promise. A quorum makes this replica the leader.
 func (p *proposer) countPromise(i int) {
 	p.members.proposed = p.members.proposed[:0] // found again below
-	if !p.grant(p.election.ballot, i) {
+	if !p.countGrant(p.election.ballot, i) {
 		return
 	}
 	found, ok := p.promises.merge(p.grants.nodes.has(p.self))
@@ -234,7 +234,7 @@ func (p *proposer) countPromise(i int) {
 		p.stepDown("it is too far behind")
 		return
 	}
-	if p.members.findChanges(found, p.promises.from, p.learner.chosen) && !p.granting(p.members.proposed, 0) {
+	if p.members.findChanges(found, p.promises.from, p.learner.chosen) && !p.hasQuorum(p.members.proposed, 0) {
 		for j := range p.peers {
 			if p.members.voters.has(j) && p.promises.parts[j].asked == 0 {
 				p.askPromise(j)

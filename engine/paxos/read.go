@@ -27,11 +27,11 @@ type pendingRead struct {
 	round uint64    // of questions
 }
 
-// Read asks for a slot whose applied state is fresh enough for a linearizable read. The slot is the chosen prefix at this
-// moment: every write acknowledged so far is in it. The read may be answered once a quorum, asked after this moment, says
-// that it has promised nothing higher; so no other leader can have chosen anything by then. Reads of one output share a
-// round. token comes back in Output().Reads. (Ongaro's thesis, section 6.4, describes the same for Raft; for Paxos, Chubby's
-// master reads are the case with a lease instead of the round.)
+// Read asks for a slot whose applied state is fresh enough for a linearizable read. The slot is the chosen prefix at
+// this moment: every write acknowledged so far is in it. The read may be answered once a quorum, asked after this
+// moment, says that it has promised nothing higher; so no other leader can have chosen anything by then. Reads of one
+// output share a round. token comes back in Output().Reads. (Ongaro's thesis, section 6.4, describes the same for Raft;
+// for Paxos, Chubby's master reads are the case with a lease instead of the round.)
 //
 // Where any node proposes, a quorum is asked how far it has voted: see readSlot.
 func (r *Replica) Read(token uint64) Outcome {
@@ -69,7 +69,7 @@ func (rs *reads) confirm() {
 	rs.queue = append(rs.queue[:0], rs.queue[n:]...)
 }
 
-// fail tells that no read under way can be answered here.
+// fail fails every waiting read.
 func (rs *reads) fail() {
 	for _, q := range rs.queue {
 		rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token})

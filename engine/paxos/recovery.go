@@ -17,13 +17,13 @@ import (
 
 // recovery collects promises for one slot.
 //
-// Invariant: classicOf(Replica.ballot) is this replica's promise for the slot.
+// Invariant: classicOf(election.ballot) is this replica's promise for the slot.
 type recovery struct {
 	slot   wire.Slot
 	grants tally
 	found  choice
 	frames []*wire.Buffer // found has views into them; one reference each
-	lsn    wire.LSN       // record of the own promise
+	lsn    wire.LSN       // record of our own promise
 	at     uint64         // tick of the last Prepare
 	began  uint64         // tick of the last sign of life in the slot
 }
@@ -212,7 +212,7 @@ func (r *fast) onRecoveryPromise(m *wire.Message, from int) {
 			u.frames = append(u.frames, m.Frame.Retain())
 		}
 	}
-	r.promisedFor(u, from)
+	r.countPromise(u, from)
 }
 
 // recoveryRecorded counts our own promise for one slot, which is durable now.
@@ -225,12 +225,12 @@ func (r *fast) recoveryRecorded(s wire.Slot, b wire.Ballot) {
 		u.found.add(e.vote(s))
 		u.frames = append(u.frames, e.frame.Retain())
 	}
-	r.promisedFor(u, r.self)
+	r.countPromise(u, r.self)
 }
 
-// promisedFor counts node i's promise. A quorum is then asked to vote for the value that the choice rule picks, or for
+// countPromise counts node i's promise. A quorum is then asked to vote for the value that the choice rule picks, or for
 // a no-op.
-func (r *fast) promisedFor(u *recovery, i int) {
+func (r *fast) countPromise(u *recovery, i int) {
 	if u.grants.add(u.grants.ballot, i); !r.members.configOf(u.slot).prepared(u.grants.nodes) {
 		return
 	}

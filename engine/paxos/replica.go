@@ -110,7 +110,7 @@ func (r *Replica) Propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	return r.mode.propose(accept)
 }
 
-// Tick is the passing of one unit of time.
+// Tick advances the time by one unit.
 func (r *Replica) Tick() {
 	r.begin()
 	r.now++
@@ -144,7 +144,7 @@ func (r *Replica) checkDisk() {
 	}
 }
 
-// Durable tells that this replica's records up to lsn are on the disk. Calls may skip and repeat numbers.
+// Durable tells the replica that its records up to lsn are on the disk. Calls may skip and repeat numbers.
 func (r *Replica) Durable(lsn wire.LSN) {
 	r.begin()
 	if !r.disk.advance(lsn, r.now) {
@@ -165,7 +165,7 @@ func (r *Replica) Durable(lsn wire.LSN) {
 	r.healing.checkDurable()
 }
 
-// Applied tells that the state machine has executed every slot up to s.
+// Applied tells the replica that the state machine has executed every slot up to s.
 func (r *Replica) Applied(s wire.Slot) {
 	r.begin()
 	r.learner.markApplied(s)
@@ -177,9 +177,9 @@ func (r *Replica) Trim(s wire.Slot) {
 	r.learner.trim(s)
 }
 
-// Installed tells that a snapshot at slot s, received from a peer, is durable and is the state machine's state now. h
-// is the snapshot's configurations; nil if the membership never changes. Nothing is taken back: neither the promise,
-// nor a chosen prefix that is already beyond s.
+// Installed tells the replica that a snapshot at slot s, received from a peer, is durable and is the state machine's
+// state now. h is the snapshot's configurations; nil if the membership never changes. Nothing is undone: neither the
+// promise, nor a chosen prefix that is already beyond s.
 func (r *Replica) Installed(s wire.Slot, h Memberships) {
 	r.begin()
 	if plant.Is(plant.InstallForgetsPromise) {
@@ -206,10 +206,10 @@ func (r *Replica) Installed(s wire.Slot, h Memberships) {
 	r.learner.sendFetch()
 }
 
-// Missed tells that frames with values for this replica were dropped, and that there is room again. They were proposals
-// of ballot b up to slot s, or, with s 0, chosen values only. The replica soon asks for what it still lacks. Otherwise
-// a follower whose vote completes the quorum would get one slot with each of the leader's repeats, for seconds after an
-// election with many open slots.
+// Missed tells the replica that frames with values for this replica were dropped, and that there is room again. They
+// were proposals of ballot b up to slot s, or, with s 0, chosen values only. The replica soon asks for what it still
+// lacks. Otherwise a follower whose vote completes the quorum would get one slot with each of the leader's repeats, for
+// seconds after an election with many open slots.
 func (r *Replica) Missed(b wire.Ballot, s wire.Slot) {
 	r.begin()
 	r.learner.missed(b, s)
@@ -266,7 +266,7 @@ func (r *Replica) Status() Status {
 	return st
 }
 
-// Held is what a replica holds that is bounded, as in Status.
+// Held is how much of its bounded resources a replica uses. Status explains the fields.
 type Held struct {
 	LogBytes     int64
 	PromiseBytes int64

@@ -7,19 +7,19 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// A replica needs ticks only while it waits for something. A node with thousands of groups, most of them idle, saves the others: their time stands
-// still until a message or a proposal arrives, and their leaders send no heartbeats. Instead the node knows from the frames of all groups which
-// other nodes are up.
+// A replica needs ticks only while it waits for something. A node may have thousands of idle groups, and lets them
+// rest: their time stands still until a message or a proposal arrives, and their leaders send no heartbeats. The node
+// knows from the frames of all groups which other nodes are up.
 //
-//   - A follower rests while its leader's node is up. If it falls silent, the node says so (PeerGone), and ticks begin again. They also
-//     begin when the leader is removed, or shows that it has stepped down (abstains).
-//   - A leader rests when every node that it feeds, and that is up, has answered it and has learned all that is chosen. One that comes back (PeerBack),
-//     or that looks for a leader, is sent heartbeats first.
+//   - A follower rests while its leader's node is up. Ticks begin again when that node falls silent (PeerGone), or
+//     the leader is removed, or shows that it has stepped down (abstains).
+//   - A leader rests when every live node that it feeds has answered it and has learned all chosen slots. A node that
+//     comes back (PeerBack) or looks for a leader gets heartbeats first.
 //
-// None of it matters for safety, which does not depend on time without leases.
+// Without leases, safety does not depend on time, and so not on any of this.
 
-// Restful reports whether this replica needs no ticks for now. up is the other nodes that are heard of. Ask again after each input, and when up has
-// changed.
+// Restful reports whether this replica needs no ticks for now. up is the other nodes that are heard of. Ask again after
+// each input, and when up has changed.
 func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.restful(up) }
 
 func (r multi) restful(up []wire.NodeID) bool {
@@ -67,7 +67,8 @@ func (l *leader) restful(up []wire.NodeID) bool {
 // recallTicks is how often a replica that leads no more says so again while it knows of no successor.
 const recallTicks = 2 * farewellTicks
 
-// recallTick tells those who rest that this replica leads no more. They were told when it ended, but a message may be lost, and the node is still up.
+// recallTick repeats to resting followers that this replica no longer leads. The first message may be lost, and they
+// won't notice by themselves while the node is up.
 func (e *election) recallTick() {
 	if e.c.Spread && e.role == Follower && e.leader == 0 && e.ballot.Node() == e.c.Self && e.now-e.beat >= recallTicks {
 		e.beat = e.now
@@ -75,7 +76,8 @@ func (e *election) recallTick() {
 	}
 }
 
-// PeerBack tells that node n is heard of again after a while. If this replica leads, that one may have forgotten it.
+// PeerBack tells the replica that node n is heard of again after a while. If this replica leads, that one may have
+// forgotten it.
 func (r *Replica) PeerBack(n wire.NodeID) {
 	r.begin()
 	if i := r.index(n); i >= 0 && r.proposer.leading != nil {
@@ -83,7 +85,8 @@ func (r *Replica) PeerBack(n wire.NodeID) {
 	}
 }
 
-// sought notes that node index i looks for a leader. A leader has to tell it who leads. A follower has to find out whether its own one still does.
+// sought notes that node index i looks for a leader. A leader has to tell it who leads. A follower has to find out
+// whether its own one still does.
 func (p *proposer) sought(i int) {
 	if p.leading != nil {
 		p.leading.followers[i].seeks = true
@@ -92,7 +95,8 @@ func (p *proposer) sought(i int) {
 	}
 }
 
-// abstains notes that node n is suspect or in a dispute. If it led, it has stepped down. It sends no probes, so nothing else wakes its followers.
+// abstains notes that node n is suspect or in a dispute. If it led, it has stepped down. It sends no probes, so nothing
+// else wakes its followers.
 func (e *election) abstains(n wire.NodeID) {
 	if n == e.leader {
 		e.doubted = true

@@ -62,7 +62,7 @@ func (e *entry) agrees(m *wire.Message) bool {
 // Release gives back the frame of the vote.
 type Seat struct{ e entry }
 
-// Seat takes one slot's acceptor out of what was recovered. It releases the rest of s, which must not be used again.
+// Seat extracts one slot's acceptor from the recovered state. It releases the rest of s, which must not be used again.
 func (s *State) Seat(slot wire.Slot) Seat {
 	var seat Seat
 	if e := s.log.get(slot); e != nil {

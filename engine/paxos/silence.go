@@ -61,30 +61,30 @@ func (e *election) waited(ticks uint64) {
 	}
 }
 
-// Late tells that a tick came later than it should have, by so many ticks. On a busy machine the leader's messages may
-// be as late.
+// Late tells the replica that a tick came later than it should have, by so many ticks. On a busy machine the leader's
+// messages may be as late.
 func (r *Replica) Late(ticks int) {
 	r.begin()
 	r.election.waited(uint64(r.c.HeartbeatTicks + ticks))
 	r.election.extend()
 }
 
-// RoundTrip tells how many whole ticks a message to the leader and its answer take at least. A message that the network
-// loses is sent again after about as long. Before the first call, ElectionTicks count.
+// RoundTrip tells the replica how many whole ticks a message to the leader and its answer take at least. A message that
+// the network loses is sent again after about as long. Before the first call, ElectionTicks count.
 func (r *Replica) RoundTrip(ticks int) {
 	r.begin()
 	r.election.silence.trip, r.election.silence.known = uint64(ticks), true
 	r.election.extend()
 }
 
-// extend has the present silence last as long as patience has it now.
+// extend moves the deadline if patience has grown.
 func (e *election) extend() {
 	if e.role == Follower && e.leader != 0 {
 		e.deadline = max(e.deadline, e.heard+e.patience())
 	}
 }
 
-// heardAgain notes how long a leader was silent that this replica has given up, and that is alive after all.
+// heardAgain notes the length of a silence after which we gave up a leader that was alive.
 func (e *election) heardAgain(from int) {
 	e.silence.given = 0
 	e.waited(e.now - e.peers[from].heard)

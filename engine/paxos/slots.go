@@ -52,8 +52,8 @@ func (r *perSlot) displaced(from, to wire.Slot) {
 // outcomeUnknown tells the caller that we no longer follow our value in slot s. It may be chosen or not.
 func (r *perSlot) outcomeUnknown(s wire.Slot) { r.out.Moved = append(r.out.Moved, Moved{From: s}) }
 
-// uses notes that somebody has begun slot s.
-func (r *perSlot) uses(s wire.Slot) { r.used = max(r.used, s) }
+// markUsed notes that somebody has begun slot s.
+func (r *perSlot) markUsed(s wire.Slot) { r.used = max(r.used, s) }
 
 // announce tells the nodes that count no votes that slot s was chosen at ballot b.
 func (r *perSlot) announce(s wire.Slot, b wire.Ballot) {
@@ -68,13 +68,13 @@ func (r *perSlot) announce(s wire.Slot, b wire.Ballot) {
 func (r *perSlot) tellChosen(learners nodeSet, b wire.Ballot, s wire.Slot, tag uint64) {
 	to := r.members.voters &^ learners
 	if t := &r.announced; !t.add(to, b, s, tag) {
-		r.flushTold()
+		r.flushChosen()
 		*t = ackRun{to, b, s, 1, tag}
 	}
 }
 
-// flushTold sends what tellChosen has queued.
-func (r *perSlot) flushTold() {
+// flushChosen sends what tellChosen has queued.
+func (r *perSlot) flushChosen() {
 	t := r.announced
 	if t.count == 0 {
 		return
@@ -102,7 +102,7 @@ func (r *perSlot) onChosen(m *wire.Message) {
 			}
 			r.learner.checkQuorum(s, e, e.votes.nodes.size())
 		}
-		r.uses(s)
+		r.markUsed(s)
 	}
 	r.learner.advance()
 }
@@ -120,7 +120,7 @@ func (r *perSlot) readSlot() wire.Slot {
 	for i := range r.peers {
 		s = max(s, r.peers[i].upTo)
 	}
-	r.uses(s)
+	r.markUsed(s)
 	return s
 }
 
@@ -148,7 +148,7 @@ func (r *perSlot) whoIsAhead() (from wire.NodeID, upTo wire.Slot) {
 	return 0, 0
 }
 
-// onVoted takes the answer, and answers the reads that waited for it.
+// onVoted notes how far a peer has voted, and answers the reads that waited for it.
 func (r *perSlot) onVoted(m *wire.Message, from int) {
 	if p := &r.peers[from]; m.Round > p.round && m.Round <= r.question && m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		p.round, p.upTo = m.Round, m.Slot

@@ -6,14 +6,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Where a node has many groups (Config.Spread), the one that is up first would win all elections, lead all groups, and keep them. So each
-// group has a favourite among its members. An operator may name one as well (Config.Prefer).
+// Where a node has many groups (Config.Spread), the one that is up first would win all elections, lead all groups, and
+// keep them. So each group has a favourite among its members. An operator may name one as well (Config.Prefer).
 //
 //   - for a while after its start, a replica leaves the election to the favourite, and grants nobody else's probe;
 //   - a leader that is not the favourite hands over when the favourite has been up, and up to date, for long. It proposes nothing more,
 //     waits until all that it has proposed is chosen, and resigns, so that no outcome is unknown because of it.
 //
-// None of it matters for safety: anybody may lead at any time. A favourite that is down costs a group time only at the start.
+// None of it matters for safety: anybody may lead at any time. A favourite that is down costs a group time only at the
+// start.
 type spread struct {
 	// The favourite may be up and still lose the group again and again, because its disk is slow, say. So each time that this replica has to
 	// hand over soon after the last time, it waits for twice as long as before.
@@ -23,8 +24,8 @@ type spread struct {
 	farewell farewell
 }
 
-// farewell is what a leader that has handed over still has to say: the nodes other than its successor hear a moment later that it
-// leads no more, so that they do not stand for election against it.
+// farewell is a delayed Resign. After a hand-over, the nodes other than the successor get it a moment later, so that
+// they don't stand for election against the successor.
 type farewell struct {
 	at     uint64      // tick; 0: nothing is to be said
 	ballot wire.Ballot // at which it led
@@ -75,7 +76,8 @@ func (ms *membership) favourite() wire.NodeID {
 	return 0
 }
 
-// standsBack reports whether node n should leave the election to the favourite, because this replica has started a moment ago.
+// standsBack reports whether node n should leave the election to the favourite, because this replica has started a
+// moment ago.
 func (e *election) standsBack(n wire.NodeID) bool {
 	if !e.c.Spread && e.c.Prefer == 0 || e.now >= 3*uint64(e.c.ElectionTicks) {
 		return false
@@ -89,7 +91,7 @@ func (r *Replica) Yielding() bool {
 	return r.proposer.leading != nil && r.proposer.leading.handover.yields != 0
 }
 
-// TransferError: this replica cannot hand over to the node.
+// TransferError says why this replica cannot hand over to a node.
 type TransferError struct{ Reason string }
 
 func (e *TransferError) Error() string { return "paxos: not handed over: " + e.Reason }
@@ -167,7 +169,7 @@ func (l *leader) spreadTick() {
 			s.repeat = 0
 		}
 		s.last = l.now
-		l.tellEnd = true // so that the others are told
+		l.tellEnd = true // the others need not wait for its silence
 		l.stepDown(fmt.Sprintf("node %d is back, and this group is its to lead", f))
 		l.election.letOthersLead()
 	case h.yields == 0:
@@ -177,7 +179,7 @@ func (l *leader) spreadTick() {
 	}
 }
 
-// couldLead reports whether peer i is there, and has room and what is chosen.
+// couldLead reports whether peer i answers, has room in its log, and is up to date.
 func (l *leader) couldLead(i int) bool {
 	if i < 0 || l.change.on || l.members.upcoming() || l.learner.chosen < l.barrier || l.standby.engaged {
 		return false

@@ -18,7 +18,7 @@ func TestLeadersAreSpread(t *testing.T) {
 		if r.c.Group = wire.GroupID(group); group > 0 && r.members.favourite() != want {
 			t.Errorf("the favourite of group %d is node %d", group, r.members.favourite())
 		}
-		take(r)
+		drain(r)
 		r.Close()
 	}
 	leads := func(id wire.NodeID) func() bool {

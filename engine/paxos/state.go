@@ -117,7 +117,7 @@ func (s *State) promise(r *wire.Record) {
 	}
 }
 
-// loadIncarnations takes the incarnations in a record. They only grow.
+// loadIncarnations reads the incarnations in a record. They only grow.
 func (s *State) loadIncarnations(p []byte) {
 	for it := wire.IterIncarnations(p); ; {
 		in, ok := it.Next()

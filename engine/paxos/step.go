@@ -2,7 +2,7 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// Step takes a message from a peer. Messages may be lost, repeated, late or overtaken. A message that makes no sense is
+// Step handles a message from a peer. Messages may be lost, repeated, late or overtaken. A message that makes no sense is
 // counted and dropped. The frame stays the caller's: Step retains what it keeps.
 func (r *Replica) Step(m *wire.Message) {
 	r.begin()
@@ -17,7 +17,7 @@ func (r *Replica) Step(m *wire.Message) {
 		r.members.tell(m.From)
 		return
 	}
-	if from < 0 || from == r.self || m.Group != r.c.Group || !r.sensible(m) {
+	if from < 0 || from == r.self || m.Group != r.c.Group || !r.screen(m) {
 		r.count.ignored++
 		return
 	}
@@ -80,10 +80,10 @@ func (r *Replica) passive() bool {
 	return r.healing.suspect.on || r.audit.dispute.on || r.healing.back.waiting()
 }
 
-// sensible reports whether m makes sense. It refuses ballots that their sender cannot own or that would use up the
+// screen reports whether m makes sense. It refuses ballots that their sender cannot own or that would use up the
 // counter, and slots beyond reach (docs/faults.md F36 and F40). It also notes the highest ballot seen, which our next
 // ballot exceeds.
-func (r *Replica) sensible(m *wire.Message) bool {
+func (r *Replica) screen(m *wire.Message) bool {
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		if r.ballots.tooHigh(b) {
 			return false

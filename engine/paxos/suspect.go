@@ -10,16 +10,16 @@ import (
 
 // healing restores the promises and votes that a replica may have forgotten, and helps others to restore theirs.
 //
-// A replica is suspect if it may have forgotten a promise or a vote: its log ended in something that may have been durable,
-// or another node proves that it once knew more. It still learns and serves what is chosen. It does not promise, vote, refuse,
-// grant or lead until it has been healed (docs/faults.md, "Three rules behind this").
+// A replica is suspect if it may have forgotten a promise or a vote: its log ended in something that may have been
+// durable, or another node proves that it once knew more. It still learns and serves what is chosen. It does not
+// promise, vote, refuse, grant or lead until it has been healed (docs/faults.md, "Three rules behind this").
 //
 //	suspect X                                   every other node Y
 //	HealRequest(number, from slot)          ->  record that X lives in incarnation `number` now
 //	                                            and, once that is durable,
 //	collect the parts of each Y             <-  HealReply(number, highest promise, every vote from slot on)
 //	a majority of the cluster without X whole:
-//	adopt the highest promise and the highest vote of each slot, record them with the own number; durable: vote again
+//	adopt the highest promise and the highest vote of each slot, record them with our own number; durable: vote again
 //
 // An adopted vote is reported to later proposers like one's own. It is recorded as RecVote and not as Accept, because it
 // was not cast: at its ballot it must not complete a quorum.
@@ -42,25 +42,28 @@ import (
 //     was chosen (P2c). Every later quorum of promises with X in it hears of it.
 //   - Y voted after: Y's Accepted carries X's new number, and P drops X's earlier vote before it counts Y's.
 //
-// 3. What X said before and what is still under way counts for nothing afterwards, wherever it matters, by 1 and 2; where it
-// does not matter (P has heard of no new number from anybody it counts), counting it is right. HeartbeatAck needs no number:
-// it says that X had promised nothing higher when it was sent, which was true, and whoever led at a higher ballot by
-// then had X's promise in a quorum that 1 covers. Accept, Prepare, Heartbeat of X's former life as leader at ballot b: it led
-// because a quorum had promised b, so by 1 X adopts a promise >= b and proposes at none of its old ballots again.
+// 3. X's earlier messages may still be under way. By 1 and 2 they are dropped wherever that matters. If P has heard no
+// new number from any node that it counts, counting them is right.
 //
-// 4. The number of a former life is never used again, nor is its counter: whoever lived in it had it recorded by a healing quorum,
-// any two of which share a node, which names it in its answer to a request with the same counter (spokenFor); X then begins again
-// above it. The low half of a number is random, so that an answer to an attempt that X has forgotten is not taken for an
-// answer to a later one.
+//   - HeartbeatAck needs no number. It says that X had promised nothing higher when it was sent, which was true. A
+//     leader of a higher ballot by then had X's promise in a quorum, which 1 covers.
+//   - Accept, Prepare and Heartbeat come from X's former life as the leader of ballot b. A quorum had promised b, so
+//     by 1 X adopts a promise >= b, and never proposes at its old ballots again.
 //
-// (Numbers carried by messages are the crash vectors of Michael, Ports, Sharma and Szekeres, Recovering Shared Objects Without
-// Stable Storage, DISC 2017; there nothing is durable, here a node's vector is, so that only a damaged disk starts one.)
+// 4. X never uses the number of a former life again, nor its counter. A healing quorum has recorded that number, and
+// any two healing quorums share a node. That node names the number when X asks with the same counter (spokenFor), and
+// X begins again above it. The low half of a number is random, so X cannot mistake an answer to a forgotten attempt
+// for an answer to a later one.
+//
+// (Numbers carried by messages are the crash vectors of Michael, Ports, Sharma and Szekeres, Recovering Shared Objects
+// Without Stable Storage, DISC 2017; there nothing is durable, here a node's vector is, so that only a damaged disk
+// starts one.)
 //
 // # When it does not end
 //
 // Answers come from nodes that are not suspect themselves. If fewer than a majority of the cluster is left without X
-// (two of three suspect, or one suspect and one gone; always with two nodes), X stays suspect: what the others lack may have
-// been chosen, and inventing a no-op would lose it (docs/faults.md F25). EventCannotHeal says so.
+// (two of three suspect, or one suspect and one gone; always with two nodes), X stays suspect: what the others lack may
+// have been chosen, and inventing a no-op would lose it (docs/faults.md F25). EventCannotHeal says so.
 type healing struct {
 	*env
 	log          *slotLog
@@ -118,7 +121,7 @@ const vouchJump = 1 << 16 << 32
 func heals(incarnation uint64) uint64 { return incarnation % vouchJump >> 32 }
 
 // healsMost is for how many heals a start leaves out ballots. With more, the next ballot would be so high that others
-// take it for senseless.
+// drop it as senseless.
 const healsMost = wire.BallotJumpMax / healSkip / 4
 
 // vouched trusts an operator's word that the disk has lost nothing. The replica keeps all its memory, and lives on in a
@@ -183,7 +186,7 @@ func (h *healing) checkVote(m *wire.Message) {
 	}
 }
 
-// Doubt tells that this replica may have forgotten votes, although its own disk shows nothing of it.
+// Doubt tells the replica that it may have forgotten votes, although its own disk shows nothing of it.
 func (r *Replica) Doubt(why string) {
 	r.begin()
 	if !r.healing.suspect.on {
@@ -355,7 +358,7 @@ func (h *healing) onHealReply(m *wire.Message, from int) {
 		return
 	}
 	switch {
-	case h.promises.bytes() > h.c.PromiseTotalMax: // there is less to tell of what is learned
+	case h.promises.bytes() > h.c.PromiseTotalMax: // catch up first: the answers are then shorter
 		h.promises.drop()
 		h.learner.catchUpWith(m)
 	case p.whole:
@@ -367,7 +370,7 @@ func (h *healing) onHealReply(m *wire.Message, from int) {
 	}
 }
 
-// answered is the number of others that have told all they know.
+// answered is the number of peers whose answer is complete.
 func (h *healing) answered() (n int) {
 	for i := range h.peers {
 		if h.promises.parts[i].whole {
@@ -380,7 +383,7 @@ func (h *healing) answered() (n int) {
 	return n
 }
 
-// heal adopts what the healing quorum has told.
+// heal adopts the highest promise and the votes that the healing quorum has reported.
 func (h *healing) heal() {
 	h.promises.from = h.learner.chosen + 1
 	found, ok := h.promises.merge(false)

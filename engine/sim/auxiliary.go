@@ -32,8 +32,8 @@ func (o *oracle) forgotten(by wire.NodeID, s wire.Slot) {
 	}
 }
 
-// settled is the slot up to which an Accepted of a node needs no vote on its disk: it is known to be chosen, and to be kept elsewhere.
-func (o *oracle) settled(p *proc, k *durable) wire.Slot {
+// keptElsewhere is the slot up to which an Accepted of a node needs no vote on its disk: it is known to be chosen, and to be kept elsewhere.
+func (o *oracle) keptElsewhere(p *proc, k *durable) wire.Slot {
 	if p.auxiliary() && p.d != nil {
 		return max(k.trim, p.reps[o.g-1].d.Status().Trimmed)
 	}

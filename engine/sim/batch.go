@@ -74,7 +74,7 @@ func (b Batch) Run() *Summary {
 	}
 	for range max(b.Workers, 1) {
 		workers.Go(func() {
-			for seed, ok := r.take(); ok; seed, ok = r.take() {
+			for seed, ok := r.nextSeed(); ok; seed, ok = r.nextSeed() {
 				r.add(b.play(seed))
 			}
 		})
@@ -100,8 +100,8 @@ func (b Batch) Run() *Summary {
 	return s
 }
 
-// take gives the next seed.
-func (r *batchRun) take() (seed uint64, ok bool) {
+// nextSeed gives the next seed.
+func (r *batchRun) nextSeed() (seed uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	select {

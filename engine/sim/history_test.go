@@ -31,7 +31,7 @@ func TestHistoryIsJudged(t *testing.T) {
 			w.start()
 			w.chaos()
 			w.endFaults()
-			w.judge()
+			w.checkEnd()
 			return nil
 		}()
 		if done {

@@ -322,8 +322,8 @@ func (p *proc) behind() *replica {
 
 func (w *world) sound(p *proc) bool { return p.d != nil && p.stalledUntil <= w.now }
 
-// judge compares what is left with the reference (S11), and looks at what has been used up (S17).
-func (w *world) judge() {
+// checkEnd compares what is left with the reference (S11), and looks at what has been used up (S17).
+func (w *world) checkEnd() {
 	w.linearizable()
 	for _, o := range w.oracles {
 		o.holders()

@@ -380,7 +380,7 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 		}
 	case wire.KindAccepted:
 		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
-			if s > o.settled(p, k) && !k.has(s, m.Ballot) {
+			if s > o.keptElsewhere(p, k) && !k.has(s, m.Ballot) {
 				o.w.fail("S3", p.id, s, "Accepted at ballot %v leaves before the vote is on its disk, which holds %s", m.Ballot, o.diskOf(p, s))
 			}
 			o.accepted(p.id, k, s, m.Ballot)

@@ -134,7 +134,7 @@ func (p *proc) start(bootstrap bool) {
 	}
 	p.rejoin = false
 	p.recovered()
-	p.judged()
+	p.vouchLater()
 	for _, r := range p.reps {
 		r.look()
 	}

@@ -135,7 +135,7 @@ func TestBatch(t *testing.T) {
 	for range VitalSpan - 1 {
 		r.add(&Result{})
 	}
-	if _, ok := r.take(); !ok || len(r.s.Missing) > 0 {
+	if _, ok := r.nextSeed(); !ok || len(r.s.Missing) > 0 {
 		t.Errorf("after schedules that saw everything: %q", r.s.Missing)
 	}
 	delete(all, "duels")
@@ -143,7 +143,7 @@ func TestBatch(t *testing.T) {
 	for range VitalSpan - 1 {
 		r.add(&Result{})
 	}
-	if _, ok := r.take(); ok || !slices.Equal(r.s.Missing, []string{"duels"}) {
+	if _, ok := r.nextSeed(); ok || !slices.Equal(r.s.Missing, []string{"duels"}) {
 		t.Errorf("after %d schedules without a duel: %q", VitalSpan, r.s.Missing)
 	}
 }

@@ -104,9 +104,9 @@ func (p *proc) suspected(g wire.GroupID, e *paxos.Event) {
 	}
 }
 
-// judged is called when a process has started. The end of its log may be torn by a power loss: after a while somebody comes who
+// vouchLater is called when a process has started. The end of its log may be torn by a power loss: after a while somebody comes who
 // knows that, and says so. Of a disk that has lost something nobody does.
-func (p *proc) judged() {
+func (p *proc) vouchLater() {
 	if p.w.k.Nodes > 1 {
 		p.acceptTorn = false
 	}

@@ -102,7 +102,7 @@ func Run(o Options) (r *Result) {
 		return nil
 	}
 	w.endFaults()
-	w.judge()
+	w.checkEnd()
 	return nil
 }
 

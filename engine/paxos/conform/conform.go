@@ -101,7 +101,7 @@ func Cases() []*Case { return mustLoad("cases") }
 
 // FastCases are those of Fast Paxos. There node 1 has opened a fast round to begin with; Propose sends a value straight to the acceptors, in
 // the round that is open or, if none is, in the next one; Again has a node become the coordinator of a new round; Time, that of those who
-// are up, is enough for a coordinator to settle what is open.
+// are up, is enough for a coordinator to recover what is open.
 func FastCases() []*Case { return mustLoad("cases/fast") }
 
 func mustLoad(dir string) []*Case {

@@ -198,7 +198,7 @@ func (e *engine) collect(nd *member) {
 		e.collect(nd)
 	}
 	if st := nd.r.Status(); nd.want != "" && (st.Role == paxos.Leader || st.Taking) {
-		e.take(nd)
+		e.drain(nd)
 	}
 }
 
@@ -216,7 +216,7 @@ func (e *engine) emit(p packet) {
 	}
 }
 
-func (e *engine) take(nd *member) {
+func (e *engine) drain(nd *member) {
 	v := single.Value([]byte(nd.want))
 	f := wire.NewAccept(len(v.Bytes()))
 	f.Append(v.Bytes())
@@ -246,7 +246,7 @@ func (e *engine) Propose(id int, value string) {
 	default:
 		e.hearAll(nd)
 	}
-	e.take(nd)
+	e.drain(nd)
 }
 
 // silence is how many ticks a follower hears nothing without asking for an election itself.

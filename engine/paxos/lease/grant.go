@@ -7,7 +7,7 @@ import (
 )
 
 // Grant is the acceptor's side of a lease: what one node has given away. Until it ends the node promises nothing to others. It is in
-// memory only; who restarts calls Wait.
+// memory only; a restarted node calls Wait.
 type Grant struct {
 	holder wire.NodeID
 	ballot wire.Ballot // at which it was asked for
@@ -32,7 +32,7 @@ func (g *Grant) Release(holder wire.NodeID, b wire.Ballot) {
 	}
 }
 
-// Wait has nobody be promised anything until a time.
+// Wait blocks all promises until a time.
 func (g *Grant) Wait(until int64) { g.wait = max(g.wait, until) }
 
 // Blocks reports whether node to must not be promised anything at time now.

@@ -117,8 +117,8 @@ func (m *Member) Release() {
 	m.wanted, m.until, m.round = false, 0, round{published: m.round.published}
 }
 
-// Until is the end of the lease that this member holds, by its clock; 0: it holds none that it knows of. Whoever relies on it looks
-// at the clock after what he relies on it for.
+// Until is the end of the lease that this member holds, by its clock; 0: it holds none that it knows of. Check the clock
+// after the action that relies on the lease.
 func (m *Member) Until() int64 { return m.until }
 
 // Output returns what is to be sent. It is valid until the next call.
@@ -128,7 +128,7 @@ func (m *Member) Output() []Outgoing {
 	return out
 }
 
-// waiting says that an earlier life of this member may have said what it does not know.
+// waiting reports whether forgotten promises of an earlier life may still bind this member.
 func (m *Member) waiting() bool { return m.now < m.grant.wait }
 
 // Tick tells the time.
@@ -145,7 +145,7 @@ func (m *Member) Tick(now int64) {
 	}
 }
 
-// over says that what the round could still win is worth nothing, or not to be had: its promises are too old, or its lease is over.
+// over reports whether the round has become useless: its promises are too old, or its lease is over.
 func (m *Member) over() bool {
 	r := &m.round
 	switch {
@@ -203,7 +203,7 @@ func (m *Member) send(to wire.NodeID, msg wire.Message) {
 	m.out = append(m.out, Outgoing{to, msg})
 }
 
-// Step takes a message. What is of another resource, from no member, or makes no sense is dropped.
+// Step handles a message. It drops messages for another resource, from strangers, and senseless ones.
 func (m *Member) Step(msg *wire.Message) {
 	if msg.Kind != wire.KindLease || msg.Group != m.c.Group || msg.Slot != m.c.Resource || !slices.Contains(m.c.Nodes, msg.From) || m.waiting() {
 		return
@@ -246,7 +246,7 @@ func (m *Member) accept(msg *wire.Message) {
 	m.send(msg.From, answer)
 }
 
-// answered takes an answer to the round under way.
+// answered handles an answer to the round under way.
 func (m *Member) answered(msg *wire.Message) {
 	r := &m.round
 	if r.ballot == 0 || msg.Ballot != r.ballot || msg.Life != m.c.Life || m.over() {

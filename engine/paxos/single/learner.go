@@ -21,7 +21,7 @@ func NewLearner(c Config) *Learner {
 	return &Learner{c: c}
 }
 
-// Step takes Accept (the value) and Accepted (the votes), Learn, and Fetch, a question of another learner; other messages are for
+// Step handles Accept (the value) and Accepted (the votes), Learn, and Fetch, a question of another learner; other messages are for
 // others. It retains what it keeps of m.
 func (l *Learner) Step(m *wire.Message) (o Out) {
 	if m.Group != l.c.Group || m.Slot != Slot {
@@ -61,7 +61,7 @@ func (l *Learner) keep(m *wire.Message) {
 	}
 }
 
-// checkChosen takes the value as chosen if a quorum voted at one ballot, and the value at hand was proposed at it or at a higher one.
+// checkChosen marks the value as chosen if a quorum voted at one ballot, and the value at hand was proposed at it or at a higher one.
 func (l *Learner) checkChosen() {
 	if l.frame != nil && l.ballot >= l.votes.Ballot() && l.votes.Size() >= l.c.Quorums.Of(len(l.c.Acceptors)).Accept {
 		l.chosen = true

@@ -38,7 +38,7 @@ func Recover(g wire.GroupID, replay func(func(*wire.Record) error) error) (*paxo
 	return st, nil
 }
 
-// Step takes a message.
+// Step handles a message.
 func (n *Node) Step(m *wire.Message) (o Out) {
 	o.add(n.Acceptor.Step(m))
 	o.add(n.Proposer.Step(m))

@@ -23,8 +23,8 @@ const (
 func (p Phase) String() string { return [...]string{"idle", "preparing", "accepting"}[p] }
 
 // Proposer gets a value chosen: its own, or one that may have been chosen before. Whether there is any progress depends on
-// proposers leaving each other alone (Fischer, Lynch, Paterson 1985): who calls Propose again after a higher ballot was met
-// waits for a random while first.
+// proposers leaving each other alone (Fischer, Lynch, Paterson 1985): after meeting a higher ballot, wait for a random
+// while before calling Propose again.
 type Proposer struct {
 	c       Config
 	phase   Phase
@@ -81,7 +81,7 @@ func (p *Proposer) Repeat() (o Out) {
 	return o
 }
 
-// Step takes Promise and Reject; other messages are for others. It retains what it keeps of m.
+// Step handles Promise and Reject; other messages are for others. It retains what it keeps of m.
 func (p *Proposer) Step(m *wire.Message) (o Out) {
 	i := p.c.acceptor(m.From)
 	if i < 0 || m.Group != p.c.Group || m.Ballot != p.ballot || p.phase == Idle {

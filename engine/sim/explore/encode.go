@@ -298,7 +298,7 @@ func viewValue(frame []byte) wire.Batch {
 }
 
 // fresh stands for the tick at which a slot was last heard of. RetransmitTicks, with which it is compared, are out of reach; but the coordinator
-// of a fast round settles a slot after holeTicks, which have passed at the next tick unless they count from it only.
+// of a fast round recovers a slot after holeTicks, which have passed at the next tick unless they count from it only.
 func (e *encoder) fresh(_, sent reflect.Value) {
 	if e.fast {
 		if s := sent.Uint(); s == 0 || s < e.led {

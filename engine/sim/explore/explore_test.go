@@ -175,7 +175,7 @@ func TestBlankedFieldsAreUnread(t *testing.T) {
 			tried++
 			f := m.Encode(clusterID)
 			n, other := s.s.materialize(i, at), s.s.materialize(i, at)
-			n.take(input{op: opDeliver, arg: uint16(id)})
+			n.perform(input{op: opDeliver, arg: uint16(id)})
 			if err := wire.DecodeMessage(f, &m); err != nil {
 				t.Fatal(err)
 			}

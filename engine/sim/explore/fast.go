@@ -157,7 +157,7 @@ func (c *Scope) beyond(m *wire.Message) bool {
 	return m.Slot > c.Slots
 }
 
-// isOpen reports whether a coordinator has a slot to settle that nothing yet happens to at its classic ballot.
+// isOpen reports whether a coordinator has a slot to recover that nothing yet happens to at its classic ballot.
 func (n *node) isOpen(st *paxos.Status) bool {
 	if st.Role != paxos.Leader {
 		return false
@@ -183,9 +183,9 @@ func (n *node) isOpen(st *paxos.Status) bool {
 	return false
 }
 
-// settleLate lets time pass until the coordinator has settled what is open, however short a while that has been. The heartbeats of
+// recoverLate lets time pass until the coordinator has recovered what is open, however short a while that has been. The heartbeats of
 // that time are lost, as they may be.
-func (n *node) settleLate() {
+func (n *node) recoverLate() {
 	n.quietBeats = true
 	for range holeTicks + 1 {
 		n.tick()

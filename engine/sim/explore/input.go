@@ -31,8 +31,8 @@ type input struct {
 	arg  uint16
 }
 
-// take applies an input. It says false if nothing of the kind can happen now.
-func (n *node) take(in input) (ok bool) {
+// perform applies an input. It returns false if nothing of the kind can happen now.
+func (n *node) perform(in input) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
 			n.fail("BUG", 0, "%v", p)
@@ -61,7 +61,7 @@ func (n *node) take(in input) (ok bool) {
 	case opFetch:
 		return n.askMissing()
 	case opLate:
-		n.settleLate()
+		n.recoverLate()
 	case opHush:
 		for n.r.Status().Role == paxos.Follower && !quiet(n.r) {
 			n.lose(n.tick)
@@ -267,8 +267,8 @@ func (n *node) crashesNow() (list []input) {
 	return list
 }
 
-// takes reports whether a message may be delivered, again or for the first time.
-func (n *node) takes(id msgID) bool {
+// deliverable reports whether a message may be delivered, again or for the first time.
+func (n *node) deliverable(id msgID) bool {
 	if n.c.Repeats == Any || n.repeats < n.c.Repeats {
 		return true
 	}

@@ -205,7 +205,7 @@ func config(c *Scope, i, life int) paxos.Config {
 // electionTicks is small, because a campaign gives three times as many ticks, and larger than the ticks that heartbeats and
 // fetches can take between two signs of life: what each adds to a state is bounded by the slots. lateTicks is more than a node
 // is given in one life within a scope (tick holds it to that), and soon over when a state is tried for liveness. holeTicks is the least
-// there is: a coordinator that settles a slot late must not resign for the silence that this takes.
+// there is: a coordinator that recovers a slot late must not resign for the silence that this takes.
 const (
 	electionTicks = 8
 	lateTicks     = 80

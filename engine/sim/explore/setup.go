@@ -25,7 +25,7 @@ func prelude(c *Scope, v *vocabulary) (steps []move) {
 	done := make([][]msgID, c.Nodes)
 	take := func(i int, in input) {
 		steps = append(steps, move{node: i, edge: edge{in: in}})
-		nodes[i].take(in)
+		nodes[i].perform(in)
 	}
 	settle := func() {
 		for moved := true; moved; {
@@ -59,7 +59,7 @@ func newNode(c *Scope, v *vocabulary, i int) *node {
 	n := bareNode(&all, v, i)
 	for _, m := range v.prelude {
 		if m.node == i {
-			n.take(m.edge.in)
+			n.perform(m.edge.in)
 		}
 	}
 	n.begin(c)

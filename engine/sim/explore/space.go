@@ -84,7 +84,7 @@ func (s *space) close() { s.v.close() }
 func (s *space) materialize(i int, at nodeState) *node {
 	n := newNode(s.c, s.v, i)
 	for _, in := range s.path(i, at) {
-		n.take(in)
+		n.perform(in)
 		s.replays++
 	}
 	return n
@@ -154,7 +154,7 @@ func (s *space) step(i int, at nodeState, in input) (to nodeState, ok bool) {
 	defer n.close()
 	s.steps++
 	n.coverage = s.counts
-	if !n.take(in) {
+	if !n.perform(in) {
 		return 0, false
 	}
 	return s.intern(n, at, in), true
@@ -239,12 +239,12 @@ func (s *space) arrival(i int, at nodeState, in input, probe **node) (to nodeSta
 		*probe = s.materialize(i, at)
 	}
 	n := *probe
-	if !n.takes(msgID(in.arg)) || in.open && n.open+1 >= s.c.Turn {
+	if !n.deliverable(msgID(in.arg)) || in.open && n.open+1 >= s.c.Turn {
 		return 0, false
 	}
 	n.coverage = s.counts
 	s.steps++
-	n.take(in)
+	n.perform(in)
 	to = s.intern(n, at, in)
 	if to != at || n.fault != nil {
 		n.close()

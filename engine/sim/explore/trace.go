@@ -108,7 +108,7 @@ func (s *space) play(moves []move, nodes []*node, tell func(string, ...any)) {
 			msg := &s.v.messages[in.arg]
 			say("%d->%d %s", msg.from+1, msg.to+1, msg.m.Text(payload))
 		}
-		nodes[m.node].take(in)
+		nodes[m.node].perform(in)
 		if lines == before {
 			say("ok")
 		}

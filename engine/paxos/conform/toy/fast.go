@@ -8,7 +8,7 @@ import (
 )
 
 // Fast is single-decree Fast Paxos (Lamport, 2006) in the same spirit as Toy. Node 1 has opened the first fast round when it begins. A
-// coordinator, whoever began the highest round, settles an open round by a classic one above it: late, when time passes, and always by
+// coordinator, whoever began the highest round, recovers an open round by a classic one above it: late, when time passes, and always by
 // asking for promises, which is not the fastest way.
 type Fast struct {
 	nodes   []*fastNode
@@ -63,7 +63,7 @@ func (r fastRound) number() uint64 {
 	return n
 }
 
-func (r fastRound) settled() fastRound { return fastRound{r.counter, r.node, true} }
+func (r fastRound) recovery() fastRound { return fastRound{r.counter, r.node, true} }
 
 type fastVote struct {
 	at    fastRound
@@ -254,7 +254,7 @@ func (n *fastNode) onPromise(m fastMessage) {
 	v, ok := n.pick()
 	switch {
 	case ok: // at the classic round, so that no other value is voted for above it
-		n.asks = fastMessage{kind: conform.Accept, at: n.at.settled(), value: v}
+		n.asks = fastMessage{kind: conform.Accept, at: n.at.recovery(), value: v}
 		n.sendAll(n.asks)
 	case !n.at.classic:
 		n.sendAll(fastMessage{kind: conform.Other, at: n.at})
@@ -364,7 +364,7 @@ func (t *Fast) Crash(id int) {
 // Restart implements conform.Cluster.
 func (t *Fast) Restart(id int) { t.nodes[id-1].start() }
 
-// Time implements conform.Cluster. A coordinator that has learned nothing settles its round, or asks again; who has learned tells the
+// Time implements conform.Cluster. A coordinator that has learned nothing recovers its round, or asks again; who has learned tells the
 // others, by the votes that it counted.
 func (t *Fast) Time() {
 	for _, n := range t.nodes {
@@ -384,7 +384,7 @@ func (t *Fast) Time() {
 		} else if n.asks.value != "" {
 			n.sendAll(n.asks)
 		} else if n.now.vote.value != "" || len(n.votes[n.leads]) > 0 {
-			n.ask(n.leads.settled())
+			n.ask(n.leads.recovery())
 		}
 	}
 }
