@@ -40,9 +40,10 @@ build: ## compile everything; the command becomes ./paxbench
 	$(GO) build ./...
 	$(GO) build -o paxbench ./cmd/paxbench
 
+# Nobody runs these builds, and without optimisation they take half the time.
 cross: ## compile library and command for Linux on arm, arm64 and 386, and for macOS
 	@for target in linux/arm linux/arm64 linux/386 darwin/amd64 darwin/arm64; do \
-	  echo "== $$target"; GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 $(GO) build ./... || exit 1; \
+	  echo "== $$target"; GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./... || exit 1; \
 	done
 
 # The report needs the events of -json, which go with every other flag but -v: that one names each test.

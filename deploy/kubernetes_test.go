@@ -18,7 +18,9 @@ func TestKubernetes(t *testing.T) {
 		t.Skipf("SKIPPED: the module k8s.io/api cannot be had: %v\n%s", err, out)
 	}
 	program := filepath.Join(t.TempDir(), "manifests")
-	if out, err := exec.Command("go", "build", "-modfile=kubernetes.mod", "-o", program, "manifests.go").CombinedOutput(); err != nil {
+	// Optimising Kubernetes' generated code would take most of this test's time.
+	build := exec.Command("go", "build", "-modfile=kubernetes.mod", "-gcflags=k8s.io/...=-N -l -dwarf=false", "-o", program, "manifests.go")
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if out, err := exec.Command(program, "kubernetes.yaml").CombinedOutput(); err != nil || strings.Count(string(out), "ok: ") != 3 {

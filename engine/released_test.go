@@ -393,7 +393,8 @@ func TestReleasedNextWireVersion(t *testing.T) {
 	if err := errors.Join(err, os.WriteFile(other, []byte(next), 0o644), os.WriteFile(overlay, text, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"test", "-count", "1", "-overlay", overlay, "-run", "^TestReleased$", "."}
+	// Compiling is most of this test's time, so this package is neither optimised nor vetted again.
+	args := []string{"test", "-count", "1", "-vet=off", "-gcflags=-N -l -dwarf=false", "-overlay", overlay, "-run", "^TestReleased$", "."}
 	if plant.Enabled {
 		args = append(args, "-tags", "planted", "-args", "-plant", plant.Chosen().String())
 	}
