@@ -30,7 +30,7 @@ type verdict struct {
 
 // check reads back what was acknowledged.
 func (r *run) check(ctx context.Context) error {
-	r.recording.judge(ctx)
+	r.recording.verify(ctx)
 	if r.cluster == nil {
 		return r.readBack(ctx)
 	}

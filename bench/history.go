@@ -84,8 +84,8 @@ func (rec *recording) end() {
 	rec.err = errors.Join(rec.err, err, rec.file.Close())
 }
 
-// judge reads the file back and judges it, if there is one: what is judged is what `paxbench verify` would find.
-func (rec *recording) judge(ctx context.Context) {
+// verify checks the history, if there is one. It reads the file back, so that it finds what `paxbench verify` would.
+func (rec *recording) verify(ctx context.Context) {
 	if rec == nil || rec.err != nil {
 		return
 	}

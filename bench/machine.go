@@ -29,8 +29,8 @@ func (r *run) others() time.Duration {
 	return max(others, 0)
 }
 
-// judgeProcessors reports who else used the cores.
-func (r *run) judgeProcessors(out *result.Result, note func(string, ...any)) {
+// assessProcessors reports who else used the cores.
+func (r *run) assessProcessors(out *result.Result, note func(string, ...any)) {
 	s := &r.span
 	if share := s.Share(s.Stolen); share > stolenInvalid {
 		out.Validity.Busy = true
@@ -51,8 +51,8 @@ func (r *run) judgeProcessors(out *result.Result, note func(string, ...any)) {
 	}
 }
 
-// judgeDisk reports a disk that does not keep what the nodes promise to have written.
-func (r *run) judgeDisk(out *result.Result, note func(string, ...any)) {
+// assessDisk reports a disk that does not keep what the nodes promise to have written.
+func (r *run) assessDisk(out *result.Result, note func(string, ...any)) {
 	policy, err := wal.ParsePolicy(r.config.Engine.Fsync)
 	if err != nil || policy.Mode != wal.Always || r.cluster == nil {
 		return

@@ -13,7 +13,7 @@ import (
 
 // A run that had to share its machine, or whose disk keeps nothing, must not pass for a plain valid one; one that had what it
 // needed must not be doubted.
-func TestJudgeMachine(t *testing.T) {
+func TestAssessMachine(t *testing.T) {
 	t.Parallel()
 	share := func(percent int) time.Duration { return 4 * time.Second * time.Duration(percent) / 100 }
 	for name, c := range map[string]struct {
@@ -41,8 +41,8 @@ func TestJudgeMachine(t *testing.T) {
 		var notes []string
 		note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 		out := &result.Result{Validity: result.Validity{Verdict: result.Valid}}
-		r.judgeProcessors(out, note)
-		r.judgeDisk(out, note)
+		r.assessProcessors(out, note)
+		r.assessDisk(out, note)
 		reasons := strings.Join(out.Validity.Reasons, "; ")
 		if (out.Validity.Verdict == result.Invalid) != (c.invalid != "") || !strings.Contains(reasons, c.invalid) {
 			t.Errorf("%s: %s, %q", name, out.Validity.Verdict, reasons)

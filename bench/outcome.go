@@ -49,7 +49,7 @@ func (r *run) result() *result.Result {
 	}
 	r.faults(out)
 	r.safety(out)
-	r.judge(out)
+	r.assess(out)
 	return out
 }
 
@@ -94,13 +94,13 @@ func (r *run) safety(out *result.Result) {
 	r.historyVerdict(out)
 }
 
-// judge adds what only the surroundings of the load can tell about its validity.
-func (r *run) judge(out *result.Result) {
+// assess adds what only the surroundings of the load can tell about its validity.
+func (r *run) assess(out *result.Result) {
 	note := func(format string, args ...any) {
 		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(format, args...))
 	}
-	r.judgeProcessors(out, note)
-	r.judgeDisk(out, note)
+	r.assessProcessors(out, note)
+	r.assessDisk(out, note)
 	if r.cluster != nil && r.config.Engine.Fsync != "always" {
 		note("fsync policy %s: an acknowledged write may not survive a power loss", r.config.Engine.Fsync)
 	}

@@ -99,7 +99,7 @@ func (b *Bed) Audit(ctx context.Context) (*result.Safety, error) {
 	return b.r.auditSlices(ctx, targets)
 }
 
-// Close ends the nodes, and removes their data unless something was wrong: the verdict of Settle, or err. It returns err with what went wrong
+// Close ends the nodes, and removes their data unless something was wrong: the verdict of Audit, or err. It returns err with what went wrong
 // meanwhile.
 func (b *Bed) Close(safety *result.Safety, err error) error {
 	if errors.Is(err, context.Canceled) {

@@ -65,14 +65,14 @@ func drifting(seed uint64, pairs int, slow float64) Sets {
 func TestRates(t *testing.T) {
 	cried, found, cheered := 0, 0, 0
 	for seed := range uint64(100) {
-		if r := Judge(drifting(seed, 10, 0), DefaultOptions()); r.Verdict != OK {
+		if r := Evaluate(drifting(seed, 10, 0), DefaultOptions()); r.Verdict != OK {
 			cried++
 			t.Logf("same build, seed %d: %v", seed, r.Reasons)
 		}
-		if Judge(drifting(seed, 16, 0.10), DefaultOptions()).Verdict == Regression {
+		if Evaluate(drifting(seed, 16, 0.10), DefaultOptions()).Verdict == Regression {
 			found++
 		}
-		if r := Judge(drifting(seed, 10, -0.10), DefaultOptions()); r.Verdict != OK {
+		if r := Evaluate(drifting(seed, 10, -0.10), DefaultOptions()); r.Verdict != OK {
 			cheered++
 		}
 	}
@@ -100,7 +100,7 @@ func find(t *testing.T, r *Report, stage, name string) Metric {
 // Exact counts must fail at a change that noise would hide in times, and must not fail where timing makes them vary.
 func TestExact(t *testing.T) {
 	s := drifting(1, 10, 0)
-	r := Judge(s, DefaultOptions())
+	r := Evaluate(s, DefaultOptions())
 	for stage, want := range map[string]map[string]bool{
 		Lockstep: {"fsyncs": true, "messages": true, "log bytes": true, "network bytes": true, "allocations": true, "batch occupancy": true},
 		Load:     {"fsyncs": false, "messages": false, "log bytes": true, "network bytes": true, "allocations": false, "batch occupancy": false},
@@ -114,23 +114,23 @@ func TestExact(t *testing.T) {
 	for _, b := range s.LockB {
 		b.Cost.Fsyncs++
 	}
-	if r = Judge(s, DefaultOptions()); r.Verdict != Regression || find(t, r, Lockstep, "fsyncs").Verdict != Worse || len(r.Reasons) != 1 || !strings.Contains(r.Reasons[0], "fsyncs per command") {
+	if r = Evaluate(s, DefaultOptions()); r.Verdict != Regression || find(t, r, Lockstep, "fsyncs").Verdict != Worse || len(r.Reasons) != 1 || !strings.Contains(r.Reasons[0], "fsyncs per command") {
 		t.Errorf("a third more fsyncs: %s %v", r.Verdict, r.Reasons)
 	}
 	// Even with too few runs for any interval.
 	s.A, s.B = s.A[:1], s.B[:1]
-	if r = Judge(s, DefaultOptions()); r.Verdict != Regression {
+	if r = Evaluate(s, DefaultOptions()); r.Verdict != Regression {
 		t.Errorf("with one pair: %s", r.Verdict)
 	}
 	s.LockA, s.LockB = s.LockB, s.LockA
-	if r = Judge(s, DefaultOptions()); r.Verdict != Inconclusive || find(t, r, Lockstep, "fsyncs").Verdict != Better {
+	if r = Evaluate(s, DefaultOptions()); r.Verdict != Inconclusive || find(t, r, Lockstep, "fsyncs").Verdict != Better {
 		t.Errorf("a third fewer: %s", r.Verdict)
 	}
 	// Occupancy is better when higher.
 	for _, b := range s.LockB {
 		b.Stages.Batch.Count *= 2
 	}
-	if r = Judge(s, DefaultOptions()); find(t, r, Lockstep, "batch occupancy").Verdict != Worse {
+	if r = Evaluate(s, DefaultOptions()); find(t, r, Lockstep, "batch occupancy").Verdict != Worse {
 		t.Errorf("half the occupancy: %+v", find(t, r, Lockstep, "batch occupancy"))
 	}
 }
@@ -158,12 +158,12 @@ func TestFew(t *testing.T) {
 		s := drifting(2, n, 0)
 		for _, paired := range []bool{true, false} {
 			s.Paired = paired
-			if r := Judge(s, DefaultOptions()); r.Verdict != want {
+			if r := Evaluate(s, DefaultOptions()); r.Verdict != want {
 				t.Errorf("%d runs a side, paired %v: %s", n, paired, r.Verdict)
 			}
 		}
 	}
-	r := Judge(drifting(2, 6, 0), DefaultOptions())
+	r := Evaluate(drifting(2, 6, 0), DefaultOptions())
 	m := find(t, r, Load, "throughput")
 	if m.Lo == nil || m.Confidence != 1-2.0/64 || m.Detectable == nil || *m.Detectable <= 0.03 || *m.Detectable >= 1 || m.P == nil || !m.Gate {
 		t.Errorf("%+v", m)
@@ -177,7 +177,7 @@ func TestFew(t *testing.T) {
 func TestViolated(t *testing.T) {
 	s := drifting(3, 10, 0)
 	s.B[4].Safety.Verdict = result.Violated
-	if r := Judge(s, DefaultOptions()); r.Verdict != Violated || len(r.Metrics) != 0 || !strings.Contains(r.Reasons[0], "side B") {
+	if r := Evaluate(s, DefaultOptions()); r.Verdict != Violated || len(r.Metrics) != 0 || !strings.Contains(r.Reasons[0], "side B") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -370,7 +370,7 @@ func TestRecordedProcs(t *testing.T) {
 func TestBetterFirst(t *testing.T) {
 	for slow, want := range map[float64]string{-0.5: "paxbench compare: B is better\n", 0.5: "paxbench compare: B is worse\n", 0: "paxbench compare: no regression is shown\n"} {
 		var text bytes.Buffer
-		r := Judge(drifting(5, 10, slow), DefaultOptions())
+		r := Evaluate(drifting(5, 10, slow), DefaultOptions())
 		if err := r.Page().Text(&text, false); err != nil || !strings.HasPrefix(text.String(), want) {
 			t.Errorf("slower by %v: %v, no %q in\n%s", slow, err, want, &text)
 		}
@@ -383,7 +383,7 @@ func TestBetterFirst(t *testing.T) {
 // A report that leaves out the interval, or breaks its JSON with an infinite number, is of no use.
 func TestFormats(t *testing.T) {
 	for n, want := range map[int]string{2: "INCONCLUSIVE", 10: "ok: no regression"} {
-		r := Judge(drifting(5, n, 0), DefaultOptions())
+		r := Evaluate(drifting(5, n, 0), DefaultOptions())
 		r.LabelA, r.LabelB = "--window 8", "--window 16"
 		var text, markdown, encoded bytes.Buffer
 		if err := errors.Join(r.Page().Text(&text, false), r.Page().Markdown(&markdown), table.JSON(&encoded, r)); err != nil {

@@ -53,8 +53,8 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 		defer sessions[side].Kill()
 	}
 	// As long as there is nothing to report, nothing is waited for.
-	settled := context.AfterFunc(opening, func() { abort(sessions) })
-	defer settled()
+	disarm := context.AfterFunc(opening, func() { abort(sessions) })
+	defer disarm()
 	ctx, release = bench.AfterStop(ctx, d.Stop, stopLimit)
 	defer release()
 	defer context.AfterFunc(ctx, func() { abort(sessions) })()
@@ -68,7 +68,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 			}
 		}
 		if i > 0 {
-			settled()
+			disarm()
 			all[0], all[1] = append(all[0], both[0]), append(all[1], both[1])
 		}
 	}

@@ -90,7 +90,7 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	}
 	notes = append(notes, "recorded at different times: a change of the machine in between would look like a change of the program")
 	s := Sets{A: valid(a, "A", &notes), B: valid(b, "B", &notes)}
-	r := Judge(s, o)
+	r := Evaluate(s, o)
 	r.Notes = notes
 	return r, nil
 }

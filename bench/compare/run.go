@@ -55,7 +55,7 @@ func (c *Config) triesMax() int  { return c.roundsMax()*3/2 + 2 }
 // and its clock slow.
 const warmups = 1
 
-// Run makes the runs, A B, B A, A B ..., so that a drift of the machine hits both sides alike, and judges them. A
+// Run makes the runs, A B, B A, A B ..., so that a drift of the machine hits both sides alike, and evaluates them. A
 // pair of which one is invalid is left out and repeated. An error means that there is no report.
 func Run(ctx context.Context, c Config) (*Report, error) {
 	d := &driver{Config: c}
@@ -63,7 +63,7 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 	if err != nil && (!errors.Is(err, bench.ErrInterrupted) || len(d.sets.A)+len(d.sets.LockA) == 0) {
 		return nil, err
 	}
-	r := Judge(d.sets, c.Options)
+	r := Evaluate(d.sets, c.Options)
 	r.Paired, r.LabelA, r.LabelB, r.Seed, r.Notes = true, c.Labels[0], c.Labels[1], c.Seed, d.notes
 	if r.Partial = err != nil; r.Partial {
 		r.Notes = append(r.Notes, fmt.Sprintf("interrupted after %d of at least %d pairs", len(d.sets.A), c.Rounds))
@@ -142,7 +142,7 @@ func (d *driver) enough() bool {
 	if n < d.Rounds || n >= d.roundsMax() {
 		return n >= d.Rounds
 	}
-	for _, m := range Judge(d.sets, d.Options).Metrics {
+	for _, m := range Evaluate(d.sets, d.Options).Metrics {
 		if m.Gate && m.Detectable != nil && *m.Detectable <= d.Detect {
 			return true
 		}

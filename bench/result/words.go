@@ -141,8 +141,8 @@ func (r *Result) machine() string {
 	return strings.Join(parts, ", ")
 }
 
-// judged says how much of the run the verdict on its history rests on.
-func (r *Result) judged() string {
+// historyCoverage says how much of the run the verdict on its history rests on.
+func (r *Result) historyCoverage() string {
 	h := r.Safety.History
 	words := plural(uint64(h.Calls), "call") + " in order"
 	if h.Dropped > 0 {
@@ -178,7 +178,7 @@ func (r *Result) SafetyWords() string {
 		Stale: "; the sampled history is linearizable but for the stale reads",
 	}[s.Linearizable]
 	if s.History != nil && (s.Linearizable == OK || s.Linearizable == Stale) {
-		lin += " (" + r.judged() + ")"
+		lin += " (" + r.historyCoverage() + ")"
 	}
 	lin += s.unread()
 	if s.Verdict == Unchecked {

@@ -20,7 +20,7 @@ func TestReadsByLease(t *testing.T) {
 			}
 			code, out, errs := spawn(t, small(t, more...)...)
 			r := decode(t, code, out, errs)
-			judged(t, r)
+			wantLinearizable(t, r)
 			if h := r.Safety.History; h == nil || h.Ops < 100 || h.Stale != 0 {
 				t.Errorf("%+v %+v", r.Safety, h)
 			}

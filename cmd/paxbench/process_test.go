@@ -61,9 +61,9 @@ func decode(t *testing.T, code int, stdout, stderr string) *result.Result {
 	return r
 }
 
-// judged demands that the history was found linearizable; of a slow machine only that it decides what it has time for: the results of
+// wantLinearizable demands that the history was found linearizable; of a slow machine only that it decides what it has time for: the results of
 // all calls were compared with the log all the same.
-func judged(t *testing.T, r *result.Result) {
+func wantLinearizable(t *testing.T, r *result.Result) {
 	t.Helper()
 	s := r.Safety
 	if h := s.History; s.Linearizable != result.OK && (s.Linearizable != result.Unknown || h == nil || h.Undecided == 0) {

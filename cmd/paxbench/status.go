@@ -190,7 +190,7 @@ func (c *statusConfig) look(ctx context.Context) (*statusAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return judge(c, found), nil
+	return diagnose(c, found), nil
 }
 
 // majority reports whether more than half of the members answer.
@@ -214,8 +214,8 @@ func (c *statusConfig) adminTLS() string {
 	return c.tls
 }
 
-// judge says of what was found how the cluster is.
-func judge(c *statusConfig, found *cluster.Found) *statusAnswer {
+// diagnose derives the cluster's state from its members' answers.
+func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
 	s := &statusAnswer{SchemaVersion: 1, Time: time.Now(), Cluster: wire.ClusterID(c.clusterID), Notes: found.Notes, tls: c.adminTLS()}
 	leader, reached := found.Leader()
 	s.Leader = leader

@@ -158,13 +158,13 @@ func TestStatusRemarks(t *testing.T) {
 			}
 		}},
 	} {
-		s := judge(&statusConfig{clusterID: 7}, members(x.change))
+		s := diagnose(&statusConfig{clusterID: 7}, members(x.change))
 		text := s.text()
 		if s.State != x.state || !strings.Contains(text, x.want) || (x.want == "") != (len(s.Attention) == 0) {
 			t.Errorf("%s: %s\n%s", what, s.State, text)
 		}
 	}
-	s := judge(&statusConfig{clusterID: 7}, members(func(m []cluster.Replica) {
+	s := diagnose(&statusConfig{clusterID: 7}, members(func(m []cluster.Replica) {
 		for i := range m {
 			m[i].Status.Mode, m[i].Status.Role, m[i].Status.Leader, m[i].Status.Ballot = "basic", "proposer", m[i].Node, 0
 		}
@@ -172,7 +172,7 @@ func TestStatusRemarks(t *testing.T) {
 	if s.State != stateOK || !strings.Contains(s.text(), "3 nodes propose") {
 		t.Errorf("without a leader: %s", s.text())
 	}
-	s = judge(&statusConfig{clusterID: 7}, members(func(m []cluster.Replica) { m[1].Status.Version = "v2" }))
+	s = diagnose(&statusConfig{clusterID: 7}, members(func(m []cluster.Replica) { m[1].Status.Version = "v2" }))
 	if s.State != stateOK || !strings.Contains(s.text(), "v1 on 1, 3; v2 on 2") {
 		t.Errorf("an upgrade: %s", s.text())
 	}
@@ -187,7 +187,7 @@ func TestStatusAdvisesAnAdmin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at := judge(&statusConfig{clusterID: 7, tls: own, nodes: nodes}, &cluster.Found{}).at(); !strings.HasSuffix(at, " --tls "+want) {
+		if at := diagnose(&statusConfig{clusterID: 7, tls: own, nodes: nodes}, &cluster.Found{}).at(); !strings.HasSuffix(at, " --tls "+want) {
 			t.Errorf("%s: %s", own, at)
 		}
 	}

@@ -51,7 +51,7 @@ Exit codes: 0 linearizable, 1 a damaged file (the message names the offset), 2 u
 	return cmd
 }
 
-// verifyHistories judges all files; the gravest verdict is the exit code.
+// verifyHistories checks all files; the gravest verdict is the exit code.
 func (a *app) verifyHistories(c *verifyConfig, files []string) error {
 	for _, file := range files {
 		if _, err := os.Stat(file); err != nil {
@@ -62,7 +62,7 @@ func (a *app) verifyHistories(c *verifyConfig, files []string) error {
 	worst := exitOK
 	var errs []error
 	for _, file := range files {
-		j, err := judgeFile(file, c.limit)
+		j, err := verifyFile(file, c.limit)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -84,7 +84,7 @@ func (a *app) verifyHistories(c *verifyConfig, files []string) error {
 	return &codeError{worst, err}
 }
 
-func judgeFile(file string, limit time.Duration) (*bench.Judged, error) {
+func verifyFile(file string, limit time.Duration) (*bench.Judged, error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, err

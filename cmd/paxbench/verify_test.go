@@ -76,7 +76,7 @@ func TestRunKeepsHistory(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "run.history")
 	code, out, errs := spawn(t, small(t, "--history", file, "--history-keys", "200", "--reads", "0.5")...)
 	r := decode(t, code, out, errs)
-	judged(t, r)
+	wantLinearizable(t, r)
 	if h := r.Safety.History; h == nil || h.Keys == 0 || h.Ops < 100 || h.File != file {
 		t.Fatalf("%+v %+v", r.Safety, h)
 	}

@@ -126,7 +126,7 @@ func (g *load) loop() error {
 	timer := time.NewTimer(g.Length + drainLimit)
 	defer timer.Stop()
 	for left := g.Outstanding; left > 0; {
-		list := g.inbox.take()
+		list := g.inbox.drain()
 		if list == nil {
 			select {
 			case <-g.inbox.wake:
@@ -161,7 +161,7 @@ func (g *load) open(start int64) error {
 	total := int(g.Length.Seconds() * g.Rate)
 	deadline := g.end + int64(drainLimit)
 	for issued, back := 0, 0; back < issued || issued < total && g.result.Failed == 0; {
-		for list := g.inbox.take(); list != nil; {
+		for list := g.inbox.drain(); list != nil; {
 			o := list
 			list = o.next
 			g.record(o)

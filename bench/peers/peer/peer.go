@@ -124,8 +124,8 @@ func (b *inbox) put(o *Op) {
 	}
 }
 
-// take gives everything that completed, oldest first.
-func (b *inbox) take() *Op {
+// drain removes and returns everything that completed, oldest first.
+func (b *inbox) drain() *Op {
 	var list *Op
 	for o := b.head.Swap(nil); o != nil; {
 		next := o.next

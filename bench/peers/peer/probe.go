@@ -68,7 +68,7 @@ func (p *Prober) run(gap time.Duration) {
 				p.replica.Propose(o)
 			}
 		}
-		for list := p.inbox.take(); list != nil; {
+		for list := p.inbox.drain(); list != nil; {
 			o := list
 			list = o.next
 			p.ended(o)

@@ -50,9 +50,9 @@ type Sets struct {
 	LockA, LockB []*result.Result
 }
 
-// Judge compares the sides. It depends on its arguments alone. Runs that violated safety decide the verdict; invalid
+// Evaluate compares the sides. It depends on its arguments alone. Runs that violated safety decide the verdict; invalid
 // ones must have been left out by the caller.
-func Judge(s Sets, o Options) *Report {
+func Evaluate(s Sets, o Options) *Report {
 	r := &Report{
 		SchemaVersion: SchemaVersion, Kind: Kind, Threshold: o.Threshold, Paired: s.Paired, RunsA: len(s.A), RunsB: len(s.B), Verdict: OK,
 		Reasons: []string{}, Metrics: []Metric{},
