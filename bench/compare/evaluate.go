@@ -241,16 +241,17 @@ const throughput = "throughput"
 
 // timing is a metric that varies from run to run.
 type timing struct {
-	name   string
+	name   string // in records and in --gate
+	label  string // in the report of a replay
 	higher bool
 	value  func(*result.Result) float64
 }
 
 var timings = []timing{
-	{throughput, true, func(r *result.Result) float64 { return r.Throughput.OpsPerSec }},
-	{"p50", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P50) }},
-	{"p99", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P99) }},
-	{"cpu", false, func(r *result.Result) float64 { return r.Cost.CPU }},
+	{throughput, "operations/s", true, func(r *result.Result) float64 { return r.Throughput.OpsPerSec }},
+	{"p50", "response p50", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P50) }},
+	{"p99", "response p99", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P99) }},
+	{"cpu", "cpu per operation", false, func(r *result.Result) float64 { return r.Cost.CPU }},
 }
 
 // TimeNames are the names that Options.Gates may hold.

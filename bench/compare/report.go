@@ -187,7 +187,7 @@ func (m *Metric) timeRow() []string {
 	if m.Detectable != nil {
 		detects = fmt.Sprintf("%.1f%%", 100**m.Detectable)
 	}
-	return []string{name, m.show(m.A.Center), m.show(m.B.Center), decimals(m.Ratio, 3), interval, confidence, decimals(m.P, 3), detects, m.Verdict}
+	return []string{name, show(m.Name, m.A.Center), show(m.Name, m.B.Center), decimals(m.Ratio, 3), interval, confidence, decimals(m.P, 3), detects, m.Verdict}
 }
 
 func countTable() table.Table {
@@ -209,8 +209,9 @@ func decimals(v *float64, digits int) string {
 	return fmt.Sprintf("%.*f", digits, *v)
 }
 
-func (m *Metric) show(v float64) string {
-	if m.Name != throughput {
+// show formats a value of the timing with that name.
+func show(name string, v float64) string {
+	if name != throughput {
 		return result.Duration(int64(v + 0.5))
 	}
 	return result.Count(v)

@@ -39,7 +39,7 @@ func readAny(file string) (*record, error) {
 }
 
 // writePage writes a report in one of the pageFormats.
-func writePage(w io.Writer, r experiment.Record, format string, noColor bool) error {
+func writePage(w io.Writer, r interface{ Page() *table.Page }, format string, noColor bool) error {
 	switch format {
 	case "json":
 		return table.JSON(w, r)

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/bench/table"
 	"github.com/spf13/cobra"
 )
 
@@ -77,11 +77,7 @@ func (a *app) replay(file string, c *runConfig) error {
 		return err
 	}
 	a.keep(again.Encode, &c.output)
-	r := &replayed{Again: again, NotReproduced: left, Recorded: rec.run}
-	for _, d := range result.Differences(rec.run, again) {
-		r.Differences = append(r.Differences, fmt.Sprintf("%s: recorded %s, again %s", strings.TrimPrefix(d[0], "env."), d[1], d[2]))
-	}
-	if err := writePage(a.out, r, c.output.format, c.output.noColor); err != nil {
+	if err := writePage(a.out, compare.Replayed(rec.run, again, left), c.output.format, c.output.noColor); err != nil {
 		return err
 	}
 	return verdictCode(again.Outcome(), stopped)
@@ -121,65 +117,4 @@ func quoted(args []string) string {
 		}
 	}
 	return strings.Join(out, " ")
-}
-
-// replayed is the report of a replay.
-type replayed struct {
-	Again         *result.Result `json:"again"`
-	Differences   []string       `json:"differences"`
-	NotReproduced []string       `json:"not_reproduced"`
-	Recorded      *result.Result `json:"recorded"`
-}
-
-// Outcome implements experiment.Record.
-func (r *replayed) Outcome() (verdict string, partial bool) { return r.Again.Outcome(), false }
-
-// Page implements experiment.Record.
-func (r *replayed) Page() *table.Page {
-	p := &table.Page{Name: "paxbench replay", Title: r.Again.Title()}
-	p.Add("", "", outcomes(r.Recorded, r.Again))
-	p.Say("NOTE", "the same: settings; each client's commands; when they are due; the schedule of faults and what they hit if it is drawn (seed %d)", r.Again.Seed)
-	p.Say("", "not the same: who leads, how commands are cut into blocks, how many a closed loop issues, every measured number")
-	for _, d := range r.Differences {
-		p.Say("DIFFERS", "%s", d)
-	}
-	for _, l := range r.NotReproduced {
-		p.Say("DIFFERS", "%s: this program has no such setting", l)
-	}
-	r.Again.Say(p)
-	return p
-}
-
-// outcomes puts the outcomes of two runs side by side. There are no numbers if one of them violated safety.
-func outcomes(was, again *result.Result) table.Table {
-	t := table.Table{Head: []string{"", "recorded", "again", "ratio"}}
-	void := was.Safety.Verdict == result.Violated || again.Safety.Verdict == result.Violated
-	row := func(name string, v func(*result.Result) float64, text func(float64) string) {
-		if void {
-			return
-		}
-		x, y := v(was), v(again)
-		ratio := "-"
-		if x > 0 {
-			ratio = fmt.Sprintf("%.2f", y/x)
-		}
-		t.Add(name, text(x), text(y), ratio)
-	}
-	count, nanos := result.Count, func(v float64) string { return result.Duration(int64(v)) }
-	row("operations/s", func(r *result.Result) float64 { return r.Throughput.OpsPerSec }, count)
-	row("acknowledged", func(r *result.Result) float64 { return float64(r.Throughput.Ops) }, count)
-	row("failed", func(r *result.Result) float64 { return float64(r.Throughput.Failed) }, count)
-	row("outcome unknown", func(r *result.Result) float64 { return float64(r.Throughput.Unknown) }, count)
-	row("response p50", func(r *result.Result) float64 { return float64(r.Latency.Response.P50) }, nanos)
-	row("response p99", func(r *result.Result) float64 { return float64(r.Latency.Response.P99) }, nanos)
-	row("response max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
-	for i := range min(len(was.Faults), len(again.Faults)) {
-		name := fmt.Sprintf("%s %s: unavailable", was.Faults[i].Kind, was.Faults[i].Target)
-		row(name, func(r *result.Result) float64 { return float64(r.Faults[i].Unavailable) }, nanos)
-		t.Add("  nodes hit", fmt.Sprint(was.Faults[i].Nodes), fmt.Sprint(again.Faults[i].Nodes), "")
-	}
-	t.Add("safety", was.Safety.Verdict, again.Safety.Verdict, "")
-	t.Add("linearizable", was.Safety.Linearizable, again.Safety.Linearizable, "")
-	t.Add("validity", was.Validity.Verdict, again.Validity.Verdict, "")
-	return t
 }

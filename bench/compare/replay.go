@@ -1,0 +1,81 @@
+package compare
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
+)
+
+// Replay is a comparison with a record as one side and its repetition as the other. One run a side gives no interval, so it has
+// ratios and no verdict.
+type Replay struct {
+	Again         *result.Result `json:"again"`
+	Differences   []string       `json:"differences"`
+	NotReproduced []string       `json:"not_reproduced"`
+	Recorded      *result.Result `json:"recorded"`
+}
+
+// Replayed compares a record with its repetition. notReproduced are the recorded settings that this build does not have.
+func Replayed(recorded, again *result.Result, notReproduced []string) *Replay {
+	r := &Replay{Again: again, NotReproduced: notReproduced, Recorded: recorded}
+	for _, d := range result.Differences(recorded, again) {
+		r.Differences = append(r.Differences, fmt.Sprintf("%s: recorded %s, again %s", strings.TrimPrefix(d[0], "env."), d[1], d[2]))
+	}
+	return r
+}
+
+// Page is the report for people.
+func (r *Replay) Page() *table.Page {
+	p := &table.Page{Name: "paxbench replay", Title: r.Again.Title()}
+	p.Add("BOTH RUNS", "fsyncs, messages, bytes and allocations are per command", outcomes(r.Recorded, r.Again))
+	p.Say("NOTE", "the same: settings; each client's commands; when they are due; the schedule of faults and what they hit if it is drawn (seed %d)", r.Again.Seed)
+	p.Say("", "not the same: who leads, how commands are cut into blocks, how many a closed loop issues, every measured number")
+	for _, d := range r.Differences {
+		p.Say("DIFFERS", "%s", d)
+	}
+	for _, l := range r.NotReproduced {
+		p.Say("DIFFERS", "%s: this program has no such setting", l)
+	}
+	r.Again.Say(p)
+	return p
+}
+
+// outcomes puts the outcomes of two runs side by side. There are no numbers if one of them violated safety.
+func outcomes(was, again *result.Result) table.Table {
+	t := table.Table{Head: []string{"", "recorded", "again", "ratio"}}
+	row := func(name string, v func(*result.Result) float64, text func(float64) string) {
+		if !was.Violates() && !again.Violates() {
+			t.Add(name, text(v(was)), text(v(again)), decimals(ratio(v(was), v(again)), 2))
+		}
+	}
+	count, nanos := result.Count, func(v float64) string { return result.Duration(int64(v)) }
+	for _, m := range timings {
+		row(m.label, m.value, func(v float64) string { return show(m.name, v) })
+	}
+	row("response max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
+	for _, m := range counts {
+		row(m.name, m.value, func(v float64) string { return fmt.Sprintf("%.4g", v) })
+	}
+	row("acknowledged", func(r *result.Result) float64 { return float64(r.Throughput.Ops) }, count)
+	row("failed", func(r *result.Result) float64 { return float64(r.Throughput.Failed) }, count)
+	row("outcome unknown", func(r *result.Result) float64 { return float64(r.Throughput.Unknown) }, count)
+	for i := range min(len(was.Faults), len(again.Faults)) {
+		name := fmt.Sprintf("%s %s: unavailable", was.Faults[i].Kind, was.Faults[i].Target)
+		row(name, func(r *result.Result) float64 { return float64(r.Faults[i].Unavailable) }, nanos)
+		t.Add("  nodes hit", fmt.Sprint(was.Faults[i].Nodes), fmt.Sprint(again.Faults[i].Nodes), "")
+	}
+	t.Add("safety", was.Safety.Verdict, again.Safety.Verdict, "")
+	t.Add("linearizable", was.Safety.Linearizable, again.Safety.Linearizable, "")
+	t.Add("validity", was.Validity.Verdict, again.Validity.Verdict, "")
+	return t
+}
+
+// ratio is b/a; nil if a is zero, or either stands for result.Never.
+func ratio(a, b float64) *float64 {
+	if a < 0 || b < 0 {
+		return nil
+	}
+	return number(b / a)
+}
