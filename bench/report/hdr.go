@@ -14,7 +14,8 @@ import (
 type NoHistogramError struct{ Series string }
 
 func (e *NoHistogramError) Error() string {
-	return fmt.Sprintf("report: the record has no distribution of %s: it is of an older version, safety was violated, or there were no such operations", e.Series)
+	return fmt.Sprintf("report: the record has no distribution of %s: it is of an older version, safety was violated, or there were no such operations; "+
+		"record it anew with 'paxbench run --output FILE', or look at --format text", e.Series)
 }
 
 // hgrmTicks is the points per halving of the distance to 100%, as HdrHistogram's own tools have it.

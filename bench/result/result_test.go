@@ -396,18 +396,6 @@ func TestSetSafety(t *testing.T) {
 	}
 }
 
-// NO_COLOR and a dumb terminal are honoured, and a file is no terminal.
-func TestUseColor(t *testing.T) {
-	f, err := os.CreateTemp(t.TempDir(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if UseColor(f) {
-		t.Error("a file is taken for a terminal")
-	}
-}
-
 // Extra latency that counts what was slow before, what the fault before left behind, or operations long after the heal, is
 // not this fault's.
 func TestFaultCost(t *testing.T) {

@@ -40,12 +40,10 @@ type backupEnd struct {
 
 // backupConfig are the flags of backup.
 type backupConfig struct {
-	targets    []string
-	clusterID  uint64
-	tls        string
-	output     string
-	configFile string
-	printOnly  bool
+	targets   []string
+	clusterID uint64
+	tls       string
+	output    string
 }
 
 func newBackup(a *app) *cobra.Command {
@@ -64,7 +62,7 @@ began is in the copy. It comes from a read replica or another node that does not
 	fs := cmd.Flags()
 	clusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
 	fs.StringVarP(&c.output, "output", "o", "", "file for the copy (default: standard output)")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
+	configFlags(cmd, a, func() error {
 		if c.output == "" && isTerminal(a.out) {
 			return usagef("a copy is no text for a terminal: name a file with --output, or use a pipe")
 		}
@@ -261,12 +259,7 @@ it never counts nodes of the old one, which may go on, and clients of the old on
 'paxbench members add'.`,
 		Example: `  paxbench restore monday.backup --to data/new
   paxbench restore - --to data/new < monday.backup`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usagef("restore needs one file that 'paxbench backup' has written; there are %d", len(args))
-			}
-			return nil
-		},
+		Args: oneArg("one file that 'paxbench backup' has written"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if c.to == "" {
 				return usagef("restore needs --to: a new data directory")

@@ -22,12 +22,7 @@ func newBenchmarks(a *app) *cobra.Command {
 		Use:    "benchmarks DIRECTORY",
 		Short:  "Make BENCHMARKS.md and its plots of a folder of recorded results",
 		Hidden: true,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usagef("benchmarks needs the folder of the recorded results")
-			}
-			return nil
-		},
+		Args:   oneArg("the folder of the recorded results"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return a.writeBenchmarks(args[0], file, append(pages, more...))
 		},

@@ -14,13 +14,11 @@ import (
 
 // certConfig are the flags of cert.
 type certConfig struct {
-	dir        string
-	nodes      uint32
-	node       uint32
-	roles      []certs.Role
-	valid      time.Duration
-	configFile string
-	printOnly  bool
+	dir   string
+	nodes uint32
+	node  uint32
+	roles []certs.Role
+	valid time.Duration
 }
 
 func newCert(a *app) *cobra.Command {
@@ -44,7 +42,7 @@ paxbench:client:admin for clients. Whoever reads ca.key can pretend to be anybod
 	fs.Uint32Var(&c.node, "node", 0, "make that of this node alone, and of no client")
 	fs.Var(&parsed[[]certs.Role]{kind: "roles", value: &c.roles, parse: parseRoles}, "clients", "make certificates for clients with these roles: read, write, admin; none for none")
 	fs.DurationVar(&c.valid, "valid", 365*24*time.Hour, "how long they are valid; the authority ten times as long")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
+	configFlags(cmd, a, func() error {
 		if c.valid <= 0 {
 			return usagef("--valid %s: it must be above 0s", c.valid)
 		}

@@ -109,7 +109,7 @@ Flags that are not --a or --b hold for both sides. Exit codes: 0 no regression s
 	fs.BoolVar(&c.force, "force", false, "compare recorded sets of unlike machines")
 	settingFlags(fs, &c.Config)
 	pageFlags(fs, &c.output, "write the comparison to this file, as JSON")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
+	configFlags(cmd, a, func() error {
 		deriveSettings(fs, &c.Config)
 		if fs.NArg() > 0 {
 			return a.compareRecorded(c, fs.Args())
@@ -135,11 +135,7 @@ func parseShare(text string) (float64, error) {
 func parseGates(text string) ([]string, error) {
 	gates := strings.Split(text, ",")
 	for _, g := range gates {
-		known := false
-		for _, name := range compare.TimeNames() {
-			known = known || g == name
-		}
-		if !known {
+		if !slices.Contains(compare.TimeNames(), g) {
 			return nil, fmt.Errorf("there is no time %q; there are %s%s", g, strings.Join(compare.TimeNames(), ", "), didYouMean(g, compare.TimeNames()))
 		}
 	}
@@ -196,9 +192,6 @@ type side struct {
 func (a *app) compareRuns(c *compareConfig) error {
 	if c.flags[0] == c.flags[1] && c.binaries[0] == c.binaries[1] && !(c.fs.Changed("a") && c.fs.Changed("b")) {
 		return usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two recorded files or folders")
-	}
-	if c.rounds < 1 || c.lockstep < 0 {
-		return usagef("--rounds %d --lockstep %d: at least one pair is needed", c.rounds, c.lockstep)
 	}
 	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
 		c.most = c.rounds // so many were asked for

@@ -59,6 +59,16 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return usagef("%s takes no argument, got %q%s", cmd.CommandPath(), args[0], hint)
 }
 
+// oneArg demands exactly one argument, which what describes.
+func oneArg(what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) != 1 {
+			return usagef("%s needs %s; there are %d", cmd.Name(), what, len(args))
+		}
+		return nil
+	}
+}
+
 // exitCode gives the code of an error from a command. ran says that the command line was understood.
 func exitCode(err error, ran bool) int {
 	var coded *codeError

@@ -2,13 +2,11 @@ package main
 
 import (
 	"context"
-	"io"
 	"math/rand/v2"
 	"os"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/table"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -35,7 +33,7 @@ func newExperiment(cmd *cobra.Command, name string) *experimentConfig {
 func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, plan func() (experiment.Plan, error)) *cobra.Command {
 	settingFlags(c.fs, &c.Config)
 	pageFlags(c.fs, &c.output, file)
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
+	configFlags(cmd, a, func() error {
 		deriveSettings(c.fs, &c.Config)
 		p, err := plan()
 		if err != nil {
@@ -94,7 +92,7 @@ func (a *app) conduct(c *runConfig, planned *bench.Config, many bool, run func(c
 // conclude writes the record to the file that was asked for, and the report to standard output. The verdict decides the exit
 // code.
 func (a *app) conclude(r experiment.Record, o *outputConfig, stopped bool) error {
-	a.keep(func(w io.Writer) error { return table.JSON(w, r) }, o)
+	a.keep(r, o)
 	if err := writePage(a.out, r, o.format, o.noColor); err != nil {
 		return err
 	}

@@ -26,15 +26,15 @@ func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 		"state machine: kv, or null, which counts commands and looks at none")
 	fs.Var(&parsed[string]{text: s.Fsync, kind: "policy", value: &s.Fsync, parse: cluster.ParseFsync}, "fsync",
 		"always: acknowledged = on a majority's disks; interval=10ms; never")
-	fs.Var(sizeInt{&s.BatchBytes}, "batch-bytes", "a batch, the value of one slot, is closed at this size")
+	fs.Var(size[int]{&s.BatchBytes}, "batch-bytes", "a batch, the value of one slot, is closed at this size")
 	fs.DurationVar(&s.BatchDelay, "batch-delay", s.BatchDelay, "how long a batch waits for more commands while others are in flight; an idle pipeline sends at once")
 	fs.IntVar(&s.Window, "window", s.Window, "slots in flight, at most")
 	fs.Var(&choice{value: &s.Compress, choices: []string{"none", "s2"}}, "compress", "compression of batches that become smaller: none or s2")
-	fs.Var(size{&s.SnapshotBytes}, "snapshot-bytes", "log bytes after which a snapshot is written, or half of the last one's size if that is more, up to 4 times as many; several groups share them")
-	fs.Var(size{&s.RetainBytes}, "retain-bytes", "log bytes kept behind a snapshot for replicas that lag; several groups share them")
+	fs.Var(size[int64]{&s.SnapshotBytes}, "snapshot-bytes", "log bytes after which a snapshot is written, or half of the last one's size if that is more, up to 4 times as many; several groups share them")
+	fs.Var(size[int64]{&s.RetainBytes}, "retain-bytes", "log bytes kept behind a snapshot for replicas that lag; several groups share them")
 	fs.DurationVar(&s.Lease, "lease", s.Lease, "multi: how long the leader may answer reads alone after the others have heard from it; they elect nobody else for as long, even if it is dead; 0s: no leases (run with --read-mode lease: "+cluster.LeaseDefault.String()+")")
 	fs.IntVar(&s.Groups, "groups", 1, "logs, among which the keys are shared out, each with a leader of its own; the same on all nodes, and for ever")
-	fs.Var(size{&s.SegmentBytes}, "segment-bytes", "size of a log segment, which is allocated as a whole; the first ones of a new log are smaller")
+	fs.Var(size[int64]{&s.SegmentBytes}, "segment-bytes", "size of a log segment, which is allocated as a whole; the first ones of a new log are smaller")
 }
 
 // loadFlags describe the load; defaults are in c.

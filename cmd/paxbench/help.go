@@ -3,12 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 )
 
 // Help texts are broken into lines where they are shown, so that they fit the terminal.
@@ -20,10 +18,8 @@ const (
 
 // helpWidth is the length of lines of help that goes to w.
 func helpWidth(w io.Writer) int {
-	if f, ok := w.(*os.File); ok {
-		if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 {
-			return min(max(int(size.Col), helpNarrow), helpWide)
-		}
+	if columns, _ := terminal(w); columns > 0 {
+		return min(max(columns, helpNarrow), helpWide)
 	}
 	return helpWide
 }

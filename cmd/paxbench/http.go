@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/pprof"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -22,32 +23,25 @@ import (
 // monitor serves a node's metrics and its health over HTTP. It is there before the node is, because a long log takes time to read.
 type monitor struct {
 	addr     string
-	server   *http.Server
+	close    func()
 	registry *prometheus.Registry
 	node     atomic.Pointer[engine.Node] // nil: it is being started
 }
 
-// monitorLimit is how long one answer may take; a second of it, at most, is the end of the process.
+// monitorLimit is how long one answer may take.
 const monitorLimit = 10 * time.Second
 
 // serveHTTP begins to serve at an address.
-func serveHTTP(addr string) (*monitor, error) {
-	l, err := net.Listen("tcp", addr)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("--http: %w\n  %s; or choose another port", err, portTaken(addr))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("--http: %w", err)
-	}
-	m := &monitor{addr: l.Addr().String(), registry: prometheus.NewRegistry()}
+func serveHTTP(addr string) (m *monitor, err error) {
+	m = &monitor{registry: prometheus.NewRegistry()}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { say(w, m.healthy()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { say(w, m.ready()) })
-	m.server = &http.Server{Handler: mux, ReadTimeout: monitorLimit, WriteTimeout: monitorLimit, MaxHeaderBytes: 16 << 10}
-	go m.server.Serve(l)
-	return m, nil
+	server := &http.Server{Handler: mux, ReadTimeout: monitorLimit, WriteTimeout: monitorLimit, MaxHeaderBytes: 16 << 10}
+	m.close, m.addr, err = listenAndServe("--http", addr, server)
+	return m, err
 }
 
 // say answers a probe.
@@ -82,10 +76,34 @@ func (m *monitor) ready() error {
 	return errors.New("the node starts: it reads its log")
 }
 
-func (m *monitor) close() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	if m.server.Shutdown(ctx) != nil {
-		m.server.Close()
+// servePprof serves the profiles on a mux of its own: importing the package also puts them on the default one, which
+// nothing serves.
+func servePprof(addr string) (stop func(), at string, err error) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return listenAndServe("--pprof", addr, &http.Server{Handler: mux})
+}
+
+// listenAndServe serves at the address that a flag names. stop gives answers under way a second to finish.
+func listenAndServe(flag, addr string, server *http.Server) (stop func(), at string, err error) {
+	l, err := net.Listen("tcp", addr)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, "", fmt.Errorf("%s: %w\n  %s; or choose another port", flag, err, portTaken(addr))
 	}
+	if err != nil {
+		return nil, "", fmt.Errorf("%s: %w", flag, err)
+	}
+	ctx, end := context.WithCancel(context.Background())
+	server.BaseContext = func(net.Listener) context.Context { return ctx }
+	go server.Serve(l)
+	return func() {
+		end() // a profile under way is sent as far as it is
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		if server.Shutdown(ctx) != nil {
+			server.Close()
+		}
+	}, l.Addr().String(), nil
 }

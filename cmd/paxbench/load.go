@@ -6,14 +6,12 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/load"
 	"github.com/spf13/cobra"
 )
 
 func newLoad(a *app) *cobra.Command {
 	c := &runConfig{Config: bench.DefaultConfig()}
 	c.Name, c.Cluster = "load", bench.Remote
-	machine := "kv"
 	cmd := &cobra.Command{
 		Use:   "load",
 		Short: "Put load on a running cluster, and check it",
@@ -30,7 +28,7 @@ Nobody else should write the load's keys (k00000000, k00000001, ...) meanwhile: 
 	}
 	fs := cmd.Flags()
 	clusterFlags(fs, &c.Targets, &c.ClusterID, &c.TLS)
-	fs.Var(&choice{value: &machine, choices: []string{"kv", "null"}}, "sm", "the state machine that the nodes were started with")
+	fs.Var(&choice{value: &c.Engine.StateMachine, choices: []string{"kv", "null"}}, "sm", "the state machine that the nodes were started with")
 	loadFlags(fs, &c.Load)
 	fs.IntVar(&c.Load.Groups, "groups", 0, "refuse a cluster that has another number of groups; otherwise the load goes to all that there are")
 	generatorsFlag(fs, &c.Config)
@@ -38,11 +36,8 @@ Nobody else should write the load's keys (k00000000, k00000001, ...) meanwhile: 
 	historyFlag(fs, &c.Config)
 	outputFlags(fs, &c.output)
 	fs.StringVar(&c.ProfileDir, "profile", "", "write a processor profile of the generator into this directory")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
-		c.Load.SM, _ = load.ParseSM(machine) // the flag's choices are those of ParseSM
-		if c.Load.Ops > 0 && !fs.Changed("duration") {
-			c.Load.Duration = 0 // a default must not cut short what was asked for
-		}
+	configFlags(cmd, a, func() error {
+		deriveSettings(fs, &c.Config)
 		if c.Nodes = len(c.Targets); c.Nodes == 0 {
 			return usagef("load needs --targets: nodes of the cluster, host:port,host:port,...")
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/wire"
@@ -22,15 +23,13 @@ import (
 
 // membersConfig are the flags of members.
 type membersConfig struct {
-	targets    []string
-	clusterID  uint64
-	tls        string
-	nodes      cluster.Nodes // how they are reached
-	group      uint32
-	timeout    time.Duration
-	format     string
-	configFile string
-	printOnly  bool
+	targets   []string
+	clusterID uint64
+	tls       string
+	nodes     cluster.Nodes // how they are reached
+	group     uint32
+	timeout   time.Duration
+	format    string
 
 	replica bool
 
@@ -108,7 +107,7 @@ Exit codes: 0 done, 1 not done or not known, 2 usage, 130 interrupted.`,
 	fs.BoolVar(&c.replica, "replica", false, "with add: the node becomes a read replica, without a vote")
 	fs.DurationVar(&c.timeout, "timeout", c.timeout, "how long to look for a leader and to wait for a change to be in force, in each group")
 	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "text or json")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() (err error) {
+	configFlags(cmd, a, func() (err error) {
 		switch {
 		case c.timeout <= 0:
 			return usagef("--timeout %s: it must be above 0s", c.timeout)
@@ -178,9 +177,7 @@ func (a *app) members(c *membersConfig) error {
 		answer, err = c.ask(ctx)
 	}
 	if c.format == "json" {
-		e := json.NewEncoder(a.out)
-		e.SetIndent("", " ")
-		if err := e.Encode(answer); err != nil {
+		if err := table.JSON(a.out, answer); err != nil {
 			return err
 		}
 	} else if err == nil {
@@ -203,14 +200,23 @@ func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
 		if err == nil || !again {
 			return answer, c.explain(answer, err)
 		}
-		if ctx.Err() == nil || why == nil {
-			why = err // the errors of an attempt that was cut short say only that
-		}
-		select {
-		case <-time.After(membersPause):
-		case <-ctx.Done():
+		if !retry(ctx, err, &why) {
 			return answer, c.explain(answer, fmt.Errorf("given up: %w", why))
 		}
+	}
+}
+
+// retry pauses after a failed attempt, and reports whether there is time for another. It keeps the most telling error in why:
+// that of an attempt that was cut short says only that.
+func retry(ctx context.Context, err error, why *error) bool {
+	if ctx.Err() == nil || *why == nil {
+		*why = err
+	}
+	select {
+	case <-time.After(membersPause):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 

@@ -138,12 +138,7 @@ func (s *sweep) change(ctx context.Context, g wire.GroupID) error {
 				err = refusal(body, err)
 			}
 		}
-		if ctx.Err() == nil || why == nil {
-			why = err
-		}
-		select {
-		case <-time.After(membersPause):
-		case <-ctx.Done():
+		if !retry(ctx, err, &why) {
 			return fmt.Errorf("given up: %w", why)
 		}
 	}

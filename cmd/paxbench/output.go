@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
 )
 
 var formats = []string{"text", "json", "markdown", "go"}
@@ -113,18 +114,12 @@ func (a *app) unwritten(err error) {
 	a.incomplete.Store(true)
 }
 
-// report writes the record to the file and the report to standard output.
-func (a *app) report(r *result.Result, o *outputConfig) error {
-	a.keep(r.Encode, o)
-	return a.render(r, o.format, o.noColor)
-}
-
 // keep writes a record to the file, if one was asked for.
-func (a *app) keep(encode func(io.Writer) error, o *outputConfig) {
+func (a *app) keep(record any, o *outputConfig) {
 	if o.file == "" {
 		return
 	}
-	if err := writeTo(o.file, encode); err != nil {
+	if err := writeTo(o.file, func(w io.Writer) error { return table.JSON(w, record) }); err != nil {
 		a.unwritten(err)
 	}
 }
@@ -137,25 +132,10 @@ func writeTo(file string, encode func(io.Writer) error) error {
 	return output.Write(file, b.Bytes())
 }
 
-func (a *app) render(r *result.Result, format string, noColor bool) error {
-	return render(a.out, r, format, noColor)
-}
-
 // render writes a result to w in one of formats.
 func render(w io.Writer, r *result.Result, format string, noColor bool) error {
-	switch format {
-	case "json":
-		return r.Encode(w)
-	case "markdown":
-		return r.Page().Markdown(w)
-	case "go":
+	if format == "go" {
 		return r.GoBench(w)
 	}
-	return r.Page().Text(w, !noColor && useColor(w))
-}
-
-// useColor reports whether w is a terminal that wants colours.
-func useColor(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	return ok && result.UseColor(f)
+	return writePage(w, r, format, noColor)
 }

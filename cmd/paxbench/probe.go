@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/table"
 	"github.com/spf13/cobra"
 )
 
@@ -42,9 +42,7 @@ over the engine's transport, three logs with fdatasync, and acknowledgements bac
 				return runError(err)
 			}
 			if format == "json" {
-				e := json.NewEncoder(a.out)
-				e.SetIndent("", " ")
-				return e.Encode(out)
+				return table.JSON(a.out, out)
 			}
 			return out.text(a.out)
 		},

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -43,12 +42,6 @@ func (a *app) newProgress(o *outputConfig, c *bench.Config) *progress {
 		p.live, p.every = true, liveEvery
 	}
 	return p
-}
-
-// isTerminal reports whether w is a terminal.
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	return ok && result.IsTerminal(f)
 }
 
 func (p *progress) log(format string, args ...any) {

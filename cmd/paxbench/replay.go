@@ -13,7 +13,7 @@ import (
 )
 
 func newReplay(a *app) *cobra.Command {
-	c := &runConfig{}
+	c, printOnly := &runConfig{}, false
 	cmd := &cobra.Command{
 		Use:   "replay RECORD",
 		Short: "Repeat a recorded run, with the same workload and faults",
@@ -26,26 +26,19 @@ blocks, how many a closed loop issues, and every measured figure.
 Exit codes are those of run.`,
 		Example: `  paxbench run --rate 5000 --fault kill:leader@5s+2s -o run.json
   paxbench replay run.json`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usagef("replay needs one file that 'paxbench run --output FILE' has written; there are %d", len(args))
-			}
-			return nil
-		},
-		RunE: func(_ *cobra.Command, args []string) error { return a.replay(args[0], c) },
+		Args: oneArg("one file that 'paxbench run --output FILE' has written"),
+		RunE: func(_ *cobra.Command, args []string) error { return a.replay(args[0], c, printOnly) },
 	}
 	fs := cmd.Flags()
 	pageFlags(fs, &c.output, "write all that was recorded of the new run to this file, as JSON")
-	fs.StringVar(&c.DataDir, "data-dir", bench.DefaultDataDir, "the run gets a fresh directory in here")
-	fs.BoolVar(&c.KeepData, "keep-data", false, "leave the data there after the run (a run that failed always does)")
-	fs.BoolVar(&c.AllowMemory, "allow-tmpfs", false, "accept a file system on which fsync keeps nothing, such as one in memory")
-	fs.BoolVar(&c.NoProbe, "no-probe", false, "leave out the probes of the machine's limits")
+	c.DataDir = bench.DefaultDataDir
+	machineFlags(fs, &c.Config)
 	historyFlag(fs, &c.Config)
-	fs.BoolVar(&c.printOnly, "print-command", false, "print the command line that makes the run again, and end")
+	fs.BoolVar(&printOnly, "print-command", false, "print the command line that makes the run again, and end")
 	return cmd
 }
 
-func (a *app) replay(file string, c *runConfig) error {
+func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	if err := a.checkOutputs(&c.output, &c.Config); err != nil {
 		return err
 	}
@@ -60,7 +53,7 @@ func (a *app) replay(file string, c *runConfig) error {
 	if err != nil {
 		return usagef("%s: %v", file, err)
 	}
-	if c.printOnly {
+	if printOnly {
 		a.begin()
 		_, err := fmt.Fprintln(a.out, "paxbench run "+quoted(args))
 		return err
@@ -76,7 +69,6 @@ func (a *app) replay(file string, c *runConfig) error {
 	if err != nil {
 		return err
 	}
-	a.keep(again.Encode, &c.output)
 	if err := writePage(a.out, compare.Replayed(rec.run, again, left), c.output.format, c.output.noColor); err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -145,9 +144,9 @@ func (a *app) writeReport(w io.Writer, c *reportConfig, runs []report.Run) error
 	case "junit":
 		return report.JUnit(w, runs)
 	case "hgrm":
-		return plainly(report.Hgrm(w, runs[0].Result, c.series))
+		return report.Hgrm(w, runs[0].Result, c.series)
 	case "hlog":
-		return plainly(report.Hlog(w, runs[0].Result))
+		return report.Hlog(w, runs[0].Result)
 	}
 	for i, run := range runs {
 		if i > 0 && c.format == "text" {
@@ -158,13 +157,4 @@ func (a *app) writeReport(w io.Writer, c *reportConfig, runs []report.Run) error
 		}
 	}
 	return nil
-}
-
-// plainly says what to do about a record without histograms.
-func plainly(err error) error {
-	var none *report.NoHistogramError
-	if errors.As(err, &none) {
-		return fmt.Errorf("%w; record it anew with 'paxbench run --output FILE', or look at --format text", err)
-	}
-	return err
 }

@@ -136,3 +136,15 @@ func TestBenchmarksCommand(t *testing.T) {
 		t.Errorf("exit %d, %s", code, errs)
 	}
 }
+
+// What can go wrong: a report that is redirected to a file has colours.
+func TestUseColor(t *testing.T) {
+	f, err := os.CreateTemp(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if isTerminal(f) || useColor(f) {
+		t.Error("a file is taken for a terminal")
+	}
+}

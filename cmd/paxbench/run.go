@@ -18,9 +18,7 @@ import (
 // runConfig are the flags of run and load.
 type runConfig struct {
 	bench.Config
-	output     outputConfig
-	configFile string
-	printOnly  bool
+	output outputConfig
 }
 
 // outputConfig is where the result and the progress go.
@@ -62,7 +60,7 @@ data that it left in --data-dir, and offers to remove it.`,
 	settingFlags(fs, &c.Config)
 	historyFlag(fs, &c.Config)
 	outputFlags(fs, &c.output)
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
+	configFlags(cmd, a, func() error {
 		deriveSettings(fs, &c.Config)
 		return a.measure(c)
 	})
@@ -82,13 +80,18 @@ func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 	generatorsFlag(fs, c)
 	fs.Var(&repeated[cluster.Fault]{kind: "fault", value: &c.Faults, parse: cluster.ParseFault}, "fault", "kind[:target][:name=value,...]@at+duration, as in kill:leader@10s+5s (repeatable; see paxbench help faults)")
 	sloFlag(fs, c)
+	machineFlags(fs, c)
+	fs.BoolVar(&c.Encrypt, "encrypt", false, "use TLS for all connections, with certificates made for this run")
+	fs.StringVar(&c.ProfileDir, "profile", "", "write processor profiles of nodes and generator into this directory")
+	decimal(fs)
+}
+
+// machineFlags say how a run uses this machine. Records do not keep them, so replay has them too.
+func machineFlags(fs *pflag.FlagSet, c *bench.Config) {
 	fs.StringVar(&c.DataDir, "data-dir", c.DataDir, "each run gets a fresh directory in here")
 	fs.BoolVar(&c.KeepData, "keep-data", false, "leave the data there after the run (a run that failed always does)")
 	fs.BoolVar(&c.AllowMemory, "allow-tmpfs", false, "accept a file system on which fsync keeps nothing, such as one in memory")
-	fs.BoolVar(&c.Encrypt, "encrypt", false, "use TLS for all connections, with certificates made for this run")
 	fs.BoolVar(&c.NoProbe, "no-probe", false, "leave out the probes of the machine's limits")
-	fs.StringVar(&c.ProfileDir, "profile", "", "write processor profiles of nodes and generator into this directory")
-	decimal(fs)
 }
 
 func historyFlag(fs *pflag.FlagSet, c *bench.Config) {
@@ -136,13 +139,13 @@ func (a *app) measure(c *runConfig) error {
 	if err != nil {
 		return err
 	}
-	if err := a.report(out, &c.output); err != nil {
+	if err := render(a.out, out, c.output.format, c.output.noColor); err != nil {
 		return err
 	}
 	return verdictCode(out.Outcome(), stopped)
 }
 
-// runOnce makes one run and checks its objectives. It reports whether a signal has ended the load.
+// runOnce makes one run, checks its objectives and writes its record. It reports whether a signal has ended the load.
 func (a *app) runOnce(c *runConfig) (r *result.Result, stopped bool, err error) {
 	stopped, err = a.conduct(c, &c.Config, false, func(ctx context.Context, _ *progress) (err error) {
 		if r, err = bench.Run(ctx, c.Config); err == nil {
@@ -150,6 +153,9 @@ func (a *app) runOnce(c *runConfig) (r *result.Result, stopped bool, err error) 
 		}
 		return err
 	})
+	if err == nil {
+		a.keep(r, &c.output)
+	}
 	return r, stopped, err
 }
 

@@ -1,22 +1,17 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"maps"
-	"net"
-	"net/http"
-	"net/http/pprof"
 	"os"
 	"os/signal"
 	"runtime"
 	"slices"
 	"syscall"
-	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/disk"
@@ -50,8 +45,6 @@ type serveConfig struct {
 	pprof      string
 	withParent bool
 	withDisk   bool
-	configFile string
-	printOnly  bool
 
 	listenByPeers bool // there was no --listen
 }
@@ -125,7 +118,7 @@ its own entry in --peers, and tell the others with 'paxbench members move'.`,
 	fs.MarkHidden("with-parent")
 	fs.BoolVar(&c.withDisk, "with-disk-control", false, "take orders for what is wrong with the disk on standard input, and answer on standard output")
 	fs.MarkHidden("with-disk-control")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error { return serve(a, c) })
+	configFlags(cmd, a, func() error { return serve(a, c) })
 	return cmd
 }
 
@@ -163,17 +156,9 @@ func (c *serveConfig) check() error {
 	if c.listen == "" {
 		c.listen, c.listenByPeers = c.peers[wire.NodeID(c.node)], true
 	}
-	if err := cluster.CheckAddr(c.listen); err != nil {
-		return usagef("--listen: %v", err)
-	}
-	if c.http != "" {
-		if err := cluster.CheckAddr(c.http); err != nil {
-			return usagef("--http: %v", err)
-		}
-	}
-	if c.pprof != "" {
-		if err := cluster.CheckAddr(c.pprof); err != nil {
-			return usagef("--pprof: %v", err)
+	for _, f := range []struct{ flag, addr string }{{"--listen", c.listen}, {"--http", c.http}, {"--pprof", c.pprof}} {
+		if err := cluster.CheckAddr(f.addr); f.addr != "" && err != nil {
+			return usagef("%s: %v", f.flag, err)
 		}
 	}
 	return nil
@@ -299,36 +284,6 @@ func printReady(w io.Writer, format string, r cluster.Ready) error {
 	_, err := fmt.Fprintf(w, "ready: node %d listens on %s, process %d\n", r.Node, r.Addr, r.PID)
 	return err
 }
-
-// servePprof serves the profiles on a mux of its own: importing the package also puts them on the default one, which
-// nothing serves.
-func servePprof(addr string) (stop func(), at string, err error) {
-	l, err := net.Listen("tcp", addr)
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, "", fmt.Errorf("--pprof: %w\n  %s; or choose another port", err, portTaken(addr))
-	}
-	if err != nil {
-		return nil, "", fmt.Errorf("--pprof: %w", err)
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	ctx, end := context.WithCancel(context.Background())
-	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
-	go server.Serve(l)
-	return func() {
-		end() // a profile under way is sent as far as it is
-		ctx, cancel := context.WithTimeout(context.Background(), profileLimit)
-		defer cancel()
-		if server.Shutdown(ctx) != nil {
-			server.Close()
-		}
-	}, l.Addr().String(), nil
-}
-
-// profileLimit is how long a node that stops may still send profiles.
-const profileLimit = time.Second
 
 // explainOpen adds the way out to what the engine says about a directory or an address.
 func explainOpen(err error, c *serveConfig) error {

@@ -21,7 +21,7 @@ func newSlices(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "slices", Short: "One side of compare", Hidden: true, Args: noArgs}
 	fs := cmd.Flags()
 	settingFlags(fs, &c.Config)
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
+	configFlags(cmd, a, func() error {
 		deriveSettings(fs, &c.Config)
 		a.begin()
 		ctx, stop, release := a.signals()

@@ -17,15 +17,13 @@ import (
 
 // statusConfig are the flags of status.
 type statusConfig struct {
-	targets    []string
-	clusterID  uint64
-	watch      time.Duration
-	format     string
-	tls        string
-	configFile string
+	targets   []string
+	clusterID uint64
+	watch     time.Duration
+	format    string
+	tls       string
 
-	nodes     cluster.Nodes
-	printOnly bool
+	nodes cluster.Nodes
 }
 
 // What a cluster is in, in a word.
@@ -100,7 +98,7 @@ Exit codes: 0 nothing needs attention, 7 the cluster works and something needs a
 	fs.DurationVar(&c.watch, "watch", 0, "look again and again, with this pause, until interrupted; --watch alone: every 2s; 0s: look once")
 	fs.Lookup("watch").NoOptDefVal = "2s"
 	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "text or json; with --watch an object each time")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() (err error) {
+	configFlags(cmd, a, func() (err error) {
 		if c.watch < 0 {
 			return usagef("--watch %s: it must be above 0s", c.watch)
 		}

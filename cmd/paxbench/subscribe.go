@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport"
@@ -21,15 +22,13 @@ import (
 
 // subscribeConfig are the flags of subscribe.
 type subscribeConfig struct {
-	tls        string
-	node       string
-	clusterID  uint64
-	group      uint32
-	from       uint64
-	count      uint64
-	format     string
-	configFile string
-	printOnly  bool
+	tls       string
+	node      string
+	clusterID uint64
+	group     uint32
+	from      uint64
+	count     uint64
+	format    string
 }
 
 func newSubscribe(a *app) *cobra.Command {
@@ -54,7 +53,7 @@ last slot that you have, because more of its lines may follow, and skip those th
 	fs.Uint64Var(&c.from, "from", 0, "slot to begin with; 0: the oldest that the node still holds")
 	fs.Uint64Var(&c.count, "count", 0, "end after so many messages; 0: never")
 	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "of a line")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() error {
+	configFlags(cmd, a, func() error {
 		if c.node == "" || c.clusterID == 0 {
 			return usagef("subscribe needs --node host:port and --cluster-id")
 		}
@@ -68,15 +67,8 @@ func (a *app) subscribe(c *subscribeConfig) error {
 	ctx, stop, release := a.signals()
 	defer release()
 	signal.Reset(syscall.SIGPIPE) // as any filter, it ends with its reader
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := bench.UntilStopped(ctx, stop)
 	defer cancel()
-	go func() {
-		select {
-		case <-stop:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
 	if err := cluster.CheckAddr(c.node); err != nil {
 		return fmt.Errorf("--node: %w", err)
 	}

@@ -58,9 +58,6 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	if len(c.axes) == 0 {
 		return nil, usagef("sweep needs --vary SETTING=V1,V2,..., as in --vary nodes=1,3,5")
 	}
-	if c.repeats < 1 {
-		return nil, usagef("--repeats %d: must be 1 or more", c.repeats)
-	}
 	known, _, _ := parseSettings(nil)
 	for i, axis := range c.axes {
 		if known.Lookup(axis.Name) == nil || slices.Contains(notVaried, axis.Name) && axis.Name != "seed" {

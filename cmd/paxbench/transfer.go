@@ -27,7 +27,7 @@ milliseconds none is accepted. A node that is ended with SIGTERM needs no transf
 	clusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
 	fs.Uint32Var(&c.group, "group", 1, "the group")
 	fs.DurationVar(&c.timeout, "timeout", c.timeout, "how long to try")
-	configFlags(cmd, a, &c.configFile, &c.printOnly, func() (err error) {
+	configFlags(cmd, a, func() (err error) {
 		if to == 0 {
 			return usagef("transfer needs --to: the node that is to lead")
 		}
@@ -75,12 +75,7 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
 				err = refusal(body, err)
 			}
 		}
-		if ctx.Err() == nil || why == nil {
-			why = err // the errors of an attempt that was cut short say only that
-		}
-		select {
-		case <-time.After(membersPause):
-		case <-ctx.Done():
+		if !retry(ctx, err, &why) {
 			return why
 		}
 	}

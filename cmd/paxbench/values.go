@@ -31,30 +31,18 @@ func (c *choice) Set(s string) error {
 }
 
 // size is a flag in bytes with a unit.
-type size struct{ value *int64 }
+type size[T int | int64] struct{ value *T }
 
-func (s size) String() string { return load.FormatBytes(*s.value) }
-func (s size) Type() string   { return "size" }
-func (s size) Set(text string) error {
+func (s size[T]) String() string { return load.FormatBytes(int64(*s.value)) }
+func (s size[T]) Type() string   { return "size" }
+
+func (s size[T]) Set(text string) error {
 	n, err := load.ParseBytes("", text)
-	if err == nil {
-		*s.value = n
-	}
-	return err
-}
-
-// sizeInt is size for settings that are ints.
-type sizeInt struct{ value *int }
-
-func (s sizeInt) String() string { return load.FormatBytes(int64(*s.value)) }
-func (s sizeInt) Type() string   { return "size" }
-func (s sizeInt) Set(text string) error {
-	n, err := load.ParseBytes("", text)
-	if err == nil && n > math.MaxInt32 {
+	if _, small := any(s.value).(*int); small && err == nil && n > math.MaxInt32 {
 		err = fmt.Errorf("it must be below 2GiB")
 	}
 	if err == nil {
-		*s.value = int(n)
+		*s.value = T(n)
 	}
 	return err
 }

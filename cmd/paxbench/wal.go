@@ -25,7 +25,7 @@ func newWAL(a *app) *cobra.Command {
 		Short: "Inspect, verify or repair a node's data directory",
 		Long: "wal examines a node's data directory: its log and its snapshots. inspect and verify change nothing, and work while the node runs." +
 			" repair mends the damaged log of a stopped node.",
-		Args: func(cmd *cobra.Command, args []string) error { return noSuchCommand(cmd, args) },
+		Args: noSuchCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newWALInspect(a), newWALVerify(a), newWALRepair(a))

@@ -1,7 +1,0 @@
-//go:build !linux
-
-package result
-
-import "golang.org/x/sys/unix"
-
-const ioctlGetTermios = unix.TIOCGETA
