@@ -251,14 +251,9 @@ func AfterStop(ctx context.Context, stop <-chan struct{}, limit time.Duration) (
 		go func() {
 			select {
 			case <-stop:
-			case <-ctx.Done():
-				return
-			}
-			timer := time.NewTimer(limit)
-			defer timer.Stop()
-			select {
-			case <-timer.C:
-				cancel(ErrInterrupted)
+				if pause(ctx, limit) == nil {
+					cancel(ErrInterrupted)
+				}
 			case <-ctx.Done():
 			}
 		}()

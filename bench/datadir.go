@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"github.com/paxbench/paxbench/bench/env"
 	"golang.org/x/sys/unix"
@@ -115,10 +116,7 @@ func leftover(dir string) *Leftover {
 		return nil
 	}
 	entries, err := os.ReadDir(dir)
-	strange := false
-	for _, e := range entries {
-		strange = strange || !ownEntries.MatchString(e.Name())
-	}
+	strange := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !ownEntries.MatchString(e.Name()) })
 	if err != nil || strange || lock(owner) != nil {
 		owner.Close()
 		return nil

@@ -16,7 +16,6 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -89,10 +88,11 @@ func Generate(ctx context.Context, in io.Reader, out io.Writer) error {
 	var window sync.WaitGroup
 	c := spec.Load
 	c.Begin, c.Abort = begin.Begin, draining.Done()
-	recorded, err := spec.record(&c)
+	rec, err := newRecording(spec.History, historyHead(&c), spec.Ops)
 	if err != nil {
 		return errors.Join(err, closeTargets(targets))
 	}
+	c.History = rec.writer
 	c.Started = func(measuring time.Time) {
 		window.Go(func() {
 			time.Sleep(time.Until(measuring))
@@ -101,7 +101,8 @@ func Generate(ctx context.Context, in io.Reader, out io.Writer) error {
 	}
 	c.Pulse = func(p *load.Pulse) { sent = errors.Join(sent, messages.Encode(&generateMessage{Pulse: p})) }
 	loaded, err := load.Run(ctx, c, targets)
-	if err = errors.Join(err, recorded()); err != nil {
+	rec.end()
+	if err = errors.Join(err, rec.err); err != nil {
 		return errors.Join(err, closeTargets(targets))
 	}
 	window.Wait()
@@ -109,23 +110,6 @@ func Generate(ctx context.Context, in io.Reader, out io.Writer) error {
 	last := generateMessage{Share: share}
 	last.Resent, last.Busy = retries(targets)
 	return errors.Join(sent, err, closeTargets(targets), messages.Encode(&last))
-}
-
-// record begins this process's part of the history, which ended finishes.
-func (s *generateSpec) record(c *load.Config) (ended func() error, err error) {
-	f, err := createPrivate(s.History)
-	if err != nil {
-		return nil, fmt.Errorf("bench: history: %w", err)
-	}
-	w, err := history.NewWriter(f, historyHead(c), history.Limits{Ops: s.Ops})
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	c.History = w
-	return func() error {
-		_, err := w.Close()
-		return errors.Join(err, f.Close())
-	}, nil
 }
 
 // generator is a process, as its parent sees it.

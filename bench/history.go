@@ -36,29 +36,31 @@ type recording struct {
 	err    error
 }
 
-// record begins the history. Where there is no file to be had, the run goes on without: its verdict says so.
-func (r *run) record() (*recording, error) {
-	c := r.config
-	rec := &recording{wanted: c.History, path: filepath.Join(r.dir, "history")}
-	var err error
-	if rec.file, err = createPrivate(rec.path); err != nil {
+// record begins the run's history.
+func (r *run) record() (rec *recording, err error) {
+	head := historyHead(&r.config.Load)
+	head.Fresh = r.cluster != nil
+	if rec, err = newRecording(filepath.Join(r.dir, "history"), head, historyOps); err == nil {
+		rec.wanted = r.config.History
+	}
+	return rec, err
+}
+
+// newRecording begins a history, or a generator's part of it, that holds up to ops operations in full.
+func newRecording(path string, head history.Head, ops uint64) (*recording, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, privateMode)
+	if err != nil {
 		return nil, fmt.Errorf("bench: history: %w", err)
 	}
-	head := historyHead(&c.Load)
-	head.Fresh = r.cluster != nil
-	if rec.writer, err = history.NewWriter(rec.file, head, history.Limits{Ops: historyOps}); err != nil {
-		return nil, errors.Join(err, rec.file.Close())
+	w, err := history.NewWriter(f, head, history.Limits{Ops: ops})
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
-	return rec, nil
+	return &recording{path: path, file: f, writer: w}, nil
 }
 
 // privateMode lets its owner alone read a file: histories hold what was written and read.
 const privateMode = 0o600
-
-// createPrivate is os.Create of a file that its owner alone may read.
-func createPrivate(path string) (*os.File, error) {
-	return os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, privateMode)
-}
 
 // historyHead says what load a history is of.
 func historyHead(l *load.Config) history.Head {
@@ -185,7 +187,7 @@ const shownMax = 3
 
 // Findings returns what both checks found, in words.
 func (j *Judged) Findings() []string {
-	return append(append([]string(nil), j.Slots.Findings...), j.Keys.Findings...)
+	return slices.Concat(j.Slots.Findings, j.Keys.Findings)
 }
 
 // historyVerdict enters the history's verdict.

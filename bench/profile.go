@@ -65,9 +65,9 @@ func (b *beside) profile() {
 	}
 }
 
-// keepProfile writes what take gives to a file.
-func (c *Config) keepProfile(file string, take func() ([]byte, error)) {
-	profile, err := take()
+// keepProfile writes what capture gives to a file.
+func (c *Config) keepProfile(file string, capture func() ([]byte, error)) {
+	profile, err := capture()
 	if err != nil { // a node that was killed has none
 		c.log("no profile %s: %v", file, err)
 		return
@@ -84,13 +84,13 @@ func (b *beside) profileSelf(length time.Duration) func() ([]byte, error) {
 		if err := pprof.StartCPUProfile(&profile); err != nil {
 			return nil, err
 		}
-		waitUntil(b.ctx, time.Now().Add(length))
+		_ = pause(b.ctx, length)
 		pprof.StopCPUProfile()
 		return profile.Bytes(), nil
 	}
 }
 
-// profileLate is how long a node may take to send its profile when the load has ended.
+// profileLate is how long a node may capture to send its profile when the load has ended.
 const profileLate = 2 * time.Second
 
 // profileNode takes a profile of a node, until ctx ends.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -149,7 +150,7 @@ func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time
 	heard, moved, applied := since, time.Now(), wire.Slot(0)
 	for {
 		all, errs := r.nodes.StatusesOf(ctx, i, r.nodes.AllGroups())
-		err, now := firstError(errs), time.Now()
+		err, now := cmp.Or(errs...), time.Now()
 		sum, late := wire.Slot(0), -1
 		for g, s := range all {
 			if sum += s.Applied; s.Applied < slots[g] {

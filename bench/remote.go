@@ -217,16 +217,6 @@ func (r *run) find(ctx context.Context, addrs []string) (*cluster.Found, error) 
 	return nodes.Find(ctx)
 }
 
-// ask calls fn with a connection to one node.
-func (r *run) ask(ctx context.Context, addr string, fn func(*client.Node) error) error {
-	n, err := r.nodes.Dial(ctx, addr, 0)
-	if err != nil {
-		return err
-	}
-	defer n.Close()
-	return fn(n)
-}
-
 // leaderless says why a cluster without a leader has none, as far as its nodes tell.
 func (r *run) leaderless() string {
 	up := r.up()
@@ -288,20 +278,23 @@ func (r *run) fits(ctx context.Context, leader string) error {
 	l := &r.config.Load
 	i := slices.Index(r.nodes.Addrs, leader)
 	r.config.Engine.Mode = r.members[i].Status.Mode
-	return r.ask(ctx, leader, func(n *client.Node) error {
-		ctx, cancel := context.WithTimeout(ctx, askLimit)
-		defer cancel()
-		_, _, err := n.Query(ctx, kv.AppendQueryGet(nil, nil), wire.QueryStale)
-		switch machine := map[bool]load.SM{true: load.KV, false: load.Null}[err == nil]; {
-		case err != nil && !errors.Is(err, client.ErrInvalid):
-			return fmt.Errorf("bench: %w", err)
-		case machine != l.SM:
-			return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %s", l.SM, machine, machine)
-		case r.config.byLease():
-			return r.leased(ctx, n)
-		}
-		return nil
-	})
+	n, err := r.nodes.Dial(ctx, leader, 0)
+	if err != nil {
+		return err
+	}
+	defer n.Close()
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	_, _, err = n.Query(ctx, kv.AppendQueryGet(nil, nil), wire.QueryStale)
+	switch machine := map[bool]load.SM{true: load.KV, false: load.Null}[err == nil]; {
+	case err != nil && !errors.Is(err, client.ErrInvalid):
+		return fmt.Errorf("bench: %w", err)
+	case machine != l.SM:
+		return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %s", l.SM, machine, machine)
+	case r.config.byLease():
+		return r.leased(ctx, n)
+	}
+	return nil
 }
 
 // leased refuses reads by lease where nobody holds one: a quorum would be asked each time, and be measured as something else.

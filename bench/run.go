@@ -229,21 +229,19 @@ func (r *run) start(ctx context.Context) error {
 			return fmt.Errorf("--tls %s: %w", c.TLS, err)
 		}
 	}
-	if c.Cluster != Remote {
-		var err error
-		r.cluster, err = cluster.Start(ctx, cluster.Config{
-			Nodes: c.Nodes, Dir: filepath.Join(r.dir, clusterDir), InProcess: c.Cluster == InProc, Binary: c.Binary,
-			Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
-			Network: cluster.NeedNetwork(c.Faults), Disks: cluster.NeedDisk(c.Faults),
-		})
-		if err != nil {
-			return err
-		}
-		r.nodes, r.credentials = r.cluster.Nodes(), r.cluster.Credentials()
-	}
 	if c.Cluster == Remote {
 		return r.reach(ctx)
 	}
+	var err error
+	r.cluster, err = cluster.Start(ctx, cluster.Config{
+		Nodes: c.Nodes, Dir: filepath.Join(r.dir, clusterDir), InProcess: c.Cluster == InProc, Binary: c.Binary,
+		Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
+		Network: cluster.NeedNetwork(c.Faults), Disks: cluster.NeedDisk(c.Faults),
+	})
+	if err != nil {
+		return err
+	}
+	r.nodes, r.credentials = r.cluster.Nodes(), r.cluster.Credentials()
 	waiting, cancel := context.WithTimeout(ctx, leaderLimit+time.Duration(c.Load.Groups)*groupLimit)
 	defer cancel()
 	leaders, err := r.nodes.Leaders(waiting)
@@ -347,12 +345,12 @@ func (b *beside) started(measuring time.Time) {
 	b.measuring = measuring
 	b.wait.Go(func() {
 		// The reading takes the processor for some milliseconds, which would show in the first latencies.
-		if waitUntil(b.ctx, measuring.Add(-usageAhead)) {
+		if pause(b.ctx, time.Until(measuring)-usageAhead) == nil {
 			b.usage = env.ReadUsage()
 		}
 	})
 	b.wait.Go(func() {
-		if !waitUntil(b.ctx, measuring) {
+		if pause(b.ctx, time.Until(measuring)) != nil {
 			return
 		}
 		b.begun = true
@@ -367,18 +365,6 @@ func (b *beside) started(measuring time.Time) {
 
 // usageAhead is how long before the end of warm-up the use of the cores is read.
 const usageAhead = 100 * time.Millisecond
-
-// waitUntil reports whether t came before the end of ctx.
-func waitUntil(ctx context.Context, t time.Time) bool {
-	timer := time.NewTimer(time.Until(t))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // end is called when the load is over.
 func (b *beside) end(ctx context.Context) error {

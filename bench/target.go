@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,7 +75,7 @@ func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Targe
 		})
 	}
 	wait.Wait()
-	if err := firstError(errs); err != nil {
+	if err := cmp.Or(errs...); err != nil { // they are mostly the same
 		return nil, errors.Join(err, closeTargets(targets))
 	}
 	return targets, nil
@@ -93,16 +94,6 @@ func dialClient(ctx context.Context, c client.Config) (*client.Client, error) {
 	}
 }
 
-// firstError gives one error of many that are mostly the same.
-func firstError(errs []error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func closeTargets(targets []load.Target) error {
 	var wait sync.WaitGroup
 	errs := make([]error, len(targets))
@@ -112,5 +103,5 @@ func closeTargets(targets []load.Target) error {
 		}
 	}
 	wait.Wait()
-	return firstError(errs)
+	return cmp.Or(errs...)
 }

@@ -36,10 +36,8 @@ func (c *Config) waiting(what func() string) (over func()) {
 
 // pause waits for d. The error is why ctx ended before.
 func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -143,11 +144,7 @@ func (d *driver) endBoth(ctx context.Context, sessions [2]Session) (safety [2]*r
 func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	why, usable := "", [2][]bench.Slice{}
 	for i := range all[0] {
-		bad := all[0][i].Invalid
-		if bad == "" {
-			bad = all[1][i].Invalid
-		}
-		if bad != "" {
+		if bad := cmp.Or(all[0][i].Invalid, all[1][i].Invalid); bad != "" {
 			why = bad
 			continue
 		}

@@ -44,16 +44,12 @@ type Config struct {
 	Log func(format string, args ...any)
 }
 
-// roundsMax is the bound of usable pairs, triesMax that of all: invalid ones are run anew, a half more and two.
-// late says that the time for further pairs is over.
+// late reports whether the time for further pairs is over.
 func (c *Config) late(begun time.Time) bool { return c.Limit > 0 && time.Since(begun) >= c.Limit }
 
+// roundsMax is the bound of usable pairs, triesMax that of all: invalid ones are run anew, a half more and two.
 func (c *Config) roundsMax() int { return max(c.Rounds, c.RoundsMax) }
 func (c *Config) triesMax() int  { return c.roundsMax()*3/2 + 2 }
-
-// warmups is the pairs that are run and thrown away: the first runs of a machine that was idle find its caches cold
-// and its clock slow.
-const warmups = 1
 
 // Run makes the runs, A B, B A, A B ..., so that a drift of the machine hits both sides alike, and evaluates them. A
 // pair of which one is invalid is left out and repeated. An error means that there is no report.
@@ -96,11 +92,9 @@ func (d *driver) all(ctx context.Context) error {
 }
 
 func (d *driver) pairs(ctx context.Context) error {
-	for i := range warmups {
-		if d.Live != nil {
-			break // each of its pairs has its own
-		}
-		if _, err := d.pair(ctx, "warm-up", i, false, d.Seed); err != nil {
+	// One pair is thrown away: a machine that was idle has cold caches and a slow clock. Live pairs have their own warm-up.
+	if d.Live == nil {
+		if _, err := d.pair(ctx, "warm-up", 0, false, d.Seed); err != nil {
 			return err
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/bits"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
@@ -83,12 +85,8 @@ type pipeAck struct {
 
 // OpenPipe starts a node of the pipe.
 func OpenPipe(c PipeConfig) (*PipeNode, error) {
-	var members []wire.NodeID
-	for id := range c.Peers {
-		members = append(members, id)
-	}
 	log, err := wal.Open(wal.Config{
-		Dir: c.Dir, Cluster: c.Cluster, Node: c.Node, Members: members, Bootstrap: true, SegmentBytes: pipeSegmentBytes,
+		Dir: c.Dir, Cluster: c.Cluster, Node: c.Node, Members: slices.Sorted(maps.Keys(c.Peers)), Bootstrap: true, SegmentBytes: pipeSegmentBytes,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("env: pipe: %w", err)
@@ -227,8 +225,7 @@ type pipeRun struct {
 	load     PipeLoad
 	batch    []byte
 	majority int
-	slots    map[wire.Slot]*pipeSlot
-	free     []*pipeSlot
+	slots    map[wire.Slot]pipeSlot
 	next     wire.Slot
 	lowest   wire.Slot // of those in flight
 	sample   []int64
@@ -246,7 +243,7 @@ func (n *PipeNode) Run(ctx context.Context, load PipeLoad) (PipeResult, error) {
 		return PipeResult{}, fmt.Errorf("env: pipe: load %+v", load)
 	}
 	first := n.next + 1
-	r := &pipeRun{n: n, load: load, batch: pipeBatch(load), majority: len(n.config.Peers)/2 + 1, slots: map[wire.Slot]*pipeSlot{}, next: first, lowest: first}
+	r := &pipeRun{n: n, load: load, batch: pipeBatch(load), majority: len(n.config.Peers)/2 + 1, slots: map[wire.Slot]pipeSlot{}, next: first, lowest: first}
 	if err := r.connect(ctx); err != nil {
 		return PipeResult{}, err
 	}
@@ -313,7 +310,7 @@ func (r *pipeRun) send(s wire.Slot) {
 	f.Append(r.batch)
 	wire.SealAccept(f, r.n.config.Cluster, pipeGroup, r.n.config.Node, pipeBallot, s, r.lowest-1)
 	r.frame = f.Len()
-	r.slots[s] = r.slot()
+	r.slots[s] = pipeSlot{sent: time.Now()}
 	for id := range r.n.config.Peers {
 		if id != r.n.config.Node {
 			r.n.net.Send(id, f.Retain())
@@ -324,33 +321,26 @@ func (r *pipeRun) send(s wire.Slot) {
 	}
 }
 
-func (r *pipeRun) slot() *pipeSlot {
-	p := &pipeSlot{}
-	if k := len(r.free); k > 0 {
-		p, r.free = r.free[k-1], r.free[:k-1]
-	}
-	*p = pipeSlot{sent: time.Now()}
-	return p
-}
-
 func (r *pipeRun) countAcks(acks []pipeAck) {
 	now := time.Now()
 	for _, a := range acks {
 		for s := a.first; s <= a.last; s++ {
-			p := r.slots[s]
-			if p == nil {
+			p, ok := r.slots[s]
+			if !ok {
 				continue // a majority had it already, or it is a repetition from connect
 			}
 			p.nodes |= 1 << a.node
+			r.slots[s] = p
 			if bits.OnesCount64(p.nodes) >= r.majority {
 				r.sample = append(r.sample, int64(now.Sub(p.sent)))
-				r.free = append(r.free, p)
 				delete(r.slots, s)
 			}
 		}
 	}
-	for r.lowest < r.next && r.slots[r.lowest] == nil {
-		r.lowest++
+	for ; r.lowest < r.next; r.lowest++ {
+		if _, open := r.slots[r.lowest]; open {
+			break
+		}
 	}
 }
 

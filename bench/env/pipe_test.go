@@ -58,7 +58,7 @@ func TestPipe(t *testing.T) {
 
 // A pipe whose followers are dead must say so, not report what the leader alone can do.
 func TestPipeNeedsMajority(t *testing.T) {
-	run := &pipeRun{majority: 2, slots: map[wire.Slot]*pipeSlot{1: {}, 2: {}}, next: 3, lowest: 1}
+	run := &pipeRun{majority: 2, slots: map[wire.Slot]pipeSlot{1: {}, 2: {}}, next: 3, lowest: 1}
 	run.countAcks([]pipeAck{{1, 1, 2}, {1, 1, 2}})
 	if len(run.sample) != 0 || run.lowest != 1 {
 		t.Errorf("one node's repeated acknowledgement counted as a majority: %d frames", len(run.sample))

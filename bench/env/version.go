@@ -19,12 +19,6 @@ func Version() (version, revision string, modified bool) {
 	return builtFrom(info)
 }
 
-// Commit is the revision that this binary was built from, as in Version.
-func Commit() (revision string, modified bool) {
-	_, revision, modified = Version()
-	return revision, modified
-}
-
 // pseudo matches the versions that the go command gives to commits without a tag: a time, and the start of the hash.
 var pseudo = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})(\+dirty)?$`)
 

@@ -85,9 +85,7 @@ func (rec curveRecord) session(ctx context.Context, session int, dir, device str
 		return err
 	}
 	defer k.stop()
-	fill := fillLoad
-	fill.Length = 2 * time.Second
-	if _, _, err := k.load(ctx, fill); err != nil {
+	if _, _, err := k.measure(ctx, fillLoad, 0, 2*time.Second); err != nil {
 		return fmt.Errorf("filling the logs: %w", err)
 	}
 	var samples []peerstable.CurveSample
@@ -103,14 +101,7 @@ func (rec curveRecord) session(ctx context.Context, session int, dir, device str
 				if err := leader.ask(ctx, stateLimit, "Window", w, new(int)); err != nil {
 					return err
 				}
-				l := loadOf(cell)
-				if l.Length = c.Warmup; l.Length > 0 {
-					if _, _, err := k.load(ctx, l); err != nil {
-						return fmt.Errorf("%s, warm-up: %w", cell, err)
-					}
-				}
-				l.Length = c.Length
-				res, _, err := k.load(ctx, l)
+				res, _, err := k.measure(ctx, loadOf(cell), c.Warmup, c.Length)
 				if err != nil {
 					return fmt.Errorf("%s: %w", cell, err)
 				}

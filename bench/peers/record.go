@@ -46,7 +46,7 @@ func readRecord(path string) (*record, error) {
 // moduleVersion is the version of a module in this binary; of this repository's own the commit.
 func moduleVersion(module string) string {
 	if module == "github.com/paxbench/paxbench" {
-		commit, modified := env.Commit()
+		_, commit, modified := env.Version()
 		if modified {
 			commit += " and changes"
 		}

@@ -165,9 +165,8 @@ func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells 
 	if _, _, err := k.load(ctx, connectLoad); err != nil {
 		return nil, err
 	}
-	if l := fillLoad; f.config.Fill > 0 {
-		l.Length = f.config.Fill
-		if _, _, err := k.load(ctx, l); err != nil {
+	if f.config.Fill > 0 {
+		if _, _, err := k.measure(ctx, fillLoad, 0, f.config.Fill); err != nil {
 			return nil, fmt.Errorf("filling the logs: %w", err)
 		}
 	}
@@ -180,13 +179,7 @@ func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells 
 		if c.API == "open" {
 			l.Rate, l.Outstanding = rates[c.Reference()]/2, openOutstanding
 		}
-		if l.Length = f.config.Warmup; l.Length > 0 {
-			if _, _, err := k.load(ctx, l); err != nil {
-				return nil, fmt.Errorf("%s, warm-up: %w", c, err)
-			}
-		}
-		l.Length = f.config.Length
-		r, used, err := k.load(ctx, l)
+		r, used, err := k.measure(ctx, l, f.config.Warmup, f.config.Length)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c, err)
 		}
@@ -197,6 +190,17 @@ func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells 
 		return samples, nil
 	}
 	return samples, k.verify(ctx)
+}
+
+// measure drives a load for length, after its warm-up.
+func (k *cluster) measure(ctx context.Context, l peer.Load, warmup, length time.Duration) (peer.Result, usage, error) {
+	if l.Length = warmup; warmup > 0 {
+		if r, used, err := k.load(ctx, l); err != nil {
+			return r, used, fmt.Errorf("warm-up: %w", err)
+		}
+	}
+	l.Length = length
+	return k.load(ctx, l)
 }
 
 // openOutstanding bounds what an open loop has under way: more than half the peak rate needs for a tenth of a second.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/stats"
 	"github.com/paxbench/paxbench/bench/table"
 )
 
@@ -175,8 +176,7 @@ func median(values []float64) float64 {
 	if len(values) == 0 {
 		return 0
 	}
-	v := slices.Sorted(slices.Values(values))
-	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
+	return stats.Median(slices.Sorted(slices.Values(values)))
 }
 
 // bare is the replicated pipe, which is a limit and no peer.

@@ -45,10 +45,6 @@ func (p *Peers) readCurves(dir fs.FS) error {
 // curveSection is the window over loads.
 func (p Peers) curveSection(b *strings.Builder, where string, plots map[string]string) {
 	b.WriteString("# The window over loads\n\n")
-	if len(p.Curves) == 0 {
-		b.WriteString("Nothing is recorded yet: `make curve` does.\n")
-		return
-	}
 	b.WriteString("How many slots are in flight follows the round trip and the disk (`batching.Window`). These tables compare it with fixed windows.\n")
 	for _, c := range p.Curves {
 		title := "Closed loops"

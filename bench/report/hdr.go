@@ -1,6 +1,7 @@
 package report
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -68,12 +69,8 @@ func Hlog(w io.Writer, r *result.Result) error {
 	log := hdrhistogram.NewHistogramLogWriter(&b)
 	// The library writes whole seconds: the time of start is for people, and the stamps of the lines are absolute.
 	start := r.Started.UnixMilli()
-	for _, err := range []error{
-		log.OutputComment("[Logged with paxbench]"), log.OutputLogFormatVersion(), log.OutputStartTime(start),
-	} {
-		if err != nil {
-			return fmt.Errorf("report: hlog: %w", err)
-		}
+	if err := errors.Join(log.OutputComment("[Logged with paxbench]"), log.OutputLogFormatVersion(), log.OutputStartTime(start)); err != nil {
+		return fmt.Errorf("report: hlog: %w", err)
 	}
 	comments(&b, r)
 	if err := log.OutputLegend(); err != nil {

@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -87,10 +88,7 @@ func (r *Result) benchConfig() [][2]string {
 // benchName is the benchmark's name: what distinguishes runs that must not be averaged.
 func (r *Result) benchName() string {
 	c := &r.Config
-	name := r.Name
-	if name == "" {
-		name = "run"
-	}
+	name := cmp.Or(r.Name, "run")
 	loop := "closed"
 	if c.Rate > 0 {
 		loop = strconv.FormatFloat(c.Rate, 'f', -1, 64)

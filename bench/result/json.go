@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/bench/input"
+	"github.com/paxbench/paxbench/bench/table"
 )
 
 // MarshalJSON gives the JSON form, wherever a run stands in a report: of one that violated safety zeros for the performance
@@ -31,12 +32,7 @@ func (r *Result) MarshalJSON() ([]byte, error) {
 }
 
 // Encode writes the JSON form, indented, with a newline at the end.
-func (r *Result) Encode(w io.Writer) error {
-	e := json.NewEncoder(w)
-	e.SetEscapeHTML(false)
-	e.SetIndent("", " ")
-	return e.Encode(r)
-}
+func (r *Result) Encode(w io.Writer) error { return table.JSON(w, r) }
 
 func orEmpty[T any](s []T) []T {
 	if s == nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
@@ -312,7 +313,7 @@ func (r *Result) Invalidate(format string, args ...any) {
 
 // Shown returns the result as it may be shown: a run that violated safety is Voided, and has no performance numbers.
 func (r *Result) Shown() *Result {
-	if r.Safety.Verdict != Violated && r.Safety.Linearizable != Violated {
+	if !r.Violates() {
 		return r
 	}
 	v := *r
@@ -338,12 +339,9 @@ func (r *Result) Validate() error {
 		bad("schema_version %d: this program reads %d", r.SchemaVersion, SchemaVersion)
 	}
 	oneOf := func(field, got string, of ...string) {
-		for _, v := range of {
-			if got == v {
-				return
-			}
+		if !slices.Contains(of, got) {
+			bad("%s is %q, not one of %q", field, got, of)
 		}
-		bad("%s is %q, not one of %q", field, got, of)
 	}
 	oneOf("validity.verdict", r.Validity.Verdict, Valid, Invalid)
 	oneOf("safety.verdict", r.Safety.Verdict, OK, Violated, Unchecked)
