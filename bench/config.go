@@ -144,6 +144,17 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
+// fillDefaults completes valid settings, for whole runs and for slices alike.
+func (c *Config) fillDefaults() {
+	c.Load.Groups = c.groups()
+	if c.byLease() && c.Engine.Lease == 0 {
+		c.Engine.Lease = cluster.LeaseDefault
+	}
+	if c.Load.Drain == 0 {
+		c.Load.Drain = drainDefault
+	}
+}
+
 // groups is how many groups the load goes to; 0: as many as the cluster turns out to have.
 func (c *Config) groups() int {
 	if c.Cluster == Remote {

@@ -65,13 +65,7 @@ func Run(ctx context.Context, c Config) (*result.Result, error) {
 		return nil, err
 	}
 	c.Load.Bursts = append(slices.Clone(c.Load.Bursts), cluster.Bursts(c.Faults)...)
-	c.Load.Groups = c.groups()
-	if c.byLease() && c.Engine.Lease == 0 {
-		c.Engine.Lease = cluster.LeaseDefault
-	}
-	if c.Load.Drain == 0 {
-		c.Load.Drain = drainDefault
-	}
+	c.fillDefaults()
 	if c.Load.Seed == 0 {
 		c.Load.Seed = uint64(newClusterID())
 	}

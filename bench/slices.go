@@ -53,10 +53,8 @@ func OpenBed(ctx context.Context, c Config) (*Bed, error) {
 	if len(c.Faults) > 0 || c.Load.Ops > 0 || c.Cluster == Remote {
 		return nil, errors.New("bench: slices have a duration, no faults, and a cluster of their own")
 	}
-	c.NoProbe, c.Load.Warmup, c.Load.Settle, c.Load.Groups = true, 0, 0, c.groups()
-	if c.Load.Drain == 0 {
-		c.Load.Drain = drainDefault
-	}
+	c.NoProbe, c.Load.Warmup, c.Load.Settle = true, 0, 0
+	c.fillDefaults()
 	b := &Bed{r: &run{config: &c, loaded: &load.Result{}}}
 	err := b.r.prepare(ctx)
 	if err == nil {

@@ -85,3 +85,26 @@ func TestSlicesOfAReplicaThatHangs(t *testing.T) {
 		t.Errorf("%+v, %v", safety, err)
 	}
 }
+
+// What can go wrong: slices ask for reads by lease of nodes that were started without one, and measure quorum reads instead.
+func TestSlicesHaveALease(t *testing.T) {
+	t.Parallel()
+	c := quick(t)
+	c.Cluster, c.Load.Reads, c.Load.ReadMode = InProc, 0.5, load.ReadLease
+	b, err := OpenBed(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close(nil, nil)
+	for range 20 { // a busy machine may let the lease lapse
+		if _, err := b.Slice(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for i := range c.Nodes {
+			if m, err := b.r.nodes.Metrics(t.Context(), i, false); err == nil && m.LeaseReads > 0 {
+				return
+			}
+		}
+	}
+	t.Error("no read was answered by lease")
+}

@@ -240,6 +240,9 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 	}
 	if p.slices > 0 && a.sliceable(p.env, l.Log) && b.sliceable(p.env, l.Log) {
 		plan.Slices = p.slices
+		if plan.Gates == nil { // results of slices do not tell whether the loop was open
+			plan.Gates = compare.DefaultGates(a.settings.Load.Rate > 0)
+		}
 		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
 			s := &p.sides[i]
 			args := append(slices.Clone(s.sliced), "--seed="+strconv.FormatUint(seed, 10))

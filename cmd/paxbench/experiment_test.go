@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/spf13/cobra"
 )
@@ -173,5 +174,23 @@ func TestFailover(t *testing.T) {
 	}
 	if code == exitOK && (r.Losses != 2 || r.Distributions[0].Count != 2 || r.Distributions[0].Min <= 0) {
 		t.Errorf("exit %d: %+v", code, r)
+	}
+}
+
+// What can go wrong: an open loop in slices is gated by its throughput, which is fixed, and a worse p50 passes.
+func TestCompareGatesOpenLoop(t *testing.T) {
+	t.Parallel()
+	_, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "", "--rate", "1000", "--rounds", "1", "--lockstep", "0", "--slices", "1"}, smallLoad(t)...)...)
+	var r compare.Report
+	if err := json.Unmarshal([]byte(out), &r); err != nil {
+		t.Fatalf("%v\n%s%s", err, out, errs)
+	}
+	if r.RunsA == 0 {
+		t.Skip("this machine is too busy for a valid pair")
+	}
+	for _, m := range r.Metrics {
+		if m.Name == "p50" && !m.Gate || m.Name == "throughput" && m.Gate {
+			t.Errorf("%s: gate is %v", m.Name, m.Gate)
+		}
 	}
 }
