@@ -225,15 +225,21 @@ func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 	}
 	for {
 		all, errs := n.StatusesOf(ctx, int(node-1), open)
-		late := 0
-		for late < len(all) && errs[late] == nil && (all[late].Auxiliary || all[late].Applied >= targets[late]) {
-			late++
+		late := 0 // only these are asked again
+		for k, s := range all {
+			if errs[k] != nil || !s.Auxiliary && s.Applied < targets[k] {
+				open[late], targets[late], all[late], errs[late] = open[k], targets[k], s, errs[k]
+				late++
+			}
 		}
-		if late == len(all) {
+		if open = open[:late]; late == 0 {
 			return nil
 		}
 		if waited := pause(ctx, pollEvery); waited != nil {
-			return fmt.Errorf("cluster: node %d has applied slot %d of %d: %w", node, all[late].Applied, targets[late], errors.Join(errs[late], waited))
+			if errs[0] != nil {
+				return fmt.Errorf("cluster: node %d was not seen to catch up in %d groups: %w", node, late, errors.Join(errs[0], waited))
+			}
+			return fmt.Errorf("cluster: node %d has applied slot %d of %d in group %d: %w", node, all[0].Applied, targets[0], open[0], waited)
 		}
 	}
 }

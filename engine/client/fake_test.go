@@ -39,6 +39,7 @@ type fakeCluster struct {
 	script func(n *fakeNode, kind wire.Kind, blk wire.Block) action
 	held   []func() // replies held back
 	slow   *slowLog // takes the blocks, if it is there
+	hellos int
 	// patience is that of the blocks that came to the leader, in order.
 	patience []uint64
 }
@@ -240,6 +241,7 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 	out := wire.Control{Request: m.Request, Status: wire.StatusOK}
 	if m.Kind == wire.KindHello {
 		c.mu.Lock()
+		c.hellos++
 		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 1, Short: c.short[h.n.id], Founding: c.founding}
 		c.mu.Unlock()
 		for _, n := range c.nodes {

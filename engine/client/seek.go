@@ -70,6 +70,7 @@ func (s *seeker) tell(e event) {
 // run is the goroutine.
 func (s *seeker) run() {
 	defer s.c.running.Done()
+	defer s.setActive(false)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -267,10 +268,23 @@ func (c *Client) silence(now int64, next *int64) bool {
 	return false
 }
 
+// setActive records whether a search is on, also for the clients that share its connections.
+func (s *seeker) setActive(on bool) {
+	switch shared := s.c.c.Connections; {
+	case shared == nil || on == s.active:
+	case on:
+		shared.seeking.Add(1)
+	default:
+		shared.seeking.Add(-1)
+	}
+	s.active = on
+}
+
 // begin starts a search.
 func (s *seeker) begin(now int64, hint wire.NodeID) {
 	c, before := s.c, s.since
-	s.active, s.since, s.round, s.pause, s.present = true, now, 0, c.c.RetryMin, false
+	s.setActive(true)
+	s.since, s.round, s.pause, s.present = now, 0, c.c.RetryMin, false
 	c.mu.Lock()
 	present := c.link
 	if present == nil || present.answered > before { // else nothing has changed since they said it
@@ -299,7 +313,7 @@ func (s *seeker) begin(now int64, hint wire.NodeID) {
 // schedule begins a round and says when the next one begins.
 func (s *seeker) schedule(now int64) {
 	s.round++
-	s.roundAt = now + int64(jitter(max(s.pause, seekPauseMin)))
+	s.roundAt = now + int64(jitter(max(s.pause, s.c.c.Connections.seekPause())))
 	s.pause = min(2*s.pause, s.c.c.RetryMax, seekPauseMax)
 }
 
@@ -477,7 +491,7 @@ func (s *seeker) welcome(l *link, w *Welcome) {
 // end ends the search: l is the connection from now on.
 func (s *seeker) end(l *link) {
 	c := s.c
-	s.active = false
+	s.setActive(false)
 	now := Now()
 	c.mu.Lock()
 	if _, alive := c.links[l]; alive && c.link != l && c.over() == nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
@@ -20,6 +22,20 @@ type connection interface {
 type Connections struct {
 	mu    sync.Mutex
 	wires map[string][]*sharedConn // by address
+
+	seeking atomic.Int64 // clients that look for their leaders
+}
+
+// seekShare is what each client that looks for its leader adds to the pause between two rounds of all others. Together they ask a node a thousand
+// times a second. Otherwise the clients of thousands of groups would keep the nodes from electing the leaders that they ask for.
+const seekShare = time.Millisecond
+
+// seekPause is the shortest pause between two rounds of a search. c may be nil.
+func (c *Connections) seekPause() time.Duration {
+	if c == nil {
+		return seekPauseMin
+	}
+	return max(seekPauseMin, time.Duration(c.seeking.Load())*seekShare)
 }
 
 // sharedGroupsMax bounds the groups on a connection: a node lets 8192 answers wait for one, and each client has up to 128 blocks under way.

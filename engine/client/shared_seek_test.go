@@ -1,0 +1,41 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// What can go wrong: the clients of many groups ask so often who leads that the nodes have no time to elect anybody. In virtual time, the
+// questions are counted.
+func TestSharedSearchesArePaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(virtual())
+		const clients, length = 200, 2 * time.Second
+		p := newPipes()
+		f := startFakeCluster(t, 1, p)
+		f.lead(0)
+		cfg := testConfig(f)
+		cfg.dialer, cfg.Timeout, cfg.Connections = p, length, &Connections{}
+		var wait sync.WaitGroup
+		for range clients {
+			wait.Go(func() {
+				if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrNoLeader) {
+					t.Errorf("without a leader: %v", err)
+				}
+			})
+		}
+		wait.Wait()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if want := int(length / time.Millisecond); f.hellos < want/2 || f.hellos > 2*want {
+			t.Errorf("%d clients asked %d times in %v, want about %d", clients, f.hellos, length, want)
+		}
+		if pause := cfg.Connections.seekPause(); pause != seekPauseMin {
+			t.Errorf("pause of %v after all searches have ended", pause)
+		}
+	})
+}
