@@ -333,7 +333,7 @@ func (c *Config) tcp() transport.Config {
 	maps.Copy(peers, c.PeerAddrs)
 	return transport.Config{
 		Self: c.Node, Cluster: c.Cluster, Addr: c.Listen, Listener: c.Listener, Peers: peers, Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,
-		FilesKept: c.filesKept(), TLS: c.TLS, Plain: c.PlainToo,
+		FilesKept: c.filesKept(), TLS: c.TLS, Plain: c.PlainToo, Gather: c.Groups > 1,
 	}
 }
 

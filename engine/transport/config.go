@@ -41,6 +41,8 @@ type Config struct {
 	TLS *tls.Config
 	// Plain takes connections without TLS as well, and connects to peers that do not use it: while a running cluster moves to TLS.
 	Plain bool
+	// Gather says that many goroutines send to each peer. Their frames then share writes, which costs a single frame the wake-up of a goroutine.
+	Gather bool
 	// Logger gets transitions, and at most one line a second about rejected connections. Default slog.Default().
 	Logger *slog.Logger
 

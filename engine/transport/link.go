@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -92,7 +93,7 @@ func (l *link) send(f *wire.Buffer) bool {
 		}
 		return l.drop(f, DropFull)
 	}
-	if !l.writeDirect() {
+	if l.t.c.Gather || !l.writeDirect() {
 		l.slot.arm()
 	}
 	return true
@@ -127,6 +128,9 @@ func (l *link) wake() {
 // Copies in user space: runs of up to writeBuffer bytes once, into bw, for one write; larger ones not at all, see
 // peerOut.Write.
 func (l *link) write(bw *bufio.Writer, c *peerOut) error {
+	if l.t.c.Gather {
+		runtime.Gosched() // the other senders that are ready come first
+	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	if err := c.writeRest(); err != nil {
