@@ -46,6 +46,7 @@ type Group struct {
 	logBytes    aligned.Int64  // by the loop, each tick: bytes of log in memory
 	nudged      atomic.Bool    // a nudge is in the mailbox
 	tickDue     atomic.Bool    // set by the watcher
+	awaits      atomic.Bool    // by the loop, when it rests: it leads in place of the favourite, which is back
 	wantApplied atomic.Bool    // the loop waits for the applier to catch up
 	window      aligned.Int64  // see SetWindow
 	windowNow   aligned.Int64  // by the loop, each tick: slots that may be in flight

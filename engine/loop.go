@@ -103,7 +103,8 @@ type loop struct {
 	ticks  uint64
 	tickAt int64 // nanotime of the last tick
 
-	resting bool // nothing is waited for: there are no ticks until something arrives (node_watch.go)
+	resting  bool  // nothing is waited for: there are no ticks until something arrives (loop_rest.go)
+	restedTo int64 // nanotime up to which the core knows of the rest
 
 	durable   wire.LSN  // last told to the core
 	applied   wire.Slot // last told to the core
@@ -187,6 +188,9 @@ func (l *loop) awaitBurst() {
 func (l *loop) turn(tick bool) {
 	l.events = l.g.mailbox.Swap(l.events)
 	l.now, l.sure = l.node.nanotime(), l.doubts
+	if l.resting {
+		l.countRest()
+	}
 	if l.node.c.Lease > 0 {
 		l.core.Clock(l.node.leaseTime()) // after the swap: what was taken arrived before
 	}

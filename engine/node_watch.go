@@ -114,7 +114,7 @@ func (n *Node) watch() {
 	if !w.rests {
 		return
 	}
-	back, gone := n.takeAttendance()
+	back, gone := n.callRoll()
 	for _, id := range back { // it may have missed something
 		for _, g := range n.groups {
 			if g.ledHere() {
@@ -138,6 +138,7 @@ func (n *Node) watch() {
 		}
 	}
 	n.light()
+	n.remind()
 	if w.ticks%snapshotRetryTicks == 0 {
 		now := lead{}
 		for _, g := range n.groups {
@@ -241,8 +242,8 @@ func (w *watcher) wake(id wire.GroupID, on bool) {
 	}
 }
 
-// takeAttendance notices who has come back, and who has fallen silent.
-func (n *Node) takeAttendance() (back, gone []wire.NodeID) {
+// callRoll notices who has come back, and who has fallen silent.
+func (n *Node) callRoll() (back, gone []wire.NodeID) {
 	w := &n.watcher
 	var up []wire.NodeID
 	for _, a := range *w.all.Load() {
@@ -298,6 +299,18 @@ func (n *Node) light() {
 	}
 }
 
+// remindTicks is how often a resting leader looks whether it is time to hand over to the favourite.
+const remindTicks = 128
+
+// remind gives a turn to this tick's share of those leaders.
+func (n *Node) remind() {
+	for i := int(n.watcher.ticks % remindTicks); i < len(n.groups); i += remindTicks {
+		if g := n.groups[i]; g.awaits.Load() {
+			g.nudge()
+		}
+	}
+}
+
 func (g *Group) ledHere() bool { return wire.NodeID(g.leader.Load()) == g.node.c.Node }
 
 // retrySnapshot has the applier look whether a snapshot is due, although no slot is applied.
@@ -305,41 +318,6 @@ func (g *Group) retrySnapshot(logBytes int64, applied wire.Slot) {
 	if g.snapshots.Overdue(logBytes, applied) && !g.snapAsked.Swap(true) {
 		g.applier.put(applyItem{kind: applySnapshot})
 	}
-}
-
-// rest decides at the end of a turn whether the loop needs ticks.
-func (l *loop) rest(tick bool) {
-	if !l.node.watcher.rests {
-		return
-	}
-	if was := l.resting; was != l.idle() {
-		l.resting = !was
-		l.node.watcher.wake(l.g.id, was)
-	}
-	if !l.resting {
-		return
-	}
-	l.tickAt = 0 // the next one is not late
-	if !tick {
-		l.g.publish(l.core.Status()) // no tick will
-	}
-}
-
-func (l *loop) idle() bool {
-	w := &l.node.watcher
-	if l.held != nil || l.gathering || l.missed || l.chartering || l.waits() {
-		return false
-	}
-	if l.core.Choked() || l.g.logFull.Load() { // only a tick reports a full log, and that it has room again (checkRoom)
-		return false
-	}
-	if l.leading {
-		if b := wire.GroupID(w.beacon.Load()); b == 0 || b == l.g.id || l.g.id == 1 || w.closed.Load() && !l.g.closed.Load() {
-			return false
-		}
-	}
-	up := *w.up.Load()
-	return l.core.Restful(up) && (!l.leading || l.node.restKnown(up))
 }
 
 // restKnown reports whether these nodes know that groups rest. Builds without read replicas do not, and would elect another leader.

@@ -188,3 +188,23 @@ func TestRestingReplicaReportsFullLog(t *testing.T) {
 		}
 	}
 }
+
+// What can go wrong: a leader stays awake while it waits to hand over to the favourite, and thousands of them overload their node. Or it rests, and
+// never hands over. Or it takes rests of hours for no time, and waits longer with each restart of the favourite.
+func TestRestingLeaderHandsOverToFavourite(t *testing.T) {
+	c := newRestingCluster(t, 0)
+	for round := range 4 {
+		c.replica(2).g.mailbox.PutUrgent(event{kind: eventTransfer, peer: 3, told: func(err error) {
+			if err != nil {
+				t.Error(err)
+			}
+		}})
+		if c.run(800); c.leader() == 0 || c.leader() == 2 || !c.replica(c.leader()).Rests() {
+			t.Fatalf("round %d: node %d leads; want another one than node 2, at rest", round, c.leader())
+		}
+		if c.run(1200); c.leader() != 2 {
+			t.Fatalf("round %d: node %d leads, and not the favourite", round, c.leader())
+		}
+		c.run(3000)
+	}
+}

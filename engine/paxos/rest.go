@@ -45,11 +45,11 @@ func (r multi) restful(up []wire.NodeID) bool {
 
 func (l *leader) restful(up []wire.NodeID) bool {
 	if l.inFlight() > 0 || len(l.pending) > 0 || l.learner.chosen < l.barrier || len(l.reads.queue) > 0 || l.disk.busy() || !l.learner.hasRoom() ||
-		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.handover != (handover{}) {
+		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.handover.yields != 0 {
 		return false
 	}
-	if f := l.members.favourite(); f != l.c.Self && slices.Contains(up, f) {
-		return false // it is to take over
+	if f := l.members.favourite(); f != l.c.Self && slices.Contains(up, f) && l.now+l.election.spread.rested >= l.handover.due {
+		return false // the wait for it has to begin, or has ended
 	}
 	here := nodeSet(0).with(l.self)
 	for i, n := range l.nodes {
@@ -62,6 +62,18 @@ func (l *leader) restful(up []wire.NodeID) bool {
 		here = here.with(i)
 	}
 	return l.members.canChoose(here)
+}
+
+// AwaitsFavourite reports whether this replica leads, and waits for the time to hand over. If it rests, call Rested now and then.
+func (r *Replica) AwaitsFavourite() bool { return r.proposer.leading != nil && r.proposer.leading.handover.steady != 0 }
+
+// Rested tells how many ticks this replica has gone without. They count as waiting for the favourite, if that node is among those that are up.
+// Thousands of groups that waited awake would keep their nodes so busy that no favourite ever seemed steady.
+func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
+	r.election.spread.rested += ticks
+	if r.AwaitsFavourite() && !slices.Contains(up, r.members.favourite()) {
+		r.proposer.leading.handover = handover{}
+	}
 }
 
 // recallTicks is how often a replica that leads no more says so again while it knows of no successor.

@@ -20,6 +20,7 @@ type spread struct {
 	// hand over soon after the last time, it waits for twice as long as before.
 	last   uint64 // tick of the last time
 	repeat int    // how often it was soon
+	rested uint64 // ticks that this replica went without (Rested). last and handover.due count them too
 
 	farewell farewell
 }
@@ -159,23 +160,23 @@ func (l *leader) spreadTick() {
 		*h = handover{}
 		return
 	}
-	long := uint64(30*l.c.ElectionTicks) << s.repeat
+	now, long := l.now+s.rested, uint64(30*l.c.ElectionTicks)<<s.repeat
 	switch {
 	case h.steady == 0: // not all groups at the same time
-		h.steady, h.due = l.now, l.now+long+l.rng.below(long)
-	case l.now < h.due:
+		h.steady, h.due = l.now, now+long+l.rng.below(long)
+	case now < h.due:
 	case l.inFlight() == 0:
-		if s.repeat = min(s.repeat+1, spreadRepeatMax); s.last == 0 || l.now-s.last > 4*long {
+		if s.repeat = min(s.repeat+1, spreadRepeatMax); s.last == 0 || now-s.last > 4*long {
 			s.repeat = 0
 		}
-		s.last = l.now
+		s.last = now
 		l.tellEnd = true // the others need not wait for its silence
 		l.stepDown(fmt.Sprintf("node %d is back, and this group is its to lead", f))
 		l.election.letOthersLead()
 	case h.yields == 0:
 		h.yields = l.now
 	case l.now-h.yields >= uint64(l.c.ElectionTicks)/2: // a vote is missing: this is no time for a change
-		h.yields, h.due = 0, l.now+long
+		h.yields, h.due = 0, now+long
 	}
 }
 

@@ -43,6 +43,7 @@ import (
 //	change node=I add=J [replica]|promote=J|remove=J|move=J [addr=A]    node I is asked to change the membership
 //	move node=I addr=A                              node I is at another address from now on
 //	run ticks=K                                     K times: a tick of each node, then settle
+//	rested node=I ticks=K up=(J,…)                  node I has gone without K ticks, and hears these nodes
 //	members                                         what each replica knows of configurations
 //	spoil node=I slot=S                             the value that node I holds in slot S is another from now on: damaged memory
 //	spoil node=I sum                                the same, as far as sums show it: what it has learned so far has another sum
@@ -126,6 +127,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 			Mode: Mode(name(d, "mode", modeNames[:])), Backoff: Backoff(name(d, "backoff", backoffNames[:])), Learn: learnArg(d),
 			Auxiliary: nodesArg(t, d, "aux"), SuspectTicks: arg("suspect", 0), SilenceTicks: arg("silence", 0),
 			Quorums: Quorums{arg("p1", 0), arg("p2", 0), arg("fast", 0)}, Lease: int64(arg("lease", 0)), LeaseDrift: int64(arg("drift", 0)), Compares: d.HasArg("compares"),
+			Prefer: wire.NodeID(arg("prefer", 0)),
 		})
 		tr.c.trace = tr
 	case "tick":
@@ -150,6 +152,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 				fmt.Fprintf(&tr.out, "%d %v: %v\n", nd.id, nd.r.election.role, nd.r.Restful(others))
 			}
 		}
+	case "rested":
+		nd.r.Rested(uint64(arg("ticks", 0)), nodesArg(t, d, "up"))
 	case "gone":
 		nd.r.PeerGone(wire.NodeID(arg("peer", 0)))
 		tr.c.collect(nd)
