@@ -235,3 +235,16 @@ func BenchmarkCallNull(b *testing.B) {
 func BenchmarkOpenNull(b *testing.B) {
 	benchmark(b, Config{SM: Null, Inflight: 4096, Rate: 1e9})
 }
+
+// What can go wrong: a generator that is late closes the intervals of the warm-up one by one, and they swallow the measured operations. The cost
+// of an operation is then many times too high.
+func TestLateIntervalsCatchUp(t *testing.T) {
+	r := &run{config: &Config{Interval: 100}, known: true}
+	r.measureFrom(1050)
+	for _, c := range []struct{ begun, now, want int64 }{{0, 110, 100}, {0, 730, 700}, {0, 5000, 1050}, {1000, 1060, 1050}, {1050, 1500, 1450}} {
+		r.begun = c.begun
+		if got := r.lastBoundary(r.boundary(), c.now); got != c.want {
+			t.Errorf("an interval from %d, closed at %d, ends at %d; want %d", c.begun, c.now, got, c.want)
+		}
+	}
+}

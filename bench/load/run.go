@@ -254,13 +254,15 @@ func (r *run) boundary() int64 {
 	return r.begun + width
 }
 
-// lastBoundary is where an interval ends that is closed at now although it could have been at first: what has completed
-// since is in it. Closed at first all the same, and the next ones at once, it would have it in too short a time, and they
-// nothing: on a machine that is too slow to close ten a second, a report was late by ever more. Of several generators all
-// intervals must be the same.
+// lastBoundary returns the end of an interval that was due at first and is closed at now. It grows, because it holds all that has completed since.
+// Otherwise a slow machine falls ever further behind, and counts measured operations as warm-up. Intervals keep their length where they are
+// compared: between several generators, and while the warm-up waits for a steady rate.
 func (r *run) lastBoundary(first, now int64) int64 {
-	if r.begun < r.measure.Load() || r.config.Pulse != nil {
+	if !r.known || r.config.Pulse != nil {
 		return first
+	}
+	if m := r.measure.Load(); r.begun < m && now >= m {
+		return m
 	}
 	width := int64(r.config.Interval)
 	return first + max(now-first, 0)/width*width

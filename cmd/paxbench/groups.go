@@ -14,7 +14,7 @@ import (
 )
 
 func newGroups(a *app) *cobra.Command {
-	p := &experiment.Groups{Counts: []int{1, 16, 256, 4096}, Slices: 10, Rest: 5 * time.Second, Calm: experiment.CalmDefault}
+	p := &experiment.Groups{Counts: []int{1, 16, 256, 4096}, Slices: 3, Rest: 5 * time.Second, Calm: experiment.CalmDefault}
 	cmd := &cobra.Command{
 		Use:   "groups",
 		Short: "Measure what many logs on the same nodes cost",
@@ -24,12 +24,12 @@ func newGroups(a *app) *cobra.Command {
   under load  the throughput, in turns with a cluster of one group, so that both see the same machine
   a loss      how long it takes until all groups have leaders again, when a node's process is killed, and when a node falls silent
 
-All acknowledged writes are read back at the end. The defaults take about four minutes on a machine that has nothing else to do.`,
+All acknowledged writes are read back at the end. The defaults take about six minutes on a machine that has nothing else to do.`,
 		Example: `  paxbench groups
   paxbench groups --counts 1,64 --slices 20 -o groups.json`,
 	}
 	c := newExperiment(cmd, "groups")
-	c.Load.Duration = 500 * time.Millisecond
+	c.Load.Duration = 4 * time.Second // with thousands of groups a write takes a second
 	fs := c.fs
 	fs.Var(&parsed[[]int]{text: "1,16,256,4096", kind: "numbers", value: &p.Counts, parse: parseCounts}, "counts", "how many groups the clusters have, one after the other, as in 1,16")
 	fs.IntVar(&p.Slices, "slices", p.Slices, "slices of load on each cluster, each --duration long")
