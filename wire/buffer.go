@@ -67,13 +67,13 @@ func classFor(n int) int {
 // Get returns an empty buffer with one reference and a capacity of at least n bytes.
 func Get(n int) *Buffer {
 	outstanding.Add(1)
-	b := take(n)
+	b := fromPool(n)
 	b.refs.Store(1)
 	return b
 }
 
-// take returns an empty buffer that nobody holds: from its class's pool, or made.
-func take(n int) *Buffer {
+// fromPool returns an empty buffer that nobody holds: from its class's pool, or made.
+func fromPool(n int) *Buffer {
 	c := classFor(n)
 	if c < 0 {
 		return &Buffer{b: make([]byte, 0, n), class: -1}
@@ -178,7 +178,7 @@ func (b *Buffer) enlarge(n int) (old *Buffer) {
 	if classFor(need) < 0 { // classes grow by a third or more by themselves; beyond them, repeated growth must too
 		need = max(need, cap(b.b)+cap(b.b)/4)
 	}
-	old = take(need)
+	old = fromPool(need)
 	old.b = append(old.b, b.b...)
 	b.b, old.b = old.b, b.b
 	b.class, old.class = old.class, b.class

@@ -76,7 +76,7 @@ func (s *session) NewBlock() Block { return s.c.NewBlock() }
 
 func (s *session) Submit(b Block, done Completion) error {
 	blk := b.(*client.Block)
-	p := takeCallback(done, false)
+	p := getCallback(done, false)
 	err := s.c.Submit(blk, p)
 	if err != nil {
 		blk.Release()
@@ -86,7 +86,7 @@ func (s *session) Submit(b Block, done Completion) error {
 }
 
 func (s *session) Call(cmd []byte, done Completion) error {
-	p := takeCallback(done, false)
+	p := getCallback(done, false)
 	err := s.c.Go(cmd, p)
 	if err != nil {
 		p.give()
@@ -95,7 +95,7 @@ func (s *session) Call(cmd []byte, done Completion) error {
 }
 
 func (s *session) Query(req []byte, mode ReadMode, done Completion) error {
-	p := takeCallback(done, true)
+	p := getCallback(done, true)
 	err := s.c.GoQuery(req, mode.Query(), p)
 	if err != nil {
 		p.give()
@@ -107,7 +107,7 @@ func (s *session) NewQueries(mode ReadMode) Queries { return s.c.NewQueries(mode
 
 func (s *session) Ask(q Queries, done Completion) error {
 	list := q.(*client.Queries)
-	p := takeCallback(done, true)
+	p := getCallback(done, true)
 	err := s.c.Ask(list, p)
 	if err != nil {
 		list.Release()
@@ -129,7 +129,7 @@ type callback struct {
 
 var callbacks = sync.Pool{New: func() any { return new(callback) }}
 
-func takeCallback(done Completion, query bool) *callback {
+func getCallback(done Completion, query bool) *callback {
 	p := callbacks.Get().(*callback)
 	p.done, p.query = done, query
 	return p

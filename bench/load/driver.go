@@ -173,7 +173,7 @@ func (d *driver) send(want int, now int64) int {
 		to := &d.groups[d.cmds.group]
 		if to.block == nil {
 			d.fill(to)
-			to.block, to.flight = to.target.NewBlock(), d.take(&d.free)
+			to.block, to.flight = to.target.NewBlock(), d.getFlight(&d.free)
 		}
 		if !to.block.Add(d.cmds.bytes) {
 			d.cmds.hold()
@@ -217,7 +217,7 @@ func (d *driver) ask(now int64) bool {
 			return false
 		}
 		d.fill(to)
-		to.queries, to.asked = to.reader.NewQueries(d.worker.run.config.ReadMode), d.take(&d.freeQueries)
+		to.queries, to.asked = to.reader.NewQueries(d.worker.run.config.ReadMode), d.getFlight(&d.freeQueries)
 		to.asked.query = true
 		d.queries++
 	}
@@ -271,7 +271,7 @@ func (d *driver) sendCalls(want int, now int64) int {
 			}
 			continue
 		}
-		f := d.take(&d.free)
+		f := d.getFlight(&d.free)
 		d.load(f)
 		d.blocks++
 		f.round = round
@@ -290,7 +290,7 @@ func (d *driver) sendQuery(now int64) bool {
 		d.cmds.hold()
 		return false
 	}
-	f := d.take(&d.freeQueries)
+	f := d.getFlight(&d.freeQueries)
 	f.query, f.round = true, now
 	d.load(f)
 	d.queries++
@@ -301,9 +301,9 @@ func (d *driver) sendQuery(now int64) bool {
 	return true
 }
 
-// take gives an empty flight from one of the two lists. Queries have their own: they need no room for keys, and a
+// getFlight gives an empty flight from one of the two lists. Queries have their own: they need no room for keys, and a
 // flight that changes sides would have to grow it again.
-func (d *driver) take(free *[]*flight) *flight {
+func (d *driver) getFlight(free *[]*flight) *flight {
 	if n := len(*free); n > 0 {
 		f := (*free)[n-1]
 		*free = (*free)[:n-1]

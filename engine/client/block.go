@@ -15,7 +15,7 @@ type Block struct {
 // NewBlock returns an empty block. It goes back to the client with Submit or Release.
 func (c *Client) NewBlock() *Block {
 	c.mu.Lock()
-	b := c.takeBlock()
+	b := c.getBlock()
 	c.mu.Unlock()
 	return &b.user
 }
@@ -135,8 +135,8 @@ func (b *block) unseal() {
 	b.id, b.session, b.first, b.on, b.awaited, b.again = 0, 0, 0, nil, false, false
 }
 
-// takeBlock returns an empty block in the caller's hands. mu is held.
-func (c *Client) takeBlock() *block {
+// getBlock returns an empty block in the caller's hands. mu is held.
+func (c *Client) getBlock() *block {
 	var b *block
 	if n := len(c.free); n > 0 {
 		b, c.free = c.free[n-1], c.free[:n-1]

@@ -33,7 +33,7 @@ func FuzzFrames(f *testing.F) {
 		c, l := fuzzClient()
 		calls := 0
 		c.mu.Lock()
-		blk := c.takeBlock()
+		blk := c.getBlock()
 		blk.user.b = nil
 		for range 2 {
 			blk.add(&c.c, []byte("cmd"))

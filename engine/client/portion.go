@@ -45,7 +45,7 @@ func (c *Client) part(b *block) *block {
 		size, w := binary.Uvarint(all[end:])
 		end += w + int(size)
 	}
-	p := c.takeBlock()
+	p := c.getBlock()
 	p.user.b = nil
 	p.frame.Release()
 	p.frame = wire.GetCopy(all[:end])

@@ -37,7 +37,7 @@ func (c *Client) GoQuery(req []byte, mode wire.QueryMode, done Done) error {
 	open := &c.openQueries[mode%wire.QueryMode(len(c.openQueries))]
 	q := *open
 	if q == nil || q.mode != mode || !c.asksMany || !q.add(&c.c, req) {
-		q = c.takeQuery(mode)
+		q = c.getQuery(mode)
 		q.add(&c.c, req)
 		c.enter(q)
 		*open = q
@@ -57,7 +57,7 @@ type Queries struct {
 // NewQueries returns an empty list. It goes back to the client with Ask or Release.
 func (c *Client) NewQueries(mode wire.QueryMode) *Queries {
 	c.mu.Lock()
-	q := c.takeQuery(mode)
+	q := c.getQuery(mode)
 	c.mu.Unlock()
 	q.user = Queries{c, q}
 	return &q.user
@@ -329,8 +329,8 @@ func (q *query) callers() int {
 	return len(q.dones)
 }
 
-// takeQuery returns an empty block. mu is held.
-func (c *Client) takeQuery(mode wire.QueryMode) *query {
+// getQuery returns an empty block. mu is held.
+func (c *Client) getQuery(mode wire.QueryMode) *query {
 	var q *query
 	if n := len(c.freeQuery); n > 0 {
 		q, c.freeQuery = c.freeQuery[n-1], c.freeQuery[:n-1]
@@ -452,7 +452,7 @@ func (c *Client) partly(q *query, a *wire.Answers) *query {
 		}
 		done = nil
 	} else {
-		done = c.takeQuery(q.mode)
+		done = c.getQuery(q.mode)
 		done.dones = append(done.dones, q.dones[:a.Count]...)
 		q.dones = slices.Delete(q.dones, 0, a.Count)
 	}

@@ -36,7 +36,7 @@ func (c *Client) scatter(q *query) {
 	all := wire.Questions(q.body, q.count)
 	for i := range q.count {
 		req, _ := all.Next()
-		one := c.takeQuery(q.mode)
+		one := c.getQuery(q.mode)
 		one.body, one.count, one.deadline = wire.AppendCommand(one.body, req), 1, q.deadline
 		if s != nil {
 			s.pieces[i].of = s

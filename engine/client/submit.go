@@ -81,7 +81,7 @@ func (c *Client) enqueue(cmd []byte, done Done) error {
 			}
 			c.queue.push(b)
 		}
-		b = c.takeBlock()
+		b = c.getBlock()
 		b.user.b = nil
 		if !b.add(&c.c, cmd) {
 			panic(fmt.Sprintf("BUG: client: an empty block does not take %d bytes", len(cmd)))

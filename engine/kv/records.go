@@ -79,7 +79,7 @@ func (m *records) shared(r record) bool { return m.viewed() && r.epoch() < m.row
 // grow adds the record of a key, with room for a value. It was never written.
 func (m *records) grow(key []byte, valueLen int) (row int, at ref, r record) {
 	row, place := m.rows.grow()
-	at, r = m.take(recordHeadBytes + len(key) + valueLen)
+	at, r = m.alloc(recordHeadBytes + len(key) + valueLen)
 	*place = at
 	r.setKey(key)
 	return row, at, r
@@ -93,7 +93,7 @@ func (m *records) edit(e *entry, valueLen int) record {
 	if len(r) >= n && len(r) <= 4*n && !m.shared(r) {
 		return r
 	}
-	at, moved := m.take(n)
+	at, moved := m.alloc(n)
 	moved.setKey(r.key())
 	moved.set(r.version(), r.slot(), false, nil)
 	m.give(e.at, r)
@@ -101,13 +101,13 @@ func (m *records) edit(e *entry, valueLen int) record {
 	return moved
 }
 
-// take gives out memory for a record of n bytes. Its key is empty and it has no value.
-func (m *records) take(n int) (at ref, r record) {
+// alloc gives out memory for a record of n bytes. Its key is empty and it has no value.
+func (m *records) alloc(n int) (at ref, r record) {
 	units := (n + unitBytes - 1) / unitBytes
 	if units > smallUnits {
-		at, r = m.takeLong(n)
+		at, r = m.allocLong(n)
 	} else {
-		at = m.takeSmall(units)
+		at = m.allocSmall(units)
 		r = m.record(at)
 		clear(r[:recordHeadBytes])
 	}
@@ -115,7 +115,7 @@ func (m *records) take(n int) (at ref, r record) {
 	return at, r
 }
 
-func (m *records) takeSmall(units int) ref {
+func (m *records) allocSmall(units int) ref {
 	s := &m.spare[units]
 	m.reclaim(s)
 	if at := s.free; at != 0 {
@@ -136,7 +136,7 @@ func (m *records) takeSmall(units int) ref {
 	return at
 }
 
-func (m *records) takeLong(n int) (ref, record) {
+func (m *records) allocLong(n int) (ref, record) {
 	r := make(record, roundUp(n))
 	if last := len(m.unused) - 1; last >= 0 {
 		i := m.unused[last]

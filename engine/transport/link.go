@@ -66,7 +66,7 @@ const unreachableAfter = 5 * time.Second
 func newLink(t *TCP, to wire.NodeID, addrs []string) *link {
 	l := &link{
 		t: t, to: to,
-		slot:  takeSlot(),
+		slot:  getSlot(),
 		queue: batching.NewMailbox[*wire.Buffer](t.c.QueueItemsMax, t.c.QueueBytesMax),
 		kick:  make(chan struct{}, 1),
 	}

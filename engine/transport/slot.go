@@ -48,7 +48,7 @@ var slots struct {
 	free []*slot
 }
 
-func takeSlot() *slot {
+func getSlot() *slot {
 	slots.Lock()
 	defer slots.Unlock()
 	if n := len(slots.free); n > 0 {

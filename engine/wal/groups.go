@@ -72,8 +72,8 @@ func (s *groupSet) note(r *wire.Record) {
 	}
 }
 
-// takeMax returns the highest slots since the last call: those of a segment that has just been filled.
-func (s *groupSet) takeMax() []slotMax {
+// drainMax returns the highest slots since the last call: those of a segment that has just been filled.
+func (s *groupSet) drainMax() []slotMax {
 	var all []slotMax
 	for _, g := range s.sorted {
 		if g.slotMax > 0 {

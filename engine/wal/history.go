@@ -94,7 +94,7 @@ func readSegments(fsys FS, dir string, who Identity, v historyVisitor) (*history
 			err = h.link(fsys, dir, w, end)
 		} else if err == nil {
 			h.tail = w
-			h.verdict, err = judge(dir, w, end)
+			h.verdict, err = classifyEnd(dir, w, end)
 		}
 		if v.end != nil {
 			v.end(w, end)
@@ -196,14 +196,14 @@ func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	return nil
 }
 
-// judge says what the end of the newest segment is: the end of the log, a tail that a crash tore, or damage.
+// classifyEnd says what the end of the newest segment is: the end of the log, a tail that a crash tore, or damage.
 //
 // The rule: what is at the end and not whole may be cut only if nothing intact anywhere behind it says that it was
 // durable. Every group says through which LSN the log was durable when it was written. Under policy Always
 // there is never more than one group that is not durable, so any group behind the damage says so; under the other policies
 // groups that nobody synced may have reached the disk in any order, and those behind the damage that do not say so are
 // cut with it.
-func judge(dir string, w *walker, end ending) (Verdict, error) {
+func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	v := Verdict{File: w.name, Offset: w.off}
 	if end.sealed {
 		return v, &CorruptError{

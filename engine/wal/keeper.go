@@ -129,8 +129,8 @@ func (k *keeper) find(size int64) int {
 	return slices.IndexFunc(k.spares, func(s spare) bool { return s.size == size })
 }
 
-// take returns a spare of this size, which is then the caller's; without a name if there is none and the caller must make one.
-func (k *keeper) take(size int64) spare {
+// claim returns a spare of this size, which is then the caller's; without a name if there is none and the caller must make one.
+func (k *keeper) claim(size int64) spare {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.started {

@@ -126,7 +126,7 @@ func Open(c Config) (*Log, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("wal: list: %w", err)
 	}
-	lock, err := takeLock(&c)
+	lock, err := lockDir(&c)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func Open(c Config) (*Log, error) {
 	return l, nil
 }
 
-func takeLock(c *Config) (io.Closer, error) {
+func lockDir(c *Config) (io.Closer, error) {
 	lock, err := c.FS.Lock(filepath.Join(c.Dir, lockName))
 	var held *vfs.LockedError
 	if errors.As(err, &held) && held.PID != 0 {
@@ -343,4 +343,4 @@ func (l *Log) Close() error {
 }
 
 // Hold takes the lock of a log that is only read, so that no node starts on it meanwhile. Errors: ErrInUse, and those of the file system.
-func Hold(fsys FS, dir string) (io.Closer, error) { return takeLock(&Config{FS: fsys, Dir: dir}) }
+func Hold(fsys FS, dir string) (io.Closer, error) { return lockDir(&Config{FS: fsys, Dir: dir}) }

@@ -35,7 +35,7 @@ func Rejoin(c Config, why string) error {
 	if err := c.FS.MkdirAll(c.Dir); err != nil {
 		return fmt.Errorf("wal: make directory: %w", err)
 	}
-	lock, err := takeLock(&c)
+	lock, err := lockDir(&c)
 	if err != nil {
 		return err
 	}

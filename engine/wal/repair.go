@@ -69,7 +69,7 @@ func Repair(c RepairConfig) (rep RepairReport, err error) {
 	if rep.Identity, err = inspectIdentity(c.FS, c.Dir); err != nil {
 		return rep, err
 	}
-	lock, err := takeLock(&Config{Dir: c.Dir, FS: c.FS})
+	lock, err := lockDir(&Config{Dir: c.Dir, FS: c.FS})
 	if err != nil {
 		return rep, err
 	}
@@ -144,7 +144,7 @@ func (r *repair) run() error {
 			return err
 		}
 	}
-	if err := r.judge(); err != nil || r.c.DryRun {
+	if err := r.checkWhole(); err != nil || r.c.DryRun {
 		return err
 	}
 	return r.write()
@@ -161,8 +161,8 @@ func (r *repair) readHeader(s *mended) {
 	}
 }
 
-// judge reports whether all that the log needs is whole now.
-func (r *repair) judge() error {
+// checkWhole reports whether all that the log needs is whole now.
+func (r *repair) checkWhole() error {
 	newest := r.segs[len(r.segs)-1]
 	var errs []error
 	oldest := newest.oldest

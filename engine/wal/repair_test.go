@@ -424,7 +424,7 @@ func TestRepairRefuses(t *testing.T) {
 		t.Errorf("an intact log: %+v, %v", rep, err)
 	}
 	r.m.SetSector(segmentFile(1), 3, make([]byte, sectorSize))
-	lock, err := takeLock(&Config{Dir: testDir, FS: r.m})
+	lock, err := lockDir(&Config{Dir: testDir, FS: r.m})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -163,7 +163,7 @@ func (f *filler) from(c cursor) bool {
 		if lasts == nil {
 			lasts = map[wire.GroupID]wire.Slot{}
 		}
-		f.take(&c, frame, false, lasts)
+		f.push(&c, frame, false, lasts)
 	}
 	if f.close(c) || f.extend(c) {
 		return true
@@ -213,8 +213,8 @@ func (f *filler) more(c *cursor) bool {
 	return c.next+wire.LSN(c.count) < f.proof.first
 }
 
-// take puts a record behind those there are. What it changes in f.last is kept in was.
-func (f *filler) take(c *cursor, frame []byte, found bool, was map[wire.GroupID]wire.Slot) {
+// push puts a record behind those there are. What it changes in f.last is kept in was.
+func (f *filler) push(c *cursor, frame []byte, found bool, was map[wire.GroupID]wire.Slot) {
 	f.picks = append(f.picks, pick{frame: frame, found: found})
 	if g, slot, ok := voteIn(frame); ok {
 		if _, ok := was[g]; !ok {
@@ -243,7 +243,7 @@ func (f *filler) extend(c cursor) bool {
 		}
 		kept, was, next := len(f.picks), map[wire.GroupID]wire.Slot{}, c
 		next.loose -= cand.loose
-		f.take(&next, cand.frame, true, was)
+		f.push(&next, cand.frame, true, was)
 		if f.from(next) {
 			return true
 		}

@@ -124,7 +124,7 @@ func (m *mender) ends(end ending, err error) (done bool, fault error) {
 		if err != nil {
 			return false, err
 		}
-		v, err := judge(m.r.c.Dir, m.w, end)
+		v, err := classifyEnd(m.r.c.Dir, m.w, end)
 		if err != nil {
 			return false, err
 		}

@@ -27,7 +27,7 @@ func (l *Log) Replay(fn func(*wire.Record) error) error {
 	h, err := readHistory(l.c.FS, l.c.Dir, l.id, historyVisitor{
 		record: func(w *walker, off int64, _ wire.LSN, frame []byte) error { return l.replay(w, off, frame, fn) },
 		end: func(w *walker, _ ending) {
-			l.sealed = append(l.sealed, segment{w.header.ID, w.header.Size, l.groups.takeMax()})
+			l.sealed = append(l.sealed, segment{w.header.ID, w.header.Size, l.groups.drainMax()})
 		},
 	})
 	if err != nil {
@@ -89,7 +89,7 @@ func (l *Log) recover(h *history) error {
 		return err
 	}
 	l.verdict = h.verdict
-	l.takeUp(f, w)
+	l.reopenActive(f, w)
 	return l.tidy(h)
 }
 
@@ -143,8 +143,8 @@ func (l *Log) secureTail(f vfs.File, w *walker, torn bool) error {
 	return nil
 }
 
-// takeUp makes the newest segment the active one.
-func (l *Log) takeUp(f vfs.File, w *walker) {
+// reopenActive makes the newest segment the active one.
+func (l *Log) reopenActive(f vfs.File, w *walker) {
 	last := l.sealed[len(l.sealed)-1]
 	l.sealed = l.sealed[:len(l.sealed)-1]
 	for _, m := range last.max {

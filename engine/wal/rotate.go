@@ -80,7 +80,7 @@ func (l *Log) finishRotating() error {
 	if err := l.datasync(old.file); err != nil {
 		return l.fail(fmt.Errorf("wal: seal segment %d: %w", old.id, err))
 	}
-	l.sealed = append(l.sealed, segment{old.id, old.size, l.groups.takeMax()})
+	l.sealed = append(l.sealed, segment{old.id, old.size, l.groups.drainMax()})
 	l.noteHolders()
 	l.rotation = nil
 	return l.activate(r.file, r.img, r.used)
@@ -104,7 +104,7 @@ func (l *Log) nameNext(r *rotation) error {
 // prepareNext makes the file of the segment that begins with r.img. A file that could not be filled for want of room is given
 // up, and with it the room that it takes.
 func (l *Log) prepareNext(r *rotation) (err error) {
-	if err := l.takeSpare(r); err != nil {
+	if err := l.openSpare(r); err != nil {
 		return err
 	}
 	if err := r.img.writeTo(r.file); err != nil {
@@ -115,10 +115,10 @@ func (l *Log) prepareNext(r *rotation) (err error) {
 	return nil
 }
 
-// takeSpare opens a spare for r, or makes one.
-func (l *Log) takeSpare(r *rotation) (err error) {
+// openSpare opens a spare for r, or makes one.
+func (l *Log) openSpare(r *rotation) (err error) {
 	if r.img.header.Size == l.c.after(l.active.size) {
-		if s := l.keeper.take(r.img.header.Size); s.name != "" {
+		if s := l.keeper.claim(r.img.header.Size); s.name != "" {
 			r.name, r.used = filepath.Join(l.c.Dir, s.name), s.used
 			if r.file, err = l.c.FS.Open(r.name); err != nil {
 				l.keeper.publish([]spare{s})

@@ -296,7 +296,7 @@ func (b *Book) Admit(peer wire.NodeID, s transport.Standing) error {
 func (b *Book) Judge(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	err := b.judge(peer, s)
+	err := b.checkPeer(peer, s)
 	if plant.Is(plant.StrangersCount) {
 		err = nil
 	}
@@ -304,7 +304,7 @@ func (b *Book) Judge(peer wire.NodeID, s transport.Standing) error {
 	return err
 }
 
-func (b *Book) judge(peer wire.NodeID, s transport.Standing) error {
+func (b *Book) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&transport.ReadReplicas == 0 && b.c.ReadReplicas != nil && b.c.ReadReplicas() {
 		return transport.Refuse(transport.RejectVersion, "node %d runs a build that knows no read replicas, and this cluster has some: start it with a newer one", peer)
 	}
@@ -335,14 +335,14 @@ func (b *Book) judge(peer wire.NodeID, s transport.Standing) error {
 		if len(b.missing()) > 0 {
 			return ErrWait
 		}
-		if err := b.judgeEmpty(s.Founding); err != nil {
+		if err := b.checkEmpty(s.Founding); err != nil {
 			return err
 		}
 		if !b.own.cleared && b.mayBeLate(s) {
 			return ErrWait
 		}
 	}
-	if err := b.judgeNumber(peer, s); err != nil {
+	if err := b.checkNumber(peer, s); err != nil {
 		return err
 	}
 	m := meeting{s.Directory, s.Starts, s.Life}
@@ -425,11 +425,11 @@ func (b *Book) knowsOfData(remembered bool) bool {
 	return false
 }
 
-// judgeEmpty finds out, for a node with an empty directory, whether it has ever voted: whoever counted a vote of its own has met it. So many have to
+// checkEmpty finds out, for a node with an empty directory, whether it has ever voted: whoever counted a vote of its own has met it. So many have to
 // answer that one of them would have. One that is empty itself counts as long as nobody has data, and later if it is a witness, which has not
 // lost its memory. If somebody remembers another directory it takes as many that have data, or the cluster is being founded
 // anew, and what is remembered is of the one before.
-func (b *Book) judgeEmpty(founding uint64) error {
+func (b *Book) checkEmpty(founding uint64) error {
 	told, withData, forgotten := 0, 0, wire.NodeID(0)
 	data := b.knowsOfData(true)
 	for id, s := range b.heard {
@@ -460,8 +460,8 @@ func (b *Book) judgeEmpty(founding uint64) error {
 const fromElsewhere = "one of the two data directories is from an earlier founding, or from another cluster with this id; if it is the other node's, move that directory away and" +
 	" start the node on an empty one, else correct the addresses of the members"
 
-// judgeNumber decides on a peer if both have data and not both have a founding number.
-func (b *Book) judgeNumber(peer wire.NodeID, s transport.Standing) error {
+// checkNumber decides on a peer if both have data and not both have a founding number.
+func (b *Book) checkNumber(peer wire.NodeID, s transport.Standing) error {
 	const new = transport.Empty | transport.Suspect | transport.Joining
 	if s.Flags&new != 0 || b.empty || b.suspect || b.c.Joining {
 		return nil

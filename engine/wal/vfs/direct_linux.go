@@ -46,8 +46,8 @@ func (d *directFile) open(f *os.File) {
 	d.f, d.fd, d.align = g, int(g.Fd()), int64(st.Dio_offset_align)
 }
 
-// takes reports whether a write is aligned.
-func (d *directFile) takes(bufs [][]byte, off int64) bool {
+// suits reports whether a write is aligned.
+func (d *directFile) suits(bufs [][]byte, off int64) bool {
 	if d.f == nil || off%d.align != 0 {
 		return false
 	}

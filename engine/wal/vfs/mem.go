@@ -397,7 +397,7 @@ func (f *memFile) Writev(bufs [][]byte, off int64) error {
 	err := f.begin(Op{Kind: "writev", Off: off, Len: int64(total)})
 	lie := errors.Is(err, ErrLie)
 	total, err = partly(total, err)
-	data := f.m.take(total)
+	data := f.m.alloc(total)
 	for _, b := range bufs {
 		data = append(data, b[:min(len(b), total-len(data))]...)
 	}
@@ -411,8 +411,8 @@ func (f *memFile) Writev(bufs [][]byte, off int64) error {
 	return err
 }
 
-// take returns memory for a write of n bytes.
-func (m *Mem) take(n int) []byte {
+// alloc returns memory for a write of n bytes.
+func (m *Mem) alloc(n int) []byte {
 	if k := len(m.spare); k > 0 {
 		p := m.spare[k-1]
 		m.spare = m.spare[:k-1]
