@@ -149,7 +149,12 @@ func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 			a.say(q, nil, errQuestion)
 		} else {
 			body, err := a.sm.Query(a.answer[:0], req)
-			a.say(q, body, err)
+			if err == nil && len(body) <= wire.QueryBytesMax { // say, without its calls
+				a.answers = wire.AppendAnswered(a.answers, wire.StatusOK, body)
+				q.told++
+			} else {
+				a.say(q, body, err)
+			}
 			a.reuse(body)
 		}
 		if len(a.answers) >= wire.AnswersBytes {

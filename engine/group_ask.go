@@ -15,6 +15,7 @@ type questions struct {
 	dones  []CommandDone
 	causes []cause
 	bytes  int64 // what they count against Limits.ClientBytes
+	credit int64 // of bytes, what is counted ahead: small queries share one atomic addition
 	result CommandResult
 }
 
@@ -52,14 +53,15 @@ func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error
 	q := a.open
 	first := q == nil || q.count >= wire.BlockCommandsMax || len(q.req)+len(req) > wire.BlockBytesMax
 	cost := int64(len(req)) + gatherCost
-	if first {
-		cost = max(cost, clientItemBytes)
-	}
-	if g.clientBytes.Add(cost) > g.node.limits.ClientBytes {
-		a.mu.Unlock()
-		g.clientBytes.Sub(cost)
-		g.count.busy.Inc()
-		return ErrBusy
+	var charge int64
+	if first || cost > q.credit {
+		charge = max(cost, clientItemBytes)
+		if g.clientBytes.Add(charge) > g.node.limits.ClientBytes {
+			a.mu.Unlock()
+			g.clientBytes.Sub(charge)
+			g.count.busy.Inc()
+			return ErrBusy
+		}
 	}
 	if first {
 		q = questionsPool.Get().(*questions)
@@ -68,7 +70,7 @@ func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error
 	}
 	q.req = wire.AppendCommand(q.req, req)
 	q.dones = append(q.dones, done)
-	q.bytes += cost
+	q.bytes, q.credit = q.bytes+charge, q.credit+charge-cost
 	q.count++
 	a.mu.Unlock()
 	if first {
