@@ -14,6 +14,7 @@ type restingCluster struct {
 	t     *testing.T
 	nodes []*Driver // by id-1
 	now   int64
+	cut   wire.NodeID // nothing reaches it, or comes from it
 }
 
 // restingLink is a node's transport. It delivers at once.
@@ -24,7 +25,7 @@ type restingLink struct {
 }
 
 func (l restingLink) Send(to wire.NodeID, f *wire.Buffer) bool {
-	if int(to) > len(l.c.nodes) {
+	if int(to) > len(l.c.nodes) || to == l.c.cut || l.from == l.c.cut {
 		return l.silent.Send(to, f)
 	}
 	l.c.nodes[to-1].n.receive(l.from, f)
@@ -206,5 +207,16 @@ func TestRestingLeaderHandsOverToFavourite(t *testing.T) {
 			t.Fatalf("round %d: node %d leads, and not the favourite", round, c.leader())
 		}
 		c.run(3000)
+	}
+}
+
+// What can go wrong: followers that rest from their start on still believe that they have just started. They leave the election to the favourite, which
+// is the node that was lost.
+func TestRestingFollowersReplaceFavouriteSoon(t *testing.T) {
+	c := newRestingCluster(t, 0)
+	c.cut = 2
+	c.run(60) // the longest election timeout
+	if leader := c.replica(1).Status().Leader; leader == 0 || leader == 2 {
+		t.Fatalf("node 1 follows node %d", leader)
 	}
 }

@@ -21,7 +21,7 @@ type Groups struct {
 	Counts []int         // of groups
 	Slices int           // of load, each beside one on a cluster with one group
 	Rest   time.Duration // how long nodes are watched that have nothing to do
-	Calm   time.Duration // how long they are left alone before that
+	Calm   time.Duration // how long they are left alone before that, and between two losses
 }
 
 // CalmDefault is how long a new cluster is left alone before its rest is measured: until each node leads the groups that it should.
@@ -80,13 +80,19 @@ func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, er
 	var safety *result.Safety
 	defer func() { err = bed.Close(safety, err) }()
 	row.Founded = int64(bed.Founded)
-	if err := p.rest(ctx, bed, row); err != nil {
+	if err := p.calm(ctx); err != nil {
+		return nil, err
+	}
+	if row.Rest, err = bed.Rest(ctx, p.Rest); err != nil {
 		return nil, err
 	}
 	if err := p.load(ctx, l, bed, row); err != nil {
 		return nil, err
 	}
 	if row.Killed, err = bed.Lose(ctx, false); err != nil {
+		return nil, err
+	}
+	if err := p.calm(ctx); err != nil {
 		return nil, err
 	}
 	if row.Silent, err = bed.Lose(ctx, true); err != nil {
@@ -105,16 +111,14 @@ func (p *Groups) open(ctx context.Context, l *Lab, groups int) (*bench.Bed, erro
 	return bench.OpenBed(ctx, c)
 }
 
-func (p *Groups) rest(ctx context.Context, bed *bench.Bed, row *GroupsRow) (err error) {
-	timer := time.NewTimer(p.Calm)
-	defer timer.Stop()
+// calm leaves the nodes alone until each leads its share.
+func (p *Groups) calm(ctx context.Context) error {
 	select {
-	case <-timer.C:
+	case <-time.After(p.Calm):
+		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	row.Rest, err = bed.Rest(ctx, p.Rest)
-	return err
 }
 
 // load drives the cluster and one with a single group in turns, A B, B A, ... The first pair warms both up.

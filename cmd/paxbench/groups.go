@@ -24,7 +24,7 @@ func newGroups(a *app) *cobra.Command {
   under load  the throughput, in turns with a cluster of one group, so that both see the same machine
   a loss      how long it takes until all groups have leaders again, when a node's process is killed, and when a node falls silent
 
-All acknowledged writes are read back at the end. The defaults take about six minutes on a machine that has nothing else to do.`,
+All acknowledged writes are read back at the end. The defaults take about seven minutes on a machine that has nothing else to do.`,
 		Example: `  paxbench groups
   paxbench groups --counts 1,64 --slices 20 -o groups.json`,
 	}
@@ -34,7 +34,7 @@ All acknowledged writes are read back at the end. The defaults take about six mi
 	fs.Var(&parsed[[]int]{text: "1,16,256,4096", kind: "numbers", value: &p.Counts, parse: parseCounts}, "counts", "how many groups the clusters have, one after the other, as in 1,16")
 	fs.IntVar(&p.Slices, "slices", p.Slices, "slices of load on each cluster, each --duration long")
 	fs.DurationVar(&p.Rest, "rest", p.Rest, "how long the nodes are watched at rest")
-	fs.DurationVar(&p.Calm, "calm", p.Calm, "how long they are left alone before that, until each leads its share")
+	fs.DurationVar(&p.Calm, "calm", p.Calm, "how long they are left alone before that and between two losses, until each leads its share")
 	follow := []string{"groups", "warmup", "settle", "ops", "fault", "slo", "generators"}
 	a.experiment(cmd, c, "write the record to this file, as JSON", func() (experiment.Plan, error) {
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {

@@ -20,7 +20,7 @@ type spread struct {
 	// hand over soon after the last time, it waits for twice as long as before.
 	last   uint64 // tick of the last time
 	repeat int    // how often it was soon
-	rested uint64 // ticks that this replica went without (Rested). last and handover.due count them too
+	rested uint64 // ticks that this replica went without (Rested). standsBack, last and handover.due count them too
 
 	farewell farewell
 }
@@ -80,7 +80,7 @@ func (ms *membership) favourite() wire.NodeID {
 // standsBack reports whether node n should leave the election to the favourite, because this replica has started a
 // moment ago.
 func (e *election) standsBack(n wire.NodeID) bool {
-	if !e.c.Spread && e.c.Prefer == 0 || e.now >= 3*uint64(e.c.ElectionTicks) {
+	if !e.c.Spread && e.c.Prefer == 0 || e.now+e.spread.rested >= 3*uint64(e.c.ElectionTicks) {
 		return false
 	}
 	f := e.members.favourite()
