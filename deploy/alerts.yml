@@ -78,6 +78,12 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} refuses connections: {{ $labels.reason }}"
           description: docs/operating.md, "Messages and what they mean", says what to do about each reason.
+      - alert: PaxbenchCertificateExpires
+        expr: (paxbench_certificate_until_seconds > 0) - time() < (paxbench_certificate_until_seconds - paxbench_certificate_from_seconds) / 10
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate of node {{ $labels.node }} of cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}
+          description: Replace the files that its --tls names. It needs no restart.
       - alert: PaxbenchBusy
         expr: sum by (cluster) (rate(paxbench_busy_total[5m])) > 0
         for: 10m

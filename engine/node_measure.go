@@ -220,6 +220,8 @@ func (n *Node) measureNode(m *measurements) {
 	m.gauge("log_disk_bytes", float64(about.LogDiskBytes), "Size of the log's files.")
 	m.gauge("disk_free_bytes", float64(about.DiskFree), "Room that the file system of the data directory has left.")
 	m.gauge("disk_size_bytes", float64(about.DiskSize), "Size of the file system of the data directory.")
+	m.gauge("certificate_from_seconds", float64(about.CertificateFrom), "When the node's certificate became valid, since 1970; 0 without TLS.")
+	m.gauge("certificate_until_seconds", float64(about.CertificateUntil), "When the node's certificate expires, since 1970; 0 without TLS.")
 	m.gauge("peers", float64(net.PeersIn), "Other nodes that are connected to this one.")
 	m.gauge("clients", float64(net.Clients), "Clients that are connected.")
 	m.counter("log_waits_total", n.waiting.times.Load(), "Times that the log had to wait for room or for file descriptors.")

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -24,6 +25,10 @@ type NodeStatus struct {
 	// WriteNanos is how long the present write to the log has been under way, fsync included; 0: there is none. A disk that stands still
 	// shows here, and nowhere else: the node is silent, and fails only when the disk says that something is wrong.
 	WriteNanos int64 `json:"write_ns,omitempty"`
+
+	// When the node's certificate becomes valid, and when it expires, in seconds since 1970; 0: it has none.
+	CertificateFrom  int64 `json:"certificate_from,omitempty"`
+	CertificateUntil int64 `json:"certificate_until,omitempty"`
 }
 
 // room is what the file system of the data directory has left. It is asked on a goroutine of its own, because a file system
@@ -71,6 +76,11 @@ func (n *Node) about(g *Group) NodeStatus {
 		s.SnapshotBytes = g.snapshots.Size()
 	}
 	s.DiskFree, s.DiskSize = n.room.read(n.c.Dir)
+	if n.c.TLS != nil {
+		if cert, err := certs.Current(n.c.TLS); err == nil {
+			s.CertificateFrom, s.CertificateUntil = cert.NotBefore.Unix(), cert.NotAfter.Unix()
+		}
+	}
 	if began := n.writing.Load(); began != 0 {
 		s.WriteNanos = max(nanotime()-began, 1)
 	}

@@ -253,4 +253,7 @@ func TestTLSRenewed(t *testing.T) {
 		_, err := ask(addr, client, queryFrame)
 		return err == nil
 	})
+	if left := time.Until(time.Unix(c.leader().Group(1).Status().CertificateUntil, 0)); left < 30*time.Minute || left > time.Hour {
+		t.Errorf("the status gives a certificate for an hour %v", left)
+	}
 }

@@ -130,6 +130,9 @@ func (s *statusAnswer) ailments(m *statusMember) (all []remark) {
 	add(st.LogFull, "mend the snapshots of the nodes below; the cluster goes on by itself", "accepts no command: the log has reached its bound, and waits for a snapshot")
 	add(st.SnapshotError != "", "make room on the disk of its --data-dir, or mend what is named; the node tries again by itself", "cannot write a snapshot: %s", st.SnapshotError)
 	add(st.Busy != "", "see what it does: its profiles are at the address of serve --pprof", "has not returned from %s for a second or more", st.Busy)
+	until := st.CertificateUntil // in the last tenth of its life, be that a day or a year
+	add(until != 0 && until-time.Now().Unix() < (until-st.CertificateFrom)/10, "replace the files that its --tls names; it needs no restart",
+		"has a certificate that expires on %s", time.Unix(until, 0).UTC().Format("2006-01-02 at 15:04 UTC"))
 	add(st.Removed, "stop its process", "is no member any more")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
 	add(!follows && st.Mode == "multi", "check the connections between it and the leader: its log names the peers that it misses", "does not follow the leader")

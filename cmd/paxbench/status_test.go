@@ -106,6 +106,12 @@ func TestStatusRemarks(t *testing.T) {
 			m[0].Status.Chosen, m[0].Status.Heard, m[0].Status.Applied = 90000, 90000, 90000
 			m[2].Status.Applied = 940
 		}},
+		"a young certificate": {stateOK, "", func(m []cluster.Replica) {
+			m[1].Status.CertificateFrom, m[1].Status.CertificateUntil = time.Now().Unix()-3600, time.Now().Unix()+3600
+		}},
+		"an old certificate": {stateAttention, "has a certificate that expires on", func(m []cluster.Replica) {
+			m[1].Status.CertificateFrom, m[1].Status.CertificateUntil = time.Now().Unix()-36000, time.Now().Unix()+3600
+		}},
 		"suspect": {stateAttention, "what they know: torn; 1 of 2", func(m []cluster.Replica) {
 			m[1].Status.Role, m[1].Status.Suspect, m[1].Status.Healing, m[1].Status.HealQuorum = "suspect", "torn", 1, 2
 		}},

@@ -97,12 +97,26 @@ func (s *source) read() (*tls.Config, error) {
 
 // Own is whom the first certificate of a configuration names. It is checked before a node or client starts with it.
 func Own(c *tls.Config) (Identity, error) {
+	leaf, err := first(c)
+	if err != nil {
+		return Identity{}, err
+	}
+	return IdentityOf(leaf)
+}
+
+// Current returns the certificate that a new connection would show. After a renewal that is the new one.
+func Current(c *tls.Config) (*x509.Certificate, error) {
+	c, _ = use(c, true)
+	return first(c)
+}
+
+func first(c *tls.Config) (*x509.Certificate, error) {
 	if len(c.Certificates) == 0 || len(c.Certificates[0].Certificate) == 0 {
-		return Identity{}, errors.New("certs: the configuration has no certificate")
+		return nil, errors.New("certs: the configuration has no certificate")
 	}
 	leaf, err := x509.ParseCertificate(c.Certificates[0].Certificate[0])
 	if err != nil {
-		return Identity{}, fmt.Errorf("certs: %w", err)
+		return nil, fmt.Errorf("certs: %w", err)
 	}
-	return IdentityOf(leaf)
+	return leaf, nil
 }
