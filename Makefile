@@ -138,14 +138,14 @@ compare: ## this tree against BASE=revision: exact counts, then times interleave
 compare-demo: ## a build slower by a tenth must be found TIMES=10 times out of 10, the same build never; 20 comparisons of about two minutes
 	@bench/compare/demo.sh $(TIMES) $(COMPAREFLAGS)
 
-groups: build ## what 1 to 4,096 logs on the same nodes cost, about 5 minutes on a quiet machine (GROUPFLAGS=more flags)
+groups: build ## what 1 to 4,096 logs on the same nodes cost, about 7 minutes on a quiet machine (GROUPFLAGS=more flags)
 	./paxbench groups -o $(RESULTS)/groups.json $(GROUPFLAGS)
 
 # A module of its own: the peers' dependencies are not ours. See bench/peers/README.md.
 # Six records: a process for each replica; new clusters; long cells; a minute of load; all in one process; without fsync, of the engines that can.
 peers: ## the same work on etcd raft, hashicorp raft, dragonboat and here, about 25 minutes; peers-quick: 3; peers-failover: 7 (PEERFLAGS=more flags)
 	cd bench/peers && $(GO) run -buildvcs=true . run --length 500ms --fill 1500ms --output ../../$(RESULTS)/peers.json $(PEERFLAGS)
-	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS) --cells heavy --length 700ms --fresh --fill 0 --warmup 0 --output ../../$(RESULTS)/peers-fresh.json $(PEERFLAGS)
+	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS),pipe --cells heavy --length 700ms --fresh --fill 0 --warmup 0 --output ../../$(RESULTS)/peers-fresh.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS) --rounds 3 --cells heavy --length 3s --fill 200ms --output ../../$(RESULTS)/peers-long.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS) --rounds 1 --cells call:16:16384 --length 60s --fill 0 --output ../../$(RESULTS)/peers-sustained.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --rounds 3 --cells brief --length 500ms --fill 1s --one-process --output ../../$(RESULTS)/peers-one-process.json $(PEERFLAGS)
