@@ -51,7 +51,6 @@ func (c child) kill() error                    { return c.p.kill() }
 func (c child) stop(limit time.Duration) error { return c.p.stop(limit) }
 func (c child) pause() error                   { return c.p.signal(unix.SIGSTOP, false) }
 func (c child) resume() error                  { return c.p.signal(unix.SIGCONT, false) }
-func (c child) cpu() time.Duration             { return c.p.cpu() }
 
 func (c child) setDisk(ctx context.Context, d disk.Conditions, mayEnd bool) (disk.Counts, error) {
 	return c.p.setDisk(ctx, d, mayEnd)

@@ -68,9 +68,6 @@ func (inProcess) setDisk(context.Context, disk.Conditions, bool) (disk.Counts, e
 
 func (inProcess) exited(context.Context, time.Duration) string { return "" }
 
-// cpu is 0: what the nodes use cannot be told from what the rest of the process uses.
-func (inProcess) cpu() time.Duration { return 0 }
-
 // logPath is the file that a node's log goes to. It stands beside the data directory, not in it: that is the
 // engine's alone.
 func logPath(m *Member) string {

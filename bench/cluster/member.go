@@ -20,13 +20,12 @@ type Member struct {
 	port    *Port
 	tls     string // its certificate; empty: plain connections
 
-	mu      sync.Mutex
-	run     runner // nil: down
-	booted  bool   // it ran once: the next start is a restart
-	paused  bool
-	starts  int           // Invariant: grows by one with every successful start
-	deadCPU time.Duration // of its ended processes
-	pprof   string
+	mu     sync.Mutex
+	run    runner // nil: down
+	booted bool   // it ran once: the next start is a restart
+	paused bool
+	starts int // Invariant: grows by one with every successful start
+	pprof  string
 }
 
 // runner is one incarnation of a node.
@@ -40,8 +39,6 @@ type runner interface {
 	setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (disk.Counts, error)
 	// exited waits until it has ended by itself, no longer than limit, and gives its last words; "": it lives on.
 	exited(ctx context.Context, limit time.Duration) (lastWords string)
-	// cpu is what the incarnation used; asked after its end.
-	cpu() time.Duration
 }
 
 // Node is the member's node id.
@@ -112,9 +109,7 @@ func (m *Member) end(how func(runner) error) error {
 	}
 	run := m.run
 	m.run = nil
-	err := how(run)
-	m.deadCPU += run.cpu()
-	return err
+	return how(run)
 }
 
 // Pause stops the process where it is (SIGSTOP).
@@ -142,13 +137,6 @@ func (m *Member) Running() (bool, int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.run != nil && !m.paused, m.starts
-}
-
-// DeadCPU is the processor time of the node's ended processes.
-func (m *Member) DeadCPU() time.Duration {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.deadCPU
 }
 
 // Pprof is the address of the node's profiles, "" if there are none.
@@ -204,7 +192,6 @@ func (m *Member) MendDisk(ctx context.Context, limit time.Duration) (counts disk
 	if lastWords = m.run.exited(ctx, limit); lastWords == "" {
 		return counts, "", errors.Join(err, context.Cause(ctx))
 	}
-	m.deadCPU += m.run.cpu()
 	m.run = nil
 	return counts, lastWords, nil
 }

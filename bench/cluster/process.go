@@ -266,13 +266,3 @@ func (p *process) stop(limit time.Duration) error {
 	}
 	return nil
 }
-
-// cpu is the processor time of an ended process, user and system.
-func (p *process) cpu() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.state == nil {
-		return 0
-	}
-	return p.state.UserTime() + p.state.SystemTime()
-}
