@@ -94,6 +94,7 @@ func (s *seeker) tend() (again int64) {
 	c.mu.Lock()
 	if c.over() != nil {
 		c.mu.Unlock()
+		s.setActive(false)
 		return never
 	}
 	c.wakeAt = never // whoever arms from here on is seen below
@@ -313,7 +314,8 @@ func (s *seeker) begin(now int64, hint wire.NodeID) {
 // schedule begins a round and says when the next one begins.
 func (s *seeker) schedule(now int64) {
 	s.round++
-	s.roundAt = now + int64(jitter(max(s.pause, s.c.c.Connections.seekPause())))
+	shared := min(s.c.c.Connections.seekPause(), s.c.c.Timeout/4) // no command times out between two rounds
+	s.roundAt = now + int64(jitter(max(s.pause, seekPauseMin, shared)))
 	s.pause = min(2*s.pause, s.c.c.RetryMax, seekPauseMax)
 }
 

@@ -30,12 +30,12 @@ type Connections struct {
 // times a second. Otherwise the clients of thousands of groups would keep the nodes from electing the leaders that they ask for.
 const seekShare = time.Millisecond
 
-// seekPause is the shortest pause between two rounds of a search. c may be nil.
+// seekPause is the pause between two rounds that the present searches call for. c may be nil.
 func (c *Connections) seekPause() time.Duration {
 	if c == nil {
-		return seekPauseMin
+		return 0
 	}
-	return max(seekPauseMin, time.Duration(c.seeking.Load())*seekShare)
+	return time.Duration(c.seeking.Load()) * seekShare
 }
 
 // sharedGroupsMax bounds the groups on a connection: a node lets 8192 answers wait for one, and each client has up to 128 blocks under way.
