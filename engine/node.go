@@ -42,7 +42,7 @@ type Node struct {
 	routine slog.Level // of what groups log when leaders change
 
 	waiting       waiting
-	room          room
+	fileFacts     fileFacts
 	writing       aligned.Int64  // nanotime at which the present write to the log began; 0: there is none
 	syncNanos     aligned.Int64  // of the syncer's last round, write and sync; 0: nobody waits for it
 	suspects      atomic.Int32   // groups whose replica is suspect

@@ -31,35 +31,48 @@ type NodeStatus struct {
 	CertificateUntil int64 `json:"certificate_until,omitempty"`
 }
 
-// room is what the file system of the data directory has left. It is asked on a goroutine of its own, because a file system
-// may hang.
-type room struct {
-	asking     atomic.Bool
-	free, size aligned.Int64
+// fileFacts is what a status learns from file systems: the room that is left, and the dates of the certificate. They are asked on a goroutine
+// of its own, because a file system may hang.
+type fileFacts struct {
+	asking      atomic.Bool
+	free, size  aligned.Int64
+	from, until aligned.Int64
 }
 
-// roomPatience is how long a status waits for the file system. After it the status has what was known before.
-const roomPatience = 50 * time.Millisecond
+// filePatience is how long a status waits for the file systems. After it the status has what was known before.
+const filePatience = 50 * time.Millisecond
 
-func (r *room) read(dir string) (free, size int64) {
-	if r.asking.CompareAndSwap(false, true) {
+func (f *fileFacts) read(c *Config, s *NodeStatus) {
+	if f.asking.CompareAndSwap(false, true) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			defer r.asking.Store(false)
-			if free, size, err := diskRoom(dir); err == nil {
-				r.free.Store(free)
-				r.size.Store(size)
-			}
+			defer f.asking.Store(false)
+			f.ask(c)
 		}()
-		patience := time.NewTimer(roomPatience)
+		patience := time.NewTimer(filePatience)
 		defer patience.Stop()
 		select {
 		case <-done:
 		case <-patience.C:
 		}
 	}
-	return r.free.Load(), r.size.Load()
+	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
+	s.CertificateUntil, s.CertificateFrom = f.until.Load(), f.from.Load() // until is stored last
+}
+
+func (f *fileFacts) ask(c *Config) {
+	if free, size, err := diskRoom(c.Dir); err == nil {
+		f.free.Store(free)
+		f.size.Store(size)
+	}
+	if c.TLS == nil {
+		return
+	}
+	if cert, err := certs.Current(c.TLS); err == nil {
+		f.from.Store(cert.NotBefore.Unix())
+		f.until.Store(cert.NotAfter.Unix())
+	}
 }
 
 // about returns what a status of g says of the node; nil: without the group's snapshot. It does not need any of the node's goroutines.
@@ -75,12 +88,7 @@ func (n *Node) about(g *Group) NodeStatus {
 	if g != nil {
 		s.SnapshotBytes = g.snapshots.Size()
 	}
-	s.DiskFree, s.DiskSize = n.room.read(n.c.Dir)
-	if n.c.TLS != nil {
-		if cert, err := certs.Current(n.c.TLS); err == nil {
-			s.CertificateFrom, s.CertificateUntil = cert.NotBefore.Unix(), cert.NotAfter.Unix()
-		}
-	}
+	n.fileFacts.read(&n.c, &s)
 	if began := n.writing.Load(); began != 0 {
 		s.WriteNanos = max(nanotime()-began, 1)
 	}

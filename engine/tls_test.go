@@ -253,7 +253,8 @@ func TestTLSRenewed(t *testing.T) {
 		_, err := ask(addr, client, queryFrame)
 		return err == nil
 	})
-	if left := time.Until(time.Unix(c.leader().Group(1).Status().CertificateUntil, 0)); left < 30*time.Minute || left > time.Hour {
-		t.Errorf("the status gives a certificate for an hour %v", left)
-	}
+	eventually(t, "the status says when the new one expires", func() bool {
+		left := time.Until(time.Unix(c.leader().Group(1).Status().CertificateUntil, 0))
+		return left > 30*time.Minute && left <= time.Hour
+	})
 }
