@@ -60,7 +60,7 @@ func (r *run) counted() (n uint64) {
 			n += i.Ops
 		}
 	}
-	return n
+	return max(n, r.loaded.Ops) // the warm-up's last interval has some of them if it was closed late
 }
 
 func (r *run) faults(out *result.Result) {

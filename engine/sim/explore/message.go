@@ -193,7 +193,7 @@ func config(c *Scope, i, life int) paxos.Config {
 		Fresh: true, // disks keep what was durable, so that nobody has anything to tell a node that starts (engine/paxos/back.go)
 	}
 	if c.Fast {
-		// A tag must not come again after a restart, and follows from the seed. HoleTicks: see settleLate.
+		// A tag must not come again after a restart, and follows from the seed. HoleTicks: see recoverLate.
 		cfg.Mode, cfg.HoleTicks, cfg.Seed = paxos.ModeFast, holeTicks, 1+uint64(life)
 	}
 	for id := range c.Nodes {
