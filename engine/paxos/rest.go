@@ -65,7 +65,9 @@ func (l *leader) restful(up []wire.NodeID) bool {
 }
 
 // AwaitsFavourite reports whether this replica leads, and waits for the time to hand over. If it rests, call Rested now and then.
-func (r *Replica) AwaitsFavourite() bool { return r.proposer.leading != nil && r.proposer.leading.handover.steady != 0 }
+func (r *Replica) AwaitsFavourite() bool {
+	return r.proposer.leading != nil && r.proposer.leading.handover.steady != 0
+}
 
 // Rested tells how many ticks this replica has gone without. They count as waiting for the favourite, if that node is among those that are up.
 // Thousands of groups that waited awake would keep their nodes so busy that no favourite ever seemed steady.
