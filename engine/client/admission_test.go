@@ -217,7 +217,11 @@ func (s *slowLog) serve() (late bool) {
 		r = c.execute(request, blk)
 		c.mu.Unlock()
 	}
-	time.AfterFunc(s.delay, func() { b.h.send(&r) })
+	if s.delay == 0 { // in order, as a node answers: timers of one moment run in any order, and a client repeats a block that was overtaken
+		b.h.send(&r)
+	} else {
+		time.AfterFunc(s.delay, func() { b.h.send(&r) })
+	}
 	return late
 }
 
