@@ -38,7 +38,7 @@ help: ## this list
 
 build: ## compile everything; the command becomes ./paxbench
 	$(GO) build ./...
-	$(GO) build -o paxbench ./cmd/paxbench
+	$(GO) build -buildvcs=true -o paxbench ./cmd/paxbench
 
 # Nobody runs these builds, and without optimisation they take half the time.
 cross: ## compile library and command for Linux on arm, arm64 and 386, and for macOS
