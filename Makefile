@@ -143,7 +143,7 @@ groups: build ## what 1 to 4,096 logs on the same nodes cost, about 7 minutes on
 
 # A module of its own: the peers' dependencies are not ours. See bench/peers/README.md.
 # Six records: a process for each replica; new clusters; long cells; a minute of load; all in one process; without fsync, of the engines that can.
-peers: ## the same work on etcd raft, hashicorp raft, dragonboat and here, about 25 minutes; peers-quick: 3; peers-failover: 7 (PEERFLAGS=more flags)
+peers: ## the same work on etcd raft, hashicorp raft, dragonboat and here, about 30 minutes; peers-quick: 3; peers-failover: 7 (PEERFLAGS=more flags)
 	cd bench/peers && $(GO) run -buildvcs=true . run --length 500ms --fill 1500ms --output ../../$(RESULTS)/peers.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS),pipe --cells heavy --length 700ms --fresh --fill 0 --warmup 0 --output ../../$(RESULTS)/peers-fresh.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS) --rounds 3 --cells heavy --length 3s --fill 200ms --output ../../$(RESULTS)/peers-long.json $(PEERFLAGS)
