@@ -117,7 +117,9 @@ func (n *fakeNode) start(addr string) {
 			n.c.t.Fatal(err)
 		}
 	}
-	n.addr = l.Addr().String()
+	if n.addr == "" { // a restart keeps it, and the other nodes read it meanwhile
+		n.addr = l.Addr().String()
+	}
 	tcp, err := transport.Listen(transport.Config{
 		Self: n.id, Cluster: testCluster, Listener: l, Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 		ClientsMax: n.clientsMax,
