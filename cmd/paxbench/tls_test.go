@@ -80,7 +80,8 @@ func TestMoveToTLS(t *testing.T) {
 		if code, text := members(append(as("client-write"), "remove", "3")...); code != exitRuntime || !strings.Contains(text, "needs a client certificate with role admin") || !strings.Contains(text, "not done") {
 			t.Errorf("a client that may write: exit %d\n%s\n%s", code, text, server.log)
 		}
-		code, _, errs := spawn(t, slices.Concat([]string{"transfer", "--to", "2", "--timeout", "10m"}, targets, as("client-write"))...)
+		// Node 4 cannot be the leader already, in which case nothing would be asked.
+		code, _, errs := spawn(t, slices.Concat([]string{"transfer", "--to", "4", "--timeout", "10m"}, targets, as("client-write"))...)
 		if code != exitRuntime || !strings.Contains(errs, "role admin") { // at once: to ask again does not help
 			t.Errorf("a client that may write hands over the lead: exit %d\n%s", code, errs)
 		}
