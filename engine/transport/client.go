@@ -275,7 +275,7 @@ func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int,
 	return &ClientConn{
 		raw:     raw,
 		in:      input{raw: raw, timeout: frameTimeout},
-		out:     output{raw: raw, timeout: writeTimeout},
+		out:     output{raw: raw, socket: socketOf(raw), timeout: writeTimeout},
 		cluster: cluster,
 		queue:   batching.NewMailbox[*wire.Buffer](itemsMax, bytesMax),
 		close1:  make(chan struct{}),
@@ -293,7 +293,7 @@ func (t *TCP) newServerConn(raw net.Conn, role certs.Role) *ClientConn {
 	c.server, c.limit, c.role = true, clientFrameMax, role
 	c.count, c.book = &t.count, t.reject
 	c.total, c.totalMax = &t.clientsQueued, int64(t.c.ClientsQueueBytesMax)
-	c.in.strict = true
+	c.in.strict, c.in.socket = true, socketOf(raw)
 	raw.SetReadDeadline(time.Now().Add(t.c.FirstFrameTimeout))
 	return c
 }

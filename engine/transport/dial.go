@@ -173,7 +173,7 @@ func (l *link) dialAs(r *route, addr, end string, older bool) (*peerOut, error) 
 	unwatch := context.AfterFunc(ctx, func() { raw.Close() })
 	defer unwatch()
 	c := &peerOut{link: l, addr: addr, raw: raw}
-	c.out = output{raw: raw, timeout: l.t.c.WriteTimeout}
+	c.out = output{raw: raw, socket: socketOf(raw), timeout: l.t.c.WriteTimeout}
 	if err := c.handshake(older); err != nil {
 		raw.Close()
 		if ctx.Err() != nil {

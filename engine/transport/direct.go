@@ -2,9 +2,7 @@ package transport
 
 import (
 	"encoding/binary"
-	"net"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -19,12 +17,7 @@ import (
 // itself writes none: its handshake is swallowed (peerOut.Write), and a request id waits in its buffered writer until
 // link.write flushes it.
 type direct struct {
-	sys   syscall.RawConn // nil: not possible
-	flat  []byte          // the message
-	wrote int             // of flat
-	err   error
-	try   func(fd uintptr) bool // writes flat, as one value: a closure allocates at each use
-
+	flat   []byte      // the message
 	rest   []byte      // of flat, under writing
 	behind atomic.Bool // rest is not empty
 }
@@ -32,27 +25,10 @@ type direct struct {
 // flatMax is the most memory that a connection keeps for a message, or for its rest.
 const flatMax = 4 * writeBuffer
 
-func (d *direct) open(raw net.Conn) {
-	c, ok := raw.(syscall.Conn)
-	if !ok || !canTryWrite {
-		return
-	}
-	sys, err := c.SyscallConn()
-	if err != nil {
-		return // the connection is dead, as the next write will find
-	}
-	d.sys = sys
-	d.flat = make([]byte, 0, writeBuffer)
-	d.try = func(fd uintptr) bool {
-		d.wrote, d.err = tryWrite(fd, d.flat)
-		return true // not again: without it the runtime would wait until the socket has room
-	}
-}
-
 // writeDirect writes what waits, or makes sure that somebody else does; false: the caller arms the token.
 func (l *link) writeDirect() bool {
 	c := l.slot.conn.Load() // another link's, if this one was closed meanwhile
-	if c == nil || c.link != l || c.direct.sys == nil || c.direct.behind.Load() {
+	if c == nil || c.link != l || c.out.socket == nil || c.direct.behind.Load() {
 		return false
 	}
 	if _, bytes := l.queue.Len(); bytes > writeBuffer-8 || !l.writing.TryLock() {
@@ -72,18 +48,15 @@ func (l *link) writeDirect() bool {
 	for _, f := range frames {
 		d.flat = append(d.flat, f.Bytes()...)
 	}
-	d.wrote, d.err = 0, nil
-	if err := d.sys.Write(d.try); err != nil {
-		d.err = err
-	}
-	if d.err != nil {
+	wrote, err := c.out.socket.tryWrite(d.flat)
+	if err != nil {
 		c.raw.Close() // which fastrpc's reader notices; it ends the connection
 		l.dropQueued(frames, DropDisconnected)
 		return true
 	}
 	l.wrote(frames, len(d.flat))
-	if d.wrote < len(d.flat) {
-		d.rest = append(d.rest[:0], d.flat[d.wrote:]...)
+	if wrote < len(d.flat) {
+		d.rest = append(d.rest[:0], d.flat[wrote:]...)
 		// Before the token is armed: it may be at its end, where released looks for what is left.
 		d.behind.Store(true)
 	}

@@ -321,7 +321,6 @@ func (c *peerOut) handshake(older bool) error {
 		return fmt.Errorf("transport: handshake: peer answers %q, want %q", c.answer[:], want[:])
 	}
 	c.toRead, c.toWrite = handshakeSize, handshakeSize
-	c.direct.open(c.raw)
 	return nil
 }
 

@@ -42,7 +42,10 @@ type peerIn struct {
 // half-open or about to end.
 func (t *TCP) servePeer(raw net.Conn, from wire.NodeID) {
 	c := &peerIn{t: t, from: from, replay: handshakeBytes(), toRead: handshakeSize}
-	c.in = input{raw: raw, timeout: t.c.FrameTimeout}
+	c.in = input{raw: raw, socket: socketOf(raw), timeout: t.c.FrameTimeout}
+	if c.in.socket != nil {
+		c.in.socket.oneWay = true
+	}
 	t.mu.Lock()
 	if t.closed || t.served >= servedMax {
 		busy := !t.closed

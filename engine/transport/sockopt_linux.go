@@ -5,6 +5,7 @@ import (
 	"math"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -35,6 +36,13 @@ func roundTrip(c syscall.RawConn) (d time.Duration, ok bool) {
 		}
 	})
 	return d, ok && err == nil
+}
+
+// delayAcks has the kernel acknowledge several small messages with one packet. Where nothing is sent back it otherwise acknowledges each
+// one, which costs nearly as much as the message. The kernel forgets the option after a pause. If it is refused, nothing is lost.
+func delayAcks(fd uintptr) {
+	var off int32
+	_, _, _ = unix.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, uintptr(unsafe.Pointer(&off)), unsafe.Sizeof(off), 0)
 }
 
 func setOption(c syscall.RawConn, level, name, value int) (err error) {

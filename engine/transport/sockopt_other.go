@@ -17,3 +17,6 @@ func roundTrip(syscall.RawConn) (time.Duration, bool) { return 0, false }
 
 // reusePort does nothing here.
 func reusePort(string, string, syscall.RawConn) error { return nil }
+
+// delayAcks does nothing here.
+func delayAcks(uintptr) {}

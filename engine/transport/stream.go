@@ -35,6 +35,7 @@ func (r *rejection) Unwrap() error { return r.err }
 // It belongs to one goroutine.
 type input struct {
 	raw      net.Conn
+	socket   *socket // of raw, or nil
 	timeout  time.Duration
 	deadline int64 // when raw's read deadline is, on the monotonic clock; 0: not set
 	strict   bool  // a timeout is one also between frames: the first frame is awaited
@@ -43,8 +44,12 @@ type input struct {
 
 // Read implements io.Reader.
 func (in *input) Read(p []byte) (int, error) {
+	var from io.Reader = in.raw
+	if in.socket != nil && len(p) > 0 && len(p) <= readBuffer {
+		from = in.socket
+	}
 	for {
-		n, err := in.raw.Read(p)
+		n, err := from.Read(p)
 		if n > 0 || err == nil || in.inFrame || in.strict || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
@@ -162,6 +167,7 @@ func reasonOf(err error) Reject {
 // output is the sending half of a connection: many frames in one write. It belongs to one goroutine.
 type output struct {
 	raw      net.Conn
+	socket   *socket // of raw, or nil
 	timeout  time.Duration
 	deadline int64       // when raw's write deadline is, on the monotonic clock
 	vectors  net.Buffers // backing array of what is written by one vectored write
@@ -223,6 +229,12 @@ func (o *output) writeFlat(p []byte) error {
 	for again := false; ; again = true {
 		if err := o.arm(again); err != nil {
 			return err
+		}
+		if o.socket != nil && !again && len(p) <= writeBuffer {
+			n, err := o.socket.tryWrite(p)
+			if p = p[n:]; err != nil || len(p) == 0 {
+				return err
+			}
 		}
 		n, err := o.raw.Write(p)
 		p = p[n:]

@@ -1,0 +1,12 @@
+//go:build unix && (!linux || race)
+
+package transport
+
+import "syscall"
+
+const canTryWrite = true
+
+// Package syscall tells the race detector that a write happens before its read.
+
+func sysRead(fd uintptr, p []byte) (int, error)  { return syscall.Read(int(fd), p) }
+func sysWrite(fd uintptr, p []byte) (int, error) { return syscall.Write(int(fd), p) }
