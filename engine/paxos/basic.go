@@ -265,7 +265,7 @@ func (r *basic) onAccept(m *wire.Message, from int) {
 	}
 	voted := r.acceptor.vote(m)
 	if voted || plant.Is(plant.PromiseWithoutVote) {
-		r.acceptor.raiseSlot(e, m.Ballot) // the vote's record is that of the promise: without it there is none
+		r.acceptor.raiseSlot(e, m.Ballot) // one record holds both the vote and the promise
 	}
 	if voted {
 		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)

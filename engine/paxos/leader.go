@@ -1,6 +1,7 @@
 package paxos
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/paxbench/paxbench/wire"
@@ -17,6 +18,8 @@ type leader struct {
 	barrier   wire.Slot      // the first slot that is not from a predecessor: no read before it is chosen
 	began     uint64         // tick at which this leadership began
 	round     uint64         // of heartbeats, which confirm reads; ModeFast: 0
+	quick     nodeSet        // the quorum that has confirmed reads since the last tick; 0: none has
+	spared    bool           // some nodes were not asked in the last round
 	crowded   uint64         // tick since which our log has been full; 0: it is not
 	followers [wire.NodesMax]follower
 
@@ -208,7 +211,8 @@ func (l *leader) tick() bool {
 		l.election.letOthersLead()
 		return false
 	}
-	if l.election.beatDue() {
+	l.quick = 0
+	if l.election.beatDue() || l.spared && len(l.reads.queue) > 0 {
 		l.sendHeartbeat()
 		if l.members.removed && l.inherited { // the members find a leader among themselves
 			l.stepDown("it is no member any more")
@@ -242,11 +246,31 @@ func (l *leader) crowdedOut() bool {
 	return l.now-l.crowded >= uint64(l.c.StallTicks) && l.members.canChoose((l.alive() & l.roomy()).without(l.self))
 }
 
-// sendHeartbeat sends each peer its own frame, because the frame names that peer's last known vote (healing.checkVote).
+// askRound begins a round that confirms reads. The first round of a tick asks all nodes, and the others only the quorum that answered
+// first. If one of these is slow, the next round or the next tick asks all again. Who is asked has no bearing on safety: a read still
+// waits for the answers of a quorum.
+func (l *leader) askRound() {
+	l.round++
+	if len(l.reads.queue) > 0 || !l.members.canChoose(l.quick) {
+		l.sendHeartbeat()
+		return
+	}
+	l.spared = true
+	l.heartbeatTo(l.quick & l.members.fed())
+}
+
+// sendHeartbeat tells all nodes that this replica still leads.
 func (l *leader) sendHeartbeat() {
-	l.election.beat = l.now
+	l.election.beat, l.spared = l.now, false
+	l.heartbeatTo(l.members.fed())
+	l.members.introduce(l.members.fed(), ^l.alive())
+	l.tellHeld()
+}
+
+// heartbeatTo sends each peer its own frame, because the frame names that peer's last known vote (healing.checkVote).
+func (l *leader) heartbeatTo(to nodeSet) {
 	for i, n := range l.nodes {
-		if l.members.fed().has(i) && i != l.self {
+		if to.has(i) && i != l.self {
 			m := wire.Message{
 				Kind: wire.KindHeartbeat, Ballot: l.election.ballot, Slot: l.peers[i].voted, Round: l.round,
 				Chain: l.audit.sums.last, Incarnations: l.incarnations.stamp,
@@ -258,8 +282,6 @@ func (l *leader) sendHeartbeat() {
 			l.send(n, &m, 0)
 		}
 	}
-	l.members.introduce(l.members.fed(), ^l.alive())
-	l.tellHeld()
 }
 
 func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
@@ -272,7 +294,7 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 	l.leaseGranted(m, from)
 	if m.Round > p.round && m.Round <= l.round {
 		p.round = m.Round
-		l.reads.confirm()
+		l.quick = cmp.Or(l.reads.confirm(), l.quick)
 	}
 }
 

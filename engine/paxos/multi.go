@@ -138,8 +138,7 @@ func (r multi) read(token uint64) Outcome {
 	}
 	if !r.reads.roundOpen {
 		r.reads.roundOpen = true
-		l.round++
-		l.sendHeartbeat()
+		l.askRound()
 	}
 	slot := l.readSlot()
 	if plant.Is(plant.ReadBeforeBarrier) {

@@ -47,8 +47,9 @@ func (rs *reads) await(q pendingRead) {
 	}
 }
 
-// confirm answers the reads of every round that enough nodes, this replica included, have answered.
-func (rs *reads) confirm() {
+// confirm answers the reads of every round that enough nodes, this replica included, have answered. It returns the nodes that
+// confirmed the last of them; 0: no read was answered.
+func (rs *reads) confirm() (by nodeSet) {
 	n := 0
 	for _, q := range rs.queue {
 		answered := nodeSet(0).with(rs.self)
@@ -64,9 +65,10 @@ func (rs *reads) confirm() {
 			q.slot = rs.mode.readSlot()
 		}
 		rs.out.Reads = append(rs.out.Reads, ReadReady{Token: q.token, Slot: q.slot, OK: true})
-		n++
+		n, by = n+1, answered
 	}
 	rs.queue = append(rs.queue[:0], rs.queue[n:]...)
+	return by
 }
 
 // fail fails every waiting read.
