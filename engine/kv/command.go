@@ -98,40 +98,47 @@ func appendKey(dst []byte, op Op, key []byte) []byte {
 
 // DecodeCommand decodes a command; ok is false if it is malformed. It does not allocate.
 func DecodeCommand(p []byte) (c Command, ok bool) {
+	ok = c.decode(p)
+	return c, ok
+}
+
+// decode is DecodeCommand in place.
+func (c *Command) decode(p []byte) (ok bool) {
+	*c = Command{}
 	if len(p) < 2 {
-		return c, false
+		return false
 	}
 	c.Op = Op(p[0])
 	if c.Op == OpMulti {
 		c.Multi = p[1:]
-		return c, checkMulti(c.Multi)
+		return checkMulti(c.Multi)
 	}
 	var rest []byte
 	c.Key, rest, ok = cutBytes(p[1:])
 	if !ok || len(c.Key) > KeyBytesMax {
-		return c, false
+		return false
 	}
 	switch c.Op {
 	case OpGet, OpDelete:
-		return c, len(rest) == 0
+		return len(rest) == 0
 	case OpPut:
 		c.Value = rest
-		return c, true
+		return true
 	case OpCAS:
 		if len(rest) == 0 || rest[0] > 1 {
-			return c, false
+			return false
 		}
 		c.Expect = rest[0] == 1
 		c.Old, c.Value, ok = cutBytes(rest[1:])
-		return c, ok && (c.Expect || len(c.Old) == 0)
+		return ok && (c.Expect || len(c.Old) == 0)
 	case OpIncr:
 		if len(rest) != 8 {
-			return c, false
+			return false
 		}
 		c.Delta = int64(le.Uint64(rest))
-		return c, true
+		return true
 	}
-	return c, false
+	return false
 }
 
 // cutBytes splits a uvarint length and as many bytes off p.

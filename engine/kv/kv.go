@@ -25,8 +25,7 @@ type KV struct {
 	part   []byte // of one command of a multi
 	left   int    // bytes that the results of the block being applied may still take
 
-	coming  [aheadMax][]byte // commands that are executed next
-	touched byte             // so that the compiler leaves the loads of ahead alone
+	coming [aheadMax]prepared // a ring of the commands that are executed next
 }
 
 var (
@@ -51,35 +50,36 @@ func (m *KV) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 		}
 		m.left = min(blockResultsMax, runLeft)
 		runLeft -= m.left
-		for cmds := blk.Commands(); ; {
-			n := 0
-			for ; n < aheadMax; n++ {
-				var ok bool
-				if m.coming[n], ok = cmds.Next(); !ok {
-					break
-				}
-			}
-			if n == 0 {
-				break
-			}
-			m.ahead(m.coming[:n])
-			for _, cmd := range m.coming[:n] {
-				m.result = m.apply(m.result[:0], s, cmd)
-				if plant.Is(plant.RandomInApply) && plant.OneIn(100) {
-					m.result = append(m.result, 0)
-				}
-				if plant.Enabled {
-					m.result = varies(m.result)
-				}
-				out.Append(m.result)
-			}
-		}
+		m.applyBlock(s, blk, out)
 		runLeft += m.left
 	}
 	clear(m.coming[:]) // b dies
 	m.slot = s
 	m.commands += uint64(b.Commands())
 	m.hash.addRun(s, b, out)
+}
+
+// applyBlock takes the commands of a block through the steps of ahead.go.
+func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
+	cmds, n, viewed := blk.Commands(), uint(blk.Count()), m.records.viewed()
+	var decoded, fetched uint
+	for i := range n {
+		for ; decoded < min(i+2*aheadStep, n); decoded++ {
+			cmd, _ := cmds.Next()
+			m.prepare(&m.coming[decoded%aheadMax], cmd)
+		}
+		for ; fetched < min(i+aheadStep, n); fetched++ {
+			m.fetchRecord(m.coming[fetched%aheadMax].hash, viewed)
+		}
+		m.result = m.apply(m.result[:0], s, &m.coming[i%aheadMax])
+		if plant.Is(plant.RandomInApply) && plant.OneIn(100) {
+			m.result = append(m.result, 0)
+		}
+		if plant.Enabled {
+			m.result = varies(m.result)
+		}
+		out.Append(m.result)
+	}
 }
 
 // varies is for planted bugs: results that are not a function of the command and the state.
@@ -107,20 +107,18 @@ const (
 )
 
 // apply executes one command and appends its result.
-func (m *KV) apply(dst []byte, s wire.Slot, cmd []byte) []byte {
-	c, ok := DecodeCommand(cmd)
-	if !ok {
+func (m *KV) apply(dst []byte, s wire.Slot, c *prepared) []byte {
+	if !c.ok {
 		return appendResult(dst, StatusMalformed, 0)
 	}
 	if c.Op == OpMulti {
 		return m.multi(dst, s, c.Multi)
 	}
-	hash := m.index.hash(c.Key)
-	e := m.index.find(&m.records, c.Key, hash)
+	e := m.index.find(&m.records, c.Key, c.hash)
 	switch c.Op {
 	case OpPut:
 		if e == nil {
-			return m.create(dst, s, c.Key, hash, c.Value)
+			return m.create(dst, s, c.Key, c.hash, c.Value)
 		}
 		return m.write(dst, s, e, c.Value)
 	case OpGet:
@@ -128,9 +126,9 @@ func (m *KV) apply(dst []byte, s wire.Slot, cmd []byte) []byte {
 	case OpDelete:
 		return m.remove(dst, s, e)
 	case OpCAS:
-		return m.cas(dst, s, c, hash, e)
+		return m.cas(dst, s, c, e)
 	default:
-		return m.incr(dst, s, c, hash, e)
+		return m.incr(dst, s, c, e)
 	}
 }
 
@@ -202,12 +200,12 @@ func (m *KV) remove(dst []byte, s wire.Slot, e *entry) []byte {
 	return appendResult(dst, StatusOK, version)
 }
 
-func (m *KV) cas(dst []byte, s wire.Slot, c Command, hash uint32, e *entry) []byte {
+func (m *KV) cas(dst []byte, s wire.Slot, c *prepared, e *entry) []byte {
 	if e == nil {
 		if c.Expect {
 			return appendResult(dst, StatusMismatch, 0)
 		}
-		return m.create(dst, s, c.Key, hash, c.Value)
+		return m.create(dst, s, c.Key, c.hash, c.Value)
 	}
 	r := m.records.record(e.at)
 	if r.present() == c.Expect && (!c.Expect || bytes.Equal(r.value(), c.Old)) {
@@ -216,7 +214,7 @@ func (m *KV) cas(dst []byte, s wire.Slot, c Command, hash uint32, e *entry) []by
 	return m.returning(dst, StatusMismatch, r)
 }
 
-func (m *KV) incr(dst []byte, s wire.Slot, c Command, hash uint32, e *entry) []byte {
+func (m *KV) incr(dst []byte, s wire.Slot, c *prepared, e *entry) []byte {
 	var v [8]byte
 	if e != nil {
 		r := m.records.record(e.at)
@@ -230,7 +228,7 @@ func (m *KV) incr(dst []byte, s wire.Slot, c Command, hash uint32, e *entry) []b
 	if e != nil {
 		dst = m.write(dst, s, e, v[:])
 	} else {
-		dst = m.create(dst, s, c.Key, hash, v[:])
+		dst = m.create(dst, s, c.Key, c.hash, v[:])
 	}
 	if Status(dst[n]) != StatusOK {
 		return dst

@@ -190,7 +190,9 @@ func (m *KV) multi(dst []byte, s wire.Slot, p []byte) []byte {
 	for range list.n {
 		var c []byte
 		c, rest, _ = cutBytes(rest)
-		m.part = m.apply(m.part[:0], s, c)
+		var part prepared
+		m.prepare(&part, c)
+		m.part = m.apply(m.part[:0], s, &part)
 		dst = wire.AppendCommand(dst, m.part)
 	}
 	return dst

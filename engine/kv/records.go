@@ -187,8 +187,6 @@ type recordsView struct {
 	long   view[record]
 	chunks [][]byte
 	live   *atomic.Int32
-
-	touched byte // so that the compiler leaves the loads ahead alone
 }
 
 // freeze returns the records as they are now. Its cost is a pointer for each 4096 of them.
@@ -209,13 +207,10 @@ func (v *recordsView) copyRefs() {
 	}
 }
 
-// at is record i, after copyRefs. Rows are read in order, but their records are spread over the memory: as in KV.ahead, the
-// processor loads many of them at once.
+// at is record i, after copyRefs. Rows are read in order, but their records are spread over the memory.
 func (v *recordsView) at(i int) record {
-	if i%aheadMax == 0 {
-		for _, r := range v.refs[i:min(i+aheadMax, len(v.refs))] {
-			v.touched += v.record(r)[0]
-		}
+	if i+aheadStep < len(v.refs) {
+		prefetch(&v.record(v.refs[i+aheadStep])[0])
 	}
 	return v.record(v.refs[i])
 }
