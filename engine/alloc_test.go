@@ -127,16 +127,19 @@ func (d *countdown) CommandDone(r *CommandResult) {
 	}
 }
 
-// The same of queries.
+// The same of queries and barriers.
 func TestGoQueryAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
 	g := c.leader().Group(1)
 	req := make([]byte, 16)
 	last := countdown{done: make(chan struct{}, 1)}
 	per := mallocsPer(1000, func() {
-		last.left = 100
+		last.left = 200
 		for range 100 {
 			if err := g.GoQuery(req, wire.QueryLinearizable, &last); err != nil {
+				t.Fatal(err)
+			}
+			if err := g.GoBarrier(&last); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -64,6 +64,10 @@ func (a *applier) expire(q *query) bool {
 func (a *applier) read(q *query) {
 	q.seal()
 	a.out = wire.Answer{Slot: a.applied}
+	if q.barrier() {
+		q.told = q.count
+		return
+	}
 	if q.count > 0 {
 		a.readAll(q)
 		return

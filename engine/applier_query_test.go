@@ -276,3 +276,53 @@ func TestGoQueryByLeaseJoins(t *testing.T) {
 		t.Errorf("answered from slot %d, and slot %d was chosen before", s, now)
 	}
 }
+
+// unasked is a state machine that is never to be asked.
+type unasked struct {
+	null
+	t *testing.T
+}
+
+func (m *unasked) Query([]byte, []byte) ([]byte, error) {
+	m.t.Error("the state machine was asked")
+	return nil, nil
+}
+
+// What can go wrong with barriers: one asks the state machine, is lost where several blocks of them wait, names an old slot, keeps its share
+// of Limits.ClientBytes, or passes at a node that no quorum follows.
+func TestBarrier(t *testing.T) {
+	c := newCluster(t, 3, false, func(c *Config) {
+		c.NewStateMachine = func(wire.GroupID) StateMachine { return &unasked{t: t} }
+	})
+	c.propose("a")
+	leader := c.leader()
+	g := leader.Group(1)
+	if err := g.Barrier(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	before, slots := wire.Slot(g.applied.Load()), make(slotOf, 3*wire.BlockCommandsMax)
+	for range cap(slots) {
+		if err := g.GoBarrier(slots); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range cap(slots) {
+		if s := <-slots; s < before {
+			t.Fatalf("passed at slot %d, and slot %d was applied before", s, before)
+		}
+	}
+	eventually(t, "nothing counts against the limit", func() bool { return g.clientBytes.Load() == 0 })
+	for _, n := range c.followers(leader) {
+		if err := n.Group(1).Barrier(t.Context()); !errors.As(err, new(*NotLeaderError)) {
+			t.Errorf("at a follower: %v", err)
+		}
+		c.Stop(n.c.Node)
+	}
+	if err := g.Barrier(t.Context()); !errors.As(err, new(*NotLeaderError)) {
+		t.Errorf("without a quorum: %v", err)
+	}
+	c.Stop(leader.c.Node)
+	if err := g.Barrier(t.Context()); !errors.Is(err, ErrClosed) {
+		t.Errorf("at a closed node: %v", err)
+	}
+}

@@ -22,6 +22,7 @@ type Group struct {
 	mailbox   *batching.Mailbox[event]
 	gatherer  gatherer
 	askers    [3]asker // by mode
+	barriers  asker
 	loop      *loop
 	applier   *applier
 	snapshots *snapshotter.Keeper

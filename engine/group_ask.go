@@ -11,6 +11,7 @@ import (
 type questions struct {
 	query
 	g      *Group
+	asker  *asker
 	mode   wire.QueryMode
 	dones  []CommandDone
 	causes []cause
@@ -48,7 +49,20 @@ func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error
 	if int(mode) >= len(g.askers) {
 		return fmt.Errorf("%w: query of mode %d", ErrInvalid, mode)
 	}
-	a := &g.askers[mode]
+	return g.join(&g.askers[mode], req, mode, done)
+}
+
+// GoBarrier is Barrier without the wait. It calls done later, with a result that has no bytes, unless it returns ErrBusy. Nothing is allocated
+// in steady state.
+func (g *Group) GoBarrier(done CommandDone) error {
+	return g.join(&g.barriers, nil, wire.QueryLinearizable, done)
+}
+
+// barrier reports whether the callers only wait for the read point, and ask the state machine nothing.
+func (q *query) barrier() bool { return q.many != nil && q.many.asker == &q.many.g.barriers }
+
+// join adds a query to those that a gathers.
+func (g *Group) join(a *asker, req []byte, mode wire.QueryMode, done CommandDone) error {
 	a.mu.Lock()
 	q := a.open
 	first := q == nil || q.count >= wire.BlockCommandsMax || len(q.req)+len(req) > wire.BlockBytesMax
@@ -65,10 +79,12 @@ func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error
 	}
 	if first {
 		q = questionsPool.Get().(*questions)
-		q.g, q.mode, q.to, q.many = g, mode, q, q
+		q.g, q.asker, q.mode, q.to, q.many = g, a, mode, q, q
 		a.open = q
 	}
-	q.req = wire.AppendCommand(q.req, req)
+	if a != &g.barriers {
+		q.req = wire.AppendCommand(q.req, req)
+	}
 	q.dones = append(q.dones, done)
 	q.bytes, q.credit = q.bytes+charge, q.credit+charge-cost
 	q.count++
@@ -84,7 +100,7 @@ func (q *query) seal() {
 	if q.many == nil {
 		return
 	}
-	a := &q.many.g.askers[q.many.mode]
+	a := q.many.asker
 	a.mu.Lock()
 	if a.open == q.many {
 		a.open = nil
@@ -108,6 +124,19 @@ func (q *questions) askAgain(first int) {
 
 // answered implements answerer.
 func (q *questions) answered(a *wire.Answer, addr string) {
+	if q.barrier() && a.Status == wire.StatusOK {
+		for i, done := range q.dones {
+			q.result = CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
+			done.CommandDone(&q.result)
+		}
+	} else {
+		q.deliver(a, addr)
+	}
+	q.recycle()
+}
+
+// deliver gives each caller its answer or error.
+func (q *questions) deliver(a *wire.Answer, addr string) {
 	all := q.answers(a)
 	answers, causes, told := all.Iter(), q.causes, q.dones
 	if a.Status == wire.StatusOK {
@@ -131,6 +160,9 @@ func (q *questions) answered(a *wire.Answer, addr string) {
 	if len(told) < q.count {
 		q.askAgain(len(told))
 	}
+}
+
+func (q *questions) recycle() {
 	clear(q.dones)
 	clear(q.causes)
 	kept := questions{dones: q.dones[:0], causes: q.causes[:0]}

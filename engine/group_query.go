@@ -162,20 +162,38 @@ func (g *Group) QueryStale(ctx context.Context, req []byte) ([]byte, error) {
 	return g.query(ctx, req, wire.QueryStale)
 }
 
+// Barrier waits until this node's state machine has applied every command that was answered to anybody before the call. It is Query without
+// the question, for a program that reads its state itself, on any number of goroutines: what it reads afterwards is linearizable. Apply and
+// Restore go on meanwhile, so the state needs a lock of its own.
+//
+// Errors: ErrBusy, ErrClosed, *NotLeaderError, ctx's.
+func (g *Group) Barrier(ctx context.Context) error {
+	w := &question{done: make(chan struct{})}
+	if err := g.GoBarrier(w); err != nil {
+		return err
+	}
+	_, err := w.await(ctx, g.node.stopped)
+	return err
+}
+
 func (g *Group) query(ctx context.Context, req []byte, mode wire.QueryMode) ([]byte, error) {
 	w := &question{done: make(chan struct{})}
 	if err := g.GoQuery(req, mode, w); err != nil {
 		return nil, err
 	}
+	return w.await(ctx, g.node.stopped)
+}
+
+func (q *question) await(ctx context.Context, stopped <-chan struct{}) ([]byte, error) {
 	select {
-	case <-w.done:
-		return w.body, w.err
+	case <-q.done:
+		return q.body, q.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case <-g.node.stopped:
+	case <-stopped:
 		select {
-		case <-w.done:
-			return w.body, w.err
+		case <-q.done:
+			return q.body, q.err
 		default:
 			return nil, ErrClosed
 		}

@@ -215,13 +215,17 @@ func (op *operation) arrive(to wire.NodeID) {
 		for _, key := range op.keys {
 			reqs = append(reqs, kv.AppendQueryGet(nil, []byte(key)))
 		}
-		if len(reqs) > 1 {
+		var err error
+		switch {
+		case len(reqs) > 1:
 			r.d.AskAll(reqs, op.mode, answered)
-		} else {
-			err := r.d.Group().GoQuery(reqs[0], op.mode, readDone(answered))
-			if err != nil {
-				op.backoff(0)
-			}
+		case op.mode == wire.QueryLinearizable && op.c.id%3 == 1:
+			err = r.d.Group().GoBarrier(ownRead{r.state, reqs[0], answered})
+		default:
+			err = r.d.Group().GoQuery(reqs[0], op.mode, readDone(answered))
+		}
+		if err != nil {
+			op.backoff(0)
 		}
 	} else {
 		gone := p.port
@@ -252,6 +256,21 @@ func (f readDone) CommandDone(r *engine.CommandResult) {
 		}
 	}
 	f(&a)
+}
+
+// ownRead reads the state itself after a barrier.
+type ownRead struct {
+	state *kv.KV
+	req   []byte
+	done  readDone
+}
+
+// CommandDone implements engine.CommandDone.
+func (o ownRead) CommandDone(r *engine.CommandResult) {
+	if r.Err == nil {
+		r.Result, r.Err = o.state.Query(nil, o.req)
+	}
+	o.done.CommandDone(r)
 }
 
 // patience is how long the attempt may wait for being proposed. Every third is so impatient that some blocks expire and others

@@ -93,8 +93,11 @@ func (p *proc) config(bootstrap bool) engine.Config {
 	members, join := p.peers()
 	return engine.Config{
 		Node: p.id, Cluster: clusterID, Members: members, Join: join, Dir: p.disk.dir(), Bootstrap: bootstrap,
-		NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() },
-		Transport:       p.port, FS: p.fs, SnapshotFS: snapFS{p.fs}, SegmentBytes: k.SegmentBytes,
+		NewStateMachine: func(g wire.GroupID) engine.StateMachine {
+			p.reps[g-1].state = kv.New()
+			return p.reps[g-1].state
+		},
+		Transport: p.port, FS: p.fs, SnapshotFS: snapFS{p.fs}, SegmentBytes: k.SegmentBytes,
 		Tick: k.Tick, HeartbeatTicks: k.HeartbeatTicks, ElectionTicks: k.ElectionTicks, Seed: p.w.o.Seed + uint64(p.life)<<32 + 1,
 		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease, LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes, BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) && !p.rejoin, Rejoin: p.rejoin, // a suspect node of a changed membership is not healed

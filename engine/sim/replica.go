@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -12,6 +13,7 @@ type replica struct {
 	p       *proc
 	o       *oracle // of its group
 	d       *engine.GroupDriver
+	state   *kv.KV
 	due     [stages]bool // a step is scheduled
 	applied wire.Slot    // as last seen
 	retries bool         // the timer of transfers runs

@@ -27,9 +27,10 @@ func Engine() peer.Engine {
 }
 
 type replica struct {
-	node  *engine.Node
-	group *engine.Group
-	now   atomic.Int64 // clock reading for commands told together
+	node    *engine.Node
+	group   *engine.Group
+	machine *machine
+	now     atomic.Int64 // clock reading for commands told together
 }
 
 func open(c peer.Config) (*replica, error) {
@@ -41,9 +42,10 @@ func open(c peer.Config) (*replica, error) {
 	if !c.Fsync {
 		policy.Mode = wal.Never
 	}
+	m := new(machine)
 	conf := engine.Config{
 		Node: wire.NodeID(c.ID), Cluster: cluster, Members: members, Dir: c.Dir, Bootstrap: true, Fsync: policy,
-		NewStateMachine: func(wire.GroupID) engine.StateMachine { return new(machine) },
+		NewStateMachine: func(wire.GroupID) engine.StateMachine { return m },
 		Logger:          slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	if c.Fast {
@@ -53,7 +55,7 @@ func open(c peer.Config) (*replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("paxos: %w", err)
 	}
-	r := &replica{node: node, group: node.Group(1)}
+	r := &replica{node: node, group: node.Group(1), machine: m}
 	return r, nil
 }
 
@@ -94,7 +96,7 @@ func (r *replica) Read(o *peer.Op) {
 		p = &proposal{r, o}
 		o.Adapter = p
 	}
-	if err := r.group.GoQuery(nil, wire.QueryLinearizable, p); err != nil {
+	if err := r.group.GoBarrier((*read)(p)); err != nil {
 		o.Complete(peer.Now(), err)
 	}
 }
@@ -126,4 +128,13 @@ func (p *proposal) CommandDone(res *engine.CommandResult) {
 		p.r.now.Store(peer.Now())
 	}
 	p.op.Complete(p.r.now.Load(), res.Err)
+}
+
+// read is a read under way.
+type read proposal
+
+// CommandDone implements engine.CommandDone. It reads the state as the peers' adapters do.
+func (p *read) CommandDone(res *engine.CommandResult) {
+	p.r.machine.Commands()
+	(*proposal)(p).CommandDone(res)
 }
