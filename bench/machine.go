@@ -36,7 +36,7 @@ func (r *run) assessProcessors(out *result.Result, note func(string, ...any)) {
 		out.Validity.Busy = true
 		out.Invalidate("the hypervisor gave %.0f%% of the processor time to others meanwhile; repeat it on a quieter machine", 100*share)
 	} else if share > stolenNote {
-		note("the hypervisor gave %.1f%% of the processor time to others meanwhile", 100*share)
+		note("the hypervisor gave %.1f%% of the processor time to others meanwhile; these pauses count in the latencies, and delay the generator too", 100*share)
 	}
 	others, idle := s.Share(r.others()), s.Share(s.Idle)
 	switch {

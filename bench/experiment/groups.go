@@ -268,7 +268,7 @@ func (r *GroupsRow) Cells() []string {
 // Notes say how to read the table, and what is wrong with it.
 func (r *GroupsRecord) Notes() []string {
 	notes := []string{
-		"at rest: no client and no write; memory is that of the node that has most, cores are those of all nodes together",
+		"at rest: no client and no write; memory is the largest node's, and cores are the sum of all nodes",
 		"each cluster was driven in turns with one of a single group; the ratios are medians with their 95% intervals",
 		"led again: from the loss of a node until the others led all groups; how many the node had led is in brackets. Killed: its process ended. Silent: it stood still, as when its machine is gone",
 	}
