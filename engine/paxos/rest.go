@@ -73,6 +73,9 @@ func (r *Replica) AwaitsFavourite() bool {
 // Thousands of groups that waited awake would keep their nodes so busy that no favourite ever seemed steady.
 func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
 	r.election.spread.rested += ticks
+	if l := r.proposer.leading; l != nil && ticks > 0 {
+		l.quick = 0
+	}
 	if r.AwaitsFavourite() && !slices.Contains(up, r.members.favourite()) {
 		r.proposer.leading.handover = handover{}
 	}
