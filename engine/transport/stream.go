@@ -230,6 +230,7 @@ func (o *output) writeFlat(p []byte) error {
 		if err := o.arm(again); err != nil {
 			return err
 		}
+		left := len(p)
 		if o.socket != nil && !again && len(p) <= writeBuffer {
 			n, err := o.socket.tryWrite(p)
 			if p = p[n:]; err != nil || len(p) == 0 {
@@ -238,7 +239,7 @@ func (o *output) writeFlat(p []byte) error {
 		}
 		n, err := o.raw.Write(p)
 		p = p[n:]
-		if err == nil || n == 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+		if err == nil || len(p) == left || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
 	}
