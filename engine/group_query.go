@@ -162,9 +162,11 @@ func (g *Group) QueryStale(ctx context.Context, req []byte) ([]byte, error) {
 	return g.query(ctx, req, wire.QueryStale)
 }
 
-// Barrier waits until this node's state machine has applied every command that was answered to anybody before the call. It is Query without
-// the question, for a program that reads its state itself, on any number of goroutines: what it reads afterwards is linearizable. Apply and
-// Restore go on meanwhile, so the state needs a lock of its own.
+// Barrier waits until the state machine has applied every command that was answered to anybody before the call. Only the leader answers. It is
+// Query without the question, for a program that reads its state itself, on any number of goroutines: what it reads afterwards is linearizable.
+//
+// Apply and Restore go on meanwhile, so the state needs a lock. Take it after Barrier returns, because Barrier waits for Apply. Restore must
+// read to the end of its input first, and replace the state only if that succeeds.
 //
 // Errors: ErrBusy, ErrClosed, *NotLeaderError, ctx's.
 func (g *Group) Barrier(ctx context.Context) error {
