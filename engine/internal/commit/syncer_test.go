@@ -127,7 +127,9 @@ func (g *group) work(slot wire.Slot, last wire.LSN, text string) *Work {
 	if slot > 0 {
 		w.Records = append(w.Records, wire.Record{Group: g.id, Slot: slot, Frame: wire.GetCopy([]byte("record"))})
 		w.Last, w.Bytes = last, 6
+		g.mu.Lock()
 		g.backlog += 6
+		g.mu.Unlock()
 	}
 	if text != "" {
 		w.Gated = append(w.Gated, Message{To: 2, Frame: wire.GetCopy([]byte(text))})
