@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,6 +40,11 @@ func TestStatus(t *testing.T) {
 	t.Parallel()
 	c := found(t, 3)
 	s := statusUntil(t, c.addrs[2], exitOK)
+	// A new cluster is well before its followers have heard of the first slot.
+	early := func(m statusMember) bool { return m.Answers && m.Status.Heard == 0 }
+	for deadline := time.Now().Add(time.Minute); slices.ContainsFunc(s.Members, early) && time.Now().Before(deadline); {
+		s = statusUntil(t, c.addrs[2], exitOK)
+	}
 	for _, m := range s.Members {
 		if st := m.Status; !m.Answers || st.Heard == 0 || st.DiskSize == 0 || st.DiskFree == 0 || st.LogDiskBytes == 0 || st.UptimeNanos == 0 {
 			t.Errorf("%+v %+v", m, st)
