@@ -15,11 +15,23 @@ import (
 // blockResultBytes is what the results of a block of single commands should take.
 const blockResultBytes = wire.SessionReplyBytesMax / 4
 
+// loneResultBytes is the size of results from which each command has a block of its own. Sharing one saves nothing beside so many bytes, and
+// two results that are larger still might not fit it together.
+const loneResultBytes = 256 << 10
+
+// together is how many single commands should share a block. mu is held.
+func (c *Client) together() int {
+	if c.portion.Expect(1) >= loneResultBytes {
+		return 1
+	}
+	return c.portion.Commands()
+}
+
 // digestible reports whether the results of b, or of the part of it that would be sent, are likely to have room. mu is held.
 func (c *Client) digestible(b *block) bool {
 	count := b.count
 	if b.whole == nil {
-		count = min(count, c.portion.Commands())
+		count = min(count, c.together())
 	}
 	return c.inFlight == 0 || c.portion.Expect(c.commands+count) <= wire.SessionReplyBytesMax
 }
@@ -36,7 +48,7 @@ func (c *Client) learn(b *block, r *wire.Reply) {
 // part takes out of b, which waits and is not sent yet, the commands that should be sent now; b itself if it is all of them.
 // mu is held.
 func (c *Client) part(b *block) *block {
-	n := c.portion.Commands()
+	n := c.together()
 	if b.whole != nil || b.count <= n {
 		return b
 	}
