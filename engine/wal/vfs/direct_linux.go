@@ -48,39 +48,64 @@ func (d *directFile) open(f *os.File) {
 
 // suits reports whether a write is aligned.
 func (d *directFile) suits(bufs [][]byte, off int64) bool {
-	if d.f == nil || off%d.align != 0 {
-		return false
-	}
-	total := int64(0)
+	return d.f != nil && off%d.align == 0 && length(bufs)%d.align == 0
+}
+
+func length(bufs [][]byte) (total int64) {
 	for _, b := range bufs {
 		total += int64(len(b))
 	}
-	return total%d.align == 0
+	return total
 }
 
-// writev copies the pieces together and writes them: one call to the kernel for up to bounceMax bytes.
+// headLeast is the size from which a write has its head apart.
+const headLeast = 32 << 10
+
+// writev copies the pieces together and writes them: one call to the kernel for about bounceMax bytes.
+//
+// The head of a large write, up to the file's next page, lies apart in memory. So the disk gets the rest as one piece of whole pages, which
+// a virtual disk stores a quarter faster in blocks that were never written.
 func (d *directFile) writev(bufs [][]byte, off int64) error {
-	fill := 0
-	d.grow(off)
-	for _, b := range bufs {
-		for len(b) > 0 {
-			n := copy(d.bounce[fill:], b)
-			b, fill = b[n:], fill+n
-			if fill == len(d.bounce) {
-				if err := d.write(d.bounce, off); err != nil {
-					return err
-				}
-				off, fill = off+int64(fill), 0
-			}
+	left := length(bufs)
+	d.grow(off + left)
+	room, apart := d.bounce[:len(d.bounce)-bounceAlign], d.bounce[len(d.bounce)-bounceAlign:]
+	from := pieces{next: bufs}
+	for left > 0 {
+		var head []byte
+		if left >= headLeast {
+			head = from.fill(apart[:-off&(bounceAlign-1)])
+		}
+		body := from.fill(room)
+		if err := d.write(head, body, off); err != nil {
+			return err
+		}
+		n := int64(len(head) + len(body))
+		off, left = off+n, left-n
+	}
+	return nil
+}
+
+// pieces reads several slices as one.
+type pieces struct {
+	now  []byte
+	next [][]byte
+}
+
+// fill copies the next bytes into p, and returns the part of p that they take.
+func (s *pieces) fill(p []byte) []byte {
+	for filled := 0; ; s.now, s.next = s.next[0], s.next[1:] {
+		n := copy(p[filled:], s.now)
+		s.now, filled = s.now[n:], filled+n
+		if filled == len(p) || len(s.next) == 0 {
+			return p[:filled]
 		}
 	}
-	return d.write(d.bounce[:fill], off)
 }
 
-// grow gets the memory for a write at this offset. A file that is hardly used does without a huge page.
-func (d *directFile) grow(off int64) {
+// grow gets the memory for a write that ends at this offset. A file that is hardly used does without a huge page.
+func (d *directFile) grow(end int64) {
 	size := bounceMax
-	if off < bounceMin {
+	if end <= bounceMin {
 		size = bounceMin
 	}
 	if len(d.bounce) >= size {
@@ -99,10 +124,14 @@ func (d *directFile) grow(off int64) {
 	d.bounce = raw[skip : skip+bounceMin : skip+bounceMin]
 }
 
-// write writes all of p. What the kernel wrote of it is asked for no more; the rest is, as far as it is still aligned.
-func (d *directFile) write(p []byte, off int64) error {
-	for len(p) > 0 {
-		n, err := unix.Pwrite(d.fd, p, off)
+// write writes head and body. What the kernel wrote of them is asked for no more; the rest is, as far as it is still aligned.
+func (d *directFile) write(head, body []byte, off int64) error {
+	for len(body) > 0 {
+		both := [][]byte{head, body}
+		if len(head) == 0 {
+			both = both[1:]
+		}
+		n, err := unix.Pwritev(d.fd, both, off)
 		if err == unix.EINTR {
 			continue
 		}
@@ -112,7 +141,8 @@ func (d *directFile) write(p []byte, off int64) error {
 		if n == 0 || int64(n)%d.align != 0 {
 			return io.ErrShortWrite
 		}
-		p, off = p[n:], off+int64(n)
+		h := min(n, len(head))
+		head, body, off = head[h:], body[n-h:], off+int64(n)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package vfs
 import (
 	"bytes"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"runtime/debug"
 	"testing"
@@ -36,8 +37,9 @@ func TestDirectWrites(t *testing.T) {
 		}
 		off := rng.IntN(size - n - 8192)
 		if rng.IntN(3) > 0 { // aligned
-			off &^= 4095
-			n = (n + 4095) &^ 4095
+			mask := int(max(direct.align, SectorSize)) - 1
+			off &^= mask
+			n = (n + mask) &^ mask
 		}
 		p := make([]byte, n)
 		for i := range p {
@@ -86,5 +88,22 @@ func TestDirectAllocatesNothing(t *testing.T) {
 		}
 	}); n != 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// What can go wrong: a large first write into a new segment goes to the disk in many small calls, through the memory meant for an idle log.
+func TestLargeFirstWrite(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "f"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := directFile{f: f, fd: int(f.Fd()), align: SectorSize, bounce: make([]byte, bounceMin)}
+	defer f.Close()
+	p := bytes.Repeat([]byte("seven b"), 1<<20)
+	if err := d.writev([][]byte{p[:100], p[100:]}, SectorSize); err != nil || len(d.bounce) != bounceMax {
+		t.Errorf("written through %d bytes: %v", len(d.bounce), err)
+	}
+	if got, err := os.ReadFile(f.Name()); err != nil || !bytes.Equal(got[SectorSize:], p) {
+		t.Errorf("content differs from what was written (%v)", err)
 	}
 }
