@@ -15,6 +15,7 @@ type counters struct {
 
 	// The applier's.
 	slots, noops, blocks, commands, repeats, refused, malformed, queries, leaseReads, leaseLapses aligned.Uint64
+	reloaded                                                                                      aligned.Uint64
 	_                                                                                             [64]byte
 
 	// Of connections and rare goroutines.
@@ -82,7 +83,7 @@ func (m *Metrics) add(o Metrics) {
 		{&m.LeaseLapses, o.LeaseLapses}, {&m.Repeats, o.Repeats}, {&m.Refused, o.Refused}, {&m.Malformed, o.Malformed}, {&m.Queries, o.Queries},
 		{&m.Busy, o.Busy}, {&m.Expired, o.Expired}, {&m.PeerFrames, o.PeerFrames}, {&m.PeerDropped, o.PeerDropped}, {&m.PeerInvalid, o.PeerInvalid},
 		{&m.Elections, o.Elections}, {&m.LossesOfLead, o.LossesOfLead}, {&m.Engaged, o.Engaged}, {&m.Suspicions, o.Suspicions}, {&m.Heals, o.Heals},
-		{&m.Snapshots, o.Snapshots}, {&m.SnapInstalls, o.SnapInstalls}, {&m.SnapSent, o.SnapSent}, {&m.Stale, o.Stale},
+		{&m.Snapshots, o.Snapshots}, {&m.SnapInstalls, o.SnapInstalls}, {&m.SnapSent, o.SnapSent}, {&m.Stale, o.Stale}, {&m.Reloaded, o.Reloaded},
 	} {
 		*c.to += c.n
 	}
@@ -101,7 +102,7 @@ func (g *Group) counts() Metrics {
 	m := Metrics{
 		Node: g.node.c.Node, Group: g.id,
 		Slots: c.slots.Load(), Noops: c.noops.Load(), Blocks: c.blocks.Load(), Commands: c.commands.Load(),
-		LeaseReads: c.leaseReads.Load(), LeaseLapses: c.leaseLapses.Load(),
+		LeaseReads: c.leaseReads.Load(), LeaseLapses: c.leaseLapses.Load(), Reloaded: c.reloaded.Load(),
 		Repeats: c.repeats.Load(), Refused: c.refused.Load(), Malformed: c.malformed.Load(), Queries: c.queries.Load(),
 		Busy: c.busy.Load() + c.busyLoop.Load(), Expired: c.expired.Load(), PeerFrames: c.peerFrames.Load(), PeerDropped: c.peerDropped.Load() + s.Dropped.Load(),
 		PeerInvalid: c.peerInvalid.Load(), Elections: c.elections.Load(), LossesOfLead: c.losses.Load(), Engaged: c.engaged.Load(),

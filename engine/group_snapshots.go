@@ -49,3 +49,12 @@ func (h snapshotHost) Restore(f *snapshot.File) error {
 	}
 	return err
 }
+
+// vacate asks for a snapshot that replaces all of the log. It reports false if the applier has yet to look at an earlier request.
+func (g *Group) vacate() bool {
+	if g.snapAsked.Swap(true) {
+		return false
+	}
+	g.applier.put(applyItem{kind: applySnapshot, vacate: true})
+	return true
+}

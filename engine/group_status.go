@@ -28,7 +28,7 @@ type Status struct {
 	Sessions  int          `json:"sessions"`
 	InFlight  int          `json:"in_flight"`           // slots proposed here and not learned
 	Window    int          `json:"window"`              // limit of InFlight, as of the last tick
-	LogBytes  int64        `json:"log_bytes"`           // of log in memory
+	LogBytes  int64        `json:"log_bytes"`           // of log above Trimmed
 	Ignored   uint64       `json:"ignored"`             // senseless messages
 	Stale     uint64       `json:"stale"`               // messages refused because of a higher promise
 	Resent    uint64       `json:"resent"`              // Accept frames sent again
@@ -36,6 +36,9 @@ type Status struct {
 	Auxiliary bool         `json:"auxiliary,omitempty"` // it is an auxiliary node: Applied and what belongs to it stay 0
 	Engaged   bool         `json:"engaged,omitempty"`   // of a leader: auxiliary nodes are asked to vote
 	Removed   bool         `json:"removed,omitempty"`   // it is no member any more
+
+	// EvictedBytes is the part of LogBytes that is only on the disk. The rest is in memory too.
+	EvictedBytes int64 `json:"evicted_bytes,omitempty"`
 
 	// ReadReplica: it learns what is chosen, and neither votes nor leads.
 	ReadReplica bool `json:"read_replica,omitempty"`
@@ -158,7 +161,7 @@ func (g *Group) statusNow(a *applyState, busy string) Status {
 		}
 	}
 	s.Chosen = max(s.Chosen, s.Applied)
-	s.Heard = max(c.Heard, s.Chosen)
+	s.Heard, s.EvictedBytes = max(c.Heard, s.Chosen), c.EvictedBytes
 	return s
 }
 

@@ -37,6 +37,9 @@ type Limits struct {
 
 	// Frame is the memory of the largest frame with a batch. It limits nothing: bounds are made with it. Default wire.FrameMax.
 	Frame int64
+
+	// TailBytes is how much of a group's applied log stays in memory while nobody needs more. Default 2 MiB.
+	TailBytes int64
 }
 
 // withDefaults returns l with every zero field set to its default.
@@ -50,6 +53,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.ReceiverBytes, 4<<20)
 	def(&l.Sessions, wire.SessionsMax)
 	def(&l.Frame, wire.FrameMax)
+	def(&l.TailBytes, 2<<20)
 	return l
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -30,6 +31,7 @@ const (
 	eventDoubt                      // the replica may have forgotten votes, and why
 	eventChartered                  // what was said of the founding has an outcome
 	eventTrim                       // a snapshot is durable: forget slots up to slot
+	eventRead                       // the syncer has read evicted slots
 )
 
 // event is one entry of a loop's mailbox.
@@ -40,6 +42,7 @@ type event struct {
 	done   Completion
 	query  *query
 	feed   *feed
+	read   *commit.Read
 	change *changeRequest
 	told   func(error) // of a transfer; called once
 	peer   wire.NodeID
@@ -85,6 +88,8 @@ type loop struct {
 
 	doubts uint64 // how many of Group.doubts the core has been told
 	sure   uint64 // doubts at the start of the turn: messages of this turn may be older than later ones
+
+	reloads reloads
 
 	chartering bool // a block about the founding is under way
 
@@ -218,7 +223,11 @@ func (l *loop) turn(tick bool) {
 		// clients that are answered propose more, which can share the batch (awaitBurst).
 		l.g.nudge()
 	}
+	if tick && l.reloads.pause > 0 {
+		l.reloads.pause--
+	}
 	l.feedAll()
+	l.evict()
 	if tick {
 		l.tock()
 	}
@@ -284,6 +293,8 @@ func (l *loop) handle(e *event) {
 		l.chartering = false
 	case eventTrim:
 		l.trim(e.slot)
+	case eventRead:
+		l.reloaded(e.read)
 	default:
 		panic(fmt.Sprintf("BUG: engine: event of kind %d", e.kind))
 	}
@@ -299,6 +310,10 @@ func (l *loop) step(f *wire.Buffer) {
 	if l.adds() && l.g.overloaded() && !l.next() {
 		l.g.count.peerDropped.Inc()
 		l.miss()
+		return
+	}
+	if s := l.core.Lacks(&l.msg); s != 0 {
+		l.park(f, s)
 		return
 	}
 	l.g.count.peerFrames.Inc()
@@ -397,7 +412,12 @@ func (l *loop) shutdown() {
 			e.told(ErrClosed)
 		case eventChange:
 			e.change.done(ErrClosed)
+		case eventRead:
+			e.read.Release()
 		}
+	}
+	for _, f := range l.reloads.parked {
+		f.Release()
 	}
 	l.changed(fmt.Errorf("%w: the node is closing", ErrUnknown))
 	l.failFeeds()

@@ -12,9 +12,14 @@ func (l *loop) feedAll() {
 	// Set before applied is read, so that the applier nudges for every later slot.
 	l.g.wantApplied.Store(true)
 	l.notices()
+	l.keepLog()
 	last := l.core.Last()
 	l.feeds = slices.DeleteFunc(l.feeds, func(f *feed) bool {
 		if f.next > l.applied && f.next <= last {
+			return f.state.Load() == feedAbandoned
+		}
+		if f.next > l.installed && f.next <= last && l.core.Evicted(f.next, f.next) != 0 {
+			l.reload(f.next)
 			return f.state.Load() == feedAbandoned
 		}
 		if !f.state.CompareAndSwap(feedWaits, feedServed) {

@@ -32,30 +32,31 @@ type Metrics struct {
 	// here, and all before it.
 	Learn Latency `json:"learn"`
 
-	Slots         uint64 `json:"slots"`          // applied, no-ops included
-	Noops         uint64 `json:"noops"`          // applied slots that carry nothing
-	Blocks        uint64 `json:"blocks"`         // in applied slots, duplicates included
-	Commands      uint64 `json:"commands"`       // executed
-	Repeats       uint64 `json:"repeats"`        // blocks answered from a session instead of executed
-	Refused       uint64 `json:"refused"`        // blocks that are chosen but not executed: session gone, invalid
-	Malformed     uint64 `json:"malformed"`      // slots whose value does not decode
-	Queries       uint64 `json:"queries"`        // answered
-	LeaseReads    uint64 `json:"lease_reads"`    // of the queries: answered by the leader's lease
-	LeaseLapses   uint64 `json:"lease_lapses"`   // times a lease was over when the state had been read, and a quorum was asked
-	Busy          uint64 `json:"busy"`           // proposals and queries turned away
-	Expired       uint64 `json:"expired"`        // proposals and queries refused because their patience had run out
-	PeerFrames    uint64 `json:"peer_frames"`    // from peers, accepted
-	PeerDropped   uint64 `json:"peer_dropped"`   // from peers, dropped because a queue was full
-	PeerInvalid   uint64 `json:"peer_invalid"`   // from peers, malformed or foreign
-	ClientInvalid uint64 `json:"client_invalid"` // from clients, malformed; the connection was closed
-	Elections     uint64 `json:"elections"`      // leaderships won by this node
-	LossesOfLead  uint64 `json:"losses"`         // leaderships lost by this node
-	Engaged       uint64 `json:"engaged"`        // times that this node, leading, turned to auxiliary nodes
-	Suspicions    uint64 `json:"suspicions"`     // times this replica stopped voting because it may have forgotten something
-	Heals         uint64 `json:"heals"`          // times it has been healed since
-	Snapshots     uint64 `json:"snapshots"`      // written
-	SnapInstalls  uint64 `json:"snap_installs"`  // received from a peer and installed
-	SnapSent      uint64 `json:"snap_sent"`      // sent to a peer completely
+	Slots         uint64 `json:"slots"`              // applied, no-ops included
+	Noops         uint64 `json:"noops"`              // applied slots that carry nothing
+	Blocks        uint64 `json:"blocks"`             // in applied slots, duplicates included
+	Commands      uint64 `json:"commands"`           // executed
+	Repeats       uint64 `json:"repeats"`            // blocks answered from a session instead of executed
+	Refused       uint64 `json:"refused"`            // blocks that are chosen but not executed: session gone, invalid
+	Malformed     uint64 `json:"malformed"`          // slots whose value does not decode
+	Queries       uint64 `json:"queries"`            // answered
+	LeaseReads    uint64 `json:"lease_reads"`        // of the queries: answered by the leader's lease
+	LeaseLapses   uint64 `json:"lease_lapses"`       // times a lease was over when the state had been read, and a quorum was asked
+	Busy          uint64 `json:"busy"`               // proposals and queries turned away
+	Expired       uint64 `json:"expired"`            // proposals and queries refused because their patience had run out
+	PeerFrames    uint64 `json:"peer_frames"`        // from peers, accepted
+	PeerDropped   uint64 `json:"peer_dropped"`       // from peers, dropped because a queue was full
+	PeerInvalid   uint64 `json:"peer_invalid"`       // from peers, malformed or foreign
+	ClientInvalid uint64 `json:"client_invalid"`     // from clients, malformed; the connection was closed
+	Elections     uint64 `json:"elections"`          // leaderships won by this node
+	LossesOfLead  uint64 `json:"losses"`             // leaderships lost by this node
+	Engaged       uint64 `json:"engaged"`            // times that this node, leading, turned to auxiliary nodes
+	Suspicions    uint64 `json:"suspicions"`         // times this replica stopped voting because it may have forgotten something
+	Heals         uint64 `json:"heals"`              // times it has been healed since
+	Snapshots     uint64 `json:"snapshots"`          // written
+	Reloaded      uint64 `json:"reloaded,omitempty"` // slots read again from the disk, for peers or subscribers
+	SnapInstalls  uint64 `json:"snap_installs"`      // received from a peer and installed
+	SnapSent      uint64 `json:"snap_sent"`          // sent to a peer completely
 
 	Instances *Instances `json:"instances,omitempty"` // nil in multi mode
 	Takeovers *Takeovers `json:"takeovers,omitempty"` // nil without a leader

@@ -135,7 +135,7 @@ func (n *Node) measureGroups(m *measurements) {
 		inFlight, window, sessions = inFlight+float64(s.InFlight), window+float64(s.Window), sessions+float64(s.Sessions)
 		epoch = max(epoch, float64(s.Ballot.Counter()))
 		heard, applied, snapshots, lag = heard+s.Heard, applied+s.Applied, snapshots+s.Snapshot, lag+s.lag()
-		logMemory, snapshotBytes = logMemory+s.LogBytes, snapshotBytes+g.snapshots.Size()
+		logMemory, snapshotBytes = logMemory+s.LogBytes-s.EvictedBytes, snapshotBytes+g.snapshots.Size()
 		if g.id > 1 && g.stages == n.groups[0].stages {
 			continue // they share one
 		}

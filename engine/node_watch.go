@@ -169,8 +169,7 @@ func (n *Node) vacate() {
 		if g == nil || n.c.auxiliary() || g.snapshots.Fault() != "" && n.watcher.ticks%snapshotRetryTicks != 0 {
 			continue
 		}
-		if !g.snapAsked.Swap(true) {
-			g.applier.put(applyItem{kind: applySnapshot, vacate: true})
+		if g.vacate() {
 			if asked++; asked == vacateMost {
 				return
 			}

@@ -99,7 +99,7 @@ func (a *acceptor) cutPromise(from wire.Slot) []promisePart {
 	parts := []promisePart{{first: from, last: ^wire.Slot(0)}}
 	for s := max(from, a.log.base); s <= a.log.last(); s++ {
 		e := a.log.get(s)
-		if e.frame == nil {
+		if e.frame == nil || e.frame == evicted && plant.Is(plant.EvictedIsNoVote) {
 			continue
 		}
 		v := e.vote(s)

@@ -48,6 +48,7 @@
 //	healing       suspect.go: damaged disks; back.go: older copies of a directory; incarnation.go
 //	audit         chain.go: sums of the learned values; dispute.go: whose sum is right
 //	reads         read.go: linearizable reads
+//	eviction      evict.go: older values stay only on the disk
 //	grantor       lease.go: the leader's lease, on both sides
 //	auxiliaries   auxiliary.go: acceptors without a state machine, and what they mean to each role
 //

@@ -107,12 +107,21 @@ func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 		}
 		return 0, false
 	}
-	for s := m.Slot; s <= min(m.Until, l.chosen, m.Slot+fetchSlots) && sent < 2*fetchBytes; s++ {
+	for s, last := m.Slot, l.lastTaught(m.Slot, m.Until); s <= last; s++ {
 		e := l.log.get(s)
 		sent += e.frame.Len()
 		l.teach(m.From, s, e)
 	}
 	return sent, true
+}
+
+// lastTaught is the last slot in the answer to a Fetch of the slots first to until. first is not trimmed.
+func (l *learner) lastTaught(first, until wire.Slot) wire.Slot {
+	s := first
+	for bytes := 0; s <= min(until, l.chosen, first+fetchSlots) && bytes < 2*fetchBytes; s++ {
+		bytes += int(l.log.get(s).size)
+	}
+	return s - 1
 }
 
 // teach sends a replica the chosen value of slot s.

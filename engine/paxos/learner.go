@@ -202,7 +202,7 @@ func (l *learner) deliver(s wire.Slot) {
 // at returns slot s of the chosen prefix, if the log holds it.
 func (l *learner) at(s wire.Slot) (c Chosen, ok bool) {
 	e := l.log.get(s)
-	if e == nil || s > l.chosen {
+	if e == nil || s > l.chosen || e.frame == evicted {
 		return c, false
 	}
 	return Chosen{Slot: s, Ballot: e.ballot, Own: e.own, Value: e.value(), Frame: e.frame}, true

@@ -8,7 +8,7 @@ import (
 
 // entry is what a replica knows of one slot.
 type entry struct {
-	frame    *wire.Buffer // Accept or Learn frame with the value, one reference held; nil: no vote
+	frame    *wire.Buffer // Accept or Learn frame with the value, one reference held; nil: no vote; or evicted
 	ballot   wire.Ballot  // of the vote
 	promised wire.Ballot  // for this slot alone; see promisedUnder
 	votes    tally        // nodes that have voted, at the highest ballot heard of
@@ -18,6 +18,10 @@ type entry struct {
 	told     bool   // others said that it was chosen at votes.ballot
 	own      bool   // the chosen value is the one that Propose put here
 	sum      uint32 // of the values up to here (chain.go); 0: not known
+
+	size      int32  // of the frame, in bytes
+	crc       uint32 // of the frame, while it is evicted
+	delivered int64  // slotLog.delivered when this slot had joined the prefix
 
 	fast *fastVotes // votes at a fast ballot; nil: none were heard of, or the slot is chosen
 }
@@ -37,13 +41,16 @@ type slotLog struct {
 	ring  []entry
 	base  wire.Slot // first slot held
 	count int
-	bytes int64 // of all frames held
+	bytes int64 // of all frames, evicted or not
 
 	// In an auxiliary's log, base is where its votes begin, which may be above the slots that it has forgotten.
 	floats bool
 
 	// Invariant: prefixBytes is the sum over the entries in the chosen prefix, prefixBytes <= bytes.
 	prefixBytes int64
+
+	delivered int64 // bytes that have joined the chosen prefix since the start
+	eviction  eviction
 }
 
 // ahead is the bytes of the frames above the chosen prefix.
@@ -52,7 +59,9 @@ func (l *slotLog) ahead() int64 { return l.bytes - l.prefixBytes }
 // deliver adds e to the chosen prefix.
 func (l *slotLog) deliver(e *entry) {
 	e.prefix = true
-	l.prefixBytes += int64(e.frame.Len())
+	l.prefixBytes += int64(e.size)
+	l.delivered += int64(e.size)
+	e.delivered = l.delivered
 }
 
 func newSlotLog(base wire.Slot) slotLog { return slotLog{ring: make([]entry, 64), base: base} }
@@ -114,24 +123,33 @@ func (l *slotLog) grow(need int) {
 
 // put makes f the value of e, with one reference. A tally of a lower ballot ends, because it was for another vote.
 func (l *slotLog) put(e *entry, f *wire.Buffer, b wire.Ballot) {
-	grown := int64(f.Len())
-	if e.frame != nil {
-		grown -= int64(e.frame.Len())
-		e.frame.Release()
-	}
-	e.frame, e.ballot = f, b
+	l.release(e)
+	e.frame, e.ballot, e.size = f, b, int32(f.Len())
 	if b > e.votes.ballot {
 		e.votes.reset(b)
 	}
-	l.bytes += grown
+	l.bytes += int64(e.size)
 	if e.prefix {
-		l.prefixBytes += grown
+		l.prefixBytes += int64(e.size)
+	}
+}
+
+// release gives up e's frame, if it has one. The caller overwrites frame and size.
+func (l *slotLog) release(e *entry) {
+	l.bytes -= int64(e.size)
+	if e.prefix {
+		l.prefixBytes -= int64(e.size)
+	}
+	if e.frame == evicted {
+		l.eviction.bytes -= int64(e.size)
+	} else {
+		e.frame.Release()
 	}
 }
 
 // fits reports whether f takes no more room in slot e than the frame it would replace. e may be nil.
 func (e *entry) fits(f *wire.Buffer) bool {
-	return e != nil && e.frame != nil && f.Len() <= e.frame.Len()
+	return e != nil && e.frame != nil && f.Len() <= int(e.size)
 }
 
 // whole reports whether there is a vote in every slot up to s.
@@ -148,13 +166,7 @@ func (l *slotLog) whole(s wire.Slot) bool {
 func (l *slotLog) dropTo(s wire.Slot) {
 	for l.count > 0 && l.base <= s {
 		e := &l.ring[int(l.base)&(len(l.ring)-1)]
-		if e.frame != nil {
-			l.bytes -= int64(e.frame.Len())
-			if e.prefix {
-				l.prefixBytes -= int64(e.frame.Len())
-			}
-			e.frame.Release()
-		}
+		l.release(e)
 		*e = entry{}
 		l.base++
 		l.count--

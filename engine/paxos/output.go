@@ -143,6 +143,7 @@ type Status struct {
 	Reads    int   // that wait for a quorum to confirm that this replica leads
 	LogBytes int64 // bytes of the frames held for slots above Trimmed
 
+	EvictedBytes int64 // of LogBytes: only on the disk
 	AheadBytes   int64 // of LogBytes: above the chosen prefix
 	PromiseBytes int64 // bytes of the promises collected
 

@@ -60,6 +60,7 @@ func New(c Config, st *State) *Replica {
 // assemble gives each part its recovered state and the parts that it uses.
 func assemble(c Config, st *State) *Replica {
 	r := &Replica{log: st.log, lease: newGrantor(&c)}
+	r.log.eviction.first = r.log.last() + 1
 	r.env = env{
 		c: c, rng: rng(c.Seed ^ uint64(c.Self)<<32 ^ uint64(c.Group)), prefix: &r.learner.chosen,
 		self: slices.Index(c.Nodes, c.Self), nodes: slices.Clone(c.Nodes), peers: make([]peer, len(c.Nodes)), aux: newAuxiliaries(&c, st),
@@ -261,7 +262,7 @@ func (r *Replica) Status() Status {
 	}
 	st.Members, st.Removed, st.Replica = r.members.newest().Slot, r.members.removed, r.members.onlyReads(r.self)
 	st.Voted = r.acceptor.lastVoted() > 0
-	st.Auxiliary = r.onlyVotes()
+	st.Auxiliary, st.EvictedBytes = r.onlyVotes(), r.log.eviction.bytes
 	r.mode.status(&st)
 	return st
 }
@@ -285,8 +286,8 @@ func (r *Replica) Choked() bool {
 	return !r.members.canChoose(r.proposer.leading.roomy())
 }
 
-// ChosenAt returns slot s of the chosen prefix. ok is false if it isn't chosen yet, or trimmed. The frame stays the
-// replica's: Retain it before the next call.
+// ChosenAt returns slot s of the chosen prefix. ok is false if it isn't chosen yet, trimmed or evicted. The frame stays
+// the replica's: Retain it before the next call.
 func (r *Replica) ChosenAt(s wire.Slot) (c Chosen, ok bool) { return r.learner.at(s) }
 
 // The rest of this file is what one role's findings mean to the others: healingHost and membershipHost.

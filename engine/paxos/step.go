@@ -6,6 +6,9 @@ import "github.com/paxbench/paxbench/wire"
 // counted and dropped. The frame stays the caller's: Step retains what it keeps.
 func (r *Replica) Step(m *wire.Message) {
 	r.begin()
+	if r.Lacks(m) != 0 {
+		return
+	}
 	from := r.index(m.From)
 	if m.Kind == wire.KindMembers && m.From != r.c.Self && m.Group == r.c.Group {
 		if removed := r.members.onMembers(m); removed {

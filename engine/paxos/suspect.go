@@ -308,11 +308,16 @@ func (h *healing) ask(i int) {
 
 // serve sends a suspect replica what is chosen, and reports whether it is near. If it isn't, it has to catch up first.
 func (h *healing) serve(m *wire.Message) (near bool) {
-	if m.Slot > h.learner.trimmed && m.Slot+2*wire.WindowMax >= h.learner.chosen {
+	if h.near(m) {
 		return true
 	}
 	h.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: h.learner.chosen}, h.index(m.From))
 	return false
+}
+
+// near reports whether the sender of m lacks few enough slots to be told of them as votes.
+func (h *healing) near(m *wire.Message) bool {
+	return m.Slot > h.learner.trimmed && m.Slot+2*wire.WindowMax >= h.learner.chosen
 }
 
 // onHealRequest answers a suspect replica. The answer waits for the record of its new incarnation. From then on this

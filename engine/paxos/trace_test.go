@@ -39,6 +39,7 @@ import (
 //	rot node=I [lose=K]                             of a node that is down: its last K records are gone, and it knows
 //	rollback node=I lose=K / vouch node=I           the same, but it does not know / an operator says that it has lost nothing
 //	snap node=I / install from=I to=J               snapshot and trim / copy the snapshot
+//	evict node=I / reload node=I                    the values of applied slots leave its memory / are read from its disk
 //	join [knows=J]                                  the next node, which is no member, comes up with an empty disk, told of all founders or of J
 //	change node=I add=J [replica]|promote=J|remove=J|move=J [addr=A]    node I is asked to change the membership
 //	move node=I addr=A                              node I is at another address from now on
@@ -217,6 +218,19 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		f := testAccept("spoilt")
 		wire.SealAccept(f, testCluster, 1, e.ballot.Node(), e.ballot, s, 0)
 		nd.r.log.put(e, f, e.ballot)
+	case "evict":
+		nd.r.Evict(0)
+		fmt.Fprintf(&tr.out, "%d bytes evicted\n", nd.r.Status().EvictedBytes)
+	case "reload":
+		for _, p := range nd.disk {
+			var rec wire.Record
+			if err := wire.DecodeRecord(wire.GetCopy(p), &rec); err != nil {
+				t.Fatal(err)
+			}
+			nd.r.Reload(&rec)
+			rec.Frame.Release()
+		}
+		fmt.Fprintf(&tr.out, "%d bytes evicted\n", nd.r.Status().EvictedBytes)
 	case "snap":
 		tr.c.snap(nd)
 	case "install":

@@ -189,8 +189,8 @@ func (k *Knobs) drawAuxiliary(seed uint64) {
 	k.Suspect = 2*k.HeartbeatTicks + r.IntN(k.ElectionTicks)
 }
 
-// drawAdaptive lets followers adapt their patience in half of the schedules, and logs grow in half of them. It draws from numbers of its own, as
-// drawAuxiliary does.
+// drawAdaptive lets followers adapt their patience in half of the schedules, logs grow in half of them, and most evict. It draws from numbers of
+// its own, as drawAuxiliary does.
 func (k *Knobs) drawAdaptive(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, adaptiveStream))
 	if least := 3 * k.HeartbeatTicks; r.IntN(2) == 0 {
@@ -199,6 +199,7 @@ func (k *Knobs) drawAdaptive(seed uint64) {
 	if r.IntN(2) == 0 {
 		k.FirstSegment = 8 << 10
 	}
+	k.Limits.TailBytes = pick[int64](r, 1, 1, 1<<10, 2<<20)
 }
 
 // adaptiveStream tells the numbers of drawAdaptive from others of the same seed.

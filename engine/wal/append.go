@@ -118,6 +118,7 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 		// Nothing above has changed: the next write goes to the same place, over what came of this one.
 		return l.failWrite(fmt.Errorf("wal: append to segment %d: %w", a.id, err))
 	}
+	l.notePlaces(recs, body)
 	if !grow {
 		l.stats.groups.Add(1)
 	}

@@ -25,7 +25,7 @@
 // neither. The first segment is small, and each further one 8 times as large, up to the
 // configured size: a log that is hardly used takes little room and is read at once. A spare is made when a quarter of the
 // active segment is used. Segments of full size that nobody needs become spares and then segments again. Under "always"
-// whole sectors are written past the page cache where the system can (vfs.Direct): pages that are synced at once and never
+// whole sectors are written past the page cache where the system can (vfs.Direct): pages that are synced at once and seldom
 // read again are only in the way there.
 //
 // # Bytes

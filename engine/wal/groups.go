@@ -16,6 +16,8 @@ type groupState struct {
 	asked    wire.Slot   // highest mark asked for; above trimmed: the record of it found no room yet
 
 	incarnations []byte // as the last promise record that had any tells them; they only grow
+
+	places places // of the votes appended since Replay
 }
 
 // groupSet is the state of every group seen, found by id and walked in order of id.
@@ -35,7 +37,7 @@ func (s *groupSet) get(id wire.GroupID) *groupState {
 	}
 	g := s.byID[id]
 	if g == nil {
-		g = &groupState{id: id}
+		g = &groupState{id: id, places: places{}}
 		s.byID[id] = g
 		i, _ := slices.BinarySearchFunc(s.sorted, id, func(g *groupState, id wire.GroupID) int {
 			return cmp.Compare(g.id, id)

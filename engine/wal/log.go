@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Log is a node's log: the records of all its groups. The order of calls is Open, Replay, then Append, Sync and Trim as
+// Log is a node's log: the records of all its groups. The order of calls is Open, Replay, then Append, Sync, Reread and Trim as
 // often as needed, then Close.
 //
 // All of these are called by one goroutine, the log's owner. Stats, Err, Members and Identity may be called from anywhere.

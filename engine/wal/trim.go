@@ -22,6 +22,7 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	}
 	s := l.groups.get(g)
 	s.asked = max(s.asked, below-1)
+	s.places.trim(below)
 	if s.asked <= s.trimmed && l.unneeded() == 0 {
 		return nil
 	}

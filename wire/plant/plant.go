@@ -59,6 +59,7 @@
 //	the same of promises from before a healing   PromiseOfEarlierLife                       core
 //	most common value, not highest ballot        LowestVoteWins; MostCommonWins             sim, explore, core; core
 //	a read point older than its read             ReadJoinsEarlier                           sim
+//	a promise leaves out what is only on disk    EvictedIsNoVote                            sim
 //	old answers confirm a new leader's reads     AcksOfEarlierLead, RoundsOfEarlierLead     core
 //	votes stay when a snapshot replaces them     VotesSurviveInstall                        core
 //	ballot read again when the write ends        BallotReadLate                             sim, explore
@@ -135,6 +136,7 @@ const (
 	DescriptorsEndLog
 	GrantOutwaited
 	RestsBesideDead
+	EvictedIsNoVote
 	simulated
 
 	// Those below take a fault that the simulator's disks do not have, or one at the very operation, and are found by the
@@ -211,7 +213,7 @@ var names = [bugs]string{
 	"copy of a node counts in its place",
 	"nodes of another founding count", "missing file descriptors taken for a broken disk",
 	"follower out of patience breaks its grant of a lease",
-	"group rests although its leader is dead",
+	"group rests although its leader is dead", "promise leaves out evicted votes",
 	"", "zeros taken for the end of the log", "segment's name not synced", "segment reused before the trim is durable",
 	"recovered records not made durable", "torn tail not wiped", "snapshot's name not synced",
 	"received part kept after a failed sync", "segments given up by a mark that found no room", "rotten snapshot never replaced", "rejoined node votes",

@@ -34,10 +34,28 @@ type Work struct {
 	Trim    wire.Slot // forget the group's records up to here; 0: nothing
 	Suspect string    // mark the log: it may have lost records, and why; "": nothing new
 	Healed  bool      // the group is no longer suspect
+	Read    *Read     // nil: nothing
 	Bytes   int64     // given back to Owner.Done
 
 	owner Owner
 	group wire.GroupID
+}
+
+// Read asks for the group's votes in some slots, as wal.Log.Reread does.
+type Read struct {
+	First, Last wire.Slot
+	Done        func(*Read) // takes the records over, and must not block; not called if the syncer ends first
+
+	Records []wire.Record
+	Err     error
+}
+
+// Release releases the records.
+func (r *Read) Release() {
+	for _, rec := range r.Records {
+		rec.Frame.Release()
+	}
+	r.Records = nil
 }
 
 // Message is a frame on its way to a peer, with one reference.
@@ -75,11 +93,12 @@ type Host interface {
 	Fail(err error)
 }
 
-// Log is what a syncer needs of a wal.Log. Every error is final, except a *wal.FullError.
+// Log is what a syncer needs of a wal.Log. Every error is final, except a *wal.FullError and those of Reread.
 type Log interface {
 	Append(recs []wire.Record) (wire.LSN, error)
 	Sync() (wire.LSN, error)
 	Trim(g wire.GroupID, below wire.Slot) error
+	Reread(g wire.GroupID, first, last wire.Slot) ([]wire.Record, error)
 	MarkSuspect(why string) error
 	ClearSuspect() error
 }
@@ -247,6 +266,10 @@ func (s *Syncer) finish() error {
 		}
 		if err := s.mark(w); err != nil {
 			return err
+		}
+		if r := w.Read; r != nil {
+			r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
+			r.Done(r)
 		}
 		w.release()
 		s.items[i] = nil

@@ -74,6 +74,8 @@ func (j *journal) Trim(g wire.GroupID, below wire.Slot) error {
 	return nil
 }
 
+func (j *journal) Reread(wire.GroupID, wire.Slot, wire.Slot) ([]wire.Record, error) { return nil, nil }
+
 func (j *journal) MarkSuspect(string) error { j.note("mark suspect"); return j.room() }
 func (j *journal) ClearSuspect() error      { j.note("clear suspect"); return j.room() }
 

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// misreads is a real disk whose reads pass through spoil, once it is set.
+type misreads struct {
+	vfs.FS
+	spoil atomic.Pointer[func([]byte) error]
+}
+
+type misreadFile struct {
+	vfs.File
+	disk *misreads
+}
+
+func (d *misreads) OpenRead(name string) (vfs.File, error) {
+	f, err := d.FS.OpenRead(name)
+	return misreadFile{f, d}, err
+}
+
+func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := f.File.ReadAt(p, off)
+	if spoil := f.disk.spoil.Load(); spoil != nil && err == nil {
+		err = (*spoil)(p)
+	}
+	return n, err
+}
+
+const evictedCommands = 60
+
+// evictedCluster stops a follower, and has the others evict a log of several segments. They use disk.
+func evictedCluster(t *testing.T, disk vfs.FS) (c *cluster, away wire.NodeID) {
+	c = newCluster(t, 3, false, func(c *Config) {
+		if c.stallTicks = 1000; c.Bootstrap {
+			c.FS = disk
+		}
+	})
+	c.propose("before")
+	c.equal(1)
+	away = c.followers(c.leader())[0].c.Node
+	c.Stop(away)
+	for i := range evictedCommands {
+		c.propose(strings.Repeat(fmt.Sprintf("%4d", i), 40<<10))
+	}
+	c.evicted()
+	return c, away
+}
+
+// evicted waits until each running node has little more than the tail of a long log in memory.
+func (c *cluster) evicted() {
+	for _, n := range c.Nodes {
+		eventually(c.T, "only the tail is in memory", func() bool {
+			s := n.Group(1).Status()
+			return s.LogBytes > 9<<20 && s.LogBytes-s.EvictedBytes < 3<<20
+		})
+	}
+}
+
+// What can go wrong: a follower that has missed evicted slots gets a snapshot though the log has them, or damaged values, or waits for ever
+// because they cannot be read.
+func TestCatchUpFromDisk(t *testing.T) {
+	var tries atomic.Int32
+	for name, x := range map[string]struct {
+		spoil    func([]byte) error
+		snapshot bool
+	}{
+		"whole":       {func([]byte) error { return nil }, false},
+		"flipped bit": {func(p []byte) error { p[len(p)-1] ^= 1; return nil }, true},
+		"unreadable":  {func([]byte) error { return syscall.EIO }, true},
+		"passing error": {func([]byte) error {
+			if tries.Add(1) <= 3 {
+				return syscall.ENOMEM
+			}
+			return nil
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := &misreads{FS: vfs.Direct()}
+			c, away := evictedCluster(t, disk)
+			disk.spoil.Store(&x.spoil)
+			g := c.Start(away).Group(1)
+			c.equal(1)
+			eventually(t, "a snapshot exactly if the log is damaged", func() bool { return g.Metrics().SnapInstalls > 0 == x.snapshot })
+			if !x.snapshot {
+				c.evicted()
+			}
+		})
+	}
+}
+
+// What can go wrong: a subscriber is told that evicted slots are gone, or waits for ever for some that cannot be read.
+func TestSubscribeFromDisk(t *testing.T) {
+	disk := &misreads{FS: vfs.Direct()}
+	c, _ := evictedCluster(t, disk)
+	g := c.leader().Group(1)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	readAll := func() error {
+		seen := map[string]bool{}
+		for d, err := range g.Subscribe(ctx, 1) {
+			if err != nil {
+				return err
+			}
+			for m := range d.Messages() {
+				seen[string(m.Command)] = true
+			}
+			if len(seen) == 1+evictedCommands {
+				break
+			}
+		}
+		return nil
+	}
+	if err := readAll(); err != nil || g.Metrics().Reloaded == 0 {
+		t.Fatalf("%d slots were reloaded: %v", g.Metrics().Reloaded, err)
+	}
+	c.evicted()
+	spoil := func([]byte) error { return syscall.EIO }
+	disk.spoil.Store(&spoil)
+	if err := readAll(); !errors.As(err, new(*TrimmedError)) {
+		t.Errorf("from a broken disk: %v", err)
+	}
+}

@@ -1,0 +1,48 @@
+package wal
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// What can go wrong: Reread looks at the wrong place after a group has grown or a segment has ended. Or it returns an older vote, another
+// group's, or what lies in a segment that was given up.
+func TestReread(t *testing.T) {
+	l := bootstrapped(t, memConfig(vfs.NewMem()))
+	defer l.Close()
+	var want []vote
+	for s := wire.Slot(1); s <= 200; s++ {
+		first, second := wire.NewBallot(1, 1), wire.NewBallot(2, 1)
+		recs := []wire.Record{acceptRecord(1, s, first, 50), acceptRecord(1, s, second, 3*int(s)), acceptRecord(2, s, first, 70)}
+		if _, err := l.Append(recs); err != nil {
+			t.Fatal(err)
+		}
+		want = append(want, voteOf(&recs[1]))
+		releaseAll(recs)
+		if s%3 == 0 {
+			mustSync(t, l)
+		}
+	}
+	for _, below := range []wire.Slot{1, 100, 128, 201} {
+		for _, g := range []wire.GroupID{1, 2} {
+			if err := l.Trim(g, below); err != nil {
+				t.Fatal(err)
+			}
+		}
+		recs, err := l.Reread(1, 1, 300)
+		var got []vote
+		for i := range recs {
+			got = append(got, voteOf(&recs[i]))
+		}
+		releaseAll(recs)
+		if err != nil || !slices.Equal(got, want[below-1:]) {
+			t.Errorf("trimmed below %d: %v, %v", below, got, err)
+		}
+	}
+	if pages := len(l.groups.get(1).places); pages > 1 || l.oldest == 1 {
+		t.Errorf("%d pages of places are left; the oldest segment is %d", pages, l.oldest)
+	}
+}
