@@ -44,7 +44,7 @@ type Group struct {
 	commands    aligned.Uint64 // by the applier: executed since the first slot, as of the applied one
 	sessions    aligned.Int64  // by the applier
 	portion     aligned.Int64  // by the applier: how many single commands should be gathered for a slot, because of their results
-	logBytes    aligned.Int64  // by the loop, each tick: bytes of log in memory
+	logBytes    aligned.Int64  // by the loop, each tick: bytes of log that is not trimmed
 	nudged      atomic.Bool    // a nudge is in the mailbox
 	tickDue     atomic.Bool    // set by the watcher
 	awaits      atomic.Bool    // by the loop, when it rests: it leads in place of the favourite, which is back

@@ -11,11 +11,10 @@ type counters struct {
 	// The loop's.
 	peerFrames, peerInvalid, elections, losses, engaged, busyLoop, suspicions, heals, expired aligned.Uint64
 	_                                                                                         [64]byte
-	prepared, reproposed, holes, fillNanos                                                    aligned.Uint64
+	prepared, reproposed, holes, fillNanos, reloaded                                          aligned.Uint64
 
 	// The applier's.
 	slots, noops, blocks, commands, repeats, refused, malformed, queries, leaseReads, leaseLapses aligned.Uint64
-	reloaded                                                                                      aligned.Uint64
 	_                                                                                             [64]byte
 
 	// Of connections and rare goroutines.

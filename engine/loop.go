@@ -223,8 +223,8 @@ func (l *loop) turn(tick bool) {
 		// clients that are answered propose more, which can share the batch (awaitBurst).
 		l.g.nudge()
 	}
-	if tick && l.reloads.pause > 0 {
-		l.reloads.pause--
+	if tick {
+		l.reloads.tick()
 	}
 	l.feedAll()
 	l.evict()
@@ -416,8 +416,8 @@ func (l *loop) shutdown() {
 			e.read.Release()
 		}
 	}
-	for _, f := range l.reloads.parked {
-		f.Release()
+	for _, p := range l.reloads.parked {
+		p.frame.Release()
 	}
 	l.changed(fmt.Errorf("%w: the node is closing", ErrUnknown))
 	l.failFeeds()

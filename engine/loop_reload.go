@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/commit"
@@ -10,12 +11,26 @@ import (
 
 // reloads is the loop's part in eviction (paxos/evict.go). When a peer or a subscriber needs older values, the syncer reads them from the log.
 type reloads struct {
-	reading     bool
-	parked      []*wire.Buffer // peers' frames that wait for the read, one reference each
-	parkedBytes int
-	keepUntil   int64 // nanotime before which nothing is evicted
-	pause       int   // ticks before the next read, because one has failed
-	warnAfter   int64 // nanotime before which no further failure is logged
+	reading   bool
+	parked    []parked
+	keep      int       // ticks in which nothing is evicted
+	failed    wire.Slot // could not be read
+	pause     int       // ticks in which no read begins at or below failed
+	warnAfter int64     // nanotime before which no further failure is logged
+}
+
+// parked is a peer's frame that waits for the read, with one reference.
+type parked struct {
+	from  wire.NodeID
+	kind  wire.Kind
+	frame *wire.Buffer
+}
+
+func (r *reloads) tick() { r.keep, r.pause = max(r.keep-1, 0), max(r.pause-1, 0) }
+
+// reloadsTick reports whether the reloads wait for ticks. While subscribers wait, nothing would be evicted anyway.
+func (l *loop) reloadsTick() bool {
+	return l.reloads.pause > 0 || l.reloads.keep > 0 && len(l.feeds) == 0
 }
 
 const (
@@ -33,28 +48,33 @@ const (
 
 // evict lets the core keep only a tail of the log. The syncer must have all records by now, so that a later read finds them.
 func (l *loop) evict() {
-	if r := &l.reloads; !r.reading && l.now >= r.keepUntil {
+	if r := &l.reloads; !r.reading && r.keep == 0 {
 		l.core.Evict(l.node.limits.TailBytes)
 	}
 }
 
-// keepLog suspends eviction for keepTicks.
-func (l *loop) keepLog() { l.reloads.keepUntil = l.now + keepTicks*int64(l.node.c.Tick) }
-
-// park keeps a peer's frame until evicted slot s is reloaded.
+// park keeps the frame of l.msg until evicted slot s is reloaded. A request replaces its sender's earlier one, because each answer is large.
 func (l *loop) park(f *wire.Buffer, s wire.Slot) {
 	l.reload(s)
-	r := &l.reloads
-	if !r.reading || len(r.parked) >= parkedMax || r.parkedBytes >= parkedBytesMax {
+	r, m, bytes := &l.reloads, &l.msg, 0
+	r.parked = slices.DeleteFunc(r.parked, func(p parked) bool {
+		if p.from == m.From && p.kind == m.Kind && m.Kind != wire.KindAccept {
+			p.frame.Release()
+			return true
+		}
+		bytes += p.frame.Len()
+		return false
+	})
+	if !r.reading || len(r.parked) >= parkedMax || bytes >= parkedBytesMax {
 		l.g.count.peerDropped.Inc()
 		return
 	}
-	r.parked, r.parkedBytes = append(r.parked, f.Retain()), r.parkedBytes+f.Len()
+	r.parked = append(r.parked, parked{m.From, m.Kind, f.Retain()})
 }
 
 // reload has the syncer read evicted slot s and some behind it. There is one read at a time.
 func (l *loop) reload(s wire.Slot) {
-	if r := &l.reloads; r.reading || r.pause > 0 {
+	if r := &l.reloads; r.reading || r.pause > 0 && s <= r.failed {
 		return
 	}
 	l.reloads.reading = true
@@ -74,23 +94,26 @@ func (l *loop) reloaded(read *commit.Read) {
 	}
 	l.g.count.reloaded.Add(uint64(len(read.Records)))
 	read.Release()
-	l.keepLog()
 	if s := l.core.Evicted(read.First, read.Last); s != 0 {
 		l.unreadable(s, read.Err)
 	}
 	r := &l.reloads
-	parked := r.parked
-	r.reading, r.parked, r.parkedBytes = false, nil, 0
-	for _, f := range parked {
-		l.step(f)
+	waited := r.parked
+	r.reading, r.parked, r.keep = false, nil, keepTicks
+	for _, p := range waited {
+		l.step(p.frame)
 	}
 }
 
 // unreadable handles an evicted slot that could not be read. Nothing is lost, because the slot is applied: a snapshot replaces the log, and whoever
 // needs the slot gets that. Until then no promise covers the slot.
 func (l *loop) unreadable(s wire.Slot, err error) {
+	if s <= l.trimmed { // a peer's snapshot has replaced it on the disk
+		l.trim(l.trimmed)
+		return
+	}
 	r := &l.reloads
-	r.pause = reloadPauseTicks
+	r.failed, r.pause = s, reloadPauseTicks
 	if passing.Of(err) != passing.None {
 		return
 	}
@@ -98,5 +121,10 @@ func (l *loop) unreadable(s wire.Slot, err error) {
 		r.warnAfter = l.now + reloadWarnPause
 		l.g.log.Error("the log does not read back as it was written: a snapshot replaces it; check the disk", "slot", uint64(s), "err", err)
 	}
+	if newest := l.g.snapshots.Newest(); newest >= s {
+		l.trim(min(newest, l.applied))
+		return
+	}
+	r.pause = snapshotRetryTicks
 	l.g.vacate()
 }

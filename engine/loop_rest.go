@@ -31,7 +31,7 @@ func (l *loop) countRest() {
 
 func (l *loop) idle() bool {
 	w := &l.node.watcher
-	if l.held != nil || l.gathering || l.missed || l.chartering || l.reloads.pause > 0 || l.waits() {
+	if l.held != nil || l.gathering || l.missed || l.chartering || l.reloadsTick() || l.waits() {
 		return false
 	}
 	if l.core.Choked() || l.g.logFull.Load() { // only a tick reports a full log, and that it has room again (checkRoom)

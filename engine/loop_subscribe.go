@@ -12,7 +12,7 @@ func (l *loop) feedAll() {
 	// Set before applied is read, so that the applier nudges for every later slot.
 	l.g.wantApplied.Store(true)
 	l.notices()
-	l.keepLog()
+	l.reloads.keep = keepTicks
 	last := l.core.Last()
 	l.feeds = slices.DeleteFunc(l.feeds, func(f *feed) bool {
 		if f.next > l.applied && f.next <= last {

@@ -45,7 +45,7 @@ type Metrics struct {
 	Busy          uint64 `json:"busy"`               // proposals and queries turned away
 	Expired       uint64 `json:"expired"`            // proposals and queries refused because their patience had run out
 	PeerFrames    uint64 `json:"peer_frames"`        // from peers, accepted
-	PeerDropped   uint64 `json:"peer_dropped"`       // from peers, dropped because a queue was full
+	PeerDropped   uint64 `json:"peer_dropped"`       // from peers, dropped because a queue was full or the log could not be read
 	PeerInvalid   uint64 `json:"peer_invalid"`       // from peers, malformed or foreign
 	ClientInvalid uint64 `json:"client_invalid"`     // from clients, malformed; the connection was closed
 	Elections     uint64 `json:"elections"`          // leaderships won by this node

@@ -61,6 +61,8 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 		return 0
 	}
 	switch {
+	case (m.Kind == wire.KindAccept || m.Kind == wire.KindPrepare) && r.acceptor.refuses(m.Ballot):
+		return 0
 	case m.Kind == wire.KindAccept:
 		return r.Evicted(m.Slot, m.Slot)
 	case m.Kind == wire.KindFetch:
@@ -68,7 +70,7 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 	case m.Kind == wire.KindHealRequest && !r.healing.near(m):
 		return r.lacksToTeach(m.Slot, r.learner.chosen)
 	case m.Kind == wire.KindHealRequest, m.Kind == wire.KindPrepare && !plant.Is(plant.EvictedIsNoVote):
-		return r.Evicted(m.Slot, r.learner.chosen)
+		return r.lacksToReport(m.Slot)
 	}
 	return 0
 }
@@ -78,6 +80,19 @@ func (r *Replica) lacksToTeach(first, until wire.Slot) wire.Slot {
 		return 0
 	}
 	return r.Evicted(first, r.learner.lastTaught(first, until))
+}
+
+// lacksToReport looks at least as far as cutPromise does: a part holds PromiseBytes of votes, or one that is larger.
+func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
+	room := PromiseBurst * r.c.PromiseBytes
+	for s := max(first, r.log.base); s <= r.log.eviction.last && room >= 0; s++ {
+		e := r.log.get(s)
+		if e.frame == evicted {
+			return s
+		}
+		room -= min(len(e.value().Bytes()), r.c.PromiseBytes)
+	}
+	return 0
 }
 
 // Evicted returns the first evicted slot among first to last; 0 if there is none.

@@ -237,11 +237,11 @@ func (l *learner) skipTo(s wire.Slot) {
 	l.fetch.reset()
 }
 
-// hasRoom reports whether the log in memory can grow: its chosen slots, which no snapshot has replaced yet, are within
+// hasRoom reports whether the log can grow: its chosen slots, which no snapshot has replaced yet, are within
 // their bound.
 func (l *learner) hasRoom() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
 
-// full reports whether the log in memory has no room for a value in slot s. There are two bounds: on chosen slots that
+// full reports whether the log has no room for a value in slot s. There are two bounds: on chosen slots that
 // no snapshot has replaced yet, and on what lies above the chosen prefix. The second doesn't apply to the next slot and
 // to answers to a Fetch, because these make the prefix grow. What is refused is sent again (resend, Fetch).
 func (l *learner) full(s wire.Slot) bool {

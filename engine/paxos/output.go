@@ -141,7 +141,7 @@ type Status struct {
 	InFlight int       // slots proposed here and not yet in the chosen prefix
 	Window   int
 	Reads    int   // that wait for a quorum to confirm that this replica leads
-	LogBytes int64 // bytes of the frames held for slots above Trimmed
+	LogBytes int64 // bytes of the frames of the slots above Trimmed
 
 	EvictedBytes int64 // of LogBytes: only on the disk
 	AheadBytes   int64 // of LogBytes: above the chosen prefix

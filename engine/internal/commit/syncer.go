@@ -34,7 +34,7 @@ type Work struct {
 	Trim    wire.Slot // forget the group's records up to here; 0: nothing
 	Suspect string    // mark the log: it may have lost records, and why; "": nothing new
 	Healed  bool      // the group is no longer suspect
-	Read    *Read     // nil: nothing
+	Read    *Read     // nil: none; else the work is only this
 	Bytes   int64     // given back to Owner.Done
 
 	owner Owner
@@ -248,7 +248,7 @@ func (s *Syncer) finish() error {
 		s.host.Synced(now - s.began)
 	}
 	for i, w := range s.items {
-		if w == nil {
+		if w == nil || w.Read != nil {
 			continue
 		}
 		s.send(w)
@@ -267,14 +267,30 @@ func (s *Syncer) finish() error {
 		if err := s.mark(w); err != nil {
 			return err
 		}
-		if r := w.Read; r != nil {
-			r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
-			r.Done(r)
-		}
 		w.release()
 		s.items[i] = nil
 	}
+	s.read()
 	return nil
+}
+
+// read does the first of the round's reads, which are all that is left of it. The others queue again, so a vote waits for one read at most.
+func (s *Syncer) read() {
+	first := true
+	for i, w := range s.items {
+		switch {
+		case w == nil:
+		case first:
+			first = false
+			r := w.Read
+			r.Records, r.Err = s.log.Reread(w.group, r.First, r.Last)
+			r.Done(r)
+			w.release()
+		default:
+			s.Put(w)
+		}
+		s.items[i] = nil
+	}
 }
 
 // send sends what is gated. Doubts is read for each message: sending one may make a connection, and the peer at its end may know

@@ -74,7 +74,10 @@ func (j *journal) Trim(g wire.GroupID, below wire.Slot) error {
 	return nil
 }
 
-func (j *journal) Reread(wire.GroupID, wire.Slot, wire.Slot) ([]wire.Record, error) { return nil, nil }
+func (j *journal) Reread(g wire.GroupID, _, _ wire.Slot) ([]wire.Record, error) {
+	j.note("read of group %d", g)
+	return nil, nil
+}
 
 func (j *journal) MarkSuspect(string) error { j.note("mark suspect"); return j.room() }
 func (j *journal) ClearSuspect() error      { j.note("clear suspect"); return j.room() }
@@ -261,4 +264,26 @@ func TestFullDisk(t *testing.T) {
 	}
 	s.Put(a.work(3, 2, "c"))
 	p.Close()
+}
+
+// What can go wrong: a node that comes back asks many groups for old slots, and votes wait for all these reads.
+func TestReadsYieldToVotes(t *testing.T) {
+	testcluster.CheckReleased(t)
+	j, a, b := newJournal(), newGroup(1), newGroup(2)
+	close(j.hold)
+	s := New(j, j)
+	for _, g := range []*group{a, b} {
+		w := g.work(0, 0, "")
+		w.Read = &Read{Done: (*Read).Release}
+		s.Put(w)
+	}
+	steps := s.Steps()
+	defer steps.Close()
+	for slot := range wire.Slot(2) {
+		s.Put(a.work(slot+1, wire.LSN(slot+1), "vote"))
+		if err := errors.Join(steps.Write(), steps.Sync()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	checkLines(t, j, "append 1/1", "sync", "send vote", "read of group 1", "append 1/2", "sync", "send vote", "read of group 2")
 }

@@ -25,7 +25,7 @@ func (k *Keeper) due(applied wire.Slot) bool {
 	return k.marks.behind() >= k.interval() || k.replaceable(applied)
 }
 
-// Overdue reports whether Due should be called although no slot is applied. logBytes is the size of the whole log in memory.
+// Overdue reports whether Due should be called although no slot is applied. logBytes is the size of the whole log.
 func (k *Keeper) Overdue(logBytes int64, applied wire.Slot) bool {
 	return logBytes > k.c.Every || k.failed.Load() || k.replaceable(applied)
 }
@@ -43,8 +43,8 @@ func (k *Keeper) replaceable(applied wire.Slot) bool {
 	return slot > 0 && applied >= slot
 }
 
-// Vacate has the log keep nothing that a snapshot can replace: the group holds segments that others have filled. due: a snapshot is to be taken for
-// that. The applier calls it.
+// Vacate has the log keep nothing that a snapshot can replace: the group holds segments that others have filled, or its log is damaged. due: a
+// snapshot is to be taken for that. The applier calls it.
 func (k *Keeper) Vacate(applied wire.Slot) (due bool) {
 	if newest := k.Newest(); newest < applied {
 		k.all = true

@@ -44,7 +44,7 @@ type Config struct {
 type Host interface {
 	Now() int64                           // nanoseconds from any origin
 	Applied() wire.Slot                   // the state is that of this slot
-	LogBytes() int64                      // of log in memory
+	LogBytes() int64                      // of log that is not trimmed
 	Send(to wire.NodeID, m *wire.Message) // fills in who sends it
 
 	// Restore replaces the state by a snapshot's, and returns when that is done. An error has left the state unusable.
