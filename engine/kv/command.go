@@ -141,6 +141,26 @@ func (c *Command) decode(p []byte) (ok bool) {
 	return false
 }
 
+// keyOf returns the key of a command without checking the rest. What it returns for a multi or a malformed command means nothing.
+func keyOf(cmd []byte) []byte {
+	if len(cmd) < 2 {
+		return nil
+	}
+	if end := 2 + int(cmd[1]); cmd[1] < 0x80 && end <= len(cmd) {
+		return cmd[2:end]
+	}
+	key, _, _ := cutBytes(cmd[1:])
+	return key
+}
+
+// shortPut returns the value of the most common command: a put whose key has less than 128 bytes. It spares that command decode.
+func shortPut(cmd []byte) (value []byte, ok bool) {
+	if len(cmd) < 2 || Op(cmd[0]) != OpPut || cmd[1] >= 0x80 || 2+int(cmd[1]) > len(cmd) {
+		return nil, false
+	}
+	return cmd[2+int(cmd[1]):], true
+}
+
 // cutBytes splits a uvarint length and as many bytes off p.
 func cutBytes(p []byte) (b, rest []byte, ok bool) {
 	n, w := cutUvarint(p)

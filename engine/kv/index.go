@@ -14,10 +14,17 @@ import (
 // The index grows by one part at a time: extendible hashing (Fagin and others, 1979). The upper bits of a hash choose the part,
 // the lower ones the place in it, with linear probing. Entries are never removed.
 type index struct {
-	parts []*part      // by the upper bits of a hash; a part with fewer bits than others stands here several times in a row
+	parts []door       // by the upper bits of a hash; a part with fewer bits than others stands here several times in a row
 	shift uint8        // 32 less the number of these bits
+	grown uint32       // how often entries have moved
 	old   []entry      // what grow reads while it splits a part
 	seed  maphash.Seed // of the process: nothing visible depends on the order of entries
+}
+
+// door leads to a part. It repeats the part's entries, so that a lookup does not wait for the part's memory too.
+type door struct {
+	entries []entry
+	part    *part
 }
 
 type part struct {
@@ -38,40 +45,44 @@ const (
 	rowsMax = 1<<32 - 2
 
 	partMin = 16      // entries of the first part
-	partMax = 1 << 11 // a part of so many is split: 32 KiB, copied in a few microseconds
-	bitsMax = 20      // a part with so many bits is doubled instead, so that equal hashes can't grow the index for ever
+	partMax = 1 << 13 // a part of so many is split: 128 KiB, copied in some tens of microseconds
+	bitsMax = 18      // a part with so many bits is doubled instead, so that equal hashes can't grow the index for ever
 )
 
 func newIndex() index {
 	first := &part{entries: make([]entry, partMin), room: partMin * 3 / 4}
-	return index{parts: []*part{first}, shift: 32, seed: maphash.MakeSeed()}
+	return index{parts: []door{{first.entries, first}}, shift: 32, seed: maphash.MakeSeed()}
 }
 
 func (x *index) hash(key []byte) uint32 { return uint32(maphash.Bytes(x.seed, key) >> 32) }
 
+func (x *index) door(hash uint32) *door { return &x.parts[uint64(hash)>>(x.shift&63)] }
+
 // home is where the entry of a hash is looked for first.
-func (p *part) home(hash uint32) *entry { return &p.entries[int(hash)&(len(p.entries)-1)] }
+func (x *index) home(hash uint32) *entry {
+	entries := x.door(hash).entries
+	return &entries[int(hash)&(len(entries)-1)]
+}
 
-func (x *index) part(hash uint32) *part { return x.parts[hash>>x.shift] }
-
-// next is the first entry from a place on that has this hash or is free.
-func (p *part) next(hash uint32, at int) (e *entry, i int) {
-	for ; ; at++ {
-		if e := &p.entries[at&(len(p.entries)-1)]; e.hash == hash || e.at == 0 {
-			return e, at
+// first is the first entry that has this hash or is free.
+func (x *index) first(hash uint32) *entry {
+	entries := x.door(hash).entries
+	for at := int(hash); ; at++ {
+		if e := &entries[at&(len(entries)-1)]; e.hash == hash || e.at == 0 {
+			return e
 		}
 	}
 }
 
-// find is the entry of a key, valid until the next add, or nil.
+// find is the entry of a key, or nil. It is valid until the index grows.
 func (x *index) find(m *records, key []byte, hash uint32) *entry {
-	p := x.part(hash)
+	entries := x.door(hash).entries
 	for at := int(hash); ; at++ {
-		var e *entry
-		if e, at = p.next(hash, at); e.at == 0 {
+		e := &entries[at&(len(entries)-1)]
+		if e.at == 0 {
 			return nil
 		}
-		if bytes.Equal(m.record(e.at).key(), key) {
+		if e.hash == hash && bytes.Equal(m.record(e.at).key(), key) {
 			return e
 		}
 	}
@@ -79,10 +90,10 @@ func (x *index) find(m *records, key []byte, hash uint32) *entry {
 
 // add adds an entry. The caller knows that its key is not there.
 func (x *index) add(e entry) {
-	p := x.part(e.hash)
+	p := x.door(e.hash).part
 	for p.room <= 0 {
 		x.grow(p, e.hash)
-		p = x.part(e.hash)
+		p = x.door(e.hash).part
 	}
 	p.put(e)
 }
@@ -98,6 +109,7 @@ func (p *part) put(e entry) {
 
 // grow makes room in the part p of a hash: it doubles a small part and splits a large one.
 func (x *index) grow(p *part, hash uint32) {
+	x.grown++
 	if len(p.entries) < partMax || p.bits == bitsMax {
 		old := p.entries
 		p.entries = make([]entry, 2*len(old))
@@ -107,10 +119,11 @@ func (x *index) grow(p *part, hash uint32) {
 				p.put(e)
 			}
 		}
+		x.door(hash).entries = p.entries // its only door: it is the first part, or has all bits
 		return
 	}
 	if 32-p.bits == x.shift {
-		twice := make([]*part, 0, 2*len(x.parts))
+		twice := make([]door, 0, 2*len(x.parts))
 		for _, q := range x.parts {
 			twice = append(twice, q, q)
 		}
@@ -122,13 +135,13 @@ func (x *index) grow(p *part, hash uint32) {
 	p.bits++
 	halves := [2]*part{p, {entries: huge.Make[entry](len(p.entries)), bits: p.bits}}
 	for i := range n / 2 {
-		x.parts[first+n/2+i] = halves[1]
+		x.parts[first+n/2+i] = door{halves[1].entries, halves[1]}
 	}
 	x.old = append(x.old[:0], p.entries...)
 	clear(p.entries)
 	for i, half := range halves {
 		// Hashes are spread evenly. With one limit for all, every part would be full at the same time.
-		half.room = len(p.entries)/2 + int(hash>>(9*i))%(len(p.entries)/4)
+		half.room = len(p.entries)/2 + int(hash>>(11*i))%(len(p.entries)/4)
 	}
 	for _, e := range x.old {
 		if e.at != 0 {

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"strconv"
 	"testing"
@@ -65,6 +66,43 @@ func TestIndexEqualHashes(t *testing.T) {
 		x.add(entry{77, uint32(row), at})
 		if e := x.find(&m, k, 77); e == nil || int(e.row) != n {
 			t.Fatalf("%q: %+v", k, e)
+		}
+	}
+}
+
+// What can go wrong: a command uses the entry that was guessed before the index grew. That entry is a stale copy, so a record that moves
+// is lost. Here new keys grow the index while longer and longer values move an old key's record.
+func TestGuessOfAGrownIndex(t *testing.T) {
+	for keys := 1; keys < 60; keys++ {
+		m := New()
+		apply(t, m, 1, batch(t, block(1, 1, AppendPut(nil, []byte("old"), nil))))
+		var cmds [][]byte
+		for i := range keys {
+			cmds = append(cmds, AppendPut(nil, key(i), nil), AppendPut(nil, []byte("old"), make([]byte, i%2*200)))
+			cmds = append(cmds, AppendPut(nil, []byte("old"), make([]byte, 400*(i+1))))
+		}
+		apply(t, m, 2, batch(t, block(1, 2, cmds...)))
+		if r := m.lookup([]byte("old")); r.version() != uint64(1+2*keys) || len(r.value()) != 400*keys {
+			t.Fatalf("with %d new keys: version %d, value of %d bytes", keys, r.version(), len(r.value()))
+		}
+	}
+}
+
+// What can go wrong: the short ways to a command's key and value disagree with the decoder, at the lengths where they end.
+func TestShortWaysAgreeWithDecode(t *testing.T) {
+	for _, n := range []int{0, 1, 127, 128, 129, KeyBytesMax, KeyBytesMax + 1} {
+		k := bytes.Repeat([]byte{'k'}, n)
+		for _, whole := range [][]byte{AppendPut(nil, k, []byte("value")), AppendGet(nil, k), AppendIncr(nil, k, 1)} {
+			for end := range len(whole) + 1 {
+				cmd := whole[:end]
+				c, ok := DecodeCommand(cmd)
+				if key := keyOf(cmd); ok && !bytes.Equal(key, c.Key) {
+					t.Fatalf("%d bytes of a command with a key of %d: a key of %d", end, n, len(key))
+				}
+				if value, short := shortPut(cmd); short != (ok && c.Op == OpPut && n < 128) || short && !bytes.Equal(value, c.Value) {
+					t.Fatalf("%d bytes of a command with a key of %d: short %v, value %q", end, n, short, value)
+				}
+			}
 		}
 	}
 }

@@ -24,8 +24,6 @@ type KV struct {
 	result []byte // of the command being applied
 	part   []byte // of one command of a multi
 	left   int    // bytes that the results of the block being applied may still take
-
-	coming [aheadMax]prepared // a ring of the commands that are executed next
 }
 
 var (
@@ -53,37 +51,16 @@ func (m *KV) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 		m.applyBlock(s, blk, out)
 		runLeft += m.left
 	}
-	clear(m.coming[:]) // b dies
 	m.slot = s
 	m.commands += uint64(b.Commands())
 	m.hash.addRun(s, b, out)
 }
 
-// applyBlock takes the commands of a block through the steps of ahead.go.
-func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
-	cmds, n, viewed := blk.Commands(), uint(blk.Count()), m.records.viewed()
-	var decoded, fetched uint
-	for i := range n {
-		for ; decoded < min(i+2*aheadStep, n); decoded++ {
-			cmd, _ := cmds.Next()
-			m.prepare(&m.coming[decoded%aheadMax], cmd)
-		}
-		for ; fetched < min(i+aheadStep, n); fetched++ {
-			m.fetchRecord(m.coming[fetched%aheadMax].hash, viewed)
-		}
-		m.result = m.apply(m.result[:0], s, &m.coming[i%aheadMax])
-		if plant.Is(plant.RandomInApply) && plant.OneIn(100) {
-			m.result = append(m.result, 0)
-		}
-		if plant.Enabled {
-			m.result = varies(m.result)
-		}
-		out.Append(m.result)
-	}
-}
-
 // varies is for planted bugs: results that are not a function of the command and the state.
 func varies(result []byte) []byte {
+	if plant.Is(plant.RandomInApply) && plant.OneIn(100) {
+		return append(result, 0)
+	}
 	if plant.Is(plant.ClockInApply) && time.Now().UnixNano()/100%100 == 0 {
 		return append(result, 0)
 	}
@@ -106,30 +83,40 @@ const (
 	runResultsMax   = 4 * wire.SessionReplyBytesMax
 )
 
-// apply executes one command and appends its result.
-func (m *KV) apply(dst []byte, s wire.Slot, c *prepared) []byte {
-	if !c.ok {
+// apply executes one command and appends its result. hash and e are those of keyOf(cmd); e is nil if the key never existed.
+func (m *KV) apply(dst []byte, s wire.Slot, cmd []byte, hash uint32, e *entry) []byte {
+	var c Command
+	if !c.decode(cmd) {
 		return appendResult(dst, StatusMalformed, 0)
 	}
-	if c.Op == OpMulti {
-		return m.multi(dst, s, c.Multi)
-	}
-	e := m.index.find(&m.records, c.Key, c.hash)
 	switch c.Op {
+	case OpMulti:
+		return m.multi(dst, s, c.Multi)
 	case OpPut:
-		if e == nil {
-			return m.create(dst, s, c.Key, c.hash, c.Value)
-		}
-		return m.write(dst, s, e, c.Value)
+		return m.put(dst, s, e, c.Key, hash, c.Value)
 	case OpGet:
 		return m.get(dst, e)
 	case OpDelete:
 		return m.remove(dst, s, e)
 	case OpCAS:
-		return m.cas(dst, s, c, e)
+		return m.cas(dst, s, &c, hash, e)
 	default:
-		return m.incr(dst, s, c, e)
+		return m.incr(dst, s, &c, hash, e)
 	}
+}
+
+// put sets the value of a key, whose entry is e, or nil.
+func (m *KV) put(dst []byte, s wire.Slot, e *entry, key []byte, hash uint32, value []byte) []byte {
+	if e == nil {
+		return m.create(dst, s, key, hash, value)
+	}
+	if plant.Is(plant.WriteLost) && s%64 == 0 {
+		return appendResult(dst, StatusOK, m.records.record(e.at).version()+1)
+	}
+	r := m.records.edit(e, len(value))
+	version := r.version() + 1
+	r.set(version, s, true, value)
+	return appendResult(dst, StatusOK, version)
 }
 
 // lookup is the record of a key, for reading.
@@ -154,17 +141,6 @@ func (m *KV) add(key []byte, hash uint32, valueLen int) record {
 	row, at, r := m.records.grow(key, valueLen)
 	m.index.add(entry{hash, uint32(row), at})
 	return r
-}
-
-// write replaces the value of a key.
-func (m *KV) write(dst []byte, s wire.Slot, e *entry, value []byte) []byte {
-	if plant.Is(plant.WriteLost) && s%64 == 0 {
-		return appendResult(dst, StatusOK, m.records.record(e.at).version()+1)
-	}
-	r := m.records.edit(e, len(value))
-	version := r.version() + 1
-	r.set(version, s, true, value)
-	return appendResult(dst, StatusOK, version)
 }
 
 func (m *KV) get(dst []byte, e *entry) []byte {
@@ -200,21 +176,21 @@ func (m *KV) remove(dst []byte, s wire.Slot, e *entry) []byte {
 	return appendResult(dst, StatusOK, version)
 }
 
-func (m *KV) cas(dst []byte, s wire.Slot, c *prepared, e *entry) []byte {
+func (m *KV) cas(dst []byte, s wire.Slot, c *Command, hash uint32, e *entry) []byte {
 	if e == nil {
 		if c.Expect {
 			return appendResult(dst, StatusMismatch, 0)
 		}
-		return m.create(dst, s, c.Key, c.hash, c.Value)
+		return m.create(dst, s, c.Key, hash, c.Value)
 	}
 	r := m.records.record(e.at)
 	if r.present() == c.Expect && (!c.Expect || bytes.Equal(r.value(), c.Old)) {
-		return m.write(dst, s, e, c.Value)
+		return m.put(dst, s, e, c.Key, hash, c.Value)
 	}
 	return m.returning(dst, StatusMismatch, r)
 }
 
-func (m *KV) incr(dst []byte, s wire.Slot, c *prepared, e *entry) []byte {
+func (m *KV) incr(dst []byte, s wire.Slot, c *Command, hash uint32, e *entry) []byte {
 	var v [8]byte
 	if e != nil {
 		r := m.records.record(e.at)
@@ -225,11 +201,7 @@ func (m *KV) incr(dst []byte, s wire.Slot, c *prepared, e *entry) []byte {
 	}
 	le.PutUint64(v[:], le.Uint64(v[:])+uint64(c.Delta))
 	n := len(dst)
-	if e != nil {
-		dst = m.write(dst, s, e, v[:])
-	} else {
-		dst = m.create(dst, s, c.Key, c.hash, v[:])
-	}
+	dst = m.put(dst, s, e, c.Key, hash, v[:])
 	if Status(dst[n]) != StatusOK {
 		return dst
 	}

@@ -190,9 +190,9 @@ func (m *KV) multi(dst []byte, s wire.Slot, p []byte) []byte {
 	for range list.n {
 		var c []byte
 		c, rest, _ = cutBytes(rest)
-		var part prepared
-		m.prepare(&part, c)
-		m.part = m.apply(m.part[:0], s, &part)
+		key := keyOf(c)
+		hash := m.index.hash(key)
+		m.part = m.apply(m.part[:0], s, c, hash, m.index.find(&m.records, key, hash))
 		dst = wire.AppendCommand(dst, m.part)
 	}
 	return dst

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/wire"
@@ -145,9 +146,9 @@ func (m *KV) Restore(src io.Reader) error {
 	if err != nil {
 		return err
 	}
-	next := New()
+	next, row := New(), new(rowBuffers)
 	for i := range head.rows {
-		if err := next.restoreRow(in, head.slot); err != nil {
+		if err := next.restoreRow(in, head.slot, row); err != nil {
 			return fmt.Errorf("kv: snapshot's row %d of %d: %w", i, head.rows, err)
 		}
 	}
@@ -159,10 +160,13 @@ func (m *KV) Restore(src io.Reader) error {
 	return nil
 }
 
+// rowBuffers is the memory that all rows are read into.
+type rowBuffers struct{ key, value []byte }
+
 // restoreRow reads one row. What it allocates is bounded by the limits of a key and of a command, whatever the
 // lengths in the snapshot claim.
-func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot) error {
-	key, err := readBytes(in, KeyBytesMax)
+func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot, row *rowBuffers) error {
+	key, err := readBytes(in, &row.key, KeyBytesMax)
 	if err != nil {
 		return err
 	}
@@ -179,7 +183,7 @@ func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot) error {
 	if err := errors.Join(verr, serr); err != nil {
 		return noEOF(err)
 	}
-	value, err := readBytes(in, wire.CommandBytesMax)
+	value, err := readBytes(in, &row.value, wire.CommandBytesMax)
 	if err != nil {
 		return err
 	}
@@ -190,8 +194,8 @@ func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot) error {
 	return nil
 }
 
-// readBytes reads a uvarint length of at most limit and as many bytes.
-func readBytes(in *bufio.Reader, limit uint64) ([]byte, error) {
+// readBytes reads a uvarint length of at most limit and as many bytes, into buf.
+func readBytes(in *bufio.Reader, buf *[]byte, limit uint64) ([]byte, error) {
 	n, err := binary.ReadUvarint(in)
 	if err != nil {
 		return nil, noEOF(err)
@@ -199,9 +203,9 @@ func readBytes(in *bufio.Reader, limit uint64) ([]byte, error) {
 	if n > limit {
 		return nil, fmt.Errorf("%w: %d bytes, limit %d", ErrMalformed, n, limit)
 	}
-	p := make([]byte, n)
-	_, err = io.ReadFull(in, p)
-	return p, noEOF(err)
+	*buf = slices.Grow((*buf)[:0], int(n))[:n]
+	_, err = io.ReadFull(in, *buf)
+	return *buf, noEOF(err)
 }
 
 // noEOF turns an end in the middle into what it is.
