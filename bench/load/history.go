@@ -9,7 +9,7 @@ import (
 type scribe struct {
 	run    *run
 	buffer *history.Buffer
-	sample sample
+	sample *sample
 	call   history.Call
 }
 
@@ -21,22 +21,33 @@ func newScribe(r *run) *scribe {
 }
 
 // sample is the set of keys whose operations are recorded in full, a bit a key.
-type sample []uint64
+type sample struct {
+	keys []uint64
+	some [256]uint64 // keys, folded: with millions of keys it answers most questions from the processor's cache
+}
 
-func (s sample) has(key uint32) bool { return s[key>>6]>>(key&63)&1 == 1 }
+func (s *sample) has(key uint32) bool {
+	return s.some[uint8(key>>6)]>>(key&63)&1 == 1 && s.keys[key>>6]>>(key&63)&1 == 1
+}
+
+// add adds the keys of one word.
+func (s *sample) add(word int, keys uint64) {
+	s.keys[word] |= keys
+	s.some[uint8(word)] |= keys
+}
 
 // sampleClients bounds the clients whose first keys make the sample.
 const sampleClients = 16
 
 // newSample takes the keys that the first clients draw first.
-func newSample(c *Config) sample {
+func newSample(c *Config) *sample {
 	if c.History == nil || c.SM != KV {
 		return nil
 	}
-	s := make(sample, (c.Keys+63)/64)
+	s := &sample{keys: make([]uint64, (c.Keys+63)/64)}
 	if c.HistoryKeys >= c.Keys {
-		for i := range s {
-			s[i] = ^uint64(0)
+		for i := range s.keys {
+			s.add(i, ^uint64(0))
 		}
 		return s
 	}
@@ -48,7 +59,7 @@ func newSample(c *Config) sample {
 	for n, tries := 0, 0; n < c.HistoryKeys && tries < 64*c.HistoryKeys; tries++ {
 		g := &first[tries%len(first)]
 		if g.next(); !s.has(g.key) {
-			s[g.key>>6] |= 1 << (g.key & 63)
+			s.add(int(g.key>>6), 1<<(g.key&63))
 			n++
 		}
 	}

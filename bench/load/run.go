@@ -35,7 +35,7 @@ type run struct {
 
 	workers  []*worker
 	timeline *timeline
-	sample   sample // of keys, for the history
+	sample   *sample // of keys, for the history
 	ledgerMu sync.Mutex
 	ledger   *Ledger
 
