@@ -14,7 +14,7 @@
 //	      32   u64 ballot    of that slot, as the writer learned it
 //	      40   20 bytes zero
 //	      60   u32 CRC32C of the bytes 0..59
-//	      64   zstd stream: what the body function wrote
+//	      64   zstd stream, of one or more frames: what the body function wrote
 //	  -64..    u64 raw length: bytes of the body before compression
 //	  -56..    u64 stream length: bytes of the zstd stream
 //	  -48..    SHA-256 of everything before it: header, stream, the two lengths

@@ -6,9 +6,6 @@ import (
 	"hash"
 	"io"
 	"path/filepath"
-	"sync"
-
-	"github.com/klauspost/compress/zstd"
 
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -71,12 +68,8 @@ func writeFile(f FileHandle, m Meta, body func(io.Writer) error) (int64, error) 
 	if _, err := w.Write(appendHeader(nil, m)); err != nil {
 		return 0, err
 	}
-	z := encoders.Get().(*zstd.Encoder)
-	z.Reset(w)
-	defer func() {
-		z.Reset(nil) // it must not hold on to the file
-		encoders.Put(z)
-	}()
+	z := newPacker(w)
+	defer z.release()
 	raw := &countingWriter{w: z}
 	if err := body(raw); err != nil {
 		_ = z.Close()
@@ -100,17 +93,6 @@ func writeFile(f FileHandle, m Meta, body func(io.Writer) error) (int64, error) 
 	}
 	return w.at, nil
 }
-
-// encoders holds idle encoders: each has buffers of several windows, which to make costs more than to write a small snapshot.
-// A stream does not depend on what its encoder wrote before.
-var encoders = sync.Pool{New: func() any {
-	z, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
-		zstd.WithWindowSize(WindowBytes), zstd.WithZeroFrames(true))
-	if err != nil {
-		panic("BUG: snapshot: encoder options: " + err.Error())
-	}
-	return z
-}}
 
 // fileWriter appends to a file, hashes what it writes, and syncs now and then.
 type fileWriter struct {
@@ -141,7 +123,7 @@ func (w *fileWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// countingWriter counts the bytes of the body.
+// countingWriter counts the bytes that pass.
 type countingWriter struct {
 	w io.Writer
 	n uint64

@@ -1,0 +1,83 @@
+package snapshot
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// rows returns bytes that compression shrinks by about a third.
+func rows(n int) []byte {
+	p := make([]byte, n)
+	rng := rand.New(rand.NewPCG(1, uint64(n)))
+	for i := range p {
+		if i%32 >= 12 {
+			p[i] = byte(rng.Uint32())
+		}
+	}
+	return p
+}
+
+// packed writes a snapshot of a body, in pieces of the given size, reads it back, and returns the file.
+func packed(t *testing.T, body []byte, piece int) *File {
+	t.Helper()
+	dir := t.TempDir()
+	_, _, err := Write(nil, dir, Meta{Cluster: 7, Group: 1, Slot: 1}, func(w io.Writer) error {
+		for p := range slices.Chunk(body, piece) {
+			if _, err := w.Write(p); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := Latest(nil, dir, 7, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := f.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, body) {
+		t.Fatalf("a body of %d bytes comes back as %d others: %v", len(body), len(got), err)
+	}
+	return f
+}
+
+// What can go wrong: a byte is lost where a body ends or changes between compressed and stored frames; or the file depends on how the
+// body was cut into writes, so that replicas in the same state write different files.
+func TestBodiesAroundFrameEnds(t *testing.T) {
+	all := rows(2*sampleBytes + storeBytes + 1)
+	for _, end := range []int{sampleBytes, sampleBytes + blockBytes, sampleBytes + storeBytes, 2*sampleBytes + storeBytes} {
+		for n := end - 1; n <= end+1; n++ {
+			if whole, cut := packed(t, all[:n], n), packed(t, all[:n], 1001); whole.Sum != cut.Sum {
+				t.Errorf("%d bytes: files of %d and %d bytes, depending on the writes", n, whole.Size, cut.Size)
+			}
+		}
+	}
+}
+
+// What can go wrong: processor time goes into bytes that hardly shrink, or one such stretch ends compression for good.
+func TestOnlyWhatShrinksIsCompressed(t *testing.T) {
+	const stored = sampleBytes + storeBytes
+	zeros := make([]byte, stored)
+	for name, c := range map[string]struct {
+		body        []byte
+		least, most int64
+	}{
+		"rows":            {rows(stored), storeBytes, stored},
+		"zeros":           {zeros, 0, stored / 100},
+		"rows then zeros": {slices.Concat(rows(stored), zeros), storeBytes, stored},
+		"zeros then rows": {slices.Concat(zeros, rows(stored)), storeBytes, stored},
+	} {
+		if size := packed(t, c.body, 64<<10).Size; size < c.least || size > c.most {
+			t.Errorf("%s: %d bytes, want %d to %d", name, size, c.least, c.most)
+		}
+	}
+}
