@@ -3,6 +3,8 @@ package snapshot
 import (
 	"io"
 	"os"
+
+	"github.com/paxbench/paxbench/engine/internal/unlink"
 )
 
 // FS is what this package needs of a file system. nil means the operating system's; a simulator has its own, with
@@ -68,7 +70,7 @@ func (osFS) OpenPart(name string) (FileHandle, error) { return openOS(name, os.O
 
 func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
 
-func (osFS) Remove(name string) error { return os.Remove(name) }
+func (osFS) Remove(name string) error { return unlink.InSteps(name) }
 
 func (osFS) List(dir string) ([]string, error) {
 	f, err := os.Open(dir)

@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/paxbench/paxbench/engine/internal/unlink"
 )
 
 // OS returns the machine's file system.
@@ -63,7 +65,7 @@ func (s osFS) Create(name string) (File, error) {
 func (s osFS) Open(name string) (File, error)   { return openFile(name, os.O_RDWR, s.direct) }
 func (osFS) OpenRead(name string) (File, error) { return openFile(name, os.O_RDONLY, false) }
 func (osFS) Rename(from, to string) error       { return os.Rename(from, to) }
-func (osFS) Remove(name string) error           { return os.Remove(name) }
+func (osFS) Remove(name string) error           { return unlink.InSteps(name) }
 func (osFS) SyncDir(dir string) error           { return syncDir(dir) }
 
 func openFile(name string, flag int, direct bool) (File, error) {
