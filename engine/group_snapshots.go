@@ -13,9 +13,21 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 	c, l := &g.node.c, &g.node.limits
 	return snapshotter.New(snapshotter.Config{
 		FS: c.SnapshotFS, Dir: c.snapDir(), Cluster: c.Cluster, Group: g.id, SizeMax: c.SnapshotMaxSize,
-		Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes, PinMax: pinFactor * c.RetainBytes,
+		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes, PinMax: pinFactor * c.RetainBytes,
 		PieceItems: l.ReceiverItems, PieceBytes: l.ReceiverBytes, Log: g.log,
 	}, snapshotHost{g})
+}
+
+// firstSnapshotBytes is after how many bytes of log this node writes a group's first snapshot. Each member has another fraction of
+// SnapshotBytes. All later snapshots keep that distance, so a majority is rarely slowed down by snapshots at the same time.
+func (c *Config) firstSnapshotBytes() int64 {
+	var rank int64
+	for id := range c.Members {
+		if id < c.Node {
+			rank++
+		}
+	}
+	return c.SnapshotBytes - c.SnapshotBytes/int64(len(c.Members))*rank
 }
 
 // snapshotHost is the group as the keeper of its snapshots sees it (snapshotter.Host).

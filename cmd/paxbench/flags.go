@@ -30,7 +30,7 @@ func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 	fs.DurationVar(&s.BatchDelay, "batch-delay", s.BatchDelay, "how long a batch waits for more commands while others are in flight; an idle pipeline sends at once")
 	fs.IntVar(&s.Window, "window", s.Window, "slots in flight, at most")
 	fs.Var(&choice{value: &s.Compress, choices: []string{"none", "s2"}}, "compress", "compression of batches that become smaller: none or s2")
-	fs.Var(size[int64]{&s.SnapshotBytes}, "snapshot-bytes", "log bytes after which a snapshot is written, or half of the last one's size if that is more, up to 4 times as many; several groups share them")
+	fs.Var(size[int64]{&s.SnapshotBytes}, "snapshot-bytes", "log bytes after which a snapshot is written, up to 4 times as many if snapshots are large; several groups share them")
 	fs.Var(size[int64]{&s.RetainBytes}, "retain-bytes", "log bytes kept behind a snapshot for replicas that lag; several groups share them")
 	fs.DurationVar(&s.Lease, "lease", s.Lease, "multi: how long the leader may answer reads alone after the others have heard from it; they elect nobody else for as long, even if it is dead; 0s: no leases (run with --read-mode lease: "+cluster.LeaseDefault.String()+")")
 	fs.IntVar(&s.Groups, "groups", 1, "logs, among which the keys are shared out, each with a leader of its own; the same on all nodes, and for ever")

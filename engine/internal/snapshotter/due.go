@@ -1,10 +1,14 @@
 package snapshotter
 
-import "github.com/paxbench/paxbench/wire"
+import (
+	"cmp"
 
-// share: a snapshot is due when the log has grown by Config.Every, or by one in share of the last snapshot's size if that is more.
-// So a byte of log costs at most share bytes of snapshots.
-const share = 2
+	"github.com/paxbench/paxbench/wire"
+)
+
+// growth is how many times the last snapshot's size the log grows before the next one is due. A byte of a snapshot costs more
+// processor time than a byte of log, because it is collected from all over the memory and compressed.
+const growth = 4
 
 // Applied counts a slot of so many bytes, and reports whether a snapshot is due. The applier calls it after each slot.
 func (k *Keeper) Applied(s wire.Slot, size int64) (due bool) {
@@ -33,7 +37,11 @@ func (k *Keeper) Overdue(logBytes int64, applied wire.Slot) bool {
 // interval is how many bytes of log make a snapshot due. It grows with the last snapshot: otherwise a state many times larger
 // than Config.Every would be written again and again, and the nodes would do little else.
 func (k *Keeper) interval() int64 {
-	return min(max(k.c.Every, k.size.Load()/share), k.c.EveryMax)
+	size := k.size.Load()
+	if size == 0 {
+		return cmp.Or(k.c.First, k.c.Every)
+	}
+	return min(max(k.c.Every, growth*size), k.c.EveryMax)
 }
 
 // replaceable reports whether there is a damaged snapshot that a new one would replace. The new one has to be at its slot or

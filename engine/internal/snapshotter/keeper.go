@@ -20,7 +20,7 @@ import (
 // as far as the log reaches back to them.
 const Kept = 3
 
-// Config is about one group. All fields but FS are required.
+// Config is about one group. All fields but FS and First are required.
 type Config struct {
 	FS      snapshot.FS // nil: the operating system's
 	Dir     string
@@ -28,6 +28,7 @@ type Config struct {
 	Group   wire.GroupID
 	SizeMax uint64 // of a file accepted from a peer
 
+	First    int64 // bytes of log after which the group's first snapshot is due; 0: Every
 	Every    int64 // bytes of log after which a snapshot is due; more if it is large (Keeper.Due)
 	EveryMax int64 // however large it is
 	Retain   int64 // bytes of log kept behind a snapshot

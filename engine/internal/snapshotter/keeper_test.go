@@ -210,10 +210,11 @@ func TestDueAgain(t *testing.T) {
 }
 
 // What can go wrong: a state many times larger than Every is written again and again, or a huge one lets the log grow without
-// bounds.
+// bounds; or a member's early first snapshot makes all of its snapshots early.
 func TestLargeSnapshotsAreRare(t *testing.T) {
 	k, _, _ := newKeeper(t)
-	for size, want := range map[int64]int64{0: 1000, 2000: 1000, 3000: 1500, 1 << 50: 4000} {
+	k.c.First = 300
+	for size, want := range map[int64]int64{0: 300, 1: 1000, 250: 1000, 500: 2000, 1 << 50: 4000} {
 		k.Restored(1, size)
 		if k.Applied(2, want-1) || !k.Applied(3, 1) {
 			t.Errorf("with a state of %d bytes a snapshot is not due after %d", size, want)
