@@ -20,6 +20,7 @@ type packer struct {
 	left    int    // bytes until the sample, or the storing, ends
 	sampled uint64 // out.n when the sample began
 	frame   []byte // the raw frame that is being filled: head, then data
+	err     error  // the first; it ends the stream, because a body may ignore it
 }
 
 const (
@@ -46,7 +47,7 @@ var packers = sync.Pool{New: func() any {
 // newPacker begins a stream. The caller releases the packer.
 func newPacker(w io.Writer) *packer {
 	p := packers.Get().(*packer)
-	p.out = countingWriter{w: w}
+	p.out, p.err = countingWriter{w: w}, nil
 	p.compress()
 	return p
 }
@@ -63,20 +64,20 @@ func (p *packer) compress() {
 }
 
 func (p *packer) Write(b []byte) (n int, err error) {
-	for n < len(b) && err == nil {
+	for n < len(b) && p.err == nil {
 		piece := b[n:min(len(b), n+p.left)]
 		var k int
 		if p.storing {
-			k, err = p.store(piece)
+			k, p.err = p.store(piece)
 		} else {
-			k, err = p.z.Write(piece)
+			k, p.err = p.z.Write(piece)
 		}
 		n += k
-		if p.left -= k; p.left == 0 && err == nil {
-			err = p.decide()
+		if p.left -= k; p.left == 0 && p.err == nil {
+			p.err = p.decide()
 		}
 	}
-	return n, err
+	return n, p.err
 }
 
 // decide chooses how the next bytes are written. The encoder has written the whole sample, which is a multiple of its blocks.
@@ -120,6 +121,9 @@ func (p *packer) flush() error {
 
 // Close ends the stream.
 func (p *packer) Close() error {
+	if p.err != nil {
+		return p.err
+	}
 	if p.storing {
 		return p.flush()
 	}

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -78,6 +79,35 @@ func TestOnlyWhatShrinksIsCompressed(t *testing.T) {
 	} {
 		if size := packed(t, c.body, 64<<10).Size; size < c.least || size > c.most {
 			t.Errorf("%s: %d bytes, want %d to %d", name, size, c.least, c.most)
+		}
+	}
+}
+
+// failsOnce is a file whose nth write fails.
+type failsOnce struct{ n int }
+
+func (f *failsOnce) Write(p []byte) (int, error) {
+	if f.n--; f.n == 0 {
+		return 0, io.ErrShortWrite
+	}
+	return len(p), nil
+}
+
+// What can go wrong: a body ignores a failed write, later ones succeed, and a snapshot with a hole replaces the log.
+func TestFailedWriteEndsTheStream(t *testing.T) {
+	body := rows(sampleBytes + 3*blockBytes + 1)
+	for n := 1; ; n++ {
+		file := &failsOnce{n}
+		p := newPacker(file)
+		for piece := range slices.Chunk(body, 1000) {
+			_, _ = p.Write(piece)
+		}
+		err := p.Close()
+		p.release()
+		if failed := file.n <= 0; failed != errors.Is(err, io.ErrShortWrite) {
+			t.Fatalf("write %d failed: %v; the stream ends with %v", n, failed, err)
+		} else if !failed {
+			return
 		}
 	}
 }
