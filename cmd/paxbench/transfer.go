@@ -60,7 +60,7 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
 			}
 			body, err = node.Admin(ctx, fmt.Sprintf("transfer %d", to))
 			node.Close()
-			if err == nil {
+			if err == nil && w.Leader == w.Node { // a follower may still believe in a leader that is gone
 				return nil
 			}
 			if errors.Is(err, client.ErrForbidden) {
