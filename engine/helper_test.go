@@ -152,19 +152,23 @@ func (c *cluster) trimmed(at wire.Slot) {
 	})
 }
 
-// leader waits for a node that leads group 1 and says so.
+// leader waits for a node that leads group 1 and says so, while no other is about to replace it.
 func (c *cluster) leader() *Node { return c.leaderOf(1) }
 
 func (c *cluster) leaderOf(g wire.GroupID) (leader *Node) {
 	c.T.Helper()
 	eventually(c.T, "a leader", func() bool {
+		leader = nil
+		var ballot, rival wire.Ballot
 		for _, n := range c.Nodes {
-			if n.Group(g).Status().Role == "leader" {
-				leader = n
-				return true
+			switch s := n.Group(g).Status(); {
+			case s.Role == "leader" && s.Ballot > ballot:
+				leader, ballot = n, s.Ballot
+			case s.Role == "preparing":
+				rival = max(rival, s.Ballot)
 			}
 		}
-		return false
+		return ballot > rival
 	})
 	return leader
 }
