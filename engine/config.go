@@ -136,7 +136,7 @@ type Config struct {
 	Compress        bool          // s2 for batches that become smaller
 	QueueBytes      int           // of blocks that wait for a batch; default 64 MiB
 	SnapshotBytes   int64         // bytes of log after which a snapshot is written; up to 4 times as many if snapshots are large; default 64 MiB
-	RetainBytes     int64         // log bytes kept behind a snapshot for peers that lag; default 64 MiB
+	RetainBytes     int64         // log bytes kept behind a snapshot for peers that lag; grows as SnapshotBytes does; default 64 MiB
 	SnapshotMaxSize uint64        // of a snapshot file accepted from a peer, in bytes; default 1 TiB
 
 	Version string // of the program, for Status; it means nothing to the engine
@@ -274,12 +274,12 @@ func (c *Config) wal() wal.Config {
 	}
 }
 
-// holdMax is how many full segments the log has while all groups are busy alike. If there are more, some hold them that write little.
+// holdMax is how many full segments the log has at most, while all groups are busy alike. If there are more, some hold them that write little.
 func (c *Config) holdMax() int {
 	if c.Groups == 1 {
 		return 0
 	}
-	return 2 + int(int64(c.Groups)*(c.SnapshotBytes+c.RetainBytes)/cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault))
+	return 2 + int(int64(c.Groups)*snapshotStretch*(c.SnapshotBytes+c.RetainBytes)/cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault))
 }
 
 // changeable reports whether the members can change.

@@ -19,7 +19,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 }
 
 // firstSnapshotBytes is after how many bytes of log this node writes a group's first snapshot. Each member has another fraction of
-// SnapshotBytes. All later snapshots keep that distance, so a majority is rarely slowed down by snapshots at the same time.
+// SnapshotBytes. Otherwise all would write each snapshot at the same slot, and every quorum would be slow meanwhile.
 func (c *Config) firstSnapshotBytes() int64 {
 	var rank int64
 	for id := range c.Members {

@@ -69,7 +69,7 @@ func (c *Config) snapshotBytesMax() int64 {
 }
 
 // logBytesMax bounds the chosen slots that a group keeps in memory: twice what snapshots let it grow to (snapshotBytesMax between two,
-// RetainBytes behind the newest, pinFactor times that for peers that are being sent one, and whole slots), and what may wait to be
+// RetainBytes behind the newest, up to pinFactor times that if it is large or being sent, and whole slots), and what may wait to be
 // applied. Beyond it nothing is taken until a snapshot has succeeded: a group whose snapshots fail comes to a halt and does not eat
 // the memory.
 func (c *Config) logBytesMax(l *Limits) int64 {

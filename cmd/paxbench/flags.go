@@ -31,7 +31,7 @@ func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 	fs.IntVar(&s.Window, "window", s.Window, "slots in flight, at most")
 	fs.Var(&choice{value: &s.Compress, choices: []string{"none", "s2"}}, "compress", "compression of batches that become smaller: none or s2")
 	fs.Var(size[int64]{&s.SnapshotBytes}, "snapshot-bytes", "log bytes after which a snapshot is written, up to 4 times as many if snapshots are large; several groups share them")
-	fs.Var(size[int64]{&s.RetainBytes}, "retain-bytes", "log bytes kept behind a snapshot for replicas that lag; several groups share them")
+	fs.Var(size[int64]{&s.RetainBytes}, "retain-bytes", "log bytes kept behind a snapshot for replicas that lag, up to 4 times as many if snapshots are large; several groups share them")
 	fs.DurationVar(&s.Lease, "lease", s.Lease, "multi: how long the leader may answer reads alone after the others have heard from it; they elect nobody else for as long, even if it is dead; 0s: no leases (run with --read-mode lease: "+cluster.LeaseDefault.String()+")")
 	fs.IntVar(&s.Groups, "groups", 1, "logs, among which the keys are shared out, each with a leader of its own; the same on all nodes, and for ever")
 	fs.Var(size[int64]{&s.SegmentBytes}, "segment-bytes", "size of a log segment, which is allocated as a whole; the first ones of a new log are smaller")

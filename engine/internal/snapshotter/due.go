@@ -44,6 +44,12 @@ func (k *Keeper) interval() int64 {
 	return min(max(k.c.Every, growth*size), k.c.EveryMax)
 }
 
+// retained is how many bytes of log stay behind the next snapshot. It grows with the interval. Otherwise the log would not reach
+// back to the snapshot before, which a node starts from if the newest is damaged.
+func (k *Keeper) retained() int64 {
+	return k.c.Retain * ((k.interval()-1)/k.c.Every + 1)
+}
+
 // replaceable reports whether there is a damaged snapshot that a new one would replace. The new one has to be at its slot or
 // above, or the damaged one is the newest again at the next start.
 func (k *Keeper) replaceable(applied wire.Slot) bool {
@@ -74,7 +80,6 @@ func (k *Keeper) Restored(s wire.Slot, size int64) {
 // marks knows, coarsely, how many bytes of log lie behind each of the last slots: the retained part of the log is counted in
 // bytes, but trimmed by slot. It also counts the bytes since the last snapshot.
 type marks struct {
-	retain int64
 	step   int64 // bytes between marks
 	bytes  int64 // applied so far, from an arbitrary origin
 	since  int64 // bytes at the last snapshot
@@ -88,7 +93,7 @@ type mark struct {
 	bytes int64
 }
 
-func newMarks(retain int64) marks { return marks{retain: retain, step: max(retain/32, 1)} }
+func newMarks(retain int64) marks { return marks{step: max(retain/32, 1)} }
 
 // restart forgets everything: the state came from a snapshot at slot s, and there is no log before it.
 func (m *marks) restart(s wire.Slot) {
@@ -112,11 +117,11 @@ func (m *marks) failed() { m.since = m.before }
 
 // taken says that a snapshot is being taken now. It returns the slot up to which the log may be trimmed once the snapshot is
 // durable, so that retain bytes stay; 0: nothing may be.
-func (m *marks) taken() (trim wire.Slot) {
+func (m *marks) taken(retain int64) (trim wire.Slot) {
 	m.before, m.since = m.since, m.bytes
 	keep := 0
 	for i, k := range m.list {
-		if m.bytes-k.bytes < m.retain {
+		if m.bytes-k.bytes < retain {
 			break
 		}
 		keep, trim = i, k.slot

@@ -31,7 +31,7 @@ type Config struct {
 	First    int64 // bytes of log after which the group's first snapshot is due; 0: Every
 	Every    int64 // bytes of log after which a snapshot is due; more if it is large (Keeper.Due)
 	EveryMax int64 // however large it is
-	Retain   int64 // bytes of log kept behind a snapshot
+	Retain   int64 // bytes of log kept behind a snapshot; more if it is large, as with Every
 	PinMax   int64 // bytes of log kept for peers that are being sent a snapshot
 
 	// PieceItems and PieceBytes bound the pieces of a snapshot that wait to be written; one beyond is dropped and sent again.

@@ -222,11 +222,31 @@ func TestLargeSnapshotsAreRare(t *testing.T) {
 	}
 }
 
+// What can go wrong: with a long interval the log no longer reaches the snapshot before, so the newest is the only one to start from.
+func TestLogReachesTheSnapshotBefore(t *testing.T) {
+	for _, size := range []int64{1, 300, 700, 5000} {
+		k, h, _ := newKeeper(t)
+		var slot wire.Slot
+		for range 3 {
+			before := slot
+			k.size.Store(size)
+			for slot++; !k.Applied(slot, 100); slot++ {
+			}
+			if h.take(t, k, slot, "state"); h.trimmed > before {
+				t.Errorf("snapshots of %d bytes: trimmed to %d, beyond the snapshot of slot %d", size, h.trimmed, before)
+			}
+		}
+		if h.trimmed == 0 {
+			t.Errorf("snapshots of %d bytes: never trimmed", size)
+		}
+	}
+}
+
 // The marks decide what may be trimmed: too much, and a lagging peer needs a snapshot at once; a slot above the
 // snapshot's, and data is lost.
 func TestMarks(t *testing.T) {
 	m := newMarks(1000)
-	if m.taken() != 0 {
+	if m.taken(1000) != 0 {
 		t.Error("trim of an empty log")
 	}
 	for s := wire.Slot(1); s <= 500; s++ {
@@ -234,7 +254,7 @@ func TestMarks(t *testing.T) {
 			if m.behind() != 1000 {
 				t.Fatalf("slot %d: %d bytes since the last snapshot", s, m.behind())
 			}
-			trim := m.taken()
+			trim := m.taken(1000)
 			kept := int64(s-trim) * 10
 			if s == 100 && trim != 0 && kept < 1000 || s > 100 && (kept < 1000 || kept > 1000+m.step+10) {
 				t.Errorf("snapshot at %d: trim %d keeps %d bytes", s, trim, kept)
@@ -245,7 +265,7 @@ func TestMarks(t *testing.T) {
 		t.Errorf("%d marks", len(m.list))
 	}
 	m.restart(900)
-	if m.add(901, 10); m.behind() != 10 || m.taken() != 0 {
+	if m.add(901, 10); m.behind() != 10 || m.taken(1000) != 0 {
 		t.Error("after a restart")
 	}
 	if m.failed(); m.behind() != 10 {

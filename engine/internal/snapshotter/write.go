@@ -36,7 +36,7 @@ func (k *Keeper) Begin() *Job {
 	default:
 		return nil // the next slot asks again
 	}
-	j := &Job{k: k, rotten: k.rotten.Swap(0), trim: k.marks.taken(), all: k.all}
+	j := &Job{k: k, rotten: k.rotten.Swap(0), trim: k.marks.taken(k.retained()), all: k.all}
 	k.all = false
 	if plant.Is(plant.TrimBeforeSnapshot) && j.trim > 0 {
 		k.host.Trim(j.trim)

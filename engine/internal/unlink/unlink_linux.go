@@ -9,7 +9,7 @@ import (
 // step is how many bytes of a removed file are freed at a time.
 const step = 4 << 20
 
-// InSteps is os.Remove, but frees a large file in steps. The name goes first, so no crash leaves a shortened file.
+// InSteps is os.Remove, but frees a large file in steps. The name goes first, so nobody opens a shortened file.
 func InSteps(name string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
