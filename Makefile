@@ -142,14 +142,15 @@ groups: build ## what 1 to 4,096 logs on the same nodes cost, about 7 minutes on
 	./paxbench groups -o $(RESULTS)/groups.json $(GROUPFLAGS)
 
 # A module of its own: the peers' dependencies are not ours. See bench/peers/README.md.
-# Six records: a process for each replica; new clusters; long cells; a minute of load; all in one process; without fsync, of the engines that can.
+# Six records: a process for each replica; new clusters; long cells; all in one process; without fsync, of the engines that can; a minute of load.
+# That one is last because a peer may not survive it.
 peers: ## the same work on etcd raft, hashicorp raft, dragonboat and here, about 30 minutes; peers-quick: 3; peers-failover: 7 (PEERFLAGS=more flags)
 	cd bench/peers && $(GO) run -buildvcs=true . run --length 500ms --fill 1500ms --output ../../$(RESULTS)/peers.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS),pipe --cells heavy --length 700ms --fresh --fill 0 --warmup 0 --output ../../$(RESULTS)/peers-fresh.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS) --rounds 3 --cells heavy --length 3s --fill 200ms --output ../../$(RESULTS)/peers-long.json $(PEERFLAGS)
-	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS) --rounds 1 --cells call:16:16384 --length 60s --fill 0 --output ../../$(RESULTS)/peers-sustained.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --rounds 3 --cells brief --length 500ms --fill 1s --one-process --output ../../$(RESULTS)/peers-one-process.json $(PEERFLAGS)
 	cd bench/peers && $(GO) run -buildvcs=true . run --rounds 3 --cells brief --length 500ms --fill 1s --fsync=false --output ../../$(RESULTS)/peers-no-fsync.json $(PEERFLAGS)
+	cd bench/peers && $(GO) run -buildvcs=true . run --engines $(RIVALS) --rounds 1 --cells call:16:16384 --length 60s --fill 0 --output ../../$(RESULTS)/peers-sustained.json $(PEERFLAGS)
 
 peers-quick:
 	cd bench/peers && $(GO) run -buildvcs=true . run --quick $(PEERFLAGS)
