@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/commit"
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -114,7 +114,7 @@ func (l *loop) unreadable(s wire.Slot, err error) {
 	}
 	r := &l.reloads
 	r.failed, r.pause = s, reloadPauseTicks
-	if passing.Of(err) != passing.None {
+	if transient.Of(err) != transient.None {
 		return
 	}
 	if l.now >= r.warnAfter {

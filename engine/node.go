@@ -13,9 +13,9 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/commit"
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
-	"github.com/paxbench/paxbench/engine/internal/standing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
@@ -36,7 +36,7 @@ type Node struct {
 	driver  *Driver // nil but in a simulator
 	limits  Limits
 
-	standing atomic.Pointer[standing.Book] // nil: the transport cannot tell it
+	standing atomic.Pointer[identity.Book] // nil: the transport cannot tell it
 
 	watcher watcher
 	routine slog.Level // of what groups log when leaders change
@@ -103,8 +103,8 @@ func Open(c Config) (*Node, error) {
 	cores, err := n.recover()
 	if err != nil {
 		n.abandon()
-		if cause := passing.Of(err); cause != passing.None {
-			err = fmt.Errorf("%w: %s", err, cause.WayOut())
+		if cause := transient.Of(err); cause != transient.None {
+			err = fmt.Errorf("%w: %s", err, cause.Remedy())
 		}
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/standing"
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -43,24 +43,24 @@ func (n *Node) openStanding() error {
 	if n.c.Unattended && !n.c.Join {
 		founders = pc.Nodes
 	}
-	c := standing.Config{
+	c := identity.Config{
 		Node: n.c.Node, Joining: n.c.Join, Heals: min(pc.HealQuorum(), len(pc.Nodes)-1), FS: fsys, File: filepath.Join(n.c.Dir, standingFile),
 		Founders: founders, Member: n.isMember, ReadReplicas: n.hasReadReplicas, Doubt: n.doubt,
 	}
 	if n.driver != nil {
 		c.Random = n.driver.c.Salt
 	}
-	book, err := standing.Open(c, net.Life(), n.c.Bootstrap)
+	book, err := identity.Open(c, net.Life(), n.c.Bootstrap)
 	n.standing.Store(book)
 	return err
 }
 
 // ErrStandingDamaged: the file with the node's standing, beside its log, is damaged.
-var ErrStandingDamaged = standing.ErrDamaged
+var ErrStandingDamaged = identity.ErrDamaged
 
 // CheckStanding reports what is wrong with the standing in a data directory, if there is one: a node does not start on it then.
 func CheckStanding(dir string) error {
-	return standing.Check(vfs.OS(), filepath.Join(dir, standingFile))
+	return identity.Check(vfs.OS(), filepath.Join(dir, standingFile))
 }
 
 // isMember reports whether a node votes in any group, as far as is known here. A read replica does not: it may begin anew on an empty directory.
@@ -160,7 +160,7 @@ func (n *Node) inquire(round int, ask func(wire.NodeID) (transport.Standing, err
 		if err != nil {
 			continue
 		}
-		if err := book.Judge(id, s); err != nil && err != standing.ErrWait {
+		if err := book.Judge(id, s); err != nil && err != identity.ErrWait {
 			part(id)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/engine/internal/standing"
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -27,7 +27,7 @@ func (n *Node) rejoin() error {
 	if fsys == nil {
 		fsys = vfs.OS()
 	}
-	if err := standing.Check(fsys, filepath.Join(n.c.Dir, standingFile)); errors.Is(err, standing.ErrVersion) {
+	if err := identity.Check(fsys, filepath.Join(n.c.Dir, standingFile)); errors.Is(err, identity.ErrVersion) {
 		return err
 	}
 	for i := range n.c.Groups {

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -20,13 +20,13 @@ type waiting struct {
 	nanos aligned.Uint64 // of all that are over
 
 	mu   sync.Mutex
-	told passing.Cause // what the node's logger was told last, and not yet that it is over
-	over *time.Timer   // tells it that
+	told transient.Cause // what the node's logger was told last, and not yet that it is over
+	over *time.Timer     // tells it that
 }
 
 // shortage is a cause for which the log waits.
 type shortage struct {
-	cause passing.Cause
+	cause transient.Cause
 	err   error
 	since int64 // nanotime
 }
@@ -41,7 +41,7 @@ func (n *Node) waits(err error) {
 	if errors.As(err, &full) {
 		err = full.Err // the rest of its text repeats the cause
 	}
-	w, s := &n.waiting, &shortage{cause: passing.Of(err), err: err, since: n.nanotime()}
+	w, s := &n.waiting, &shortage{cause: transient.Of(err), err: err, since: n.nanotime()}
 	if was := w.now.Load(); was == nil {
 		w.times.Inc()
 	} else {
@@ -55,7 +55,7 @@ func (n *Node) waits(err error) {
 	}
 	if w.told != s.cause {
 		w.told = s.cause
-		n.log.Error(s.cause.String()+": nothing is voted or accepted until this has passed", "dir", n.c.walDir(), "err", err, "do", s.cause.WayOut())
+		n.log.Error(s.cause.String()+": nothing is voted or accepted until this has passed", "dir", n.c.walDir(), "err", err, "do", s.cause.Remedy())
 	}
 }
 
@@ -76,8 +76,8 @@ func (n *Node) goesOn() {
 	w.over = time.AfterFunc(waitingOver, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.now.Load() == nil && w.told != passing.None {
-			w.told = passing.None
+		if w.now.Load() == nil && w.told != transient.None {
+			w.told = transient.None
 			n.log.Info("the log is written again", "dir", n.c.walDir(), "was", s.cause.String(), "waited", time.Duration(took).Round(time.Millisecond))
 		}
 	})
@@ -88,7 +88,7 @@ func (w *waiting) refusal() wire.Status {
 	switch s := w.now.Load(); {
 	case s == nil:
 		return wire.StatusOK
-	case s.cause == passing.Moment:
+	case s.cause == transient.Resources:
 		return wire.StatusBusy
 	}
 	return wire.StatusDiskFull
@@ -96,7 +96,7 @@ func (w *waiting) refusal() wire.Status {
 
 // missing returns what StatusDiskFull stands for (wire.Reply.Index).
 func (w *waiting) missing() uint32 {
-	if s := w.now.Load(); s != nil && s.cause == passing.Files {
+	if s := w.now.Load(); s != nil && s.cause == transient.Files {
 		return wire.MissingFiles
 	}
 	return wire.MissingRoom

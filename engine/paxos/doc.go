@@ -21,7 +21,7 @@
 //     votes no longer count (suspect.go).
 //   - A replica that starts on a log first asks the others whether they have seen more of it (back.go).
 //   - Only members count, each once. Whose messages reach a replica, and whether its own votes may be trusted after a start, is decided
-//     before this package sees anything (engine/internal/standing).
+//     before this package sees anything (engine/internal/identity).
 //   - A replica that has learned other values than a majority stops (chain.go, dispute.go).
 //   - Two values in a chosen slot, or at one ballot in a slot, stop the node.
 //

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,7 +26,7 @@ func Latest(fs FS, dir string, c wire.ClusterID, g wire.GroupID) (*File, error) 
 	var refused []error
 	for _, s := range slots {
 		f, err := Verify(fs, filepath.Join(dir, Name(g, s)))
-		if passing.Of(err) != passing.None {
+		if transient.Of(err) != transient.None {
 			return nil, err
 		}
 		if err == nil && f.Meta.Cluster != c {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -119,7 +119,7 @@ func (r *Receiver) syncName() (Ack, error) {
 	f := r.named
 	ack := Ack{Slot: f.Meta.Slot, Total: uint64(f.Size), Offset: uint64(f.Size)}
 	err := syncName(r.fs, r.c.Dir)
-	if passing.Of(err) == passing.Files {
+	if transient.Of(err) == transient.Files {
 		ack.Ignored = true
 		return ack, err
 	}

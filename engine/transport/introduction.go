@@ -48,7 +48,7 @@ const (
 )
 
 // Standing is what a node tells its peers of itself when one of them connects. What it means for the cluster is for the engine to say
-// (engine/internal/standing); to this package only Life matters.
+// (engine/internal/identity); to this package only Life matters.
 type Standing struct {
 	Founding  uint64 // number of the cluster's founding; 0: not known yet
 	Directory uint64 // drawn when the data directory was made

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
@@ -36,7 +36,7 @@ type FullError struct {
 }
 
 func (e *FullError) Error() string {
-	if passing.Of(e.Err) == passing.Disk {
+	if transient.Of(e.Err) == transient.Disk {
 		return fmt.Sprintf("disk full: %v", e.Err)
 	}
 	return fmt.Sprintf("not written yet: %v", e.Err)
@@ -61,17 +61,17 @@ func final(err error) error {
 
 // mayPass reports whether an operation that ended with err has changed nothing, and may be repeated once the cause has passed.
 func mayPass(err error) bool {
-	if plant.Is(plant.DescriptorsEndLog) && passing.Of(err) == passing.Files {
+	if plant.Is(plant.DescriptorsEndLog) && transient.Of(err) == transient.Files {
 		return false
 	}
-	return passing.Of(err) != passing.None && !errors.As(err, new(*syncError))
+	return transient.Of(err) != transient.None && !errors.As(err, new(*syncError))
 }
 
 // syncDir makes the names in dir durable. For that the directory is opened: if that fails nothing was synced, and nothing lost.
 func syncDir(fsys FS, dir string) error {
 	err := fsys.SyncDir(dir)
 	var path *fs.PathError
-	if passing.Of(err) == passing.Files || errors.As(err, &path) && path.Op == "open" {
+	if transient.Of(err) == transient.Files || errors.As(err, &path) && path.Op == "open" {
 		return err
 	}
 	return final(err)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -32,7 +32,7 @@ type Receiver struct {
 
 	// short is why copies fail for now: the disk is full, say. Pieces are dropped until it is time for the next try, because a
 	// try may take the room that the log needs.
-	short passing.Cause
+	short transient.Cause
 	next  int64 // Host.Now
 	pause time.Duration
 }
@@ -112,7 +112,7 @@ func (r *Receiver) piece(f *wire.Buffer) {
 		r.ack(&m, m.Total) // got there from the log: the sender can stop
 		return
 	}
-	if r.short != passing.None && k.host.Now() < r.next {
+	if r.short != transient.None && k.host.Now() < r.next {
 		k.Count.Dropped.Add(1)
 		return
 	}
@@ -124,7 +124,7 @@ func (r *Receiver) piece(f *wire.Buffer) {
 		a, err = r.parts.Chunk(m.Slot, m.Total, m.Offset, m.Data)
 	}
 	r.progress()
-	if cause := passing.Of(err); cause != passing.None {
+	if cause := transient.Of(err); cause != transient.None {
 		r.wait(cause, err)
 		return
 	}
@@ -141,9 +141,9 @@ func (r *Receiver) piece(f *wire.Buffer) {
 }
 
 // wait puts off the copy under way. What was received of it may be gone.
-func (r *Receiver) wait(cause passing.Cause, err error) {
+func (r *Receiver) wait(cause transient.Cause, err error) {
 	if r.short != cause {
-		r.k.c.Log.Error("a snapshot that this node needs cannot be received: "+cause.String(), "err", err, "do", cause.WayOut())
+		r.k.c.Log.Error("a snapshot that this node needs cannot be received: "+cause.String(), "err", err, "do", cause.Remedy())
 	}
 	r.short, r.pause = cause, min(max(2*r.pause, pauseMin), pauseMax)
 	r.next = r.k.host.Now() + int64(r.pause)
@@ -166,7 +166,7 @@ func (r *Receiver) ack(m *wire.Message, offset uint64) {
 // install has the state replaced by the file's.
 func (r *Receiver) install(f *snapshot.File, from wire.NodeID) {
 	defer f.Close()
-	r.short, r.pause = passing.None, 0
+	r.short, r.pause = transient.None, 0
 	k, c := r.k, &r.k.c
 	select {
 	case k.busy <- struct{}{}: // no own snapshot is being written: a view need not survive Restore

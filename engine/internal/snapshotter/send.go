@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/passing"
+	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -34,7 +34,7 @@ const (
 type sends struct {
 	mu     sync.Mutex
 	byPeer map[wire.NodeID]*send
-	short  passing.Cause // why none can be sent for now, as was logged
+	short  transient.Cause // why none can be sent for now, as was logged
 }
 
 // send is one peer's, under way or just ended.
@@ -222,15 +222,15 @@ func (k *Keeper) finish(x *send, err error) {
 	t.mu.Lock()
 	x.over, x.err, x.ended = true, err, now
 	x.file, x.buf = nil, nil
-	was, short := t.short, passing.Of(err)
+	was, short := t.short, transient.Of(err)
 	t.short = short
 	t.mu.Unlock()
 	log := k.c.Log.With("peer", uint32(x.peer), "slot", uint64(x.slot))
 	switch {
 	case errors.Is(err, ErrStopping):
-	case short != passing.None:
+	case short != transient.None:
 		if short != was { // it is tried again soon, and often
-			log.Error("snapshot not sent: "+short.String(), "err", err, "do", short.WayOut())
+			log.Error("snapshot not sent: "+short.String(), "err", err, "do", short.Remedy())
 		}
 	case err != nil:
 		log.Warn("snapshot not sent", "err", err)

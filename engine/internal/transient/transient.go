@@ -1,9 +1,9 @@
-// Package passing tells the errors of the operating system that pass from those after which something may be lost: a full
+// Package transient tells the errors of the operating system that pass from those after which something may be lost: a full
 // disk is waited out, a broken one is not.
 //
 // It looks at the error's number alone. The same number from a sync is final, because nobody knows what a failed sync has
 // left behind: that is for the caller to know.
-package passing
+package transient
 
 import (
 	"errors"
@@ -15,11 +15,11 @@ type Cause uint8
 
 // The causes.
 const (
-	None   Cause = iota // it does not pass, or there is no error
-	Disk                // the disk is full
-	Quota               // a quota of the disk is used up
-	Files               // the process, or the machine, has too many files open
-	Moment              // interrupted, or short of memory
+	None      Cause = iota // it does not pass, or there is no error
+	Disk                   // the disk is full
+	Quota                  // a quota of the disk is used up
+	Files                  // the process, or the machine, has too many files open
+	Resources              // interrupted, or short of memory
 )
 
 // Of is the cause of an operation's error.
@@ -36,7 +36,7 @@ func Of(err error) Cause {
 	case syscall.EMFILE, syscall.ENFILE:
 		return Files
 	case syscall.EINTR, syscall.EAGAIN, syscall.ENOMEM:
-		return Moment
+		return Resources
 	}
 	return None
 }
@@ -49,14 +49,14 @@ func (c Cause) String() string {
 		return "the disk quota is used up"
 	case Files:
 		return "too many files are open"
-	case Moment:
+	case Resources:
 		return "the system has no resources for it at the moment"
 	}
 	return "no passing cause"
 }
 
-// WayOut is what an operator can do about it.
-func (c Cause) WayOut() string {
+// Remedy is what an operator can do about it.
+func (c Cause) Remedy() string {
 	switch c {
 	case Disk:
 		return "free space on this disk, or enlarge it"
@@ -64,7 +64,7 @@ func (c Cause) WayOut() string {
 		return "free space under this quota, or raise it"
 	case Files:
 		return "raise the limit of open files (ulimit -n, LimitNOFILE= of systemd), or close connections"
-	case Moment:
+	case Resources:
 		return "look for what uses up the machine's memory"
 	}
 	return ""

@@ -1,4 +1,4 @@
-package passing
+package transient
 
 import (
 	"errors"
@@ -13,12 +13,12 @@ import (
 func TestOf(t *testing.T) {
 	for errno, want := range map[syscall.Errno]Cause{
 		syscall.ENOSPC: Disk, syscall.EDQUOT: Quota, syscall.EMFILE: Files, syscall.ENFILE: Files,
-		syscall.EINTR: Moment, syscall.EAGAIN: Moment, syscall.ENOMEM: Moment,
+		syscall.EINTR: Resources, syscall.EAGAIN: Resources, syscall.ENOMEM: Resources,
 		syscall.EIO: None, syscall.EROFS: None, syscall.ENODEV: None, syscall.EBADF: None, syscall.ENOENT: None, syscall.EACCES: None, syscall.EFBIG: None,
 	} {
 		err := fmt.Errorf("begin: %w", &fs.PathError{Op: "open", Path: "/data", Err: errno})
-		if got := Of(err); got != want || (got.WayOut() == "") != (want == None) {
-			t.Errorf("%v: %v, %q; want %v", errno, got, got.WayOut(), want)
+		if got := Of(err); got != want || (got.Remedy() == "") != (want == None) {
+			t.Errorf("%v: %v, %q; want %v", errno, got, got.Remedy(), want)
 		}
 	}
 	if Of(nil) != None || Of(errors.New("no number")) != None {

@@ -1,4 +1,4 @@
-// Package standing decides whom a node may count: whose frames it takes, and whether its own votes may be trusted.
+// Package identity decides whom a node may count: whose frames it takes, and whether its own votes may be trusted.
 //
 // Paxos is safe if every member remembers its votes, and if only members are counted. People break both: they type a wrong address, found a
 // cluster again and forget one old data directory, copy directories, or restore an old one. Nothing in a single frame shows that. So
@@ -42,4 +42,4 @@
 //
 // Later builds tell with a flag what else they know. Read replicas are added when every member knows them. As long as there is one, builds that know
 // none are refused. They could not read the configuration, and its frames have a version that they refuse (wire.RecordVersionReplicas).
-package standing
+package identity
