@@ -19,9 +19,10 @@ import (
 //
 // A room is a directory and what lies below it, up to the next room. Entries are rooms; a room may always import itself.
 var rooms = map[string]room{
-	"internal/huge": {closed: true},
-	"wire":          {imports: []string{"internal/huge"}},
-	"batching":      {imports: []string{"wire"}},
+	"internal/huge":    {closed: true},
+	"internal/testbin": {closed: true},
+	"wire":             {imports: []string{"internal/huge"}},
+	"batching":         {imports: []string{"wire"}},
 
 	"engine/paxos":                {imports: []string{"wire"}, std: pure, closed: true},
 	"engine/paxos/conform":        {closed: true},
@@ -193,7 +194,7 @@ func mayImport(u unit, from, to string) bool {
 		return true
 	}
 	inEngine := func(name string) bool { return name == "engine" || strings.HasPrefix(name, "engine/") }
-	return u.test && (inEngine(from) || from == "bench" || from == "cmd") && (inEngine(to) || to == "wire" || to == "internal/testcluster")
+	return u.test && (inEngine(from) || from == "bench" || from == "cmd") && (inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
 }
 
 // roomOf returns the innermost room that directory dir lies in. A new directory below engine is in none: it is a room of

@@ -1,33 +1,17 @@
 package bench
 
 import (
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/internal/testbin"
 )
 
 // program is the binary that clusters in these tests are started from, without the race detector.
 var program string
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "paxbench-test-*")
-	if err != nil {
-		panic(err)
-	}
-	program = filepath.Join(dir, "paxbench")
-	if out, err := exec.Command("go", "build", "-o", program, "../cmd/paxbench").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
-		os.Exit(1)
-	}
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testbin.Main(m, &program) }
 
 // brief are the runs that short mode does not leave out.
 var brief = map[string]bool{"TestRunProcesses": true, "TestRunInProcess": true}

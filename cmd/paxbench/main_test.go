@@ -2,31 +2,18 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/testbin"
 )
 
 // program is this command as a binary, without the race detector: what real processes in these tests are.
 var program string
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "paxbench-cmd-*")
-	if err != nil {
-		panic(err)
-	}
-	program = filepath.Join(dir, "paxbench")
-	if out, err := exec.Command("go", "build", "-o", program, ".").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
-		os.Exit(1)
-	}
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testbin.Main(m, &program) }
 
 // call runs a command line in this process, with nothing in its environment but what env holds.
 func call(env []string, args ...string) (code int, stdout, stderr string) {

@@ -1,0 +1,34 @@
+// Package testbin provides the paxbench binary to tests that start real processes.
+package testbin
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// Main stores the path of the binary in *program, runs the tests and exits. Call it from TestMain.
+//
+// It uses the binary that the environment variable TEST_BINARY names, which lets 'make test' link it once for all
+// packages. Without the variable it builds the binary, never with the race detector.
+func Main(m *testing.M, program *string) {
+	if *program = os.Getenv("TEST_BINARY"); *program != "" {
+		os.Exit(m.Run())
+	}
+	dir, err := os.MkdirTemp("", "paxbench-test-*")
+	if err != nil {
+		panic(err)
+	}
+	*program = filepath.Join(dir, "paxbench")
+	code := 1
+	out, err := exec.Command("go", "build", "-o", *program, "github.com/paxbench/paxbench/cmd/paxbench").CombinedOutput()
+	if err == nil {
+		code = m.Run()
+	} else {
+		fmt.Fprintf(os.Stderr, "go build: %v\n%s", err, out)
+	}
+	os.RemoveAll(dir)
+	os.Exit(code)
+}
