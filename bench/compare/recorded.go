@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // HostError: recorded sets come from machines that differ.
@@ -32,7 +32,7 @@ func Read(path string, force bool) ([]*result.Result, error) {
 	}
 	files := []string{path}
 	if info.IsDir() {
-		if files, err = filepath.Glob(filepath.Join(path, "*.json")); err != nil {
+		if files, err = bounded.Files(path, ".json"); err != nil {
 			return nil, err
 		}
 		if len(files) == 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // Plan says what an experiment does.
@@ -55,7 +56,14 @@ var kinds = map[string]func() Record{
 // Decode reads the record of an experiment; nil: it is that of a run.
 func Decode(text []byte) (Record, error) {
 	var head Head
-	if err := json.Unmarshal(text, &head); err != nil {
+	objects, err := bounded.SplitJSON(text)
+	if err == nil && len(objects) > 1 {
+		return nil, fmt.Errorf("the file holds %d records; give each a file of its own", len(objects))
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &head)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("not a recorded run or experiment: %w; 'paxbench run --output FILE' records one", err)
 	}
 	empty, known := kinds[head.Kind]
@@ -69,6 +77,9 @@ func Decode(text []byte) (Record, error) {
 	}
 	r := empty()
 	if err := json.Unmarshal(text, r); err != nil {
+		return nil, err
+	}
+	if err := checkComplete(r); err != nil {
 		return nil, err
 	}
 	switch r.(type) {

@@ -1,5 +1,7 @@
-// Package input reads the text files that people give to the benchmark: settings and records. Editors on Windows and PowerShell
-// begin them with a byte order mark or write UTF-16, and everything here takes that.
+// Package input is plumbing for the benchmark: it reads the text files that users supply, such as settings and records.
+//
+// It accepts UTF-8, and also the byte order marks and UTF-16 that PowerShell and Windows editors write. It rejects
+// input that is larger than 64 MiB, compressed or binary.
 package input
 
 import (
@@ -7,16 +9,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"unicode/utf8"
 
+	"github.com/paxbench/paxbench/internal/bounded"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
-// ReadFile reads a text file as UTF-8 without a byte order mark. An error names the file.
+// ReadFile reads a text file of at most 64 MiB and converts it as Text does. Errors name the file.
 func ReadFile(name string) ([]byte, error) {
-	raw, err := os.ReadFile(name)
+	raw, err := bounded.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
@@ -27,31 +29,45 @@ func ReadFile(name string) ([]byte, error) {
 	return text, nil
 }
 
-// Read is ReadFile for what is open already.
+// Read is like ReadFile, but reads from src.
 func Read(src io.Reader) ([]byte, error) {
-	raw, err := io.ReadAll(src)
+	raw, err := bounded.ReadAll(src)
 	if err != nil {
 		return nil, err
 	}
 	return Text(raw)
 }
 
-// Text gives bytes of a file as UTF-8 without a byte order mark, with lines that end in a line feed. What is neither UTF-8 nor marked is refused: guessed, a word in it
-// could become another one.
+// compressedFormats maps the first bytes of a compressed file to the name of its format.
+var compressedFormats = map[string]string{
+	"\x1f\x8b": "gzip", "\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ\x00": "xz", "PK\x03\x04": "zip", "BZh91AY&SY": "bzip2",
+}
+
+// Text converts the contents of a file to UTF-8 with "\n" line endings and no byte order mark. It rejects input that is
+// not UTF-8 and has no byte order mark, because a wrong guess at the encoding would silently change the text.
 func Text(raw []byte) ([]byte, error) {
+	for magic, format := range compressedFormats {
+		if bytes.HasPrefix(raw, []byte(magic)) {
+			return nil, fmt.Errorf("the file is compressed with %s; decompress it first", format)
+		}
+	}
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
 	if err != nil {
 		return nil, fmt.Errorf("not readable as text: %w", err)
 	}
-	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
-	text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n")) // old editors of the Mac end lines so
 	if bytes.IndexByte(text, 0) >= 0 {
-		return nil, errors.New("it is no text, for it has zero bytes, as UTF-16 without a byte order mark and UTF-32 have: save it as UTF-8")
+		return nil, errors.New("the file contains zero bytes, so it is binary, UTF-32, or UTF-16 without a byte order " +
+			"mark; if it is text, save it as UTF-8")
+	}
+	if bytes.IndexByte(text, '\r') >= 0 {
+		text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n")) // classic Mac OS line endings
 	}
 	for at, line := 0, 1; at < len(text); {
 		r, size := utf8.DecodeRune(text[at:])
 		if r == utf8.RuneError && size == 1 {
-			return nil, fmt.Errorf("line %d: byte 0x%02X is not UTF-8, but another encoding, perhaps Windows-1252: save it as UTF-8", line, text[at])
+			return nil, fmt.Errorf("line %d: byte 0x%02X is not UTF-8; the file may be in Windows-1252: save it as UTF-8",
+				line, text[at])
 		}
 		if r == '\n' {
 			line++

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // SchemaVersion is that of both kinds of records.
@@ -166,6 +167,9 @@ func decode[T any](b []byte, where, kind string) (*T, error) {
 	}
 	r := new(T)
 	b, err := input.Text(b)
+	if err == nil {
+		err = bounded.CheckJSON(b)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", where, err)
 	}

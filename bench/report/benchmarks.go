@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // PlotsDir is where, beside the records, the plots of BENCHMARKS.md are.
@@ -75,7 +76,7 @@ var families = []family{
 func records(dir fs.FS, prefix string, read func(name string, text []byte) error) error {
 	names, err := fs.Glob(dir, prefix+"*.json")
 	for _, name := range names {
-		text, err := fs.ReadFile(dir, name)
+		text, err := bounded.ReadFS(dir, name)
 		if err == nil {
 			err = read(name, text)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // groupsFile is the record of `make groups`.
@@ -15,7 +16,7 @@ const groupsFile = "groups.json"
 
 // ReadGroups reads it in a directory of records; nil: it is not there.
 func ReadGroups(dir fs.FS) (*experiment.GroupsRecord, error) {
-	text, err := fs.ReadFile(dir, groupsFile)
+	text, err := bounded.ReadFS(dir, groupsFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -50,6 +50,7 @@ func NewHistogram(h *hdrhistogram.Histogram) Histogram {
 const (
 	histogramBytesMax = 4 << 20
 	digitsMax         = 3
+	stretchesMax      = 1024 // a run records at most 64
 )
 
 // Decode gives the distribution; nil of an empty Histogram.
@@ -132,9 +133,14 @@ func (r *Result) checkHistograms(bad func(format string, args ...any)) {
 			bad("histograms.%s is not what latency_ns.%s sums up", name, name)
 		}
 	}
+	if n := len(r.Histograms.Stretches); n > stretchesMax {
+		bad("histograms.stretches has %d entries, and the limit is %d", n, stretchesMax)
+		return
+	}
 	for i, s := range r.Histograms.Stretches {
 		if _, err := s.Response.Decode(); err != nil {
 			bad("histograms.stretches[%d]: %v", i, err)
+			return
 		}
 		if i > 0 && s.Start < r.Histograms.Stretches[i-1].Start {
 			bad("histograms.stretches[%d] starts before the one ahead of it", i)

@@ -79,6 +79,7 @@ func TestHistogramsRefused(t *testing.T) {
 		"stretch":      func(r *Result) { r.Histograms.Stretches[0].Response = "AAAA" },
 		"backwards":    func(r *Result) { r.Histograms.Stretches[1].Start = -1 },
 		"huge":         func(r *Result) { r.Histograms.Reads = Histogram(strings.Repeat("A", histogramBytesMax+4)) },
+		"too many":     func(r *Result) { r.Histograms.Stretches = make([]Stretch, stretchesMax+1) },
 		"precise": func(r *Result) {
 			h := hdrhistogram.New(1, 1e9, 5)
 			_ = h.RecordValue(5)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // MarshalJSON gives the JSON form, wherever a run stands in a report: of one that violated safety zeros for the performance
@@ -48,6 +49,9 @@ func Decode(src io.Reader) (*Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("result: %w", err)
 	}
+	if err := bounded.CheckJSON(text); err != nil {
+		return nil, notRecorded(err)
+	}
 	// The version first: a field of another schema may have another type.
 	var head struct {
 		SchemaVersion int `json:"schema_version"`
@@ -75,17 +79,20 @@ func notRecorded(err error) error {
 
 // DecodeAll reads results that stand one after the other, to the end of src. There is at least one.
 func DecodeAll(src io.Reader) (all []*Result, err error) {
-	for records := json.NewDecoder(src); ; {
-		var one json.RawMessage
-		if err := records.Decode(&one); err == io.EOF && len(all) > 0 {
-			return all, nil
-		} else if err != nil {
-			return nil, fmt.Errorf("record %d: %w", len(all)+1, notRecorded(err))
-		}
+	text, err := input.Read(src)
+	if err != nil {
+		return nil, fmt.Errorf("result: %w", err)
+	}
+	objects, err := bounded.SplitJSON(text)
+	if err != nil {
+		return nil, fmt.Errorf("record %d: %w", len(objects)+1, notRecorded(err))
+	}
+	for i, one := range objects {
 		r, err := Decode(bytes.NewReader(one))
 		if err != nil {
-			return nil, fmt.Errorf("record %d: %w", len(all)+1, err)
+			return nil, fmt.Errorf("record %d: %w", i+1, err)
 		}
 		all = append(all, r)
 	}
+	return all, nil
 }

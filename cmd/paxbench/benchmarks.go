@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/report"
+	"github.com/paxbench/paxbench/internal/bounded"
 	"github.com/spf13/cobra"
 )
 
@@ -68,7 +69,7 @@ func (a *app) writeBenchmarks(dir, file string, pages []string) error {
 		if page == "" {
 			continue
 		}
-		present, err := os.ReadFile(page)
+		present, err := bounded.ReadFile(page)
 		if err != nil {
 			return fmt.Errorf("benchmarks: %w", err)
 		}
@@ -76,8 +77,8 @@ func (a *app) writeBenchmarks(dir, file string, pages []string) error {
 			return fmt.Errorf("%s: %w", page, err)
 		}
 	}
-	old, err := filepath.Glob(filepath.Join(dir, report.PlotsDir, "*.svg"))
-	if err != nil {
+	old, err := bounded.Files(filepath.Join(dir, report.PlotsDir), ".svg")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("benchmarks: %w", err)
 	}
 	for _, name := range report.DetailPages {

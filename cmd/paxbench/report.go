@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -8,8 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/bounded"
 	"github.com/spf13/cobra"
 )
 
@@ -46,10 +50,7 @@ and sweep, as text, JSON, Markdown and HTML. For the run inside those of failove
 			if len(args) == 0 {
 				return usagef("report needs a file that 'paxbench run --output FILE' has written")
 			}
-			if len(args) > 1 && (c.format == "hgrm" || c.format == "hlog") {
-				return usagef("--format %s is for one result; there are %d. Write a file for each", c.format, len(args))
-			}
-			return nil
+			return c.checkCount(len(args))
 		},
 		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, files) },
 	}
@@ -61,18 +62,62 @@ and sweep, as text, JSON, Markdown and HTML. For the run inside those of failove
 	return cmd
 }
 
+// checkCount returns a usage error if the chosen format cannot hold n results.
+func (c *reportConfig) checkCount(n int) error {
+	if n > 1 && (c.format == "hgrm" || c.format == "hlog") {
+		return usagef("--format %s is for one result; there are %d. Report them one at a time", c.format, n)
+	}
+	return nil
+}
+
+// readRecords reads all records in a file, which may hold several, as 'report --format json' writes them. The records
+// are named after name, and numbered if there is more than one.
+func readRecords(file, name string) ([]*record, error) {
+	text, err := input.ReadFile(file)
+	if err != nil {
+		return nil, usagef("%v", err)
+	}
+	objects, err := bounded.SplitJSON(text)
+	if err != nil {
+		if len(objects) > 0 {
+			file = fmt.Sprintf("%s: record %d", file, len(objects)+1)
+		}
+		return nil, fmt.Errorf("%s: not a recorded run or experiment: %w; 'paxbench run --output FILE' records one", file, err)
+	}
+	records := make([]*record, len(objects))
+	for i, one := range objects {
+		r, where := &record{name: name}, file
+		if len(objects) > 1 {
+			r.name, where = fmt.Sprintf("%s (%d)", name, i+1), fmt.Sprintf("%s: record %d", file, i+1)
+		}
+		if r.experiment, err = experiment.Decode(one); r.experiment != nil {
+			r.run = experiment.RunOf(r.experiment)
+		} else if err == nil {
+			r.run, err = result.Decode(bytes.NewReader(one))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", where, err)
+		}
+		records[i] = r
+	}
+	return records, nil
+}
+
 func (a *app) runReport(c *reportConfig, files []string) error {
 	if err := checkRendered(c.file, c.format, files); err != nil {
 		return err
 	}
 	a.begin()
-	records := make([]*record, len(files))
+	var records []*record
 	for i, file := range files {
-		var err error
-		if records[i], err = readAny(file); err != nil {
+		some, err := readRecords(file, recordName(files, i))
+		if err != nil {
 			return err
 		}
-		records[i].name = recordName(files, i)
+		records = append(records, some...)
+	}
+	if err := c.checkCount(len(records)); err != nil {
+		return err
 	}
 	if c.file == "" {
 		return a.writeRecords(a.out, c, records)

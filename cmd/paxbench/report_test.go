@@ -148,3 +148,97 @@ func TestUseColor(t *testing.T) {
 		t.Error("a file is taken for a terminal")
 	}
 }
+
+// TestReportReadsJoinedRecords checks that report reads the file that it wrote for several records with --format json.
+func TestReportReadsJoinedRecords(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	one, both := recordFile(t, filepath.Join(dir, "one.json"), true), filepath.Join(dir, "both.json")
+	sweeps := filepath.Join(dir, "sweeps.json")
+	if err := os.WriteFile(sweeps, bytes.Repeat([]byte(`{"schema_version":1,"kind":"sweep"}`), 2), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, errs := call(nil, "report", "--format", "json", "-o", both, one, one); code != exitOK {
+		t.Fatalf("exit %d, %s", code, errs)
+	}
+	for _, c := range []struct{ format, file, twice string }{
+		{"go", both, "\nBenchmark"}, {"junit", both, `<testsuite name="both (`}, {"text", sweeps, "paxbench sweep"},
+	} {
+		if code, out, errs := call(nil, "report", "--format", c.format, c.file); code != exitOK || strings.Count(out, c.twice) != 2 {
+			t.Errorf("%s: exit %d, %s; want %q twice in\n%s", c.format, code, errs, c.twice, out)
+		}
+	}
+	if code, _, errs := call(nil, "report", "--format", "hgrm", both); code != exitUsage || !strings.Contains(errs, "there are 2") {
+		t.Errorf("hgrm: exit %d, %s", code, errs)
+	}
+	if code, _, errs := call(nil, "replay", both); code == exitOK || !strings.Contains(errs, "holds 2 records") {
+		t.Errorf("replay: exit %d, %s", code, errs)
+	}
+}
+
+// TestWrongInputFiles checks that every command that reads records rejects a huge or wrong file with a message that
+// names the file and the reason, instead of panicking or running out of memory.
+func TestWrongInputFiles(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		text string
+		size int64 // if not 0, the file is extended to this size
+		want string
+	}{
+		{"", 4 << 30, "limit of 64 MiB"},
+		{"", 1 << 10, "zero bytes"},
+		{"\x1f\x8b\x08", 0, "compressed with gzip"},
+		{strings.Repeat("[", 100_000), 0, "limit of 32 levels"},
+		{`{"faults":[` + strings.Repeat("{},", 500_000) + `{}]}`, 0, "list elements"},
+	} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "wrong.json")
+		err := errors.Join(os.WriteFile(file, []byte(c.text), 0o644), os.Truncate(file, max(c.size, int64(len(c.text)))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, args := range [][]string{
+			{"report", file}, {"replay", file}, {"compare", dir, dir}, {"benchmarks", dir, "-o", filepath.Join(dir, "B.md")},
+		} {
+			if code, _, errs := call(nil, args...); code == exitOK || !strings.Contains(errs, "wrong.json") || !strings.Contains(errs, c.want) {
+				t.Errorf("%s: exit %d, want the file name and %q in: %s", args[0], code, c.want, errs)
+			}
+		}
+	}
+	for text, want := range map[string]string{
+		`{"kind":"search","curve":[null]}`:              "curve[0] has no runs",
+		`{"kind":"search","verdict":"violated"}`:        "does not describe it",
+		`{"kind":"compare","metrics":[{"ratio_lo":1}]}`: "metrics[0] lacks",
+	} {
+		file := filepath.Join(t.TempDir(), "edited.json")
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if code, _, errs := call(nil, "report", file); code != exitRuntime || !strings.Contains(errs, want) {
+			t.Errorf("%s: exit %d, want %q in: %s", text, code, want, errs)
+		}
+	}
+}
+
+// TestBracketsInDirectoryName checks that a directory name is not treated as a pattern. The pattern "r[1]" would match
+// the directory r1, so compare would read the wrong records and benchmarks would delete the wrong plots.
+func TestBracketsInDirectoryName(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	dir := filepath.Join(root, "r[1]")
+	recordFile(t, filepath.Join(dir, "nodes-3.json"), true)
+	if _, out, errs := call(nil, "compare", dir, dir); !strings.Contains(out, "paxbench compare") {
+		t.Errorf("compare printed no report: %s", errs)
+	}
+	stale := recordFile(t, filepath.Join(dir, "plots", "stale.svg"), false)
+	unrelated := recordFile(t, filepath.Join(root, "r1", "plots", "other.svg"), false)
+	if code, _, errs := call(nil, "benchmarks", dir, "-o", filepath.Join(root, "B.md")); code != exitOK {
+		t.Fatalf("exit %d, %s", code, errs)
+	}
+	if _, err := os.Stat(stale); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the stale plot was not removed: %v", err)
+	}
+	if _, err := os.Stat(unrelated); err != nil {
+		t.Errorf("a plot in another directory was removed: %v", err)
+	}
+}

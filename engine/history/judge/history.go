@@ -18,6 +18,7 @@ type History struct {
 	cut   int64
 	most  int // calls
 	calls []call
+	ops   int // number of events in keys
 	keys  map[uint64][]event
 
 	// Key names a key in findings. Nil: by its number.
@@ -46,6 +47,10 @@ type event struct {
 // CallsMax bounds the calls of a history in memory.
 const CallsMax = 1 << 22
 
+// opsMax limits the operations that a history keeps in memory. A recording stops at a quarter of that by default, but a
+// small compressed file can hold far more.
+const opsMax = 1 << 22
+
 // New makes an empty history. fresh: no key was written before it.
 func New(fresh bool) *History {
 	return &History{fresh: fresh, cut: history.Never, most: CallsMax, keys: map[uint64][]event{}}
@@ -53,6 +58,9 @@ func New(fresh bool) *History {
 
 // Add adds a call. false: there are CallsMax already, and operations sent since are not judged.
 func (h *History) Add(c *history.Call) bool {
+	if h.ops+len(c.Ops) > opsMax {
+		h.most = len(h.calls) // reject this call and all later ones
+	}
 	if len(h.calls) >= h.most {
 		if len(c.Ops) > 0 {
 			h.Cut(c.Invoke)
@@ -63,6 +71,7 @@ func (h *History) Add(c *history.Call) bool {
 		invoke: c.Invoke, ret: c.Return, slot: c.Slot, session: c.Session, first: c.First, stamp: c.Stamp, count: c.Count,
 		client: c.Client, index: c.Index, reads: c.Reads, group: c.Group, kind: c.Kind, unknown: c.Unknown,
 	})
+	h.ops += len(c.Ops)
 	for i := range c.Ops {
 		o := &c.Ops[i]
 		h.keys[o.Key] = append(h.keys[o.Key], event{int32(len(h.calls) - 1), *o})

@@ -1,0 +1,33 @@
+package experiment
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/paxbench/paxbench/bench/compare"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// checkComplete returns an error if a decoded record lacks a part that its Page method dereferences. Without this
+// check, a hand-edited file would cause a panic.
+func checkComplete(r Record) error {
+	switch r := r.(type) {
+	case *SearchRecord:
+		if r.Verdict == result.Violated && r.Violation == nil {
+			return errors.New("the record reports a safety violation but does not describe it")
+		}
+		for i, p := range r.Curve {
+			if p == nil || len(p.Runs) == 0 {
+				return fmt.Errorf("curve[%d] has no runs", i)
+			}
+		}
+	case *compare.Report:
+		for i, m := range r.Metrics {
+			hasInterval := m.Lo != nil && m.Hi != nil
+			if m.Lo != nil && !hasInterval || !m.Exact && m.Verdict == compare.Better && (!hasInterval || m.Ratio == nil) {
+				return fmt.Errorf("metrics[%d] lacks its ratio or its interval", i)
+			}
+		}
+	}
+	return nil
+}
