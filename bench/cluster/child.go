@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// child is an incarnation that is a process.
+// child is a runner for a node that runs as a child process.
 type child struct{ p *process }
 
 // startChild runs `paxbench serve` for the member and waits until it listens. The caller holds m.mu.
@@ -42,7 +42,8 @@ func startChild(ctx context.Context, m *Member, nc NodeConfig) (runner, error) {
 	return child{p}, nil
 }
 
-// ChildEnv leaves out the settings in our environment: they are for us, and a child gets its own as flags.
+// ChildEnv returns environ without the PAXBENCH_ variables. Those settings are meant for the parent process; a child
+// receives its settings as flags.
 func ChildEnv(environ []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return strings.HasPrefix(entry, "PAXBENCH_") })
 }

@@ -1,16 +1,18 @@
-// Package cluster runs clusters of replicas on one machine, breaks them and mends them.
+// Package cluster is plumbing for the benchmark: it runs a cluster on one machine and injects faults into it.
 //
-// A cluster is N nodes on loopback TCP with real files. In the usual kind each node is an operating-system process of
-// its own, `paxbench serve` started from our own binary; in the in-process kind all nodes live in this process
-// (no faults there: a process cannot be killed in part).
+// A cluster is N nodes that talk over loopback TCP and write real files. Normally each node is a separate process,
+// started by running `paxbench serve` from the current binary. An in-process cluster runs all nodes inside the calling
+// process. It does not support faults, because part of a process cannot be killed.
 //
-// Faults are a timeline of entries such as partition:leader@10s+5s (Fault, ParseFault; WriteFaultHelp explains all kinds).
-// Those of processes are signals. Those of the network need Config.Network: then every link goes through a proxy of its own
-// (bench/proxy). Those of disks need Config.Disks: then a child has a layer between itself and its files (bench/disk), and
-// takes orders for it over its standard input. Without them neither is there.
+// Faults form a timeline of entries such as partition:leader@10s+5s. See Fault and ParseFault; WriteFaultHelp describes
+// every kind. Process faults are delivered as signals. Network faults need Config.Network, which routes every link
+// through its own proxy (bench/proxy). Disk faults need Config.Disks, which makes each child wrap its file system in a
+// fault layer (bench/disk) that it controls with requests read from standard input. Without these options, neither the
+// proxies nor the fault layer is present.
 //
-// Children never outlive the parent, by two independent means: the kernel kills them when the parent's forking thread
-// ends (Pdeathsig), and a child ends when its standard input, a pipe whose other end only the parent holds, is closed.
+// Two independent mechanisms keep children from outliving the parent. The kernel kills a child when the thread that
+// forked it exits (Pdeathsig). A child also exits when its standard input is closed, and only the parent holds the
+// other end of that pipe.
 package cluster
 
 import (
@@ -29,57 +31,59 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Limits of time.
+// Timeouts for starting and stopping a node.
 const (
-	// readyLimit is how long a node may take from its start to listening; replay of a long log is within it.
+	// readyLimit is how long a node may take to start listening. It leaves enough time to replay a long log.
 	readyLimit = 60 * time.Second
-	// stopLimit is how long a node may take to end after it was asked to.
+	// stopLimit is how long a node may take to exit after SIGTERM.
 	stopLimit = 15 * time.Second
 )
 
-// SelfBinary is the program that runs now. Not os.Executable: a path names another file after a rebuild, this link
-// always names what runs.
+// SelfBinary is the path of the running program. The path from os.Executable would name a different file after a
+// rebuild, whereas this link always refers to the running binary.
 const SelfBinary = "/proc/self/exe"
 
-// ErrNeedsProcess is given for crash faults on a cluster in this process.
+// ErrNeedsProcess is returned when a fault is injected into an in-process cluster.
 var ErrNeedsProcess = errors.New("cluster: only --cluster process can kill or pause a node")
 
-// Config says what cluster to start.
+// Config describes the cluster to start.
 type Config struct {
 	// Nodes is the number of replicas, 1 to wire.NodesMax.
 	Nodes int
-	// Dir holds one directory per node and its log. It is created; it may exist if empty.
+	// Dir holds a data directory and a log file for each node. Start creates it. If it already exists, it must be
+	// empty.
 	Dir string
 	// InProcess runs the nodes in this process.
 	InProcess bool
-	// Binary is the paxbench binary children are started from. Zero: the one that runs now.
+	// Binary is the paxbench binary that child processes run. The default is the running program.
 	Binary string
-	// Settings are the engine's, the same on all nodes.
+	// Settings are the engine settings that all nodes use.
 	Settings Settings
-	// Procs is how many processor threads each node that is a process has. Zero: as this one.
+	// Procs is the GOMAXPROCS of each child process. If it is zero, children inherit it from the environment.
 	Procs int
-	// Network puts a proxy into every link, between nodes and from the clients, so that faults of the network can be
-	// injected. Without it all connect directly.
+	// Network routes every link, including the clients' links, through a proxy so that network faults can be injected.
+	// Without it, nodes and clients connect directly.
 	Network bool
-	// Disks lets the nodes take orders for what is wrong with their disks.
+	// Disks enables each node's disk control channel so that disk faults can be injected.
 	Disks bool
-	// Encrypt has all connections use TLS, with certificates made for this cluster.
+	// Encrypt makes all connections use TLS, with certificates generated for this cluster.
 	Encrypt bool
-	// Pprof lets every child serve its profiles on a loopback port of its own (see Member.Pprof).
+	// Pprof makes every child serve its profiles on its own loopback port (see Member.Pprof).
 	Pprof bool
 }
 
-// Cluster is a running cluster. Its methods may be called by many goroutines.
+// Cluster is a running cluster. It is safe for concurrent use.
 type Cluster struct {
 	config  Config
 	id      wire.ClusterID
 	members []*Member   // members[i] is node i+1
-	mesh    *proxy.Mesh // nil: no network of ours
-	tls     *tls.Config // the clients'; nil: plain connections
-	failed  chan error  // capacity 1: the first unasked death
+	mesh    *proxy.Mesh // nil unless Config.Network is set
+	tls     *tls.Config // the clients' TLS configuration, or nil without Config.Encrypt
+	failed  chan error  // holds the error for the first node that exits unexpectedly
 }
 
-// Start starts the cluster and returns when every node listens. After an error nothing is left running; files are.
+// Start starts the cluster and returns when every node is listening. If it fails, it leaves no node running, but it
+// does not remove the files.
 func Start(ctx context.Context, config Config) (*Cluster, error) {
 	if config.Nodes < 1 || config.Nodes > wire.NodesMax {
 		return nil, fmt.Errorf("cluster: %d nodes; there can be 1 to %d", config.Nodes, wire.NodesMax)
@@ -100,7 +104,7 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 	return c, nil
 }
 
-// prepare reserves the ports and makes the directories.
+// prepare reserves the ports and creates the data directories, certificates and proxies.
 func (c *Cluster) prepare() error {
 	for i := range c.config.Nodes {
 		port, err := ReservePort()
@@ -128,13 +132,14 @@ func (c *Cluster) prepare() error {
 	return err
 }
 
-// certDir is where the certificates are, below the cluster's directory, and certLife how long they are good for.
+// certDir is the subdirectory of the cluster's directory that holds the certificates. certLife is their validity
+// period.
 const (
 	certDir  = "certs"
 	certLife = 30 * 24 * time.Hour
 )
 
-// encrypt makes the nodes' certificates, and one for clients, who may do everything.
+// encrypt issues a certificate for each node, and one with the admin role for clients.
 func (c *Cluster) encrypt() error {
 	dir := filepath.Join(c.config.Dir, certDir)
 	ca, err := certs.OpenAuthority(dir, certLife)
@@ -155,7 +160,8 @@ func (c *Cluster) encrypt() error {
 	return err
 }
 
-// Credentials is the clients' certificate, as certs.Beside names its files; empty: connections are plain.
+// Credentials returns the path prefix of the clients' certificate files, in the form that certs.Beside takes. It
+// returns "" if the cluster does not use TLS.
 func (c *Cluster) Credentials() string {
 	if !c.config.Encrypt {
 		return ""
@@ -163,7 +169,7 @@ func (c *Cluster) Credentials() string {
 	return filepath.Join(c.config.Dir, certDir, "client")
 }
 
-// each runs fn for all members at once and joins the errors.
+// each calls fn for all members concurrently and joins the errors.
 func (c *Cluster) each(fn func(*Member) error) error {
 	errs := make([]error, len(c.members))
 	var wait sync.WaitGroup
@@ -174,10 +180,11 @@ func (c *Cluster) each(fn func(*Member) error) error {
 	return errors.Join(errs...)
 }
 
-// ID is the cluster id, drawn at random so that no frame of one run is ever taken for another's.
+// ID returns the cluster ID. It is random, so that a frame from one run is never accepted by the nodes of another.
 func (c *Cluster) ID() wire.ClusterID { return c.id }
 
-// Addrs are the nodes' own addresses in order of node id: for whoever is to reach them whatever the network is like.
+// Addrs returns the nodes' listen addresses, ordered by node ID. They bypass the proxies, so network faults do not
+// affect them.
 func (c *Cluster) Addrs() []string {
 	addrs := make([]string, len(c.members))
 	for i, m := range c.members {
@@ -186,7 +193,7 @@ func (c *Cluster) Addrs() []string {
 	return addrs
 }
 
-// ClientAddrs are where clients reach the nodes: through the network, if there is one.
+// ClientAddrs returns the addresses that clients should dial. With Config.Network, these are the proxies' addresses.
 func (c *Cluster) ClientAddrs() []string {
 	addrs := c.Addrs()
 	if c.mesh != nil {
@@ -197,41 +204,43 @@ func (c *Cluster) ClientAddrs() []string {
 	return addrs
 }
 
-// Members are the nodes in order of node id.
+// Members returns the nodes, ordered by node ID.
 func (c *Cluster) Members() []*Member { return c.members }
 
-// Member is one node; it panics if there is none of that id.
+// Member returns the node with the given ID. It panics if there is no such node.
 func (c *Cluster) Member(node wire.NodeID) *Member { return c.members[node-1] }
 
-// Failed yields the first death of a node that nobody asked for, with the end of its log.
+// Failed returns a channel that receives an error when the first node exits unexpectedly. For a child process, the
+// error includes the tail of its log.
 func (c *Cluster) Failed() <-chan error { return c.failed }
 
 func (c *Cluster) fail(err error) {
 	select {
 	case c.failed <- err:
-	default: // the first one is the cause
+	default: // keep the first failure, which is the root cause
 	}
 }
 
-// StartAll starts the nodes that are down, and returns when every node listens.
+// StartAll starts the nodes that are down and returns when every node is listening.
 func (c *Cluster) StartAll(ctx context.Context) error {
 	return c.each(func(m *Member) error { return m.Start(ctx) })
 }
 
-// Stop ends all nodes in good order, so that their logs can be read. StartAll starts them again.
+// Stop shuts down all nodes gracefully, so that their logs can be read. StartAll starts them again.
 func (c *Cluster) Stop() error { return c.StopWithin(stopLimit) }
 
-// StopWithin is Stop that kills what has not ended after limit, which is an error.
+// StopWithin is like Stop with a custom timeout. If a node is still running after limit, StopWithin kills it and
+// returns an error.
 func (c *Cluster) StopWithin(limit time.Duration) error {
 	return c.each(func(m *Member) error { return m.end(func(r runner) error { return r.stop(limit) }) })
 }
 
-// Kill ends all nodes without warning.
+// Kill kills all nodes.
 func (c *Cluster) Kill() error {
 	return c.each(func(m *Member) error { return m.Kill() })
 }
 
-// Close ends what still runs, without warning, and gives back the ports. Safe to call twice.
+// Close kills any nodes that are still running and releases the ports. It is safe to call more than once.
 func (c *Cluster) Close() error {
 	err := c.Kill()
 	if c.mesh != nil {
@@ -243,5 +252,5 @@ func (c *Cluster) Close() error {
 	return err
 }
 
-// InProcess reports whether the nodes live in this process.
+// InProcess reports whether the nodes run in this process.
 func (c *Cluster) InProcess() bool { return c.config.InProcess }

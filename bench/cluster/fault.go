@@ -10,21 +10,23 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// Fault is one entry of a timeline of faults: what is done to whom, when, and for how long.
+// Fault is one entry in a fault timeline. It says what is injected, into which nodes, when, and for how long.
 type Fault struct {
 	Kind FaultKind
-	// Target says which nodes, as Targets describes them; "" for kinds that have none.
+	// Target selects the nodes: a role such as TargetLeader, or a list such as "node1/node3". It is empty for kinds
+	// that take no target.
 	Target string
 	Params Params
-	// At is when it strikes, counted from the end of warm-up.
+	// At is when the fault is injected, measured from the end of the warm-up.
 	At time.Duration
-	// For is how long it lasts: it is healed at At+For. 0: as long as it takes.
+	// For is how long the fault lasts; it is healed at At+For. Zero means that it is healed as soon as it has been
+	// injected.
 	For time.Duration
 }
 
 const faultForm = "kind[:target][:name=value,...]@at+duration, as in kill:leader@10s+5s; 'paxbench help faults' lists all"
 
-// String gives the fault in the form ParseFault reads.
+// String returns the fault in the syntax that ParseFault accepts.
 func (f Fault) String() string {
 	text := f.What() + "@" + f.At.String()
 	if f.For > 0 {
@@ -33,7 +35,7 @@ func (f Fault) String() string {
 	return text
 }
 
-// What is the fault without its time.
+// What returns the fault's kind, target and parameters, without its time and duration.
 func (f Fault) What() string {
 	text := string(f.Kind)
 	if f.Target != "" {
@@ -45,7 +47,8 @@ func (f Fault) What() string {
 	return text
 }
 
-// ParseFault reads kind[:target][:name=value,...]@at[+duration]. The errors say which part is wrong and what would be right.
+// ParseFault parses kind[:target][:name=value,...]@at[+duration]. An error names the invalid part and lists the valid
+// choices.
 func ParseFault(spec string) (Fault, error) {
 	f, err := parseFault(spec)
 	if err != nil {
@@ -107,9 +110,9 @@ func (f *Fault) parseTime(k *kind, when string) error {
 	return nil
 }
 
-// CheckFaults reports whether a schedule can be run on so many nodes within a measured time of length run (0: not
-// known, as with a count of operations). Faults strike one at a time: an overlap is refused, because the unavailability after
-// a fault could not be laid at any one's door.
+// CheckFaults returns an error if the faults cannot be injected into a cluster of the given size during a measurement
+// of length run. A zero run means that the length is unknown, as when the load ends after a number of operations.
+// Faults must not overlap, because otherwise an outage could not be attributed to a single fault.
 func CheckFaults(faults []Fault, nodes int, run time.Duration) error {
 	sorted := Sorted(faults)
 	for i, f := range sorted {
@@ -131,20 +134,21 @@ func CheckFaults(faults []Fault, nodes int, run time.Duration) error {
 	return nil
 }
 
-// Sorted gives the faults in the order in which they strike; the input is left alone.
+// Sorted returns a copy of faults, ordered by injection time.
 func Sorted(faults []Fault) []Fault {
 	sorted := append([]Fault(nil), faults...)
 	sort.SliceStable(sorted, func(i, j int) bool { return sorted[i].At < sorted[j].At })
 	return sorted
 }
 
-// NeedNetwork reports whether some of the faults are of the network: the cluster must be started with one that can be broken.
+// NeedNetwork reports whether any of the faults is a network fault. If so, the cluster must be started with
+// Config.Network.
 func NeedNetwork(faults []Fault) bool { return anyNeeds(faults, needNetwork) }
 
-// NeedDisk is NeedNetwork for the disks.
+// NeedDisk reports whether any of the faults is a disk fault. If so, the cluster must be started with Config.Disks.
 func NeedDisk(faults []Fault) bool { return anyNeeds(faults, needDisk) }
 
-// Bursts are the bursts of load among the faults: the load carries them out. They need an open loop.
+// Bursts returns the overload faults as load bursts. The load generator applies them, and only in an open loop.
 func Bursts(faults []Fault) []load.Burst {
 	var bursts []load.Burst
 	for _, f := range Sorted(faults) {

@@ -13,7 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A fault read wrongly is another experiment than the one reported.
+// TestParseFault checks that valid faults parse and round-trip, and that invalid ones give helpful errors. A misparsed
+// fault would run a different experiment from the one reported.
 func TestParseFault(t *testing.T) {
 	for spec, want := range map[string]Fault{
 		"kill:leader@10s+5s":       {Kind: Kill, Target: "leader", At: 10 * time.Second, For: 5 * time.Second},
@@ -77,7 +78,8 @@ func TestParseFault(t *testing.T) {
 	}
 }
 
-// A kind that the help does not name, or names with defaults that cannot be read back, is one nobody can use.
+// TestFaultHelp checks that the help describes every kind and parameter, and that each kind's defaults can be parsed
+// back.
 func TestFaultHelp(t *testing.T) {
 	var b strings.Builder
 	if err := WriteFaultHelp(&b); err != nil {
@@ -91,7 +93,7 @@ func TestFaultHelp(t *testing.T) {
 			t.Errorf("%s does nothing, or for ever", k.name)
 		}
 		f := Fault{Kind: k.name, Target: k.target, Params: k.defaults, At: 1, For: 1}
-		if k.check != nil { // it has no defaults
+		if k.check != nil { // this kind has no defaults and requires a parameter
 			f.Params.Latency = time.Millisecond
 		}
 		if again, err := ParseFault(f.String()); err != nil || again != f {
@@ -105,7 +107,7 @@ func TestFaultHelp(t *testing.T) {
 	}
 }
 
-// A schedule that cannot be run must be refused before the cluster is started, with the way out.
+// TestCheckFaults checks that an impossible schedule is rejected up front, with an error that suggests a remedy.
 func TestCheckFaults(t *testing.T) {
 	parse := func(specs ...string) []Fault {
 		var fs []Fault
@@ -149,7 +151,8 @@ func TestCheckFaults(t *testing.T) {
 	}
 }
 
-// The draw of a follower must never hit the leader, must reach every follower, and must be the same for the same seed.
+// TestVictims checks how targets resolve to nodes. In particular, a random follower is never the leader, every follower
+// can be picked, and the same seed gives the same pick.
 func TestVictims(t *testing.T) {
 	f := Fault{Kind: Kill, Target: TargetFollower}
 	hit := map[wire.NodeID]bool{}
@@ -189,7 +192,8 @@ func TestVictims(t *testing.T) {
 	}
 }
 
-// A cluster that never recovers must not be waited for longer than was said: the run would never end, and report nothing.
+// TestInjectorGivesUp checks that Done stops waiting for recovery when its context ends. Otherwise a cluster that never
+// recovers would hang the run, and no report would be written.
 func TestInjectorGivesUp(t *testing.T) {
 	port, err := ReservePort()
 	if err != nil {
@@ -207,7 +211,8 @@ func TestInjectorGivesUp(t *testing.T) {
 	}
 }
 
-// Peers read wrongly join the wrong cluster.
+// TestPeers checks that peer lists round-trip and that malformed ones are rejected. A misparsed list could make a node
+// join the wrong cluster.
 func TestPeers(t *testing.T) {
 	peers, err := ParsePeers("2=127.0.0.1:7002, 1=localhost:7001")
 	if err != nil || len(peers) != 2 || peers[1] != "localhost:7001" {

@@ -20,25 +20,26 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Replica is a member of a running cluster, as a client finds it.
+// Replica is a node of a running cluster, as discovered by Find.
 type Replica struct {
 	Node   wire.NodeID
-	Addr   string        // where it answers; if it does not, where it was looked for
-	Status engine.Status // zero if it does not answer
-	Err    error         // why it does not answer; nil: it does
+	Addr   string        // the address that responded or, failing that, the one that was tried
+	Status engine.Status // zero if the node did not respond
+	Err    error         // why the node did not respond, or nil if it did
 
-	Auxiliary bool // it keeps no state: there is nothing to read back
+	Auxiliary bool // set for an auxiliary node, which has no state to read back
 
-	Groups *engine.GroupsStatus // of a node with several; nil: it has one, or does not say
+	// Groups is the status of the node's groups. It is nil if the node has only one group or is too old to report them.
+	Groups *engine.GroupsStatus
 }
 
-// Name is the node with its address.
+// Name returns the node's ID and address for use in messages.
 func (m *Replica) Name() string { return fmt.Sprintf("node %d (%s)", m.Node, m.Addr) }
 
-// Why says in a few words why the member does not answer.
+// Why returns a short explanation of why the node did not respond.
 func (m *Replica) Why() string { return Why(m.Err) }
 
-// Why says in a few words why a node does not answer.
+// Why returns a short description of an error from contacting a node.
 func Why(err error) string {
 	var denied *transport.DeniedError
 	var timeout net.Error
@@ -60,32 +61,33 @@ func Why(err error) string {
 		return "connected, but no answer in time"
 	case errors.As(err, &lookup):
 		return lookup.Err
-	case errors.As(err, &errno): // connection refused, network is unreachable
+	case errors.As(err, &errno): // for example, connection refused
 		return errno.Error()
 	}
 	return err.Error()
 }
 
-// Found is who belongs to a running cluster.
+// Found is the result of Find: the membership of a running cluster.
 type Found struct {
-	Members []Replica // by id
-	// ReadReplicas have no vote.
+	Members []Replica // sorted by node ID
+	// ReadReplicas are the non-voting nodes.
 	ReadReplicas []Replica
-	// Notes say what is odd about the addresses that were asked: one node under two names, one that is no member, one where
-	// nobody answers.
+	// Notes describes anything odd about the addresses given to Find: two addresses for the same node, a node that is
+	// not a member, or an address that does not respond.
 	Notes []string
-	// Groups is how many groups the cluster has.
+	// Groups is the number of groups in the cluster.
 	Groups int
 }
 
-// All is the members and the read replicas.
+// All returns the members followed by the read replicas.
 func (f *Found) All() []Replica { return slices.Concat(f.Members, f.ReadReplicas) }
 
-// UnreachableError: nobody answers as a node of the cluster. Its text is for the user of a command with --targets and --cluster-id.
+// UnreachableError reports that no address responded as a node of the cluster. Its message is written for commands that
+// take --targets and --cluster-id.
 type UnreachableError struct {
 	Cluster wire.ClusterID
 	Addrs   []string
-	Errs    []error // of each address
+	Errs    []error // one error for each address
 }
 
 func (e *UnreachableError) Error() string {
@@ -99,7 +101,7 @@ func (e *UnreachableError) Error() string {
 	return text + "\n  start the nodes, or check --targets and --cluster-id"
 }
 
-// foreign reports whether every address is that of a node of another cluster.
+// foreign reports whether every address belongs to a node of a different cluster.
 func (e *UnreachableError) foreign() bool {
 	for _, err := range e.Errs {
 		var denied *transport.DeniedError
@@ -110,13 +112,14 @@ func (e *UnreachableError) foreign() bool {
 	return true
 }
 
-// Find is Nodes.Find over plain connections.
+// Find calls Nodes.Find without TLS.
 func Find(ctx context.Context, id wire.ClusterID, addrs []string) (*Found, error) {
 	return Nodes{Cluster: id, Addrs: addrs}.Find(ctx)
 }
 
-// Find asks the nodes who the members of the cluster are, and then those members, wherever one of them names them. One node
-// that answers is enough. Nodes that do not answer cost 3 seconds at most, however many there are, unless name servers are slow.
+// Find discovers the cluster's membership. It queries n.Addrs for the member list, then queries the remaining members
+// at every address reported for them. One responding node is enough. Unresponsive nodes add at most 3 seconds, however
+// many there are, unless DNS is slow.
 func (n Nodes) Find(ctx context.Context) (*Found, error) {
 	id, addrs := n.Cluster, n.Addrs
 	s := search{nodes: n, addrs: addrs, answers: map[string]*answer{}}
@@ -139,26 +142,28 @@ func (n Nodes) Find(ctx context.Context) (*Found, error) {
 	return s.found(), nil
 }
 
-// answer is what a node says of itself and of its cluster.
+// answer is a node's response to the queries about itself and its cluster.
 type answer struct {
-	addr    string
-	node    wire.NodeID // 0: no answer
-	groups  int
-	named   map[wire.NodeID]string // where it knows the members
-	configs []engine.Membership    // who they are; without members: it has joined and does not know yet
+	addr   string
+	node   wire.NodeID // 0 if the node did not respond
+	groups int
+	named  map[wire.NodeID]string // the members' addresses, according to this node
+	// configs is the membership according to this node. It lists no members if the node has just joined and has not
+	// learned them yet.
+	configs []engine.Membership
 	status  engine.Status
 	each    *engine.GroupsStatus
 	err     error
 }
 
-// search is one call of Find.
+// search holds the state of one call to Find.
 type search struct {
 	nodes   Nodes
 	addrs   []string
-	answers map[string]*answer // by the address asked
+	answers map[string]*answer // keyed by the address that was queried
 }
 
-// ask asks several addresses at once.
+// ask concurrently queries those addresses that have not been queried yet.
 func (s *search) ask(ctx context.Context, addrs []string) {
 	var wait sync.WaitGroup
 	for _, addr := range addrs {
@@ -173,7 +178,7 @@ func (s *search) ask(ctx context.Context, addrs []string) {
 }
 
 func (a *answer) ask(ctx context.Context, nodes Nodes) error {
-	n, err := nodes.Dial(ctx, a.addr, 0) // has limits of its own: one for the name, one for the connection
+	n, err := nodes.Dial(ctx, a.addr, 0) // Dial has its own DNS and connect timeouts
 	if err != nil {
 		return err
 	}
@@ -197,14 +202,14 @@ func (a *answer) ask(ctx context.Context, nodes Nodes) error {
 		var g engine.GroupsStatus
 		if err := tell(ctx, n, "groups", &g); err == nil {
 			a.each = &g
-		} else if !errors.Is(err, client.ErrInvalid) { // an older build does not know the question
+		} else if !errors.Is(err, client.ErrInvalid) { // older builds reject this operation as invalid
 			return err
 		}
 	}
 	return nil
 }
 
-// tell asks a node for an administrative operation.
+// adminJSON runs an admin operation on a node and decodes the JSON response.
 func tell(ctx context.Context, n *client.Node, op string, into any) error {
 	text, err := n.Admin(ctx, op)
 	if err == nil {
@@ -216,7 +221,8 @@ func tell(ctx context.Context, n *client.Node, op string, into any) error {
 	return nil
 }
 
-// twins refuses two nodes that have the same id. One node under two names gives the same address of itself.
+// checkDuplicateIDs returns an error if two different nodes have the same ID. One node that is reachable at two
+// addresses is not an error; it can be recognized because both responses report the same address for the node itself.
 func (s *search) twins() error {
 	seen := map[wire.NodeID]*answer{}
 	for _, addr := range slices.Sorted(maps.Keys(s.answers)) {
@@ -233,7 +239,7 @@ func (s *search) twins() error {
 	return nil
 }
 
-// ids is who the members and the read replicas are, as the node knows it that has learned most.
+// ids returns the IDs of the members and read replicas, according to the node with the most recent membership.
 func (s *search) ids() (members, replicas []wire.NodeID) {
 	var best []engine.Membership
 	for _, a := range s.answers {
@@ -243,13 +249,13 @@ func (s *search) ids() (members, replicas []wire.NodeID) {
 	}
 	ids, others := map[wire.NodeID]string{}, map[wire.NodeID]string{}
 	for _, c := range best {
-		maps.Copy(ids, c.Members) // of a change that is not in force yet, both
+		maps.Copy(ids, c.Members) // while a change is pending, include both the old and the new members
 		maps.Copy(others, c.ReadReplicas)
 	}
 	for id := range ids {
-		delete(others, id) // it gets a vote
+		delete(others, id) // this read replica is being promoted to a member
 	}
-	if len(ids) == 0 { // only nodes answer that have joined and do not know yet
+	if len(ids) == 0 { // only newly joined nodes responded, and they don't know the membership yet
 		for _, a := range s.answers {
 			maps.Copy(ids, a.named)
 		}
@@ -257,7 +263,8 @@ func (s *search) ids() (members, replicas []wire.NodeID) {
 	return slices.Sorted(maps.Keys(ids)), slices.Sorted(maps.Keys(others))
 }
 
-// newer reports whether a tells of a later change than b, or knows that the last one is in force, where b does not.
+// newer reports whether membership a is more recent than b: either a contains a later change, or both end with the same
+// change and only a knows that it has taken effect.
 func newer(a, b []engine.Membership) bool {
 	switch {
 	case len(a) == 0 || len(a[len(a)-1].Members) == 0:
@@ -269,7 +276,7 @@ func newer(a, b []engine.Membership) bool {
 	return last > other || last == other && len(a) < len(b)
 }
 
-// places is where a member may be, as others name it.
+// addrsOf returns every address that the responding nodes reported for node id.
 func (s *search) places(id wire.NodeID) (all []string) {
 	for _, a := range s.answers {
 		all = append(all, a.named[id])
@@ -281,7 +288,7 @@ func (s *search) places(id wire.NodeID) (all []string) {
 	return slices.DeleteFunc(slices.Compact(all), func(a string) bool { return a == "" })
 }
 
-// answered is how a node answers; nil: it does not.
+// answered returns the response from node id, or nil if there is none. It prefers the addresses given to Find.
 func (s *search) answered(id wire.NodeID) (best *answer) {
 	for i, addr := range slices.Concat(s.addrs, slices.Sorted(maps.Keys(s.answers))) {
 		a := s.answers[addr]
@@ -295,7 +302,7 @@ func (s *search) answered(id wire.NodeID) (best *answer) {
 	return best
 }
 
-// unasked is where members may be that have not answered yet.
+// pendingAddrs returns the addresses still to be tried for the nodes that have not responded.
 func (s *search) unasked() (next []string) {
 	for _, id := range slices.Concat(s.ids()) {
 		if s.answered(id) != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// One node that is found under two names would pass for two replicas, and one that is down for none.
+// TestFind checks that a node with two addresses is counted once, and that a node that is down is still listed.
 func TestFind(t *testing.T) {
 	t.Parallel()
 	start := func() *Cluster {
@@ -64,7 +64,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// Nodes of two clusters that share an id would be taken for one cluster, and the writes of the one looked for in the other.
+// TestFindTwoClusters checks that Find detects two clusters that share an ID. If they were treated as one, an audit
+// would look for one cluster's writes in the other.
 func TestFindTwoClusters(t *testing.T) {
 	t.Parallel()
 	var addrs []string

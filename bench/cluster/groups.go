@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// AllGroups gives the ids of the cluster's groups.
+// AllGroups returns the IDs of the cluster's groups.
 func (n Nodes) AllGroups() []wire.GroupID {
 	all := make([]wire.GroupID, max(n.Groups, 1))
 	for i := range all {
@@ -21,7 +21,7 @@ func (n Nodes) AllGroups() []wire.GroupID {
 	return all
 }
 
-// EachGroup calls fn for the groups with one connection to a node, for some of them at a time. It ends at the first error.
+// EachGroup dials addr once and calls fn for each of the groups, with bounded concurrency. It stops at the first error.
 func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID, fn func(ctx context.Context, at int, node *client.Node) error) error {
 	dialing, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
@@ -33,10 +33,10 @@ func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID
 	return EachOf(ctx, len(groups), askedAtOnce, func(ctx context.Context, at int) error { return fn(ctx, at, node) })
 }
 
-// askedAtOnce bounds what a node is asked at once.
+// maxConcurrentQueries limits the number of requests in flight to one node.
 const askedAtOnce = 32
 
-// EachOf calls fn for 0 to n-1, for so many at a time. It ends at the first error.
+// EachOf calls fn for each index from 0 to n-1, running at most atOnce calls concurrently. It stops at the first error.
 func EachOf(ctx context.Context, n, atOnce int, fn func(ctx context.Context, at int) error) error {
 	if n == 1 {
 		return fn(ctx, 0)
@@ -62,7 +62,8 @@ func EachOf(ctx context.Context, n, atOnce int, fn func(ctx context.Context, at 
 	return context.Cause(ctx)
 }
 
-// StatusesOf asks node number i, from 0, for its status in each of the groups. errs[k] says why there is none of groups[k].
+// StatusesOf queries the node at Addrs[i] for its status in each of the groups. If the query for groups[k] fails,
+// errs[k] holds the error.
 func (n Nodes) StatusesOf(ctx context.Context, i int, groups []wire.GroupID) (all []engine.Status, errs []error) {
 	all, errs = make([]engine.Status, len(groups)), make([]error, len(groups))
 	failed := func(err error) error { return fmt.Errorf("cluster: status of %s: %w", n.Addrs[i], err) }
@@ -76,7 +77,7 @@ func (n Nodes) StatusesOf(ctx context.Context, i int, groups []wire.GroupID) (al
 		if err != nil {
 			errs[at] = failed(err)
 		}
-		return nil // others may have an answer
+		return nil // keep going, because the other groups may still respond
 	})
 	for k := range errs {
 		if err != nil && errs[k] == nil && all[k].Node == 0 {
@@ -86,8 +87,8 @@ func (n Nodes) StatusesOf(ctx context.Context, i int, groups []wire.GroupID) (al
 	return all, errs
 }
 
-// GroupStatuses asks all nodes at once for their status in each of the groups: all[k][i] is that of node number i in groups[k], and errs[k][i] why
-// there is none.
+// GroupStatuses concurrently queries all nodes for their status in each of the groups. all[k][i] is the status of the
+// node at Addrs[i] in groups[k], and errs[k][i] is the error if that query failed.
 func (n Nodes) GroupStatuses(ctx context.Context, groups []wire.GroupID) (all [][]engine.Status, errs [][]error) {
 	all, errs = make([][]engine.Status, len(groups)), make([][]error, len(groups))
 	for k := range all {
@@ -106,7 +107,8 @@ func (n Nodes) GroupStatuses(ctx context.Context, groups []wire.GroupID) (all []
 	return all, errs
 }
 
-// Leaders waits until every group of a cluster of ours has a leader that a majority follows, and gives them in the order of the groups.
+// Leaders waits until every group has a leader that a majority follows, and returns the leaders in group order. It is
+// meant for clusters created by Start.
 func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
 	if n.Groups <= 1 {
 		leader, err := n.Leader(ctx)
@@ -144,7 +146,7 @@ func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
 	}
 }
 
-// tellAll asks all nodes at once who leads each group. Those that do not answer are left out.
+// queryGroups concurrently asks all nodes for the leader of each group. It omits the nodes that do not respond.
 func tellAll(ctx context.Context, nodes []*client.Node) (told []engine.GroupsStatus, err error) {
 	all, errs := make([]engine.GroupsStatus, len(nodes)), make([]error, len(nodes))
 	var wait sync.WaitGroup
@@ -164,7 +166,8 @@ func tellAll(ctx context.Context, nodes []*client.Node) (told []engine.GroupsSta
 	return told, errors.Join(errs...)
 }
 
-// dialAll connects to the nodes of a cluster of ours but one; 0: to all.
+// dialAll connects to every node except without, or to all nodes if without is 0. It assumes that Addrs is ordered by
+// node ID, as in a cluster created by Start.
 func (n Nodes) dialAll(ctx context.Context, without wire.NodeID) (all []*client.Node, end func(), err error) {
 	end = func() {
 		for _, node := range all {
@@ -184,7 +187,8 @@ func (n Nodes) dialAll(ctx context.Context, without wire.NodeID) (all []*client.
 	return all, end, nil
 }
 
-// LedWithout takes a node of a cluster of ours away by strike, and waits until the others lead all groups.
+// LedWithout calls remove, which must take down node gone, and waits until the remaining nodes lead all groups. It is
+// meant for clusters created by Start.
 func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, strike func() error) error {
 	all, end, err := n.dialAll(ctx, gone)
 	if err != nil {

@@ -11,39 +11,41 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Injected is a fault that was carried out.
+// Injected records a fault that was injected.
 type Injected struct {
 	Fault
-	Nodes  []wire.NodeID // what the target was
+	Nodes  []wire.NodeID // the nodes that the target resolved to
 	Struck time.Time
-	Healed time.Time // the nodes listen again, have been let go on, or have their network or disk back
-	// CaughtUp is when the last of the nodes had applied what was learned at Healed; zero if it had not by the end.
+	Healed time.Time // when the nodes were restarted or resumed, or their network or disk was restored
+	// CaughtUp is when the last of Nodes had applied everything that was chosen by the time of Healed. It is zero if
+	// that did not happen before the run ended.
 	CaughtUp time.Time
 
-	LeaderBefore wire.NodeID // when it struck; 0: nobody asked
-	LeaderAfter  wire.NodeID // when it was healed; 0: none was found
-	Notes        []string    // what else is known of its effect
+	LeaderBefore wire.NodeID // the leader when the fault was injected, or 0 if none was known
+	LeaderAfter  wire.NodeID // the leader after the fault was healed, or 0 if none was found
+	Notes        []string    // other observed effects of the fault
 }
 
-// Injector carries out a schedule of faults, one at a time.
+// Injector injects a schedule of faults, one at a time.
 type Injector struct {
 	Cluster *Cluster
 	Faults  []Fault
-	Seed    uint64 // decides which follower
-	// Log, if set, is told what happens.
+	Seed    uint64 // seeds random choices, such as which follower to target
+	// Log, if set, receives progress messages.
 	Log func(format string, args ...any)
 
 	mu     sync.Mutex
 	done   []Injected
 	wait   sync.WaitGroup
-	giveUp context.CancelFunc // ends the wait for nodes to catch up
+	giveUp context.CancelFunc // cancels the wait for nodes to catch up
 }
 
-// injectStream keeps the injector's random numbers apart from the load's, which uses small stream numbers.
+// injectStream is the injector's PCG stream number. It is large so that it cannot collide with the load generator's
+// streams, which have small numbers.
 const injectStream = 1 << 48
 
-// Run carries out the schedule, times counting from start, and returns when the last fault is healed. When stop is
-// closed, a fault under way is healed at once and no other begins.
+// Run injects the faults at their times relative to start, and returns when the last one has been healed. When stop is
+// closed, Run heals the active fault immediately and skips the remaining ones.
 func (i *Injector) Run(ctx context.Context, start time.Time, stop <-chan struct{}) error {
 	rng := rand.New(rand.NewPCG(i.Seed, injectStream))
 	watching, giveUp := context.WithCancel(ctx)
@@ -59,7 +61,7 @@ func (i *Injector) Run(ctx context.Context, start time.Time, stop <-chan struct{
 	return nil
 }
 
-// Done waits until healed nodes have caught up or ctx ends, and gives the faults carried out.
+// Done waits until the healed nodes have caught up or ctx ends, and returns the faults that were injected.
 func (i *Injector) Done(ctx context.Context) []Injected {
 	if i.giveUp != nil {
 		defer i.giveUp()
@@ -85,7 +87,8 @@ func (i *Injector) one(ctx, watching context.Context, f Fault, rng *rand.Rand, s
 		}
 	}
 	i.log("%s: struck %s", f, i.victims(&done))
-	// Counted from when it struck: a fault that had to wait for a leader lasts as long as was asked for.
+	// The duration counts from the actual injection, so a fault that had to wait for a leader still lasts its full
+	// length.
 	if k.during != nil {
 		err = k.during(n)
 	} else {
@@ -109,7 +112,7 @@ func (i *Injector) one(ctx, watching context.Context, f Fault, rng *rand.Rand, s
 	return nil
 }
 
-// victims names who was hit, for the log.
+// victims describes the affected nodes for log messages.
 func (i *Injector) victims(done *Injected) string {
 	if done.Target == "" {
 		return "the cluster"
@@ -117,10 +120,11 @@ func (i *Injector) victims(done *Injected) string {
 	return fmt.Sprintf("node %v", done.Nodes)
 }
 
-// leaderWait bounds the question who leads where only the report wants to know.
+// leaderWait limits the search for the leader when the result is needed only for the report.
 const leaderWait = 500 * time.Millisecond
 
-// leader is who leads when the fault strikes. A target that depends on it waits for one.
+// leader returns the current leader. If the fault's target depends on the leader, it waits until there is one.
+// Otherwise it returns 0 after leaderWait.
 func (i *Injector) leader(ctx context.Context, f Fault) (wire.NodeID, error) {
 	if f.byRole() {
 		return i.Cluster.Nodes().Leader(ctx)
@@ -129,12 +133,12 @@ func (i *Injector) leader(ctx context.Context, f Fault) (wire.NodeID, error) {
 	defer cancel()
 	leader, err := i.Cluster.Nodes().Leader(asking)
 	if err != nil && ctx.Err() == nil {
-		err = nil // none is fine
+		err = nil // this fault does not need a leader
 	}
 	return leader, err
 }
 
-// watch notes when the nodes have caught up, and who leads then.
+// watch records the leader after a fault was healed, and the time at which the affected nodes caught up.
 func (i *Injector) watch(ctx context.Context, at int, done Injected) {
 	nodes := i.Cluster.Nodes()
 	leader, err := nodes.Leader(ctx)
@@ -174,7 +178,7 @@ func (i *Injector) log(format string, args ...any) {
 	}
 }
 
-// sleepUntil is false if stop or ctx came first.
+// sleepUntil sleeps until at. It returns false if stop was closed or ctx ended first.
 func sleepUntil(ctx context.Context, at time.Time, stop <-chan struct{}) bool {
 	timer := time.NewTimer(time.Until(at))
 	defer timer.Stop()

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inProcess is an incarnation that lives in this process.
+// inProcess is a runner for a node that runs in this process.
 type inProcess struct {
 	node *engine.Node
 	log  *os.File
@@ -31,15 +31,15 @@ func startInProcess(m *Member, nc NodeConfig) (runner, error) {
 		return nil, fmt.Errorf("cluster: start node %d: %w", m.node, err)
 	}
 	go func() {
-		if err := node.Wait(); err != nil { // nil: closed by us
+		if err := node.Wait(); err != nil { // Wait returns nil after a deliberate Close
 			m.cluster.fail(fmt.Errorf("cluster: node %d failed: %w", m.node, err))
 		}
 	}()
 	return inProcess{node, log}, nil
 }
 
-// openAgain opens the node, and waits where its port is still taken: a process that we are just starting has every socket of
-// ours from its fork to its exec, the closed listener of this node's last life too.
+// openWithRetry opens the node, retrying while its port is in use. Between fork and exec, a child that is being started
+// holds a copy of all our sockets, which can include the listener that this node's previous run has just closed.
 func openAgain(nc NodeConfig, log *slog.Logger) (*engine.Node, error) {
 	for begin := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		node, err := nc.Open(log)
@@ -49,10 +49,11 @@ func openAgain(nc NodeConfig, log *slog.Logger) (*engine.Node, error) {
 	}
 }
 
-// portLimit is how long a port may be taken by what is left of a last life.
+// portLimit is how long openWithRetry waits for the port to become free.
 const portLimit = 5 * time.Second
 
-// kill of a node in this process is an ordinary close: it serves Cluster.Close and Cluster.Kill, not faults.
+// kill closes the node normally, because an in-process node cannot crash. It exists for Cluster.Close and Cluster.Kill,
+// not for faults.
 func (r inProcess) kill() error {
 	defer r.log.Close()
 	return r.node.Close()
@@ -68,8 +69,8 @@ func (inProcess) setDisk(context.Context, disk.Conditions, bool) (disk.Counts, e
 
 func (inProcess) exited(context.Context, time.Duration) string { return "" }
 
-// logPath is the file that a node's log goes to. It stands beside the data directory, not in it: that is the
-// engine's alone.
+// logPath returns the path of a node's log file. The file is next to the data directory rather than in it, because only
+// the engine may write there.
 func logPath(m *Member) string {
 	return filepath.Join(filepath.Dir(m.dir), fmt.Sprintf("node%d.log", m.node))
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/paxbench/paxbench/bench/proxy"
 )
 
-// FaultKind is what is done.
+// FaultKind names a kind of fault.
 type FaultKind string
 
-// The kinds of faults; kinds explains them.
+// The kinds of faults. WriteFaultHelp describes each of them.
 const (
 	Kill       FaultKind = "kill"
 	Power      FaultKind = "power"
@@ -32,33 +32,34 @@ const (
 	Overload   FaultKind = "overload"
 )
 
-// need is what a cluster or load must have for a kind.
+// need is the cluster feature that a kind of fault requires.
 type need uint8
 
 const (
 	needNothing need = iota
-	needNetwork      // links through proxies
-	needDisk         // children that take orders for their disks
+	needNetwork      // Config.Network
+	needDisk         // Config.Disks
 )
 
-// kind is how a kind of fault is written and carried out.
+// kind defines the syntax and the implementation of a kind of fault.
 type kind struct {
 	name     FaultKind
 	words    string
-	target   string // the default one; "": it takes none
-	rest     bool   // there must be nodes that are not hit
+	target   string // the default target, or "" if the kind takes none
+	rest     bool   // the target must leave at least one node unaffected
 	params   []string
 	defaults Params
 	check    func(*Params) error
 	need     need
-	instant  bool // +duration may be left out: it lasts as long as it takes
+	instant  bool // the +duration is optional; without it the fault is healed immediately
 
 	strike func(*incident) error
-	during func(*incident) error // until the heal is due; nil: nothing is done
+	during func(*incident) error // optional; runs until it is time to heal the fault
 	heal   func(*incident) error
 }
 
-// kinds is filled in by init: the table and the functions in it name each other.
+// kinds lists every kind of fault. It is filled in by init to avoid an initialization cycle, because the functions in
+// the table refer back to it.
 var kinds []kind
 
 func init() {
@@ -106,7 +107,7 @@ func someLink(p *Params) error {
 	return nil
 }
 
-// kindOf is nil if there is none.
+// kindOf returns the kind with the given name, or nil if there is none.
 func kindOf(name FaultKind) *kind {
 	i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name })
 	if i < 0 {
@@ -123,7 +124,7 @@ func kindNames() []string {
 	return names
 }
 
-// WriteFaultHelp explains all kinds, targets and parameters, each in a line.
+// WriteFaultHelp writes a description of every fault kind, target and parameter to w.
 func WriteFaultHelp(w io.Writer) error {
 	var b strings.Builder
 	item := func(name, words string) { fmt.Fprintf(&b, "  %s\n    %s\n", name, words) }
@@ -150,10 +151,10 @@ func WriteFaultHelp(w io.Writer) error {
 	return err
 }
 
-// usage is the kind with its defaults.
+// usage returns the kind's syntax with its default target and parameters.
 func (k *kind) usage() string {
 	f := Fault{Kind: k.name, Target: k.target, Params: k.defaults}
-	if k.check != nil { // it has no defaults
+	if k.check != nil { // this kind has no defaults, so show an example
 		f.Params.Latency = 5 * time.Millisecond
 	}
 	text := f.What() + "@at+duration"

@@ -7,9 +7,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Leader returns the node that leads, as the members say that answer, and whether it is one of them; 0: nobody leads. Where too few answer to
-// be a majority the word of the highest ballot counts: a leader without a majority resigns, and a follower forgets a leader that is silent,
-// both within an election timeout.
+// Leader returns the leader according to the members that responded, or 0 if there is none. answers reports whether the
+// leader itself responded.
+//
+// If no majority agrees on a leader, Leader trusts the member with the highest ballot. That view cannot be stale for
+// long: within an election timeout, a leader without a majority steps down and a follower forgets a leader that has
+// gone silent.
 func (f *Found) Leader() (leader wire.NodeID, answers bool) {
 	all, errs := make([]engine.Status, len(f.Members)), make([]error, len(f.Members))
 	var latest wire.Ballot

@@ -11,47 +11,48 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Member is one node of a cluster over all its incarnations.
+// Member is one node of a cluster. It remains valid across restarts of the node.
 type Member struct {
 	cluster *Cluster
 	node    wire.NodeID
 	addr    string
 	dir     string
 	port    *Port
-	tls     string // its certificate; empty: plain connections
+	tls     string // path prefix of the node's certificate files, or "" without TLS
 
 	mu     sync.Mutex
-	run    runner // nil: down
-	booted bool   // it ran once: the next start is a restart
+	run    runner // nil while the node is down
+	booted bool   // the node has run before, so the next start must not bootstrap
 	paused bool
-	starts int // Invariant: grows by one with every successful start
+	starts int // the number of successful starts
 	pprof  string
 }
 
-// runner is one incarnation of a node.
+// runner controls one run of a node, from its start to its exit.
 type runner interface {
 	kill() error
 	stop(limit time.Duration) error
 	pause() error
 	resume() error
-	// setDisk gives the node's disk other conditions, from now on, and says what they have done so far. mayEnd: they
-	// may end the node, which is then no failure of the cluster.
+	// setDisk applies new conditions to the node's disk and returns the disk's counters. If mayEnd is true, the node is
+	// allowed to exit because of the conditions, and such an exit is not reported as a cluster failure.
 	setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (disk.Counts, error)
-	// exited waits until it has ended by itself, no longer than limit, and gives its last words; "": it lives on.
+	// exited waits up to limit for the node to exit on its own, and returns its exit status and last log line. It
+	// returns "" if the node is still running.
 	exited(ctx context.Context, limit time.Duration) (lastWords string)
 }
 
-// Node is the member's node id.
+// Node returns the member's node ID.
 func (m *Member) Node() wire.NodeID { return m.node }
 
-// Addr is the member's address, the same over restarts.
+// Addr returns the member's address, which does not change across restarts.
 func (m *Member) Addr() string { return m.addr }
 
-// Dir is the member's data directory.
+// Dir returns the member's data directory.
 func (m *Member) Dir() string { return m.dir }
 
-// Start starts the node, the first time with a fresh identity, later on what is in its directory, and returns when it
-// listens. It does nothing if the node runs.
+// Start starts the node and returns when it is listening. The first start bootstraps the data directory, and later
+// starts reuse it. Start does nothing if the node is already running.
 func (m *Member) Start(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,7 +75,8 @@ func (m *Member) Start(ctx context.Context) error {
 	return nil
 }
 
-// peerAddrs is where a node reaches its peers, if not where clients do.
+// peerAddrs returns the proxy addresses at which node from reaches its peers. It returns nil if the cluster has no
+// proxies.
 func (c *Cluster) peerAddrs(from wire.NodeID) map[wire.NodeID]string {
 	if c.mesh == nil {
 		return nil
@@ -95,10 +97,10 @@ func (m *Member) launch(ctx context.Context, nc NodeConfig) (runner, error) {
 	return startChild(ctx, m, nc)
 }
 
-// Kill ends the node without warning (SIGKILL). It does nothing if the node is down.
+// Kill kills the node with SIGKILL. It does nothing if the node is down.
 func (m *Member) Kill() error { return m.end(runner.kill) }
 
-// Stop ends the node in good order (SIGTERM). It does nothing if the node is down.
+// Stop shuts the node down gracefully with SIGTERM. It does nothing if the node is down.
 func (m *Member) Stop() error { return m.end(func(r runner) error { return r.stop(stopLimit) }) }
 
 func (m *Member) end(how func(runner) error) error {
@@ -112,10 +114,10 @@ func (m *Member) end(how func(runner) error) error {
 	return how(run)
 }
 
-// Pause stops the process where it is (SIGSTOP).
+// Pause suspends the node's process with SIGSTOP.
 func (m *Member) Pause() error { return m.freeze(true) }
 
-// Resume lets a paused process go on (SIGCONT).
+// Resume continues a paused process with SIGCONT.
 func (m *Member) Resume() error { return m.freeze(false) }
 
 func (m *Member) freeze(on bool) error {
@@ -131,22 +133,22 @@ func (m *Member) freeze(on bool) error {
 	return m.run.resume()
 }
 
-// Running reports whether the node is up and not paused, and how often it was started: the number of its incarnation, whose
-// counters start from zero.
+// Running reports whether the node is up and not paused. It also returns how many times the node has been started,
+// which lets the caller detect that a restart has reset the node's counters.
 func (m *Member) Running() (bool, int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.run != nil && !m.paused, m.starts
 }
 
-// Pprof is the address of the node's profiles, "" if there are none.
+// Pprof returns the address at which the node serves profiles, or "" if it serves none.
 func (m *Member) Pprof() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.pprof
 }
 
-// PID is the process of the node's present incarnation; 0 if it is down or in this process.
+// PID returns the node's process ID, or 0 if the node is down or runs in this process.
 func (m *Member) PID() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -156,9 +158,9 @@ func (m *Member) PID() int {
 	return 0
 }
 
-// BreakDisk gives the node's disk these conditions, which are in force when it returns, and says what those before have
-// done. Syncs that fail and writes that find no room may end the node, which then is no failure of the cluster; Exited
-// tells.
+// BreakDisk applies the conditions to the node's disk and returns the disk's counters so far. The conditions are in
+// effect when it returns. Failing syncs or a full disk may make the node exit. Such an exit is not a cluster failure;
+// MendDisk reports it.
 func (m *Member) BreakDisk(ctx context.Context, c disk.Conditions) (disk.Counts, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -168,16 +170,17 @@ func (m *Member) BreakDisk(ctx context.Context, c disk.Conditions) (disk.Counts,
 	mayEnd := c.FailSync || c.Full != ""
 	counts, err := m.run.setDisk(ctx, c, mayEnd)
 	if err != nil && mayEnd && m.run.exited(ctx, goneLimit) != "" {
-		return disk.Counts{}, nil // its next sync failed before its answer was read: the conditions were in force
+		return disk.Counts{}, nil // the conditions took effect and the node exited before we read its reply
 	}
 	return counts, err
 }
 
-// goneLimit is how long a node that does not answer may still take to be reaped.
+// goneLimit is how long BreakDisk waits for a node that did not reply to be reaped.
 const goneLimit = time.Second
 
-// MendDisk takes all conditions from the node's disk, as a restart does, and says what they have done. If that has ended
-// the node, or a sync failed and it is about to end, no longer than limit, its last words are given; else "".
+// MendDisk repairs the node's disk by clearing all conditions, and returns the disk's counters. If the node has exited,
+// or a sync has failed so that it should exit, MendDisk waits up to limit for the exit and returns the exit status and
+// last log line in lastWords. Otherwise lastWords is "".
 func (m *Member) MendDisk(ctx context.Context, limit time.Duration) (counts disk.Counts, lastWords string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

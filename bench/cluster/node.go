@@ -23,26 +23,29 @@ import (
 
 // Settings are the engine settings that all nodes of a cluster share. A zero number means the engine's default.
 type Settings struct {
-	Mode          string        `json:"mode"`                // protocol: "multi", "basic", "fast"; empty: multi
-	Backoff       string        `json:"backoff"`             // of duels, in modes without a leader: "random", "none", "distinguished"
-	Learn         string        `json:"learn"`               // whom acceptors tell: "one", "all", "set:N"
-	Quorums       string        `json:"quorums"`             // "majority" or "p1=N,p2=M"
-	Auxiliary     string        `json:"auxiliary,omitempty"` // ids of the nodes that are acceptors only, as in "4,5"; empty or "none": none
-	StateMachine  string        `json:"sm"`                  // "kv" or "null"
-	Fsync         string        `json:"fsync"`               // "always", "never" or "interval=10ms"
+	Mode string `json:"mode"` // protocol: "multi" (the default), "basic" or "fast"
+	// Backoff is how dueling proposers back off in leaderless modes: "random", "none" or "distinguished".
+	Backoff string `json:"backoff"`
+	Learn   string `json:"learn"`   // which learners acceptors notify: "one", "all" or "set:N"
+	Quorums string `json:"quorums"` // "majority" or "p1=N,p2=M"
+	// Auxiliary lists the IDs of the acceptor-only nodes, as in "4,5". It is empty or "none" if there are none.
+	Auxiliary     string        `json:"auxiliary,omitempty"`
+	StateMachine  string        `json:"sm"`    // "kv" or "null"
+	Fsync         string        `json:"fsync"` // "always", "never" or "interval=10ms"
 	BatchBytes    int           `json:"batch_bytes"`
 	BatchDelay    time.Duration `json:"batch_delay_ns"`
-	Window        int           `json:"window"`           // slots in flight
-	Compress      string        `json:"compress"`         // "none" or "s2"
-	SnapshotBytes int64         `json:"snapshot_bytes"`   // log bytes between snapshots
-	RetainBytes   int64         `json:"retain_bytes"`     // log bytes kept below a snapshot for followers that lag
-	SegmentBytes  int64         `json:"segment_bytes"`    // of a log segment, once the log has grown to it
-	Lease         time.Duration `json:"lease_ns"`         // of the leader; 0: none
-	Groups        int           `json:"groups,omitempty"` // logs, among which keys are shared out (kv.GroupOf); 0: one
+	Window        int           `json:"window"`         // slots in flight
+	Compress      string        `json:"compress"`       // "none" or "s2"
+	SnapshotBytes int64         `json:"snapshot_bytes"` // log bytes written between snapshots
+	RetainBytes   int64         `json:"retain_bytes"`   // log bytes kept before a snapshot for lagging followers
+	SegmentBytes  int64         `json:"segment_bytes"`  // maximum size of a log segment
+	Lease         time.Duration `json:"lease_ns"`       // leader lease duration; 0 disables leases
+	// Groups is the number of replicated logs that keys are sharded over (see kv.GroupOf). Zero means one.
+	Groups int `json:"groups,omitempty"`
 }
 
-// DefaultSettings are what the benchmark uses unless told otherwise. They are the engine's defaults, spelled out: a
-// recorded configuration says what ran, also when the engine's defaults have changed since.
+// DefaultSettings returns the settings that the benchmark uses by default. They are the engine's defaults, spelled out
+// so that a recorded configuration still says what ran after those defaults change.
 func DefaultSettings() Settings {
 	return Settings{
 		Mode: "multi", Backoff: "random", Learn: "one", Quorums: "majority", Auxiliary: "none", StateMachine: "kv", Fsync: "always", BatchBytes: 1 << 20, Window: 32, Compress: "none",
@@ -50,14 +53,15 @@ func DefaultSettings() Settings {
 	}
 }
 
-// LeaseDefault is how long leases last where reads by lease are asked for and nothing is said of their length: silence that others
-// notice takes longer (300 ms at least), so that an election after it does not wait for the lease.
+// LeaseDefault is the lease duration used when lease reads are requested without one. It is shorter than the minimum
+// election timeout of 300 ms, so an election never has to wait for a lease to expire.
 const LeaseDefault = 200 * time.Millisecond
 
-// groupLeast is the log that a group may have in any case: a snapshot costs a file and two syncs.
+// minGroupLogBytes is the minimum log budget of a group. A smaller one would cause too many snapshots, each of which
+// costs a file and two syncs.
 const groupLeast = 256 << 10
 
-// share is a group's part of the log that a node holds.
+// share returns one group's share of a node-wide log budget.
 func (s *Settings) share(total int64) int64 {
 	if s.Groups < 2 {
 		return total
@@ -65,34 +69,36 @@ func (s *Settings) share(total int64) int64 {
 	return max(total/int64(s.Groups), min(total, groupLeast))
 }
 
-// NodeConfig is all that one replica needs to know: the flags of `paxbench serve`.
+// NodeConfig is the configuration of one node. It corresponds to the flags of `paxbench serve`.
 type NodeConfig struct {
-	Node      wire.NodeID
-	Cluster   wire.ClusterID
-	Listen    string
-	Peers     map[wire.NodeID]string // all members, itself included; of a node that joins: it and nodes that it may hear from
-	PeerAddrs map[wire.NodeID]string // where it reaches its peers, if elsewhere
+	Node    wire.NodeID
+	Cluster wire.ClusterID
+	Listen  string
+	// Peers lists all members, including this node. For a joining node, it lists the node itself and the nodes that may
+	// contact it.
+	Peers     map[wire.NodeID]string
+	PeerAddrs map[wire.NodeID]string // addresses for dialing peers, if they differ from Peers
 	Dir       string
-	Bootstrap bool // give an empty directory its identity
+	Bootstrap bool // initialize an empty data directory
 
 	AcceptTornTail bool        // see engine.Config
 	Rejoin         bool        // see engine.Config
 	Join           bool        // see engine.Config
 	Unattended     bool        // see engine.Config
 	Prefer         wire.NodeID // see engine.Config
-	TLS            string      // the node's certificate, as certs.Beside names its files; empty: plain connections
+	TLS            string      // path prefix of the node's certificate files (see certs.Beside), or "" for no TLS
 	PlainToo       bool        // see engine.Config
-	Disk           *disk.Disk  // stands between the node and its files; nil: nothing does
+	Disk           *disk.Disk  // optional fault layer between the node and its files
 	Settings       Settings
 }
 
-// Protocols are the values of Settings.Mode, Backoffs those of Settings.Backoff.
+// Protocols and Backoffs list the valid values of Settings.Mode and Settings.Backoff.
 var (
 	Protocols = []string{paxos.ModeMulti.String(), paxos.ModeBasic.String(), paxos.ModeFast.String()}
 	Backoffs  = []string{paxos.BackoffRandom.String(), paxos.BackoffNone.String(), paxos.BackoffDistinguished.String()}
 )
 
-// The parsers of texts in Settings, which keep them as they are.
+// These functions validate the string fields of Settings. Each returns its input unchanged.
 var (
 	ParseLearn     = checked(paxos.ParseLearn)
 	ParseQuorums   = checked(paxos.ParseQuorums)
@@ -107,7 +113,7 @@ func checked[T any](parse func(string) (T, error)) func(string) (string, error) 
 	}
 }
 
-// protocol fills in what the settings say of the algorithm. Empty ones are the defaults.
+// protocol parses the protocol settings into c. An empty setting keeps the default.
 func (s *Settings) protocol(c *engine.Config) (err error) {
 	var errs [5]error
 	if s.Mode != "" {
@@ -128,13 +134,13 @@ func (s *Settings) protocol(c *engine.Config) (err error) {
 	return errors.Join(errs[:]...)
 }
 
-// AuxiliaryNodes is Auxiliary as ids; nil where it cannot be read.
+// AuxiliaryNodes returns the node IDs in Auxiliary, or nil if it cannot be parsed.
 func (s *Settings) AuxiliaryNodes() []wire.NodeID {
 	nodes, _ := paxos.ParseAuxiliary(s.Auxiliary)
 	return nodes
 }
 
-// CheckAuxiliary says what is wrong with the auxiliary nodes of a cluster of so many, with ids from 1.
+// CheckAuxiliary validates the auxiliary nodes for a cluster whose node IDs are 1 to nodes.
 func (s *Settings) CheckAuxiliary(nodes int) error {
 	var c engine.Config
 	if err := s.protocol(&c); err != nil {
@@ -147,7 +153,7 @@ func (s *Settings) CheckAuxiliary(nodes int) error {
 	return pc.CheckAuxiliary()
 }
 
-// Check says what is wrong with the settings of the algorithm for so many nodes.
+// Check validates the protocol settings for a cluster of the given size.
 func (s *Settings) Check(nodes int) error {
 	var c engine.Config
 	if err := s.protocol(&c); err != nil {
@@ -156,7 +162,7 @@ func (s *Settings) Check(nodes int) error {
 	return c.Quorums.CheckIn(c.Mode, nodes)
 }
 
-// Args are the flags of `paxbench serve` that mean c.
+// Args returns the `paxbench serve` flags that are equivalent to c.
 func (c NodeConfig) Args() []string {
 	args := []string{
 		"--node", strconv.FormatUint(uint64(c.Node), 10),
@@ -213,7 +219,7 @@ func (c NodeConfig) Args() []string {
 	return args
 }
 
-// FormatPeers writes members as ParsePeers reads them, in order of node id.
+// FormatPeers formats peers in the syntax that ParsePeers accepts, ordered by node ID.
 func FormatPeers(peers map[wire.NodeID]string) string {
 	var ids []wire.NodeID
 	for id := range peers {
@@ -255,11 +261,11 @@ func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
 		config.PlainToo = c.PlainToo
 	}
 	if c.Disk != nil {
-		// The engine makes the directory on the machine's file system only.
+		// The engine creates this directory only when it uses the real file system, so create it here.
 		if err := vfs.OS().MkdirAll(filepath.Join(c.Dir, "snap")); err != nil {
 			return nil, fmt.Errorf("cluster: %w", err)
 		}
-		log := vfs.OS() // what the engine takes if it is given none
+		log := vfs.OS() // wrap the file system that the engine would use by default
 		if policy.Mode == wal.Always {
 			log = vfs.Direct()
 		}

@@ -13,28 +13,29 @@ import (
 	"github.com/paxbench/paxbench/bench/proxy"
 )
 
-// Params are what a fault can be told besides its target; each kind has some of them. Zero: not given.
+// Params are a fault's parameters. Each kind accepts a subset of them. A zero field means that the parameter was not
+// given.
 type Params struct {
-	How       proxy.Cut     // of a cut link: what becomes of the bytes
-	Dir       string        // of a cut link: "in", "out" or "both", as the target sees it
-	Clients   bool          // the links between the target and the clients as well
-	Latency   time.Duration // of a link one way, or of an fsync
+	How       proxy.Cut     // what happens to bytes sent over a cut link
+	Dir       string        // the direction to cut, relative to the target: "in", "out" or "both"
+	Clients   bool          // also affect the links between the target and the clients
+	Latency   time.Duration // delay added to each direction of a link, or to each fsync
 	Jitter    time.Duration
-	Bandwidth int64         // bytes per second each way
-	Reset     time.Duration // mean time between two resets of a link's connections
+	Bandwidth int64         // bytes per second in each direction
+	Reset     time.Duration // mean time between resets of a link's connections
 	Full      disk.Full
-	Factor    float64 // of the rate
+	Factor    float64 // multiplier for the request rate
 }
 
-// param is one of them as text.
+// param defines how one field of Params is described, formatted and parsed.
 type param struct {
 	name  string
 	words string
-	get   func(*Params) string // "": not given
+	get   func(*Params) string // returns "" if the parameter is not set
 	set   func(*Params, string) error
 }
 
-// Directions.
+// Values of Params.Dir.
 const (
 	dirIn   = "in"
 	dirOut  = "out"
@@ -142,7 +143,7 @@ func durationSet(of func(*Params) *time.Duration) func(*Params, string) error {
 	}
 }
 
-// String is the form that parseParams reads; "" if nothing is given.
+// String returns the parameters in the syntax that ParseFault accepts, or "" if none is set.
 func (p *Params) String() string {
 	var given []string
 	for _, d := range params {

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ParsePeers reads 1=host:port,2=host:port,...
+// ParsePeers parses a list of the form 1=host:port,2=host:port.
 func ParsePeers(text string) (map[wire.NodeID]string, error) {
 	peers := map[wire.NodeID]string{}
 	for _, part := range strings.Split(text, ",") {
@@ -35,7 +35,7 @@ func ParsePeers(text string) (map[wire.NodeID]string, error) {
 	return peers, nil
 }
 
-// CheckAddr reports whether text is host:port with a numeric port. It does not resolve the host.
+// CheckAddr returns an error unless text is host:port with a numeric port. It does not resolve the host.
 func CheckAddr(text string) error {
 	_, port, err := net.SplitHostPort(text)
 	if err != nil {

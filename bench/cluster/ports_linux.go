@@ -7,22 +7,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Port keeps a loopback TCP port for one node from before its first start until the cluster is closed,
-// over any number of kills and restarts.
+// Port reserves a loopback TCP port for one node until the cluster is closed, across any number of kills and restarts.
 //
-// The parent keeps a socket that is bound but does not listen, with SO_REUSEADDR. While it exists, the kernel gives the
-// port to nobody who asks for any port, and refuses connections to it. The child may bind and listen, because its
-// socket has SO_REUSEADDR too (package net sets it), and no other socket on the port listens (Linux:
-// inet_csk_bind_conflict).
+// The parent holds a socket that is bound with SO_REUSEADDR but does not listen. While that socket exists, the kernel
+// refuses connections to the port and never hands it out as an ephemeral port. The child can still bind and listen,
+// because its socket also has SO_REUSEADDR (package net sets it) and no other socket is listening on the port. See
+// inet_csk_bind_conflict in Linux.
 //
-// A port that is free while the child is down could go to somebody else's connection. A listening socket that the child
-// inherits would accept connections on behalf of a dead node, and its clients would hang instead of being refused.
+// The simpler options do not work. If the port were released while the child is down, another connection could take it.
+// If the child inherited a listening socket, that socket would accept connections for a dead node, and clients would
+// hang instead of being refused.
 type Port struct {
 	Addr string // host:port
 	fd   int
 }
 
-// ReservePort keeps a port that nobody has.
+// ReservePort reserves an unused port.
 func ReservePort() (*Port, error) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -55,7 +55,7 @@ func (r *Port) bind() error {
 	return nil
 }
 
-// Release gives the port back. A second one does nothing.
+// Release releases the port. It is safe to call more than once.
 func (r *Port) Release() {
 	if r.fd >= 0 {
 		unix.Close(r.fd)

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// A port that is reserved could turn out not to be usable by the child, to be taken by somebody else while the
-// child is down, or to accept connections for a dead node.
+// TestReservation checks that a node can listen on a reserved port, and that while the node is down the port refuses
+// connections and is not handed out to other listeners.
 func TestReservation(t *testing.T) {
 	r, err := ReservePort()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Release()
-	for range 3 { // start, kill, restart ...
+	for range 3 { // each round simulates one start and kill of the node
 		if c, err := net.Dial("tcp", r.Addr); err == nil {
 			c.Close()
 			t.Fatalf("%s accepted a connection while no node listens", r.Addr)
@@ -30,11 +30,11 @@ func TestReservation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Close() // the server side closes first: its TIME_WAIT must not keep the next start from the port
+		s.Close() // close the server side first; its TIME_WAIT must not block the next Listen
 		c.Close()
 		l.Close()
 	}
-	for range 200 { // nobody who asks for any port is given ours
+	for range 200 { // the kernel must never pick the reserved port as an ephemeral port
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

@@ -18,41 +18,44 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ready is the line a node prints on its standard output once it listens: the sign the harness waits for, and
-// whoever else starts `paxbench serve` may.
+// Ready is the JSON line that a node prints on standard output once it is listening. The benchmark waits for this line,
+// and other programs that start `paxbench serve` can do the same.
 type Ready struct {
 	Ready bool   `json:"ready"`
 	Node  uint32 `json:"node"`
 	Addr  string `json:"addr"`
 	PID   int    `json:"pid"`
-	// Pprof is where it serves profiles, if it was asked to.
+	// Pprof is the address at which the node serves profiles, if enabled.
 	Pprof string `json:"pprof,omitempty"`
-	HTTP  string `json:"http,omitempty"` // where it serves metrics and probes, if it was asked to
+	HTTP  string `json:"http,omitempty"` // the address for metrics and health checks, if enabled
 }
 
-// answerLimit is how long a node may take to answer an order. A machine may stand still for seconds.
+// answerLimit is how long a node may take to reply to a disk control request. It is generous because a machine can
+// stall for seconds.
 const answerLimit = 20 * time.Second
 
-// logTailBytes is how much of a dead child's log an error shows.
+// logTailBytes is how much of a dead child's log is included in an error.
 const logTailBytes = 2 << 10
 
-// process is one run of a child, from its start to its end.
+// process is one run of a child process, from its start to its exit.
 type process struct {
-	name    string
-	cmd     *exec.Cmd
-	control io.WriteCloser // our end of its standard input: closed (also by our death) tells it to end
+	name string
+	cmd  *exec.Cmd
+	// control is the child's standard input. The child exits when this pipe is closed, which also happens if the parent
+	// dies.
+	control io.WriteCloser
 	logPath string
 	ready   chan Ready
 	answers chan disk.Answer
-	exited  chan struct{} // closed once it is reaped; state below is valid then
+	exited  chan struct{} // closed once the child has been reaped and state is valid
 
 	mu     sync.Mutex
-	wanted bool // Invariant: set before every signal of ours that ends it
+	wanted bool // exitExpected is set before every signal or disk fault that may make the child exit.
 	state  *os.ProcessState
 }
 
-// startProcess starts binary with args; its standard error is appended to logPath and its standard output is
-// read for the Ready line. onExit runs once, after the end, on a goroutine of its own.
+// startProcess starts binary with args. It appends the child's standard error to logPath and scans its standard output
+// for the Ready line. onExit is called once, on a separate goroutine, after the child has exited.
 func startProcess(name, binary string, args, env []string, logPath string, onExit func(*process)) (*process, error) {
 	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -80,22 +83,22 @@ func (p *process) readOutput(out io.ReadCloser) {
 		if json.Unmarshal(lines.Bytes(), &r) == nil && r.Ready {
 			select {
 			case p.ready <- r:
-			default: // said twice; the first counts
+			default: // ignore a duplicate Ready line
 			}
 		}
 		var a disk.Answer
 		if json.Unmarshal(lines.Bytes(), &a) == nil && a.Disk != nil {
 			select {
 			case p.answers <- a:
-			default: // nobody asked
+			default: // drop an unsolicited reply
 			}
 		}
 	}
-	io.Copy(io.Discard, out) // an over-long line must not stop the child at a full pipe
+	io.Copy(io.Discard, out) // keep draining after an overlong line, or the child would block on a full pipe
 }
 
 func (p *process) reap(ended <-chan error, onExit func(*process)) {
-	<-ended // its error says no more than the state
+	<-ended // the error adds nothing to ProcessState
 	p.mu.Lock()
 	p.state = p.cmd.ProcessState
 	p.mu.Unlock()
@@ -104,7 +107,7 @@ func (p *process) reap(ended <-chan error, onExit func(*process)) {
 	onExit(p)
 }
 
-// waitReady returns once the child said that it listens; the error of a child that died first shows its log.
+// waitReady waits for the child's Ready line. If the child exits first, the error includes the tail of its log.
 func (p *process) waitReady(ctx context.Context, limit time.Duration) (Ready, error) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -120,7 +123,7 @@ func (p *process) waitReady(ctx context.Context, limit time.Duration) (Ready, er
 	}
 }
 
-// death describes an end that we did not ask for.
+// exitError returns the error that describes an unexpected exit.
 func (p *process) death() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -139,7 +142,7 @@ func (p *process) tail() string {
 	return "; the end of its log " + p.logPath + ":\n    " + strings.ReplaceAll(tail, "\n", "\n    ")
 }
 
-// tailOf gives the last whole lines within the last n bytes of a file, "" if it cannot be read.
+// tailOf returns the complete lines within the last n bytes of a file, or "" if the file cannot be read.
 func tailOf(path string, n int64) string {
 	f, err := os.Open(path)
 	if err != nil {
@@ -163,7 +166,7 @@ func tailOf(path string, n int64) string {
 	return string(text)
 }
 
-// unasked reports whether it ended without our doing.
+// exitedUnexpectedly reports whether the child's exit was not caused by the parent. Call it only after the exit.
 func (p *process) unasked() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,7 +185,7 @@ func (p *process) signal(sig os.Signal, ends bool) error {
 	return nil
 }
 
-// setDisk is Member.setDisk. One at a time (the member's lock).
+// setDisk implements runner.setDisk. The member's lock serializes calls.
 func (p *process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (disk.Counts, error) {
 	p.mu.Lock()
 	p.wanted = mayEnd
@@ -192,7 +195,7 @@ func (p *process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (
 		return disk.Counts{}, err
 	}
 	select {
-	case <-p.answers: // of an order whose asker had given up
+	case <-p.answers: // discard a late reply to an abandoned request
 	default:
 	}
 	if _, err := p.control.Write(append(order, '\n')); err != nil {
@@ -215,7 +218,8 @@ func (p *process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (
 	}
 }
 
-// lastWords waits for its end, no longer than limit, and gives the last line of its log; "": it lives on.
+// waitExit waits up to limit for the child to exit, and returns its exit status and last log line. It returns "" if the
+// child is still running.
 func (p *process) lastWords(ctx context.Context, limit time.Duration) string {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -232,7 +236,7 @@ func (p *process) lastWords(ctx context.Context, limit time.Duration) string {
 	return fmt.Sprintf("%s: %s", p.state, lines[len(lines)-1])
 }
 
-// kill ends it without warning and waits for the end. SIGKILL also ends a stopped process.
+// kill sends SIGKILL, which also works on a paused process, and waits for the child to exit.
 func (p *process) kill() error {
 	if err := p.signal(unix.SIGKILL, true); err != nil {
 		return err
@@ -241,12 +245,12 @@ func (p *process) kill() error {
 	return nil
 }
 
-// stop asks it to end, and after limit makes it.
+// stop sends SIGTERM and waits for the child to exit. It kills the child if that takes longer than limit.
 func (p *process) stop(limit time.Duration) error {
 	if err := p.signal(unix.SIGTERM, true); err != nil {
 		return err
 	}
-	if err := p.signal(unix.SIGCONT, false); err != nil { // it may be paused
+	if err := p.signal(unix.SIGCONT, false); err != nil { // a paused child could not handle SIGTERM
 		return err
 	}
 	timer := time.NewTimer(limit)

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The test binary plays the parts of other processes, by this variable: a child of a cluster that only listens, and
-// a parent that is killed.
+// roleEnv is the environment variable that makes the test binary act as a helper process: either a fake node, or a
+// parent that the test will kill.
 const roleEnv = "CLUSTER_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -34,8 +34,11 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// playChild behaves as `paxbench serve` does towards its parent. Role "node" is healthy; "dies" ends by itself right
-// after it was ready, "dies of an order" at the first order, without an answer; "broken" never becomes ready.
+// playChild imitates `paxbench serve` as its parent sees it. The role selects the behavior:
+//   - "node" is healthy.
+//   - "dies" exits right after it reports ready.
+//   - "dies on request" exits on the first disk control request, without replying.
+//   - "broken" never becomes ready.
 func playChild(role string) {
 	flags := map[string]string{}
 	for i := 2; i+1 < len(os.Args); i++ {
@@ -61,10 +64,10 @@ func playChild(role string) {
 		fmt.Fprintln(os.Stderr, "BUG: a broken invariant")
 		os.Exit(3)
 	}
-	select {} // deaf to its standard input: only signals end it
+	select {} // ignore standard input, so that only a signal ends this process
 }
 
-// playParent starts a cluster, says so, and waits for its death.
+// playParent starts a cluster, prints the children's PIDs, and waits to be killed.
 func playParent() {
 	os.Setenv(roleEnv, "node")
 	c, err := Start(context.Background(), Config{Nodes: 2, Dir: os.Args[1], Binary: os.Args[0]})
@@ -78,7 +81,7 @@ func playParent() {
 	select {}
 }
 
-// fakeCluster starts children that play the role.
+// fakeCluster starts a cluster whose children run playChild with the given role.
 func fakeCluster(t *testing.T, role string, nodes int) (*Cluster, error) {
 	t.Helper()
 	t.Setenv(roleEnv, role)
@@ -101,7 +104,8 @@ func listens(addr string) bool {
 	return err == nil
 }
 
-// A killed node could keep its port open, come back at another address, or count as failed although the kill was ours.
+// TestKillAndRestart checks that a killed node stops listening, restarts at the same address, and is not reported as a
+// failure.
 func TestKillAndRestart(t *testing.T) {
 	c, err := fakeCluster(t, "node", 3)
 	if err != nil {
@@ -147,7 +151,8 @@ func TestKillAndRestart(t *testing.T) {
 	}
 }
 
-// A pause that does not stop the process, or one that Close cannot end, would make pause faults a farce.
+// TestPauseAndResume checks that Pause really suspends the process, that Resume continues it, and that Close can kill a
+// paused process.
 func TestPauseAndResume(t *testing.T) {
 	c, err := fakeCluster(t, "node", 1)
 	if err != nil {
@@ -177,7 +182,7 @@ func TestPauseAndResume(t *testing.T) {
 	}
 }
 
-// processState is the state letter of a process, "" if it is gone.
+// processState returns the state letter of a process, or "" if the process does not exist.
 func processState(pid int) string {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -197,8 +202,8 @@ func waitState(t *testing.T, pid int, states string) {
 	t.Fatalf("process %d is in state %q, not in %q", pid, processState(pid), states)
 }
 
-// A node that dies by itself must be noticed at once, with what it said last: else a run goes on and measures a
-// smaller cluster than it reports.
+// TestUnexpectedExit checks that a node that exits on its own is reported promptly, with the tail of its log. Otherwise
+// a run would carry on and measure a smaller cluster than it reports.
 func TestUnaskedDeath(t *testing.T) {
 	c, err := fakeCluster(t, "dies", 1)
 	if err == nil {
@@ -215,8 +220,9 @@ func TestUnaskedDeath(t *testing.T) {
 	}
 }
 
-// A sync that fails may end a node before its answer to the order that broke its disk is read. Taken for a death unasked, it would
-// end the run for what it was to inject; and a death that the order does not explain could pass for such a one.
+// TestBrokenDiskEndsNodeAtOnce covers a node that exits before replying to a disk control request. After FailSync the
+// exit is expected and must not abort the run. After a condition that does not explain an exit, it must be reported as
+// an error.
 func TestBrokenDiskEndsNodeAtOnce(t *testing.T) {
 	for _, conditions := range []disk.Conditions{{FailSync: true}, {Stall: true}} {
 		c, err := fakeCluster(t, "dies of an order", 1)
@@ -244,7 +250,7 @@ func TestBrokenDiskEndsNodeAtOnce(t *testing.T) {
 	}
 }
 
-// A child that never gets ready must not leave its siblings running.
+// TestBrokenStart checks that Start fails, and shows the child's log, when a child never becomes ready.
 func TestBrokenStart(t *testing.T) {
 	_, err := fakeCluster(t, "broken", 3)
 	if err == nil || !strings.Contains(err.Error(), "the disk is on fire") {
@@ -252,8 +258,8 @@ func TestBrokenStart(t *testing.T) {
 	}
 }
 
-// Children must die with their parent also when it is killed and can do nothing about it: else every aborted run leaves
-// processes that eat the machine of the next.
+// TestChildrenDieWithParent checks that children exit even when their parent is killed with SIGKILL. Otherwise every
+// aborted run would leave processes behind that slow down the next run.
 func TestChildrenDieWithParent(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
@@ -285,7 +291,7 @@ func TestChildrenDieWithParent(t *testing.T) {
 	for _, pid := range pids {
 		for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
 			if s := processState(pid); s == "" || s == "Z" {
-				break // a zombie waits for init to reap it; it runs no more
+				break // a zombie has exited and is only waiting for init to reap it
 			}
 			if time.Now().After(deadline) {
 				unix.Kill(pid, unix.SIGKILL)
@@ -296,7 +302,7 @@ func TestChildrenDieWithParent(t *testing.T) {
 	}
 }
 
-// The tail of a log could begin in the middle of a line or miss the last one.
+// TestTailOf checks that the tail of a log starts at a line boundary and includes the last line.
 func TestTailOf(t *testing.T) {
 	path := t.TempDir() + "/log"
 	if got := tailOf(path, 10); got != "" {
@@ -313,7 +319,7 @@ func TestTailOf(t *testing.T) {
 	}
 }
 
-// Crash faults on a cluster in this process must be refused, not silently left out.
+// TestInProcessHasNoCrashes checks that an in-process node rejects a process fault instead of silently ignoring it.
 func TestInProcessHasNoCrashes(t *testing.T) {
 	if err := (inProcess{}).pause(); !errors.Is(err, ErrNeedsProcess) {
 		t.Errorf("error %v", err)

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// Go's runtime gives a process as many processor threads (GOMAXPROCS) as there are cores, and wakes an idle one at hand-offs between
-// goroutines, in case there is more to do. That one looks for work for some microseconds. Where processes share the cores it
-// does so on a core that another one was about to use: under a light load fewer threads are less work and shorter ways. But
-// the goroutines of a process with one thread take turns, also while another core has nothing to do. Measured: better for
-// few clients, worse for a load that fills the machine (bench/peers/README.md).
+// By default, GOMAXPROCS is the number of cores. When one goroutine wakes another, the runtime also wakes an idle
+// thread, which spins for a few microseconds looking for work. If several processes share the cores, that thread takes
+// a core that another process was about to use, so under light load fewer threads mean less CPU time and lower latency.
+// The drawback is that a process with one thread cannot use a second core even when that core is idle. In measurements,
+// fewer threads are better with few clients and worse when the load saturates the machine (see bench/peers/README.md).
 
-// ProcsVariable is what the environment says of processor threads, to every Go program.
+// ProcsVariable is the environment variable that limits how many threads of a Go program run at once.
 const ProcsVariable = "GOMAXPROCS"
 
-// ProcsMax bounds what can be asked for.
+// ProcsMax is the largest GOMAXPROCS that may be requested.
 const ProcsMax = 1024
 
-// WithProcs is environ for a process that is to have n processor threads; 0: as environ says. The runtime reads it before anything
-// of the program runs, and that of any build does.
+// WithProcs returns environ with GOMAXPROCS set to n, or environ unchanged if n is 0. Unlike a flag, the variable takes
+// effect before any of the program's code runs, and works with every build.
 func WithProcs(environ []string, n int) []string {
 	if n == 0 {
 		return environ

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// The runtime takes the first of two values of a variable: what we add must be the only one.
+// TestWithProcs checks that an existing GOMAXPROCS entry is replaced. If there were two, the runtime would use the
+// first.
 func TestWithProcs(t *testing.T) {
 	environ := []string{"A=1", "GOMAXPROCS=4", "GOMAXPROCSX=5"}
 	if got := WithProcs(environ, 2); !slices.Equal(got, []string{"A=1", "GOMAXPROCSX=5", "GOMAXPROCS=2"}) {

@@ -10,12 +10,12 @@ import (
 	"runtime"
 )
 
-// StartProcess starts a process that dies with this one. ended receives the result when it ends.
+// StartProcess starts a child process that dies when this process does. ended receives the result of cmd.Wait.
 func StartProcess(cmd *exec.Cmd) (ended <-chan error, err error) {
 	Tie(cmd)
 	started, over := make(chan error, 1), make(chan error, 1)
 	go func() {
-		// Pdeathsig comes when the thread that forked ends: it must stay until the child has ended.
+		// Pdeathsig fires when the forking thread exits, so keep this thread alive until the child has exited.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -38,8 +38,8 @@ type Piped struct {
 	cmd   *exec.Cmd
 }
 
-// StartPiped is StartProcess with pipes. Unlike a pipe of package exec, Out stays open after the process has ended, until all of it was
-// read, because the result comes last.
+// StartPiped is like StartProcess but connects pipes to the child. Unlike exec.Cmd.StdoutPipe, Out stays open after the
+// process has exited, so the caller can still read a result that the child printed just before exiting.
 func StartPiped(cmd *exec.Cmd) (*Piped, error) {
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -57,17 +57,18 @@ func StartPiped(cmd *exec.Cmd) (*Piped, error) {
 	return &Piped{in, out, ended, cmd}, nil
 }
 
-// Kill ends the process at once. It returns an error if the process has already ended.
+// Kill kills the process. It returns an error if the process has already exited.
 func (p *Piped) Kill() error { return p.cmd.Process.Kill() }
 
-// End kills the process and waits for its end.
+// End kills the process and waits for it to exit.
 func (p *Piped) End() {
 	_ = p.Kill()
 	<-p.Ended
 	_ = p.Out.Close()
 }
 
-// StartSelf starts a subcommand of binary, or of this program if that is empty, with pipes. Its messages are ours.
+// StartSelf runs a subcommand of binary, or of the running program if binary is empty, with pipes. The child shares
+// this process's standard error.
 func StartSelf(binary, command string) (*Piped, error) {
 	cmd := exec.Command(cmp.Or(binary, SelfBinary), command)
 	cmd.Stderr, cmd.Env = os.Stderr, ChildEnv(os.Environ())

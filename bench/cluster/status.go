@@ -16,32 +16,33 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// pollEvery is the pause between two looks at a cluster that is expected to change.
+// pollEvery is the interval between polls while waiting for the cluster to change.
 const pollEvery = 5 * time.Millisecond
 
-// engine.Status.Role of a node that takes itself for the leader, and, in modes without one, of a node that takes proposals.
+// Values of engine.Status.Role. roleLeader is a node that believes it is the leader. roleProposer is a node that
+// accepts proposals in a leaderless mode.
 const (
 	roleLeader   = "leader"
 	roleProposer = "proposer"
 )
 
-// askLimit bounds one question to one node.
+// askLimit is the timeout for one query to one node.
 const askLimit = 2 * time.Second
 
-// Nodes are nodes that can be asked: a cluster of ours, or one that runs elsewhere.
+// Nodes queries the nodes of a cluster, which may have been created by Start or may run elsewhere.
 type Nodes struct {
 	Cluster wire.ClusterID
 	Addrs   []string
-	TLS     *tls.Config // nil: plain connections
-	Groups  int         // of the cluster; 0 is 1
+	TLS     *tls.Config // nil for plain connections
+	Groups  int         // the number of groups in the cluster; 0 means 1
 }
 
-// Dial connects to the node at an address, which need not be among Addrs.
+// Dial connects to the node at addr, which need not be in Addrs.
 func (n Nodes) Dial(ctx context.Context, addr string, group wire.GroupID) (*client.Node, error) {
 	return client.NodeConfig{Addr: addr, Cluster: n.Cluster, Group: group, TLS: n.TLS}.Dial(ctx)
 }
 
-// Nodes are the cluster's.
+// Nodes returns a Nodes that queries this cluster.
 func (c *Cluster) Nodes() Nodes {
 	return Nodes{Cluster: c.id, Addrs: c.Addrs(), TLS: c.tls, Groups: c.config.Settings.Groups}
 }
@@ -64,14 +65,14 @@ func (n Nodes) ask(ctx context.Context, i int, op string, answer any) error {
 	return nil
 }
 
-// Status asks node number i, from 0.
+// Status returns the status of the node at Addrs[i].
 func (n Nodes) Status(ctx context.Context, i int) (engine.Status, error) {
 	var s engine.Status
 	return s, n.ask(ctx, i, "status", &s)
 }
 
-// Metrics asks node number i, from 0; reset begins a new interval of its histograms. Of several groups it gives the sum of all counts, and the
-// histograms of group 1.
+// Metrics returns the metrics of the node at Addrs[i]. If reset is true, the node's histograms start a new interval.
+// With several groups, the counters are summed over all groups and the histograms come from group 1.
 func (n Nodes) Metrics(ctx context.Context, i int, reset bool) (engine.Metrics, error) {
 	op := "metrics"
 	switch {
@@ -86,7 +87,7 @@ func (n Nodes) Metrics(ctx context.Context, i int, reset bool) (engine.Metrics, 
 	return m, n.ask(ctx, i, op, &m)
 }
 
-// Statuses asks all nodes at once. errs[i] says why there is no answer of node number i.
+// Statuses queries all nodes concurrently. If the query to Addrs[i] fails, errs[i] holds the error.
 func (n Nodes) Statuses(ctx context.Context) (all []engine.Status, errs []error) {
 	all, errs = make([]engine.Status, len(n.Addrs)), make([]error, len(n.Addrs))
 	var wait sync.WaitGroup
@@ -97,7 +98,7 @@ func (n Nodes) Statuses(ctx context.Context) (all []engine.Status, errs []error)
 	return all, errs
 }
 
-// Leader waits until a node leads that a majority takes for the leader, and gives it.
+// Leader waits until there is a leader that a majority follows, and returns it.
 func (n Nodes) Leader(ctx context.Context) (wire.NodeID, error) {
 	var why error
 	for {
@@ -106,7 +107,7 @@ func (n Nodes) Leader(ctx context.Context) (wire.NodeID, error) {
 			return leader, nil
 		}
 		if ctx.Err() == nil {
-			why = errors.Join(errs...) // the errors of a wait that was cut short say only that
+			why = errors.Join(errs...) // after ctx has ended, the errors would only report the cancellation
 		}
 		if err := pause(ctx, pollEvery); err != nil {
 			return 0, fmt.Errorf("cluster: no leader: %w", errors.Join(why, err))
@@ -114,9 +115,11 @@ func (n Nodes) Leader(ctx context.Context) (wire.NodeID, error) {
 	}
 }
 
-// leaderOf is the node that says it leads, at the highest ballot, and that a majority of all follows; 0 if there
-// is none. A deposed leader may say so too, for a while: it has no majority behind it. In a mode where every node proposes it is
-// the first that does, if a majority does; with a distinguished proposer, that one.
+// leaderOf returns the node with the highest ballot that claims to be the leader and is followed by a majority of all
+// nodes, or 0 if there is none. The majority rule excludes a deposed leader that still claims the role.
+//
+// In a leaderless mode, leaderOf returns the first proposer if a majority of the nodes are proposers, and otherwise the
+// distinguished proposer that a majority follows.
 func leaderOf(all []engine.Status, errs []error) wire.NodeID {
 	followers := map[wire.NodeID]int{}
 	for i, s := range all {
@@ -142,20 +145,21 @@ func leaderOf(all []engine.Status, errs []error) wire.NodeID {
 	return best.Node
 }
 
-// ErrApart: there was no end to what the replicas had to agree on, or one of them lagged.
+// ErrApart reports that the replicas did not converge in time, because new slots kept arriving or a replica lagged.
 var ErrApart = errors.New("cluster: the replicas have not come to the same slot")
 
-// Converged waits until one node leads and all that keep the state have applied the same slot, the last one there is, in two looks in a
-// row, and gives their statuses. The error says who lags. Of several groups it waits for all, and gives the statuses of group 1.
+// Converged waits until there is a leader and, in two consecutive polls, every non-auxiliary node has applied the same
+// final slot. It returns the statuses of those nodes. An error names the node that lags. With several groups, Converged
+// waits for all of them and returns the statuses for group 1.
 func (n Nodes) Converged(ctx context.Context) ([]engine.Status, error) {
 	all, err := n.ConvergedGroups(ctx)
 	return all[0], err
 }
 
-// ConvergedGroups is Converged that gives the statuses of all groups, in their order.
+// ConvergedGroups is like Converged but returns the statuses for every group, in group order.
 func (n Nodes) ConvergedGroups(ctx context.Context) ([][]engine.Status, error) {
 	all := make([][]engine.Status, max(n.Groups, 1))
-	still := make([]bool, len(all)) // a look has found the replicas equal
+	still := make([]bool, len(all)) // whether the group's replicas were equal in the previous poll
 	open := n.AllGroups()
 	for {
 		looks, errs := n.GroupStatuses(ctx, open)
@@ -185,8 +189,8 @@ func (n Nodes) ConvergedGroups(ctx context.Context) ([][]engine.Status, error) {
 	}
 }
 
-// lagging says why the replicas are not equal, nil if they are. What a follower holds above the chosen prefix does not
-// count: it may be a vote that never was chosen and never will be.
+// lagging returns an error that explains why the replicas have not converged, or nil if they have. It ignores slots
+// that a follower holds beyond the chosen prefix, because those votes may never be chosen.
 func lagging(all []engine.Status, errs []error) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
@@ -210,8 +214,8 @@ func lagging(all []engine.Status, errs []error) error {
 	return nil
 }
 
-// CaughtUp waits until node has applied everything that any node had learned when it was asked; an auxiliary node, which applies nothing, until
-// it answers.
+// CaughtUp waits until node has applied every slot that any node knew to be chosen at the time of the call. An
+// auxiliary node applies nothing, so it only has to respond.
 func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 	open := n.AllGroups()
 	targets := make([]wire.Slot, len(open))
@@ -225,7 +229,7 @@ func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 	}
 	for {
 		all, errs := n.StatusesOf(ctx, int(node-1), open)
-		late := 0 // only these are asked again
+		late := 0 // the number of groups still behind; only those are polled again
 		for k, s := range all {
 			if errs[k] != nil || !s.Auxiliary && s.Applied < targets[k] {
 				open[late], targets[late], all[late], errs[late] = open[k], targets[k], s, errs[k]
@@ -244,7 +248,7 @@ func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 	}
 }
 
-// pause waits for d or for the end of ctx.
+// pause sleeps for d. It returns an error if ctx ends first.
 func pause(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

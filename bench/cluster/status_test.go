@@ -8,7 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A deposed leader says for a while that it leads: taken at its word, a fault aimed at the leader would hit a bystander.
+// TestLeaderOf checks that a leader needs a majority behind it. A deposed leader claims the role for a while, and
+// believing it would send a fault meant for the leader to the wrong node.
 func TestLeaderOf(t *testing.T) {
 	gone := errors.New("down")
 	node := func(id, leader wire.NodeID, role string, counter uint32) engine.Status {
@@ -33,8 +34,8 @@ func TestLeaderOf(t *testing.T) {
 	}
 }
 
-// Replicas taken for equal too early make the audit see losses that are none; a vote that never gets chosen must not
-// make it wait for ever.
+// TestLagging checks when replicas count as converged. Declaring convergence too early would make the audit report
+// false losses, and waiting for a vote that is never chosen would hang it.
 func TestLagging(t *testing.T) {
 	all := []engine.Status{
 		{Node: 1, Role: "leader", Leader: 1, Ballot: 1, Chosen: 9, Applied: 9, LastSlot: 9},

@@ -12,17 +12,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What each kind of fault does.
+// This file implements the actions that inject and heal each kind of fault.
 
-// incident is a fault under way.
+// activeFault is a fault that is being injected.
 type incident struct {
 	*Injected
 	i    *Injector
 	ctx  context.Context
-	over <-chan struct{} // the load is: heal now
+	over <-chan struct{} // closed when the load has ended, which heals the fault early
 	rng  *rand.Rand
 
-	counts []disk.Counts // when it struck, by node
+	counts []disk.Counts // disk counters at the time of injection, indexed by node ID
 }
 
 func (n *incident) note(format string, args ...any) {
@@ -33,7 +33,7 @@ func (n *incident) note(format string, args ...any) {
 
 func (n *incident) each(fn func(*Member) error) error { return n.i.forEach(n.Nodes, fn) }
 
-// due is when the heal is.
+// due returns the time at which the fault should be healed.
 func (n *incident) due() time.Time { return n.Struck.Add(n.For) }
 
 func (n *incident) kill() error   { return n.each((*Member).Kill) }
@@ -44,7 +44,7 @@ func (n *incident) start() error {
 	return n.each(func(m *Member) error { return m.Start(n.ctx) })
 }
 
-// roll restarts the nodes one after the other, the leader last.
+// roll restarts the nodes one at a time, with the leader last.
 func (n *incident) roll() error {
 	order := slices.DeleteFunc(slices.Clone(n.Nodes), func(node wire.NodeID) bool { return node == n.LeaderBefore })
 	if slices.Contains(n.Nodes, n.LeaderBefore) {
@@ -52,7 +52,7 @@ func (n *incident) roll() error {
 	}
 	for k, node := range order {
 		if !sleepUntil(n.ctx, n.Struck.Add(n.For*time.Duration(k)/time.Duration(len(order))), n.over) {
-			return nil // the nodes are up: nothing is left to heal
+			return nil // all nodes are up, so there is nothing to heal
 		}
 		m := n.i.Cluster.Member(node)
 		if err := m.Stop(); err != nil {
@@ -69,11 +69,12 @@ func (n *incident) roll() error {
 	return nil
 }
 
-// hit reports whether an end of a link is a node of the target.
+// hit reports whether the link endpoint end is one of the target nodes.
 func (n *incident) hit(end int) bool { return slices.Contains(n.Nodes, wire.NodeID(end)) }
 
-// directions calls fn for each path from (out) or to (in) a node of the target: those that lead to other nodes, and to
-// the clients. between: those between two nodes of the target too.
+// directions calls fn for each path that leaves a target node (dirOut), enters one (dirIn), or both. The flags select
+// the other end of the path: nodes for other nodes, and clients for the clients. Paths between two target nodes are
+// included only if between is also true.
 func (n *incident) directions(dir string, nodes, clients, between bool, fn func(p *proxy.Path)) {
 	mesh := n.i.Cluster.mesh
 	for a := range mesh.Nodes() + 1 {
@@ -116,7 +117,8 @@ func (n *incident) slowLink() error {
 	return nil
 }
 
-// loseLinks resets links of the target, one at a time, after random times with the mean that was asked for, per link.
+// resetLinks resets randomly chosen links of the target until the fault ends. The intervals are exponentially
+// distributed, so that each link is reset once per Params.Reset on average.
 func (n *incident) loseLinks() error {
 	mesh := n.i.Cluster.mesh
 	var links [][2]int
@@ -144,7 +146,7 @@ func (n *incident) loseLinks() error {
 	return nil
 }
 
-// conditions are what the fault does to a disk.
+// conditions returns the disk conditions that implement the fault.
 func (n *incident) conditions() disk.Conditions {
 	switch n.Kind {
 	case SlowFsync:
@@ -167,10 +169,11 @@ func (n *incident) breakDisk() error {
 	})
 }
 
-// exitLimit is how long a node may take to end after its fsync failed.
+// exitLimit is how long a node may take to exit after an fsync has failed.
 const exitLimit = 10 * time.Second
 
-// mendDisk starts nodes again that ended because of their disk. One that lives on although a sync failed is at fault.
+// repairDisk clears the disk conditions and restarts the nodes that exited because of them. It returns an error if a
+// node kept running after a failed fsync, which is a bug in the engine.
 func (n *incident) mendDisk() error {
 	counts, words := make([]disk.Counts, len(n.counts)), make([]string, len(n.counts))
 	err := n.each(func(m *Member) (err error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Targets that are roles: which nodes they are is decided when the fault strikes.
+// These targets name roles. They are resolved to nodes when the fault is injected.
 const (
 	TargetLeader    = "leader"
 	TargetFollower  = "follower"
@@ -20,7 +20,7 @@ const (
 	TargetAll       = "all"
 )
 
-// targets says what they are.
+// targets holds the help text for each role.
 var targets = []struct{ name, words string }{
 	{TargetLeader, "the node that leads when the fault strikes"},
 	{TargetFollower, "one that does not, drawn with the seed"},
@@ -32,7 +32,7 @@ var targets = []struct{ name, words string }{
 
 const targetForm = "leader, follower, followers, minority, half, all, and nodes by number as in node2 or node1/node3"
 
-// parseTarget checks a target and gives its usual form.
+// parseTarget validates a target and returns its canonical form.
 func (k *kind) parseTarget(text string) (string, error) {
 	if k.target == "" {
 		return "", fmt.Errorf("%s takes no target: %q", k.name, text)
@@ -70,7 +70,7 @@ func formatNodes(nodes []wire.NodeID) string {
 	return strings.Join(parts, "/")
 }
 
-// checkTarget reports whether the target is anything in a cluster of so many nodes.
+// checkTarget returns an error if the fault's target makes no sense in a cluster of the given size.
 func (f Fault) checkTarget(nodes int) error {
 	k := kindOf(f.Kind)
 	size := nodes
@@ -105,13 +105,13 @@ func (f Fault) checkTarget(nodes int) error {
 	return nil
 }
 
-// byRole reports whether the target depends on who leads.
+// byRole reports whether the target depends on which node is the leader.
 func (f Fault) byRole() bool {
 	return slices.Contains([]string{TargetLeader, TargetFollower, TargetFollowers, TargetMinority, TargetHalf}, f.Target)
 }
 
-// victims resolves the target at the moment the fault strikes. Followers are drawn from rng, so that the same
-// seed draws the same ranks among the followers.
+// victims resolves the target to nodes, given the current leader. Followers are picked using rng, so the same seed
+// picks the same positions in the list of followers.
 func (f Fault) victims(leader wire.NodeID, nodes int, rng *rand.Rand) []wire.NodeID {
 	var all, others []wire.NodeID
 	for i := range nodes {
@@ -139,6 +139,6 @@ func (f Fault) victims(leader wire.NodeID, nodes int, rng *rand.Rand) []wire.Nod
 	case TargetHalf:
 		return with(max(nodes/2, 1))
 	}
-	named, _ := parseNodes(f.Target) // ParseFault has
+	named, _ := parseNodes(f.Target) // ParseFault has already validated the target
 	return named
 }

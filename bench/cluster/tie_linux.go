@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// Tie lets the process that cmd will start end with this one, or rather with the thread that starts it. It becomes its own process group:
-// the terminal's ^C is for us, and we end our children in order.
+// Tie configures cmd so that the child is killed when the thread that starts it exits. It also puts the child in its
+// own process group, so that ^C reaches only the parent, which then shuts its children down gracefully.
 func Tie(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }

@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// Tie gives the process that cmd will start a process group of its own. It ends with this one only if it watches its standard input.
+// Tie configures cmd so that the child gets its own process group. On this system, the child exits with the parent only
+// if it watches its standard input.
 func Tie(cmd *exec.Cmd) {
 	if cmd.Path == SelfBinary {
 		cmd.Path, cmd.Err = os.Executable()

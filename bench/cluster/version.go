@@ -6,8 +6,8 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 )
 
-// version is the build as a node's status names it: the release or the start of the commit, with a + if it was modified; empty if the
-// binary does not know.
+// version returns the build version that a node reports in its status: the release or the abbreviated commit hash,
+// followed by "+" if the source was modified. It returns "" if the binary has no version information.
 func version() string {
 	release, commit, modified := env.Version()
 	v := cmp.Or(release, commit[:min(len(commit), 12)])

@@ -7,18 +7,19 @@ import (
 	"io"
 )
 
-// The control channel between a node and the process that started it: a line of JSON each way, the conditions to set
-// and what they have done so far. It runs over pipes that the parent made, never over a port.
+// This file implements the control channel between a node and its parent process. The parent sends Conditions as one
+// line of JSON, and the node replies with one line that holds an Answer. The channel runs over pipes that the parent
+// created, never over a network port.
 
-// Answer is what the node says to each line.
+// Answer is the node's reply to a control request.
 type Answer struct {
-	Disk   *Conditions `json:"disk"` // in force from now on; nil: this is no answer
+	Disk   *Conditions `json:"disk"` // the requested conditions; nil if the line is not an Answer
 	Counts Counts      `json:"counts"`
 	Error  string      `json:"error,omitempty"`
 }
 
-// Serve takes conditions from r, sets them, and answers to w, until r ends. It returns what is wrong with r or w; the
-// end of r is none.
+// Serve reads conditions from r, applies them, and writes an Answer to w for each, until r reaches EOF. It returns the
+// first read or write error, or nil at EOF.
 func (d *Disk) Serve(r io.Reader, w io.Writer) error {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {

@@ -1,8 +1,8 @@
-// Package disk is a disk that can be made slow, stuck, broken or full: a layer over the file systems that a node writes
-// its log and its snapshots through, switched by the process that started the node.
+// Package disk is plumbing for the benchmark: it simulates a disk that is slow, hung, failing or full. It wraps the
+// file systems that a node uses for its log and snapshots, and the node's parent process controls the faults.
 //
-// It stands between the node and the kernel, so it shows what the node does about a bad disk, not what the kernel
-// does: a failed sync does not drop pages here, and a full disk is full for this node alone. Reading is never touched.
+// The wrapper sits between the node and the kernel, so it shows how the node reacts to a bad disk, not how the kernel
+// does. A failed sync does not drop dirty pages, and a full disk is full for this node only. Reads are never affected.
 package disk
 
 import (
@@ -13,34 +13,35 @@ import (
 	"time"
 )
 
-// Full says what a full disk refuses.
+// Full selects which writes a full disk rejects.
 type Full string
 
-// How full a disk is.
+// The ways in which a disk can be full.
 const (
-	// FullWrite refuses all writing: a file system that copies on write, or a volume that promised more than it has.
+	// FullWrite rejects all writes, like a full copy-on-write file system or an overcommitted thin volume.
 	FullWrite Full = "write"
-	// FullGrow refuses what needs new blocks. Writing over preallocated ones goes on: ext4 or XFS without a block left.
+	// FullGrow rejects writes that need new blocks but allows overwriting preallocated ones, like a full ext4 or XFS.
 	FullGrow Full = "grow"
 )
 
-// Conditions are what is wrong with a disk. The zero value is nothing.
+// Conditions are the faults that a disk currently has. The zero value is a healthy disk.
 type Conditions struct {
-	SyncLatency time.Duration `json:"sync_latency_ns,omitempty"` // each sync takes so much longer
-	Stall       bool          `json:"stall,omitempty"`           // syncs do not end before the conditions change
+	SyncLatency time.Duration `json:"sync_latency_ns,omitempty"` // delay added to each sync
+	Stall       bool          `json:"stall,omitempty"`           // syncs block until the conditions change
 	FailSync    bool          `json:"fail_sync,omitempty"`       // syncs fail with EIO
 	Full        Full          `json:"full,omitempty"`            // writes fail with ENOSPC
 }
 
-// Counts are how often the conditions were felt, since the start.
+// Counts holds the number of operations that the conditions have affected since the process started.
 type Counts struct {
 	Slowed  uint64 `json:"slowed,omitempty"`  // syncs
 	Stalled uint64 `json:"stalled,omitempty"` // syncs
 	Failed  uint64 `json:"failed,omitempty"`  // syncs
-	Refused uint64 `json:"refused,omitempty"` // writes without room
+	Refused uint64 `json:"refused,omitempty"` // writes rejected with ENOSPC
 }
 
-// Minus is what was counted since o. A process that was started meanwhile counts from 0.
+// Minus returns the increase in each counter since the earlier reading o. If a counter has decreased, the process was
+// restarted, and Minus counts from zero.
 func (c Counts) Minus(o Counts) Counts {
 	since := func(now, then uint64) uint64 {
 		if now < then {
@@ -51,19 +52,19 @@ func (c Counts) Minus(o Counts) Counts {
 	return Counts{since(c.Slowed, o.Slowed), since(c.Stalled, o.Stalled), since(c.Failed, o.Failed), since(c.Refused, o.Refused)}
 }
 
-// Disk holds the conditions of a node's file systems. Its methods may be called by many goroutines.
+// Disk holds the current conditions of a node's file systems. It is safe for concurrent use.
 type Disk struct {
 	slowed, stalled, failed, refused atomic.Uint64
 
 	mu      sync.Mutex
 	now     Conditions
-	changed chan struct{} // closed at the next Set
+	changed chan struct{} // closed and replaced by each call to Set
 }
 
-// New is a disk that nothing is wrong with.
+// New returns a healthy disk.
 func New() *Disk { return &Disk{changed: make(chan struct{})} }
 
-// Set changes the conditions. Syncs that are stalled go on under the new ones.
+// Set replaces the conditions. Stalled syncs wake up and continue under the new conditions.
 func (d *Disk) Set(c Conditions) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -72,7 +73,7 @@ func (d *Disk) Set(c Conditions) {
 	d.changed = make(chan struct{})
 }
 
-// Counts reads the counters.
+// Counts returns the current counters.
 func (d *Disk) Counts() Counts {
 	return Counts{d.slowed.Load(), d.stalled.Load(), d.failed.Load(), d.refused.Load()}
 }
@@ -83,7 +84,7 @@ func (d *Disk) look() (Conditions, <-chan struct{}) {
 	return d.now, d.changed
 }
 
-// sync is do under the present conditions.
+// sync calls do, the real sync, unless the current conditions make it fail. The conditions may also stall or delay it.
 func (d *Disk) sync(name string, do func() error) error {
 	for stalled := false; ; {
 		now, changed := d.look()
@@ -106,7 +107,8 @@ func (d *Disk) sync(name string, do func() error) error {
 	}
 }
 
-// room reports whether there is room: for new blocks (grows), or to write over old ones.
+// checkSpace returns ENOSPC if the disk is too full for a write. grows is true if the write needs new blocks, and false
+// if it overwrites existing ones.
 func (d *Disk) room(name string, grows bool) error {
 	now, _ := d.look()
 	if now.Full == FullWrite || now.Full == FullGrow && grows {

@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// layers are the two file systems of a disk, with a file in each.
+// layers returns a disk, its log and snapshot file systems, and an open file in each.
 func layers(t *testing.T) (d *Disk, log vfs.FS, file vfs.File, snaps snapshot.FS, part snapshot.FileHandle, dir string) {
 	t.Helper()
 	d, dir = New(), t.TempDir()
@@ -35,7 +35,7 @@ func layers(t *testing.T) (d *Disk, log vfs.FS, file vfs.File, snaps snapshot.FS
 	return d, log, file, snaps, part, dir
 }
 
-// syncs are all the ways in which something is made durable.
+// syncs returns every sync operation of the two file systems, by name.
 func syncs(log vfs.FS, file vfs.File, snaps snapshot.FS, part snapshot.FileHandle, dir string) map[string]func() error {
 	return map[string]func() error{
 		"log datasync": file.Datasync, "log sync": file.Sync, "log dir": func() error { return log.SyncDir(dir) },
@@ -43,7 +43,8 @@ func syncs(log vfs.FS, file vfs.File, snaps snapshot.FS, part snapshot.FileHandl
 	}
 }
 
-// A way to the disk that goes past the layer makes a fault smaller than the report says.
+// TestSyncs checks that each condition affects every kind of sync. A sync that bypassed the wrapper would make a fault
+// milder than the report claims.
 func TestSyncs(t *testing.T) {
 	d, log, file, snaps, part, dir := layers(t)
 	for name, sync := range syncs(log, file, snaps, part, dir) {
@@ -83,7 +84,7 @@ func TestSyncs(t *testing.T) {
 	}
 }
 
-// A full disk that lets something grow, or that refuses what a real one permits, is another experiment.
+// TestFull checks that a simulated full disk rejects and allows the same operations as a real one.
 func TestFull(t *testing.T) {
 	d, log, file, snaps, part, dir := layers(t)
 	write := func() error { return file.Writev([][]byte{[]byte("over what is there")}, 0) }
@@ -118,7 +119,8 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// An order that is misread, or answered before it is in force, would let a fault begin at another time than reported.
+// TestControl checks that a control request is parsed correctly and takes effect before it is acknowledged. Otherwise a
+// fault would start at a different time than reported.
 func TestControl(t *testing.T) {
 	d := New()
 	in, orders := io.Pipe()

@@ -5,7 +5,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// Log is the file system of a log on this disk.
+// Log wraps a log's file system so that it is subject to the disk's conditions.
 func (d *Disk) Log(inner vfs.FS) vfs.FS { return logFS{inner, d} }
 
 type logFS struct {
@@ -47,7 +47,7 @@ type logFile struct {
 	disk *Disk
 }
 
-// Writev writes into what was preallocated: the log never writes beyond.
+// Writev needs no new blocks, because the log writes only into preallocated space.
 func (f *logFile) Writev(bufs [][]byte, off int64) error {
 	if err := f.disk.room(f.name, false); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (f *logFile) Reserve(size int64) error {
 func (f *logFile) Sync() error     { return f.disk.sync(f.name, f.File.Sync) }
 func (f *logFile) Datasync() error { return f.disk.sync(f.name, f.File.Datasync) }
 
-// Snapshots is the file system of snapshots on this disk.
+// Snapshots wraps a snapshot file system so that it is subject to the disk's conditions.
 func (d *Disk) Snapshots(inner snapshot.FS) snapshot.FS { return snapFS{inner, d} }
 
 type snapFS struct {
@@ -112,7 +112,7 @@ type snapFile struct {
 	disk *Disk
 }
 
-// WriteAt grows the file: snapshots are not preallocated.
+// WriteAt needs new blocks, because snapshots are not preallocated.
 func (f *snapFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.disk.room(f.name, true); err != nil {
 		return 0, err

@@ -12,26 +12,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disk is the file system under a directory.
+// Disk describes the file system that holds a directory.
 type Disk struct {
-	Path   string `json:"path"`   // the directory asked about, as it was named: records are published
-	Type   string `json:"type"`   // ext4, xfs, tmpfs ...
-	Device string `json:"device"` // what is mounted
-	Mount  string `json:"mount"`  // where
+	// Path is the directory as the caller named it. It is not made absolute, because records get published.
+	Path   string `json:"path"`
+	Type   string `json:"type"`   // for example ext4, xfs or tmpfs
+	Device string `json:"device"` // the mounted device
+	Mount  string `json:"mount"`  // the mount point
 	Free   int64  `json:"free_bytes"`
 
-	Volatile  bool `json:"volatile,omitempty"`   // mounted so that fsync does nothing
-	NoBarrier bool `json:"no_barrier,omitempty"` // mounted so that fsync leaves data in the disk's own cache
+	Volatile  bool `json:"volatile,omitempty"`   // a mount option makes fsync a no-op
+	NoBarrier bool `json:"no_barrier,omitempty"` // a mount option lets fsync leave data in the drive's cache
 }
 
-// Memory reports whether the file system lives in memory: fsync promises nothing there.
+// Memory reports whether the file system is in memory, where fsync provides no durability.
 func (d Disk) Memory() bool { return d.Type == "tmpfs" || d.Type == "ramfs" }
 
-// SyncTooFast is below what fdatasync takes on any disk that keeps what it acknowledged: a bus round trip to a device with a
-// protected write cache takes longer.
+// SyncTooFast is a lower bound on the time of a real fdatasync. Even a bus round trip to a device with a
+// power-protected write cache takes longer.
 const SyncTooFast = 4 * time.Microsecond
 
-// Forgets says why fsync keeps nothing on this disk; "": no reason is known. syncs are those that SyncCalls measured there, if it did.
+// Forgets explains why fsync is not durable on this disk. It returns "" if there is no known reason. syncs is the
+// result of SyncCalls for the disk, or the zero value if it was not measured.
 func (d Disk) Forgets(syncs Times) string {
 	where := d.Type
 	if d.Device != "" && d.Device != d.Type {
@@ -48,7 +50,7 @@ func (d Disk) Forgets(syncs Times) string {
 	return ""
 }
 
-// DiskOf finds the file system that holds dir or, if dir does not exist yet, its nearest existing parent.
+// DiskOf returns the file system that holds dir or, if dir does not exist yet, its nearest existing parent.
 func DiskOf(dir string) (Disk, error) {
 	path, err := filepath.Abs(dir)
 	if err != nil {
@@ -71,7 +73,7 @@ func DiskOf(dir string) (Disk, error) {
 	if err := unix.Statfs(existing, &stat); err != nil {
 		return d, fmt.Errorf("env: statfs %s: %w", existing, err)
 	}
-	d.Free = int64(stat.Bavail) * int64(stat.Bsize) // an int32 on 32-bit systems
+	d.Free = int64(stat.Bavail) * int64(stat.Bsize) // Bsize is an int32 on 32-bit systems
 	mounts, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
 		return d, fmt.Errorf("env: %w", err)
@@ -80,7 +82,7 @@ func DiskOf(dir string) (Disk, error) {
 	lines := bufio.NewScanner(mounts)
 	for lines.Scan() {
 		if m, ok := parseMount(lines.Text()); ok && within(existing, m.Mount) && len(m.Mount) >= len(d.Mount) {
-			// Of equals the later covers the earlier.
+			// If two mounts have the same mount point, the later one hides the earlier.
 			d.Type, d.Device, d.Mount, d.Volatile, d.NoBarrier = m.Type, m.Device, m.Mount, m.Volatile, m.NoBarrier
 		}
 	}
@@ -90,11 +92,13 @@ func DiskOf(dir string) (Disk, error) {
 // mount is a row of the mount table.
 type mount struct {
 	Disk
-	root    string   // what of the file system is mounted
-	options []string // of the file system, not of this mount
+	root    string   // the directory of the file system that is mounted
+	options []string // the superblock options, not the per-mount ones
 }
 
-// parseMount reads a line of mountinfo: id parent major:minor root mount options [optional...] - type source options.
+// parseMount parses a line of /proc/self/mountinfo, which has this format:
+//
+//	id parent major:minor root mount options [optional...] - type source options
 func parseMount(line string) (m mount, ok bool) {
 	head, tail, ok := strings.Cut(line, " - ")
 	h, t := strings.Fields(head), strings.Fields(tail)
@@ -108,7 +112,7 @@ func parseMount(line string) (m mount, ok bool) {
 	}
 	for _, option := range m.options {
 		switch option {
-		case "volatile", "fsync=volatile": // newer kernels write the second
+		case "volatile", "fsync=volatile": // newer kernels use the second spelling
 			m.Volatile = m.Type == "overlay"
 		case "nobarrier", "barrier=0", "barrier=none", "fsync_mode=nobarrier":
 			m.NoBarrier = true
@@ -121,8 +125,8 @@ func within(path, mount string) bool {
 	return mount == "/" || path == mount || strings.HasPrefix(path, mount+"/")
 }
 
-// Bytes is the space that the files under dir take on the disk, blocks and not lengths: preallocation counts. Files that
-// vanish meanwhile are left out.
+// Bytes returns the disk space used by the files under dir. It counts allocated blocks rather than file lengths, so
+// preallocated space is included. Files that are deleted during the walk are skipped.
 func Bytes(dir string) (int64, error) {
 	var sum int64
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {

@@ -1,5 +1,6 @@
-// Package env says where a number was measured: the machine's fingerprint, and probes of its limits (disk, loopback,
-// memory, and the bare replicated pipe: what replication would cost if there were no protocol).
+// Package env is plumbing for the benchmark: it describes the machine on which a result was measured. It collects a
+// fingerprint of the machine and measures its disk, loopback network and memory. It also implements the "pipe", a
+// baseline that replicates data without a consensus protocol.
 package env
 
 import (
@@ -11,33 +12,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Info is the machine's fingerprint. What cannot be read is left empty.
+// Info is the machine's fingerprint. Fields that cannot be determined are left empty.
 type Info struct {
 	Host        string `json:"host"`
 	OS          string `json:"os"`
 	Kernel      string `json:"kernel"`
 	Arch        string `json:"arch"`
 	CPU         string `json:"cpu"`
-	Cores       int    `json:"cores"` // that this process may use
+	Cores       int    `json:"cores"` // the number of cores this process may use
 	GOMAXPROCS  int    `json:"gomaxprocs"`
 	Governor    string `json:"governor,omitempty"`
 	MemoryBytes int64  `json:"memory_bytes"`
 	Go          string `json:"go"`
-	Version     string `json:"version,omitempty"` // of this program's module, if it was built from a release
+	Version     string `json:"version,omitempty"` // the module version, if the program was built from a release
 	Commit      string `json:"commit,omitempty"`
-	Modified    bool   `json:"modified"` // the commit plus changes
+	Modified    bool   `json:"modified"` // the source had uncommitted changes
 	Disk        Disk   `json:"disk"`
-	// CPUQuota is how many cores' time a control group allows this process and its children; 0: all.
+	// CPUQuota is the cgroup CPU limit for this process and its children, in cores. It is 0 if there is no limit.
 	CPUQuota float64 `json:"cpu_quota,omitempty"`
-	// StealNanos is processor time that the hypervisor gave to others, over all cores, during the measurement.
+	// StealNanos is the CPU time that the hypervisor gave to other virtual machines during the measurement, summed over
+	// all cores.
 	StealNanos int64 `json:"steal_ns"`
-	// OthersNanos is processor time that processes outside of the benchmark used meanwhile, and ThrottledNanos how long CPUQuota
-	// held the benchmark's own processes back, over the cores that these may use.
+	// OthersNanos is the CPU time that processes outside the benchmark used during the measurement. ThrottledNanos is
+	// how long CPUQuota throttled the benchmark's own processes. Both are summed over the cores that the benchmark may
+	// use.
 	OthersNanos    int64 `json:"others_ns,omitempty"`
 	ThrottledNanos int64 `json:"throttled_ns,omitempty"`
 }
 
-// Collect reads the fingerprint; dataDir is where the logs will be, or an existing parent of it.
+// Collect returns the machine's fingerprint. dataDir is the directory that will hold the logs, or an existing parent of
+// it.
 func Collect(dataDir string) Info {
 	i := Info{
 		OS: runtime.GOOS, Arch: runtime.GOARCH, Cores: runtime.NumCPU(), GOMAXPROCS: runtime.GOMAXPROCS(0),

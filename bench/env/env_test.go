@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A fingerprint with empty fields would let results of different machines pass for each other's.
+// TestCollect checks that the fingerprint is filled in. With empty fields, results from different machines would look
+// alike.
 func TestCollect(t *testing.T) {
 	i := Collect(".")
 	if i.Kernel == "" || i.CPU == "" || i.Cores < 1 || i.MemoryBytes < 1<<20 || i.Go == "" || i.GOMAXPROCS < 1 {
@@ -19,7 +20,8 @@ func TestCollect(t *testing.T) {
 	}
 }
 
-// The wrong row of the mount table would call a tmpfs a disk, and every fsync on it real.
+// TestDiskOf checks that the right row of the mount table is used. The wrong row could make a tmpfs look like a real
+// disk with durable fsyncs.
 func TestDiskOf(t *testing.T) {
 	if d, err := DiskOf("/dev/shm"); err == nil && d.Mount == "/dev/shm" && !d.Memory() {
 		t.Errorf("/dev/shm is %+v", d)
@@ -34,7 +36,7 @@ func TestDiskOf(t *testing.T) {
 	}
 }
 
-// Rows of mountinfo hold optional fields and escaped blanks; misread, the type would come from the wrong column.
+// TestParseMount checks that optional fields and escaped spaces in mountinfo do not shift the columns.
 func TestParseMount(t *testing.T) {
 	m, ok := parseMount(`36 35 98:0 /mnt1 /mnt\0402 rw,noatime master:1 shared:2 - ext3 /dev/root rw,errors=continue`)
 	if want := (Disk{Mount: "/mnt 2", Type: "ext3", Device: "/dev/root"}); !ok || m.Disk != want {
@@ -48,7 +50,7 @@ func TestParseMount(t *testing.T) {
 	}
 }
 
-// Disk usage by file lengths would not see preallocated segments, and that is where the space is.
+// TestBytes checks that the reported disk usage of a directory is plausible for the file in it.
 func TestBytes(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "a"), make([]byte, 64<<10), 0o644); err != nil {
@@ -59,7 +61,7 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-// Percentiles of a probe off by one at the ends would panic or name a value that was not measured.
+// TestTimesOf checks percentiles at the edges, where an off-by-one error would panic or report the wrong sample.
 func TestTimesOf(t *testing.T) {
 	if got := timesOf(nil); got != (Times{}) {
 		t.Errorf("of nothing: %+v", got)
@@ -76,7 +78,7 @@ func TestTimesOf(t *testing.T) {
 	}
 }
 
-// A probe could measure nothing, leave its file behind, or hang on its own connection.
+// TestProbes checks that each hardware probe finishes, measures something, and leaves no file behind.
 func TestProbes(t *testing.T) {
 	const brief = 20 * time.Millisecond
 	ctx := context.Background()
@@ -102,7 +104,8 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-// A cancelled probe must end at once: it runs before every benchmark.
+// TestProbeCancelled checks that a cancelled probe returns promptly. Probes run before every benchmark, so they must be
+// interruptible.
 func TestProbeCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -113,7 +116,7 @@ func TestProbeCancelled(t *testing.T) {
 	if _, err := Fsync(ctx, t.TempDir(), time.Minute); err == nil {
 		t.Error("no error from a cancelled probe")
 	}
-	if took := time.Since(start); took > 50*time.Second { // of the two minutes
+	if took := time.Since(start); took > 50*time.Second { // without cancellation, the two probes would take two minutes
 		t.Errorf("took %s", took)
 	}
 }

@@ -17,11 +17,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The bare replicated pipe: Accept frames from one node to all others over the engine's transport, every node's log
-// with one fdatasync per group, Accepted frames back, and a frame counts when a majority has it. No ballots, no batcher, no
-// clients, no state machine: what is left is the bound on what a protocol over these parts can reach on this machine.
+// This file implements the pipe, a replication baseline without a consensus protocol. One node sends Accept frames to
+// all others over the engine's transport. Each node appends them to its log, with one fdatasync per group commit, and
+// replies with Accepted frames. A frame is complete when a majority has it. There are no ballots, batcher, clients or
+// state machine, so the result shows what the transport and the log alone cost on this machine. It is not an upper
+// bound, because the engine can use larger batches.
 
-// PipeLoad is what the pipe is to carry: frames of Commands commands of CommandBytes each, Window of them in flight.
+// PipeLoad describes the load for the pipe. Each frame holds Commands commands of CommandBytes bytes, and Window frames
+// are in flight at a time.
 type PipeLoad struct {
 	Commands     int
 	CommandBytes int // at least 2
@@ -29,46 +32,48 @@ type PipeLoad struct {
 	Length       time.Duration
 }
 
-// ProbeLoad is the probe's.
+// ProbeLoad is the load that `paxbench probe` sends through the pipe.
 var ProbeLoad = PipeLoad{Commands: 512, CommandBytes: 16, Window: 32, Length: time.Second}
 
 const (
 	pipeGroup        = wire.GroupID(1)
 	pipeSegmentBytes = 8 << 20
-	// pipeTrimEvery slots the log is told to forget what is pipeWindowMax behind, so that the probe's disk use is bounded.
+	// pipeTrimEvery is the number of slots between log trims, which bound the pipe's disk usage. A trim keeps the last
+	// 2*pipeWindowMax slots.
 	pipeTrimEvery = 256
 	pipeWindowMax = 128
-	// pipeResend is the pause before a frame is sent again that nobody acknowledges.
+	// pipeResend is the interval at which the first frame is resent until every node has acknowledged it.
 	pipeResend = 20 * time.Millisecond
-	// pipeAnswerLimit bounds the wait for any acknowledgement: a disk that is flooded stalls for seconds.
+	// pipeAnswerLimit is the timeout for the next acknowledgement. It is generous because a saturated disk can stall
+	// for seconds.
 	pipeAnswerLimit = 10 * time.Second
-	// pipeConnectLimit bounds the wait for the first acknowledgement from everyone.
+	// pipeConnectLimit is how long to wait for every node to acknowledge the first frame.
 	pipeConnectLimit = 20 * time.Second
 )
 
-// PipeConfig says who a node of the pipe is.
+// PipeConfig configures one node of the pipe.
 type PipeConfig struct {
-	Node    wire.NodeID // 1 leads
+	Node    wire.NodeID // node 1 is the leader
 	Cluster wire.ClusterID
 	Listen  string
-	// Listener, if set, is listened on instead of Listen; it belongs to the node from then on.
+	// Listener, if set, is used instead of Listen. The node takes ownership of it.
 	Listener net.Listener           `json:"-"`
-	Peers    map[wire.NodeID]string // all nodes; of a follower, node 1 and itself are enough
-	Dir      string                 // for the log; it must be empty
+	Peers    map[wire.NodeID]string // all nodes; a follower needs only node 1 and itself
+	Dir      string                 // the log directory, which must be empty
 }
 
-// PipeNode is a node of the pipe. Followers need no more than to be open.
+// PipeNode is a node of the pipe. A follower only needs to be opened; the leader is driven by Run.
 type PipeNode struct {
 	config PipeConfig
 	net    *transport.TCP
 	log    *wal.Log
 	box    *batching.Mailbox[pipeEvent]
 	done   chan struct{}
-	err    error // of the log; valid after done
+	err    error // the log's error; valid after done is closed
 
-	// The rest is the leader's and belongs to its goroutine.
+	// The remaining fields are used only on the leader, by the goroutine that calls Run.
 	acks *batching.Mailbox[pipeAck]
-	next wire.Slot // behind the last one sent
+	next wire.Slot // one past the last slot sent
 }
 
 type pipeEvent struct {
@@ -77,7 +82,7 @@ type pipeEvent struct {
 	slot  wire.Slot
 }
 
-// pipeAck says that node has slots first to last on its disk.
+// pipeAck reports that node has made slots first through last durable.
 type pipeAck struct {
 	node        wire.NodeID
 	first, last wire.Slot
@@ -96,7 +101,7 @@ func OpenPipe(c PipeConfig) (*PipeNode, error) {
 	}
 	net, err := transport.Listen(transport.Config{
 		Self: c.Node, Cluster: c.Cluster, Addr: c.Listen, Listener: c.Listener, Peers: c.Peers,
-		Logger: slog.New(slog.DiscardHandler), // connections refused while the others start are no news
+		Logger: slog.New(slog.DiscardHandler), // refused connections are normal while the others start
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("env: pipe: %w", err), log.Close())
@@ -113,10 +118,10 @@ func OpenPipe(c PipeConfig) (*PipeNode, error) {
 	return n, nil
 }
 
-// Addr is the address the node listens on.
+// Addr returns the address that the node listens on.
 func (n *PipeNode) Addr() string { return n.net.Addr().String() }
 
-// Close stops the node. Its directory stays.
+// Close stops the node. It does not remove the directory.
 func (n *PipeNode) Close() error {
 	err := n.net.Close()
 	for _, e := range n.box.Close() {
@@ -127,7 +132,7 @@ func (n *PipeNode) Close() error {
 	return errors.Join(err, n.err, n.log.Close())
 }
 
-// receive runs on the transport's goroutines.
+// receive handles an incoming frame. It runs on the transport's goroutines.
 func (n *PipeNode) receive(from wire.NodeID, f *wire.Buffer) {
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {
@@ -145,8 +150,8 @@ func (n *PipeNode) receive(from wire.NodeID, f *wire.Buffer) {
 	f.Release()
 }
 
-// sync is the goroutine that owns the log: everything that waits goes to the disk with one fdatasync and is acknowledged
-// in runs of consecutive slots.
+// sync is the goroutine that owns the log. It writes all queued frames with one fdatasync, then sends one
+// acknowledgement for each run of consecutive slots.
 func (n *PipeNode) sync() {
 	defer close(n.done)
 	var events []pipeEvent
@@ -193,7 +198,7 @@ func (n *PipeNode) acknowledge(events []pipeEvent) {
 	for i := 0; i < len(events); {
 		j := i + 1
 		for j < len(events) && events[j].slot == events[j-1].slot+1 && j-i < wire.WindowMax {
-			j++ // a node that is slow may have any number of frames waiting: the majority does not wait for it
+			j++ // a slow node can queue any number of frames, so the run is capped at WindowMax
 		}
 		ack := pipeAck{n.config.Node, events[i].slot, events[j-1].slot}
 		if events[i].from == n.config.Node {
@@ -206,17 +211,17 @@ func (n *PipeNode) acknowledge(events []pipeEvent) {
 	}
 }
 
-// pipeBallot stands in all frames: node 1 leads.
+// pipeBallot is the ballot in every frame. It makes node 1 the leader.
 var pipeBallot = wire.NewBallot(1, 1)
 
-// PipeResult is what the pipe carried.
+// PipeResult is the result of a pipe measurement.
 type PipeResult struct {
 	OpsPerSecond float64 `json:"ops_per_s"`
 	Frames       int     `json:"frames"`
 	FrameBytes   int     `json:"frame_bytes"`
 	Commands     int     `json:"commands_per_frame"`
 	Window       int     `json:"frames_in_flight"`
-	Latency      Times   `json:"latency_ns"` // of a frame, from sent to on a majority's disks
+	Latency      Times   `json:"latency_ns"` // time from sending a frame until it is durable on a majority
 }
 
 // pipeRun is the leader's side of a measurement.
@@ -227,17 +232,18 @@ type pipeRun struct {
 	majority int
 	slots    map[wire.Slot]pipeSlot
 	next     wire.Slot
-	lowest   wire.Slot // of those in flight
+	lowest   wire.Slot // the lowest slot in flight
 	sample   []int64
 	frame    int
 }
 
 type pipeSlot struct {
 	sent  time.Time
-	nodes uint64 // that have it, as bits
+	nodes uint64 // bit set of the nodes that have acknowledged the slot
 }
 
-// Run drives the pipe from node 1, after every node has answered once. It may be called again.
+// Run measures the pipe under the given load, starting once every node has responded. It must be called on node 1, and
+// may be called more than once.
 func (n *PipeNode) Run(ctx context.Context, load PipeLoad) (PipeResult, error) {
 	if load.Commands < 1 || load.CommandBytes < 2 || load.Window < 1 || load.Window > pipeWindowMax {
 		return PipeResult{}, fmt.Errorf("env: pipe: load %+v", load)
@@ -251,7 +257,7 @@ func (n *PipeNode) Run(ctx context.Context, load PipeLoad) (PipeResult, error) {
 	begin := time.Now()
 	r.sample = r.sample[:0]
 	var acks []pipeAck
-	for len(r.sample) == 0 || time.Since(begin) < load.Length { // a disk may take longer for the first frame
+	for len(r.sample) == 0 || time.Since(begin) < load.Length { // wait for at least one frame, even on a slow disk
 		for r.next < r.lowest+wire.Slot(load.Window) {
 			r.send(r.next)
 			r.next++
@@ -275,7 +281,7 @@ func (n *PipeNode) Run(ctx context.Context, load PipeLoad) (PipeResult, error) {
 	}, nil
 }
 
-// connect sends the first slot until everyone has acknowledged it.
+// connect resends the first slot until every node has acknowledged it.
 func (r *pipeRun) connect(ctx context.Context) error {
 	heard := map[wire.NodeID]bool{}
 	deadline := time.Now().Add(pipeConnectLimit)
@@ -287,7 +293,7 @@ func (r *pipeRun) connect(ctx context.Context) error {
 		select {
 		case <-r.n.acks.Wait():
 			for _, a := range r.n.acks.Swap(nil) {
-				if a.last >= first { // not what is left of an earlier run
+				if a.last >= first { // ignore acknowledgements left over from an earlier Run
 					heard[a.node] = true
 				}
 			}
@@ -327,7 +333,7 @@ func (r *pipeRun) countAcks(acks []pipeAck) {
 		for s := a.first; s <= a.last; s++ {
 			p, ok := r.slots[s]
 			if !ok {
-				continue // a majority had it already, or it is a repetition from connect
+				continue // the slot already has a majority, or connect sent it more than once
 			}
 			p.nodes |= 1 << a.node
 			r.slots[s] = p
@@ -344,7 +350,7 @@ func (r *pipeRun) countAcks(acks []pipeAck) {
 	}
 }
 
-// pipeBatch is one block of the load's commands.
+// pipeBatch returns a batch that holds one block of the load's commands.
 func pipeBatch(load PipeLoad) []byte {
 	var commands []byte
 	command := make([]byte, load.CommandBytes)

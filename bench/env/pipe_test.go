@@ -11,8 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The pipe is the bound that runs are compared with: it must count only frames that a majority has, keep its disk
-// bounded, and end cleanly.
+// TestPipe checks that the pipe carries several loads, keeps its disk usage bounded, and shuts down cleanly.
 func TestPipe(t *testing.T) {
 	base := t.TempDir()
 	configs := make([]PipeConfig, 3)
@@ -56,7 +55,8 @@ func TestPipe(t *testing.T) {
 	}
 }
 
-// A pipe whose followers are dead must say so, not report what the leader alone can do.
+// TestPipeNeedsMajority checks that a frame counts only once a majority has acknowledged it. Otherwise a pipe with dead
+// followers would report the throughput of the leader alone.
 func TestPipeNeedsMajority(t *testing.T) {
 	run := &pipeRun{majority: 2, slots: map[wire.Slot]pipeSlot{1: {}, 2: {}}, next: 3, lowest: 1}
 	run.countAcks([]pipeAck{{1, 1, 2}, {1, 1, 2}})

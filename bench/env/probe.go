@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Times is a sample of durations in nanoseconds.
+// Times summarizes a sample of durations, in nanoseconds.
 type Times struct {
 	P50   int64 `json:"p50"`
 	P99   int64 `json:"p99"`
@@ -30,20 +30,21 @@ func timesOf(sample []int64) Times {
 	return Times{P50: at(0.50), P99: at(0.99), P999: at(0.999), Max: sample[len(sample)-1], Count: len(sample)}
 }
 
-// fsyncBytes is what is written before each fdatasync of the probe: a small group of a log.
+// fsyncBytes is how much the probe writes before each fdatasync. It is the size of a small group commit.
 const fsyncBytes = 4 << 10
 
-// probeFileBytes is the size of the preallocated file: written over in a circle.
+// probeFileBytes is the size of the probe's preallocated file. Writes wrap around at its end.
 const probeFileBytes = 4 << 20
 
-// Fsync writes fsyncBytes and calls fdatasync, again and again for length, on a preallocated and zero-filled file in
-// dir: what one group commit costs at least. The file is removed.
+// Fsync measures the minimum cost of a group commit in dir. For the given length of time, it repeatedly writes 4 KiB to
+// a zero-filled temporary file and calls fdatasync. It removes the file afterwards.
 func Fsync(ctx context.Context, dir string, length time.Duration) (Times, error) {
 	both, _, err := syncs(ctx, dir, length)
 	return both, err
 }
 
-// SyncCalls is Fsync without the time that writing takes: it tells a disk from one that keeps nothing.
+// SyncCalls is like Fsync but times only the fdatasync calls, not the writes. The result reveals a disk on which
+// fdatasync does nothing.
 func SyncCalls(ctx context.Context, dir string, length time.Duration) (Times, error) {
 	_, calls, err := syncs(ctx, dir, length)
 	return calls, err
@@ -56,7 +57,8 @@ func syncs(ctx context.Context, dir string, length time.Duration) (both, calls T
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	// Filled, not only allocated: the first write to an unwritten extent changes the file system's journal too.
+	// Write zeros instead of only allocating, because the first write to an unwritten extent also updates the file
+	// system's journal.
 	if _, err := f.Write(make([]byte, probeFileBytes)); err != nil {
 		return both, calls, fmt.Errorf("env: fsync probe: %w", err)
 	}
@@ -85,11 +87,13 @@ func syncs(ctx context.Context, dir string, length time.Duration) (both, calls T
 // echoBytes is the size of the round-trip probe's message.
 const echoBytes = 64
 
-// LoopbackRTT sends small messages to and fro over one loopback TCP connection for length.
+// LoopbackRTT measures the round-trip time of small messages over one loopback TCP connection for the given length of
+// time.
 func LoopbackRTT(ctx context.Context, length time.Duration) (Times, error) {
 	var sample []int64
 	err := overLoopback(ctx, length, func(server net.Conn) error {
-		_, err := io.Copy(struct{ io.Writer }{server}, struct{ io.Reader }{server}) // bare: no splice
+		// the wrappers stop io.Copy from using splice
+		_, err := io.Copy(struct{ io.Writer }{server}, struct{ io.Reader }{server})
 		return err
 	}, func(client net.Conn) error {
 		message := make([]byte, echoBytes)
@@ -108,8 +112,8 @@ func LoopbackRTT(ctx context.Context, length time.Duration) (Times, error) {
 	return timesOf(sample), err
 }
 
-// LoopbackBandwidth streams over one loopback TCP connection for length, one reader and one writer, and gives bytes
-// per second.
+// LoopbackBandwidth streams data over one loopback TCP connection for the given length of time, and returns the
+// throughput in bytes per second.
 func LoopbackBandwidth(ctx context.Context, length time.Duration) (float64, error) {
 	const chunk = 256 << 10
 	var sent int64
@@ -140,8 +144,8 @@ func LoopbackBandwidth(ctx context.Context, length time.Duration) (float64, erro
 	return float64(sent) / took.Seconds(), err
 }
 
-// overLoopback runs the two ends of one connection and ends both when the client is done, ctx ends, or length is long
-// over.
+// overLoopback runs server and client on the two ends of a loopback connection. It closes the connection when client
+// returns, when ctx ends, or five seconds after length has elapsed.
 func overLoopback(ctx context.Context, length time.Duration, server, client func(net.Conn) error) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -177,22 +181,23 @@ func overLoopback(ctx context.Context, length time.Duration, server, client func
 	return nil
 }
 
-// memoryBytesPerProbe is larger than second-level caches and smaller than most last-level ones.
+// memoryBytesPerProbe is the buffer size of the memory probes. It is larger than L2 caches and smaller than most
+// last-level caches.
 const memoryBytesPerProbe = 4 << 20
 
-// CRC32C is the speed of the checksum of every frame, in bytes per second on one core.
+// CRC32C measures the speed of the frame checksum on one core, in bytes per second.
 func CRC32C(length time.Duration) float64 {
 	buf := make([]byte, memoryBytesPerProbe)
 	table := crc32.MakeTable(crc32.Castagnoli)
 	return bytesPerSecond(length, func() int {
-		// The sum goes into what is summed next, so that no compiler can leave it out.
+		// Feed the checksum back into the input so that the compiler cannot optimize it away.
 		sum := crc32.Checksum(buf, table)
 		buf[0], buf[1] = byte(sum), byte(sum>>8)
 		return len(buf)
 	})
 }
 
-// Copy is the speed of copy(), in bytes per second on one core.
+// Copy measures the speed of the built-in copy on one core, in bytes per second.
 func Copy(length time.Duration) float64 {
 	from, to := make([]byte, memoryBytesPerProbe), make([]byte, memoryBytesPerProbe)
 	return bytesPerSecond(length, func() int {
@@ -203,7 +208,7 @@ func Copy(length time.Duration) float64 {
 }
 
 func bytesPerSecond(length time.Duration, once func() int) float64 {
-	once() // page in
+	once() // fault the pages in before timing
 	done := 0
 	begin := time.Now()
 	took := time.Duration(0)

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// Quota is what control groups allow this process and its children of the processors.
+// Quota is the cgroup CPU limit that applies to this process and its children.
 type Quota struct {
-	Cores     float64       // the tightest limit, in cores' time; 0: none
-	Throttled time.Duration // how long processes were held back by limits since their groups were made, summed over the cores
+	Cores     float64       // the tightest limit, in cores, or 0 if there is none
+	Throttled time.Duration // time throttled since the cgroups were created, summed over all cores
 }
 
-// ReadQuota reads the limits of cgroup v2 and v1. Of both there is the process's own group and all groups above it that
-// can be seen from here.
+// ReadQuota reads the CPU limits from cgroup v1 and v2. It considers the process's own cgroup and every visible
+// ancestor.
 func ReadQuota() Quota { return quotaUnder("/") }
 
-// quotaUnder is ReadQuota with another root for all paths.
+// quotaUnder is like ReadQuota but resolves all paths under root.
 func quotaUnder(root string) (q Quota) {
 	mounts, err := os.ReadFile(filepath.Join(root, "proc/self/mountinfo"))
 	if err != nil {
@@ -29,7 +29,7 @@ func quotaUnder(root string) (q Quota) {
 	if err != nil {
 		return q
 	}
-	for line := range strings.Lines(string(groups)) { // id:controllers:path; those of v2 have no controllers
+	for line := range strings.Lines(string(groups)) { // id:controllers:path; controllers is empty in v2
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(f) != 3 || f[1] != "" && !slices.Contains(strings.Split(f[1], ","), "cpu") {
 			continue
@@ -41,7 +41,8 @@ func quotaUnder(root string) (q Quota) {
 			if !ok || !v1 && !v2 {
 				continue
 			}
-			// A container may see its own group as the root of the mount, under the path that it has outside.
+			// In a container, the root of the mount may be the container's own cgroup, while /proc/self/cgroup still
+			// shows the full path on the host.
 			below, err := filepath.Rel(m.root, f[2])
 			if err != nil || strings.HasPrefix(below, "..") {
 				below = "."
@@ -53,15 +54,16 @@ func quotaUnder(root string) (q Quota) {
 	return q
 }
 
-// climb reads the limits of a group and of those above it.
+// addHierarchy adds the limits of the cgroup at mount/below and of its ancestors to q.
 func (q *Quota) climb(mount, below string, v2 bool) {
 	for {
 		dir := filepath.Join(mount, below)
 		var limit, period string
 		if v2 {
-			limit, period, _ = strings.Cut(readLine(filepath.Join(dir, "cpu.max")), " ") // "max 100000"
+			limit, period, _ = strings.Cut(readLine(filepath.Join(dir, "cpu.max")), " ") // for example "max 100000"
 		} else {
-			limit, period = readLine(filepath.Join(dir, "cpu.cfs_quota_us")), readLine(filepath.Join(dir, "cpu.cfs_period_us")) // -1: none
+			// the quota is -1 if there is no limit
+			limit, period = readLine(filepath.Join(dir, "cpu.cfs_quota_us")), readLine(filepath.Join(dir, "cpu.cfs_period_us"))
 		}
 		allowed, err1 := strconv.ParseFloat(limit, 64)
 		every, err2 := strconv.ParseFloat(period, 64)
@@ -78,7 +80,7 @@ func (q *Quota) climb(mount, below string, v2 bool) {
 	}
 }
 
-// throttled reads how long a group was held back: microseconds in v2, nanoseconds in v1.
+// throttled returns the throttled time from a cpu.stat file. The file has microseconds in v2 and nanoseconds in v1.
 func throttled(file string) time.Duration {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 func datasync(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
 
-// usable says which cores this process may run on; nil: not known.
+// usable returns a function that reports whether this process may run on a core, or nil if the affinity is unknown.
 func usable() func(core int) bool {
 	var set unix.CPUSet
 	if unix.SchedGetaffinity(0, &set) != nil {
@@ -19,11 +19,11 @@ func usable() func(core int) bool {
 	return set.IsSet
 }
 
-// processor names the first core's make; empty: not known.
+// cpuModel returns the model name of the first core, or "" if it is unknown.
 func processor(proc procfs.FS) string {
 	cores, err := proc.CPUInfo()
 	if err != nil || len(cores) == 0 {
 		return ""
 	}
-	return cmp.Or(cores[0].ModelName, cores[0].VendorID) // ARM has no names
+	return cmp.Or(cores[0].ModelName, cores[0].VendorID) // ARM CPUs report no model name
 }

@@ -8,36 +8,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clockTick is the unit of processes' times: USER_HZ, 100 on every Linux that Go runs on.
+// clockTick is the unit of CPU times in /proc. USER_HZ is 100 on every Linux that Go supports.
 const clockTick = 10 * time.Millisecond
 
-// kernelThread is the flag PF_KTHREAD of /proc/PID/stat.
+// kernelThread is the PF_KTHREAD flag in /proc/PID/stat.
 const kernelThread = 0x200000
 
-// Usage is a reading of who has used the processors since boot. It covers the cores that this process may run on.
+// Usage is a snapshot of CPU usage since boot, on the cores that this process may run on.
 type Usage struct {
 	at        time.Time
 	cores     int
-	busy      time.Duration // of all processes
+	busy      time.Duration // CPU time of all processes
 	idle      time.Duration
 	stolen    time.Duration
-	own       time.Duration // of this process and all that it has started, ended ones included
-	found     bool          // this process is in /proc, which may be that of another namespace
-	kernel    time.Duration // of kernel threads: mostly the disk work of whoever writes
+	own       time.Duration // CPU time of this process and its descendants, including exited ones
+	found     bool          // whether this process appears in /proc, which may belong to another PID namespace
+	kernel    time.Duration // CPU time of kernel threads, mostly disk I/O on behalf of processes
 	throttled time.Duration
 }
 
-// Span is what became of the processor time between two readings. Times are summed over the cores.
+// Span breaks down the CPU time between two Usage snapshots. Times are summed over the cores.
 type Span struct {
 	Length    time.Duration
-	Cores     int           // that this process may run on
-	Others    time.Duration // used by processes that this one has not started
+	Cores     int           // the number of cores this process may run on
+	Others    time.Duration // CPU time of processes other than this one and its descendants
 	Idle      time.Duration
-	Stolen    time.Duration // given to other virtual machines by the hypervisor
-	Throttled time.Duration // that a CPU quota held this process and its children back
+	Stolen    time.Duration // CPU time that the hypervisor gave to other virtual machines
+	Throttled time.Duration // how long a CPU quota throttled this process and its children
 }
 
-// ReadUsage takes a reading. It reads one small file for each process of the machine.
+// ReadUsage takes a snapshot. It reads one small file for every process on the machine.
 func ReadUsage() Usage {
 	u := Usage{at: time.Now(), throttled: ReadQuota().Throttled}
 	if proc, err := procfs.NewDefaultFS(); err == nil {
@@ -49,7 +49,7 @@ func ReadUsage() Usage {
 	return u
 }
 
-// Since is what became of the processor time since an earlier reading.
+// Since returns the breakdown of CPU time between the earlier snapshot from and u.
 func (u Usage) Since(from Usage) Span {
 	s := Span{
 		Length: u.at.Sub(from.at), Cores: u.cores, Idle: u.idle - from.idle, Stolen: u.stolen - from.stolen, Throttled: u.throttled - from.throttled,
@@ -60,7 +60,7 @@ func (u Usage) Since(from Usage) Span {
 	return s
 }
 
-// Share is a part of the span's processor time, from 0 to 1.
+// Share returns part as a fraction, from 0 to 1, of the CPU time available during the span.
 func (s Span) Share(part time.Duration) float64 {
 	if all := float64(s.Length) * float64(s.Cores); all > 0 {
 		return min(float64(part)/all, 1)
@@ -68,7 +68,8 @@ func (s Span) Share(part time.Duration) float64 {
 	return 0
 }
 
-// addCores adds up the usable cores. Where none of them is listed, as in containers that number their cores anew, all count.
+// addCores adds the times of the usable cores to u. If none of them is listed, as in containers that renumber their
+// cores, it adds all cores.
 func (u *Usage) addCores(cores map[int64]procfs.CPUStat, usable func(core int) bool) {
 	for core, c := range cores {
 		if usable == nil || usable(int(core)) {
@@ -85,8 +86,8 @@ func (u *Usage) addCores(cores map[int64]procfs.CPUStat, usable func(core int) b
 
 func seconds(s float64) time.Duration { return time.Duration(s * 1e9).Round(clockTick) }
 
-// addProcesses finds the processes below root and the kernel's threads. Every process has the time of its ended children in its
-// own line, so nothing is lost when one ends.
+// addProcesses adds the CPU time of process root and its descendants to u.own, and the CPU time of kernel threads to
+// u.kernel. A process's stat file includes the time of its exited children, so no time is lost when a child exits.
 func (u *Usage) addProcesses(proc procfs.FS, root int) {
 	all, err := proc.AllProcs()
 	if err != nil {
@@ -96,7 +97,7 @@ func (u *Usage) addProcesses(proc procfs.FS, root int) {
 	for _, p := range all {
 		s, err := p.Stat()
 		switch used := time.Duration(s.UTime+s.STime) * clockTick; {
-		case err != nil: // it has ended
+		case err != nil: // the process has exited
 		case s.Flags&kernelThread != 0:
 			u.kernel += used
 		default:
@@ -115,7 +116,7 @@ func (u *Usage) addProcesses(proc procfs.FS, root int) {
 	}
 }
 
-// Steal is the processor time stolen by the hypervisor since boot, over all cores of the machine; 0 if unknown.
+// Steal returns the CPU time stolen by the hypervisor since boot, summed over all cores, or 0 if it is unknown.
 func Steal() time.Duration {
 	proc, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -125,7 +126,7 @@ func Steal() time.Duration {
 	return seconds(stat.CPUTotal.Steal)
 }
 
-// ProcessCPU is the processor time this process has used, user and system.
+// ProcessCPU returns the user and system CPU time that this process has used.
 func ProcessCPU() time.Duration {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
@@ -134,13 +135,13 @@ func ProcessCPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Process is what another process uses.
+// Process is the resource usage of another process.
 type Process struct {
-	CPU    time.Duration // since its start, user and system
-	Memory uint64        // resident, in bytes
+	CPU    time.Duration // user and system CPU time since the process started
+	Memory uint64        // resident set size in bytes
 }
 
-// ReadProcess reads what a process uses.
+// ReadProcess returns the resource usage of the process with the given ID.
 func ReadProcess(pid int) (Process, error) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// Time that was stolen from cores that a process may not use says nothing of it, and the share must be of the cores that were
-// counted.
+// TestUsableCores checks that only the cores this process may use are counted, and that shares are relative to those
+// cores. Time stolen from other cores does not affect the benchmark.
 func TestUsableCores(t *testing.T) {
 	cores := map[int64]procfs.CPUStat{}
 	for i := range int64(4) {
@@ -35,8 +35,8 @@ func TestUsableCores(t *testing.T) {
 	}
 }
 
-// What a child of ours has used is ours, also when it has ended. Otherwise the nodes of a cluster would make the machine busy for
-// their own benchmark.
+// TestOwnProcesses checks that a child's CPU time counts as our own, even after the child has exited. Otherwise the
+// benchmark would mistake its own nodes for background load.
 func TestOwnProcesses(t *testing.T) {
 	if span := (Usage{busy: time.Hour, cores: 2}).Since(Usage{cores: 2}); span.Others != 0 {
 		t.Errorf("where this process is not in /proc its own time counts as that of others: %+v", span)
@@ -56,8 +56,8 @@ func TestOwnProcesses(t *testing.T) {
 	}
 }
 
-// A quota that is not seen lets throttled figures pass for those of the whole machine. It may stand at any group above, in
-// either version, and a container sees its own group as the root.
+// TestQuota checks that a CPU quota is found on any ancestor cgroup, in v1 and v2, and inside a container. A missed
+// quota would present throttled results as those of the full machine.
 func TestQuota(t *testing.T) {
 	for name, c := range map[string]struct {
 		files map[string]string
@@ -102,8 +102,7 @@ func TestQuota(t *testing.T) {
 	}
 }
 
-// A disk on which fsync does nothing must not pass for one that keeps what it acknowledges, and a disk that does must not be
-// blamed.
+// TestForgets checks that disks without a durable fsync are flagged and that normal disks are not.
 func TestForgets(t *testing.T) {
 	volatile, ok := parseMount(`36 35 0:98 / / rw - overlay overlay rw,lowerdir=/l,upperdir=/u,workdir=/w,volatile`)
 	if !ok || !volatile.Volatile {

@@ -8,9 +8,9 @@ import (
 
 const modulePath = "github.com/paxbench/paxbench"
 
-// Version says what this binary was built from, as the binary itself knows it. The working directory is not asked: it may be
-// another checkout. version is empty unless the build is of a released module or a tagged commit. All are empty where nothing was
-// written into the binary: 'go run' does so only with -buildvcs=true.
+// Version returns the source version recorded in this binary. It does not consult the working directory, which may be a
+// different checkout. version is empty unless the binary was built from a released module or a tagged commit. All
+// results are empty if the binary has no build information; 'go run' records it only with -buildvcs=true.
 func Version() (version, revision string, modified bool) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -19,14 +19,14 @@ func Version() (version, revision string, modified bool) {
 	return builtFrom(info)
 }
 
-// pseudo matches the versions that the go command gives to commits without a tag: a time, and the start of the hash.
+// pseudo matches the pseudo-versions that the go command gives to untagged commits: a timestamp and a hash prefix.
 var pseudo = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})(\+dirty)?$`)
 
 func builtFrom(info *debug.BuildInfo) (version, revision string, modified bool) {
 	switch {
 	case info.Main.Path == modulePath:
 		version = info.Main.Version
-	case !strings.HasPrefix(info.Main.Path, modulePath+"/"): // part of somebody else's program, whose commits are not ours
+	case !strings.HasPrefix(info.Main.Path, modulePath+"/"): // imported by another module, whose VCS info is not ours
 		for _, d := range info.Deps {
 			if d.Path == modulePath {
 				version, revision = released(d.Version, "")
@@ -46,7 +46,8 @@ func builtFrom(info *debug.BuildInfo) (version, revision string, modified bool) 
 	return version, revision, modified
 }
 
-// released leaves out what is no version, or says no more than the revision does, which it completes.
+// released normalizes a module version and a VCS revision. It drops the version if it is "(devel)", or if it is a
+// pseudo-version and the revision is known. If the revision is unknown, it takes the revision from the pseudo-version.
 func released(version, revision string) (string, string) {
 	commit := pseudo.FindStringSubmatch(version)
 	switch {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Records and reports name the build that they are of. One that takes its name from the working directory, or has none after
-// 'go install ...@v1.2.3', puts figures down to other code.
+// TestBuiltFrom checks the version reported for each way of building the program. Records and reports include it, so a
+// wrong or missing version would attribute results to the wrong code.
 func TestBuiltFrom(t *testing.T) {
 	const hash = "50bea44eef4243f82616d8f2a5d3eb6083722334"
 	stamped := []debug.BuildSetting{{Key: "vcs.revision", Value: hash}, {Key: "vcs.modified", Value: "true"}}

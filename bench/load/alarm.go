@@ -2,15 +2,15 @@ package load
 
 import "time"
 
-// alarm wakes a worker at a given time. set replaces the time that was set before; a wake-up too many does no harm.
-// One goroutine sets it.
+// alarm wakes a worker after a delay. Each call to set replaces the previous delay, and only one goroutine may call it.
+// Spurious wake-ups are harmless.
 type alarm interface {
 	set(in time.Duration)
 	close()
 }
 
-// timer is the portable alarm. A Go timer of less than a millisecond fires up to a millisecond late when the process
-// is otherwise idle, because the scheduler then sleeps in whole milliseconds.
+// timer is the portable alarm, built on time.Timer. In an otherwise idle process it can fire up to a millisecond late,
+// because the Go scheduler then sleeps in units of one millisecond.
 type timer struct{ t *time.Timer }
 
 func newTimer(wake func()) alarm {

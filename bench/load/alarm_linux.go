@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerfd is an alarm that the kernel rings, within some 50 µs and without a spinning processor: on a machine that
-// the servers share, cycles spent on waiting would be missing there. A goroutine waits for it in the network poller.
+// timerfd is an alarm built on a Linux timerfd, which a goroutine waits for in the network poller. It is accurate to
+// about 50 µs without busy-waiting, which would take CPU time from the servers on the same machine.
 type timerfd struct {
 	file *os.File
 	fd   int
@@ -24,7 +24,7 @@ func newAlarm(wake func()) alarm {
 		var expirations [8]byte
 		for {
 			if _, err := a.file.Read(expirations[:]); err != nil {
-				return // closed
+				return // the alarm was closed
 			}
 			wake()
 		}
@@ -33,7 +33,7 @@ func newAlarm(wake func()) alarm {
 }
 
 func (a *timerfd) set(in time.Duration) {
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(in), 1))} // 0 would switch it off
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(in), 1))} // a value of 0 would disarm the timer
 	if err := unix.TimerfdSettime(a.fd, 0, &spec, nil); err != nil {
 		panic("BUG: load: timerfd_settime: " + err.Error())
 	}

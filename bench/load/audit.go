@@ -9,40 +9,44 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Findings is the verdict on one replica's state against a ledger.
+// Findings is the result of auditing one replica's state against a ledger.
 //
-// What it may conclude. Lost: an acknowledged write is not in the state; certain. Duplicated: the state shows more
-// executions than writes were ever sent that could have been done; certain, when Complete. Wrong: the right number
-// of executions but not those that were acknowledged, or a last value that none of the possible last writes wrote;
-// certain.
+// The audit detects three kinds of violation, and each finding is certain:
+//   - Lost: an acknowledged write is missing from the state.
+//   - Duplicated: the state shows more executions than there were writes that could have been executed. The audit is
+//     sure to check this only if Complete is true.
+//   - Wrong: the number of executions is right but they are not the acknowledged writes, or a key's value does not come
+//     from any write that could have been the last.
 //
-// What it cannot see. One write lost and another one doubled on the same key (or two such pairs with equal sums in
-// one session) look like the right number; for a key the last value is checked as well, so only overwritten writes
-// can hide that way. A write of unknown outcome that was executed once is legitimate and not reported. Order is not
-// judged here: that is what a history is for; and the audit of the logs, which looks for every acknowledged write at
-// its place, sees what later writes have hidden.
+// The audit has blind spots. If one write to a key is lost and another is duplicated, the count is still right. The
+// key's last value is checked too, so only overwritten writes can hide this way. In a session, two such pairs can
+// cancel out if their sequence numbers have equal sums. A write with an unknown outcome that was executed once is
+// legitimate and is not reported.
+//
+// The audit does not check ordering; the history check does that. The separate log audit looks for every acknowledged
+// write at its position in the log, so it also catches writes that were later overwritten.
 type Findings struct {
-	Node int // whose state it is; 0: not told
+	Node int // the audited node, or 0 if not set
 
-	Acked   uint64 // acknowledged writes that were looked for
-	Unknown uint64 // writes that may or may not be there
+	Acked   uint64 // acknowledged writes that the audit checked
+	Unknown uint64 // writes with an unknown outcome
 
 	Lost       uint64
 	Duplicated uint64
-	Wrong      uint64 // keys or sessions
+	Wrong      uint64 // number of keys or sessions with a wrong state
 	Foreign    uint64 // sessions or keys in the state that this load did not write
 
-	// Complete is false if duplicates could not be excluded, because unknown outcomes were too many to list or the
-	// target did not tell their sequence numbers.
+	// Complete is false if the audit could not rule out duplicates. That happens when there were too many unknown
+	// outcomes to list, or when the target did not report their sequence numbers.
 	Complete bool
 
-	// Details describes the first findings, in words.
+	// Details describes the first few findings.
 	Details []string
 }
 
 const findingsMax = 20
 
-// OK is true if nothing contradicts the acknowledgements.
+// OK reports whether the state is consistent with the acknowledgements.
 func (f *Findings) OK() bool { return f.Lost == 0 && f.Duplicated == 0 && f.Wrong == 0 }
 
 func (f *Findings) note(format string, args ...any) {
@@ -51,7 +55,8 @@ func (f *Findings) note(format string, args ...any) {
 	}
 }
 
-// Merge adds another replica's findings: counts add up, Acked and Unknown are the ledger's and stay.
+// Merge adds another replica's findings to f. The violation counts are summed. Acked and Unknown come from the ledger,
+// so they stay unchanged.
 func (f *Findings) Merge(o *Findings) {
 	f.Lost += o.Lost
 	f.Duplicated += o.Duplicated
@@ -72,12 +77,12 @@ func (l *Ledger) findings() *Findings {
 	return f
 }
 
-// AuditSessions compares a replica's null state machine, all of its sessions, with the ledger.
+// AuditSessions compares all sessions of a replica's null state machine with the ledger.
 func (l *Ledger) AuditSessions(states iter.Seq[kv.SessionRow]) *Findings {
 	return l.auditSessions(inFirst(states))
 }
 
-// inFirst gives the rows of a cluster with one group.
+// inGroup1 labels every row with group 1, for a cluster that has a single group.
 func inFirst[R any](rows iter.Seq[R]) iter.Seq2[wire.GroupID, R] {
 	return func(yield func(wire.GroupID, R) bool) {
 		for row := range rows {
@@ -88,7 +93,7 @@ func inFirst[R any](rows iter.Seq[R]) iter.Seq2[wire.GroupID, R] {
 	}
 }
 
-// auditSessions is AuditSessions of all groups.
+// auditSessions implements AuditSessions for any number of groups.
 func (l *Ledger) auditSessions(states iter.Seq2[wire.GroupID, kv.SessionRow]) *Findings {
 	if l.SM != Null {
 		panic("BUG: load: AuditSessions of a " + l.SM.String() + " ledger")
@@ -119,7 +124,7 @@ func (l *Ledger) auditSessions(states iter.Seq2[wire.GroupID, kv.SessionRow]) *F
 	return f
 }
 
-// audit judges one session. complete: every unknown outcome is in s.open.
+// audit checks one session. complete is true if s.open lists every unknown outcome.
 func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 	if st.Count < s.count {
 		f.Lost += s.count - st.Count
@@ -150,11 +155,11 @@ func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 	}
 }
 
-// explainBlocksMax bounds the search of explains, 2^20 combinations at most.
+// explainBlocksMax limits the search in explains to 2^20 combinations.
 const explainBlocksMax = 20
 
-// explains reports whether some of the blocks, each executed as a whole or not at all, make up count commands with this
-// sum of sequence numbers. With too many blocks to try, everything is thought possible.
+// explains reports whether some subset of the blocks has exactly count commands whose sequence numbers add up to sum. A
+// block is executed either completely or not at all. If there are too many blocks to search, explains returns true.
 func explains(blocks []seqRange, count, sum uint64) bool {
 	if count == 0 && sum == 0 {
 		return true
@@ -169,11 +174,11 @@ func explains(blocks []seqRange, count, sum uint64) bool {
 	return b.count <= count && explains(rest, count-b.count, sum-b.sum()) || explains(rest, count, sum)
 }
 
-// AuditKeys compares a replica's KV state, all of its keys, with the ledger. Rows may be views; those with a value are
-// compared by value, the others by hash.
+// AuditKeys compares all keys of a replica's KV state with the ledger. It does not retain the rows, so they may point
+// into a reused buffer. A row is compared by value if it has one, and by hash otherwise.
 func (l *Ledger) AuditKeys(rows iter.Seq[kv.Row]) *Findings { return l.auditKeys(1, inFirst(rows)) }
 
-// auditKeys is AuditKeys of all groups, each with the keys that it should have.
+// auditKeys implements AuditKeys for any number of groups. It also checks that each key is in the right group.
 func (l *Ledger) auditKeys(groups int, rows iter.Seq2[wire.GroupID, kv.Row]) *Findings {
 	if l.SM != KV {
 		panic("BUG: load: AuditKeys of a " + l.SM.String() + " ledger")
@@ -207,7 +212,7 @@ func (l *Ledger) auditKeys(groups int, rows iter.Seq2[wire.GroupID, kv.Row]) *Fi
 	return f
 }
 
-// auditKey judges one key.
+// auditKey checks one key.
 func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 	e, open, base := &l.keys[key], l.open[key], l.base[key]
 	acked, slot := uint64(e.acked), e.place>>16
@@ -233,14 +238,14 @@ func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 	case acked > 0 && last == slot && l.holds(row, e.stamp):
 		return
 	case extra > 0 && (l.overflow > 0 || slices.ContainsFunc(open, func(s Stamp) bool { return l.holds(row, s) })):
-		return // a write of unknown outcome came last
+		return // the last write was one with an unknown outcome
 	}
 	f.Wrong++
 	f.note("key %d: the value, of slot %d, is not that of the last acknowledged write (slot %d, client %d, number %d)",
 		key, row.Slot, slot, e.stamp.ClientIn(groups), e.stamp.Number())
 }
 
-// holds reports whether a row has the value of s.
+// holds reports whether row contains the value written with stamp s.
 func (l *Ledger) holds(row *kv.Row, s Stamp) bool {
 	if !row.Present {
 		return false

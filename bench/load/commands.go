@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 )
 
-// commands makes the commands of one client, in a sequence that only the seed and the client's number decide: how
-// they are cut into blocks, and when they are sent, has no part in it. One goroutine owns it.
+// commands generates one client's commands. The sequence depends only on the seed and the client's number, not on how
+// the commands are split into blocks or when they are sent. It is used by a single goroutine.
 type commands struct {
 	client int
 	sm     SM
@@ -14,21 +14,21 @@ type commands struct {
 	rng    *rand.PCG
 	keys   sampler
 
-	// Writes to each group are numbered for themselves, so that those of a block have consecutive numbers.
-	numbers []uint64 // of the next write, by group
-	turn    int      // Null: whose turn it is; see rotate
-	readN   uint64   // reads drawn so far
+	// Writes are numbered separately for each group, so that the writes in a block have consecutive numbers.
+	numbers []uint64 // the next write's number, indexed by group
+	turn    int      // the group that receives Null commands; see rotate
+	readN   uint64   // number of reads generated so far
 
-	// The current command. Valid from next to the call of next after it.
-	bytes []byte // the command of the log, or the query's request
+	// These fields describe the current command. They are valid until the next call to next.
+	bytes []byte // the encoded log command or query
 	key   uint32
-	group int // from 0
+	group int // zero-based group index
 	read  bool
-	stamp Stamp // writes
-	inLog bool  // goes into a block
+	stamp Stamp // set only for writes
+	inLog bool  // true for a log command, false for a query
 
 	readsInLog bool
-	held       bool // next has nothing to do: the current command has not been issued yet
+	held       bool // the current command has not been issued, so next must keep it
 }
 
 func newCommands(c *Config, client int) commands {
@@ -43,7 +43,7 @@ func newCommands(c *Config, client int) commands {
 	}
 }
 
-// next makes the next command, unless the current one was held.
+// next generates the next command, unless hold was called for the current one.
 func (g *commands) next() {
 	if g.held {
 		g.held = false
@@ -71,27 +71,27 @@ func (g *commands) next() {
 	g.bytes = appendWrite(g.bytes[:0], g.key, g.values, g.stamp)
 }
 
-// number gives the current write its stamp. To stamps, each client is another writer in each group.
+// number assigns a stamp to the current write. A client uses a different writer number in each group.
 func (g *commands) number() {
 	n := &g.numbers[g.group]
 	g.stamp = NewStamp(g.client*len(g.numbers)+g.group, *n)
 	*n++
 }
 
-// rotate ends a round: commands without a key go to the next group from now on.
+// rotate moves on to the next group for commands that have no key. It is called after each round of sending.
 func (g *commands) rotate() {
 	if g.turn++; g.turn == len(g.numbers) {
 		g.turn = 0
 	}
 }
 
-// hold keeps the current command for the next call of next: there was no room for it.
+// hold makes the next call to next keep the current command. It is used when there was no capacity to send the command.
 func (g *commands) hold() { g.held = true }
 
 // KeySize is the size in bytes of a key.
 const KeySize = 9
 
-// AppendKey appends the name of key number i: "k" and eight hexadecimal digits.
+// AppendKey appends the name of key number i, which is "k" followed by eight hexadecimal digits.
 func AppendKey(dst []byte, i uint32) []byte {
 	const digits = "0123456789abcdef"
 	return append(dst, 'k',
@@ -99,7 +99,7 @@ func AppendKey(dst []byte, i uint32) []byte {
 		digits[i>>12&15], digits[i>>8&15], digits[i>>4&15], digits[i&15])
 }
 
-// ParseKey is the number of the key of this name. ok is false for a name that AppendKey does not give.
+// ParseKey is the inverse of AppendKey. ok is false if AppendKey could not have produced the name.
 func ParseKey(key []byte) (i uint32, ok bool) {
 	if len(key) != KeySize || key[0] != 'k' {
 		return 0, false

@@ -10,127 +10,140 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Config describes a load. The zero value of a field means its default.
+// Config describes a load. A zero field selects its default.
 type Config struct {
-	Clients int  // targets; default 4
-	OneNode bool // they all ask the same node first
+	Clients int  // number of clients; default 4
+	OneNode bool // all clients connect to the same node first
 
-	// Groups is how many groups of the cluster the load goes to; 0 is 1. Each client has a target for each of them (Targets), and a key's
-	// operations go to the group that kv.GroupOf names. Commands for Null have no key: a client's rounds go to one group after another.
+	// Groups is the number of groups that receive load; 0 means 1. Each client has one target per group (see Targets).
+	// Operations on a key go to the group chosen by kv.GroupOf. Null commands have no key, so each client sends them to
+	// the groups round-robin.
 	Groups int
 
-	Conflict Conflict // of blocks that two nodes propose at the same time
+	Conflict Conflict // makes two nodes propose blocks at the same time
 
-	// Inflight is how many commands a client has outstanding, default 1024. A closed loop keeps exactly so many
-	// under way. An open loop has at most so many under way: what is due beyond it waits in the generator, and the
-	// wait is part of the response time.
+	// Inflight is the number of operations that each client may have in flight; the default is 1024. A closed loop
+	// keeps exactly that many in flight. In an open loop it is a limit: further operations wait in the generator, and
+	// the wait counts toward their response time.
 	Inflight int
 
-	// Rate is operations per second over all clients; 0: closed loop.
+	// Rate is the total number of operations per second over all clients. Zero selects a closed loop.
 	Rate    float64
 	Arrival Arrival
 
-	// Bursts multiply the rate of an open loop for a while, in ascending order and apart from one another.
+	// Bursts temporarily multiply the rate of an open loop. They must be in chronological order and must not overlap.
 	Bursts []Burst
 
-	// Patience bounds how long an operation of an open loop that is due waits in the generator for room: then it is
-	// given up, certainly not done, and counted (Result.Expired). Users do the same. Targets should wait as long for an
-	// answer. 0: it waits for the end of the drain.
+	// Patience is how long a due operation in an open loop may wait in the generator to be sent. After that it is
+	// dropped unsent, as a real user would give up, and is counted in Result.Expired. Targets should use the same
+	// timeout for replies. If Patience is zero, operations wait until the drain ends.
 	Patience time.Duration
 
-	// Warmup comes before measuring starts, Duration is how long measuring lasts (default 10 s unless Ops is set).
+	// Warmup is how long the load runs before measurement starts. Duration is how long measurement lasts; the default
+	// is 10 s unless Ops is set.
 	Warmup   time.Duration
 	Duration time.Duration
 
-	// Settle, if set, is by how much the warm-up may be longer, until the rate has settled: measuring begins then, or at the
-	// end of it all the same, which the result says. It is for a load that one process makes, and for Duration.
+	// Settle, if set, extends the warm-up by up to this long, until the throughput is steady. If the throughput never
+	// becomes steady, measurement starts anyway and Result.Unsettled is set. Settle requires a single generator process
+	// and a load that is limited by Duration.
 	Settle time.Duration
 
-	// Ops ends the load after so many measured operations; 0: no such end. With a Duration, whichever comes first.
+	// Ops, if set, ends the load after this many measured operations. If Duration is also set, the load ends at
+	// whichever limit it reaches first.
 	Ops uint64
 
-	Values   Values   // of puts, and the commands themselves for Null; Values.Seed is set from Seed
+	// Values generates the values of puts or, for Null, the commands themselves. Values.Seed is overwritten with Seed.
+	Values   Values
 	Keys     int      // number of keys, default 100,000; KV only
-	Dist     Dist     // how keys are drawn
-	Reads    float64  // share of operations that are reads, 0 to 1; KV only
-	ReadMode ReadMode // how they are served
+	Dist     Dist     // key distribution
+	Reads    float64  // fraction of operations that are reads, from 0 to 1; KV only
+	ReadMode ReadMode // how reads are served
 	SM       SM
 	API      API
 
-	// Seed fixes every choice of the load - keys, values, reads or writes, arrival times - but not the timing.
-	// Client w draws from rand.NewPCG(Seed, w).
+	// Seed determines every random choice of the load: keys, values, which operations are reads, and arrival times. It
+	// does not make the timing reproducible. Client w uses rand.NewPCG(Seed, w).
 	Seed uint64
 
-	// Part is what of the load this process makes, if it is one of several (Gather). All of them are given the same
-	// Config but for this, and the same Begin, the moment at which the load starts.
+	// Part selects the clients that this process drives when several processes generate the load (see Gather). Apart
+	// from Part, all processes must use the same Config, including Begin, the time at which the load starts.
 	Part  Part
 	Begin time.Time
 
-	// Pulse, if set, is told each interval, warm-up included, in a form that goes through a pipe. From one goroutine.
+	// Pulse, if set, receives each interval, including warm-up intervals, in a form that can be sent to another
+	// process. It is called from a single goroutine.
 	Pulse func(*Pulse) `json:"-"`
 
-	// Series numbers the loads of one seed on one cluster, from 0: each continues with other commands, and a value still
-	// tells its write. Their ledgers can be merged.
+	// Series numbers successive loads that use the same seed on the same cluster, starting at 0. Each one generates
+	// different commands, so a value still identifies the write that produced it, and their ledgers can be merged.
 	Series int
 
-	// Blocks bounds the blocks a client has under way, at most 128. Default 4 in a closed loop, whose Inflight is
-	// cut into so many blocks, and 64 in an open loop, whose blocks hold whatever is due; there it bounds what is
-	// under way just as Inflight does.
+	// Blocks limits the number of blocks that a client has in flight, and may be at most 128. A closed loop splits
+	// Inflight into this many blocks; the default is 4. In an open loop, a block holds whichever operations are due,
+	// and Blocks is a second limit alongside Inflight; the default is 64.
 	Blocks int
 
-	// BlockCommands bounds the commands of a block, default 4096.
+	// BlockCommands is the maximum number of commands in a block; the default is 4096.
 	BlockCommands int
 
-	// Workers is how many goroutines drive the clients; default GOMAXPROCS, at most Clients.
+	// Workers is the number of goroutines that drive the clients. It defaults to GOMAXPROCS and is capped at Clients.
 	Workers int
 
-	// Interval is the length of one entry of Result.Intervals; default 100 ms, or Duration/600 if that is more.
+	// Interval is the length of each entry in Result.Intervals. The default is 100 ms or Duration/600, whichever is
+	// longer.
 	Interval time.Duration
 
-	// Drain is how long Run waits for outcomes after the last operation was issued, default 10 s; then targets with
-	// something outstanding are closed.
+	// Drain is how long Run waits for outcomes after issuing the last operation; the default is 10 s. Run then closes
+	// the targets that still have operations in flight.
 	Drain time.Duration
 
-	// BacklogMax is how many operations that are due may be without outcome, sent or not, before an open loop is
-	// called saturated: default 30 s worth of Rate, at least 10,000. The load goes on, and nothing is left out.
+	// BacklogMax is the backlog above which an open loop is reported as saturated. The backlog is the number of
+	// operations that are due but have no outcome yet, whether or not they were sent. The default is 30 seconds' worth
+	// of Rate, but at least 10,000. Exceeding it does not stop the load or drop operations.
 	BacklogMax uint64
 
-	// Progress, if set, is called at the end of each interval, warm-up included, from one goroutine.
+	// Progress, if set, is called at the end of each interval, including warm-up intervals. It is called from a single
+	// goroutine.
 	Progress func(Interval) `json:"-"`
 
-	// Started, if set, is called once from Run's goroutine, when the load starts: with the moment, yet to come if
-	// there is a warm-up, that all times of the Result count from.
+	// Started, if set, is called once from Run's goroutine with the time at which measurement starts. All times in the
+	// Result are relative to that time, which is still in the future if there is a warm-up. The call happens when the
+	// load starts or, with Settle, as soon as the time is known.
 	Started func(measuring time.Time) `json:"-"`
 
-	// History, if set, is told of every submission that may have had an effect, and in full of the operations on
-	// HistoryKeys of the keys (KV): those that the clients draw first, so that popular keys are among them. At least
-	// Keys: on all. Its times count from the end of the warm-up. The caller closes it after Run.
+	// History, if set, records every submission that may have had an effect. For KV, it also records the arguments and
+	// results of operations on a sample of HistoryKeys keys. The sample consists of the first keys that the clients
+	// pick, so it includes the popular ones; if HistoryKeys is at least Keys, it covers all keys. Times in the history
+	// are relative to the end of the warm-up. The caller must close History after Run returns.
 	History     *history.Writer `json:"-"`
 	HistoryKeys int
 
-	// Abort, if set and closed, ends Run at once; what is under way counts as unknown.
+	// Abort, if set, ends Run immediately when it is closed. Operations in flight are counted as unknown.
 	Abort <-chan struct{} `json:"-"`
 
-	timers bool // tests in virtual time: alarms by package time, not by the kernel
+	timers bool // use Go timers instead of kernel timers, for tests in virtual time
 }
 
-// Burst is a stretch of the measuring window with another rate.
+// Burst is a period of the measurement window during which the rate is multiplied.
 type Burst struct {
-	At     time.Duration // from the start of measuring
+	At     time.Duration // relative to the start of measurement
 	For    time.Duration
-	Factor float64 // of Config.Rate
+	Factor float64 // multiplier for Config.Rate
 }
 
 const (
-	// KeysMax bounds Config.Keys: the ledger of a KV load takes 24 bytes per key, 384 MiB at the bound.
+	// KeysMax is the maximum for Config.Keys. The ledger of a KV load takes 24 bytes per key, or 384 MiB at this limit.
 	KeysMax = 1 << 24
 
 	inflightMax = 1 << 22
-	blocksMax   = wire.SessionBlocksMax / 2 // the session window also holds blocks whose reply is not acknowledged yet
-	queriesMax  = 1 << 10
+	// blocksMax is only half of the session window, because the window also holds blocks whose replies the client has
+	// not acknowledged yet.
+	blocksMax  = wire.SessionBlocksMax / 2
+	queriesMax = 1 << 10
 )
 
-// withDefaults fills in the zero fields.
+// withDefaults returns c with its zero fields set to their defaults.
 func (c Config) withDefaults() Config {
 	setDefault(&c.Clients, 4)
 	setDefault(&c.Inflight, 1024)
@@ -159,7 +172,7 @@ func setDefault[T comparable](p *T, v T) {
 	}
 }
 
-// Validate reports everything that is wrong with the settings, each fault with its flag and a way out. Run calls it.
+// Validate returns an error that lists every invalid setting, each with its flag name and a remedy. Run calls it.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	var errs []error
@@ -201,9 +214,9 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// blockSize is how many commands a client puts into one block. In a closed loop Inflight is cut into equal parts, and
-// no block is larger than such a part: if blocks could grow to whatever completions arrived together, they would run
-// into one another until one single block is under way, and the pipeline behind it would stand idle.
+// blockSize returns the maximum number of commands in one block. A closed loop splits Inflight into equal parts and
+// never makes a larger block. Without that cap, completions that arrive together would merge into ever larger blocks
+// until only one block was in flight, leaving the server's pipeline idle.
 func (c *Config) blockSize() int {
 	if c.Rate > 0 {
 		return min(c.BlockCommands, c.Inflight)
@@ -211,8 +224,9 @@ func (c *Config) blockSize() int {
 	return min((c.Inflight+c.Blocks-1)/c.Blocks, c.BlockCommands)
 }
 
-// least is how many operations a client of a closed loop replaces at once, at least. A round that is spread over groups, or over a block and
-// queries, comes back from one after the other. Replaced at once, it would fall apart into single commands.
+// minRefill returns how many completed operations a closed-loop client waits for before it sends replacements. A round
+// that is split over several groups, or into a block and queries, completes piece by piece. Replacing each piece
+// immediately would fragment the rounds into single commands.
 func (c *Config) least() int {
 	switch {
 	case c.Groups > 1:
@@ -223,11 +237,13 @@ func (c *Config) least() int {
 	return 1
 }
 
-// queries reports whether reads are not commands of the log.
+// queries reports whether the load sends reads as queries rather than as log commands.
 func (c *Config) queries() bool { return c.Reads > 0 && c.ReadMode != ReadLog }
 
-// blockLimit is how many blocks a client may have under way: Blocks, or more if Inflight does not fit otherwise, or if queries leave less for
-// each. With several groups Inflight alone bounds them: a group without a leader must not hold up the others.
+// blockLimit returns the number of blocks that a client may have in flight. This is normally Blocks. It is higher if
+// Inflight commands would not fit into that many blocks, or if some operations are queries, which makes each block
+// smaller. With several groups, only Inflight limits the blocks, so that a group without a leader cannot stall the
+// others.
 func (c *Config) blockLimit() int {
 	if c.Groups > 1 {
 		return c.Inflight

@@ -8,23 +8,26 @@ import (
 	"strings"
 )
 
-// Conflict makes clients of different nodes propose at the same time, in a closed loop. Clients come in pairs: the steady one of each
-// pair is at the first node; its rival, at one of the others in turn, is silent until the steady one submits a block and the
-// draw says so: then it submits a block of the same size at the same moment. Share is the share of all operations that are in such pairs of
-// blocks, 0 to 1: at 0 one node proposes everything, at 1 every block has a rival.
+// Conflict makes clients of different nodes propose at the same time. It requires a closed loop.
 //
-// Where every node takes proposals (basic, fast), both go for the first slot that their node knows to be free, which is the same unless one has
-// heard of the other's: that is the conflict. Where a leader orders everything there is none.
+// Clients come in pairs. The steady client of each pair uses the first node, and the rivals are spread round-robin over
+// the other nodes. A rival is normally idle. Each time its steady client submits a block, the rival may, at random,
+// submit a block of the same size at the same moment. Share is the fraction of all operations that are in such pairs of
+// blocks. At 0, one node proposes everything; at 1, every block has a rival.
+//
+// In modes where every node proposes (basic and fast), each of the two nodes uses the first slot that it believes to be
+// free. Unless one has already heard of the other's proposal, they pick the same slot and conflict. In a mode with a
+// leader there is no conflict.
 type Conflict struct {
 	On    bool
 	Share float64
 }
 
-// ConflictHelp explains Conflict in a line.
+// ConflictHelp is the help text for the --conflict flag.
 const ConflictHelp = "off, or the share of operations that two nodes propose at the same time, as in 10%: clients come in pairs, the steady one at the first node, its rival at another in turn; " +
 	"for so many operations both submit a block of the same size at the same moment, the others are the steady one's alone (closed loop; an even number of --clients)"
 
-// ParseConflict reads the value of --conflict.
+// ParseConflict parses the value of --conflict.
 func ParseConflict(s string) (Conflict, error) {
 	if s == "off" {
 		return Conflict{}, nil
@@ -37,7 +40,7 @@ func ParseConflict(s string) (Conflict, error) {
 	return Conflict{}, wrong("conflict", s, "want off, or a share from 0%% to 100%%")
 }
 
-// String is the form that ParseConflict reads.
+// String returns c in the syntax that ParseConflict accepts.
 func (c Conflict) String() string {
 	if !c.On {
 		return "off"
@@ -45,10 +48,11 @@ func (c Conflict) String() string {
 	return strconv.FormatFloat(100*c.Share, 'g', -1, 64) + "%"
 }
 
-// perBlock is the probability that a steady client's block has a rival's beside it: with q of them, 2q of 1+q blocks are in pairs.
+// perBlock returns the probability q that a steady client's block gets a rival. For each steady block there are then
+// 1+q blocks in total, of which 2q are paired, so Share = 2q/(1+q).
 func (c Conflict) perBlock() float64 { return c.Share / (2 - c.Share) }
 
-// FirstNode is the node, from 0, that client number i asks first, of n nodes.
+// FirstNode returns the zero-based index of the node that client i connects to first, in a cluster of n nodes.
 func (c *Config) FirstNode(i, n int) int {
 	switch {
 	case c.Conflict.On && n > 1 && i%2 == 1:
@@ -59,17 +63,18 @@ func (c *Config) FirstNode(i, n int) int {
 	return i % n
 }
 
-// conflictStream keeps these draws apart from those of keys and values.
+// conflictStream is the PCG stream for conflict decisions. It keeps them independent of the choice of keys and values.
 const conflictStream = 1 << 50
 
-// pair joins a steady client to its rival.
+// pair links the steady client d to its rival.
 func (d *driver) pair(rival *driver) {
 	c := d.worker.run.config
 	d.rival, d.rng = rival, rand.New(rand.NewPCG(c.Seed, conflictStream|uint64(d.number)))
 	rival.rivals, rival.credit = true, 0
 }
 
-// challenge is called when a steady client has submitted a block of n operations.
+// triggerRival randomly decides whether d's rival also submits a block of n operations. It is called after d has
+// submitted such a block.
 func (d *driver) challenge(n int, now int64) {
 	if d.rival != nil && d.rng.Float64() < d.worker.run.config.Conflict.perBlock() {
 		d.rival.credit += n
@@ -77,7 +82,7 @@ func (d *driver) challenge(n int, now int64) {
 	}
 }
 
-// check joins what is wrong with a load that has conflicts.
+// checkConflict returns an error if Conflict is enabled together with an incompatible setting.
 func (c *Config) checkConflict() error {
 	if !c.Conflict.On {
 		return nil
@@ -101,11 +106,11 @@ func (c *Config) checkConflict() error {
 	return nil
 }
 
-// seats says which clients a worker has.
+// workerClients returns the indexes of the clients that worker number drives.
 func (c *Config) seats(number, workers, clients int) (mine []int) {
 	step := 1
 	if c.Conflict.On {
-		step = 2 // a pair is of one goroutine: its blocks leave together
+		step = 2 // keep each pair on one goroutine so that its blocks are sent together
 	}
 	for i := number * step; i < clients; i += workers * step {
 		for k := range step {

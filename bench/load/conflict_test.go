@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// counted is a target that notes when blocks were submitted, and of how many operations.
+// counted is a target that records the time and size of each submitted block.
 type counted struct {
 	Target
 	mu     sync.Mutex
@@ -31,8 +31,8 @@ func (c *counted) ops() (n int) {
 	return n
 }
 
-// What can go wrong: the share of operations that have a rival is another than was asked for; rivals submit at another time than those they
-// rival, other sizes, or at 0% at all; the load does not end.
+// TestConflictShare checks that the requested fraction of operations has a rival, that rivals submit only at the same
+// moment as their steady client and never a larger block, and that the load ends normally.
 func TestConflictShare(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it makes the load of 100 seconds")
@@ -81,7 +81,7 @@ func TestConflictShare(t *testing.T) {
 	}
 }
 
-// What can go wrong: two clients of a pair are at the same node, or steady ones at different nodes.
+// TestConflictNodes checks that all steady clients use the first node and that rivals never do.
 func TestConflictNodes(t *testing.T) {
 	c := Config{Conflict: Conflict{On: true}}
 	for i, want := range []int{0, 1, 0, 2, 0, 1} {

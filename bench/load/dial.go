@@ -10,11 +10,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// dialsMax bounds the clients that are connecting at once: a new session costs the cluster a slot.
+// dialsMax limits the number of clients that connect concurrently, because each new session takes a slot in the log.
 const dialsMax = 16
 
-// Dial connects one client for each of c.Clients and returns them as targets for Run. The limits of cc that c decides
-// - block size, pipeline, queues - are set from c unless cc has them. On an error nothing stays open.
+// Dial connects c.Clients clients and returns them as targets for Run. Block size and queue limits that are zero in cc
+// are derived from c. If Dial fails, it leaves no connection open.
 func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
@@ -23,7 +23,7 @@ func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 	setDefault(&cc.BlockBytes, wire.BlockBytesMax)
 	setDefault(&cc.BlockCommands, c.BlockCommands)
 	setDefault(&cc.QueriesMax, queriesMax)
-	// However the library cuts single commands into blocks, there are no more blocks than commands.
+	// Each block holds at least one command, so a queue of Inflight blocks is always large enough.
 	setDefault(&cc.QueueBlocks, min(max(c.Inflight, 64), 1<<20))
 	targets := make([]Target, c.Clients)
 	errs := make([]error, c.Clients)
@@ -44,14 +44,14 @@ func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 	all.Wait()
 	for i, err := range errs {
 		if err != nil {
-			_ = Close(targets) // the cause is err
+			_ = Close(targets) // report the dial error instead
 			return nil, fmt.Errorf("load: client %d of %d: %w", i+1, c.Clients, err)
 		}
 	}
 	return targets, nil
 }
 
-// Close closes all targets at once.
+// Close closes all targets concurrently.
 func Close(targets []Target) error {
 	errs := make([]error, len(targets))
 	var all sync.WaitGroup
@@ -64,10 +64,11 @@ func Close(targets []Target) error {
 	return errors.Join(errs...)
 }
 
-// session is a Target over a client of the engine: what an application would use, and so part of what is measured.
+// session is a Target that uses the engine's client library. An application would use the same library, so its cost is
+// part of the measurement.
 type session struct{ c *client.Client }
 
-// NewTarget makes a target of a client. It has the client's Stats as well.
+// NewTarget returns a target that uses c. The target also has c's Stats method.
 func NewTarget(c *client.Client) ReadTarget { return &session{c} }
 
 func (s *session) Stats() client.Stats { return s.c.Stats() }
@@ -118,8 +119,8 @@ func (s *session) Ask(q Queries, done Completion) error {
 
 func (s *session) Close() error { return s.c.Close() }
 
-// callback passes an outcome from the client library on to a Completion. Callbacks are pooled: one is taken for each
-// submission and given back when it has been called.
+// callback forwards an outcome from the client library to a Completion. Callbacks are pooled: each submission takes
+// one, and it returns to the pool after it has been called.
 type callback struct {
 	done  Completion
 	query bool
@@ -157,7 +158,7 @@ func (p *callback) Done(r *client.Result) {
 		Session: r.Session, First: r.Seq, Result: r.Reply,
 	}
 	if p.query && r.Err != nil {
-		p.reply.Outcome = Failed // a query changes nothing: there is nothing that may have been done
+		p.reply.Outcome = Failed // a query has no effect, so its outcome is never unknown
 	}
 	p.done.Complete(&p.reply)
 	p.give()

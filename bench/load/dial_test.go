@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// realNode opens a cluster of one that does not wait for its disk.
+// realNode starts a single-node cluster with fsync disabled.
 func realNode(t testing.TB, sm SM) (addr string, node *engine.Node) {
 	t.Helper()
 	c := testcluster.New(t, 1, true, func(s testcluster.Seat) (*engine.Node, error) {
@@ -35,8 +35,8 @@ func realNode(t testing.TB, sm SM) (addr string, node *engine.Node) {
 	return c.Members[1], c.Nodes[1]
 }
 
-// The whole way: generator, client library, node, state machine, and back to the ledger. A sequence number, slot or
-// status that the adapter passes on wrongly shows as an audit that does not come out even.
+// TestAgainstEngine runs loads end to end, through the client library and a real node, and audits the result. If the
+// adapter passed on a wrong sequence number, slot or status, the audit would fail.
 func TestAgainstEngine(t *testing.T) {
 	for _, c := range []Config{
 		{SM: Null, Inflight: 2000, Ops: 50_000},
@@ -71,14 +71,15 @@ func TestAgainstEngine(t *testing.T) {
 		if err != nil || !f.OK() || !f.Complete || f.Foreign != 0 || c.Reads == 0 && f.Acked != c.Ops {
 			t.Errorf("%+v: audit %+v, %v", c, f, err)
 		}
-		_ = n.Close() // a connection whose use is over
+		_ = n.Close() // the audit is done, so a close error does not matter
 		if err := Close(targets); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// A node that dies under load: what was under way is unknown, never failed, unless it was never sent; the run ends.
+// TestNodeDies checks that a run ends when the node dies under load, and that every operation in flight is accounted
+// for as unknown or failed.
 func TestNodeDies(t *testing.T) {
 	addr, node := realNode(t, Null)
 	c := Config{SM: Null, Clients: 2, Inflight: 1000, Duration: 700 * time.Millisecond, Drain: 500 * time.Millisecond}
@@ -86,7 +87,7 @@ func TestNodeDies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.AfterFunc(200*time.Millisecond, func() { _ = node.Close() }) // the death is the point
+	time.AfterFunc(200*time.Millisecond, func() { _ = node.Close() }) // stop the node mid-run
 	r, err := Run(t.Context(), c, targets)
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +100,7 @@ func TestNodeDies(t *testing.T) {
 	}
 }
 
-// An error names the client and the cause, and what was opened is closed.
+// TestDialFails checks that a dial error names the client and the cause, and that Dial validates its settings.
 func TestDialFails(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
@@ -112,7 +113,7 @@ func TestDialFails(t *testing.T) {
 	}
 }
 
-// BenchmarkEngineNull is the generator against one real node that does not wait for its disk.
+// BenchmarkEngineNull runs the generator against one real node with fsync disabled.
 func BenchmarkEngineNull(b *testing.B) {
 	for _, api := range []API{APIBlock, APICall} {
 		b.Run(api.String(), func(b *testing.B) {
@@ -129,7 +130,7 @@ func BenchmarkEngineNull(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "ops/s")
 			b.StopTimer()
-			_ = Close(targets) // nothing depends on it any more
+			_ = Close(targets) // the measurement is over, so a close error does not matter
 		})
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// Dist is how keys are drawn. Keys are numbered from 0; the lower the number, the more popular the key. The zero
-// value is uniform.
+// Dist is a key distribution. Keys are numbered from 0, and lower numbers are more popular. The zero value is the
+// uniform distribution.
 type Dist struct {
 	kind    distKind
-	theta   float64 // zipf: the key of rank k, from 1, has weight k^-theta
-	hotKeys float64 // hotspot: this share of the keys ...
-	hotOps  float64 // ... gets this share of the operations
+	theta   float64 // for zipf: the key of rank k (from 1) has weight k^-theta
+	hotKeys float64 // for hotspot: the fraction of keys that are hot
+	hotOps  float64 // for hotspot: the fraction of operations that go to hot keys
 }
 
 type distKind uint8
@@ -32,11 +32,12 @@ const (
 	thetaDefault = 0.99
 )
 
-// Zipf draws the key of rank k with probability proportional to k^-theta, 0 < theta <= 8. Below 1 it is YCSB's; from 1 on the first
-// key alone gets a share that hardly depends on their number, and ParseDist does not take it.
+// Zipf returns the distribution that picks the key of rank k with probability proportional to k^-theta, for 0 < theta
+// <= 8. For theta below 1 it matches YCSB's. ParseDist rejects a theta of 1 or more, because the top key's share then
+// barely depends on the number of keys.
 func Zipf(theta float64) Dist { return Dist{kind: distZipf, theta: theta} }
 
-// ParseDist reads the value of --dist.
+// ParseDist parses the value of --dist.
 func ParseDist(s string) (Dist, error) {
 	kind, arg, has := strings.Cut(s, ":")
 	switch kind {
@@ -67,16 +68,16 @@ func ParseDist(s string) (Dist, error) {
 	return Dist{}, wrong("dist", s, "%s", distForm)
 }
 
-// MarshalText is String: for settings that go to another process.
+// MarshalText implements encoding.TextMarshaler, so that a Config can be sent to another process.
 func (d Dist) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// UnmarshalText is ParseDist.
+// UnmarshalText implements encoding.TextUnmarshaler using ParseDist.
 func (d *Dist) UnmarshalText(text []byte) (err error) {
 	*d, err = ParseDist(string(text))
 	return err
 }
 
-// String is the form that ParseDist reads.
+// String returns d in the syntax that ParseDist accepts.
 func (d Dist) String() string {
 	f := func(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 	switch d.kind {
@@ -88,12 +89,12 @@ func (d Dist) String() string {
 	return "uniform"
 }
 
-// sampler draws keys from 0 to n-1. Its owner is one goroutine.
+// sampler picks random keys from 0 to n-1. It is used by a single goroutine.
 type sampler struct {
 	dist Dist
 	rng  *rand.PCG
 	n    uint64
-	hot  uint64 // hotspot: keys below are hot
+	hot  uint64 // for hotspot: the number of hot keys, which come first
 	zipf zipf
 }
 
@@ -121,20 +122,21 @@ func (s *sampler) next() uint32 {
 	return uint32(below(s.rng, s.n))
 }
 
-// zipf draws ranks by rejection-inversion (Hörmann and Derflinger, "Rejection-inversion to generate variates from
-// monotone discrete distributions", ACM TOMACS 6(3), 1996, section 3): O(1) per draw, nothing to precompute over the
-// n keys, exact for every theta > 0. math/rand/v2 has the same method but refuses theta <= 1, the range that
-// benchmarks use; the closed form of Gray et al. (SIGMOD 1994) is an approximation and needs a sum over all keys.
+// zipf samples ranks by rejection-inversion (Hörmann and Derflinger, "Rejection-inversion to generate variates from
+// monotone discrete distributions", ACM TOMACS 6(3), 1996, section 3). The method takes O(1) per sample, needs no
+// precomputation over the n keys, and is exact for every theta > 0. math/rand/v2 uses the same method but rejects theta
+// <= 1, which is the range that benchmarks use. The closed form of Gray et al. (SIGMOD 1994) is only an approximation
+// and needs a sum over all keys.
 //
-// The idea: under h(x) = x^-theta the mass of rank k is close to the area from k-1/2 to k+1/2. Draw a point u of the
-// area H under h, go back to x = H^-1(u), round to k, and accept if u falls into the last h(k) of the strip that
-// ends at k+1/2.
+// Let h(x) = x^-theta and let H be its integral. The weight of rank k is close to the area under h from k-1/2 to k+1/2.
+// The method picks a uniform point u in the range of H, computes x = H^-1(u), and rounds x to k. It accepts k if u is
+// within h(k) of H(k+1/2), and otherwise tries again.
 type zipf struct {
 	n      float64
 	theta  float64
 	top    float64 // H(n + 1/2)
 	bottom float64 // H(3/2) - h(1)
-	accept float64 // k - x up to here is accepted without computing h
+	accept float64 // if k - x is at most this, k is accepted without computing h
 }
 
 func newZipf(n uint64, theta float64) zipf {
@@ -145,7 +147,7 @@ func newZipf(n uint64, theta float64) zipf {
 	return z
 }
 
-// next is a rank counted from 0.
+// next returns a random zero-based rank.
 func (z *zipf) next(rng *rand.PCG) uint64 {
 	for {
 		u := z.top + float(rng.Uint64())*(z.bottom-z.top)
@@ -159,8 +161,8 @@ func (z *zipf) next(rng *rand.PCG) uint64 {
 
 func (z *zipf) density(x float64) float64 { return math.Exp(-z.theta * math.Log(x)) }
 
-// area is H(x), the integral of h from 1 to x: (x^(1-theta) - 1) / (1 - theta), and log x where theta is 1. Written
-// with expm1(t)/t, which is smooth in the neighbourhood of theta = 1 where the plain form cancels.
+// area returns H(x), the integral of h from 1 to x. That is (x^(1-theta) - 1) / (1 - theta), or log x if theta is 1. It
+// is computed with expm1(t)/t, because the direct formula loses precision when theta is close to 1.
 func (z *zipf) area(x float64) float64 {
 	l := math.Log(x)
 	return l * expm1Ratio((1-z.theta)*l)
@@ -168,11 +170,11 @@ func (z *zipf) area(x float64) float64 {
 
 // invert is the inverse of area.
 func (z *zipf) invert(y float64) float64 {
-	t := max(y*(1-z.theta), -1) // rounding must not leave the domain of log1p
+	t := max(y*(1-z.theta), -1) // keep rounding errors within the domain of log1p
 	return math.Exp(y * log1pRatio(t))
 }
 
-// expm1Ratio is (e^t - 1) / t.
+// expm1Ratio returns (e^t - 1) / t.
 func expm1Ratio(t float64) float64 {
 	if math.Abs(t) > 1e-8 {
 		return math.Expm1(t) / t
@@ -180,7 +182,7 @@ func expm1Ratio(t float64) float64 {
 	return 1 + t/2*(1+t/3)
 }
 
-// log1pRatio is log(1 + t) / t.
+// log1pRatio returns log(1 + t) / t.
 func log1pRatio(t float64) float64 {
 	if math.Abs(t) > 1e-8 {
 		return math.Log1p(t) / t
@@ -197,10 +199,10 @@ func reduce(u, n uint64) uint64 {
 	return hi
 }
 
-// below draws from [0, n).
+// below returns a random number in [0, n).
 func below(rng *rand.PCG, n uint64) uint64 { return reduce(rng.Uint64(), n) }
 
-// mix is the finaliser of SplitMix64 (Steele, Lea, Flood, OOPSLA 2014): a bijection of 64 bits that scatters.
+// mix is the finalizer of SplitMix64 (Steele, Lea, Flood, OOPSLA 2014), a bijective hash of 64 bits.
 func mix(x uint64) uint64 {
 	x ^= x >> 30
 	x *= 0xbf58476d1ce4e5b9

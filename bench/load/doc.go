@@ -1,54 +1,61 @@
-// Package load makes the load of a benchmark and measures it.
+// Package load generates the load for a benchmark and measures the results.
 //
-// Run drives a set of targets, one per client: in a closed loop each keeps a number of operations under way, in an open
-// loop operations are due at times that do not depend on the target. It returns histograms, a series of intervals, a
-// fine-grained timeline for the unavailability after faults, and a ledger for the safety audit. A target is a client of
-// the engine (Dial), or anything else that implements Target.
+// Run drives a set of targets, one per client. In a closed loop, each client keeps a fixed number of operations in
+// flight. In an open loop, operations are due at scheduled times, regardless of how the target responds. Run returns
+// latency histograms, per-interval statistics, a fine-grained timeline for measuring unavailability after faults, and a
+// ledger for the safety audit. A target is a client of the engine (see Dial) or any other implementation of Target.
 //
 // # What is measured
 //
-//	due          when the schedule wants the operation: start + i/rate, or after exponential gaps; closed loop: when
-//	             it is sent
-//	sent         when it is handed to the target
-//	acknowledged when the target completes it
+// Each operation has three timestamps:
 //
-//	response = acknowledged - due     what a user sees
-//	service  = acknowledged - sent    what the target admits to
-//	lag      = sent - due
+//	due           when the schedule calls for it: start + i/rate, or after an
+//	              exponential gap; in a closed loop, when it is sent
+//	sent          when it is handed to the target
+//	acknowledged  when the target completes it
 //
-// A load that waits for a stalled target before it asks again does not see the stall: it took one bad sample where a
-// user population would have had thousands (Gil Tene's coordinated omission). Here an operation that could not be sent
-// in time keeps the time it was due. Nothing is corrected afterwards, and nothing that was due is left out: what was
-// still not sent when the drain ended is counted (Result.Unsent) and makes the run invalid.
+// These give three durations:
 //
-// A part of the lag is the generator's own: it had room to send and was late (Result.OwnLag). If that is large, the
-// result says more about the generator than about the target; Result.Judge decides.
+//	response = acknowledged - due   the latency that a user sees
+//	service  = acknowledged - sent  the latency that the target sees
+//	lag      = sent - due           the wait in the generator
 //
-// Operations end in one of three ways that are never mixed: acknowledged, certainly not done, or of unknown outcome.
-// Only the first has a latency.
+// A generator that waits for a stalled target before sending more hides the stall: it records one slow sample where
+// real users would have seen thousands. Gil Tene calls this coordinated omission. To avoid it, an operation that cannot
+// be sent on time keeps its original due time. No correction is applied afterwards, and no due operation is left out.
+// Operations that are still unsent when the drain ends are counted in Result.Unsent and make the run invalid.
 //
-// # What it costs
+// Some of the lag is the generator's own fault, when it had capacity to send but was late (Result.OwnLag). If that part
+// is large, the result describes the generator rather than the target, and Result.Judge declares it invalid.
 //
-// The generator shares the machine with what it measures. So its work per command is to write the command's bytes; clock
-// readings, histograms, the ledger's lock and the exchange with the target come once per block (in an open loop each
-// operation is recorded, because each was due at its own time), and nothing is allocated. Waiting is done by the kernel,
-// not by spinning. Against a target that does nothing (NewDiscard) it makes tens of millions of commands per second.
+// Every operation has exactly one of three outcomes: acknowledged, certainly not executed, or unknown. Only
+// acknowledged operations have a latency.
+//
+// # Overhead
+//
+// The generator shares the machine with the system it measures, so its only per-command work is to write the command's
+// bytes. It reads the clock, updates the histograms, locks the ledger and calls the target once per block. (An open
+// loop does record each operation separately, because each has its own due time.) It does not allocate, and it sleeps
+// in the kernel instead of spinning. Against a target that does nothing (NewDiscard), it generates tens of millions of
+// commands per second.
 //
 // # Goroutines
 //
-//	worker      one per core. Owns its clients, their flights (submissions) and its recorder. Never waits for a target.
-//	control     Run's caller: time, intervals, cancellation, the end of the drain.
-//	completions any goroutine of a target: stamps the flight and puts it in the worker's inbox, without a lock.
+//   - There is one worker goroutine per core. A worker owns its clients, their submissions and a recorder. It never
+//     blocks on a target.
+//   - The goroutine that calls Run keeps time. It closes intervals, handles cancellation and ends the drain.
+//   - Completions run on the targets' goroutines. A completion timestamps the submission and pushes it onto the
+//     worker's lock-free inbox.
 //
 // # Several processes
 //
-// A load that one process cannot make is made by several: each runs a Part of the clients, on a common clock, and tells its
-// intervals as Pulses and its result as a Share; Gather makes one Result of them. Histograms are added bucket by bucket, so
-// that the result is what one recorder would have. The validity verdict looks at each process's own lag and processor
-// time.
+// If one process cannot generate enough load, several can share it. Each one runs a Part of the clients on a common
+// clock, reports its intervals as Pulses, and reports its final result as a Share. Gather combines these into one
+// Result. Histograms are merged bucket by bucket, so the result is the same as a single recorder would have produced.
+// Result.Judge checks the lag and CPU time of each process separately.
 //
 // # Reproducibility
 //
-// A seed fixes what is sent and when it is due: client w draws from rand.NewPCG(seed, w), and a value is a function of the
-// seed and the number of its write. It does not fix the timing of anything else.
+// The seed determines what is sent and when it is due. Client w uses rand.NewPCG(seed, w), and each value is a function
+// of the seed and the number of its write. All other timing varies from run to run.
 package load

@@ -7,55 +7,55 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// driver is one client: it drives one target. Its worker's goroutine owns it; only the flights are seen by others.
+// driver is one client of the load. It belongs to its worker's goroutine; other goroutines touch only its submissions.
 type driver struct {
 	worker *worker
 	number int
 	groups []lane
 	cmds   commands
 
-	flights     []*flight // all there are
-	free        []*flight // to carry commands of the log
+	flights     []*flight // every submission allocated so far
+	free        []*flight // idle submissions for log commands
 	freeQueries []*flight
-	filling     []*lane // whose blocks are being filled
+	filling     []*lane // the lanes that have a block or query list to send in this round
 
-	// Invariant: 0 <= outstanding <= Inflight; 0 <= queries <= queriesMax; 0 <= blocks <= blockLimit, with APICall
-	// Inflight.
-	outstanding int // operations under way
-	blocks      int // blocks or single commands under way
+	// Invariant: 0 <= outstanding <= Inflight, 0 <= queries <= queriesMax, and 0 <= blocks <= blockLimit. With APICall,
+	// the limit on blocks is Inflight instead.
+	outstanding int // operations in flight
+	blocks      int // blocks or single commands in flight
 	queries     int
 
-	rival   *driver    // see Conflict; nil: there is none
-	rng     *rand.Rand // of its draws
-	rivals  bool       // it is one
-	credit  int        // closed loop: operations to be issued
-	left    uint64     // closed loop: measured operations still to be issued; only if Config.Ops is set
+	rival   *driver    // this client's rival (see Conflict), or nil
+	rng     *rand.Rand // decides when the rival submits
+	rivals  bool       // this client is another client's rival
+	credit  int        // in a closed loop, the operations ready to be issued
+	left    uint64     // in a closed loop with Config.Ops, the measured operations left to issue
 	pause   time.Duration
-	resume  int64 // closed loop: not before, because something failed
+	resume  int64 // in a closed loop, the end of the backoff after a failure
 	due     schedule
-	until   int64 // open loop: nothing due at or after this is issued
-	freed   int64 // open loop: when the target last made room after there was none; 0: there is room
+	until   int64 // in an open loop, operations due at or after this time are not issued
+	freed   int64 // in an open loop, when the client was last unblocked, or 0 if it never blocked
 	blocked bool
-	ended   bool // issues nothing any more
+	ended   bool // the client has finished issuing operations
 	unsent  uint64
-	expired uint64 // given up after Config.Patience, and measured
+	expired uint64 // measured operations that were dropped after waiting for Config.Patience
 }
 
-// lane is the way to one group.
+// lane holds a client's target and unsent operations for one group.
 type lane struct {
 	target Target
-	block  Block // being filled; nil: none is
+	block  Block // the block being filled, or nil
 	flight *flight
 
-	reader  ReadTarget // the target, if it takes queries together
-	queries Queries    // being put together; nil: none are
+	reader  ReadTarget // target as a ReadTarget, or nil if it cannot batch queries
+	queries Queries    // the query list being filled, or nil
 	asked   *flight
 }
 
-// pauseMax bounds how long a client of a closed loop waits before it issues again after a failure.
+// pauseMax is the longest backoff of a closed-loop client after a failure.
 const pauseMax = 100 * time.Millisecond
 
-// newDriver makes the driver of a client that has a target for each group.
+// newDriver returns the driver for a client. targets has one entry per group.
 func newDriver(w *worker, number int, targets []Target) *driver {
 	d := &driver{worker: w, number: number, cmds: newCommands(w.run.config, number)}
 	for _, t := range targets {
@@ -71,7 +71,8 @@ func newDriver(w *worker, number int, targets []Target) *driver {
 	return d
 }
 
-// issue sends what is to be sent at now and says when it wants to be asked again; never: when something completes.
+// issue sends the operations that are ready at time now. It returns when it should be called again, or the constant
+// never if it only needs to be called after a completion.
 func (d *driver) issue(now int64) (again int64) {
 	switch {
 	case d.ended:
@@ -82,7 +83,7 @@ func (d *driver) issue(now int64) (again int64) {
 	return d.issueClosed(now)
 }
 
-// issueClosed replaces what was completed.
+// issueClosed implements issue for a closed loop. It sends a replacement for each completed operation.
 func (d *driver) issueClosed(now int64) int64 {
 	r := d.worker.run
 	for d.credit > 0 {
@@ -111,7 +112,7 @@ func (d *driver) issueClosed(now int64) int64 {
 		}
 		now = r.now()
 	}
-	if d.rivals { // nothing may complete here any more that would have it look at the time
+	if d.rivals { // an idle rival gets no completions, so it needs a timer to notice the end
 		if d.ended = now >= r.stop.Load(); !d.ended {
 			return r.stop.Load()
 		}
@@ -119,7 +120,8 @@ func (d *driver) issueClosed(now int64) int64 {
 	return never
 }
 
-// issueOpen sends everything that is due. What finds no room waits: the time it was due stays what it was.
+// issueOpen implements issue for an open loop. It sends every operation that is due. Operations that exceed the
+// in-flight limits wait, and keep their original due times.
 func (d *driver) issueOpen(now int64) int64 {
 	r := d.worker.run
 	for {
@@ -141,7 +143,7 @@ func (d *driver) issueOpen(now int64) int64 {
 		if d.due.at > now {
 			return d.due.at
 		}
-		d.until = stop // a turn that comes late, after the end, must not issue what would have been due by then
+		d.until = stop // if this call is late, it must not issue operations due after the end
 		if d.send(min(r.config.Inflight-d.outstanding, r.blockSize), now) == 0 {
 			d.blocked = true
 			return never
@@ -150,8 +152,8 @@ func (d *driver) issueOpen(now int64) int64 {
 	}
 }
 
-// send issues up to want operations, in an open loop those due at now, and returns how many it issued: fewer if there
-// is no room for more.
+// send issues up to want operations and returns how many it issued. It issues fewer if it reaches an in-flight limit
+// or, in an open loop, if no more are due at time now.
 func (d *driver) send(want int, now int64) int {
 	r := d.worker.run
 	if r.config.API == APICall {
@@ -198,14 +200,15 @@ func (d *driver) send(want int, now int64) int {
 	return sent
 }
 
-// fill notes that the round has something for a group.
+// fill adds a lane to the list of lanes to send in this round, unless it is already there.
 func (d *driver) fill(to *lane) {
 	if to.block == nil && to.queries == nil {
 		d.filling = append(d.filling, to)
 	}
 }
 
-// ask adds the current command to the queries of its group. false: there is no room, and the command is held.
+// ask adds the current command to its group's query list. If there is no capacity, it holds the command and returns
+// false.
 func (d *driver) ask(now int64) bool {
 	to := &d.groups[d.cmds.group]
 	if to.reader == nil {
@@ -229,7 +232,7 @@ func (d *driver) ask(now int64) bool {
 	return true
 }
 
-// askAll sends the queries of a group, as submit does its block.
+// askAll sends a group's query list. It is the counterpart of submit for queries.
 func (d *driver) askAll(to *lane, now int64) {
 	list, f := to.queries, to.asked
 	to.queries, to.asked = nil, nil
@@ -240,22 +243,22 @@ func (d *driver) askAll(to *lane, now int64) {
 	}
 }
 
-// submit sends the block that was filled for a group in the round that began at now.
+// submit sends a group's block. now is the time at which the round began.
 func (d *driver) submit(to *lane, now int64) {
 	blk, f := to.block, to.flight
 	to.block, to.flight = nil, nil
 	d.blocks++
 	f.round = now
-	d.launch(f, d.worker.run.now()) // again: making thousands of commands takes a while
+	d.launch(f, d.worker.run.now()) // reread the clock, because generating thousands of commands takes time
 	if err := to.target.Submit(blk, f); err != nil {
 		d.refuse(f, err)
 	}
 }
 
-// clockEvery is how many single calls share one reading of the clock.
+// clockEvery is the number of single calls that share one clock reading.
 const clockEvery = 32
 
-// sendCalls is send for the interface that takes one command at a time.
+// sendCalls implements send for APICall, which submits one command at a time.
 func (d *driver) sendCalls(want int, now int64) int {
 	r := d.worker.run
 	sent := 0
@@ -284,7 +287,8 @@ func (d *driver) sendCalls(want int, now int64) int {
 	return sent
 }
 
-// sendQuery issues the current command as a query. false: there is no room, and the command is held.
+// sendQuery issues the current command as a single query. If there is no capacity, it holds the command and returns
+// false.
 func (d *driver) sendQuery(now int64) bool {
 	if d.queries >= queriesMax {
 		d.cmds.hold()
@@ -301,8 +305,9 @@ func (d *driver) sendQuery(now int64) bool {
 	return true
 }
 
-// getFlight gives an empty flight from one of the two lists. Queries have their own: they need no room for keys, and a
-// flight that changes sides would have to grow it again.
+// getSubmission returns an empty submission from the given free list, or allocates one. Queries have a separate list
+// because they need no keys buffer; with one shared list, log commands would keep getting submissions whose buffer has
+// to grow.
 func (d *driver) getFlight(free *[]*flight) *flight {
 	if n := len(*free); n > 0 {
 		f := (*free)[n-1]
@@ -314,7 +319,7 @@ func (d *driver) getFlight(free *[]*flight) *flight {
 	return f
 }
 
-// load adds the current command to a flight.
+// load adds the current command to a submission.
 func (d *driver) load(f *flight) {
 	f.group = wire.GroupID(d.cmds.group + 1)
 	if d.worker.scribe.wants(&d.cmds) {
@@ -338,7 +343,7 @@ func (d *driver) load(f *flight) {
 	}
 }
 
-// launch accounts for a flight that is about to be submitted.
+// launch marks a submission as in flight, just before it is passed to the target.
 func (d *driver) launch(f *flight, now int64) {
 	f.sent = now
 	f.state.Store(underWay)
@@ -349,12 +354,12 @@ func (d *driver) launch(f *flight, now int64) {
 	}
 }
 
-// refuse completes a flight that the target did not take.
+// refuse completes a submission that the target rejected.
 func (d *driver) refuse(f *flight, err error) {
 	f.Complete(&Reply{Outcome: Failed, Err: err})
 }
 
-// finishFlight takes back a completed flight.
+// finishSubmission updates the client's counters for a completed submission and returns it to its free list.
 func (d *driver) finishFlight(f *flight) {
 	d.outstanding -= f.count
 	d.worker.outstanding -= f.count
@@ -379,20 +384,21 @@ func (d *driver) finishFlight(f *flight) {
 	f.keys, f.ops, f.intended = f.keys[:0], f.ops[:0], f.intended[:0]
 }
 
-// backOff keeps a closed loop from asking again at once what was just refused, millions of times a second.
+// backOff makes a closed loop pause after a failure. Otherwise it would retry rejected operations millions of times a
+// second.
 func (d *driver) backOff(f *flight) {
 	if f.outcome == Done {
 		d.pause = 0
 		return
 	}
 	if f.done < d.resume {
-		return // of the same burst
+		return // already backing off for this burst of failures
 	}
 	d.pause = min(max(2*d.pause, time.Millisecond), pauseMax)
 	d.resume = f.done + int64(d.pause)
 }
 
-// backlog is how many operations due at now have no outcome.
+// backlog returns the number of operations that are due at time now but have no outcome yet.
 func (d *driver) backlog(now, stop int64) uint64 {
 	if d.ended {
 		return uint64(d.outstanding)
@@ -400,6 +406,6 @@ func (d *driver) backlog(now, stop int64) uint64 {
 	return uint64(d.outstanding) + d.due.pending(now, stop)
 }
 
-// Sum of what one client has under way: Inflight operations in at most blocksMax blocks and queriesMax queries. A
-// session takes no more blocks than this, counting those whose reply is not acknowledged yet.
+// This is a compile-time check that blocksMax fits in a session's window. The window must hold the blocks in flight,
+// plus as many blocks whose replies the client has not acknowledged yet.
 const _ = uint(wire.SessionBlocksMax - 2*blocksMax)

@@ -11,8 +11,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fakeCluster is what fake targets talk to: it executes commands on a model of the state machines, answers after
-// latency, and can be made to stall, fail, lose replies, or lie.
+// fakeCluster is the backend of the fake targets. It executes commands on a model of the state machines and replies
+// after a fixed latency. Tests can make it stall, fail, lose replies or report false outcomes.
 type fakeCluster struct {
 	sm      SM
 	latency time.Duration
@@ -22,12 +22,13 @@ type fakeCluster struct {
 	sessions map[uint64]*kv.SessionRow
 	rows     map[string]*kv.Row
 	last     wire.SessionID
-	stalled  [][2]time.Duration // since start: nothing is answered in these times
+	stalled  [][2]time.Duration // periods, relative to start, in which replies are held back
 	start    time.Time
-	most     int // most blocks under way at once
+	most     int // peak number of submissions in flight
 	under    int
-	blocks   []int                              // commands of each block, in order of arrival
-	verdict  func(n int) (o Outcome, done bool) // of the n-th block; done: it is executed
+	blocks   []int // the size of each block, in order of arrival
+	// verdict returns the outcome to report for the n-th block, and whether to execute the block.
+	verdict func(n int) (o Outcome, done bool)
 }
 
 func newFakeCluster(sm SM, latency time.Duration) *fakeCluster {
@@ -46,7 +47,7 @@ func (c *fakeCluster) targets(n int) []Target {
 	return out
 }
 
-// delay is how long a request that arrives now is under way.
+// delay returns how long a request that arrives now takes to complete.
 func (c *fakeCluster) delay() time.Duration {
 	now := time.Since(c.start)
 	for _, s := range c.stalled {
@@ -120,7 +121,7 @@ func (t *fakeTarget) Query(_ []byte, _ ReadMode, done Completion) error {
 	return nil
 }
 
-// later completes done after a while, unless Close comes first.
+// later completes done after delay, unless Close is called first.
 func (t *fakeTarget) later(delay time.Duration, done Completion, r *Reply) {
 	t.mu.Lock()
 	t.owed[done] = true
@@ -210,7 +211,7 @@ func (c *fakeCluster) keyRows(values bool) iter.Seq[kv.Row] {
 	}
 }
 
-// scan answers a scan query of one page, as a replica would.
+// scan returns the fake's state as a single scan page, encoded as a replica would encode it.
 func (c *fakeCluster) scan() []byte {
 	p := binary.AppendUvarint(nil, 0)
 	if c.sm == Null {

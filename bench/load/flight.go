@@ -7,47 +7,47 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// flight is one submission under way: a block, a single command, or a query. Flights are used again and again, so
-// that issuing allocates nothing once a client has had its most under way.
+// submission is one request to a target: a block, a single command, a query or a list of queries. Submissions are
+// reused, so a client does not allocate once it has reached its peak concurrency.
 type flight struct {
 	driver *driver
 
-	// Written by the worker before the submission.
+	// The worker sets these fields before it calls the target.
 	group    wire.GroupID
 	query    bool
-	count    int          // operations
-	reads    int          // of which reads
-	stamp    Stamp        // of the first write; the writes of a flight have consecutive numbers
-	keys     []uint32     // KV: the keys of the writes, in order
-	ops      []history.Op // those on sampled keys, in order; their results are written by Complete
-	round    int64        // closed loop: when it was decided to issue it, shortly before sent
+	count    int          // number of operations
+	reads    int          // how many of the operations are reads
+	stamp    Stamp        // the first write's stamp; the other writes follow consecutively
+	keys     []uint32     // for KV, the keys of the writes, in order
+	ops      []history.Op // the operations on sampled keys, in order; Complete fills in their results
+	round    int64        // in a closed loop, when the round began, shortly before sent
 	sent     int64
-	intended []int64 // open loop: when each operation was due, ascending
+	intended []int64 // in an open loop, the due time of each operation, in ascending order
 
-	// Written by Complete, read by the worker after it took the flight from its inbox.
+	// Complete sets these fields. The worker reads them after taking the submission from its inbox.
 	done    int64
 	outcome Outcome
 	err     error
 	place   uint64 // slot<<16 | index of the block in its batch
 	session uint64
 	first   uint64
-	refused int  // commands that the state machine made no sense of
-	told    bool // ops have their results
+	refused int  // commands that the state machine rejected
+	told    bool // every entry of ops has its result
 
 	state atomic.Uint32
-	next  *flight // inbox
+	next  *flight // next entry in the inbox
 }
 
-// The states of a flight. The worker moves idle to underWay and completing to idle; whoever moves underWay on decides
-// the outcome.
+// The states of a submission. The worker moves it from idle to inFlight, and from completing back to idle. Complete and
+// worker.abandon race to move it out of inFlight, and the winner determines the outcome.
 const (
 	idle       uint32 = iota
-	underWay          // submitted
-	completing        // Complete was called: in the inbox, or about to be
-	abandoned         // the run has ended; nobody waits for it any more
+	underWay          // passed to the target
+	completing        // Complete was called; it is in the inbox or about to be
+	abandoned         // the run ended first, so a late outcome is ignored
 )
 
-// Complete takes the outcome. One clock reading serves the whole flight.
+// Complete implements Completion. It reads the clock once for all operations in the submission.
 func (f *flight) Complete(r *Reply) {
 	if !f.state.CompareAndSwap(underWay, completing) {
 		if f.state.Load() == abandoned {
@@ -67,11 +67,12 @@ func (f *flight) Complete(r *Reply) {
 	w.inbox.put(f)
 }
 
-// writes is the number of writes in the flight.
+// writes returns the number of writes in the submission.
 func (f *flight) writes() int { return f.count - f.reads }
 
-// inbox holds completed flights for one worker: a stack without locks that is taken as a whole. It cannot overflow,
-// because a flight is in it at most once. wake is told when something arrives in an empty inbox.
+// inbox is a lock-free stack of one worker's completed submissions. The worker always empties it in one step. It cannot
+// overflow, because each submission is in it at most once. wake is signaled when a submission is added to an empty
+// inbox.
 type inbox struct {
 	head atomic.Pointer[flight]
 	wake chan struct{} // capacity 1
@@ -90,7 +91,7 @@ func (b *inbox) put(f *flight) {
 	}
 }
 
-// poke makes the worker look around.
+// poke wakes the worker.
 func (b *inbox) poke() {
 	select {
 	case b.wake <- struct{}{}:
@@ -98,7 +99,7 @@ func (b *inbox) poke() {
 	}
 }
 
-// drain empties the inbox, oldest first.
+// drain empties the inbox and returns the submissions as a linked list, oldest first.
 func (b *inbox) drain() *flight {
 	var oldest *flight
 	for f := b.head.Swap(nil); f != nil; {

@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// virtualGroups runs a load in virtual time on a cluster with a group for each fake.
+// virtualGroups runs a load in virtual time, with one fake cluster for each group.
 func virtualGroups(t *testing.T, c Config, groups []*fakeCluster) (out *Result) {
 	t.Helper()
 	c.SM, c.Groups, c.timers, c.Workers = groups[0].sm, len(groups), true, 2
@@ -37,7 +37,7 @@ func fakeGroups(sm SM, n int) (groups []*fakeCluster) {
 	return groups
 }
 
-// auditGroups reads back what the fakes hold.
+// auditGroups audits the state of the fakes against the ledger.
 func auditGroups(t *testing.T, l *Ledger, groups []*fakeCluster) *Findings {
 	t.Helper()
 	f, err := l.AuditGroups(len(groups), func(g wire.GroupID, _ []byte) ([]byte, error) { return groups[g-1].scan(), nil })
@@ -47,8 +47,8 @@ func auditGroups(t *testing.T, l *Ledger, groups []*fakeCluster) *Findings {
 	return f
 }
 
-// What can go wrong: a command goes to a group that does not have its key, the audit mixes up groups whose sessions and slots have the same
-// numbers, or it misses what one of them has lost.
+// TestGroups checks that each command goes to its key's group, that the audit keeps groups apart even though their
+// session and slot numbers overlap, and that it detects data lost by a single group.
 func TestGroups(t *testing.T) {
 	for _, c := range []Config{
 		{Clients: 3, Inflight: 40, Ops: 20_000, Seed: 1, Keys: 100},
@@ -91,12 +91,13 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// What can go wrong: blocks fall apart, because what comes back from one group is replaced at once by single commands for all.
+// TestGroupsKeepTheirBlocks checks that blocks stay large with several groups. They would shrink to single commands if
+// each group's completions were immediately replaced by commands spread over all groups.
 func TestGroupsKeepTheirBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		groups := fakeGroups(KV, 8)
 		for i, g := range groups {
-			g.latency += time.Duration(i) * 100 * time.Microsecond // so that they answer one after the other
+			g.latency += time.Duration(i) * 100 * time.Microsecond // make the groups reply at different times
 		}
 		virtualGroups(t, Config{Clients: 1, Inflight: 1024, Duration: time.Second}, groups)
 		for i, g := range groups {
@@ -108,7 +109,8 @@ func TestGroupsKeepTheirBlocks(t *testing.T) {
 	})
 }
 
-// What can go wrong: one group has no leader for a while, and the open loop holds back what is due in the others.
+// TestGroupWithoutLeaderHoldsUpNoOther checks that an open loop keeps sending to the other groups while one group is
+// stalled.
 func TestGroupWithoutLeaderHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		groups := fakeGroups(KV, 4)

@@ -5,7 +5,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 )
 
-// scribe records the calls of one worker in the run's history. A nil scribe records nothing.
+// historyRecorder records one worker's calls in the run's history. A nil historyRecorder records nothing.
 type scribe struct {
 	run    *run
 	buffer *history.Buffer
@@ -20,26 +20,27 @@ func newScribe(r *run) *scribe {
 	return &scribe{run: r, buffer: r.config.History.NewBuffer(), sample: r.sample}
 }
 
-// sample is the set of keys whose operations are recorded in full, a bit a key.
+// sample is a bit set of the keys whose operations are recorded with their arguments and results.
 type sample struct {
 	keys []uint64
-	some [256]uint64 // keys, folded: with millions of keys it answers most questions from the processor's cache
+	// some is keys folded into 256 words. It fits in the CPU cache and rules out most keys, even if there are millions.
+	some [256]uint64
 }
 
 func (s *sample) has(key uint32) bool {
 	return s.some[uint8(key>>6)]>>(key&63)&1 == 1 && s.keys[key>>6]>>(key&63)&1 == 1
 }
 
-// add adds the keys of one word.
+// add adds the keys whose bits are set in keys to the given word of the bit set.
 func (s *sample) add(word int, keys uint64) {
 	s.keys[word] |= keys
 	s.some[uint8(word)] |= keys
 }
 
-// sampleClients bounds the clients whose first keys make the sample.
+// sampleClients is the maximum number of clients whose first keys are used for the sample.
 const sampleClients = 16
 
-// newSample takes the keys that the first clients draw first.
+// newSample builds the sample from the first keys that the first few clients will pick.
 func newSample(c *Config) *sample {
 	if c.History == nil || c.SM != KV {
 		return nil
@@ -55,7 +56,7 @@ func newSample(c *Config) *sample {
 	for i := range min(c.Clients, sampleClients) {
 		first = append(first, newCommands(c, i))
 	}
-	// A skewed distribution may not give so many different keys in any sensible time.
+	// Limit the attempts, because a skewed distribution may take too long to produce enough distinct keys.
 	for n, tries := 0, 0; n < c.HistoryKeys && tries < 64*c.HistoryKeys; tries++ {
 		g := &first[tries%len(first)]
 		if g.next(); !s.has(g.key) {
@@ -66,12 +67,12 @@ func newSample(c *Config) *sample {
 	return s
 }
 
-// wants reports whether the current command is to be recorded in full.
+// wants reports whether the current command should be recorded with its argument and result.
 func (s *scribe) wants(g *commands) bool {
 	return s != nil && s.sample != nil && s.sample.has(g.key) && s.run.config.History.Sampling()
 }
 
-// op is the current command as an operation of a history, at a position of its submission.
+// op returns the current command as a history operation. at is the command's index in its submission.
 func (g *commands) op(at int) history.Op {
 	o := history.Op{At: uint32(at), Kind: kv.OpGet, Key: uint64(g.key)}
 	if !g.read {
@@ -80,8 +81,8 @@ func (g *commands) op(at int) history.Op {
 	return o
 }
 
-// record enters a completed flight. What certainly was not done is left out, and so are queries that tell nothing of a
-// sampled key.
+// record adds a completed submission to the history. It skips submissions that certainly had no effect, and queries
+// that returned no result for a sampled key.
 func (s *scribe) record(f *flight) {
 	if s == nil || f.outcome == Failed || f.query && (f.outcome != Done || !f.told) {
 		return
@@ -102,7 +103,7 @@ func (s *scribe) record(f *flight) {
 	s.buffer.Add(c)
 }
 
-// abandoned enters a flight whose outcome nobody waited for: it may have been done.
+// abandoned records a submission that was still in flight when the run ended. Its outcome is unknown.
 func (s *scribe) abandoned(f *flight, now int64) {
 	if s == nil || f.query {
 		return

@@ -6,27 +6,29 @@ import (
 	"time"
 )
 
-// Limits say when a result cannot be trusted. The zero value of a field means its default.
+// Limits are the thresholds that Result.Judge applies. A zero field selects its default.
 type Limits struct {
-	// OwnLag and OwnLagShare: the generator is too slow when the p99 of its own lag exceeds OwnLag, default 1 ms, and
-	// this share of the response p99, default a third. Response times count from when an operation was due, so the
-	// lag makes them longer, never shorter.
+	// The generator counts as too slow if the p99 of its own lag exceeds both OwnLag (default 1 ms) and the fraction
+	// OwnLagShare (default one third) of the p99 response time. Response times are measured from the due time, so this
+	// lag can only inflate them.
 	OwnLag      time.Duration
 	OwnLagShare float64
 
-	// Samples is the least number of latencies, default 1000: with fewer, the p99 rests on less than ten.
+	// Samples is the minimum number of latency samples; the default is 1000. With fewer, the p99 would depend on fewer
+	// than ten samples.
 	Samples uint64
 
-	// Little is how far throughput x mean latency may be from the operations under way, default 0.4: in a closed loop
-	// the time the generator takes to replace an operation is missing from it, and an open loop's are a sample.
+	// Little is the relative tolerance for Little's law, which says that throughput x mean latency equals the number of
+	// operations in flight. The default of 0.4 is generous for two reasons: a closed loop's latency omits the time that
+	// the generator needs to replace an operation, and an open loop's in-flight count is only sampled.
 	Little float64
 
-	// Drift is how far the rate of the last third of the window may be from that of the first, default 0.2. More is
-	// worth a note; it does not invalidate.
+	// Drift is the tolerated relative difference in throughput between the first and the last third of the window; the
+	// default is 0.2. A larger difference produces a note but does not invalidate the run.
 	Drift float64
 
-	// Faults tells that faults were injected: then a run need not be steady, and what only holds for a steady one is
-	// not asked. So it is of a load with bursts.
+	// Faults indicates that faults were injected, which disables the checks that assume a steady run. A load with
+	// bursts is treated the same way.
 	Faults bool
 }
 
@@ -39,8 +41,8 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Judge says why the result is not valid, a sentence a reason; none: it is. Notes are worth knowing all the same.
-// It depends on the result alone.
+// Judge returns the reasons why the result is invalid, one sentence each. The result is valid if there are none. notes
+// holds observations that do not invalidate it. Judge looks only at r and l.
 func (r *Result) Judge(l Limits) (reasons, notes []string) {
 	l = l.withDefaults()
 	l.Faults = l.Faults || len(r.Config.Bursts) > 0
@@ -81,7 +83,7 @@ func (r *Result) Judge(l Limits) (reasons, notes []string) {
 	return reasons, notes
 }
 
-// busyCores is the share of its cores from which on a generator process is the limit.
+// busyCores is the CPU utilization above which a generator process counts as the bottleneck.
 const busyCores = 0.9
 
 func (r *Result) samples(l Limits) string {
@@ -95,7 +97,7 @@ func (r *Result) samples(l Limits) string {
 	return ""
 }
 
-// saturated judges an open loop's backlog.
+// saturated checks an open loop's backlog.
 func (r *Result) saturated(l Limits) string {
 	c := &r.Config
 	if c.Rate == 0 {
@@ -116,13 +118,13 @@ func (r *Result) saturated(l Limits) string {
 	return ""
 }
 
-// late judges the lag that the generator causes itself.
+// late checks the lag that the generator caused itself.
 func (r *Result) late(l Limits) string {
 	if r.OwnLag.TotalCount() == 0 || r.Response.TotalCount() == 0 {
 		return ""
 	}
 	own, response := r.OwnLag.ValueAtQuantile(99), r.Response.ValueAtQuantile(99)
-	for _, g := range r.Generators { // the others must not hide one that is late
+	for _, g := range r.Generators { // one late process must not be hidden by the others
 		own = max(own, g.OwnLag)
 	}
 	if own <= int64(l.OwnLag) || float64(own) <= l.OwnLagShare*float64(response) {
@@ -132,8 +134,8 @@ func (r *Result) late(l Limits) string {
 		time.Duration(own).Round(time.Microsecond), time.Duration(response).Round(time.Microsecond))
 }
 
-// little checks Little's law, operations under way = throughput x mean time in the system: the one relation between
-// three numbers that are measured in three ways.
+// little checks Little's law: operations in flight = throughput x mean latency. The three quantities are measured
+// independently, so a mismatch reveals a measurement error.
 func (r *Result) little(l Limits) string {
 	mean := r.Service.Mean()
 	bad := float64(r.Failed + r.Unknown + r.Unsent + r.Expired)
@@ -144,7 +146,7 @@ func (r *Result) little(l Limits) string {
 	through := r.OpsPerSecond * mean / 1e9
 	if r.Config.Rate > 0 {
 		if r.OutstandingMean < 16 || len(r.Intervals) < 20 || math.Abs(through/r.OutstandingMean-1) <= l.Little {
-			return "" // with few under way, or few samples, chance alone explains the difference
+			return "" // the law holds, or the numbers are too small to tell
 		}
 		return fmt.Sprintf("Little's law does not hold: throughput x mean service time is %.0f, but %.0f operations were under way", through, r.OutstandingMean)
 	}
@@ -153,7 +155,7 @@ func (r *Result) little(l Limits) string {
 		return ""
 	}
 	if r.Config.Conflict.On && through >= asked/2*(1-l.Little) && through < asked {
-		return "" // half of the clients are rivals, silent between their blocks
+		return "" // half of the clients are rivals, which are often idle
 	}
 	if through < asked {
 		return fmt.Sprintf("generator saturated: it was to keep %.0f operations under way and kept %.0f (throughput x mean latency); use fewer --clients or less --inflight",
@@ -162,7 +164,7 @@ func (r *Result) little(l Limits) string {
 	return fmt.Sprintf("Little's law does not hold: throughput x mean latency is %.0f, but %.0f operations were under way", through, asked)
 }
 
-// drift compares the first and the last third of the window.
+// drift compares the throughput in the first and the last third of the window.
 func (r *Result) drift(l Limits) string {
 	rates := r.Rates()
 	third := len(rates) / 3
@@ -176,7 +178,7 @@ func (r *Result) drift(l Limits) string {
 	return fmt.Sprintf("not steady: the rate went from %.0f/s in the first third to %.0f/s in the last; a longer --warmup may help", first, last)
 }
 
-// Rates is the throughput of each whole interval within the window, in operations per second.
+// Rates returns the throughput of each complete interval in the window, in operations per second.
 func (r *Result) Rates() []float64 {
 	var out []float64
 	for _, i := range r.Intervals {

@@ -14,7 +14,7 @@ func filled(nanos time.Duration, n int64) *hdrhistogram.Histogram {
 	return h
 }
 
-// sound is an open-loop result without a flaw: 10,000/s for 10 s at 2 ms.
+// validResult returns a flawless open-loop result: 10,000 operations per second for 10 s, at a latency of 2 ms.
 func sound() *Result {
 	r := &Result{
 		Config: Config{Clients: 2, Inflight: 100, Rate: 10_000, Duration: 10 * time.Second}.withDefaults(),
@@ -29,20 +29,20 @@ func sound() *Result {
 	return r
 }
 
-// A verdict must name what is wrong, and nothing that is not: a flaw overlooked makes a wrong number official, a false
-// alarm teaches people to ignore the verdict.
+// TestJudge checks that each flaw produces exactly one reason and that harmless deviations produce none. A missed flaw
+// would let a wrong number be published, and false alarms would teach users to ignore the verdict.
 func TestJudge(t *testing.T) {
 	if reasons, notes := sound().Judge(Limits{}); len(reasons)+len(notes) > 0 {
 		t.Fatalf("a sound result: %q, %q", reasons, notes)
 	}
 	closed := func(r *Result) {
 		r.Config.Rate = 0
-		r.Config.Inflight = 10 // x 2 clients = 10,000/s x 2 ms
+		r.Config.Inflight = 10 // 2 clients x 10 in flight = 10,000/s x 2 ms
 		r.OwnLag, r.Lag = NewHistogram(), NewHistogram()
 	}
 	for _, c := range []struct {
 		name    string
-		want    string // "": no reason
+		want    string // "" if the result should be valid
 		faults  bool
 		prepare func(*Result)
 	}{
@@ -63,7 +63,7 @@ func TestJudge(t *testing.T) {
 		{"Little, open", "Little's law", false, func(r *Result) { r.OutstandingMean = 60 }},
 		{"Little, few under way", "", false, func(r *Result) { r.OutstandingMean = 9 }},
 		{"Little, with a fault", "", true, func(r *Result) { r.OutstandingMean = 60 }},
-		{"with a burst", "", false, func(r *Result) { // beyond what the cluster can take, as it was meant
+		{"with a burst", "", false, func(r *Result) { // a burst is meant to overload the cluster
 			r.Config.Bursts = []Burst{{At: time.Second, For: time.Second, Factor: 3}}
 			r.OutstandingMean, r.BacklogEnd = 60, 10_001
 		}},
@@ -80,7 +80,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// A warm-up that was too short shows as a rate that moves through the window: noted, not condemned.
+// TestDriftIsNoted checks that a drifting throughput, the sign of a short warm-up, produces a note but does not
+// invalidate the run.
 func TestDriftIsNoted(t *testing.T) {
 	r := sound()
 	for i := range r.Intervals[:33] {

@@ -8,23 +8,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// groupOf is the group of a key.
+// groupOf returns the group that a key belongs to.
 func groupOf(key uint32, groups int) wire.GroupID {
 	var name [KeySize]byte
 	return kv.GroupOf(AppendKey(name[:0], key), groups)
 }
 
-// appendWrite appends the command that puts the value of s at a key.
+// appendWrite appends a put command that writes the value for stamp s to key.
 func appendWrite(dst []byte, key uint32, v *Values, s Stamp) []byte {
 	var name [KeySize]byte
 	dst = kv.AppendPut(dst, AppendKey(name[:0], key), nil)
 	return v.Append(dst, s) // a put's value is the rest of the command
 }
 
-// writtenValue is the value in a command of appendWrite.
+// writtenValue returns the value in a command built by appendWrite.
 func writtenValue(cmd []byte) []byte { return cmd[2+KeySize:] }
 
-// appendRead appends the command, or the query, that reads a key.
+// appendRead appends a read of key: a log command if inLog is true, and a query otherwise.
 func appendRead(dst []byte, key uint32, inLog bool) []byte {
 	var name [KeySize]byte
 	if inLog {
@@ -33,9 +33,10 @@ func appendRead(dst []byte, key uint32, inLog bool) []byte {
 	return kv.AppendQueryGet(dst, AppendKey(name[:0], key))
 }
 
-// results goes through the results of a flight once: it counts those that are not what a put or a get of this load can lead
-// to, and enters those of sampled keys. told is false if one of these is missing. Results of the null state machine are
-// empty; a target that tells no results is believed.
+// results scans a submission's results in one pass. It stores the results of the operations on sampled keys in f.ops,
+// and reports whether all of those were present. It also counts as refused every result that a put or get of this load
+// should not produce. If there are no results, as with the null state machine or a target that does not report them,
+// nothing counts as refused.
 func (f *flight) results(r *Reply) (refused int, told bool) {
 	ops := f.ops
 	switch {
@@ -64,8 +65,8 @@ func (f *flight) results(r *Reply) (refused int, told bool) {
 	}
 }
 
-// answers is results for a list of queries. It is one call in a history, which has one slot: answers to sampled keys that are from several are not
-// told.
+// answers is the equivalent of results for a list of queries. The history records the list as one call with one slot,
+// so if the answers for sampled keys come from different slots, answers reports them as missing.
 func (f *flight) answers(from Answers) (refused int, told bool) {
 	ops, told := f.ops, true
 	for at := uint32(0); ; at++ {
@@ -89,14 +90,14 @@ func expected(result []byte) bool {
 	return len(result) > 0 && (result[0] == byte(kv.StatusOK) || result[0] == byte(kv.StatusNotFound))
 }
 
-// Audit reads the whole state of one replica by way of query, which answers a query of package kv from that replica,
-// and compares it with the ledger. All replicas should have applied the same before: what is acknowledged is missing
-// at a replica that lags. An error is query's or a malformed answer; then there is no verdict.
+// Audit reads the entire state of one replica and compares it with the ledger. query must run a query of package kv
+// against that replica. Wait for all replicas to converge first, because a lagging replica appears to have lost
+// acknowledged writes. If query fails or returns a malformed answer, Audit returns an error and no findings.
 func (l *Ledger) Audit(query func(req []byte) ([]byte, error)) (*Findings, error) {
 	return l.AuditGroups(1, func(_ wire.GroupID, req []byte) ([]byte, error) { return query(req) })
 }
 
-// AuditGroups is Audit of a load on the groups 1 to groups: query answers from one of them.
+// AuditGroups is like Audit for a load on groups 1 through groups. query must run the request against the given group.
 func (l *Ledger) AuditGroups(groups int, query func(group wire.GroupID, req []byte) ([]byte, error)) (*Findings, error) {
 	var failed error
 	pages := func(yield func(wire.GroupID, *kv.ScanPage) bool) {
@@ -131,7 +132,7 @@ func (l *Ledger) AuditGroups(groups int, query func(group wire.GroupID, req []by
 	return f, nil
 }
 
-// rows walks the rows of all pages, with their groups.
+// rows iterates over the rows of all pages and yields each with its group.
 func rows[R any](pages iter.Seq2[wire.GroupID, *kv.ScanPage], next func(*kv.ScanPage) (R, bool), failed *error) iter.Seq2[wire.GroupID, R] {
 	return func(yield func(wire.GroupID, R) bool) {
 		for group, page := range pages {

@@ -7,53 +7,53 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Ledger is the generator's record of what it was told: which writes were acknowledged, which may have been done. An
-// audit compares it with what the replicas hold (AuditSessions, AuditKeys).
+// Ledger is the generator's record of which writes were acknowledged and which may have been executed. An audit
+// compares it with the replicas' state (see AuditSessions and AuditKeys).
 //
-// It is exact and does not grow with the number of acknowledged writes: for the null state machine it keeps, per
-// session, runs of consecutive sequence numbers - one, and one more for each gap that a block which was not acknowledged
-// left; for KV, 24 bytes per key. Only writes of unknown outcome are listed one by one, up to UnknownMax of them.
+// The ledger is exact, yet its size does not grow with the number of acknowledged writes. For the null state machine it
+// stores ranges of sequence numbers: one range per session, plus one for each gap left by an unacknowledged block. For
+// KV it stores 24 bytes per key. Only writes with an unknown outcome are listed individually, up to UnknownMax of them.
 //
 // A Ledger is not safe for concurrent use.
 type Ledger struct {
 	SM     SM
 	Values Values
 
-	// Writes.
+	// The number of writes with each outcome.
 	Acked   uint64 // acknowledged
-	Failed  uint64 // certainly not done
-	Unknown uint64 // may be done
+	Failed  uint64 // certainly not executed
+	Unknown uint64 // possibly executed
 
-	// Untold counts unknown commands whose session the target did not tell. With any of them, the null audit can
-	// tell losses but not duplicates.
+	// Untold counts commands with an unknown outcome for which the target did not report a session. If it is nonzero,
+	// an audit of the null state machine can detect losses but not duplicates.
 	Untold uint64
 
-	sessions map[sessionID]*sessionAccount // Null
-	keys     []keyAccount                  // KV
-	open     map[uint32][]Stamp            // KV: writes of unknown outcome by key
-	openSum  int                           // listed in open and in all sessions' unknown
-	overflow uint64                        // unknown writes that were not listed
-	base     map[uint32]uint64             // KV: versions before the run
-	faults   []string                      // the target broke its promises
+	sessions map[sessionID]*sessionAccount // used only for Null
+	keys     []keyAccount                  // used only for KV
+	open     map[uint32][]Stamp            // for KV, the writes with an unknown outcome, by key
+	openSum  int                           // total entries in open and in the sessions' open lists
+	overflow uint64                        // unknown writes beyond UnknownMax, which are not listed
+	base     map[uint32]uint64             // for KV, each key's version before the run
+	faults   []string                      // contract violations by the target
 }
 
-// sessionID tells sessions apart: each group has ids of its own.
+// sessionID identifies a session. Session numbers are unique only within a group.
 type sessionID struct {
 	group   wire.GroupID
 	session uint64
 }
 
-// UnknownMax bounds the writes (KV) or blocks (null) of unknown outcome that are listed; beyond it they are only
-// counted, and the audit says that it is incomplete. It is more than what Clients x Inflight puts under way at a
-// fault.
+// UnknownMax is the maximum number of writes (for KV) or blocks (for Null) with an unknown outcome that a ledger lists.
+// Further ones are only counted, and the audit is marked incomplete. The limit exceeds the Clients x Inflight
+// operations that are typically in flight when a fault occurs.
 const UnknownMax = 1 << 20
 
-// seqRange is a run of sequence numbers.
+// seqRange is a range of consecutive sequence numbers.
 type seqRange struct{ first, count uint64 }
 
 func (r seqRange) end() uint64 { return r.first + r.count }
 
-// sum is the sum of the sequence numbers, modulo 2^64.
+// sum returns the sum of the sequence numbers, modulo 2^64.
 func (r seqRange) sum() uint64 {
 	a, b := r.count, r.count-1
 	if a%2 == 0 {
@@ -64,23 +64,25 @@ func (r seqRange) sum() uint64 {
 	return r.count*r.first + a*b
 }
 
-// sessionAccount is what is known of one session's commands.
+// sessionAccount is the ledger's entry for one session.
 type sessionAccount struct {
-	count uint64     // acknowledged
-	sum   uint64     // of the acknowledged sequence numbers, modulo 2^64
-	acked []seqRange // the same, ascending, disjoint, not adjacent: mostly one, plus what overtook a retry
-	open  []seqRange // unknown outcome, one entry a block
+	count uint64 // acknowledged
+	sum   uint64 // sum of the acknowledged sequence numbers, modulo 2^64
+	// acked holds the acknowledged sequence numbers as sorted, disjoint, non-adjacent ranges. There is usually one,
+	// plus a range for any blocks that overtook a retried block.
+	acked []seqRange
+	open  []seqRange // one range for each block with an unknown outcome
 }
 
-// keyAccount is what is known of one key's writes. Invariant: place is the highest (slot, index) of an acknowledged
-// block that wrote the key, and stamp the last write of the key in that block.
+// keyAccount is the ledger's entry for one key. place is the highest (slot, index) of any acknowledged block that wrote
+// the key, and stamp is the last write to the key in that block.
 type keyAccount struct {
 	place uint64
 	stamp Stamp
 	acked uint32
 }
 
-// NewLedger makes an empty ledger for a load of keys keys, or for the null state machine.
+// NewLedger returns an empty ledger. keys is the number of keys in a KV load, and is ignored for Null.
 func NewLedger(sm SM, values Values, keys int) *Ledger {
 	l := &Ledger{SM: sm, Values: values}
 	if sm == KV {
@@ -92,7 +94,7 @@ func NewLedger(sm SM, values Values, keys int) *Ledger {
 	return l
 }
 
-// Baseline sets the version that a key had before the run, for a cluster that was not empty.
+// Baseline sets the version that a key had before the run. Use it if the cluster was not empty.
 func (l *Ledger) Baseline(key uint32, version uint64) {
 	if l.base == nil {
 		l.base = make(map[uint32]uint64)
@@ -100,7 +102,7 @@ func (l *Ledger) Baseline(key uint32, version uint64) {
 	l.base[key] = version
 }
 
-// record enters the outcome of a flight of commands of the log.
+// record adds the outcome of a submission of log commands.
 func (l *Ledger) record(f *flight) {
 	writes := uint64(f.writes())
 	switch f.outcome {
@@ -143,7 +145,7 @@ func (l *Ledger) ackSession(id sessionID, r seqRange) {
 	}
 }
 
-// insert adds a run to the acknowledged ones. false: part of it was there already.
+// insert adds r to the acknowledged ranges. It returns false if r overlaps one of them.
 func (s *sessionAccount) insert(r seqRange) bool {
 	n := len(s.acked)
 	if n > 0 && s.acked[n-1].end() == r.first { // the common case: in order
@@ -190,7 +192,7 @@ func (l *Ledger) ackKeys(place uint64, stamp Stamp, keys []uint32) {
 	for i, k := range keys {
 		e := &l.keys[k]
 		e.acked++
-		if place >= e.place { // = : a later write of the same block
+		if place >= e.place { // equal means a later write in the same block
 			e.place, e.stamp = place, stamp+Stamp(i)
 		}
 	}
@@ -207,15 +209,15 @@ func (l *Ledger) openKeys(stamp Stamp, keys []uint32) {
 	}
 }
 
-// fault notes a broken promise of the target; the first few are kept.
+// fault records a contract violation by the target. Only the first few are kept.
 func (l *Ledger) fault(format string, args ...any) {
 	if len(l.faults) < findingsMax {
 		l.faults = append(l.faults, fmt.Sprintf(format, args...))
 	}
 }
 
-// Merge adds what other recorded, of other clients of the same run and settings. Ledgers of different key counts or
-// values cannot be merged.
+// Merge adds the entries of other, which must come from different clients of the same run. It returns an error if the
+// ledgers differ in state machine, number of keys or seed.
 func (l *Ledger) Merge(other *Ledger) error {
 	if l.SM != other.SM || len(l.keys) != len(other.keys) || l.Values.Seed != other.Values.Seed {
 		return fmt.Errorf("load: ledgers of different loads: %v, %d keys, seed %d and %v, %d keys, seed %d",

@@ -12,7 +12,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// shaky makes a cluster that refuses, forgets and half-forgets one block in ten each.
+// flaky makes a fake cluster reject one block in ten, and report an unknown outcome for another one in ten. It executes
+// two thirds of the unknown blocks.
 func shaky(seed uint64) func(*fakeCluster) {
 	return func(c *fakeCluster) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -30,8 +31,9 @@ func shaky(seed uint64) func(*fakeCluster) {
 	}
 }
 
-// The audit of an honest cluster finds nothing, however many operations failed or are unknown; with one command lost
-// or doubled it must say so. A ledger that is off by one would cry wolf, or keep silent, for ever after.
+// TestAuditSessions checks that the audit passes a correct cluster despite failed and unknown operations, and that it
+// detects a single lost or duplicated command. An off-by-one error in the ledger would cause false alarms or hide real
+// losses.
 func TestAuditSessions(t *testing.T) {
 	c := Config{Clients: 3, Inflight: 40, Ops: 20_000, Seed: 1}
 	for seed := range uint64(5) {
@@ -78,7 +80,7 @@ func openCount(s *sessionAccount) (n uint64) {
 	return n
 }
 
-// The same for keys: versions, slots and values.
+// TestAuditKeys checks that the audit passes a correct KV state, and that it detects a wrong version, slot or value.
 func TestAuditKeys(t *testing.T) {
 	c := Config{Clients: 3, Inflight: 40, Ops: 20_000, Seed: 1, Keys: 100, Dist: Zipf(0.9)}
 	for seed := range uint64(5) {
@@ -120,7 +122,7 @@ func TestAuditKeys(t *testing.T) {
 	}
 }
 
-// A cluster that was not empty is audited against what it held before.
+// TestBaseline checks that the audit accounts for the data that a cluster held before the run.
 func TestBaseline(t *testing.T) {
 	r, cluster := virtual(t, KV, time.Millisecond, Config{Clients: 1, Inflight: 1, Ops: 10, Keys: 2}, func(c *fakeCluster) {
 		for i := range uint32(2) {
@@ -138,7 +140,7 @@ func TestBaseline(t *testing.T) {
 	}
 }
 
-// Audit pages through a replica's answers.
+// TestAuditByQuery checks that Audit decodes a replica's scan pages and rejects malformed ones.
 func TestAuditByQuery(t *testing.T) {
 	for _, sm := range []SM{Null, KV} {
 		r, cluster := virtual(t, sm, time.Millisecond, Config{Clients: 2, Inflight: 8, Ops: 500, Keys: 20}, nil)
@@ -155,8 +157,8 @@ func TestAuditByQuery(t *testing.T) {
 	}
 }
 
-// insert keeps the runs ascending, disjoint and joined, in whatever order they come, and refuses a repeat: against a
-// set of numbers.
+// TestInsertRanges compares insert with a plain set of numbers. The ranges must stay sorted, disjoint and merged for
+// any insertion order, and overlaps must be rejected.
 func TestInsertRanges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s sessionAccount
@@ -192,7 +194,7 @@ func TestInsertRanges(t *testing.T) {
 	})
 }
 
-// Ledgers of several generators add up to the ledger of one.
+// TestLedgerMerge checks that merging the ledgers of several generators gives the same ledger as a single generator.
 func TestLedgerMerge(t *testing.T) {
 	for _, sm := range []SM{Null, KV} {
 		rng := rand.New(rand.NewPCG(1, uint64(sm)))
@@ -238,7 +240,7 @@ func TestLedgerMerge(t *testing.T) {
 	}
 }
 
-// A target that acknowledges the same command twice lies; the audit must not count it as two.
+// TestDoubleAcknowledgement checks that the audit fails if a target acknowledges the same command twice.
 func TestDoubleAcknowledgement(t *testing.T) {
 	l := NewLedger(Null, Values{}, 0)
 	l.record(&flight{count: 4, session: 1, first: 1})
@@ -251,7 +253,7 @@ func TestDoubleAcknowledgement(t *testing.T) {
 	}
 }
 
-// Beyond UnknownMax the audit may only be silent about duplicates, and must say that it is.
+// TestUnknownOverflow checks that exceeding UnknownMax marks the audit as incomplete and causes no false violation.
 func TestUnknownOverflow(t *testing.T) {
 	l := NewLedger(KV, Values{}, 1)
 	l.openSum = UnknownMax - 1

@@ -5,36 +5,38 @@ import (
 	"time"
 )
 
-// Outage is what a fault at a known time did to the successes of a run. Durations are nanoseconds; Never stands for
-// "not within the record".
+// Outage describes how a fault affected a run's acknowledgements. Durations are in nanoseconds. A value of Never means
+// that the event did not happen within the timeline.
 type Outage struct {
-	// FirstSuccess is from the fault to the first acknowledgement of an operation that was due (closed loop: sent)
-	// after it. Acknowledgements of what was under way before do not count: they may have left the cluster already.
+	// FirstSuccess is the time from the fault to the first acknowledgement of an operation that was due after the fault
+	// (in a closed loop, sent after it). Operations that were already in flight do not count, because their replies may
+	// have left the cluster before the fault.
 	FirstSuccess int64
 
-	// LongestGap is the longest time without any acknowledgement that ends after the fault, and GapAt is when it
-	// began. Where a fault takes effect late, or the service goes away twice, it says more than FirstSuccess; at a
-	// low rate it is no shorter than the time between two operations.
+	// LongestGap is the longest period without any acknowledgement that ends after the fault, and GapAt is when that
+	// period began. It is more informative than FirstSuccess if the fault takes effect late or the service fails twice.
+	// At low rates, it is at least the time between two operations.
 	LongestGap int64
 	GapAt      int64
 
-	// Recovered is from the fault to the start of the first sliding window (RateWindow) whose rate is back to 95% of
-	// RateBefore. 0: the rate never fell. If it fell below a half of RateBefore within FallWithin of the fault, windows
-	// before that do not count; a fall that begins later is not this fault's.
+	// Recovered is the time from the fault to the start of the first sliding window (see RateWindow) in which
+	// throughput is back to 95% of RateBefore. It is 0 if throughput never dropped. If throughput falls below half of
+	// RateBefore within FallWithin of the fault, only windows after that drop count. A later drop is not attributed to
+	// this fault.
 	Recovered int64
 
-	// RateBefore is the median rate of the windows before the fault, in operations per second.
+	// RateBefore is the median throughput of the windows before the fault, in operations per second.
 	RateBefore float64
 }
 
-// Never stands in an Outage for what did not happen within the record.
+// Never marks an event in an Outage that did not happen within the timeline.
 const Never = -1
 
-// RateWindow is the length of the sliding window in which Outage takes rates.
+// RateWindow is the length of the sliding window over which Outage computes throughput.
 const RateWindow = 100 * time.Millisecond
 
-// FallWithin is how long after a fault a fall of the rate may begin and still be its effect: longer than any failure
-// detection here.
+// FallWithin is how long after a fault a drop in throughput may begin and still be attributed to it. It is longer than
+// any of the engine's failure detection timeouts.
 const FallWithin = 2 * time.Second
 
 const (
@@ -43,9 +45,9 @@ const (
 	fallenShare    = 0.5
 )
 
-// Outage reads from the timeline what a fault at at did, looking no further than until: the next fault, the heal, or
-// the end. Both are nanoseconds from the start of measuring. The resolution is Width; roundings make an outage longer,
-// by up to one Width, never shorter.
+// Outage returns the effect of a fault injected at time at. It looks no further than until, which is typically the next
+// fault, the heal or the end of the run. Both times are in nanoseconds from the start of measurement. The resolution is
+// Width, and rounding can lengthen an outage by up to one Width but never shortens it.
 func (t *Timeline) Outage(at, until int64) Outage {
 	o := Outage{FirstSuccess: Never, Recovered: Never}
 	until = min(until, t.end())
@@ -57,7 +59,7 @@ func (t *Timeline) Outage(at, until int64) Outage {
 
 func (t *Timeline) end() int64 { return t.Start + int64(len(t.Done))*t.Width }
 
-// bucket is the first bucket that begins at or after a time.
+// bucket returns the index of the first bucket that begins at or after time at.
 func (t *Timeline) bucket(at int64) int {
 	n := (at - t.Start + t.Width - 1) / t.Width
 	return int(min(max(n, 0), int64(len(t.Done))))
@@ -75,17 +77,19 @@ func (t *Timeline) firstSuccess(o *Outage, at, until int64) {
 	}
 }
 
-// LongestGap is the longest time without any acknowledgement that ends after from, up to until, and when it began.
+// LongestGap returns the length and start of the longest period without any acknowledgement that ends after from. It
+// looks no further than until.
 func (t *Timeline) LongestGap(from, until int64) (length, at int64) {
 	var o Outage
 	t.longestGap(&o, from, min(until, t.end()))
 	return o.LongestGap, o.GapAt
 }
 
-// longestGap looks at gaps between buckets with a success; one that has not ended at until counts up to there.
+// longestGap finds the longest gap between buckets that contain an acknowledgement. A gap that is still open at until
+// is counted up to that time.
 func (t *Timeline) longestGap(o *Outage, at, until int64) {
 	from, to := t.bucket(at), t.bucket(until)
-	last := from - 1 // the bucket of the last success before
+	last := from - 1 // will be the last bucket with an acknowledgement before the fault
 	for last >= 0 && t.Done[last] == 0 {
 		last--
 	}
@@ -97,7 +101,7 @@ func (t *Timeline) longestGap(o *Outage, at, until int64) {
 	}
 	for i := from; i < to; i++ {
 		if t.Done[i] > 0 {
-			gap(i, t.start(i+1)) // from the start of one bucket to the end of the other: not shorter than it was
+			gap(i, t.start(i+1)) // include both boundary buckets so that the gap is never understated
 			last = i
 		}
 	}
@@ -106,8 +110,8 @@ func (t *Timeline) longestGap(o *Outage, at, until int64) {
 	}
 }
 
-// recovered slides a window over the buckets. Windows before the fault give the rate to come back to: up to 5 s of
-// them, from warm-up only if measuring has not lasted ten windows yet.
+// recovered computes o.RateBefore and o.Recovered by sliding a window over the buckets. The baseline comes from up to 5
+// s before the fault. It includes the warm-up only if measurement began less than ten windows before the fault.
 func (t *Timeline) recovered(o *Outage, at, until int64) {
 	width := max(int(int64(RateWindow)/t.Width), 1)
 	from, to := t.bucket(at), t.bucket(until)
@@ -141,7 +145,7 @@ func (t *Timeline) recovered(o *Outage, at, until int64) {
 	}
 }
 
-// windows counts the successes in each window of width buckets that begins in [from, to].
+// windows returns the number of acknowledgements in each window of width buckets that begins in [from, to].
 func (t *Timeline) windows(from, to, width int) []uint64 {
 	if to < from {
 		return nil

@@ -7,8 +7,8 @@ import (
 
 const ms = int64(time.Millisecond)
 
-// series makes a timeline of a rate per millisecond: each operation is acknowledged delay after it was due, and
-// nothing is acknowledged in the holes, at whose end everything due in them is.
+// series builds a timeline in which perMs(i) operations are due in millisecond i. Each is acknowledged immediately,
+// except that operations due within a hole are acknowledged when the hole ends.
 func series(length int64, perMs func(i int64) uint32, holes ...[2]int64) *Timeline {
 	t := &Timeline{Width: ms, Done: make([]uint32, length), First: make([]int64, length)}
 	for i := range length {
@@ -33,7 +33,7 @@ func series(length int64, perMs func(i int64) uint32, holes ...[2]int64) *Timeli
 
 func constant(n uint32) func(int64) uint32 { return func(int64) uint32 { return n } }
 
-// within allows for the rounding that Timeline.Outage documents: never shorter, at most two buckets longer.
+// within checks a duration, allowing for rounding: got may be up to two buckets longer than want, but never shorter.
 func within(t *testing.T, what string, got, want int64) {
 	t.Helper()
 	if got < want || got > want+2*ms {
@@ -41,8 +41,8 @@ func within(t *testing.T, what string, got, want int64) {
 	}
 }
 
-// The unavailability is the number the failover benchmark is about. It would show as one that is too short: an
-// acknowledgement of something sent before the fault taken for a sign of life, or a gap overlooked.
+// TestOutageOfLeaderLoss checks the unavailability after a simple outage. This is the main result of the failover
+// benchmark, so it must never be understated.
 func TestOutageOfLeaderLoss(t *testing.T) {
 	o := series(20_000, constant(3), [2]int64{5000, 5700}).Outage(5000*ms, 20_000*ms)
 	within(t, "first success", o.FirstSuccess, 700*ms)
@@ -50,23 +50,26 @@ func TestOutageOfLeaderLoss(t *testing.T) {
 	if o.GapAt != 4999*ms {
 		t.Errorf("gap at %v", time.Duration(o.GapAt))
 	}
-	// The backlog comes at once at 5700: the first window that holds it begins 99 ms before.
+	// The entire backlog is acknowledged at 5700 ms, and the first window that includes that moment begins 99 ms
+	// earlier.
 	within(t, "recovered", o.Recovered, 601*ms)
 	if o.RateBefore != 3000 {
 		t.Errorf("rate before %g", o.RateBefore)
 	}
 }
 
-// What was under way at the fault is acknowledged a little later; that is no success after the fault.
+// TestOutageIgnoresRepliesInFlight checks that a late reply to an operation sent before the fault does not count as the
+// first success after it.
 func TestOutageIgnoresRepliesUnderWay(t *testing.T) {
 	tl := series(10_000, constant(1), [2]int64{5000, 5500})
-	tl.Done[5003] += 5 // due at 4999
+	tl.Done[5003] += 5 // replies to operations that were due at 4999 ms
 	o := tl.Outage(5000*ms, 10_000*ms)
 	within(t, "first success", o.FirstSuccess, 500*ms)
 	within(t, "longest gap", o.LongestGap, 497*ms)
 }
 
-// A fault that bites late: the first success comes at once, the gap tells.
+// TestOutageThatComesLate checks a fault with a delayed effect. FirstSuccess misses the outage, but LongestGap shows
+// it.
 func TestOutageThatComesLate(t *testing.T) {
 	o := series(10_000, constant(2), [2]int64{5300, 5800}).Outage(5000*ms, 10_000*ms)
 	within(t, "first success", o.FirstSuccess, 0)
@@ -81,8 +84,8 @@ func TestOutageWithoutEffect(t *testing.T) {
 	}
 }
 
-// A dip long after a fault that did no harm (a killed follower's restart, a slow disk) is not that fault's: taken for its
-// effect it would say that the cluster needed half a minute to recover from nothing.
+// TestOutageIgnoresLateDips checks that a drop in throughput long after a harmless fault is not attributed to that
+// fault. Otherwise the report would claim that recovery took half a minute.
 func TestOutageIgnoresLateDips(t *testing.T) {
 	o := series(40_000, func(i int64) uint32 {
 		if i >= 35_000 && i < 35_150 {
@@ -95,7 +98,7 @@ func TestOutageIgnoresLateDips(t *testing.T) {
 	}
 }
 
-// Back, but slower: availability is not recovery.
+// TestOutageRecoversLater checks that a cluster that is available again but still slow does not count as recovered.
 func TestOutageRecoversLater(t *testing.T) {
 	o := series(20_000, func(i int64) uint32 {
 		switch {
@@ -118,7 +121,7 @@ func TestOutageWithoutEnd(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 	within(t, "longest gap", o.LongestGap, 5000*ms)
-	// The heal comes first: what happens after it is the next question.
+	// Here until comes before the outage ends, so later acknowledgements must be ignored.
 	o = series(10_000, constant(2), [2]int64{5000, 7500}).Outage(5000*ms, 7000*ms)
 	if o.FirstSuccess != Never {
 		t.Errorf("%+v", o)
@@ -126,7 +129,8 @@ func TestOutageWithoutEnd(t *testing.T) {
 	within(t, "longest gap", o.LongestGap, 2000*ms)
 }
 
-// A fault before, at the very start of, or after the record must not panic or invent anything.
+// TestOutageAtTheEdges checks that a fault before, at the start of, or after the timeline causes neither a panic nor a
+// false outage.
 func TestOutageAtTheEdges(t *testing.T) {
 	for _, at := range []int64{-5, 0, 1, 50, 99, 100, 1000} {
 		for _, until := range []int64{-5, 0, 60, 1000} {
@@ -142,7 +146,8 @@ func TestOutageAtTheEdges(t *testing.T) {
 	}
 }
 
-// The concurrent collector gives the series it was fed, beyond chunk borders, and keeps the earliest success.
+// TestTimelineCollects checks that the collector keeps counts across chunk boundaries, and keeps the earliest
+// acknowledgement for each bucket.
 func TestTimelineCollects(t *testing.T) {
 	tl := newTimeline(time.Minute)
 	at := int64(timelineChunk-1)*ms + 5
@@ -159,14 +164,14 @@ func TestTimelineCollects(t *testing.T) {
 	if w := newTimeline(24 * time.Hour).width; w != 10*ms {
 		t.Errorf("a day in buckets of %d ns", w)
 	}
-	tl.add(1<<62, 1) // beyond the end: kept in the last bucket, not lost, no panic
+	tl.add(1<<62, 1) // a time beyond the end goes into the last bucket
 	if tl.last.Load() != timelineChunk*timelineChunks-1 {
 		t.Errorf("last bucket %d", tl.last.Load())
 	}
 }
 
-// A target that dies for good leaves a record whose last entry is its last success. The time after it is the gap that matters most, and
-// would not be told.
+// TestGapWithoutEnd checks that the gap after the last acknowledgement is reported when the target never comes back.
+// That gap would be missed if the timeline ended at the last acknowledgement.
 func TestGapWithoutEnd(t *testing.T) {
 	tl := newTimeline(time.Minute)
 	tl.add(1000*ms, 1)

@@ -13,14 +13,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A load that is too much for one process is made by several. Each drives a Part of the clients, on the same clock, and
-// what it measured comes back as Pulses, while it runs, and as a Share at the end. Gather makes of them the Result that
-// one process would have had: histograms are added bucket by bucket, and nothing is taken of percentiles.
+// This file lets several processes generate one load. Each process drives a Part of the clients on a common clock. It
+// reports Pulses while it runs and a Share at the end. Gather combines them into the Result that a single process would
+// have produced. It merges histograms bucket by bucket and never averages percentiles.
 
-// Part is the clients First to First+Clients-1 of all of Config.Clients. The zero value is all of them.
+// Part selects the clients numbered First through First+Clients-1, out of Config.Clients. The zero value selects all
+// clients.
 type Part struct{ First, Clients int }
 
-// Own is how many clients this process drives.
+// Own returns the number of clients that this process drives.
 func (c *Config) Own() int {
 	if c.Part.Clients > 0 {
 		return c.Part.Clients
@@ -28,10 +29,10 @@ func (c *Config) Own() int {
 	return c.Clients
 }
 
-// Targets is how many targets this process needs: one for each of its clients and each group.
+// Targets returns the number of targets that this process needs: one per client and group.
 func (c *Config) Targets() int { return c.Own() * max(c.Groups, 1) }
 
-// Parts divides the clients among n processes; none is left without one.
+// Parts divides the clients among n processes. It returns fewer than n parts if there are fewer than n clients.
 func (c Config) Parts(n int) []Part {
 	c = c.withDefaults()
 	n = min(max(n, 1), c.Clients)
@@ -45,10 +46,10 @@ func (c Config) Parts(n int) []Part {
 	return parts
 }
 
-// Packed is a histogram in its compressed form, without loss. Empty: none.
+// Packed is a losslessly compressed histogram. An empty value represents a nil histogram.
 type Packed []byte
 
-// Pack packs a histogram.
+// Pack compresses a histogram.
 func Pack(h *hdrhistogram.Histogram) Packed {
 	if h == nil {
 		return nil
@@ -60,7 +61,7 @@ func Pack(h *hdrhistogram.Histogram) Packed {
 	return b
 }
 
-// unpackInto adds what was packed.
+// unpackInto decodes p and adds its samples to h.
 func (p Packed) unpackInto(h *hdrhistogram.Histogram) error {
 	if len(p) == 0 {
 		return nil
@@ -75,14 +76,15 @@ func (p Packed) unpackInto(h *hdrhistogram.Histogram) error {
 	return nil
 }
 
-// Pulse is an interval of one part.
+// Pulse is one part's report for one interval.
 type Pulse struct {
 	Interval Interval
 	Backlog  uint64
 	Response Packed
 }
 
-// Share is what one part measured: a Result in a form that goes through a pipe, without what its pulses have said.
+// Share is one part's Result in a form that can be sent to another process. It omits the intervals, which were already
+// sent as Pulses.
 type Share struct {
 	Partial  bool
 	Window   time.Duration
@@ -102,11 +104,12 @@ type Share struct {
 	BacklogPeak uint64
 	BacklogEnd  uint64
 	Errors      []ErrorCount
-	CPU         time.Duration // of the process, in the window
-	Cores       int           // that it may use at most
+	CPU         time.Duration // CPU time that the process used during the window
+	Cores       int           // number of cores that the process may use
 }
 
-// Share is the result of a part, to be sent.
+// Share converts a part's result for sending. The arguments are the process's CPU time during the window and the number
+// of cores that it may use.
 func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 	ledger, err := r.Ledger.pack()
 	if err != nil {
@@ -121,24 +124,24 @@ func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 	}, nil
 }
 
-// Generator is how one of several processes fared.
+// Generator holds the statistics of one of several generator processes.
 type Generator struct {
 	Clients int
 	Ops     uint64
-	CPU     time.Duration // in the window
-	Cores   int           // that it could use
-	OwnLag  int64         // p99, nanoseconds
+	CPU     time.Duration // CPU time used during the window
+	Cores   int           // number of cores that the process could use
+	OwnLag  int64         // p99 of the process's own lag, in nanoseconds
 }
 
-// Gather collects what the parts of a load say. It is not safe for concurrent use.
+// Gather combines the reports from the parts of a load. It is not safe for concurrent use.
 type Gather struct {
 	config Config
 	parts  []Part
-	open   []gathered // intervals that not all parts have told of, by their start
+	open   []gathered // intervals that some parts have not reported yet, sorted by start
 	out    *Result
 
 	stretches stretches
-	peak      uint64 // of the backlog
+	peak      uint64 // the largest total backlog so far
 }
 
 type gathered struct {
@@ -148,7 +151,8 @@ type gathered struct {
 	told     int
 }
 
-// NewGather begins to collect. Config.Progress is called for each interval that all parts have told of.
+// NewGather returns a Gather for the given parts. It calls c.Progress for each interval once all parts have reported
+// it.
 func NewGather(c Config, parts []Part, started time.Time) *Gather {
 	c = c.withDefaults()
 	return &Gather{
@@ -159,7 +163,7 @@ func NewGather(c Config, parts []Part, started time.Time) *Gather {
 	}
 }
 
-// Pulse takes an interval of a part. Those of one part come in order.
+// Pulse adds one part's report for an interval. Each part's reports must arrive in order.
 func (g *Gather) Pulse(p *Pulse) error {
 	i, found := slices.BinarySearchFunc(g.open, p.Interval.Start, func(o gathered, start int64) int { return cmp.Compare(o.interval.Start, start) })
 	if !found {
@@ -169,7 +173,7 @@ func (g *Gather) Pulse(p *Pulse) error {
 	o.told++
 	o.backlog += p.Backlog
 	a, b := &o.interval, &p.Interval
-	a.Length = max(a.Length, b.Length) // the last one of a part may be short
+	a.Length = max(a.Length, b.Length) // a part's last interval may be short
 	a.Ops, a.Failed, a.Unknown = a.Ops+b.Ops, a.Failed+b.Failed, a.Unknown+b.Unknown
 	a.Outstanding, a.Waiting = a.Outstanding+b.Outstanding, a.Waiting+b.Waiting
 	if err := p.Response.unpackInto(o.response); err != nil {
@@ -181,7 +185,7 @@ func (g *Gather) Pulse(p *Pulse) error {
 	return nil
 }
 
-// endInterval ends the earliest interval.
+// endInterval finalizes the earliest open interval.
 func (g *Gather) endInterval() {
 	o := g.open[0]
 	g.open = g.open[1:]
@@ -197,9 +201,9 @@ func (g *Gather) endInterval() {
 	}
 }
 
-// End makes the result of the shares of all parts, in their order.
+// End returns the combined result. shares must hold one Share for each part, in the order of the parts.
 func (g *Gather) End(shares []*Share) (*Result, error) {
-	for len(g.open) > 0 { // not all parts drain equally long
+	for len(g.open) > 0 { // parts that finished draining early never report the last intervals
 		g.endInterval()
 	}
 	out := g.out
@@ -257,7 +261,7 @@ func (g *Gather) add(i int, s *Share) error {
 	return out.Ledger.Merge(ledger)
 }
 
-// add adds another timeline on the same clock, of the same width.
+// add merges o into t. Both must have the same start and bucket width.
 func (t *Timeline) add(o *Timeline) {
 	for len(t.Done) < len(o.Done) {
 		t.Done, t.First = append(t.Done, 0), append(t.First, NoSuccess)
@@ -268,7 +272,7 @@ func (t *Timeline) add(o *Timeline) {
 	}
 }
 
-// packedLedger is a Ledger as it goes through a pipe: of keys, only those that were written.
+// packedLedger is the serialized form of a Ledger. It includes only the keys that were written.
 type packedLedger struct {
 	Acked, Failed, Unknown, Untold, Overflow uint64
 	OpenSum                                  int
@@ -280,7 +284,7 @@ type packedLedger struct {
 type packedSession struct {
 	Group          wire.GroupID
 	ID, Count, Sum uint64
-	Acked, Open    []uint64 // first and count of each run
+	Acked, Open    []uint64 // flattened (first, count) pairs
 }
 
 type packedKey struct {

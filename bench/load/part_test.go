@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Percentiles of percentiles are no percentiles: samples that went to several histograms, through the pipe and back,
-// must be the same, bucket by bucket, as if one had recorded them all.
+// TestMergeIsLossless checks that packing and merging several histograms gives exactly the same buckets as recording
+// all samples in one. Percentiles cannot be combined correctly in any other way.
 func TestMergeIsLossless(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	one, merged := NewHistogram(), NewHistogram()
@@ -40,8 +40,8 @@ func TestMergeIsLossless(t *testing.T) {
 	}
 }
 
-// A load cut into parts must be the same load: every operation once, at its time, and the measurements of one process.
-// It would show as operations that two parts make or none does, times that do not fit, or writes that the audit misses.
+// TestPartsAreTheWhole checks that a load split into parts gives the same result as a single process. It would catch
+// operations that are generated twice or not at all, misaligned clocks, and writes missing from the merged ledger.
 func TestPartsAreTheWhole(t *testing.T) {
 	for _, sm := range []SM{Null, KV} {
 		c := Config{
@@ -55,7 +55,8 @@ func TestPartsAreTheWhole(t *testing.T) {
 		var progress []Interval
 		synctest.Test(t, func(t *testing.T) {
 			cluster := newFakeCluster(sm, 3*time.Millisecond)
-			c.SM, c.timers, c.Workers = sm, true, c.Clients // a worker for each: whose turn it is moves times by microseconds
+			// one worker per client, because sharing a worker shifts times by microseconds
+			c.SM, c.timers, c.Workers = sm, true, c.Clients
 			var err error
 			if whole, err = Run(context.Background(), c, cluster.targets(c.Clients)); err != nil {
 				t.Fatal(err)
@@ -95,7 +96,8 @@ func TestPartsAreTheWhole(t *testing.T) {
 	}
 }
 
-// runParts makes a load of three parts at once; everything goes through the forms that it has in a pipe.
+// runParts runs a load as three concurrent parts. Settings and results are serialized as they would be between
+// processes.
 func runParts(t *testing.T, c Config, sm SM) (*Result, []Interval) {
 	cluster := newFakeCluster(sm, 3*time.Millisecond)
 	c.Begin = time.Now().Add(50 * time.Millisecond)
@@ -148,7 +150,8 @@ func runParts(t *testing.T, c Config, sm SM) (*Result, []Interval) {
 	return r, progress
 }
 
-// One of several generators that is late, or out of processor time, must not hide behind the others.
+// TestGeneratorsAreJudged checks that a single late or CPU-bound generator process invalidates the run, even if the
+// others are fine.
 func TestGeneratorsAreJudged(t *testing.T) {
 	r, _ := virtual(t, Null, time.Millisecond, Config{Clients: 2, Inflight: 100, Rate: 2000, Duration: 4 * time.Second}, nil)
 	for _, c := range []struct {

@@ -9,13 +9,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// latencyMax bounds what a histogram holds: an hour. What lies beyond, or below 0, is clamped and counted.
+// latencyMax is the largest value that a histogram holds. Larger or negative samples are clamped and counted.
 const latencyMax = int64(time.Hour)
 
-// NewHistogram makes a histogram as all latencies of a load are kept in: 1 ns to 1 h, three significant digits.
+// NewHistogram returns a histogram of the kind used for all latencies: 1 ns to 1 h, with three significant digits.
 func NewHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, latencyMax, 3) }
 
-// put records v n times; false: it was out of range and clamped.
+// put records v in h, n times. It returns false if v was out of range and had to be clamped.
 func put(h *hdrhistogram.Histogram, v int64, n int) bool {
 	in := min(max(v, 0), latencyMax)
 	if err := h.RecordValues(in, int64(n)); err != nil {
@@ -24,40 +24,40 @@ func put(h *hdrhistogram.Histogram, v int64, n int) bool {
 	return in == v
 }
 
-// recorder keeps the figures of one worker. The worker owns it while it runs, except for the atomics.
+// recorder holds one worker's measurements. While the worker runs, other goroutines may access only the atomic fields.
 //
-// Operations count as measured if they were due within the measuring window, whenever they completed. The window's
-// throughput and the intervals count what completed in it, whenever it was due. In a steady state the two agree; after
-// a fault each shows what the other hides.
+// An operation counts as measured if it was due within the measurement window, regardless of when it completed.
+// Throughput and intervals, in contrast, count operations by when they completed. The two views agree in a steady
+// state, but after a fault each shows something that the other hides.
 type recorder struct {
 	run *run
 
-	response *hdrhistogram.Histogram // acknowledged and measured: done - due
+	response *hdrhistogram.Histogram // done - due, for measured operations that were acknowledged
 	service  *hdrhistogram.Histogram // done - sent
-	lag      *hdrhistogram.Histogram // sent - due; open loop
-	read     *hdrhistogram.Histogram // response of reads; nil until there is one
-	own      *hdrhistogram.Histogram // ownLag; open loop
+	lag      *hdrhistogram.Histogram // sent - due; open loop only
+	read     *hdrhistogram.Histogram // response times of reads; nil until the first read
+	own      *hdrhistogram.Histogram // the generator's own lag (see ownLag); open loop only
 
-	ops      uint64 // acknowledged within the window
-	last     int64  // last acknowledgement
-	failed   uint64 // measured
-	unknown  uint64 // measured
+	ops      uint64 // operations acknowledged within the window
+	last     int64  // time of the last acknowledgement
+	failed   uint64 // counts measured operations only
+	unknown  uint64 // counts measured operations only
 	outRange uint64 // clamped samples
-	refused  uint64 // commands whose result makes no sense
+	refused  uint64 // commands that the state machine rejected
 	errors   map[string]uint64
 
-	// live is the record of the current interval. Whoever swaps it out owns it: the worker takes it for the time it
-	// needs to enter a round of completions and puts it back; the collector takes it for good and leaves an empty
-	// one. The worker never waits.
+	// live holds the statistics for the current interval. The goroutine that swaps the pointer out owns them. The
+	// worker borrows them while it records a batch of completions, then puts them back. The control goroutine takes
+	// them permanently and leaves empty ones in their place. The worker never has to wait.
 	live atomic.Pointer[pulse]
-	held *pulse // by the worker, between begin and end
+	held *pulse // the statistics that the worker has borrowed, between begin and end
 
-	outstanding atomic.Int64 // operations under way
-	backlog     atomic.Int64 // operations due without outcome
-	ended       atomic.Bool  // everything was issued
+	outstanding atomic.Int64 // operations in flight
+	backlog     atomic.Int64 // operations that are due but have no outcome yet
+	ended       atomic.Bool  // the worker has issued all of its operations
 }
 
-// pulse is what completed in one interval.
+// intervalStats counts the operations that completed in one interval.
 type pulse struct {
 	response             *hdrhistogram.Histogram
 	ops, failed, unknown uint64
@@ -86,17 +86,17 @@ func (r *recorder) end() {
 	r.held = nil
 }
 
-// swap takes the current interval's record and leaves an empty one.
+// swap returns the current interval's statistics and replaces them with empty.
 func (r *recorder) swap(empty *pulse) *pulse {
 	for {
 		if p := r.live.Load(); p != nil && r.live.CompareAndSwap(p, empty) {
 			return p
 		}
-		runtime.Gosched() // the worker is entering a round
+		runtime.Gosched() // the worker is recording completions
 	}
 }
 
-// record enters a completed flight, between begin and end.
+// record adds a completed submission. It must be called between begin and end.
 func (r *recorder) record(f *flight) {
 	switch f.outcome {
 	case Done:
@@ -117,7 +117,7 @@ func (r *recorder) record(f *flight) {
 	}
 }
 
-// measured is how many operations of a flight were due within the window.
+// measured returns how many of a submission's operations were due within the window.
 func (r *recorder) measured(f *flight) uint64 {
 	if len(f.intended) == 0 {
 		if f.round >= r.run.measure.Load() {
@@ -157,7 +157,7 @@ func (r *recorder) recordDone(f *flight) {
 	r.recordReads(f, f.sent, f.reads)
 }
 
-// recordOpen enters a flight whose operations were due at times of their own.
+// recordOpen records an open-loop submission, in which each operation has its own due time.
 func (r *recorder) recordOpen(f *flight) {
 	from := r.firstMeasured(f)
 	for i, due := range f.intended {
@@ -176,8 +176,8 @@ func (r *recorder) recordOpen(f *flight) {
 	}
 }
 
-// recordReads enters n reads of a flight as due at due: a block does not tell which of its operations are the reads,
-// and a query is alone in its flight.
+// recordReads records n reads of a submission, all with the same due time. This is exact for a single query. Otherwise
+// it is an approximation, because a submission does not track which of its operations are reads.
 func (r *recorder) recordReads(f *flight, due int64, n int) {
 	if n == 0 {
 		return
@@ -188,9 +188,9 @@ func (r *recorder) recordReads(f *flight, due int64, n int) {
 	r.keep(r.read, f.done-due, n)
 }
 
-// ownLag notes how late the measured operations of a flight are sent without the target being the cause: against the
-// time due or, if that was later, the time at which the target made room. A clock that was read for the whole round
-// may lie before that time; that is no lag.
+// ownLag records how late the generator itself was in sending a submission's measured operations. The lag is measured
+// from the due time or from freed, the time at which the target unblocked the client, whichever is later. The send time
+// can be earlier than that, because the clock is read once per round; this counts as no lag.
 func (r *recorder) ownLag(f *flight, freed int64) {
 	for _, due := range f.intended[r.firstMeasured(f):] {
 		r.keep(r.own, max(f.sent-max(due, freed), 0), 1)
@@ -203,5 +203,5 @@ func (r *recorder) keep(h *hdrhistogram.Histogram, v int64, n int) {
 	}
 }
 
-// errorsMax bounds the different error texts that are kept.
+// errorsMax is the maximum number of distinct error messages that a recorder keeps.
 const errorsMax = 16

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// The collector takes the interval's record while the worker writes: a count that goes missing in the exchange would
-// show as intervals that do not add up.
+// TestSwapLosesNothing swaps out the interval statistics while a worker is recording. If the handoff lost a count, the
+// intervals would not add up to the total.
 func TestSwapLosesNothing(t *testing.T) {
 	c := Config{}.withDefaults()
 	r := &run{config: &c, timeline: newTimeline(time.Second)}
@@ -48,7 +48,7 @@ func TestSwapLosesNothing(t *testing.T) {
 	}
 }
 
-// Out-of-range samples are clamped and counted, never dropped.
+// TestClamped checks that out-of-range samples are clamped and counted rather than dropped.
 func TestClamped(t *testing.T) {
 	h := NewHistogram()
 	if put(h, -5, 2) || put(h, latencyMax+1, 3) || !put(h, latencyMax, 1) || !put(h, 0, 1) {
@@ -59,7 +59,8 @@ func TestClamped(t *testing.T) {
 	}
 }
 
-// Workers in parallel, in real time: what they record must add up in the result, in the intervals and in the ledger.
+// TestWorkersAddUp runs parallel workers in real time and checks that the result, the intervals, the timeline and the
+// ledger all agree on the number of operations.
 func TestWorkersAddUp(t *testing.T) {
 	for _, c := range []Config{
 		{Clients: 8, Inflight: 256, Ops: 100_000, SM: Null, Workers: 4, Interval: 10 * time.Millisecond},
@@ -92,7 +93,8 @@ func TestWorkersAddUp(t *testing.T) {
 	}
 }
 
-// The closed loop must not allocate per command: a collection in the generator stops the clock of what it measures.
+// TestNoAllocationPerCommand checks that a closed loop does not allocate. Garbage collection in the generator would
+// distort the latencies that it measures.
 func TestNoAllocationPerCommand(t *testing.T) {
 	for _, c := range []Config{
 		{SM: Null, Inflight: 1024},
@@ -124,7 +126,7 @@ func TestNoAllocationPerCommand(t *testing.T) {
 	}
 }
 
-// The alarm must ring, close to its time and not before it, and stop when it is closed.
+// TestAlarm checks that both kinds of alarm fire, and never early.
 func TestAlarm(t *testing.T) {
 	for name, make := range map[string]func(func()) alarm{"kernel": newAlarm, "timer": newTimer} {
 		rang := make2(1)
@@ -152,8 +154,9 @@ func TestAlarm(t *testing.T) {
 
 func make2(n int) chan struct{} { return make(chan struct{}, n) }
 
-// In real time, with a target that answers at once, the lag of an open loop is what the machine's timers allow; the
-// bound is far above that, and far below the 10 ms between two operations. A machine under load may need some tries.
+// TestOpenLoopRealTime checks that an open loop sends on time against an instant target. The 5 ms limit is far above
+// normal timer error but below the 10 ms between a client's operations. The test retries because a busy machine can
+// miss the limit.
 func TestOpenLoopRealTime(t *testing.T) {
 	for try := 1; ; try++ {
 		lag := openLoopLag(t)
@@ -178,7 +181,7 @@ func openLoopLag(t *testing.T) time.Duration {
 	return time.Duration(r.Lag.ValueAtQuantile(50))
 }
 
-// A rate that the generator itself cannot make must not pass for a valid run.
+// TestGeneratorTooSlow checks that a run is invalid if the generator cannot produce the requested rate.
 func TestGeneratorTooSlow(t *testing.T) {
 	r, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 1e9, Duration: 5 * time.Millisecond, Drain: 10 * time.Millisecond, Workers: 1},
 		[]Target{NewDiscard(), NewDiscard()})
@@ -191,7 +194,7 @@ func TestGeneratorTooSlow(t *testing.T) {
 	}
 }
 
-// No goroutine, timer or descriptor of a run may outlive it.
+// TestRunLeavesNothing checks that Run leaks no goroutines.
 func TestRunLeavesNothing(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for range 20 {
@@ -212,7 +215,8 @@ func TestTargetCount(t *testing.T) {
 	}
 }
 
-// benchmark drives the generator against a target that takes everything at once: the generator's own limit.
+// benchmark runs the generator against a target that completes everything instantly, which measures the generator's own
+// limit.
 func benchmark(b *testing.B, c Config) {
 	c.Clients, c.Ops = 4, uint64(b.N)
 	var targets []Target
@@ -236,8 +240,9 @@ func BenchmarkOpenNull(b *testing.B) {
 	benchmark(b, Config{SM: Null, Inflight: 4096, Rate: 1e9})
 }
 
-// What can go wrong: a generator that is late closes the intervals of the warm-up one by one, and they swallow the measured operations. The cost
-// of an operation is then many times too high.
+// TestLateIntervalsCatchUp checks that a late generator skips ahead to the current interval. If it closed overdue
+// warm-up intervals one by one, they would absorb measured operations, and the reported cost per operation would be far
+// too high.
 func TestLateIntervalsCatchUp(t *testing.T) {
 	r := &run{config: &Config{Interval: 100}, known: true}
 	r.measureFrom(1050)

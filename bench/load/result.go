@@ -9,65 +9,69 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Result is what a load measured. Times are nanoseconds from Started.
+// Result holds the measurements of a load. Times are in nanoseconds relative to Started.
 type Result struct {
-	Config Config // with all defaults
+	Config Config // the configuration, with defaults filled in
 
-	Partial bool // cancelled before its end
+	Partial bool // the run was cancelled before its end
 	Started time.Time
-	// With Config.Settle: how long the warm-up was when the rate had settled; or that it had not when measuring began.
+	// These fields apply only with Config.Settle. Settled is how far into the warm-up the throughput became steady.
+	// Unsettled is true if it was still not steady when measurement began.
 	Settled   time.Duration
 	Unsettled bool
 
-	Window time.Duration // the measuring window; up to the last acknowledgement if Config.Ops ended the load
+	// Window is the length of the measurement window. If Config.Ops ended the load, the window ends at the last
+	// acknowledgement.
+	Window time.Duration
 
-	// Operations acknowledged within the window, and the same per second.
+	// Ops is the number of operations acknowledged within the window, and OpsPerSecond is their rate.
 	Ops          uint64
 	OpsPerSecond float64
 
-	// Operations that were due within the window and certainly not done, may be done, or never sent because the drain
-	// ended first.
+	// These fields count operations that were due within the window but not acknowledged. Failed operations were
+	// certainly not executed. Unknown ones may have been executed. Unsent ones were still waiting in the generator when
+	// the drain ended.
 	Failed  uint64
 	Unknown uint64
 	Unsent  uint64
-	Expired uint64 // given up in the generator after Config.Patience
+	Expired uint64 // dropped unsent after waiting for Config.Patience
 
-	// Latencies of the operations that were due within the window and acknowledged, whenever that was. Response is
-	// from due to acknowledged, Service from sent to acknowledged, Lag from due to sent. In a closed loop an
-	// operation is due when it is sent: Response and Service are the same and Lag is empty.
+	// These histograms cover the acknowledged operations that were due within the window, even if the acknowledgement
+	// came later. Response is the time from due to acknowledged, Service from sent to acknowledged, and Lag from due to
+	// sent. In a closed loop an operation is due when it is sent, so Response equals Service and Lag is empty.
 	Response *hdrhistogram.Histogram
 	Service  *hdrhistogram.Histogram
 	Lag      *hdrhistogram.Histogram
-	Reads    *hdrhistogram.Histogram // response times of reads, also within Response
+	Reads    *hdrhistogram.Histogram // response times of reads, which Response also includes
 
-	// OwnLag is the part of Lag that is the generator's own doing: from due, or from when the target last made room,
-	// to sent.
+	// OwnLag is the part of Lag that the generator caused itself. It is measured from the due time, or from when the
+	// target last unblocked the client if that was later.
 	OwnLag *hdrhistogram.Histogram
 
-	OutOfRange uint64 // samples clamped to the range of a histogram
-	Refused    uint64 // acknowledged commands whose result says that the state machine did not execute them
+	OutOfRange uint64 // samples that were clamped to the histogram's range
+	Refused    uint64 // acknowledged commands that the state machine rejected
 
-	Intervals []Interval // measuring and draining
-	Stretches []Stretch  // the same time and acknowledgements, in fewer pieces, with full distributions
+	Intervals []Interval // covers the measurement window and the drain
+	Stretches []Stretch  // the same period in coarser steps, with full histograms
 	Timeline  *Timeline
 	Ledger    *Ledger
 
-	OutstandingMean float64 // operations under way, sampled at the ends of the intervals in the window
-	BacklogPeak     uint64  // most operations due without outcome, sampled likewise
-	BacklogEnd      uint64  // the same when the window ended
+	OutstandingMean float64 // mean operations in flight, sampled at the end of each interval in the window
+	BacklogPeak     uint64  // peak number of due operations without an outcome, sampled per interval
+	BacklogEnd      uint64  // number of due operations without an outcome when the window ended
 
 	Errors []ErrorCount // most frequent first
 
-	Generators []Generator // of a load that several processes made
+	Generators []Generator // set only if several processes generated the load
 }
 
-// ErrorCount is how many operations ended with an error.
+// ErrorCount is an error message and the number of operations that ended with it.
 type ErrorCount struct {
 	Text  string
 	Count uint64
 }
 
-// result is called after finish.
+// result builds the Result. It must be called after finish.
 func (r *run) result() *Result {
 	if stop := r.stop.Load(); stop != never && !r.complete {
 		r.timeline.reach(stop)
@@ -104,7 +108,7 @@ func (r *run) result() *Result {
 	}
 	stop := r.stop.Load()
 	if r.complete {
-		// The rest of Config.Duration was not measured: counted in, it would make any rate as low as one likes.
+		// Config.Ops ended the load early. Counting the unused part of Config.Duration would understate the throughput.
 		stop = min(stop, last)
 	}
 	out.Window = time.Duration(max(stop-r.measure.Load(), 0))
@@ -125,7 +129,7 @@ func sortErrors(errs map[string]uint64) (out []ErrorCount) {
 	return out
 }
 
-// merge adds a worker's histogram, if there is one. Nothing can be lost: the ranges are equal.
+// merge adds from, which may be nil, to into. No sample can be lost, because all histograms have the same range.
 func merge(into, from *hdrhistogram.Histogram) {
 	if from == nil {
 		return

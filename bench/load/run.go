@@ -13,42 +13,46 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// run is one load under way.
+// run holds the state of one call to Run.
 //
-// Times are nanoseconds since base, the start of the load:
+// Times are in nanoseconds since base, the start of the load:
 //
-//	0          measure                      stop
-//	| warm-up  | measuring                  | draining ...
+//	0          measure       stop
+//	| warm-up  | measuring   | draining ...
 type run struct {
-	config  *Config
-	base    time.Time
-	measure atomic.Int64 // with Config.Settle, the latest it can be until the rate has settled
-	origin  int64        // of the times in a history: what measure is at first
-	stop    atomic.Int64 // no operation due from here on is issued; never: Ops decides
+	config *Config
+	base   time.Time
+	// measure is when measurement starts. With Config.Settle, it holds the latest possible start until the throughput
+	// is steady.
+	measure atomic.Int64
+	origin  int64 // time zero of the history, which is the initial value of measure
+	// stop is when issuing ends: operations due from then on are not sent. It is never if only Config.Ops limits the
+	// load.
+	stop    atomic.Int64
 	open    bool
 	limited bool // Config.Ops is set
 
 	blockSize  int
 	blockLimit int
-	least      int // operations that a client of a closed loop has to replace before it does
-	answersFit int // queries whose answers fit in one frame
+	least      int // see Config.minRefill
+	answersFit int // the number of query answers that fit in one frame
 
 	workers  []*worker
 	timeline *timeline
-	sample   *sample // of keys, for the history
+	sample   *sample // the keys that the history records in full
 	ledgerMu sync.Mutex
 	ledger   *Ledger
 
-	giveUp    atomic.Bool   // the drain took too long
-	aborted   chan struct{} // closed: workers return at once
+	giveUp    atomic.Bool   // set when the drain has timed out
+	aborted   chan struct{} // closed to make the workers return immediately
 	abortOnce sync.Once     // closes aborted
-	over      chan struct{} // closed: all workers have returned
+	over      chan struct{} // closed when all workers have returned
 
-	// The rest belongs to the goroutine of control.
+	// The remaining fields belong to the goroutine that runs control.
 	partial     bool
-	known       bool // measure is final
+	known       bool // measure has its final value
 	settling    settling
-	complete    bool // Config.Ops, not the time, ended the load
+	complete    bool // the load ended because it reached Config.Ops
 	spare       *pulse
 	sum         *pulse
 	begun       int64 // start of the current interval
@@ -69,12 +73,12 @@ func (m *mean) add(v float64) { m.sum, m.n = m.sum+v, m.n+1 }
 
 func (m *mean) value() float64 { return m.sum / float64(max(m.n, 1)) }
 
-// Run drives the load and returns what it measured. There is one target per client, or one per client and group: first those of the first
-// client, in the order of their groups.
+// Run generates the load and returns the measurements. targets must hold one target per client and group, ordered by
+// client and then by group.
 //
-// When ctx is cancelled, nothing more is issued, what is under way is waited for (Config.Drain), and the result is
-// marked partial; closing Config.Abort ends that, too. Targets that still owed an outcome at the end of the drain are
-// closed, the others stay open. An error means that nothing was run.
+// When ctx is cancelled, Run stops issuing operations, waits up to Config.Drain for those in flight, and marks the
+// result as partial. Closing Config.Abort skips that wait. Run closes the targets that still have operations in flight
+// when the drain ends, and leaves the others open. If Run returns an error, it has not sent anything.
 func Run(ctx context.Context, c Config, targets []Target) (*Result, error) {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
@@ -116,8 +120,9 @@ func newRun(c *Config, targets []Target) *run {
 	return r
 }
 
-// measureFrom sets when measuring begins. It is called before the workers start, and then at most once, well before the
-// time: nobody has issued, or settled, what was due after it.
+// measureFrom sets the time at which measurement starts. It is called once before the workers start, and at most once
+// more. The second call comes well before at, so no worker has yet issued or recorded an operation that is due after
+// that time.
 func (r *run) measureFrom(at int64) {
 	r.measure.Store(at)
 	r.stop.Store(never)
@@ -126,7 +131,7 @@ func (r *run) measureFrom(at int64) {
 	}
 }
 
-// now is nanoseconds since the start of the load.
+// now returns the nanoseconds since the start of the load.
 func (r *run) now() int64 { return int64(time.Since(r.base)) }
 
 func (r *run) start() {
@@ -148,11 +153,12 @@ func (r *run) start() {
 	}()
 }
 
-// ClockSlack is how far the clocks of processes on one machine that were given the same Begin may be apart.
+// ClockSlack is the maximum clock offset between processes on one machine that were given the same Config.Begin.
 const ClockSlack = 100 * time.Microsecond
 
-// monotonic finds the moment of a wall clock's time on this process's own clock. A reading of both in which something came in
-// between shows the moment too late, so the earliest of several is the best.
+// monotonic converts a wall-clock time to this process's monotonic clock. time.Now reads the two clocks one after the
+// other, and an interruption between the reads makes the result too late. monotonic therefore takes the earliest of
+// several attempts.
 func monotonic(wall time.Time) time.Time {
 	var at time.Time
 	for i := range 16 {
@@ -164,7 +170,7 @@ func monotonic(wall time.Time) time.Time {
 	return at
 }
 
-// tellStart tells when measuring begins, once that is known.
+// announceStart marks the start of measurement as final and reports it to Config.Started.
 func (r *run) tellStart() {
 	r.known = true
 	if r.config.Started != nil {
@@ -172,17 +178,17 @@ func (r *run) tellStart() {
 	}
 }
 
-// control watches over the load until all workers have returned.
+// control supervises the load until all workers have returned.
 func (r *run) control(ctx context.Context) {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
 	cancelled, abort := ctx.Done(), r.config.Abort
 	end := func() {
 		abort, r.partial = nil, true
-		r.stop.Store(min(r.stop.Load(), r.now())) // what would have been due later is not missing
+		r.stop.Store(min(r.stop.Load(), r.now())) // operations due after the abort must not count as unsent
 		r.abortOnce.Do(func() { close(r.aborted) })
 	}
-	deadline := int64(never) // of the drain, then of the closing of targets
+	deadline := int64(never) // first for the drain, then for closing the targets
 	for {
 		now, stop := r.now(), r.stop.Load()
 		if deadline == never && (now >= stop || r.allIssued()) {
@@ -206,7 +212,7 @@ func (r *run) control(ctx context.Context) {
 		tick.Reset(time.Duration(min(boundary, wake) - now))
 		select {
 		case <-r.over:
-			// All may have been issued and answered since the last look.
+			// The workers may have issued and completed everything since the check at the top of the loop.
 			r.complete = r.complete || deadline == never && r.now() < r.stop.Load()
 			r.finish()
 			return
@@ -221,12 +227,12 @@ func (r *run) control(ctx context.Context) {
 			end()
 		}
 		for _, w := range r.workers {
-			w.inbox.poke() // to see stop and giveUp, and to tell their backlog
+			w.inbox.poke() // make the worker check stop and giveUp, and publish its backlog
 		}
 	}
 }
 
-// closeWait is how long targets may take to complete what they owe after they were closed.
+// closeWait is how long closed targets may take to complete their outstanding operations.
 const closeWait = 2 * time.Second
 
 func (r *run) allIssued() bool {
@@ -245,7 +251,8 @@ func (r *run) backlog() (n uint64) {
 	return n
 }
 
-// boundary is where the current interval ends. Measuring begins with an interval; the one before may be short.
+// boundary returns the end of the current interval. Measurement always starts on a boundary, so the last warm-up
+// interval may be short.
 func (r *run) boundary() int64 {
 	width := int64(r.config.Interval)
 	if m := r.measure.Load(); r.begun < m {
@@ -254,9 +261,12 @@ func (r *run) boundary() int64 {
 	return r.begun + width
 }
 
-// lastBoundary returns the end of an interval that was due at first and is closed at now. It grows, because it holds all that has completed since.
-// Otherwise a slow machine falls ever further behind, and counts measured operations as warm-up. Intervals keep their length where they are
-// compared: between several generators, and while the warm-up waits for a steady rate.
+// lastBoundary returns the end of an interval that should have ended at first but is only being closed at now. A late
+// interval is extended, because it already contains everything that has completed since first. Otherwise a slow machine
+// would fall further and further behind, and would count measured operations as warm-up.
+//
+// Intervals are not extended when they must be comparable: with several generator processes, and while the warm-up
+// waits for a steady throughput.
 func (r *run) lastBoundary(first, now int64) int64 {
 	if !r.known || r.config.Pulse != nil {
 		return first
@@ -268,20 +278,23 @@ func (r *run) lastBoundary(first, now int64) int64 {
 	return first + max(now-first, 0)/width*width
 }
 
-// Interval is what happened in a stretch of time: what completed in it, whenever it was due. The last one of a run, and
-// the last one of a warm-up, may be short; one that was closed late is long.
+// Interval summarizes the operations that completed during a period, regardless of when they were due. The last
+// interval of the warm-up and of the run may be shorter than Config.Interval, and an interval that was closed late is
+// longer.
 type Interval struct {
-	Start  int64 // nanoseconds from the start of measuring; below 0: warm-up; beyond Result.Window: draining
-	Length int64 // nanoseconds
+	// Start is in nanoseconds from the start of measurement. It is negative during the warm-up and exceeds
+	// Result.Window during the drain.
+	Start  int64
+	Length int64 // in nanoseconds
 
 	Ops, Failed, Unknown uint64
-	P50, P99, Max, Mean  int64 // response times of the acknowledged operations, nanoseconds
+	P50, P99, Max, Mean  int64 // response times of the acknowledged operations, in nanoseconds
 
-	Outstanding int    // operations under way at the end
-	Waiting     uint64 // operations due and not sent at the end; open loop
+	Outstanding int    // operations in flight at the end of the interval
+	Waiting     uint64 // operations due but not yet sent at the end of the interval; open loop only
 }
 
-// describe sets the response times.
+// describe sets the interval's response time statistics from h.
 func (i *Interval) describe(h *hdrhistogram.Histogram) {
 	if i.Ops > 0 {
 		i.P50, i.P99, i.Max, i.Mean = h.ValueAtQuantile(50), h.ValueAtQuantile(99), h.ValueAtQuantile(100), int64(h.Mean())
@@ -301,7 +314,7 @@ func (r *run) interval(end int64) {
 		p.reset()
 		r.spare = p
 		i.Outstanding += int(w.rec.outstanding.Load())
-		runtime.Gosched() // a merge takes up to a millisecond; all of them in a row would make the workers late
+		runtime.Gosched() // each merge takes up to a millisecond, so let the workers run in between
 	}
 	backlog := r.backlog()
 	i.Waiting = backlog - min(backlog, uint64(i.Outstanding))
@@ -326,7 +339,7 @@ func (r *run) interval(end int64) {
 	}
 }
 
-// finish takes in what the workers left behind.
+// finish records the submissions that remain after the workers have returned, and closes the last intervals.
 func (r *run) finish() {
 	for _, w := range r.workers {
 		w.collect()
@@ -337,5 +350,5 @@ func (r *run) finish() {
 	for r.boundary() <= now {
 		r.interval(r.lastBoundary(r.boundary(), now))
 	}
-	r.interval(max(now, r.begun+1)) // also when no time has passed: there may be something in it
+	r.interval(max(now, r.begun+1)) // this may hold completions even if no time has passed
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// virtual runs a load in virtual time: sleeping costs nothing and every time is exact.
+// virtual runs a load against a fake cluster in virtual time, where sleeping is free and all times are exact.
 func virtual(t *testing.T, sm SM, latency time.Duration, c Config, prepare func(*fakeCluster)) (out *Result, cluster *fakeCluster) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -24,7 +24,7 @@ func virtual(t *testing.T, sm SM, latency time.Duration, c Config, prepare func(
 func runVirtual(t *testing.T, ctx context.Context, c Config, cluster *fakeCluster) *Result {
 	t.Helper()
 	c.SM, c.timers, c.Workers = cluster.sm, true, 2
-	setDefault(&c.Interval, time.Second) // closing one costs real time, which adds up under the race detector
+	setDefault(&c.Interval, time.Second) // closing an interval costs real time, especially with -race
 	c = c.withDefaults()
 	r, err := Run(ctx, c, cluster.targets(c.Clients))
 	if err != nil {
@@ -33,8 +33,8 @@ func runVirtual(t *testing.T, ctx context.Context, c Config, cluster *fakeCluste
 	return r
 }
 
-// Coordinated omission: a generator that waits for a stalled target asks nothing during the stall and so measures
-// nothing of it. It would show as a response p99 that does not know of a 2 s stall in a 20 s run, 10% of its time.
+// TestStallIsNotOmitted guards against coordinated omission. A 2 s stall is 10% of a 20 s run, so it must show in the
+// p99 response time, even though the generator can send almost nothing during the stall.
 func TestStallIsNotOmitted(t *testing.T) {
 	r, _ := virtual(t, Null, time.Millisecond, Config{
 		Clients: 4, Inflight: 1, Rate: 1000, Duration: 20 * time.Second,
@@ -62,9 +62,9 @@ func TestStallIsNotOmitted(t *testing.T) {
 	}
 }
 
-// An election in an open loop whose blocks carry one operation each: after some tens of milliseconds the client has as many
-// blocks under way as it may, and sends nothing until there is a leader again. That wait is the cluster's: taken for the
-// generator's own lag it would make every run with a killed leader invalid.
+// TestElectionIsNotOwnLag simulates an election during an open loop. The client soon reaches its block limit and must
+// wait for a new leader. That wait is the cluster's fault; counting it as the generator's own lag would invalidate
+// every run that kills a leader.
 func TestElectionIsNotOwnLag(t *testing.T) {
 	r, c := virtual(t, Null, time.Millisecond, Config{
 		Clients: 4, Rate: 5000, Duration: 6 * time.Second,
@@ -83,8 +83,8 @@ func TestElectionIsNotOwnLag(t *testing.T) {
 	}
 }
 
-// With room for everything that is due, the stall shows in the service time too; response and service are then the
-// same. It would show as operations held back although Inflight allows them.
+// TestOpenLoopSendsWhileTargetStalls checks that an open loop keeps sending during a stall as long as Inflight allows.
+// The stall then shows in the service time, and there is no lag.
 func TestOpenLoopSendsWhileTargetStalls(t *testing.T) {
 	r, c := virtual(t, Null, time.Millisecond, Config{
 		Clients: 1, Inflight: 10_000, Blocks: 128, Rate: 1000, Duration: 2 * time.Second,
@@ -100,7 +100,7 @@ func TestOpenLoopSendsWhileTargetStalls(t *testing.T) {
 	}
 }
 
-// An open loop issues every operation that is due, once, at its time. It would show as a count that is off, or a lag.
+// TestOpenLoopExact checks that an open loop issues every due operation exactly once and on time.
 func TestOpenLoopExact(t *testing.T) {
 	for _, c := range []Config{
 		{Clients: 3, Inflight: 100, Rate: 700, Duration: 3 * time.Second, Warmup: time.Second},
@@ -137,8 +137,8 @@ func TestOpenLoopExact(t *testing.T) {
 	}
 }
 
-// A closed loop keeps Inflight operations under way, in the blocks it was cut into. It would show as blocks that melt
-// into one (the pipeline behind runs dry), or as a throughput that contradicts Little's law.
+// TestClosedLoop checks that a closed loop keeps Inflight operations in flight, in blocks of equal size. It would catch
+// blocks that merge into one and starve the pipeline, or a throughput that contradicts Little's law.
 func TestClosedLoop(t *testing.T) {
 	for _, api := range []API{APIBlock, APICall} {
 		r, c := virtual(t, Null, 10*time.Millisecond, Config{
@@ -171,7 +171,8 @@ func TestClosedLoop(t *testing.T) {
 	}
 }
 
-// --ops means measured operations, exactly, whatever the warm-up and however it divides.
+// TestOpsExact checks that exactly Ops operations are measured, with or without a warm-up, and even if Ops does not
+// divide evenly among the clients.
 func TestOpsExact(t *testing.T) {
 	for _, c := range []Config{
 		{Clients: 3, Inflight: 64, Ops: 10_001},
@@ -189,8 +190,8 @@ func TestOpsExact(t *testing.T) {
 	}
 }
 
-// Where a count ends the load before its time is over, the rest of that time is not measured: it would show as a rate
-// that gets lower the longer --duration is. Where the time ends it, all of the time counts.
+// TestWindowEndsWithOps checks that the window ends early when Ops is reached before Duration. Otherwise a longer
+// --duration would lower the reported throughput. If Duration ends the load, the window must cover all of it.
 func TestWindowEndsWithOps(t *testing.T) {
 	for _, c := range []Config{
 		{Clients: 2, Inflight: 10, Ops: 20_000, Duration: 100 * time.Second},
@@ -207,7 +208,7 @@ func TestWindowEndsWithOps(t *testing.T) {
 	}
 }
 
-// Warm-up is not measured: its latencies must not be in the histograms, and its completions not in the throughput.
+// TestWarmupExcluded checks that warm-up operations count toward neither the latencies nor the throughput.
 func TestWarmupExcluded(t *testing.T) {
 	for _, c := range []Config{
 		{Clients: 1, Inflight: 10, Warmup: time.Second, Duration: time.Second},
@@ -232,11 +233,11 @@ func TestWarmupExcluded(t *testing.T) {
 	}
 }
 
-// A target that cannot take the rate: the backlog must be counted, reported as saturation, and bounded in time by the
-// drain; what was never sent must be told.
+// TestSaturationIsFlagged runs a target that cannot keep up with the rate. The backlog must be counted and must
+// invalidate the run, the drain must end on time, and unsent operations must be reported.
 func TestSaturationIsFlagged(t *testing.T) {
 	c := Config{Clients: 2, Inflight: 1, Blocks: 1, Rate: 1000, Duration: 2 * time.Second, BlockCommands: 1, BacklogMax: 1000, Drain: time.Second}
-	r, _ := virtual(t, Null, 10*time.Millisecond, c, nil) // takes 200/s
+	r, _ := virtual(t, Null, 10*time.Millisecond, c, nil) // the target handles 200 operations per second
 	if r.Unsent == 0 {
 		t.Error("operations that were never sent are not told")
 	}
@@ -264,8 +265,8 @@ func TestSaturationIsFlagged(t *testing.T) {
 	}
 }
 
-// A burst must bring as many operations as its factor says, where it says, and leave the rest of the schedule at its
-// rate; what an impatient user gives up must be counted and not be sent late.
+// TestBursts checks that a burst multiplies the rate during its period and nowhere else. It also checks that operations
+// that wait longer than Patience are counted as expired instead of being sent late.
 func TestBursts(t *testing.T) {
 	for _, arrival := range []Arrival{Uniform, Poisson} {
 		r, _ := virtual(t, Null, time.Millisecond, Config{
@@ -287,7 +288,7 @@ func TestBursts(t *testing.T) {
 			t.Errorf("%v: response max %v, %d expired", arrival, max, r.Expired)
 		}
 	}
-	r, _ := virtual(t, Null, 10*time.Millisecond, Config{ // takes 200/s
+	r, _ := virtual(t, Null, 10*time.Millisecond, Config{ // the target handles 200 operations per second
 		Clients: 2, Inflight: 1, Rate: 100, Warmup: time.Second, Duration: 20 * time.Second, Patience: 300 * time.Millisecond,
 		Bursts: []Burst{{2 * time.Second, 5 * time.Second, 10}},
 	}, nil)
@@ -304,7 +305,8 @@ func TestBursts(t *testing.T) {
 	}
 }
 
-// Failed and unknown operations have no latency and are told apart; a closed loop does not spin on failures.
+// TestFailuresApart checks that failed and unknown operations are counted separately and have no latency, and that a
+// closed loop backs off after failures.
 func TestFailuresApart(t *testing.T) {
 	r, c := virtual(t, Null, time.Millisecond, Config{Clients: 1, Inflight: 4, Duration: 2 * time.Second}, func(c *fakeCluster) {
 		c.verdict = func(n int) (Outcome, bool) {
@@ -331,7 +333,7 @@ func TestFailuresApart(t *testing.T) {
 	}
 }
 
-// The first cancel drains: nothing is lost and the result is marked partial.
+// TestCancelDrains checks that cancelling the context drains the operations in flight and marks the result as partial.
 func TestCancelDrains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -351,7 +353,8 @@ func TestCancelDrains(t *testing.T) {
 	})
 }
 
-// Abort ends at once; what is under way is unknown, keys and counts included, and a reply that comes later is ignored.
+// TestAbort checks that Abort ends the run immediately, that operations in flight are recorded as unknown in the result
+// and the ledger, and that late replies are ignored.
 func TestAbort(t *testing.T) {
 	for _, sm := range []SM{Null, KV} {
 		synctest.Test(t, func(t *testing.T) {
@@ -369,12 +372,12 @@ func TestAbort(t *testing.T) {
 			} else if f := r.Ledger.AuditSessions(c.sessionRows()); !f.OK() || f.Complete {
 				t.Errorf("audit: %+v: the sessions of what was abandoned are not known", f)
 			}
-			time.Sleep(2 * time.Hour) // the late replies
+			time.Sleep(2 * time.Hour) // let the late replies arrive
 		})
 	}
 }
 
-// In an open loop, abort leaves behind what was due and not sent, and nothing of the future.
+// TestAbortOpenLoop checks that an abort counts only operations that were already due as unsent, not future ones.
 func TestAbortOpenLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		abort := make(chan struct{})
@@ -387,7 +390,7 @@ func TestAbortOpenLoop(t *testing.T) {
 	})
 }
 
-// A target that never answers is closed when the drain is over, and Run returns.
+// TestDrainEnds checks that Run closes a target that never replies, and returns, when the drain ends.
 func TestDrainEnds(t *testing.T) {
 	r, _ := virtual(t, Null, time.Hour, Config{Clients: 2, Inflight: 8, Duration: time.Second, Drain: time.Second}, nil)
 	if r.Unknown != 16 || r.Partial {
@@ -398,7 +401,7 @@ func TestDrainEnds(t *testing.T) {
 	}
 }
 
-// Reads that are queries share Inflight with the writes, keep the ratio, and have a histogram of their own.
+// TestReads checks that reads share Inflight with writes, occur in the configured ratio, and have their own histogram.
 func TestReads(t *testing.T) {
 	for _, c := range []Config{
 		{Clients: 2, Inflight: 16, Duration: time.Second, Reads: 0.25, Keys: 100},
@@ -421,7 +424,7 @@ func TestReads(t *testing.T) {
 	}
 }
 
-// The seed fixes what is sent; how it is cut and timed does not change it.
+// TestSeedReproduces checks that the commands depend only on the seed, not on block sizes or timing.
 func TestSeedReproduces(t *testing.T) {
 	state := func(c Config) map[string]uint64 {
 		c.Keys, c.Ops, c.Clients = 50, 3000, 2
@@ -449,7 +452,8 @@ func TestSeedReproduces(t *testing.T) {
 	}
 }
 
-// Progress comes once per interval, warm-up included, and adds up to what was acknowledged.
+// TestProgress checks that Progress is called for every interval, including the warm-up, and that the intervals add up
+// to the acknowledged operations.
 func TestProgress(t *testing.T) {
 	var got []Interval
 	r, _ := virtual(t, Null, time.Millisecond, Config{
@@ -471,8 +475,9 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// A machine that is too slow to close the intervals in time could have what was done meanwhile in the first of those that are
-// due, and call the others empty: an outage and a peak that were none, and times that are wrong by ever more.
+// TestIntervalsClosedLate simulates a machine that is too slow to close intervals on time. If all completions went into
+// the first overdue interval and the others stayed empty, the report would show a false peak and a false outage, with
+// ever less accurate timestamps.
 func TestIntervalsClosedLate(t *testing.T) {
 	closed := 0
 	r, _ := virtual(t, Null, time.Millisecond, Config{
@@ -489,7 +494,8 @@ func TestIntervalsClosedLate(t *testing.T) {
 			t.Fatalf("an interval begins at %v, the last one ended at %v", time.Duration(i.Start), time.Duration(next))
 		}
 		next += i.Length
-		// It is closed by less than an interval too late.
+		// The tolerance is one interval's worth of operations, because an interval is closed less than one interval
+		// late.
 		if want := float64(i.Length) / 1e6; math.Abs(float64(i.Ops)-want) > 100 {
 			t.Errorf("%d operations in %v from %v on, of 1000 a second", i.Ops, time.Duration(i.Length), time.Duration(i.Start))
 		}

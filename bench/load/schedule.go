@@ -7,28 +7,28 @@ import (
 
 const never = math.MaxInt64
 
-// schedule gives the times at which one client's operations are due in an open loop, in nanoseconds from the start of
-// the load, ascending. It does not know what the target does: that is the point of an open loop.
+// schedule generates the due times of one client's operations in an open loop, in ascending order and in nanoseconds
+// from the start of the load. By design, it is independent of how the target responds.
 type schedule struct {
-	at int64 // when the next operation is due; never: there is none
+	at int64 // when the next operation is due, or never if there is none
 
 	arrival Arrival
-	gap     float64 // mean nanoseconds between two operations of this client
-	offset  float64 // uniform: of the client's first operation
-	i       uint64  // uniform: number of the operation due at at
-	t       float64 // poisson: at, not rounded
+	gap     float64 // mean nanoseconds between this client's operations
+	offset  float64 // for Uniform, the due time of the client's first operation
+	i       uint64  // for Uniform, the index of the next operation
+	t       float64 // for Poisson, the next due time on the paced clock, unrounded
 	rng     *rand.PCG
 
 	bursts  []segment
-	measure int64  // operations due from here on count against left
-	left    uint64 // measured operations still to come, the one at at included; only if limited
+	measure int64  // the start of measurement; operations due from then on decrement left
+	left    uint64 // if limited, the measured operations remaining, including the next one
 	limited bool
 }
 
-// newSchedule is the schedule of one of c.Clients clients. Uniform arrivals interleave: operation i of client w is
-// operation i x clients + w of the whole. Poisson arrivals of the clients are independent, and so their sum is
-// Poisson again. The stream is not the one that the commands are drawn from, so the arrival mode does not change
-// what is sent.
+// newSchedule returns the schedule for one of c.Clients clients. Uniform arrivals are interleaved: operation i of
+// client w is operation i x clients + w overall. Poisson arrivals are independent for each client, so their sum is also
+// a Poisson process. The schedule has its own random stream, so the arrival mode does not change which commands are
+// sent.
 func newSchedule(c *Config, client int) schedule {
 	s := schedule{
 		arrival: c.Arrival,
@@ -45,7 +45,7 @@ func newSchedule(c *Config, client int) schedule {
 	return s
 }
 
-// share is the part of n that falls to client i of clients.
+// share returns client i's share when n is divided as evenly as possible among the clients.
 func share(n uint64, clients, i int) uint64 {
 	part := n / uint64(clients)
 	if uint64(i) < n%uint64(clients) {
@@ -79,8 +79,8 @@ func (s *schedule) place() {
 	}
 }
 
-// pending is how many operations are due at now and before stop: exact for uniform arrivals, the expectation
-// otherwise.
+// pending returns the number of unissued operations that are due by now and before stop. It is exact for uniform
+// arrivals, and the expected value for Poisson arrivals.
 func (s *schedule) pending(now, stop int64) uint64 {
 	end := min(now, stop-1)
 	if s.at > end {
@@ -93,7 +93,8 @@ func (s *schedule) pending(now, stop int64) uint64 {
 	return n
 }
 
-// skip passes over all operations due before stop and says how many there were, and how many of them from measure on.
+// skip advances past all operations that are due before stop. It returns their total number, and the number that were
+// due at or after measure.
 func (s *schedule) skip(stop, measure int64) (all, measured uint64) {
 	for s.at < stop {
 		if s.at >= measure {
@@ -105,18 +106,19 @@ func (s *schedule) skip(stop, measure int64) (all, measured uint64) {
 	return all, measured
 }
 
-// segment is a burst on the two axes of time: where the rate is multiplied by k, a clock that the operations are equally
-// spaced on runs k times as fast. Arrivals, exponential gaps too, are drawn on that clock and carried over: so a burst is
-// a Poisson process of the higher rate, not one stretched.
+// segment is a burst, expressed in both real time and paced time. The paced clock is a virtual clock on which
+// operations always arrive at the base rate; during a burst with factor k it runs k times as fast as real time. Arrival
+// times are generated on the paced clock and then converted to real time, so a Poisson load stays a Poisson process at
+// the higher rate.
 type segment struct {
-	real, paced float64 // its start
-	length      float64 // real
+	real, paced float64 // the start of the burst on each clock
+	length      float64 // in real time
 	factor      float64
 }
 
 func segments(c *Config) []segment {
 	var out []segment
-	ahead := 0.0 // of the paced clock
+	ahead := 0.0 // how far the paced clock is ahead of real time
 	for _, b := range c.Bursts {
 		start, length := float64(c.Warmup+b.At), float64(b.For)
 		out = append(out, segment{start, start + ahead, length, b.Factor})
@@ -125,7 +127,7 @@ func segments(c *Config) []segment {
 	return out
 }
 
-// real is the time at which the paced clock shows t.
+// real converts paced time t to real time.
 func (s *schedule) real(t float64) float64 {
 	ahead := 0.0
 	for _, b := range s.bursts {
@@ -140,7 +142,7 @@ func (s *schedule) real(t float64) float64 {
 	return t - ahead
 }
 
-// paced is what the paced clock shows at a time.
+// paced converts real time at to paced time.
 func (s *schedule) paced(at float64) float64 {
 	ahead := 0.0
 	for _, b := range s.bursts {

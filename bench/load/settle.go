@@ -5,21 +5,21 @@ import (
 	"time"
 )
 
-// A rate has settled when its mean over settleTime differs by no more than settleShare from that over the settleTime
-// before. The two are compared, and not single intervals with a mean: those vary by what they catch of a batch or a
-// collection of garbage, and go on doing so.
+// The throughput is steady when its means over the last two periods of settleTime differ by at most the fraction
+// settleShare. Comparing single intervals would not work, because batches and garbage collections keep them noisy even
+// in a steady state.
 const (
 	settleTime  = time.Second
 	settleShare = 0.05
 )
 
-// settling watches the rate of a warm-up.
+// settling tracks the throughput during the warm-up.
 type settling struct {
 	intervals []Interval
-	after     time.Duration // how long it took; 0: it has not settled
+	after     time.Duration // how long the throughput took to become steady, or 0 if it has not
 }
 
-// add takes an interval and says whether the rate has settled by its end.
+// add records an interval and reports whether the throughput is now steady.
 func (s *settling) add(i Interval) bool {
 	s.intervals = append(s.intervals, i)
 	recent, rest, ok := rateBefore(s.intervals)
@@ -30,7 +30,8 @@ func (s *settling) add(i Interval) bool {
 	return ok && recent > 0 && math.Abs(before/recent-1) <= settleShare
 }
 
-// rateBefore is the operations per second of the last settleTime, and the intervals before it. ok: there were so many.
+// rateBefore returns the throughput over the last settleTime of intervals, and the intervals before that period. ok is
+// false if the intervals cover less than settleTime.
 func rateBefore(intervals []Interval) (rate float64, rest []Interval, ok bool) {
 	ops, length := uint64(0), int64(0)
 	for n := len(intervals); n > 0 && length < int64(settleTime); n-- {
@@ -40,14 +41,14 @@ func rateBefore(intervals []Interval) (rate float64, rest []Interval, ok bool) {
 	return float64(ops) / float64(length) * 1e9, rest, length >= int64(settleTime)
 }
 
-// checkWarmUp decides, at the end of an interval of the warm-up, when measuring begins: two intervals on, so that everybody
-// knows before it does.
+// checkWarmUp is called at the end of each warm-up interval and decides when measurement starts. It picks a time at
+// least two intervals ahead, so that all workers learn of it in advance.
 func (r *run) checkWarmUp(i Interval, end int64) {
 	settled := r.settling.add(i) && end >= int64(r.config.Warmup)
 	ahead := 2 * int64(r.config.Interval)
 	latest := r.origin
 	begin := end + ahead
-	for begin <= r.now() { // we come late, and must not begin in the past
+	for begin <= r.now() { // if this call is late, do not start in the past
 		begin += ahead
 	}
 	switch {

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// A warm-up that ends while the rate still moves measures the start of the machine; one that says that it has settled
-// when it has not is worse. The target stalls here: measuring must begin when two seconds alike have followed, all
-// times must count from there, and where time runs out first, the result must say so.
+// TestSettle checks that measurement starts only after two consecutive seconds with similar throughput, even if the
+// target stalls during the warm-up, and that all times are relative to that start. If Settle runs out first, the result
+// must say so. Otherwise the run would measure start-up effects.
 func TestSettle(t *testing.T) {
 	for _, c := range []struct {
 		stall   [2]time.Duration
 		rate    float64
 		settle  time.Duration
-		from    time.Duration // of measuring, after the start
+		from    time.Duration // measurement must start between from and to
 		to      time.Duration
 		settled bool
 	}{

@@ -9,9 +9,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// SpecError is a setting that cannot be used. It names the flag, repeats what was given, and says what would do.
+// SpecError reports an invalid setting. It holds the flag name, the given value, and a description of the valid values.
 type SpecError struct {
-	Flag  string // without dashes; empty: the caller knows
+	Flag  string // the flag name without dashes, or "" if the caller adds the name
 	Given string
 	Want  string
 }
@@ -27,38 +27,38 @@ func wrong(flag string, given any, want string, args ...any) error {
 	return &SpecError{Flag: flag, Given: fmt.Sprint(given), Want: fmt.Sprintf(want, args...)}
 }
 
-// Arrival is how an open loop spaces its operations.
+// Arrival selects how an open loop spaces its operations.
 type Arrival uint8
 
 const (
 	Uniform Arrival = iota // operation i is due at start + i/rate
-	Poisson                // gaps are exponential: independent users, with their bursts
+	Poisson                // gaps are exponentially distributed, as with many independent users
 )
 
-// API is which interface of the client library carries the load.
+// API selects which interface of the client library the load uses.
 type API uint8
 
 const (
-	APIBlock API = iota // the generator fills blocks: one completion per block
-	APICall             // one asynchronous call and one completion per command; the library makes the blocks
+	APIBlock API = iota // the generator fills blocks and gets one completion per block
+	APICall             // one asynchronous call and completion per command; the library builds the blocks
 )
 
-// SM is the state machine that the commands are for.
+// SM selects the state machine that the commands are generated for.
 type SM uint8
 
 const (
-	KV   SM = iota // puts, and with Config.Reads gets, on Config.Keys keys
-	Null           // commands are counted, never looked at: the cost of replication alone
+	KV   SM = iota // puts on Config.Keys keys, and gets if Config.Reads is set
+	Null           // commands are only counted, which measures the cost of replication alone
 )
 
-// ReadMode is how a read is served.
+// ReadMode selects how reads are served.
 type ReadMode uint8
 
 const (
-	ReadQuorum ReadMode = iota // read-index: a quorum confirms the leader, nothing is written
-	ReadLog                    // the read is a command of the log
-	ReadLease                  // the leader answers within its lease
-	ReadStale                  // any replica answers from what it has applied
+	ReadQuorum ReadMode = iota // read-index: a quorum confirms the leader, and nothing is written
+	ReadLog                    // the read goes through the log as a command
+	ReadLease                  // the leader answers locally while it holds a lease
+	ReadStale                  // any replica answers from its applied state
 )
 
 var (
@@ -84,16 +84,16 @@ func choose[T ~uint8](flag, s string, names []string) (T, error) {
 	return 0, wrong(flag, s, "want one of %s", strings.Join(names, ", "))
 }
 
-// ParseArrival reads the value of --arrival.
+// ParseArrival parses the value of --arrival.
 func ParseArrival(s string) (Arrival, error) { return choose[Arrival]("arrival", s, arrivalNames) }
 
-// ParseAPI reads the value of --api.
+// ParseAPI parses the value of --api.
 func ParseAPI(s string) (API, error) { return choose[API]("api", s, apiNames) }
 
-// ParseSM reads the value of --sm.
+// ParseSM parses the value of --sm.
 func ParseSM(s string) (SM, error) { return choose[SM]("sm", s, smNames) }
 
-// Query is the mode of queries that serve such reads; ReadLog needs none.
+// Query returns the wire query mode for m. It is not meaningful for ReadLog, which does not use queries.
 func (m ReadMode) Query() wire.QueryMode {
 	switch m {
 	case ReadLease:
@@ -104,7 +104,7 @@ func (m ReadMode) Query() wire.QueryMode {
 	return wire.QueryLinearizable
 }
 
-// ParseReadMode reads the value of --read-mode.
+// ParseReadMode parses the value of --read-mode.
 func ParseReadMode(s string) (ReadMode, error) { return choose[ReadMode]("read-mode", s, readNames) }
 
 func (a Arrival) String() string  { return name(arrivalNames, int(a)) }
@@ -112,7 +112,7 @@ func (a API) String() string      { return name(apiNames, int(a)) }
 func (s SM) String() string       { return name(smNames, int(s)) }
 func (m ReadMode) String() string { return name(readNames, int(m)) }
 
-// byteUnits are the units of ParseBytes; the longer ones first, so that "KiB" is not read as "B".
+// byteUnits lists the units that ParseBytes accepts. Longer names come first so that "KiB" does not match as "B".
 var byteUnits = []struct {
 	name string
 	size float64
@@ -122,8 +122,9 @@ var byteUnits = []struct {
 	{"k", 1 << 10}, {"m", 1 << 20}, {"g", 1 << 30}, {"b", 1},
 }
 
-// ParseBytes reads a number of bytes: 16, 512B, 64KiB, 1.5MiB (powers of 1024; K, M and G too), 4kB, 1MB (powers of
-// 1000). Case does not matter. flag is what the error names; empty: the caller names it.
+// ParseBytes parses a byte count such as 16, 512B, 64KiB or 1.5MiB. KiB, MiB, GiB, K, M and G are powers of 1024; kB,
+// MB and GB are powers of 1000. Units are case-insensitive. flag is the flag name to use in errors, and may be empty if
+// the caller adds the name.
 func ParseBytes(flag, s string) (int64, error) {
 	number, unit := strings.ToLower(strings.TrimSpace(s)), 1.0
 	for _, u := range byteUnits {
@@ -140,7 +141,7 @@ func ParseBytes(flag, s string) (int64, error) {
 	return int64(v), nil
 }
 
-// FormatBytes writes a number of bytes in the largest binary unit that divides it; ParseBytes reads the same number.
+// FormatBytes formats n using the largest binary unit that divides it evenly, so that ParseBytes returns exactly n.
 func FormatBytes(n int64) string {
 	for i := 2; i >= 0 && n != 0; i-- {
 		if size := int64(1) << (10 * (i + 1)); n%size == 0 {
@@ -150,22 +151,23 @@ func FormatBytes(n int64) string {
 	return strconv.FormatInt(n, 10) + "B"
 }
 
-// ValueBytesMax bounds a value: a command of it, with key and framing, stays within the limits of package wire.
+// ValueBytesMax is the maximum size of a value. It leaves enough space for the key and framing within the command size
+// limit of package wire.
 const ValueBytesMax = 1<<20 - 256
 
 const sizesForm = "want a size (16), a range (uniform:1..1024) or a list (list:16,64,1KiB; a size that stands twice is drawn twice as often)"
 
-// Sizes is a distribution of value sizes in bytes. The zero value is 16 bytes.
+// Sizes is a distribution of value sizes in bytes. The zero value is a fixed size of 16 bytes.
 type Sizes struct {
-	list    []int // every entry equally likely
-	lo, hi  int   // or each size from lo to hi
+	list    []int // if hasList, the sizes to pick from with equal probability
+	lo, hi  int   // the inclusive range of sizes, if there is no list
 	hasList bool
 }
 
-// FixedSize is always n bytes.
+// FixedSize returns the distribution in which every value has n bytes.
 func FixedSize(n int) Sizes { return Sizes{lo: n, hi: n} }
 
-// ParseSizes reads the value of --value-size.
+// ParseSizes parses the value of --value-size.
 func ParseSizes(s string) (Sizes, error) {
 	one := func(t string) (int, error) {
 		n, err := ParseBytes("value-size", t)
@@ -210,7 +212,7 @@ func ParseSizes(s string) (Sizes, error) {
 	return FixedSize(n), err
 }
 
-// At is the size that the hash h stands for: equal hashes, equal sizes.
+// At deterministically maps the hash h to a size from the distribution.
 func (z Sizes) At(h uint64) int {
 	if z.hasList {
 		return z.list[reduce(h, uint64(len(z.list)))]
@@ -229,7 +231,7 @@ func (z Sizes) bounds() (lo, hi int) {
 	return z.lo, z.hi
 }
 
-// Fixed is the size in bytes if there is only one, else 0.
+// Fixed returns the size in bytes if all values have the same size, and 0 otherwise.
 func (z Sizes) Fixed() int {
 	if lo, hi := z.bounds(); !z.hasList && lo == hi {
 		return lo
@@ -237,7 +239,7 @@ func (z Sizes) Fixed() int {
 	return 0
 }
 
-// Max is the largest size in bytes.
+// Max returns the largest size in bytes.
 func (z Sizes) Max() int {
 	_, most := z.bounds()
 	if z.hasList {
@@ -249,7 +251,7 @@ func (z Sizes) Max() int {
 	return most
 }
 
-// Mean is the expected size in bytes.
+// Mean returns the mean size in bytes.
 func (z Sizes) Mean() float64 {
 	if z.hasList {
 		sum := 0
@@ -262,16 +264,16 @@ func (z Sizes) Mean() float64 {
 	return float64(lo+hi) / 2
 }
 
-// MarshalText and UnmarshalText are String and ParseSizes: for settings that go to another process.
+// MarshalText implements encoding.TextMarshaler, so that a Config can be sent to another process.
 func (z Sizes) MarshalText() ([]byte, error) { return []byte(z.String()), nil }
 
-// UnmarshalText is ParseSizes.
+// UnmarshalText implements encoding.TextUnmarshaler using ParseSizes.
 func (z *Sizes) UnmarshalText(text []byte) (err error) {
 	*z, err = ParseSizes(string(text))
 	return err
 }
 
-// String is the form that ParseSizes reads.
+// String returns z in the syntax that ParseSizes accepts.
 func (z Sizes) String() string {
 	if z.hasList {
 		parts := make([]string, len(z.list))

@@ -10,8 +10,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// A spec that is read wrongly runs another benchmark than was asked for; one that is refused must say which flag is
-// meant and what to write instead.
+// TestParseSizes checks that valid specs give the right distribution and that errors name the flag. A misparsed spec
+// would run a different benchmark from the one requested.
 func TestParseSizes(t *testing.T) {
 	for spec, want := range map[string]struct {
 		mean float64
@@ -114,7 +114,7 @@ func TestParseNames(t *testing.T) {
 	}
 }
 
-// Validate names every fault at once, each with its flag.
+// TestValidate checks that Validate reports all invalid settings at once, each with its flag.
 func TestValidate(t *testing.T) {
 	if err := (Config{}).Validate(); err != nil {
 		t.Errorf("the defaults are refused: %v", err)
@@ -130,7 +130,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// chi2 is the statistic of observed counts against expected ones.
+// chi2 returns the chi-square statistic for the observed and expected counts.
 func chi2(observed []uint64, expected []float64) (sum float64) {
 	for i, e := range expected {
 		d := float64(observed[i]) - e
@@ -139,8 +139,9 @@ func chi2(observed []uint64, expected []float64) (sum float64) {
 	return sum
 }
 
-// Rejection-inversion is exact; a slip in one of its constants bends the distribution by a few per cent and nothing
-// else would show it. The bound is about the 1 - 1e-6 quantile of chi-square for so many keys, with a fixed seed.
+// TestZipfMatchesAnalytic compares the sampler with the exact distribution. A wrong constant in rejection-inversion
+// would skew it by a few percent, which no other test would notice. The seed is fixed, and the limit is roughly the 1 -
+// 1e-6 quantile of the chi-square distribution.
 func TestZipfMatchesAnalytic(t *testing.T) {
 	const draws = 300_000
 	for _, theta := range []float64{0.1, 0.5, 0.99, 1, 1 + 1e-10, 1.2, 3} {
@@ -155,7 +156,7 @@ func TestZipfMatchesAnalytic(t *testing.T) {
 				weights[k] = math.Pow(float64(k+1), -theta)
 				total += weights[k]
 			}
-			// Ranks of which less than 10 draws are expected are one class.
+			// Pool the ranks with an expected count below 10 into one class.
 			var obs []uint64
 			var exp []float64
 			var restObs uint64
@@ -201,7 +202,8 @@ func TestUniformAndHotspot(t *testing.T) {
 	}
 }
 
-// A value read back must tell which write it comes from, and no other value may pass for it.
+// TestValues checks that a value identifies the write that produced it, and that a value from another write or seed is
+// not mistaken for it.
 func TestValues(t *testing.T) {
 	for _, spec := range []string{"1", "7", "8", "12", "16", "17", "100", "uniform:1..300"} {
 		sizes, err := ParseSizes(spec)
@@ -231,7 +233,7 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// The ratio is what it says for the codec that the engine uses.
+// TestValueRatio checks that values compress to the configured ratio with s2, the engine's codec.
 func TestValueRatio(t *testing.T) {
 	for _, ratio := range []float64{0.1, 0.5, 1} {
 		v := Values{Sizes: FixedSize(4096), Ratio: ratio}
@@ -259,15 +261,15 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// Independent arrivals have exponential gaps; wrong ones make an open loop kinder than the world. The statistic is
-// Kolmogorov-Smirnov's with its 1e-6 quantile.
+// TestPoissonGaps checks that Poisson arrivals have exponential gaps. More regular gaps would make an open loop easier
+// than real traffic. It uses the Kolmogorov-Smirnov test at a significance level of 1e-6.
 func TestPoissonGaps(t *testing.T) {
 	c := Config{Clients: 4, Rate: 4000, Arrival: Poisson, Seed: 11}.withDefaults()
 	s := newSchedule(&c, 2)
 	const n = 20_000
 	counts, last := make([]int, 100), int64(0)
 	for range n {
-		gap := float64(s.at-last) / 1e6 // mean 1 ms
+		gap := float64(s.at-last) / 1e6 // in ms; the mean gap is 1 ms
 		last = s.at
 		counts[min(int((1-math.Exp(-gap))*100), 99)]++
 		s.advance()
@@ -282,7 +284,8 @@ func TestPoissonGaps(t *testing.T) {
 	}
 }
 
-// The clients' uniform schedules interleave to one of even gaps, and pending counts without walking.
+// TestUniformSchedule checks that the clients' uniform schedules interleave evenly, and that pending counts due
+// operations correctly.
 func TestUniformSchedule(t *testing.T) {
 	c := Config{Clients: 3, Rate: 1e6 / 7, Ops: 1000}.withDefaults()
 	due := make(map[int64]bool)

@@ -2,30 +2,30 @@ package load
 
 import "github.com/HdrHistogram/hdrhistogram-go"
 
-// Stretch is the full distribution of what was acknowledged in some successive intervals, whenever it was due. The
-// stretches of a run follow each other without a gap and hold every acknowledgement that Result.Intervals count.
+// Stretch holds the full response time histogram of the operations that were acknowledged during several consecutive
+// intervals. A run's stretches are contiguous, and together they hold every acknowledgement in Result.Intervals.
 type Stretch struct {
-	Start    int64 // nanoseconds from the start of measuring
-	Length   int64 // nanoseconds
+	Start    int64 // nanoseconds from the start of measurement
+	Length   int64 // in nanoseconds
 	Response *hdrhistogram.Histogram
 }
 
 const (
-	// stretchIntervals is how many intervals a stretch begins with: a second, unless the run is long.
+	// stretchIntervals is the initial number of intervals per stretch. With the default interval, that is one second.
 	stretchIntervals = 10
-	// stretchesMax bounds the memory of a run of any length: a histogram is about 184 KB. When there are so many,
-	// pairs become one.
+	// stretchesMax limits the number of stretches, because each histogram takes about 184 KB. At the limit, adjacent
+	// stretches are merged in pairs.
 	stretchesMax = 64
 )
 
-// stretches collects the stretches of a run. Only the collector of the intervals uses it.
+// stretches collects the stretches of a run. Only the goroutine that closes intervals uses it.
 type stretches struct {
 	done []Stretch
-	open int // intervals in the last one; 0: it is complete
-	each int // intervals per stretch; 0: stretchIntervals
+	open int // intervals in the last stretch, or 0 if that stretch is complete
+	each int // intervals per stretch; 0 means stretchIntervals
 }
 
-// add enters an interval of measuring or draining.
+// add records an interval of the measurement window or the drain.
 func (s *stretches) add(i Interval, response *hdrhistogram.Histogram) {
 	if s.each == 0 {
 		s.each = stretchIntervals
@@ -44,7 +44,7 @@ func (s *stretches) add(i Interval, response *hdrhistogram.Histogram) {
 	}
 }
 
-// halve makes one stretch of every two complete ones.
+// halve merges adjacent stretches in pairs. All stretches must be complete.
 func (s *stretches) halve() {
 	for i := 0; i < stretchesMax; i += 2 {
 		a, b := s.done[i], s.done[i+1]

@@ -2,8 +2,8 @@ package load
 
 import "testing"
 
-// A log of a run's distributions that loses a sample, or leaves a gap where pairs were joined, does not add up to the
-// run; nobody would see it in a picture.
+// TestStretches checks that stretches stay contiguous and keep every sample, including after they are merged in pairs.
+// A gap or a lost sample would go unnoticed in a chart.
 func TestStretches(t *testing.T) {
 	for _, n := range []int{1, 9, 10, 11, 640, 641, 650, 1281, 10_000} {
 		var s stretches

@@ -6,92 +6,93 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Target is one client of one group of the system under load: a session of its own and, usually, a connection of its own.
-// The generator calls a target from one goroutine, except Close.
+// Target is one client of one group in the system under test. It has its own session and usually its own connection.
+// The generator calls all methods except Close from a single goroutine.
 type Target interface {
-	// NewBlock returns an empty block. The block goes back to the target with Submit.
+	// NewBlock returns an empty block. Submit returns ownership of the block to the target.
 	NewBlock() Block
 
-	// Submit hands a block over and must not wait for the network. Unless it returns an error, which means that
-	// nothing of the block is or will be done, done.Complete is called exactly once: from any goroutine, possibly
-	// before Submit returns.
+	// Submit sends a block. It must not wait for the network. If it returns an error, none of the block's commands has
+	// been or will be executed. Otherwise done.Complete is called exactly once, from any goroutine, possibly before
+	// Submit returns.
 	Submit(b Block, done Completion) error
 
-	// Call is Submit for one command of the log. cmd is the caller's again when Call returns.
+	// Call is like Submit for a single log command. The caller may reuse cmd after Call returns.
 	Call(cmd []byte, done Completion) error
 
-	// Query sends a read that is not a command of the log; the rules are Submit's. req is the caller's again when
-	// Query returns.
+	// Query sends a read that does not go through the log. It follows the same rules as Submit. The caller may reuse
+	// req after Query returns.
 	Query(req []byte, mode ReadMode, done Completion) error
 
-	// Close gives up: what is under way is completed with an outcome, at the latest when Close returns.
+	// Close stops waiting for replies. It must complete every operation in flight before it returns.
 	Close() error
 }
 
-// ReadTarget is a Target that also takes many queries at once.
+// ReadTarget is a Target that can also send queries in batches.
 type ReadTarget interface {
 	Target
 
-	// NewQueries returns an empty list. It goes back to the target with Ask.
+	// NewQueries returns an empty query list. Ask returns ownership of the list to the target.
 	NewQueries(mode ReadMode) Queries
 
-	// Ask sends the queries of a list; the rules are Submit's.
+	// Ask sends a list of queries. It follows the same rules as Submit.
 	Ask(q Queries, done Completion) error
 }
 
-// Queries is a list of queries being put together.
+// Queries is a list of queries being built.
 type Queries interface {
-	// Add appends a copy of a query. false: the list is full and unchanged. One with nothing in it takes any query
-	// that is within the limits.
+	// Add appends a copy of a query. If the list is full, Add leaves it unchanged and returns false. An empty list
+	// accepts any query that is within the size limits.
 	Add(req []byte) bool
 }
 
-// Answers are the answers to a list of queries, in their order.
+// Answers iterates over the answers to a list of queries, in order.
 type Answers interface {
-	// Next returns the next answer, nil if there was none, and the slot up to which it reflects the log. ok is false at the end.
+	// Next returns the next answer, which is nil if that query got none, and the last slot that the answer reflects. ok
+	// is false after the last answer.
 	Next() (answer []byte, slot wire.Slot, ok bool)
 }
 
 // Block is a block of commands being filled.
 type Block interface {
-	// Add appends a copy of a command. false: the block is full and unchanged. A block with nothing in it takes
-	// any command that is within the limits.
+	// Add appends a copy of a command. If the block is full, Add leaves it unchanged and returns false. An empty block
+	// accepts any command that is within the size limits.
 	Add(cmd []byte) bool
 }
 
-// Outcome is what is known of an operation. The three are never mixed.
+// Outcome says whether an operation was executed.
 type Outcome uint8
 
 const (
-	Done    Outcome = iota // acknowledged
-	Failed                 // certainly not done, and never will be
-	Unknown                // may be done, or may yet be
+	Done    Outcome = iota // executed and acknowledged
+	Failed                 // certainly not executed, and never will be
+	Unknown                // may have been executed, or may be executed later
 )
 
-// Reply is the outcome of a block, a command or a query. It dies when Complete returns.
+// Reply is the outcome of a block, a command or a query. It is valid only until Complete returns.
 type Reply struct {
 	Outcome Outcome
-	Err     error // why not Done
+	Err     error // the cause, if Outcome is not Done
 
-	Slot    wire.Slot        // where the block was chosen; Done only
+	Slot    wire.Slot        // the slot in which the block was chosen; set only for Done
 	Index   uint32           // the block's index in its batch
-	Session wire.SessionID   // the block's session; with Unknown too. 0: not told
-	First   wire.Seq         // sequence number of the first command; with Unknown too
-	Results wire.CommandIter // of a block, one for each command; nothing if the target does not tell
-	Result  []byte           // of a single command or a query; likewise
-	Answers Answers          // of a list of queries; likewise
+	Session wire.SessionID   // the block's session, or 0 if not reported; set for Done and Unknown
+	First   wire.Seq         // the first command's sequence number; set for Done and Unknown
+	Results wire.CommandIter // a block's results, one per command; optional
+	Result  []byte           // the result of a single command or query; optional
+	Answers Answers          // the answers to a list of queries; optional
 }
 
-// Completion receives the outcome of one submission. Complete is short and does not block.
+// Completion receives the outcome of one submission. Complete returns quickly and never blocks.
 type Completion interface {
 	Complete(r *Reply)
 }
 
-// NewDiscard returns a target that acknowledges everything at once and keeps nothing: what a generator reaches
-// against it is the generator's own limit on this machine.
+// NewDiscard returns a target that acknowledges everything immediately and stores nothing. Use it to measure the
+// generator's own limit on a machine.
 func NewDiscard() Target { return &discard{session: wire.SessionID(discards.Add(1)) << 16} }
 
-// discards numbers the targets, so that they have different sessions.
+// discards counts the discard targets, to give each one a different session.
 var discards atomic.Uint64
 
 type discard struct {

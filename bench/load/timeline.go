@@ -6,25 +6,26 @@ import (
 	"time"
 )
 
-// Timeline is the fine-grained record of successes of a run, from which unavailability is read. Times are
-// nanoseconds from the start of measuring; warm-up lies below 0. Bucket i covers Start + i x Width.
+// Timeline is a fine-grained record of a run's acknowledgements, used to measure unavailability. Times are in
+// nanoseconds from the start of measurement, so they are negative during the warm-up. Bucket i begins at Start + i x
+// Width.
 type Timeline struct {
 	Start int64
 	Width int64
-	Done  []uint32 // operations acknowledged in the bucket
-	First []int64  // earliest acknowledgement of an operation due in the bucket; NoSuccess: none
+	Done  []uint32 // number of operations acknowledged in each bucket
+	First []int64  // earliest acknowledgement of an operation due in each bucket, or NoSuccess
 }
 
-// NoSuccess stands in Timeline.First for a bucket none of whose operations succeeded, or that had none.
+// NoSuccess is the value of Timeline.First for a bucket in which no operation was due, or none succeeded.
 const NoSuccess = math.MaxInt64
 
 const (
 	timelineChunk  = 1 << 12
-	timelineChunks = 1 << 12 // with the finest buckets: 4.6 h
+	timelineChunks = 1 << 12 // enough for 4.6 hours of 1 ms buckets
 )
 
-// timeline collects a Timeline. add and due may be called by all workers at once. Times count from the start of the
-// load. Memory: 16 bytes per bucket that something happened in.
+// timeline collects a Timeline. Workers may call add and due concurrently. Times are relative to the start of the load.
+// Buckets take 12 bytes each and are allocated in chunks on first use.
 type timeline struct {
 	width  int64
 	chunks [timelineChunks]atomic.Pointer[timelineBuckets]
@@ -33,10 +34,10 @@ type timeline struct {
 
 type timelineBuckets struct {
 	done  [timelineChunk]atomic.Uint32
-	first [timelineChunk]atomic.Int64 // earliest acknowledgement + 1; 0: none
+	first [timelineChunk]atomic.Int64 // earliest acknowledgement time + 1, or 0 if there is none
 }
 
-// newTimeline makes buckets of 1 ms, or coarser ones in powers of ten for loads that last longer than they reach.
+// newTimeline returns a timeline with 1 ms buckets. If those cannot cover length, it widens them by powers of ten.
 func newTimeline(length time.Duration) *timeline {
 	t := &timeline{width: int64(time.Millisecond)}
 	for int64(length) > t.width*timelineChunk*timelineChunks {
@@ -45,7 +46,7 @@ func newTimeline(length time.Duration) *timeline {
 	return t
 }
 
-// bucket finds the bucket of a time. What lies beyond the last bucket goes into the last.
+// bucket returns the chunk and index of the bucket for time at. Times beyond the end map to the last bucket.
 func (t *timeline) bucket(at int64) (b *timelineBuckets, i int) {
 	n := min(max(at/t.width, 0), timelineChunk*timelineChunks-1)
 	for {
@@ -62,13 +63,13 @@ func (t *timeline) bucket(at int64) (b *timelineBuckets, i int) {
 	return b, int(n % timelineChunk)
 }
 
-// add counts n operations acknowledged at done.
+// add counts n operations that were acknowledged at time done.
 func (t *timeline) add(done int64, n int) {
 	b, i := t.bucket(done)
 	b.done[i].Add(uint32(n))
 }
 
-// due notes that an operation due at intended was acknowledged at done.
+// due records that an operation due at time intended was acknowledged at time done.
 func (t *timeline) due(intended, done int64) {
 	b, i := t.bucket(intended)
 	p := &b.first[i]
@@ -80,17 +81,17 @@ func (t *timeline) due(intended, done int64) {
 	}
 }
 
-// reach makes the record reach up to a time: a load that ends without successes would have a record that ends with the last one, and no gap
-// after it.
+// extendTo extends the timeline to time end. Without it, the timeline would stop at the last acknowledgement and hide
+// an outage that lasts until the end of the run.
 func (t *timeline) reach(end int64) {
 	n := min(max(end-1, 0)/t.width, timelineChunk*timelineChunks-1)
 	t.last.Store(max(t.last.Load(), n))
 }
 
-// sameBucket says that two times fall into one bucket.
+// sameBucket reports whether two times fall into the same bucket.
 func (t *timeline) sameBucket(a, b int64) bool { return a/t.width == b/t.width }
 
-// export returns what was collected, with times counted from measure.
+// export returns the collected Timeline, with times relative to measure.
 func (t *timeline) export(measure int64) *Timeline {
 	n := int(t.last.Load()) + 1
 	out := &Timeline{Start: -measure, Width: t.width, Done: make([]uint32, n), First: make([]int64, n)}

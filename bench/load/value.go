@@ -5,51 +5,53 @@ import (
 	"encoding/binary"
 )
 
-// Stamp names one write of a run: client<<40 | number. It is what a value carries, so that a value read back says
-// which write it comes from.
+// Stamp identifies one write of a run, as client<<40 | number. Each value contains its stamp, so a value that is read
+// back identifies the write that produced it.
 type Stamp uint64
 
 const stampBits = 40
 
-// ClientsMax and stampNumberMax are what fits in a stamp.
+// ClientsMax is the maximum number of clients, and stampNumberMax is the largest write number in a stamp.
 const (
 	ClientsMax     = 1 << 16
 	stampNumberMax = 1<<stampBits - 1
 )
 
-// A load of a series has a part of the numbers to itself: 2^24 a client.
+// Each load in a series (see Config.Series) has its own range of 2^24 write numbers per client.
 const (
 	seriesBits = 24
 	seriesMax  = 1 << (stampBits - seriesBits)
 )
 
-// NewStamp is the stamp of the number-th command, from 0, of a client, from 0.
+// NewStamp returns the stamp for a client's write. Both client and number start at 0.
 func NewStamp(client int, number uint64) Stamp {
 	return Stamp(uint64(client)<<stampBits | number&stampNumberMax)
 }
 
-// ClientIn is the client, from 0, of a load on so many groups.
+// ClientIn returns the zero-based client number, for a load on the given number of groups.
 func (s Stamp) ClientIn(groups int) int { return s.Client() / max(groups, 1) }
 
-// Client is the client, from 0, of a load on one group. With several groups each client writes under another number in each.
+// Client returns the zero-based client number, for a load on one group. With several groups, a client uses a different
+// number in each group; use ClientIn instead.
 func (s Stamp) Client() int { return int(s >> stampBits) }
 
-// Number is the command's number within its client, from 0.
+// Number returns the write's zero-based number within its client.
 func (s Stamp) Number() uint64 { return uint64(s) & stampNumberMax }
 
-// Values makes the values of a run. A value, size included, is a function of the seed and the stamp and of nothing
-// else, so an audit needs only the stamp to know what must be read back.
+// Values generates the values of a run. A value and its size depend only on the seed and the stamp, so an audit needs
+// just the stamp to know what it should read back. The layout is:
 //
-//	0        8        16                  16 or Ratio x size        size
+//	0        8        16                   max(16, Ratio x size)    size
 //	| stamp  | check  | pseudo-random ...  | one byte repeated ...  |
 //
-// Both integers little endian; check depends on seed and stamp. A value of less than 8 bytes begins with the check
-// instead of the stamp: it can be verified against a stamp, but does not tell its own.
+// Both integers are little-endian, and check is a hash of the seed and the stamp. A value shorter than 8 bytes begins
+// with check instead of the stamp. It can be verified against a given stamp, but its stamp cannot be extracted.
 type Values struct {
 	Seed  uint64
 	Sizes Sizes
 
-	// Ratio is the share of a value that does not compress, 0 < Ratio <= 1; 0 means 1. The first 16 bytes never do.
+	// Ratio is the incompressible fraction of a value, with 0 < Ratio <= 1; 0 means 1. The first 16 bytes are always
+	// treated as incompressible.
 	Ratio float64
 }
 
@@ -57,10 +59,10 @@ const golden = 0x9e3779b97f4a7c15
 
 func (v *Values) check(s Stamp) uint64 { return mix(mix(v.Seed+golden) ^ uint64(s)*golden) }
 
-// Size is the size in bytes of the value of s.
+// Size returns the size in bytes of the value for s.
 func (v *Values) Size(s Stamp) int { return v.Sizes.At(mix(v.check(s))) }
 
-// Append appends the value of s to dst.
+// Append appends the value for s to dst.
 func (v *Values) Append(dst []byte, s Stamp) []byte {
 	check := v.check(s)
 	size := v.Sizes.At(mix(check))
@@ -83,7 +85,7 @@ func (v *Values) Append(dst []byte, s Stamp) []byte {
 	return dst
 }
 
-// appendBody appends the size bytes behind the two integers.
+// appendBody appends the size bytes that follow the stamp and the check.
 func (v *Values) appendBody(dst []byte, state uint64, size int) []byte {
 	random := size
 	if v.Ratio > 0 && v.Ratio < 1 {
@@ -105,14 +107,14 @@ func (v *Values) appendBody(dst []byte, state uint64, size int) []byte {
 	return dst
 }
 
-// Is reports whether value is exactly the value of s.
+// Is reports whether value is exactly the value for s.
 func (v *Values) Is(s Stamp, value []byte) bool {
 	var scratch [512]byte
 	return bytes.Equal(v.Append(scratch[:0], s), value)
 }
 
-// StampOf tells which write a value comes from. ok is false if it is no value of this run, or has less than 16
-// bytes and so cannot be told.
+// StampOf returns the stamp of the write that produced value. ok is false if the value does not come from this run, or
+// is shorter than the 16 bytes needed to identify it.
 func (v *Values) StampOf(value []byte) (s Stamp, ok bool) {
 	if len(value) < 16 {
 		return 0, false

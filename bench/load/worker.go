@@ -11,15 +11,15 @@ type worker struct {
 	inbox   inbox
 	alarm   alarm
 	rec     *recorder
-	scribe  *scribe // nil: no history is kept
+	scribe  *scribe // nil if no history is recorded
 
-	outstanding int // operations of all clients
+	outstanding int // operations in flight, over all of this worker's clients
 	woken       int64
 	gaveUp      bool
 }
 
-// quantum is the least time between two wake-ups by the alarm. At high rates it makes an operation late by as much,
-// which is recorded as lag; a shorter one would cost more processor time than the servers can spare.
+// quantum is the minimum time between alarm wake-ups. At high rates it delays operations by up to this much, which is
+// recorded as lag. A shorter quantum would take too much CPU time from the servers.
 const quantum = 50 * time.Microsecond
 
 func newWorker(r *run, number, workers int, targets []Target) *worker {
@@ -35,7 +35,7 @@ func newWorker(r *run, number, workers int, targets []Target) *worker {
 	return w
 }
 
-// loop runs until all of the clients have issued everything and know its outcome, or until abort.
+// loop runs until the worker's clients have issued and completed all operations, or until the run is aborted.
 func (w *worker) loop() {
 	if w.run.config.timers {
 		w.alarm = newTimer(w.inbox.poke)
@@ -62,8 +62,8 @@ func (w *worker) loop() {
 	}
 }
 
-// turn settles what has completed and issues what is to be issued. next is when there is something to do again
-// without a completion; over: never.
+// step records completed operations and issues new ones. next is the time at which step must run again even if nothing
+// completes. over is true when the worker has finished.
 func (w *worker) turn() (next int64, over bool) {
 	w.collect()
 	now := w.run.now()
@@ -91,7 +91,8 @@ func (w *worker) turn() (next int64, over bool) {
 	return next, ended && w.outstanding == 0
 }
 
-// collect settles all completed flights. The interval's record and the ledger are taken once for all of them.
+// collect records all completed submissions. It acquires the interval statistics and the ledger lock once for the
+// entire batch.
 func (w *worker) collect() {
 	f := w.inbox.drain()
 	if f == nil {
@@ -114,7 +115,8 @@ func (w *worker) collect() {
 	w.rec.end()
 }
 
-// closeTargets gives up waiting: targets with something outstanding are closed, so that it is completed.
+// closeTargets closes the targets of clients that still have operations in flight, which forces those operations to
+// complete.
 func (w *worker) closeTargets() {
 	if w.gaveUp {
 		return
@@ -130,7 +132,8 @@ func (w *worker) closeTargets() {
 	}
 }
 
-// abandon counts what is still under way as of unknown outcome. The worker has ended; the caller has its place.
+// abandon records all operations still in flight as unknown. It is called by the control goroutine after the worker has
+// returned.
 func (w *worker) abandon() {
 	for _, d := range w.drivers {
 		for _, f := range d.flights {
@@ -138,12 +141,13 @@ func (w *worker) abandon() {
 				w.rec.unknown += w.rec.measured(f)
 				w.scribe.abandoned(f, w.run.now())
 				if !f.query {
-					// The sequence numbers are the target's secret until it completes; the keys are known.
+					// The keys are known, but the sequence numbers are not, because the target reports them only on
+					// completion.
 					lost := flight{outcome: Unknown, count: f.count, reads: f.reads, stamp: f.stamp, keys: f.keys, group: f.group}
 					w.run.ledger.record(&lost)
 				}
 			}
-			for f.state.Load() == completing { // Complete is short: it will be in the inbox
+			for f.state.Load() == completing { // Complete is about to add it to the inbox
 				w.collect()
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/peer"
 )
 
-// The test binary is the node's program too: clusters in tests are of real processes.
+// TestMain lets the test binary double as the node program, so that test clusters consist of real processes.
 func TestMain(m *testing.M) {
 	if text := os.Getenv(node.Variable); text != "" {
 		os.Exit(node.Main(text, findEngine))
@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 
 func testCluster(t *testing.T, e peer.Engine, single, fsync bool) (context.Context, *cluster) {
 	t.Helper()
-	if e.Program != nil { // built before the clock starts
+	if e.Program != nil { // build the program before the timeout starts
 		if _, err := e.Program(); err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +37,7 @@ func testCluster(t *testing.T, e peer.Engine, single, fsync bool) (context.Conte
 	return ctx, k
 }
 
-// drive runs a short load and fails unless at least want commands completed.
+// drive runs short loads until want commands have completed, and fails the test if that takes too long.
 func drive(t *testing.T, ctx context.Context, k *cluster, outstanding, count, size int, want uint64) {
 	t.Helper()
 	total := uint64(0)
@@ -56,8 +56,9 @@ func drive(t *testing.T, ctx context.Context, k *cluster, outstanding, count, si
 	}
 }
 
-// An adapter could lose a proposal, complete one twice or with another's outcome, or answer before a replica has it: then
-// a load gets stuck, or the replicas do not end with exactly what was acknowledged, in one order.
+// TestAdapters runs several loads through each adapter. If an adapter lost a proposal, completed one twice or too
+// early, or mixed up outcomes, a load would hang or the replicas would not end up with exactly the acknowledged
+// commands in the same order.
 func TestAdapters(t *testing.T) {
 	for _, e := range engines() {
 		t.Run(e.Name, func(t *testing.T) {
@@ -69,7 +70,7 @@ func TestAdapters(t *testing.T) {
 			drive(t, ctx, k, 2000, 1, 128, 1)
 			drive(t, ctx, k, 1, 1, 16, 1)
 			if e.Bare {
-				return // it applies nothing: that all was acknowledged is all there is to see
+				return // the pipe has no reads and no state to verify
 			}
 			for _, reads := range []int{10, 9} {
 				r, _, err := k.load(ctx, peer.Load{Outstanding: 200, Count: 1, Size: 16, Length: 50 * time.Millisecond, Reads: reads})
@@ -84,7 +85,7 @@ func TestAdapters(t *testing.T) {
 	}
 }
 
-// All replicas in one process, and no fsync, are other paths through the same adapters.
+// TestOneProcessWithoutFsync covers the adapters' code paths for running all replicas in one process and without fsync.
 func TestOneProcessWithoutFsync(t *testing.T) {
 	for _, e := range engines() {
 		if !e.NoFsync {
@@ -101,12 +102,11 @@ func TestOneProcessWithoutFsync(t *testing.T) {
 	}
 }
 
-// Three replicas go on with two of them: what an adapter does wrong when its leader is lost shows as no new leader, or as
-// survivors that disagree.
+// TestKillLeader checks that each engine elects a new leader after the leader is killed, and that the survivors agree.
 func TestKillLeader(t *testing.T) {
 	for _, e := range engines() {
 		if e.Bare || e.Name == "dragonboat-16" {
-			continue // the first has no elections; the second's shards are gathered on node 1, which is the one that is killed
+			continue // the pipe has no elections, and dragonboat-16 needs node 1 to lead all shards
 		}
 		t.Run(e.Name, func(t *testing.T) {
 			t.Parallel()
@@ -128,7 +128,8 @@ func TestKillLeader(t *testing.T) {
 	}
 }
 
-// A run that is cancelled must end, although processes go on to answer what nobody awaits any more.
+// TestCancelledRunEnds checks that a cluster stops after a cancelled run, even though its processes still send replies
+// to abandoned calls.
 func TestCancelledRunEnds(t *testing.T) {
 	e, err := findEngine("paxbench")
 	if err != nil {
@@ -137,7 +138,7 @@ func TestCancelledRunEnds(t *testing.T) {
 	ctx, k := testCluster(t, e, false, true)
 	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
-	for range 3 { // each leaves answers behind
+	for range 3 { // each iteration abandons some calls
 		if _, _, err := k.load(short, peer.Load{Outstanding: 4, Count: 1, Size: 16, Length: 300 * time.Millisecond}); err == nil {
 			t.Fatal("a load of 300 ms ended within 100 ms")
 		}

@@ -29,25 +29,27 @@ const (
 	pollInterval = 10 * time.Millisecond
 	stateLimit   = 5 * time.Second
 	logTail      = 2 << 10
-	loadMargin   = 30 * time.Second // beyond its length
+	loadMargin   = 30 * time.Second // how long a load may overrun its length
 )
 
-// clusterConfig says what to start.
+// clusterConfig describes the cluster to start.
 type clusterConfig struct {
 	Engine   peer.Engine
 	Replicas int
-	Single   bool   // all replicas in one process
-	Dir      string // an existing directory; the cluster makes its own in it, and removes it
-	Device   string // of its file system, for the disk's counters; empty: none
+	Single   bool   // run all replicas in one process
+	Dir      string // an existing directory, in which the cluster creates a temporary one
+	Device   string // the block device under Dir, for disk counters; may be empty
 	Fsync    bool
 	GOGC     int
-	Fast     bool   // elections, see peer.Config
-	Profile  string // directory for CPU profiles; empty: none
+	Fast     bool   // use short election timeouts; see peer.Config
+	Profile  string // directory for CPU profiles, or "" for no profiling
 
-	Delay time.Duration // of what a replica sends to another, through proxies in this process; 0: they are connected directly
+	// Delay is the one-way latency between replicas, added by proxies in this process. If it is zero, replicas connect
+	// directly.
+	Delay time.Duration
 }
 
-// procs is how many processor threads each process is given; 0: as the environment says, or the runtime's choice.
+// procs returns the GOMAXPROCS for each process, or 0 to leave it to the environment and the runtime.
 func procs(e peer.Engine, replicas int, single bool) int {
 	all := runtime.GOMAXPROCS(0)
 	switch {
@@ -59,22 +61,22 @@ func procs(e peer.Engine, replicas int, single bool) int {
 	return (all + replicas - 1) / replicas
 }
 
-// cluster is the replicas of one engine, as processes. Used from one goroutine.
+// cluster is a set of processes that run one engine's replicas. It is not safe for concurrent use.
 type cluster struct {
 	config    clusterConfig
 	dir       string
 	ports     []*ports.Port
-	links     *proxy.Mesh // nil: no delay
+	links     *proxy.Mesh // nil unless config.Delay is set
 	processes []*process
-	acked     uint64 // commands
+	acked     uint64 // number of acknowledged write commands
 	base      uint64 // number of the next operation
 }
 
-// process is a child.
+// process is a child process that runs one or more replicas.
 type process struct {
 	*ports.Piped
 	ids     []int
-	calls   *rpc.Client // of a node.Node
+	calls   *rpc.Client // RPC client for the child's node.Node
 	logPath string
 	killed  bool
 }
@@ -136,7 +138,7 @@ func startCluster(ctx context.Context, c clusterConfig) (_ *cluster, err error) 
 	return k, err
 }
 
-// delay puts a proxy into every link, in which what is sent waits for d.
+// delay routes every link through a proxy that adds a latency of d. It does nothing if d is zero.
 func (k *cluster) delay(addrs []string, d time.Duration) (err error) {
 	if d == 0 {
 		return nil
@@ -155,7 +157,8 @@ func (k *cluster) delay(addrs []string, d time.Duration) (err error) {
 	return nil
 }
 
-// seenFrom is where a replica listens, and where it reaches the others.
+// seenFrom returns the address list for replica id: its own listen address, and the addresses at which it reaches the
+// others.
 func (k *cluster) seenFrom(id int, addrs []string) []string {
 	if k.links == nil {
 		return addrs
@@ -227,18 +230,18 @@ func (p *process) ask(ctx context.Context, limit time.Duration, method string, a
 	if err == nil {
 		return nil
 	}
-	log, _ := os.ReadFile(p.logPath) // without it there is the error
+	log, _ := os.ReadFile(p.logPath) // the log is optional context for the error
 	return fmt.Errorf("replica %s: %s: %w; the end of its log:\n%s", node.IDList(p.ids), method, err, log[max(0, len(log)-logTail):])
 }
 
-// replica is what a replica says of itself.
+// replica is a replica's reported state, together with its process.
 type replica struct {
 	*process
 	node.ReplicaState
 }
 
-// until asks all replicas that were not killed again and again, until done is true of their answers. what is said when it does not
-// become true within limit.
+// until polls the state of all live replicas until done returns true. If that does not happen within limit, it returns
+// the error from what.
 func (k *cluster) until(ctx context.Context, limit time.Duration, done func([]replica) bool, what func() error) error {
 	for deadline := time.Now().Add(limit); ; {
 		var all []replica
@@ -266,7 +269,7 @@ func (k *cluster) until(ctx context.Context, limit time.Duration, done func([]re
 	}
 }
 
-// leader waits until exactly one replica leads and gives its process.
+// leader waits until exactly one replica is the leader and returns its process.
 func (k *cluster) leader(ctx context.Context) (leader *process, err error) {
 	leaders := 0
 	err = k.until(ctx, leaderLimit, func(all []replica) bool {
@@ -282,13 +285,13 @@ func (k *cluster) leader(ctx context.Context) (leader *process, err error) {
 	return leader, err
 }
 
-// usage is what a load has used.
+// usage holds resource usage counters.
 type usage struct {
 	node.Counters
 	Disk diskCounters
 }
 
-// usage is what all processes, and the disk, have done so far.
+// usage returns the cumulative counters of all live processes and of the disk.
 func (k *cluster) usage(ctx context.Context) (u usage, err error) {
 	for _, p := range k.processes {
 		var c node.Counters
@@ -304,7 +307,7 @@ func (k *cluster) usage(ctx context.Context) (u usage, err error) {
 	return u, err
 }
 
-// load runs a load at the leader.
+// load runs a load on the leader and returns its result and resource usage.
 func (k *cluster) load(ctx context.Context, l peer.Load) (r peer.Result, used usage, err error) {
 	leader, err := k.leader(ctx)
 	if err != nil {
@@ -315,7 +318,7 @@ func (k *cluster) load(ctx context.Context, l peer.Load) (r peer.Result, used us
 		return r, used, err
 	}
 	if err := leader.ask(ctx, l.Length+loadMargin, "Load", node.Order{Load: l, Base: k.base}, &r); err != nil {
-		return peer.Result{}, used, err // the answer may still come, into r
+		return peer.Result{}, used, err // do not return r, because a late reply may still write to it
 	}
 	after, err := k.usage(ctx)
 	if err != nil {
@@ -329,11 +332,11 @@ func (k *cluster) load(ctx context.Context, l peer.Load) (r peer.Result, used us
 	return r, usage{after.Counters.Minus(before.Counters), after.Disk.minus(before.Disk)}, nil
 }
 
-// errDisagree: replicas did not apply what was acknowledged.
+// errDisagree reports that the replicas did not apply exactly the acknowledged commands.
 var errDisagree = errors.New("replicas disagree")
 
-// verify waits until every replica has applied exactly the commands that were acknowledged, and compares what they
-// applied.
+// verify waits until every replica has applied exactly as many commands as were acknowledged, and all have the same
+// digest.
 func (k *cluster) verify(ctx context.Context) error {
 	applied := ""
 	return k.until(ctx, agreeLimit, func(all []replica) bool {
@@ -347,16 +350,16 @@ func (k *cluster) verify(ctx context.Context) error {
 	})
 }
 
-// kill ends a process as a power cut would end it.
+// kill kills a process with SIGKILL.
 func (k *cluster) kill(p *process) {
 	p.killed = true
 	p.End()
 }
 
-// stop ends all processes, politely first, and removes the data.
+// stop shuts down all processes, kills those that do not exit in time, and removes the data.
 func (k *cluster) stop() {
 	for _, p := range k.processes {
-		_ = p.calls.Close() // its input ends: so does it
+		_ = p.calls.Close() // a node exits when its standard input is closed
 	}
 	over := time.After(stopLimit)
 	for _, p := range k.processes {

@@ -12,10 +12,10 @@ import (
 	"github.com/paxbench/paxbench/bench/peerstable"
 )
 
-// curveRecord is a record that is being made.
+// curveRecord is a curve record that is being filled in.
 type curveRecord struct{ *peerstable.Curve }
 
-// curveCells are the loads of a curve: eight closed loops of single commands.
+// curveCells are the default loads for a curve: eight closed loops of single commands.
 const curveCells = "call:16:1,call:16:4,call:16:16,call:16:64,call:16:256,call:16:1024,call:16:4096,call:16:16384"
 
 func curveCommand(ctx context.Context, args []string) error {
@@ -76,8 +76,9 @@ func curveCommand(ctx context.Context, args []string) error {
 	return m.finish(rec.Curve, &rec.Head, &rec.Env, &rec.Invalid, rec.Markdown, err)
 }
 
-// session is one cluster, whose samples count if it is verified at the end. The windows take turns at each load within it, so that what differs from cluster to cluster, and
-// from minute to minute, is the same for all of them; who is first changes.
+// session runs all rounds on one cluster and keeps the samples only if the cluster passes verification. For each load,
+// it measures all window sizes back to back, so that differences between clusters and drift over time affect them
+// equally. The order of the window sizes rotates from round to round.
 func (rec curveRecord) session(ctx context.Context, session int, dir, device string) error {
 	c := &rec.Config
 	k, err := startCluster(ctx, clusterConfig{Engine: paxos.Engine(), Replicas: c.Replicas, Dir: dir, Device: device, Fsync: true, GOGC: c.GOGC, Delay: c.Delay})

@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/procfs/blockdevice"
 )
 
-// diskCounters are what a whole device has done, everybody's work: processes cannot be told apart here. The kernel's
-// count per process (write_bytes in /proc/PID/io) is of no use: it counts whole folios of the page cache, and with large
-// folios a small write into a file that is cached already counts as a megabyte.
+// diskCounters are the I/O counters of an entire device, so they include other processes' writes. The per-process
+// counter (write_bytes in /proc/PID/io) is unusable because it counts entire page cache folios: with large folios, a
+// small write to a cached file counts as a megabyte.
 type diskCounters struct {
 	WriteBytes uint64
 	Flushes    uint64 // cache flushes completed
@@ -20,8 +20,8 @@ func (c diskCounters) minus(d diskCounters) diskCounters {
 	return diskCounters{c.WriteBytes - d.WriteBytes, c.Flushes - d.Flushes}
 }
 
-// diskstat reads the counters of a device as it is named in the table of mounts. Zero where they cannot be had: not
-// Linux, a file system without a device, a kernel without flush counts.
+// diskstat returns the counters of a device, given its name in the mount table. Unavailable counters are zero, for
+// example on systems other than Linux, for file systems without a device, and on kernels that do not count flushes.
 func diskstat(device string) (c diskCounters, err error) {
 	if real, err := filepath.EvalSymlinks(device); err == nil {
 		device = real
@@ -32,7 +32,7 @@ func diskstat(device string) (c diskCounters, err error) {
 		all, err = proc.ProcDiskstats()
 		for _, d := range all {
 			if d.DeviceName == filepath.Base(device) {
-				const sectorBytes = 512 // whatever the device's are
+				const sectorBytes = 512 // the kernel's unit, regardless of the device's sector size
 				c = diskCounters{d.WriteSectors * sectorBytes, d.FlushRequestsCompleted}
 			}
 		}

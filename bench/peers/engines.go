@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/pipe"
 )
 
-// engines is every side there is, ours first.
+// engines returns all engines in the comparison, starting with paxbench.
 func engines() []peer.Engine {
 	return []peer.Engine{
 		paxos.Engine(), paxos.ClientEngine(), etcdraft.Engine(), etcdRaft37(), hashicorp.Engine(), dragonboat.Engine(1), dragonboat.Engine(16), pipe.Engine(),
@@ -30,7 +30,7 @@ func findEngine(name string) (peer.Engine, error) {
 	return peer.Engine{}, fmt.Errorf("%w: no engine %q; there are %s", errUsage, name, strings.Join(names, ", "))
 }
 
-// findEngines finds engines by their names, separated by commas, or all.
+// findEngines returns the engines in a comma-separated list of names, or every engine if names is "all".
 func findEngines(names string) (found []peer.Engine, err error) {
 	if names == "all" {
 		return engines(), nil
@@ -45,7 +45,7 @@ func findEngines(names string) (found []peer.Engine, err error) {
 	return found, nil
 }
 
-// describeAll is the engines as a record names them.
+// describeAll returns the engines' descriptions for a record.
 func describeAll(engines []peer.Engine, replicas int, single bool) (all []engineRecord, err error) {
 	for _, e := range engines {
 		d, err := describe(e, procs(e, replicas, single))

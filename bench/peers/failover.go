@@ -19,12 +19,12 @@ type (
 	failoverTrial  = peerstable.Trial
 )
 
-// failoverRecord is a record that is being made.
+// failoverRecord is a failover record that is being filled in.
 type failoverRecord struct{ *peerstable.Failover }
 
 const (
-	failoverLoad  = 500 * time.Millisecond // of commands before the kill
-	failoverLimit = 30 * time.Second       // for the next leader
+	failoverLoad  = 500 * time.Millisecond // how long the load runs before the kill
+	failoverLimit = 30 * time.Second       // how long to wait for a new leader
 )
 
 func failoverCommand(ctx context.Context, args []string) error {
@@ -64,7 +64,7 @@ func failoverCommand(ctx context.Context, args []string) error {
 	}, err)
 }
 
-// run has every engine lose a leader in each round.
+// run runs the trials. In each round, it kills one leader per engine and timeout setting.
 func (rec failoverRecord) run(ctx context.Context, sides []peer.Engine, kinds []bool, dir string) error {
 	for round := range rec.Config.Trials {
 		for _, fast := range kinds {
@@ -88,7 +88,7 @@ func (rec failoverRecord) run(ctx context.Context, sides []peer.Engine, kinds []
 	return nil
 }
 
-// trial starts a cluster, kills its leader under load, and waits for the first command that another one acknowledges.
+// trial starts a cluster, kills its leader under load, and measures the time until a new leader acknowledges a command.
 func (rec failoverRecord) trial(ctx context.Context, e peer.Engine, fast bool, dir string) (t failoverTrial, err error) {
 	t = failoverTrial{Engine: e.Name, Fast: fast}
 	k, err := startCluster(ctx, clusterConfig{Engine: e, Replicas: rec.Config.Replicas, Dir: dir, Fsync: true, GOGC: rec.Config.GOGC, Fast: fast})
@@ -126,7 +126,8 @@ func (rec failoverRecord) trial(ctx context.Context, e peer.Engine, fast bool, d
 	return t, k.appliedAtLeast(ctx, t.Acked)
 }
 
-// firstAfter waits until a process has acknowledged a command after the kill, and says when, and how many have been.
+// firstAfter waits until a survivor acknowledges a command after time killed. It returns the time of that
+// acknowledgement and the number of commands that the survivors have acknowledged.
 func (k *cluster) firstAfter(ctx context.Context, killed int64) (first int64, acked uint64, err error) {
 	err = k.until(ctx, failoverLimit, func(all []replica) bool {
 		acked = 0
@@ -141,7 +142,7 @@ func (k *cluster) firstAfter(ctx context.Context, killed int64) (first int64, ac
 	return first, acked, err
 }
 
-// appliedAtLeast waits until every survivor has applied what was acknowledged.
+// appliedAtLeast waits until every survivor has applied at least acked commands.
 func (k *cluster) appliedAtLeast(ctx context.Context, acked uint64) error {
 	fewest := uint64(0)
 	return k.until(ctx, agreeLimit, func(all []replica) bool {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// parse reads the arguments. They are flags alone.
+// parse parses the flags in args and rejects positional arguments.
 func parse(set *flag.FlagSet, args []string) error {
 	err := set.Parse(args)
 	switch {

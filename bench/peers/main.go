@@ -1,12 +1,13 @@
-// Command peers runs the same work on this repository's engine and on its peers, side by side, and compares.
+// Command peers runs the same workloads on this repository's engine and on other consensus libraries, and compares
+// them.
 //
-//	go run . run [flags]          measure; the record goes to --output, the table to standard output
-//	go run . failover [flags]     kill leaders and see for how long nothing is acknowledged
-//	go run . curve [flags]        this engine over loads, with the window it chooses and with fixed ones
-//	go run . table RECORD...      the table of recorded runs
-//	go run . engines              what there is, and how it is configured
+//	go run . run [flags]       measure; write the record to --output and the table to standard output
+//	go run . failover [flags]  kill leaders and measure the failover time
+//	go run . curve [flags]     measure this engine over a range of loads, with adaptive and fixed windows
+//	go run . table RECORD...   print the tables for recorded runs
+//	go run . engines           list the engines and their settings
 //
-// README.md says what is measured and what is unfair about it.
+// README.md describes the method and where the comparison is unfair.
 package main
 
 import (
@@ -21,11 +22,11 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/node"
 )
 
-// Exit codes, as paxbench's.
+// The exit codes match those of paxbench.
 const (
 	exitError   = 1
 	exitUsage   = 2
-	exitInvalid = 5 // a side did not do what it acknowledged
+	exitInvalid = 5 // a session or trial failed, for example in verification
 )
 
 func main() {
@@ -33,7 +34,7 @@ func main() {
 		os.Exit(node.Main(text, findEngine))
 	}
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // by nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup makes the process ignore SIGHUP
 		ends = append(ends, syscall.SIGHUP)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), ends...)

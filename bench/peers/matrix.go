@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/peer"
 )
 
-// loadOf is the load of a cell.
+// loadOf returns the load that a cell describes.
 func loadOf(c cell) peer.Load {
 	if c.PerSecond > 0 {
 		return peer.Load{Outstanding: openOutstanding, Count: 1, Size: c.Size, Rate: c.PerSecond}
@@ -16,11 +16,12 @@ func loadOf(c cell) peer.Load {
 	return peer.Load{Outstanding: c.Outstanding / c.Block, Count: c.Block, Size: c.Size, Reads: readsOf[c.API]}
 }
 
-// readsOf is how many of ten operations are reads.
+// readsOf maps a cell's API to the number of reads in every ten operations.
 var readsOf = map[string]int{"read": 10, "mix": 9}
 
-// inTurn returns the indexes of the cells in the order of a round. Each round begins at another cell, and every second one goes backwards, so that no
-// cell always follows the same one or always finds an old process. An open loop follows the cell whose rate it halves.
+// cellOrder returns the indexes of the cells in the order in which a round runs them. Each round starts at a different
+// cell, and every other round runs backwards, so that no cell always follows the same cell or always runs late in the
+// session. An open-loop cell directly follows the closed-loop cell that determines its rate.
 func inTurn(cells []cell, round, rounds int) (order []int) {
 	var closed []int
 	for i, c := range cells {
@@ -39,7 +40,8 @@ func inTurn(cells []cell, round, rounds int) (order []int) {
 	return order
 }
 
-// turned is a copy of a list that begins at index first and wraps around.
+// rotated returns a copy of list that starts at index first and wraps around. If reversed is true, the copy is then
+// reversed.
 func turned[T any](list []T, first int, reversed bool) []T {
 	list = slices.Concat(list[first:], list[:first])
 	if reversed {
@@ -48,7 +50,7 @@ func turned[T any](list []T, first int, reversed bool) []T {
 	return list
 }
 
-// blockOf is how many commands a block holds: about twice as many as there are blocks under way.
+// blockOf maps the number of commands in flight to the number of commands per block.
 var blockOf = map[int]int{16: 4, 256: 32, 4096: 256, 16384: 512}
 
 func openHalf(size, outstanding int) cell {
@@ -59,12 +61,12 @@ func call(size, outstanding int) cell {
 	return cell{API: "call", Size: size, Outstanding: outstanding, Block: 1}
 }
 
-// read is linearizable reads, which take no command.
+// read returns a cell of linearizable reads, which write nothing to the log.
 func read(outstanding int) cell {
 	return cell{API: "read", Size: 16, Outstanding: outstanding, Block: 1}
 }
 
-// mix is nine linearizable reads for each command.
+// mix returns a cell with nine linearizable reads for every write.
 func mix(outstanding int) cell {
 	return cell{API: "mix", Size: 16, Outstanding: outstanding, Block: 1}
 }
@@ -73,7 +75,7 @@ func block(size, outstanding int) cell {
 	return cell{API: "block", Size: size, Outstanding: outstanding, Block: blockOf[outstanding]}
 }
 
-// matrices are the sets of cells that --cells names.
+// matrices are the named sets of cells that --cells accepts.
 var matrices = map[string][]cell{
 	"quick": {
 		call(16, 1), call(16, 256), call(16, 16384), openHalf(16, 16384), block(16, 256), block(16, 16384), block(1024, 256),
@@ -105,8 +107,9 @@ func allCells() []cell {
 	return cells
 }
 
-// parseCells reads a matrix's name, or cells by themselves: "call:16:256,block:16:16384" is calls of 16 B, 256
-// outstanding, and blocks of them, 16384. "rate:16:1000" is calls at 1,000 a second, however many are outstanding.
+// parseCells parses the name of a matrix or a comma-separated list of cells. For example, "call:16:256" is single
+// 16-byte commands with 256 in flight, and "block:16:16384" is blocks of such commands with 16384 commands in flight.
+// "rate:16:1000" is an open loop of 1,000 single commands per second.
 func parseCells(text string) ([]cell, error) {
 	if cells, ok := matrices[text]; ok {
 		return cells, nil

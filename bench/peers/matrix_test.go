@@ -8,14 +8,15 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/peer"
 )
 
-// What can go wrong: a load that is not the one asked for, under its name.
+// TestCells checks that each cell produces the load that its name describes, and that invalid cells are rejected.
 func TestCells(t *testing.T) {
 	cells, err := parseCells("call:16:256,open:16:256,block:128:16384,rate:16:3000")
 	if err != nil || len(cells) != 4 {
 		t.Fatalf("%v, %v", cells, err)
 	}
 	for i, want := range []peer.Load{
-		{Outstanding: 256, Count: 1, Size: 16}, {Outstanding: 256, Count: 1, Size: 16}, // an open loop's rate comes from the closed one
+		// an open cell's rate is set later
+		{Outstanding: 256, Count: 1, Size: 16}, {Outstanding: 256, Count: 1, Size: 16},
 		{Outstanding: 32, Count: 512, Size: 128}, {Outstanding: openOutstanding, Count: 1, Size: 16, Rate: 3000},
 	} {
 		if got := loadOf(cells[i]); got != want {
@@ -32,7 +33,8 @@ func TestCells(t *testing.T) {
 	}
 }
 
-// What can go wrong: a round leaves out a cell, all rounds have one order, or an open loop runs before its rate is known.
+// TestCellsTakeTurns checks that every round runs all cells, that the order varies between rounds, and that an open
+// loop runs only after its rate is known.
 func TestCellsTakeTurns(t *testing.T) {
 	cells := []cell{call(16, 1), call(16, 256), openHalf(16, 256), mix(256)}
 	for round, want := range [][]int{{0, 1, 2, 3}, {0, 3, 1, 2}, {3, 0, 1, 2}} {

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/node"
 )
 
-// A side that is held to its share of the cores where it should have all, or the other way round, is compared with a handicap. Not
-// parallel: it changes the environment, which the processes inherit.
+// TestProcs checks that each engine runs with the GOMAXPROCS that its settings describe, because the wrong value would
+// handicap it. The test is not parallel because it changes the environment that child processes inherit.
 func TestProcs(t *testing.T) {
 	t.Setenv(ports.ProcsVariable, "")
 	all := runtime.GOMAXPROCS(0)

@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/peer"
 )
 
-// etcdRaft37 is etcd's raft 3.7, whose replicas are another program's: see package etcdraft37.
+// etcdRaft37 returns the engine for etcd's raft 3.7. Its replicas run in a separate program, etcdraft37.
 func etcdRaft37() peer.Engine {
 	return peer.Engine{
 		Name: "etcd-raft-3.7", Module: raftModule, NoFsync: true, Program: buildRaft37,
@@ -25,7 +25,7 @@ func etcdRaft37() peer.Engine {
 
 const raftModule = "go.etcd.io/raft/v3"
 
-// buildRaft37 compiles the program, once, into a directory that removeRaft37 removes.
+// buildRaft37 builds etcdraft37 once, into a temporary directory that removeRaft37 deletes.
 var buildRaft37 = sync.OnceValues(func() (string, error) {
 	_, file, _, _ := runtime.Caller(0)
 	dir, err := os.MkdirTemp("", "peers-raft37-")
@@ -50,7 +50,7 @@ func removeRaft37() {
 	}
 }
 
-// programVersion is the version of a module in a program; the path is not its own.
+// programVersion returns the version of module that is linked into the binary at path.
 func programVersion(path, module string) string {
 	info, err := buildinfo.ReadFile(path)
 	if err != nil {

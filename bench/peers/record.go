@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peerstable"
 )
 
-// What a record holds is the main module's, which makes tables of it too.
+// The record types are defined in the main module, which also renders them as tables.
 type (
 	record       = peerstable.Record
 	runConfig    = peerstable.Config
@@ -43,7 +43,7 @@ func readRecord(path string) (*record, error) {
 	return peerstable.Decode(b, path)
 }
 
-// moduleVersion is the version of a module in this binary; of this repository's own the commit.
+// moduleVersion returns the version of a module in this binary. For paxbench itself, it returns the commit.
 func moduleVersion(module string) string {
 	if module == "github.com/paxbench/paxbench" {
 		_, commit, modified := env.Version()
@@ -58,7 +58,7 @@ func moduleVersion(module string) string {
 	return "unknown"
 }
 
-// dependency is the version of a module in a program.
+// dependency returns the version of module in a program's build information.
 func dependency(info *debug.BuildInfo, module string) string {
 	for _, d := range info.Deps {
 		if d.Path == module {
@@ -68,7 +68,7 @@ func dependency(info *debug.BuildInfo, module string) string {
 	return "unknown"
 }
 
-// describe is an engine as a record names it; procs is what its processes are given.
+// describe returns an engine's description for a record. procs is the GOMAXPROCS of its processes.
 func describe(e peer.Engine, procs int) (engineRecord, error) {
 	version := ""
 	if e.Program == nil {
@@ -83,16 +83,16 @@ func describe(e peer.Engine, procs int) (engineRecord, error) {
 	return engineRecord{Name: e.Name, Module: e.Module, Version: version, Settings: e.Settings, Procs: procs}, nil
 }
 
-// measurement is what run, failover and curve have in common: where the replicas' data and the record go.
+// measurement holds the flags that run, failover and curve share: the data directory and the output file.
 type measurement struct {
 	dir    string
-	output string // "": a name with the time, in defaultDir
+	output string // if empty, a timestamped name in defaultDir
 }
 
-// defaultDir is where records go unless told otherwise.
+// defaultDir is the default directory for records.
 const defaultDir = "../../results"
 
-// flags begins the flags of a command; output is its default.
+// flags returns a command's flag set with the shared flags defined. output is the default for --output.
 func (m *measurement) flags(name, output string) *flag.FlagSet {
 	set := flag.NewFlagSet(name, flag.ContinueOnError)
 	set.StringVar(&m.dir, "dir", ".", "where the replicas' data goes: a file system on a real disk")
@@ -100,8 +100,8 @@ func (m *measurement) flags(name, output string) *flag.FlagSet {
 	return set
 }
 
-// disk finds the disk under the data. Where fsync is to mean something, it must be a real one. An output that cannot be
-// written is found out here too, before minutes of measuring.
+// disk returns the file system that holds the data directory. If fsync is true, it rejects an in-memory file system. It
+// also checks that the output is writable.
 func (m *measurement) disk(fsync bool) (env.Disk, error) {
 	if err := checkOutput(m.output); err != nil {
 		return env.Disk{}, err
@@ -113,7 +113,8 @@ func (m *measurement) disk(fsync bool) (env.Disk, error) {
 	return disk, err
 }
 
-// checkOutput finds out before minutes of measuring what would fail only after them.
+// checkOutput checks that the record can be written, so that a bad path fails before minutes of measurement rather than
+// after.
 func checkOutput(path string) error {
 	dir := defaultDir
 	if path != "" {
@@ -140,8 +141,8 @@ func writeJSON(path string, v any) error {
 	return output.Write(path, append(b, '\n'))
 }
 
-// finish completes a record after a measurement that ended with err, writes it and prints its tables. If it cannot be
-// written, the tables follow all the same.
+// finish completes a record, writes it, and prints its tables. err is the error that ended the measurement, if any. The
+// tables are printed even if the record cannot be written.
 func (m *measurement) finish(rec any, head *peerstable.Head, machine *env.Info, invalid *[]invalid, tables func() string, err error) error {
 	stolen := machine.StealNanos
 	*machine = env.Collect(m.dir)

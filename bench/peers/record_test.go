@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// A record that cannot be read back, or a file of another kind taken for one, would lose a run or make a table of
-// nonsense.
+// TestRecordRoundTrip checks that a record can be read back and that a JSON file of another kind is rejected.
 func TestRecordRoundTrip(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "deep", "record.json")
@@ -35,7 +34,7 @@ func TestRecordRoundTrip(t *testing.T) {
 	}
 }
 
-// A wrong flag must be refused with usage before any cluster starts.
+// TestParseRun checks that invalid flags produce a usage error before any cluster starts.
 func TestParseRun(t *testing.T) {
 	for _, args := range [][]string{
 		{"--cells", "none"}, {"--engines", "zookeeper"}, {"--rounds", "0"}, {"extra"}, {"--no-such-flag"},
@@ -55,8 +54,8 @@ func TestParseRun(t *testing.T) {
 	}
 }
 
-// A whole run, small: every side is started, loaded, verified and recorded. A session that is void, or samples that are
-// missing or empty, would show here.
+// TestRun does a small end-to-end run with two engines. It would catch an invalid session, missing or empty samples,
+// and leftover data directories.
 func TestRun(t *testing.T) {
 	f, err := parseRun([]string{"--engines", "paxbench,etcd-raft", "--dir", t.TempDir(), "--rounds", "2"})
 	if err != nil {
@@ -83,8 +82,8 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// A record that cannot be written must be refused before a quarter of an hour of measuring, not after it. /proc is a directory in which
-// not even root can make a file.
+// TestOutputRefused checks that an unwritable output path is rejected before measurement starts. It uses /proc because
+// not even root can create files there.
 func TestOutputRefused(t *testing.T) {
 	for _, path := range []string{"/proc/x.json", "/proc/x/y.json", t.TempDir()} {
 		for _, name := range []string{"run", "curve", "failover"} {

@@ -15,14 +15,15 @@ import (
 	"github.com/paxbench/paxbench/bench/peerstable"
 )
 
-// errInvalid: a session's acknowledgements and its replicas contradict each other.
+// errInvalid reports that at least one session or trial failed, for example because its replicas contradict its
+// acknowledgements.
 var errInvalid = errors.New("invalid")
 
-// connectLoad comes first in every session: connections, heaps and log segments exist when it is over.
+// connectLoad runs first in every session, to establish connections and to allocate heaps and log segments.
 var connectLoad = peer.Load{Outstanding: 256, Count: 1, Size: 16, Length: 200 * time.Millisecond}
 
-// fillLoad comes next: an engine that recycles its log files has made those it needs by then, and one that only ever
-// writes new ones has written some.
+// fillLoad runs after connectLoad to bring the logs to a steady state. Afterwards, an engine that recycles log files
+// has all that it needs, and one that always creates new files has created a few.
 var fillLoad = peer.Load{Outstanding: 16, Count: 64, Size: 1024}
 
 type runFlags struct {
@@ -53,7 +54,7 @@ func parseRun(args []string) (f runFlags, err error) {
 		return f, err
 	}
 	if f.profile != "" {
-		// The children have working directories of their own.
+		// The path must be absolute, because each child has its own working directory.
 		if f.profile, err = filepath.Abs(f.profile); err != nil {
 			return f, err
 		}
@@ -113,8 +114,8 @@ func runCommand(ctx context.Context, args []string) error {
 	return f.finish(rec, &rec.Head, &rec.Env, &rec.Invalid, func() string { return tables([]*record{rec}) }, err)
 }
 
-// rounds runs one session of every engine in each round. Who is first changes, and so does the direction, so that no
-// engine always follows the same one or always runs late.
+// rounds runs one session of every engine in each round. The starting engine and the direction vary, so that no engine
+// always follows the same one or always runs last.
 func (f *runFlags) rounds(ctx context.Context, rec *record) error {
 	for round := range f.config.Rounds {
 		for _, e := range turned(f.engines, round%len(f.engines), round%2 == 1) {
@@ -135,7 +136,7 @@ func (f *runFlags) rounds(ctx context.Context, rec *record) error {
 	return nil
 }
 
-// sessions runs every cell: all on one cluster, or each on a fresh one.
+// sessions runs every cell, either all on one cluster or, with --fresh, each on a new cluster.
 func (f *runFlags) sessions(ctx context.Context, e peer.Engine, round int) (samples []sample, err error) {
 	order := inTurn(f.cells, round, f.config.Rounds)
 	each := len(order)
@@ -153,7 +154,8 @@ func (f *runFlags) sessions(ctx context.Context, e peer.Engine, round int) (samp
 	return samples, nil
 }
 
-// session starts a cluster, runs cells on it, notes their rates, and verifies. Samples of a session with an error are void.
+// session starts a cluster, runs the cells on it, stores their throughput in rates, and verifies the replicas. If it
+// returns an error, the samples must be discarded.
 func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells []int, rates map[cell]float64) (samples []sample, err error) {
 	k, err := startCluster(ctx, clusterConfig{
 		Engine: e, Replicas: f.config.Replicas, Single: f.config.Single, Dir: f.dir, Device: f.device, Fsync: f.config.Fsync, GOGC: f.config.GOGC, Profile: f.profile,
@@ -192,7 +194,7 @@ func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells 
 	return samples, k.verify(ctx)
 }
 
-// measure drives a load for length, after its warm-up.
+// measure runs a load for warmup, and then measures it for length.
 func (k *cluster) measure(ctx context.Context, l peer.Load, warmup, length time.Duration) (peer.Result, usage, error) {
 	if l.Length = warmup; warmup > 0 {
 		if r, used, err := k.load(ctx, l); err != nil {
@@ -203,5 +205,6 @@ func (k *cluster) measure(ctx context.Context, l peer.Load, warmup, length time.
 	return k.load(ctx, l)
 }
 
-// openOutstanding bounds what an open loop has under way: more than half the peak rate needs for a tenth of a second.
+// openOutstanding is the maximum number of operations that an open loop keeps in flight. It covers more than a tenth of
+// a second at half the peak rate.
 const openOutstanding = 1 << 17

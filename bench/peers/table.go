@@ -21,7 +21,8 @@ func tableCommand(args []string) error {
 	return nil
 }
 
-// tables is Markdown between markers, so that a generator can replace what stands there.
+// tables renders the records as Markdown. It adds begin and end markers so that a generator can replace the section
+// later.
 func tables(records []*record) string {
 	var out strings.Builder
 	out.WriteString("<!-- peers:begin -->\n")

@@ -26,7 +26,8 @@ func testRecord() *record {
 	return r
 }
 
-// A sample whose costs are by the wrong count, or a table without its marks, would publish a wrong number or none.
+// TestTable checks that costs are divided by the right count and that the table has its markers. Otherwise a wrong
+// figure, or none, would be published.
 func TestTable(t *testing.T) {
 	out := tables([]*record{testRecord()})
 	for _, want := range []string{

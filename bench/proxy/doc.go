@@ -1,28 +1,29 @@
-// Package proxy puts a network that can be broken between processes of one machine: TCP proxies on loopback, one for
-// each ordered pair of ends, so that each direction between two ends has conditions of its own.
+// Package proxy is plumbing for the benchmark: it simulates a faulty network between processes on one machine. It runs
+// a loopback TCP proxy for each ordered pair of endpoints, so that each direction between two endpoints has its own
+// conditions.
 //
-// # What a proxy can show, and what not
+// # What a proxy can and cannot simulate
 //
-// A proxy ends TCP on both of its sides: the sender's bytes are acknowledged by this machine's kernel, not by the
-// receiver's. That is what makes a cut of one direction possible at all: between two real hosts it would stop the
-// acknowledgements of the other direction as well, and sooner or later both would stand still. Here one direction of a
-// connection can be dead for as long as one likes while the other one flows.
+// A proxy terminates TCP on both sides, so the sender's bytes are acknowledged by the local kernel rather than by the
+// receiver. This is what makes a one-way cut possible. Between real hosts, cutting one direction would also stop the
+// other direction's ACKs, and both would eventually hang. With a proxy, one direction can stay cut indefinitely while
+// the other keeps flowing.
 //
-// What becomes of the bytes of a dead direction is the caller's choice (Cut):
+// The caller chooses what happens to the bytes in a cut direction (see Cut):
 //
-//   - Hold: as if packets were lost. TCP keeps what was sent and delivers it when the network is back, late and in
-//     order. New connections seem to come up, and are silent. An end of the stream (FIN, RST) is held like the bytes,
-//     so the other side has half-open connections meanwhile.
-//   - Swallow: a black hole, half-open for good: bytes are acknowledged and thrown away. A stream with a hole must
-//     never go on, so at the heal a connection that lost bytes is reset.
-//   - Refuse: connections are reset, and new ones as soon as they were made: an RST in the middle of whatever was on
-//     its way.
+//   - Hold behaves like packet loss. The bytes are kept and delivered in order when the network heals. New connections
+//     appear to succeed but carry no data. A FIN or RST is held too, so the other side sees half-open connections in
+//     the meantime.
+//   - Swallow is a black hole: the bytes are acknowledged and discarded. A stream with missing bytes must never
+//     continue, so a connection that lost bytes is reset when the network heals.
+//   - Refuse resets existing connections, regardless of any data in flight, and resets new ones as soon as they are
+//     accepted.
 //
-// Latency delays each piece that was read, jitter adds a random part of it; pieces of one stream never overtake each
-// other, as in TCP. Making a connection costs one round trip more. Bandwidth is that of the direction between two ends, all its
-// connections together. A connection has at most about 1 MiB under way in each direction: with a latency of L
-// it carries no more than that each L, as with a TCP window of that size. Nothing is reordered, repeated or corrupted
-// within a stream; that is the simulator's field.
+// Latency delays each chunk that the proxy reads, and jitter adds a further random delay. As in TCP, the chunks of a
+// stream never overtake each other. Opening a connection costs one extra round trip. The bandwidth limit is shared by
+// all connections in one direction between two endpoints. Each connection has at most about 1 MiB in flight per
+// direction, which acts like a TCP window: with latency L, it carries at most 1 MiB per L. The proxy never reorders,
+// duplicates or corrupts bytes within a stream; the simulator covers such faults.
 //
-// A connection to an end that does not listen is accepted and then reset, where without a proxy it were refused.
+// A connection to an endpoint that is not listening is accepted and then reset. Without a proxy, it would be refused.
 package proxy

@@ -10,14 +10,14 @@ import (
 
 const (
 	pieceBytes = 16 << 10
-	pieces     = 64 // on their way in one direction of a connection; the product is the window
+	pieces     = 64 // maximum chunks in flight per flow; chunks x chunkBytes is the window
 )
 
-// piece is what one read gave, and when it may be delivered.
+// chunk is the data from one read, together with its earliest delivery time.
 type piece struct {
-	bytes []byte // of a buffer of the pool
+	bytes []byte // backed by a pooled buffer
 	at    time.Time
-	reset bool // not bytes: the sender's side was reset
+	reset bool // the sender reset the connection
 }
 
 var buffers = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
@@ -33,22 +33,22 @@ func newFlow(c *conn, path *Path, src *net.TCPConn) *flow {
 	return &flow{conn: c, path: path, src: src, line: make(chan piece, pieces), gone: make(chan struct{})}
 }
 
-// flow is one direction of one connection: a reader that takes what comes, up to the window, and a writer that delivers
-// it as the path's conditions have it.
+// flow is one direction of one connection. Its reader buffers incoming data, up to the window, and its writer delivers
+// that data according to the path's conditions.
 type flow struct {
 	conn *conn
 	path *Path
 	src  *net.TCPConn
-	line chan piece    // closed by the reader at the end of the stream
-	gone chan struct{} // closed with it
+	line chan piece    // the chunks in flight; the reader closes it at the end of the stream
+	gone chan struct{} // closed together with line
 
-	// The rest is the writer's.
+	// The remaining fields belong to the writer.
 	timer  *time.Timer
-	holed  bool // bytes were thrown away: the stream must not go on
-	broken bool // the receiver's side is gone: the rest of the stream goes nowhere
+	holed  bool // bytes were discarded, so the stream must not continue
+	broken bool // the receiver is gone, so the rest of the stream is dropped
 }
 
-// read takes what the sender sends until its stream ends. An error is a reset, which follows the bytes.
+// read queues the sender's data until the stream ends. A read error is queued as a reset, after the preceding data.
 func (f *flow) read(rng *rand.Rand) {
 	defer close(f.gone)
 	defer close(f.line)
@@ -74,7 +74,7 @@ func (f *flow) read(rng *rand.Rand) {
 	}
 }
 
-// stamp is when a piece that was read now may be delivered: not before the piece ahead of it.
+// stamp returns the delivery time for a chunk that was just read. It is never earlier than the previous chunk's.
 func (f *flow) stamp(last *time.Time, rng *rand.Rand) time.Time {
 	c := f.path.Conditions()
 	if c.Latency == 0 && c.Jitter == 0 && last.IsZero() {
@@ -91,7 +91,7 @@ func (f *flow) stamp(last *time.Time, rng *rand.Rand) time.Time {
 	return at
 }
 
-// write delivers to dst until the stream or the connection ends.
+// write delivers chunks to dst until the stream or the connection ends.
 func (f *flow) write(dst *net.TCPConn) {
 	f.timer = time.NewTimer(time.Hour)
 	defer f.timer.Stop()
@@ -123,7 +123,8 @@ func (f *flow) mustReset(now Conditions) bool {
 	return now.Cut == Refuse || f.holed && now.Cut != Swallow
 }
 
-// deliver is true when nothing more is to be delivered.
+// deliver writes p to dst once the path's conditions allow it, or discards it. It returns true if the connection has
+// ended.
 func (f *flow) deliver(dst *net.TCPConn, p *piece) (over bool) {
 	if f.broken {
 		return false
@@ -155,18 +156,19 @@ func (f *flow) deliver(dst *net.TCPConn, p *piece) (over bool) {
 		f.conn.reset()
 		return true
 	}
-	// A cut that comes while the line is sending lets this piece through: packets that are under way arrive.
+	// If the path is cut during this wait, the chunk is still delivered, like a packet that is already on the wire.
 	if done := f.path.reserve(len(p.bytes)); !done.IsZero() && !f.wait(done, nil) {
 		return true
 	}
 	_, err := dst.Write(p.bytes)
-	// The receiver's side is gone. That is for the other direction to tell the sender, by its end of the stream: if
-	// that direction is cut, the sender must not know.
+	// A write error means that the receiver is gone. The sender must learn that only from the end of the reverse
+	// stream, because it must not find out while the reverse direction is cut.
 	f.broken = err != nil
 	return false
 }
 
-// wait is until at (zero: without end), or a change; false: the connection was closed.
+// wait blocks until time at, or until changed is closed. A zero at means no deadline. It returns false if the
+// connection was closed.
 func (f *flow) wait(at time.Time, changed <-chan struct{}) bool {
 	var expired <-chan time.Time
 	if !at.IsZero() {
@@ -182,13 +184,13 @@ func (f *flow) wait(at time.Time, changed <-chan struct{}) bool {
 	return true
 }
 
-// finish hands on the end of the stream, when the conditions let it through.
+// finish forwards the end of the stream once the conditions allow it.
 func (f *flow) finish(dst *net.TCPConn) {
 	end := piece{}
 	if f.broken || f.deliver(dst, &end) {
 		return
 	}
-	if f.holed { // its end was swallowed too: wait for the reset
+	if f.holed { // the FIN was swallowed too, so wait for the reset
 		for f.holed {
 			now, changed := f.path.look()
 			if f.mustReset(now) {
@@ -200,5 +202,5 @@ func (f *flow) finish(dst *net.TCPConn) {
 			}
 		}
 	}
-	_ = dst.CloseWrite() // an error says that it is gone already
+	_ = dst.CloseWrite() // an error means that dst is already closed
 }

@@ -5,18 +5,19 @@ import (
 	"fmt"
 )
 
-// Clients is the end that all clients are together.
+// Clients is the endpoint number that stands for all clients together.
 const Clients = 0
 
-// Mesh is the network of a cluster: nodes 1 to N and the clients, and a path for each ordered pair of them that talk.
+// Mesh is the network of a cluster. Its endpoints are the clients and nodes 1 to N, and it has a Path for each ordered
+// pair of endpoints.
 type Mesh struct {
 	nodes   int
-	paths   [][]*Path  // by from and to
-	proxies [][]*Proxy // by who connects and to whom
+	paths   [][]*Path  // indexed by sender, then receiver
+	proxies [][]*Proxy // indexed by dialer, then listener
 }
 
-// NewMesh makes the network between the clients and the nodes that listen, or will, at these addresses: node i+1 at
-// addrs[i].
+// NewMesh creates the network between the clients and the nodes. Node i+1 listens at addrs[i], though it need not be
+// listening yet.
 func NewMesh(addrs []string, seed uint64) (*Mesh, error) {
 	n := len(addrs)
 	m := &Mesh{nodes: n, paths: make([][]*Path, n+1), proxies: make([][]*Proxy, n+1)}
@@ -41,16 +42,17 @@ func NewMesh(addrs []string, seed uint64) (*Mesh, error) {
 	return m, nil
 }
 
-// Nodes is the number of nodes.
+// Nodes returns the number of nodes.
 func (m *Mesh) Nodes() int { return m.nodes }
 
-// Addr is where from reaches node to.
+// Addr returns the address that endpoint from must dial to reach node to.
 func (m *Mesh) Addr(from, to int) string { return m.link(from, to).Addr() }
 
-// Path is the direction from one end to another, whoever of them made the connections.
+// Path returns the path that carries bytes from one endpoint to another, regardless of which of them opened the
+// connection.
 func (m *Mesh) Path(from, to int) *Path { return m.paths[from][to] }
 
-// link is the connections that from makes to node to.
+// link returns the proxy for the connections that endpoint from opens to node to.
 func (m *Mesh) link(from, to int) *Proxy {
 	p := m.proxies[from][to]
 	if p == nil {
@@ -59,10 +61,10 @@ func (m *Mesh) link(from, to int) *Proxy {
 	return p
 }
 
-// Reset resets the connections that from made to node to and says how many there were.
+// Reset resets the connections that endpoint from opened to node to, and returns their number.
 func (m *Mesh) Reset(from, to int) int { return m.link(from, to).Reset() }
 
-// Heal opens all paths and takes all limits from them.
+// Heal clears the conditions of all paths.
 func (m *Mesh) Heal() {
 	for _, row := range m.paths {
 		for _, p := range row {
@@ -73,7 +75,7 @@ func (m *Mesh) Heal() {
 	}
 }
 
-// Close ends all proxies.
+// Close closes all proxies.
 func (m *Mesh) Close() error {
 	var errs []error
 	for _, row := range m.proxies {

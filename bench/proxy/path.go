@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// Cut is whether a direction carries bytes, and what becomes of them if not.
+// Cut says whether a path is cut and, if so, what happens to its bytes.
 type Cut uint8
 
-// The states of a direction.
+// The values of Cut.
 const (
-	Open    Cut = iota // bytes flow
-	Hold               // they wait, and are delivered late
-	Swallow            // they are thrown away, and the connection is reset when the direction opens again
+	Open    Cut = iota // bytes flow normally
+	Hold               // bytes are held and delivered when the path reopens
+	Swallow            // bytes are discarded, and the connection is reset when the path reopens
 	Refuse             // connections are reset
 )
 
-// String is the name of a state.
+// String returns the name of c.
 func (c Cut) String() string {
 	names := [...]string{"open", "hold", "swallow", "refuse"}
 	if int(c) < len(names) {
@@ -27,29 +27,28 @@ func (c Cut) String() string {
 	return fmt.Sprintf("Cut(%d)", uint8(c))
 }
 
-// Conditions are those of one direction. The zero value is an open direction without any delay.
+// Conditions are the network conditions of one path. The zero value is an open path with no delay.
 type Conditions struct {
 	Cut       Cut
-	Latency   time.Duration // of each piece
-	Jitter    time.Duration // up to so much more, drawn for each piece
-	Bandwidth int64         // bytes per second, of all connections together; 0: unlimited
+	Latency   time.Duration // delay added to each chunk
+	Jitter    time.Duration // maximum random delay added to each chunk, on top of Latency
+	Bandwidth int64         // bytes per second, shared by all connections; 0 means unlimited
 }
 
-// Path is one direction between two ends. Its methods may be called by many goroutines.
+// Path is one direction between two endpoints. It is safe for concurrent use.
 type Path struct {
-	swallowed atomic.Uint64 // bytes; tests wait for them
+	swallowed atomic.Uint64 // number of bytes discarded; used by tests
 
 	mu      sync.Mutex
 	now     Conditions
-	changed chan struct{} // closed at the next Set
-	free    time.Time     // when the limited line has sent what it was given
+	changed chan struct{} // closed and replaced by each call to Set
+	free    time.Time     // when the bandwidth reserved so far will have been used up
 }
 
-// NewPath is an open direction.
+// NewPath returns an open path.
 func NewPath() *Path { return &Path{changed: make(chan struct{})} }
 
-// Set changes the conditions of everything from now on, connections that exist included. Pieces that are on
-// their way keep their delay.
+// Set changes the conditions for both existing and new connections. Chunks that are already in flight keep their delay.
 func (p *Path) Set(c Conditions) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,20 +57,21 @@ func (p *Path) Set(c Conditions) {
 	p.changed = make(chan struct{})
 }
 
-// Conditions are the present ones.
+// Conditions returns the current conditions.
 func (p *Path) Conditions() Conditions {
 	c, _ := p.look()
 	return c
 }
 
-// look gives the conditions, and what is closed when they change.
+// look returns the current conditions and a channel that is closed when they change.
 func (p *Path) look() (Conditions, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.now, p.changed
 }
 
-// reserve gives n bytes their time on the line and says when the last of them has been sent; the zero time: at once.
+// reserve reserves bandwidth for n bytes and returns the time at which they will have been sent. It returns the zero
+// time if the bandwidth is unlimited.
 func (p *Path) reserve(n int) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()

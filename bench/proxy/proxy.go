@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// dialLimit bounds the making of a connection to the far end.
+// dialLimit is the timeout for connecting to the upstream address.
 const dialLimit = 2 * time.Second
 
-// Proxy takes connections at an address of its own and hands them on to another one.
+// Proxy accepts connections on its own address and forwards them to an upstream address.
 type Proxy struct {
 	listener    *net.TCPListener
 	upstream    string
@@ -26,8 +26,8 @@ type Proxy struct {
 	running     sync.WaitGroup
 }
 
-// Listen begins to take connections on a free loopback port, for upstream. Bytes from those who connect go under the
-// conditions of forth, what they are answered under those of back. seed decides the jitter.
+// Listen starts a proxy for upstream on a free loopback port. Bytes sent to upstream are subject to the conditions of
+// forth, and replies to the conditions of back. seed seeds the jitter.
 func Listen(upstream string, forth, back *Path, seed uint64) (*Proxy, error) {
 	l, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -38,7 +38,7 @@ func Listen(upstream string, forth, back *Path, seed uint64) (*Proxy, error) {
 	return p, nil
 }
 
-// Addr is where the proxy listens.
+// Addr returns the address that the proxy listens on.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
 func (p *Proxy) accept() {
@@ -47,7 +47,7 @@ func (p *Proxy) accept() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // of descriptors there may be none left for a while
+		if err != nil { // for example, temporarily out of file descriptors
 			time.Sleep(10 * time.Millisecond)
 			continue
 		}
@@ -65,7 +65,7 @@ func (p *Proxy) accept() {
 	}
 }
 
-// Reset resets all connections there are and says how many.
+// Reset resets all current connections and returns their number.
 func (p *Proxy) Reset() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,7 +75,7 @@ func (p *Proxy) Reset() int {
 	return len(p.conns)
 }
 
-// Close ends the proxy and all its connections, and returns when nothing of it runs.
+// Close closes the proxy and all its connections, and waits for its goroutines to exit.
 func (p *Proxy) Close() error {
 	err := p.listener.Close()
 	p.mu.Lock()
@@ -88,20 +88,20 @@ func (p *Proxy) Close() error {
 	return err
 }
 
-// conn is one connection and its continuation.
+// conn is a proxied connection. near is the accepted side, and far is the side that goes upstream.
 type conn struct {
 	proxy  *Proxy
 	number uint64
 	near   *net.TCPConn
 
 	mu     sync.Mutex
-	far    *net.TCPConn // nil: not made yet
+	far    *net.TCPConn // nil until upstream has been dialed
 	over   bool
 	closed chan struct{}
 }
 
-// run is the connection's life. The near side's stream is read from the beginning, also while there is no far side: else
-// its end would go unnoticed.
+// run serves the connection until it ends. It starts reading the near side before upstream is dialed, so that it
+// notices if the dialer hangs up in the meantime.
 func (c *conn) run() {
 	p := c.proxy
 	defer func() {
@@ -126,11 +126,11 @@ func (c *conn) run() {
 	both.Wait()
 }
 
-// rng is the random numbers of one flow.
+// rng returns the random number generator for one flow.
 func (p *Proxy) rng(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(p.seed, stream)) }
 
-// connect makes the far side, once both directions are open: a connection takes packets both ways. A sender that gives
-// up before leaves no trace: the far end never heard of it.
+// connect dials upstream once both paths are open, because a TCP handshake needs both directions. If the dialer gives
+// up before that, upstream never sees the connection.
 func (c *conn) connect(forth *flow) bool {
 	forth.timer = time.NewTimer(time.Hour)
 	defer forth.timer.Stop()
@@ -169,7 +169,8 @@ func (c *conn) connect(forth *flow) bool {
 }
 
 func (c *conn) dial() bool {
-	// The kernel may give this connection the port of a node that is down. With the option the node can have it back.
+	// The kernel may pick the port of a stopped node as this connection's source port. SO_REUSEADDR lets that node
+	// still listen on it when it restarts.
 	d := net.Dialer{Timeout: dialLimit, Control: func(_, _ string, rc syscall.RawConn) (err error) {
 		control := rc.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
 		return errors.Join(control, err)
@@ -190,7 +191,7 @@ func (c *conn) dial() bool {
 	return true
 }
 
-// reset ends both sides with an RST.
+// reset closes both sides with an RST.
 func (c *conn) reset() { c.close(true) }
 
 func (c *conn) close(abort bool) {
@@ -206,7 +207,7 @@ func (c *conn) close(abort bool) {
 			continue
 		}
 		if abort {
-			_ = side.SetLinger(0) // then Close sends an RST
+			_ = side.SetLinger(0) // makes Close send an RST
 		}
 		side.Close()
 	}

@@ -18,14 +18,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// limit is how long what must happen may take on a busy machine; silence is how long what must not happen is
-// waited for.
+// limit is the timeout for an expected event, which allows for a busy machine. quietPeriod is how long a test waits to
+// confirm that an event does not happen.
 const (
 	limit   = 20 * time.Second
 	silence = 100 * time.Millisecond
 )
 
-// listen is a far end that handles each connection with serve.
+// listen starts an upstream server that handles each connection with serve, and returns its address.
 func listen(t *testing.T, serve func(*net.TCPConn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -45,7 +45,7 @@ func listen(t *testing.T, serve func(*net.TCPConn)) string {
 			})
 		}
 	})
-	t.Cleanup(func() { // before this the proxies are closed, and with them the connections
+	t.Cleanup(func() { // runs after the proxies and their connections are closed
 		l.Close()
 		wait.Wait()
 	})
@@ -54,7 +54,7 @@ func listen(t *testing.T, serve func(*net.TCPConn)) string {
 
 func echo(c *net.TCPConn) { io.Copy(c, c) }
 
-// rig is a proxy in front of a far end.
+// rig is a proxy in front of a test server.
 type rig struct {
 	*Proxy
 	t *testing.T
@@ -97,7 +97,7 @@ func expect(t *testing.T, c net.Conn, text string) {
 	}
 }
 
-// quiet demands that nothing comes.
+// quiet fails the test if anything arrives on c within quietPeriod.
 func quiet(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(silence))
@@ -114,8 +114,9 @@ func mustBeReset(t *testing.T, c net.Conn) {
 	}
 }
 
-// A proxy that changes, loses or reorders bytes would plant faults that TCP cannot have, and blame the engine for them:
-// under every delay, with changes of it in the middle, both streams must come out as they went in, to their ends.
+// TestStreamsStayIntact checks that both directions deliver exactly the bytes that were sent, under various conditions
+// that also change mid-stream. A proxy that corrupted, lost or reordered bytes would inject faults that TCP cannot
+// have, and the engine would be blamed.
 func TestStreamsStayWhole(t *testing.T) {
 	for _, c := range []Conditions{
 		{}, {Latency: 3 * time.Millisecond}, {Latency: time.Millisecond, Jitter: 5 * time.Millisecond}, {Bandwidth: 8 << 20},
@@ -161,8 +162,8 @@ func TestStreamsStayWhole(t *testing.T) {
 	}
 }
 
-// Latency that is short of what was asked for, or a multiple of it, makes every number behind a slow link wrong. No
-// round trip may be faster; the best of several shows what the proxy adds when the machine lets it.
+// TestLatency checks that the proxy adds the requested latency, because every slow-link result depends on it. No round
+// trip may be faster. The upper limit applies to the best of several tries, because the machine may be busy.
 func TestLatency(t *testing.T) {
 	r := newRig(t, echo)
 	const one = 20 * time.Millisecond
@@ -170,7 +171,7 @@ func TestLatency(t *testing.T) {
 	r.back.Set(Conditions{Latency: one / 2, Jitter: one / 2})
 	c := r.dial()
 	send(t, c, "?")
-	expect(t, c, "?") // connecting has its own round trip
+	expect(t, c, "?") // skip the first exchange, which includes the connection setup
 	best := time.Hour
 	for range 30 {
 		start := time.Now()
@@ -187,7 +188,7 @@ func TestLatency(t *testing.T) {
 	if best > 3*one {
 		t.Errorf("the best of 30 round trips took %s, want about %s", best, one*7/4)
 	}
-	// Pieces under way overlap: as many as the window holds take one latency, not one each.
+	// Delays must overlap: chunks that fit in the window take one latency in total, not one each.
 	best = time.Hour
 	for range 5 {
 		start := time.Now()
@@ -205,7 +206,7 @@ func TestLatency(t *testing.T) {
 	t.Errorf("40 pieces took %s at best: one after the other", best)
 }
 
-// A limited line must not carry more than its limit, whoever shares it, and must carry about that.
+// TestBandwidth checks that two connections that share a limited path together get about the limit, and no more.
 func TestBandwidth(t *testing.T) {
 	r := newRig(t, func(c *net.TCPConn) { io.Copy(io.Discard, c) })
 	const limited, each = 1 << 20, 150 << 10
@@ -217,7 +218,7 @@ func TestBandwidth(t *testing.T) {
 		wait.Go(func() {
 			c.Write(make([]byte, each))
 			c.CloseWrite()
-			io.Copy(io.Discard, c) // until the far end has read all and closed
+			io.Copy(io.Discard, c) // wait until the server has read everything and closed
 		})
 	}
 	wait.Wait()
@@ -227,8 +228,8 @@ func TestBandwidth(t *testing.T) {
 	}
 }
 
-// A cut of one direction must stop it, for connections that exist and for new ones, leave the other one alone, hide the
-// death of the sender, and lose nothing at the heal.
+// TestHold checks that a one-way cut blocks existing and new connections, leaves the other direction working, hides the
+// sender's close, and loses nothing when it heals.
 func TestHold(t *testing.T) {
 	accepted := make(chan *net.TCPConn, 8)
 	release := make(chan struct{})
@@ -247,13 +248,13 @@ func TestHold(t *testing.T) {
 	quiet(t, far)
 	send(t, far, "backwards")
 	expect(t, a, "backwards")
-	late := r.dial() // seems to come up
+	late := r.dial() // the dial appears to succeed
 	send(t, late, "late")
 	gone := r.dial()
 	send(t, gone, "never")
 	gone.Close()
 	a.CloseWrite()
-	quiet(t, far) // nor is its end seen
+	quiet(t, far) // the FIN is held too
 	select {
 	case <-accepted:
 		t.Error("a connection came through the cut")
@@ -275,7 +276,8 @@ func TestHold(t *testing.T) {
 	}
 }
 
-// In a black hole the sender must notice nothing; but a stream with a hole in it must never go on.
+// TestSwallow checks that a sender notices nothing while its bytes are discarded, and that a connection that lost bytes
+// is reset when the path heals.
 func TestSwallow(t *testing.T) {
 	accepted := make(chan *net.TCPConn, 8)
 	release := make(chan struct{})
@@ -306,15 +308,15 @@ func TestSwallow(t *testing.T) {
 	mustBeReset(t, a)
 	mustBeReset(t, far)
 	mustBeReset(t, fresh)
-	send(t, b, "whole") // it lost nothing
+	send(t, b, "whole") // b lost no bytes, so it survives
 	expect(t, farB, "whole")
 	c := r.dial()
 	send(t, c, "again")
 	expect(t, <-accepted, "again")
 }
 
-// A reset must end both sides at once, in the middle of whatever was on its way, and let new connections through; refused
-// ones must not get anywhere.
+// TestResetAndRefuse checks that Reset ends connections immediately, even with data in flight, but allows new ones.
+// Refuse must reset new connections too.
 func TestResetAndRefuse(t *testing.T) {
 	r := newRig(t, echo)
 	a, b := r.dial(), r.dial()
@@ -348,7 +350,7 @@ func TestResetAndRefuse(t *testing.T) {
 	expect(t, e, "open")
 }
 
-// A far end that is not there must look like one that goes away, and come back when it does.
+// TestUpstreamDown checks that a connection through the proxy fails if upstream is not listening.
 func TestNobodyThere(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -360,7 +362,7 @@ func TestNobodyThere(t *testing.T) {
 	}
 	defer p.Close()
 	l.Close()
-	if c, err := net.Dial("tcp", p.Addr()); err == nil { // else the reset was here before Dial was done
+	if c, err := net.Dial("tcp", p.Addr()); err == nil { // the reset may also arrive before Dial returns
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(limit))
 		if _, err := c.Read(make([]byte, 1)); err == nil {
@@ -369,8 +371,8 @@ func TestNobodyThere(t *testing.T) {
 	}
 }
 
-// A closed proxy that leaves goroutines or connections behind would keep a benchmark of many runs from ending clean;
-// TestMain looks for the goroutines.
+// TestClose checks that Close stops listening and ends connections that are blocked by the conditions. Leaks would
+// accumulate over a benchmark of many runs. TestMain checks for leaked goroutines.
 func TestClose(t *testing.T) {
 	r := newRig(t, echo)
 	r.forth.Set(Conditions{Cut: Hold})
@@ -388,7 +390,8 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// Paths of a mesh that are crossed would cut another link than the report says.
+// TestMesh checks that cutting a path affects the right link and no other. Otherwise a fault would hit a different link
+// from the one reported.
 func TestMesh(t *testing.T) {
 	var addrs []string
 	for i := range 3 {
@@ -426,7 +429,7 @@ func TestMesh(t *testing.T) {
 			if from == to {
 				continue
 			}
-			want := [2]int{from, to} != cut && [2]int{to, from} != cut // both directions make a connection
+			want := [2]int{from, to} != cut && [2]int{to, from} != cut // a handshake needs both directions
 			if reaches(from, to) != want {
 				t.Errorf("from %d to %d: reached %v", from, to, !want)
 			}

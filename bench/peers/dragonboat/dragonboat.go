@@ -1,4 +1,4 @@
-// Package dragonboat is the adapter of lni/dragonboat v4 with its tan log.
+// Package dragonboat is plumbing for the benchmark: it is the adapter for lni/dragonboat v4 with its tan log store.
 package dragonboat
 
 import (
@@ -23,15 +23,16 @@ const (
 	electionRTT  = 50
 	heartbeatRTT = 5
 	timeout      = time.Minute
-	// execShards is how many workers step the shards. Of 16 (the default), 4 and 1 the last was the fastest with 16
-	// shards on two cores, and made no difference with one: a worker flushes the logs of all its shards at once.
+	// execShards is the number of workers that step the shards. With 16 shards on two cores, 1 worker was faster than 4
+	// or the default of 16, because a worker flushes the logs of all its shards together. With one shard it made no
+	// difference.
 	execShards   = 1
 	waitingMax   = 1 << 16
 	busyPause    = 50 * time.Microsecond
 	transferWait = 100 * time.Millisecond
 )
 
-// Engine is dragonboat with a number of shards, over which operations go in turn.
+// Engine returns dragonboat with the given number of shards. Operations go to the shards round-robin.
 func Engine(shards int) peer.Engine {
 	name := "dragonboat"
 	if shards > 1 {
@@ -41,7 +42,7 @@ func Engine(shards int) peer.Engine {
 		Name: name, Module: "github.com/lni/dragonboat/v4",
 		Settings: fmt.Sprintf("tan LogDB, %d shard(s), all led by one node; concurrent state machine, CheckQuorum, PreVote, RTT 10 ms, no-op sessions, 1 exec worker, IncomingProposalQueueLength and IncomingReadIndexQueueLength 65536; results awaited in order by one goroutine per shard; reads: ReadIndex and ReadLocalNode for each", shards),
 		Files: map[string]string{
-			// The defaults, 2048 and 4096, answer "busy" to more outstanding operations.
+			// With the default lengths of 2048 and 4096, larger loads would be rejected as busy.
 			"dragonboat-soft-settings.json": `{"IncomingProposalQueueLength": 65536, "IncomingReadIndexQueueLength": 65536}` + "\n",
 		},
 		Open: func(c peer.Config) (peer.Replica, error) { return open(c, shards) },
@@ -55,7 +56,7 @@ type replica struct {
 	host   *dragonboat.NodeHost
 	shards []*shard
 	turn   int
-	entry  []byte // scratch: dragonboat copies what is proposed
+	entry  []byte // reused buffer; dragonboat copies each proposal
 	stop   chan struct{}
 	wait   sync.WaitGroup
 }
@@ -66,7 +67,7 @@ type shard struct {
 	session *client.Session
 	machine peer.Machine
 	waiting chan request
-	reads   chan request // apart, so that no read waits for an earlier write
+	reads   chan request // a separate queue, so that reads do not wait behind writes
 }
 
 type request struct {
@@ -111,7 +112,7 @@ func open(c peer.Config, shards int) (*replica, error) {
 	return r, nil
 }
 
-// raftTimes are the unit of a host's time in milliseconds and its shards' timeouts in it.
+// raftTimes holds a host's tick length (rtt) in milliseconds, and the election and heartbeat timeouts in ticks.
 type raftTimes struct{ rtt, election, heartbeat uint64 }
 
 func (r *replica) start(id uint64, members map[uint64]dragonboat.Target, times raftTimes) error {
@@ -134,12 +135,13 @@ func (r *replica) start(id uint64, members map[uint64]dragonboat.Target, times r
 	return nil
 }
 
-// gather moves the leadership of all shards to node 1: operations are proposed where the leader is.
+// gather keeps transferring the leadership of all shards to node 1, because the load runs in a single process that must
+// lead every shard.
 func (r *replica) gather() {
 	for {
 		for _, s := range r.shards {
 			if leader, _, ok, err := r.host.GetLeaderID(s.id); err == nil && ok && leader == r.id && r.id != 1 {
-				// Refused while a transfer is under way: asked again.
+				// The request fails while a transfer is in progress. The next iteration retries it.
 				_ = r.host.RequestLeaderTransfer(s.id, 1)
 			}
 		}
@@ -177,12 +179,12 @@ func (r *replica) Propose(o *peer.Op) {
 	r.ask(o, false, func(s *shard) (*dragonboat.RequestState, error) { return s.user.Propose(s.session, r.entry, timeout) })
 }
 
-// Read implements peer.Reader with the parts of SyncRead.
+// Read implements peer.Reader with the same steps as dragonboat's SyncRead, but asynchronously.
 func (r *replica) Read(o *peer.Op) {
 	r.ask(o, true, func(s *shard) (*dragonboat.RequestState, error) { return s.user.ReadIndex(timeout) })
 }
 
-// ask makes a request of the next shard.
+// ask sends a request to the next shard in round-robin order, retrying while the shard is busy.
 func (r *replica) ask(o *peer.Op, read bool, what func(*shard) (*dragonboat.RequestState, error)) {
 	s := r.shards[r.turn]
 	r.turn = (r.turn + 1) % len(r.shards)
@@ -204,7 +206,7 @@ func (r *replica) ask(o *peer.Op, read bool, what func(*shard) (*dragonboat.Requ
 	}
 }
 
-// waiter awaits the results in the order of the calls, which is the order of the log.
+// waiter waits for results in the order of the calls, which is also the log order.
 func waiter(host *dragonboat.NodeHost, waiting chan request) {
 	for q := range waiting {
 		result := <-q.state.ResultC()
@@ -232,7 +234,7 @@ func (r *replica) Close() error {
 	return nil
 }
 
-// machine is peer.Machine as a concurrent state machine: the kind that takes batches of entries.
+// machine adapts peer.Machine to dragonboat's concurrent state machine interface, which applies entries in batches.
 type machine struct{ *peer.Machine }
 
 // Update implements statemachine.IConcurrentStateMachine.
@@ -248,7 +250,7 @@ func (m *machine) Update(entries []sm.Entry) ([]sm.Entry, error) {
 // Lookup implements statemachine.IConcurrentStateMachine.
 func (m *machine) Lookup(any) (any, error) { return nil, nil }
 
-// PrepareSnapshot implements statemachine.IConcurrentStateMachine. None is ever taken.
+// PrepareSnapshot implements statemachine.IConcurrentStateMachine. The benchmark never takes snapshots.
 func (m *machine) PrepareSnapshot() (any, error) { return nil, nil }
 
 // SaveSnapshot implements statemachine.IConcurrentStateMachine.

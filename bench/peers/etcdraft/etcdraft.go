@@ -1,5 +1,5 @@
-// Package etcdraft is the adapter of etcd's raft library 3.6 with etcd's write-ahead log: a raftkit.Replica, and the types of
-// this version, which are values.
+// Package etcdraft is plumbing for the benchmark: it is the adapter for etcd's raft library 3.6 with etcd's write-ahead
+// log. It instantiates raftkit.Replica with this version's protobuf types, which are passed by value.
 package etcdraft
 
 import (
@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Engine is raft with asynchronous storage writes.
+// Engine returns etcd's raft, configured with asynchronous storage writes.
 func Engine() peer.Engine {
 	return peer.Engine{
 		Name: "etcd-raft", Module: "go.etcd.io/raft/v3", NoFsync: true, Settings: raftkit.Settings,

@@ -1,5 +1,6 @@
-// Command etcdraft37 is a node (package node) with etcd's raft 3.7: a module of its own, because a program holds one version
-// of a module, and package main has 3.6. Its replicas are raftkit's; here are the types of this version, which are pointers.
+// Command etcdraft37 is plumbing for the benchmark: it runs a node (see package node) with etcd's raft 3.7. It is a
+// separate module because a program can link only one version of a module, and the peers command links 3.6. It
+// instantiates raftkit.Replica with this version's protobuf types, which are passed by pointer.
 package main
 
 import (
@@ -56,7 +57,7 @@ var version = raftkit.Version[*raftpb.Message, *raftpb.Entry, *raftpb.HardState]
 		return e.GetIndex(), e.GetTerm(), data
 	},
 	Propose: func(from uint64, data [][]byte) *raftpb.Message {
-		entries := make([]raftpb.Entry, len(data)) // in one piece
+		entries := make([]raftpb.Entry, len(data)) // one allocation for all entries
 		list := make([]*raftpb.Entry, len(data))
 		for i := range data {
 			entries[i].Data = data[i]

@@ -1,4 +1,4 @@
-// Package hashicorp is the adapter of hashicorp/raft with raft-wal.
+// Package hashicorp is plumbing for the benchmark: it is the adapter for hashicorp/raft with raft-wal.
 package hashicorp
 
 import (
@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	appendEntries = 1024 // the most that the library takes
+	appendEntries = 1024 // the maximum that the library allows
 	cacheEntries  = 1 << 14
 	rpcsInFlight  = 64
 	segmentBytes  = 64 << 20
-	// futuresMax is more than any load has under way.
+	// futuresMax is the capacity of the queues of futures. It exceeds what any closed loop keeps in flight.
 	futuresMax = 1 << 16
 )
 
-// Engine is hashicorp/raft as tuned for throughput.
+// Engine returns hashicorp/raft, tuned for throughput.
 func Engine() peer.Engine {
 	return peer.Engine{
 		Name: "hashicorp-raft", Module: "github.com/hashicorp/raft",
@@ -42,7 +42,7 @@ type replica struct {
 	net     *raft.NetworkTransport
 	machine machine
 	futures chan future
-	reads   chan future // apart, so that no read waits for an earlier write
+	reads   chan future // a separate queue, so that reads do not wait behind writes
 	wait    sync.WaitGroup
 }
 
@@ -75,7 +75,7 @@ func open(c peer.Config) (_ *replica, err error) {
 	conf.LocalID = raft.ServerID(strconv.Itoa(c.ID))
 	conf.MaxAppendEntries = appendEntries
 	if c.Fast {
-		// Its heartbeats come each tenth of this timeout.
+		// The library sends heartbeats every tenth of HeartbeatTimeout.
 		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = peer.FastElection, peer.FastElection, peer.FastElection
 	}
 	conf.BatchApplyCh = true
@@ -105,18 +105,19 @@ func (r *replica) State() (peer.State, error) { return r.machine.State(), nil }
 
 // Propose implements peer.Replica.
 func (r *replica) Propose(o *peer.Op) {
-	// The log keeps the entry, so it gets memory of its own.
+	// The library retains the entry, so the buffer cannot be reused.
 	f := r.raft.Apply(peer.AppendEntry(make([]byte, 0, peer.EntrySize(o)), o), 0)
 	r.futures <- future{f, o}
 }
 
-// Read implements peer.Reader: what was acknowledged is in the leader's state machine.
+// Read implements peer.Reader. Verifying leadership is enough, because the leader has applied every command that it
+// acknowledged.
 func (r *replica) Read(o *peer.Op) { r.reads <- future{r.raft.VerifyLeader(), o} }
 
-// waiter awaits the futures in the order of the calls, which is the order of the log.
+// waiter waits for the futures in the order of the calls, which is also the log order.
 func (r *replica) waiter(futures chan future) {
 	for f := range futures {
-		err := f.Error() // waits
+		err := f.Error() // blocks until the future completes
 		r.machine.Commands()
 		f.op.Complete(peer.Now(), err)
 	}
@@ -134,7 +135,7 @@ func (r *replica) Close() error {
 	return err
 }
 
-// machine is peer.Machine as a raft.BatchingFSM.
+// machine adapts peer.Machine to raft.BatchingFSM.
 type machine struct{ peer.Machine }
 
 // Apply implements raft.FSM.
@@ -155,7 +156,7 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	return make([]any, len(logs))
 }
 
-// Snapshot implements raft.FSM. None is ever taken.
+// Snapshot implements raft.FSM. The benchmark never takes snapshots.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	return nil, fmt.Errorf("hashicorp: no snapshots here")
 }

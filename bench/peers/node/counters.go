@@ -7,19 +7,19 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 )
 
-// Counters are what a process has used since its start.
+// Counters holds the resources that a process has used since it started.
 type Counters struct {
-	CPUNanos int64  `json:"cpu_ns"`  // user and system
-	Mallocs  uint64 `json:"mallocs"` // objects
-	Procs    int    `json:"-"`       // processor threads on which it runs Go code; not of sums
+	CPUNanos int64  `json:"cpu_ns"`  // user and system CPU time
+	Mallocs  uint64 `json:"mallocs"` // number of heap allocations
+	Procs    int    `json:"-"`       // GOMAXPROCS; zero in the results of Plus and Minus
 }
 
-// Plus adds.
+// Plus returns the sum of c and d.
 func (c Counters) Plus(d Counters) Counters {
 	return Counters{CPUNanos: c.CPUNanos + d.CPUNanos, Mallocs: c.Mallocs + d.Mallocs}
 }
 
-// Minus subtracts.
+// Minus returns the difference between c and d.
 func (c Counters) Minus(d Counters) Counters {
 	return Counters{CPUNanos: c.CPUNanos - d.CPUNanos, Mallocs: c.Mallocs - d.Mallocs}
 }

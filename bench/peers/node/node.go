@@ -1,8 +1,9 @@
-// Package node is a process with one replica of an engine, or with all of them: what package main starts, and the programs of
-// engines that cannot be in the same binary as the others.
+// Package node is plumbing for the benchmark: it implements a child process that runs one or all replicas of an engine.
+// The peers command uses it, and so do the separate programs for engines that cannot be linked into the same binary.
 //
-// A node is told by the environment what to be. It answers calls of net/rpc on its standard input and output, and ends with its input, so
-// no child outlives its parent. What libraries print goes where its errors go.
+// A node reads its configuration from the environment and serves net/rpc calls on its standard input and output. It
+// exits when its input is closed, so no child outlives its parent. Anything that libraries print to standard output is
+// redirected to standard error.
 package node
 
 import (
@@ -21,37 +22,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Variable is how a node is told what to be: set, this process is one, and this is its Config.
+// Variable is the environment variable that holds a node's Config as JSON. If it is set, the process runs as a node.
 const Variable = "PAXBENCH_PEERS_NODE"
 
-// Config says what a node is.
+// Config is a node's configuration.
 type Config struct {
 	Engine string   `json:"engine"`
 	IDs    []int    `json:"ids"`
 	Addrs  []string `json:"addrs"`
 	Dir    string   `json:"dir"`
 	Fsync  bool     `json:"fsync"`
-	Fast   bool     `json:"fast,omitempty"` // elections, see peer.Config
+	Fast   bool     `json:"fast,omitempty"` // use short election timeouts; see peer.Config
 
-	Profile string `json:"profile,omitempty"` // file for a CPU profile of the process's life
+	Profile string `json:"profile,omitempty"` // file for a CPU profile of the entire process run
 }
 
-// ReplicaState is what one of a node's replicas has applied.
+// ReplicaState is the role and applied state of one of a node's replicas.
 type ReplicaState struct {
 	ID    int
 	Leads bool
 	peer.State
-	Probed peer.Probed // by the node, see Node.Probe
+	Probed peer.Probed // the prober's results; see Node.Probe
 }
 
-// Node is what a process can be asked for. Its exported methods are called by net/rpc; those without an argument take any number.
+// Node is the RPC service of a node process. net/rpc requires an argument, so methods that need none take an int and
+// ignore it.
 type Node struct {
 	config   Config
-	replicas []peer.Replica // of config.IDs
+	replicas []peer.Replica // in the order of config.IDs
 	prober   *peer.Prober
 }
 
-// Main is main in a node's process. find gives an engine by its name.
+// Main runs a node process and returns its exit code. text is the value of Variable, and find looks up an engine by
+// name.
 func Main(text string, find func(name string) (peer.Engine, error)) int {
 	n := &Node{}
 	if err := n.main(text, find); err != nil {
@@ -111,7 +114,7 @@ func (n *Node) open(find func(string) (peer.Engine, error)) error {
 	return nil
 }
 
-// State tells what the replicas have applied.
+// State returns the state of each replica.
 func (n *Node) State(_ int, out *[]ReplicaState) error {
 	for i, r := range n.replicas {
 		s, err := r.State()
@@ -127,13 +130,13 @@ func (n *Node) State(_ int, out *[]ReplicaState) error {
 	return nil
 }
 
-// Counters tells what the process has used.
+// Counters returns the resource usage of the process.
 func (n *Node) Counters(_ int, out *Counters) error {
 	*out = readCounters()
 	return nil
 }
 
-// Order is a load, whose first operation has the number Base.
+// Order is a request to run a load. Base is the number of its first operation.
 type Order struct {
 	peer.Load
 	Base uint64
@@ -143,7 +146,7 @@ type Order struct {
 func (n *Node) Load(o Order, out *peer.Result) (err error) {
 	for _, r := range n.replicas {
 		if r.Leads() {
-			// Every engine begins a load with the same heap: what it allocated itself.
+			// Collect garbage first, so that no load pays for the garbage of the previous one.
 			runtime.GC()
 			*out, err = peer.Run(r, o.Load, o.Base)
 			return err
@@ -152,7 +155,7 @@ func (n *Node) Load(o Order, out *peer.Result) (err error) {
 	return errors.New("no leader in this process")
 }
 
-// Window fixes the window; 0: it adapts.
+// Window sets a fixed window size. A size of 0 selects the adaptive window.
 func (n *Node) Window(size int, _ *int) error {
 	for _, r := range n.replicas {
 		w, ok := r.(interface{ SetWindow(int) })
@@ -164,13 +167,13 @@ func (n *Node) Window(size int, _ *int) error {
 	return nil
 }
 
-// Probe starts a prober with the order's rate. State tells what it sees.
+// Probe starts a peer.Prober at the order's rate. State reports its results.
 func (n *Node) Probe(o Order, _ *int) error {
 	n.prober = peer.Probe(n.replicas[0], o.Rate, o.Base)
 	return nil
 }
 
-// IDList writes ids with commas between them.
+// IDList formats ids as a comma-separated list.
 func IDList(ids []int) string {
 	var parts []string
 	for _, id := range ids {

@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ClientEngine proposes with the client library over loopback TCP: exactly-once sessions, retries, replies on the wire.
-// More than the peers do, in its promises and in its work.
+// ClientEngine returns the engine that proposes through the client library over loopback TCP. It has exactly-once
+// sessions, retries and network replies, so it guarantees more than the other libraries and also does more work.
 func ClientEngine() peer.Engine {
 	return peer.Engine{
 		Name: "paxbench-client", Module: "github.com/paxbench/paxbench", NoFsync: true,
@@ -43,7 +43,7 @@ func (v *viaClient) dial() {
 		defer cancel()
 		v.client, v.err = client.Dial(ctx, client.Config{
 			Cluster: cluster, Addrs: v.addrs, Timeout: clientTimeout,
-			QueueBlocks: 4096, // so that 16384 commands of any size find room
+			QueueBlocks: 4096, // enough for 16384 commands of any size
 			BlockBytes:  wire.BlockBytesMax,
 			QueriesMax:  1 << 16,
 		})
@@ -96,7 +96,7 @@ func (v *viaClient) Read(o *peer.Op) {
 	}
 }
 
-// opDone is an operation as the client library's callbacks see it.
+// opDone adapts an operation to the client library's callback interfaces.
 type opDone peer.Op
 
 // Done implements client.Done.

@@ -10,8 +10,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// machine is peer.Machine behind the engine's interface: what the other engines execute, neither more nor less. (The engine's
-// own kv.Null hashes every byte and keeps sessions for an audit.) Every block is an entry.
+// machine adapts peer.Machine to engine.StateMachine, so that this engine does the same work as the others. It treats
+// each block as one entry. The engine's own kv.Null would do more, because it hashes every byte and tracks sessions for
+// the audit.
 type machine struct{ peer.Machine }
 
 // Apply implements engine.StateMachine.
@@ -36,7 +37,7 @@ func (m *machine) Apply(_ wire.Slot, b wire.Batch, out *engine.Replies) {
 // StateHash implements engine.Hasher.
 func (m *machine) StateHash() uint64 { return m.Digest() }
 
-// Query implements engine.StateMachine: it tells how many commands were applied.
+// Query implements engine.StateMachine. It returns the number of applied commands.
 func (m *machine) Query(dst, _ []byte) ([]byte, error) {
 	return binary.AppendUvarint(dst, m.Commands()), nil
 }
@@ -56,7 +57,7 @@ func (m *machine) Restore(src io.Reader) error {
 	return nil
 }
 
-// view is a snapshot's text.
+// view is a snapshot, encoded as text.
 type view string
 
 // WriteTo implements engine.Snapshot.

@@ -1,4 +1,4 @@
-// Package paxos is the adapter of this repository's engine.
+// Package paxos is plumbing for the benchmark: it is the adapter for this repository's engine.
 package paxos
 
 import (
@@ -15,8 +15,8 @@ import (
 
 const cluster = wire.ClusterID(5)
 
-// Engine proposes in the leader's process, as the peers' APIs do: single commands with Group.Go, blocks with
-// Group.ProposeBlock.
+// Engine returns the engine that proposes directly in the leader's process, as the other libraries do. It uses Group.Go
+// for single commands and Group.ProposeBlock for blocks.
 func Engine() peer.Engine {
 	return peer.Engine{
 		Name: "paxbench", Module: "github.com/paxbench/paxbench", NoFsync: true,
@@ -30,7 +30,7 @@ type replica struct {
 	node    *engine.Node
 	group   *engine.Group
 	machine *machine
-	now     atomic.Int64 // clock reading for commands told together
+	now     atomic.Int64 // one clock reading, shared by commands that complete together
 }
 
 func open(c peer.Config) (*replica, error) {
@@ -68,7 +68,7 @@ func (r *replica) State() (peer.State, error) {
 	return peer.State{Commands: st.Commands, Digest: st.StateHash}, nil
 }
 
-// SetWindow fixes the number of slots in flight; 0: the engine's own choice.
+// SetWindow sets a fixed number of slots in flight. If n is 0, the engine adapts the window itself.
 func (r *replica) SetWindow(n int) { r.group.SetWindow(n) }
 
 // Propose implements peer.Replica.
@@ -101,7 +101,7 @@ func (r *replica) Read(o *peer.Op) {
 	}
 }
 
-// encode makes a block of the commands of an operation.
+// encode encodes an operation's commands as a block.
 func encode(o *peer.Op) *wire.Buffer {
 	f := wire.Get(wire.BlockHeaderSize + len(o.Payload) + 3*o.Count)
 	p := f.Extend(wire.BlockHeaderSize)
@@ -113,7 +113,7 @@ func encode(o *peer.Op) *wire.Buffer {
 	return f
 }
 
-// proposal is an operation under way.
+// proposal receives the engine's callbacks for a write in flight.
 type proposal struct {
 	r  *replica
 	op *peer.Op
@@ -130,10 +130,10 @@ func (p *proposal) CommandDone(res *engine.CommandResult) {
 	p.op.Complete(p.r.now.Load(), res.Err)
 }
 
-// read is a read under way.
+// read receives the engine's callback for a read in flight.
 type read proposal
 
-// CommandDone implements engine.CommandDone. It reads the state as the peers' adapters do.
+// CommandDone implements engine.CommandDone. It reads the state machine's counter, as the other adapters do.
 func (p *read) CommandDone(res *engine.CommandResult) {
 	p.r.machine.Commands()
 	(*proposal)(p).CommandDone(res)

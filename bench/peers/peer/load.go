@@ -10,40 +10,42 @@ import (
 	"github.com/paxbench/paxbench/bench/peerstable"
 )
 
-// Load is a closed loop: Outstanding operations of Count commands each are under way at any moment, for Length. With a Rate
-// it is an open loop: so many operations a second, evenly spread, as long as no more than Outstanding are under way; an
-// operation that has to wait for that is late, and its latency counts from when it was due.
+// Load describes a load that runs for Length, in which each operation has Count commands.
+//
+// If Rate is zero, it is a closed loop that keeps Outstanding operations in flight. Otherwise it is an open loop that
+// issues Rate evenly spaced operations per second, with at most Outstanding in flight. An operation that is held up by
+// that limit still has its latency measured from when it was due.
 type Load struct {
-	Outstanding int           `json:"outstanding"` // operations
+	Outstanding int           `json:"outstanding"` // operations in flight
 	Count       int           `json:"count"`       // commands per operation
 	Size        int           `json:"size"`        // bytes per command, at least 8
 	Length      time.Duration `json:"length_ns"`
-	Rate        float64       `json:"rate,omitempty"`  // operations a second; 0: closed loop
-	Reads       int           `json:"reads,omitempty"` // how many of ten operations are linearizable reads (Reader)
+	Rate        float64       `json:"rate,omitempty"`  // operations per second, or 0 for a closed loop
+	Reads       int           `json:"reads,omitempty"` // linearizable reads per ten operations; needs a Reader
 }
 
-// Times sums up the latencies of a load.
+// Times summarizes the latencies of a load.
 type Times = peerstable.Times
 
-// Result is what a load measured.
+// Result holds the measurements of a load.
 type Result struct {
-	Commands  uint64  `json:"commands"` // completed, those that the end of the load waited for included
-	Reads     uint64  `json:"reads"`    // how many operations were issued as reads
-	Failed    uint64  `json:"failed"`   // commands; their latencies are nowhere
+	Commands  uint64  `json:"commands"` // commands completed, including those that completed after Length
+	Reads     uint64  `json:"reads"`    // operations issued as reads
+	Failed    uint64  `json:"failed"`   // commands that failed; they have no latency
 	Error     string  `json:"error,omitempty"`
-	PerSecond float64 `json:"commands_per_s"` // completed within Length
-	Latency   Times   `json:"latency_ns"`     // of those
+	PerSecond float64 `json:"commands_per_s"` // counts only commands completed within Length
+	Latency   Times   `json:"latency_ns"`     // covers only operations completed within Length
 }
 
 const (
-	// drainLimit is how long the end of a load waits for what is under way.
+	// drainLimit is how long a load waits at its end for the operations in flight.
 	drainLimit = 20 * time.Second
-	// clockEvery operations the load reads the clock for the next ones: a reading costs as much as the rest of its
-	// work for an operation.
+	// clockEvery is the number of operations that share one clock reading. Reading the clock costs as much as all the
+	// other work that the generator does for an operation.
 	clockEvery = 16
 )
 
-// ErrStuck: operations did not complete.
+// ErrStuck reports that some operations never completed.
 var ErrStuck = errors.New("peer: operations without an outcome")
 
 type load struct {
@@ -56,12 +58,12 @@ type load struct {
 	number  uint64
 	within  uint64 // commands completed before the end
 	end     int64
-	free    *Op // open loop: not under way
+	free    *Op // in an open loop, the list of idle operations
 	result  Result
 }
 
-// Run drives r, which leads, and waits until everything has an outcome. base is the number of the first operation: no two
-// operations in the life of a cluster should have the same, because the digest is over the numbers.
+// Run runs a load on r, which must be the leader, and waits for all operations to complete. Operations are numbered
+// from base. The digest is computed over these numbers, so they should be unique over the lifetime of the cluster.
 func Run(r Replica, l Load, base uint64) (Result, error) {
 	if loader, ok := r.(Loader); ok {
 		return loader.Load(l)
@@ -80,7 +82,7 @@ func Run(r Replica, l Load, base uint64) (Result, error) {
 	g.inbox.wake = make(chan struct{}, 1)
 	payload := make([]byte, l.Outstanding*l.Count*l.Size)
 	for i := range payload {
-		payload[i] = byte(i*131) ^ byte(i>>8) // not zero, in case somebody compresses
+		payload[i] = byte(i*131) ^ byte(i>>8) // nonzero, in case an engine compresses
 	}
 	for i := range g.ops {
 		o := &g.ops[i]
@@ -88,8 +90,8 @@ func Run(r Replica, l Load, base uint64) (Result, error) {
 		o.Payload, payload = payload[:l.Count*l.Size:l.Count*l.Size], payload[l.Count*l.Size:]
 		o.next, g.free = g.free, o
 	}
-	// The clock starts when all that is the load's own is done: making the operations of an open loop takes milliseconds, in which more
-	// and more of them would have been due.
+	// Start the clock only after the setup. Allocating an open loop's operations takes milliseconds, and the load would
+	// otherwise begin with a backlog.
 	start := Now()
 	g.end = start + int64(l.Length)
 	var err error
@@ -114,7 +116,8 @@ func (g *load) propose(o *Op, now int64) {
 	}
 }
 
-// loop proposes everything, takes completions and proposes again until the end, then waits for what is under way.
+// loop runs a closed loop. It reissues each operation when it completes, until the end of the load, and then waits for
+// those still in flight.
 func (g *load) loop() error {
 	var now int64
 	for i := range g.ops {
@@ -152,10 +155,11 @@ func (g *load) loop() error {
 	return nil
 }
 
-// openPause is how long an open loop sleeps when nothing is due: what the runtime's timers are good for.
+// openPause is how long an open loop sleeps between iterations. It is about the best resolution of the runtime's
+// timers.
 const openPause = 50 * time.Microsecond
 
-// open issues operations when they are due and takes completions until all are back.
+// open runs an open loop. It issues operations when they are due and returns when all have completed.
 func (g *load) open(start int64) error {
 	gap := 1e9 / g.Rate
 	total := int(g.Length.Seconds() * g.Rate)
@@ -194,7 +198,7 @@ func (g *load) record(o *Op) {
 	g.result.Commands += uint64(g.Count)
 	if o.done < g.end {
 		g.within += uint64(g.Count)
-		// In range by construction: below an hour, and 0 counts as 1.
+		// RecordValue cannot fail, because the value is at least 1 and far below an hour.
 		_ = g.latency.RecordValue(max(1, o.done-o.sent))
 	}
 }
@@ -207,5 +211,5 @@ func (g *load) finish() {
 	}
 }
 
-// number makes an operation's payload its own.
+// number writes n into the start of an operation's payload to make it unique.
 func number(o *Op, n uint64) { binary.LittleEndian.PutUint64(o.Payload, n) }

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// echo completes operations on goroutines of its own, at once, and fails those after the limit.
+// echo is a fake replica that completes operations immediately on background goroutines. If failFrom is set, it fails
+// them once that many have been proposed.
 type echo struct {
 	queue    chan *Op
 	proposed atomic.Int64
@@ -44,8 +45,8 @@ func (e *echo) Leads() bool           { return true }
 func (e *echo) State() (State, error) { return State{}, nil }
 func (e *echo) Close() error          { return nil }
 
-// The load could lose a completion between its inbox and its sleep (it would get stuck), count one twice, or have more
-// under way than it says.
+// TestRunCompletesEverything checks that a load counts every completion exactly once and respects Outstanding. A lost
+// wake-up between draining the inbox and sleeping would make it hang.
 func TestRunCompletesEverything(t *testing.T) {
 	for _, l := range []Load{
 		{Outstanding: 1, Count: 1, Size: 16}, {Outstanding: 100, Count: 1, Size: 8}, {Outstanding: 8, Count: 32, Size: 16},
@@ -68,7 +69,7 @@ func TestRunCompletesEverything(t *testing.T) {
 	}
 }
 
-// A failure must end the load, be counted apart, and have no latency.
+// TestRunStopsAtFailure checks that a failure ends the load and is counted separately from successes.
 func TestRunStopsAtFailure(t *testing.T) {
 	e := newEcho(t)
 	e.failFrom = 500
@@ -81,7 +82,8 @@ func TestRunStopsAtFailure(t *testing.T) {
 	}
 }
 
-// The generator shares the cores with what it measures: it must cost next to nothing, and allocate nothing, per operation.
+// BenchmarkGenerator measures the generator's cost per operation. The generator shares the cores with the engine, so it
+// should be nearly free and should not allocate.
 func BenchmarkGenerator(b *testing.B) {
 	b.ReportAllocs()
 	s := &limited{left: b.N}
@@ -90,7 +92,8 @@ func BenchmarkGenerator(b *testing.B) {
 	}
 }
 
-// limited completes operations within Propose, and ends the load by failing.
+// limited is a fake replica that completes operations inside Propose. After left operations, it ends the load by
+// failing them.
 type limited struct {
 	echo
 	left int
@@ -104,7 +107,7 @@ func (s *limited) Propose(o *Op) {
 	o.Complete(Now(), err)
 }
 
-// Replicas that applied the same in another order, or another number, must not look equal; a foreign entry is an error.
+// TestMachine checks that the digest depends on the order of the entries, and that a malformed entry is rejected.
 func TestMachine(t *testing.T) {
 	entry := func(stamp byte) []byte {
 		return AppendEntry(nil, &Op{Payload: append([]byte{stamp}, make([]byte, 31)...), Count: 2})
@@ -126,7 +129,7 @@ func TestMachine(t *testing.T) {
 	}
 }
 
-// slow completes operations in order, each a while after the one before: a server of a known rate.
+// slow is a fake replica with a known throughput. It completes operations in order, at fixed intervals.
 type slow struct {
 	echo
 	each time.Duration
@@ -134,8 +137,8 @@ type slow struct {
 
 func (e *slow) Propose(o *Op) { e.queue <- o }
 
-// What can go wrong: an open loop measures from when it got round to sending, and hides that the server was behind
-// (coordinated omission); or it sends more or less than it was told.
+// TestOpenLoop checks that an open loop sends exactly the requested number of operations, and that it measures latency
+// from the due time. Measuring from the send time would hide a server that falls behind (coordinated omission).
 func TestOpenLoop(t *testing.T) {
 	e := newEcho(t)
 	r, err := Run(e, Load{Outstanding: 100, Count: 1, Size: 16, Rate: 2000, Length: 300 * time.Millisecond}, 1)
@@ -145,13 +148,13 @@ func TestOpenLoop(t *testing.T) {
 	s := &slow{echo: echo{queue: make(chan *Op, 1<<16)}, each: 2 * time.Millisecond}
 	go func() {
 		for o := range s.queue {
-			time.Sleep(s.each) // at most 500 a second
+			time.Sleep(s.each) // at most 500 per second
 			o.Complete(Now(), nil)
 		}
 	}()
 	t.Cleanup(func() { close(s.queue) })
-	// 200 operations due within 100 ms, one under way at a time: the last is done 400 ms after the start at the
-	// earliest, so it is 300 ms late. From its sending it took 2 ms.
+	// 200 operations are due within 100 ms, but only one can be in flight. Each takes just 2 ms once it is sent, but
+	// the last one completes at least 400 ms after the start, which is 300 ms after it was due.
 	r, err = Run(s, Load{Outstanding: 1, Count: 1, Size: 16, Rate: 2000, Length: 100 * time.Millisecond}, 1)
 	if err != nil || r.Commands != 200 {
 		t.Fatalf("%+v, %v", r, err)
@@ -161,10 +164,10 @@ func TestOpenLoop(t *testing.T) {
 	}
 }
 
-// first notes how late the first operation was.
+// first is a fake replica that records how late the first operation was.
 type first struct {
 	echo
-	late int64 // nanoseconds; below 0: none yet
+	late int64 // in nanoseconds; negative until the first operation
 }
 
 func (f *first) Propose(o *Op) {
@@ -175,10 +178,11 @@ func (f *first) Propose(o *Op) {
 	o.Complete(now, nil)
 }
 
-// An open loop that has its clock running while it makes its operations begins with a backlog, and calls that the server's latency.
+// TestOpenLoopStartsWithoutBacklog checks that an open loop starts its clock after its setup. Otherwise it would begin
+// with a backlog and report that as the server's latency.
 func TestOpenLoopStartsWithoutBacklog(t *testing.T) {
 	least := int64(time.Hour)
-	for range 5 { // the machine may be busy
+	for range 5 { // take the best of five, because the machine may be busy
 		f := &first{late: -1}
 		if _, err := Run(f, Load{Outstanding: 1 << 18, Count: 1, Size: 16, Rate: 1e5, Length: 10 * time.Millisecond}, 1); err != nil {
 			t.Fatal(err)

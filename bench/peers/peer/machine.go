@@ -6,30 +6,30 @@ import (
 	"sync/atomic"
 )
 
-// A log entry of an engine that has no blocks of its own:
+// Engines without native blocks store each operation as one log entry:
 //
 //	uvarint count | commands
 //
-// One byte in front of a single command, so that every replica can count what it applies. Paxbench's own block has a
-// header of 32 bytes and a length in front of each command instead.
+// The count takes one byte for a single command, and lets every replica count the commands that it applies. Paxbench
+// uses its own block format instead, which has a 32-byte header and a length before each command.
 
-// AppendEntry appends the log entry of an operation.
+// AppendEntry appends the log entry for an operation.
 func AppendEntry(dst []byte, o *Op) []byte {
 	return append(binary.AppendUvarint(dst, uint64(o.Count)), o.Payload...)
 }
 
-// EntrySize bounds the size of the log entry of an operation.
+// EntrySize returns an upper bound on the size of an operation's log entry.
 func EntrySize(o *Op) int { return binary.MaxVarintLen32 + len(o.Payload) }
 
-// Machine is the state machine that executes nothing: it counts commands and chains a digest over the first eight bytes
-// of each entry, in which the load puts a number. A few nanoseconds an entry, nothing per command.
-// Apply is called from one goroutine at a time, State from any.
+// Machine is a minimal state machine. It counts commands and keeps a running digest of the first eight bytes of each
+// entry, where the load stores the operation's number. This costs a few nanoseconds per entry and nothing per command.
+// Calls to Apply must not be concurrent, but State may be called from any goroutine.
 type Machine struct {
 	commands atomic.Uint64
 	digest   atomic.Uint64
 }
 
-// Apply executes a log entry. An error means that the entry is not what was proposed.
+// Apply applies a log entry. It returns an error if the entry is malformed.
 func (m *Machine) Apply(entry []byte) error {
 	count, n := binary.Uvarint(entry)
 	if n <= 0 || count == 0 || len(entry) < n+8 {
@@ -38,31 +38,31 @@ func (m *Machine) Apply(entry []byte) error {
 	return m.Add(entry[n:], count)
 }
 
-// Add executes an entry that an engine with blocks of its own has taken apart: count commands, of which the first is given.
+// Add applies a block of count commands, given the first of them. It is for engines that decode blocks themselves.
 func (m *Machine) Add(first []byte, count uint64) error {
 	if len(first) < 8 {
 		return fmt.Errorf("peer: a command of %d bytes is not what was proposed", len(first))
 	}
 	stamp := binary.LittleEndian.Uint64(first)
-	const prime = 0x100000001b3 // FNV-1a's
+	const prime = 0x100000001b3 // the 64-bit FNV prime
 	m.digest.Store((m.digest.Load() ^ stamp) * prime)
 	m.commands.Add(count)
 	return nil
 }
 
-// Set replaces what was applied, by a snapshot's.
+// Set restores the state from a snapshot.
 func (m *Machine) Set(commands, digest uint64) {
 	m.commands.Store(commands)
 	m.digest.Store(digest)
 }
 
-// Digest is the chained digest.
+// Digest returns the running digest.
 func (m *Machine) Digest() uint64 { return m.digest.Load() }
 
-// Commands is how many were applied.
+// Commands returns the number of applied commands.
 func (m *Machine) Commands() uint64 { return m.commands.Load() }
 
-// State is what was applied. Exact when nothing is under way.
+// State returns the command count and the digest. The two are consistent only while no entry is being applied.
 func (m *Machine) State() State {
 	return State{Commands: m.commands.Load(), Digest: fmt.Sprintf("%016x", m.digest.Load())}
 }

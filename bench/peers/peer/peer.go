@@ -1,5 +1,5 @@
-// Package peer is what the compared engines have in common here: the small interface behind which each is driven, the
-// state machine that executes nothing, and the load.
+// Package peer is plumbing for the benchmark: it holds what all compared engines share. That is the interface that each
+// adapter implements, a minimal state machine, and the load generator.
 package peer
 
 import (
@@ -9,76 +9,79 @@ import (
 	"github.com/paxbench/paxbench/bench/peerstable"
 )
 
-// Config says which replica of a cluster to open.
+// Config describes the replica to open.
 type Config struct {
-	ID    int      // 1..len(Addrs)
-	Addrs []string // host:port of every replica; Addrs[ID-1] is this one's
-	Dir   string   // empty and its own
-	Fsync bool     // false: the engine must be able to (Engine.NoFsync)
-	Fast  bool     // elections: silence of FastElection to twice as much, heartbeats each FastHeartbeat
+	ID    int      // from 1 to len(Addrs)
+	Addrs []string // host:port of every replica; this one listens on Addrs[ID-1]
+	Dir   string   // an empty directory for this replica alone
+	Fsync bool     // may be false only if Engine.NoFsync is set
+	// Fast selects an election timeout between FastElection and twice that, and a heartbeat every FastHeartbeat.
+	Fast bool
 }
 
-// The timeouts that Config.Fast asks of every engine.
+// These are the timeouts that every engine uses when Config.Fast is set.
 const (
 	FastTick      = peerstable.FastTick
 	FastElection  = peerstable.FastElection
 	FastHeartbeat = peerstable.FastHeartbeat
 )
 
-// Engine is one side of the comparison: an engine with one way of configuring it.
+// Engine is one contestant in the comparison: a library with a particular configuration.
 type Engine struct {
-	Name     string // as in tables and flags
+	Name     string // the name used in tables and flags
 	Module   string // the Go module whose version is recorded
-	Settings string // what was configured and why, in a line
-	NoFsync  bool   // it can run without fsync
-	Bare     bool   // it has no state to verify, and no single operations: a Loader
+	Settings string // a one-line description of the configuration
+	NoFsync  bool   // the engine can run without fsync
+	Bare     bool   // the replica is a Loader, with no single operations and no state to verify
 
-	// ShareCores gives each process its share of the cores where every replica is one: the engine does
-	// better so. Otherwise the runtime takes all cores, whoever else does.
+	// ShareCores divides the cores among the replica processes by setting GOMAXPROCS, for engines that perform better
+	// that way. Otherwise each process uses all cores.
 	ShareCores bool
 
-	// Files are written into the working directory of the process before it starts: configuration that the engine
-	// reads when its packages are initialised.
+	// Files maps file names to contents. They are written to the process's working directory before it starts, for
+	// engines that read their configuration during package initialization.
 	Files map[string]string
 
 	Open func(Config) (Replica, error)
 
-	// Program gives the path of the program whose processes are the nodes; nil: the one that runs.
+	// Program returns the path of the program that runs the nodes. If it is nil, the running program is used.
 	Program func() (string, error)
 }
 
-// Replica is one replica in this process. Methods may be called from any goroutine, Propose from one at a time.
+// Replica is a replica in this process. Its methods may be called from any goroutine, but calls to Propose must not be
+// concurrent.
 type Replica interface {
-	// Leads reports whether this replica leads and takes proposals.
+	// Leads reports whether this replica is the leader and accepts proposals.
 	Leads() bool
 
-	// Propose proposes an operation at the leader. It may wait for room in a queue, not for the outcome, and does
-	// not keep op.Payload beyond op.Complete, which is called exactly once.
+	// Propose proposes an operation on the leader. It may block while a queue is full, but must not wait for the
+	// outcome. The replica must call op.Complete exactly once and must not use op.Payload after that.
 	Propose(op *Op)
 
-	// State is what this replica has applied.
+	// State returns this replica's applied state.
 	State() (State, error)
 
 	// Close stops the replica.
 	Close() error
 }
 
-// Loader is a replica that makes its load itself.
+// Loader is a replica that generates its own load.
 type Loader interface {
 	Load(l Load) (Result, error)
 }
 
-// State is what replicas that have applied the same have in common.
+// State summarizes a replica's applied state. Replicas that applied the same commands in the same order have equal
+// States.
 type State struct {
-	Commands uint64 `json:"commands"` // applied
-	Digest   string `json:"digest"`   // over what was applied, in its order
+	Commands uint64 `json:"commands"` // number of applied commands
+	Digest   string `json:"digest"`   // order-dependent digest of the applied entries
 }
 
 // Op is one operation: a command, or a block of commands that are proposed together.
 type Op struct {
-	Payload []byte // Count commands of equal size, one after the other
+	Payload []byte // the concatenation of Count commands of equal size
 	Count   int
-	Adapter any // the adapter's own: kept from one use of the operation to the next
+	Adapter any // for the adapter's use; preserved when the Op is reused
 
 	sent, done int64
 	err        error
@@ -86,11 +89,12 @@ type Op struct {
 	inbox      *inbox
 }
 
-// Size is the size of one command in bytes.
+// Size returns the size of one command in bytes.
 func (o *Op) Size() int { return len(o.Payload) / o.Count }
 
-// Complete ends the operation; nil: it is durable on a quorum and applied here. now is a reading of Now, of which one may
-// do for operations that complete at the same moment. Never blocks. The operation is not the caller's any more.
+// Complete finishes the operation. A nil err means that the operation is durable on a quorum and has been applied on
+// this replica. now is a value from Now; operations that complete together may share one. Complete never blocks, and
+// the caller must not use the operation afterwards.
 func (o *Op) Complete(now int64, err error) {
 	o.done, o.err = now, err
 	o.inbox.put(o)
@@ -98,11 +102,11 @@ func (o *Op) Complete(now int64, err error) {
 
 var started = time.Now()
 
-// Now is the clock of Complete: nanoseconds since the start of the process, monotonic.
+// Now returns the monotonic time since the process started, in nanoseconds. It is the clock for Complete.
 func Now() int64 { return int64(time.Since(started)) }
 
-// inbox carries completed operations to the load's goroutine: a stack, so that a completion costs one
-// compare-and-swap, and a wake-up only if the load sleeps.
+// inbox passes completed operations to the load's goroutine. It is a lock-free stack, so a completion costs one
+// compare-and-swap, plus a wake-up if the inbox was empty.
 type inbox struct {
 	head atomic.Pointer[Op]
 	wake chan struct{}
@@ -124,7 +128,7 @@ func (b *inbox) put(o *Op) {
 	}
 }
 
-// drain removes and returns everything that completed, oldest first.
+// drain removes and returns all completed operations, oldest first.
 func (b *inbox) drain() *Op {
 	var list *Op
 	for o := b.head.Swap(nil); o != nil; {

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Prober proposes small commands at a rate as long as its replica leads, one after the other from the same ring of
-// operations, and remembers when the first and the last of them completed. It is how an outage is seen: the killed
-// leader's last success, and the first one of whoever follows it. It goes on until the process ends.
+// Prober measures failover. While its replica is the leader, it proposes small commands at a fixed rate, and records
+// when the first and the most recent of them completed. An outage runs from the old leader's last success to the new
+// leader's first. A Prober runs until the process exits.
 type Prober struct {
 	replica  Replica
 	inbox    inbox
@@ -22,9 +22,9 @@ type Prober struct {
 	failed   atomic.Uint64
 }
 
-// Probed is what a prober saw. Times are of the machine's monotonic clock, so those of several processes compare.
+// Probed holds a Prober's results. Times come from Monotonic, so they are comparable across processes.
 type Probed struct {
-	First    int64  `json:"first"` // 0: nothing has completed
+	First    int64  `json:"first"` // 0 if no command has completed
 	Last     int64  `json:"last"`
 	Commands uint64 `json:"commands"`
 	Failed   uint64 `json:"failed"`
@@ -32,16 +32,16 @@ type Probed struct {
 
 const proberOps = 4096
 
-// Monotonic is the machine's monotonic clock in nanoseconds, the same for all processes.
+// Monotonic returns the machine's monotonic clock in nanoseconds. It is the same in all processes.
 func Monotonic() int64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
-		panic(err) // there is such a clock
+		panic(err) // CLOCK_MONOTONIC always exists
 	}
 	return t.Nano()
 }
 
-// Probe starts a prober. base is the number of its first operation.
+// Probe starts a Prober whose operations are numbered from base.
 func Probe(r Replica, rate float64, base uint64) *Prober {
 	p := &Prober{replica: r, ops: make([]Op, proberOps), number: base}
 	p.inbox.wake = make(chan struct{}, 1)
@@ -88,7 +88,7 @@ func (p *Prober) ended(o *Op) {
 	p.commands.Add(1)
 }
 
-// Read returns what the prober has seen so far. Any goroutine.
+// Read returns the results so far. It may be called from any goroutine.
 func (p *Prober) Read() Probed {
 	return Probed{First: p.first.Load(), Last: p.last.Load(), Commands: p.commands.Load(), Failed: p.failed.Load()}
 }

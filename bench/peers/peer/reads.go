@@ -2,7 +2,7 @@ package peer
 
 // Reader is a replica that answers linearizable reads without writing to the log.
 type Reader interface {
-	// Read completes the operation when the state was read, and reflected everything that was acknowledged before. Nothing
-	// is proposed.
+	// Read reads the state and then completes op. The state must reflect every command that was acknowledged before the
+	// call. Read proposes nothing.
 	Read(op *Op)
 }

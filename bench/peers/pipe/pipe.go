@@ -1,5 +1,5 @@
-// Package pipe is the limit that engines are read against: the bare replicated pipe of bench/env, at the same frame sizes.
-// It has no protocol, no single commands and no state.
+// Package pipe is plumbing for the benchmark: it is the adapter for the pipe of bench/env, a replication baseline that
+// runs with the same frame sizes as the engines. The pipe has no consensus protocol, no single commands and no state.
 package pipe
 
 import (
@@ -14,10 +14,11 @@ import (
 
 const cluster = wire.ClusterID(6)
 
-// frameBytesMax bounds a frame made of single commands.
+// frameBytesMax is the maximum size of a frame that is built from single commands.
 const frameBytesMax = 512 << 10
 
-// Engine is the pipe: a frame for each block; single commands in two frames under way, which is the best it can do for them.
+// Engine returns the pipe. It sends one frame per block. For single commands, it packs the commands in flight into two
+// frames, which is its fastest configuration.
 func Engine() peer.Engine {
 	return peer.Engine{
 		Name: "pipe", Module: "github.com/paxbench/paxbench", Bare: true,
@@ -44,7 +45,7 @@ type replica struct {
 // Leads implements peer.Replica.
 func (r *replica) Leads() bool { return r.leads }
 
-// Propose implements peer.Replica: there is no such thing, see Load.
+// Propose implements peer.Replica. It always fails, because the pipe supports only Load.
 func (r *replica) Propose(o *peer.Op) { o.Complete(peer.Now(), errors.ErrUnsupported) }
 
 // State implements peer.Replica.

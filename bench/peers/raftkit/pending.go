@@ -6,13 +6,13 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/peer"
 )
 
-// pending is the operations under way, in the order of their entries: a leader's entries are applied in the order in
-// which it appended them, so no numbers in entries and no map are needed. Invariant: entries of another term than the
-// first batch's are not ours.
+// pending is a queue of the operations in flight, in log order. A leader applies its entries in the order in which it
+// appended them, so entries need no IDs and no map is required. An entry whose term differs from the first batch's term
+// was not proposed by this node.
 type pending struct {
 	mu      sync.Mutex
 	batches []pendingBatch
-	current pendingBatch // the applier's, being used up
+	current pendingBatch // the batch that the applier is consuming
 }
 
 type pendingBatch struct {
@@ -20,7 +20,7 @@ type pendingBatch struct {
 	ops  []*peer.Op
 }
 
-// add queues operations that were proposed in a term, in this order. The slice stays the caller's.
+// add queues operations that were proposed in the given term, in order. It copies ops.
 func (p *pending) add(term uint64, ops []*peer.Op) {
 	b := pendingBatch{term: term, ops: append([]*peer.Op(nil), ops...)}
 	p.mu.Lock()
@@ -28,7 +28,8 @@ func (p *pending) add(term uint64, ops []*peer.Op) {
 	p.mu.Unlock()
 }
 
-// next is the operation of the next entry of a term; nil: it is not one of this node's.
+// next returns the operation for the next applied entry, which has the given term. It returns nil if this node did not
+// propose the entry.
 func (p *pending) next(term uint64) *peer.Op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,7 +49,7 @@ func (p *pending) next(term uint64) *peer.Op {
 	return o
 }
 
-// fail ends everything under way.
+// fail completes all pending operations with err.
 func (p *pending) fail(err error) {
 	p.mu.Lock()
 	all := append([]pendingBatch{p.current}, p.batches...)

@@ -10,13 +10,14 @@ import (
 
 var errReads = errors.New("raftkit: closed with the read under way")
 
-// reads confirms reads together: all that wait share one ReadIndex, as in etcd's server.
+// reads batches linearizable reads. All waiting reads share one ReadIndex, as in etcd's server.
 type reads struct {
 	box   *batching.Mailbox[*peer.Op]
 	ended chan struct{}
 }
 
-// newReads reads from m. confirm returns when the state has everything that was acknowledged before it was called.
+// newReads starts serving reads from m. confirm must block until m reflects every command that was acknowledged before
+// confirm was called.
 func newReads(m *peer.Machine, confirm func() error) *reads {
 	r := &reads{box: batching.NewMailbox[*peer.Op](math.MaxInt, math.MaxInt), ended: make(chan struct{})}
 	go r.run(m, confirm)
@@ -55,7 +56,8 @@ func (r *reads) Read(o *peer.Op) {
 	}
 }
 
-// close ends reads that wait with an error. confirm must return by itself.
+// close fails the waiting reads and stops the goroutine. It does not interrupt a call to confirm, so the caller must
+// make sure that one returns.
 func (r *reads) close() {
 	finish(r.box.Close(), errReads)
 	<-r.ended

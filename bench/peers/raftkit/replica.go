@@ -19,45 +19,47 @@ import (
 )
 
 const (
-	messageBytes = 1 << 20 // of entries in an append message
-	inflight     = 256     // append messages
+	messageBytes = 1 << 20 // maximum size of the entries in one append message
+	inflight     = 256     // maximum append messages in flight
 
 	tick           = 10 * time.Millisecond
 	electionTicks  = 50
 	heartbeatTicks = 5
-	// compactEntries and compactBytes of applied entries in memory make a generation; one full generation is kept.
+	// The in-memory log is compacted after every compactEntries entries or compactBytes bytes that are applied. Each
+	// compaction keeps the entries applied since the previous one.
 	compactEntries = 1 << 16
 	compactBytes   = 64 << 20
 )
 
-// Settings is how every version is configured, in words.
+// Settings describes the configuration that all raft versions use.
 const Settings = "AsyncStorageWrites, MaxSizePerMsg 1 MiB, MaxInflightMsgs 256, PreVote, CheckQuorum; etcd's WAL, one Save for all queued appends; own TCP transport, many messages per write; all queued proposals in one MsgProp; reads: one ReadIndex for all that wait"
 
 var errLost = errors.New("raftkit: leadership lost with the proposal under way")
 
-// Version is what one version of the library has its own types for. M is its message, E its log entry and H its hard state,
-// each by value or by pointer. The rest of the library is the same in all versions: this package is compiled with each.
+// Version holds the functions that depend on one raft version's protobuf types. M is the message type, E the entry type
+// and H the hard state type; each may be a value or a pointer. The rest of the library's API is the same in all
+// versions, so this package compiles against any of them.
 type Version[M, E, H any] struct {
-	Append    func([]byte, M) []byte  // appends the encoded form
-	Unmarshal func([]byte) (M, error) // copies: its argument is free when it returns
+	Append    func([]byte, M) []byte  // appends the encoded message
+	Unmarshal func([]byte) (M, error) // must copy, because the caller reuses the buffer
 	Parts     func(M) Parts[M, E, H]
-	Entry     func(E) (index, term uint64, data []byte) // data is empty where a new leader or a change of members speaks
-	Propose   func(from uint64, data [][]byte) M        // keeps what they point to, not the slice
+	Entry     func(E) (index, term uint64, data []byte) // data is empty for no-op and configuration entries
+	Propose   func(from uint64, data [][]byte) M        // may retain the elements of data, but not data itself
 	Term      func(*raft.RawNode) uint64
-	// Begin writes the log of a new cluster: a snapshot of nothing at index 1 that knows the members.
+	// Begin initializes the log of a new cluster with an empty snapshot at index 1 that lists the voters.
 	Begin func(voters []uint64, memory *raft.MemoryStorage, log *wal.WAL) error
 }
 
-// Parts are what this package needs of a message.
+// Parts holds the fields of a message that this package needs.
 type Parts[M, E, H any] struct {
 	To        uint64
 	Entries   []E
-	Responses []M // of a local message: due when its work is done
+	Responses []M // for a local message, the responses to send once it has been processed
 	Hard      H
 	HasHard   bool
 }
 
-// library is the calls of a version that take its own types.
+// These interfaces hold the library methods whose signatures depend on the version's types.
 type (
 	node[M any]      interface{ Step(M) error }
 	memory[E, H any] interface {
@@ -80,25 +82,24 @@ type event[M any] struct {
 	kind eventKind
 	op   *peer.Op
 	msg  M
-	read chan uint64 // is told the index that a read needs; capacity 1
+	read chan uint64 // receives the read index; capacity 1
 }
 
-// Replica is everything around the state machine of the protocol, which the library leaves to its user:
-//
-//	loop       owns the RawNode. Drains its mailbox, makes one MsgProp of all proposals in it, hands out what is ready.
-//	appender   drains messages for the log, writes all of them with one save (one fdatasync), delivers the responses
-//	applier    drains messages for the state machine, executes the entries, completes the operations
-//	transport  a TCP connection to each peer, many messages per write
+// Replica provides the runtime that the raft library leaves to its user. It has these goroutines:
+//   - loop owns the RawNode. It drains the mailbox, combines all proposals into one MsgProp, and dispatches each Ready.
+//   - appender writes all queued appends with one Save (one fdatasync) and delivers the responses.
+//   - applier applies committed entries to the state machine and completes their operations.
+//   - The transport's goroutines keep a TCP connection to each peer and send many messages per write.
 type Replica[M, E, H any] struct {
 	id      uint64
 	tick    time.Duration
 	version *Version[M, E, H]
-	raw     *raft.RawNode // the loop's
-	node    node[M]       // raw
+	raw     *raft.RawNode // used only by loop
+	node    node[M]       // raw, as a version-independent interface
 	storage *raft.MemoryStorage
-	memory  memory[E, H] // storage
+	memory  memory[E, H] // storage, as a version-independent interface
 	wal     *wal.WAL
-	log     log[E, H] // wal
+	log     log[E, H] // wal, as a version-independent interface
 	net     *transport[M]
 	machine peer.Machine
 
@@ -107,12 +108,12 @@ type Replica[M, E, H any] struct {
 	applies *batching.Mailbox[M]
 	pending pending
 	*reads
-	reading chan uint64 // the loop's: of the last question
-	asked   uint64      // the loop's: its number
+	reading chan uint64 // receives the result of the latest ReadIndex; used only by loop
+	asked   uint64      // the number of the latest ReadIndex; used only by loop
 	applied atomic.Uint64
 
 	leads   atomic.Bool
-	compact atomic.Uint64 // every follower that counts has entries up to here, and this node has applied them; as of the last tick
+	compact atomic.Uint64 // the result of compactIndex as of the last tick
 	stop    chan struct{}
 	wait    sync.WaitGroup
 }

@@ -13,7 +13,7 @@ import (
 
 var errNotLeader = errors.New("raftkit: proposed at a node that does not lead")
 
-// loop is the only goroutine that touches the state machine of the protocol.
+// loop is the only goroutine that uses the RawNode.
 func (r *Replica[M, E, H]) loop() {
 	var events []event[M]
 	var ops []*peer.Op
@@ -42,7 +42,7 @@ func (r *Replica[M, E, H]) loop() {
 					r.reading = e.read
 					r.raw.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.asked))
 				case eventMessage:
-					_ = r.node.Step(e.msg) // what raft refuses here, a stale message, it has dealt with
+					_ = r.node.Step(e.msg) // raft has already handled errors such as a stale message
 				}
 				events[i] = event[M]{}
 			}
@@ -56,7 +56,8 @@ func (r *Replica[M, E, H]) loop() {
 	}
 }
 
-// compacting is up to which entry the log in memory may be forgotten.
+// compactIndex returns the index up to which the in-memory log may be discarded. This node has applied those entries
+// and, if it is the leader, all followers have them.
 func (r *Replica[M, E, H]) compacting() uint64 {
 	st := r.raw.BasicStatus()
 	applied := st.Applied
@@ -66,7 +67,7 @@ func (r *Replica[M, E, H]) compacting() uint64 {
 	return applied
 }
 
-// ready hands out what is to be done.
+// ready dispatches the work in rd to the other goroutines.
 func (r *Replica[M, E, H]) ready(rd raft.Ready) {
 	if rd.SoftState != nil {
 		if leads := rd.SoftState.RaftState == raft.StateLeader; r.leads.Swap(leads) && !leads {
@@ -91,8 +92,8 @@ func (r *Replica[M, E, H]) ready(rd raft.Ready) {
 	}
 }
 
-// propose makes one message of all operations: one entry each, and the memory of all entries in one piece. It returns what
-// it has grown entries to, cleared.
+// propose proposes all operations in one message, with one entry each and a single allocation for their data. entries
+// is scratch space, which propose returns for reuse.
 func (r *Replica[M, E, H]) propose(ops []*peer.Op, entries [][]byte) [][]byte {
 	err := errNotLeader
 	if r.raw.BasicStatus().RaftState == raft.StateLeader {
@@ -119,7 +120,7 @@ func (r *Replica[M, E, H]) propose(ops []*peer.Op, entries [][]byte) [][]byte {
 	return entries
 }
 
-// deliver sends the responses of a local message: to this node's loop, or to a peer.
+// deliver sends the responses of a local message to this node's loop or to peers.
 func (r *Replica[M, E, H]) deliver(responses []M) {
 	for _, m := range responses {
 		if to := r.version.Parts(m).To; to == r.id {
@@ -130,7 +131,8 @@ func (r *Replica[M, E, H]) deliver(responses []M) {
 	}
 }
 
-// appender writes. Everything that queued up during a flush goes out with the next one: etcd's group commit.
+// appender writes to the log. Everything that is queued during one flush is written by the next, as in etcd's group
+// commit.
 func (r *Replica[M, E, H]) appender() {
 	var msgs []M
 	var entries []E
@@ -153,8 +155,8 @@ func (r *Replica[M, E, H]) appender() {
 	}
 }
 
-// save writes the entries and the last hard state of all messages with one flush, and makes the memory the same. It returns
-// what it has grown entries to.
+// save writes the entries and the last hard state from msgs to the WAL with one flush, then updates the in-memory
+// storage to match. entries is scratch space, which save returns for reuse.
 func (r *Replica[M, E, H]) save(msgs []M, entries []E) ([]E, error) {
 	var hard H
 	changed := false
@@ -169,7 +171,7 @@ func (r *Replica[M, E, H]) save(msgs []M, entries []E) ([]E, error) {
 		return entries, err
 	}
 	for _, m := range msgs {
-		// One by one: a later message may replace entries of an earlier one.
+		// Append each message separately, because a later one may overwrite an earlier one's entries.
 		if err := r.memory.Append(r.version.Parts(m).Entries); err != nil {
 			return entries, fmt.Errorf("append in memory: %w", err)
 		}
@@ -180,11 +182,11 @@ func (r *Replica[M, E, H]) save(msgs []M, entries []E) ([]E, error) {
 	return entries, nil
 }
 
-// applier executes, and forgets entries that everybody has.
+// applier applies committed entries and periodically compacts the in-memory log.
 func (r *Replica[M, E, H]) applier() {
 	var msgs []M
-	var entries, bytes int // of this generation
-	var previous uint64    // the last index of the one before
+	var entries, bytes int // applied since the last compaction
+	var previous uint64    // the last applied index at the previous compaction
 	var last uint64
 	var now int64
 	apply := func(e E) {
@@ -218,7 +220,7 @@ func (r *Replica[M, E, H]) applier() {
 			r.applied.Store(last)
 			r.deliver(p.Responses)
 			if entries > compactEntries || bytes > compactBytes {
-				_ = r.storage.Compact(min(previous, r.compact.Load())) // refused: it is compacted already
+				_ = r.storage.Compact(min(previous, r.compact.Load())) // an error means it is already compacted
 				previous, entries, bytes = last, 0, 0
 			}
 		}
@@ -231,7 +233,7 @@ const (
 	readPause = 20 * time.Microsecond
 )
 
-// confirm waits until everything is applied that was committed when a quorum last confirmed the leader.
+// confirm gets a read index from a quorum and waits until this node has applied that index.
 func (r *Replica[M, E, H]) confirm() error {
 	told := make(chan uint64, 1)
 	r.mailbox.PutUrgent(event[M]{kind: eventRead, read: told})

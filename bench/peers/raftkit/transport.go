@@ -1,6 +1,7 @@
-// Package raftkit is what the adapters of several versions of etcd's raft have in common, which is everything but what speaks the
-// types of one version (Raft): a replica's goroutines, a transport for messages of whatever type, and the operations under way.
-// A program holds one version of a module, so each version's program links this package with its own Raft.
+// Package raftkit is plumbing for the benchmark: it holds the code that the adapters for different versions of etcd's
+// raft share. That includes a replica's goroutines, a generic message transport, and the tracking of operations in
+// flight. A program can link only one version of a module, so each version's program instantiates this package with its
+// own Version.
 package raftkit
 
 import (
@@ -16,8 +17,8 @@ import (
 	"github.com/paxbench/paxbench/batching"
 )
 
-// transport has one outgoing connection to each peer. A message on it is u32 length | message. The writer marshals
-// everything that is queued and writes it at once, as etcd's stream does with its buffered, flushed-when-idle writer.
+// transport keeps one outgoing connection to each peer. Each message is framed by a 32-bit length. The writer marshals
+// all queued messages and writes them together, like etcd's buffered stream writer, which flushes when idle.
 type transport[M any] struct {
 	encode   func([]byte, M) []byte
 	decode   func([]byte) (M, error)
@@ -28,7 +29,7 @@ type transport[M any] struct {
 	wait     sync.WaitGroup
 
 	mu    sync.Mutex
-	conns map[net.Conn]struct{} // incoming; nil: closed
+	conns map[net.Conn]struct{} // incoming connections; nil after close
 }
 
 type link[M any] struct {
@@ -37,17 +38,17 @@ type link[M any] struct {
 }
 
 const (
-	// mailboxItems bounds nothing here: items are put urgently, and the load has a bound of its own.
+	// mailboxItems is not a real limit, because PutUrgent ignores it. The load limits the number of operations instead.
 	mailboxItems = 1 << 16
 
-	writeBytes = 256 << 10 // marshalled bytes after which is written
+	writeBytes = 256 << 10 // the buffer is flushed once it exceeds this size
 	readBytes  = 256 << 10
 	frameMax   = 64 << 20
 	redial     = 20 * time.Millisecond
 )
 
-// listen starts the transport of node id; addrs are those of nodes 1 and up. deliver is called from a goroutine for each
-// connection and must not block for long.
+// listen starts the transport for node id. addrs[i] is the address of node i+1. deliver is called from each
+// connection's goroutine and must not block for long.
 func listen[M any](id int, addrs []string, encode func([]byte, M) []byte, decode func([]byte) (M, error), deliver func(M)) (*transport[M], error) {
 	l, err := net.Listen("tcp", addrs[id-1])
 	if err != nil {
@@ -67,14 +68,14 @@ func listen[M any](id int, addrs []string, encode func([]byte, M) []byte, decode
 	return t, nil
 }
 
-// send never blocks.
+// send queues a message for a peer. It never blocks.
 func (t *transport[M]) send(to uint64, m M) {
 	if k := t.links[to]; k != nil {
 		k.queue.PutUrgent(m)
 	}
 }
 
-// close ends it; what is queued may be lost.
+// close stops the transport. Queued messages may be lost.
 func (t *transport[M]) close() {
 	close(t.stop)
 	t.listener.Close()
@@ -87,8 +88,8 @@ func (t *transport[M]) close() {
 	t.wait.Wait()
 }
 
-// write sends what is queued, over connection after connection. What was under way when one broke is lost, and raft
-// sends it again.
+// write sends a link's queued messages and reconnects as needed. Messages in flight on a broken connection are lost,
+// and raft resends them.
 func (t *transport[M]) write(k *link[M]) {
 	var msgs []M
 	var none M
@@ -138,7 +139,7 @@ func (t *transport[M]) write(k *link[M]) {
 	}
 }
 
-// append appends a message after its length.
+// append appends a length-prefixed message to buf.
 func (t *transport[M]) append(buf []byte, m M) []byte {
 	at := len(buf)
 	buf = t.encode(append(buf, 0, 0, 0, 0), m)
@@ -150,7 +151,7 @@ func (t *transport[M]) accept() {
 	for {
 		c, err := t.listener.Accept()
 		if err != nil {
-			return // closed
+			return // the listener was closed
 		}
 		t.mu.Lock()
 		if t.conns == nil {
