@@ -26,8 +26,8 @@ func startChild(ctx context.Context, m *Member, nc NodeConfig) (runner, error) {
 	}
 	name := fmt.Sprintf("node %d", m.node)
 	p, err := startProcess(name, m.cluster.config.Binary, args, WithProcs(ChildEnv(os.Environ()), m.cluster.config.Procs), logPath(m), func(p *process) {
-		if p.unasked() {
-			m.cluster.fail(p.death())
+		if p.exitedUnexpectedly() {
+			m.cluster.fail(p.exitError())
 		}
 	})
 	if err != nil {
@@ -58,5 +58,5 @@ func (c child) setDisk(ctx context.Context, d disk.Conditions, mayEnd bool) (dis
 }
 
 func (c child) exited(ctx context.Context, limit time.Duration) string {
-	return c.p.lastWords(ctx, limit)
+	return c.p.waitExit(ctx, limit)
 }

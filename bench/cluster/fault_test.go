@@ -89,7 +89,7 @@ func TestFaultHelp(t *testing.T) {
 		if !strings.Contains(b.String(), "  "+string(k.name)) {
 			t.Errorf("%s is not explained", k.name)
 		}
-		if k.heal == nil && k.strike != nil || k.strike == nil && k.during == nil && k.name != Overload {
+		if k.heal == nil && k.inject != nil || k.inject == nil && k.during == nil && k.name != Overload {
 			t.Errorf("%s does nothing, or for ever", k.name)
 		}
 		f := Fault{Kind: k.name, Target: k.target, Params: k.defaults, At: 1, For: 1}

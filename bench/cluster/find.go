@@ -123,9 +123,9 @@ func Find(ctx context.Context, id wire.ClusterID, addrs []string) (*Found, error
 func (n Nodes) Find(ctx context.Context) (*Found, error) {
 	id, addrs := n.Cluster, n.Addrs
 	s := search{nodes: n, addrs: addrs, answers: map[string]*answer{}}
-	for next := slices.Clone(addrs); len(next) > 0; next = s.unasked() {
+	for next := slices.Clone(addrs); len(next) > 0; next = s.pendingAddrs() {
 		s.ask(ctx, next)
-		if err := s.twins(); err != nil {
+		if err := s.checkDuplicateIDs(); err != nil {
 			return nil, err
 		}
 	}
@@ -191,16 +191,16 @@ func (a *answer) ask(ctx context.Context, nodes Nodes) error {
 	}
 	a.node, a.groups, a.named = w.Node, w.Groups, w.Members
 	var members struct{ Configurations []engine.Membership }
-	if err := tell(ctx, n, "members", &members); err != nil {
+	if err := adminJSON(ctx, n, "members", &members); err != nil {
 		return err
 	}
 	a.configs = members.Configurations
-	if err := tell(ctx, n, "status", &a.status); err != nil {
+	if err := adminJSON(ctx, n, "status", &a.status); err != nil {
 		return err
 	}
 	if w.Groups > 1 {
 		var g engine.GroupsStatus
-		if err := tell(ctx, n, "groups", &g); err == nil {
+		if err := adminJSON(ctx, n, "groups", &g); err == nil {
 			a.each = &g
 		} else if !errors.Is(err, client.ErrInvalid) { // older builds reject this operation as invalid
 			return err
@@ -210,7 +210,7 @@ func (a *answer) ask(ctx context.Context, nodes Nodes) error {
 }
 
 // adminJSON runs an admin operation on a node and decodes the JSON response.
-func tell(ctx context.Context, n *client.Node, op string, into any) error {
+func adminJSON(ctx context.Context, n *client.Node, op string, into any) error {
 	text, err := n.Admin(ctx, op)
 	if err == nil {
 		err = json.Unmarshal(text, into)
@@ -223,7 +223,7 @@ func tell(ctx context.Context, n *client.Node, op string, into any) error {
 
 // checkDuplicateIDs returns an error if two different nodes have the same ID. One node that is reachable at two
 // addresses is not an error; it can be recognized because both responses report the same address for the node itself.
-func (s *search) twins() error {
+func (s *search) checkDuplicateIDs() error {
 	seen := map[wire.NodeID]*answer{}
 	for _, addr := range slices.Sorted(maps.Keys(s.answers)) {
 		a := s.answers[addr]
@@ -277,7 +277,7 @@ func newer(a, b []engine.Membership) bool {
 }
 
 // addrsOf returns every address that the responding nodes reported for node id.
-func (s *search) places(id wire.NodeID) (all []string) {
+func (s *search) addrsOf(id wire.NodeID) (all []string) {
 	for _, a := range s.answers {
 		all = append(all, a.named[id])
 		for _, c := range a.configs {
@@ -303,12 +303,12 @@ func (s *search) answered(id wire.NodeID) (best *answer) {
 }
 
 // pendingAddrs returns the addresses still to be tried for the nodes that have not responded.
-func (s *search) unasked() (next []string) {
+func (s *search) pendingAddrs() (next []string) {
 	for _, id := range slices.Concat(s.ids()) {
 		if s.answered(id) != nil {
 			continue
 		}
-		for _, addr := range s.places(id) {
+		for _, addr := range s.addrsOf(id) {
 			if s.answers[addr] == nil {
 				next = append(next, addr)
 			}
@@ -322,8 +322,8 @@ func (s *search) found() *Found {
 	var auxiliary []wire.NodeID
 	for _, a := range s.answers {
 		f.Groups = max(f.Groups, a.groups)
-		if told, err := paxos.ParseAuxiliary(a.status.AuxiliaryNodes); err == nil && len(told) > 0 {
-			auxiliary = told
+		if listed, err := paxos.ParseAuxiliary(a.status.AuxiliaryNodes); err == nil && len(listed) > 0 {
+			auxiliary = listed
 		}
 	}
 	explained := map[string]bool{}
@@ -332,7 +332,7 @@ func (s *search) found() *Found {
 		m := Replica{Node: id, Err: errors.New("nobody who answers names its address")}
 		if a := s.answered(id); a != nil {
 			m.Addr, m.Status, m.Groups, m.Err = a.addr, a.status, a.each, a.err
-		} else if places := s.places(id); len(places) > 0 {
+		} else if places := s.addrsOf(id); len(places) > 0 {
 			m.Addr, m.Err = places[0], s.answers[places[0]].err
 			for _, p := range places {
 				explained[p] = true

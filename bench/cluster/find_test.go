@@ -32,9 +32,9 @@ func TestFind(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer closed.Release()
-	nobody := closed.Addr
+	deadAddr := closed.Addr
 
-	f, err := Find(t.Context(), c.ID(), []string{first, "localhost:" + port, nobody})
+	f, err := Find(t.Context(), c.ID(), []string{first, "localhost:" + port, deadAddr})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestFind(t *testing.T) {
 			t.Errorf("%+v", m)
 		}
 	}
-	if len(f.Members) != 3 || len(f.Notes) != 2 || !strings.Contains(f.Notes[0], "localhost") || !strings.Contains(f.Notes[1], nobody) {
+	if len(f.Members) != 3 || len(f.Notes) != 2 || !strings.Contains(f.Notes[0], "localhost") || !strings.Contains(f.Notes[1], deadAddr) {
 		t.Errorf("%d members, notes %q", len(f.Members), f.Notes)
 	}
 
@@ -59,7 +59,7 @@ func TestFind(t *testing.T) {
 	if slices.ContainsFunc(f.Members[:2], func(m Replica) bool { return m.Err != nil }) {
 		t.Errorf("up: %+v", f.Members)
 	}
-	if _, err := Find(t.Context(), c.ID(), []string{nobody}); err == nil || !strings.Contains(err.Error(), nobody+": connection refused") {
+	if _, err := Find(t.Context(), c.ID(), []string{deadAddr}); err == nil || !strings.Contains(err.Error(), deadAddr+": connection refused") {
 		t.Errorf("nobody there: %v", err)
 	}
 }

@@ -30,11 +30,11 @@ func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID
 		return err
 	}
 	defer node.Close()
-	return EachOf(ctx, len(groups), askedAtOnce, func(ctx context.Context, at int) error { return fn(ctx, at, node) })
+	return EachOf(ctx, len(groups), maxConcurrentQueries, func(ctx context.Context, at int) error { return fn(ctx, at, node) })
 }
 
 // maxConcurrentQueries limits the number of requests in flight to one node.
-const askedAtOnce = 32
+const maxConcurrentQueries = 32
 
 // EachOf calls fn for each index from 0 to n-1, running at most atOnce calls concurrently. It stops at the first error.
 func EachOf(ctx context.Context, n, atOnce int, fn func(ctx context.Context, at int) error) error {
@@ -121,12 +121,12 @@ func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
 	defer end()
 	for {
 		leaders := make([]wire.NodeID, n.Groups)
-		told, err := tellAll(ctx, all)
+		statuses, err := queryGroups(ctx, all)
 		missing := n.Groups
 		for g := range leaders {
-			for _, a := range told {
+			for _, a := range statuses {
 				followers := 0
-				for _, o := range told {
+				for _, o := range statuses {
 					if o.Leaders[g] == a.Node {
 						followers++
 					}
@@ -147,23 +147,23 @@ func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
 }
 
 // queryGroups concurrently asks all nodes for the leader of each group. It omits the nodes that do not respond.
-func tellAll(ctx context.Context, nodes []*client.Node) (told []engine.GroupsStatus, err error) {
+func queryGroups(ctx context.Context, nodes []*client.Node) (statuses []engine.GroupsStatus, err error) {
 	all, errs := make([]engine.GroupsStatus, len(nodes)), make([]error, len(nodes))
 	var wait sync.WaitGroup
 	for i, node := range nodes {
 		wait.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, askLimit)
 			defer cancel()
-			errs[i] = tell(ctx, node, "groups", &all[i])
+			errs[i] = adminJSON(ctx, node, "groups", &all[i])
 		})
 	}
 	wait.Wait()
 	for i := range all {
 		if errs[i] == nil {
-			told = append(told, all[i])
+			statuses = append(statuses, all[i])
 		}
 	}
-	return told, errors.Join(errs...)
+	return statuses, errors.Join(errs...)
 }
 
 // dialAll connects to every node except without, or to all nodes if without is 0. It assumes that Addrs is ordered by
@@ -189,19 +189,19 @@ func (n Nodes) dialAll(ctx context.Context, without wire.NodeID) (all []*client.
 
 // LedWithout calls remove, which must take down node gone, and waits until the remaining nodes lead all groups. It is
 // meant for clusters created by Start.
-func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, strike func() error) error {
+func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, remove func() error) error {
 	all, end, err := n.dialAll(ctx, gone)
 	if err != nil {
 		return err
 	}
 	defer end()
-	if err := strike(); err != nil {
+	if err := remove(); err != nil {
 		return err
 	}
 	for {
 		led := map[int]bool{}
-		told, err := tellAll(ctx, all)
-		for _, a := range told {
+		statuses, err := queryGroups(ctx, all)
+		for _, a := range statuses {
 			for g, leader := range a.Leaders {
 				if leader == a.Node {
 					led[g] = true

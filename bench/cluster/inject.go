@@ -80,9 +80,9 @@ func (i *Injector) one(ctx, watching context.Context, f Fault, rng *rand.Rand, s
 		return err
 	}
 	done := Injected{Fault: f, Nodes: f.victims(leader, len(i.Cluster.members), rng), LeaderBefore: leader, Struck: time.Now()}
-	n := &incident{Injected: &done, i: i, ctx: ctx, over: stop, rng: rng}
-	if k.strike != nil {
-		if err := k.strike(n); err != nil {
+	n := &activeFault{Injected: &done, i: i, ctx: ctx, loadDone: stop, rng: rng}
+	if k.inject != nil {
+		if err := k.inject(n); err != nil {
 			return err
 		}
 	}

@@ -25,7 +25,7 @@ func startInProcess(m *Member, nc NodeConfig) (runner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster: log of node %d: %w", m.node, err)
 	}
-	node, err := openAgain(nc, slog.New(slog.NewTextHandler(log, nil)))
+	node, err := openWithRetry(nc, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		log.Close()
 		return nil, fmt.Errorf("cluster: start node %d: %w", m.node, err)
@@ -40,7 +40,7 @@ func startInProcess(m *Member, nc NodeConfig) (runner, error) {
 
 // openWithRetry opens the node, retrying while its port is in use. Between fork and exec, a child that is being started
 // holds a copy of all our sockets, which can include the listener that this node's previous run has just closed.
-func openAgain(nc NodeConfig, log *slog.Logger) (*engine.Node, error) {
+func openWithRetry(nc NodeConfig, log *slog.Logger) (*engine.Node, error) {
 	for begin := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		node, err := nc.Open(log)
 		if !errors.Is(err, unix.EADDRINUSE) || time.Since(begin) > portLimit {

@@ -43,19 +43,19 @@ const (
 
 // kind defines the syntax and the implementation of a kind of fault.
 type kind struct {
-	name     FaultKind
-	words    string
-	target   string // the default target, or "" if the kind takes none
-	rest     bool   // the target must leave at least one node unaffected
-	params   []string
-	defaults Params
-	check    func(*Params) error
-	need     need
-	instant  bool // the +duration is optional; without it the fault is healed immediately
+	name        FaultKind
+	help        string
+	target      string // the default target, or "" if the kind takes none
+	needsOthers bool   // the target must leave at least one node unaffected
+	params      []string
+	defaults    Params
+	check       func(*Params) error
+	need        need
+	instant     bool // the +duration is optional; without it the fault is healed immediately
 
-	strike func(*incident) error
-	during func(*incident) error // optional; runs until it is time to heal the fault
-	heal   func(*incident) error
+	inject func(*activeFault) error
+	during func(*activeFault) error // optional; runs until it is time to heal the fault
+	heal   func(*activeFault) error
 }
 
 // kinds lists every kind of fault. It is filled in by init to avoid an initialization cycle, because the functions in
@@ -64,43 +64,43 @@ var kinds []kind
 
 func init() {
 	kinds = []kind{
-		{name: Kill, target: TargetLeader, strike: (*incident).kill, heal: (*incident).start,
-			words: "SIGKILL: the process is gone at once, its memory with it; heals by a restart on the same data. What the process had written is still in the kernel's cache, so this does not show whether it was on the disk."},
-		{name: Power, strike: (*incident).kill, heal: (*incident).start,
-			words: "SIGKILL of all nodes at once; heals by a restart of all. Everything must come back from the files. It is not a power loss: the kernel keeps what was written and not synced, which a power loss would take. The simulator (paxbench sim) takes it."},
-		{name: Pause, target: TargetLeader, strike: (*incident).pause, heal: (*incident).resume,
-			words: "SIGSTOP: the process keeps memory, sockets and what it believes of the time, and does nothing; heals by SIGCONT."},
-		{name: Restart, target: TargetLeader, instant: true, strike: (*incident).stop, heal: (*incident).start,
-			words: "SIGTERM, an orderly end; heals by a new start, without a duration at once."},
-		{name: Rolling, target: TargetAll, during: (*incident).roll, heal: (*incident).start,
-			words: "orderly restarts of the target's nodes one after the other, the leader last, spread over the duration; the next one begins when the one before has caught up."},
-		{name: Partition, target: TargetLeader, rest: true, params: []string{"how", "clients"}, defaults: Params{How: proxy.Hold}, need: needNetwork,
-			strike: (*incident).partition, heal: (*incident).mend,
-			words: "the target's nodes on one side, the others on the other, nothing in between. Clients reach both sides unless clients=yes cuts them off from the target."},
-		{name: Asym, target: TargetLeader, rest: true, params: []string{"dir", "how", "clients"}, defaults: Params{How: proxy.Hold, Dir: dirOut}, need: needNetwork,
-			strike: (*incident).asym, heal: (*incident).mend,
-			words: "one direction only: what the target sends to the other nodes is lost (dir=out), or what they send to it (dir=in)."},
+		{name: Kill, target: TargetLeader, inject: (*activeFault).kill, heal: (*activeFault).start,
+			help: "SIGKILL: the process is gone at once, its memory with it; heals by a restart on the same data. What the process had written is still in the kernel's cache, so this does not show whether it was on the disk."},
+		{name: Power, inject: (*activeFault).kill, heal: (*activeFault).start,
+			help: "SIGKILL of all nodes at once; heals by a restart of all. Everything must come back from the files. It is not a power loss: the kernel keeps what was written and not synced, which a power loss would take. The simulator (paxbench sim) takes it."},
+		{name: Pause, target: TargetLeader, inject: (*activeFault).pause, heal: (*activeFault).resume,
+			help: "SIGSTOP: the process keeps memory, sockets and what it believes of the time, and does nothing; heals by SIGCONT."},
+		{name: Restart, target: TargetLeader, instant: true, inject: (*activeFault).stop, heal: (*activeFault).start,
+			help: "SIGTERM, an orderly end; heals by a new start, without a duration at once."},
+		{name: Rolling, target: TargetAll, during: (*activeFault).roll, heal: (*activeFault).start,
+			help: "orderly restarts of the target's nodes one after the other, the leader last, spread over the duration; the next one begins when the one before has caught up."},
+		{name: Partition, target: TargetLeader, needsOthers: true, params: []string{"how", "clients"}, defaults: Params{How: proxy.Hold}, need: needNetwork,
+			inject: (*activeFault).partition, heal: (*activeFault).healNetwork,
+			help: "the target's nodes on one side, the others on the other, nothing in between. Clients reach both sides unless clients=yes cuts them off from the target."},
+		{name: Asym, target: TargetLeader, needsOthers: true, params: []string{"dir", "how", "clients"}, defaults: Params{How: proxy.Hold, Dir: dirOut}, need: needNetwork,
+			inject: (*activeFault).asym, heal: (*activeFault).healNetwork,
+			help: "one direction only: what the target sends to the other nodes is lost (dir=out), or what they send to it (dir=in)."},
 		{name: Clients, target: TargetLeader, params: []string{"dir", "how"}, defaults: Params{How: proxy.Hold, Dir: dirBoth}, need: needNetwork,
-			strike: (*incident).isolate, heal: (*incident).mend,
-			words: "the target is cut off from the clients only; the nodes hear each other."},
-		{name: SlowLink, target: TargetAll, params: []string{"latency", "jitter", "bandwidth", "reset", "clients"}, check: someLink, need: needNetwork,
-			strike: (*incident).slowLink, during: (*incident).loseLinks, heal: (*incident).mend,
-			words: "all links between the target and other nodes, each way: latency and jitter are added to what is sent, bandwidth bounds it, reset loses connections now and then. One of these has to be given."},
+			inject: (*activeFault).isolate, heal: (*activeFault).healNetwork,
+			help: "the target is cut off from the clients only; the nodes hear each other."},
+		{name: SlowLink, target: TargetAll, params: []string{"latency", "jitter", "bandwidth", "reset", "clients"}, check: checkSlowLink, need: needNetwork,
+			inject: (*activeFault).slowLink, during: (*activeFault).resetLinks, heal: (*activeFault).healNetwork,
+			help: "all links between the target and other nodes, each way: latency and jitter are added to what is sent, bandwidth bounds it, reset loses connections now and then. One of these has to be given."},
 		{name: SlowFsync, target: TargetLeader, params: []string{"latency"}, defaults: Params{Latency: 20 * time.Millisecond}, need: needDisk,
-			strike: (*incident).breakDisk, heal: (*incident).mendDisk, words: "each fsync of the target takes longer."},
-		{name: StallFsync, target: TargetLeader, need: needDisk, strike: (*incident).breakDisk, heal: (*incident).mendDisk,
-			words: "no fsync of the target ends before the heal: a disk that hangs. The process lives on."},
-		{name: FailFsync, target: TargetLeader, need: needDisk, strike: (*incident).breakDisk, heal: (*incident).mendDisk,
-			words: "fsyncs of the target fail with EIO. A node that cannot know what is on its disk must end, with a message; it is started again at the heal."},
+			inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk, help: "each fsync of the target takes longer."},
+		{name: StallFsync, target: TargetLeader, need: needDisk, inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk,
+			help: "no fsync of the target ends before the heal: a disk that hangs. The process lives on."},
+		{name: FailFsync, target: TargetLeader, need: needDisk, inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk,
+			help: "fsyncs of the target fail with EIO. A node that cannot know what is on its disk must end, with a message; it is started again at the heal."},
 		{name: DiskFull, target: TargetLeader, params: []string{"full"}, defaults: Params{Full: disk.FullWrite}, need: needDisk,
-			strike: (*incident).breakDisk, heal: (*incident).mendDisk,
-			words: "writes of the target fail with ENOSPC. The node refuses writes, keeps what it has, and goes on when there is room."},
+			inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk,
+			help: "writes of the target fail with ENOSPC. The node refuses writes, keeps what it has, and goes on when there is room."},
 		{name: Overload, params: []string{"x"}, defaults: Params{Factor: 2},
-			words: "the open loop sends x times its rate. Nothing else is wrong."},
+			help: "the open loop sends x times its rate. Nothing else is wrong."},
 	}
 }
 
-func someLink(p *Params) error {
+func checkSlowLink(p *Params) error {
 	if p.Latency == 0 && p.Jitter == 0 && p.Bandwidth == 0 && p.Reset == 0 {
 		return fmt.Errorf("what is slow? give latency=5ms, jitter=, bandwidth=1MiB or reset=500ms")
 	}
@@ -127,14 +127,14 @@ func kindNames() []string {
 // WriteFaultHelp writes a description of every fault kind, target and parameter to w.
 func WriteFaultHelp(w io.Writer) error {
 	var b strings.Builder
-	item := func(name, words string) { fmt.Fprintf(&b, "  %s\n    %s\n", name, words) }
+	item := func(name, help string) { fmt.Fprintf(&b, "  %s\n    %s\n", name, help) }
 	b.WriteString("Kinds, with the target and parameters they have if none are given:\n")
 	for _, k := range kinds {
-		item(k.usage(), k.words)
+		item(k.usage(), k.help)
 	}
 	b.WriteString("\nTargets:\n")
 	for _, t := range targets {
-		item(t.name, t.words)
+		item(t.name, t.help)
 	}
 	item("node2, node1/node3", "these")
 	b.WriteString("\nParameters:\n")
@@ -145,7 +145,7 @@ func WriteFaultHelp(w io.Writer) error {
 				of = append(of, string(k.name))
 			}
 		}
-		item(p.name+"=", p.words+". Of "+strings.Join(of, ", ")+".")
+		item(p.name+"=", p.help+". Of "+strings.Join(of, ", ")+".")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

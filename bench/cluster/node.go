@@ -59,14 +59,14 @@ const LeaseDefault = 200 * time.Millisecond
 
 // minGroupLogBytes is the minimum log budget of a group. A smaller one would cause too many snapshots, each of which
 // costs a file and two syncs.
-const groupLeast = 256 << 10
+const minGroupLogBytes = 256 << 10
 
 // share returns one group's share of a node-wide log budget.
 func (s *Settings) share(total int64) int64 {
 	if s.Groups < 2 {
 		return total
 	}
-	return max(total/int64(s.Groups), min(total, groupLeast))
+	return max(total/int64(s.Groups), min(total, minGroupLogBytes))
 }
 
 // NodeConfig is the configuration of one node. It corresponds to the flags of `paxbench serve`.

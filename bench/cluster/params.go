@@ -29,10 +29,10 @@ type Params struct {
 
 // param defines how one field of Params is described, formatted and parsed.
 type param struct {
-	name  string
-	words string
-	get   func(*Params) string // returns "" if the parameter is not set
-	set   func(*Params, string) error
+	name string
+	help string
+	get  func(*Params) string // returns "" if the parameter is not set
+	set  func(*Params, string) error
 }
 
 // Values of Params.Dir.
@@ -121,7 +121,7 @@ var params = []param{
 		}},
 }
 
-func oneOf(words ...string) error { return fmt.Errorf("there are %s", strings.Join(words, ", ")) }
+func oneOf(values ...string) error { return fmt.Errorf("there are %s", strings.Join(values, ", ")) }
 
 func durationGet(of func(*Params) *time.Duration) func(*Params) string {
 	return func(p *Params) string {

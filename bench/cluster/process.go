@@ -49,9 +49,9 @@ type process struct {
 	answers chan disk.Answer
 	exited  chan struct{} // closed once the child has been reaped and state is valid
 
-	mu     sync.Mutex
-	wanted bool // exitExpected is set before every signal or disk fault that may make the child exit.
-	state  *os.ProcessState
+	mu           sync.Mutex
+	exitExpected bool // exitExpected is set before every signal or disk fault that may make the child exit.
+	state        *os.ProcessState
 }
 
 // startProcess starts binary with args. It appends the child's standard error to logPath and scans its standard output
@@ -115,7 +115,7 @@ func (p *process) waitReady(ctx context.Context, limit time.Duration) (Ready, er
 	case r := <-p.ready:
 		return r, nil
 	case <-p.exited:
-		return Ready{}, p.death()
+		return Ready{}, p.exitError()
 	case <-timer.C:
 		return Ready{}, fmt.Errorf("cluster: %s is not ready after %s%s", p.name, limit, p.tail())
 	case <-ctx.Done():
@@ -124,7 +124,7 @@ func (p *process) waitReady(ctx context.Context, limit time.Duration) (Ready, er
 }
 
 // exitError returns the error that describes an unexpected exit.
-func (p *process) death() error {
+func (p *process) exitError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	how := "ended"
@@ -167,16 +167,16 @@ func tailOf(path string, n int64) string {
 }
 
 // exitedUnexpectedly reports whether the child's exit was not caused by the parent. Call it only after the exit.
-func (p *process) unasked() bool {
+func (p *process) exitedUnexpectedly() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.wanted
+	return !p.exitExpected
 }
 
 func (p *process) signal(sig os.Signal, ends bool) error {
 	p.mu.Lock()
 	if ends {
-		p.wanted = true
+		p.exitExpected = true
 	}
 	p.mu.Unlock()
 	if err := p.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -188,7 +188,7 @@ func (p *process) signal(sig os.Signal, ends bool) error {
 // setDisk implements runner.setDisk. The member's lock serializes calls.
 func (p *process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (disk.Counts, error) {
 	p.mu.Lock()
-	p.wanted = mayEnd
+	p.exitExpected = mayEnd
 	p.mu.Unlock()
 	order, err := json.Marshal(c)
 	if err != nil {
@@ -210,7 +210,7 @@ func (p *process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (
 		}
 		return a.Counts, nil
 	case <-p.exited:
-		return disk.Counts{}, p.death()
+		return disk.Counts{}, p.exitError()
 	case <-timer.C:
 		return disk.Counts{}, fmt.Errorf("cluster: %s does not answer an order for its disk", p.name)
 	case <-ctx.Done():
@@ -220,7 +220,7 @@ func (p *process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (
 
 // waitExit waits up to limit for the child to exit, and returns its exit status and last log line. It returns "" if the
 // child is still running.
-func (p *process) lastWords(ctx context.Context, limit time.Duration) string {
+func (p *process) waitExit(ctx context.Context, limit time.Duration) string {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {

@@ -204,7 +204,7 @@ func waitState(t *testing.T, pid int, states string) {
 
 // TestUnexpectedExit checks that a node that exits on its own is reported promptly, with the tail of its log. Otherwise
 // a run would carry on and measure a smaller cluster than it reports.
-func TestUnaskedDeath(t *testing.T) {
+func TestUnexpectedExit(t *testing.T) {
 	c, err := fakeCluster(t, "dies", 1)
 	if err == nil {
 		select {

@@ -21,7 +21,7 @@ const (
 )
 
 // targets holds the help text for each role.
-var targets = []struct{ name, words string }{
+var targets = []struct{ name, help string }{
 	{TargetLeader, "the node that leads when the fault strikes"},
 	{TargetFollower, "one that does not, drawn with the seed"},
 	{TargetFollowers, "all but the leader"},
@@ -99,7 +99,7 @@ func (f Fault) checkTarget(nodes int) error {
 		}
 		size = len(named)
 	}
-	if k.rest && (size == 0 || size >= nodes) {
+	if k.needsOthers && (size == 0 || size >= nodes) {
 		return fmt.Errorf("of %d nodes %s would leave nobody to be cut off from", nodes, f.Target)
 	}
 	return nil

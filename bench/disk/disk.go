@@ -109,7 +109,7 @@ func (d *Disk) sync(name string, do func() error) error {
 
 // checkSpace returns ENOSPC if the disk is too full for a write. grows is true if the write needs new blocks, and false
 // if it overwrites existing ones.
-func (d *Disk) room(name string, grows bool) error {
+func (d *Disk) checkSpace(name string, grows bool) error {
 	now, _ := d.look()
 	if now.Full == FullWrite || now.Full == FullGrow && grows {
 		d.refused.Add(1)

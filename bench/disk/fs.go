@@ -14,14 +14,14 @@ type logFS struct {
 }
 
 func (f logFS) MkdirAll(dir string) error {
-	if err := f.disk.room(dir, true); err != nil {
+	if err := f.disk.checkSpace(dir, true); err != nil {
 		return err
 	}
 	return f.FS.MkdirAll(dir)
 }
 
 func (f logFS) Create(name string) (vfs.File, error) {
-	if err := f.disk.room(name, true); err != nil {
+	if err := f.disk.checkSpace(name, true); err != nil {
 		return nil, err
 	}
 	return f.open(name, f.FS.Create)
@@ -49,21 +49,21 @@ type logFile struct {
 
 // Writev needs no new blocks, because the log writes only into preallocated space.
 func (f *logFile) Writev(bufs [][]byte, off int64) error {
-	if err := f.disk.room(f.name, false); err != nil {
+	if err := f.disk.checkSpace(f.name, false); err != nil {
 		return err
 	}
 	return f.File.Writev(bufs, off)
 }
 
 func (f *logFile) Preallocate(size int64) error {
-	if err := f.disk.room(f.name, true); err != nil {
+	if err := f.disk.checkSpace(f.name, true); err != nil {
 		return err
 	}
 	return f.File.Preallocate(size)
 }
 
 func (f *logFile) Reserve(size int64) error {
-	if err := f.disk.room(f.name, true); err != nil {
+	if err := f.disk.checkSpace(f.name, true); err != nil {
 		return err
 	}
 	return vfs.Reserve(f.File, size)
@@ -81,14 +81,14 @@ type snapFS struct {
 }
 
 func (f snapFS) Create(name string) (snapshot.FileHandle, error) {
-	if err := f.disk.room(name, true); err != nil {
+	if err := f.disk.checkSpace(name, true); err != nil {
 		return nil, err
 	}
 	return f.open(name, f.FS.Create)
 }
 
 func (f snapFS) OpenPart(name string) (snapshot.FileHandle, error) {
-	if err := f.disk.room(name, true); err != nil {
+	if err := f.disk.checkSpace(name, true); err != nil {
 		return nil, err
 	}
 	return f.open(name, f.FS.OpenPart)
@@ -114,7 +114,7 @@ type snapFile struct {
 
 // WriteAt needs new blocks, because snapshots are not preallocated.
 func (f *snapFile) WriteAt(p []byte, off int64) (int, error) {
-	if err := f.disk.room(f.name, true); err != nil {
+	if err := f.disk.checkSpace(f.name, true); err != nil {
 		return 0, err
 	}
 	return f.FileHandle.WriteAt(p, off)

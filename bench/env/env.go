@@ -49,7 +49,7 @@ func Collect(dataDir string) Info {
 		Governor: readLine("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"), CPUQuota: ReadQuota().Cores,
 	}
 	if proc, err := procfs.NewDefaultFS(); err == nil {
-		i.CPU = processor(proc)
+		i.CPU = cpuModel(proc)
 		if memory, err := proc.Meminfo(); err == nil && memory.MemTotalBytes != nil {
 			i.MemoryBytes = int64(*memory.MemTotalBytes)
 		}

@@ -47,7 +47,7 @@ func quotaUnder(root string) (q Quota) {
 			if err != nil || strings.HasPrefix(below, "..") {
 				below = "."
 			}
-			q.climb(filepath.Join(root, m.Mount), below, v2)
+			q.addHierarchy(filepath.Join(root, m.Mount), below, v2)
 			break
 		}
 	}
@@ -55,7 +55,7 @@ func quotaUnder(root string) (q Quota) {
 }
 
 // addHierarchy adds the limits of the cgroup at mount/below and of its ancestors to q.
-func (q *Quota) climb(mount, below string, v2 bool) {
+func (q *Quota) addHierarchy(mount, below string, v2 bool) {
 	for {
 		dir := filepath.Join(mount, below)
 		var limit, period string

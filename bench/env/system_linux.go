@@ -20,7 +20,7 @@ func usable() func(core int) bool {
 }
 
 // cpuModel returns the model name of the first core, or "" if it is unknown.
-func processor(proc procfs.FS) string {
+func cpuModel(proc procfs.FS) string {
 	cores, err := proc.CPUInfo()
 	if err != nil || len(cores) == 0 {
 		return ""

@@ -12,4 +12,4 @@ func datasync(f *os.File) error { return f.Sync() }
 
 func usable() func(core int) bool { return nil }
 
-func processor(procfs.FS) string { return "" }
+func cpuModel(procfs.FS) string { return "" }

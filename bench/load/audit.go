@@ -79,11 +79,11 @@ func (l *Ledger) findings() *Findings {
 
 // AuditSessions compares all sessions of a replica's null state machine with the ledger.
 func (l *Ledger) AuditSessions(states iter.Seq[kv.SessionRow]) *Findings {
-	return l.auditSessions(inFirst(states))
+	return l.auditSessions(inGroup1(states))
 }
 
 // inGroup1 labels every row with group 1, for a cluster that has a single group.
-func inFirst[R any](rows iter.Seq[R]) iter.Seq2[wire.GroupID, R] {
+func inGroup1[R any](rows iter.Seq[R]) iter.Seq2[wire.GroupID, R] {
 	return func(yield func(wire.GroupID, R) bool) {
 		for row := range rows {
 			if !yield(1, row) {
@@ -176,7 +176,7 @@ func explains(blocks []seqRange, count, sum uint64) bool {
 
 // AuditKeys compares all keys of a replica's KV state with the ledger. It does not retain the rows, so they may point
 // into a reused buffer. A row is compared by value if it has one, and by hash otherwise.
-func (l *Ledger) AuditKeys(rows iter.Seq[kv.Row]) *Findings { return l.auditKeys(1, inFirst(rows)) }
+func (l *Ledger) AuditKeys(rows iter.Seq[kv.Row]) *Findings { return l.auditKeys(1, inGroup1(rows)) }
 
 // auditKeys implements AuditKeys for any number of groups. It also checks that each key is in the right group.
 func (l *Ledger) auditKeys(groups int, rows iter.Seq2[wire.GroupID, kv.Row]) *Findings {

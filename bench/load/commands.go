@@ -15,9 +15,9 @@ type commands struct {
 	keys   sampler
 
 	// Writes are numbered separately for each group, so that the writes in a block have consecutive numbers.
-	numbers []uint64 // the next write's number, indexed by group
-	turn    int      // the group that receives Null commands; see rotate
-	readN   uint64   // number of reads generated so far
+	numbers   []uint64 // the next write's number, indexed by group
+	nullGroup int      // the group that receives Null commands; see rotate
+	readN     uint64   // number of reads generated so far
 
 	// These fields describe the current command. They are valid until the next call to next.
 	bytes []byte // the encoded log command or query
@@ -50,7 +50,7 @@ func (g *commands) next() {
 		return
 	}
 	if g.sm == Null {
-		g.group, g.inLog = g.turn, true
+		g.group, g.inLog = g.nullGroup, true
 		g.number()
 		g.bytes = g.values.Append(g.bytes[:0], g.stamp)
 		return
@@ -80,8 +80,8 @@ func (g *commands) number() {
 
 // rotate moves on to the next group for commands that have no key. It is called after each round of sending.
 func (g *commands) rotate() {
-	if g.turn++; g.turn == len(g.numbers) {
-		g.turn = 0
+	if g.nullGroup++; g.nullGroup == len(g.numbers) {
+		g.nullGroup = 0
 	}
 }
 

@@ -227,7 +227,7 @@ func (c *Config) blockSize() int {
 // minRefill returns how many completed operations a closed-loop client waits for before it sends replacements. A round
 // that is split over several groups, or into a block and queries, completes piece by piece. Replacing each piece
 // immediately would fragment the rounds into single commands.
-func (c *Config) least() int {
+func (c *Config) minRefill() int {
 	switch {
 	case c.Groups > 1:
 		return c.blockSize()

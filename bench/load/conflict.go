@@ -70,12 +70,12 @@ const conflictStream = 1 << 50
 func (d *driver) pair(rival *driver) {
 	c := d.worker.run.config
 	d.rival, d.rng = rival, rand.New(rand.NewPCG(c.Seed, conflictStream|uint64(d.number)))
-	rival.rivals, rival.credit = true, 0
+	rival.isRival, rival.credit = true, 0
 }
 
 // triggerRival randomly decides whether d's rival also submits a block of n operations. It is called after d has
 // submitted such a block.
-func (d *driver) challenge(n int, now int64) {
+func (d *driver) triggerRival(n int, now int64) {
 	if d.rival != nil && d.rng.Float64() < d.worker.run.config.Conflict.perBlock() {
 		d.rival.credit += n
 		d.rival.issueClosed(now)
@@ -107,7 +107,7 @@ func (c *Config) checkConflict() error {
 }
 
 // workerClients returns the indexes of the clients that worker number drives.
-func (c *Config) seats(number, workers, clients int) (mine []int) {
+func (c *Config) workerClients(number, workers, clients int) (mine []int) {
 	step := 1
 	if c.Conflict.On {
 		step = 2 // keep each pair on one goroutine so that its blocks are sent together

@@ -122,10 +122,10 @@ func (s *session) Close() error { return s.c.Close() }
 // callback forwards an outcome from the client library to a Completion. Callbacks are pooled: each submission takes
 // one, and it returns to the pool after it has been called.
 type callback struct {
-	done  Completion
-	query bool
-	reply Reply
-	told  *client.QueriesResult
+	done   Completion
+	query  bool
+	reply  Reply
+	result *client.QueriesResult
 }
 
 var callbacks = sync.Pool{New: func() any { return new(callback) }}
@@ -166,7 +166,7 @@ func (p *callback) Done(r *client.Result) {
 
 // QueriesDone implements client.QueriesDone.
 func (p *callback) QueriesDone(r *client.QueriesResult) {
-	p.reply, p.told = Reply{Err: r.Err, Answers: p}, r
+	p.reply, p.result = Reply{Err: r.Err, Answers: p}, r
 	if r.Err != nil {
 		p.reply.Outcome = Failed
 	}
@@ -176,7 +176,7 @@ func (p *callback) QueriesDone(r *client.QueriesResult) {
 
 // Next implements Answers.
 func (p *callback) Next() (answer []byte, slot wire.Slot, ok bool) {
-	r, ok := p.told.Next()
+	r, ok := p.result.Next()
 	return r.Reply, r.Slot, ok
 }
 

@@ -14,9 +14,9 @@ type driver struct {
 	groups []lane
 	cmds   commands
 
-	flights     []*flight // every submission allocated so far
-	free        []*flight // idle submissions for log commands
-	freeQueries []*flight
+	submissions []*submission // every submission allocated so far
+	free        []*submission // idle submissions for log commands
+	freeQueries []*submission
 	filling     []*lane // the lanes that have a block or query list to send in this round
 
 	// Invariant: 0 <= outstanding <= Inflight, 0 <= queries <= queriesMax, and 0 <= blocks <= blockLimit. With APICall,
@@ -27,7 +27,7 @@ type driver struct {
 
 	rival   *driver    // this client's rival (see Conflict), or nil
 	rng     *rand.Rand // decides when the rival submits
-	rivals  bool       // this client is another client's rival
+	isRival bool       // this client is another client's rival
 	credit  int        // in a closed loop, the operations ready to be issued
 	left    uint64     // in a closed loop with Config.Ops, the measured operations left to issue
 	pause   time.Duration
@@ -43,13 +43,13 @@ type driver struct {
 
 // lane holds a client's target and unsent operations for one group.
 type lane struct {
-	target Target
-	block  Block // the block being filled, or nil
-	flight *flight
+	target     Target
+	block      Block // the block being filled, or nil
+	submission *submission
 
 	reader  ReadTarget // target as a ReadTarget, or nil if it cannot batch queries
 	queries Queries    // the query list being filled, or nil
-	asked   *flight
+	asked   *submission
 }
 
 // pauseMax is the longest backoff of a closed-loop client after a failure.
@@ -94,7 +94,7 @@ func (d *driver) issueClosed(now int64) int64 {
 		if now < d.resume {
 			return d.resume
 		}
-		if d.credit < r.least {
+		if d.credit < r.minRefill {
 			return never
 		}
 		want := min(d.credit, r.blockSize)
@@ -106,13 +106,13 @@ func (d *driver) issueClosed(now int64) int64 {
 			return never
 		}
 		d.credit -= n
-		d.challenge(n, now)
+		d.triggerRival(n, now)
 		if r.limited && now >= r.measure.Load() {
 			d.left -= uint64(n)
 		}
 		now = r.now()
 	}
-	if d.rivals { // an idle rival gets no completions, so it needs a timer to notice the end
+	if d.isRival { // an idle rival gets no completions, so it needs a timer to notice the end
 		if d.ended = now >= r.stop.Load(); !d.ended {
 			return r.stop.Load()
 		}
@@ -135,8 +135,8 @@ func (d *driver) issueOpen(now int64) int64 {
 			d.ended = true
 			return never
 		}
-		if patience := int64(r.config.Patience); patience > 0 && d.due.at < now-patience {
-			_, expired := d.due.skip(min(now-patience, stop), r.measure.Load())
+		if maxWait := int64(r.config.Patience); maxWait > 0 && d.due.at < now-maxWait {
+			_, expired := d.due.skip(min(now-maxWait, stop), r.measure.Load())
 			d.expired += expired
 			continue
 		}
@@ -175,16 +175,16 @@ func (d *driver) send(want int, now int64) int {
 		to := &d.groups[d.cmds.group]
 		if to.block == nil {
 			d.fill(to)
-			to.block, to.flight = to.target.NewBlock(), d.getFlight(&d.free)
+			to.block, to.submission = to.target.NewBlock(), d.getSubmission(&d.free)
 		}
 		if !to.block.Add(d.cmds.bytes) {
 			d.cmds.hold()
-			if to.flight.count == 0 {
+			if to.submission.count == 0 {
 				panic("BUG: load: an empty block has no room for a command")
 			}
 			break
 		}
-		d.load(to.flight)
+		d.load(to.submission)
 		sent++
 	}
 	for _, to := range d.filling {
@@ -220,7 +220,7 @@ func (d *driver) ask(now int64) bool {
 			return false
 		}
 		d.fill(to)
-		to.queries, to.asked = to.reader.NewQueries(d.worker.run.config.ReadMode), d.getFlight(&d.freeQueries)
+		to.queries, to.asked = to.reader.NewQueries(d.worker.run.config.ReadMode), d.getSubmission(&d.freeQueries)
 		to.asked.query = true
 		d.queries++
 	}
@@ -245,8 +245,8 @@ func (d *driver) askAll(to *lane, now int64) {
 
 // submit sends a group's block. now is the time at which the round began.
 func (d *driver) submit(to *lane, now int64) {
-	blk, f := to.block, to.flight
-	to.block, to.flight = nil, nil
+	blk, f := to.block, to.submission
+	to.block, to.submission = nil, nil
 	d.blocks++
 	f.round = now
 	d.launch(f, d.worker.run.now()) // reread the clock, because generating thousands of commands takes time
@@ -274,7 +274,7 @@ func (d *driver) sendCalls(want int, now int64) int {
 			}
 			continue
 		}
-		f := d.getFlight(&d.free)
+		f := d.getSubmission(&d.free)
 		d.load(f)
 		d.blocks++
 		f.round = round
@@ -294,7 +294,7 @@ func (d *driver) sendQuery(now int64) bool {
 		d.cmds.hold()
 		return false
 	}
-	f := d.getFlight(&d.freeQueries)
+	f := d.getSubmission(&d.freeQueries)
 	f.query, f.round = true, now
 	d.load(f)
 	d.queries++
@@ -308,21 +308,21 @@ func (d *driver) sendQuery(now int64) bool {
 // getSubmission returns an empty submission from the given free list, or allocates one. Queries have a separate list
 // because they need no keys buffer; with one shared list, log commands would keep getting submissions whose buffer has
 // to grow.
-func (d *driver) getFlight(free *[]*flight) *flight {
+func (d *driver) getSubmission(free *[]*submission) *submission {
 	if n := len(*free); n > 0 {
 		f := (*free)[n-1]
 		*free = (*free)[:n-1]
 		return f
 	}
-	f := &flight{driver: d}
-	d.flights = append(d.flights, f)
+	f := &submission{driver: d}
+	d.submissions = append(d.submissions, f)
 	return f
 }
 
 // load adds the current command to a submission.
-func (d *driver) load(f *flight) {
+func (d *driver) load(f *submission) {
 	f.group = wire.GroupID(d.cmds.group + 1)
-	if d.worker.scribe.wants(&d.cmds) {
+	if d.worker.historyRecorder.wants(&d.cmds) {
 		f.ops = append(f.ops, d.cmds.op(f.count))
 	}
 	switch {
@@ -344,9 +344,9 @@ func (d *driver) load(f *flight) {
 }
 
 // launch marks a submission as in flight, just before it is passed to the target.
-func (d *driver) launch(f *flight, now int64) {
+func (d *driver) launch(f *submission, now int64) {
 	f.sent = now
-	f.state.Store(underWay)
+	f.state.Store(inFlight)
 	d.outstanding += f.count
 	d.worker.outstanding += f.count
 	if d.worker.run.open {
@@ -355,12 +355,12 @@ func (d *driver) launch(f *flight, now int64) {
 }
 
 // refuse completes a submission that the target rejected.
-func (d *driver) refuse(f *flight, err error) {
+func (d *driver) refuse(f *submission, err error) {
 	f.Complete(&Reply{Outcome: Failed, Err: err})
 }
 
 // finishSubmission updates the client's counters for a completed submission and returns it to its free list.
-func (d *driver) finishFlight(f *flight) {
+func (d *driver) finishSubmission(f *submission) {
 	d.outstanding -= f.count
 	d.worker.outstanding -= f.count
 	if f.query {
@@ -374,7 +374,7 @@ func (d *driver) finishFlight(f *flight) {
 		d.blocked, d.freed = false, f.done
 	}
 	if !d.worker.run.open {
-		if !d.rivals {
+		if !d.isRival {
 			d.credit += f.count
 		}
 		d.backOff(f)
@@ -386,7 +386,7 @@ func (d *driver) finishFlight(f *flight) {
 
 // backOff makes a closed loop pause after a failure. Otherwise it would retry rejected operations millions of times a
 // second.
-func (d *driver) backOff(f *flight) {
+func (d *driver) backOff(f *submission) {
 	if f.outcome == Done {
 		d.pause = 0
 		return

@@ -62,7 +62,7 @@ func TestGroups(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				groups := fakeGroups(sm, 5)
 				for i, g := range groups {
-					shaky(uint64(i))(g)
+					flaky(uint64(i))(g)
 				}
 				r := virtualGroups(t, c, groups)
 				if f := auditGroups(t, r.Ledger, groups); !f.OK() || !f.Complete || f.Acked == 0 || f.Unknown == 0 {

@@ -6,18 +6,18 @@ import (
 )
 
 // historyRecorder records one worker's calls in the run's history. A nil historyRecorder records nothing.
-type scribe struct {
+type historyRecorder struct {
 	run    *run
 	buffer *history.Buffer
 	sample *sample
 	call   history.Call
 }
 
-func newScribe(r *run) *scribe {
+func newHistoryRecorder(r *run) *historyRecorder {
 	if r.config.History == nil {
 		return nil
 	}
-	return &scribe{run: r, buffer: r.config.History.NewBuffer(), sample: r.sample}
+	return &historyRecorder{run: r, buffer: r.config.History.NewBuffer(), sample: r.sample}
 }
 
 // sample is a bit set of the keys whose operations are recorded with their arguments and results.
@@ -68,7 +68,7 @@ func newSample(c *Config) *sample {
 }
 
 // wants reports whether the current command should be recorded with its argument and result.
-func (s *scribe) wants(g *commands) bool {
+func (s *historyRecorder) wants(g *commands) bool {
 	return s != nil && s.sample != nil && s.sample.has(g.key) && s.run.config.History.Sampling()
 }
 
@@ -83,15 +83,15 @@ func (g *commands) op(at int) history.Op {
 
 // record adds a completed submission to the history. It skips submissions that certainly had no effect, and queries
 // that returned no result for a sampled key.
-func (s *scribe) record(f *flight) {
-	if s == nil || f.outcome == Failed || f.query && (f.outcome != Done || !f.told) {
+func (s *historyRecorder) record(f *submission) {
+	if s == nil || f.outcome == Failed || f.query && (f.outcome != Done || !f.hasResults) {
 		return
 	}
 	c := &s.call
 	s.begin(f)
 	c.Return = f.done - s.run.origin
 	c.Session, c.First = f.session, f.first
-	if c.Unknown = f.outcome != Done || len(f.ops) > 0 && !f.told; !c.Unknown {
+	if c.Unknown = f.outcome != Done || len(f.ops) > 0 && !f.hasResults; !c.Unknown {
 		c.Slot, c.Index = f.place>>16, uint32(f.place&0xffff)
 	}
 	if f.query {
@@ -104,7 +104,7 @@ func (s *scribe) record(f *flight) {
 }
 
 // abandoned records a submission that was still in flight when the run ended. Its outcome is unknown.
-func (s *scribe) abandoned(f *flight, now int64) {
+func (s *historyRecorder) abandoned(f *submission, now int64) {
 	if s == nil || f.query {
 		return
 	}
@@ -113,7 +113,7 @@ func (s *scribe) abandoned(f *flight, now int64) {
 	s.buffer.Add(&s.call)
 }
 
-func (s *scribe) begin(f *flight) {
+func (s *historyRecorder) begin(f *submission) {
 	s.call = history.Call{
 		Client: uint32(f.driver.number), Invoke: f.sent - s.run.origin, Count: uint32(f.count),
 		Stamp: uint64(f.stamp), Reads: uint32(f.reads), Ops: f.ops,
@@ -123,7 +123,7 @@ func (s *scribe) begin(f *flight) {
 	}
 }
 
-func (s *scribe) flush() {
+func (s *historyRecorder) flush() {
 	if s != nil {
 		s.buffer.Flush()
 	}

@@ -15,7 +15,7 @@ func filled(nanos time.Duration, n int64) *hdrhistogram.Histogram {
 }
 
 // validResult returns a flawless open-loop result: 10,000 operations per second for 10 s, at a latency of 2 ms.
-func sound() *Result {
+func validResult() *Result {
 	r := &Result{
 		Config: Config{Clients: 2, Inflight: 100, Rate: 10_000, Duration: 10 * time.Second}.withDefaults(),
 		Window: 10 * time.Second, Ops: 100_000, OpsPerSecond: 10_000,
@@ -32,7 +32,7 @@ func sound() *Result {
 // TestJudge checks that each flaw produces exactly one reason and that harmless deviations produce none. A missed flaw
 // would let a wrong number be published, and false alarms would teach users to ignore the verdict.
 func TestJudge(t *testing.T) {
-	if reasons, notes := sound().Judge(Limits{}); len(reasons)+len(notes) > 0 {
+	if reasons, notes := validResult().Judge(Limits{}); len(reasons)+len(notes) > 0 {
 		t.Fatalf("a sound result: %q, %q", reasons, notes)
 	}
 	closed := func(r *Result) {
@@ -71,7 +71,7 @@ func TestJudge(t *testing.T) {
 		{"Little, closed, too many", "Little's law", false, func(r *Result) { closed(r); r.Config.Inflight = 5 }},
 		{"Little, after failures", "", false, func(r *Result) { closed(r); r.Config.Inflight = 5; r.Failed = 2000 }},
 	} {
-		r := sound()
+		r := validResult()
 		c.prepare(r)
 		reasons, _ := r.Judge(Limits{Faults: c.faults})
 		if c.want == "" && len(reasons) > 0 || c.want != "" && (len(reasons) != 1 || !strings.Contains(reasons[0], c.want)) {
@@ -83,7 +83,7 @@ func TestJudge(t *testing.T) {
 // TestDriftIsNoted checks that a drifting throughput, the sign of a short warm-up, produces a note but does not
 // invalidate the run.
 func TestDriftIsNoted(t *testing.T) {
-	r := sound()
+	r := validResult()
 	for i := range r.Intervals[:33] {
 		r.Intervals[i].Ops = 700
 	}

@@ -37,7 +37,7 @@ func appendRead(dst []byte, key uint32, inLog bool) []byte {
 // and reports whether all of those were present. It also counts as refused every result that a put or get of this load
 // should not produce. If there are no results, as with the null state machine or a target that does not report them,
 // nothing counts as refused.
-func (f *flight) results(r *Reply) (refused int, told bool) {
+func (f *submission) results(r *Reply) (refused int, hasResults bool) {
 	ops := f.ops
 	switch {
 	case r.Answers != nil:
@@ -67,12 +67,12 @@ func (f *flight) results(r *Reply) (refused int, told bool) {
 
 // answers is the equivalent of results for a list of queries. The history records the list as one call with one slot,
 // so if the answers for sampled keys come from different slots, answers reports them as missing.
-func (f *flight) answers(from Answers) (refused int, told bool) {
-	ops, told := f.ops, true
+func (f *submission) answers(from Answers) (refused int, hasResults bool) {
+	ops, hasResults := f.ops, true
 	for at := uint32(0); ; at++ {
 		answer, slot, ok := from.Next()
 		if !ok {
-			return refused, told && len(ops) == 0 && len(f.ops) > 0
+			return refused, hasResults && len(ops) == 0 && len(f.ops) > 0
 		}
 		if !expected(answer) {
 			refused++
@@ -81,7 +81,7 @@ func (f *flight) answers(from Answers) (refused int, told bool) {
 			continue
 		}
 		place := uint64(slot) << 16
-		told = told && ops[0].TakeAnswer(answer) && (len(ops) == len(f.ops) || place == f.place)
+		hasResults = hasResults && ops[0].TakeAnswer(answer) && (len(ops) == len(f.ops) || place == f.place)
 		f.place, ops = place, ops[1:]
 	}
 }

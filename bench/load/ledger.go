@@ -103,7 +103,7 @@ func (l *Ledger) Baseline(key uint32, version uint64) {
 }
 
 // record adds the outcome of a submission of log commands.
-func (l *Ledger) record(f *flight) {
+func (l *Ledger) record(f *submission) {
 	writes := uint64(f.writes())
 	switch f.outcome {
 	case Done:

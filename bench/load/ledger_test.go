@@ -14,7 +14,7 @@ import (
 
 // flaky makes a fake cluster reject one block in ten, and report an unknown outcome for another one in ten. It executes
 // two thirds of the unknown blocks.
-func shaky(seed uint64) func(*fakeCluster) {
+func flaky(seed uint64) func(*fakeCluster) {
 	return func(c *fakeCluster) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		c.verdict = func(int) (Outcome, bool) {
@@ -37,7 +37,7 @@ func shaky(seed uint64) func(*fakeCluster) {
 func TestAuditSessions(t *testing.T) {
 	c := Config{Clients: 3, Inflight: 40, Ops: 20_000, Seed: 1}
 	for seed := range uint64(5) {
-		r, cluster := virtual(t, Null, time.Millisecond, c, shaky(seed))
+		r, cluster := virtual(t, Null, time.Millisecond, c, flaky(seed))
 		f := r.Ledger.AuditSessions(cluster.sessionRows())
 		if !f.OK() || !f.Complete || f.Acked == 0 || f.Unknown == 0 {
 			t.Fatalf("seed %d: %+v", seed, f)
@@ -84,7 +84,7 @@ func openCount(s *sessionAccount) (n uint64) {
 func TestAuditKeys(t *testing.T) {
 	c := Config{Clients: 3, Inflight: 40, Ops: 20_000, Seed: 1, Keys: 100, Dist: Zipf(0.9)}
 	for seed := range uint64(5) {
-		r, cluster := virtual(t, KV, time.Millisecond, c, shaky(seed))
+		r, cluster := virtual(t, KV, time.Millisecond, c, flaky(seed))
 		for _, values := range []bool{true, false} {
 			if f := r.Ledger.AuditKeys(cluster.keyRows(values)); !f.OK() || !f.Complete || f.Acked == 0 || f.Unknown == 0 {
 				t.Fatalf("seed %d: %+v", seed, f)
@@ -204,7 +204,7 @@ func TestLedgerMerge(t *testing.T) {
 		for place := range uint64(500) {
 			who := rng.IntN(2)
 			n := 1 + rng.Uint64N(4)
-			f := flight{outcome: Outcome(rng.IntN(3)), count: int(n), session: uint64(who + 1), first: next[who], place: place << 16, stamp: NewStamp(who, next[who])}
+			f := submission{outcome: Outcome(rng.IntN(3)), count: int(n), session: uint64(who + 1), first: next[who], place: place << 16, stamp: NewStamp(who, next[who])}
 			next[who] += n
 			if sm == KV {
 				for range n {
@@ -243,8 +243,8 @@ func TestLedgerMerge(t *testing.T) {
 // TestDoubleAcknowledgement checks that the audit fails if a target acknowledges the same command twice.
 func TestDoubleAcknowledgement(t *testing.T) {
 	l := NewLedger(Null, Values{}, 0)
-	l.record(&flight{count: 4, session: 1, first: 1})
-	l.record(&flight{count: 2, session: 1, first: 3})
+	l.record(&submission{count: 4, session: 1, first: 1})
+	l.record(&submission{count: 2, session: 1, first: 3})
 	f := l.AuditSessions(func(yield func(kv.SessionRow) bool) {
 		yield(kv.SessionRow{Session: 1, Count: 4, Sum: 10})
 	})
@@ -257,7 +257,7 @@ func TestDoubleAcknowledgement(t *testing.T) {
 func TestUnknownOverflow(t *testing.T) {
 	l := NewLedger(KV, Values{}, 1)
 	l.openSum = UnknownMax - 1
-	l.record(&flight{outcome: Unknown, count: 2, keys: []uint32{0, 0}})
+	l.record(&submission{outcome: Unknown, count: 2, keys: []uint32{0, 0}})
 	f := l.AuditKeys(func(yield func(kv.Row) bool) {
 		yield(kv.Row{Key: AppendKey(nil, 0), Present: true, Version: 2, Slot: 1, Value: l.Values.Append(nil, 1)})
 	})

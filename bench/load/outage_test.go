@@ -60,7 +60,7 @@ func TestOutageOfLeaderLoss(t *testing.T) {
 
 // TestOutageIgnoresRepliesInFlight checks that a late reply to an operation sent before the fault does not count as the
 // first success after it.
-func TestOutageIgnoresRepliesUnderWay(t *testing.T) {
+func TestOutageIgnoresRepliesInFlight(t *testing.T) {
 	tl := series(10_000, constant(1), [2]int64{5000, 5500})
 	tl.Done[5003] += 5 // replies to operations that were due at 4999 ms
 	o := tl.Outage(5000*ms, 10_000*ms)
@@ -176,7 +176,7 @@ func TestGapWithoutEnd(t *testing.T) {
 	tl := newTimeline(time.Minute)
 	tl.add(1000*ms, 1)
 	tl.add(1004*ms, 1)
-	tl.reach(5000 * ms)
+	tl.extendTo(5000 * ms)
 	gap, at := tl.export(1000*ms).LongestGap(0, 4000*ms)
 	within(t, "longest gap", gap, 3996*ms)
 	if at != 4*ms {

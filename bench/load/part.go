@@ -148,7 +148,7 @@ type gathered struct {
 	interval Interval
 	backlog  uint64
 	response *hdrhistogram.Histogram
-	told     int
+	reported int
 }
 
 // NewGather returns a Gather for the given parts. It calls c.Progress for each interval once all parts have reported
@@ -170,7 +170,7 @@ func (g *Gather) Pulse(p *Pulse) error {
 		g.open = slices.Insert(g.open, i, gathered{interval: Interval{Start: p.Interval.Start}, response: NewHistogram()})
 	}
 	o := &g.open[i]
-	o.told++
+	o.reported++
 	o.backlog += p.Backlog
 	a, b := &o.interval, &p.Interval
 	a.Length = max(a.Length, b.Length) // a part's last interval may be short
@@ -179,7 +179,7 @@ func (g *Gather) Pulse(p *Pulse) error {
 	if err := p.Response.unpackInto(o.response); err != nil {
 		return err
 	}
-	for len(g.open) > 0 && g.open[0].told == len(g.parts) {
+	for len(g.open) > 0 && g.open[0].reported == len(g.parts) {
 		g.endInterval()
 	}
 	return nil

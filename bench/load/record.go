@@ -49,8 +49,8 @@ type recorder struct {
 	// live holds the statistics for the current interval. The goroutine that swaps the pointer out owns them. The
 	// worker borrows them while it records a batch of completions, then puts them back. The control goroutine takes
 	// them permanently and leaves empty ones in their place. The worker never has to wait.
-	live atomic.Pointer[pulse]
-	held *pulse // the statistics that the worker has borrowed, between begin and end
+	live atomic.Pointer[intervalStats]
+	held *intervalStats // the statistics that the worker has borrowed, between begin and end
 
 	outstanding atomic.Int64 // operations in flight
 	backlog     atomic.Int64 // operations that are due but have no outcome yet
@@ -58,14 +58,14 @@ type recorder struct {
 }
 
 // intervalStats counts the operations that completed in one interval.
-type pulse struct {
+type intervalStats struct {
 	response             *hdrhistogram.Histogram
 	ops, failed, unknown uint64
 }
 
-func newPulse() *pulse { return &pulse{response: NewHistogram()} }
+func newIntervalStats() *intervalStats { return &intervalStats{response: NewHistogram()} }
 
-func (p *pulse) reset() {
+func (p *intervalStats) reset() {
 	p.response.Reset()
 	p.ops, p.failed, p.unknown = 0, 0, 0
 }
@@ -75,7 +75,7 @@ func newRecorder(r *run) *recorder {
 	if r.open {
 		rec.lag, rec.own = NewHistogram(), NewHistogram()
 	}
-	rec.live.Store(newPulse())
+	rec.live.Store(newIntervalStats())
 	return rec
 }
 
@@ -87,7 +87,7 @@ func (r *recorder) end() {
 }
 
 // swap returns the current interval's statistics and replaces them with empty.
-func (r *recorder) swap(empty *pulse) *pulse {
+func (r *recorder) swap(empty *intervalStats) *intervalStats {
 	for {
 		if p := r.live.Load(); p != nil && r.live.CompareAndSwap(p, empty) {
 			return p
@@ -97,7 +97,7 @@ func (r *recorder) swap(empty *pulse) *pulse {
 }
 
 // record adds a completed submission. It must be called between begin and end.
-func (r *recorder) record(f *flight) {
+func (r *recorder) record(f *submission) {
 	switch f.outcome {
 	case Done:
 		r.recordDone(f)
@@ -118,7 +118,7 @@ func (r *recorder) record(f *flight) {
 }
 
 // measured returns how many of a submission's operations were due within the window.
-func (r *recorder) measured(f *flight) uint64 {
+func (r *recorder) measured(f *submission) uint64 {
 	if len(f.intended) == 0 {
 		if f.round >= r.run.measure.Load() {
 			return uint64(f.count)
@@ -128,14 +128,14 @@ func (r *recorder) measured(f *flight) uint64 {
 	return uint64(len(f.intended) - r.firstMeasured(f))
 }
 
-func (r *recorder) firstMeasured(f *flight) int {
+func (r *recorder) firstMeasured(f *submission) int {
 	if f.intended[0] >= r.run.measure.Load() {
 		return 0
 	}
 	return sort.Search(len(f.intended), func(i int) bool { return f.intended[i] >= r.run.measure.Load() })
 }
 
-func (r *recorder) recordDone(f *flight) {
+func (r *recorder) recordDone(f *submission) {
 	r.held.ops += uint64(f.count)
 	r.last = max(r.last, f.done)
 	if f.done >= r.run.measure.Load() && f.done < r.run.stop.Load() {
@@ -158,7 +158,7 @@ func (r *recorder) recordDone(f *flight) {
 }
 
 // recordOpen records an open-loop submission, in which each operation has its own due time.
-func (r *recorder) recordOpen(f *flight) {
+func (r *recorder) recordOpen(f *submission) {
 	from := r.firstMeasured(f)
 	for i, due := range f.intended {
 		if i == 0 || !r.run.timeline.sameBucket(due, f.intended[i-1]) {
@@ -178,7 +178,7 @@ func (r *recorder) recordOpen(f *flight) {
 
 // recordReads records n reads of a submission, all with the same due time. This is exact for a single query. Otherwise
 // it is an approximation, because a submission does not track which of its operations are reads.
-func (r *recorder) recordReads(f *flight, due int64, n int) {
+func (r *recorder) recordReads(f *submission, due int64, n int) {
 	if n == 0 {
 		return
 	}
@@ -191,7 +191,7 @@ func (r *recorder) recordReads(f *flight, due int64, n int) {
 // ownLag records how late the generator itself was in sending a submission's measured operations. The lag is measured
 // from the due time or from freed, the time at which the target unblocked the client, whichever is later. The send time
 // can be earlier than that, because the clock is read once per round; this counts as no lag.
-func (r *recorder) ownLag(f *flight, freed int64) {
+func (r *recorder) ownLag(f *submission, freed int64) {
 	for _, due := range f.intended[r.firstMeasured(f):] {
 		r.keep(r.own, max(f.sent-max(due, freed), 0), 1)
 	}

@@ -21,7 +21,7 @@ func TestSwapLosesNothing(t *testing.T) {
 	stop := make(chan struct{})
 	var ops, samples uint64
 	done.Go(func() {
-		spare := newPulse()
+		spare := newIntervalStats()
 		for last := false; !last; {
 			select {
 			case <-stop:
@@ -35,7 +35,7 @@ func TestSwapLosesNothing(t *testing.T) {
 			spare = p
 		}
 	})
-	f := &flight{count: 3, sent: 10, done: 1000}
+	f := &submission{count: 3, sent: 10, done: 1000}
 	for range rounds {
 		rec.begin()
 		rec.record(f)
@@ -113,10 +113,10 @@ func TestNoAllocationPerCommand(t *testing.T) {
 		r.base = time.Now()
 		w := r.workers[0]
 		for range 20 {
-			w.turn()
+			w.step()
 		}
 		before := w.rec.response.TotalCount()
-		allocs := testing.AllocsPerRun(200, func() { w.turn() })
+		allocs := testing.AllocsPerRun(200, func() { w.step() })
 		if n := w.rec.response.TotalCount() - before; n < 200*1000 {
 			t.Fatalf("%+v: only %d commands in 200 turns", c, n)
 		}

@@ -74,7 +74,7 @@ type ErrorCount struct {
 // result builds the Result. It must be called after finish.
 func (r *run) result() *Result {
 	if stop := r.stop.Load(); stop != never && !r.complete {
-		r.timeline.reach(stop)
+		r.timeline.extendTo(stop)
 	}
 	out := &Result{
 		Config: *r.config, Partial: r.partial, Started: r.base.Add(time.Duration(r.measure.Load())),

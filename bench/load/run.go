@@ -34,7 +34,7 @@ type run struct {
 
 	blockSize  int
 	blockLimit int
-	least      int // see Config.minRefill
+	minRefill  int // see Config.minRefill
 	answersFit int // the number of query answers that fit in one frame
 
 	workers  []*worker
@@ -53,8 +53,8 @@ type run struct {
 	known       bool // measure has its final value
 	settling    settling
 	complete    bool // the load ended because it reached Config.Ops
-	spare       *pulse
-	sum         *pulse
+	spare       *intervalStats
+	sum         *intervalStats
 	begun       int64 // start of the current interval
 	intervals   []Interval
 	stretches   stretches
@@ -108,9 +108,9 @@ func newRun(c *Config, targets []Target) *run {
 	}
 	r := &run{
 		config: c, origin: int64(c.Warmup + c.Settle), open: c.Rate > 0, limited: c.Ops > 0,
-		blockSize: c.blockSize(), blockLimit: c.blockLimit(), least: c.least(), answersFit: max(wire.AnswersBytes/(c.Values.Sizes.Max()+32), 1),
+		blockSize: c.blockSize(), blockLimit: c.blockLimit(), minRefill: c.minRefill(), answersFit: max(wire.AnswersBytes/(c.Values.Sizes.Max()+32), 1),
 		timeline: newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: NewLedger(c.SM, c.Values, c.Keys),
-		aborted: make(chan struct{}), over: make(chan struct{}), spare: newPulse(), sum: newPulse(),
+		aborted: make(chan struct{}), over: make(chan struct{}), spare: newIntervalStats(), sum: newIntervalStats(),
 	}
 	r.measureFrom(r.origin)
 	r.sample = newSample(c)
@@ -141,7 +141,7 @@ func (r *run) start() {
 		time.Sleep(time.Until(r.base))
 	}
 	if r.config.Settle == 0 {
-		r.tellStart()
+		r.announceStart()
 	}
 	var all sync.WaitGroup
 	for _, w := range r.workers {
@@ -171,7 +171,7 @@ func monotonic(wall time.Time) time.Time {
 }
 
 // announceStart marks the start of measurement as final and reports it to Config.Started.
-func (r *run) tellStart() {
+func (r *run) announceStart() {
 	r.known = true
 	if r.config.Started != nil {
 		r.config.Started(r.base.Add(time.Duration(r.measure.Load())))
@@ -344,7 +344,7 @@ func (r *run) finish() {
 	for _, w := range r.workers {
 		w.collect()
 		w.abandon()
-		w.scribe.flush()
+		w.historyRecorder.flush()
 	}
 	now := r.now()
 	for r.boundary() <= now {

@@ -60,5 +60,5 @@ func (r *run) checkWarmUp(i Interval, end int64) {
 	case begin < latest:
 		return
 	}
-	r.tellStart()
+	r.announceStart()
 }

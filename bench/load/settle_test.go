@@ -30,15 +30,15 @@ func TestSettle(t *testing.T) {
 			if c.stall[1] > 0 {
 				cluster.stalled = [][2]time.Duration{c.stall}
 			}
-			var told time.Time
+			var announced time.Time
 			start := time.Now()
 			config := Config{
 				SM: Null, Clients: 2, Inflight: 10, Rate: c.rate, Warmup: 100 * time.Millisecond, Settle: c.settle, Duration: 2 * time.Second, Seed: 1, timers: true,
 				Started: func(measuring time.Time) {
-					if !told.IsZero() {
+					if !announced.IsZero() {
 						t.Error("the start was told twice")
 					}
-					if told = measuring; measuring.Before(time.Now()) {
+					if announced = measuring; measuring.Before(time.Now()) {
 						t.Error("the start was told when it was over")
 					}
 				},
@@ -48,8 +48,8 @@ func TestSettle(t *testing.T) {
 				t.Fatal(err)
 			}
 			at := r.Started.Sub(start)
-			if at < c.from || at > c.to || r.Unsettled == c.settled || (r.Settled > 0) != c.settled || !told.Equal(r.Started) {
-				t.Errorf("%+v: measured from %v, settled after %v, unsettled %v, told %v", c, at, r.Settled, r.Unsettled, told.Sub(start))
+			if at < c.from || at > c.to || r.Unsettled == c.settled || (r.Settled > 0) != c.settled || !announced.Equal(r.Started) {
+				t.Errorf("%+v: measured from %v, settled after %v, unsettled %v, told %v", c, at, r.Settled, r.Unsettled, announced.Sub(start))
 			}
 			if r.Window != 2*time.Second || r.Intervals[0].Start != 0 || r.Timeline.Start != -int64(at) {
 				t.Errorf("%+v: window %v, first interval at %d, timeline from %d", c, r.Window, r.Intervals[0].Start, r.Timeline.Start)

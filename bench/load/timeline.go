@@ -83,7 +83,7 @@ func (t *timeline) due(intended, done int64) {
 
 // extendTo extends the timeline to time end. Without it, the timeline would stop at the last acknowledgement and hide
 // an outage that lasts until the end of the run.
-func (t *timeline) reach(end int64) {
+func (t *timeline) extendTo(end int64) {
 	n := min(max(end-1, 0)/t.width, timelineChunk*timelineChunks-1)
 	t.last.Store(max(t.last.Load(), n))
 }

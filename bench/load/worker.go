@@ -6,12 +6,12 @@ import (
 
 // worker is a goroutine that drives some of the clients.
 type worker struct {
-	run     *run
-	drivers []*driver
-	inbox   inbox
-	alarm   alarm
-	rec     *recorder
-	scribe  *scribe // nil if no history is recorded
+	run             *run
+	drivers         []*driver
+	inbox           inbox
+	alarm           alarm
+	rec             *recorder
+	historyRecorder *historyRecorder // nil if no history is recorded
 
 	outstanding int // operations in flight, over all of this worker's clients
 	woken       int64
@@ -23,10 +23,10 @@ type worker struct {
 const quantum = 50 * time.Microsecond
 
 func newWorker(r *run, number, workers int, targets []Target) *worker {
-	w := &worker{run: r, rec: newRecorder(r), scribe: newScribe(r)}
+	w := &worker{run: r, rec: newRecorder(r), historyRecorder: newHistoryRecorder(r)}
 	w.inbox.wake = make(chan struct{}, 1)
 	groups := len(targets) / r.config.Own()
-	for k, i := range r.config.seats(number, workers, r.config.Own()) {
+	for k, i := range r.config.workerClients(number, workers, r.config.Own()) {
 		w.drivers = append(w.drivers, newDriver(w, r.config.Part.First+i, targets[i*groups:(i+1)*groups]))
 		if r.config.Conflict.On && k%2 == 1 {
 			w.drivers[k-1].pair(w.drivers[k])
@@ -44,7 +44,7 @@ func (w *worker) loop() {
 	}
 	defer w.alarm.close()
 	for {
-		next, over := w.turn()
+		next, over := w.step()
 		if over {
 			return
 		}
@@ -64,7 +64,7 @@ func (w *worker) loop() {
 
 // step records completed operations and issues new ones. next is the time at which step must run again even if nothing
 // completes. over is true when the worker has finished.
-func (w *worker) turn() (next int64, over bool) {
+func (w *worker) step() (next int64, over bool) {
 	w.collect()
 	now := w.run.now()
 	w.woken = now
@@ -104,11 +104,11 @@ func (w *worker) collect() {
 		next := f.next
 		f.next = nil
 		w.rec.record(f)
-		w.scribe.record(f)
+		w.historyRecorder.record(f)
 		if !f.query {
 			w.run.ledger.record(f)
 		}
-		f.driver.finishFlight(f)
+		f.driver.finishSubmission(f)
 		f = next
 	}
 	w.run.ledgerMu.Unlock()
@@ -136,14 +136,14 @@ func (w *worker) closeTargets() {
 // returned.
 func (w *worker) abandon() {
 	for _, d := range w.drivers {
-		for _, f := range d.flights {
-			if f.state.CompareAndSwap(underWay, abandoned) {
+		for _, f := range d.submissions {
+			if f.state.CompareAndSwap(inFlight, abandoned) {
 				w.rec.unknown += w.rec.measured(f)
-				w.scribe.abandoned(f, w.run.now())
+				w.historyRecorder.abandoned(f, w.run.now())
 				if !f.query {
 					// The keys are known, but the sequence numbers are not, because the target reports them only on
 					// completion.
-					lost := flight{outcome: Unknown, count: f.count, reads: f.reads, stamp: f.stamp, keys: f.keys, group: f.group}
+					lost := submission{outcome: Unknown, count: f.count, reads: f.reads, stamp: f.stamp, keys: f.keys, group: f.group}
 					w.run.ledger.record(&lost)
 				}
 			}

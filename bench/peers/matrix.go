@@ -22,14 +22,14 @@ var readsOf = map[string]int{"read": 10, "mix": 9}
 // cellOrder returns the indexes of the cells in the order in which a round runs them. Each round starts at a different
 // cell, and every other round runs backwards, so that no cell always follows the same cell or always runs late in the
 // session. An open-loop cell directly follows the closed-loop cell that determines its rate.
-func inTurn(cells []cell, round, rounds int) (order []int) {
+func cellOrder(cells []cell, round, rounds int) (order []int) {
 	var closed []int
 	for i, c := range cells {
 		if c.API != "open" {
 			closed = append(closed, i)
 		}
 	}
-	for _, i := range turned(closed, round*len(closed)/rounds, round%2 == 1) {
+	for _, i := range rotated(closed, round*len(closed)/rounds, round%2 == 1) {
 		order = append(order, i)
 		for j, c := range cells {
 			if c.API == "open" && slices.Index(cells, c.Reference()) == i {
@@ -42,7 +42,7 @@ func inTurn(cells []cell, round, rounds int) (order []int) {
 
 // rotated returns a copy of list that starts at index first and wraps around. If reversed is true, the copy is then
 // reversed.
-func turned[T any](list []T, first int, reversed bool) []T {
+func rotated[T any](list []T, first int, reversed bool) []T {
 	list = slices.Concat(list[first:], list[:first])
 	if reversed {
 		slices.Reverse(list)

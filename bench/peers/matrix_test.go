@@ -38,7 +38,7 @@ func TestCells(t *testing.T) {
 func TestCellsTakeTurns(t *testing.T) {
 	cells := []cell{call(16, 1), call(16, 256), openHalf(16, 256), mix(256)}
 	for round, want := range [][]int{{0, 1, 2, 3}, {0, 3, 1, 2}, {3, 0, 1, 2}} {
-		if got := inTurn(cells, round, 3); !slices.Equal(got, want) {
+		if got := cellOrder(cells, round, 3); !slices.Equal(got, want) {
 			t.Errorf("round %d: %v, want %v", round, got, want)
 		}
 	}

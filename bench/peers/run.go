@@ -118,7 +118,7 @@ func runCommand(ctx context.Context, args []string) error {
 // always follows the same one or always runs last.
 func (f *runFlags) rounds(ctx context.Context, rec *record) error {
 	for round := range f.config.Rounds {
-		for _, e := range turned(f.engines, round%len(f.engines), round%2 == 1) {
+		for _, e := range rotated(f.engines, round%len(f.engines), round%2 == 1) {
 			begun := time.Now()
 			samples, err := f.sessions(ctx, e, round)
 			if ctx.Err() != nil {
@@ -138,7 +138,7 @@ func (f *runFlags) rounds(ctx context.Context, rec *record) error {
 
 // sessions runs every cell, either all on one cluster or, with --fresh, each on a new cluster.
 func (f *runFlags) sessions(ctx context.Context, e peer.Engine, round int) (samples []sample, err error) {
-	order := inTurn(f.cells, round, f.config.Rounds)
+	order := cellOrder(f.cells, round, f.config.Rounds)
 	each := len(order)
 	if f.config.Fresh {
 		each = 1

@@ -9,28 +9,28 @@ import (
 )
 
 const (
-	pieceBytes = 16 << 10
-	pieces     = 64 // maximum chunks in flight per flow; chunks x chunkBytes is the window
+	chunkBytes = 16 << 10
+	chunks     = 64 // maximum chunks in flight per flow; chunks x chunkBytes is the window
 )
 
 // chunk is the data from one read, together with its earliest delivery time.
-type piece struct {
+type chunk struct {
 	bytes []byte // backed by a pooled buffer
 	at    time.Time
 	reset bool // the sender reset the connection
 }
 
-var buffers = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
+var buffers = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
 
-func (p *piece) release() {
+func (p *chunk) release() {
 	if p.bytes != nil {
-		buffers.Put((*[pieceBytes]byte)(p.bytes[:pieceBytes]))
+		buffers.Put((*[chunkBytes]byte)(p.bytes[:chunkBytes]))
 		p.bytes = nil
 	}
 }
 
 func newFlow(c *conn, path *Path, src *net.TCPConn) *flow {
-	return &flow{conn: c, path: path, src: src, line: make(chan piece, pieces), gone: make(chan struct{})}
+	return &flow{conn: c, path: path, src: src, line: make(chan chunk, chunks), gone: make(chan struct{})}
 }
 
 // flow is one direction of one connection. Its reader buffers incoming data, up to the window, and its writer delivers
@@ -39,13 +39,13 @@ type flow struct {
 	conn *conn
 	path *Path
 	src  *net.TCPConn
-	line chan piece    // the chunks in flight; the reader closes it at the end of the stream
+	line chan chunk    // the chunks in flight; the reader closes it at the end of the stream
 	gone chan struct{} // closed together with line
 
 	// The remaining fields belong to the writer.
-	timer  *time.Timer
-	holed  bool // bytes were discarded, so the stream must not continue
-	broken bool // the receiver is gone, so the rest of the stream is dropped
+	timer     *time.Timer
+	lostBytes bool // bytes were discarded, so the stream must not continue
+	broken    bool // the receiver is gone, so the rest of the stream is dropped
 }
 
 // read queues the sender's data until the stream ends. A read error is queued as a reset, after the preceding data.
@@ -54,9 +54,9 @@ func (f *flow) read(rng *rand.Rand) {
 	defer close(f.line)
 	var last time.Time
 	for {
-		buf := buffers.Get().(*[pieceBytes]byte)
+		buf := buffers.Get().(*[chunkBytes]byte)
 		n, err := f.src.Read(buf[:])
-		p := piece{bytes: buf[:n], at: f.stamp(&last, rng), reset: err != nil && err != io.EOF}
+		p := chunk{bytes: buf[:n], at: f.stamp(&last, rng), reset: err != nil && err != io.EOF}
 		if n == 0 {
 			p.release()
 		}
@@ -120,12 +120,12 @@ func (f *flow) write(dst *net.TCPConn) {
 }
 
 func (f *flow) mustReset(now Conditions) bool {
-	return now.Cut == Refuse || f.holed && now.Cut != Swallow
+	return now.Cut == Refuse || f.lostBytes && now.Cut != Swallow
 }
 
 // deliver writes p to dst once the path's conditions allow it, or discards it. It returns true if the connection has
 // ended.
-func (f *flow) deliver(dst *net.TCPConn, p *piece) (over bool) {
+func (f *flow) deliver(dst *net.TCPConn, p *chunk) (over bool) {
 	if f.broken {
 		return false
 	}
@@ -136,7 +136,7 @@ func (f *flow) deliver(dst *net.TCPConn, p *piece) (over bool) {
 			f.conn.reset()
 			return true
 		case now.Cut == Swallow:
-			f.holed = true
+			f.lostBytes = true
 			f.path.swallowed.Add(uint64(len(p.bytes)))
 			return false
 		case now.Cut == Hold:
@@ -186,12 +186,12 @@ func (f *flow) wait(at time.Time, changed <-chan struct{}) bool {
 
 // finish forwards the end of the stream once the conditions allow it.
 func (f *flow) finish(dst *net.TCPConn) {
-	end := piece{}
+	end := chunk{}
 	if f.broken || f.deliver(dst, &end) {
 		return
 	}
-	if f.holed { // the FIN was swallowed too, so wait for the reset
-		for f.holed {
+	if f.lostBytes { // the FIN was swallowed too, so wait for the reset
+		for f.lostBytes {
 			now, changed := f.path.look()
 			if f.mustReset(now) {
 				f.conn.reset()

@@ -139,7 +139,7 @@ func (c *conn) connect(forth *flow) bool {
 		f, forthChanged := p.forth.look()
 		b, backChanged := p.back.look()
 		open := f.Cut == Open && b.Cut == Open
-		if f.Cut == Refuse || b.Cut == Refuse || open && forth.holed {
+		if f.Cut == Refuse || b.Cut == Refuse || open && forth.lostBytes {
 			c.reset()
 			return false
 		}
@@ -149,13 +149,13 @@ func (c *conn) connect(forth *flow) bool {
 			}
 			return c.dial()
 		}
-		var hole <-chan piece
+		var hole <-chan chunk
 		if f.Cut == Swallow || b.Cut == Swallow {
 			hole = forth.line
 		}
 		select {
 		case lost := <-hole:
-			forth.holed = true
+			forth.lostBytes = true
 			p.forth.swallowed.Add(uint64(len(lost.bytes)))
 			lost.release()
 		case <-forth.gone:

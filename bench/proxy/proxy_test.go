@@ -21,8 +21,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // limit is the timeout for an expected event, which allows for a busy machine. quietPeriod is how long a test waits to
 // confirm that an event does not happen.
 const (
-	limit   = 20 * time.Second
-	silence = 100 * time.Millisecond
+	limit       = 20 * time.Second
+	quietPeriod = 100 * time.Millisecond
 )
 
 // listen starts an upstream server that handles each connection with serve, and returns its address.
@@ -100,7 +100,7 @@ func expect(t *testing.T, c net.Conn, text string) {
 // quiet fails the test if anything arrives on c within quietPeriod.
 func quiet(t *testing.T, c net.Conn) {
 	t.Helper()
-	c.SetReadDeadline(time.Now().Add(silence))
+	c.SetReadDeadline(time.Now().Add(quietPeriod))
 	defer c.SetReadDeadline(time.Now().Add(limit))
 	if n, err := c.Read(make([]byte, 64)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("%d bytes, %v; want silence", n, err)
@@ -117,7 +117,7 @@ func mustBeReset(t *testing.T, c net.Conn) {
 // TestStreamsStayIntact checks that both directions deliver exactly the bytes that were sent, under various conditions
 // that also change mid-stream. A proxy that corrupted, lost or reordered bytes would inject faults that TCP cannot
 // have, and the engine would be blamed.
-func TestStreamsStayWhole(t *testing.T) {
+func TestStreamsStayIntact(t *testing.T) {
 	for _, c := range []Conditions{
 		{}, {Latency: 3 * time.Millisecond}, {Latency: time.Millisecond, Jitter: 5 * time.Millisecond}, {Bandwidth: 8 << 20},
 		{Latency: time.Millisecond, Jitter: time.Millisecond, Bandwidth: 16 << 20},
@@ -272,7 +272,7 @@ func TestHold(t *testing.T) {
 	select {
 	case c := <-accepted:
 		t.Errorf("a connection whose maker had given up came through: %v", c.RemoteAddr())
-	case <-time.After(silence):
+	case <-time.After(quietPeriod):
 	}
 }
 
@@ -351,7 +351,7 @@ func TestResetAndRefuse(t *testing.T) {
 }
 
 // TestUpstreamDown checks that a connection through the proxy fails if upstream is not listening.
-func TestNobodyThere(t *testing.T) {
+func TestUpstreamDown(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -413,7 +413,7 @@ func TestMesh(t *testing.T) {
 		defer c.Close()
 		c.SetReadDeadline(time.Now().Add(limit))
 		if m.Path(from, to).Conditions().Cut != Open || m.Path(to, from).Conditions().Cut != Open {
-			c.SetReadDeadline(time.Now().Add(silence))
+			c.SetReadDeadline(time.Now().Add(quietPeriod))
 		}
 		got := make([]byte, 6)
 		_, err = io.ReadFull(c, got)

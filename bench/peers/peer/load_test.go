@@ -13,7 +13,7 @@ type echo struct {
 	queue    chan *Op
 	proposed atomic.Int64
 	most     atomic.Int64
-	underWay atomic.Int64
+	inFlight atomic.Int64
 	failFrom int64
 }
 
@@ -22,7 +22,7 @@ func newEcho(t *testing.T) *echo {
 	for range 2 {
 		go func() {
 			for o := range e.queue {
-				e.underWay.Add(-1)
+				e.inFlight.Add(-1)
 				var err error
 				if e.failFrom > 0 && e.proposed.Load() >= e.failFrom {
 					err = errors.New("refused")
@@ -37,7 +37,7 @@ func newEcho(t *testing.T) *echo {
 
 func (e *echo) Propose(o *Op) {
 	e.proposed.Add(1)
-	e.most.Store(max(e.most.Load(), e.underWay.Add(1)))
+	e.most.Store(max(e.most.Load(), e.inFlight.Add(1)))
 	e.queue <- o
 }
 

@@ -36,7 +36,7 @@ func (r *Replica[M, E, H]) loop() {
 					ops = append(ops, e.op)
 				case eventTick:
 					r.raw.Tick()
-					r.compact.Store(r.compacting())
+					r.compact.Store(r.compactIndex())
 				case eventRead:
 					r.asked++
 					r.reading = e.read
@@ -58,7 +58,7 @@ func (r *Replica[M, E, H]) loop() {
 
 // compactIndex returns the index up to which the in-memory log may be discarded. This node has applied those entries
 // and, if it is the leader, all followers have them.
-func (r *Replica[M, E, H]) compacting() uint64 {
+func (r *Replica[M, E, H]) compactIndex() uint64 {
 	st := r.raw.BasicStatus()
 	applied := st.Applied
 	if st.RaftState == raft.StateLeader {
@@ -235,10 +235,10 @@ const (
 
 // confirm gets a read index from a quorum and waits until this node has applied that index.
 func (r *Replica[M, E, H]) confirm() error {
-	told := make(chan uint64, 1)
-	r.mailbox.PutUrgent(event[M]{kind: eventRead, read: told})
+	readIndex := make(chan uint64, 1)
+	r.mailbox.PutUrgent(event[M]{kind: eventRead, read: readIndex})
 	select {
-	case index := <-told:
+	case index := <-readIndex:
 		for r.applied.Load() < index {
 			select {
 			case <-r.stop:

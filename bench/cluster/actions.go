@@ -15,43 +15,43 @@ import (
 // This file implements the actions that inject and heal each kind of fault.
 
 // activeFault is a fault that is being injected.
-type incident struct {
+type activeFault struct {
 	*Injected
-	i    *Injector
-	ctx  context.Context
-	over <-chan struct{} // closed when the load has ended, which heals the fault early
-	rng  *rand.Rand
+	i        *Injector
+	ctx      context.Context
+	loadDone <-chan struct{} // closed when the load has ended, which heals the fault early
+	rng      *rand.Rand
 
 	counts []disk.Counts // disk counters at the time of injection, indexed by node ID
 }
 
-func (n *incident) note(format string, args ...any) {
+func (n *activeFault) note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	n.Notes = append(n.Notes, text)
 	n.i.log("%s: %s", n.Fault, text)
 }
 
-func (n *incident) each(fn func(*Member) error) error { return n.i.forEach(n.Nodes, fn) }
+func (n *activeFault) each(fn func(*Member) error) error { return n.i.forEach(n.Nodes, fn) }
 
 // due returns the time at which the fault should be healed.
-func (n *incident) due() time.Time { return n.Struck.Add(n.For) }
+func (n *activeFault) due() time.Time { return n.Struck.Add(n.For) }
 
-func (n *incident) kill() error   { return n.each((*Member).Kill) }
-func (n *incident) stop() error   { return n.each((*Member).Stop) }
-func (n *incident) pause() error  { return n.each((*Member).Pause) }
-func (n *incident) resume() error { return n.each((*Member).Resume) }
-func (n *incident) start() error {
+func (n *activeFault) kill() error   { return n.each((*Member).Kill) }
+func (n *activeFault) stop() error   { return n.each((*Member).Stop) }
+func (n *activeFault) pause() error  { return n.each((*Member).Pause) }
+func (n *activeFault) resume() error { return n.each((*Member).Resume) }
+func (n *activeFault) start() error {
 	return n.each(func(m *Member) error { return m.Start(n.ctx) })
 }
 
 // roll restarts the nodes one at a time, with the leader last.
-func (n *incident) roll() error {
+func (n *activeFault) roll() error {
 	order := slices.DeleteFunc(slices.Clone(n.Nodes), func(node wire.NodeID) bool { return node == n.LeaderBefore })
 	if slices.Contains(n.Nodes, n.LeaderBefore) {
 		order = append(order, n.LeaderBefore)
 	}
 	for k, node := range order {
-		if !sleepUntil(n.ctx, n.Struck.Add(n.For*time.Duration(k)/time.Duration(len(order))), n.over) {
+		if !sleepUntil(n.ctx, n.Struck.Add(n.For*time.Duration(k)/time.Duration(len(order))), n.loadDone) {
 			return nil // all nodes are up, so there is nothing to heal
 		}
 		m := n.i.Cluster.Member(node)
@@ -65,17 +65,17 @@ func (n *incident) roll() error {
 			return err
 		}
 	}
-	sleepUntil(n.ctx, n.due(), n.over)
+	sleepUntil(n.ctx, n.due(), n.loadDone)
 	return nil
 }
 
 // hit reports whether the link endpoint end is one of the target nodes.
-func (n *incident) hit(end int) bool { return slices.Contains(n.Nodes, wire.NodeID(end)) }
+func (n *activeFault) hit(end int) bool { return slices.Contains(n.Nodes, wire.NodeID(end)) }
 
 // directions calls fn for each path that leaves a target node (dirOut), enters one (dirIn), or both. The flags select
 // the other end of the path: nodes for other nodes, and clients for the clients. Paths between two target nodes are
 // included only if between is also true.
-func (n *incident) directions(dir string, nodes, clients, between bool, fn func(p *proxy.Path)) {
+func (n *activeFault) directions(dir string, nodes, clients, between bool, fn func(p *proxy.Path)) {
 	mesh := n.i.Cluster.mesh
 	for a := range mesh.Nodes() + 1 {
 		for b := range mesh.Nodes() + 1 {
@@ -95,21 +95,21 @@ func (n *incident) directions(dir string, nodes, clients, between bool, fn func(
 	}
 }
 
-func (n *incident) cut(dir string, nodes, clients bool) error {
+func (n *activeFault) cut(dir string, nodes, clients bool) error {
 	n.directions(dir, nodes, clients, false, func(p *proxy.Path) { p.Set(proxy.Conditions{Cut: n.Params.How}) })
 	return nil
 }
 
-func (n *incident) partition() error { return n.cut(dirBoth, true, n.Params.Clients) }
-func (n *incident) asym() error      { return n.cut(n.Params.Dir, true, n.Params.Clients) }
-func (n *incident) isolate() error   { return n.cut(n.Params.Dir, false, true) }
+func (n *activeFault) partition() error { return n.cut(dirBoth, true, n.Params.Clients) }
+func (n *activeFault) asym() error      { return n.cut(n.Params.Dir, true, n.Params.Clients) }
+func (n *activeFault) isolate() error   { return n.cut(n.Params.Dir, false, true) }
 
-func (n *incident) mend() error {
+func (n *activeFault) healNetwork() error {
 	n.i.Cluster.mesh.Heal()
 	return nil
 }
 
-func (n *incident) slowLink() error {
+func (n *activeFault) slowLink() error {
 	p := &n.Params
 	n.directions(dirBoth, true, p.Clients, true, func(path *proxy.Path) {
 		path.Set(proxy.Conditions{Latency: p.Latency, Jitter: p.Jitter, Bandwidth: p.Bandwidth})
@@ -119,7 +119,7 @@ func (n *incident) slowLink() error {
 
 // resetLinks resets randomly chosen links of the target until the fault ends. The intervals are exponentially
 // distributed, so that each link is reset once per Params.Reset on average.
-func (n *incident) loseLinks() error {
+func (n *activeFault) resetLinks() error {
 	mesh := n.i.Cluster.mesh
 	var links [][2]int
 	for from := range mesh.Nodes() + 1 {
@@ -133,7 +133,7 @@ func (n *incident) loseLinks() error {
 	lost, conns := 0, 0
 	for next := n.Struck; n.Params.Reset > 0; lost++ {
 		next = next.Add(time.Duration(n.rng.ExpFloat64() * float64(n.Params.Reset) / float64(len(links))))
-		if next.After(n.due()) || !sleepUntil(n.ctx, next, n.over) {
+		if next.After(n.due()) || !sleepUntil(n.ctx, next, n.loadDone) {
 			break
 		}
 		l := links[n.rng.IntN(len(links))]
@@ -142,12 +142,12 @@ func (n *incident) loseLinks() error {
 	if n.Params.Reset > 0 {
 		n.note("links were lost %d times, %d connections reset", lost, conns)
 	}
-	sleepUntil(n.ctx, n.due(), n.over)
+	sleepUntil(n.ctx, n.due(), n.loadDone)
 	return nil
 }
 
 // conditions returns the disk conditions that implement the fault.
-func (n *incident) conditions() disk.Conditions {
+func (n *activeFault) conditions() disk.Conditions {
 	switch n.Kind {
 	case SlowFsync:
 		return disk.Conditions{SyncLatency: n.Params.Latency}
@@ -161,7 +161,7 @@ func (n *incident) conditions() disk.Conditions {
 	panic("BUG: cluster: " + string(n.Kind) + " is no fault of a disk")
 }
 
-func (n *incident) breakDisk() error {
+func (n *activeFault) breakDisk() error {
 	n.counts = make([]disk.Counts, len(n.i.Cluster.members)+1)
 	return n.each(func(m *Member) (err error) {
 		n.counts[m.node], err = m.BreakDisk(n.ctx, n.conditions())
@@ -174,7 +174,7 @@ const exitLimit = 10 * time.Second
 
 // repairDisk clears the disk conditions and restarts the nodes that exited because of them. It returns an error if a
 // node kept running after a failed fsync, which is a bug in the engine.
-func (n *incident) mendDisk() error {
+func (n *activeFault) repairDisk() error {
 	counts, words := make([]disk.Counts, len(n.counts)), make([]string, len(n.counts))
 	err := n.each(func(m *Member) (err error) {
 		counts[m.node], words[m.node], err = m.MendDisk(n.ctx, exitLimit)
@@ -194,7 +194,7 @@ func (n *incident) mendDisk() error {
 	return n.start()
 }
 
-func (n *incident) noteCounts(node wire.NodeID, c disk.Counts) {
+func (n *activeFault) noteCounts(node wire.NodeID, c disk.Counts) {
 	for _, w := range []struct {
 		n     uint64
 		words string

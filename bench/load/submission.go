@@ -9,7 +9,7 @@ import (
 
 // submission is one request to a target: a block, a single command, a query or a list of queries. Submissions are
 // reused, so a client does not allocate once it has reached its peak concurrency.
-type flight struct {
+type submission struct {
 	driver *driver
 
 	// The worker sets these fields before it calls the target.
@@ -25,31 +25,31 @@ type flight struct {
 	intended []int64 // in an open loop, the due time of each operation, in ascending order
 
 	// Complete sets these fields. The worker reads them after taking the submission from its inbox.
-	done    int64
-	outcome Outcome
-	err     error
-	place   uint64 // slot<<16 | index of the block in its batch
-	session uint64
-	first   uint64
-	refused int  // commands that the state machine rejected
-	told    bool // every entry of ops has its result
+	done       int64
+	outcome    Outcome
+	err        error
+	place      uint64 // slot<<16 | index of the block in its batch
+	session    uint64
+	first      uint64
+	refused    int  // commands that the state machine rejected
+	hasResults bool // every entry of ops has its result
 
 	state atomic.Uint32
-	next  *flight // next entry in the inbox
+	next  *submission // next entry in the inbox
 }
 
 // The states of a submission. The worker moves it from idle to inFlight, and from completing back to idle. Complete and
 // worker.abandon race to move it out of inFlight, and the winner determines the outcome.
 const (
 	idle       uint32 = iota
-	underWay          // passed to the target
+	inFlight          // passed to the target
 	completing        // Complete was called; it is in the inbox or about to be
 	abandoned         // the run ended first, so a late outcome is ignored
 )
 
 // Complete implements Completion. It reads the clock once for all operations in the submission.
-func (f *flight) Complete(r *Reply) {
-	if !f.state.CompareAndSwap(underWay, completing) {
+func (f *submission) Complete(r *Reply) {
+	if !f.state.CompareAndSwap(inFlight, completing) {
 		if f.state.Load() == abandoned {
 			return
 		}
@@ -60,25 +60,25 @@ func (f *flight) Complete(r *Reply) {
 	f.outcome, f.err = r.Outcome, r.Err
 	f.place = uint64(r.Slot)<<16 | uint64(r.Index)&0xffff
 	f.session, f.first = uint64(r.Session), uint64(r.First)
-	f.refused, f.told = 0, false
+	f.refused, f.hasResults = 0, false
 	if (f.query || len(f.keys)+len(f.ops) > 0) && r.Outcome == Done {
-		f.refused, f.told = f.results(r)
+		f.refused, f.hasResults = f.results(r)
 	}
 	w.inbox.put(f)
 }
 
 // writes returns the number of writes in the submission.
-func (f *flight) writes() int { return f.count - f.reads }
+func (f *submission) writes() int { return f.count - f.reads }
 
 // inbox is a lock-free stack of one worker's completed submissions. The worker always empties it in one step. It cannot
 // overflow, because each submission is in it at most once. wake is signaled when a submission is added to an empty
 // inbox.
 type inbox struct {
-	head atomic.Pointer[flight]
+	head atomic.Pointer[submission]
 	wake chan struct{} // capacity 1
 }
 
-func (b *inbox) put(f *flight) {
+func (b *inbox) put(f *submission) {
 	for {
 		old := b.head.Load()
 		f.next = old
@@ -100,8 +100,8 @@ func (b *inbox) poke() {
 }
 
 // drain empties the inbox and returns the submissions as a linked list, oldest first.
-func (b *inbox) drain() *flight {
-	var oldest *flight
+func (b *inbox) drain() *submission {
+	var oldest *submission
 	for f := b.head.Swap(nil); f != nil; {
 		f.next, oldest, f = oldest, f, f.next
 	}
