@@ -17,31 +17,31 @@ import (
 type applyKind uint8
 
 const (
-	applyChosen   applyKind = iota // a slot to execute
-	applyReads                     // queries to answer once their slot is applied
-	applyQuery                     // a query of the state as it is
-	applyLease                     // a query to answer by lease once its slot is applied
-	applyRestore                   // replace the state by a snapshot's
-	applyStatus                    // somebody has asked for the state
-	applySnapshot                  // see whether a snapshot is due
+	applyChosen   applyKind = iota // execute a chosen slot
+	applyReads                     // answer queries once their read index is applied
+	applyQuery                     // answer a query from the current state
+	applyLease                     // answer a lease read once its slot is applied
+	applyRestore                   // replace the state with a snapshot
+	applyStatus                    // report the applier's status
+	applySnapshot                  // check whether a snapshot is due
 )
 
 // applyItem is one entry of an applier's mailbox.
 type applyItem struct {
 	kind   applyKind
-	chosen paxos.Chosen // one reference
-	flight *flight      // those who wait for the slot here, or nil
+	chosen paxos.Chosen // holds one reference to the frame
+	flight *flight      // the local clients waiting for the slot, or nil
 	reads  *readBatch
 	query  *query
 	file   *snapshot.File
-	done   chan<- error // restored
+	done   chan<- error // receives the result of a restore
 	status *statusQuestion
-	asked  bool // a snapshot is to be taken, due or not
-	vacate bool // the same, and it is to replace all of the log
+	asked  bool // take a snapshot even if none is due
+	vacate bool // take a snapshot that replaces the entire log
 }
 
 // applier is the goroutine that owns a group's state machine and sessions. It executes chosen slots in order and
-// answers those who wait for them. It never looks at the core.
+// replies to the waiting clients. It never accesses the Paxos core.
 type applier struct {
 	g        *Group
 	node     *Node
@@ -52,36 +52,37 @@ type applier struct {
 	done     chan struct{}
 
 	applied wire.Slot
-	ballot  wire.Ballot       // of the applied slot
+	ballot  wire.Ballot       // ballot at which the last applied slot was chosen
 	members paxos.Memberships // as of the applied slot
-	alpha   int               // paxos.Config.Alpha
+	alpha   int               // see paxos.Config.Alpha
 
 	founding founding    // as of the applied slot
-	dead     bool        // a restore failed: the state must not be used
-	epoch    wire.Ballot // of the replies to those who wait for the slot
+	dead     bool        // a restore failed, so the state must not be used
+	epoch    wire.Ballot // epoch to put in the replies for the current slot
 
 	run     applyRun
 	replies Replies
 	result  Result
 	portion batching.Portion
-	waiting []*readBatch // for slots not applied yet
-	answer  []byte       // memory for one
-	answers []byte       // memory for those of a block of queries
+	waiting []*readBatch // reads whose slot is not applied yet
+	answer  []byte       // reusable buffer for a single answer
+	answers []byte       // reusable buffer for the answers to a block of queries
 	coming  [readLook][]byte
-	out     wire.Answer // the answer being given
+	out     wire.Answer // the answer being built
 
-	panicAt int64 // nanotime of the last panic that was logged; 0: none
+	panicAt int64 // nanotime of the last logged panic, or 0
 	asked   asked
-	calling atomic.Uint32 // a call
+	calling atomic.Uint32 // the userCall in progress
 }
 
-// applyRun is the run of fresh blocks being collected.
+// applyRun collects a run: consecutive, not yet executed blocks of a batch that go to the state machine in one Apply
+// call.
 type applyRun struct {
 	slot       wire.Slot
-	waiters    []Completion // of the whole batch; nil: nobody waits here
-	payload    []byte       // of the whole batch
-	start, end int          // of the run in payload
-	index      int          // of its first block in the batch
+	waiters    []Completion // one per block of the batch, or nil if no local client is waiting
+	payload    []byte       // the entire batch's payload
+	start, end int          // the run's byte range in payload
+	index      int          // index of the run's first block in the batch
 	commands   int
 	blocks     []runBlock
 }
@@ -94,7 +95,7 @@ type runBlock struct {
 func newApplier(g *Group, sm StateMachine) *applier {
 	a := &applier{
 		g: g, node: g.node, sm: sm, sessions: session.New(g.node.sessionLimits()), done: make(chan struct{}),
-		// The bounds do not matter: the loop uses PutUrgent, and bounds itself (Limits).
+		// The mailbox limits are unused: the loop calls PutUrgent and enforces Limits.ApplyBacklog itself.
 		box: batching.NewMailbox[applyItem](1, 1), portion: batching.NewPortion(slotResultBytes),
 	}
 	a.replies.keeper, a.replies.max = a, ResultsBytesMax
@@ -102,14 +103,14 @@ func newApplier(g *Group, sm StateMachine) *applier {
 	return a
 }
 
-// put queues an item, with all references in it.
+// put queues an item and takes ownership of the buffer references in it.
 func (a *applier) put(it applyItem) {
 	if !a.box.PutUrgent(it) {
 		a.drop(&it)
 	}
 }
 
-// serve is the goroutine. It ends when the loop has ended and has closed the mailbox.
+// serve runs the applier. It returns after the loop has stopped and closed the applier's mailbox.
 func (a *applier) serve() {
 	defer close(a.done)
 	for range a.box.Wait() {
@@ -138,7 +139,7 @@ func (a *applier) serve() {
 	a.tell(nil)
 }
 
-// close ends the applier. What is queued is dropped.
+// close stops the applier and drops the queued items.
 func (a *applier) close() {
 	left := a.box.Close()
 	for i := range left {
@@ -146,7 +147,7 @@ func (a *applier) close() {
 	}
 }
 
-// drop releases an item, and tells everybody who waits for it that it will not be done.
+// drop releases an item without processing it and fails any request that is waiting for it.
 func (a *applier) drop(it *applyItem) {
 	switch it.kind {
 	case applyChosen:
@@ -168,7 +169,6 @@ func (a *applier) drop(it *applyItem) {
 	}
 }
 
-// handle handles one item.
 func (a *applier) handle(it *applyItem) {
 	if a.dead {
 		a.drop(it)
@@ -186,7 +186,8 @@ func (a *applier) handle(it *applyItem) {
 	case applyQuery:
 		a.answerQuery(it.query, wire.Ballot(a.g.epoch.Load()))
 	case applyLease:
-		if it.query.many != nil { // others have joined the first query since, and slots may have been chosen before them
+		if it.query.many != nil {
+			// more queries may have joined the block, and they must see slots chosen in the meantime
 			it.query.seal()
 			it.query.from = max(it.query.from, wire.Slot(a.g.lease.from.Load()))
 		}
@@ -220,7 +221,7 @@ func (a *applier) slot(it *applyItem) {
 	c, size := &it.chosen, int64(it.chosen.Frame.Len())
 	a.g.applyBacklog.Sub(size)
 	if c.Slot <= a.applied {
-		// A snapshot that was restored in the meantime holds it.
+		// A snapshot restored since the slot was queued already covers it.
 		c.Frame.Release()
 		if it.flight != nil {
 			a.g.failFlight(it.flight, wire.StatusUnknown)
@@ -254,14 +255,14 @@ func (a *applier) slot(it *applyItem) {
 	}
 }
 
-// published publishes the applied slot and what belongs to it.
+// published makes the applied slot and the command and session counts visible to other goroutines.
 func (a *applier) published() {
 	a.g.commands.Store(a.sessions.Commands)
 	a.g.sessions.Store(int64(a.sessions.Len()))
 	a.g.applied.Store(uint64(a.applied))
 }
 
-// execute runs the fresh blocks of a batch through the state machine and answers every block.
+// execute passes the new blocks of a batch to the state machine, skips duplicates, and replies to every block.
 func (a *applier) execute(slot wire.Slot, batch wire.Batch, waiters []Completion) {
 	if batch.IsNoop() || batch.IsMembers() {
 		a.g.count.noops.Inc()
@@ -275,7 +276,7 @@ func (a *applier) execute(slot wire.Slot, batch wire.Batch, waiters []Completion
 		defer buf.Release()
 		plain, err := batch.Plain(buf)
 		if err != nil {
-			// The bytes are malformed, so every replica comes here and skips the slot.
+			// Every replica sees the same malformed bytes, so every replica skips this slot.
 			a.g.count.malformed.Inc()
 			a.g.skips.addSlot(slot)
 			for _, w := range waiters {
@@ -304,7 +305,8 @@ func (a *applier) execute(slot wire.Slot, batch wire.Batch, waiters []Completion
 	a.g.count.blocks.Add(uint64(i))
 }
 
-// block decides what to do with the block at index i of the batch, whose encoding starts at offset at of the payload.
+// block adds block i of the batch to the current run, or answers it directly if it must not be executed. The block
+// starts at offset at in the payload.
 func (a *applier) block(i int, blk wire.Block, at int) {
 	id := blk.Session()
 	switch {
@@ -321,10 +323,11 @@ func (a *applier) block(i int, blk wire.Block, at int) {
 		a.join(i, blk, at)
 		return
 	}
-	// A block that is not executed ends the run, because a run is contiguous bytes.
+	// A run must be contiguous in the payload, so a skipped block ends it.
 	if len(a.run.blocks) > 0 {
 		a.flush()
-		v, kept, refused = a.sessions.Admit(blk, a.run.slot, i) // the run may hold the first of this repeat
+		// the run just executed may have contained the original block
+		v, kept, refused = a.sessions.Admit(blk, a.run.slot, i)
 	}
 	a.g.skips.add(a.run.slot, uint32(i))
 	r := a.reply(blk)
@@ -341,7 +344,7 @@ func (a *applier) block(i int, blk wire.Block, at int) {
 	a.complete(i)
 }
 
-// openOrClose handles a block without commands: it opens or closes a session, or is about the cluster's founding.
+// openOrClose handles a block without commands. Such a block opens a session, closes one, or sets the cluster UUID.
 func (a *applier) openOrClose(i int, blk wire.Block) {
 	r := a.reply(blk)
 	r.Slot, r.Index, r.Empty = a.run.slot, uint32(i), true
@@ -356,7 +359,7 @@ func (a *applier) openOrClose(i int, blk wire.Block) {
 	a.complete(i)
 }
 
-// join adds a fresh block to the run.
+// join appends a new block to the current run.
 func (a *applier) join(i int, blk wire.Block, at int) {
 	r := &a.run
 	if len(r.blocks) == 0 {
@@ -401,13 +404,13 @@ func (a *applier) flush() {
 	r.blocks, r.commands = r.blocks[:0], 0
 }
 
-// reply resets the result to one for blk.
+// reply resets a.result to an empty reply for blk and returns the reply.
 func (a *applier) reply(blk wire.Block) *wire.Reply {
 	a.result = Result{Reply: wire.Reply{Count: uint32(blk.Count()), Session: blk.Session(), First: blk.First()}}
 	return &a.result.Reply
 }
 
-// complete gives the result to whoever waits for block i.
+// complete delivers a.result to the client waiting for block i, if there is one.
 func (a *applier) complete(i int) {
 	if a.run.waiters != nil {
 		a.result.Epoch = a.epoch

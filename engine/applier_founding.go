@@ -6,15 +6,16 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// founding is what a group's log says of the cluster's founding, as of the applied slot. It is part of the replicated state.
+// clusterUUID is the cluster UUID according to a group's log, as of the applied slot. It is part of the replicated
+// state.
 type founding struct {
-	number uint64 // 0: not chosen yet
-	closed bool   // every member had the number
+	number uint64 // 0 until a UUID is chosen
+	closed bool   // the UUID is confirmed: every member has stored it
 }
 
-// session returns the id of the session that the block at index i of slot s opens. In a closed cluster it is mixed with the founding's
-// number, so that a client which outlives its cluster doesn't find another client's session under its own id. Until the cluster is closed,
-// older builds execute the same slots and must come to the same ids.
+// session returns the ID of the session opened by block i of slot s. Once the cluster UUID is confirmed, it is mixed
+// into the ID, so that a client that outlives its cluster cannot collide with a session in the next one. Before that,
+// older builds may be executing the same slots and must compute the same IDs.
 func (f founding) session(s wire.Slot, i int) wire.SessionID {
 	id := wire.NewSessionID(s, i)
 	if f.closed && !plant.Is(plant.SessionsAlike) {
@@ -23,8 +24,9 @@ func (f founding) session(s wire.Slot, i int) wire.SessionID {
 	return max(id, 1)
 }
 
-// found learns from the log how far the founding is. The first number stays until another one closes the cluster: every member has that
-// one. anew: the log goes on as that of a new cluster, and the sessions of the old one end.
+// applyUUID applies a cluster UUID read from the log or a snapshot. The first UUID stays in effect unless a different
+// one is confirmed, which means that every member has that one. If newCluster is set, the log continues as a new
+// cluster and all sessions of the old cluster end.
 func (a *applier) found(f founding, anew bool) {
 	switch {
 	case anew:
@@ -38,7 +40,7 @@ func (a *applier) found(f founding, anew bool) {
 	a.founding = f
 	a.g.closed.Store(f.closed)
 	if book := a.node.standing.Load(); book != nil {
-		if err := book.Learned(f.number, f.closed, anew); err != nil { // tried again by usher
+		if err := book.Learned(f.number, f.closed, anew); err != nil { // pollIdentities retries the write
 			a.g.log.Warn("the founding number is not on the disk yet", "err", err)
 		}
 	}

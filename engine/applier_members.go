@@ -12,15 +12,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A snapshot begins with the group's configurations. The session table follows, then the state machine's bytes. Little endian:
+// A snapshot starts with the group's configurations, followed by the session table and the state machine's data. The
+// first section has this little-endian layout, where length counts the bytes after it:
 //
-//	version u32 | length u32 | [founding u64] | count u32 | memberships (wire.AppendMembership)
+//	version u32 | length u32 | [cluster UUID u64] | count u32 | memberships (wire.AppendMembership)
 //
-// length counts what follows it. The founding's number is there in a closed cluster only. Such a snapshot has a version of
-// its own, so that older builds refuse it: they know nothing of the founding and are no members any more. So has one with read
-// replicas. There the founding's number always stands, and is 0 in a cluster that is not closed.
+// Version 2 has no UUID and is used until the cluster UUID is confirmed. Version 3 adds the UUID. Builds that predate
+// cluster UUIDs reject it, and they can no longer be members at that point. Version 4 is used when there are read
+// replicas. It always has the UUID field, which is 0 if the UUID is not confirmed.
 //
-// Version 1 had no configurations: it began with the session table, whose first word is its own version.
+// Version 1 had no configurations. It started with the session table, whose first word is the table's own version.
 const (
 	membersOpen     = 2
 	membersClosed   = 3
@@ -57,7 +58,7 @@ func appendMembers(dst []byte, h paxos.Memberships, f founding) []byte {
 	return dst
 }
 
-// readMembers reads exactly the bytes that appendMembers made.
+// readMembers decodes the section written by appendMembers and reads nothing beyond it.
 func readMembers(src io.Reader) (m paxos.Memberships, f founding, err error) {
 	var h [8]byte
 	if _, err := io.ReadFull(src, h[:]); err != nil {

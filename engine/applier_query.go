@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// answerWaiting answers the queries whose slot has been reached.
+// answerWaiting answers the waiting queries whose slot has now been applied.
 func (a *applier) answerWaiting() {
 	kept := a.waiting[:0]
 	for _, b := range a.waiting {
@@ -42,7 +42,7 @@ func (a *applier) answerQuery(q *query, epoch wire.Ballot) {
 	a.finish(q, epoch)
 }
 
-// finish answers a query with what read has left in out.
+// finish completes a query with the answer that read stored in a.out.
 func (a *applier) finish(q *query, epoch wire.Ballot) {
 	a.g.count.queries.Add(uint64(max(q.told, 1)))
 	a.out.Epoch = epoch
@@ -50,7 +50,7 @@ func (a *applier) finish(q *query, epoch wire.Ballot) {
 	a.out.Body = nil
 }
 
-// expire refuses a query if nobody waits for its answer any more.
+// expire fails q if its deadline has passed, and reports whether it did so.
 func (a *applier) expire(q *query) bool {
 	if q.until == 0 || !q.expired(a.node.nanotime()) {
 		return false
@@ -60,7 +60,7 @@ func (a *applier) expire(q *query) bool {
 	return true
 }
 
-// read asks the state machine, and leaves the answer in out. What that points to is valid until the next call.
+// read queries the state machine and stores the answer in a.out. The answer's body is valid until the next call.
 func (a *applier) read(q *query) {
 	q.seal()
 	a.out = wire.Answer{Slot: a.applied}
@@ -76,28 +76,29 @@ func (a *applier) read(q *query) {
 	a.out.Status, a.out.Body = outcomeOf(body, err)
 }
 
-// outcomeOf is what a client is told of an answer of the state machine.
+// outcomeOf converts the state machine's answer to the status and body sent to the client.
 func outcomeOf(body []byte, err error) (wire.Status, []byte) {
 	status := wire.StatusOK
 	if err != nil {
-		status, body = wire.StatusInvalid, []byte(fmt.Sprint(err)) // Sprint survives an Error that panics, as that of a nil pointer may
+		// Sprint survives an Error method that panics, e.g. on a nil pointer
+		status, body = wire.StatusInvalid, []byte(fmt.Sprint(err))
 	}
-	if len(body) > wire.QueryBytesMax { // an error may repeat its query, and more
+	if len(body) > wire.QueryBytesMax { // error texts can be too large as well, e.g. if they quote the query
 		return wire.StatusTooLarge, nil
 	}
 	return status, body
 }
 
 const (
-	// readNanos ends a turn with one block of queries: what waits behind it must not wait for a thousand slow ones. It is long enough for a busy
-	// machine, on which other processes have the processor for a while.
+	// readNanos limits the time spent on one block of queries, so that a thousand slow queries cannot hold up the work
+	// queued behind them. It is generous because a busy machine may deschedule the applier for a while.
 	readNanos = int64(50 * time.Millisecond)
-	// readLook is how many queries share a look at the clock, and are told to a Foreseer at once.
+	// readChunk is the number of queries answered between two clock checks, and the number passed to one Foresee call.
 	readLook = 32
 )
 
-// readAll asks the state machine the questions of a block, all of the same state. If that takes too long, or the answers too much room,
-// it answers only the first ones, at least one. Their client asks for the others again.
+// readAll answers a block of queries, all from the same state. If that takes too long or the answers grow too large, it
+// answers only a prefix of the block (at least one query), and the client resends the rest.
 func (a *applier) readAll(q *query) {
 	a.answers, q.told = a.answers[:0], 0
 	if q.many != nil {
@@ -127,16 +128,16 @@ func (a *applier) readAll(q *query) {
 			foreseer = nil
 		}
 	}
-	clear(a.coming[:]) // q dies
+	clear(a.coming[:]) // don't keep pointers into q's buffer
 	a.out.Body = a.answers
-	if cap(a.answers) > 2*wire.AnswersBytes { // it would hold the memory for good
+	if cap(a.answers) > 2*wire.AnswersBytes { // don't keep an oversized buffer forever
 		a.answers = nil
 	}
 }
 
 var errQuestion = errors.New("engine: malformed query")
 
-// readSome asks questions up to one that makes the state machine panic, or as far as there is room for answers.
+// readSome answers reqs in order. It stops early if the state machine panics or the answer buffer is full.
 func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 	a.enter(callQuery)
 	defer func() {
@@ -153,7 +154,7 @@ func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 			a.say(q, nil, errQuestion)
 		} else {
 			body, err := a.sm.Query(a.answer[:0], req)
-			if err == nil && len(body) <= wire.QueryBytesMax { // say, without its calls
+			if err == nil && len(body) <= wire.QueryBytesMax { // appendAnswer, inlined for the common case
 				a.answers = wire.AppendAnswered(a.answers, wire.StatusOK, body)
 				q.told++
 			} else {
@@ -167,7 +168,7 @@ func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 	}
 }
 
-// say appends the answer to the next question of a block.
+// appendAnswer appends the answer to the next query of the block q.
 func (a *applier) say(q *query, body []byte, err error) {
 	status, text := outcomeOf(body, err)
 	if err != nil && q.many != nil {
@@ -177,18 +178,19 @@ func (a *applier) say(q *query, body []byte, err error) {
 	q.told++
 }
 
-// reuse keeps the memory of an answer for the next one.
+// reuse keeps an answer's buffer for the next query.
 func (a *applier) reuse(body []byte) {
-	if body != nil && cap(body) <= 2*wire.QueryBytesMax { // else it would hold the memory for good
+	if body != nil && cap(body) <= 2*wire.QueryBytesMax { // don't keep an oversized buffer forever
 		a.answer = body[:0]
 	}
 }
 
-// panicLogPause bounds how often a panic is logged: whoever asks decides how many there are.
+// panicLogPause is the minimum interval between logged panics. Without it, a client could flood the log with bad
+// queries.
 const panicLogPause = int64(time.Second)
 
-// query calls the state machine's Query. If that panics, only this query fails: it changes nothing, so the state is still good. It must
-// not end the node, because the client would send the same query to the next one.
+// query calls the state machine's Query method. A panic fails only this query: queries don't modify the state, so it is
+// still valid. Crashing instead would take down every node in turn as the client retries.
 func (a *applier) query(req []byte) (body []byte, err error) {
 	a.enter(callQuery)
 	defer func() {
@@ -202,7 +204,7 @@ func (a *applier) query(req []byte) (body []byte, err error) {
 	return body, err
 }
 
-// survive makes the error of a query of what it panicked with; nil: it did not.
+// survive logs the recovered panic value v and converts it to a query error. It returns nil if v is nil.
 func (a *applier) survive(v any) error {
 	if v == nil {
 		return nil
@@ -211,7 +213,8 @@ func (a *applier) survive(v any) error {
 	return fmt.Errorf("%w in Query: %v", ErrQueryPanic, v)
 }
 
-// stateHash returns the state machine's hash, if it has one. Like a query it must not end the node.
+// stateHash returns the state machine's hash if it implements Hasher. As with queries, a panic is logged and does not
+// stop the node.
 func (a *applier) stateHash() (hash uint64, ok bool) {
 	h, ok := a.sm.(Hasher)
 	if !ok {
@@ -228,7 +231,7 @@ func (a *applier) stateHash() (hash uint64, ok bool) {
 	return h.StateHash(), true
 }
 
-// panicked logs a panic that the node survives.
+// panicked logs a recovered panic, at most once per panicLogPause.
 func (a *applier) panicked(method string, v any) {
 	now := a.node.nanotime()
 	if a.panicAt != 0 && now-a.panicAt < panicLogPause {
@@ -238,8 +241,9 @@ func (a *applier) panicked(method string, v any) {
 	a.g.log.Error("the state machine panicked; the node goes on", "method", method, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
 }
 
-// byLease answers a query from the state as it is, if the lease still holds after the state was read. If not, a quorum is asked. One look at
-// the clock is enough for a block: it comes after the last of its reads and before its answer.
+// byLease answers a query from the current state, provided that the lease still holds after the state has been read.
+// Otherwise it falls back to a quorum read. One lease check covers a block of queries, because the check happens after
+// the last read and before the reply.
 func (a *applier) byLease(q *query) {
 	if a.expire(q) {
 		return

@@ -2,11 +2,11 @@ package engine
 
 import "github.com/paxbench/paxbench/wire"
 
-// The results of a run go to the clients that wait for them, and sessions keep theirs for a retry. Both are bounded, because the state
-// machine decides how large results are. The commands are already in the log: a replica that ran out of memory here would do so again at
-// each start.
+// The results of a run are sent to the waiting clients, and sessions also keep them to answer retries. Both uses are
+// bounded, because the state machine controls the size of results. The commands are already in the log, so a replica
+// that ran out of memory here would do so again on every restart.
 
-// remember gives the results of block i of the run to its session.
+// remember stores the results of the run's block i in its session.
 func (a *applier) remember(i int) {
 	rb := &a.run.blocks[i]
 	results, _ := a.replies.Block(i)
@@ -16,7 +16,7 @@ func (a *applier) remember(i int) {
 	a.sessions.Executed(rb.session, rb.first, results, a.replies.allEmpty(i))
 }
 
-// keep implements resultKeeper. A session keeps its results itself.
+// keep implements resultKeeper. Results of a session's block move to the session table and need not stay in Replies.
 func (a *applier) keep(i int) bool {
 	if a.run.blocks[i].session != 0 {
 		a.remember(i)
@@ -25,8 +25,8 @@ func (a *applier) keep(i int) bool {
 	return a.run.waiters != nil
 }
 
-// fits implements resultKeeper. What a session keeps is part of the replicated state, so it must not depend on who waits here or on
-// how much room there is.
+// fits implements resultKeeper. The results kept by a session are replicated state, so for those the decision must not
+// depend on local waiters or on the space left in Replies.
 func (a *applier) fits(i int, size, total int) bool {
 	switch {
 	case a.run.blocks[i].session != 0:
@@ -52,16 +52,18 @@ func (a *applier) answerBlock(i int) {
 	case m.gone:
 		a.recall(rb)
 	case single:
-		a.result.Results = results // each command learns by itself whether its result is there
+		a.result.Results = results // each command checks separately whether its result was dropped
 	case m.cut || len(results) > wire.SessionReplyBytesMax:
-		a.result.Status = wire.StatusUnknown // executed, but too much for a frame: the same as on a retry
+		// executed, but the results don't fit in a frame; a retry gets the same status
+		a.result.Status = wire.StatusUnknown
 	default:
 		a.result.Results = results
 	}
 	a.complete(r.index + i)
 }
 
-// recall answers a block whose results only its session holds, if it still does.
+// recall fills in the reply from the session table, for a block whose results have left Replies. The status is unknown
+// if the session no longer has them either.
 func (a *applier) recall(rb *runBlock) {
 	a.result.Status = wire.StatusUnknown
 	if b := a.sessions.Find(rb.session, rb.first); b != nil {
@@ -69,5 +71,6 @@ func (a *applier) recall(rb *runBlock) {
 	}
 }
 
-// slotResultBytes is how large the results of a slot's single commands should be together, so that few are dropped.
+// slotResultBytes is the target for the total result size of the Group.Go commands in one slot. It is well below
+// ResultsBytesMax so that results are rarely dropped.
 const slotResultBytes = ResultsBytesMax / 3

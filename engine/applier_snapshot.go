@@ -12,11 +12,11 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// snapshot takes a view of the state and has it written while slots go on being applied.
+// snapshot captures a point-in-time view of the state and writes it in the background while the applier continues.
 func (a *applier) snapshot() {
 	if a.node.snapshotting.Inc() > snapshotsAtOnce {
 		a.node.snapshotting.Dec()
-		return // the next slot asks again, or the watcher
+		return // retried after the next slot, or by the monitor
 	}
 	j := a.g.snapshots.Begin()
 	if j == nil {
@@ -34,10 +34,11 @@ func (a *applier) snapshot() {
 	j.Write(a.applied, a.ballot, &frozen{appendMembers(nil, a.members, a.founding), a.sessions.View(), view, a.node})
 }
 
-// snapshotsAtOnce is how many groups may write a snapshot at a time: each takes a file, and keeps what changes meanwhile twice in memory.
+// snapshotsAtOnce limits how many groups write a snapshot concurrently. Each write needs a file descriptor, and state
+// that changes during the write is held in memory twice.
 const snapshotsAtOnce = 4
 
-// frozen is everything that a snapshot holds, in its order there (snapshotter.Body).
+// frozen holds the sections of a snapshot in file order. It implements snapshotter.Body.
 type frozen struct {
 	members  []byte
 	sessions *session.View
@@ -62,10 +63,10 @@ func (f *frozen) Release() {
 	f.node.snapshotting.Dec()
 }
 
-// restore replaces state and sessions by those of a snapshot. Any error leaves them unusable.
+// restore replaces the state and the sessions with the contents of a snapshot. After an error, neither may be used.
 func (a *applier) restore(f *snapshot.File) error {
 	if f.Meta.Slot <= a.applied && !plant.Is(plant.StaleSnapshotInstalled) {
-		return nil // this replica got there by itself
+		return nil // this replica has already applied the snapshot's slot
 	}
 	body, err := a.g.snapshots.Open(f)
 	if err != nil {
@@ -93,7 +94,7 @@ func (a *applier) restore(f *snapshot.File) error {
 	if err != nil {
 		return fmt.Errorf("engine: the state machine refuses %s: %w", f.Path, err)
 	}
-	// The file's last read verifies it: a state machine may stop short of it.
+	// The file is verified when its end is read, and the state machine may have stopped reading earlier.
 	if _, err := io.Copy(io.Discard, src); err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func (a *applier) restore(f *snapshot.File) error {
 		a.found(founding, false)
 	}
 	a.g.snapshots.Restored(a.applied, f.Size)
-	// The order matters to loop.notices.
+	// loop.notices depends on the order of these stores.
 	a.g.restored.Store(&restored{a.applied, members})
 	a.g.installed.Store(uint64(a.applied))
 	a.published()
@@ -112,7 +113,7 @@ func (a *applier) restore(f *snapshot.File) error {
 	return nil
 }
 
-// restored is what the last snapshot that was restored says, for the loop.
+// restored describes the most recently restored snapshot. The applier publishes it for the loop.
 type restored struct {
 	slot    wire.Slot
 	members paxos.Memberships

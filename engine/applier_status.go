@@ -19,16 +19,16 @@ type applyState struct {
 	hashed   bool
 }
 
-// asked holds the questions that wait for the applier's state.
+// statusRequests holds the pending requests for the applier's state.
 type asked struct {
-	pressing  atomic.Bool // answer them before the next item of the mailbox
+	pressing  atomic.Bool // answer the requests before the next mailbox item
 	mu        sync.Mutex
 	questions []*statusQuestion
 }
 
-// statusQuestion is answered by fn, or forgotten.
+// statusRequest is a request for the applier's state. It is either answered by calling fn or withdrawn.
 type statusQuestion struct {
-	fn    func(*applyState) // nil: the applier has ended
+	fn    func(*applyState) // called with nil if the applier has stopped
 	timer *time.Timer
 }
 
@@ -38,7 +38,7 @@ func (s *asked) add(q *statusQuestion) {
 	s.questions = append(s.questions, q)
 }
 
-// press has a question answered before the next item, unless it was answered already.
+// expedite makes the applier answer q before its next mailbox item, unless q has already been answered.
 func (s *asked) press(q *statusQuestion) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +47,7 @@ func (s *asked) press(q *statusQuestion) {
 	}
 }
 
-// forget withdraws a question; false: it was answered already.
+// forget withdraws a request. It returns false if the request has already been answered.
 func (s *asked) forget(q *statusQuestion) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +61,7 @@ func (s *asked) forget(q *statusQuestion) bool {
 	return i >= 0
 }
 
-// tell answers all questions.
+// answerStatus answers all pending status requests with st.
 func (a *applier) tell(st *applyState) {
 	a.asked.mu.Lock()
 	questions := a.asked.questions
@@ -73,11 +73,11 @@ func (a *applier) tell(st *applyState) {
 	}
 }
 
-// userCall is a call of the application that the applier is in.
+// userCall identifies the application code that the applier is currently running.
 type userCall uint32
 
 const (
-	callNone userCall = iota // none, or the callback of a result
+	callNone userCall = iota // no state machine call, but possibly a completion callback
 	callApply
 	callQuery
 	callHash
@@ -87,13 +87,13 @@ const (
 
 var callNames = [...]string{"a callback of a command, block or query", "StateMachine.Apply", "StateMachine.Query", "Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore"}
 
-// busyWith names the call that the applier is in.
+// busyWith returns the name of the application call that the applier is running.
 func (a *applier) busyWith() string { return callNames[a.calling.Load()] }
 
-// enter notes that the applier calls the state machine; callNone: it is back.
+// enter records which state machine method the applier is about to call. Pass callNone after the method returns.
 func (a *applier) enter(c userCall) { a.calling.Store(uint32(c)) }
 
-// state returns the applier's state; nil: a restore failed and has left none.
+// state returns the applier's state, or nil if a restore has failed.
 func (a *applier) state() *applyState {
 	if a.dead {
 		return nil

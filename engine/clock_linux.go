@@ -2,8 +2,8 @@ package engine
 
 import "golang.org/x/sys/unix"
 
-// leaseClock is the clock of leases, in nanoseconds: monotonic, and it goes on while the machine sleeps, which the one of package time
-// does not. A leader that sleeps must not wake up with the time it fell asleep at.
+// leaseClock returns the time used for leases, in nanoseconds. Unlike package time's monotonic clock, it keeps running
+// while the machine is suspended, so a leader cannot wake up and trust an expired lease.
 func leaseClock() int64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {

@@ -2,6 +2,6 @@
 
 package engine
 
-// leaseClock is the clock of leases, in nanoseconds: monotonic. Whether it goes on while the machine sleeps depends on the system; where
-// it does not, a machine that may sleep must not serve reads by lease.
+// leaseClock returns the monotonic time used for leases, in nanoseconds. On some systems this clock stops while the
+// machine is suspended. On those, a machine that may be suspended must not serve lease reads.
 func leaseClock() int64 { return nanotime() }

@@ -23,129 +23,171 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Config describes a node. The zero value of a field means its default; Node, Cluster, Members, Dir and NewStateMachine
-// have none.
+// Config configures a node. Node, Cluster, Members, Dir and NewStateMachine are required. For all other fields, the
+// zero value selects the default.
 type Config struct {
 	Node    wire.NodeID
 	Cluster wire.ClusterID
 
-	// Members holds every node of the cluster, this one included, with its address for peers and clients. The same on every node.
+	// Members maps the ID of every node in the cluster, including this one, to the address at which peers and clients
+	// reach it. It must be the same on every node.
 	Members map[wire.NodeID]string
 
-	// PeerAddrs holds the addresses at which this node dials its peers, where clients use others: over a separate network, say. They count
-	// more than those in the log. They may name members that were added later, too: that brings back a cluster whose nodes have all moved.
-	// Default Members.
+	// PeerAddrs overrides the addresses at which this node dials its peers, for example to replicate over a separate
+	// network. It takes precedence over both Members and the addresses recorded in the log. It may also name members
+	// that were added later, which lets you restart a cluster whose nodes have all moved. The default is Members.
 	PeerAddrs map[wire.NodeID]string
 
-	// Dir is the node's data directory, with the log in Dir/wal and snapshots in Dir/snap. It is the node's identity: never start a node with
-	// another node's directory, with one that was emptied, or in two processes at once.
+	// Dir is the node's data directory. The log is stored in Dir/wal and snapshots in Dir/snap. The directory is the
+	// node's identity: never start a node on another node's directory or on one that was emptied, and never use a
+	// directory in two processes at once.
 	Dir string
 
-	// Join is for a node that was not among the founding members. It learns what is chosen, and votes when Group.ChangeMembers has made it a
-	// member. Members then holds this node and those that it may hear from. Keep Join set for the life of the data directory, which is
-	// refused otherwise.
+	// Join marks a node that was not an initial member of the cluster. Such a node replicates the log, and starts
+	// voting once [Group.ChangeMembers] has added it. Members must then list this node and the nodes that may contact
+	// it. Keep Join set for the lifetime of the data directory, or Open rejects the directory.
 	Join bool
 
-	// Bootstrap creates the data directory. Set it for the first start only. With it, a directory that was used is refused. Without it, an
-	// empty or absent one is refused, because a node that has forgotten its votes must not vote. If the first start ended before the node
-	// could take part, the next one may have Bootstrap as well.
+	// Bootstrap creates the data directory. Set it for the first start only. With Bootstrap, Open rejects a directory
+	// that has been used. Without it, Open rejects an empty or missing directory, because a node that has lost its
+	// votes must not vote. If the first start was interrupted before the node could participate, Bootstrap may be set
+	// again.
 	Bootstrap bool
 
-	// AcceptTornTail is the operator's word that a torn end of the log was never acknowledged: a power loss interrupted the write. The node
-	// cuts that end off and votes.
+	// AcceptTornTail asserts that a torn write at the end of the log was caused by a power loss and so was never
+	// acknowledged. The node truncates the torn tail and votes as usual.
 	//
-	// Without it the node is suspect. It serves what is chosen, and does not vote until a majority of the others has told it what it may have
-	// forgotten. In a cluster of one or two, or if members were changed since the founding, nobody can tell it: then it refuses to start
-	// (*wal.TornError). Examine says which case it is. So the word is needed when there is nobody to ask, or when so many nodes are suspect
-	// that they cannot heal each other. Fsync policies other than always promise less, and cut such an end in any case.
+	// Without AcceptTornTail, a node with a torn tail starts in recovery: it serves chosen data, but does not vote
+	// until it has recovered its acceptor state from a majority of the other nodes. Recovery is impossible in a cluster
+	// of one or two nodes, or after a membership change, and Open then returns a *wal.TornError. [Examine] reports
+	// which case applies. Set AcceptTornTail in those cases, or when too many nodes are recovering at once to form a
+	// majority.
+	//
+	// With an fsync policy other than always, a torn tail is truncated regardless of this field.
 	AcceptTornTail bool
 
-	// Rejoin brings a node back under its old id when its log is lost or refused, or when the operator knows that the log is an older copy. The
-	// node does not vote until a majority of the cluster, itself not counted, has told it what it may have forgotten (docs/faults.md). A log that
-	// it cannot start from is put aside; any other log is kept. The cluster needs three nodes at least. Set it for one start only.
+	// Rejoin brings a node back under its old ID when its log is lost, corrupt or known to be an outdated copy. The
+	// node does not vote until it has recovered its acceptor state from a majority of the cluster, not counting itself
+	// (see docs/faults.md). An unusable log is moved aside; any other log is kept. The cluster must have at least three
+	// nodes. Set Rejoin for one start only.
 	Rejoin bool
 
-	// Unattended is for a program that starts its node in the same way each time, and cannot know whether it has run before. A node with data
-	// goes on. If the directories of all members are empty, the cluster is being founded, and all of them have to be there. If only this node's
-	// is empty, it votes when a majority of the others has told it what it may have forgotten, as with Rejoin. A cluster of one has nobody to ask:
-	// set Bootstrap as well, at every start. Unattended needs the TCP transport.
+	// Unattended lets the node choose between bootstrap, normal restart and rejoin. Use it when the node is always
+	// started with the same settings, for example by an orchestrator. It requires the TCP transport.
+	//
+	// A node that has data restarts normally. If the directories of all members are empty, the cluster is bootstrapped,
+	// which requires all members to be up. If only this node's directory is empty, the node recovers as with Rejoin. A
+	// single-node cluster has no peer to ask, so it needs Bootstrap as well, on every start.
 	Unattended bool
 
-	// Groups is the number of replicated logs, with ids 1..Groups. Default 1; the same on every node. With several groups, the nodes take turns
-	// in who should lead which. When such a node has been up again for about 10 seconds, leadership goes back to it. That takes tens of
-	// milliseconds, in which a proposal or query may end with *NotLeaderError, but none with ErrUnknown.
+	// Groups is the number of replicated logs, which have the IDs 1 to Groups. It must be the same on every node. The
+	// default is 1.
+	//
+	// With several groups, leadership is balanced by giving each group a preferred leader. Leadership returns to a
+	// preferred leader after it has been back up for about 10 seconds. The transfer takes tens of milliseconds, during
+	// which proposals and queries may fail with *NotLeaderError, but never with ErrUnknown.
 	Groups          int
 	NewStateMachine func(wire.GroupID) StateMachine
 
-	// GroupsFixed is for programs that spread keys over the groups by their number (kv.GroupOf): data would be looked for in the wrong group if
-	// it changed. The data directory keeps the number that it was founded with, and is refused with another one (*GroupsError). A directory that
-	// was founded without GroupsFixed counts as one of one group. Keep it set for the life of the data directory.
+	// GroupsFixed prevents Groups from changing. Set it if keys are sharded by the number of groups (kv.GroupOf),
+	// because a different number would map keys to the wrong group. The data directory records the number at bootstrap,
+	// and Open returns a *GroupsError if Groups differs from it. A directory bootstrapped without GroupsFixed counts as
+	// having one group. Keep GroupsFixed set for the lifetime of the data directory.
 	GroupsFixed bool
 
-	Listen    string              // address to listen on; default Members[Node]
-	Listener  net.Listener        // instead of Listen; belongs to the node from Open on
-	Transport transport.Transport // instead of TCP, then without clients; belongs to the node from Open on
+	Listen   string       // Listen is the address to listen on. The default is Members[Node].
+	Listener net.Listener // Listener, if set, is used instead of Listen. Open takes ownership of it.
+	// Transport, if set, replaces the TCP transport, and the node then serves no remote clients. Open takes ownership
+	// of it.
+	Transport transport.Transport
 
-	// TLS encrypts all connections of the node. Peers and clients have to show a certificate of the same authority, which says who they are and
-	// what they may do. Package certs describes the format, and reads and makes such files (certs.Files). Default nil: everybody who reaches
-	// the port may do everything. PlainToo also accepts connections without TLS, while a running cluster moves to TLS node by node.
+	// TLS, if set, encrypts all of the node's connections. Peers and clients must present a certificate from the same
+	// authority, which determines their identity and permissions. Package certs documents the format and can create and
+	// load the files (certs.Files). Without TLS, anyone who can reach the port has full access.
+	//
+	// PlainToo makes the node accept plaintext connections as well. Use it while migrating a running cluster to TLS one
+	// node at a time.
 	TLS      *tls.Config
 	PlainToo bool
 
-	Fsync        wal.Policy  // default always
-	SegmentBytes int64       // of a log segment, once the log has grown to it; default wal.SegmentBytesDefault
-	FS           wal.FS      // of the log; default the machine's
-	SnapshotFS   snapshot.FS // of the snapshots; default the machine's
+	Fsync        wal.Policy  // when the log is synced; the default is always
+	SegmentBytes int64       // maximum size of a log segment; the default is wal.SegmentBytesDefault
+	FS           wal.FS      // file system for the log; the default is the OS's
+	SnapshotFS   snapshot.FS // file system for snapshots; the default is the OS's
 
-	// Tick is the protocol's unit of time. Default 10 ms. HeartbeatTicks and ElectionTicks count ticks. By default there is a heartbeat every
-	// 20 ms, and an election after 300 to 600 ms of silence, or earlier where messages are in time: after 100 to 200 ms on a quiet local
-	// network. If one of the three is set, silence always lasts ElectionTicks at least.
+	// Tick is the protocol's unit of time, 10 ms by default. HeartbeatTicks is the heartbeat interval and ElectionTicks
+	// the election timeout, both in ticks.
+	//
+	// By default, heartbeats are sent every 20 ms and the election timeout adapts to the network: it starts at 300 to
+	// 600 ms, and shrinks to as little as 100 to 200 ms when messages arrive on time. Setting any of the three fields
+	// turns this adaptation off, so that the timeout is always at least ElectionTicks.
 	Tick           time.Duration
 	HeartbeatTicks int
 	ElectionTicks  int
-	Seed           uint64 // of the election jitter; default drawn at random
+	Seed           uint64 // seed for the election timeout jitter; random by default
 
-	// Mode is the algorithm: how a slot gets its ballot. Mode and Quorums are the same on every node, and for ever: the data directory keeps
-	// them, and is refused with others. Backoff and Learn refine the mode. They are the same on every node, and may change.
+	// Mode selects the Paxos variant and Quorums the quorum sizes. Both are recorded in the data directory and can
+	// never change. Backoff and Learn tune the mode, and may change between starts. All four must be the same on every
+	// node.
 	Mode    paxos.Mode
 	Quorums paxos.Quorums
 	Backoff paxos.Backoff
 	Learn   paxos.Learn
 
-	// Auxiliary names those of Members that are acceptors only (Cheap Paxos). They keep no state, never lead, serve no client, and vote only
-	// while another node does not answer. The other nodes must be exactly as many as a decision needs: so of three nodes one is auxiliary, of
-	// five two. It needs mode multi, learners one and no leases, and the members cannot change. The same on every node, and for ever.
+	// Auxiliary lists the members that are only acceptors (Cheap Paxos). They have no state machine, never lead, serve
+	// no clients, and vote only while a main node is unreachable. The main nodes must form exactly one quorum, so a
+	// cluster of three has one auxiliary node and a cluster of five has two.
+	//
+	// Auxiliary requires paxos.ModeMulti, paxos.LearnOne and no leases, and it rules out membership changes. It must be
+	// the same on every node and can never change.
 	Auxiliary []wire.NodeID
 
-	// Prefer is the node that should lead, because it is near the clients, say. When it has been up again for about 10 seconds, the leader hands
-	// over to it. 0: whoever wins the election leads. It needs mode multi. The same on every node.
+	// Prefer is the preferred leader, for example the node closest to the clients. Leadership is transferred to that
+	// node once it has been up for about 10 seconds. Zero means no preference. Prefer requires paxos.ModeMulti and must
+	// be the same on every node.
 	Prefer wire.NodeID
 
-	// Lease is how long the leader may answer reads by itself after a majority of the nodes has heard from it (Group.QueryLease,
-	// wire.QueryLease). For that long they elect nobody else, even if the leader is dead, and a node that restarts elects nobody at all. Default
-	// 0: no leases, and such reads ask a quorum.
+	// Lease is the duration of the leader lease. For this long after a majority has heard from the leader, the leader
+	// may answer [Group.QueryLease] and wire.QueryLease reads without contacting other nodes. In exchange, followers
+	// elect no other leader during the lease, even if the leader has crashed, and a restarted node does not take part
+	// in elections for one lease duration. The default, 0, disables leases, and lease reads then use a quorum.
 	//
-	// LeaseDrift is how far two nodes' clocks may drift apart during a lease. Default an eighth of Lease, far more than clocks of working
-	// machines do. Both need mode multi and are the same on every node. To change them, stop all nodes for the length of the longer lease.
+	// LeaseDrift is the maximum drift between two nodes' clocks over one lease. The default is Lease/8, far more than a
+	// working clock drifts.
+	//
+	// Both fields require paxos.ModeMulti and must be the same on every node. To change them, stop all nodes for the
+	// longer of the old and the new lease.
 	Lease, LeaseDrift time.Duration
 
-	Window          int           // at most so many slots are in flight; default 32
-	FixedWindow     bool          // always allow Window slots; otherwise round trip and disk decide (batching.Window)
-	BatchBytes      int           // closes a batch; default 1 MiB
-	BatchDelay      time.Duration // how long a block waits for others to join its batch, while slots are in flight; default 0
-	Compress        bool          // s2 for batches that become smaller
-	QueueBytes      int           // of blocks that wait for a batch; default 64 MiB
-	SnapshotBytes   int64         // bytes of log after which a snapshot is written; up to 4 times as many if snapshots are large; default 64 MiB
-	RetainBytes     int64         // log bytes kept behind a snapshot for peers that lag; grows as SnapshotBytes does; default 64 MiB
-	SnapshotMaxSize uint64        // of a snapshot file accepted from a peer, in bytes; default 1 TiB
+	Window int // Window is the maximum number of slots in flight. The default is 32.
+	// FixedWindow always allows Window slots in flight. By default the window adapts to the network and disk latency
+	// (see batching.Window).
+	FixedWindow bool
+	BatchBytes  int // BatchBytes is the size at which a batch is full. The default is 1 MiB.
+	// BatchDelay is how long a block may wait for more blocks to join its batch while other slots are in flight. The
+	// default is 0.
+	BatchDelay time.Duration
+	Compress   bool // Compress compresses batches with S2 if that makes them smaller.
+	// QueueBytes limits the total size of the blocks waiting to be batched. The default is 64 MiB.
+	QueueBytes int
+	// SnapshotBytes is how much the log grows between snapshots. The interval stretches up to 4 times if snapshots are
+	// large. The default is 64 MiB.
+	SnapshotBytes int64
+	// RetainBytes is how much log is kept before a snapshot, so that lagging peers can catch up from the log. It
+	// stretches along with SnapshotBytes. The default is 64 MiB.
+	RetainBytes int64
+	// SnapshotMaxSize is the size in bytes of the largest snapshot accepted from a peer. The default is 1 TiB.
+	SnapshotMaxSize uint64
 
-	Version string // of the program, for Status; it means nothing to the engine
+	Version string // the application's version; only reported in Status
 
-	Logger *slog.Logger // default slog.Default; if it blocks, lines are written later, or dropped and counted
+	// Logger receives the node's log output. The default is slog.Default(). A blocked logger does not block the node:
+	// lines are queued, and dropped and counted if the queue fills up.
+	Logger *slog.Logger
 
-	silenceTicks int    // 0: silence before an election does not follow the network
-	stallTicks   int    // zero, but in tests
-	limits       Limits // zero, but in tests
+	silenceTicks int    // lower bound of the adaptive election timeout; 0 disables adaptation
+	stallTicks   int    // set only by tests
+	limits       Limits // set only by tests
 }
 
 // withDefaults returns c with every zero field set to its default.
@@ -180,10 +222,10 @@ func def[T comparable](p *T, v T) {
 	}
 }
 
-// GroupsMax bounds Config.Groups: each has a loop, an applier and buffers of its own.
+// GroupsMax is the upper limit for Config.Groups. Every group has its own goroutines and buffers.
 const GroupsMax = 4096
 
-// validate joins every fault. c has its defaults.
+// validate returns all problems with the configuration, joined into one error. Defaults must already be applied.
 func (c *Config) validate() error {
 	var errs []error
 	fault := func(bad bool, format string, args ...any) {
@@ -231,7 +273,7 @@ func (c *Config) validate() error {
 	return errors.Join(errs...)
 }
 
-// nodes is the ids of the members in ascending order.
+// nodes returns the members' IDs in ascending order.
 func (c *Config) nodes() []wire.NodeID {
 	nodes := make([]wire.NodeID, 0, len(c.Members))
 	for id := range c.Members {
@@ -269,12 +311,14 @@ func (c *Config) wal() wal.Config {
 	return wal.Config{
 		Dir: c.walDir(), Cluster: c.Cluster, Node: c.Node, Members: c.nodes(), Bootstrap: c.Bootstrap,
 		Protocol: c.protocol(), SegmentBytes: c.SegmentBytes, Policy: c.Fsync, FS: c.FS,
-		SuspectTorn: c.Fsync.Mode == wal.Always && !c.AcceptTornTail, // unless nobody can heal it: see Node.load
+		// Node.openAs adds the check that recovery is possible
+		SuspectTorn: c.Fsync.Mode == wal.Always && !c.AcceptTornTail,
 		HoldMax:     c.holdMax(),
 	}
 }
 
-// holdMax is how many full segments the log has at most, while all groups are busy alike. If there are more, some hold them that write little.
+// holdMax returns how many full log segments to expect at most when all groups are equally busy. More segments than
+// that mean that quiet groups are keeping old segments alive.
 func (c *Config) holdMax() int {
 	if c.Groups == 1 {
 		return 0
@@ -282,7 +326,7 @@ func (c *Config) holdMax() int {
 	return 2 + int(int64(c.Groups)*snapshotStretch*(c.SnapshotBytes+c.RetainBytes)/cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault))
 }
 
-// changeable reports whether the members can change.
+// changeable reports whether this configuration allows membership changes.
 func (c *Config) changeable() bool {
 	return c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne && len(c.Auxiliary) == 0
 }
@@ -290,10 +334,11 @@ func (c *Config) changeable() bool {
 // auxiliary reports whether this node is an acceptor only.
 func (c *Config) auxiliary() bool { return slices.Contains(c.Auxiliary, c.Node) }
 
-// protocolJoined stands in the protocol of a node that was not among the founding members.
+// protocolJoined appears in the protocol string of a node that was not an initial member.
 const protocolJoined = "joined"
 
-// protocol is what must not change in a data directory's life beside whose it is; empty: multi mode with majorities.
+// protocol returns the protocol string, which encodes the settings that must never change for a data directory. It is
+// empty for multi mode with majority quorums.
 func (c *Config) protocol() string {
 	words := []string{c.Mode.String()}
 	if c.Quorums != (paxos.Quorums{}) {
@@ -314,10 +359,11 @@ func (c *Config) protocol() string {
 	return strings.Join(words, " ")
 }
 
-// protocolGroups is followed by the number of groups in the protocol, if that is fixed and there are several.
+// protocolGroups precedes the number of groups in the protocol string. It appears only with GroupsFixed and more than
+// one group.
 const protocolGroups = "groups="
 
-// groupsOf returns the number of groups that a protocol names.
+// groupsOf returns the number of groups recorded in a protocol string.
 func groupsOf(protocol string) int {
 	for _, w := range strings.Fields(protocol) {
 		if n, ok := strings.CutPrefix(w, protocolGroups); ok {
@@ -337,9 +383,10 @@ func (c *Config) tcp() transport.Config {
 	}
 }
 
-// filesKept is how many files a node opens, beyond those that it has open all the time, for its log and its snapshots.
+// filesKept returns how many file descriptors to reserve for the files that the log and snapshots open temporarily.
 func (c *Config) filesKept() int {
-	const log = 8 // the next segment, a spare that is being made, their directory, the mark of a suspect log
+	const log = 8 // the next segment, a spare being created, their directory, and the recovery marker
 	groups := min(c.Groups, snapshotsAtOnce)
-	return log + groups*(2+len(c.Members)-1) // a snapshot written, one received, and one sent to each peer
+	// per group: one snapshot being written, one received, one sent to each peer
+	return log + groups*(2+len(c.Members)-1)
 }

@@ -1,42 +1,79 @@
-// Package engine runs replicated state machines: a Node is one process of a cluster, a Group one replicated log on it.
+// Package engine replicates state machines across a cluster with Multi-Paxos.
 //
-// Commands reach a group as blocks of commands with consecutive sequence numbers (wire.Block). The leader concatenates
-// blocks into the value of one slot, a quorum of nodes has it on the disk, every node applies it in slot order, and the
-// leader answers each block. Nothing between the client and Apply looks at a single command. The protocol is
-// engine/paxos; this package gives it goroutines, a disk (engine/wal), a network (engine/transport), snapshots
-// (engine/snapshot), exactly-once sessions, and clients.
+// A [Node] is one process of a cluster. It hosts one or more groups. A [Group] is a replicated log together with a
+// [StateMachine] that you supply. A cluster of 2f+1 nodes keeps working as long as f+1 of them can reach each other.
+// The engine includes the write-ahead log, the network transport, snapshots and client sessions.
+//
+// # Getting started
+//
+// Implement [StateMachine], or fill in a [Simple] with plain functions. Then call [Open] on every node:
+//
+//	node, err := engine.Open(engine.Config{
+//		Node:       1,
+//		Cluster:    42,
+//		Members:    map[wire.NodeID]string{1: "a:7000", 2: "b:7000", 3: "c:7000"},
+//		Dir:        "/var/lib/app",
+//		Unattended: true,
+//		NewStateMachine: func(wire.GroupID) engine.StateMachine {
+//			return engine.Simple{Do: apply, Read: read, Save: save, Load: load}
+//		},
+//	})
+//	if err != nil {
+//		return err
+//	}
+//	defer node.Close()
+//	result, err := node.Group(1).Propose(ctx, cmd)
+//
+// Write with [Group.Propose] and read with [Group.Query], or use their asynchronous forms, [Group.Go] and
+// [Group.GoQuery]. Only the leader accepts these calls; other nodes return a [*NotLeaderError]. Package engine/client
+// finds the leader, retries safely and works from other processes. docs/embedding.md is a longer guide.
+//
+// # Starting a node
+//
+// A node that has lost its data must not vote, because it could contradict its earlier votes. Open therefore rejects an
+// empty data directory unless told why it is empty. Either set Config.Bootstrap for a node's first start only, or set
+// Config.Unattended on every start and let the node find out from its peers.
 //
 // # Guarantees
 //
-//   - A command that was answered is on the disks of a quorum and is never lost while a quorum keeps its disks (with
-//     wal.Always; other fsync policies promise less, see wal.Mode).
+//   - An acknowledged command is on the disks of a quorum, and is never lost as long as a quorum keeps its disks. This
+//     holds for the default fsync policy, wal.Always; see wal.Mode for the weaker ones.
 //   - All replicas apply the same commands in the same order.
-//   - A command of a session is executed exactly once however often its block is sent, also across changes of the
-//     leader, restarts and snapshots, as long as the session lives. Without a session it is executed at most once per
-//     proposal.
-//   - Query is linearizable: a quorum confirms the leader before the state is read. QueryLease is too, by the leader's lease, if clocks
-//     run apart by no more than Config.LeaseDrift.
-//   - An answer names its epoch (wire.Reply), which does not fall from one answer to a later question.
-//   - Errors other than ErrUnknown mean that the command was certainly not executed.
-//   - Results are bounded: a slot's take ResultsBytesMax, those of one block of a session, or given to ProposeBlock,
-//     wire.SessionReplyBytesMax. What is beyond is executed, and its result is dropped (ErrResultLost).
-//   - A node whose disk fails stops for good: Wait returns, waiters are told, nothing is retried.
+//   - A command sent in a session is executed exactly once, however often it is retried, for as long as the session
+//     exists. This holds across leader changes, restarts and snapshots. Without a session, each proposal is executed at
+//     most once.
+//   - [Group.Query] is linearizable: a quorum confirms the leader before the state is read. [Group.QueryLease] is
+//     linearizable provided that clocks drift by no more than Config.LeaseDrift.
+//   - Every reply carries the leader's epoch (see wire.Reply). A later request never sees a lower epoch.
+//   - [ErrUnknown] means that a command may or may not have been executed. Any other error means that it was not.
+//   - Results are bounded: [ResultsBytesMax] per slot, and wire.SessionReplyBytesMax per block sent in a session or
+//     passed to [Group.ProposeBlock]. A command whose result exceeds a bound is executed, but returns [ErrResultLost].
+//   - A node whose disk fails stops permanently and never retries the write. Pending calls fail and [Node.Wait] returns
+//     the error. A full disk is not a failure: the node waits for space.
 //
-// # Goroutines
+// # Commands, blocks and slots
 //
-//	loop       one per group   owns paxos.Replica and the batcher; waits for its mailbox only
-//	syncer     one per node    owns the log: one write and one fdatasync for all groups, then sends what waited for it
-//	applier    one per group   owns the state machine and the sessions; answers clients
-//	receiver   one per group   puts together snapshots that peers send
-//	on demand                  one per snapshot being written, one per peer being sent one
+// A command is a byte string that only the state machine interprets. A block (wire.Block) holds commands from one
+// client with consecutive sequence numbers. The leader concatenates blocks into a batch and proposes the batch for a
+// slot, which is a position in the log (an index, in Raft). The slot is chosen (committed) once a quorum has written it
+// to disk. Every node applies chosen slots in order, and the leader replies to each block. Nothing between the client
+// and Apply handles individual commands.
 //
-// State crosses between them by mailboxes and by atomics that one side writes. Callbacks (Completion, StateMachine) run
-// on the applier or the loop: they must not block, and must not call Status, Close, or a blocking Propose or Query of
-// the same node. One that is slow delays its group, but neither Status, by more than a second, nor Close, by more than five. docs/architecture.md follows a command through the files.
+// # Concurrency
 //
-// # Start
+// The methods of Node and Group are safe for concurrent use. Internally, a node runs these goroutines, which
+// communicate through mailboxes and single-writer atomics:
 //
-// Config.Unattended is for a program that starts its node in the same way each time. By hand, Config.Bootstrap makes a
-// new node, and every later start is without it. A node with an empty directory refuses to start otherwise: having
-// forgotten its votes it could contradict them.
+//	loop       one per group   owns the Paxos core and the batcher; never blocks on I/O
+//	syncer     one per node    owns the log; one write and one fdatasync serve all groups
+//	applier    one per group   owns the state machine and the sessions; replies to clients
+//	receiver   one per group   assembles snapshots sent by peers
+//	on demand                  one per snapshot being written, and one per snapshot being sent
+//
+// State machine methods and callbacks such as [Completion] run on the applier or the loop. They must not block, and
+// must not call Status, Close, or a blocking Propose or Query on the same node. A slow call stalls its group, but
+// delays Status by at most one second and Close by at most five.
+//
+// The protocol itself is in engine/paxos, the log in engine/wal, the network in engine/transport and the snapshot
+// format in engine/snapshot. docs/architecture.md follows a command through the code.
 package engine

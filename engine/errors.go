@@ -7,64 +7,72 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Errors of proposals and queries. ErrUnknown means that the commands may have been executed, or may still be. All others mean that they
-// certainly were not and will not be.
+// Errors returned by proposals and queries. ErrUnknown means that the commands may have been executed, or may still be
+// executed later. Every other error means that they were not and never will be. Use errors.Is to test for them.
 var (
-	// ErrBusy: a queue is full. Try again later.
+	// ErrBusy is returned when a queue is full. Try again later.
 	ErrBusy = errors.New("engine: busy")
 
-	// ErrLogFull: the log has reached its bound, because snapshots fail or are slow; the text says why. No command is accepted until a snapshot
-	// succeeds. Try again later. errors.Is(err, ErrBusy) holds as well.
+	// ErrLogFull is returned when the log has reached its size limit because snapshots are failing or too slow. The
+	// error text gives the reason. No command is accepted until a snapshot succeeds, so try again later. It also
+	// matches ErrBusy.
 	ErrLogFull error = &narrowError{"engine: the log is full", ErrBusy}
 
-	// ErrDiskFull: this node's disk has no room, or its quota is used up, and no other node is known to lead. Try again later.
+	// ErrDiskFull is returned when this node's disk is full or over quota and the node knows of no other leader. Try
+	// again later.
 	ErrDiskFull = errors.New("engine: disk full")
 
-	// ErrTooManyFiles: this node's log cannot open its next file, because its process or the machine has too many files open, and no other
-	// node is known to lead. Try again later.
+	// ErrTooManyFiles is returned when this node cannot open its next log file for lack of file descriptors and knows
+	// of no other leader. Try again later.
 	ErrTooManyFiles = errors.New("engine: too many files are open")
 
-	// ErrExpired: the limit to the wait ran out before the block was proposed, or before the query was read.
+	// ErrExpired is returned when a request's timeout passed before its block was proposed or its query was run.
 	ErrExpired = errors.New("engine: expired: its patience ran out while it waited")
 
-	// ErrNotLeader: this node does not lead the group; the error is a *NotLeaderError that says who may.
+	// ErrNotLeader is returned when this node is not the group's leader. The error is a *NotLeaderError, which names
+	// the leader if it is known.
 	ErrNotLeader = errors.New("engine: not the leader")
 
-	// ErrClosed: the node is closed or has failed.
+	// ErrClosed is returned when the node has been closed or has failed.
 	ErrClosed = errors.New("engine: node closed")
 
-	// ErrAbandoned: a call of the state machine, or a callback, had not returned, and Close stopped waiting for it; the error names the call. The
-	// node is closed, and its address and data directory are free. But as long as the call runs, the state machine may be in use.
+	// ErrAbandoned is returned by Node.Close when it gave up waiting for a state machine method or a callback. The
+	// error names the call. The node is closed and has released its address and data directory, but the state machine
+	// may be in use until that call returns.
 	ErrAbandoned = errors.New("engine: closed while a call of the application has not returned")
 
-	// ErrSessionGone: the session was closed, evicted, or never opened.
+	// ErrSessionGone is returned when the session was closed, evicted or never opened.
 	ErrSessionGone = errors.New("engine: session gone")
 
-	// ErrInvalid: the block is malformed, or its sequence numbers contradict what its session sent before.
+	// ErrInvalid is returned when a block is malformed, or its sequence numbers conflict with earlier blocks of its
+	// session.
 	ErrInvalid = errors.New("engine: invalid block")
 
-	// ErrTooLarge: the command or query exceeds a limit of package wire.
+	// ErrTooLarge is returned when a command or query exceeds a size limit defined in package wire.
 	ErrTooLarge = errors.New("engine: too large")
 
-	// ErrAuxiliary: the node is an auxiliary one, which keeps no state.
+	// ErrAuxiliary is returned by an auxiliary node, which has no state machine (see Config.Auxiliary).
 	ErrAuxiliary = errors.New("engine: an auxiliary node keeps no state: ask another one")
 
-	// ErrQueryPanic: the state machine panicked in Query. The text says how, the node's log has the stack. Only this query fails.
+	// ErrQueryPanic is returned when StateMachine.Query panicked. The error contains the panic value, and the node logs
+	// the stack trace. Other queries are not affected.
 	ErrQueryPanic = errors.New("engine: the state machine panicked")
 
-	// ErrRemoved: the node is no longer a member of the group, and learns nothing new.
+	// ErrRemoved is returned when the node has been removed from the group and receives no new slots.
 	ErrRemoved = errors.New("engine: the node was removed from the members: ask another one")
 
-	// ErrUnknown: while the commands were under way, this node lost leadership or ended, or the caller stopped waiting.
+	// ErrUnknown is returned when the outcome of the commands is unknown: while they were in flight, this node lost
+	// leadership or stopped, or the caller stopped waiting.
 	ErrUnknown = errors.New("engine: outcome unknown")
 
-	// ErrResultLost: the command was executed, but there was no room for its result. The results of a slot may take ResultsBytesMax, and those of
-	// a session, or of a block given to ProposeBlock, wire.SessionReplyBytesMax. The engine sizes slots by the last results, so this happens when
-	// results grow suddenly. errors.Is(err, ErrUnknown) holds as well.
+	// ErrResultLost is returned when the command was executed but its result was dropped. Results are limited to
+	// ResultsBytesMax per slot, and to wire.SessionReplyBytesMax per session or per block passed to ProposeBlock. The
+	// engine sizes slots according to recent results, so this happens only when results grow suddenly. It also matches
+	// ErrUnknown.
 	ErrResultLost error = &narrowError{"engine: executed, but the result is lost: there was no room for it", ErrUnknown}
 )
 
-// narrowError is a special case of another error. Callers who don't know it find the general one.
+// narrowError is a special case of a more general error, which it wraps so that callers can test for either.
 type narrowError struct {
 	text string
 	of   error
@@ -75,10 +83,10 @@ func (e *narrowError) Error() string { return e.text }
 // Unwrap makes errors.Is find the general error.
 func (e *narrowError) Unwrap() error { return e.of }
 
-// NotLeaderError names the group's leader, as far as this node knows. errors.Is(err, ErrNotLeader) holds.
+// NotLeaderError is returned by a node that is not the group's leader. It matches ErrNotLeader.
 type NotLeaderError struct {
-	Leader wire.NodeID // 0: not known
-	Addr   string      // the leader's address; empty: not known
+	Leader wire.NodeID // the last known leader, or 0 if unknown
+	Addr   string      // the leader's address, or empty if unknown
 }
 
 func (e *NotLeaderError) Error() string {

@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Group is this node's replica of one replicated log, with its state machine. Methods may be called from any goroutine.
+// Group is this node's replica of one replicated log, together with its state machine. It is safe for concurrent use.
 type Group struct {
 	id   wire.GroupID
 	node *Node
@@ -21,7 +21,7 @@ type Group struct {
 
 	mailbox   *batching.Mailbox[event]
 	gatherer  gatherer
-	askers    [3]asker // by mode
+	askers    [3]asker // indexed by wire.QueryMode
 	barriers  asker
 	loop      *loop
 	applier   *applier
@@ -29,47 +29,47 @@ type Group struct {
 	receiver  *snapshotter.Receiver
 	skips     skipTable
 	loopDone  chan struct{}
-	driver    *GroupDriver // nil but in a simulator
+	driver    *GroupDriver // set only in a simulation
 
 	count  counters
 	stages stages
 
-	// Each of these is written by one goroutine and read by others.
-	leader      atomic.Uint32  // by the loop: node id of whom clients are sent to, 0 not known
-	alone       atomic.Bool    // by the loop: this node leads and no majority answers
-	epoch       aligned.Uint64 // by the loop: the highest ballot that a node is known to have led at
-	durable     aligned.Uint64 // by the syncer: the replica's own record number
-	installed   aligned.Uint64 // by the applier: slot of the last restored snapshot; stored before applied
-	applied     aligned.Uint64 // by the applier: slot
-	commands    aligned.Uint64 // by the applier: executed since the first slot, as of the applied one
-	sessions    aligned.Int64  // by the applier
-	portion     aligned.Int64  // by the applier: how many single commands should be gathered for a slot, because of their results
-	logBytes    aligned.Int64  // by the loop, each tick: bytes of log that is not trimmed
+	// Each of the following fields has a single writer, named in parentheses. Other goroutines only read them.
+	leader      atomic.Uint32  // ID of the node that clients are redirected to, or 0 (loop)
+	alone       atomic.Bool    // this node leads but cannot reach a majority (loop)
+	epoch       aligned.Uint64 // highest ballot known to have had a leader (loop)
+	durable     aligned.Uint64 // number of the replica's last durable record (syncer)
+	installed   aligned.Uint64 // slot of the last restored snapshot, stored before applied (applier)
+	applied     aligned.Uint64 // last applied slot (applier)
+	commands    aligned.Uint64 // commands executed up to the applied slot (applier)
+	sessions    aligned.Int64  // open sessions (applier)
+	portion     aligned.Int64  // Group.Go commands per slot that keep the results small enough (applier)
+	logBytes    aligned.Int64  // size of the untrimmed log (loop, every tick)
 	nudged      atomic.Bool    // a nudge is in the mailbox
-	tickDue     atomic.Bool    // set by the watcher
-	awaits      atomic.Bool    // by the loop, when it rests: it leads in place of the favourite, which is back
-	wantApplied atomic.Bool    // the loop waits for the applier to catch up
+	tickDue     atomic.Bool    // the loop owes the core a tick (monitor)
+	awaits      atomic.Bool    // quiescent, and leading although the preferred leader is back (loop)
+	wantApplied atomic.Bool    // the loop wants a nudge when the applier makes progress
 	window      aligned.Int64  // see SetWindow
-	windowNow   aligned.Int64  // by the loop, each tick: slots that may be in flight
-	snapAsked   atomic.Bool    // applySnapshot is in the applier's mailbox
-	closed      atomic.Bool    // by the applier: the log says that every member has the founding's number
-	suspect     atomic.Bool    // the replica is suspect; counted in Node.suspects
-	doubts      aligned.Uint64 // by Node.doubt, before the loop hears of it
+	windowNow   aligned.Int64  // current limit on slots in flight (loop, every tick)
+	snapAsked   atomic.Bool    // an applySnapshot item is in the applier's mailbox
+	closed      atomic.Bool    // the log records that every member has the cluster UUID (applier)
+	suspect     atomic.Bool    // the replica may have lost votes; counted in Node.recoveringGroups
+	doubts      aligned.Uint64 // reports of lost votes, counted before the loop sees them (Node.startRecovery)
 
-	logFull atomic.Bool // by the loop, each tick: nothing can be chosen until snapshots make room
+	logFull atomic.Bool // nothing can be chosen until a snapshot frees log space (loop, every tick)
 
-	members  atomic.Pointer[publishedMembers] // by the loop
-	restored atomic.Pointer[restored]         // by the applier; stored before installed
+	members  atomic.Pointer[publishedMembers] // written by the loop
+	restored atomic.Pointer[restored]         // written by the applier, before installed
 
 	lease        leaseState
 	clientBytes  aligned.Int64 // see Limits
 	syncBacklog  aligned.Int64 // see Limits
 	applyBacklog aligned.Int64 // see Limits
 
-	voted bool // the loop's: it has told that the replica has voted, or learned something
+	voted bool // identity.Registry.Voted has been called; owned by the loop
 
 	statusMu sync.Mutex
-	status   paxos.Status // as of the last tick or transition
+	status   paxos.Status // the core's status at the last tick or state transition
 }
 
 func newGroup(n *Node, id wire.GroupID, sm StateMachine) *Group {
@@ -90,8 +90,8 @@ func newGroup(n *Node, id wire.GroupID, sm StateMachine) *Group {
 	return g
 }
 
-// spawn runs fn in the background, to write or send something while loop and applier go on. The node's end waits for it. false: fn
-// does not run, because the node has ended without waiting for the caller.
+// spawn runs fn in a background goroutine that node shutdown waits for. It returns false without running fn if shutdown
+// is already past that point.
 func (g *Group) spawn(fn func()) bool {
 	if g.driver != nil {
 		g.driver.jobs = append(g.driver.jobs, fn)
@@ -107,41 +107,42 @@ func (g *Group) spawn(fn func()) bool {
 	return true
 }
 
-// ID is the group's id.
+// ID returns the group's ID.
 func (g *Group) ID() wire.GroupID { return g.id }
 
-// SetWindow sets how many slots may be in flight while this node leads: n, but at most Config.Window. With 0 the engine chooses by round
-// trip and disk, as it does at first unless Config.FixedWindow is set. It takes effect with the next batch.
+// SetWindow limits the number of slots in flight to n, capped at Config.Window, starting with the next batch. If n is
+// 0, the window adapts to the network and disk latency. That is the initial setting unless Config.FixedWindow is set.
 func (g *Group) SetWindow(n int) { g.window.Store(int64(max(0, min(n, g.node.c.Window)))) }
 
-// nudge makes the loop look at what was published. Nudges that the loop has not seen yet count as one.
+// nudge wakes the loop so that it rereads the group's atomics. Pending nudges are coalesced.
 func (g *Group) nudge() {
 	if !g.nudged.Swap(true) {
 		g.mailbox.PutUrgent(event{kind: eventNudge})
 	}
 }
 
-// waiting returns how many events and single commands wait for the loop.
+// waiting returns the number of events and Group.Go commands queued for the loop.
 func (g *Group) waiting() int {
 	items, _ := g.mailbox.Len()
 	return items + g.gatherer.len()
 }
 
-// overloaded reports whether the disk or the state machine is too far behind. Then peers' frames are dropped and nothing is proposed.
+// overloaded reports whether the disk or the state machine is too far behind. An overloaded group drops peer frames and
+// proposes nothing.
 func (g *Group) overloaded() bool {
 	return g.syncBacklog.Load() > g.node.limits.SyncBacklog || g.applyBacklog.Load() > g.node.limits.ApplyBacklog
 }
 
-// publish publishes a copy of the core's state.
+// publish makes a copy of the core's status available to other goroutines.
 func (g *Group) publish(st paxos.Status) {
 	g.logBytes.Store(st.LogBytes)
 	leader := st.Leader
 	if st.Taking {
-		leader = g.node.c.Node // whom clients may go to: here values go straight to the acceptors
+		leader = g.node.c.Node // this node accepts proposals itself, so don't redirect clients
 	}
 	g.leader.Store(uint32(leader))
 	g.alone.Store(st.Alone)
-	// A node that joins may become a member with no more than a promise on its disk.
+	// A joining node can become a member with only a promise on its disk, so for such a node a promise counts too.
 	if book := g.node.standing.Load(); book != nil && !g.voted && (st.Voted || g.node.c.Join && st.Promised != 0) {
 		g.voted = true
 		book.Voted()

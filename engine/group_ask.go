@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// questions are queries of GoQuery that are asked together.
+// queryBlock is a block of GoQuery calls that are answered together.
 type questions struct {
 	query
 	g      *Group
@@ -15,12 +15,13 @@ type questions struct {
 	mode   wire.QueryMode
 	dones  []CommandDone
 	causes []cause
-	bytes  int64 // what they count against Limits.ClientBytes
-	credit int64 // of bytes, what is counted ahead: small queries share one atomic addition
+	bytes  int64 // amount charged against Limits.ClientBytes
+	credit int64 // part of bytes charged in advance, so that small queries share one atomic add
 	result CommandResult
 }
 
-// cause is the state machine's error to one of several queries. The answer holds its text only.
+// cause is the state machine's error for one query of a block. It is kept separately because the encoded answer holds
+// only the error text.
 type cause struct {
 	at  int
 	err error
@@ -28,20 +29,21 @@ type cause struct {
 
 var questionsPool = sync.Pool{New: func() any { return new(questions) }}
 
-// questionsKept bounds the memory that questions keep for their next use.
+// queryBlockKeptBytes is the largest request buffer that a pooled queryBlock keeps.
 const questionsKept = 64 << 10
 
-// asker gathers queries of one mode until the loop or the applier comes to them: the busier they are, the more queries share their work.
+// queryBatcher collects queries of one mode until the loop or the applier picks them up. The busier those goroutines
+// are, the more queries share a block.
 type asker struct {
 	mu   sync.Mutex
-	open *questions // nil: none wait
+	open *questions // the block being filled, or nil
 }
 
-// GoQuery asks the state machine and returns at once. It calls done later, unless it returns an error. The caller may reuse req. mode says how
-// fresh the answer is: that of Query, QueryLease or QueryStale. Queries that wait together share one question to a quorum, or one look at the
-// clock. Nothing is allocated in steady state.
+// GoQuery is the asynchronous form of Query, QueryLease and QueryStale; mode selects which. It returns immediately, and
+// calls done exactly once unless it returns an error. The caller may reuse req after GoQuery returns. Concurrent
+// queries share one quorum round or one lease check. GoQuery does not allocate in steady state.
 //
-// Errors: ErrTooLarge, ErrBusy, ErrInvalid (no such mode).
+// It returns ErrTooLarge, ErrBusy, or ErrInvalid for an unknown mode.
 func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error {
 	if len(req) > wire.QueryBytesMax {
 		return fmt.Errorf("%w: query of %d bytes, limit %d", ErrTooLarge, len(req), wire.QueryBytesMax)
@@ -52,16 +54,16 @@ func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error
 	return g.join(&g.askers[mode], req, mode, done)
 }
 
-// GoBarrier is Barrier without the wait. It calls done later, with a result that has no bytes, unless it returns ErrBusy. Nothing is allocated
-// in steady state.
+// GoBarrier is the asynchronous form of Barrier. Unless it returns ErrBusy, it calls done exactly once, with an empty
+// result. It does not allocate in steady state.
 func (g *Group) GoBarrier(done CommandDone) error {
 	return g.join(&g.barriers, nil, wire.QueryLinearizable, done)
 }
 
-// barrier reports whether the callers only wait for the read point, and ask the state machine nothing.
+// barrier reports whether q is a block of barriers, which wait for the read index but do not query the state machine.
 func (q *query) barrier() bool { return q.many != nil && q.many.asker == &q.many.g.barriers }
 
-// join adds a query to those that a gathers.
+// join adds a query to the batcher's open block, starting a new block if necessary.
 func (g *Group) join(a *asker, req []byte, mode wire.QueryMode, done CommandDone) error {
 	a.mu.Lock()
 	q := a.open
@@ -95,7 +97,8 @@ func (g *Group) join(a *asker, req []byte, mode wire.QueryMode, done CommandDone
 	return nil
 }
 
-// seal ends the gathering: what is asked from now on is not among these queries. It comes before their read point is taken.
+// seal closes the block to further queries. It must be called before the block's read index is taken, or a later query
+// could read stale state.
 func (q *query) seal() {
 	if q.many == nil {
 		return
@@ -108,7 +111,8 @@ func (q *query) seal() {
 	a.mu.Unlock()
 }
 
-// askAgain asks what is behind the first queries, because it took too long or too much room.
+// askAgain resubmits the queries from index first on. They were left unanswered because the block hit its time or size
+// limit.
 func (q *questions) askAgain(first int) {
 	reqs := wire.Questions(q.req, q.count)
 	for i, done := range q.dones {

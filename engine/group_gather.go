@@ -9,30 +9,35 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// CommandResult is the outcome of a command given to Group.Go. It and what it points to die when CommandDone returns.
+// CommandResult is the outcome of a call to Group.Go, GoQuery or GoBarrier. The struct and its Result bytes are valid
+// only until CommandDone returns.
 type CommandResult struct {
-	Err    error       // nil: executed. ErrUnknown: perhaps executed. Any other error: certainly not executed
-	Result []byte      // of the state machine
-	Slot   wire.Slot   // where the command was chosen
-	Epoch  wire.Ballot // of the leadership that answers: see wire.Reply
-	Index  int         // counts results that are delivered in a row, from 0: one reading of a clock serves all of them
+	// Err is nil if the command was executed. ErrUnknown means that it may have been executed, and any other error that
+	// it was not.
+	Err    error
+	Result []byte      // the state machine's result
+	Slot   wire.Slot   // the slot in which the command was chosen
+	Epoch  wire.Ballot // the ballot of the leader that replied; see wire.Reply
+	// Index numbers the results that are delivered back to back, starting at 0. A caller that measures latency needs to
+	// read the clock only when Index is 0.
+	Index int
 }
 
-// CommandDone receives the outcome of a command given to Group.Go. It is called exactly once, from a goroutine that other commands wait
-// for, so it must not block. It may call Go.
+// CommandDone receives the outcome of a call to Group.Go, GoQuery or GoBarrier. Its method is called exactly once, on
+// one of the engine's goroutines, and must not block. It may call Go.
 type CommandDone interface {
 	CommandDone(r *CommandResult)
 }
 
-// Bounds of a gathered block, its header included in the first. A larger command is a block of its own.
+// Limits of a gathered block. gatherBytes includes the block header. A larger command gets a block to itself.
 const (
-	gatherBytes    = 64<<10 - 2*wire.BlockHeaderSize // with the length of the last command, a buffer of 64 KiB
+	gatherBytes    = 64<<10 - 2*wire.BlockHeaderSize // leaves space for the last length prefix in a 64 KiB buffer
 	gatherCommands = 4096
-	// gatherCost is what a waiting command counts in clientBytes beside its bytes.
+	// gatherCost is the per-command overhead charged to clientBytes on top of the command's length.
 	gatherCost = 32
 )
 
-// gathered is a block of single commands, being filled or under way.
+// gathered is a block of Group.Go commands that is being filled or is in flight.
 type gathered struct {
 	frame  *wire.Buffer
 	dones  []CommandDone
@@ -48,7 +53,7 @@ func (b *gathered) Complete(r *Result) {
 	for i, d := range b.dones {
 		b.result.Result, b.result.Index = nil, i
 		if b.result.Err == nil {
-			if b.result.Result, _ = it.Next(); b.result.Result == nil { // there was no room for it, nor for those behind it
+			if b.result.Result, _ = it.Next(); b.result.Result == nil { // this result and all later ones were dropped
 				b.result.Err = ErrResultLost
 			}
 		}
@@ -57,21 +62,21 @@ func (b *gathered) Complete(r *Result) {
 	b.recycle()
 }
 
-// gatherer makes blocks of single commands, so that a single command costs the loop nothing. A block grows until the loop has room
-// for a batch: the busier the group, the larger the blocks.
+// gatherer packs Group.Go commands into blocks, so that the loop does no per-command work. A block keeps growing until
+// the loop can propose another batch, so blocks get larger as the load rises.
 type gatherer struct {
 	mu     sync.Mutex
-	blocks []*gathered // all full but the last; empty: nothing waits
-	count  int         // commands in them
-	cost   int64       // of them, in clientBytes
+	blocks []*gathered // waiting blocks; all but the last are full
+	count  int         // number of commands in blocks
+	cost   int64       // amount charged to clientBytes for blocks
 	closed bool
 }
 
-// Go proposes one command without a session and returns at once. It calls done later, unless it returns an error. The caller may reuse
-// cmd. A command is executed at most once (see Propose), and those of one goroutine in the order of its calls. Nothing is allocated in
-// steady state.
+// Go is the asynchronous form of Propose. It returns immediately, and calls done exactly once unless it returns an
+// error. The caller may reuse cmd after Go returns. A command is executed at most once, and commands submitted by one
+// goroutine are executed in order. Go does not allocate in steady state.
 //
-// Errors: ErrTooLarge, ErrBusy, ErrClosed. All mean that the command is certainly not executed.
+// It returns ErrTooLarge, ErrBusy or ErrClosed. In all three cases the command is not executed.
 func (g *Group) Go(cmd []byte, done CommandDone) error {
 	if len(cmd) > wire.CommandBytesMax {
 		return fmt.Errorf("%w: command of %d bytes, limit %d", ErrTooLarge, len(cmd), wire.CommandBytesMax)
@@ -88,12 +93,13 @@ func (g *Group) Go(cmd []byte, done CommandDone) error {
 		return ErrClosed
 	}
 	if first {
-		g.mailbox.PutUrgent(event{kind: eventGathered}) // refused: the loop's end closes the gatherer
+		g.mailbox.PutUrgent(event{kind: eventGathered}) // if this fails, the loop's shutdown fails the command
 	}
 	return nil
 }
 
-// add appends a command. first: nothing waited before, so the loop has to be told. Not ok: closed.
+// add appends a command. first reports whether the gatherer was empty, in which case the caller must notify the loop.
+// ok is false if the gatherer is closed.
 func (q *gatherer) add(cmd []byte, done CommandDone, cost int64) (first, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -117,7 +123,7 @@ func (q *gatherer) add(cmd []byte, done CommandDone, cost int64) (first, ok bool
 	return first, true
 }
 
-// drain moves all blocks to dst, and returns their cost in clientBytes.
+// drain appends all blocks to dst and returns the amount that was charged to clientBytes for them.
 func (q *gatherer) drain(dst []*gathered) ([]*gathered, int64) {
 	q.mu.Lock()
 	dst = append(dst, q.blocks...)
@@ -152,21 +158,21 @@ func (b *gathered) recycle() {
 	gatheredPool.Put(b)
 }
 
-// len is the number of commands that wait.
+// len returns the number of waiting commands.
 func (q *gatherer) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.count
 }
 
-// close makes every later Go fail.
+// close makes all later calls to Group.Go fail.
 func (q *gatherer) close() {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
 }
 
-// seal completes the block's header.
+// seal writes the block's header and returns the finished block.
 func (b *gathered) seal() wire.Block {
 	wire.PutBlockHeader(b.frame.Bytes(), 0, 0, 0, len(b.dones), b.frame.Len()-wire.BlockHeaderSize)
 	blk, _, err := wire.ParseBlock(b.frame.Bytes())

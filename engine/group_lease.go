@@ -7,27 +7,30 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Reads by lease: while the leader holds the lease (paxos/lease.go) it answers from what it has applied, without a message to anybody.
-// Such a read does not pass through the loop.
+// While the leader holds a lease (paxos/lease.go), it answers lease reads from its applied state without sending any
+// message. These reads bypass the loop:
 //
-//	connection   reads ballot and slot of the lease        (Group.ask)
-//	applier      waits until it has applied that slot      (applier.handle)
-//	             asks the state machine
-//	             reads the lease's end, then the clock     (applier.byLease)
-//	             if the lease is over, or another one: has the loop ask a quorum
+//	connection   loads the lease's ballot and slot                      (Group.route)
+//	applier      waits until that slot is applied                       (applier.handle)
+//	             queries the state machine
+//	             loads the lease's expiry time, then reads the clock    (applier.byLease)
+//	             falls back to a quorum read if the lease has expired or changed
 //
-// The clock comes last because the process may stand still at any moment (docs/faults.md F9). If it does so before the clock is read, the
-// lease is found to be over. If it does so afterwards, the answer was true while the client was waiting for it.
+// The clock is read last because the process may be paused at any moment (docs/faults.md F9). After a pause before the
+// clock read, the lease is seen to have expired. After a later pause, the answer was still correct at some point while
+// the client was waiting.
 
-// leaseState is the lease as the loop publishes it. The loop does so at the end of each turn, before it sends anything. So when another
-// node is elected with this one's promise, or learns of a slot, readers here see it already.
+// leaseState is the lease as published by the loop. The loop publishes it in every iteration before sending any
+// message. Local readers therefore see a change before another node can be elected with this node's promise or learn of
+// a new slot.
 //
-// The loop stores until = 0, from, ballot, until, in this order. Readers load ballot before from, and until before ballot. So a reader
-// that finds the ballot it began with has the end of that ballot's lease.
+// The loop stores until = 0, from, ballot and until, in that order. Readers load ballot before from, and until before
+// ballot. A reader that sees the same ballot as at its start has therefore loaded the expiry time of that ballot's
+// lease.
 type leaseState struct {
-	ballot aligned.Uint64 // of the leadership; 0: there is no lease
-	from   aligned.Uint64 // slot
-	until  aligned.Int64  // of Node.leaseTime
+	ballot aligned.Uint64 // the leader's ballot, or 0 if there is no lease
+	from   aligned.Uint64 // the slot that must be applied before a read
+	until  aligned.Int64  // expiry time, on the Node.leaseTime clock
 }
 
 func (s *leaseState) publish(l paxos.Lease) {
@@ -39,9 +42,9 @@ func (s *leaseState) publish(l paxos.Lease) {
 	s.until.Store(l.Until)
 }
 
-// current returns the leadership's ballot, and the slot that must be applied before a query is answered. ok false: there is no lease. A
-// query that need not wait for that slot has its lease checked when its answer is there, and not here as well: reading the clock costs
-// more than the query.
+// current returns the lease's ballot and the slot that must be applied before a query is answered. ok is false if there
+// is no lease. If that slot is already applied, current skips the expiry check and leaves it to applier.byLease,
+// because reading the clock costs more than the query.
 func (s *leaseState) current(n *Node, applied wire.Slot) (b wire.Ballot, from wire.Slot, ok bool) {
 	b = wire.Ballot(s.ballot.Load())
 	from = wire.Slot(s.from.Load())

@@ -11,13 +11,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Members of a group, and their changes. Which slots which members decide is the core's (engine/paxos; docs/protocol.md has the argument);
-// here are the addresses, the snapshots' part, and those who wait for a change.
+// The Paxos core decides which members vote in which slots (see engine/paxos and docs/protocol.md). The engine adds
+// what surrounds a membership change: addresses, configurations in snapshots, and the callers waiting for the outcome.
 
-// ErrMembers: the membership was not changed by this request, and will not be; the error is a *MembersError that says why.
+// ErrMembers is returned when a membership change was rejected or abandoned and will never take effect. The error is a
+// *MembersError, which gives the reason.
 var ErrMembers = errors.New("engine: membership not changed")
 
-// MembersError says why the membership was not changed. errors.Is(err, ErrMembers) holds.
+// MembersError explains why the membership was not changed. It matches ErrMembers.
 type MembersError struct{ Reason string }
 
 func (e *MembersError) Error() string { return ErrMembers.Error() + ": " + e.Reason }
@@ -25,23 +26,24 @@ func (e *MembersError) Error() string { return ErrMembers.Error() + ": " + e.Rea
 // Is makes errors.Is(err, ErrMembers) true.
 func (e *MembersError) Is(target error) bool { return target == ErrMembers }
 
-// Membership is a configuration: the members that vote in slots from From on, until the next configuration begins.
+// Membership is one configuration of a group. Its members vote in slot From and all later slots, until the next
+// configuration takes effect.
 type Membership struct {
-	Slot    wire.Slot              `json:"slot"` // in which it was chosen; 0: the cluster was founded with it
+	Slot    wire.Slot              `json:"slot"` // slot in which it was chosen; 0 for the initial configuration
 	From    wire.Slot              `json:"from"`
-	Members map[wire.NodeID]string `json:"members"` // with their addresses; empty: this node has joined and does not know yet
+	Members map[wire.NodeID]string `json:"members"` // addresses by ID; empty if a joining node doesn't know them yet
 
-	// ReadReplicas learn what is chosen and answer queries. They do not vote, and never lead.
+	// ReadReplicas replicate the log and answer queries, but never vote or lead.
 	ReadReplicas map[wire.NodeID]string `json:"read_replicas,omitempty"`
 }
 
-// publishedMembers is what is known of a group's configurations, for everybody.
+// publishedMembers holds a group's known configurations, published by the loop for other goroutines.
 type publishedMembers struct {
 	configs []wire.Membership
 }
 
-// Members returns the configuration of the next slot, as this replica knows it. If a change was chosen and is not in force yet, the new
-// configuration follows. Another replica may know of a newer one.
+// Members returns the configuration in effect for the next slot, followed by the new configuration if a change has been
+// chosen but is not yet in effect. This is the local replica's view and may be stale.
 func (g *Group) Members() (list []Membership) {
 	for _, c := range g.members.Load().configs {
 		m := Membership{Slot: c.Slot, From: c.From, Members: make(map[wire.NodeID]string, len(c.Members))}
@@ -59,27 +61,31 @@ func (g *Group) Members() (list []Membership) {
 	return list
 }
 
-// ChangeMembers adds a node to the group, removes one, or changes its address. Only the leader can. It returns when the change is in force
-// and a quorum of the members has everything that was decided before.
+// ChangeMembers adds, removes, promotes or moves a node. It must be called on the leader. It returns once the change is
+// in effect and a quorum of the new configuration has every earlier slot.
 //
-// To add a node, give it an id above all that were ever used and an empty data directory, and start it with Config.Join. Then call
-// ChangeMembers with the address where the members reach it. The leader sends it the log, and lets it vote when it has caught up.
+// To add a node, give it an empty data directory and an ID higher than any used before, and start it with Config.Join.
+// Then call ChangeMembers with the address at which the other members can reach it. The leader sends it the log and
+// makes it a voter once it has caught up.
 //
-// With Change.ReadReplica the node that is added gets no vote. It learns what is chosen, answers queries of its own state, never leads, and its loss
-// costs the others nothing. If its data is lost, start it again as for the first time. Change.Promote gives it a vote. Every member has to run a build
-// that knows read replicas.
+// Set Change.ReadReplica to add the node as a non-voting read replica. A read replica replicates the log and answers
+// queries from its own state. It never leads, and its failure does not affect the other nodes. If it loses its data,
+// start it again like a new node. Change.Promote makes it a voter. All members must run a build that supports read
+// replicas.
 //
-// To remove a node, name its id, and stop it afterwards. It may be the leader. To replace a node, add the new one and remove the old one,
-// in the order that leaves more nodes working.
+// To remove a node, pass its ID and stop the node afterwards. The leader can remove itself. To replace a node, add the
+// new one and remove the old one, in whichever order keeps more nodes working.
 //
-// To move a node, start it at its new address first: the leader calls it there, and changes nothing if it does not answer. From then on the
-// new address counts, whatever Config.Members says. A leader that has moved itself hands over and returns ErrNotLeader: ask the next one. If
-// too few nodes are left to elect a leader without those that have moved, start the others with Config.PeerAddrs.
+// To move a node, first start it at its new address. The leader contacts it there and changes nothing if it does not
+// answer. The new address then overrides Config.Members. If the node that moved is the leader, it transfers leadership
+// and returns ErrNotLeader; repeat the call on the new leader. If so many nodes have moved that no leader can be
+// elected, start the others with Config.PeerAddrs.
 //
-// Each group has its own members. With several groups, change each.
+// Membership is per group, so with several groups, repeat the change for each.
 //
-// Certainly not done: *MembersError (not possible, or given up), *NotLeaderError, ErrBusy (another change is under way, or this leader is
-// new), ErrClosed. Perhaps done: ErrUnknown, which wraps ctx's error if that was the cause; Members tells.
+// These errors mean that nothing has changed: *MembersError (the change is impossible or was abandoned),
+// *NotLeaderError, ErrBusy (another change is in progress, or the leader was just elected) and ErrClosed. After
+// ErrUnknown, call Members to find out the outcome. ErrUnknown wraps ctx.Err() if the context ended the wait.
 func (g *Group) ChangeMembers(ctx context.Context, ch paxos.Change) error {
 	done := make(chan error, 1)
 	if err := g.changeMembers(ch, func(err error) { done <- err }); err != nil {
@@ -93,7 +99,7 @@ func (g *Group) ChangeMembers(ctx context.Context, ch paxos.Change) error {
 	}
 }
 
-// changeMembers asks for a change; done is called once, unless an error is returned.
+// changeMembers starts a membership change. It calls done exactly once unless it returns an error.
 func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 	for _, m := range [...]wire.Member{ch.Add, ch.Move} {
 		if m.Node == 0 {

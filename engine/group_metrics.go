@@ -5,29 +5,30 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 )
 
-// counters are a group's. Each line is written by one goroutine; the padding keeps the lines of different writers in
+// counters holds a group's counters, grouped by the goroutine that writes them. The padding keeps different writers on
 // different cache lines.
 type counters struct {
-	// The loop's.
+	// Written by the loop.
 	peerFrames, peerInvalid, elections, losses, engaged, busyLoop, suspicions, heals, expired aligned.Uint64
 	_                                                                                         [64]byte
 	prepared, reproposed, holes, fillNanos, reloaded                                          aligned.Uint64
 
-	// The applier's.
+	// Written by the applier.
 	slots, noops, blocks, commands, repeats, refused, malformed, queries, leaseReads, leaseLapses aligned.Uint64
 	_                                                                                             [64]byte
 
-	// Of connections and rare goroutines.
+	// Written by connections and by callers' goroutines.
 	peerDropped, busy aligned.Uint64
 	_                 [64]byte
 }
 
-// stages are a group's histograms.
+// stages holds a latency histogram for each stage of a group's pipeline.
 type stages struct {
 	queue, batch, wal, quorum, apply, learn *histogram
 }
 
-// stagesMost is how many groups have histograms of their own. More share one set: thousands would take gigabytes.
+// stagesMax is the largest number of groups for which each group gets its own histograms. Above it, all groups share
+// one set, because thousands of sets would take gigabytes.
 const stagesMost = 16
 
 func (n *Node) newStages() stages {
@@ -40,10 +41,10 @@ func (n *Node) newStages() stages {
 	return stages{newHistogram(), newHistogram(), newHistogram(), newHistogram(), newHistogram(), newHistogram()}
 }
 
-// Metrics returns what the group has measured.
+// Metrics returns the group's counters and latency histograms.
 func (g *Group) Metrics() Metrics { return g.metrics(false) }
 
-// ResetMetrics returns Metrics, and begins a new interval for the histograms.
+// ResetMetrics is like Metrics, but also resets the histograms.
 func (g *Group) ResetMetrics() Metrics { return g.metrics(true) }
 
 func (g *Group) metrics(reset bool) Metrics {
@@ -52,7 +53,8 @@ func (g *Group) metrics(reset bool) Metrics {
 	return m
 }
 
-// metricsOfAll is metrics with the counts of all groups of the node. Histograms are those of the group alone: to add up thousands takes long.
+// metricsOfAll is like metrics, but sums the counters over all groups of the node. The histograms are still g's,
+// because merging thousands of them would be slow.
 func (g *Group) metricsOfAll(reset bool) Metrics {
 	m := g.counts()
 	for _, o := range g.node.groups {
@@ -64,7 +66,7 @@ func (g *Group) metricsOfAll(reset bool) Metrics {
 	return m
 }
 
-// measured fills in the histograms, and what belongs to the node and the process.
+// measured fills in the histograms and the node-wide and process-wide metrics.
 func (g *Group) measured(m *Metrics, reset bool) {
 	m.Queue, m.Batch, m.WAL = g.stages.queue.read(reset), g.stages.batch.read(reset), g.stages.wal.read(reset)
 	m.Quorum, m.Apply, m.Learn = g.stages.quorum.read(reset), g.stages.apply.read(reset), g.stages.learn.read(reset)
@@ -95,7 +97,7 @@ func (m *Metrics) add(o Metrics) {
 	}
 }
 
-// counts is what the group has counted.
+// counts returns a Metrics with only the group's own counters filled in.
 func (g *Group) counts() Metrics {
 	c, s := &g.count, &g.snapshots.Count
 	m := Metrics{

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// propose queues a block, which is a view into frame. With StatusOK it has taken over the reference to frame, and calls done later. With any
-// other status it has touched neither. patience is in nanoseconds; 0: without end.
+// propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and calls
+// done later. Otherwise the caller keeps both. The timeout is in nanoseconds, and 0 means none.
 func (g *Group) propose(frame *wire.Buffer, blk wire.Block, patience uint64, done Completion) wire.Status {
 	cost := clientCost(frame)
 	if g.clientBytes.Add(cost) > g.node.limits.ClientBytes {
@@ -26,7 +26,7 @@ func (g *Group) propose(frame *wire.Buffer, blk wire.Block, patience uint64, don
 	return wire.StatusOK
 }
 
-// until returns when a patience of that many nanoseconds ends; 0: never.
+// until converts a timeout in nanoseconds to a deadline. It returns 0, meaning no deadline, if the timeout is 0.
 func until(now int64, patience uint64) int64 {
 	if patience == 0 {
 		return 0
@@ -34,17 +34,18 @@ func until(now int64, patience uint64) int64 {
 	return now + int64(min(patience, wire.PatienceMax))
 }
 
-// ProposeBlock proposes a block of commands; block holds its encoding (see wire.Block) and nothing else. It returns at once, and calls done
-// exactly once later. If it returns an error it never calls done. It takes over one reference to block in any case.
+// ProposeBlock proposes a block of commands. The buffer must contain exactly one encoded wire.Block. ProposeBlock
+// returns immediately, and calls done exactly once unless it returns an error. It always takes over one reference to
+// block.
 //
-// Errors: ErrInvalid, ErrBusy, ErrClosed. All mean that the commands are certainly not executed.
+// It returns ErrInvalid, ErrBusy or ErrClosed. In all three cases the commands are not executed.
 func (g *Group) ProposeBlock(block *wire.Buffer, done Completion) error {
 	return g.ProposeBlockWithin(block, 0, done)
 }
 
-// ProposeBlockWithin is ProposeBlock with a limit to the wait. A block that was not proposed within patience never is: done gets ErrExpired,
-// and the commands are certainly not executed. A block that was proposed in time may be executed and answered later. The limit is a day at
-// most; 0: there is none.
+// ProposeBlockWithin is like ProposeBlock, but limits how long the block may wait in the queue. If the block has not
+// been proposed within timeout, done receives ErrExpired and the commands are never executed. A block that was proposed
+// in time may still complete after the timeout. The timeout is capped at one day, and 0 means none.
 func (g *Group) ProposeBlockWithin(block *wire.Buffer, patience time.Duration, done Completion) error {
 	blk, n, err := wire.ParseBlock(block.Bytes())
 	if err == nil && n != block.Len() {
@@ -61,7 +62,7 @@ func (g *Group) ProposeBlockWithin(block *wire.Buffer, patience time.Duration, d
 	return nil
 }
 
-// proposal is a blocking Propose under way.
+// proposal holds the state of a blocking Propose call.
 type proposal struct {
 	done   chan struct{}
 	result []byte
@@ -74,11 +75,13 @@ func (p *proposal) CommandDone(r *CommandResult) {
 	close(p.done)
 }
 
-// Propose proposes one command without a session, and returns the state machine's result. The command is executed at most once. One that must
-// be executed exactly once belongs in a session (engine/client).
+// Propose replicates a command, waits until it has been applied, and returns the state machine's result. It must be
+// called on the leader. The command is executed at most once. For exactly-once execution across retries, use a session
+// (package engine/client).
 //
-// Certainly not executed: ErrTooLarge, ErrBusy, ErrDiskFull, ErrTooManyFiles, ErrClosed, *NotLeaderError. Perhaps executed: ErrUnknown, which
-// wraps ctx's error if that was the cause.
+// These errors mean that the command was not executed: ErrTooLarge, ErrBusy, ErrDiskFull, ErrTooManyFiles, ErrClosed
+// and *NotLeaderError. ErrUnknown means that it may have been executed, and wraps ctx.Err() if the context ended the
+// wait.
 func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 	p := &proposal{done: make(chan struct{})}
 	if err := g.Go(cmd, p); err != nil {
@@ -89,7 +92,7 @@ func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 		return p.result, p.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
-	case <-g.node.stopped: // everybody has been told, unless the state machine did not return
+	case <-g.node.stopped: // p has been completed by now, unless the state machine hangs
 		select {
 		case <-p.done:
 			return p.result, p.err
@@ -99,7 +102,7 @@ func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 	}
 }
 
-// failFlight completes all blocks of a flight with this status.
+// failInflight completes every block of an in-flight batch with status s.
 func (g *Group) failFlight(f *flight, s wire.Status) {
 	for _, c := range f.waiters {
 		g.refuse(c, s)
@@ -107,7 +110,7 @@ func (g *Group) failFlight(f *flight, s wire.Status) {
 	putFlight(f)
 }
 
-// refuse completes a block without a result.
+// refuse completes a block with status s and no results.
 func (g *Group) refuse(c Completion, s wire.Status) {
 	r := Result{}
 	r.Status, r.Epoch = s, wire.Ballot(g.epoch.Load())
@@ -121,7 +124,7 @@ func (g *Group) refuse(c Completion, s wire.Status) {
 	c.Complete(&r)
 }
 
-// turnAway refuses a block because the logs are full.
+// refuseLogFull rejects a block because the log is full. The client sees ErrLogFull with the given reason.
 func (g *Group) turnAway(c Completion, why string) {
 	g.count.busyLoop.Inc()
 	r := Result{}

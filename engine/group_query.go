@@ -7,28 +7,28 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// query is a read-only request under way, or a block of them. Exactly one of finish and fail is called.
+// query is a pending read-only request, or a block of such requests. Exactly one of finish and fail is called on it.
 type query struct {
-	frame *wire.Buffer // what req is a view into, one reference; nil: req belongs to the query
+	frame *wire.Buffer // one reference to the buffer behind req, or nil if the query owns req
 	req   []byte
-	count int // of the questions in req (wire.Questions); 0: req is one by itself
-	told  int // of these, how many the answer has, from the first on
+	count int // number of queries encoded in req (wire.Questions), or 0 for a single query
+	told  int // number of leading queries that the answer covers
 	to    answerer
-	until int64      // nanotime from which on nobody waits for the answer any more; 0: for ever
-	many  *questions // whose query this is; nil: nobody adds to it
+	until int64      // deadline in nanotime, or 0 for none
+	many  *questions // the enclosing block of GoQuery calls, or nil
 
-	// Of a query by lease: the lease's ballot, and the slot that must be applied. See leaseState.
+	// For a lease read, ballot is the lease's ballot and from is the slot that must be applied first. See leaseState.
 	ballot wire.Ballot
 	from   wire.Slot
 }
 
-// answerer receives the answer to a query, on a goroutine that others wait for. What a points to dies when answered returns. addr is the
-// leader's address if the status is StatusNotLeader.
+// answerer receives the answer to a query. It is called on one of the engine's goroutines and must not block. The
+// answer is valid only during the call. addr is the leader's address if the status is StatusNotLeader.
 type answerer interface {
 	answered(a *wire.Answer, addr string)
 }
 
-// answers is the answer to a block of queries.
+// answers wraps a as the answer to a block of queries.
 func (q *query) answers(a *wire.Answer) wire.Answers {
 	all := wire.Answers{Answer: *a}
 	if a.Status == wire.StatusOK {
@@ -37,10 +37,10 @@ func (q *query) answers(a *wire.Answer) wire.Answers {
 	return all
 }
 
-// expired reports whether nobody waits for the answer any more.
+// expired reports whether the query's deadline has passed.
 func (q *query) expired(now int64) bool { return q.until != 0 && now >= q.until }
 
-// cost is what the query counts against Limits.ClientBytes, from its arrival to its answer.
+// cost returns the amount charged against Limits.ClientBytes while the query is pending.
 func (q *query) cost() int64 {
 	if q.many != nil {
 		return q.many.bytes
@@ -51,7 +51,7 @@ func (q *query) cost() int64 {
 	return int64(max(len(q.req), clientItemBytes))
 }
 
-// clientCost is what a client's frame counts against Limits.ClientBytes.
+// clientCost returns the amount charged against Limits.ClientBytes for a client's frame.
 func clientCost(f *wire.Buffer) int64 { return int64(max(f.Cap(), clientItemBytes)) }
 
 func (q *query) finish(g *Group, a *wire.Answer) {
@@ -74,9 +74,9 @@ func (q *query) fail(g *Group, s wire.Status) {
 // readBatch holds the queries that share a read index.
 type readBatch struct {
 	queries []*query
-	slot    wire.Slot   // answer when applied
-	epoch   wire.Ballot // of the leadership that was asked
-	byLease bool        // a single query by lease
+	slot    wire.Slot   // the read index, which must be applied before answering
+	epoch   wire.Ballot // ballot of the leader that took the read index
+	byLease bool        // the batch holds a single lease read
 }
 
 var readBatchPool = sync.Pool{New: func() any { return new(readBatch) }}
@@ -96,7 +96,7 @@ func (b *readBatch) fail(g *Group, s wire.Status) {
 	putReadBatch(b)
 }
 
-// ask queues a query, or fails it.
+// ask queues a query, or fails it with StatusBusy if too much client data is already queued.
 func (g *Group) ask(q *query, mode wire.QueryMode) {
 	if g.clientBytes.Add(q.cost()) > g.node.limits.ClientBytes {
 		g.count.busy.Inc()
@@ -106,11 +106,11 @@ func (g *Group) ask(q *query, mode wire.QueryMode) {
 	g.route(q, mode)
 }
 
-// route queues a query that is accounted for.
+// route sends a query to the applier or the loop, depending on mode. The query must already be charged to clientBytes.
 func (g *Group) route(q *query, mode wire.QueryMode) {
 	switch mode {
 	case wire.QueryStale:
-		if g.node.c.auxiliary() { // there is none
+		if g.node.c.auxiliary() { // an auxiliary node has no state to read
 			q.fail(g, wire.StatusNotLeader)
 			return
 		}
@@ -128,7 +128,7 @@ func (g *Group) route(q *query, mode wire.QueryMode) {
 	}
 }
 
-// question is a blocking Query under way.
+// queryCall holds the state of a blocking Query or Barrier call.
 type question struct {
 	done chan struct{}
 	body []byte
@@ -143,32 +143,36 @@ func (q *question) CommandDone(r *CommandResult) {
 	close(q.done)
 }
 
-// Query asks the state machine. The read is linearizable: the answer reflects every command that was answered to anybody before the call. Only
-// the leader answers, after a quorum has confirmed it (read index). Nothing is written to the log.
+// Query performs a linearizable read: the answer reflects every command that was acknowledged to any client before the
+// call. It must be called on the leader, which confirms its leadership with a quorum (read index) and then calls
+// StateMachine.Query. Nothing is written to the log.
 //
-// Errors: ErrTooLarge, ErrBusy, ErrClosed, *NotLeaderError, ErrQueryPanic, ctx's, and the state machine's, which errors.Is finds.
+// It returns ErrTooLarge, ErrBusy, ErrClosed, *NotLeaderError, ErrQueryPanic, ctx.Err(), or an error that wraps the
+// state machine's error.
 func (g *Group) Query(ctx context.Context, req []byte) ([]byte, error) {
 	return g.query(ctx, req, wire.QueryLinearizable)
 }
 
-// QueryLease is Query, but a leader that holds a lease (Config.Lease) answers without asking a quorum.
+// QueryLease is like Query, but skips the quorum round while the leader holds a lease (see Config.Lease).
 func (g *Group) QueryLease(ctx context.Context, req []byte) ([]byte, error) {
 	return g.query(ctx, req, wire.QueryLease)
 }
 
-// QueryStale asks the state machine of this replica, whose state may be arbitrarily old. Errors are those of Query; only an auxiliary node
-// returns *NotLeaderError, because it has no state.
+// QueryStale queries the local replica, whose state may be arbitrarily stale. It works on any node and returns the same
+// errors as Query. Only an auxiliary node, which has no state, returns *NotLeaderError.
 func (g *Group) QueryStale(ctx context.Context, req []byte) ([]byte, error) {
 	return g.query(ctx, req, wire.QueryStale)
 }
 
-// Barrier waits until the state machine has applied every command that was answered to anybody before the call. Only the leader answers. It is
-// Query without the question, for a program that reads its state itself, on any number of goroutines: what it reads afterwards is linearizable.
+// Barrier waits until the state machine has applied every command that was acknowledged to any client before the call.
+// It must be called on the leader. Use it to read your state directly, from any number of goroutines: a read that
+// follows Barrier is linearizable.
 //
-// Apply and Restore go on meanwhile, so the state needs a lock. Take it after Barrier returns, because Barrier waits for Apply. Restore must
-// read to the end of its input first, and replace the state only if that succeeds.
+// Apply and Restore keep running during such reads, so the state needs a lock. Acquire the lock after Barrier returns,
+// because Barrier waits for Apply. Restore must read its entire input first, and replace the state only if that
+// succeeds.
 //
-// Errors: ErrBusy, ErrClosed, *NotLeaderError, ctx's.
+// Barrier returns ErrBusy, ErrClosed, *NotLeaderError or ctx.Err().
 func (g *Group) Barrier(ctx context.Context) error {
 	w := &question{done: make(chan struct{})}
 	if err := g.GoBarrier(w); err != nil {

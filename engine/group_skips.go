@@ -6,11 +6,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// skipTable holds the blocks that were not executed: repeats of a session's blocks, refused ones, and slots whose batch is malformed. They
-// are few, so most slots have no entry. The applier writes it; the loop trims and reads it.
+// skipTable records the blocks that were chosen but not executed, so that subscriptions can leave them out: duplicates,
+// rejected blocks and malformed batches. Most slots have no entry. The applier writes the table, and the loop reads and
+// trims it.
 type skipTable struct {
 	mu     sync.Mutex
-	blocks map[wire.Slot][]uint32 // nil: the whole slot
+	blocks map[wire.Slot][]uint32 // skipped block indexes; a nil entry means the entire slot
 }
 
 // add notes that block i of slot s was not executed.
@@ -21,7 +22,7 @@ func (t *skipTable) add(s wire.Slot, i uint32) {
 	t.blocks[s] = append(t.blocks[s], i)
 }
 
-// addSlot notes that nothing of slot s was executed.
+// addSlot records that no block of slot s was executed.
 func (t *skipTable) addSlot(s wire.Slot) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -35,7 +36,7 @@ func (t *skipTable) init() {
 	}
 }
 
-// of returns the entries of count slots from s on, all of them applied; nil: there are none.
+// of returns the entries for the count slots starting at s, or nil if there are none. The slots must have been applied.
 func (t *skipTable) of(s wire.Slot, count int) (some map[wire.Slot][]uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

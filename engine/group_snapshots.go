@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// newSnapshots makes the keeper of the group's snapshots.
+// newSnapshots creates the group's snapshotter.Keeper.
 func (g *Group) newSnapshots() *snapshotter.Keeper {
 	c, l := &g.node.c, &g.node.limits
 	return snapshotter.New(snapshotter.Config{
@@ -18,8 +18,9 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 	}, snapshotHost{g})
 }
 
-// firstSnapshotBytes is after how many bytes of log this node writes a group's first snapshot. Each member has another fraction of
-// SnapshotBytes. Otherwise all would write each snapshot at the same slot, and every quorum would be slow meanwhile.
+// firstSnapshotBytes returns the log size at which this node writes a group's first snapshot. Each member uses a
+// different fraction of SnapshotBytes. Otherwise all members would snapshot at the same time, and every quorum would be
+// slow.
 func (c *Config) firstSnapshotBytes() int64 {
 	var rank int64
 	for id := range c.Members {
@@ -30,7 +31,7 @@ func (c *Config) firstSnapshotBytes() int64 {
 	return c.SnapshotBytes - c.SnapshotBytes/int64(len(c.Members))*rank
 }
 
-// snapshotHost is the group as the keeper of its snapshots sees it (snapshotter.Host).
+// snapshotHost implements snapshotter.Host for a group.
 type snapshotHost struct{ g *Group }
 
 func (h snapshotHost) Now() int64                { return h.g.node.nanotime() }
@@ -41,19 +42,19 @@ func (h snapshotHost) Stopping() <-chan struct{} { return h.g.node.stopping }
 func (h snapshotHost) Fail(err error)            { h.g.node.fail(err) }
 func (h snapshotHost) Trim(upTo wire.Slot)       { h.g.mailbox.PutUrgent(event{kind: eventTrim, slot: upTo}) }
 
-// Send sends a message that the core has no part in.
+// Send sends a snapshot message directly, bypassing the Paxos core.
 func (h snapshotHost) Send(to wire.NodeID, m *wire.Message) {
 	n := h.g.node
 	m.Group, m.From, m.Chosen = h.g.id, n.c.Node, h.Applied()
 	n.net.Send(to, m.Encode(n.c.Cluster))
 }
 
-// Restore has the applier restore the snapshot, and waits for it.
+// Restore asks the applier to restore the snapshot and waits for the result.
 func (h snapshotHost) Restore(f *snapshot.File) error {
 	done := make(chan error, 1)
 	h.g.applier.put(applyItem{kind: applyRestore, file: f, done: done})
 	if h.g.driver != nil {
-		h.g.driver.applyAll() // nobody else would
+		h.g.driver.applyAll() // a simulation has no applier goroutine
 	}
 	err := <-done
 	if errors.Is(err, ErrClosed) {
@@ -62,7 +63,8 @@ func (h snapshotHost) Restore(f *snapshot.File) error {
 	return err
 }
 
-// vacate asks for a snapshot that replaces all of the log. It reports false if the applier has yet to look at an earlier request.
+// vacate requests a snapshot that replaces the group's entire log. It returns false if an earlier snapshot request is
+// still queued.
 func (g *Group) vacate() bool {
 	if g.snapAsked.Swap(true) {
 		return false

@@ -9,91 +9,98 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Status is a replica's state. Applied, Commands, Sessions and StateHash are of one moment, unless Busy is set; the other fields may be a little
-// older or newer. Its JSON is the answer to the clients' "status" operation; fields are only ever added.
+// Status describes the state of a replica. Applied, Commands, Sessions and StateHash are consistent with each other
+// unless Busy is set. The other fields may be slightly older or newer. The "status" admin operation returns a Status as
+// JSON; fields are never removed.
 type Status struct {
-	Node      wire.NodeID  `json:"node"`
-	Group     wire.GroupID `json:"group"`
-	Role      string       `json:"role"`   // follower, probing, preparing, leader, proposer, auxiliary; replica: see ReadReplica; suspect: see Suspect; closed
-	Leader    wire.NodeID  `json:"leader"` // 0: not known
-	Ballot    wire.Ballot  `json:"ballot"`
-	Promised  wire.Ballot  `json:"promised"`
-	Chosen    wire.Slot    `json:"chosen"` // chosen prefix
-	Applied   wire.Slot    `json:"applied"`
-	Trimmed   wire.Slot    `json:"trimmed"` // slots up to here are only in a snapshot
-	LastSlot  wire.Slot    `json:"last_slot"`
-	Snapshot  wire.Slot    `json:"snapshot"`   // newest on the disk
-	StateHash string       `json:"state_hash"` // hexadecimal; empty if the state machine has none
-	Commands  uint64       `json:"commands"`   // executed since the group's first slot, on any replica
-	Sessions  int          `json:"sessions"`
-	InFlight  int          `json:"in_flight"`           // slots proposed here and not learned
-	Window    int          `json:"window"`              // limit of InFlight, as of the last tick
-	LogBytes  int64        `json:"log_bytes"`           // of log above Trimmed
-	Ignored   uint64       `json:"ignored"`             // senseless messages
-	Stale     uint64       `json:"stale"`               // messages refused because of a higher promise
-	Resent    uint64       `json:"resent"`              // Accept frames sent again
-	Mode      string       `json:"mode"`                // multi, basic
-	Auxiliary bool         `json:"auxiliary,omitempty"` // it is an auxiliary node: Applied and what belongs to it stay 0
-	Engaged   bool         `json:"engaged,omitempty"`   // of a leader: auxiliary nodes are asked to vote
-	Removed   bool         `json:"removed,omitempty"`   // it is no member any more
+	Node  wire.NodeID  `json:"node"`
+	Group wire.GroupID `json:"group"`
+	// Role is one of follower, probing (in the pre-vote phase), preparing, leader, proposer, auxiliary, replica (see
+	// ReadReplica), suspect (recovering; see Suspect) and closed.
+	Role      string      `json:"role"`
+	Leader    wire.NodeID `json:"leader"` // 0 if unknown
+	Ballot    wire.Ballot `json:"ballot"`
+	Promised  wire.Ballot `json:"promised"`
+	Chosen    wire.Slot   `json:"chosen"` // all slots up to this one are chosen
+	Applied   wire.Slot   `json:"applied"`
+	Trimmed   wire.Slot   `json:"trimmed"` // slots up to this one are only in a snapshot
+	LastSlot  wire.Slot   `json:"last_slot"`
+	Snapshot  wire.Slot   `json:"snapshot"`   // slot of the newest snapshot on disk
+	StateHash string      `json:"state_hash"` // hexadecimal; empty if the state machine is not a Hasher
+	Commands  uint64      `json:"commands"`   // commands executed since the group's first slot
+	Sessions  int         `json:"sessions"`
+	InFlight  int         `json:"in_flight"`           // slots proposed here and not yet known to be chosen
+	Window    int         `json:"window"`              // limit on InFlight at the last tick
+	LogBytes  int64       `json:"log_bytes"`           // size of the log after Trimmed
+	Ignored   uint64      `json:"ignored"`             // invalid messages ignored
+	Stale     uint64      `json:"stale"`               // messages rejected because of a higher promise
+	Resent    uint64      `json:"resent"`              // Accept frames retransmitted
+	Mode      string      `json:"mode"`                // Config.Mode, e.g. multi or basic
+	Auxiliary bool        `json:"auxiliary,omitempty"` // an auxiliary node, which applies nothing
+	Engaged   bool        `json:"engaged,omitempty"`   // this leader is asking auxiliary nodes to vote
+	Removed   bool        `json:"removed,omitempty"`   // this node has been removed from the group
 
-	// EvictedBytes is the part of LogBytes that is only on the disk. The rest is in memory too.
+	// EvictedBytes is the part of LogBytes that is only on disk. The remainder is also in memory.
 	EvictedBytes int64 `json:"evicted_bytes,omitempty"`
 
-	// ReadReplica: it learns what is chosen, and neither votes nor leads.
+	// ReadReplica reports whether this node replicates the log without voting or leading.
 	ReadReplica bool `json:"read_replica,omitempty"`
 
-	AuxiliaryNodes string `json:"auxiliary_nodes,omitempty"` // those of the cluster, by id, as in "4,5"
+	AuxiliaryNodes string `json:"auxiliary_nodes,omitempty"` // IDs of the cluster's auxiliary nodes, e.g. "4,5"
 
-	// Waiting says why this node's log cannot be written for now: a full disk, for example. Until it can, the node neither votes nor accepts
-	// commands. Empty: the log is written.
+	// Waiting is the transient error, such as a full disk, that is blocking writes to the log. It is empty if there is
+	// none. While it is set, the node neither votes nor accepts commands.
 	Waiting string `json:"waiting,omitempty"`
 
-	// Suspect says why this replica does not vote; empty: it does. It votes again when HealQuorum other nodes have told it what it may have
-	// forgotten; so far Healing have. Incarnation counts how often it has been healed.
+	// Suspect is the reason why this replica is recovering: it may have lost votes, and so does not vote. It is empty
+	// otherwise. Recovery completes when HealQuorum other nodes have responded, and Healing is the number that have
+	// responded so far. Incarnation counts the replica's completed recoveries.
 	Suspect     string `json:"suspect,omitempty"`
 	Healing     int    `json:"healing,omitempty"`
 	HealQuorum  int    `json:"heal_quorum,omitempty"`
 	Incarnation uint32 `json:"incarnation,omitempty"`
 
-	// SnapshotError says why the last snapshot failed; empty: it did not. It is tried again, and the log grows until one succeeds. LogFull: the
-	// log has reached its bound, or, at a leader, the logs of too many others have. Then no command is accepted until a snapshot succeeds.
+	// SnapshotError is the error of the last snapshot, or empty if it succeeded. Failed snapshots are retried, and the
+	// log grows in the meantime. LogFull is set when the log has reached its size limit or, on a leader, when too many
+	// followers' logs have. No command is then accepted until a snapshot succeeds.
 	SnapshotError string `json:"snapshot_error,omitempty"`
 	LogFull       bool   `json:"log_full,omitempty"`
 
-	// Busy names the call that the state machine has not returned from for a second or more. StateHash is then not known. Empty: it answers.
+	// Busy names the state machine call that has been running for a second or more, if any. StateHash is not available
+	// while Busy is set.
 	Busy string `json:"busy,omitempty"`
 
-	// Heard is the last slot of which this replica knows, from others as well, that it and all before it are chosen. What is not applied of them is
-	// how far it lags.
+	// Heard is the end of the longest chosen prefix that this replica knows of, including from other nodes. Heard minus
+	// Applied is the replica's lag.
 	Heard wire.Slot `json:"heard,omitempty"`
 
-	// LastID is the highest id that a member ever had. A node that is added needs a higher one.
+	// LastID is the highest ID that any member has ever had. A new node needs a higher one.
 	LastID wire.NodeID `json:"last_id,omitempty"`
 
-	// FixedMembers: the members cannot be changed, with the settings that the cluster runs with. Needed is how many of them must vote to
-	// elect a leader and to choose.
+	// FixedMembers reports whether the cluster's settings rule out membership changes. Needed is the number of voters
+	// required to both elect a leader and choose a value.
 	FixedMembers bool `json:"fixed_members,omitempty"`
 	Needed       int  `json:"needed,omitempty"`
 
 	NodeStatus
 }
 
-// statusPatience is how long a status waits for the state machine.
+// statusTimeout is how long a status request waits for the state machine.
 const statusPatience = time.Second
 
-// Status returns the group's state. It waits a second at most for a state machine that is busy, and then leaves out what only that one knows
-// (Status.Busy).
+// Status returns the state of this replica. If the state machine is busy for more than a second, Status sets
+// Status.Busy and omits the state hash.
 func (g *Group) Status() Status {
 	ch := make(chan Status, 1)
 	g.readStatus(func(s Status) { ch <- s })
 	return <-ch
 }
 
-// readStatus calls fn with the state, once, on a goroutine that others wait for.
+// readStatus calls fn exactly once with the group's status. fn runs on one of the engine's goroutines and must not
+// block.
 //
-// It is the state after everything that waits to be executed now, if that takes no longer than half of statusPatience. Else it is the state
-// as soon as a call of the state machine returns, and if none does in time, what is known without it.
+// Normally the status is taken after the applier has worked through its current queue. After half of statusTimeout, it
+// is taken as soon as the running state machine call returns. After the full timeout, it is taken without the applier.
 func (g *Group) readStatus(fn func(Status)) {
 	q := &statusQuestion{}
 	a, about := g.applier, g.node.about(g)
@@ -114,10 +121,10 @@ func (g *Group) readStatus(fn func(Status)) {
 	}
 	a.asked.add(q)
 	a.put(applyItem{kind: applyStatus, status: q})
-	q.timer.Reset(statusPatience / 2) // not before it is asked, or there would be nothing to forget
+	q.timer.Reset(statusPatience / 2) // arm the timer only now that its callback can find the request
 }
 
-// statusNow returns the group's state, with the applier's part of it; a nil: the applier has ended or is busy with a call.
+// statusNow builds the group's status without blocking. a is the applier's part, or nil if that is not available.
 func (g *Group) statusNow(a *applyState, busy string) Status {
 	g.statusMu.Lock()
 	c := g.status

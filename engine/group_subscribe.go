@@ -10,27 +10,27 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Atomic broadcast (Hadzilacos and Toueg, 1994): every node delivers the messages of the log in the same order, from any slot that it still
-// holds, whoever leads.
+// Subscriptions provide atomic broadcast (Hadzilacos and Toueg, 1994). Every node, leader or not, delivers the log's
+// messages in the same order, starting from any slot that it still has.
 
-// Delivery holds the messages of one slot. It is valid until the loop over Subscribe goes on.
+// Delivery holds the messages of one slot. It is valid only during the current iteration of the loop over Subscribe.
 type Delivery struct {
 	Slot   wire.Slot
-	Ballot wire.Ballot // at which this node learned the slot; it may differ between nodes
+	Ballot wire.Ballot // the ballot at which this node learned the slot; may differ between nodes
 
 	batch   wire.Batch
 	skipped []uint32 // indexes of the blocks that were not executed, ascending
 }
 
-// Message is one command of the log. Command is a view.
+// Message is one command in the log. Command points into the Delivery and must be copied to be kept.
 type Message struct {
-	Session wire.SessionID // 0: proposed outside of a session
-	Seq     wire.Seq       // of the session
+	Session wire.SessionID // 0 if the command was proposed without a session
+	Seq     wire.Seq       // sequence number within the session
 	Command []byte
 }
 
-// Messages returns the commands of the slot that were executed, in order. Commands that a session's client sent again are in the log twice, and
-// here once.
+// Messages returns the slot's executed commands in order. A command that a client retried within a session is delivered
+// only once, even if it is in the log twice.
 func (d *Delivery) Messages() iter.Seq[Message] {
 	return func(yield func(Message) bool) {
 		skipped := d.skipped
@@ -57,30 +57,32 @@ func (d *Delivery) Messages() iter.Seq[Message] {
 	}
 }
 
-// TrimmedError ends a subscription whose next slot this node does not hold any more: it is only in a snapshot.
+// TrimmedError ends a subscription when the next slot has been trimmed from this node's log after a snapshot.
 type TrimmedError struct {
 	Asked  wire.Slot
-	Oldest wire.Slot // that the node holds
+	Oldest wire.Slot // the oldest slot that the node still has
 }
 
 func (e *TrimmedError) Error() string {
 	return fmt.Sprintf("engine: slot %d is not held any more, the oldest is %d: read the state machine's state and go on from there, or raise Config.RetainBytes", e.Asked, e.Oldest)
 }
 
-// Bounds of what is handed to a subscriber at a time; the first slot always is.
+// Limits on how much is passed to a subscriber at a time. The first slot is passed regardless of its size.
 const (
 	feedSlots = 64
 	feedBytes = 1 << 20
 )
 
-// Subscribe delivers the group's messages in slot order, from slot from on (0 and 1: the first). It works on any node, and every node delivers
-// the same. A slot is delivered when it has been applied here; slots of which nothing was executed are left out.
+// Subscribe delivers the group's messages in slot order, starting at slot from. Both 0 and 1 mean the start of the log.
+// It works on any node, and all nodes deliver the same sequence. A slot is delivered once it has been applied locally.
+// Slots with no executed commands are skipped.
 //
-// A subscriber sets its own pace, because nothing is queued for it. One that falls behind what the node holds (Config.RetainBytes behind a
-// snapshot) gets a *TrimmedError. To go on after a restart, subscribe from the last slot + 1.
+// Nothing is queued for a subscriber, so it can consume at its own pace. If it falls behind the retained log (see
+// Config.RetainBytes), it gets a *TrimmedError. To resume after a restart, subscribe from the last delivered slot + 1.
 //
-// The sequence ends when the caller leaves the loop, or with an error: ctx's, *TrimmedError, ErrClosed, ErrAuxiliary, or ErrRemoved, after which
-// another node goes on from the last slot + 1. Any number of subscriptions may run.
+// The sequence ends when the caller breaks out of the loop, or with one of these errors: ctx.Err(), *TrimmedError,
+// ErrClosed, ErrAuxiliary or ErrRemoved. After ErrRemoved, resume on another node. Any number of subscriptions may run
+// concurrently.
 func (g *Group) Subscribe(ctx context.Context, from wire.Slot) iter.Seq2[*Delivery, error] {
 	return func(yield func(*Delivery, error) bool) {
 		if g.node.c.auxiliary() {
@@ -102,7 +104,7 @@ func (g *Group) Subscribe(ctx context.Context, from wire.Slot) iter.Seq2[*Delive
 	}
 }
 
-// hand yields the slots and releases them. false: the subscriber wants no more.
+// deliver yields the feed's slots and releases them. It returns false if the subscriber has stopped iterating.
 func (f *feed) hand(yield func(*Delivery, error) bool) bool {
 	more := true
 	for _, c := range f.held {
@@ -134,20 +136,21 @@ func (f *feed) handOne(c paxos.Chosen, yield func(*Delivery, error) bool) bool {
 	return yield(&d, nil)
 }
 
-// feed is a subscriber's request for slots from next on.
+// feed is a subscriber's request for the slots starting at next.
 type feed struct {
 	next  wire.Slot
-	state atomic.Uint32 // who ends it first, the loop or the subscriber
+	state atomic.Uint32 // decides the race between the loop serving and the subscriber cancelling
 	held  []paxos.Chosen
 	err   error
 	done  chan struct{} // closed when held and err are set
-	then  func()        // is called by the loop instead, if it is set
+	then  func()        // if set, the loop calls it instead of closing done
 
-	// skipped is a copy of held's entries in skipTable, which may be gone when a slow subscriber gets there.
+	// skipped is a copy of the skipTable entries for held. The table itself may be trimmed before a slow subscriber
+	// reads the slots.
 	skipped map[wire.Slot][]uint32
 }
 
-// end tells the subscriber.
+// end notifies the subscriber that held and err are set.
 func (f *feed) end() {
 	if f.then != nil {
 		f.then()
@@ -162,7 +165,8 @@ const (
 	feedAbandoned
 )
 
-// heldFrom waits for applied slots from next on; the references in held are the caller's.
+// heldFrom waits until slot next is applied and returns a feed with that slot and possibly later ones. The caller must
+// release the frames in held.
 func (g *Group) heldFrom(ctx context.Context, next wire.Slot) (*feed, error) {
 	f := &feed{next: next, done: make(chan struct{})}
 	if !g.mailbox.PutUrgent(event{kind: eventFeed, feed: f}) {

@@ -11,14 +11,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ErrTransfer: the leader cannot hand over to that node; the text says why. Nothing has changed.
+// ErrTransfer is returned when leadership cannot be transferred to the given node. The error text gives the reason.
+// Nothing has changed.
 var ErrTransfer = errors.New("engine: not handed over")
 
-// Transfer has the group's leader hand over to another member, as before maintenance, and returns when that one leads. Only the leader can. Every
-// command ends as it would have without it; for some tens of milliseconds none is accepted. A node that is closed while it leads needs no
-// Transfer: the others elect another one at once.
+// Transfer transfers leadership to another member, for example before maintenance, and returns once that member is the
+// leader. It must be called on the leader. In-flight commands complete normally, and new ones are not accepted for some
+// tens of milliseconds. There is no need to call Transfer before Close, because the other nodes then elect a new leader
+// immediately.
 //
-// Errors: ErrTransfer; *NotLeaderError, if another node leads now, which may be asked; ErrClosed; ctx's.
+// It returns ErrTransfer, ErrClosed, ctx.Err(), or a *NotLeaderError if a different node is now the leader; the call
+// can be repeated there.
 func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 	election := g.node.c.Tick * time.Duration(g.node.c.ElectionTicks)
 	tick := time.NewTicker(transferLook)
@@ -32,7 +35,8 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 			if time.Since(asked) < election {
 				break
 			}
-			// For the first time, or the leader has gone on: its word was lost on the way, or the other one did not win.
+			// This is the first attempt, or the previous one timed out because a message was lost or the target did not
+			// win the election.
 			done := make(chan error, 1)
 			if !g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, told: func(err error) { done <- err }}) {
 				return ErrClosed
@@ -42,7 +46,7 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 			}
 			asked = time.Now()
 		default:
-			return &NotLeaderError{Leader: now, Addr: g.addr(now)} // it has won the election
+			return &NotLeaderError{Leader: now, Addr: g.addr(now)} // a third node leads
 		}
 		select {
 		case <-tick.C:
@@ -54,10 +58,10 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 	}
 }
 
-// transferLook is how often Transfer looks who leads.
+// transferPollInterval is how often Transfer checks which node is the leader.
 const transferLook = 2 * time.Millisecond
 
-// transfer has the core hand over.
+// transfer asks the core to start a leadership transfer and passes the outcome to the callback.
 func (l *loop) transfer(to wire.NodeID, told func(error)) {
 	outcome, err := l.core.Transfer(to)
 	var no *paxos.TransferError
@@ -72,10 +76,10 @@ func (l *loop) transfer(to wire.NodeID, told func(error)) {
 	}
 }
 
-// transferPatience is how long a client's "transfer N" may take.
+// transferTimeout limits the duration of the "transfer N" admin operation.
 const transferPatience = 5 * time.Second
 
-// transferAdmin does the clients' operation "transfer N". answer is called once.
+// transferAdmin handles the "transfer N" admin operation. It calls answer exactly once.
 func (g *Group) transferAdmin(arg string, answer func(wire.Status, any)) {
 	refuse := func(s wire.Status, err error) { answer(s, map[string]string{"error": err.Error()}) }
 	to, err := strconv.ParseUint(arg, 10, 32)

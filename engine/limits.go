@@ -5,40 +5,45 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Limits bounds the shell's queues. What crosses a wire or a disk is bounded in package wire. The zero value of a field means its
-// default; only simulators have others, because bounds that are never reached are never tested.
+// Limits bounds the engine's internal queues. Limits on network and disk formats are in package wire. The zero value of
+// a field selects its default. Only simulations change these values, using small ones so that the limits are actually
+// reached and tested.
 type Limits struct {
-	// PeerItems and PeerBytes bound the peer frames that wait for a group's loop; an answer to a Fetch, 128 frames, should fit. A
-	// frame beyond is dropped, as the network may drop it; the protocol sends it again. Default 65536, 64 MiB.
+	// PeerItems and PeerBytes bound the peer frames queued for a group's loop. They should fit a full response to a
+	// Fetch, which is 128 frames. Excess frames are dropped and the protocol retransmits them. The defaults are 65536
+	// and 64 MiB.
 	PeerItems int
 	PeerBytes int
 
-	// ClientBytes bounds the memory of the blocks that wait for a group's loop and of the queries that wait for
-	// their answer; beyond it the answer is Busy. Each counts as clientItemBytes at least, which bounds their number:
-	// 64 MiB / 2 KiB = 32768. The count is apart from the peers', so that clients cannot starve them. Default 64 MiB.
+	// ClientBytes bounds the memory used by blocks queued for a group's loop and by pending queries. Requests beyond it
+	// get ErrBusy. Each request counts as at least clientItemBytes, which also bounds their number (64 MiB / 2 KiB =
+	// 32768). The budget is separate from PeerBytes so that clients cannot starve peers. The default is 64 MiB.
 	ClientBytes int64
 
-	// SyncBacklog bounds the bytes of a group's records, and of the messages gated by them, that wait for the disk. Beyond
-	// it the loop drops the peer frames that would add to them (as the network may) until the disk has caught up, and
-	// proposes nothing. What is under way when the bound is reached comes on top: one turn's. Default 128 MiB.
+	// SyncBacklog bounds the size of a group's records waiting to be synced, including the messages that wait for those
+	// records. Above it, the loop proposes nothing and drops peer frames that would add to the backlog, until the disk
+	// catches up. The bound can be exceeded by the output of one loop iteration. The default is 128 MiB.
 	SyncBacklog int64
 
-	// ApplyBacklog bounds the bytes of chosen slots that wait for the state machine, in the same way. Default 128 MiB.
+	// ApplyBacklog bounds the size of the chosen slots waiting for the state machine. It is enforced like SyncBacklog.
+	// The default is 128 MiB.
 	ApplyBacklog int64
 
-	// ReceiverItems and ReceiverBytes bound the pieces of a snapshot that wait to be written; a piece beyond is
-	// dropped and sent again. Default 64, 4 MiB: twice what the sender keeps under way, at least.
+	// ReceiverItems and ReceiverBytes bound the received snapshot chunks waiting to be written. Excess chunks are
+	// dropped and retransmitted. The defaults, 64 and 4 MiB, are at least twice what a sender keeps in flight.
 	ReceiverItems int
 	ReceiverBytes int
 
-	// Sessions bounds the client sessions of a group. Part of the replicated state's meaning: it must be equal on every
-	// node. Default wire.SessionsMax.
+	// Sessions bounds the number of client sessions per group. It affects the replicated state, so it must be the same
+	// on every node. The default is wire.SessionsMax.
 	Sessions int
 
-	// Frame is the memory of the largest frame with a batch. It limits nothing: bounds are made with it. Default wire.FrameMax.
+	// Frame is the memory used by the largest frame that carries a batch. It is not enforced, only used to compute
+	// other bounds. The default is wire.FrameMax.
 	Frame int64
 
-	// TailBytes is how much of a group's applied log stays in memory while nobody needs more. Default 2 MiB.
+	// TailBytes is how much of a group's applied log stays in memory when no peer or subscriber needs older slots. The
+	// default is 2 MiB.
 	TailBytes int64
 }
 
@@ -57,10 +62,11 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// sessionLimits are those of every group's session table.
+// sessionLimits returns the limits for each group's session table.
 func (n *Node) sessionLimits() session.Limits { return session.Limits{Sessions: n.limits.Sessions} }
 
-// snapshotBytesMax bounds the log between two snapshots, however large they are. An auxiliary takes none.
+// snapshotBytesMax returns the most that the log may grow between two snapshots, however large they are. Auxiliary
+// nodes take no snapshots, so their interval does not stretch.
 func (c *Config) snapshotBytesMax() int64 {
 	if c.auxiliary() {
 		return c.SnapshotBytes
@@ -68,28 +74,30 @@ func (c *Config) snapshotBytesMax() int64 {
 	return snapshotStretch * c.SnapshotBytes
 }
 
-// logBytesMax bounds the chosen slots that a group keeps in memory: twice what snapshots let it grow to (snapshotBytesMax between two,
-// RetainBytes behind the newest, up to pinFactor times that if it is large or being sent, and whole slots), and what may wait to be
-// applied. Beyond it nothing is taken until a snapshot has succeeded: a group whose snapshots fail comes to a halt and does not eat
-// the memory.
+// logBytesMax returns the size limit for a group's chosen log. At the limit, the group accepts nothing until a snapshot
+// succeeds, so failing snapshots stall the group instead of exhausting memory.
+//
+// The limit is about twice the normal maximum: snapshotBytesMax between snapshots, plus RetainBytes before the newest
+// one (up to pinFactor times that if the snapshot is large or being sent), plus rounding to slot boundaries. The apply
+// backlog is added on top.
 func (c *Config) logBytesMax(l *Limits) int64 {
 	return 2*c.snapshotBytesMax() + (pinFactor+2)*c.RetainBytes + l.ApplyBacklog + 4*l.Frame
 }
 
-// Bounds that are the same everywhere.
+// Limits that cannot be configured.
 const (
 	clientItemBytes = 2 << 10 // see Limits.ClientBytes
 
-	// pinFactor bounds the log that is kept for peers which are being sent a snapshot, in multiples of Config.RetainBytes.
+	// pinFactor bounds the log kept for peers that are receiving a snapshot, as a multiple of Config.RetainBytes.
 	pinFactor = 4
 
-	// snapshotStretch bounds the log between two snapshots, however large they are, in multiples of Config.SnapshotBytes.
+	// snapshotStretch bounds the log growth between two large snapshots, as a multiple of Config.SnapshotBytes.
 	snapshotStretch = 4
 
-	// refusalBytesMax bounds the text that says why a block was refused.
+	// refusalBytesMax bounds the length of the reason sent with a rejected block.
 	refusalBytesMax = 1 << 10
 
-	// snapshotRetryTicks is how often a group looks whether a snapshot is due although no slot is applied: the last one
-	// failed, or was still being written when the log filled up.
+	// snapshotRetryTicks is how often a group checks for an overdue snapshot when no slots are being applied. A
+	// snapshot can be overdue because the last one failed, or was still being written when the log filled up.
 	snapshotRetryTicks = 50
 )

@@ -7,20 +7,21 @@ import (
 	"time"
 )
 
-// patientLogger has a node go on when its logger does not return: a pipe that nobody reads, a full disk, a lock. Nodes log transitions, on the
-// goroutines that make them, and a leader that waits for a log line is as good as dead.
+// asyncLogger keeps a node running when its log handler blocks, for example on an unread pipe, a full disk or a lock.
+// Nodes log from their protocol goroutines, so a blocked handler would otherwise stall the leader.
 //
-// A line is written by a goroutine of its own, and whoever logs waits for it for loggerPatience, so that lines are in order and there when
-// something happens next, the end of the process for instance. After the first wait in vain nobody waits until all lines have been written.
+// A separate goroutine writes the lines. The caller waits up to loggerTimeout for its line, so that the line is
+// normally out before the next event, such as process exit. After one wait has timed out, callers stop waiting until
+// the queue has drained.
 type patientLogger struct {
 	mu      sync.Mutex
-	lines   []*logLine // waiting to be written, in order
-	dropped int        // since there were too many
-	writing bool       // a goroutine writes them
-	stuck   bool       // somebody has waited in vain
+	lines   []*logLine // lines waiting to be written, in order
+	dropped int        // lines dropped because the queue was full
+	writing bool       // the writer goroutine is running
+	stuck   bool       // a caller's wait has timed out
 }
 
-// logLine is one call of a handler.
+// logLine is one queued call to Handler.Handle.
 type logLine struct {
 	to   slog.Handler
 	ctx  context.Context
@@ -30,11 +31,12 @@ type logLine struct {
 
 const (
 	loggerPatience = 50 * time.Millisecond
-	loggerLines    = 1000 // that wait; others are dropped, and counted
+	loggerLines    = 1000 // queue capacity; further lines are dropped and counted
 )
 
-// PatientLogger returns a logger that writes to the same place as log, but does not block when that place does. A node logs through one in any
-// case; it is for the program around the node, which would hang on the same pipe.
+// PatientLogger returns a logger that writes to the same handler as log but does not block when that handler does. Open
+// already wraps Config.Logger this way. Use PatientLogger for the rest of your program, which could otherwise hang on
+// the same output.
 func PatientLogger(log *slog.Logger) *slog.Logger {
 	if _, ok := log.Handler().(patientHandler); ok {
 		return log
@@ -42,7 +44,7 @@ func PatientLogger(log *slog.Logger) *slog.Logger {
 	return slog.New(patientHandler{log.Handler(), &patientLogger{}})
 }
 
-// patientHandler is a handler whose lines go through a patientLogger.
+// asyncHandler is a slog.Handler that writes through an asyncLogger.
 type patientHandler struct {
 	slog.Handler
 	l *patientLogger
@@ -56,7 +58,7 @@ func (h patientHandler) WithGroup(name string) slog.Handler {
 	return patientHandler{h.Handler.WithGroup(name), h.l}
 }
 
-// Handle implements slog.Handler. The line's own error is lost, as slog.Logger loses it.
+// Handle implements slog.Handler. It discards the wrapped handler's error, as slog.Logger does.
 func (h patientHandler) Handle(ctx context.Context, r slog.Record) error {
 	line := &logLine{h.Handler, ctx, r.Clone(), make(chan struct{})}
 	if !h.l.put(line) {
@@ -74,7 +76,7 @@ func (h patientHandler) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// put queues a line, and reports whether to wait for it.
+// put queues a line and reports whether the caller should wait for it to be written.
 func (l *patientLogger) put(line *logLine) (wait bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,7 +92,7 @@ func (l *patientLogger) put(line *logLine) (wait bool) {
 	return !l.stuck
 }
 
-// write writes what waits.
+// write writes queued lines until the queue is empty.
 func (l *patientLogger) write() {
 	for {
 		l.mu.Lock()

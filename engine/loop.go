@@ -18,19 +18,19 @@ import (
 type eventKind uint8
 
 const (
-	eventNudge     eventKind = iota // look at the group's atomics: durable, applied, installed
-	eventFrame                      // a peer's frame; one reference
-	eventPropose                    // a client's block in frame; one reference
+	eventNudge     eventKind = iota // reread the group's atomics: durable, applied and installed
+	eventFrame                      // a frame from a peer; the event holds one reference
+	eventPropose                    // a block from a client; the event holds one reference to frame
 	eventQuery                      // a linearizable query
-	eventGathered                   // single commands wait in the group's gatherer
-	eventFeed                       // a subscriber wants slots
-	eventGone                       // peer's process may have ended
-	eventBack                       // peer is heard of again
-	eventChange                     // somebody asks for a change of the membership
-	eventTransfer                   // the leader is to hand over to peer
-	eventDoubt                      // the replica may have forgotten votes, and why
-	eventChartered                  // what was said of the founding has an outcome
-	eventTrim                       // a snapshot is durable: forget slots up to slot
+	eventGathered                   // Group.Go commands are waiting in the gatherer
+	eventFeed                       // a subscriber requests slots
+	eventGone                       // the peer's process may have exited
+	eventBack                       // the peer is reachable again
+	eventChange                     // a membership change is requested
+	eventTransfer                   // a leadership transfer to the peer is requested
+	eventDoubt                      // the replica may have lost votes; why holds the reason
+	eventChartered                  // the proposal of the cluster UUID has completed
+	eventTrim                       // a snapshot is durable, so the log can be trimmed up to slot
 	eventRead                       // the syncer has read evicted slots
 )
 
@@ -38,83 +38,85 @@ const (
 type event struct {
 	kind   eventKind
 	frame  *wire.Buffer
-	block  wire.Block // a view into frame
+	block  wire.Block // points into frame
 	done   Completion
 	query  *query
 	feed   *feed
 	read   *commit.Read
 	change *changeRequest
-	told   func(error) // of a transfer; called once
+	told   func(error) // called once with the outcome of eventTransfer
 	peer   wire.NodeID
 	slot   wire.Slot
-	at     int64 // nanotime of arrival
+	at     int64 // arrival time, in nanotime
 	why    string
-	until  int64 // nanotime from which on nobody waits for the block any more; 0: for ever
+	until  int64 // the block's deadline in nanotime, or 0 for none
 }
 
-// loop is the goroutine that owns a group's replica and batcher. It waits for nothing but its mailbox: what takes time goes to
-// the syncer, the applier or the transport. One turn handles everything that has arrived. So the busier the group, the more
-// one turn, one write and one fdatasync carry.
+// loop is the goroutine that owns a group's Paxos core and batcher. It blocks only on its mailbox, and hands all slow
+// work to the syncer, the applier or the transport. Each iteration handles every queued event, so under load more work
+// shares one iteration, one write and one fdatasync.
 type loop struct {
 	g       *Group
 	node    *Node
 	core    *paxos.Replica
 	batcher *batching.Batcher[Completion]
-	room    batching.Window // slots in flight, as the round trip and the disk have it
+	room    batching.Window // limit on slots in flight, adapted to network and disk latency
 	events  []event
 	msg     wire.Message
-	now     int64 // nanotime at the start of the turn
+	now     int64 // nanotime at the start of the current iteration
 
-	// Invariant: flights holds the batches that were proposed under this leadership and are not learned yet, in slot order.
+	// Invariant: inflights holds, in slot order, the batches proposed during the current leadership that are not yet
+	// known to be chosen.
 	flights flightQueue
-	leading bool // proposals are taken here
+	leading bool // this node accepts proposals
 
-	voted []voteTime // when this replica last voted in a slot, by slot modulo the length, which is more than are in flight
+	voted []voteTime // time of this replica's last vote per slot; a ring longer than the window
 
-	filling   wire.Slot // a new leader finishes the slots below; 0: they are finished
-	fillSince int64     // when it won
+	filling   wire.Slot // a new leader is still filling the slots below this one; 0 when done
+	fillSince int64     // nanotime at which this node won the election
 
-	ballot wire.Ballot // of the leadership, when there is one
+	ballot wire.Ballot // this node's ballot while it leads
 
-	// held is a batch that the core had no room for. It goes before all others.
+	// held is a batch that the core rejected as busy. It is proposed again before any other batch.
 	held       *wire.Buffer
 	heldFlight *flight
 
-	// missed: frames of peers were dropped because the group was overloaded, and the core does not know yet. They were proposals of
-	// missedBallot up to missedSlot, or only chosen values.
+	// missed is set when peer frames were dropped because of overload and the core has not been informed yet. The
+	// dropped proposals had ballot missedBallot and slots up to missedSlot. Both are zero if only chosen values were
+	// dropped.
 	missed       bool
 	missedBallot wire.Ballot
 	missedSlot   wire.Slot
 
-	doubts uint64 // how many of Group.doubts the core has been told
-	sure   uint64 // doubts at the start of the turn: messages of this turn may be older than later ones
+	doubts uint64 // how many of Group.lossReports have been passed to the core
+	sure   uint64 // lossReports at the start of the iteration; its messages may predate later reports
 
 	reloads reloads
 
-	chartering bool // a block about the founding is under way
+	chartering bool // a cluster UUID proposal is in flight
 
-	feeds     []*feed        // of subscribers, waiting
-	changing  *changeRequest // under way; nil: none
-	gathering bool           // something may wait in the gatherer
-	gathered  []*gathered    // taken from the gatherer, and not queued yet
+	feeds     []*feed        // waiting subscriber requests
+	changing  *changeRequest // the membership change in progress, or nil
+	gathering bool           // commands may be waiting in the gatherer or in gathered
+	gathered  []*gathered    // blocks taken from the gatherer but not yet given to the batcher
 
-	full      string // why nothing can be proposed; empty: it can, or probably soon
-	fullSince uint64 // tick; 0: there is room in the logs
+	full      string // why clients are rejected with ErrLogFull, or empty
+	fullSince uint64 // tick at which the log became full, or 0 if it is not full
 
-	late   func(Completion)      // refuses a block that has expired
-	asked  []*query              // queries of this turn
-	reads  map[uint64]*readBatch // under way, by token; bounded by Limits.ClientBytes
+	late   func(Completion)      // rejects an expired block
+	asked  []*query              // queries received in the current iteration
+	reads  map[uint64]*readBatch // pending read index requests by token; bounded by Limits.ClientBytes
 	token  uint64
 	ticks  uint64
 	tickAt int64 // nanotime of the last tick
 
-	resting  bool  // nothing is waited for: there are no ticks until something arrives (loop_rest.go)
-	restedTo int64 // nanotime up to which the core knows of the rest
+	resting  bool  // the group is idle and gets no ticks until an event arrives (loop_quiesce.go)
+	restedTo int64 // nanotime up to which skipped ticks have been reported to the core
 
-	durable   wire.LSN  // last told to the core
-	applied   wire.Slot // last told to the core
-	installed wire.Slot // last told to the core
-	trimmed   wire.Slot // of the WAL, as last asked for
+	durable   wire.LSN  // last value reported to the core
+	applied   wire.Slot // last value reported to the core
+	installed wire.Slot // last value reported to the core
+	trimmed   wire.Slot // last trim point sent to the syncer
 }
 
 func newLoop(g *Group, core *paxos.Replica) *loop {
@@ -129,18 +131,18 @@ func newLoop(g *Group, core *paxos.Replica) *loop {
 	return l
 }
 
-// run is the goroutine. It ends when the node stops.
+// run runs the loop until the node stops.
 func (l *loop) run() {
 	ticker := time.NewTicker(l.node.c.Tick)
 	defer ticker.Stop()
-	if l.node.watcher.rests { // it gives the ticks
+	if l.node.watcher.rests { // the monitor supplies the ticks instead
 		ticker.Stop()
 		l.node.watcher.wake(l.g.id, true)
 	}
 	delay := time.NewTimer(time.Hour)
 	delay.Stop()
 	defer delay.Stop()
-	l.turn(false) // hands out what was recovered
+	l.turn(false) // dispatch the output of startup recovery
 	for {
 		tick := false
 		select {
@@ -150,8 +152,8 @@ func (l *loop) run() {
 		case <-l.g.mailbox.Wait():
 			l.awaitBurst()
 		case <-ticker.C:
-			// The channel holds one tick at most. So a pause of any length (SIGSTOP, a slow turn) ends with one tick, and
-			// not with a burst that starts an election before the mailbox is read.
+			// The channel buffers at most one tick. A long pause (SIGSTOP, a slow iteration) therefore produces a
+			// single tick, not a burst that would start an election before the mailbox is read.
 			tick = true
 		case <-delay.C:
 		}
@@ -162,7 +164,8 @@ func (l *loop) run() {
 	}
 }
 
-// deadline returns when a turn is due although nothing arrives: then a block has waited long enough for others to join its batch.
+// deadline returns the time at which the oldest queued block's batch delay expires. The loop must run then even if no
+// event arrives.
 func (l *loop) deadline() (nanos int64, ok bool) {
 	if !l.leading || l.held != nil || l.flights.len() >= l.window() || l.core.Yielding() || l.g.overloaded() {
 		return 0, false
@@ -170,11 +173,12 @@ func (l *loop) deadline() (nanos int64, ok bool) {
 	return l.batcher.Deadline()
 }
 
-// burstLooks bounds how often awaitBurst looks.
+// burstYields bounds the number of times that awaitBurst yields.
 const burstLooks = 64
 
-// awaitBurst lets a burst of proposals arrive before a leader cuts a batch. It waits as long as each look finds something new.
-// A slot costs far more than that: without the wait, the first commands of a burst take a slot of their own.
+// awaitBurst lets a burst of proposals finish arriving before the leader cuts a batch, by yielding as long as the queue
+// keeps growing. Otherwise the first commands of a burst would get a slot to themselves, which costs far more than the
+// wait.
 func (l *loop) awaitBurst() {
 	if !l.leading {
 		return
@@ -189,7 +193,7 @@ func (l *loop) awaitBurst() {
 	}
 }
 
-// turn handles everything that has arrived, and hands out what the core makes of it.
+// iterate runs one loop iteration: it handles all queued events and dispatches the core's output.
 func (l *loop) turn(tick bool) {
 	l.events = l.g.mailbox.Swap(l.events)
 	l.now, l.sure = l.node.nanotime(), l.doubts
@@ -197,15 +201,16 @@ func (l *loop) turn(tick bool) {
 		l.countRest()
 	}
 	if l.node.c.Lease > 0 {
-		l.core.Clock(l.node.leaseTime()) // after the swap: what was taken arrived before
+		l.core.Clock(l.node.leaseTime()) // read after the swap, so that it is later than every event's arrival
 	}
-	if l.g.closed.Load() { // in every turn, because a follower that rests has no ticks
+	if l.g.closed.Load() { // checked in every iteration, because a quiescent follower gets no ticks
 		l.core.Compare()
 	}
 	for i := range l.events {
 		l.handle(&l.events[i])
 	}
-	// The watcher's tick is read after its nudge was taken, or it would wait for the next one.
+	// Read tickDue only after handling the nudge. Otherwise a tick set in between would be delayed until the next
+	// nudge.
 	tick = (l.g.tickDue.Swap(false) || tick) && !l.resting
 	l.notices()
 	if tick {
@@ -219,8 +224,9 @@ func (l *loop) turn(tick bool) {
 	l.publishLease()
 	l.dispatch(out)
 	if room && l.waits() && !plant.Is(plant.RoomUnnoticed) {
-		// This turn has made room in the window, and perhaps no other event starts the next one. The waiting blocks don't go at once:
-		// clients that are answered propose more, which can share the batch (awaitBurst).
+		// This iteration freed space in the window, and no other event may arrive to trigger the next one. The waiting
+		// blocks are not proposed right here, because the clients being answered will send more commands that can share
+		// the batch (see awaitBurst).
 		l.g.nudge()
 	}
 	if tick {
@@ -234,7 +240,7 @@ func (l *loop) turn(tick bool) {
 	l.rest(tick)
 }
 
-// tock ends a turn that had a tick. It does what is due now and then.
+// afterTick does the periodic work at the end of an iteration that included a tick.
 func (l *loop) tock() {
 	st := l.core.Status()
 	l.g.publish(st)
@@ -250,11 +256,10 @@ func (l *loop) tock() {
 	}
 }
 
-// handle handles one event.
 func (l *loop) handle(e *event) {
 	switch e.kind {
 	case eventNudge:
-		l.g.nudged.Store(false) // before notices reads the atomics: a later change nudges again
+		l.g.nudged.Store(false) // cleared before notices reads the atomics, so a later change nudges again
 	case eventFrame:
 		l.step(e.frame)
 	case eventPropose:
@@ -300,7 +305,7 @@ func (l *loop) handle(e *event) {
 	}
 }
 
-// step gives a peer's frame to the core.
+// step decodes a peer's frame and passes it to the core.
 func (l *loop) step(f *wire.Buffer) {
 	defer f.Release()
 	if err := wire.DecodeMessage(f, &l.msg); err != nil {
@@ -321,9 +326,9 @@ func (l *loop) step(f *wire.Buffer) {
 	l.msg = wire.Message{}
 }
 
-// adds reports whether the message would add to what waits for the disk or the state machine. While they are behind, such messages are
-// dropped. The value of the next slot is not: the others are useless without it, and of a burst that is sent again and again only
-// some get through.
+// addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
+// messages, except for the one with the next slot's value. Later slots are useless without that value, and it might
+// never get through if it had to compete with the rest of each retransmitted burst.
 func (l *loop) adds() bool {
 	switch l.msg.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindPrepare, wire.KindHealRequest:
@@ -332,11 +337,11 @@ func (l *loop) adds() bool {
 	return false
 }
 
-// miss notes that the message was dropped.
+// miss records that l.msg was dropped because of overload.
 func (l *loop) miss() {
 	switch m := &l.msg; {
 	case m.Kind != wire.KindAccept && m.Kind != wire.KindLearn:
-		return // its sender repeats it
+		return // the sender retransmits these kinds by itself
 	case m.Kind == wire.KindAccept && m.Ballot > l.missedBallot:
 		l.missedBallot, l.missedSlot = m.Ballot, m.Slot
 	case m.Kind == wire.KindAccept && m.Ballot == l.missedBallot:
@@ -345,13 +350,14 @@ func (l *loop) miss() {
 	l.missed = true
 }
 
-// next reports whether the message brings the next slot's value.
+// next reports whether l.msg carries the value of the first slot after the chosen prefix.
 func (l *loop) next() bool {
 	return (l.msg.Kind == wire.KindAccept || l.msg.Kind == wire.KindLearn) && l.msg.Slot == l.core.Status().Chosen+1
 }
 
-// notices tells the core what the syncer and the applier have published. The order of the loads matters. The applier publishes
-// installed before the applied slot that follows from it, and the core must hear of them in that order.
+// notices passes the progress published by the syncer and the applier to the core. The order of the loads matters: the
+// applier stores installed before the applied slot that results from the snapshot, and the core must see them in that
+// order too.
 func (l *loop) notices() {
 	if lsn := wire.LSN(l.g.durable.Load()); lsn > l.durable {
 		l.durable = lsn
@@ -359,7 +365,7 @@ func (l *loop) notices() {
 	}
 	applied := wire.Slot(l.g.applied.Load())
 	if s := wire.Slot(l.g.installed.Load()); s > l.installed {
-		r := l.g.restored.Load() // of s, or newer
+		r := l.g.restored.Load() // describes snapshot s or a newer one
 		s = r.slot
 		l.installed = s
 		l.core.Installed(s, r.members)
@@ -376,15 +382,15 @@ func (l *loop) notices() {
 	}
 }
 
-// trim forgets slots that a durable snapshot of this replica holds.
+// trim discards the slots up to s, which a durable local snapshot covers.
 func (l *loop) trim(s wire.Slot) {
-	l.notices() // the snapshot is of an applied slot: the core must know that it is
+	l.notices() // the core must first know that the snapshot's slot is applied
 	l.core.Trim(s)
 	l.g.skips.trim(s)
 	l.trimLog(s)
 }
 
-// trimLog has the syncer trim the log, after the work that is queued.
+// trimLog asks the syncer to trim the log up to s, after the work that is already queued.
 func (l *loop) trimLog(s wire.Slot) {
 	if s <= l.trimmed {
 		return
@@ -395,7 +401,7 @@ func (l *loop) trimLog(s wire.Slot) {
 	l.node.syncer.Put(w)
 }
 
-// shutdown ends the loop. It tells everybody who waits, and releases every buffer.
+// shutdown fails all pending requests and releases all buffers held by the loop.
 func (l *loop) shutdown() {
 	for _, e := range l.g.mailbox.Close() {
 		switch e.kind {
@@ -429,14 +435,14 @@ func (l *loop) shutdown() {
 	for _, q := range l.asked {
 		q.fail(l.g, wire.StatusClosed)
 	}
-	for _, token := range slices.Sorted(maps.Keys(l.reads)) { // in the order of asking, so that a simulated run repeats
+	for _, token := range slices.Sorted(maps.Keys(l.reads)) { // sorted, to keep simulations deterministic
 		l.reads[token].fail(l.g, wire.StatusClosed)
 	}
 	l.g.lease.publish(paxos.Lease{})
 	l.core.Resign("its node stops")
 	out := l.core.Output()
 	for _, m := range out.Messages {
-		if m.Gate == 0 { // what waits for the disk is not sent any more
+		if m.Gate == 0 { // messages that would have to wait for a sync are dropped
 			l.node.net.Send(m.To, m.Frame.Retain())
 		}
 	}
@@ -446,7 +452,7 @@ func (l *loop) shutdown() {
 	l.g.applier.close()
 }
 
-// discard releases an output that is not acted upon.
+// discard releases the buffers of a core output that will not be dispatched.
 func discard(out *paxos.Output) {
 	for _, r := range out.Records {
 		r.Frame.Release()

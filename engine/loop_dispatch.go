@@ -8,9 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// dispatch hands out what the core wants done. Messages that wait for nothing go to the transport. Then the records go to the
-// syncer, together with the messages that wait for them. The network comes first because a slot waits for the slowest vote of its
-// quorum, and the peers' votes have further to travel than our own.
+// dispatch carries out the core's output. It first sends the messages that need no sync, then gives the syncer the
+// records and the messages that must wait for them. The network goes first because a slot waits for the slowest vote of
+// its quorum, and the peers' votes take longer than the local one.
 func (l *loop) dispatch(out *paxos.Output) {
 	if len(out.Events) > 0 {
 		l.contacts(out.Events)
@@ -28,7 +28,7 @@ func (l *loop) dispatch(out *paxos.Output) {
 	for _, r := range out.Reads {
 		l.readReady(r)
 	}
-	// Events come last, so that a slot which was learned before leadership was lost is answered.
+	// Handle events last, so that clients get results for slots that were chosen before leadership was lost.
 	if len(out.Events) > 0 {
 		l.g.publish(l.core.Status())
 		for i := range out.Events {
@@ -37,7 +37,7 @@ func (l *loop) dispatch(out *paxos.Output) {
 	}
 }
 
-// dispatchRecords gives records and gated messages to the syncer.
+// dispatchRecords gives the syncer the new records and the gated messages, which may be sent only after a sync.
 func (l *loop) dispatchRecords(out *paxos.Output) {
 	var w *commit.Work
 	if len(out.Records) > 0 {
@@ -60,7 +60,7 @@ func (l *loop) dispatchRecords(out *paxos.Output) {
 			w = l.g.newWork()
 		}
 		w.Gated, w.Doubts = append(w.Gated, commit.Message{To: m.To, Frame: m.Frame}), l.sure
-		w.Bytes += int64(m.Frame.Len()) // a promise can hold many votes
+		w.Bytes += int64(m.Frame.Len()) // a promise can carry many votes, so messages count too
 	}
 	if w != nil {
 		l.g.syncBacklog.Add(w.Bytes)
@@ -74,7 +74,7 @@ type voteTime struct {
 	at   int64
 }
 
-// voteRecorded remembers when the votes among records were handed to the disk.
+// voteRecorded records the time at which the votes in records were given to the syncer.
 func (l *loop) voteRecorded(records []wire.Record, now int64) {
 	for i := range records {
 		if r := &records[i]; r.Kind == wire.KindAccept {
@@ -83,14 +83,14 @@ func (l *loop) voteRecorded(records []wire.Record, now int64) {
 	}
 }
 
-// learnedAt records the learning delay of a slot for which this replica voted.
+// learnedAt records the latency from vote to learning for slot s, if this replica voted in it.
 func (l *loop) learnedAt(s wire.Slot, now int64) {
 	if v := l.voted[s%wire.Slot(len(l.voted))]; v.slot == s {
 		l.g.stages.learn.record(now - v.at)
 	}
 }
 
-// dispatchChosen gives learned slots to the applier, each with the clients that wait for it.
+// dispatchChosen passes chosen slots to the applier, each with its waiting clients.
 func (l *loop) dispatchChosen(chosen []paxos.Chosen) {
 	if len(chosen) == 0 {
 		return
@@ -108,7 +108,7 @@ func (l *loop) dispatchChosen(chosen []paxos.Chosen) {
 		for l.flights.len() > 0 && l.flights.first().slot <= c.Slot {
 			f := l.flights.pop()
 			if f.slot != c.Slot || !l.ours(f, &c) {
-				// Another value was chosen, or ours at another ballot: the outcome is not known here.
+				// A different value was chosen, or ours was chosen at another ballot. This node cannot tell which.
 				l.g.failFlight(f, wire.StatusUnknown)
 				continue
 			}
@@ -122,8 +122,8 @@ func (l *loop) dispatchChosen(chosen []paxos.Chosen) {
 	}
 }
 
-// ours reports whether the value of a chosen slot is the flight's. With a leader the ballot decides: one ballot proposes one value in
-// a slot. Without a leader the core knows.
+// ours reports whether the chosen value c is the batch f. In multi mode it compares ballots, because a ballot proposes
+// only one value per slot. In the other modes, the core tracks this.
 func (l *loop) ours(f *flight, c *paxos.Chosen) bool {
 	if l.node.c.Mode == paxos.ModeMulti {
 		return f.ballot == c.Ballot
@@ -131,11 +131,12 @@ func (l *loop) ours(f *flight, c *paxos.Chosen) bool {
 	return c.Own
 }
 
-// moved follows a batch that lost its slot to the slot where it is proposed now. If there is none, the outcome is unknown.
+// moved updates an in-flight batch that lost its slot and was proposed again in another. If the core gave the batch no
+// new slot, its outcome is unknown.
 func (l *loop) moved(m paxos.Moved) {
 	f := l.flights.remove(m.From)
 	switch {
-	case f == nil: // its clients were told when proposals were no longer taken
+	case f == nil: // already failed when this node stopped accepting proposals
 	case m.To == 0:
 		l.g.failFlight(f, wire.StatusUnknown)
 	default:
@@ -144,7 +145,7 @@ func (l *loop) moved(m paxos.Moved) {
 	}
 }
 
-// event logs a transition of the core, and does the shell's part of it.
+// event logs a state transition of the core and updates the engine's state to match.
 func (l *loop) event(e *paxos.Event) {
 	g := l.g
 	if g.driver != nil {
@@ -155,7 +156,7 @@ func (l *loop) event(e *paxos.Event) {
 		return
 	}
 	if e.Kind == paxos.EventDuel || e.Kind == paxos.EventDisplaced || e.Kind == paxos.EventCollision {
-		return // many under load: they are counted (paxos.BasicStats, FastStats)
+		return // too frequent to log; counted in paxos.BasicStats and paxos.FastStats
 	}
 	if l.membersEvent(e) {
 		return
@@ -207,7 +208,7 @@ func (l *loop) event(e *paxos.Event) {
 	}
 }
 
-// suspicion handles the events of a replica that may have forgotten votes.
+// recoveryEvent handles the core's events about recovery from lost votes and about log divergence.
 func (l *loop) suspicion(e *paxos.Event) {
 	g := l.g
 	switch e.Kind {

@@ -7,17 +7,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// flight is a batch between the batcher and its last reply. The loop owns it until the slot is chosen, then the applier.
+// inflight tracks a batch from leaving the batcher until its last reply. The loop owns it until the slot is chosen, and
+// the applier after that.
 type flight struct {
 	slot     wire.Slot
 	ballot   wire.Ballot
-	waiters  []Completion // one for each block, in block order
-	proposed int64        // nanotime
+	waiters  []Completion // one per block, in block order
+	proposed int64        // in nanotime
 	learned  int64
-	full     bool // more was waiting than the batch took
+	full     bool // more blocks were waiting than fit in the batch
 }
 
-// flightPool holds flights between uses. The loop gets them, the applier puts them back.
+// inflightPool recycles inflight values. The loop takes them out and the applier returns them.
 var flightPool = sync.Pool{New: func() any { return new(flight) }}
 
 func getFlight() *flight { return flightPool.Get().(*flight) }
@@ -28,9 +29,9 @@ func putFlight(f *flight) {
 	flightPool.Put(f)
 }
 
-// flightQueue is a ring of flights in slot order.
+// inflightQueue is a ring buffer of in-flight batches, sorted by slot.
 type flightQueue struct {
-	ring       []*flight // length a power of two
+	ring       []*flight // the length is a power of two
 	head, tail int       // Invariant: 0 <= tail-head <= len(ring)
 }
 
@@ -49,7 +50,7 @@ func (q *flightQueue) push(f *flight) {
 		panic(fmt.Sprintf("BUG: engine: %d flights exceed the window", q.len()))
 	}
 	i := q.tail
-	for ; i > q.head && q.at(i-1).slot > f.slot; i-- { // only after a move
+	for ; i > q.head && q.at(i-1).slot > f.slot; i-- { // out of order only if a batch has moved to another slot
 		q.ring[i&(len(q.ring)-1)] = q.at(i - 1)
 	}
 	q.ring[i&(len(q.ring)-1)] = f
@@ -58,7 +59,7 @@ func (q *flightQueue) push(f *flight) {
 
 func (q *flightQueue) at(i int) *flight { return q.ring[i&(len(q.ring)-1)] }
 
-// remove removes the flight of slot s and returns it; nil: there is none.
+// remove removes and returns the batch in slot s, or returns nil if there is none.
 func (q *flightQueue) remove(s wire.Slot) *flight {
 	for i := q.head; i < q.tail; i++ {
 		f := q.at(i)

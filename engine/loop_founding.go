@@ -5,7 +5,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// charter has a leader propose the next step of the cluster's founding, if one is due. It is called each tick.
+// proposeUUID makes a leader propose the cluster UUID, or its confirmation, if either is due. It is called on every
+// tick.
 func (l *loop) charter() {
 	g := l.g
 	book := g.node.standing.Load()

@@ -6,12 +6,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The core decides how long a silent leader is waited for (paxos/silence.go). What it cannot see is measured here.
+// The core adapts its election timeout to observed delays. This file measures the delays that the core cannot see
+// itself: late ticks and the round-trip time to the leader.
 
-// roundTripTicks is how often the round trip to the leader is asked for.
+// roundTripTicks is how often the round-trip time to the leader is sampled.
 const roundTripTicks = 50
 
-// noteLate tells the core if this tick comes too late: the machine is busy, or the process stood still.
+// noteLate informs the core when a tick is late because the machine is busy or the process was paused.
 func (l *loop) noteLate() {
 	if ticks := (l.now - l.tickAt) / int64(l.node.c.Tick); l.tickAt != 0 && ticks > 1 {
 		l.core.Late(int(ticks - 1))
@@ -19,7 +20,7 @@ func (l *loop) noteLate() {
 	l.tickAt = l.now
 }
 
-// askRoundTrip tells the core how far away the leader is, if the transport knows.
+// askRoundTrip passes the round-trip time to the leader to the core, if the transport measures it.
 func (l *loop) askRoundTrip(leader wire.NodeID) {
 	t, ok := l.node.net.(interface {
 		RoundTrip(wire.NodeID) (time.Duration, bool)

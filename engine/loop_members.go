@@ -9,13 +9,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// changeRequest is a change of the membership, and whom to tell how it ends.
+// changeRequest is a requested membership change and the callback that receives its outcome.
 type changeRequest struct {
 	change paxos.Change
 	done   func(error)
 }
 
-// change asks the core for a change.
+// change validates a membership change and submits it to the core.
 func (l *loop) change(q *changeRequest) {
 	if other := l.resident(&q.change); other != 0 && l.leading {
 		q.done(&MembersError{fmt.Sprintf("node %d is at %s", other, cmp.Or(q.change.Add.Addr, q.change.Move.Addr))})
@@ -43,8 +43,8 @@ func (l *loop) change(q *changeRequest) {
 	}
 }
 
-// resident returns the member that already has the address which a change gives to another one; 0: none. Only TCP addresses mean anything
-// here.
+// addrOwner returns the member that already uses the address that ch assigns to another node, or 0 if there is none.
+// Only TCP addresses are compared.
 func (l *loop) resident(ch *paxos.Change) wire.NodeID {
 	n := ch.Add
 	if ch.Move.Node != 0 {
@@ -58,7 +58,7 @@ func (l *loop) resident(ch *paxos.Change) wire.NodeID {
 	return 0
 }
 
-// changed tells the caller who waits for a change how it ended.
+// changed completes the membership change in progress, if any, with err.
 func (l *loop) changed(err error) {
 	if q := l.changing; q != nil {
 		l.changing = nil
@@ -66,11 +66,11 @@ func (l *loop) changed(err error) {
 	}
 }
 
-// membersEvent handles an event of the core about members. false: it is about something else.
+// membersEvent handles a membership event from the core. It returns false for any other kind of event.
 func (l *loop) membersEvent(e *paxos.Event) bool {
 	g := l.g
 	switch e.Kind {
-	case paxos.EventContact: // handled before messages left
+	case paxos.EventContact: // already handled by contacts, before messages were sent
 	case paxos.EventChanging:
 		g.log.Info("changing members", "slot", uint64(e.Slot))
 	case paxos.EventMembers:
@@ -97,7 +97,8 @@ func (l *loop) membersEvent(e *paxos.Event) bool {
 
 func membersText(h paxos.Memberships) string { return h[len(h)-1].String() }
 
-// contacts has the transport connect to nodes that the core names, before it sends anything to them.
+// contacts passes new peer addresses from the core's events to the transport. It must run before messages are sent to
+// those peers.
 func (l *loop) contacts(events []paxos.Event) {
 	for i := range events {
 		if e := &events[i]; e.Kind == paxos.EventContact {

@@ -17,7 +17,7 @@ func (l *loop) window() int {
 	return l.room.Size()
 }
 
-// waits reports whether something waits to be proposed although the window has room.
+// waits reports whether commands are ready to be proposed and the window has space for them.
 func (l *loop) waits() bool {
 	if !l.leading || l.flights.len() >= l.window() || l.core.Yielding() {
 		return false
@@ -25,7 +25,7 @@ func (l *loop) waits() bool {
 	return l.gathering || l.held != nil || l.batcher.Ready(l.now, l.flights.len(), l.window())
 }
 
-// pump cuts batches while the window has room.
+// pump cuts and proposes batches until the window is full or no commands are ready.
 func (l *loop) pump() {
 	if !l.leading {
 		for l.gathering {
@@ -36,14 +36,14 @@ func (l *loop) pump() {
 	if l.held == nil {
 		l.gatherSlot()
 	}
-	// Blocks whose clients have stopped waiting are refused before a batch is cut, so they are certainly not done. A batch that is
-	// held was cut in time.
+	// Reject expired blocks before cutting a batch, so that they are certain never to execute. A held batch is exempt
+	// because it was cut before its deadline.
 	l.batcher.Expire(l.now, l.late)
 	if l.core.Yielding() {
-		return // another node is about to lead
+		return // a leadership transfer is in progress
 	}
 	if l.g.overloaded() {
-		l.g.wantApplied.Store(true) // the syncer nudges in any case
+		l.g.wantApplied.Store(true) // the syncer always nudges, but the applier only on request
 		return
 	}
 	if l.held != nil {
@@ -70,14 +70,14 @@ func (l *loop) pump() {
 	}
 }
 
-// gatherSlot queues single commands for the next slot, if the window has room for it.
+// gatherSlot moves one slot's worth of Group.Go commands to the batcher, if the window has space.
 func (l *loop) gatherSlot() {
 	if l.gathering && l.flights.len() < l.window() {
 		l.gather(int(l.g.portion.Load()))
 	}
 }
 
-// propose offers a batch to the core. false: it takes no more for now.
+// propose offers a batch to the core. It returns false if the core cannot accept batches right now.
 func (l *loop) propose(accept *wire.Buffer, f *flight) bool {
 	slot, outcome := l.core.Propose(accept)
 	switch outcome {
@@ -93,11 +93,11 @@ func (l *loop) propose(accept *wire.Buffer, f *flight) bool {
 		return true
 	case paxos.Busy:
 		l.held, l.heldFlight = accept, f
-		l.g.wantApplied.Store(true) // if applying is what lags: hear of it before the next tick
+		l.g.wantApplied.Store(true) // if the applier is the bottleneck, retry as soon as it advances
 		return false
 	case paxos.NotLeader:
-		// This node stopped leading during this turn. The event comes with the output and drains the batcher. This batch was never
-		// proposed, so it is certainly not done.
+		// This node lost leadership during this iteration. The corresponding event, which drains the batcher, is still
+		// in the core's output. This batch was never proposed, so it will not be executed.
 		accept.Release()
 		l.g.failFlight(f, wire.StatusNotLeader)
 		return false
@@ -105,8 +105,8 @@ func (l *loop) propose(accept *wire.Buffer, f *flight) bool {
 	panic("BUG: engine: outcome of Propose: " + outcome.String())
 }
 
-// lost fails all blocks of this leadership. Those that were proposed may still be chosen: their outcome is unknown. Those that
-// still wait are certainly not done.
+// lost fails all pending blocks when this node stops leading. Blocks already proposed may still be chosen and get the
+// status proposed. Blocks still queued will never execute and get the status waiting.
 func (l *loop) lost(proposed, waiting wire.Status) {
 	l.leading = false
 	for l.flights.len() > 0 {
@@ -120,11 +120,12 @@ func (l *loop) lost(proposed, waiting wire.Status) {
 	l.batcher.Drain(func(c Completion) { l.g.refuse(c, waiting) })
 }
 
-// fullTicks is how long the logs may be full before clients are refused. If snapshots fail, clients are refused at once.
+// fullTicks is how long the log may stay full before clients are rejected. If snapshots are failing, clients are
+// rejected immediately.
 const fullTicks = 500
 
-// checkRoom refuses what waits when the logs are full, here or at other nodes, and only snapshots can make room. Clients should not wait
-// for that without being told.
+// checkLogFull rejects queued blocks when the log is full, here or on other nodes, and only a snapshot can free space.
+// Clients get an error with the reason instead of waiting indefinitely.
 func (l *loop) checkRoom() {
 	if l.full = ""; !l.core.Choked() {
 		l.fullSince = 0
@@ -157,12 +158,13 @@ func (l *loop) checkRoom() {
 	}
 }
 
-// add queues a client's block.
+// add gives a client's block to the batcher, or rejects it.
 func (l *loop) add(e *event) {
 	status := wire.StatusNotLeader
 	switch refusal := l.node.waiting.refusal(); {
 	case refusal != wire.StatusOK && (l.leading || l.core.Status().Leader == 0):
-		// A leader keeps what it already has, and resigns if its disk does nothing for too long.
+		// The log is blocked, so reject new blocks. A leader keeps those already queued, and steps down if the disk
+		// stalls for too long.
 		status = refusal
 	case l.leading && l.full != "":
 		e.frame.Release()
@@ -183,10 +185,11 @@ func (l *loop) add(e *event) {
 	l.g.refuse(e.done, status)
 }
 
-// gather queues up to n commands from the gatherer, and at least one. Without a leader or without room they are refused.
+// gather moves up to n commands from the gatherer to the batcher. The commands are rejected if this node is not the
+// leader or has no space for them.
 func (l *loop) gather(n int) {
 	if len(l.gathered) == 0 {
-		l.gathering = false // before the gatherer is drained: later commands tell the loop again
+		l.gathering = false // cleared before draining, so a command added later sets it again
 		var cost int64
 		l.gathered, cost = l.g.gatherer.drain(l.gathered)
 		l.g.clientBytes.Sub(cost)

@@ -6,7 +6,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// askReads asks the core for one read index for all queries of this turn.
+// askReads requests a single read index from the core for all queries received in this iteration.
 func (l *loop) askReads() {
 	if len(l.asked) == 0 {
 		return
@@ -35,7 +35,7 @@ func (l *loop) askReads() {
 	l.asked = l.asked[:0]
 }
 
-// readReady passes queries on to the applier, which answers when it has applied the slot.
+// readReady passes queries whose read index is confirmed to the applier, which answers them once that slot is applied.
 func (l *loop) readReady(r paxos.ReadReady) {
 	b := l.reads[r.Token]
 	if b == nil {
@@ -50,7 +50,7 @@ func (l *loop) readReady(r paxos.ReadReady) {
 	l.g.applier.put(applyItem{kind: applyReads, reads: b})
 }
 
-// publishLease is called at the end of a turn.
+// publishLease publishes the core's lease. It must be called in every iteration, before the core's messages are sent.
 func (l *loop) publishLease() {
 	if l.node.c.Lease > 0 {
 		l.g.lease.publish(l.core.Lease())

@@ -9,17 +9,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// reloads is the loop's part in eviction (paxos/evict.go). When a peer or a subscriber needs older values, the syncer reads them from the log.
+// reloads holds the loop's state for reading evicted slots back from disk (see paxos/evict.go). When a peer or a
+// subscriber needs values that are no longer in memory, the syncer reads them from the log.
 type reloads struct {
 	reading   bool
 	parked    []parked
-	keep      int       // ticks in which nothing is evicted
-	failed    wire.Slot // could not be read
-	pause     int       // ticks in which no read begins at or below failed
-	warnAfter int64     // nanotime before which no further failure is logged
+	keep      int       // ticks left during which nothing is evicted
+	failed    wire.Slot // the last slot that could not be read
+	pause     int       // ticks left before slots up to failed may be read again
+	warnAfter int64     // nanotime before which further failures are not logged
 }
 
-// parked is a peer's frame that waits for the read, with one reference.
+// parked is a peer's frame that is waiting for evicted slots to be reloaded. It holds one reference to the frame.
 type parked struct {
 	from  wire.NodeID
 	kind  wire.Kind
@@ -28,32 +29,36 @@ type parked struct {
 
 func (r *reloads) tick() { r.keep, r.pause = max(r.keep-1, 0), max(r.pause-1, 0) }
 
-// reloadsTick reports whether the reloads wait for ticks. While subscribers wait, nothing would be evicted anyway.
+// reloadsTick reports whether a reload countdown needs ticks. The keep countdown does not while subscribers are
+// waiting, because they keep resetting it.
 func (l *loop) reloadsTick() bool {
 	return l.reloads.pause > 0 || l.reloads.keep > 0 && len(l.feeds) == 0
 }
 
 const (
-	// Bounds of the parked frames; the last one may exceed the bytes. Others are dropped, and their senders repeat them.
+	// Limits on parked frames. The last frame may exceed the byte limit. Further frames are dropped, and their senders
+	// retransmit them.
 	parkedMax      = 64
 	parkedBytesMax = 8 << 20
 
-	// keepTicks is how long the log stays in memory after somebody has needed older values. Whoever catches up reads only the backlog from the
-	// disk, and not what is chosen meanwhile.
+	// keepTicks is how long eviction is suspended after a peer or subscriber needed older values. A reader that is
+	// catching up then needs the disk only for its backlog, not for slots chosen in the meantime.
 	keepTicks = 100
 
 	reloadPauseTicks = 10
 	reloadWarnPause  = int64(10 * time.Second)
 )
 
-// evict lets the core keep only a tail of the log. The syncer must have all records by now, so that a later read finds them.
+// evict drops all but the tail of the log from the core's memory. All records must already have been given to the
+// syncer, so that a later read finds them.
 func (l *loop) evict() {
 	if r := &l.reloads; !r.reading && r.keep == 0 {
 		l.core.Evict(l.node.limits.TailBytes)
 	}
 }
 
-// park keeps the frame of l.msg until evicted slot s is reloaded. A request replaces its sender's earlier one, because each answer is large.
+// park holds f, the frame of l.msg, until the evicted slot s has been reloaded. A new request replaces an earlier one
+// from the same sender, because every response is large.
 func (l *loop) park(f *wire.Buffer, s wire.Slot) {
 	l.reload(s)
 	r, m, bytes := &l.reloads, &l.msg, 0
@@ -72,7 +77,7 @@ func (l *loop) park(f *wire.Buffer, s wire.Slot) {
 	r.parked = append(r.parked, parked{m.From, m.Kind, f.Retain()})
 }
 
-// reload has the syncer read evicted slot s and some behind it. There is one read at a time.
+// reload asks the syncer to read the evicted slot s and some of the following slots. Only one read runs at a time.
 func (l *loop) reload(s wire.Slot) {
 	if r := &l.reloads; r.reading || r.pause > 0 && s <= r.failed {
 		return
@@ -87,7 +92,7 @@ func (l *loop) reload(s wire.Slot) {
 	l.node.syncer.Put(w)
 }
 
-// reloaded gives the core what was read, and then the frames that have waited for it.
+// reloaded passes the records of a completed read to the core, followed by the frames that were waiting for them.
 func (l *loop) reloaded(read *commit.Read) {
 	for i := range read.Records {
 		l.core.Reload(&read.Records[i])
@@ -105,10 +110,11 @@ func (l *loop) reloaded(read *commit.Read) {
 	}
 }
 
-// unreadable handles an evicted slot that could not be read. Nothing is lost, because the slot is applied: a snapshot replaces the log, and whoever
-// needs the slot gets that. Until then no promise covers the slot.
+// unreadable handles an evicted slot that could not be read back. No data is lost, because the slot has been applied: a
+// snapshot replaces the log and is sent to any peer that needs the slot. Until then, this replica makes no promise that
+// covers the slot.
 func (l *loop) unreadable(s wire.Slot, err error) {
-	if s <= l.trimmed { // a peer's snapshot has replaced it on the disk
+	if s <= l.trimmed { // a snapshot from a peer has replaced the slot on disk
 		l.trim(l.trimmed)
 		return
 	}

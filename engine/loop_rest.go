@@ -2,7 +2,7 @@ package engine
 
 import "github.com/paxbench/paxbench/wire"
 
-// rest decides at the end of a turn whether the loop needs ticks.
+// updateQuiescence decides at the end of an iteration whether the group still needs ticks.
 func (l *loop) rest(tick bool) {
 	if !l.node.watcher.rests {
 		return
@@ -15,13 +15,13 @@ func (l *loop) rest(tick bool) {
 		return
 	}
 	l.g.awaits.Store(l.core.AwaitsFavourite())
-	l.tickAt = 0 // the next one is not late
+	l.tickAt = 0 // the first tick after waking must not count as late
 	if !tick {
-		l.g.publish(l.core.Status()) // no tick will
+		l.g.publish(l.core.Status()) // no tick will come to publish the final status
 	}
 }
 
-// countRest tells the core how many ticks it has gone without.
+// reportSkippedTicks informs the core how many ticks have passed while the group was quiescent.
 func (l *loop) countRest() {
 	tick := int64(l.node.c.Tick)
 	ticks := (l.now - l.restedTo) / tick
@@ -34,7 +34,7 @@ func (l *loop) idle() bool {
 	if l.held != nil || l.gathering || l.missed || l.chartering || l.reloadsTick() || l.waits() {
 		return false
 	}
-	if l.core.Choked() || l.g.logFull.Load() { // only a tick reports a full log, and that it has room again (checkRoom)
+	if l.core.Choked() || l.g.logFull.Load() { // only checkLogFull, on a tick, sets and clears logFull
 		return false
 	}
 	if l.leading {

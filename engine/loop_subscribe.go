@@ -4,12 +4,12 @@ import (
 	"slices"
 )
 
-// feedAll serves the subscribers whose next slot has been applied, and keeps the others.
+// feedAll serves the subscribers whose next slot has been applied. The others keep waiting.
 func (l *loop) feedAll() {
 	if len(l.feeds) == 0 {
 		return
 	}
-	// Set before applied is read, so that the applier nudges for every later slot.
+	// Set wantApplied before reading applied, so that the applier nudges the loop for any later slot.
 	l.g.wantApplied.Store(true)
 	l.notices()
 	l.reloads.keep = keepTicks
@@ -35,8 +35,8 @@ func (l *loop) feedAll() {
 	})
 }
 
-// fill gives a feed what the core holds. The core may also hold slots that a snapshot has replaced. They were not executed here, so
-// nobody knows which of their commands are repeats: they count as not held.
+// fill fills f with applied slots from the core. The core may still have slots that an installed snapshot covers. They
+// are treated as trimmed, because they were not executed here and so their duplicate commands are unknown.
 func (l *loop) fill(f *feed) {
 	bytes := 0
 	for s := f.next; s > l.installed && s <= l.applied && len(f.held) < feedSlots && bytes < feedBytes; s++ {

@@ -13,116 +13,118 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Metrics is what a group measured. Counters run from the node's start. Histograms run from the last reset; with more than 16
-// groups they are of all of them. What belongs to the node (from Fsyncs down) is the same for all its groups. Its JSON is the answer to the clients'
-// "metrics" operation; fields are only ever added.
+// Metrics holds a group's counters and latency histograms. Counters start at zero when the node starts. Histograms
+// cover the time since the last reset, and are shared by all groups if the node has more than 16. The fields from
+// Fsyncs on describe the node and are the same for all its groups. The "metrics" admin operation returns a Metrics as
+// JSON; fields are never removed.
 type Metrics struct {
 	Node  wire.NodeID  `json:"node"`
 	Group wire.GroupID `json:"group"`
 
-	// Where the time of a slot or block goes, in nanoseconds. Queue, Batch, Quorum and Apply are recorded by the
-	// leader only, WAL by every replica.
-	Queue  Latency `json:"queue"`  // per batch: its first block's arrival until the batch was cut
-	Batch  Latency `json:"batch"`  // per batch: building the frame
-	WAL    Latency `json:"wal"`    // per hand-over of records: until durable
-	Quorum Latency `json:"quorum"` // per slot: proposed until learned, and all slots before it
-	Apply  Latency `json:"apply"`  // per slot: learned until all its blocks are answered
+	// Latency of each pipeline stage, in nanoseconds. Every replica records WAL; only the leader records the others.
+	Queue  Latency `json:"queue"`  // per batch: from the arrival of its first block until it is cut
+	Batch  Latency `json:"batch"`  // per batch: time to build the frame
+	WAL    Latency `json:"wal"`    // per group of records: from submission until durable
+	Quorum Latency `json:"quorum"` // per slot: from proposal until it and all earlier slots are chosen
+	Apply  Latency `json:"apply"`  // per slot: from being chosen until all its blocks are answered
 
-	// Learn is recorded by every replica, for the slots in which it voted: from handing its vote to the disk until the slot is learned
-	// here, and all before it.
+	// Learn is the time from submitting a vote to the log until this replica knows that the slot and all earlier slots
+	// are chosen. Every replica records it for the slots in which it voted.
 	Learn Latency `json:"learn"`
 
-	Slots         uint64 `json:"slots"`              // applied, no-ops included
-	Noops         uint64 `json:"noops"`              // applied slots that carry nothing
-	Blocks        uint64 `json:"blocks"`             // in applied slots, duplicates included
-	Commands      uint64 `json:"commands"`           // executed
-	Repeats       uint64 `json:"repeats"`            // blocks answered from a session instead of executed
-	Refused       uint64 `json:"refused"`            // blocks that are chosen but not executed: session gone, invalid
-	Malformed     uint64 `json:"malformed"`          // slots whose value does not decode
-	Queries       uint64 `json:"queries"`            // answered
-	LeaseReads    uint64 `json:"lease_reads"`        // of the queries: answered by the leader's lease
-	LeaseLapses   uint64 `json:"lease_lapses"`       // times a lease was over when the state had been read, and a quorum was asked
-	Busy          uint64 `json:"busy"`               // proposals and queries turned away
-	Expired       uint64 `json:"expired"`            // proposals and queries refused because their patience had run out
-	PeerFrames    uint64 `json:"peer_frames"`        // from peers, accepted
-	PeerDropped   uint64 `json:"peer_dropped"`       // from peers, dropped because a queue was full or the log could not be read
-	PeerInvalid   uint64 `json:"peer_invalid"`       // from peers, malformed or foreign
-	ClientInvalid uint64 `json:"client_invalid"`     // from clients, malformed; the connection was closed
-	Elections     uint64 `json:"elections"`          // leaderships won by this node
-	LossesOfLead  uint64 `json:"losses"`             // leaderships lost by this node
-	Engaged       uint64 `json:"engaged"`            // times that this node, leading, turned to auxiliary nodes
-	Suspicions    uint64 `json:"suspicions"`         // times this replica stopped voting because it may have forgotten something
-	Heals         uint64 `json:"heals"`              // times it has been healed since
-	Snapshots     uint64 `json:"snapshots"`          // written
-	Reloaded      uint64 `json:"reloaded,omitempty"` // slots read again from the disk, for peers or subscribers
-	SnapInstalls  uint64 `json:"snap_installs"`      // received from a peer and installed
-	SnapSent      uint64 `json:"snap_sent"`          // sent to a peer completely
+	Slots         uint64 `json:"slots"`              // slots applied, including no-ops
+	Noops         uint64 `json:"noops"`              // applied slots without commands
+	Blocks        uint64 `json:"blocks"`             // blocks in applied slots, including duplicates
+	Commands      uint64 `json:"commands"`           // commands executed
+	Repeats       uint64 `json:"repeats"`            // duplicate blocks answered from the session table
+	Refused       uint64 `json:"refused"`            // chosen blocks rejected: session gone, or invalid
+	Malformed     uint64 `json:"malformed"`          // slots whose value could not be decoded
+	Queries       uint64 `json:"queries"`            // queries answered
+	LeaseReads    uint64 `json:"lease_reads"`        // queries answered under the leader's lease
+	LeaseLapses   uint64 `json:"lease_lapses"`       // lease reads that fell back to a quorum
+	Busy          uint64 `json:"busy"`               // proposals and queries rejected as busy
+	Expired       uint64 `json:"expired"`            // proposals and queries that timed out in a queue
+	PeerFrames    uint64 `json:"peer_frames"`        // peer frames processed
+	PeerDropped   uint64 `json:"peer_dropped"`       // peer frames dropped: queue full or log unreadable
+	PeerInvalid   uint64 `json:"peer_invalid"`       // peer frames that were malformed or misaddressed
+	ClientInvalid uint64 `json:"client_invalid"`     // client connections closed after a malformed frame
+	Elections     uint64 `json:"elections"`          // elections won by this node
+	LossesOfLead  uint64 `json:"losses"`             // times this node lost leadership
+	Engaged       uint64 `json:"engaged"`            // times this leader called on auxiliary nodes
+	Suspicions    uint64 `json:"suspicions"`         // recoveries started because votes may have been lost
+	Heals         uint64 `json:"heals"`              // recoveries completed
+	Snapshots     uint64 `json:"snapshots"`          // snapshots written
+	Reloaded      uint64 `json:"reloaded,omitempty"` // slots reread from disk for peers or subscribers
+	SnapInstalls  uint64 `json:"snap_installs"`      // snapshots received from a peer and installed
+	SnapSent      uint64 `json:"snap_sent"`          // snapshots fully sent to a peer
 
 	Instances *Instances `json:"instances,omitempty"` // nil in multi mode
-	Takeovers *Takeovers `json:"takeovers,omitempty"` // nil without a leader
-	Leads     bool       `json:"leads,omitempty"`     // this replica leads, as far as it knows
-	Stale     uint64     `json:"stale"`               // messages refused because of a higher promise
+	Takeovers *Takeovers `json:"takeovers,omitempty"` // nil in basic mode, which has no leader
+	Leads     bool       `json:"leads,omitempty"`     // this replica believes that it is the leader
+	Stale     uint64     `json:"stale"`               // messages rejected because of a higher promise
 
 	Fsyncs       uint64  `json:"fsyncs"`
-	Fsync        Latency `json:"fsync"` // the system call alone
+	Fsync        Latency `json:"fsync"` // duration of the system call alone
 	WALBytes     uint64  `json:"wal_bytes"`
 	WALRecords   uint64  `json:"wal_records"`
-	LogWaits     uint64  `json:"log_waits"`      // times the log had to wait for room on the disk, or for file descriptors
-	LogWaitNanos uint64  `json:"log_wait_ns"`    // in sum, once they are over
-	NetBytesSent uint64  `json:"net_bytes_sent"` // to peers and clients
-	MessagesSent uint64  `json:"messages_sent"`  // frames to peers and clients
+	LogWaits     uint64  `json:"log_waits"`      // times the log waited for disk space or file descriptors
+	LogWaitNanos uint64  `json:"log_wait_ns"`    // total duration of the completed waits
+	NetBytesSent uint64  `json:"net_bytes_sent"` // bytes sent to peers and clients
+	MessagesSent uint64  `json:"messages_sent"`  // frames sent to peers and clients
 	HeapBytes    uint64  `json:"heap_bytes"`     // live objects and garbage not yet collected
 	GCCount      uint64  `json:"gc_count"`
-	Mallocs      uint64  `json:"mallocs"`    // objects, however small
+	Mallocs      uint64  `json:"mallocs"`    // heap allocations, including tiny ones
 	CPUNanos     uint64  `json:"cpu_ns"`     // user and system time of the process
-	UptimeNanos  uint64  `json:"uptime_ns"`  // of the node
-	BuffersHeld  int64   `json:"buffers"`    // wire buffers not released
-	Goroutines   int     `json:"goroutines"` // of the process
-	Procs        int     `json:"gomaxprocs"` // processor threads on which the process runs Go code
+	UptimeNanos  uint64  `json:"uptime_ns"`  // time since the node started
+	BuffersHeld  int64   `json:"buffers"`    // wire buffers currently in use
+	Goroutines   int     `json:"goroutines"` // goroutines in the process
+	Procs        int     `json:"gomaxprocs"` // the value of GOMAXPROCS
 	StateHash    string  `json:"state_hash,omitempty"`
 }
 
-// Takeovers is what this node found and did when it became, or tried to become, the leader.
+// Takeovers counts this node's attempts to become leader and the slots that it had to complete after winning.
 type Takeovers struct {
-	Prepared   uint64 `json:"prepared"`   // ballots begun
-	Won        uint64 `json:"won"`        // of them, those that led
-	Reproposed uint64 `json:"reproposed"` // slots finished with a vote that was found
-	Holes      uint64 `json:"holes"`      // slots filled with no-ops: nobody had voted there
-	FillNanos  uint64 `json:"fill_ns"`    // in sum, from winning until the last of these slots was chosen
+	Prepared   uint64 `json:"prepared"`   // ballots started
+	Won        uint64 `json:"won"`        // ballots that won the election
+	Reproposed uint64 `json:"reproposed"` // slots proposed again with a value found in an earlier vote
+	Holes      uint64 `json:"holes"`      // slots filled with no-ops because no vote was found
+	FillNanos  uint64 `json:"fill_ns"`    // total time from winning until all those slots were chosen
 }
 
-// Plus is the sum of two nodes' or two intervals'.
+// Plus returns the field-wise sum, for combining nodes or intervals.
 func (t Takeovers) Plus(o Takeovers) Takeovers {
 	return Takeovers{t.Prepared + o.Prepared, t.Won + o.Won, t.Reproposed + o.Reproposed, t.Holes + o.Holes, t.FillNanos + o.FillNanos}
 }
 
-// Minus is what t has more than an earlier reading.
+// Minus returns the increase since the earlier reading o.
 func (t Takeovers) Minus(o Takeovers) Takeovers {
 	return Takeovers{t.Prepared - o.Prepared, t.Won - o.Won, t.Reproposed - o.Reproposed, t.Holes - o.Holes, t.FillNanos - o.FillNanos}
 }
 
-// Instances is what became of the slots that this node proposed in or finished, in modes where any node proposes.
+// Instances counts the outcomes of the Paxos instances that this node proposed in or completed, in the modes where any
+// node may propose.
 type Instances struct {
-	Ballots   uint64 `json:"ballots"`   // begun for one slot alone
-	Duels     uint64 `json:"duels"`     // ballots given up for a higher one
+	Ballots   uint64 `json:"ballots"`   // single-slot ballots started
+	Duels     uint64 `json:"duels"`     // ballots abandoned because of a higher one
 	Won       uint64 `json:"won"`       // slots chosen with a batch proposed here
-	Displaced uint64 `json:"displaced"` // batches that lost their slot and went to another
-	Holes     uint64 `json:"holes"`     // slots that others had left open, finished here
-	HoleNanos uint64 `json:"hole_ns"`   // in sum, from the last sign of life in such a slot until it was chosen
+	Displaced uint64 `json:"displaced"` // batches that lost their slot and moved to another
+	Holes     uint64 `json:"holes"`     // slots left open by other nodes and completed here
+	HoleNanos uint64 `json:"hole_ns"`   // total time from the last activity in such a slot until it was chosen
 
-	// Fast rounds. A slot is recovered by the coordinator, with a ballot of its own, after a collision, or when too few have voted.
-	Fast       uint64 `json:"fast,omitempty"`       // of Won, those chosen by a fast quorum
+	// The remaining fields apply to fast mode. Recovered counts the slots that the coordinator completed with a classic
+	// ballot, after a collision or too few votes.
+	Fast       uint64 `json:"fast,omitempty"`       // slots in Won that a fast quorum chose
 	Collisions uint64 `json:"collisions,omitempty"` // slots with votes for several values
 	Recovered  uint64 `json:"recovered,omitempty"`
 }
 
-// Plus is the sum of two nodes' or two intervals'.
+// Plus returns the field-wise sum, for combining nodes or intervals.
 func (i Instances) Plus(o Instances) Instances {
 	return Instances{i.Ballots + o.Ballots, i.Duels + o.Duels, i.Won + o.Won, i.Displaced + o.Displaced, i.Holes + o.Holes, i.HoleNanos + o.HoleNanos,
 		i.Fast + o.Fast, i.Collisions + o.Collisions, i.Recovered + o.Recovered}
 }
 
-// Minus is what i has more than an earlier reading.
+// Minus returns the increase since the earlier reading o.
 func (i Instances) Minus(o Instances) Instances {
 	return Instances{i.Ballots - o.Ballots, i.Duels - o.Duels, i.Won - o.Won, i.Displaced - o.Displaced, i.Holes - o.Holes, i.HoleNanos - o.HoleNanos,
 		i.Fast - o.Fast, i.Collisions - o.Collisions, i.Recovered - o.Recovered}
@@ -139,7 +141,8 @@ func fastRounds(s *paxos.FastStats, tick time.Duration) *Instances {
 	}
 }
 
-// Latency summarises a histogram. All in nanoseconds but Count. Values above a minute count as a minute.
+// Latency summarizes a histogram. All fields except Count are in nanoseconds. Values above one minute are recorded as
+// one minute.
 type Latency struct {
 	P50   int64 `json:"p50"`
 	P90   int64 `json:"p90"`
@@ -150,15 +153,15 @@ type Latency struct {
 	Count int64 `json:"count"`
 }
 
-// histogram is one HDR histogram. The writer is one goroutine, so its lock is contended only while somebody reads. A nil
-// one records nothing: a simulator starts thousands of nodes and has no use for what they cost.
+// histogram is an HDR histogram. It normally has a single writer, so its lock is contended only during reads. A nil
+// histogram records nothing; simulations use that to save memory across thousands of nodes.
 type histogram struct {
 	mu    sync.Mutex
-	h     *hdrhistogram.Histogram // nil until something is recorded: it takes 100 KB
+	h     *hdrhistogram.Histogram // allocated on first use, because it takes 100 KB
 	total totals
 }
 
-// histogramMax is where values are clamped, in nanoseconds.
+// histogramMax is the largest value recorded, in nanoseconds. Larger values are clamped to it.
 const histogramMax = int64(time.Minute)
 
 func newHistogram() *histogram {
@@ -183,7 +186,7 @@ func (h *histogram) record(nanos int64) {
 	}
 }
 
-// read summarises the histogram and, if told so, begins anew.
+// read summarizes the histogram, and clears it if reset is set.
 func (h *histogram) read(reset bool) Latency {
 	if h == nil {
 		return Latency{}
@@ -203,13 +206,13 @@ func (h *histogram) read(reset bool) Latency {
 	return l
 }
 
-// readProcess fills in what is known of the process.
+// readProcess fills in the process-wide metrics.
 func (m *Metrics) readProcess() {
 	samples := []metrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/gc/cycles/total:gc-cycles"},
 		{Name: "/gc/heap/allocs:objects"},
-		{Name: "/gc/heap/tiny/allocs:objects"}, // up to 16 of them share an object, and the line above counts that
+		{Name: "/gc/heap/tiny/allocs:objects"}, // the metric above counts up to 16 tiny objects as one
 	}
 	metrics.Read(samples)
 	m.HeapBytes, m.GCCount = samples[0].Value.Uint64(), samples[1].Value.Uint64()

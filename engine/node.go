@@ -21,61 +21,63 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Node is one process of a cluster: its log on the disk, its transport, and its groups. Methods may be called from any
-// goroutine.
+// Node is one process of a cluster. It owns the write-ahead log, the transport and the groups. Create a Node with Open
+// and stop it with Close. It is safe for concurrent use.
 type Node struct {
 	c       Config
 	log     *slog.Logger
 	wal     *wal.Log
 	net     transport.Transport
-	tcp     *transport.TCP // nil: another transport, without clients
-	groups  []*Group       // by id-1
+	tcp     *transport.TCP // nil with a custom transport, which serves no clients
+	groups  []*Group       // indexed by group ID - 1
 	syncer  *commit.Syncer
 	started time.Time
 	fsync   *histogram
-	driver  *Driver // nil but in a simulator
+	driver  *Driver // set only in a simulation
 	limits  Limits
 
-	standing atomic.Pointer[identity.Book] // nil: the transport cannot tell it
+	standing atomic.Pointer[identity.Book] // nil if the transport has no identity handshake
 
 	watcher watcher
-	routine slog.Level // of what groups log when leaders change
+	routine slog.Level // log level for leader changes
 
 	waiting       waiting
 	fileFacts     fileFacts
-	writing       aligned.Int64  // nanotime at which the present write to the log began; 0: there is none
-	syncNanos     aligned.Int64  // of the syncer's last round, write and sync; 0: nobody waits for it
-	suspects      atomic.Int32   // groups whose replica is suspect
+	writing       aligned.Int64  // nanotime at which the current log write began, or 0
+	syncNanos     aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
+	suspects      atomic.Int32   // number of groups that are recovering
 	snapshotting  atomic.Int32   // snapshots being written
-	invalid       aligned.Uint64 // peer frames that name no group of this node
-	fewer         atomic.Bool    // it was logged that a peer has more groups
+	invalid       aligned.Uint64 // peer frames that were malformed or misaddressed
+	fewer         atomic.Bool    // the error about a peer with more groups has been logged
 	clientInvalid aligned.Uint64 // malformed frames from clients
 
-	// stopping is closed when the node fails or is closed, stopped when nothing runs any more.
+	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
 	stopping   chan struct{}
 	stopped    chan struct{}
-	patience   time.Duration  // closePatience, but in tests
-	hurry      atomic.Bool    // it has been stopping for long: appliers drop what they have not executed
-	background sync.WaitGroup // snapshots being written or sent; grows only while left is false
+	patience   time.Duration  // closeTimeout, except in tests
+	hurry      atomic.Bool    // shutdown is taking long, so appliers drop their queued items
+	background sync.WaitGroup // background goroutines; none is added once noNewWork is set
 
-	err  atomic.Error // why the node stopped; nil: it runs, or was closed. Set under mu
+	err  atomic.Error // the fatal error that stopped the node, or nil; set under mu
 	book addressBook
 
 	mu       sync.Mutex
 	isDown   bool  // stopping is closed
-	left     bool  // the node ends: nothing more is begun in the background
-	closeErr error // of the transport and the log; valid when stopped is closed
+	left     bool  // shutdown has progressed too far to start background goroutines
+	closeErr error // errors during shutdown; valid once stopped is closed
 }
 
-// Open starts a node. It recovers what the data directory holds, and makes that durable before it sends or answers anything.
+// Open starts a node. It loads the snapshots and the log from the data directory, and syncs them to disk before it
+// sends any message. Open does not wait for a leader to be elected; see [Node.Ready].
 //
-// It returns all faults of the configuration, joined, or that it cannot listen on the address, or why it refuses the data directory:
+// Open fails if the configuration is invalid (all problems are joined into one error), if it cannot listen on the
+// address, or if the data directory is:
 //
-//   - in use: wal.ErrInUse
-//   - empty: wal.ErrNotBootstrapped
-//   - not empty, although Bootstrap is set: wal.ErrHistory
-//   - of another node or cluster: *wal.IdentityError
-//   - damaged: *wal.CorruptError, *MissingError
+//   - in use by another process: wal.ErrInUse
+//   - empty, and Bootstrap is not set: wal.ErrNotBootstrapped
+//   - not empty, and Bootstrap is set: wal.ErrHistory
+//   - from another node or cluster: *wal.IdentityError
+//   - damaged: *wal.CorruptError or *MissingError
 func Open(c Config) (*Node, error) {
 	c = c.withDefaults()
 	c.Logger = PatientLogger(c.Logger)
@@ -96,7 +98,7 @@ func Open(c Config) (*Node, error) {
 		}
 		return nil, err
 	}
-	// The address comes first: a node that cannot have it must not leave a data directory behind.
+	// Listen first, so that a node that cannot bind its address leaves no data directory behind.
 	if err := n.listen(); err != nil {
 		return nil, err
 	}
@@ -112,10 +114,11 @@ func Open(c Config) (*Node, error) {
 	return n, nil
 }
 
-// groupsLogged is how many groups may log each change of their leader. Of more the node says how many it leads.
+// groupsLogged is the largest number of groups for which every leader change is logged at info level. With more groups,
+// the node logs only how many it leads.
 const groupsLogged = 16
 
-// listen makes the transport.
+// listen creates the transport.
 func (n *Node) listen() error {
 	if n.c.Transport != nil {
 		n.net = n.c.Transport
@@ -133,14 +136,15 @@ func (n *Node) listen() error {
 	return nil
 }
 
-// peerGone tells the groups that a peer's process has ended. It is only a hint: a group whose mailbox is full does without.
+// peerGone notifies all groups that a peer's process has exited. This is only a hint, and is dropped if a group's
+// mailbox is full.
 func (n *Node) peerGone(id wire.NodeID) {
 	for _, g := range n.groups {
 		g.mailbox.Put(event{kind: eventGone, peer: id}, 1)
 	}
 }
 
-// abandon releases what Open has acquired before it failed.
+// abandon releases the resources acquired by a failed Open.
 func (n *Node) abandon() {
 	_ = n.net.Close() // Open returns an earlier error
 	n.standing.Load().Close()
@@ -152,7 +156,7 @@ func (n *Node) abandon() {
 	}
 }
 
-// start starts the goroutines, and last those that receive.
+// start starts the node's goroutines. It begins receiving frames only after the groups are running.
 func (n *Node) start(cores []*core) {
 	n.syncer = commit.New(committer{n}, watchedLog{n.wal, &n.writing})
 	go n.syncer.Run()
@@ -183,7 +187,8 @@ func (n *Node) start(cores []*core) {
 	go n.supervise()
 }
 
-// receive passes on a frame from a peer, with its reference. It runs on the connection's goroutine and never blocks.
+// receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
+// and never blocks.
 func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 	n.watcher.heard(from)
 	h, err := wire.ParseHeader(f.Bytes())
@@ -199,7 +204,7 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 	}
 	switch h.Kind {
 	case wire.KindSnapChunk:
-		if n.c.auxiliary() { // it keeps no state
+		if n.c.auxiliary() { // an auxiliary node has no state to replace
 			n.invalid.Inc()
 			f.Release()
 			return
@@ -221,7 +226,7 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 	}
 }
 
-// Group returns a group of this node; nil: there is none of that id.
+// Group returns the group with the given ID, or nil if there is none. IDs start at 1.
 func (n *Node) Group(id wire.GroupID) *Group {
 	if id == 0 || int64(id) > int64(len(n.groups)) {
 		return nil
@@ -229,7 +234,7 @@ func (n *Node) Group(id wire.GroupID) *Group {
 	return n.groups[id-1]
 }
 
-// Addr is the address the node listens on; nil with a transport that does not listen.
+// Addr returns the address on which the node listens, or nil if it uses a custom transport that does not listen.
 func (n *Node) Addr() net.Addr {
 	if n.tcp == nil {
 		return nil
@@ -237,10 +242,10 @@ func (n *Node) Addr() net.Addr {
 	return n.tcp.Addr()
 }
 
-// fail ends the node because of an error: storage and state machine errors are final. The first one counts.
+// fail stops the node after a fatal storage or state machine error. Only the first error is kept.
 func (n *Node) fail(err error) { n.stop(err) }
 
-// stop makes every goroutine end. Each tells those who wait for it.
+// stop signals all goroutines to exit. Each of them fails its own pending requests.
 func (n *Node) stop(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -255,7 +260,7 @@ func (n *Node) stop(err error) {
 	close(n.stopping)
 }
 
-// down reports whether the node has been told to stop.
+// down reports whether the node is stopping or has stopped.
 func (n *Node) down() bool {
 	select {
 	case <-n.stopping:
@@ -265,7 +270,7 @@ func (n *Node) down() bool {
 	}
 }
 
-// within gives a context that ends after so long, and with the node.
+// within returns a context that is cancelled after limit or when the node stops.
 func (n *Node) within(limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	go func() {
@@ -278,7 +283,7 @@ func (n *Node) within(limit time.Duration) (context.Context, context.CancelFunc)
 	return ctx, cancel
 }
 
-// begin counts a goroutine that the node's end waits for. false: it must not start any more.
+// begin registers a background goroutine for shutdown to wait for. It returns false if it is too late to start one.
 func (n *Node) begin() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -288,11 +293,13 @@ func (n *Node) begin() bool {
 	return !n.left
 }
 
-// closePatience is how long the node's end waits for calls of the application. After a fifth of it appliers drop what they have not executed.
+// closeTimeout is how long shutdown waits for application code to return. After a fifth of this time, appliers drop
+// their queued items.
 const closePatience = 5 * time.Second
 
-// supervise ends the node when it is told to stop. Loops end first and tell their clients. Appliers finish what they have begun, and snapshots
-// are no longer written or sent. Then the syncer can end, to which loops may have given work, and the log last.
+// supervise waits for the stop signal and then shuts the node down in dependency order. The loops exit first and fail
+// their clients. The appliers finish their work, and snapshot writes and transfers are aborted. The syncer stops next,
+// since the loops may have queued work for it, and the log is closed last.
 func (n *Node) supervise() {
 	<-n.stopping
 	var errs []error
@@ -312,8 +319,9 @@ func (n *Node) supervise() {
 	close(n.stopped)
 }
 
-// quiesce waits until only the syncer and the transport run. It does not wait for ever for the application: a goroutine in one of its calls
-// cannot be ended, so it stays behind. When the call returns, the goroutine ends without touching disk or network.
+// awaitGoroutines waits until only the syncer and the transport are running, or until the close timeout. A goroutine
+// stuck in application code cannot be killed and is left behind. When the call returns, that goroutine exits without
+// touching the disk or the network.
 func (n *Node) quiesce() error {
 	drain := time.AfterFunc(n.patience/5, func() { n.hurry.Store(true) })
 	defer drain.Stop()
@@ -325,7 +333,7 @@ func (n *Node) quiesce() error {
 			g.receiver.Close()
 		}
 		n.mu.Lock()
-		n.left = true // connections are still there, and clients ask for what runs in the background
+		n.left = true // clients are still connected and could request background work
 		n.mu.Unlock()
 		n.background.Wait()
 		close(quiet)
@@ -351,27 +359,29 @@ func (n *Node) quiesce() error {
 	return fmt.Errorf("%w: %s", ErrAbandoned, what)
 }
 
-// Err returns why the node failed. nil: it runs, or was closed. Once it is not nil it does not change.
+// Err returns the fatal error that stopped the node, or nil if the node is running or was closed normally. A non-nil
+// result never changes.
 func (n *Node) Err() error { return n.err.Load() }
 
-// Wait waits until the node has stopped, and returns Err.
+// Wait blocks until the node has stopped, and returns the same value as Err.
 func (n *Node) Wait() error {
 	<-n.stopped
 	return n.Err()
 }
 
-// Close stops the node. Commands that were not proposed get ErrClosed, those under way ErrUnknown. Everything that was acknowledged is on the
-// disk. Close returns why the node had failed before, or what went wrong in closing. Further calls return the same.
+// Close stops the node. Commands that have not been proposed fail with ErrClosed, and commands in flight fail with
+// ErrUnknown. All acknowledged commands are on disk. Close returns the node's earlier fatal error, if any, joined with
+// any error during shutdown. Later calls return the same result.
 //
-// It waits for the disk, and at most 5 seconds for the application: for calls of the state machine and callbacks that have begun. If one has
-// not returned by then, the error is ErrAbandoned.
+// Close waits for the disk without a limit, and up to 5 seconds for running state machine methods and callbacks. If one
+// of them is still running after that, Close returns ErrAbandoned.
 func (n *Node) Close() error {
 	n.stop(nil)
 	<-n.stopped
 	return errors.Join(n.Err(), n.closeErr)
 }
 
-// readMetrics fills in what belongs to the node.
+// readMetrics fills in the node-wide metrics.
 func (n *Node) readMetrics(m *Metrics, reset bool) {
 	w, t := n.wal.Stats(), n.net.Stats()
 	m.Fsyncs, m.WALBytes, m.WALRecords = w.Fsyncs, w.Bytes, w.Records

@@ -16,20 +16,21 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The addresses of other nodes, for this node's connections and for clients that ask.
+// This file tracks the addresses of other nodes, for dialing peers and for redirecting clients.
 //
-// Both the log (Group.ChangeMembers) and Config.Members hold them. The log counts more, because Members stays as it was when the cluster was
-// founded. But an operator may also move founders by starting every node with other Members, which the log does not learn. So a node that
-// does not answer at the log's address is looked for at that of Members. Config.PeerAddrs counts more than both.
+// Addresses come from the log (Group.ChangeMembers) and from Config.Members. The log takes precedence, because Members
+// normally keeps its bootstrap value. However, an operator may also move initial members by restarting every node with
+// new Members, which the log does not record. A node that does not answer at its address from the log is therefore
+// tried at its address from Members. Config.PeerAddrs overrides both.
 
-// addressBook holds the addresses of the groups' configurations. It is written under mu and read without.
+// addressBook holds the addresses from each group's configuration. Writers hold mu; get needs no lock.
 type addressBook struct {
 	mu     sync.Mutex
-	told   sync.Map                  // wire.GroupID -> map[wire.NodeID]string, which is not changed
-	places map[wire.NodeID][]mention // under mu
+	told   sync.Map                  // wire.GroupID -> map[wire.NodeID]string; the inner maps are immutable
+	places map[wire.NodeID][]mention // each node's distinct addresses; guarded by mu
 }
 
-// mention is an address, and how many groups name it for a node.
+// addrCount is one of a node's addresses and the number of groups that use it.
 type mention struct {
 	addr   string
 	groups int
@@ -71,18 +72,18 @@ func (b *addressBook) set(g wire.GroupID, n wire.NodeID, addr string) {
 
 // connector is a transport to which peers can be added.
 type connector interface {
-	// Connect makes node id, at addr, a peer, unless it is one.
+	// Connect adds node id at addr as a peer. It does nothing if the node is already a peer.
 	Connect(id wire.NodeID, addr string)
 }
 
-// reacher is a transport that can be told where a peer is now.
+// reacher is a transport that can change a peer's address.
 type reacher interface {
-	// Reach makes node id a peer. It is called at the first of these addresses at which it answers.
+	// Reach adds or updates peer id. The transport uses the first of addrs at which the peer answers.
 	Reach(id wire.NodeID, addrs ...string)
 }
 
-// contact learns a node's address from a group. trial: the group only tests whether the node answers there, so it is called nowhere else, and
-// clients are not sent there.
+// contact records the address that group g has for a node. If trial is set, the group is only testing the address: the
+// node is dialed there exclusively, but clients are not redirected to it.
 func (n *Node) contact(g wire.GroupID, id wire.NodeID, addr string, trial bool) {
 	if addr == "" {
 		return
@@ -107,8 +108,8 @@ func (n *Node) contact(g wire.GroupID, id wire.NodeID, addr string, trial bool) 
 	}
 }
 
-// places returns, under book.mu, the addresses at which a node is looked for: that of Members, and those of the groups, which differ while the node is being
-// moved in one group after the other.
+// places returns the addresses at which to dial a node: those from the groups, then the one from Members. The groups'
+// addresses differ while a node is being moved one group at a time. The caller must hold n.addrs.mu.
 func (n *Node) places(id wire.NodeID) (addrs []string) {
 	add := func(addr string) {
 		if addr != "" && !slices.Contains(addrs, addr) {
@@ -122,7 +123,7 @@ func (n *Node) places(id wire.NodeID) (addrs []string) {
 	return addrs
 }
 
-// addr returns the address at which clients reach a node; empty: not known.
+// addr returns the address at which clients can reach a node, or "" if it is unknown.
 func (g *Group) addr(id wire.NodeID) string {
 	n := g.node
 	told, given := n.book.get(g.id, id), n.c.Members[id]
@@ -130,7 +131,7 @@ func (g *Group) addr(id wire.NodeID) string {
 	case told == "":
 		return given
 	case told != given && given != "" && n.tcp != nil && n.c.PeerAddrs[id] == "" && n.tcp.PeerAddr(id) == given:
-		return given // the log's is out of date
+		return given // the address in the log is stale
 	}
 	return told
 }
@@ -151,7 +152,7 @@ func (g *Group) addresses() map[wire.NodeID]string {
 	return all
 }
 
-// samePlace reports whether two addresses are spellings of one. Names are not looked up.
+// sameAddr reports whether a and b are different spellings of the same address. It does not resolve host names.
 func samePlace(a, b string) bool {
 	return a != "" && spelling(a) == spelling(b)
 }
@@ -171,11 +172,11 @@ func spelling(addr string) string {
 	return net.JoinHostPort(host, strings.TrimLeft(port, "0"))
 }
 
-// misplacedMax is how long a node may take to answer at its present address.
+// addrCheckTimeout is how long checkNewAddr waits for a node to answer at each address.
 const misplacedMax = time.Second
 
-// misplaced returns an error if a node answers at its present address and not at the new one, which is then mistyped. The core would find out
-// as well, but until then it calls the node only at the new address, and goes without its vote.
+// checkNewAddr returns an error if a node answers at its current address but not at the new one, which suggests a typo.
+// The core would detect this too, but meanwhile it would dial only the new address and lose the node's vote.
 func (n *Node) misplaced(m wire.Member) error {
 	if m.Node == n.c.Node {
 		return nil
@@ -185,7 +186,7 @@ func (n *Node) misplaced(m wire.Member) error {
 		defer cancel()
 		_, err := do(ctx)
 		if no := (*transport.DeniedError)(nil); errors.As(err, &no) && no.Reason == transport.RejectVersion {
-			return nil // an older build, which is there
+			return nil // an older build answered, so the address is reachable
 		}
 		return err
 	}

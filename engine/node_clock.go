@@ -7,11 +7,11 @@ import (
 // clockBase is the origin of nanotime.
 var clockBase = time.Now()
 
-// nanotime is the monotonic clock in nanoseconds. It runs for measurements, batch delays and snapshot transfers only; the
-// protocol counts ticks.
+// nanotime returns the monotonic time in nanoseconds. It is used for metrics, deadlines, batch delays and snapshot
+// transfers. The Paxos core counts ticks instead.
 func nanotime() int64 { return int64(time.Since(clockBase)) }
 
-// nanotime is the node's clock: the monotonic one, or its driver's.
+// nanotime returns the monotonic time, or the simulated time if the node has a driver.
 func (n *Node) nanotime() int64 {
 	if n.driver != nil {
 		return n.driver.c.Now()
@@ -19,7 +19,7 @@ func (n *Node) nanotime() int64 {
 	return nanotime()
 }
 
-// leaseTime is the clock of leases, or the driver's.
+// leaseTime returns the time on the lease clock, or on the simulated lease clock if the node has a driver.
 func (n *Node) leaseTime() int64 {
 	if n.driver != nil {
 		return n.driver.c.Clock()

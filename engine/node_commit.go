@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// committer is the node as its syncer sees it (commit.Host).
+// committer implements commit.Host for a node.
 type committer struct{ n *Node }
 
 func (c committer) Now() int64                               { return c.n.nanotime() }
@@ -18,16 +18,16 @@ func (c committer) Resumed()                                 { c.n.goesOn() }
 func (c committer) Fail(err error)                           { c.n.fail(err) }
 
 func (c committer) Synced(nanos int64) {
-	if c.n.c.Fsync.Mode == wal.Always { // else nobody waits for it
+	if c.n.c.Fsync.Mode == wal.Always { // with other policies, commits don't wait for the sync
 		c.n.syncNanos.Store(nanos)
 	}
 }
 
-// waitPause is how long a node whose log cannot be written for a reason that passes waits before it tries again.
+// waitPause is the delay before a log write is retried after a transient error.
 const waitPause = 20 * time.Millisecond
 
-// Wait waits out a full disk, say. To the node's replicas this is a disk that finishes nothing: a leader resigns, and nobody
-// votes here.
+// Wait pauses after a transient error such as a full disk. To the replicas this looks like a stalled disk: the node
+// does not vote, and steps down if it is the leader.
 func (c committer) Wait(err error) bool {
 	c.n.waits(err)
 	if c.n.driver != nil {
@@ -43,7 +43,7 @@ func (c committer) Wait(err error) bool {
 	}
 }
 
-// owner is a group as the syncer sees it (commit.Owner).
+// owner implements commit.Owner for a group.
 type owner struct{ g *Group }
 
 func (o owner) Doubts() uint64   { return o.g.doubts.Load() }
@@ -55,5 +55,5 @@ func (o owner) Durable(upTo wire.LSN, nanos int64) {
 	o.g.nudge()
 }
 
-// newWork returns work for the syncer, to be filled in and put.
+// newWork returns an empty commit.Work for the caller to fill in and pass to the syncer.
 func (g *Group) newWork() *commit.Work { return commit.NewWork(owner{g}, g.id) }

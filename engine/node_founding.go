@@ -11,21 +11,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The shell's part in the cluster's founding: the leader proposes the founding's number, the applier learns it from the log, and peers are asked
-// for their standing until all of them have the number. Package standing decides which peers count.
+// The engine establishes the cluster UUID in three steps: the leader proposes it, the applier learns it from the log,
+// and each node polls its peers' identities until all of them have it. Package identity decides which peers to accept.
 
-// standingFile is the name of a node's standing in its data directory.
+// identityFile is the name of the file in the data directory that stores the node's identity.
 const standingFile = "standing"
 
-// acquainted is a transport that exchanges standings with peers.
+// handshaker is a transport that performs the identity handshake with peers.
 type acquainted interface {
-	// Life is a number that tells this process from others; 0: standings are not exchanged.
+	// Life returns the run ID, a random number that identifies this process run. It returns 0 if the handshake is
+	// disabled.
 	Life() uint64
-	// Discard drops the frames that wait for a connection.
+	// Discard drops all frames that are queued for sending.
 	Discard()
 }
 
-// openStanding reads the node's standing, or makes one, after the log was opened. Only a transport that exchanges standings needs it.
+// openIdentity loads or creates the node's identity. The log must already be open. It does nothing if the transport has
+// no identity handshake.
 func (n *Node) openStanding() error {
 	net, ok := n.net.(acquainted)
 	if !ok || net.Life() == 0 {
@@ -55,20 +57,22 @@ func (n *Node) openStanding() error {
 	return err
 }
 
-// ErrStandingDamaged: the file with the node's standing, beside its log, is damaged.
+// ErrStandingDamaged is returned when the node's identity file, named "standing" in the data directory, is corrupt.
 var ErrStandingDamaged = identity.ErrDamaged
 
-// CheckStanding reports what is wrong with the standing in a data directory, if there is one: a node does not start on it then.
+// CheckStanding verifies the identity file, named "standing", in a data directory. It returns nil if the file is valid
+// or absent. Otherwise a node cannot start on the directory.
 func CheckStanding(dir string) error {
 	return identity.Check(vfs.OS(), filepath.Join(dir, standingFile))
 }
 
-// isMember reports whether a node votes in any group, as far as is known here. A read replica does not: it may begin anew on an empty directory.
+// isMember reports whether a node is known to be a voter in any group. Read replicas don't count, so they may restart
+// on an empty directory.
 func (n *Node) isMember(id wire.NodeID) bool {
 	return n.anyMembership(func(c *wire.Membership) bool { return c.Has(id) })
 }
 
-// hasReadReplicas reports whether any group has read replicas, as far as is known here.
+// hasReadReplicas reports whether any group is known to have read replicas.
 func (n *Node) hasReadReplicas() bool {
 	return n.anyMembership(func(c *wire.Membership) bool { return len(c.ReadReplicas) > 0 })
 }
@@ -84,8 +88,9 @@ func (n *Node) anyMembership(is func(*wire.Membership) bool) bool {
 	return false
 }
 
-// doubt makes every group's replica suspect before it handles another frame. Messages that were built earlier, and wait for the disk or a
-// connection, don't leave any more: the peer that knows of the loss is about to be connected, and would believe that a member sent them.
+// startRecovery puts every group into recovery before it handles another frame, because this node may have lost votes.
+// It also drops the messages still waiting for a sync or a connection. The peer that detected the loss is about to be
+// connected, and would mistake them for messages from a healthy member.
 func (n *Node) doubt(why string) {
 	for _, g := range n.groups {
 		g.doubts.Inc()
@@ -96,17 +101,17 @@ func (n *Node) doubt(why string) {
 	}
 }
 
-// tell returns the standing that a peer is told.
+// identityFor returns the identity that this node presents to a peer in the handshake.
 func (n *Node) tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	return n.standing.Load().Tell(peer, asker)
 }
 
-// admit decides whether frames may pass between this node and a peer.
+// admit returns an error if this node must not exchange frames with the peer.
 func (n *Node) admit(peer wire.NodeID, s transport.Standing) error {
 	return n.standing.Load().Admit(peer, s)
 }
 
-// tellSuspect tells peers, when they ask, whether this node is suspect.
+// publishRecovering updates the flag in the node's identity that shows peers whether it is recovering.
 func (n *Node) tellSuspect() {
 	if book := n.standing.Load(); book != nil {
 		if err := book.SetSuspect(n.suspects.Load() > 0); err != nil {
@@ -124,15 +129,15 @@ func idsOf(configs []wire.Membership) (ids []wire.NodeID) {
 	return ids
 }
 
-// How often peers are asked for their standing until all have the founding's number. Those that were refused are asked less often.
+// Timing of pollIdentities. Rejected peers are polled less often than the others.
 const (
 	usherPause   = 100 * time.Millisecond
-	usherRefused = 50 // pauses
+	usherRefused = 50 // in poll intervals
 	usherLimit   = time.Second
 )
 
-// usher asks peers for their standing until the cluster is closed. A leader has to know that every member has the founding's number, and
-// connections that are older than the number have to be examined again.
+// pollIdentities polls the peers' identities until the cluster UUID is confirmed. The leader needs to know when every
+// member has the UUID, and connections made before the UUID was chosen must be checked again.
 func (n *Node) usher() {
 	ticker := time.NewTicker(usherPause)
 	defer ticker.Stop()
@@ -148,8 +153,9 @@ func (n *Node) usher() {
 	}
 }
 
-// inquire is one round of usher. It asks the peers whose standing may have changed, and disconnects those that no longer count. It reports
-// whether the cluster is closed, so that there is nothing left to ask.
+// pollIdentitiesOnce runs one round of pollIdentities. It queries the peers whose identity may have changed and
+// disconnects those that are no longer acceptable. It reports whether the cluster UUID is confirmed, in which case
+// polling can stop.
 func (n *Node) inquire(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) (closed bool) {
 	book := n.standing.Load()
 	if book.RetrySave() {
@@ -167,14 +173,14 @@ func (n *Node) inquire(round int, ask func(wire.NodeID) (transport.Standing, err
 	return false
 }
 
-// question asks a peer for its standing.
+// askIdentity requests a peer's identity.
 func (n *Node) question(id wire.NodeID) (transport.Standing, error) {
 	ctx, cancel := n.within(usherLimit)
 	defer cancel()
 	return n.tcp.Ask(ctx, id)
 }
 
-// foundingText returns the founding's number for people and clients; empty: none was chosen yet.
+// uuidText returns the cluster UUID in hexadecimal, or "" if none has been chosen yet.
 func (n *Node) foundingText() string {
 	if book := n.standing.Load(); book != nil {
 		if f := book.Own().Founding; f != 0 {

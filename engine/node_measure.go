@@ -8,47 +8,49 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// MeasurementKind is how a Measurement changes.
+// MeasurementKind is the metric type of a Measurement.
 type MeasurementKind int
 
 const (
-	Gauge     MeasurementKind = iota // goes up and down
-	Counter                          // only grows, from the node's start
-	Histogram                        // a Distribution that only grows, from the node's start
+	Gauge     MeasurementKind = iota // a value that can go up and down
+	Counter                          // a count that only increases, from the node's start
+	Histogram                        // a Distribution accumulated since the node's start
 )
 
-// Measurement is one value for a monitoring system. It says all that such a system wants to know, so that a program registers the engine's
-// values with the library of its choice; package engine/prom does it for Prometheus. Names and units are Prometheus's: seconds, bytes, and
-// _total behind what is counted.
+// Measurement is one metric with its name, help text and type, so that you can export it with any monitoring library.
+// Package engine/prom does this for Prometheus. Names and units follow the Prometheus conventions: seconds, bytes, and
+// a _total suffix on counters.
 type Measurement struct {
 	Name string
 	Help string
 	Kind MeasurementKind
 
-	// Label and LabelValue tell apart measurements of one name; empty: there is only one.
+	// Label and LabelValue distinguish measurements with the same name. They are empty if the name is unique.
 	Label, LabelValue string
 
-	Value        float64       // of a gauge or counter
-	Distribution *Distribution // of a histogram
+	Value        float64       // set for gauges and counters
+	Distribution *Distribution // set for histograms
 }
 
-// Distribution is a histogram of durations in seconds that adds up over nodes and over time.
+// Distribution is a cumulative histogram of durations in seconds. Distributions can be summed across nodes and over
+// time.
 type Distribution struct {
 	Count   uint64
 	Sum     float64
-	Buckets map[float64]uint64 // how many were no longer than the key
+	Buckets map[float64]uint64 // for each upper bound, the number of values at or below it
 }
 
-// bucketBounds are the upper bounds of a distribution's buckets: from an fsync of a fast disk to a stall.
+// bucketBounds holds the upper bounds of a Distribution's buckets. They range from a fast disk's fsync to a stall.
 var bucketBounds = [...]time.Duration{
 	50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
 	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second,
 }
 
-// totals are a histogram's counts since the start. Nobody resets them, unlike the quantiles of Latency.
+// totals holds a histogram's bucket counts since the node started. Unlike the quantiles in Latency, they are never
+// reset.
 type totals struct {
-	buckets [len(bucketBounds) + 1]uint64 // each without those below it; the last is beyond all bounds
+	buckets [len(bucketBounds) + 1]uint64 // not cumulative; the last bucket has no upper bound
 	nanos   uint64
 }
 
@@ -79,7 +81,7 @@ func (t *totals) distribution() *Distribution {
 	return d
 }
 
-// sinceStart is what the histogram has recorded since the start.
+// sinceStart returns the histogram's totals since the node started.
 func (h *histogram) sinceStart() totals {
 	if h == nil {
 		return totals{}
@@ -89,8 +91,8 @@ func (h *histogram) sinceStart() totals {
 	return h.total
 }
 
-// Measurements returns what the node measures, in an order that does not change. It waits for nobody, not for a state machine that hangs
-// either. Of a node with several groups each value is the sum over them.
+// Measurements returns the node's metrics in a stable order. It works even if the state machine hangs. If the node has
+// several groups, their values are summed.
 func (n *Node) Measurements() []Measurement {
 	m := measurements{}
 	n.measureGroups(&m)
@@ -112,7 +114,7 @@ func (m *measurements) histogram(name string, t totals, help string) {
 	*m = append(*m, Measurement{Name: name, Help: help, Kind: Histogram, Distribution: t.distribution()})
 }
 
-// measureGroups adds what the groups have, in sum.
+// measureGroups appends the per-group metrics, summed over all groups.
 func (n *Node) measureGroups(m *measurements) {
 	var led, leaderless, suspect, replicas, removed, unsaved, full, inFlight, window, sessions, epoch float64
 	var heard, applied, snapshots, lag wire.Slot
@@ -137,7 +139,7 @@ func (n *Node) measureGroups(m *measurements) {
 		heard, applied, snapshots, lag = heard+s.Heard, applied+s.Applied, snapshots+s.Snapshot, lag+s.lag()
 		logMemory, snapshotBytes = logMemory+s.LogBytes-s.EvictedBytes, snapshotBytes+g.snapshots.Size()
 		if g.id > 1 && g.stages == n.groups[0].stages {
-			continue // they share one
+			continue // all groups share one set of histograms, which is already counted
 		}
 		queue.plus(g.stages.queue.sinceStart())
 		batch.plus(g.stages.batch.sinceStart())
@@ -179,7 +181,7 @@ func (n *Node) measureGroups(m *measurements) {
 	m.histogram("learn_seconds", learn, "From voting for a slot until it is known to be chosen.")
 }
 
-// groupCounters are the counters of a group.
+// groupCounters lists the per-group counters.
 var groupCounters = []struct {
 	name  string
 	value func(*Group) uint64
@@ -203,7 +205,7 @@ var groupCounters = []struct {
 	{"peer_frames_lost_total", func(g *Group) uint64 { return g.count.peerDropped.Load() + g.snapshots.Count.Dropped.Load() }, "Messages from other nodes dropped because this one is too busy."},
 }
 
-// measureNode adds what belongs to the node.
+// measureNode appends the node-wide metrics.
 func (n *Node) measureNode(m *measurements) {
 	about, files, net := n.about(nil), n.wal.Stats(), n.net.Stats()
 	*m = append(*m, Measurement{Name: "build_info", Help: "The program's build; always 1.", Kind: Gauge, Label: "version", LabelValue: about.Version, Value: 1})

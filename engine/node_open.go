@@ -7,17 +7,18 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 )
 
-// How an unattended node starts (Config.Unattended). Instead of an operator, with Bootstrap and Rejoin, the data directory and the other nodes
-// decide:
+// With Config.Unattended, the contents of the data directory decide how the node starts, instead of Bootstrap and
+// Rejoin:
 //
-//	a log                       the node goes on, and is refused or suspect like any other
-//	nothing                     it is new, or has lost everything. Package standing finds out which before frames are accepted
-//	snapshots, or half a log    it has lost its log, and starts as with Rejoin
+//	a log                        normal restart, with the usual checks
+//	nothing                      new or wiped; package identity finds out which before any frame is accepted
+//	snapshots or a partial log   the log was lost, so start as with Rejoin
 
-// ErrAlone: a cluster of one was started unattended with an empty data directory. Nobody can tell whether it held something.
+// ErrAlone is returned by Open when a single-node cluster is started with Config.Unattended on an empty data directory.
+// No peer exists that could tell a new node from one that has lost its data.
 var ErrAlone = errors.New("the data directory is empty, and there is no other node that knows whether this one has run before")
 
-// openLog opens the log, or makes one.
+// openLog opens or creates the log.
 func (n *Node) openLog(recs []recovery) (*wal.Log, error) {
 	if !n.c.Unattended {
 		return n.openAs(recs, n.c.Bootstrap, n.c.Rejoin)
@@ -54,12 +55,13 @@ func (n *Node) openAs(recs []recovery, bootstrap, rejoin bool) (*wal.Log, error)
 	wc.Heals = func() bool { return n.situation(recs).CanRejoin() }
 	log, err := wal.Open(wc)
 	if err == nil {
-		n.c.Bootstrap = log.Made() // a first start that was cut short goes on like any other
+		n.c.Bootstrap = log.Made() // false when resuming an interrupted bootstrap
 	}
 	return log, err
 }
 
-// GroupsError: a data directory was founded with another number of groups than Config.Groups, and both are fixed (Config.GroupsFixed).
+// GroupsError is returned by Open when Config.GroupsFixed is set and Config.Groups (Wanted) differs from the number of
+// groups that the data directory was bootstrapped with (Founded).
 type GroupsError struct {
 	Dir             string
 	Founded, Wanted int
@@ -77,7 +79,8 @@ func groupsText(n int) string {
 	return fmt.Sprintf("%d groups", n)
 }
 
-// checkGroups refuses a directory of another number of groups, before anything in it is put aside.
+// checkGroups rejects a directory that has a different fixed number of groups. It must run before rejoin moves any
+// files.
 func (n *Node) checkGroups() error {
 	if !n.c.GroupsFixed {
 		return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// lag is how many slots the replica has heard of and not applied.
+// lag returns the number of slots that the replica knows to be chosen but has not applied.
 func (s *Status) lag() wire.Slot {
 	if s.Auxiliary {
 		return 0
@@ -15,12 +15,14 @@ func (s *Status) lag() wire.Slot {
 	return max(s.Heard, s.Applied) - s.Applied
 }
 
-// readyWindows is how many windows of slots a node may lag and still count as one that has caught up.
+// readyWindows is the largest lag, in multiples of Config.Window, at which a node still counts as caught up.
 const readyWindows = 4
 
-// Ready reports why the node is not ready; nil: it is. It votes then, unless it is a read replica, follows a leader or leads, and has caught up, in all of its
-// groups. While a node is not ready the cluster may not bear the loss of another one, so whoever restarts the nodes in turn waits for it. It
-// waits for nobody.
+// Ready returns nil if the node is ready, and otherwise an error that says why not. A node is ready if, in every group,
+// it votes (unless it is a read replica), knows the leader and has caught up. Ready does not block.
+//
+// While a node is not ready, the cluster may not survive the loss of another one. In a rolling restart, wait for each
+// node to become ready before stopping the next.
 func (n *Node) Ready() error {
 	switch {
 	case n.Err() != nil:

@@ -12,16 +12,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// core is a recovered replica.
+// core is a group's Paxos state machine.
 type core = paxos.Replica
 
-// MissingError: the log of a group was trimmed up to a slot that no good snapshot reaches. The slots between are lost on this node. It must not
-// start, because it would serve a state that never existed.
+// MissingError is returned by Open when a group's log was trimmed past its newest valid snapshot. The slots in between
+// are lost on this node. The node refuses to start, because it would serve a state that never existed.
 type MissingError struct {
 	Group    wire.GroupID
 	Trimmed  wire.Slot // the log begins after this slot
-	Snapshot wire.Slot // newest good snapshot; 0: none
-	Err      error     // why newer snapshots were refused; nil: there are none
+	Snapshot wire.Slot // slot of the newest valid snapshot, or 0 if there is none
+	Err      error     // why newer snapshots were rejected, or nil if there are none
 }
 
 func (e *MissingError) Error() string {
@@ -33,27 +33,28 @@ func (e *MissingError) Error() string {
 	return s
 }
 
-// Unwrap returns why newer snapshots were refused.
+// Unwrap returns e.Err.
 func (e *MissingError) Unwrap() error { return e.Err }
 
-// recovery is what was read for a group, and becomes its replica.
+// loadedGroup holds the state read from disk for one group, from which its core is built.
 type recovery struct {
 	state   *paxos.State
 	members census
-	slot    wire.Slot // of the snapshot
-	trimmed wire.Slot // of the log
-	refused error     // newer snapshots
+	slot    wire.Slot // slot of the loaded snapshot
+	trimmed wire.Slot // the log was trimmed up to this slot
+	refused error     // why newer snapshots were rejected
 }
 
-// recover opens the data directory and rebuilds every group. It returns when everything that it read is durable, and before anything is sent: a
-// vote that is only in the page cache must not be acted upon (docs/faults.md F13).
+// recover opens the data directory and rebuilds every group. It must complete before any message is sent. It syncs
+// everything that it read, because the node must not act on a vote that exists only in the page cache (docs/faults.md
+// F13).
 func (n *Node) recover() ([]*core, error) {
 	recs := make([]recovery, n.c.Groups)
 	err := n.load(recs)
 	cores := make([]*core, len(recs))
 	for i := range recs {
 		if recs[i].state == nil {
-			continue // nothing was read for it before the error
+			continue // loading failed before it reached this group
 		}
 		cores[i] = paxos.New(n.paxos(wire.GroupID(i+1)), recs[i].state)
 		if h := cores[i].Memberships(); h[len(h)-1].Slot > 0 && n.c.Learn != paxos.LearnOne && err == nil {
@@ -71,7 +72,7 @@ func (n *Node) recover() ([]*core, error) {
 	return cores, err
 }
 
-// load reads the data directory: for every group the newest good snapshot, then the log behind it.
+// load reads each group's newest valid snapshot and then replays the log.
 func (n *Node) load(recs []recovery) error {
 	log, err := n.openLog(recs)
 	if err != nil {
@@ -82,7 +83,7 @@ func (n *Node) load(recs []recovery) error {
 		return err
 	}
 	if n.c.SnapshotFS == nil {
-		// The directory must be durable too, because the log is trimmed when a snapshot is in it.
+		// The directory itself must be durable, because the log is trimmed once a snapshot has been written to it.
 		if err := vfs.OS().MkdirAll(n.c.snapDir()); err != nil {
 			return fmt.Errorf("engine: make directory: %w", err)
 		}
@@ -99,7 +100,7 @@ func (n *Node) load(recs []recovery) error {
 		return err
 	}
 	for i := range recs {
-		if r := &recs[i]; r.trimmed > r.slot && !n.c.auxiliary() { // whose votes below nobody needs
+		if r := &recs[i]; r.trimmed > r.slot && !n.c.auxiliary() { // auxiliary nodes trim without snapshots
 			return &MissingError{Group: wire.GroupID(i + 1), Trimmed: r.trimmed, Snapshot: r.slot, Err: r.refused}
 		}
 	}
@@ -126,8 +127,8 @@ func (n *Node) load(recs []recovery) error {
 	return n.trust(recs)
 }
 
-// relyOnSnapshots records, in a log that replaces a lost one, that only the snapshots hold their slots. Otherwise nobody would miss a snapshot that
-// is damaged later, and the node would start without its votes in these slots.
+// relyOnSnapshots writes trim records for the snapshots' slots into a log that replaces a lost one. Otherwise, if a
+// snapshot were damaged later, the node would not notice the gap and would start without its votes for those slots.
 func relyOnSnapshots(log *wal.Log, recs []recovery) error {
 	for i := range recs {
 		if r := &recs[i]; r.slot > r.trimmed {
@@ -140,7 +141,7 @@ func relyOnSnapshots(log *wal.Log, recs []recovery) error {
 	return nil
 }
 
-// situation returns what the snapshots and the log have told so far.
+// situation returns the node's Situation according to the snapshots and log records loaded so far.
 func (n *Node) situation(recs []recovery) Situation {
 	s := Situation{Node: n.c.Node, Whole: true}
 	for i := range recs {
@@ -149,7 +150,8 @@ func (n *Node) situation(recs []recovery) Situation {
 	return s
 }
 
-// trust tells the groups' states whether the log may have lost something (docs/faults.md, "Three rules behind this").
+// applyRecoveryMark puts every group into recovery if the log is marked as possibly having lost records
+// (docs/faults.md, "Three rules behind this").
 func (n *Node) trust(recs []recovery) error {
 	why := n.wal.Suspect()
 	switch {
@@ -192,7 +194,7 @@ func (n *Node) paxos(g wire.GroupID) paxos.Config {
 	return pc
 }
 
-// checkFresh refuses to bootstrap over snapshots whose log is gone.
+// checkFresh refuses to bootstrap a directory that still has snapshots, even if its log is gone.
 func (n *Node) checkFresh() error {
 	if !n.c.Bootstrap {
 		return nil
@@ -209,7 +211,7 @@ func (n *Node) checkFresh() error {
 	return nil
 }
 
-// loadSnapshot makes the group and restores its newest good snapshot, if there is one.
+// loadSnapshot creates the group and restores its newest valid snapshot, if there is one.
 func (n *Node) loadSnapshot(id wire.GroupID, r *recovery) error {
 	g := newGroup(n, id, n.c.NewStateMachine(id))
 	n.groups = append(n.groups, g)
@@ -233,7 +235,7 @@ func (n *Node) loadSnapshot(id wire.GroupID, r *recovery) error {
 			return err
 		}
 	case errors.As(err, &all):
-		r.refused = err // good enough only if the log was never trimmed
+		r.refused = err // harmless if the log was never trimmed; load checks that
 	case !errors.Is(err, snapshot.ErrNone):
 		return err
 	}
@@ -243,7 +245,7 @@ func (n *Node) loadSnapshot(id wire.GroupID, r *recovery) error {
 	if err := g.snapshots.Recovered(r.slot, r.refused == nil); err != nil {
 		return err
 	}
-	// The loop need not be told: the core starts from the snapshot.
+	// The core starts from the snapshot, so the loop must not be notified of an install.
 	g.installed.Store(0)
 	g.nudged.Store(false)
 	r.state = paxos.NewState(r.slot)
@@ -253,8 +255,8 @@ func (n *Node) loadSnapshot(id wire.GroupID, r *recovery) error {
 	return nil
 }
 
-// otherVersion returns an error if another build has written some of the snapshots. They are good, so a start without them would lose what they
-// hold. f and err are what snapshot.Latest returned.
+// otherVersion returns an error if any snapshot was rejected because of its format version. Such a snapshot is valid,
+// and starting without it would lose its data. f and err are the results of snapshot.Latest.
 func otherVersion(f *snapshot.File, err error) error {
 	if f != nil {
 		err = errors.Join(f.Refused...)
@@ -265,7 +267,8 @@ func otherVersion(f *snapshot.File, err error) error {
 	return nil
 }
 
-// replay feeds the log to the groups' states. When it returns nil all of it is durable (wal.Log.Replay).
+// replay loads the log's records into the groups' states. If it returns nil, all those records are durable (see
+// wal.Log.Replay).
 func (n *Node) replay(recs []recovery) error {
 	return n.wal.Replay(func(rec *wire.Record) error {
 		if rec.Kind == wire.KindRecMembers {

@@ -13,14 +13,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// rejoinWhy is the reason for suspicion if a node was told to rejoin although its log is good. The operator may know that the directory is an
-// older copy, which the directory itself cannot tell.
+// rejoinWhy is the recovery reason used when Rejoin is set although the log is intact. The operator may know that the
+// directory is an outdated copy, which the node cannot detect locally.
 const rejoinWhy = "it was told to rejoin"
 
-// rejoinLeast is how many founding members there have to be for one of them to be healed.
+// rejoinMinMembers is the smallest number of initial members with which one of them can recover from the others.
 const rejoinLeast = 3
 
-// rejoin prepares the data directory for a start without a vote (Config.Rejoin): it puts aside a log that is lost or would be refused.
+// rejoin prepares the data directory for Config.Rejoin. If the log is incomplete or corrupt, it moves the log aside.
 func (n *Node) rejoin() error {
 	wc := n.walConfig()
 	fsys := wc.FS
@@ -36,7 +36,7 @@ func (n *Node) rejoin() error {
 			return newer
 		}
 		if err != nil {
-			continue // ruined tells what it means
+			continue // unusableLog decides whether the missing snapshot matters
 		}
 		if _, err := SnapshotMembers(f); errors.Is(err, errSnapshotVersion) {
 			return err
@@ -57,7 +57,8 @@ func (n *Node) rejoin() error {
 	return nil
 }
 
-// ruined returns why the node cannot start from its log; empty: it can. An error is one that rejoining does not help against.
+// unusableLog returns the reason why the node cannot start from its log, or "" if it can. It returns an error for
+// problems that rejoining would not fix.
 func (n *Node) ruined(wc *wal.Config) (why string, err error) {
 	fsys := wc.FS
 	if fsys == nil {
@@ -100,10 +101,12 @@ func (n *Node) ruined(wc *wal.Config) (why string, err error) {
 	return "", nil
 }
 
-// ErrMembersChanged: Config.Rejoin was set although members were changed since the founding. Then the others cannot give a node its vote back.
+// ErrMembersChanged is returned by Open when Config.Rejoin is set but the membership has changed since bootstrap. The
+// node cannot recover its vote in that case and must be replaced.
 var ErrMembersChanged = errors.New("the members were changed since the founding")
 
-// ErrLogLost: AcceptTornTail was set for a log that was put aside (Config.Rejoin). An empty log has certainly lost something.
+// ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The
+// empty replacement log has certainly lost data, so the node must recover from its peers.
 var ErrLogLost = errors.New("AcceptTornTail (--accept-torn-tail) says that the log has lost nothing, and it has")
 
 func errLostAccepted(why string) error {

@@ -2,7 +2,7 @@ package engine
 
 import "golang.org/x/sys/unix"
 
-// diskRoom returns how many bytes the file system of dir has for its users, and how many of them are free.
+// diskSpace returns the free and total bytes of the file system that holds dir, excluding space reserved for root.
 func diskRoom(dir string) (free, size int64, err error) {
 	var s unix.Statfs_t
 	err = unix.Statfs(dir, &s)

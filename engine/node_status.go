@@ -11,35 +11,36 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// NodeStatus is what a status says of the node, beside the group. A node of an older build leaves it out.
+// NodeStatus is the node-wide part of a Status. Nodes running older builds omit it.
 type NodeStatus struct {
-	Version     string `json:"version,omitempty"` // of the program: Config.Version
+	Version     string `json:"version,omitempty"` // the value of Config.Version
 	Groups      int    `json:"groups,omitempty"`
 	UptimeNanos int64  `json:"uptime_ns,omitempty"`
 
-	LogDiskBytes  int64 `json:"log_disk_bytes,omitempty"` // of the log's files, those that wait to be used again included
-	SnapshotBytes int64 `json:"snapshot_bytes,omitempty"` // of the group's newest snapshot that this process wrote or received
-	DiskFree      int64 `json:"disk_free,omitempty"`      // bytes that the file system of the data directory has left for the node
+	LogDiskBytes  int64 `json:"log_disk_bytes,omitempty"` // size of the log files, including spare segments
+	SnapshotBytes int64 `json:"snapshot_bytes,omitempty"` // size of the group's last snapshot written or restored
+	DiskFree      int64 `json:"disk_free,omitempty"`      // bytes available on the data directory's file system
 	DiskSize      int64 `json:"disk_size,omitempty"`
 
-	// WriteNanos is how long the present write to the log has been under way, fsync included; 0: there is none. A disk that stands still
-	// shows here, and nowhere else: the node is silent, and fails only when the disk says that something is wrong.
+	// WriteNanos is how long the current log write, including its fsync, has been running, or 0 if there is none. It is
+	// the only sign of a hung disk, because the node fails only when the disk reports an error.
 	WriteNanos int64 `json:"write_ns,omitempty"`
 
-	// When the node's certificate becomes valid, and when it expires, in seconds since 1970; 0: it has none.
+	// CertificateFrom and CertificateUntil are the validity period of the node's certificate, in Unix seconds. They are
+	// 0 without TLS.
 	CertificateFrom  int64 `json:"certificate_from,omitempty"`
 	CertificateUntil int64 `json:"certificate_until,omitempty"`
 }
 
-// fileFacts is what a status learns from file systems: the room that is left, and the dates of the certificate. They are asked on a goroutine
-// of its own, because a file system may hang.
+// fileFacts caches the status fields that need file system access: the disk space and the certificate's dates. A
+// separate goroutine refreshes them, because a file system may hang.
 type fileFacts struct {
 	asking      atomic.Bool
 	free, size  aligned.Int64
 	from, until aligned.Int64
 }
 
-// filePatience is how long a status waits for the file systems. After it the status has what was known before.
+// fileTimeout is how long a status request waits for the file system before it uses the cached values.
 const filePatience = 50 * time.Millisecond
 
 func (f *fileFacts) read(c *Config, s *NodeStatus) {
@@ -58,7 +59,7 @@ func (f *fileFacts) read(c *Config, s *NodeStatus) {
 		}
 	}
 	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
-	s.CertificateUntil, s.CertificateFrom = f.until.Load(), f.from.Load() // until is stored last
+	s.CertificateUntil, s.CertificateFrom = f.until.Load(), f.from.Load() // load until first, because it is stored last
 }
 
 func (f *fileFacts) ask(c *Config) {
@@ -75,7 +76,8 @@ func (f *fileFacts) ask(c *Config) {
 	}
 }
 
-// about returns what a status of g says of the node; nil: without the group's snapshot. It does not need any of the node's goroutines.
+// about returns the NodeStatus for group g. If g is nil, SnapshotBytes is left out. It works even if the node's
+// goroutines are stuck.
 func (n *Node) about(g *Group) NodeStatus {
 	if n.driver != nil {
 		return NodeStatus{}
@@ -95,16 +97,16 @@ func (n *Node) about(g *Group) NodeStatus {
 	return s
 }
 
-// of adds what is known of the node.
+// of returns s with its NodeStatus set to n.
 func (s Status) of(n NodeStatus) Status {
 	s.NodeStatus = n
 	return s
 }
 
-// watchedLog is the node's log, and knows since when it has been written.
+// timedLog wraps the node's log and records when the current write began.
 type watchedLog struct {
 	*wal.Log
-	since *aligned.Int64 // nanotime; 0: nothing is being written
+	since *aligned.Int64 // in nanotime, or 0 if no write is in progress
 }
 
 func (l watchedLog) Append(recs []wire.Record) (wire.LSN, error) {

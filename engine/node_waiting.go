@@ -13,33 +13,34 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// waiting says what the node's log waits for: room on its disk, or file descriptors. The syncer writes it, others read it.
+// waiting tracks whether the node's log is blocked by a transient error, such as a lack of disk space or file
+// descriptors. The syncer updates it and other goroutines read it.
 type waiting struct {
-	now   atomic.Pointer[shortage] // nil: it does not wait
+	now   atomic.Pointer[shortage] // nil if the log is not blocked
 	times aligned.Uint64
-	nanos aligned.Uint64 // of all that are over
+	nanos aligned.Uint64 // total duration of the completed waits
 
 	mu   sync.Mutex
-	told transient.Cause // what the node's logger was told last, and not yet that it is over
-	over *time.Timer     // tells it that
+	told transient.Cause // the last cause logged, or None once its end has been logged
+	over *time.Timer     // logs the end of the wait
 }
 
-// shortage is a cause for which the log waits.
+// shortage is a transient error that is blocking the log.
 type shortage struct {
 	cause transient.Cause
 	err   error
-	since int64 // nanotime
+	since int64 // in nanotime
 }
 
-// waitingOver is how long the log must be written again before that is logged. A disk that is nearly full has room now and then, and would
-// cause two lines each time.
+// waitingOver is how long log writes must keep succeeding before the end of a wait is logged. Without the delay, a
+// nearly full disk that has space now and then would flood the log output.
 const waitingOver = time.Second
 
-// waits notes that the log could not be written because of err.
+// logBlocked records that a log write failed with the transient error err.
 func (n *Node) waits(err error) {
 	var full *wal.FullError
 	if errors.As(err, &full) {
-		err = full.Err // the rest of its text repeats the cause
+		err = full.Err // the wrapper's text would only repeat the cause
 	}
 	w, s := &n.waiting, &shortage{cause: transient.Of(err), err: err, since: n.nanotime()}
 	if was := w.now.Load(); was == nil {
@@ -59,7 +60,7 @@ func (n *Node) waits(err error) {
 	}
 }
 
-// goesOn notes that the log was written.
+// logResumed records that a log write succeeded, which ends any wait.
 func (n *Node) goesOn() {
 	w := &n.waiting
 	s := w.now.Swap(nil)
@@ -83,7 +84,7 @@ func (n *Node) goesOn() {
 	})
 }
 
-// refusal returns the status for clients while the log waits; StatusOK: it does not.
+// refusal returns the status with which to reject clients while the log is blocked, or StatusOK if it is not blocked.
 func (w *waiting) refusal() wire.Status {
 	switch s := w.now.Load(); {
 	case s == nil:
@@ -94,7 +95,8 @@ func (w *waiting) refusal() wire.Status {
 	return wire.StatusDiskFull
 }
 
-// missing returns what StatusDiskFull stands for (wire.Reply.Index).
+// missing returns the wire.Reply.Index value for StatusDiskFull, which distinguishes a lack of space from a lack of
+// file descriptors.
 func (w *waiting) missing() uint32 {
 	if s := w.now.Load(); s != nil && s.cause == transient.Files {
 		return wire.MissingFiles
@@ -102,7 +104,7 @@ func (w *waiting) missing() uint32 {
 	return wire.MissingRoom
 }
 
-// short returns what clients that look for a leader are told (Welcome.Short).
+// short returns the value of Welcome.Short.
 func (w *waiting) short() string {
 	switch {
 	case w.refusal() != wire.StatusDiskFull:
@@ -113,7 +115,7 @@ func (w *waiting) short() string {
 	return "room"
 }
 
-// String is for people; empty: the log does not wait.
+// String describes the error that is blocking the log, or returns "" if there is none.
 func (w *waiting) String() string {
 	if s := w.now.Load(); s != nil {
 		return s.cause.String() + ": " + s.err.Error()

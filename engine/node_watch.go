@@ -14,42 +14,44 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// With several groups, those in which nothing happens rest (paxos.Replica.Restful): their loops have no ticks, and their leaders send no heartbeats. What
-// they would notice by themselves, one goroutine notices for all: the watcher.
+// monitor is the node-wide failure detector and tick scheduler for a node with several groups. Idle groups quiesce (see
+// paxos.Replica.Restful): their loops get no ticks and their leaders send no heartbeats. One monitor goroutine then
+// does the following for all of them:
 //
-//   - It knows which other nodes are up, because each node that leads any group keeps one of them awake, the beacon.
-//   - It wakes the groups that are concerned when a node falls silent or comes back.
-//   - It gives ticks to the groups that are awake, and to so many at a time that the node can do what they ask for. Otherwise thousands of groups that
-//     elect leaders at once would keep each other from it.
+//   - It tracks which peers are up. Each node that leads any group keeps one group's heartbeats running as its liveness
+//     signal. That group is called the beacon.
+//   - It wakes the affected groups when a peer fails or comes back.
+//   - It delivers ticks to the active groups, a limited number at a time. Otherwise thousands of simultaneous elections
+//     would overload the node and none would finish.
 type watcher struct {
-	on    bool // there are several groups
-	rests bool // they may rest: not with leases, whose heartbeats each group needs, nor where there are no leaders
+	on    bool // the node has more than one group
+	rests bool // groups may quiesce: needs multi mode, and no leases since they need heartbeats
 
-	mu     sync.Mutex                  // of those who add to all
-	all    atomic.Pointer[[]*attendee] // every node that was ever heard of
+	mu     sync.Mutex                  // serializes additions to all
+	all    atomic.Pointer[[]*attendee] // every peer that has ever sent a frame
 	up     atomic.Pointer[[]wire.NodeID]
-	beacon atomic.Uint32 // group; 0: none is led here
-	closed atomic.Bool   // the founding is known to be closed: leaders have to say so in their groups
+	beacon atomic.Uint32 // ID of the beacon group, or 0 if this node leads no group
+	closed atomic.Bool   // the cluster UUID is confirmed, and each leader must record that in its group
 
-	awake  []atomic.Uint64 // a bit for each group, by id-1; the loops'
+	awake  []atomic.Uint64 // bitmap of the active groups, indexed by ID - 1; written by the loops
 	ticks  uint64
-	cursor int // the group that is next among those that are not the first
+	cursor int // index of the next group to get a round-robin tick
 	led    [2]lead
 }
 
-// attendee is another node, as it is heard of.
+// peerLiveness is the failure detector's state for one peer.
 type attendee struct {
 	id    wire.NodeID
-	heard atomic.Bool // since the last tick
+	heard atomic.Bool // a frame has arrived since the last tick
 
-	// The watcher's:
+	// The remaining fields are owned by the monitor goroutine.
 	away    bool
-	silent  int    // ticks
-	signs   int    // of life, in ticks
-	longest [2]int // ticks between two signs, in this period and the one before
+	silent  int    // ticks since the last frame
+	signs   int    // number of ticks in which a frame arrived
+	longest [2]int // longest gap between frames, in ticks, in the current and the previous period
 }
 
-// attendeesMax bounds the nodes that the watcher knows. Groups with others never rest.
+// trackedPeersMax bounds the number of peers that the monitor tracks. A group with an untracked member never quiesces.
 const attendeesMax = 4 * wire.NodesMax
 
 func (w *watcher) start(c *Config) {
@@ -60,7 +62,7 @@ func (w *watcher) start(c *Config) {
 	w.up.Store(&[]wire.NodeID{})
 }
 
-// heard notes a sign of life.
+// heard records that a frame has arrived from peer id.
 func (w *watcher) heard(id wire.NodeID) {
 	if !w.rests {
 		return
@@ -84,7 +86,7 @@ func (w *watcher) heard(id wire.NodeID) {
 	}
 }
 
-// watchAll is the watcher's goroutine.
+// runMonitor runs the monitor until the node stops.
 func (n *Node) watchAll() {
 	ticker := time.NewTicker(n.c.Tick)
 	defer ticker.Stop()
@@ -101,7 +103,7 @@ func (n *Node) watchAll() {
 	}
 }
 
-// watch is a tick of the watcher.
+// monitorTick does the monitor's work for one tick.
 func (n *Node) watch() {
 	w := &n.watcher
 	if !w.on {
@@ -115,7 +117,7 @@ func (n *Node) watch() {
 		return
 	}
 	back, gone := n.callRoll()
-	for _, id := range back { // it may have missed something
+	for _, id := range back { // the peer may have missed slots while it was down
 		for _, g := range n.groups {
 			if g.ledHere() {
 				g.mailbox.PutUrgent(event{kind: eventBack, peer: id})
@@ -124,7 +126,7 @@ func (n *Node) watch() {
 	}
 	for _, id := range gone {
 		if !plant.Is(plant.RestsBesideDead) {
-			n.peerGone(id) // also tells leaders, who may have lost their quorum
+			n.peerGone(id) // leaders need this too, since they may have lost their quorum
 		}
 	}
 	if !w.closed.Load() {
@@ -154,14 +156,14 @@ func (n *Node) watch() {
 	}
 }
 
-// vacateTicks is how often groups are asked to leave old segments of the log, vacateMost how many at a time.
+// Every vacateTicks, up to vacateMax groups are asked to release the oldest log segment.
 const (
 	vacateTicks = 5
 	vacateMost  = 16
 )
 
-// vacate has groups replace their part of the oldest segment by a snapshot. One that writes little would do so late, and keep until then all that the
-// others have written.
+// vacate asks the groups that still have records in the oldest log segment to take a snapshot. A quiet group would
+// otherwise take a long time to do so, and until then all later segments would stay on disk too.
 func (n *Node) vacate() {
 	asked := 0
 	for _, id := range n.wal.Holders() {
@@ -177,10 +179,10 @@ func (n *Node) vacate() {
 	}
 }
 
-// lead is how many groups this node leads, and how many have no leader as far as it knows.
+// leaderCounts holds the number of groups that this node leads and the number with no known leader.
 type lead struct{ own, nobody int }
 
-// tell logs how many groups are led, when that has changed and stands still again.
+// logLeaders logs the leader counts once they have changed and then stayed the same for two checks in a row.
 func (w *watcher) tell(log *slog.Logger, now lead) {
 	if now == w.led[0] && now != w.led[1] {
 		log.Info("leading", "groups", now.own, "without_leader", now.nobody)
@@ -189,14 +191,16 @@ func (w *watcher) tell(log *slog.Logger, now lead) {
 	w.led[0] = now
 }
 
-// ticksMost is how many groups have ticks at a time. One half goes to those with the lowest ids, which are the same ones on all nodes, so that they get
-// done. The other half goes round.
+// tickedGroupsMax bounds the number of groups ticked at a time. Half of the ticks go to the active groups with the
+// lowest IDs, so that all nodes work on the same groups and their elections finish. The other half is handed out
+// round-robin.
 const ticksMost = 512
 
-// giveTicks gives a tick to groups that are awake. One that has not taken its last tick yet gets no other: the node is busy.
+// giveTicks delivers a tick to the active groups. Ticks don't accumulate: a group that has not consumed its last tick
+// gets no second one.
 func (n *Node) giveTicks() {
 	w, left := &n.watcher, ticksMost/2
-	first := 0 // behind those that got one
+	first := 0 // index after the last low-ID group that got a tick
 	give := func(g *Group) {
 		if !g.tickDue.Swap(true) {
 			g.nudge()
@@ -217,7 +221,7 @@ func (n *Node) giveTicks() {
 	}
 }
 
-// next returns the first group from index i on that is awake; -1: there is none.
+// next returns the index of the first active group at or after index i, or -1 if there is none.
 func (w *watcher) next(i int) int {
 	for word := i / 64; word < len(w.awake); word++ {
 		b := w.awake[word].Load()
@@ -231,7 +235,7 @@ func (w *watcher) next(i int) int {
 	return -1
 }
 
-// wake notes whether a group needs ticks.
+// wake records whether a group needs ticks.
 func (w *watcher) wake(id wire.GroupID, on bool) {
 	word, bit := &w.awake[(id-1)/64], uint64(1)<<((id-1)%64)
 	if on {
@@ -241,7 +245,7 @@ func (w *watcher) wake(id wire.GroupID, on bool) {
 	}
 }
 
-// callRoll notices who has come back, and who has fallen silent.
+// detectFailures returns the peers that have come back and those that have timed out since the last tick.
 func (n *Node) callRoll() (back, gone []wire.NodeID) {
 	w := &n.watcher
 	var up []wire.NodeID
@@ -265,10 +269,11 @@ func (n *Node) callRoll() (back, gone []wire.NodeID) {
 	return back, gone
 }
 
-// attendancePeriod is the number of signs of life after which what was measured before begins to be forgotten: half a minute's, at least.
+// livenessPeriod is the number of samples in one measurement period, about half a minute of heartbeats by default. Gaps
+// are forgotten after two periods.
 const attendancePeriod = 1500
 
-// note notes how many ticks lay between two signs of life.
+// note records a gap of the given number of ticks between two frames.
 func (a *attendee) note(ticks int) {
 	if a.signs++; a.signs%attendancePeriod == 0 {
 		a.longest[0], a.longest[1] = 0, a.longest[0]
@@ -276,7 +281,8 @@ func (a *attendee) note(ticks int) {
 	a.longest[0] = max(a.longest[0], ticks)
 }
 
-// patience is how many ticks of silence are too long. Like a follower's (paxos/silence.go) it follows what was measured.
+// timeout returns the number of ticks without a frame after which the peer is considered down. Like a follower's
+// election timeout, it adapts to the observed gaps.
 func (a *attendee) patience(c *Config) int {
 	most := c.ElectionTicks + c.ElectionTicks/2
 	if c.silenceTicks == 0 || a.signs < attendancePeriod/10 {
@@ -285,23 +291,25 @@ func (a *attendee) patience(c *Config) int {
 	return min(most, max(c.silenceTicks, 4*max(a.longest[0], a.longest[1])))
 }
 
-// light keeps one of the groups that this node leads awake. Its heartbeats tell the others that the node is up.
+// pickBeacon keeps one of the groups that this node leads active, so that its heartbeats show the peers that the node
+// is up.
 func (n *Node) light() {
 	w := &n.watcher
 	if b := w.beacon.Load(); b != 0 && n.groups[b-1].ledHere() || b == 0 && w.ticks%8 != 0 {
 		return
 	}
 	i := slices.IndexFunc(n.groups, (*Group).ledHere)
-	w.beacon.Store(uint32(i + 1)) // others rest when there is one
+	w.beacon.Store(uint32(i + 1)) // the other groups may quiesce only while there is a beacon
 	if i >= 0 {
 		n.groups[i].nudge()
 	}
 }
 
-// remindTicks is how often a resting leader looks whether it is time to hand over to the favourite.
+// balanceTicks is how often a quiescent leader checks whether to transfer leadership to the preferred leader.
 const remindTicks = 128
 
-// remind gives a turn to this tick's share of those leaders.
+// wakeForBalancing wakes the quiescent leaders that are waiting to transfer leadership. Each tick covers 1/balanceTicks
+// of the groups.
 func (n *Node) remind() {
 	for i := int(n.watcher.ticks % remindTicks); i < len(n.groups); i += remindTicks {
 		if g := n.groups[i]; g.awaits.Load() {
@@ -312,14 +320,15 @@ func (n *Node) remind() {
 
 func (g *Group) ledHere() bool { return wire.NodeID(g.leader.Load()) == g.node.c.Node }
 
-// retrySnapshot has the applier look whether a snapshot is due, although no slot is applied.
+// retrySnapshot asks the applier to check for an overdue snapshot, which it otherwise does only after applying a slot.
 func (g *Group) retrySnapshot(logBytes int64, applied wire.Slot) {
 	if g.snapshots.Overdue(logBytes, applied) && !g.snapAsked.Swap(true) {
 		g.applier.put(applyItem{kind: applySnapshot})
 	}
 }
 
-// restKnown reports whether these nodes know that groups rest. Builds without read replicas do not, and would elect another leader.
+// supportQuiescence reports whether all the given nodes run a build that supports quiescence. Builds that predate read
+// replicas do not, and would start an election when heartbeats stop.
 func (n *Node) restKnown(nodes []wire.NodeID) bool {
 	book := n.standing.Load()
 	return book == nil || book.WithoutReadReplicas(nodes) == 0

@@ -12,18 +12,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// port is one client's connection to this node, and answers its frames. Frame runs on the connection's reader. Whoever
-// completes a request sends its answer, and answers that are completed together leave together. Nothing here blocks: the connection cuts off a
-// client that does not read its answers.
+// port serves one client connection. Frame runs on the connection's reader goroutine. The goroutine that completes a
+// request sends the reply, and replies completed together are written together. Nothing here blocks, because the
+// transport disconnects a client that does not read its replies.
 type port struct {
 	node *Node
 	conn *transport.ClientConn
-	feed atomic.Pointer[feed] // of the subscriber's question under way; see deliver
+	feed atomic.Pointer[feed] // the pending subscription request, if any; see deliver
 
 	copies backupRead
 }
 
-// serveClient makes the port of a new connection.
+// serveClient creates the port for a new client connection.
 func (n *Node) serveClient(c *transport.ClientConn) transport.ClientHandler {
 	return &port{node: n, conn: c}
 }
@@ -44,25 +44,25 @@ func (l *port) Frame(f *wire.Buffer) {
 		l.queries(g, h.Group, f)
 	case wire.KindHello, wire.KindAdmin:
 		l.control(g, h.Group, f)
-	default: // an answer, but a node does not ask its clients
+	default: // a response frame, but nodes never send requests to clients
 		l.cut(f)
 	}
 }
 
-// cut ends the connection of a client that sent a malformed frame, because there is no request to answer.
+// cut disconnects a client that sent a malformed frame. No error reply is possible without a valid request.
 func (l *port) cut(f *wire.Buffer) {
 	l.node.clientInvalid.Inc()
 	f.Release()
-	_ = l.conn.Close() // always nil
+	_ = l.conn.Close() // never fails
 }
 
-// Closed implements transport.ClientHandler. Requests under way run to their end; their answers go nowhere.
+// Closed implements transport.ClientHandler. Pending requests run to completion, and their replies are discarded.
 func (l *port) Closed(error) {
 	l.undeliver()
 	l.copies.close()
 }
 
-// call is a client's block under way, from its frame to its reply.
+// call tracks a client's block from its arrival until its reply is sent.
 type call struct {
 	link    *port
 	group   wire.GroupID
@@ -71,7 +71,7 @@ type call struct {
 
 var callPool = sync.Pool{New: func() any { return new(call) }}
 
-// Complete implements Completion. It makes the only copy of the results.
+// Complete implements Completion. It copies the results into the reply frame, which is the only time they are copied.
 func (c *call) Complete(r *Result) {
 	r.Request = c.request
 	f := wire.Get(wire.ReplySize + len(r.Results))
@@ -81,7 +81,7 @@ func (c *call) Complete(r *Result) {
 	callPool.Put(c)
 }
 
-// propose takes over the reference to f. g is nil if there is no such group.
+// propose handles a Propose frame and takes over the reference to f. g is nil if the group does not exist.
 func (l *port) propose(g *Group, group wire.GroupID, f *wire.Buffer) {
 	request, patience, blk, err := wire.DecodePropose(f.Bytes())
 	if err != nil {
@@ -93,7 +93,7 @@ func (l *port) propose(g *Group, group wire.GroupID, f *wire.Buffer) {
 	status := wire.StatusInvalid
 	if l.conn.Role() < certs.Write {
 		status = wire.StatusForbidden
-	} else if number, _ := blk.Founding(); g != nil && number == 0 { // the leader itself proposes that
+	} else if number, _ := blk.Founding(); g != nil && number == 0 { // clients may not propose a cluster UUID
 		if status = g.propose(f, blk, patience, c); status == wire.StatusOK {
 			return
 		}
@@ -104,7 +104,7 @@ func (l *port) propose(g *Group, group wire.GroupID, f *wire.Buffer) {
 	c.Complete(&r)
 }
 
-// clientQuery is a client's query under way, or a block of them.
+// clientQuery is a pending query, or block of queries, from a remote client.
 type clientQuery struct {
 	query
 	link    *port
@@ -130,7 +130,7 @@ func (q *clientQuery) answered(a *wire.Answer, _ string) {
 	clientQueryPool.Put(q)
 }
 
-// query takes over the reference to f.
+// query handles a Query frame and takes over the reference to f.
 func (l *port) query(g *Group, group wire.GroupID, f *wire.Buffer) {
 	var m wire.Query
 	if err := wire.DecodeQuery(f.Bytes(), &m); err != nil {
@@ -140,7 +140,7 @@ func (l *port) query(g *Group, group wire.GroupID, f *wire.Buffer) {
 	l.ask(g, group, m.Request, m.Mode, query{frame: f, req: m.Body, until: until(l.node.nanotime(), m.Patience)})
 }
 
-// queries takes over the reference to f.
+// queries handles a Queries frame and takes over the reference to f.
 func (l *port) queries(g *Group, group wire.GroupID, f *wire.Buffer) {
 	var m wire.Queries
 	if err := wire.DecodeQueries(f.Bytes(), &m); err != nil {
@@ -150,7 +150,7 @@ func (l *port) queries(g *Group, group wire.GroupID, f *wire.Buffer) {
 	l.ask(g, group, m.Request, m.Mode, query{frame: f, req: m.Body, count: m.Count, until: until(l.node.nanotime(), m.Patience)})
 }
 
-// ask asks the group for the client. g is nil if there is no such group.
+// ask submits a client's query to g, which is nil if the group does not exist.
 func (l *port) ask(g *Group, group wire.GroupID, request uint64, mode wire.QueryMode, of query) {
 	q := clientQueryPool.Get().(*clientQuery)
 	q.query, q.link, q.group, q.request = of, l, group, request
@@ -163,21 +163,24 @@ func (l *port) ask(g *Group, group wire.GroupID, request uint64, mode wire.Query
 	g.ask(&q.query, mode)
 }
 
-// Welcome is the JSON of the answer to a client's Hello.
+// Welcome is the JSON response to a client's Hello frame.
 type Welcome struct {
-	Node    wire.NodeID            `json:"node"`
-	Cluster wire.ClusterID         `json:"cluster"`
-	Leader  wire.NodeID            `json:"leader"` // of the group asked for; 0: not known, or this node leads and no majority answers it
+	Node    wire.NodeID    `json:"node"`
+	Cluster wire.ClusterID `json:"cluster"`
+	// Leader is the leader of the requested group. It is 0 if the leader is unknown, or if this node leads but cannot
+	// reach a majority.
+	Leader  wire.NodeID            `json:"leader"`
 	Members map[wire.NodeID]string `json:"members"`
 	Groups  int                    `json:"groups"`
 
-	// Short is what the node lacks, so that it does not vote: "room" on its disk, or "files", because too many are open. Empty: nothing.
+	// Short names the resource whose shortage keeps the node from voting: "room" for disk space or "files" for file
+	// descriptors. It is empty if there is no shortage.
 	Short string `json:"short,omitempty"`
 
-	// Founding is the number of the cluster's founding, in hexadecimal; empty: none was chosen yet.
+	// Founding is the cluster UUID in hexadecimal, or empty if none has been chosen yet.
 	Founding string `json:"founding,omitempty"`
 
-	// Queries says that the node accepts Queries frames.
+	// Queries reports whether the node accepts Queries frames.
 	Queries bool `json:"queries,omitempty"`
 }
 

@@ -13,10 +13,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A backup is a snapshot that a client reads from a node while the group goes on. The client asks for "backup SLOT" and is told of a
-// snapshot that holds that slot and all before it; then it asks for "backup next" until there is no more. It comes as it is in the file.
+// A backup is a snapshot that a client downloads while the group keeps running. The client sends "backup SLOT" and
+// receives the description of a snapshot that covers at least that slot. It then repeats "backup next" until the
+// response is empty. The responses are the raw bytes of the snapshot file.
 
-// Backup is the JSON of the answer to "backup SLOT".
+// Backup is the JSON response to the "backup SLOT" admin operation. Founders lists the cluster's initial members.
 type Backup struct {
 	Cluster  wire.ClusterID `json:"cluster"`
 	Group    wire.GroupID   `json:"group"`
@@ -24,26 +25,26 @@ type Backup struct {
 	Node     wire.NodeID    `json:"node"`
 	Mode     string         `json:"mode"`
 	Founders []wire.NodeID  `json:"founders"`
-	Slot     wire.Slot      `json:"slot"` // the snapshot holds everything up to here
-	Size     uint64         `json:"size"` // of the snapshot, in bytes
+	Slot     wire.Slot      `json:"slot"` // the last slot that the snapshot covers
+	Size     uint64         `json:"size"` // the snapshot's size in bytes
 
-	GroupsFixed bool `json:"groups_fixed,omitempty"` // Config.GroupsFixed
+	GroupsFixed bool `json:"groups_fixed,omitempty"` // see Config.GroupsFixed
 }
 
-// backupPatience is how long a node may lag behind the slot that is asked for.
+// backupTimeout is how long a backup waits for this node to apply the requested slot.
 const backupPatience = 10 * time.Second
 
-// backupLook is how often a node looks whether the snapshot is there.
+// backupPollInterval is how often a backup checks whether its slot is applied and its snapshot is written.
 const backupLook = 5 * time.Millisecond
 
-// backupRead is a snapshot that a client is reading.
+// backupRead is a snapshot that a client is downloading.
 type backupRead struct {
 	mu     sync.Mutex
 	s      *snapshot.Sender
 	closed bool
 }
 
-// open takes a snapshot to read, in place of the one before.
+// open makes s the snapshot being downloaded and closes the previous one.
 func (b *backupRead) open(s *snapshot.Sender) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -56,7 +57,7 @@ func (b *backupRead) open(s *snapshot.Sender) {
 	}
 }
 
-// close is for the end of the client's connection.
+// close releases the snapshot when the client's connection ends.
 func (b *backupRead) close() {
 	b.mu.Lock()
 	b.closed = true
@@ -64,7 +65,8 @@ func (b *backupRead) close() {
 	b.open(nil)
 }
 
-// next reads the next piece; none: that was all. Whoever asks for many at once has one in memory at a time.
+// next returns the next chunk, which is empty at the end of the file. The lock serializes the reads of a client that
+// pipelines its requests.
 func (b *backupRead) next() ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,7 +78,8 @@ func (b *backupRead) next() ([]byte, error) {
 	return buf[:n], err
 }
 
-// backup does "backup SLOT" and "backup next". say and piece answer, one of them once.
+// backup handles "backup SLOT" and "backup next". It responds exactly once, through either reply (JSON) or chunk (raw
+// bytes).
 func (l *port) backup(g *Group, op string, say func(wire.Status, any), piece func([]byte)) {
 	refuse := func(err error) { say(wire.StatusInvalid, map[string]string{"error": err.Error()}) }
 	work := func() {
@@ -111,7 +114,7 @@ func (l *port) backup(g *Group, op string, say func(wire.Status, any), piece fun
 	}
 }
 
-// copyOf gives a snapshot of the state at a slot or later, and has one written unless it is there.
+// copyOf opens a snapshot that covers at least slot at, writing a new one if necessary.
 func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 	if g.node.c.auxiliary() {
 		return nil, errors.New("this node keeps no state: ask another one")
@@ -143,7 +146,7 @@ func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 	return snapshot.NewSender(f, math.MaxInt)
 }
 
-// rest waits; false: the node ends.
+// sleep waits for d. It returns false if the node stops first.
 func (n *Node) rest(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -155,5 +158,5 @@ func (n *Node) rest(d time.Duration) bool {
 	}
 }
 
-// backupOp is the operation's argument; not ok: it is another one.
+// backupOp returns the argument of a "backup" operation. ok is false if op is a different operation.
 func backupOp(op string) (arg string, ok bool) { return strings.CutPrefix(op, "backup ") }

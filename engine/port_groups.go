@@ -7,31 +7,32 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// GroupsStatus is the JSON of the answer to the clients' operation "groups": all groups of a node at a glance. Fields are only ever added.
+// GroupsStatus summarizes all groups of a node. It is the JSON response to the "groups" admin operation; fields are
+// never removed.
 type GroupsStatus struct {
 	Node    wire.NodeID   `json:"node"`
-	Leaders []wire.NodeID `json:"leaders"` // of each group, from 1 on; 0: not known
+	Leaders []wire.NodeID `json:"leaders"` // each group's leader, starting with group 1; 0 if unknown
 
-	// How many groups something is wrong with, as Status describes it.
+	// The number of groups in each abnormal state. See Status for the states; Suspect means recovering.
 	Suspect         int `json:"suspect,omitempty"`
 	Removed         int `json:"removed,omitempty"`
 	SnapshotFailing int `json:"snapshot_failing,omitempty"`
 	LogFull         int `json:"log_full,omitempty"`
 
-	Lag      wire.Slot    `json:"lag,omitempty"` // of the group that lags most: slots that it has heard of and not applied
+	Lag      wire.Slot    `json:"lag,omitempty"` // the largest lag of any group, in chosen but unapplied slots
 	LagGroup wire.GroupID `json:"lag_group,omitempty"`
 
-	Members []GroupsMembers `json:"members"` // there are several while the members of one group after the other are changed
+	Members []GroupsMembers `json:"members"` // more than one entry while a change is applied group by group
 }
 
-// GroupsMembers is a configuration, and the groups that have it.
+// GroupsMembers is a configuration and the list of groups that use it.
 type GroupsMembers struct {
 	Members      map[wire.NodeID]string `json:"members"`
 	ReadReplicas map[wire.NodeID]string `json:"read_replicas,omitempty"`
 	Groups       []wire.GroupID         `json:"groups"`
 }
 
-// groupsStatus waits for nobody.
+// groupsStatus returns the node's GroupsStatus without waiting for any state machine.
 func (n *Node) groupsStatus() GroupsStatus {
 	all := GroupsStatus{Node: n.c.Node}
 	count := func(to *int, is bool) {

@@ -10,7 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// members does the clients' operation "members", alone or with a change as parseChange reads it. answer is called once.
+// members handles the "members" admin operation. Without arguments it lists the members, and otherwise it makes the
+// change described by args (see parseChange). It calls answer exactly once.
 func (l *port) members(g *Group, args []string, answer func(wire.Status, any)) {
 	if len(args) == 0 {
 		answer(wire.StatusOK, map[string]any{"leader": g.leader.Load(), "configurations": g.Members()})
@@ -33,7 +34,7 @@ func (l *port) members(g *Group, args []string, answer func(wire.Status, any)) {
 	}
 }
 
-// changeStatus returns the status that stands for an error of a change.
+// changeStatus converts the error from a membership change to a wire status.
 func changeStatus(err error) wire.Status {
 	switch {
 	case errors.Is(err, ErrNotLeader):

@@ -8,11 +8,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Atomic broadcast for other processes. A client asks a node for the messages after those that it has ("deliver", an administrative operation),
-// and is answered when there are some. Then it asks again. So it sets its own pace, and the node keeps one question for it and no messages.
+// Remote clients subscribe by long polling. A client sends the "deliver" admin operation with its position in the log,
+// gets a response as soon as newer messages exist, and then asks again. The client thus sets the pace, and the node
+// stores only one pending request for it and no messages.
 
-// Delivered is the JSON of the answer to "deliver?from=SLOT&after=N": the messages from slot SLOT on, in order, without the first N. Ask for Next
-// and After next.
+// Delivered is the JSON response to "deliver?from=SLOT&after=N". It holds the messages starting at slot SLOT in order,
+// except for the first N of that slot. Use Next and After as SLOT and N in the following request.
 type Delivered struct {
 	Next  wire.Slot       `json:"next"`
 	After int             `json:"after,omitempty"`
@@ -25,30 +26,31 @@ type DeliveredSlot struct {
 	Messages []DeliveredMessage `json:"messages"`
 }
 
-// DeliveredMessage is the JSON of a Message.
+// DeliveredMessage is the JSON form of a Message.
 type DeliveredMessage struct {
 	Session wire.SessionID `json:"session,omitempty"`
 	Seq     wire.Seq       `json:"seq,omitempty"`
 	Command []byte         `json:"command"` // in base64
 }
 
-// NotHeld is the JSON of a refusal: the node no longer holds these slots, or will never learn them.
+// NotHeld is the JSON error response to "deliver", sent for example when the node has trimmed the requested slots or
+// will never receive them.
 type NotHeld struct {
 	Error   string    `json:"error"`
 	Oldest  wire.Slot `json:"oldest"`
-	Removed bool      `json:"removed,omitempty"` // the node is no member any more
+	Removed bool      `json:"removed,omitempty"` // the node has been removed from the group
 }
 
 const (
-	// deliverBytes bounds the commands of one answer, but the first message always fits. Even with a command of wire.CommandBytesMax, in
-	// base64, the answer stays within wire.ControlBytesMax.
+	// deliverBytes bounds the command bytes in one response, although the first message is always included. Even a
+	// base64-encoded command of wire.CommandBytesMax keeps the response within wire.ControlBytesMax.
 	deliverBytes = 1 << 20
 
-	// deliverItems bounds the messages of one answer: the encoding adds to each.
+	// deliverItems bounds the number of messages in one response, because each adds JSON overhead.
 	deliverItems = 8 << 10
 )
 
-// deliver answers a subscriber in another process. A connection has one question at a time.
+// deliver handles the "deliver" admin operation. A connection may have only one such request pending.
 func (l *port) deliver(g *Group, args string, answer func(wire.Status, any)) {
 	var from wire.Slot
 	var after int
@@ -61,7 +63,7 @@ func (l *port) deliver(g *Group, args string, answer func(wire.Status, any)) {
 		return
 	}
 	f := &feed{next: max(from, 1)}
-	f.then = func() { // on the loop: it may start what the node's end waits for
+	f.then = func() { // runs on the loop, so shutdown has not yet disabled spawn
 		l.feed.CompareAndSwap(f, nil)
 		g.spawn(func() { f.answer(after, answer) })
 	}
@@ -75,14 +77,14 @@ func (l *port) deliver(g *Group, args string, answer func(wire.Status, any)) {
 	}
 }
 
-// undeliver drops the question of a connection that has ended.
+// undeliver cancels the pending "deliver" request of a closed connection.
 func (l *port) undeliver() {
 	if f := l.feed.Swap(nil); f != nil {
 		f.state.CompareAndSwap(feedWaits, feedAbandoned)
 	}
 }
 
-// answer sends the slots that were found, and releases them.
+// answer sends the feed's slots to the client and releases them.
 func (f *feed) answer(after int, answer func(wire.Status, any)) {
 	var trimmed *TrimmedError
 	switch {
@@ -104,7 +106,7 @@ func (f *feed) answer(after int, answer func(wire.Status, any)) {
 	answer(wire.StatusOK, d)
 }
 
-// pack adds as many of a slot's messages as there is room for.
+// pack appends as many of slot c's messages to d as the response limits allow.
 func (f *feed) pack(d *Delivered, c paxos.Chosen, bytes, items *int) {
 	out := DeliveredSlot{Slot: c.Slot}
 	skip, whole := d.After, true
@@ -133,6 +135,6 @@ func (f *feed) pack(d *Delivered, c paxos.Chosen, bytes, items *int) {
 	if whole {
 		d.Next, d.After = c.Slot+1, 0
 	} else {
-		*items = deliverItems // no more slots
+		*items = deliverItems // stop the caller from adding later slots
 	}
 }

@@ -17,32 +17,35 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Refounding makes a new cluster out of data directories of another one: out of copies, or out of what is left when a majority is lost. Its log is
-// that of the old cluster, up to the last slot in which one of the directories has a vote. Then a block begins the new founding.
+// Refounding is disaster recovery: it creates a new cluster from the data directories of an old one, either copies or
+// the survivors after a majority was lost. The new log contains the old log up to the last slot in which any directory
+// has a vote, followed by a block that sets a new cluster UUID.
 
-// RefoundConfig says what to make a new cluster of.
+// RefoundConfig configures the recovery of old data as a new cluster. See PlanRefounding and PlanRestore.
 type RefoundConfig struct {
-	From []string // data directories (Config.Dir) of nodes of one cluster that do not run, or copies of them
+	From []string // data directories (Config.Dir) of stopped nodes of one cluster, or copies of them
 
-	Dir     string         // the new node's data directory; it must not exist, or be empty
-	Node    wire.NodeID    // the new node, the only member; default: the one whose directory is the first of From
-	Cluster wire.ClusterID // default: as before
+	Dir     string         // the new node's data directory, which must be empty or not exist
+	Node    wire.NodeID    // ID of the new cluster's only member; the default is the node of From[0]
+	Cluster wire.ClusterID // ID of the new cluster; the default is the old ID
 }
 
-// ErrNoData: there is no vote in any of the directories, so there is nothing to make a cluster of.
+// ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
 var ErrNoData = errors.New("no node's data is here")
 
-// Refounding is a plan for a new cluster: what will be kept, and what may be missing.
+// Refounding is a plan for recovering old data as a new single-node cluster. It describes what will be kept and what
+// may be missing. Call Write to carry it out, and Close in any case.
 type Refounding struct {
 	Cluster wire.ClusterID
 	Node    wire.NodeID
-	Mode    string          // Config.Mode of the cluster, which stays
-	Members wire.Membership // the newest that the directories know of, with addresses as far as they are known
-	From    []wire.NodeID   // whose directories there are
+	Mode    string          // the old cluster's Config.Mode, which is kept
+	Members wire.Membership // the newest configuration in the directories, with any known addresses
+	From    []wire.NodeID   // the nodes whose directories were read
 	Groups  []RefoundedGroup
-	Fixed   int // the number of groups, if that is fixed (Config.GroupsFixed); else 1
+	Fixed   int // the number of groups with Config.GroupsFixed, and 1 otherwise
 
-	// Missing says what may have been acknowledged and is in none of the directories; empty: nothing, unless they are older copies.
+	// Missing describes the acknowledged writes that may be in none of the directories. If it is empty, nothing is
+	// missing, provided that the directories are not outdated copies.
 	Missing string
 
 	c     RefoundConfig
@@ -51,26 +54,27 @@ type Refounding struct {
 	locks []io.Closer
 }
 
-// RefoundedGroup is what is kept of a group.
+// RefoundedGroup describes which slots of a group are kept.
 type RefoundedGroup struct {
 	Group    wire.GroupID
-	Snapshot wire.Slot // that the new log begins with; 0: none
-	Chosen   wire.Slot // up to here one of the directories knew that the slots were chosen
+	Snapshot wire.Slot // slot of the snapshot that the new log starts from, or 0
+	Chosen   wire.Slot // slots up to this one are known to be chosen
 	Last     wire.Slot // the last slot kept
 	Holes    []wire.Slot
 }
 
-// source is a data directory that is read.
+// source is one of the old cluster's data directories.
 type source struct {
 	dir    string
 	id     wal.Identity
-	doubt  string // why it may have forgotten votes; empty: it has not
+	doubt  string // why the node may have lost votes, or empty
 	states map[wire.GroupID]*paxos.State
 	snaps  map[wire.GroupID]*snapshot.File
 }
 
-// PlanRefounding reads the directories and works out what a new cluster can keep. Nothing is written. Write makes the cluster; Close lets go of
-// the directories.
+// PlanRefounding plans the recovery of stopped nodes' data as a new cluster, for use when a majority is permanently
+// lost. It locks and reads the directories but writes nothing. Call Write on the result to create the cluster, and
+// Close to unlock the directories.
 func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
 	p = &Refounding{c: c}
 	defer func() {
@@ -110,7 +114,7 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
 
 func joined(id wal.Identity) bool { return slices.Contains(strings.Fields(id.Protocol), "joined") }
 
-// Close lets go of the directories that were read.
+// Close unlocks the source directories and releases the data read from them.
 func (p *Refounding) Close() error {
 	var errs []error
 	for _, s := range p.dirs {
@@ -125,7 +129,7 @@ func (p *Refounding) Close() error {
 	return errors.Join(errs...)
 }
 
-// read reads a directory whose node must not run.
+// read locks and reads a data directory. It fails if a node is running on the directory.
 func (p *Refounding) read(dir string) (*source, error) {
 	c := Config{Dir: dir}
 	fsys := vfs.OS()
@@ -133,7 +137,8 @@ func (p *Refounding) read(dir string) (*source, error) {
 	switch {
 	case err == nil:
 		p.locks = append(p.locks, lock)
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist): // a copy that can only be read; or nothing, which is told below
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist):
+		// a read-only copy, or a missing log that is reported below
 	default:
 		return nil, fmt.Errorf("engine: %s: %w", dir, err)
 	}
@@ -193,7 +198,7 @@ func (p *Refounding) read(dir string) (*source, error) {
 	return s, nil
 }
 
-// auxiliaries are the nodes that an identity names as acceptors only.
+// auxiliaries returns the auxiliary nodes listed in a log's identity.
 func (p *Refounding) auxiliaries(id wal.Identity) []wire.NodeID {
 	for _, w := range strings.Fields(id.Protocol) {
 		if list, ok := strings.CutPrefix(w, "aux="); ok {
@@ -204,15 +209,15 @@ func (p *Refounding) auxiliaries(id wal.Identity) []wire.NodeID {
 	return nil
 }
 
-// config is how the old cluster's replicas counted.
+// config reconstructs the old cluster's initial members, mode and quorums.
 func (p *Refounding) config() (c paxos.Config) {
 	id := p.dirs[0].id
 	for _, s := range p.dirs {
-		if joined(id) { // it knows of the founding members what it needed to know
+		if joined(id) { // prefer an initial member, which has the complete initial list
 			id = s.id
 		}
 	}
-	c.Nodes, c.Join = id.Members, joined(id) // a node that has joined names whom it could call, not the founders
+	c.Nodes, c.Join = id.Members, joined(id) // for a joined node these are its contacts, not the initial members
 	for _, w := range strings.Fields(id.Protocol) {
 		if m, e := paxos.ParseMode(w); e == nil {
 			c.Mode = m
@@ -291,11 +296,13 @@ func (p *Refounding) plan() error {
 	return nil
 }
 
-// MayBeInForce returns the configurations that may have decided what is in none of the directories: the last ones that are known to be
-// chosen, and each that a survivor has voted for since.
+// MayBeInForce returns the configurations under which the old cluster may have chosen values that are in none of the
+// directories. These are the latest configurations known to be chosen, and every later one that a surviving node voted
+// for.
 func (p *Refounding) MayBeInForce() []wire.Membership { return p.force }
 
-// missing says what the members of a configuration may have acknowledged that no survivor has voted for.
+// missing describes the writes that configuration in could have acknowledged without a vote from any surviving node. It
+// returns "" if every quorum includes a survivor.
 func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 	n, have := len(in.Members), 0
 	if n == 0 {
@@ -315,7 +322,7 @@ func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 	return fmt.Sprintf("what only nodes %s had voted for: of %d members %d have to vote, and %d are here", strings.Join(lost, ", "), n, c.Quorums.Of(n).Accept, have)
 }
 
-// states are those of a group.
+// states returns group g's acceptor state from each directory that has one.
 func (p *Refounding) states(g wire.GroupID) (list []*paxos.State) {
 	for _, s := range p.dirs {
 		if st := s.states[g]; st != nil {
@@ -325,7 +332,7 @@ func (p *Refounding) states(g wire.GroupID) (list []*paxos.State) {
 	return list
 }
 
-// snapshot is the newest one of a group; nil: there is none.
+// snapshot returns group g's newest snapshot from any directory, or nil if there is none.
 func (p *Refounding) snapshot(g wire.GroupID) (newest *snapshot.File) {
 	for _, s := range p.dirs {
 		if f := s.snaps[g]; f != nil && (newest == nil || f.Meta.Slot > newest.Meta.Slot) {
@@ -344,7 +351,8 @@ func snapshotMembers(f *snapshot.File) (paxos.Memberships, founding, error) {
 	return readMembers(body)
 }
 
-// Write makes the new node's data directory. It is started with Config.Members of this node alone, and without Bootstrap.
+// Write creates the new node's data directory. Start the node without Bootstrap, and with only itself in
+// Config.Members.
 func (p *Refounding) Write() error {
 	c := Config{Dir: p.c.Dir}
 	fsys := vfs.OS()
@@ -359,7 +367,8 @@ func (p *Refounding) Write() error {
 			return err
 		}
 	}
-	// The log last: without an identity the directory is none, so that what was cut short is not taken for a cluster.
+	// Create the log last. A directory without a log identity cannot be started, so an interruption before this point
+	// does not leave something that looks like a cluster.
 	log, err := wal.Open(wal.Config{
 		Dir: c.walDir(), Cluster: p.Cluster, Node: p.Node, Members: []wire.NodeID{p.Node}, Protocol: p.protocol(), Bootstrap: true, SegmentBytes: 4 << 20,
 	})
@@ -379,7 +388,7 @@ func (p *Refounding) Write() error {
 	return errors.Join(err, log.Close())
 }
 
-// protocol is that of a cluster of one in the same mode (Config.protocol).
+// protocol returns the protocol string (see Config.protocol) for a single-node cluster in the same mode.
 func (p *Refounding) protocol() string {
 	switch {
 	case p.Fixed > 1:
@@ -390,7 +399,7 @@ func (p *Refounding) protocol() string {
 	return p.Mode
 }
 
-// writeSnapshot copies the newest snapshot of a group, with the new membership in it.
+// writeSnapshot copies group g's newest snapshot to dir, replacing its membership with the new cluster's.
 func (p *Refounding) writeSnapshot(g wire.GroupID, dir string) error {
 	f := p.snapshot(g)
 	if f == nil {
@@ -418,10 +427,11 @@ func (p *Refounding) writeSnapshot(g wire.GroupID, dir string) error {
 	return err
 }
 
-// refoundBytes is how much of the log is written at a time.
+// refoundBytes is the amount of log written between syncs.
 const refoundBytes = 4 << 20
 
-// writeLog writes, for the next Sync, the slots behind a group's snapshot as learned ones, and the block that begins the new founding.
+// writeLog appends the slots after the group's snapshot as chosen values, followed by the block that sets the new
+// cluster UUID. The caller must sync the log.
 func (p *Refounding) writeLog(log *wal.Log, g *RefoundedGroup, number uint64) error {
 	var recs []wire.Record
 	size := 0
@@ -456,7 +466,7 @@ func (p *Refounding) writeLog(log *wal.Log, g *RefoundedGroup, number uint64) er
 	}
 	noop := emptyBatch()
 	err := paxos.Salvage(p.config(), g.Snapshot+1, p.states(g.Group), func(slot wire.Slot, v paxos.Salvaged) error {
-		if v.Ballot == 0 || v.Value.IsMembers() { // the new cluster has members of its own
+		if v.Ballot == 0 || v.Value.IsMembers() { // holes and the old cluster's membership changes become no-ops
 			return learn(slot, top, noop)
 		}
 		return learn(slot, v.Ballot, v.Value)
@@ -486,5 +496,5 @@ func emptyBatch() wire.Batch {
 	return b
 }
 
-// OldCluster is the id of the cluster that the directories are of.
+// OldCluster returns the ID of the cluster that the directories belong to.
 func (p *Refounding) OldCluster() wire.ClusterID { return p.dirs[0].id.Cluster }

@@ -8,53 +8,55 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ResultsBytesMax bounds the results of a slot, in bytes, that are kept until all clients have theirs. What a state machine adds beyond it is
-// dropped, and the clients get ErrResultLost. The largest run of kv stays below it.
+// ResultsBytesMax is the limit on the total size of a slot's results that are buffered for clients. Results beyond it
+// are dropped, and their clients get ErrResultLost. Package kv never exceeds it.
 const ResultsBytesMax = 12 * wire.SessionReplyBytesMax
 
-// Replies collects the results of the commands of one run, in order, already in the encoding of a reply: each result
-// is its length as a uvarint, then its bytes. It belongs to the engine and is valid during Apply only.
+// Replies collects the results of one StateMachine.Apply call, in command order. It belongs to the engine and must not
+// be used after Apply returns. Results are stored in their wire encoding: a uvarint length followed by the bytes.
 //
-// Each command needs exactly one result. With too many, Append panics; with too few, the engine panics after Apply.
+// Apply must add exactly one result per command. Append panics if there are too many, and the engine panics after Apply
+// if there are too few.
 //
-// The engine keeps ResultsBytesMax of them. Beyond that, results leave the collection while Apply runs, and Block may return fewer than were
-// added.
+// Once the results exceed ResultsBytesMax, the engine moves or drops some of them while Apply is running, so Block may
+// return fewer results than were added.
 type Replies struct {
 	buf    []byte
 	blocks []replyMark
-	next   int // first block of which no result was added yet
-	left   int // results missing of block next-1
+	next   int // index of the first block that has no results yet
+	left   int // results still expected for block next-1
 
-	keeper  resultKeeper // nil: everything is kept
-	max     int          // bytes that are kept without asking the keeper
-	limit   int          // length of buf beyond which Append asks for room
-	evicted int          // blocks before it have been given to the keeper
+	keeper  resultKeeper // if nil, all results are kept
+	max     int          // bytes kept without consulting the keeper
+	limit   int          // length of buf above which Append calls reserve
+	evicted int          // blocks before this index have been passed to the keeper
 
-	idle int // runs in a row that needed little of buf
+	idle int // consecutive runs that used only a small part of buf
 }
 
-// replyMark is the share of one block in a Replies.
+// replyMark locates one block's results in Replies.buf.
 type replyMark struct {
 	count  int  // results expected
 	start  int  // offset of the block's results in buf
-	end    int  // of the block's results in buf, once all were added
-	filled int  // bytes of results that are not empty; 0: all count results are empty
-	cut    bool // results are missing from some one on: there was no room
-	gone   bool // the keeper did not want the results to stay
+	end    int  // end offset in buf; set once the block is complete
+	filled int  // total length of the results; 0 if all are empty
+	cut    bool // trailing results were dropped for lack of space
+	gone   bool // the results were removed from buf on the keeper's decision
 }
 
 // resultKeeper decides which results stay when there are more than Replies.max bytes.
 type resultKeeper interface {
-	// keep takes the results of block i, which is complete, and reports whether they have to stay in the collection as well.
+	// keep receives the results of the completed block i and reports whether they must also stay in Replies.
 	keep(i int) bool
-	// fits reports whether the results of block i, which is not complete, may grow to size, and the collection to total.
+	// fits reports whether the results of the incomplete block i may grow to size bytes, and all results to total
+	// bytes.
 	fits(i int, size, total int) bool
 }
 
 const unlimited = int(^uint(0) >> 1)
 
-// Reset empties the collection and prepares it for the results of b. The engine calls it; so do tests of state
-// machines.
+// Reset empties o and prepares it for the results of b. The engine calls it before Apply. Call it yourself only when
+// testing a state machine.
 func (o *Replies) Reset(b wire.Batch) {
 	o.shrink()
 	o.buf, o.blocks, o.next, o.left, o.evicted = o.buf[:0], o.blocks[:0], 0, 0, 0
@@ -67,13 +69,14 @@ func (o *Replies) Reset(b wire.Batch) {
 	}
 }
 
-// Memory of buf that is kept in any case, and for how many runs more is kept that is not needed.
+// A buffer of up to repliesSpareBytes is always kept. A larger one is freed after repliesSpareRuns runs that did not
+// need it.
 const (
 	repliesSpareBytes = 1 << 20
 	repliesSpareRuns  = 64
 )
 
-// shrink gives memory back that a run with large results took.
+// shrink frees a large buffer that recent runs have not needed.
 func (o *Replies) shrink() {
 	if cap(o.buf) <= repliesSpareBytes || len(o.buf) > cap(o.buf)/4 {
 		o.idle = 0
@@ -102,7 +105,7 @@ func (o *Replies) Append(result []byte) {
 	o.buf = append(o.buf, result...)
 }
 
-// uvarintLen is the length in bytes of n as a uvarint.
+// uvarintLen returns the length in bytes of n encoded as a uvarint.
 func uvarintLen(n int) int { return (bits.Len(uint(n)|1) + 6) / 7 }
 
 // AppendEmpty adds an empty result for each of the next n commands, across block boundaries.
@@ -127,7 +130,8 @@ func (o *Replies) AppendEmpty(n int) {
 	}
 }
 
-// room makes room for n more bytes of the present block; false: they are dropped, and with them every later result of the block.
+// reserve makes space for n more bytes of the current block's results. If it returns false, those bytes and all later
+// results of the block are dropped.
 func (o *Replies) room(n int) bool {
 	m := &o.blocks[o.next-1]
 	if m.cut {
@@ -142,7 +146,7 @@ func (o *Replies) room(n int) bool {
 	return false
 }
 
-// evict gives the complete blocks to the keeper and closes the gaps that they leave.
+// evict passes the completed blocks to the keeper and compacts buf.
 func (o *Replies) evict() {
 	at := 0
 	if o.evicted > 0 {
@@ -162,7 +166,7 @@ func (o *Replies) evict() {
 	}
 }
 
-// Len is the number of results added so far.
+// Len returns the number of results added so far.
 func (o *Replies) Len() int {
 	n := -o.left
 	for _, m := range o.blocks[:o.next] {
@@ -171,8 +175,8 @@ func (o *Replies) Len() int {
 	return n
 }
 
-// Block is the encoded results of the i-th block of the run, a view that is valid until Reset, and their number.
-// Not before all results of the block were added.
+// Block returns the encoded results of block i of the run, and their number. The slice is valid until Reset. Block
+// panics if the block's results have not all been added.
 func (o *Replies) Block(i int) (results []byte, count int) {
 	if i >= o.next || i == o.next-1 && o.left > 0 {
 		panic(fmt.Sprintf("BUG: engine: results of block %d asked, complete are %d with %d results missing", i, o.next, o.left))
@@ -198,7 +202,7 @@ func (o *Replies) advance() {
 	}
 }
 
-// begin ends the present block and begins the next one.
+// begin ends the current block and starts the next one.
 func (o *Replies) begin() {
 	if o.next > 0 {
 		o.blocks[o.next-1].end = len(o.buf)
@@ -211,7 +215,7 @@ func (o *Replies) begin() {
 	}
 }
 
-// finish checks that every command of the run has its result.
+// finish panics unless every command of the run has a result.
 func (o *Replies) finish(s wire.Slot) {
 	for o.left == 0 && o.next < len(o.blocks) && o.blocks[o.next].count == 0 {
 		o.begin()

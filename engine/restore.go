@@ -10,8 +10,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// PlanRestore is PlanRefounding from a backup: one snapshot for each group, as the cluster's nodes gave them (Backup), in files with the names
-// that snapshot.Name gives them. c.From is left out. The new cluster holds what the snapshots hold, and nothing that came later.
+// PlanRestore is like PlanRefounding, but restores from a backup. It takes one Backup and one snapshot file per group,
+// with the files named by snapshot.Name. c.From is ignored. The new cluster contains the snapshots' state and no later
+// commands.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
 	if len(backups) == 0 || len(backups) != len(files) || len(backups) != backups[0].Groups {
 		return nil, fmt.Errorf("engine: a backup of %d groups, and %d files", len(backups), len(files))
@@ -42,7 +43,7 @@ func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding
 	def(&p.Cluster, of.Cluster)
 	def(&p.Node, of.Node)
 	if err := p.plan(); err != nil {
-		_ = p.Close() // holds no lock
+		_ = p.Close() // cannot fail, because no directory is locked
 		return nil, err
 	}
 	p.Missing = ""

@@ -6,19 +6,19 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Result is the outcome of a block. Of the embedded Reply all fields are set but Request, which belongs to the receiver. Results is a view that
-// dies when Complete returns.
+// Result is the outcome of a block. All fields of the embedded Reply are set except Request, which the receiver may
+// use. Results is valid only until Complete returns.
 type Result struct {
 	wire.Reply
 
-	// Addr is the address of Leader when the status is StatusNotLeader; empty: not known.
+	// Addr is the address of Leader if the status is StatusNotLeader and the address is known.
 	Addr string
 }
 
-// Err is nil for StatusOK and otherwise the error that the status stands for.
+// Err returns the error that corresponds to the status, or nil for StatusOK.
 func (r *Result) Err() error {
 	if r.Status == wire.StatusUnknown && r.Slot != 0 {
-		return ErrResultLost // known to be chosen and executed
+		return ErrResultLost // a slot is set, so the block was chosen and executed
 	}
 	if r.Status == wire.StatusDiskFull && r.Index == wire.MissingFiles {
 		return ErrTooManyFiles
@@ -55,13 +55,13 @@ func statusError(s wire.Status, leader wire.NodeID, addr string) error {
 	return fmt.Errorf("engine: status %d: %w", s, ErrUnknown)
 }
 
-// Completion receives the outcome of a block given to ProposeBlock. Complete is called exactly once, from a goroutine that other blocks wait
-// for, so it must not block. The result and everything it points to die when it returns.
+// Completion receives the outcome of a block passed to ProposeBlock. Complete is called exactly once, on one of the
+// engine's goroutines, and must not block. The result and everything that it points to are valid only during the call.
 type Completion interface {
 	Complete(r *Result)
 }
 
-// CompletionFunc makes a Completion of a function.
+// CompletionFunc adapts an ordinary function to the Completion interface.
 type CompletionFunc func(r *Result)
 
 // Complete calls f.

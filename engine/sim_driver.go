@@ -13,22 +13,21 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Driver is for simulators: a node without goroutines and without a clock. What the goroutines of a Node do when they
-// wake up is done here one step at a time, by the driver's owner, who decides the order. The code of the steps is the
-// node's own: one method for each goroutine of docs/architecture.md.
+// Driver runs a node without goroutines or a real clock, for deterministic simulation. Applications do not need it. The
+// caller executes the work of each goroutine one step at a time, in any order that it chooses. The steps run the same
+// code as a real Node. Each goroutine in docs/architecture.md has its own method:
 //
-//	loop             GroupDriver.Turn          may run when TurnDue
-//	syncer           Driver.Write, then Sync   may run when WriteDue, SyncDue
-//	applier          GroupDriver.Apply         may run when ApplyDue
-//	receiver         GroupDriver.Receive       may run when ReceiveDue
-//	snapshot writer  GroupDriver.Job           may run when JobDue
-//	transfer         GroupDriver.Transfer      may run when TransferDue; with retry each TransferRetry
-//	watcher          Driver.Watch              at each tick
-//	background sync  Driver.Flush              of the fsync policy interval, at each interval
-//	connections      the handler that the Transport is given
+//	loop              GroupDriver.Turn          when TurnDue
+//	syncer            Driver.Write, then Sync   when WriteDue, SyncDue
+//	applier           GroupDriver.Apply         when ApplyDue
+//	receiver          GroupDriver.Receive       when ReceiveDue
+//	snapshot writer   GroupDriver.Job           when JobDue
+//	snapshot sender   GroupDriver.Transfer      when TransferDue, and with retry set every TransferRetry
+//	monitor           Driver.Watch              on every tick
+//	background sync   Driver.Flush              periodically, with the interval fsync policy
+//	connections       the handler passed to the Transport
 //
-// Between Write and Sync everything else may happen: that is the time in which the disk works. It is not safe for
-// concurrent use.
+// Any other step may run between Write and Sync, which models disk latency. A Driver is not safe for concurrent use.
 type Driver struct {
 	n      *Node
 	c      DriverConfig
@@ -36,35 +35,38 @@ type Driver struct {
 	disk   *commit.Steps
 }
 
-// GroupDriver is for simulators: the steps of one group of a Driver.
+// GroupDriver runs the steps of one group of a Driver. It is for simulators.
 type GroupDriver struct {
 	d         *Driver
 	g         *Group
-	items     []applyItem // taken from the applier's mailbox, not executed
-	jobs      []func()    // snapshots to write
+	items     []applyItem // items taken from the applier's mailbox but not yet handled
+	jobs      []func()    // pending snapshot writes
 	snapshots *snapshotter.Steps
 	usage     [usedKinds]Usage
-	contacts  int // of the core, when the bounds of usage were worked out
+	contacts  int // the core's number of contacts when the usage bounds were computed
 }
 
-// DriverConfig is for simulators: what a driven node has instead of the machine. All fields but Limits and FirstSegment are required.
+// DriverConfig supplies a simulated node's clocks, randomness and hooks. All fields except Limits and FirstSegment are
+// required.
 type DriverConfig struct {
-	Now    func() int64                                                   // the clock, nanoseconds from any origin; it may jump
-	Clock  func() int64                                                   // the clock of leases, nanoseconds from any origin: monotonic
+	// the time in nanoseconds from any origin; may jump
+	Now func() int64
+	// the monotonic lease time, in nanoseconds from any origin
+	Clock  func() int64
 	Salt   func() uint64                                                  // random numbers for log segments
-	Core   func(*paxos.Config)                                            // may change a core's configuration
-	Event  func(wire.GroupID, paxos.Event)                                // is told of each transition
-	Chosen func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) // is told of each slot before it is applied
+	Core   func(*paxos.Config)                                            // may modify each core's configuration
+	Event  func(wire.GroupID, paxos.Event)                                // called for every state transition
+	Chosen func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) // called for each slot before it is applied
 	Limits Limits
 
-	FirstSegment int64 // size of the log's first segment, in bytes; 0: the default
+	FirstSegment int64 // size of the log's first segment in bytes, or 0 for the default
 }
 
-// TransferRetry is how often Transfer should be called with retry, in nanoseconds.
+// TransferRetry is the interval, in nanoseconds, at which to call GroupDriver.Transfer with retry set.
 const TransferRetry = int64(snapshotter.Retry)
 
-// NewDriver starts a node as Open does: it recovers what the data directory holds. c.Transport is required. Errors are
-// those of Open. After an error nothing is left.
+// NewDriver starts a simulated node, loading its data directory as Open does. c.Transport is required. It returns the
+// same errors as Open, and there is nothing to close after an error.
 func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -108,87 +110,87 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	return d, nil
 }
 
-// Err is why the node has failed, or nil. A failed node takes no more steps: Close it.
+// Err returns the node's fatal error, or nil. A failed node ignores further steps and should be closed.
 func (d *Driver) Err() error { return d.n.Err() }
 
-// Groups are the node's groups, in the order of their ids.
+// Groups returns the drivers of the node's groups, ordered by ID.
 func (d *Driver) Groups() []*GroupDriver { return d.groups }
 
-// Verdict says how the log was found.
+// Verdict returns the condition in which the log was found at startup.
 func (d *Driver) Verdict() wal.Verdict { return d.n.wal.Verdict() }
 
 // WriteDue reports whether there is work for the disk and the disk is free.
 func (d *Driver) WriteDue() bool { return d.disk.WriteDue() }
 
-// SyncDue reports whether something was written and waits for its Sync.
+// SyncDue reports whether a Write is waiting for its Sync.
 func (d *Driver) SyncDue() bool { return d.disk.SyncDue() }
 
-// Write takes what waits for the disk and appends it to the log. If there is no room it is due again.
+// Write appends the queued records to the log. If the disk is full, WriteDue stays true.
 func (d *Driver) Write() {
 	if d.Err() == nil {
 		d.step(d.disk.Write())
 	}
 }
 
-// Sync makes durable what Write has written and lets go what waited for it.
+// Sync makes the last Write durable and sends the messages that were waiting for it.
 func (d *Driver) Sync() {
 	if d.Err() == nil {
 		d.step(d.disk.Sync())
 	}
 }
 
-// step ends the node if a step of the syncer has failed.
+// step fails the node if a syncer step returned an error.
 func (d *Driver) step(err error) {
 	if err != nil {
 		d.n.fail(err)
 	}
 }
 
-// Flush is the background sync of the fsync policy interval. Its error ends the node when the next record is written.
+// Flush runs the background sync of the interval fsync policy. If the sync fails, the node stops at its next log write.
 func (d *Driver) Flush() {
 	if d.Err() == nil {
-		_ = d.n.wal.Flush() // the log keeps it and gives it to everybody who comes after
+		_ = d.n.wal.Flush() // the log remembers the error and returns it from later calls
 	}
 }
 
-// Group is the node's group, for ProposeBlock, which does not wait. For queries see Ask.
+// Group returns the underlying group. Use only its non-blocking methods, such as ProposeBlock. For queries, use Ask.
 func (d *GroupDriver) Group() *Group { return d.g }
 
-// Watch is a tick of the goroutine that watches over the groups without ticks.
+// Watch runs one tick of the monitor, the failure detector for quiescent groups.
 func (d *Driver) Watch() {
 	if d.Err() == nil {
 		d.n.watch()
 	}
 }
 
-// Status is the core's state.
+// Status returns the Paxos core's status.
 func (d *GroupDriver) Status() paxos.Status { return d.g.loop.core.Status() }
 
-// Turn is one turn of the loop; tick: a unit of time has passed.
+// Turn runs one loop iteration. If tick is set, the iteration includes a tick.
 func (d *GroupDriver) Turn(tick bool) {
 	if d.d.Err() == nil {
 		d.g.loop.turn(tick)
 	}
 }
 
-// Rests reports whether the group waits for nothing, so that its loop has no ticks.
+// Rests reports whether the group is quiescent and so needs no ticks.
 func (d *GroupDriver) Rests() bool { return d.g.loop.resting }
 
-// HandOver asks the group's leader to hand over to another node. It may refuse.
+// HandOver asks the group's leader to transfer leadership to another node. The request may be rejected.
 func (d *GroupDriver) HandOver(to wire.NodeID) {
 	d.g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, told: func(error) {}})
 }
 
-// Gone tells the node what a transport sees when a peer's process ends; it need not be true.
+// Gone reports to the node that a peer's process has exited, as a transport would. The report may be false.
 func (d *Driver) Gone(id wire.NodeID) { d.n.peerGone(id) }
 
-// Lease is the lease as it is published: Until is of DriverConfig.Clock.
+// Lease returns the published lease. Its Until field is a DriverConfig.Clock time.
 func (d *GroupDriver) Lease() paxos.Lease {
 	s := &d.g.lease
 	return paxos.Lease{Ballot: wire.Ballot(s.ballot.Load()), Until: s.until.Load(), From: wire.Slot(s.from.Load())}
 }
 
-// LeaseReads is how many queries were answered by lease.
+// LeaseReads returns the number of queries answered under a lease.
 func (d *GroupDriver) LeaseReads() uint64 { return d.g.count.leaseReads.Load() }
 
 // TurnDue reports whether the loop has something to do.
@@ -197,13 +199,14 @@ func (d *GroupDriver) TurnDue() bool {
 	return items > 0
 }
 
-// Overlooked reports whether something waits that the next turn would propose, although no turn is due before the next tick.
+// Overlooked reports a missed wakeup: commands are ready to be proposed, but nothing will run the loop before the next
+// tick.
 func (d *GroupDriver) Overlooked() bool {
 	l := d.g.loop
 	return l.waits() && l.held == nil && !d.g.overloaded() && !d.TurnDue()
 }
 
-// Deadline returns when a turn is due although nothing arrives: then a block has waited long enough for others to join its batch.
+// Deadline returns the time at which a batch delay expires. Turn must be called then, even if no event has arrived.
 func (d *GroupDriver) Deadline() (nanos int64, ok bool) { return d.g.loop.deadline() }
 
 // ApplyDue reports whether the applier has something to do.
@@ -212,7 +215,7 @@ func (d *GroupDriver) ApplyDue() bool {
 	return items+len(d.items) > 0
 }
 
-// Apply does the applier's next item.
+// Apply handles the applier's next item.
 func (d *GroupDriver) Apply() {
 	a := d.g.applier
 	if len(d.items) == 0 {
@@ -232,23 +235,24 @@ func (d *GroupDriver) Apply() {
 	}
 }
 
-// applyAll does all the applier has to do. The receiver waits for it.
+// applyAll handles all of the applier's queued items, on behalf of a receiver that is waiting for a restore.
 func (d *GroupDriver) applyAll() {
 	for d.ApplyDue() && d.d.Err() == nil {
 		d.Apply()
 	}
 }
 
-// ReceiveDue reports whether a piece of a snapshot waits. While a snapshot is being written it has to go on waiting.
+// ReceiveDue reports whether a snapshot chunk is ready to be handled. It is false while a local snapshot is being
+// written.
 func (d *GroupDriver) ReceiveDue() bool { return d.snapshots.ReceiveDue() }
 
-// Receive handles the pieces of a snapshot that have arrived.
+// Receive handles the snapshot chunks that have arrived.
 func (d *GroupDriver) Receive() { d.snapshots.Receive() }
 
 // JobDue reports whether a snapshot waits to be written.
 func (d *GroupDriver) JobDue() bool { return len(d.jobs) > 0 }
 
-// Job writes a snapshot, the view of which was taken when it became due.
+// Job writes the next pending snapshot. Its state was captured when the snapshot became due.
 func (d *GroupDriver) Job() {
 	if len(d.jobs) == 0 || d.d.Err() != nil {
 		return
@@ -258,24 +262,24 @@ func (d *GroupDriver) Job() {
 	job()
 }
 
-// Transfers is the number of snapshots being sent.
+// Transfers returns the number of snapshots being sent.
 func (d *GroupDriver) Transfers() int { return d.snapshots.Sends() }
 
-// TransferDue reports whether a snapshot being sent has something to do but for retries.
+// TransferDue reports whether a snapshot transfer has work to do, not counting retries.
 func (d *GroupDriver) TransferDue() bool { return d.snapshots.SendDue() }
 
-// Transfer does what the transfers have to do; retry: TransferRetry has passed since the last time.
+// Transfer advances the outgoing snapshot transfers. Set retry if TransferRetry has passed since it was last set.
 func (d *GroupDriver) Transfer(retry bool) { d.snapshots.Send(retry) }
 
-// Digest is for simulators: what replicas that have applied the same slots agree on.
+// Digest summarizes the replicated state for simulators. Replicas that have applied the same slots have equal digests.
 type Digest struct {
 	Applied  wire.Slot
-	State    uint64 // StateMachine's hash; 0: it has none
-	Sessions uint64 // hash of the session table, kept replies included
+	State    uint64 // the state machine's hash, or 0 if it is not a Hasher
+	Sessions uint64 // hash of the session table, including cached replies
 	Commands uint64
 }
 
-// Digest sums up the applied state.
+// Digest returns the digest of the applied state.
 func (d *GroupDriver) Digest() Digest {
 	a := d.g.applier
 	g := Digest{Applied: a.applied, Sessions: a.sessions.Digest(), Commands: a.sessions.Commands}
@@ -285,13 +289,13 @@ func (d *GroupDriver) Digest() Digest {
 	return g
 }
 
-// Ask asks the state machine as Group.Query and Group.QueryStale do, without waiting: fn is called once, by a later step
-// or at once. What a points to dies when fn returns.
+// Ask submits a query without blocking. fn is called exactly once, either immediately or by a later step. The answer is
+// valid only during that call.
 func (d *GroupDriver) Ask(req []byte, mode wire.QueryMode, fn func(a *wire.Answer)) {
 	d.g.ask(&query{req: append([]byte(nil), req...), to: answerFunc(fn)}, mode)
 }
 
-// AskAll asks all questions as one block of queries.
+// AskAll is like Ask, but submits reqs as one block of queries.
 func (d *GroupDriver) AskAll(reqs [][]byte, mode wire.QueryMode, fn func(a *wire.Answers)) {
 	q := &query{count: len(reqs)}
 	for _, req := range reqs {
@@ -308,8 +312,8 @@ type answerFunc func(a *wire.Answer)
 
 func (f answerFunc) answered(a *wire.Answer, _ string) { f(a) }
 
-// Close ends the node in the order of Node.supervise, without syncing anything if the disk is dead. Everybody who waits is
-// told, and every buffer released.
+// Close stops the node in the same order as Node.Close. It fails all pending requests and releases all buffers. Nothing
+// is synced if the disk has failed.
 func (d *Driver) Close() error {
 	n := d.n
 	n.stop(nil)
@@ -340,33 +344,35 @@ func (d *GroupDriver) close() error {
 	return err
 }
 
-// ChangeMembers asks for a change as Group.ChangeMembers does; done is called once, by a later step, unless an error is
-// returned.
+// ChangeMembers is the non-blocking form of Group.ChangeMembers. Unless it returns an error, a later step calls done
+// exactly once.
 func (d *GroupDriver) ChangeMembers(ch paxos.Change, done func(error)) error {
 	return d.g.changeMembers(ch, done)
 }
 
-// Memberships is what the replica has learned of configurations.
+// Memberships returns the configurations known to the replica.
 func (d *GroupDriver) Memberships() paxos.Memberships { return d.g.loop.core.Memberships() }
 
-// Tell is what the node says of itself to a peer, as a transport's configuration has it (transport.Config.Standing). The driver's transport has a
-// method Life for it.
+// Tell returns the identity that the node presents to a peer (see transport.Config.Standing). It requires a transport
+// with a Life method, which returns the run ID.
 func (d *Driver) Tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	return d.n.tell(peer, asker)
 }
 
-// Asks reports whether the node has an empty directory, and has yet to hear from enough others that it never voted.
+// Asks reports whether the node started on an empty directory and is still waiting for enough peers to confirm that it
+// has never voted.
 func (d *Driver) Asks() bool {
 	book := d.n.standing.Load()
 	return book != nil && book.Asks()
 }
 
-// Judge decides whether frames may pass between the node and a peer (transport.Config.Admit), and does not wait.
+// Judge returns an error if the node must not exchange frames with the peer. It is the non-blocking form of
+// transport.Config.Admit.
 func (d *Driver) Judge(peer wire.NodeID, s transport.Standing) error {
 	return d.n.standing.Load().Judge(peer, s)
 }
 
-// Inquire is a round of the goroutine that asks peers for their standing until the cluster is closed.
+// Inquire runs one round of the goroutine that polls the peers' identities until the cluster UUID is confirmed.
 func (d *Driver) Inquire(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) {
 	if d.Err() == nil && d.n.standing.Load() != nil {
 		d.n.inquire(round, ask, part)

@@ -5,14 +5,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Usage is for simulators: how much of a bounded thing is used. Items or bytes: see Name.
+// Usage reports how full a bounded queue, buffer or table is. Name says whether the unit is items or bytes. It is for
+// simulators.
 type Usage struct {
 	Name string
 	Used int64
 	Max  int64 // Invariant: Used <= Max
 }
 
-// What Usage tells, in its order.
+// Indexes into the slice returned by GroupDriver.Usage.
 const (
 	usedMailboxItems = iota
 	usedMailboxBytes
@@ -36,10 +37,11 @@ const (
 	usedKinds
 )
 
-// Usage is every queue, buffer and table of the group, with its bound, valid until the next call. The bounds are exact: what may be
-// under way on top of a limit when it is reached is part of Max, and is said where the limit is.
+// Usage returns the size and bound of every queue, buffer and table of the group. The slice is valid until the next
+// call. The bounds are strict: where a limit may be overshot by in-flight work, as documented on that limit, Max
+// includes the overshoot.
 func (d *GroupDriver) Usage() []Usage {
-	if n := d.g.loop.core.Contacts(); n != d.contacts { // members have come
+	if n := d.g.loop.core.Contacts(); n != d.contacts { // the bounds depend on the number of peers
 		d.contacts = n
 		d.bound()
 	}
@@ -64,7 +66,7 @@ func (d *GroupDriver) Usage() []Usage {
 	return u[:]
 }
 
-// bound fills in the bounds.
+// bound computes the Max of every usage entry.
 func (d *GroupDriver) bound() {
 	c, l := &d.d.n.c, &d.d.n.limits
 	pc := d.g.loop.core.Config()
@@ -72,24 +74,25 @@ func (d *GroupDriver) bound() {
 	peers := int64(d.contacts)
 	clients := l.ClientBytes / clientItemBytes
 	frame := l.Frame
-	promise := frame + 2*int64(pc.PromiseBytes) // a part holds one vote at least
+	promise := frame + 2*int64(pc.PromiseBytes) // each part of a promise carries at least one vote
 
-	// One turn comes on top of a backlog: the frames of a full mailbox, what a leader's window takes, and a burst of promises to
-	// each peer; or, once, what a new leader proposes again, which is what it was promised.
+	// A backlog can overshoot by one loop iteration. That is a full mailbox of frames, a leader's window of proposals,
+	// and either a burst of promises to each peer or the values that a new leader proposes again.
 	turn := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise, pc.PromiseTotalMax) + 2*frame
 	log := pc.LogBytesBound(frame)
 	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }
-	// Blocks and queries; a nudge; a trim for each snapshot, of which one is written at a time; the gatherer's word.
+	// The mailbox holds peer frames and client requests, plus at most one nudge, one trim and one eventGathered.
 	set(usedMailboxItems, "mailbox, items", int64(l.PeerItems)+clients+3)
 	set(usedMailboxBytes, "mailbox, bytes", max(int64(l.PeerBytes), promise))
 	set(usedClients, "clients waiting, bytes", l.ClientBytes)
-	set(usedBatcher, "batcher, bytes", max(int64(c.QueueBytes), frame+frame/2)) // one frame always; its buffer's class is at most half as large again
+	// one frame is always admitted, in a buffer up to 1.5 times its size
+	set(usedBatcher, "batcher, bytes", max(int64(c.QueueBytes), frame+frame/2))
 	set(usedFlights, "flights", int64(c.Window))
 	set(usedReadBatches, "read batches", clients)
 	set(usedReadsCore, "reads in the core", clients)
 	set(usedReadsApplied, "reads to be applied", clients)
 	set(usedSync, "waiting for the disk, bytes", l.SyncBacklog+turn)
-	// What a restart recovers waits at once, and what a filled gap lets go.
+	// A restart, or filling a hole, can queue the entire log for the applier at once.
 	set(usedApply, "waiting to be applied, bytes", max(l.ApplyBacklog+turn, log)+log)
 	set(usedLog, "log in memory, bytes", log)
 	set(usedPromises, "promises, bytes", pc.PromiseTotalMax+peers*paxos.PromiseBurst*2*promise)

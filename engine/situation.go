@@ -14,34 +14,36 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Situation is a node's place in its cluster as it is now, as far as the node's data directory tells. What can be done about a damaged log without
-// losing what the cluster has acknowledged depends on it, and not on the founding members that the node is configured with.
+// Situation describes a node's current place in its cluster, according to its data directory. It determines how a
+// damaged log can be repaired without losing acknowledged writes. The configured initial members cannot answer that,
+// because the membership may have changed.
 type Situation struct {
 	Node    wire.NodeID
-	Members []wire.NodeID // whose votes count, or may soon, ascending; none: not known
-	Changed bool          // the members are not those of the founding, or this node has joined
-	Removed bool          // the node was a member and is none any more
-	Whole   bool          // all of the directory could be read; else there may be changes that it does not show
+	Members []wire.NodeID // current and pending voters in ascending order; empty if unknown
+	Changed bool          // the membership has changed since bootstrap, or this node joined later
+	Removed bool          // the node has been removed
+	Whole   bool          // the directory was fully readable; if not, membership changes may be missing
 
-	ReadReplica bool // the node has no vote, and never had one
+	ReadReplica bool // the node is a read replica and has never voted
 }
 
-// Alone reports whether the node is the only member for certain: there is nobody to ask what it may have forgotten.
+// Alone reports whether the node is certainly the only member, so that it has no peer to recover from.
 func (s Situation) Alone() bool {
 	return s.Whole && len(s.Members) == 1 && s.Members[0] == s.Node
 }
 
-// CanRejoin reports whether the others can give the node its vote back (Config.Rejoin): a majority of them must be whole.
+// CanRejoin reports whether the node can recover its vote from its peers (see Config.Rejoin), assuming that a majority
+// of the cluster is intact.
 func (s Situation) CanRejoin() bool { return !s.Changed && len(s.Members) >= 3 }
 
-// CanBeReplaced reports whether the others can remove the node and add a new one in its place (Group.ChangeMembers): they are a quorum
-// without it, or, if the members are not known, may be.
+// CanBeReplaced reports whether the other members form a quorum without this node, so that they can replace it using
+// Group.ChangeMembers. It returns true if the members are unknown.
 func (s Situation) CanBeReplaced() bool {
 	return len(s.Members) == 0 || len(s.Members) >= 3 || !slices.Contains(s.Members, s.Node)
 }
 
-// Examine reads the data directory of a node that does not run, damaged or not, and changes nothing. It needs Config.Dir; Node, Members and Join
-// stand for what the directory does not tell.
+// Examine reads the data directory of a stopped node without changing it. The directory may be damaged. Config.Dir is
+// required. Node, Members and Join are used if the directory does not provide them.
 func Examine(c Config) Situation {
 	log := c.FS
 	if log == nil {
@@ -90,7 +92,7 @@ func Examine(c Config) Situation {
 	return s
 }
 
-// snapshotGroups are the groups of which dir has snapshots.
+// snapshotGroups returns the set of groups that have snapshots in dir.
 func snapshotGroups(fsys snapshot.FS, dir string) map[wire.GroupID]bool {
 	if fsys == nil {
 		fsys = snapshot.OS()
@@ -105,7 +107,7 @@ func snapshotGroups(fsys snapshot.FS, dir string) map[wire.GroupID]bool {
 	return groups
 }
 
-// SnapshotMembers reads the configurations that a snapshot holds.
+// SnapshotMembers returns the configurations stored in a snapshot.
 func SnapshotMembers(f *snapshot.File) (paxos.Memberships, error) {
 	body, err := f.Open()
 	if err != nil {
@@ -116,14 +118,14 @@ func SnapshotMembers(f *snapshot.File) (paxos.Memberships, error) {
 	return members, err
 }
 
-// addGroup adds the members of a group.
+// addGroup merges one group's membership into s.
 func (s *Situation) addGroup(g *census, c paxos.Config) {
 	known, open := g.members(c.Alpha)
 	if plant.Is(plant.FoundersAdvised) {
 		known, open = c.Founding(), nil
 	}
 	for _, m := range append(slices.Clone(known), open...) {
-		if len(m.Members) == 0 { // of a node that has joined and does not know them
+		if len(m.Members) == 0 { // a joining node that has not learned the members yet
 			s.Whole = false
 		}
 		s.Changed = s.Changed || !c.Founded(&m)
@@ -136,18 +138,19 @@ func (s *Situation) addGroup(g *census, c paxos.Config) {
 	now := known[len(known)-1]
 	voted := slices.Contains(s.Members, s.Node)
 	s.ReadReplica = !voted && now.HasReadReplica(s.Node)
-	s.Removed = now.Last >= s.Node && !voted && !s.ReadReplica // its id is never used again
+	s.Removed = now.Last >= s.Node && !voted && !s.ReadReplica // IDs are never reused
 }
 
-// census follows the changes of a group's members through a log, which has votes, and says of few of them that they were chosen.
+// memberScan reconstructs a group's membership changes from its log. The log records votes, and only rarely states
+// directly that a value was chosen.
 type census struct {
-	known  paxos.Memberships // of the snapshot, or of the founding
-	slot   wire.Slot         // of the snapshot
+	known  paxos.Memberships // configurations from the snapshot, or the initial one
+	slot   wire.Slot         // the snapshot's slot
 	votes  map[wire.Slot]changeVote
-	chosen wire.Slot // of all slots up to here somebody has said that they are chosen
+	chosen wire.Slot // highest chosen prefix reported by any record
 }
 
-// changeVote is the last vote in a slot, for a change.
+// changeVote is the latest vote in a slot whose value is a membership change.
 type changeVote struct {
 	ballot wire.Ballot
 	value  wire.Batch
@@ -156,7 +159,7 @@ type changeVote struct {
 
 func (c *census) begin(h paxos.Memberships, slot wire.Slot) { c.known, c.slot = h, slot }
 
-// load takes the next record.
+// load processes the next log record.
 func (c *census) load(r *wire.Record) {
 	switch r.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindRecVote:
@@ -167,7 +170,7 @@ func (c *census) load(r *wire.Record) {
 			if c.votes == nil {
 				c.votes = map[wire.Slot]changeVote{}
 			}
-			value, _ = wire.ParseBatch(slices.Clone(value.Bytes())) // the frame is not ours
+			value, _ = wire.ParseBatch(slices.Clone(value.Bytes())) // copy, because the frame is only borrowed
 			c.votes[r.Slot] = changeVote{r.Ballot, value, r.Kind == wire.KindLearn}
 		default:
 			delete(c.votes, r.Slot)
@@ -178,8 +181,8 @@ func (c *census) load(r *wire.Record) {
 	}
 	c.chosen = max(c.chosen, r.Chosen)
 	for s, v := range c.votes {
-		// As paxos.State: of what a promise record calls learned, and of what the leader of the vote's ballot calls chosen, the vote here is for
-		// the chosen value.
+		// The rule is the same as in paxos.State. A vote is for the chosen value if its slot is within the chosen
+		// prefix reported by a promise record, or by a record with the vote's own ballot.
 		if s <= r.Chosen && (r.Kind == wire.KindRecPromise || r.Ballot == v.ballot) {
 			v.chosen = true
 			c.votes[s] = v
@@ -187,7 +190,7 @@ func (c *census) load(r *wire.Record) {
 	}
 }
 
-// members returns the configurations that are known, and those that may have been chosen.
+// members returns the configurations known to be chosen, and those that were voted for and may have been chosen.
 func (c *census) members(alpha int) (known paxos.Memberships, open []wire.Membership) {
 	known = c.known
 	slots := make([]wire.Slot, 0, len(c.votes))

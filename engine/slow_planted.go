@@ -10,15 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// waited is the processor time that all busy waits of this process took.
+// waited is the total CPU time spent in busyWait by this process.
 var waited struct {
 	sync.Mutex
 	time.Duration
 }
 
-// busyWait makes the process use a tenth more processor time than it would (plant.SlowApply): it spins until what all
-// calls have spun is an eleventh of all the time used. The time is the processor's, not the wall's: on a busy machine a
-// wait by the wall would be shorter work.
+// busyWait makes the process use 10% more CPU time (plant.SlowApply). It spins until the total spin time is 1/11 of the
+// process's CPU time. It measures CPU time because, on a busy machine, spinning by the wall clock would add less work.
 func busyWait() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -26,7 +25,7 @@ func busyWait() {
 	defer waited.Unlock()
 	start := clock(unix.CLOCK_THREAD_CPUTIME_ID)
 	for x := uint64(1); ; {
-		for range 10_000 { // some microseconds: asking for the time costs more than a little of it
+		for range 10_000 { // spin for some microseconds between clock reads, which are expensive
 			x = x*6364136223846793005 + 1442695040888963407
 		}
 		runtime.KeepAlive(x)

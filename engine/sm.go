@@ -6,58 +6,63 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// StateMachine is what a group replicates. Simple makes one of a function; this interface is the fast form.
+// StateMachine is the application state that a group replicates. For an easier start, see [Simple], which builds one
+// from plain functions.
 //
-// One goroutine calls it, in slot order, with the same commands on every replica. It must be deterministic: what it computes must
-// not depend on a clock, on randomness, or on the iteration order of a map.
+// The engine calls the methods from a single goroutine, and passes the same commands in the same order on every
+// replica. Apply must be deterministic: it must not depend on the time, random numbers or map iteration order.
 //
-// A panic in Query fails that query alone (ErrQueryPanic), and the node goes on. So Query must leave the state usable: unlock
-// with defer. The same holds for Hasher.StateHash: the status then has no hash.
+// A panic in Query fails only that query, with ErrQueryPanic, and the node keeps running. Query must therefore leave
+// the state usable, for example by unlocking with defer. The same applies to Hasher.StateHash, where a panic leaves the
+// status without a hash.
 //
-// A panic anywhere else, Snapshot.WriteTo included, ends the process, because the state may be half changed. A command that makes
-// Apply panic stays in the log: every replica panics, and does so again at each start, until it runs a build whose Apply accepts
-// that command. A panic in Restore also comes back at each start.
+// A panic in any other method, including Snapshot.WriteTo, crashes the process, because the state may be inconsistent.
+// A command that makes Apply panic stays in the log. It crashes every replica, again on each restart, until you deploy
+// a build that handles the command. A panic in Restore also recurs on each restart.
 type StateMachine interface {
-	// Apply executes the commands of b in order, and appends exactly one result per command to out:
+	// Apply executes the commands of b in order and appends exactly one result per command to out:
 	//
 	//	for cmd := range b.All() {
 	//		out.Append(execute(cmd))
 	//	}
 	//
-	// b is a run of blocks of slot s. A slot may arrive as several runs, because duplicates between them are left out, and a slot
-	// without anything new does not arrive at all. b is valid until Apply returns. Apply cannot fail: a command that makes no sense gets
-	// a result that says so. The memory for results is bounded: see Replies.
+	// b holds consecutive blocks of slot s and is valid only until Apply returns. The engine filters out duplicates, so
+	// Apply may be called several times for one slot, or not at all. Apply cannot fail: report an invalid command in
+	// its result. The total size of results is bounded; see [Replies].
 	Apply(s wire.Slot, b wire.Batch, out *Replies)
 
-	// Query answers a read-only request from the applied state: it appends the answer to dst. A caller in this process gets the same
-	// error value, a client in another process gets its text (client.QueryError).
+	// Query answers a read-only request from the applied state. It appends the answer to dst and returns the extended
+	// slice. If it returns an error, a local caller gets an error that wraps it, and a remote client gets its text in a
+	// client.QueryError.
 	Query(dst, req []byte) ([]byte, error)
 
-	// Snapshot returns a view of the state as it is now. Apply waits for it, so it should take a few milliseconds at most.
-	// Another goroutine writes the view out while Apply goes on.
+	// Snapshot returns a point-in-time view of the state, which another goroutine writes out while Apply continues.
+	// Apply is blocked during the call itself, so Snapshot should return within a few milliseconds.
 	Snapshot() (Snapshot, error)
 
-	// Restore replaces the state by the one that Snapshot.WriteTo wrote. After an error the state is not used any more:
-	// the node stops.
+	// Restore replaces the entire state with the data written by Snapshot.WriteTo. If it returns an error, the node
+	// stops and does not use the state again.
 	Restore(src io.Reader) error
 }
 
-// Snapshot is a frozen view of a state machine. WriteTo runs concurrently with Apply. Release is called exactly once,
-// when the view is no longer needed, also after an error.
+// Snapshot is a point-in-time view of a state machine. WriteTo runs concurrently with Apply. Release is called exactly
+// once when the view is no longer needed, even if WriteTo failed.
 type Snapshot interface {
 	WriteTo(w io.Writer) (int64, error)
 	Release()
 }
 
-// Hasher is an optional interface of a StateMachine. StateHash returns a hash over everything applied so far. It must be cheap, and
-// equal on replicas that have applied the same slots. Status shows it, and audits compare it.
+// Hasher is an optional interface for a StateMachine. StateHash returns a hash of everything applied so far. It must be
+// cheap, and must be equal on replicas that have applied the same slots. Status reports it, so that replicas can be
+// checked for divergence.
 type Hasher interface {
 	StateHash() uint64
 }
 
-// Foreseer is an optional interface of a StateMachine. When many queries come together, Foresee is told some of them before Query is called for
-// each. It changes nothing that shows. A large state can use it to fetch the memory of all of them at once, so that Query need not wait for it
-// one by one. An element is nil where a client's query was malformed.
+// Foreseer is an optional interface that lets a StateMachine prefetch data for queries. When many queries arrive
+// together, the engine passes several of them to Foresee before calling Query for each. A large state can use this to
+// overlap its cache misses. Foresee must have no visible effect. An element of reqs is nil if the client's query was
+// malformed.
 type Foreseer interface {
 	Foresee(reqs [][]byte)
 }

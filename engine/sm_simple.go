@@ -8,29 +8,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Simple is a StateMachine made of functions. Only Do is needed. The engine calls one function at a time, so they need no locks.
-// Do, Save and Load follow the rules of StateMachine: above all, Do must be deterministic.
+// Simple builds a StateMachine from plain functions. Only Do is required. The engine calls one function at a time, so
+// they need no locks. The rules of StateMachine apply; in particular, Do must be deterministic.
 //
-// A large state needs a StateMachine of its own, whose Snapshot does not hold up the commands.
+// Simple blocks commands while it saves a snapshot. For a large state, implement StateMachine directly.
 type Simple struct {
-	// Do executes one command and returns its result. cmd is a view that dies when Do returns. The result is copied, so the
-	// next call may use its memory again. A command that makes no sense gets a result that says so.
+	// Do executes one command and returns its result. cmd is valid only until Do returns. The result is copied, so Do
+	// may reuse its buffer. Report an invalid command in the result.
 	Do func(cmd []byte) (result []byte)
 
-	// Read answers a query from the state and must not change it. Without it every query fails with ErrNoRead.
+	// Read answers a query and must not modify the state. If Read is nil, every query fails with ErrNoRead.
 	Read func(req []byte) (answer []byte, err error)
 
-	// Save writes the whole state to w, and Load replaces the state by what Save wrote. Commands wait while Save runs.
+	// Save writes the entire state to w, and Load replaces the state with what Save wrote. Commands are blocked while
+	// Save runs.
 	//
-	// Without them there are no snapshots: each start executes the whole log again, and when the log reaches its bound, about
-	// 1 GiB with the default Config, commands are refused with ErrLogFull.
+	// If they are nil, no snapshots are taken. Every restart then replays the entire log, and commands fail with
+	// ErrLogFull once the log reaches its limit, about 1 GiB with the default Config.
 	Save func(w io.Writer) error
 	Load func(r io.Reader) error
 }
 
 var _ StateMachine = Simple{}
 
-// ErrNoRead is the error of a query to a Simple without Read.
+// ErrNoRead is returned for a query to a Simple whose Read function is nil.
 var ErrNoRead = errors.New("engine: this state machine answers no queries: Simple.Read is not set")
 
 var (
@@ -54,7 +55,8 @@ func (m Simple) Query(dst, req []byte) ([]byte, error) {
 	return append(dst, answer...), err
 }
 
-// Snapshot implements StateMachine. The state is written to memory at once, because nothing else would keep it from changing.
+// Snapshot implements StateMachine. It saves the state to memory immediately, because later commands modify the state
+// in place.
 func (m Simple) Snapshot() (Snapshot, error) {
 	if m.Save == nil {
 		return nil, errNoSave

@@ -1,5 +1,5 @@
-// Package aligned has the 64-bit counters of go.uber.org/atomic for every processor. On 32-bit ones an atomic operation panics unless its
-// address is a multiple of 8, and a plain field of that package need not be at one.
+// Package aligned wraps the 64-bit counters of go.uber.org/atomic so that they also work on 32-bit CPUs. There, an
+// atomic operation panics unless its address is 8-byte aligned, which that package does not guarantee.
 package aligned
 
 import (
@@ -8,13 +8,13 @@ import (
 	"go.uber.org/atomic"
 )
 
-// Int64 is an atomic.Int64 at a multiple of 8.
+// Int64 is an 8-byte aligned atomic.Int64.
 type Int64 struct {
-	_ [0]std.Int64 // the compiler aligns this type
+	_ [0]std.Int64 // the compiler aligns sync/atomic types, and with them this struct
 	atomic.Int64
 }
 
-// Uint64 is an atomic.Uint64 at a multiple of 8.
+// Uint64 is an 8-byte aligned atomic.Uint64.
 type Uint64 struct {
 	_ [0]std.Uint64
 	atomic.Uint64

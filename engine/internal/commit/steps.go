@@ -6,15 +6,15 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 )
 
-// Steps are for simulators: they do what Syncer.Run does, one half of a round at a time. Between Write and Sync everything
-// else may happen: that is the time in which the disk works. Host.Wait must return false.
+// Steps lets a simulator run a Syncer's rounds in two halves, Write and Sync. Anything may happen between the two,
+// which models disk latency. Host.Wait must return false.
 type Steps struct {
 	s       *Syncer
-	writing bool // Write was called, Sync was not
-	full    bool // Write found no room
+	writing bool // Write has been called but Sync has not
+	full    bool // the last Write found the disk full
 }
 
-// Steps returns the steps of a syncer that does not run.
+// Steps returns a stepper for s. It is an alternative to calling Run.
 func (s *Syncer) Steps() *Steps { return &Steps{s: s} }
 
 // WriteDue reports whether there is work for the disk and the disk is free.
@@ -23,10 +23,11 @@ func (p *Steps) WriteDue() bool {
 	return (items > 0 || p.full) && !p.writing
 }
 
-// SyncDue reports whether something was written and waits for its Sync.
+// SyncDue reports whether a Write is waiting for its Sync.
 func (p *Steps) SyncDue() bool { return p.writing }
 
-// Write appends what is queued to the log. Without room for it Write is due again. Any error is final.
+// Write appends the queued records to the log. If the disk is full, it returns nil and WriteDue stays true. Any error
+// is fatal.
 func (p *Steps) Write() error {
 	if p.writing {
 		return nil
@@ -46,8 +47,8 @@ func (p *Steps) Write() error {
 	return err
 }
 
-// Sync makes durable what Write has written, and lets go what waited for it. Without room for what belongs to it, Sync is due
-// again. Any error is final.
+// Sync makes the last Write durable and sends the messages that were waiting for it. If the disk is too full to finish
+// the round, it returns nil and SyncDue stays true. Any error is fatal.
 func (p *Steps) Sync() error {
 	if !p.writing {
 		return nil
@@ -63,7 +64,7 @@ func (p *Steps) Sync() error {
 	return err
 }
 
-// Close drops everything that is not done.
+// Close drops all unfinished work.
 func (p *Steps) Close() {
 	p.s.dropRound()
 	p.s.drop()

@@ -1,12 +1,12 @@
-// Package commit is the group commit. It writes the records of all groups of a node to the log, makes them durable, and only
-// then sends the messages that depend on them.
+// Package commit implements group commit. It writes the records of all of a node's groups to the log, syncs them, and
+// only then sends the messages that depend on them. Those messages are called gated.
 //
-// While one fdatasync runs, the work of all groups piles up. The next round takes all of it with one write and one fdatasync:
+// While one fdatasync runs, new work accumulates. The next round handles all of it with one write and one fdatasync:
 //
-//	loops -> Put -> | work work work | -> Append -> Sync -> send the gated messages, tell the owners
+//	loops -> Put -> | work work work | -> Append -> Sync -> send the gated messages, notify the owners
 //
-// The package knows nothing of Paxos: the order of the work says what may be sent when. Messages go straight to the network
-// from here. A detour through the loop would cost a wake-up between the disk and the network for each vote.
+// The package knows nothing about Paxos: queue order alone determines when a message may be sent. The syncer sends
+// gated messages itself, because going back through the loop would add a goroutine wakeup to every vote.
 package commit
 
 import (
@@ -20,31 +20,32 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Work is what one turn of a group's loop wants from the disk. All of it happens after the work that was put before.
+// Work is the disk work produced by one iteration of a group's loop. Work is processed in the order of the Put calls,
+// except that reads may be delayed.
 type Work struct {
 	Records []wire.Record
-	Last    wire.LSN // the owner's number of its last record; 0: no records
-	Handed  int64    // when, by Host.Now
+	Last    wire.LSN // the owner's sequence number for the last record, or 0 without records
+	Handed  int64    // Host.Now at submission
 
-	// Gated leave when the records are durable. They were built together with the records and are not looked at again,
-	// but for this: if the owner's Doubts has grown since it was Doubts, they don't leave.
+	// Gated holds the messages to send once the records are durable. They are dropped instead if Owner.LossReports no
+	// longer equals LossReports, which is its value from when they were built.
 	Gated  []Message
 	Doubts uint64
 
-	Trim    wire.Slot // forget the group's records up to here; 0: nothing
-	Suspect string    // mark the log: it may have lost records, and why; "": nothing new
-	Healed  bool      // the group is no longer suspect
-	Read    *Read     // nil: none; else the work is only this
-	Bytes   int64     // given back to Owner.Done
+	Trim    wire.Slot // if not 0, trim the group's records up to this slot
+	Suspect string    // if not empty, mark the log as needing recovery for this reason
+	Healed  bool      // the group has finished recovering
+	Read    *Read     // if not nil, the work consists of this read only
+	Bytes   int64     // passed to Owner.Done
 
 	owner Owner
 	group wire.GroupID
 }
 
-// Read asks for the group's votes in some slots, as wal.Log.Reread does.
+// Read requests a group's votes for a range of slots; see wal.Log.Reread.
 type Read struct {
 	First, Last wire.Slot
-	Done        func(*Read) // takes the records over, and must not block; not called if the syncer ends first
+	Done        func(*Read) // takes ownership of Records and must not block; not called if the syncer stops first
 
 	Records []wire.Record
 	Err     error
@@ -58,42 +59,44 @@ func (r *Read) Release() {
 	r.Records = nil
 }
 
-// Message is a frame on its way to a peer, with one reference.
+// Message is a frame addressed to a peer. It holds one reference to the frame.
 type Message struct {
 	To    wire.NodeID
 	Frame *wire.Buffer
 }
 
-// Owner is the group that work belongs to. Its methods must not block.
+// Owner is the group that submitted a Work. Its methods must not block.
 type Owner interface {
-	// Durable says that the owner's records up to this number are on the disk. nanos: since Work.Handed.
+	// Durable is called when the owner's records up to upTo are on disk. nanos is the time since Work.Handed.
 	Durable(upTo wire.LSN, nanos int64)
-	// Doubts counts how often the owner had reason to distrust its earlier messages.
+	// LossReports returns how many times the owner has learned that it may have lost votes. Each time invalidates its
+	// earlier messages.
 	Doubts() uint64
-	// Done says that work of so many bytes has ended, well or not.
+	// Done is called with Work.Bytes when the work has been completed or dropped.
 	Done(bytes int64)
 }
 
-// Host is what a syncer needs of its node.
+// Host is the interface that a Syncer needs from its node.
 type Host interface {
 	Now() int64 // nanoseconds from any origin
 	Send(to wire.NodeID, f *wire.Buffer) bool
 
-	// Synced says how long the write and the sync of a round took.
+	// Synced is called with the duration of each round's write and sync.
 	Synced(nanos int64)
-	// Suspect reports whether a group of the node is suspect.
+	// Recovering reports whether any group of the node is recovering.
 	Suspect() bool
 
-	// Wait says that the log cannot be written because of err, which passes and has lost nothing. It returns true when it is
-	// time to try again, and false if nobody will.
+	// Wait is called when a log write failed with the transient error err and no data was lost. It returns true when it
+	// is time to retry, or false to give up.
 	Wait(err error) bool
-	// Resumed says that the log was written.
+	// Resumed is called after every successful log write.
 	Resumed()
-	// Fail says that the log has failed for good. Nothing that waits for it will ever be sent.
+	// Fail is called when the log has failed permanently. No gated message is sent after that.
 	Fail(err error)
 }
 
-// Log is what a syncer needs of a wal.Log. Every error is final, except a *wal.FullError and those of Reread.
+// Log is the part of wal.Log that a Syncer uses. Every error is fatal, except for *wal.FullError and errors from
+// Reread.
 type Log interface {
 	Append(recs []wire.Record) (wire.LSN, error)
 	Sync() (wire.LSN, error)
@@ -108,50 +111,50 @@ type Syncer struct {
 	host  Host
 	log   Log
 	box   *batching.Mailbox[*Work]
-	items []*Work // of this round; nil: done
+	items []*Work // the current round's work; finished entries are nil
 	recs  []wire.Record
 	done  chan struct{}
 
-	written int   // of recs, before there was no room
-	began   int64 // when the round's write began
+	written int   // number of recs written before the disk filled up
+	began   int64 // Host.Now at the start of the round's write
 }
 
-// New makes a syncer. Either Run is called, or its Steps are taken.
+// New returns a Syncer. The caller must either call Run or drive it through Steps.
 func New(h Host, log Log) *Syncer {
-	// The bounds do not matter: Put is urgent, and the owners bound themselves.
+	// The mailbox limits are unused: Put calls PutUrgent, and each owner bounds its own backlog.
 	return &Syncer{host: h, log: log, box: batching.NewMailbox[*Work](1, 1), done: make(chan struct{})}
 }
 
 var workPool = sync.Pool{New: func() any { return new(Work) }}
 
-// NewWork returns empty work of a group. Put takes it back.
+// NewWork returns an empty Work for group g. Passing it to Put transfers ownership to the syncer.
 func NewWork(o Owner, g wire.GroupID) *Work {
 	w := workPool.Get().(*Work)
 	w.owner, w.group = o, g
 	return w
 }
 
-// Put queues work, with all references in it.
+// Put queues w and takes ownership of it and of the buffer references in it.
 func (s *Syncer) Put(w *Work) {
 	if !s.box.PutUrgent(w) {
 		w.release()
 	}
 }
 
-// Close ends the syncer and waits for it. What is queued is dropped.
+// Close stops the syncer, drops the queued work, and waits for Run to return.
 func (s *Syncer) Close() {
 	s.drop()
 	<-s.done
 }
 
-// drop closes the mailbox and releases what is in it.
+// drop closes the mailbox and releases the work in it.
 func (s *Syncer) drop() {
 	for _, w := range s.box.Close() {
 		w.release()
 	}
 }
 
-// Run is the goroutine. It ends after Close.
+// Run processes work until Close is called.
 func (s *Syncer) Run() {
 	defer close(s.done)
 	failed := false
@@ -159,7 +162,7 @@ func (s *Syncer) Run() {
 		s.items = s.box.Swap(s.items)
 		if !failed {
 			if err := s.round(); err != nil {
-				// The pages of a failed fsync may be gone even if the next one succeeds: nothing is tried again.
+				// Never retry: a failed fsync may have dropped its pages even if the next one succeeds.
 				failed = true
 				s.host.Fail(err)
 			}
@@ -171,7 +174,7 @@ func (s *Syncer) Run() {
 	}
 }
 
-// dropRound releases what is left of the round.
+// dropRound releases the current round's unfinished work.
 func (s *Syncer) dropRound() {
 	for i, w := range s.items {
 		if w != nil {
@@ -234,8 +237,8 @@ func (s *Syncer) sync() error {
 	return nil
 }
 
-// finish sends what waited for the round's records, which are durable, and tells their owners. It may be called again after a
-// *wal.FullError, and goes on where it was.
+// finish sends the round's gated messages and notifies the owners. The round's records must be durable. After a
+// *wal.FullError it may be called again, and resumes where it stopped.
 func (s *Syncer) finish() error {
 	if plant.Is(plant.AckCoversLaterWork) {
 		for _, w := range s.box.Swap(nil) {
@@ -253,12 +256,12 @@ func (s *Syncer) finish() error {
 		}
 		s.send(w)
 		if w.Last > 0 {
-			// A group's work is in order, so the last of this round counts.
+			// A group's work is processed in order, so the reported number only increases.
 			w.owner.Durable(w.Last, now-w.Handed)
 			w.Last = 0
 		}
 		if w.Trim > 0 {
-			// Without room the next trim makes up for it.
+			// If the disk is full, skip this trim. The next one covers it.
 			if err := s.log.Trim(w.group, w.Trim+1); err != nil && !errors.As(err, new(*wal.FullError)) {
 				return fmt.Errorf("engine: trim the log: %w", err)
 			}
@@ -274,7 +277,8 @@ func (s *Syncer) finish() error {
 	return nil
 }
 
-// read does the first of the round's reads, which are all that is left of it. The others queue again, so a vote waits for one read at most.
+// read performs the round's first read and requeues the others, so that a vote never waits for more than one read. Only
+// reads are left in the round at this point.
 func (s *Syncer) read() {
 	first := true
 	for i, w := range s.items {
@@ -293,8 +297,8 @@ func (s *Syncer) read() {
 	}
 }
 
-// send sends what is gated. Doubts is read for each message: sending one may make a connection, and the peer at its end may know
-// better.
+// send sends the gated messages of w. It rechecks LossReports before each one, because sending a message can open a
+// connection whose handshake reveals that this node has lost votes.
 func (s *Syncer) send(w *Work) {
 	for _, m := range w.Gated {
 		if w.Doubts == w.owner.Doubts() {
@@ -307,8 +311,8 @@ func (s *Syncer) send(w *Work) {
 	w.Gated = w.Gated[:0]
 }
 
-// mark keeps the log's mark of being suspect. The mark goes when no group is suspect any more. That is decided here because
-// another group may have become suspect while this one's work was queued.
+// mark sets or clears the log's recovery marker. The marker is cleared only if no group is recovering. That must be
+// checked here, because another group may have entered recovery while w was queued.
 func (s *Syncer) mark(w *Work) error {
 	if w.Suspect != "" {
 		if err := s.insist(func() error { return s.log.MarkSuspect(w.Suspect) }); err != nil {
@@ -324,7 +328,7 @@ func (s *Syncer) mark(w *Work) error {
 	return nil
 }
 
-// insist repeats a step that must be on the disk before the syncer goes on, until there is room for it.
+// retryWhileFull runs a step that must be durable before the syncer continues, and retries it while the disk is full.
 func (s *Syncer) insist(step func() error) error {
 	for {
 		err := step()
@@ -337,7 +341,7 @@ func (s *Syncer) insist(step func() error) error {
 	}
 }
 
-// release gives back everything that the work holds.
+// release releases the work's buffers and returns it to the pool.
 func (w *Work) release() {
 	for _, r := range w.Records {
 		r.Frame.Release()

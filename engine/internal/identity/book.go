@@ -13,47 +13,51 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Config is what a Book is opened with.
+// Config configures a Registry.
 type Config struct {
 	Node    wire.NodeID
-	Joining bool // it was not among the founding members
-	Heals   int  // so many others have to answer before a vote that was forgotten is sure to be known to one of them; 0: there are none
-	FS      vfs.FS
-	File    string
-	Random  func() uint64 // default: the machine's
+	Joining bool // the node is not an initial member
+	// Heals is the number of peers that must respond to guarantee that one of them knows of any vote this node has
+	// lost. It is 0 if there are no peers.
+	Heals  int
+	FS     vfs.FS
+	File   string
+	Random func() uint64 // source of random IDs; the default is rand.Uint64
 
-	// Founders is the founding members if this node was started by a program that cannot know whether it has run before. With an empty directory
-	// it then takes no frame before it has heard from all of them, and founds no cluster while one of them has data.
+	// InitialMembers is set only for an unattended start, where the node cannot know whether it has run before. A node
+	// with an empty directory then accepts no frame until all initial members have responded, and does not bootstrap a
+	// cluster if any of them has data.
 	Founders []wire.NodeID
 
-	// Member reports whether a node is a member now.
+	// Member reports whether a node is currently a voting member.
 	Member func(wire.NodeID) bool
-	// ReadReplicas reports whether the cluster has read replicas; nil: it has none.
+	// ReadReplicas reports whether the cluster has read replicas. It may be nil if there are none.
 	ReadReplicas func() bool
-	// Doubt is told that this node may have forgotten votes. When it returns the node takes part in none any more.
+	// StartRecovery is called when this node may have lost votes. The node must have stopped voting by the time it
+	// returns.
 	Doubt func(why string)
 }
 
-// Book holds a node's standing, and what it knows of that of its peers. Methods may be called from any goroutine.
+// Registry holds a node's own identity and the identities that its peers have presented. It is safe for concurrent use.
 type Book struct {
 	c Config
 
 	mu      sync.Mutex
 	closed  bool
 	own     record
-	life    uint64 // of this process
-	empty   bool   // it has voted for nothing and learned nothing
-	older   bool   // the directory was there before its standing
+	life    uint64 // ID of this process run
+	empty   bool   // the node has neither voted nor learned a value
+	older   bool   // the directory was created by a build without identity files
 	suspect bool
-	heard   map[wire.NodeID]transport.Standing // of peers, in this life
-	refused map[wire.NodeID]bool               // of them, those that were refused last
+	heard   map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
+	refused map[wire.NodeID]bool               // whether each peer's last handshake was rejected
 
-	learned  record // founding and closed, as the log says, until they are on the disk
-	proposal uint64 // what this node would have as the founding number
+	learned  record // the UUID and its confirmation as read from the log, until they are saved
+	proposal uint64 // the cluster UUID that this node proposes if it is the leader
 }
 
-// Open reads the node's standing, or makes one for a directory that has none, and counts the start. life is that of this process.
-// fresh: the directory was made just now.
+// Open loads the node's identity, creating one if the directory has none, and increments the start count. runID
+// identifies this process run. Set fresh if the data directory has just been created.
 func Open(c Config, life uint64, fresh bool) (*Book, error) {
 	if c.Random == nil {
 		c.Random = rand.Uint64
@@ -74,7 +78,7 @@ func Open(c Config, life uint64, fresh bool) (*Book, error) {
 	return b, b.save()
 }
 
-// Close has nothing written from now on: the next node on this directory may have begun.
+// Close prevents further writes, because another node may be started on the directory afterwards.
 func (b *Book) Close() {
 	if b == nil {
 		return
@@ -84,14 +88,15 @@ func (b *Book) Close() {
 	b.closed = true
 }
 
-// Doubt is why this node may have forgotten votes, found out in an earlier life; empty: it has not.
+// RecoveryReason returns the stored reason why this node may have lost votes, or "" if there is none. The reason
+// survives restarts until recovery completes.
 func (b *Book) Doubt() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.own.doubt
 }
 
-// draw returns a random number that is not 0.
+// randomID returns a nonzero random number.
 func (b *Book) draw() uint64 {
 	for {
 		if n := b.c.Random(); n != 0 {
@@ -110,7 +115,7 @@ func (b *Book) save() error {
 	return nil
 }
 
-// Own is what this node says of itself.
+// Own returns this node's identity.
 func (b *Book) Own() transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -132,7 +137,8 @@ func (b *Book) tell() transport.Standing {
 	return s
 }
 
-// Tell is what this node says to a peer that has told its own standing, or nothing yet.
+// IdentityFor returns the identity to present to a peer. If the peer has already presented its own identity, asker, the
+// result also says whether the peer's directory looks wiped or outdated.
 func (b *Book) Tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -143,19 +149,19 @@ func (b *Book) Tell(peer wire.NodeID, asker transport.Standing) transport.Standi
 	return s
 }
 
-// agree takes over a member's founding number if the two were chosen at the same time: by two leaders, of whom each had not heard of the other's.
-// That they are members of one cluster is certain, since they have met on these directories before. All take the number that the cluster was closed with, or
-// the highest.
+// agree resolves a conflict between two cluster UUIDs that two leaders chose concurrently, unaware of each other. It
+// applies only if this node has met the peer on the same directory before, which proves that both belong to one
+// cluster. A confirmed UUID wins, and otherwise the higher one.
 func (b *Book) agree(peer wire.NodeID, s transport.Standing) {
 	if !b.foreign(s) || b.own.closed || b.own.met[peer].directory != s.Directory {
 		return
 	}
 	if s.Flags&transport.Closed != 0 || s.Founding > b.own.founding {
-		b.put(func(r *record) { r.founding = s.Founding }) // else at the next meeting
+		b.put(func(r *record) { r.founding = s.Founding }) // on error, the next handshake retries
 	}
 }
 
-// put changes what is on the disk, and then what this node says of itself. After an error it is as before.
+// put applies change to this node's identity and saves it. If saving fails, the identity is left unchanged.
 func (b *Book) put(change func(*record)) error {
 	was := b.own
 	change(&b.own)
@@ -166,12 +172,13 @@ func (b *Book) put(change func(*record)) error {
 	return err
 }
 
-// foreign reports whether a standing is that of a node of another founding.
+// foreign reports whether s has a different cluster UUID from this node.
 func (b *Book) foreign(s transport.Standing) bool {
 	return s.Founding != 0 && b.own.founding != 0 && s.Founding != b.own.founding
 }
 
-// remember compares what a peer says of its directory with what is known of it.
+// checkHistory compares the directory and start count that a peer presents with the ones on record. It returns
+// Forgotten for a replaced directory, Older for an outdated copy, and 0 otherwise.
 func (b *Book) remember(peer wire.NodeID, s transport.Standing) transport.Flags {
 	m, met := b.own.met[peer]
 	switch joins := s.Flags&transport.Joining != 0; {
@@ -186,7 +193,7 @@ func (b *Book) remember(peer wire.NodeID, s transport.Standing) transport.Flags 
 		return 0
 	case m.directory != s.Directory:
 		if s.Founding != 0 && s.Founding == b.own.founding && s.Flags&transport.Empty == 0 {
-			return 0 // it was healed on the new one
+			return 0 // the peer has completed recovery on the new directory
 		}
 		return transport.Forgotten
 	case s.Starts < m.starts || s.Starts == m.starts && s.Life != m.life:
@@ -195,15 +202,15 @@ func (b *Book) remember(peer wire.NodeID, s transport.Standing) transport.Flags 
 	return 0
 }
 
-// Voted tells that this node has voted for something, or learned something.
+// Voted records that this node has voted or has learned a value.
 func (b *Book) Voted() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.empty = false
-	b.own.cleared = b.own.cleared || b.older // it has voted before there were standings
+	b.own.cleared = b.own.cleared || b.older // the node voted before identity files existed
 }
 
-// SetSuspect tells whether this node is suspect. One that was healed has nothing to doubt any more.
+// SetRecovering records whether this node is recovering. When recovery completes, it clears the stored recovery reason.
 func (b *Book) SetSuspect(on bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -214,12 +221,12 @@ func (b *Book) SetSuspect(on bool) error {
 	return b.put(func(r *record) { r.doubt, r.starts = "", r.starts+startsSkipped })
 }
 
-// startsSkipped is added to the count of starts when a node is healed. A peer that was away meanwhile remembers the starts that an older copy
-// has forgotten, and would make the node suspect again.
+// startsSkipped is added to the start count when a node completes recovery. Otherwise a peer that was down in the
+// meantime could remember a higher count than the restored copy has, and would send the node into recovery again.
 const startsSkipped = 1 << 20
 
-// Learned tells what the log says of the founding. It returns when that is durable. anew: the cluster of before ends here, and its number with
-// it. A number that stands in front of that in the log, and is read again after a restart, changes nothing.
+// Learned records a cluster UUID read from the log, and returns once it is durable. If newCluster is set, the UUID
+// replaces the old cluster's. When the old UUID is replayed from earlier in the log after a restart, it is ignored.
 func (b *Book) Learned(founding uint64, closed, anew bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -230,7 +237,7 @@ func (b *Book) Learned(founding uint64, closed, anew bool) error {
 	return b.saveLearned()
 }
 
-// saveLearned puts on the disk what was learned. Nobody is told of it before.
+// saveLearned saves the UUID learned from the log. Peers don't see the UUID until it is saved.
 func (b *Book) saveLearned() error {
 	l := b.learned
 	if l.founding == 0 || b.own.founding == l.founding && (b.own.closed || !l.closed) {
@@ -243,17 +250,18 @@ func (b *Book) saveLearned() error {
 	return err
 }
 
-// RetrySave tries again to put on the disk what could not be written when it was learned. It reports whether the cluster is closed: then
-// there is nothing more to learn.
+// RetrySave retries a save that failed in Learned. It reports whether the cluster UUID is confirmed, after which it
+// never needs to be called again.
 func (b *Book) RetrySave() (closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.saveLearned() == nil && b.own.closed
 }
 
-// Unsure is those members whose standing matters and may have changed: whose founding number is not known to be this node's, and all as long as it is not
-// known whether this node may vote; refused: those that were refused, too. Older builds are
-// not asked: they would refuse, and say so in their logs.
+// PeersToPoll returns the members whose identity should be requested again: those that don't have this node's cluster
+// UUID yet, or all of them while this node has no UUID or does not know whether it may vote. Rejected peers are
+// included only if refused is set. Older builds are never included, because they would reject the request and log an
+// error.
 func (b *Book) Unsure(members []wire.NodeID, refused bool) (ids []wire.NodeID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -267,16 +275,18 @@ func (b *Book) Unsure(members []wire.NodeID, refused bool) (ids []wire.NodeID) {
 	return ids
 }
 
-// Errors of Judge and Admit are made by transport.Refuse, except ErrWait: what the answer depends on is not known yet.
+// ErrWait is returned by Check when the decision depends on information that has not arrived yet. Rejections by Check
+// and Admit are created with transport.Refuse.
 var ErrWait = errors.New("engine: not known yet")
 
-// How long Admit waits for what Judge does not know yet, and how often it looks.
+// Admit retries Check every waitStep for up to waitMax.
 const (
 	waitMax  = 300 * time.Millisecond
 	waitStep = 5 * time.Millisecond
 )
 
-// Admit is Judge, and waits a little for what is not known yet: what other peers answer, who are being called at the same time.
+// Admit is like Check, but on ErrWait it waits briefly for the concurrent handshakes with other peers to supply the
+// missing information.
 func (b *Book) Admit(peer wire.NodeID, s transport.Standing) error {
 	for end := time.Now().Add(waitMax); ; time.Sleep(waitStep) {
 		err := b.Judge(peer, s)
@@ -292,7 +302,8 @@ func (b *Book) Admit(peer wire.NodeID, s transport.Standing) error {
 	}
 }
 
-// Judge decides whether frames may pass between this node and a peer that has told its standing. An error says why not.
+// Check decides whether this node may exchange frames with a peer that presented identity s. It returns nil if so, and
+// otherwise the reason.
 func (b *Book) Judge(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -357,7 +368,8 @@ func (b *Book) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	})
 }
 
-// hear notes what a peer says of itself. What it has said of this node in an answer stays.
+// recordPeer stores the identity that a peer presented. If s contains no verdict on this node, an earlier verdict from
+// the same process run is kept.
 func (b *Book) hear(peer wire.NodeID, s transport.Standing) transport.Standing {
 	const answers = transport.Judges | transport.Forgotten | transport.Older
 	if old := b.heard[peer]; s.Flags&transport.Judges == 0 && old.Life == s.Life {
@@ -367,7 +379,8 @@ func (b *Book) hear(peer wire.NodeID, s transport.Standing) transport.Standing {
 	return s
 }
 
-// Asks reports whether others have to say first whether this node, whose directory is empty, has ever voted.
+// Unverified reports whether this node has an empty directory and still needs its peers to confirm that it has never
+// voted.
 func (b *Book) Asks() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -376,7 +389,7 @@ func (b *Book) Asks() bool {
 
 func (b *Book) asks() bool { return b.empty && !b.suspect && !b.own.cleared && !b.c.Joining }
 
-// unheard is the founding members that such a node has yet to hear from.
+// unheard returns the initial members that an unverified node is still waiting for.
 func (b *Book) unheard() []wire.NodeID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -392,7 +405,8 @@ func (b *Book) missing() (ids []wire.NodeID) {
 	return ids
 }
 
-// witness reports whether this node, whose directory is empty, knows that others have data, and none of them remembers it on another one.
+// witness reports whether this node, whose directory is empty, can vouch for other empty nodes. It can if some peers
+// have data and all of those have confirmed that they don't remember it on a different directory.
 func (b *Book) witness() (aware bool) {
 	for _, s := range b.heard {
 		if hasData(s) {
@@ -405,17 +419,22 @@ func (b *Book) witness() (aware bool) {
 	return aware
 }
 
-// hasData reports whether a peer has voted for something or learned something. A suspect one may have forgotten votes, but not whom it has met.
+// hasData reports whether a peer has voted or learned a value. A recovering peer counts too: it may have lost votes,
+// but it still remembers which directories it has met.
 func hasData(s transport.Standing) bool { return s.Flags&transport.Empty == 0 }
 
-// mayBeLate reports whether this node, whose directory is empty, comes to a cluster that has data already, and has to find out first whether
-// it was there before. If members with data remember it on another directory, it may still meet others whose directories are
-// empty: then the cluster is being founded anew, unless nobody has decided that (Config.Founders).
+// mayBeLate reports whether this node, whose directory is empty, is connecting to a cluster that already has data, and
+// so must first find out whether it was a member before.
+//
+// There is one exception. If the only peers with data remember this node on a different directory, it may still connect
+// to other empty nodes, because the operator is bootstrapping the cluster again. The exception does not apply to an
+// unattended start (Config.InitialMembers), where no operator made that decision.
 func (b *Book) mayBeLate(s transport.Standing) bool {
 	return hasData(s) || b.knowsOfData(b.c.Founders != nil)
 }
 
-// knowsOfData reports whether somebody has data; remembered: also if he remembers this node on another directory.
+// knowsOfData reports whether any peer has data. Peers that remember this node on a different directory count only if
+// remembered is set.
 func (b *Book) knowsOfData(remembered bool) bool {
 	for _, s := range b.heard {
 		if hasData(s) && (remembered || s.Flags&transport.Forgotten == 0) {
@@ -425,10 +444,13 @@ func (b *Book) knowsOfData(remembered bool) bool {
 	return false
 }
 
-// checkEmpty finds out, for a node with an empty directory, whether it has ever voted: whoever counted a vote of its own has met it. So many have to
-// answer that one of them would have. One that is empty itself counts as long as nobody has data, and later if it is a witness, which has not
-// lost its memory. If somebody remembers another directory it takes as many that have data, or the cluster is being founded
-// anew, and what is remembered is of the one before.
+// checkEmpty determines whether a node with an empty directory has ever voted. Any peer that counted one of its votes
+// has met it, so it waits until Config.Heals peers have responded. An empty peer counts while no node has data, and
+// after that only if it is a witness, which has not lost data itself.
+//
+// If a peer remembers this node on a different directory, the node enters recovery, but only once Config.Heals peers
+// with data have responded. With fewer, the cluster may be being bootstrapped again, and that peer would be left over
+// from the old one.
 func (b *Book) checkEmpty(founding uint64) error {
 	told, withData, forgotten := 0, 0, wire.NodeID(0)
 	data := b.knowsOfData(true)
@@ -460,7 +482,7 @@ func (b *Book) checkEmpty(founding uint64) error {
 const fromElsewhere = "one of the two data directories is from an earlier founding, or from another cluster with this id; if it is the other node's, move that directory away and" +
 	" start the node on an empty one, else correct the addresses of the members"
 
-// checkNumber decides on a peer if both have data and not both have a founding number.
+// checkUUID handles the case where this node and the peer both have data, but at least one of them has no cluster UUID.
 func (b *Book) checkNumber(peer wire.NodeID, s transport.Standing) error {
 	const new = transport.Empty | transport.Suspect | transport.Joining
 	if s.Flags&new != 0 || b.empty || b.suspect || b.c.Joining {
@@ -477,12 +499,13 @@ func (b *Book) checkNumber(peer wire.NodeID, s transport.Standing) error {
 	case s.Founding != 0 && b.own.founding == 0 && s.Flags&transport.Closed != 0:
 		return none("this node", peer, s.Founding)
 	case s.Founding != 0 && b.own.founding == 0 && s.Flags&transport.Judges == 0:
-		return ErrWait // what it remembers of this node is not known
+		return ErrWait // the peer has not yet said whether it remembers this node
 	}
 	return nil
 }
 
-// doubt makes this node suspect. The reason is on the disk before anybody hears of it: others remember the new directory from then on.
+// startRecovery puts this node into recovery. It saves the reason before any peer can see the new state, because peers
+// then record the new directory and would not report the loss again.
 func (b *Book) doubt(why string) error {
 	if err := b.put(func(r *record) { r.doubt = why }); err != nil {
 		return err
@@ -492,7 +515,8 @@ func (b *Book) doubt(why string) error {
 	return nil
 }
 
-// WithoutReadReplicas returns the first of these members whose build is not known to understand configurations with read replicas; 0: there is none.
+// WithoutReadReplicas returns the first of members whose build is not known to support read replicas, or 0 if there is
+// none.
 func (b *Book) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -504,15 +528,16 @@ func (b *Book) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
 	return 0
 }
 
-// Next is what the leader should have chosen through the log now: a founding number, if there is none and every member has told its standing; the
-// same number, closed, if every member has it. 0: nothing.
+// Next returns the cluster UUID step that the leader should propose now. If there is no UUID and every member has
+// presented its identity, that is a new UUID. Once every member has the UUID, it is the confirmation
+// (wire.FoundingClosed). Otherwise the returned UUID is 0.
 func (b *Book) Next(members []wire.NodeID) (founding uint64, step wire.FoundingStep) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.own.closed {
 		return 0, 0
 	}
-	all := true // have the number
+	all := true // every member has this node's UUID
 	for _, id := range members {
 		if id == b.c.Node {
 			continue
@@ -522,7 +547,7 @@ func (b *Book) Next(members []wire.NodeID) (founding uint64, step wire.FoundingS
 			return 0, 0
 		}
 		if s.Founding != 0 && b.own.founding == 0 && !b.refused[id] {
-			return 0, 0 // this node is about to have it as well
+			return 0, 0 // a UUID already exists, and this node is about to adopt it
 		}
 		all = all && s.Founding == b.own.founding && !b.refused[id]
 	}

@@ -1,45 +1,54 @@
-// Package identity decides whom a node may count: whose frames it takes, and whether its own votes may be trusted.
+// Package identity decides which peers a node accepts frames from, and whether the node's own votes can be trusted.
 //
-// Paxos is safe if every member remembers its votes, and if only members are counted. People break both: they type a wrong address, found a
-// cluster again and forget one old data directory, copy directories, or restore an old one. Nothing in a single frame shows that. So
-// nodes tell each other their standing when they connect (transport.Standing), and each judges it here, before it takes a frame.
+// Paxos is safe only if every member remembers its votes and only members are counted. Operator mistakes break both
+// assumptions: a mistyped address, an old data directory left over after bootstrapping a cluster again, a copied
+// directory, or a restored backup. A single frame reveals none of this. Nodes therefore exchange identities
+// (transport.Standing) when they connect, and this package checks the peer's identity before any frame is accepted.
 //
-// # What a node knows of itself
+// # A node's identity
 //
-//	founding    a random number that the leader has chosen through the log of group 1 once every member has told its standing;
-//	            it tells this founding of the cluster from all others. 0: none was chosen yet
-//	closed      every member has the number. From then on a node without it is no member, and older builds are refused
-//	directory   a random number, drawn when the directory was made; a copy has the same
-//	starts      how often a node was started on the directory; the count jumps ahead when the node is healed
-//	life        a random number of this process; it is the transport's, which asks for it at a peer's known address
+//   - The cluster UUID ("founding" on disk) is a random number that distinguishes this cluster from all others, even
+//     with the same cluster ID. The leader of group 1 chooses it through the log once every member has presented its
+//     identity. It is 0 until then.
+//   - The UUID is confirmed ("closed" on disk) once every member has it. From then on, a node without the UUID is not a
+//     member, and older builds are rejected.
+//   - The directory ID is a random number picked when the data directory is created. A copy of the directory has the
+//     same ID.
+//   - The start count is the number of times that a node has been started on the directory. It jumps ahead when the
+//     node completes recovery.
+//   - The run ID is a random number that identifies the process. The transport owns it, and verifies it by dialing the
+//     peer's known address.
 //
-// # What is refused, and why that is enough
+// # What is detected
 //
-//  1. Another founding. Two numbers that differ belong to two logs: nothing of one may count in the other.
-//  2. Another process. Frames of X are taken from the process that answers at X's address only (package transport, meet.go). So a
-//     copy that runs beside the original counts nowhere, and of two clusters whose addresses are mixed up each keeps its own members, also
-//     before either has a number.
-//  3. An empty directory that replaces another one. Each node remembers, durably, on which directory it has met each peer. A member that
-//     comes back with an empty one may have forgotten votes: it becomes suspect, and is healed before it votes (package paxos, suspect.go).
-//  4. An older copy of a directory. Its count of starts lies behind what others remember, or stands for another life. It becomes suspect as
-//     well. (A copy that was taken since the last start is found by what others have seen of its votes: package paxos, back.go.)
+//  1. A different cluster. Different UUIDs mean different logs, so the peer is rejected.
+//  2. A different process. The transport accepts frames from node X only if they come from the process that answers at
+//     X's address. A copy running next to the original is therefore ignored. Two clusters whose addresses are mixed up
+//     each keep their own members, even before either has a UUID.
+//  3. A wiped directory. Each node durably records the directory ID of every peer that it meets. A member that comes
+//     back with an empty directory may have lost votes, so it must recover (see package paxos) before it votes.
+//  4. An outdated copy of a directory. Its start count is lower than its peers remember, or is equal but belongs to a
+//     different run ID. That node must recover too. A copy taken since the last start is detected in package paxos
+//     instead, from the votes that its peers have seen.
 //
-// # The moment of founding
+// # Bootstrap
 //
-// No number is known yet, and no directory has met another. A node with an empty directory may vote when so many others have answered that one of them
-// would have counted a forgotten vote of its own: as many as it takes to heal a node. At a normal start that is a matter of milliseconds, when nobody has
-// voted for anything. Later it may be late, or its own data is gone; which of the two, the others remember. If one remembers another directory, the
-// node is suspect.
+// At bootstrap there is no UUID and no node has met another. A node with an empty directory may vote once a recovery
+// quorum of peers has responded, because one of them would have counted any vote that the node has lost. In a normal
+// bootstrap this takes milliseconds. If the peers already have data, the node is either starting late or has lost its
+// data. It has lost its data if a peer remembers it on a different directory, and it then enters recovery.
 //
-// Members founded anew are the exception: the empty ones found the cluster among themselves, although one that was forgotten remembers them. That one is
-// refused, first by 3, and by 1 as soon as there is a number.
+// The exception is a cluster that is deliberately bootstrapped again while one old node is overlooked. The empty nodes
+// form the new cluster among themselves, even though the old node remembers them. The old node is kept out by check 3
+// at first, and by check 1 once there is a UUID.
 //
 // # Older builds
 //
-// Builds up to 994317a tell no standing. Until the cluster is closed they are members like others, and what they do not tell is
-// not asked of them. The number is chosen in a form that changes nothing when they execute it. It is proposed when every member runs a newer build, and the
-// cluster is closed when every member has it. Until then every node can go back to the older build.
+// Builds up to 994317a have no identity handshake. Until the UUID is confirmed, they are accepted as members without
+// these checks. The UUID is encoded so that executing it has no effect on them. It is proposed only when every member
+// runs a newer build, and until it is confirmed, every node can still be downgraded.
 //
-// Later builds tell with a flag what else they know. Read replicas are added when every member knows them. As long as there is one, builds that know
-// none are refused. They could not read the configuration, and its frames have a version that they refuse (wire.RecordVersionReplicas).
+// Later builds announce their features with flags. A read replica can be added only if every member supports read
+// replicas, and while one exists, builds without that support are rejected. They could not decode the configuration,
+// whose frames have a version that they reject (wire.RecordVersionReplicas).
 package identity

@@ -13,29 +13,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// record is what a node keeps of its standing, in a text file that an operator can read:
+// record is the persistent part of a node's identity. It is stored in a human-readable text file:
 //
 //	paxbench-standing 1
 //	founding 8d1c5be2a0f4c7d3 closed
 //	directory 52fd6cb1e7a2084f
 //	starts 12
 //	cleared
-//	doubt why this node may have forgotten votes; only while it does not know
+//	doubt <recovery reason; present only during recovery>
 //	met 2 91b2f0337ac4e81d 7 0e4d2c1ab8f36975
 //	crc32c 1a2b3c4d
 //
-// The file stands beside the log and not in it, because builds up to 994317a refuse a log directory with anything that they don't know.
+// The "founding" line holds the cluster UUID, followed by "closed" if it is confirmed. The file is outside the log
+// directory, because builds up to 994317a reject a log directory that contains unknown files.
 type record struct {
 	founding  uint64
 	closed    bool
 	directory uint64
 	starts    uint64
-	cleared   bool // it may vote although nothing is in its log yet
+	cleared   bool // the node may vote even though its log is empty
 	doubt     string
 	met       map[wire.NodeID]meeting
 }
 
-// meeting is on which directory, and in which start and life of it, a peer was met last.
+// meeting records a peer's directory ID, start count and run ID at its last accepted handshake.
 type meeting struct{ directory, starts, life uint64 }
 
 const (
@@ -45,7 +46,7 @@ const (
 )
 
 func (r *record) meet(id wire.NodeID, m meeting) {
-	met := maps.Clone(r.met) // the old one may be needed again
+	met := maps.Clone(r.met) // copy, because Registry.put may roll back to the old map
 	if met == nil {
 		met = make(map[wire.NodeID]meeting)
 	}
@@ -74,19 +75,19 @@ func (r *record) encode() []byte {
 	return []byte(b.String())
 }
 
-// Why a file is refused.
+// Errors for an identity file that cannot be used.
 var (
 	ErrVersion = errors.New("the file is of another version")
 	ErrDamaged = errors.New("the file is damaged")
 )
 
-// Check reports what is wrong with a node's file, if it is there.
+// Check verifies an identity file. It returns nil if the file is valid or does not exist.
 func Check(fsys vfs.FS, file string) error {
 	_, err := read(fsys, file)
 	return err
 }
 
-// read reads a node's file; one that is not there is empty.
+// read loads an identity file. It returns the zero record if the file does not exist.
 func read(fsys vfs.FS, file string) (r record, err error) {
 	p, err := vfs.ReadSmall(fsys, file, recordMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -130,7 +131,7 @@ func parse(p []byte) (r record, err error) {
 			r.meet(id, m)
 		}
 	}
-	// The text has one spelling: whatever does not encode to itself is damaged.
+	// The encoding is canonical, so a file that does not re-encode to the same text is corrupt.
 	if string(r.encode()) != text {
 		return record{}, fmt.Errorf("%w: put it back from a copy", ErrDamaged)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The table in a snapshot, little endian. Sessions stand in order of last use, oldest first, because the order decides who
-// is evicted.
+// The session table has the following little-endian layout in a snapshot. Sessions are stored least recently used
+// first, because that order determines eviction.
 //
 //	version u32 | sessions u32 | commands u64
 //	session:  id u64 | acked u64 | blocks u32
@@ -25,11 +25,11 @@ const (
 	bufferSize = 64 << 10
 )
 
-// ErrMalformed: what should be a session table is none, or is cut short.
+// ErrMalformed is returned by Decode for an invalid or truncated session table.
 var ErrMalformed = errors.New("engine: malformed session table in a snapshot")
 
-// View is a frozen copy of a table. It shares the kept replies by reference count, so making it costs a few words for each
-// block and no bytes of replies.
+// View is a point-in-time copy of a Table. It shares the cached replies by reference counting, so creating it copies
+// only a few words per block.
 type View struct {
 	commands uint64
 	entries  []entryView
@@ -42,7 +42,7 @@ type entryView struct {
 	blocks int
 }
 
-// View freezes the table. Release must be called on the result.
+// View returns a point-in-time copy of the table. The caller must call Release on it.
 func (t *Table) View() *View {
 	v := &View{commands: t.Commands, entries: make([]entryView, 0, len(t.byID))}
 	n := 0
@@ -66,7 +66,7 @@ func (t *Table) View() *View {
 	return v
 }
 
-// Release gives back the replies that the view shares.
+// Release drops the view's references to the cached replies.
 func (v *View) Release() {
 	for _, b := range v.blocks {
 		b.results.Release()
@@ -76,7 +76,7 @@ func (v *View) Release() {
 
 // Encode writes the view to dst.
 func (v *View) Encode(dst io.Writer) error {
-	// A small table needs a small buffer; long replies are written past it.
+	// Size the buffer to the table. Long replies bypass the buffer.
 	size := headSize + entrySize*len(v.entries) + 2*blockSize*len(v.blocks)
 	w := bufio.NewWriterSize(dst, min(size, bufferSize))
 	var h [blockSize]byte
@@ -110,8 +110,8 @@ func (v *View) Encode(dst io.Writer) error {
 	return w.Flush()
 }
 
-// Decode reads a table, and exactly the bytes that Encode wrote. It allocates no more than what it has read plus a constant.
-// It accepts what the default limits allow, and the table keeps to l from then on.
+// Decode reads a table written by Encode and nothing beyond it. It allocates no more than the bytes read plus a
+// constant. The input is validated against the default limits, and l applies to the table from then on.
 func Decode(src io.Reader, l Limits) (*Table, error) {
 	t := New(Limits{})
 	if err := t.decode(src); err != nil {
@@ -183,8 +183,8 @@ func (t *Table) decodeBlock(src io.Reader, e *entry, h []byte) error {
 	return nil
 }
 
-// Digest is a hash (FNV-1a, by words) of everything in the table that a snapshot holds, but for Commands. Replicas that have
-// applied the same slots have the same one.
+// Digest returns a word-wise FNV-1a hash of everything that Encode writes, except Commands. Replicas that have applied
+// the same slots have the same digest.
 func (t *Table) Digest() uint64 {
 	h := uint64(14695981039346656037)
 	add := func(v uint64) { h = (h ^ v) * 1099511628211 }

@@ -1,8 +1,9 @@
-// Package session makes a command of a session take effect once. A client repeats a block whose reply it did not get; the
-// table knows the block again, by its session and first sequence number, and has the reply of its first execution.
+// Package session provides exactly-once execution for commands sent in a session. A client resends a block if it gets
+// no reply. The session table recognizes the duplicate by its session ID and first sequence number, and returns the
+// cached reply from the first execution.
 //
-// The table is a function of the log alone, so it is equal on every replica. It is part of every snapshot: without it a
-// retry that reaches a new leader after a snapshot would be executed again (docs/faults.md F28).
+// The table depends only on the log, so it is the same on every replica. It is included in every snapshot. Otherwise a
+// retry that reached a new leader after a snapshot would be executed again (docs/faults.md F28).
 package session
 
 import (
@@ -14,25 +15,25 @@ import (
 
 // Table holds the sessions of one group. It is not safe for concurrent use.
 //
-// It remembers a window of blocks for each session and not just the last sequence number, because clients pipeline: a
-// block that was turned away (Busy) or lost arrives after its successors.
+// It tracks a window of blocks per session rather than just the last sequence number. Clients pipeline their blocks, so
+// one that was lost or rejected as busy can arrive after its successors.
 type Table struct {
-	Commands uint64 // executed since the group's first slot, with and without a session
+	Commands uint64 // commands executed since the group's first slot, with or without a session
 
 	byID       map[wire.SessionID]*entry
-	oldest     *entry // least recently used, by slot order
+	oldest     *entry // the least recently used session, in log order
 	newest     *entry
-	replyBytes int64 // of all sessions' kept replies
+	replyBytes int64 // total size of all sessions' cached replies
 	limits     Limits
 }
 
-// Limits bounds a table. They are part of the replicated state's meaning: they must be equal on every node. The zero value
-// of a field means its default.
+// Limits bounds the size of a Table. The limits affect the replicated state, so they must be the same on every node.
+// The zero value of a field selects its default.
 type Limits struct {
-	Sessions   int   // beyond it the least recently used session is evicted; default wire.SessionsMax
-	Blocks     int   // remembered for each session; default wire.SessionBlocksMax
-	Replies    int64 // bytes of kept replies for each session; default wire.SessionReplyBytesMax
-	AllReplies int64 // bytes of kept replies; beyond it the least recently used sessions are evicted; default 256 MiB
+	Sessions   int   // number of sessions, enforced by LRU eviction; the default is wire.SessionsMax
+	Blocks     int   // blocks tracked per session; the default is wire.SessionBlocksMax
+	Replies    int64 // bytes of cached replies per session; the default is wire.SessionReplyBytesMax
+	AllReplies int64 // total bytes of cached replies, enforced by LRU eviction; the default is 256 MiB
 }
 
 func (l Limits) withDefaults() Limits {
@@ -52,7 +53,7 @@ func def[T int | int64](v *T, to T) {
 // entry is one client's session.
 type entry struct {
 	id         wire.SessionID
-	acked      wire.Seq // the client has the replies of all below
+	acked      wire.Seq // the client has received the replies for all lower sequence numbers
 	replyBytes int64
 	older      *entry
 	newer      *entry
@@ -71,7 +72,7 @@ type Block struct {
 	index   uint32
 	count   uint32
 	state   state
-	results *wire.Buffer // one reference if the state is kept, else nil
+	results *wire.Buffer // holds one reference if state is kept, and is nil otherwise
 }
 
 type state uint8
@@ -83,22 +84,22 @@ const (
 	forgotten              // executed, results were too large to keep
 )
 
-// New makes an empty table. Release gives its buffers back.
+// New returns an empty table. The caller must call Release when done with it.
 func New(l Limits) *Table {
 	return &Table{byID: make(map[wire.SessionID]*entry), limits: l.withDefaults()}
 }
 
-// Release gives back every buffer of the table. The table must not be used afterwards.
+// Release releases all of the table's buffers. The table must not be used afterwards.
 func (t *Table) Release() {
 	for t.oldest != nil {
 		t.remove(t.oldest)
 	}
 }
 
-// Len is the number of sessions.
+// Len returns the number of sessions.
 func (t *Table) Len() int { return len(t.byID) }
 
-// ReplyMax is the size in bytes of the largest results that are kept for a retry.
+// ReplyMax returns the size in bytes of the largest reply that is cached for retries.
 func (t *Table) ReplyMax() int64 { return t.limits.Replies }
 
 // Open adds a session. If the table is full it evicts the least recently used one.
@@ -114,7 +115,7 @@ func (t *Table) Open(id wire.SessionID) {
 	t.pushNewest(e)
 }
 
-// Close ends a session. It reports whether there was one.
+// Close removes a session and reports whether it existed.
 func (t *Table) Close(id wire.SessionID) bool {
 	e := t.byID[id]
 	if e == nil {
@@ -132,18 +133,18 @@ func (t *Table) remove(e *entry) {
 	delete(t.byID, e.id)
 }
 
-// Verdict is what to do with a block of a session.
+// Verdict is Admit's decision about a block.
 type Verdict uint8
 
 const (
-	Fresh   Verdict = iota // execute it, then call Executed; its place is reserved
-	Repeat                 // answer with the kept block
-	Pending                // the same block was admitted and is not executed yet: execute that one, then ask again
-	Refused                // never execute it; see the status
+	Fresh   Verdict = iota // a new block: execute it, then call Executed
+	Repeat                 // a duplicate: answer with the cached reply
+	Pending                // a duplicate of a block not yet executed: execute that one, then call Admit again
+	Refused                // an invalid block: reject it with the returned status
 )
 
-// Admit decides what to do with a block that has commands and stands at index of slot's batch. A kept block is valid until
-// the next call.
+// Admit decides what to do with b, a non-empty block at the given index in the slot's batch. For a Repeat it returns
+// the original block, which is valid until the next call on the table.
 func (t *Table) Admit(b wire.Block, slot wire.Slot, index int) (v Verdict, repeated *Block, refused wire.Status) {
 	e := t.byID[b.Session()]
 	if e == nil {
@@ -151,12 +152,12 @@ func (t *Table) Admit(b wire.Block, slot wire.Slot, index int) (v Verdict, repea
 	}
 	first, end, acked := b.First(), b.First()+wire.Seq(b.Count()), b.Acked()
 	if acked > first {
-		return Refused, nil, wire.StatusInvalid // it acknowledges its own reply
+		return Refused, nil, wire.StatusInvalid // the block acknowledges its own reply
 	}
 	t.touch(e)
 	t.acknowledge(e, acked)
 	if first < e.acked {
-		return Refused, nil, wire.StatusInvalid // a late repeat: the client has acknowledged the reply
+		return Refused, nil, wire.StatusInvalid // a late duplicate whose reply the client has acknowledged
 	}
 	if plant.Is(plant.RepeatExecuted) {
 		for e.count > 0 {
@@ -175,25 +176,25 @@ func (t *Table) Admit(b wire.Block, slot wire.Slot, index int) (v Verdict, repea
 			return Repeat, at, 0
 		}
 		if end > e.at(i).first {
-			return Refused, nil, wire.StatusInvalid // it overlaps the next block
+			return Refused, nil, wire.StatusInvalid // overlaps the next block
 		}
 	}
 	if i > 0 && e.at(i-1).end() > first {
-		return Refused, nil, wire.StatusInvalid // it overlaps the block before
+		return Refused, nil, wire.StatusInvalid // overlaps the previous block
 	}
 	if e.count >= t.limits.Blocks {
-		return Refused, nil, wire.StatusInvalid // outside the window
+		return Refused, nil, wire.StatusInvalid // the session has too many unacknowledged blocks
 	}
 	*e.insert(i) = Block{first: first, slot: slot, index: uint32(index), count: uint32(b.Count()), state: pending}
 	return Fresh, nil, 0
 }
 
-// Executed stores the results of a block that Admit called Fresh. allEmpty: every result is empty. results nil: they are too
-// large to keep.
+// Executed caches the results of a block for which Admit returned Fresh. Set allEmpty if every result is empty. Pass
+// nil results if they are too large to cache.
 func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allEmpty bool) {
 	e, at := t.find(id, first)
 	if at == nil {
-		return // closed, or acknowledged before it was executed: nobody will ask for the reply
+		return // the session was closed or the block acknowledged, so the reply is not needed
 	}
 	if at.state != pending {
 		panic(fmt.Sprintf("BUG: session: block %d of session %d executed twice", first, id))
@@ -217,7 +218,7 @@ func (t *Table) Executed(id wire.SessionID, first wire.Seq, results []byte, allE
 	}
 }
 
-// Find returns the block that begins with first; nil: the table does not have it any more.
+// Find returns the session's block that starts at sequence number first, or nil if the table no longer has it.
 func (t *Table) Find(id wire.SessionID, first wire.Seq) *Block {
 	_, b := t.find(id, first)
 	return b
@@ -235,7 +236,7 @@ func (t *Table) find(id wire.SessionID, first wire.Seq) (*entry, *Block) {
 	return e, e.at(i)
 }
 
-// forget drops a kept reply but remembers that the block was executed.
+// forget drops a cached reply but remembers that the block was executed.
 func (t *Table) forget(e *entry, b *Block) {
 	if b.state != kept {
 		return
@@ -247,7 +248,7 @@ func (t *Table) forget(e *entry, b *Block) {
 	b.results, b.state = nil, forgotten
 }
 
-// acknowledge drops the blocks that lie below acked.
+// acknowledge drops the blocks whose sequence numbers are all below acked.
 func (t *Table) acknowledge(e *entry, acked wire.Seq) {
 	if acked <= e.acked {
 		return
@@ -266,7 +267,7 @@ func (t *Table) dropFirst(e *entry) {
 	e.count--
 }
 
-// Fill copies the block's outcome into a reply. The results are a view that dies with the block.
+// Fill copies the block's outcome into r. r.Results is valid only as long as the block is.
 func (b *Block) Fill(r *wire.Reply) {
 	r.Slot, r.Index, r.Count, r.First = b.slot, b.index, b.count, b.first
 	switch b.state {
@@ -285,8 +286,8 @@ func (b *Block) end() wire.Seq { return b.first + wire.Seq(b.count) }
 
 func (e *entry) at(i int) *Block { return &e.blocks[(e.head+i)&(len(e.blocks)-1)] }
 
-// search returns the position of the block with this first sequence number, or where to insert it. Blocks mostly come in
-// order, so it looks at the end first.
+// search returns the position of the block with this first sequence number, or where to insert it. Blocks mostly come
+// in order, so it looks at the end first.
 func (e *entry) search(first wire.Seq) int {
 	if e.count == 0 || e.at(e.count-1).first < first {
 		return e.count
@@ -303,7 +304,7 @@ func (e *entry) search(first wire.Seq) int {
 	return lo
 }
 
-// insert makes room at position i and returns it.
+// insert opens a gap at position i and returns a pointer to it.
 func (e *entry) insert(i int) *Block {
 	if e.count == len(e.blocks) {
 		next := make([]Block, 2*len(e.blocks))
@@ -351,14 +352,14 @@ func (t *Table) unlink(e *entry) {
 	e.older, e.newer = nil, nil
 }
 
-// Usage is how much of its limits a table uses.
+// Usage describes the size of a Table.
 type Usage struct {
 	Sessions int
-	Blocks   int // of the session that has the most
+	Blocks   int // the largest number of blocks in any session
 	Replies  int64
 }
 
-// Usage returns what the table holds now. For simulators.
+// Usage returns the table's current size. It is for simulators.
 func (t *Table) Usage() Usage {
 	u := Usage{Sessions: len(t.byID), Replies: t.replyBytes}
 	for e := t.oldest; e != nil; e = e.newer {
@@ -367,7 +368,8 @@ func (t *Table) Usage() Usage {
 	return u
 }
 
-// Bounds returns the limits that Usage keeps to. While results are being stored, one session's replies come on top.
+// Bounds returns the upper bounds for Usage. The bound on replies allows for one extra session's worth, which can exist
+// while results are being stored.
 func (t *Table) Bounds() Usage {
 	return Usage{t.limits.Sessions, t.limits.Blocks, t.limits.AllReplies + t.limits.Replies}
 }

@@ -1,7 +1,8 @@
-// Package snapshotter keeps a group restartable and its log short. It decides when a snapshot is due (due.go), writes it
-// (write.go), receives one from a peer (receive.go), and sends one to peers that are behind the trimmed log (send.go).
+// Package snapshotter manages a group's snapshots, which keep its log short. It decides when a snapshot is due
+// (due.go), writes it (write.go), receives one from a peer (receive.go), and sends one to peers that need trimmed slots
+// (send.go).
 //
-// The files, and the pieces of them that cross the network, are package snapshot's.
+// Package snapshot defines the file format and the chunks that cross the network.
 package snapshotter
 
 import (
@@ -16,82 +17,83 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Kept is how many snapshots of a group stay on the disk: the newest, and others to restart from if it turns out to be damaged,
-// as far as the log reaches back to them.
+// Kept is the maximum number of snapshots kept on disk per group. The older ones are fallbacks in case the newest is
+// damaged, and are kept only while the log reaches back to them.
 const Kept = 3
 
-// Config is about one group. All fields but FS and First are required.
+// Config configures the Keeper of one group. All fields except FS and First are required.
 type Config struct {
-	FS      snapshot.FS // nil: the operating system's
+	FS      snapshot.FS // nil selects the OS file system
 	Dir     string
 	Cluster wire.ClusterID
 	Group   wire.GroupID
-	SizeMax uint64 // of a file accepted from a peer
+	SizeMax uint64 // size of the largest snapshot accepted from a peer
 
-	First    int64 // bytes of log after which the group's first snapshot is due; 0: Every
-	Every    int64 // bytes of log after which a snapshot is due; more if it is large (Keeper.Due)
-	EveryMax int64 // however large it is
-	Retain   int64 // bytes of log kept behind a snapshot; more if it is large, as with Every
-	PinMax   int64 // bytes of log kept for peers that are being sent a snapshot
+	First    int64 // bytes of log before the first snapshot; 0 means Every
+	Every    int64 // bytes of log between snapshots; grows with the snapshot size
+	EveryMax int64 // limit on the growth of Every
+	Retain   int64 // bytes of log kept before a snapshot; grows along with Every
+	PinMax   int64 // limit on the bytes of log kept for peers that are receiving a snapshot
 
-	// PieceItems and PieceBytes bound the pieces of a snapshot that wait to be written; one beyond is dropped and sent again.
+	// ChunkItems and ChunkBytes bound the received chunks waiting to be written. Excess chunks are dropped and
+	// retransmitted.
 	PieceItems int
 	PieceBytes int
 
 	Log *slog.Logger
 }
 
-// Host is what a keeper needs of its group and node.
+// Host is the interface that a Keeper needs from its group and node.
 type Host interface {
 	Now() int64                           // nanoseconds from any origin
-	Applied() wire.Slot                   // the state is that of this slot
-	LogBytes() int64                      // of log that is not trimmed
-	Send(to wire.NodeID, m *wire.Message) // fills in who sends it
+	Applied() wire.Slot                   // the last applied slot
+	LogBytes() int64                      // size of the untrimmed log
+	Send(to wire.NodeID, m *wire.Message) // fills in the sender's fields and sends m
 
-	// Restore replaces the state by a snapshot's, and returns when that is done. An error has left the state unusable.
+	// Restore replaces the state with the snapshot f and returns when done. After an error, the state is unusable.
 	Restore(f *snapshot.File) error
-	// Trim says that slots up to this one are in a durable snapshot and need no log any more.
+	// Trim is called when a durable snapshot covers the slots up to upTo, so that they can be removed from the log.
 	Trim(upTo wire.Slot)
 
-	Go(fn func()) bool         // runs fn in the background; false: it does not, because the node ends
-	Stopping() <-chan struct{} // closed when the node ends
-	Fail(err error)            // ends the node
+	Go(fn func()) bool         // runs fn in the background, or returns false if the node is stopping
+	Stopping() <-chan struct{} // closed when the node starts to shut down
+	Fail(err error)            // stops the node with a fatal error
 }
 
-// Keeper keeps the snapshots of one group. Methods may be called from any goroutine unless they say otherwise.
+// Keeper manages the snapshots of one group. Its methods are safe for concurrent use unless documented otherwise.
 type Keeper struct {
-	Count struct{ Written, Installed, Sent, Dropped atomic.Uint64 } // Dropped: pieces
+	Count struct{ Written, Installed, Sent, Dropped atomic.Uint64 } // Dropped counts chunks; the others count snapshots
 
 	c     Config
 	host  Host
-	marks marks  // the applier's
-	all   bool   // the applier's: the next snapshot replaces all of the log, see Vacate
-	steps *Steps // nil but in a simulator
+	marks marks  // owned by the applier
+	all   bool   // the next snapshot replaces the entire log (see Vacate); owned by the applier
+	steps *Steps // set only in a simulation
 	sends sends
 
-	busy   chan struct{} // holds a token while a snapshot is written, or restored
+	busy   chan struct{} // holds a token while a snapshot is being written or restored
 	newest atomic.Uint64 // slot of the newest snapshot on the disk
-	size   atomic.Int64  // of the last one written or restored
-	rotten atomic.Uint64 // slot of the newest one that was found damaged, until a new one is being written; 0: none
+	size   atomic.Int64  // size of the last snapshot written or restored
+	rotten atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
 
-	failed atomic.Bool            // the last one was not written, and was not tried again
-	fault  atomic.Pointer[string] // why the last one was not written; nil: it was
+	failed atomic.Bool            // the last snapshot failed and has not been retried
+	fault  atomic.Pointer[string] // error text of the last snapshot, or nil if it succeeded
 }
 
-// New makes a keeper. Recovered must be called before anything is written or received.
+// New returns a Keeper. Recovered must be called before any snapshot is written or received.
 func New(c Config, h Host) *Keeper {
 	return &Keeper{
 		c: c, host: h, marks: newMarks(c.Retain), sends: sends{byPeer: make(map[wire.NodeID]*send)}, busy: make(chan struct{}, 1),
 	}
 }
 
-// Newest is the slot of the newest snapshot on the disk; 0: there is none.
+// Newest returns the slot of the newest snapshot on disk, or 0 if there is none.
 func (k *Keeper) Newest() wire.Slot { return wire.Slot(k.newest.Load()) }
 
 // Busy reports whether a snapshot is being written or restored.
 func (k *Keeper) Busy() bool { return len(k.busy) > 0 }
 
-// Fault is why the last snapshot was not written; empty: it was.
+// Fault returns the error text of the last snapshot, or "" if it succeeded.
 func (k *Keeper) Fault() string {
 	if why := k.fault.Load(); why != nil {
 		return *why
@@ -99,8 +101,8 @@ func (k *Keeper) Fault() string {
 	return ""
 }
 
-// Latest finds the newest good snapshot (snapshot.Latest). A damaged one that it meets has to be replaced soon, even if nothing
-// is applied: the next one that rots may be the last, and a peer that is behind the log waits for one.
+// Latest returns the newest valid snapshot (see snapshot.Latest). If it finds a damaged one, it schedules a replacement
+// even if the group is idle: the remaining snapshot could be damaged next, and a lagging peer may be waiting for one.
 func (k *Keeper) Latest() (*snapshot.File, error) {
 	f, err := snapshot.Latest(k.c.FS, k.c.Dir, k.c.Cluster, k.c.Group)
 	var refused []error
@@ -122,15 +124,15 @@ func (k *Keeper) Latest() (*snapshot.File, error) {
 	return f, err
 }
 
-// Recovered says that the group starts from the snapshot at slot s; 0: from the log alone. It removes what a crash has left.
-// whole: no snapshot was refused.
+// Recovered records that the group starts from the snapshot at slot s, or from the log alone if s is 0. It removes
+// files left by a crash. Set intact if no snapshot was rejected.
 func (k *Keeper) Recovered(s wire.Slot, whole bool) error {
 	if err := snapshot.Clean(k.c.FS, k.c.Dir, k.c.Group, s); err != nil {
 		return err
 	}
-	// A crash may have come between the newest one and the removal of what it made needless, and an idle group writes no next
-	// one. Where some are damaged nothing is removed before they are replaced: which of them to start from is not known
-	// before they are read.
+	// A crash may have happened between writing the newest snapshot and removing old ones, and an idle group would
+	// never clean them up. If any snapshot is damaged, remove nothing until it is replaced, because an older one may be
+	// the only valid one.
 	if s > 0 && whole {
 		if err := snapshot.KeepNewest(k.c.FS, k.c.Dir, k.c.Group, Kept); err != nil {
 			return err
@@ -140,7 +142,8 @@ func (k *Keeper) Recovered(s wire.Slot, whole bool) error {
 	return nil
 }
 
-// ErrStopping ends reading and writing of a snapshot when the node ends, so that its end need not wait for a large one.
+// ErrStopping aborts reading or writing a snapshot when the node stops, so that shutdown does not wait for a large
+// snapshot.
 var ErrStopping = errors.New("engine: node is closing")
 
 func (k *Keeper) stopping() bool {
@@ -152,7 +155,7 @@ func (k *Keeper) stopping() bool {
 	}
 }
 
-// Open returns a snapshot's body. Reading fails with ErrStopping when the node ends.
+// Open returns a reader for the snapshot's body. Reads fail with ErrStopping once the node is stopping.
 func (k *Keeper) Open(f *snapshot.File) (io.ReadCloser, error) {
 	body, err := f.Open()
 	return reader{body, k}, err

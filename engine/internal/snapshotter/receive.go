@@ -10,40 +10,42 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Receiver is the goroutine that puts together the snapshot which a peer sends to this replica, and has it installed. It waits for
-// the disk and for the applier, so that neither the connections nor the loop do.
+// Receiver is the goroutine that assembles and installs a snapshot sent by a peer. It does the waiting for the disk and
+// the applier, so that connections and the loop never block.
 //
-// The order of an install is what keeps a crash harmless:
+// An install is crash-safe because it happens in this order:
 //
-//  1. the file is complete, verified and durable under its name: from here on a restart begins with it;
-//  2. the applier replaces state and sessions by it, between two slots;
-//  3. the core hears of it (Installed) and moves its chosen prefix up: it never lowers its promise or its prefix;
-//  4. the log below it is trimmed, older snapshots are removed.
+//  1. The file is completed, verified and made durable under its final name. From now on, a restart uses it.
+//  2. The applier restores the state and the sessions from it, between two slots.
+//  3. The core is notified (Installed) and advances its chosen prefix. It never lowers its promise or its prefix.
+//  4. The log is trimmed up to the snapshot, and older snapshots are removed.
 type Receiver struct {
 	k     *Keeper
 	box   *batching.Mailbox[*wire.Buffer]
 	parts *snapshot.Receiver
 	done  chan struct{}
 
-	// The copy under way when it last grew: a sender that died must not keep its place for ever.
+	// The slot and size of the partial snapshot, and when it last grew. They detect a dead sender, which must not block
+	// other senders forever.
 	have wire.Slot
 	size uint64
-	grew int64 // Host.Now
+	grew int64 // a Host.Now time
 
-	// short is why copies fail for now: the disk is full, say. Pieces are dropped until it is time for the next try, because a
-	// try may take the room that the log needs.
+	// short is the transient error, such as a full disk, that is blocking the transfer. Chunks are dropped until the
+	// next retry time, because each attempt may use up space that the log needs.
 	short transient.Cause
-	next  int64 // Host.Now
+	next  int64 // a Host.Now time
 	pause time.Duration
 }
 
-// A receiver without room tries again after pauseMin at first, and after pauseMax at last: before its sender gives up.
+// After a transient error, the receiver backs off exponentially from pauseMin to pauseMax. pauseMax is short enough
+// that the sender does not give up.
 const (
 	pauseMin = Retry
 	pauseMax = giveUp / 2
 )
 
-// Receiver makes the keeper's receiver, of which there is one. Recovered has been called.
+// Receiver creates the keeper's only Receiver. Recovered must have been called first.
 func (k *Keeper) Receiver() *Receiver {
 	c := &k.c
 	r := &Receiver{
@@ -58,7 +60,7 @@ func (k *Keeper) Receiver() *Receiver {
 	return r
 }
 
-// Put queues a SnapChunk frame, with its reference.
+// Put queues a SnapChunk frame and takes over the reference to it.
 func (r *Receiver) Put(f *wire.Buffer) {
 	if !r.box.Put(f, f.Cap()) {
 		r.k.Count.Dropped.Add(1)
@@ -66,14 +68,14 @@ func (r *Receiver) Put(f *wire.Buffer) {
 	}
 }
 
-// Run is the goroutine. It ends after Close.
+// Run handles chunks until Close is called.
 func (r *Receiver) Run() {
 	defer close(r.done)
 	var frames []*wire.Buffer
 	for range r.box.Wait() {
 		frames = r.box.Swap(frames)
 		for _, f := range frames {
-			if !r.k.stopping() { // its end may not have waited for the last one
+			if !r.k.stopping() { // shutdown may have timed out and released the directory
 				r.piece(f)
 			}
 			f.Release()
@@ -87,20 +89,20 @@ func (r *Receiver) Run() {
 	}
 }
 
-// Close ends the receiver and waits for it.
+// Close stops the receiver and waits for Run to return.
 func (r *Receiver) Close() {
 	r.drop()
 	<-r.done
 }
 
-// drop closes the mailbox and releases what is in it.
+// drop closes the mailbox and releases the frames in it.
 func (r *Receiver) drop() {
 	for _, f := range r.box.Close() {
 		f.Release()
 	}
 }
 
-// piece writes one piece, acknowledges it, and installs the snapshot if it was the last.
+// chunk writes and acknowledges one chunk. After the last chunk, it installs the snapshot.
 func (r *Receiver) piece(f *wire.Buffer) {
 	k := r.k
 	var m wire.Message
@@ -109,7 +111,7 @@ func (r *Receiver) piece(f *wire.Buffer) {
 		return
 	}
 	if m.Slot <= k.host.Applied() {
-		r.ack(&m, m.Total) // got there from the log: the sender can stop
+		r.ack(&m, m.Total) // already caught up from the log, so let the sender stop
 		return
 	}
 	if r.short != transient.None && k.host.Now() < r.next {
@@ -119,7 +121,7 @@ func (r *Receiver) piece(f *wire.Buffer) {
 	r.parts.SetHave(k.Newest())
 	a, err := r.parts.Chunk(m.Slot, m.Total, m.Offset, m.Data)
 	if a.Ignored && err == nil && r.stuck() {
-		// The sender of a newer snapshot is gone, and this one may be the newest that the living have.
+		// The sender of a newer snapshot has died, and this older one may be the newest that a live node has.
 		r.parts.Abandon()
 		a, err = r.parts.Chunk(m.Slot, m.Total, m.Offset, m.Data)
 	}
@@ -129,7 +131,8 @@ func (r *Receiver) piece(f *wire.Buffer) {
 		return
 	}
 	if err != nil {
-		// The old state is intact. The sender is told where to go on, and begins anew if what came was refused.
+		// The old state is intact. The ack tells the sender where to resume, which is the start if the data was
+		// rejected.
 		k.c.Log.Warn("piece of a snapshot refused", "peer", uint32(m.From), "slot", uint64(m.Slot), "err", err)
 	}
 	if a.Installed != nil {
@@ -140,7 +143,7 @@ func (r *Receiver) piece(f *wire.Buffer) {
 	}
 }
 
-// wait puts off the copy under way. What was received of it may be gone.
+// wait postpones the transfer after a transient error. The data received so far may have been discarded.
 func (r *Receiver) wait(cause transient.Cause, err error) {
 	if r.short != cause {
 		r.k.c.Log.Error("a snapshot that this node needs cannot be received: "+cause.String(), "err", err, "do", cause.Remedy())
@@ -149,27 +152,27 @@ func (r *Receiver) wait(cause transient.Cause, err error) {
 	r.next = r.k.host.Now() + int64(r.pause)
 }
 
-// progress notes whether the copy under way grew.
+// progress records the current time if the partial snapshot has changed.
 func (r *Receiver) progress() {
 	if slot, have, _ := r.parts.Progress(); slot != r.have || have != r.size {
 		r.have, r.size, r.grew = slot, have, r.k.host.Now()
 	}
 }
 
-// stuck reports whether the copy under way has not grown for longer than its sender goes on.
+// stuck reports whether the partial snapshot has not grown for so long that its sender must have given up.
 func (r *Receiver) stuck() bool { return r.k.host.Now()-r.grew > int64(giveUp) }
 
 func (r *Receiver) ack(m *wire.Message, offset uint64) {
 	r.k.host.Send(m.From, &wire.Message{Kind: wire.KindSnapAck, Slot: m.Slot, Offset: offset, Total: m.Total})
 }
 
-// install has the state replaced by the file's.
+// install replaces the state with the received snapshot f.
 func (r *Receiver) install(f *snapshot.File, from wire.NodeID) {
 	defer f.Close()
 	r.short, r.pause = transient.None, 0
 	k, c := r.k, &r.k.c
 	select {
-	case k.busy <- struct{}{}: // no own snapshot is being written: a view need not survive Restore
+	case k.busy <- struct{}{}: // wait for any local snapshot write, so that no view has to survive Restore
 	case <-k.host.Stopping():
 		return
 	}

@@ -13,57 +13,58 @@ import (
 )
 
 const (
-	// Retry is how long a sender waits for an acknowledgement before it sends again, and giveUp how long it goes on without any.
+	// Retry is how long a sender waits for an acknowledgement before retransmitting. After giveUp without any
+	// acknowledgement, it aborts the transfer.
 	Retry  = 500 * time.Millisecond
 	giveUp = 15 * time.Second
 
-	// acksMax bounds the acknowledgements that wait for a sender.
+	// acksMax bounds the acknowledgements queued for a sender.
 	acksMax = 16
 
-	// anewMax is how often a sender begins at the first byte again before it gives up. The next one sends the newest snapshot that is
-	// good by then.
+	// restartsMax is how many times a sender restarts from the first byte before it gives up. The next transfer then
+	// picks the newest snapshot that is still valid.
 	anewMax = 10
 
-	// grace is how long after its end a transfer still keeps the log from being trimmed past its snapshot: the receiver has to
-	// restore it and to ask for what follows.
+	// grace is how long a finished transfer keeps the log from being trimmed past its snapshot. It gives the receiver
+	// time to restore the snapshot and fetch the following slots.
 	grace = 10 * time.Second
 )
 
-// sends are the snapshots that the group sends: a goroutine for each, at most one for each peer. Loops and connections only leave
-// notes here.
+// sends tracks the group's outgoing snapshot transfers, at most one per peer. Each runs on its own goroutine, so the
+// loop and the connections never wait for one.
 type sends struct {
 	mu     sync.Mutex
 	byPeer map[wire.NodeID]*send
-	short  transient.Cause // why none can be sent for now, as was logged
+	short  transient.Cause // the transient error that was last logged, if any
 }
 
-// send is one peer's, under way or just ended.
+// send is a snapshot transfer to one peer, either in progress or recently finished.
 type send struct {
 	peer  wire.NodeID
 	acks  chan Ack
-	slot  wire.Slot // of the snapshot; 0: not known yet
+	slot  wire.Slot // the snapshot's slot, or 0 until the file is opened
 	over  bool
-	err   error // why it came to nothing, if over; nil: the peer has the snapshot
-	ended int64 // Host.Now, if over
+	err   error // the result once over is set; nil if the peer has the snapshot
+	ended int64 // Host.Now when over was set
 
-	// Of the goroutine that sends.
-	file  *snapshot.Sender // nil: not open
+	// The remaining fields are owned by the sending goroutine.
+	file  *snapshot.Sender // nil until the file is opened
 	buf   []byte
-	began int64 // Host.Now
-	heard int64 // Host.Now of the last acknowledgement
-	quiet bool  // none came since the last look
-	anew  int   // times it began at the first byte again
+	began int64 // Host.Now at the start of the transfer
+	heard int64 // Host.Now at the last acknowledgement
+	quiet bool  // no acknowledgement has arrived since the last retry check
+	anew  int   // number of restarts from the first byte
 }
 
-// Ack is a peer's word that it has every byte below Offset.
+// Ack reports that a peer has received all bytes before Offset.
 type Ack struct {
 	Slot   wire.Slot
 	Offset uint64
 	Total  uint64
 }
 
-// Send sends a snapshot to a peer that asked for a slot which is not in the log any more. It does nothing if one is under way, if
-// the peer is still busy restoring the last one, or if that has failed a moment ago.
+// Send starts sending a snapshot to a peer that requested a trimmed slot. It does nothing if a transfer to that peer is
+// in progress or has just failed, or if the peer is probably still restoring the last snapshot.
 func (k *Keeper) Send(peer wire.NodeID, asked wire.Slot) {
 	t := &k.sends
 	t.mu.Lock()
@@ -86,7 +87,7 @@ func (k *Keeper) Send(peer wire.NodeID, asked wire.Slot) {
 	k.host.Go(func() { k.finish(x, k.run(x)) })
 }
 
-// Acked passes on a peer's acknowledgement. It never blocks.
+// Acked passes a peer's acknowledgement to the transfer for that peer. It never blocks.
 func (k *Keeper) Acked(peer wire.NodeID, a Ack) {
 	k.sends.mu.Lock()
 	x := k.sends.byPeer[peer]
@@ -96,13 +97,13 @@ func (k *Keeper) Acked(peer wire.NodeID, a Ack) {
 	}
 	select {
 	case x.acks <- a:
-	default: // acknowledgements repeat what the ones before them said
+	default: // acknowledgements are cumulative, so dropping one is harmless
 	}
 }
 
-// pin returns the slot up to which the log may be trimmed, at most trim. It is not past a snapshot that a peer is receiving or has
-// just received: the peer would need another one at once, and so on for ever. What is kept for peers is bounded by Config.PinMax
-// and what lies between two large snapshots; beyond that a peer gets its next snapshot.
+// pin lowers the trim point so that the log is not trimmed past a snapshot that a peer is receiving or has just
+// received. Otherwise the peer would immediately need another snapshot and might never catch up. The pinned log is
+// bounded by Config.PinMax plus the growth of the snapshot interval. Beyond that, the log is trimmed anyway.
 func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 	t := &k.sends
 	t.mu.Lock()
@@ -120,7 +121,7 @@ func (k *Keeper) pin(trim wire.Slot) wire.Slot {
 	return trim
 }
 
-// run is the goroutine of one transfer: it sends the newest good snapshot, a few pieces at a time, until the peer has all of it.
+// run performs one transfer. It sends the newest valid snapshot, a few chunks at a time, until the peer has all of it.
 func (k *Keeper) run(x *send) error {
 	if err := k.open(x); err != nil {
 		return err
@@ -165,7 +166,7 @@ func (k *Keeper) open(x *send) error {
 	return nil
 }
 
-// push sends the pieces that may be under way.
+// push sends as many chunks as the transfer's window allows.
 func (k *Keeper) push(x *send) error {
 	s := x.file
 	for {
@@ -180,7 +181,7 @@ func (k *Keeper) push(x *send) error {
 // acked handles an acknowledgement.
 func (k *Keeper) acked(x *send, a Ack) error {
 	if a.Slot != x.file.Slot() {
-		return nil // of an earlier transfer
+		return nil // belongs to an earlier transfer
 	}
 	if plant.Is(plant.TransferAcksIgnored) {
 		a.Offset = 0
@@ -192,7 +193,7 @@ func (k *Keeper) acked(x *send, a Ack) error {
 	return nil
 }
 
-// retry is called each time that Retry has passed: it sends again what two calls in a row find unanswered.
+// retry is called once per Retry interval. It retransmits if no acknowledgement has arrived since the previous call.
 func (k *Keeper) retry(x *send) error {
 	if k.host.Now()-x.heard > int64(giveUp) {
 		return fmt.Errorf("engine: node %d acknowledges nothing for %v", x.peer, giveUp)
@@ -203,20 +204,20 @@ func (k *Keeper) retry(x *send) error {
 			x.anew++
 		}
 	}
-	if x.anew > anewMax { // this file may have rotted since it was verified
+	if x.anew > anewMax { // the file may have been corrupted since it was verified
 		return fmt.Errorf("engine: node %d refuses the snapshot again and again", x.peer)
 	}
 	x.quiet = true
 	return nil
 }
 
-// finish ends a transfer, well or with an error.
+// finish records and logs the outcome of a transfer.
 func (k *Keeper) finish(x *send, err error) {
 	now := k.host.Now()
 	bytes := uint64(0)
 	if x.file != nil {
 		bytes = x.file.Total()
-		_ = x.file.Close() // it was read only
+		_ = x.file.Close() // the file was only read
 	}
 	t := &k.sends
 	t.mu.Lock()
@@ -229,7 +230,7 @@ func (k *Keeper) finish(x *send, err error) {
 	switch {
 	case errors.Is(err, ErrStopping):
 	case short != transient.None:
-		if short != was { // it is tried again soon, and often
+		if short != was { // log only once, because retries are frequent
 			log.Error("snapshot not sent: "+short.String(), "err", err, "do", short.Remedy())
 		}
 	case err != nil:

@@ -1,28 +1,29 @@
 package snapshotter
 
-// Steps are for simulators: they do what a keeper's goroutines do when they wake up, one step at a time. Jobs are run by Host.Go.
+// Steps lets a simulator run the work of a Keeper's goroutines one step at a time. Snapshot writes still go through
+// Host.Go.
 type Steps struct {
 	k     *Keeper
 	r     *Receiver
-	sends []*send // under way
+	sends []*send // transfers in progress
 }
 
-// Steps makes the keeper start no goroutines. Call it before anything else.
+// Steps switches the keeper to stepping mode, in which it starts no goroutines. Call it before any other method.
 func (k *Keeper) Steps() *Steps {
 	k.steps = &Steps{k: k}
 	return k.steps
 }
 
-// Pieces returns how much waits to be written.
+// Chunks returns the number and total size of the chunks waiting to be written.
 func (p *Steps) Pieces() (items, bytes int) { return p.r.box.Len() }
 
-// ReceiveDue reports whether a piece of a snapshot waits. While a snapshot is being written it has to go on waiting.
+// ReceiveDue reports whether a chunk is ready to be handled. It is false while a local snapshot is being written.
 func (p *Steps) ReceiveDue() bool {
 	items, _ := p.r.box.Len()
 	return items > 0 && !p.k.Busy()
 }
 
-// Receive handles the pieces that have arrived.
+// Receive handles the chunks that have arrived.
 func (p *Steps) Receive() {
 	if !p.ReceiveDue() {
 		return
@@ -35,11 +36,11 @@ func (p *Steps) Receive() {
 	}
 }
 
-// Sends is the number of snapshots being sent, and Peers how many peers are remembered because of one.
+// Sends returns the number of transfers in progress. Peers also counts the recently finished ones.
 func (p *Steps) Sends() int { return len(p.sends) }
 func (p *Steps) Peers() int { return len(p.k.sends.byPeer) }
 
-// SendDue reports whether a snapshot being sent has something to do but for retries.
+// SendDue reports whether a transfer has work to do, not counting retries.
 func (p *Steps) SendDue() bool {
 	for _, x := range p.sends {
 		if x.file == nil || len(x.acks) > 0 {
@@ -49,7 +50,7 @@ func (p *Steps) SendDue() bool {
 	return false
 }
 
-// Send does what the senders have to do; retry: Retry has passed since the last time.
+// Send advances all transfers. Set retry if Retry has passed since it was last set.
 func (p *Steps) Send(retry bool) {
 	kept := p.sends[:0]
 	for _, x := range p.sends {
@@ -85,7 +86,7 @@ func (p *Steps) send(x *send, retry bool) (over bool, err error) {
 	return x.file.Done(), nil
 }
 
-// Close ends what is under way.
+// Close aborts all incoming and outgoing transfers.
 func (p *Steps) Close() error {
 	p.r.drop()
 	err := p.r.parts.Close()

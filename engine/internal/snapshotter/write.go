@@ -9,24 +9,24 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Job is a snapshot on its way to the disk. At most one is under way for a group.
+// Job is a snapshot being written. A group has at most one at a time.
 type Job struct {
 	k      *Keeper
 	meta   snapshot.Meta
 	body   Body
-	trim   wire.Slot // up to here the log may be trimmed when the snapshot is durable; 0: nothing
-	rotten uint64    // slot of a damaged one that this one replaces; 0: none
-	all    bool      // the log may be trimmed up to the snapshot
+	trim   wire.Slot // trim point for the log once the snapshot is durable, or 0
+	rotten uint64    // slot of the damaged snapshot that this one replaces, or 0
+	all    bool      // trim the log all the way to the snapshot's slot
 }
 
-// Body is a frozen view of the state. It is released once, whatever happens.
+// Body is a point-in-time view of the state. Release is called exactly once, even after an error.
 type Body interface {
 	Encode(w io.Writer) error
 	Release()
 }
 
-// Begin begins a snapshot; nil: not now, because the last one is still being written or the node ends. The applier calls it, and
-// then Write or Failed.
+// Begin starts a snapshot. It returns nil if another snapshot is being written or restored, or if the node is stopping.
+// Only the applier may call it, and it must then call Write or Failed on the Job.
 func (k *Keeper) Begin() *Job {
 	if k.stopping() {
 		return nil
@@ -34,7 +34,7 @@ func (k *Keeper) Begin() *Job {
 	select {
 	case k.busy <- struct{}{}:
 	default:
-		return nil // the next slot asks again
+		return nil // retried after the next slot
 	}
 	j := &Job{k: k, rotten: k.rotten.Swap(0), trim: k.marks.taken(k.retained()), all: k.all}
 	k.all = false
@@ -44,14 +44,15 @@ func (k *Keeper) Begin() *Job {
 	return j
 }
 
-// Failed says that there is no view of the state at slot s.
+// Failed ends the job because the state at slot s could not be captured.
 func (j *Job) Failed(s wire.Slot, err error) {
 	j.meta.Slot = s
 	j.fail(err)
 	<-j.k.busy
 }
 
-// Write has another goroutine write the state of slot s, which was chosen at ballot b, while slots go on being applied.
+// Write writes body in the background while the applier continues. body is the state at slot s, which was chosen at
+// ballot b.
 func (j *Job) Write(s wire.Slot, b wire.Ballot, body Body) {
 	k := j.k
 	j.body, j.meta = body, snapshot.Meta{Cluster: k.c.Cluster, Group: k.c.Group, Slot: s, Ballot: b}
@@ -81,7 +82,7 @@ func (j *Job) run() {
 		return
 	}
 	if k.stopping() {
-		return // the file is whole; another process may have the directory by now
+		return // the file is complete, but another process may own the directory by now
 	}
 	log := c.Log.With("slot", uint64(j.meta.Slot))
 	k.Count.Written.Add(1)
@@ -92,8 +93,8 @@ func (j *Job) run() {
 	k.newest.Store(uint64(j.meta.Slot))
 	k.size.Store(size)
 	trim := k.pin(j.trim)
-	// Snapshots at or above the trim mark can still be restarted from if a newer one turns out to be damaged. Not all of them
-	// are kept: a long log reaches back to many.
+	// Keep snapshots at or after the trim point as fallbacks in case a newer one is damaged. Limit their number,
+	// because a long log reaches back to many.
 	if err := errors.Join(snapshot.RemoveOlder(c.FS, c.Dir, c.Group, trim), snapshot.KeepNewest(c.FS, c.Dir, c.Group, Kept)); err != nil {
 		log.Error("old snapshots not removed", "err", err)
 	}
@@ -102,8 +103,8 @@ func (j *Job) run() {
 	}
 }
 
-// fail notes that the snapshot was not written. What was there before is untouched, and it is tried again. Only the first failure in
-// a row is logged.
+// fail records that the snapshot failed, so that it is retried. Existing snapshots are unaffected. Only the first of
+// consecutive failures is logged.
 func (j *Job) fail(err error) {
 	k := j.k
 	if j.rotten > 0 {

@@ -1,8 +1,8 @@
-// Package transient tells the errors of the operating system that pass from those after which something may be lost: a full
-// disk is waited out, a broken one is not.
+// Package transient classifies operating system errors. A transient error, such as a full disk, loses no data and can
+// be waited out. Any other error may have lost data.
 //
-// It looks at the error's number alone. The same number from a sync is final, because nobody knows what a failed sync has
-// left behind: that is for the caller to know.
+// The package looks only at the errno. An fsync error is always fatal, whatever its errno, because the state of the
+// file is then unknown. Callers must handle that case themselves.
 package transient
 
 import (
@@ -10,19 +10,19 @@ import (
 	"syscall"
 )
 
-// Cause is why an operation could not be done for now.
+// Cause is the kind of a transient error.
 type Cause uint8
 
-// The causes.
+// The kinds of transient error.
 const (
-	None      Cause = iota // it does not pass, or there is no error
+	None      Cause = iota // no error, or an error that is not transient
 	Disk                   // the disk is full
-	Quota                  // a quota of the disk is used up
+	Quota                  // a disk quota is exceeded
 	Files                  // the process, or the machine, has too many files open
-	Resources              // interrupted, or short of memory
+	Resources              // the call was interrupted, or the system is short of memory
 )
 
-// Of is the cause of an operation's error.
+// Of returns the Cause of err, or None if err is not transient.
 func Of(err error) Cause {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {
@@ -55,7 +55,7 @@ func (c Cause) String() string {
 	return "no passing cause"
 }
 
-// Remedy is what an operator can do about it.
+// Remedy returns advice for an operator on how to fix the cause.
 func (c Cause) Remedy() string {
 	switch c {
 	case Disk:

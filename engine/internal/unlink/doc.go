@@ -1,2 +1,3 @@
-// Package unlink removes large files without holding up the log. A disk that discards hundreds of megabytes at once makes every sync wait.
+// Package unlink removes large files without stalling the log. Freeing hundreds of megabytes at once can delay every
+// fsync on the same disk.
 package unlink

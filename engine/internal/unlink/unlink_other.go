@@ -4,5 +4,5 @@ package unlink
 
 import "os"
 
-// InSteps is os.Remove.
+// InSteps calls os.Remove. Only Linux frees the space in steps.
 func InSteps(name string) error { return os.Remove(name) }
