@@ -8,8 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the sender of a newer snapshot dies in the middle, and the copy of an older one, which is all that the
-// living have, is ignored for ever.
+// TestAbandonAllowsAnOlderSnapshot checks that the receiver accepts an older snapshot after Abandon. Otherwise, if the
+// sender of a newer snapshot died mid-transfer and the surviving nodes had only an older one, the receiver would ignore
+// them forever.
 func TestAbandonMakesRoomForAnOlderSnapshot(t *testing.T) {
 	src := t.TempDir()
 	body := func(w io.Writer) error { _, err := w.Write(make([]byte, 1000)); return err }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// BenchmarkWrite includes the syncs of the machine's temporary directory.
+// BenchmarkWrite writes to the real temporary directory, so its result includes the time spent in fsync.
 func BenchmarkWrite(b *testing.B) {
 	body, dir := randomBody(1, 16<<20), b.TempDir()
 	b.SetBytes(int64(len(body)))

@@ -6,16 +6,17 @@ import (
 	"hash"
 )
 
-// Check verifies a snapshot as it passes by, byte for byte as it is in its file. Its end has the sum of all that is in front of it.
+// Check verifies a snapshot file while it is being streamed. Write the file's bytes to it in order, then call Err,
+// which compares their hash with the checksum in the file's trailer.
 type Check struct {
 	sum hash.Hash
-	end []byte // the last checkedEnd bytes so far: they are not in sum
+	end []byte // the last checkedEnd bytes written, which have not been hashed yet
 }
 
-// checkedEnd is the part of the trailer that the sum does not cover.
+// checkedEnd is the number of bytes at the end of the file that the checksum does not cover.
 const checkedEnd = trailerSize - trailerHashed
 
-// NewCheck begins with the first byte of a file.
+// NewCheck returns a Check that expects the first byte of a snapshot file.
 func NewCheck() *Check { return &Check{sum: sha256.New()} }
 
 // Write implements io.Writer. It never fails.
@@ -28,7 +29,7 @@ func (c *Check) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Err is an *Error if the file does not end here, or was changed on its way.
+// Err returns an *Error if the bytes written so far are not a complete, undamaged snapshot file.
 func (c *Check) Err() error {
 	if len(c.end) < checkedEnd || string(c.end[checkedEnd-len(tailMagic):]) != tailMagic {
 		return &Error{Err: ErrCut, Detail: "does not end like a snapshot"}

@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a snapshot that was changed, or cut, on its way passes; or a whole one does not, because of how it was cut into pieces.
+// TestCheck checks that Check accepts an intact snapshot however it is split into writes, and rejects one that was
+// modified or truncated.
 func TestCheck(t *testing.T) {
 	path, _, err := Write(nil, t.TempDir(), Meta{Cluster: 7, Group: 1, Slot: 9, Ballot: wire.NewBallot(1, 1)}, func(w io.Writer) error {
 		_, err := w.Write(make([]byte, 5000))
@@ -39,7 +40,8 @@ func TestCheck(t *testing.T) {
 	for at := range whole {
 		changed := append([]byte(nil), whole...)
 		changed[at] ^= 1
-		inLength := at >= len(whole)-trailerSize+48 && at < len(whole)-len(tailMagic) // Verify holds that against the file's size
+		// Only Verify checks the file length field.
+		inLength := at >= len(whole)-trailerSize+48 && at < len(whole)-len(tailMagic)
 		if err := check(changed, 64); err == nil && !inLength {
 			t.Errorf("byte %d is changed, and nobody notices", at)
 		}

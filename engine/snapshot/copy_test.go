@@ -16,10 +16,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fixHeader makes the CRC of the header at the start of p sound.
+// fixHeader recomputes the CRC of the header at the start of p.
 func fixHeader(p []byte) { le.PutUint32(p[60:], crc32.Checksum(p[:60], wire.Castagnoli)) }
 
-// source writes a snapshot and returns it verified, with its bytes.
+// source writes a snapshot and returns the verified File and its raw bytes.
 func source(t testing.TB, m Meta, body []byte) (*File, []byte) {
 	t.Helper()
 	path := mustWrite(t, nil, t.TempDir(), m, body)
@@ -38,7 +38,8 @@ func receiver(fs FS, dir string) *Receiver {
 	return NewReceiver(ReceiverConfig{FS: fs, Dir: dir, Cluster: testMeta.Cluster, Group: testMeta.Group})
 }
 
-// pump copies over a network that loses, repeats and reorders both ways, until the receiver has installed.
+// pump transfers a snapshot from s to r until it is installed. The simulated network drops, duplicates and reorders
+// chunks, and drops acknowledgements.
 func pump(t *testing.T, s *Sender, r *Receiver, rng *rand.Rand, piece int) *File {
 	t.Helper()
 	type msg struct {
@@ -86,7 +87,8 @@ func pump(t *testing.T, s *Sender, r *Receiver, rng *rand.Rand, piece int) *File
 	return installed
 }
 
-// What can go wrong: lost, repeated or overtaken pieces or acknowledgements stop the copy or spoil the file.
+// TestCopySurvivesABadNetwork checks that lost, duplicated and reordered messages neither stall a transfer nor corrupt
+// the file.
 func TestCopySurvivesABadNetwork(t *testing.T) {
 	body := randomBody(5, 200_000)
 	f, whole := source(t, testMeta, body)
@@ -113,8 +115,8 @@ func TestCopySurvivesABadNetwork(t *testing.T) {
 	}
 }
 
-// What can go wrong: a receiver that stops half way and comes back asks for everything again, or completes a file
-// with a hole.
+// TestInterruptedCopyIsResumed checks that a receiver that restarts halfway through a transfer continues where it
+// stopped and installs a valid file.
 func TestInterruptedCopyIsResumed(t *testing.T) {
 	f, whole := source(t, testMeta, randomBody(6, 50_000))
 	dir := t.TempDir()
@@ -143,8 +145,8 @@ func TestInterruptedCopyIsResumed(t *testing.T) {
 	}
 }
 
-// What can go wrong: a copy of the wrong cluster, group or slot, a damaged one, or one with a lying length is
-// installed, or leaves the receiver unable to take a good one.
+// TestReceiverRefusesBadCopies checks that the receiver refuses a snapshot that is damaged or has the wrong cluster,
+// slot or length, and that it still accepts a valid one afterwards.
 func TestReceiverRefusesBadCopies(t *testing.T) {
 	_, whole := source(t, testMeta, randomBody(2, 2000))
 	foreign := testMeta
@@ -185,7 +187,8 @@ func TestReceiverRefusesBadCopies(t *testing.T) {
 	}
 }
 
-// What can go wrong: a late piece of an older copy throws away the newer one, or a newer one is not preferred.
+// TestNewerCopyReplacesOlder checks that a newer snapshot replaces an older transfer in progress, and that late chunks
+// of the older one do not disturb it.
 func TestNewerCopyReplacesOlder(t *testing.T) {
 	newer := testMeta
 	newer.Slot += 5
@@ -215,7 +218,8 @@ func mustChunk(t *testing.T, r *Receiver, slot wire.Slot, whole []byte, from, to
 	return ack
 }
 
-// What can go wrong: two senders with different files of one slot are mixed, or starve each other.
+// TestAnotherFileOfTheSameSlotRestarts checks that two senders with different files for the same slot neither mix their
+// chunks nor starve each other. Only the first chunk of the other file restarts the transfer.
 func TestAnotherFileOfTheSameSlotStartsAnew(t *testing.T) {
 	_, a := source(t, testMeta, randomBody(3, 9000))
 	_, b := source(t, testMeta, randomBody(4, 9500))
@@ -232,8 +236,8 @@ func TestAnotherFileOfTheSameSlotStartsAnew(t *testing.T) {
 	}
 }
 
-// What can go wrong: a sender believes a receiver that speaks of another file, or never goes back after the receiver
-// lost its part.
+// TestSenderGoesBackOnlyOnRetry checks that the sender rejects acknowledgements for a different file, and that it
+// rewinds to a lower acknowledged offset only when Retry is called.
 func TestSenderGoesBackOnlyOnRetry(t *testing.T) {
 	f, whole := source(t, testMeta, randomBody(3, 9000))
 	s, err := NewSender(f, 2000)
@@ -251,7 +255,7 @@ func TestSenderGoesBackOnlyOnRetry(t *testing.T) {
 	}
 	next(0, 1000)
 	next(1000, 1000)
-	next(0, 0) // window full
+	next(0, 0) // the window is full
 	total := uint64(len(whole))
 	if s.Ack(5, total+1) == nil || s.Ack(total+1, total) == nil {
 		t.Fatal("senseless acknowledgements accepted")
@@ -259,7 +263,7 @@ func TestSenderGoesBackOnlyOnRetry(t *testing.T) {
 	if err := s.Ack(1500, total); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Ack(0, total); err != nil { // overtaken, or the receiver starts anew
+	if err := s.Ack(0, total); err != nil { // a reordered acknowledgement, or a receiver that restarted
 		t.Fatal(err)
 	}
 	next(2000, 1000)
@@ -267,8 +271,8 @@ func TestSenderGoesBackOnlyOnRetry(t *testing.T) {
 	next(0, 1000)
 }
 
-// What can go wrong: memory is allocated by what a hostile file claims. A stream whose window exceeds the bound is
-// refused, and a body longer than its stated length ends in an error.
+// TestHostileStreamsAreBounded checks that a crafted file cannot make the reader use unbounded memory. Reading must
+// fail if the zstd window exceeds WindowBytes or the body is longer than its recorded length.
 func TestHostileStreamsAreBounded(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, Name(testMeta.Group, testMeta.Slot))
@@ -277,7 +281,7 @@ func TestHostileStreamsAreBounded(t *testing.T) {
 	forge(t, path, testMeta, 4, big)
 	f, err := Verify(nil, path)
 	if err != nil {
-		t.Fatal(err) // the file is sound; its stream is not acceptable
+		t.Fatal(err) // the checksums are valid, so only reading the body should fail
 	}
 	if _, err := readBody(f); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("window of 128 MiB: %v", err)
@@ -299,7 +303,7 @@ func TestHostileStreamsAreBounded(t *testing.T) {
 	}
 }
 
-// forge writes a file with sound checksums around a stream of the test's making.
+// forge writes a snapshot file that has valid checksums and contains the given zstd stream.
 func forge(t testing.TB, path string, m Meta, raw uint64, stream []byte) {
 	t.Helper()
 	h, err := osFS{}.Create(path)
@@ -312,8 +316,9 @@ func forge(t testing.TB, path string, m Meta, raw uint64, stream []byte) {
 	}
 }
 
-// What can go wrong: file descriptors run out while a snapshot is received. What was received for minutes must not be thrown
-// away, nobody may be told that it is there before its name is durable, and it must be read with no further descriptor.
+// TestReceivedWithoutDescriptors runs out of file descriptors at the end of a transfer. The receiver must keep the
+// data, must not acknowledge the file before its name is durable, and must return a File that can be read without a new
+// descriptor.
 func TestReceivedWithoutDescriptors(t *testing.T) {
 	fs := newMemFS()
 	body := randomBody(1, 5000)
@@ -350,7 +355,8 @@ func TestReceivedWithoutDescriptors(t *testing.T) {
 	}
 }
 
-// What can go wrong: a start without file descriptors takes the newest snapshot for a bad one, and an older one in its place.
+// TestLatestWithoutDescriptors checks that Latest fails if it runs out of file descriptors, instead of treating the
+// newest snapshot as invalid and returning an older one.
 func TestLatestWithoutDescriptors(t *testing.T) {
 	fs := newMemFS()
 	newer := testMeta

@@ -12,11 +12,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Latest returns the newest good snapshot of group g in dir. Files that are cut, damaged, foreign or not what their
-// name says are passed over and listed in File.Refused. It reads the files it judges completely.
+// Latest returns the newest valid snapshot of group g in dir. It skips files that are truncated, damaged, misnamed or
+// from another cluster, and lists them in File.Refused. Every file that it considers is read in full.
 //
-// The error is ErrNone if there is no file at all, an *AllRefusedError if all are bad, or one of the file system. A file that
-// cannot be read for a reason that passes, such as too many open files, is not judged: an older one in its place would lack slots.
+// The error is ErrNone if the group has no snapshot file, an *AllRefusedError if all of its files are invalid, or a
+// file system error. If a transient error, such as too many open files, prevents reading a file, Latest returns that
+// error. Falling back to an older snapshot in that case would lose slots.
 func Latest(fs FS, dir string, c wire.ClusterID, g wire.GroupID) (*File, error) {
 	fs = orOS(fs)
 	slots, err := listSlots(fs, dir, g)
@@ -61,8 +62,8 @@ func listSlots(fs FS, dir string, g wire.GroupID) ([]wire.Slot, error) {
 	return slots, nil
 }
 
-// RemoveOlder removes the snapshots of group g below slot keep and makes that durable. The caller has verified the
-// one at keep (or just written it). All removals are tried; the errors come joined.
+// RemoveOlder durably removes the snapshots of group g below slot keep. The caller must have verified, or just written,
+// the snapshot at keep. RemoveOlder attempts every removal and joins the errors.
 func RemoveOlder(fs FS, dir string, g wire.GroupID, keep wire.Slot) error {
 	return remove(orOS(fs), dir, g, func(name string) bool {
 		ng, s, ok := ParseName(name)
@@ -70,7 +71,8 @@ func RemoveOlder(fs FS, dir string, g wire.GroupID, keep wire.Slot) error {
 	})
 }
 
-// KeepNewest removes all but the newest count snapshots of group g, however far back the log reaches: each holds the whole state.
+// KeepNewest removes all but the newest count snapshots of group g. Each snapshot holds the complete state, so this is
+// safe no matter how far the log has been trimmed.
 func KeepNewest(fs FS, dir string, g wire.GroupID, count int) error {
 	slots, err := listSlots(orOS(fs), dir, g)
 	if err != nil || len(slots) <= count {
@@ -79,10 +81,13 @@ func KeepNewest(fs FS, dir string, g wire.GroupID, count int) error {
 	return RemoveOlder(fs, dir, g, slots[count-1])
 }
 
-// Clean removes what crashes left behind of group g: temporary files, and part files of copies at or below slot have,
-// the newest snapshot there is. Part files of newer copies stay, so that they can be resumed. Call it after Latest and
-// before any Write or Receiver of the group: it syncs the directory in any case, because the crash may have been between
-// that snapshot's rename and its sync, and a start that acts on a name which a power loss takes back has acted on nothing.
+// Clean removes the files of group g that crashes left behind: temporary files, and partly received snapshots (part
+// files) at or below slot have, the slot of the newest snapshot on disk. Newer part files are kept so that their
+// transfers can resume.
+//
+// Call Clean after Latest and before any Write or Receiver for the group. It always syncs the directory, because the
+// process may have crashed after renaming the newest snapshot but before syncing the directory. Without that sync, the
+// node could start from a snapshot that disappears in a later power loss.
 func Clean(fs FS, dir string, g wire.GroupID, have wire.Slot) error {
 	return remove(orOS(fs), dir, g, func(name string) bool {
 		if base, isTmp := strings.CutSuffix(name, tmpSuffix); isTmp {
@@ -94,7 +99,8 @@ func Clean(fs FS, dir string, g wire.GroupID, have wire.Slot) error {
 	})
 }
 
-// remove removes the files of group g in dir for which drop holds, and syncs the directory even if there are none.
+// remove removes the files of group g in dir for which drop returns true. It syncs the directory even if it removed
+// nothing.
 func remove(fs FS, dir string, g wire.GroupID, drop func(name string) bool) error {
 	names, err := list(fs, dir, g)
 	if err != nil {

@@ -14,18 +14,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// bodyOf is the body of every snapshot at a slot, whoever writes it.
+// bodyOf returns the deterministic body that the tests use for the snapshot at slot s.
 func bodyOf(s wire.Slot) []byte { return randomBody(uint64(s), 1500) }
 
 func metaOf(s wire.Slot) Meta {
 	return Meta{Cluster: testMeta.Cluster, Group: testMeta.Group, Slot: s, Ballot: 7<<32 | 2}
 }
 
-// life is a directory of snapshots in use, and what its user relies on: acked, the newest snapshot of which it was said
-// that it is durable, so that the log may have been trimmed.
+// scenario is a snapshot directory under test. acked is the slot of the newest snapshot that was reported as durable.
+// The engine may have trimmed its log up to that slot, so that snapshot or a newer one must survive every fault.
 type life struct {
 	fs    memFS
-	copy  []byte // what a peer sends: the snapshot at slot 44
+	copy  []byte // the snapshot file for slot 44, as a peer would send it
 	acked wire.Slot
 }
 
@@ -47,14 +47,15 @@ func (l *life) write(s wire.Slot) error {
 	return RemoveOlder(l.fs, "d", testMeta.Group, s)
 }
 
-// receive takes pieces of the copy until it has so many bytes, and all of it if that is the file.
+// receive feeds chunks of l.copy to r until r has at least upTo bytes. If that installs the snapshot, it removes the
+// older ones.
 func (l *life) receive(r *Receiver, upTo int) error {
 	at, total := uint64(0), uint64(len(l.copy))
 	for at < uint64(upTo) {
 		end := min(at+500, total)
 		ack, err := r.Chunk(44, total, at, l.copy[at:end])
 		if refused := errors.Is(err, ErrDamaged) || errors.Is(err, ErrCut); refused && ack.Offset == 0 {
-			at = 0 // what a crash left of an earlier copy was no good, and is dropped
+			at = 0 // the part file left by a crash was invalid, so start over
 			continue
 		}
 		if err != nil {
@@ -68,7 +69,7 @@ func (l *life) receive(r *Receiver, upTo int) error {
 	return nil
 }
 
-// play writes a snapshot, receives one in two parts with a restart between them, and writes another.
+// play writes a snapshot, receives one in two halves with a restart in between, and writes another.
 func (l *life) play() error {
 	if err := l.write(43); err != nil {
 		return err
@@ -86,7 +87,7 @@ func (l *life) play() error {
 	return l.write(45)
 }
 
-// table counts what became of the directory, by fault.
+// table counts the outcomes for each kind of fault.
 type table struct {
 	rows   []string
 	counts map[string]*[3]int
@@ -94,8 +95,8 @@ type table struct {
 	failed int
 }
 
-// The outcomes: the newest snapshot that was acknowledged or one after it; an older one, and the newest refused by name; an
-// error that names the files.
+// These are the possible outcomes of a fault. intact means that Latest found the acknowledged snapshot or a newer one.
+// older means that it refused the newest file and fell back to an older one. refused means that it refused every file.
 const (
 	intact = iota
 	older
@@ -146,7 +147,7 @@ func (tb *table) report(t testing.TB, must ...int) {
 	}
 }
 
-// latest is the newest good snapshot, read to its end.
+// latest returns the newest valid snapshot, after checking that its body is what was written.
 func latest(fs FS) (*File, error) {
 	f, err := Latest(fs, "d", testMeta.Cluster, testMeta.Group)
 	if err != nil {
@@ -159,8 +160,8 @@ func latest(fs FS) (*File, error) {
 	return f, err
 }
 
-// survive is a start after a crash: the newest snapshot that was acknowledged, or a later one, must be there, nothing
-// bad may have a snapshot's name, and what the start found and cleaned up must stay, whatever comes. Then it is used again.
+// survive simulates a restart after a crash. Latest must find the acknowledged snapshot or a newer one, and refuse no
+// file. After Clean, that snapshot must survive a power loss, and the directory must still be usable.
 func (l *life) survive(all *table, row, what string, fs memFS) {
 	f, err := latest(fs)
 	if err != nil || f.Meta.Slot < l.acked || len(f.Refused) > 0 {
@@ -181,7 +182,7 @@ func (l *life) survive(all *table, row, what string, fs memFS) {
 	all.note("  then power lost right after the start", intact)
 	on := &life{fs: fs, copy: l.copy, acked: found}
 	if found < 44 {
-		err = on.receive(receiver(fs, "d"), len(l.copy)) // it goes on with what is left of the copy, or anew
+		err = on.receive(receiver(fs, "d"), len(l.copy)) // resumes or restarts the interrupted transfer
 	} else {
 		err = on.write(46)
 	}
@@ -196,9 +197,9 @@ func (l *life) survive(all *table, row, what string, fs memFS) {
 	all.note("  then used again, power lost again", intact)
 }
 
-// What can go wrong: a crash between two steps of writing, receiving or removing leaves a mixture under a snapshot's name,
-// loses the old file before the new one is safe, or leaves what a start trusts and a power loss then takes (docs/faults.md F11-F13,
-// F27). Every operation is the crash, with every treatment of what was not synced.
+// TestEnumerateCrashes crashes at every file system operation while snapshots are written, received and removed, with
+// every kind of power loss. It catches a partial file under a final name, an old snapshot removed before the new one is
+// durable, and a restart from a snapshot that is not durable (docs/faults.md F11-F13, F27).
 func TestEnumerateCrashes(t *testing.T) {
 	all := &table{}
 	enumerateCrashes(t, all)
@@ -231,9 +232,9 @@ func enumerateCrashes(t testing.TB, all *table) {
 	}
 }
 
-// What can go wrong: a failing disk yields success, or what a failed operation left is taken for good later: after a failed
-// sync the kernel shows bytes which the disk will never have (docs/faults.md F14, F15). Every operation fails with everything it can
-// fail with, and the next try succeeds.
+// TestEnumerateFailures makes each file system operation fail once, with each error that it can return. It catches a
+// failure that is reported as success, and leftovers of a failed operation that are later trusted. For example, after a
+// failed sync the kernel serves bytes that will never reach the disk (docs/faults.md F14, F15).
 func TestEnumerateFailures(t *testing.T) {
 	all := &table{}
 	enumerateFailures(t, all)
@@ -290,9 +291,9 @@ func enumerateFailures(t testing.TB, all *table) {
 	}
 }
 
-// What can go wrong: damage to a stored snapshot passes for a snapshot, or hides a good one. Every bit of a file flipped, every
-// sector zeroed, unreadable or overwritten by each other sector, the file cut, emptied, lost, another node's: with an older one
-// beside it that one is found and the bad one named, and without it all is refused by name (docs/faults.md F16-F19, F27).
+// TestEnumerateRot checks that damage to a stored snapshot is always detected. It flips every bit, damages every sector
+// in several ways, truncates the file at every length, and substitutes other snapshots. Latest must name the damaged
+// file, and fall back to an older snapshot if there is one (docs/faults.md F16-F19, F27).
 func TestEnumerateRot(t *testing.T) {
 	all := &table{}
 	for _, two := range []bool{true, false} {
@@ -349,7 +350,8 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 		_, p := source(t, other, bodyOf(43))
 		try("another snapshot, cluster's or group's under its name", fmt.Sprintf("%+v", other), func(m *vfs.Mem) { m.WriteFile(path, p) })
 	}
-	if left := (memFS{m.Clone()}); two { // lost: the older one counts, and the engine sees that the log begins later
+	if left := (memFS{m.Clone()}); two {
+		// If the newest file is missing, Latest returns the older one. The engine detects any gap to the log.
 		left.Remove(path)
 		if f, err := latest(left); err != nil || filepath.Base(f.Path) != Name(testMeta.Group, 42) {
 			t.Errorf("the newer lost: %+v, %v", f, err)

@@ -2,32 +2,33 @@ package snapshot
 
 import "errors"
 
-// Reasons why a file is refused. They come wrapped in an *Error that names the file.
+// These errors are the reasons for refusing a snapshot file. They are returned wrapped in an *Error that names the
+// file.
 var (
-	// ErrCut: the file is shorter or longer than it says, or ends in its middle.
+	// ErrCut means that the file is truncated, or that its size differs from the size recorded in it.
 	ErrCut = errors.New("cut short")
 
-	// ErrDamaged: a checksum does not fit.
+	// ErrDamaged means that a checksum does not match.
 	ErrDamaged = errors.New("damaged")
 
-	// ErrVersion: written by a build with another layout.
+	// ErrVersion means that the file was written by a build that uses another file format.
 	ErrVersion = errors.New("of another version")
 
-	// ErrForeign: of another cluster or group.
+	// ErrForeign means that the snapshot belongs to another cluster or group.
 	ErrForeign = errors.New("of another cluster or group")
 
-	// ErrStale: sound, but not the snapshot that its name says.
+	// ErrStale means that the file is intact but holds a different snapshot than its name indicates.
 	ErrStale = errors.New("not the snapshot its name says")
 )
 
-// ErrNone: the directory holds no snapshot of the group, good or bad.
+// ErrNone means that the directory holds no snapshot file of the group, valid or invalid.
 var ErrNone = errors.New("snapshot: none")
 
-// Error is a refused file and why. errors.Is finds the reason among ErrCut, ErrDamaged, ErrVersion, ErrForeign and
-// ErrStale, or an error of the file system. Nothing was changed.
+// Error describes why a snapshot file was refused. It wraps ErrCut, ErrDamaged, ErrVersion, ErrForeign, ErrStale or a
+// file system error. Nothing was changed on disk.
 type Error struct {
-	File   string // path
-	Detail string // what was found, for people
+	File   string // the file's path
+	Detail string // a human-readable description of the problem
 	Err    error
 }
 
@@ -42,8 +43,8 @@ func (e *Error) Error() string {
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Err }
 
-// AllRefusedError: there are snapshots of the group, and none of them is good. Starting without one would lose the
-// slots below the trimmed log, so this is a reason not to start.
+// AllRefusedError reports that the group has snapshot files but none of them is valid. The node must not start without
+// a snapshot in this case, because it would lose the slots that were trimmed from the log.
 type AllRefusedError struct {
 	Refused []error // one *Error for each file, newest first
 }

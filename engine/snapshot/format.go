@@ -22,25 +22,25 @@ const (
 	headerSize  = 64
 	trailerSize = 64
 
-	// trailerHashed is how much of the trailer the hash covers: the two lengths in front of it.
+	// trailerHashed is the number of trailer bytes that the hash covers: the two length fields that precede the hash.
 	trailerHashed = 16
 )
 
-// WindowBytes bounds the memory a zstd stream may demand of its reader. The writer stays below it.
+// WindowBytes is the largest zstd window that a snapshot may use, which bounds the memory needed to read it.
 const WindowBytes = 1 << 20
 
-// Meta says what a snapshot is of.
+// Meta identifies a snapshot.
 type Meta struct {
 	Cluster wire.ClusterID
 	Group   wire.GroupID
-	Slot    wire.Slot   // the state holds every slot up to here
-	Ballot  wire.Ballot // of that slot, as the writer learned it; 0: not known
+	Slot    wire.Slot   // the last slot included in the snapshot
+	Ballot  wire.Ballot // the ballot of Slot as the writer learned it, or 0 if unknown
 }
 
-// trailer is the decoded end of a file.
+// trailer is the decoded trailer of a snapshot file.
 type trailer struct {
-	raw    uint64 // bytes of the body
-	stream uint64 // bytes of the zstd stream
+	raw    uint64 // uncompressed size of the body in bytes
+	stream uint64 // size of the zstd stream in bytes
 	sum    [sha256.Size]byte
 }
 
@@ -56,11 +56,12 @@ func appendHeader(dst []byte, m Meta) []byte {
 	return append(dst, h[:]...)
 }
 
-// versionsAhead is how many later versions are believed of a header whose checksum is not where this version has it.
+// versionsAhead limits which version numbers are plausible. A header with a bad checksum is attributed to a newer
+// format only if its version is less than this far ahead of ours. Otherwise it is reported as damaged.
 const versionsAhead = 1000
 
-// parseHeader decodes the header at the start of p. The version is looked at before the CRC: another version may
-// have another CRC.
+// parseHeader decodes the header at the start of p. It checks the version before the CRC, because another format
+// version may compute the CRC differently.
 func parseHeader(p []byte) (Meta, error) {
 	if len(p) < headerSize {
 		return Meta{}, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes do not hold a header", len(p))}
@@ -83,7 +84,8 @@ func parseHeader(p []byte) (Meta, error) {
 	}, nil
 }
 
-// versionDamaged reports whether the header at the start of p is one of this version but for the number of its version.
+// versionDamaged reports whether the header at the start of p is a valid header of the current format in which only the
+// version field is damaged.
 func versionDamaged(p []byte) bool {
 	var h [headerSize]byte
 	copy(h[:], p)
@@ -91,7 +93,7 @@ func versionDamaged(p []byte) bool {
 	return le.Uint32(h[60:]) == crc32.Checksum(h[:60], wire.Castagnoli)
 }
 
-// appendTrailer appends the trailer; sum is the hash over everything up to and including the two lengths.
+// appendTrailer appends the encoded trailer to dst. t.sum must cover everything up to and including the two lengths.
 func appendTrailer(dst []byte, t trailer) []byte {
 	dst = appendLengths(dst, t.raw, t.stream)
 	dst = append(dst, t.sum[:]...)
@@ -123,12 +125,12 @@ const (
 	partSuffix = ".part"
 )
 
-// Name is the file name of the snapshot of group g at slot s.
+// Name returns the file name of the snapshot of group g at slot s.
 func Name(g wire.GroupID, s wire.Slot) string {
 	return fmt.Sprintf("%s%010d-%020d", namePrefix, uint32(g), uint64(s))
 }
 
-// partName is the file name of a copy under way.
+// partName returns the name of a part file, which holds a snapshot of total bytes while it is being received.
 func partName(g wire.GroupID, s wire.Slot, total uint64) string {
 	return fmt.Sprintf("%s-%d%s", Name(g, s), total, partSuffix)
 }
@@ -157,7 +159,8 @@ func parsePartName(name string) (g wire.GroupID, s wire.Slot, total uint64, ok b
 	return g, s, total, ok && err == nil && name == partName(g, s, total)
 }
 
-// at puts the path into an *Error that does not have one yet, and wraps any other error.
+// at returns err as an *Error for the file at path. It sets the path if err is already an *Error, and wraps it
+// otherwise.
 func at(path string, err error) error {
 	if e, ok := err.(*Error); ok {
 		e.File = path

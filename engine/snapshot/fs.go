@@ -7,24 +7,25 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/unlink"
 )
 
-// FS is what this package needs of a file system. nil means the operating system's; a simulator has its own, with
-// crashes. Names are paths. Every error is passed on to the caller.
+// FS is the file system interface that this package uses. Wherever an FS is accepted, nil means the operating system's
+// file system. The simulator supplies an implementation that can crash. Names are paths, and every error is passed on
+// to the caller.
 type FS interface {
-	Create(name string) (FileHandle, error)   // for writing, empty: what was there is truncated
-	Open(name string) (FileHandle, error)     // for reading
-	OpenPart(name string) (FileHandle, error) // for reading and writing, created if absent, not truncated
-	Rename(from, to string) error             // replaces to
+	Create(name string) (FileHandle, error)   // creates or truncates a file and opens it for writing
+	Open(name string) (FileHandle, error)     // opens a file for reading
+	OpenPart(name string) (FileHandle, error) // opens or creates a file for reading and writing, without truncating
+	Rename(from, to string) error             // replaces the target if it exists
 	Remove(name string) error
-	List(dir string) ([]string, error) // names without the directory, in any order
+	List(dir string) ([]string, error) // returns base names, in any order
 	SyncDir(dir string) error          // makes creations, renames and removals in dir durable
 }
 
-// FileHandle is an open file. It keeps no position.
+// FileHandle is an open file. All reads and writes take an explicit offset.
 type FileHandle interface {
 	io.ReaderAt
 	io.WriterAt
 	Size() (int64, error)
-	Sync() error // makes what was written durable
+	Sync() error // makes earlier writes durable
 	Close() error
 }
 
@@ -44,7 +45,7 @@ func (f osFile) Size() (int64, error) {
 // OS returns the operating system's file system.
 func OS() FS { return osFS{} }
 
-// orOS resolves the nil FS.
+// orOS returns fs, or the operating system's file system if fs is nil.
 func orOS(fs FS) FS {
 	if fs == nil {
 		return OS()
@@ -53,7 +54,7 @@ func orOS(fs FS) FS {
 }
 
 func openOS(name string, flag int) (FileHandle, error) {
-	f, err := os.OpenFile(name, flag, 0o600) // it holds what clients have stored
+	f, err := os.OpenFile(name, flag, 0o600) // owner only, because snapshots contain client data
 	if err != nil {
 		return nil, err
 	}

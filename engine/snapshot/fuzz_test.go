@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// forged is a file with sound checksums around any stream.
+// forged returns a snapshot file that has valid checksums and contains the given stream.
 func forged(m Meta, raw uint64, stream []byte) []byte {
 	p := append(appendHeader(nil, m), stream...)
 	p = appendLengths(p, raw, uint64(len(stream)))
@@ -22,7 +22,7 @@ func place(p []byte) memFS {
 	return fs
 }
 
-// FuzzVerify gives arbitrary bytes for a file: refused or read, never a panic, and what verifies has a sound header.
+// FuzzVerify checks that verifying and reading an arbitrary file never panics.
 func FuzzVerify(f *testing.F) {
 	_, whole := source(f, testMeta, []byte("seed"))
 	f.Add(whole)
@@ -41,8 +41,8 @@ func FuzzVerify(f *testing.F) {
 	})
 }
 
-// FuzzStream puts arbitrary bytes where the zstd stream stands, under sound checksums: the body never exceeds what the
-// file says it has.
+// FuzzStream wraps arbitrary bytes, in place of the zstd stream, in a file with valid checksums. It checks that the
+// reader never returns more bytes than the file's recorded body length.
 func FuzzStream(f *testing.F) {
 	f.Add(uint64(4), []byte{0x28, 0xB5, 0x2F, 0xFD, 0x00, 0, 0x21, 0, 0, 1, 2, 3, 4})
 	f.Add(uint64(0), []byte{})
@@ -64,7 +64,7 @@ func FuzzStream(f *testing.F) {
 	})
 }
 
-// FuzzReceiver sends arbitrary pieces: never a panic, and nothing is installed that does not verify.
+// FuzzReceiver checks that arbitrary chunks never cause a panic, and never install a file that fails Verify.
 func FuzzReceiver(f *testing.F) {
 	_, whole := source(f, testMeta, []byte("seed"))
 	f.Add(uint64(testMeta.Slot), uint64(len(whole)), uint64(0), whole)

@@ -12,8 +12,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Index returns fs with the names of one directory in memory, by group. With thousands of groups the directory has many thousand names, and each
-// group looks for its own few, at the start and with each snapshot. Nobody else may change the directory meanwhile.
+// Index wraps fs with an in-memory cache of the file names in dir, indexed by group. Each group lists its own files at
+// startup and after every snapshot, which would be slow without the cache when there are thousands of groups. All
+// changes to the directory must go through the returned FS.
 func Index(fs FS, dir string) FS { return &index{FS: orOS(fs), dir: dir} }
 
 type index struct {
@@ -21,10 +22,10 @@ type index struct {
 	dir string
 
 	mu    sync.Mutex
-	names map[wire.GroupID]map[string]bool // nil: to be read
+	names map[wire.GroupID]map[string]bool // nil until the directory has been read
 }
 
-// list returns the names in dir that matter to group g, and perhaps others.
+// list returns the names of group g's files in dir. The result may include other names as well.
 func list(fs FS, dir string, g wire.GroupID) ([]string, error) {
 	x, ok := fs.(*index)
 	if !ok || dir != x.dir {
@@ -45,7 +46,7 @@ func list(fs FS, dir string, g wire.GroupID) ([]string, error) {
 	return slices.Collect(maps.Keys(x.names[g])), nil
 }
 
-// groupOf is the group that a file belongs to; 0: none.
+// groupOf returns the group that the named file belongs to, or 0 if it is not a snapshot, temporary or part file.
 func groupOf(name string) wire.GroupID {
 	if g, _, ok := ParseName(strings.TrimSuffix(name, tmpSuffix)); ok {
 		return g
@@ -65,7 +66,8 @@ func (x *index) put(name string) {
 	x.names[g][name] = true
 }
 
-// changed notes that a file is there, or is gone. After an error the directory is read again.
+// changed updates the cache after an operation that removed one name, added one, or both. An empty name is ignored. If
+// the operation failed with an unknown effect, the cache is dropped so that the directory is read again.
 func (x *index) changed(gone, there string, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

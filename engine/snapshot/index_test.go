@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a snapshot that is there is not found, or one that is gone is, because the names in memory are not those on the disk.
+// TestIndexHasTheNamesOnTheDisk checks that the cached file names match the directory after writes and removals. A
+// stale cache would hide existing snapshots or list removed ones.
 func TestIndexHasTheNamesOnTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	write := func(fs FS, g wire.GroupID, s wire.Slot) {

@@ -7,7 +7,8 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// memFS is the file system in memory that knows what a crash may leave, as this package wants it. Its one directory is "d".
+// memFS adapts vfs.Mem, the in-memory file system with simulated crashes, to this package's FS interface. It has one
+// directory, "d".
 type memFS struct{ *vfs.Mem }
 
 func newMemFS() memFS {
@@ -15,7 +16,7 @@ func newMemFS() memFS {
 	if err := m.MkdirAll("d"); err != nil {
 		panic("BUG: " + err.Error())
 	}
-	m.CrashAt(0) // operations count from here
+	m.CrashAt(0) // reset the operation counter
 	return memFS{m}
 }
 

@@ -7,34 +7,39 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// packer writes a body as a zstd stream. It compresses only what shrinks to half. Short rows with random bytes in them shrink by a third,
-// and that takes several times as long as all other work on a snapshot.
+// packer writes a snapshot body as a zstd stream, but compresses only data that shrinks to half its size or less. Short
+// rows of random bytes shrink by only a third, and compressing them takes several times as long as all other work on a
+// snapshot.
 //
-// A sample that does not shrink enough ends its frame. The next storeBytes go into frames with one raw block each (RFC 8878, section
-// 3.1.1.2), which every decoder reads. Then compression gets another try. The stream depends on the body's bytes alone.
+// The packer measures the compression ratio over each sample of sampleBytes. If a sample does not shrink enough, the
+// packer ends the zstd frame and stores the next storeBytes uncompressed, in frames of one raw block each (RFC 8878,
+// section 3.1.1.2), which every decoder can read. Then it tries compression again. The output depends only on the
+// body's bytes.
 type packer struct {
 	z   *zstd.Encoder
 	out countingWriter
 
 	storing bool
-	left    int    // bytes until the sample, or the storing, ends
-	sampled uint64 // out.n when the sample began
-	frame   []byte // the raw frame that is being filled: head, then data
-	err     error  // the first; it ends the stream, because a body may ignore it
+	left    int    // bytes left in the current sample or uncompressed run
+	sampled uint64 // the value of out.n when the current sample began
+	frame   []byte // the uncompressed frame being filled, including its header
+	err     error  // the first error, kept because the body function may ignore it
 }
 
 const (
 	sampleBytes = 256 << 10
 	storeBytes  = 8 << 20
-	blockBytes  = 128 << 10 // the most that a block of zstd holds
+	blockBytes  = 128 << 10 // the maximum size of a zstd block
 
-	rawHeadBytes = len(frameHead) + 3 // the block's header follows
+	rawHeadBytes = len(frameHead) + 3 // frame header plus block header
 )
 
-// frameHead begins a frame without size and checksum: the magic number, no flags, and a window of WindowBytes.
+// frameHead is the header of a zstd frame that has no content size and no checksum. It consists of the magic number,
+// empty flags, and a window size of WindowBytes.
 const frameHead = "\x28\xb5\x2f\xfd\x00\x50"
 
-// packers holds idle packers: each has buffers of several windows, which to make costs more than to write a small snapshot.
+// packers holds idle packers. A packer's buffers are several zstd windows large, and allocating them costs more than
+// writing a small snapshot.
 var packers = sync.Pool{New: func() any {
 	z, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(WindowBytes), zstd.WithZeroFrames(true))
@@ -44,7 +49,7 @@ var packers = sync.Pool{New: func() any {
 	return &packer{z: z}
 }}
 
-// newPacker begins a stream. The caller releases the packer.
+// newPacker returns a packer that writes a new stream to w. The caller must release it.
 func newPacker(w io.Writer) *packer {
 	p := packers.Get().(*packer)
 	p.out, p.err = countingWriter{w: w}, nil
@@ -53,7 +58,7 @@ func newPacker(w io.Writer) *packer {
 }
 
 func (p *packer) release() {
-	p.out.w = nil // it must not hold on to the file
+	p.out.w = nil // a pooled packer must not keep the file alive
 	packers.Put(p)
 }
 
@@ -80,7 +85,8 @@ func (p *packer) Write(b []byte) (n int, err error) {
 	return n, p.err
 }
 
-// decide chooses how the next bytes are written. The encoder has written the whole sample, which is a multiple of its blocks.
+// decide chooses whether to compress the next bytes. At the end of a sample the encoder has no buffered input, because
+// sampleBytes is a multiple of its block size, so out.n reflects the entire sample.
 func (p *packer) decide() error {
 	switch {
 	case p.storing:
@@ -94,7 +100,7 @@ func (p *packer) decide() error {
 	return nil
 }
 
-// store adds bytes to the raw frame, as many as fit, and writes it when it is full.
+// store appends as much of b as fits to the uncompressed frame, and writes the frame once it is full.
 func (p *packer) store(b []byte) (int, error) {
 	if len(p.frame) == 0 {
 		p.frame = append(append(p.frame, frameHead...), 0, 0, 0)
@@ -106,12 +112,12 @@ func (p *packer) store(b []byte) (int, error) {
 	return n, p.flush()
 }
 
-// flush writes the raw frame, if there is one.
+// flush writes the pending uncompressed frame, if there is one.
 func (p *packer) flush() error {
 	if len(p.frame) == 0 {
 		return nil
 	}
-	const lastRaw = 1 // the lowest bit ends the frame, and the next two say "raw"
+	const lastRaw = 1 // bit 0 marks the frame's last block; bits 1 and 2 are zero for a raw block
 	h := (len(p.frame)-rawHeadBytes)<<3 | lastRaw
 	copy(p.frame[len(frameHead):], []byte{byte(h), byte(h >> 8), byte(h >> 16)})
 	_, err := p.out.Write(p.frame)

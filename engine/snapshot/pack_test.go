@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// rows returns bytes that compression shrinks by about a third.
+// rows returns n bytes that compression shrinks by about a third.
 func rows(n int) []byte {
 	p := make([]byte, n)
 	rng := rand.New(rand.NewPCG(1, uint64(n)))
@@ -21,7 +21,8 @@ func rows(n int) []byte {
 	return p
 }
 
-// packed writes a snapshot of a body, in pieces of the given size, reads it back, and returns the file.
+// packed writes body as a snapshot, using writes of piece bytes. It checks that the body reads back correctly and
+// returns the file.
 func packed(t *testing.T, body []byte, piece int) *File {
 	t.Helper()
 	dir := t.TempDir()
@@ -51,8 +52,9 @@ func packed(t *testing.T, body []byte, piece int) *File {
 	return f
 }
 
-// What can go wrong: a byte is lost where a body ends or changes between compressed and stored frames; or the file depends on how the
-// body was cut into writes, so that replicas in the same state write different files.
+// TestBodiesAroundFrameEnds checks that no byte is lost when a body ends near a switch between compressed and
+// uncompressed frames. It also checks that the file does not depend on how the body is split into writes, so that
+// replicas with the same state write identical files.
 func TestBodiesAroundFrameEnds(t *testing.T) {
 	all := rows(2*sampleBytes + storeBytes + 1)
 	for _, end := range []int{sampleBytes, sampleBytes + blockBytes, sampleBytes + storeBytes, 2*sampleBytes + storeBytes} {
@@ -64,7 +66,8 @@ func TestBodiesAroundFrameEnds(t *testing.T) {
 	}
 }
 
-// What can go wrong: processor time goes into bytes that hardly shrink, or one such stretch ends compression for good.
+// TestOnlyWhatShrinksIsCompressed checks that no CPU time is spent on compressing data that barely shrinks, and that
+// compression resumes after such data.
 func TestOnlyWhatShrinksIsCompressed(t *testing.T) {
 	const stored = sampleBytes + storeBytes
 	zeros := make([]byte, stored)
@@ -83,7 +86,7 @@ func TestOnlyWhatShrinksIsCompressed(t *testing.T) {
 	}
 }
 
-// failsOnce is a file whose nth write fails.
+// failsOnce is a writer whose nth write fails.
 type failsOnce struct{ n int }
 
 func (f *failsOnce) Write(p []byte) (int, error) {
@@ -93,7 +96,8 @@ func (f *failsOnce) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// What can go wrong: a body ignores a failed write, later ones succeed, and a snapshot with a hole replaces the log.
+// TestFailedWriteEndsTheStream checks that Close reports an earlier write error even if the body function ignored it.
+// Otherwise the log could be trimmed on the basis of a snapshot with missing data.
 func TestFailedWriteEndsTheStream(t *testing.T) {
 	body := rows(sampleBytes + 3*blockBytes + 1)
 	for n := 1; ; n++ {

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// What can go wrong: the enumerations stop seeing. Each mistake with a snapshot's file is planted in turn, and one of them
-// must find it; without it they hold.
+// TestPlanted checks that the fault enumeration tests can detect bugs. It enables each deliberate snapshot bug in turn
+// and expects them to fail. With no bug enabled they must pass.
 func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{plant.RenameBeforeSync, plant.SnapshotNameNotSynced, plant.PartKeptUnsynced, plant.None} {
 		t.Run(bug.String(), func(t *testing.T) {

@@ -12,22 +12,24 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// File is a snapshot whose whole content was verified.
+// File describes a snapshot file whose entire content has been verified.
 type File struct {
 	Path string
 	Meta Meta
-	Size int64             // of the file, in bytes
-	Raw  int64             // of the body, in bytes
-	Sum  [sha256.Size]byte // names the content; equal sums are equal files
+	Size int64             // file size in bytes
+	Raw  int64             // uncompressed size of the body in bytes
+	Sum  [sha256.Size]byte // content hash; files with equal sums are identical
 
-	// Refused holds an *Error for each newer file of the group that Latest passed over.
+	// Refused holds an *Error for each newer file of the group that Latest skipped.
 	Refused []error
 
-	fs   FS
-	open FileHandle // of a file that was received: Open needs no other file descriptor; nil: none
+	fs FS
+	// open is the handle that the Receiver wrote the file through. It is kept so that Open needs no new file
+	// descriptor. It is nil if the file was not received from a peer, and after Open or Close.
+	open FileHandle
 }
 
-// Close gives up what a file that was received holds for Open.
+// Close closes the handle that a received file keeps for Open. It does nothing for other files.
 func (f *File) Close() error {
 	if f.open == nil {
 		return nil
@@ -37,11 +39,11 @@ func (f *File) Close() error {
 	return h.Close()
 }
 
-// readBytes is the size of the buffer a file is hashed through.
+// readBytes is the size of the buffer used to hash a file.
 const readBytes = 256 << 10
 
-// Verify reads the whole snapshot at path and checks all there is to check: lengths, checksums, and that it is the
-// snapshot its name says. Any error is an *Error. It costs one pass over the file and a fixed amount of memory.
+// Verify reads the snapshot at path and checks its lengths, its checksums, and that its name matches its header. Every
+// error is an *Error. Verify makes one pass over the file and uses a fixed amount of memory.
 func Verify(fs FS, path string) (*File, error) {
 	fs = orOS(fs)
 	f, err := fs.Open(path)
@@ -60,7 +62,7 @@ func Verify(fs FS, path string) (*File, error) {
 	return v, nil
 }
 
-// verify checks everything but the name.
+// verify is like Verify, but takes an open file and does not check the file's name.
 func verify(f FileHandle) (*File, error) {
 	m, t, size, err := readEnds(f)
 	if err != nil {
@@ -77,7 +79,7 @@ func verify(f FileHandle) (*File, error) {
 	return &File{Meta: m, Size: size, Raw: int64(t.raw), Sum: t.sum}, nil
 }
 
-// readEnds reads and checks header and trailer.
+// readEnds reads and checks the file's header and trailer. It also returns the file's size.
 func readEnds(f FileHandle) (Meta, trailer, int64, error) {
 	size, err := f.Size()
 	if err != nil {
@@ -102,7 +104,7 @@ func readEnds(f FileHandle) (Meta, trailer, int64, error) {
 	return m, t, size, err
 }
 
-// readFull reads all of p at offset.
+// readFull fills p from f at offset. It returns an error that wraps ErrCut if the file is too short.
 func readFull(f FileHandle, p []byte, offset int64) error {
 	n, err := f.ReadAt(p, offset)
 	if n == len(p) {
@@ -114,8 +116,9 @@ func readFull(f FileHandle, p []byte, offset int64) error {
 	return err
 }
 
-// Open returns the body. The bytes are hashed again while they are read, and the last Read returns io.EOF only if
-// everything fits; after any other error (an *Error) what was read must be thrown away. Not safe for concurrent use.
+// Open returns a reader for the uncompressed body. The reader hashes the file again as it goes, and returns io.EOF only
+// if the length and checksum match. After any other error, which is an *Error, the caller must discard what it has
+// read. Open is not safe for concurrent use.
 func (f *File) Open() (io.ReadCloser, error) {
 	h, err := f.open, error(nil)
 	if f.open = nil; h == nil {
@@ -149,11 +152,11 @@ type bodyReader struct {
 	path string
 	f    FileHandle
 	t    trailer
-	src  io.Reader // the stream, through sum
+	src  io.Reader // the zstd stream; bytes read from it are also written to sum
 	sum  hash.Hash
 	z    *zstd.Decoder
-	n    uint64 // bytes of the body so far
-	err  error  // sticky
+	n    uint64 // uncompressed bytes read so far
+	err  error  // the first error, returned by all later reads
 }
 
 func (r *bodyReader) Read(p []byte) (int, error) {
@@ -174,7 +177,7 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// finish is called at the end of the stream: io.EOF if everything fits.
+// finish is called at the end of the stream. It returns io.EOF if the body's length and checksum match the trailer.
 func (r *bodyReader) finish() error {
 	if _, err := io.Copy(io.Discard, r.src); err != nil {
 		return at(r.path, err)
@@ -186,7 +189,7 @@ func (r *bodyReader) finish() error {
 	return io.EOF
 }
 
-// Close ends reading, also before the end of the body.
+// Close releases the reader. It may be called before the end of the body.
 func (r *bodyReader) Close() error {
 	r.z.Close()
 	if r.err == nil {

@@ -9,49 +9,55 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// ReceiverConfig says where copies go.
+// ReceiverConfig configures a Receiver.
 type ReceiverConfig struct {
-	FS      FS     // nil: the operating system's
-	Dir     string // existing directory of the group's snapshots
+	FS      FS     // nil means the operating system's file system
+	Dir     string // the directory for the group's snapshots; it must exist
 	Cluster wire.ClusterID
 	Group   wire.GroupID
-	Have    wire.Slot // newest slot that is on disk already; pieces up to here are old news
-	// TotalMax bounds the size of a file that is accepted, in bytes. Default 1 TiB. It guards the disk against a
-	// senseless total; memory never depends on it.
+	Have    wire.Slot // slot of the newest snapshot on disk; chunks at or below it are not stored
+	// TotalMax is the largest file size, in bytes, that the receiver accepts. The default is 1 TiB. The limit protects
+	// the disk from an absurd announced size. Memory use never depends on the size.
 	TotalMax uint64
 }
 
-// Receiver puts the pieces of a snapshot together: lost, repeated, overtaken and stale pieces are tolerated, an
-// interrupted copy is resumed (also after a restart), and nothing is visible under the file's name before all of it
-// was received, verified and synced. It works on disk: never call it on a goroutine that must not wait.
-// Not safe for concurrent use.
+// Receiver assembles a snapshot file from chunks. It tolerates lost, duplicated, reordered and stale chunks, and
+// resumes an interrupted transfer, even after a restart. Chunks are collected in a part file, which gets its final name
+// only after it is complete, verified and synced.
+//
+// Its methods do disk I/O, so do not call them from a goroutine that must not block. A Receiver is not safe for
+// concurrent use.
 type Receiver struct {
 	c  ReceiverConfig
 	fs FS
 
-	// The copy under way; f nil: none.
+	// These fields describe the transfer in progress. f is nil if there is none.
 	slot   wire.Slot
 	total  uint64
 	path   string
 	f      FileHandle
-	have   uint64 // Invariant: every byte below was written to f, and have <= total
+	have   uint64 // Invariant: all bytes below this offset have been written to f, and have <= total.
 	synced uint64
 
-	named *File // complete and under its name, which is not durable yet: its directory could not be opened; nil: none
+	// named is a complete file that has been renamed, but whose directory sync is still pending because the directory
+	// could not be opened. It is nil if there is none.
+	named *File
 }
 
-// Ack is what to tell the sender: every byte below Offset is here. Send it unless Ignored.
+// Ack is the reply to a chunk. It tells the sender that the receiver has every byte below Offset. The caller sends it
+// unless Ignored is set.
 type Ack struct {
 	Slot    wire.Slot
 	Total   uint64
 	Offset  uint64
-	Ignored bool // a piece of an older copy: say nothing
+	Ignored bool // do not reply, for example because the chunk belongs to an older snapshot
 
-	// Installed is the complete file once: with the piece that completed it. The caller restores from it, and closes it.
+	// Installed is set only once per transfer, for the chunk that completed the file. The caller restores its state
+	// from the file and then closes it.
 	Installed *File
 }
 
-// NewReceiver returns a receiver without a copy under way. It touches no file.
+// NewReceiver returns an idle Receiver. It does no I/O.
 func NewReceiver(c ReceiverConfig) *Receiver {
 	if c.TotalMax == 0 {
 		c.TotalMax = 1 << 40
@@ -59,15 +65,15 @@ func NewReceiver(c ReceiverConfig) *Receiver {
 	return &Receiver{c: c, fs: orOS(c.FS)}
 }
 
-// Chunk takes the piece data at offset of the snapshot at slot, whose file has total bytes. The piece that completes
-// the file verifies, syncs and installs it.
+// Chunk stores data at the given offset of the snapshot for slot, whose file is total bytes long. When a chunk
+// completes the file, Chunk verifies, syncs and installs the file.
 //
-// After an error the acknowledgement is still good to send: the copy goes on or starts anew from Ack.Offset. An
-// *Error with ErrDamaged, ErrCut, ErrForeign or ErrStale means that what was received was refused and dropped; other
-// errors come from the file system and are the disk's.
+// The Ack is valid even if there is an error: the transfer continues or restarts from Ack.Offset. An *Error that wraps
+// ErrDamaged, ErrCut, ErrForeign or ErrStale means that the received data was refused and discarded. All other errors
+// come from the local file system.
 func (r *Receiver) Chunk(slot wire.Slot, total, offset uint64, data []byte) (Ack, error) {
 	if slot <= r.c.Have {
-		return Ack{Slot: slot, Total: total, Offset: total}, nil // installed long ago: the sender can stop
+		return Ack{Slot: slot, Total: total, Offset: total}, nil // already installed, so the sender can stop
 	}
 	if r.named != nil {
 		ack, err := r.syncName()
@@ -80,7 +86,8 @@ func (r *Receiver) Chunk(slot wire.Slot, total, offset uint64, data []byte) (Ack
 		ack.Slot, ack.Total = slot, total
 		return ack, err
 	}
-	if r.f != nil && slot < r.slot && r.have >= headerSize { // a copy without a checked header holds no place
+	if r.f != nil && slot < r.slot && r.have >= headerSize {
+		// Ignore older snapshots, but only once the current transfer's header has been checked.
 		return Ack{Ignored: true}, nil
 	}
 	if total > r.c.TotalMax || total < headerSize+trailerSize || offset > total || uint64(len(data)) > total-offset {
@@ -88,8 +95,8 @@ func (r *Receiver) Chunk(slot wire.Slot, total, offset uint64, data []byte) (Ack
 			Detail: fmt.Sprintf("piece of %d bytes at %d of %d, limit %d", len(data), offset, total, r.c.TotalMax)}
 	}
 	if r.f == nil || slot != r.slot || total != r.total {
-		// Another file of the same slot (another sender made its own) replaces the copy only with its first piece:
-		// a late piece of an abandoned copy must not throw away what the present one has.
+		// A different sender may have its own file for the same slot. Only the first chunk of that file replaces the
+		// current transfer, so that a late chunk from an abandoned transfer cannot discard our progress.
 		if r.f != nil && slot == r.slot && offset != 0 {
 			return Ack{Slot: slot, Total: total, Offset: 0}, nil
 		}
@@ -113,8 +120,8 @@ func (r *Receiver) Chunk(slot wire.Slot, total, offset uint64, data []byte) (Ack
 	return r.syncName()
 }
 
-// syncName makes the name of the complete file durable. If there is no file descriptor for that, nobody is told that the file is
-// there, and the next piece tries again.
+// syncName syncs the directory to make the complete file's name durable. If the process is out of file descriptors, the
+// file is not reported as installed yet, and the next chunk retries the sync.
 func (r *Receiver) syncName() (Ack, error) {
 	f := r.named
 	ack := Ack{Slot: f.Meta.Slot, Total: uint64(f.Size), Offset: uint64(f.Size)}
@@ -133,7 +140,8 @@ func (r *Receiver) syncName() (Ack, error) {
 	return ack, nil
 }
 
-// Progress is the copy under way: its slot and how many bytes of total are here. slot 0: none.
+// Progress returns the slot of the transfer in progress, the number of bytes received, and the total size. It returns
+// zeros if there is no transfer.
 func (r *Receiver) Progress() (slot wire.Slot, have, total uint64) {
 	if r.f == nil {
 		return 0, 0, 0
@@ -141,7 +149,8 @@ func (r *Receiver) Progress() (slot wire.Slot, have, total uint64) {
 	return r.slot, r.have, r.total
 }
 
-// SetHave tells the receiver that the snapshot at slot is on disk, written here. A copy at or below it is dropped.
+// SetHave tells the receiver that this node has written its own snapshot at slot. A transfer at or below that slot is
+// dropped.
 func (r *Receiver) SetHave(slot wire.Slot) {
 	r.c.Have = max(r.c.Have, slot)
 	if r.f != nil && r.slot <= r.c.Have {
@@ -152,22 +161,23 @@ func (r *Receiver) SetHave(slot wire.Slot) {
 	}
 }
 
-// forget gives up a complete file whose name is not durable yet. It stays: it is as good as any.
+// forget stops tracking the complete file whose directory sync is pending. The file stays on disk, since it is valid.
 func (r *Receiver) forget() {
 	_ = r.named.Close()
 	r.named = nil
 }
 
-// Abandon gives up the copy under way, whose sender is gone, so that another snapshot may be copied, also an older one.
+// Abandon discards the transfer in progress. Call it when the sender is gone, so that the receiver accepts another
+// snapshot, even an older one.
 func (r *Receiver) Abandon() {
 	if r.f != nil {
 		r.drop()
 	}
 }
 
-// Close ends the copy under way and keeps what was received, so that a later Receiver can resume it; but not if it cannot
-// be synced: the kernel may go on showing bytes that the disk will never have, and the sync of the whole file would find
-// nothing to write and succeed.
+// Close stops the transfer in progress and keeps the part file so that a later Receiver can resume it. If the part file
+// cannot be synced, Close removes it instead. After a failed sync the kernel may keep serving bytes that will never
+// reach the disk, and the final sync of the complete file would succeed without writing them.
 func (r *Receiver) Close() error {
 	if r.named != nil {
 		r.forget()
@@ -191,7 +201,7 @@ func (r *Receiver) name(slot wire.Slot) string {
 	return filepath.Join(r.c.Dir, Name(r.c.Group, slot))
 }
 
-// begin opens the part file of a copy, and takes up what an earlier life left in it.
+// begin opens the part file for a transfer. It resumes from any data that an earlier Receiver left in the file.
 func (r *Receiver) begin(slot wire.Slot, total uint64) error {
 	if r.f != nil {
 		r.drop()
@@ -207,7 +217,7 @@ func (r *Receiver) begin(slot wire.Slot, total uint64) error {
 		return fmt.Errorf("snapshot: open part: %w", err)
 	}
 	r.slot, r.total, r.path, r.f = slot, total, path, f
-	// At least the last piece is received again: it is what triggers verification.
+	// Always receive at least the last chunk again, because its arrival triggers verification.
 	r.have = min(uint64(max(size, 0)), total-1)
 	r.synced = 0
 	if r.have < headerSize {
@@ -215,15 +225,16 @@ func (r *Receiver) begin(slot wire.Slot, total uint64) error {
 		return nil
 	}
 	if err := r.checkHeader(); err != nil {
-		r.have = 0 // an earlier life's garbage: overwrite it
+		r.have = 0 // the existing data is invalid, so overwrite it
 	}
 	return nil
 }
 
-// write adds what is new in the piece and checks the header as soon as it is here.
+// write appends the bytes of a chunk that the part file does not have yet. It checks the snapshot header as soon as the
+// header is complete.
 func (r *Receiver) write(offset uint64, data []byte) error {
 	if offset > r.have || offset+uint64(len(data)) <= r.have {
-		return nil // something in between is missing, or a repeat
+		return nil // the chunk is a duplicate, or an earlier chunk is missing
 	}
 	p := data[r.have-offset:]
 	if _, err := r.f.WriteAt(p, int64(r.have)); err != nil {
@@ -245,7 +256,7 @@ func (r *Receiver) write(offset uint64, data []byte) error {
 	return nil
 }
 
-// checkHeader refuses a foreign file at its first bytes.
+// checkHeader validates the part file's header, so that a wrong snapshot is refused early in the transfer.
 func (r *Receiver) checkHeader() error {
 	var b [headerSize]byte
 	if err := readFull(r.f, b[:], 0); err != nil {
@@ -269,7 +280,7 @@ func (r *Receiver) checkMeta(m Meta) error {
 	return nil
 }
 
-// finish verifies and syncs the complete part file, and gives it its name.
+// finish verifies and syncs the complete part file, and renames it to its final name.
 func (r *Receiver) finish() error {
 	v, err := verify(r.f)
 	if err != nil {
@@ -293,11 +304,11 @@ func (r *Receiver) finish() error {
 	return nil
 }
 
-// drop throws the copy under way away.
+// drop discards the transfer in progress and removes its part file.
 func (r *Receiver) drop() {
 	if r.f != nil {
 		_ = r.f.Close()
 		r.f = nil
 	}
-	_ = r.fs.Remove(r.path) // best effort: a leftover is overwritten, or removed by Clean
+	_ = r.fs.Remove(r.path) // best effort: a leftover file is overwritten later, or removed by Clean
 }

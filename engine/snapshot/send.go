@@ -6,23 +6,26 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Sender walks a snapshot file for one receiver: which bytes to send next, and where to go back to. It has no clock:
-// the caller sends pieces while Next gives some, passes acknowledgements to Ack, and calls Retry when there was no
-// progress for a while. Not safe for concurrent use. The file stays readable while it is open, also when RemoveOlder
-// removes its name.
+// Sender tracks the transfer of a snapshot file to one receiver. It has no clock or timers. The caller sends chunks for
+// as long as Next returns them, passes acknowledgements to Ack, and calls Retry when the transfer has stalled.
+//
+// The Sender keeps the file open, so the transfer continues even if RemoveOlder removes the file. A Sender is not safe
+// for concurrent use.
 type Sender struct {
 	file  *File
 	f     FileHandle
 	total uint64
-	limit uint64 // bytes that may be sent beyond acked
+	limit uint64 // the maximum number of unacknowledged bytes
 
 	// Invariant: acked <= next <= total.
-	acked uint64 // the receiver has every byte below
-	next  uint64 // first byte not sent yet
-	heard uint64 // offset of the last acknowledgement, which may be below acked: the receiver lost its part file
+	acked uint64 // the receiver has all bytes below this offset
+	next  uint64 // offset of the first unsent byte
+	// lastAck is the offset in the latest acknowledgement. It can be below acked if the receiver lost its part file.
+	heard uint64
 }
 
-// NewSender opens file for sending with up to windowBytes unacknowledged (0: four pieces of wire.SnapChunkBytes).
+// NewSender opens file for sending. At most windowBytes may be unacknowledged at a time. If windowBytes is 0, the
+// window is four chunks of wire.SnapChunkBytes.
 func NewSender(file *File, windowBytes int) (*Sender, error) {
 	if windowBytes <= 0 {
 		windowBytes = 4 * wire.SnapChunkBytes
@@ -42,20 +45,20 @@ func NewSender(file *File, windowBytes int) (*Sender, error) {
 	return &Sender{file: file, f: f, total: uint64(size), limit: uint64(windowBytes)}, nil
 }
 
-// Slot is the snapshot's slot.
+// Slot returns the snapshot's slot.
 func (s *Sender) Slot() wire.Slot { return s.file.Meta.Slot }
 
-// Total is the size of the file in bytes.
+// Total returns the size of the file in bytes.
 func (s *Sender) Total() uint64 { return s.total }
 
-// Acked is how many bytes the receiver is known to have.
+// Acked returns the number of bytes that the receiver has acknowledged.
 func (s *Sender) Acked() uint64 { return s.acked }
 
 // Done reports whether the receiver has all of the file.
 func (s *Sender) Done() bool { return s.acked == s.total }
 
-// Next reads the next piece to send into buf and moves on. n is 0 when there is nothing to send now: all was sent,
-// or the window is full. A failure to read is an *Error; the copy cannot go on.
+// Next reads the next chunk into buf and returns its offset and length. n is 0 if everything has been sent or the
+// window is full. If the read fails, Next returns an *Error and the transfer cannot continue.
 func (s *Sender) Next(buf []byte) (offset uint64, n int, err error) {
 	offset = s.next
 	size := min(uint64(len(buf)), s.total-s.next)
@@ -69,8 +72,8 @@ func (s *Sender) Next(buf []byte) (offset uint64, n int, err error) {
 	return offset, int(size), nil
 }
 
-// Ack takes the receiver's word that it has every byte below offset. Late and repeated ones are harmless. It returns
-// an error when the receiver speaks of another file (total differs) or of bytes that do not exist.
+// Ack records that the receiver has every byte below offset. Late and duplicate acknowledgements are harmless. Ack
+// returns an error if total differs from the file's size or offset is beyond the end of the file.
 func (s *Sender) Ack(offset, total uint64) error {
 	if total != s.total || offset > s.total {
 		return fmt.Errorf("snapshot: acknowledgement of %d of %d bytes, the file has %d", offset, total, s.total)
@@ -81,9 +84,9 @@ func (s *Sender) Ack(offset, total uint64) error {
 	return nil
 }
 
-// Retry goes back to what the receiver spoke of last: pieces were lost, or the receiver has less than it once had
-// because it crashed or refused the whole. An offset below acked is believed only here, because an acknowledgement
-// that was overtaken looks the same.
+// Retry rewinds to the offset in the latest acknowledgement. This recovers from lost chunks, and from a receiver that
+// lost data because it crashed or refused the file. Only Retry moves the acknowledged offset backwards. Ack does not,
+// because it cannot tell a receiver that lost data from a reordered acknowledgement.
 func (s *Sender) Retry() {
 	if s.Done() {
 		return
@@ -91,5 +94,5 @@ func (s *Sender) Retry() {
 	s.acked, s.next = s.heard, s.heard
 }
 
-// Close ends sending.
+// Close closes the file.
 func (s *Sender) Close() error { return s.f.Close() }

@@ -19,7 +19,7 @@ var testMeta = Meta{Cluster: 0xC1, Group: 3, Slot: 42, Ballot: wire.NewBallot(7,
 
 func writeBody(p []byte) func(io.Writer) error {
 	return func(w io.Writer) error {
-		for len(p) > 0 { // in uneven pieces
+		for len(p) > 0 { // write in pieces of varying size
 			n := min(len(p), 1+len(p)/3)
 			if _, err := w.Write(p[:n]); err != nil {
 				return err
@@ -52,13 +52,13 @@ func randomBody(seed uint64, n int) []byte {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	p := make([]byte, n)
 	for i := range p {
-		p[i] = byte(rng.Uint32() >> 28) // compressible
+		p[i] = byte(rng.Uint32() >> 28) // only 4 random bits per byte, so that the body is compressible
 	}
 	return p
 }
 
-// What can go wrong: an empty, small or large body does not come back as written, a size is misreported, or another
-// group's file is taken for this one's.
+// TestWriteThenLatestReturnsTheBody checks that empty, small and large bodies read back unchanged with the correct
+// sizes, and that Latest ignores other groups' files.
 func TestWriteThenLatestReturnsTheBody(t *testing.T) {
 	dir := t.TempDir()
 	for i, n := range []int{0, 1, 1000, 3 << 20} {
@@ -93,7 +93,7 @@ func TestWriteThenLatestReturnsTheBody(t *testing.T) {
 	}
 }
 
-// What can go wrong: a file cut anywhere passes for a whole one. Every length is tried.
+// TestEveryTruncationIsRefused checks that Verify refuses a file truncated to any length, or extended by one byte.
 func TestEveryTruncationIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	path := mustWrite(t, nil, dir, testMeta, randomBody(1, 300))
@@ -117,8 +117,8 @@ func TestEveryTruncationIsRefused(t *testing.T) {
 	}
 }
 
-// What can go wrong: a flipped bit that no checksum covers. Every bit is flipped; the error must be typed and name the
-// file, and a body opened before the flip must not read to its end.
+// TestEveryBitFlipIsRefused flips each bit of a file in turn, to catch bytes that no checksum covers. Verify must
+// return an *Error that names the file. Reading a File that was verified before the flip must fail too.
 func TestEveryBitFlipIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	path := mustWrite(t, nil, dir, testMeta, []byte("a small body, a small body"))
@@ -147,8 +147,8 @@ func TestEveryBitFlipIsRefused(t *testing.T) {
 	}
 }
 
-// What can go wrong: an older good file is not found behind a newer bad one, or a bad one is taken. The newest is
-// spoiled in every way that docs/faults.md F27 names.
+// TestLatestFallsBackToTheNextOlderGoodFile damages the newest snapshot in each way listed in docs/faults.md F27, and
+// checks that Latest reports it and returns the older snapshot.
 func TestLatestFallsBackToTheNextOlderGoodFile(t *testing.T) {
 	old := testMeta
 	newer := old
@@ -209,7 +209,7 @@ func mustCopy(t *testing.T, from, to string) {
 	}
 }
 
-// rewriteVersion makes the header another version's, with a sound checksum.
+// rewriteVersion increments the format version in the file's header and fixes the header's checksum.
 func rewriteVersion(t *testing.T, path string) {
 	t.Helper()
 	p, err := os.ReadFile(path)
@@ -223,7 +223,8 @@ func rewriteVersion(t *testing.T, path string) {
 	}
 }
 
-// What can go wrong: a directory of bad files only looks like an empty one, and the replica starts without its state.
+// TestLatestTellsNoneFromAllBad checks that Latest distinguishes a directory with only invalid snapshots from an empty
+// one. Otherwise a replica would start without its state.
 func TestLatestTellsNoneFromAllBad(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := Latest(nil, dir, 1, 1); !errors.Is(err, ErrNone) {
@@ -243,7 +244,8 @@ func TestLatestTellsNoneFromAllBad(t *testing.T) {
 	}
 }
 
-// What can go wrong: a failing disk or a failing body function yields success, or leaves a file under its final name.
+// TestWriteReportsEveryFailure checks that Write returns the error of a failing disk or body function, and leaves no
+// incomplete file under the final name.
 func TestWriteReportsEveryFailure(t *testing.T) {
 	boom := errors.New("boom")
 	for _, op := range []string{"create", "writev", "sync", "rename", "syncdir"} {
@@ -270,7 +272,7 @@ func TestWriteReportsEveryFailure(t *testing.T) {
 	}
 }
 
-// What can go wrong: RemoveOlder removes the file it should keep, another group's, or nothing.
+// TestRemoveOlderKeepsTheRest checks that RemoveOlder removes exactly the older snapshots of the given group.
 func TestRemoveOlderKeepsTheRest(t *testing.T) {
 	dir := t.TempDir()
 	for s := wire.Slot(1); s <= 4; s++ {
@@ -288,7 +290,8 @@ func TestRemoveOlderKeepsTheRest(t *testing.T) {
 	}
 }
 
-// What can go wrong: a name is read as another snapshot's than it was made for.
+// TestNamesParseBack checks that file names parse back to the values they were built from, and that other names are
+// rejected.
 func TestNamesParseBack(t *testing.T) {
 	for _, s := range []wire.Slot{0, 1, 1 << 63, ^wire.Slot(0)} {
 		g, got, ok := ParseName(Name(7, s))
@@ -307,8 +310,8 @@ func TestNamesParseBack(t *testing.T) {
 	}
 }
 
-// What can go wrong: the process ends between a snapshot's rename and the sync of the directory; the next one starts from that
-// snapshot, and a power loss takes its name back.
+// TestCleanMakesDurableWhatLatestFound crashes the process between a snapshot's rename and the directory sync. The next
+// process starts from that snapshot, so Clean must make its name survive a power loss.
 func TestCleanMakesDurableWhatLatestFound(t *testing.T) {
 	fs := newMemFS()
 	mustWrite(t, fs, "d", metaOf(1), bodyOf(1))
@@ -334,8 +337,9 @@ func TestCleanMakesDurableWhatLatestFound(t *testing.T) {
 	}
 }
 
-// What can go wrong: what was received could not be synced, is kept, and is taken up by the next process, whose sync finds
-// nothing to write: a snapshot is installed that the disk does not have.
+// TestPartOfAFailedSyncIsNotKept checks that Close removes a part file that it could not sync. Otherwise the next
+// process would resume from it, its own sync would succeed without writing anything, and it would install a snapshot
+// that is not on disk.
 func TestPartOfAFailedSyncIsNotKept(t *testing.T) {
 	_, whole := source(t, testMeta, randomBody(6, 5000))
 	fs := newMemFS()

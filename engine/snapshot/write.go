@@ -10,16 +10,18 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// syncBytes is how many bytes are written between syncs. One sync at the end of a large file would have the file
-// system write all of it at once, and the log's own syncs on the same disk would wait behind.
+// syncBytes is the number of bytes written between syncs. With a single sync at the end, the file system would flush a
+// large file all at once, and delay the write-ahead log's syncs on the same disk.
 const syncBytes = 8 << 20
 
-// Write makes the snapshot described by m in directory dir out of what body writes, and returns its path and its size
-// in bytes. When it returns nil the file is complete and durable under its name; after an error the directory holds
-// what it held before, apart from a temporary file that Clean removes. body is called once, on this goroutine; its
-// memory is the writer's window, not the snapshot's size.
+// Write creates the snapshot described by m in dir, with the content that body writes. It returns the file's path and
+// size in bytes. On success, the file is complete and durable under its final name. On error, the directory is
+// unchanged, except for a temporary file that Clean removes.
 //
-// fs nil is the operating system's. One Write for a group and slot at a time.
+// Write calls body once, on the calling goroutine. It streams the output, so memory use depends on the compression
+// window and not on the snapshot's size.
+//
+// If fs is nil, Write uses the operating system's file system. Calls for the same group and slot must not overlap.
 func Write(fs FS, dir string, m Meta, body func(io.Writer) error) (path string, size int64, err error) {
 	fs = orOS(fs)
 	path = filepath.Join(dir, Name(m.Group, m.Slot))
@@ -33,7 +35,7 @@ func Write(fs FS, dir string, m Meta, body func(io.Writer) error) (path string, 
 		err = fmt.Errorf("snapshot: close %s: %w", tmp, cerr)
 	}
 	if err != nil {
-		_ = fs.Remove(tmp) // best effort: a leftover is not read by anybody
+		_ = fs.Remove(tmp) // best effort: a leftover temporary file is never read
 		return "", 0, err
 	}
 	if err := install(fs, dir, tmp, path); err != nil {
@@ -42,7 +44,7 @@ func Write(fs FS, dir string, m Meta, body func(io.Writer) error) (path string, 
 	return path, size, nil
 }
 
-// install gives a complete and synced file its name, durably.
+// install durably renames a complete, synced temporary file to its final name.
 func install(fs FS, dir, tmp, path string) error {
 	if err := fs.Rename(tmp, path); err != nil {
 		_ = fs.Remove(tmp)
@@ -94,12 +96,12 @@ func writeFile(f FileHandle, m Meta, body func(io.Writer) error) (int64, error) 
 	return w.at, nil
 }
 
-// fileWriter appends to a file, hashes what it writes, and syncs now and then.
+// fileWriter appends to a file, hashes the bytes it writes, and syncs after every syncBytes.
 type fileWriter struct {
 	f      FileHandle
 	at     int64
 	synced int64
-	sum    hash.Hash // nil: the trailer is being written
+	sum    hash.Hash // nil while the trailer is being written
 }
 
 func (w *fileWriter) Write(p []byte) (int, error) {
@@ -123,7 +125,7 @@ func (w *fileWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// countingWriter counts the bytes that pass.
+// countingWriter counts the bytes written through it.
 type countingWriter struct {
 	w io.Writer
 	n uint64

@@ -9,17 +9,18 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// zeros is what a group is padded with.
+// zeros supplies the padding that is written after a commit group.
 var zeros [aheadMax]byte
 
-// Append writes records behind all earlier ones and returns the LSN of the last of them. It does not make them durable:
-// see Sync. It keeps no reference: the frames are the caller's, who may release them on return. Their bytes go from
-// the frames to the kernel without a copy in between.
+// Append writes recs to the end of the log and returns the LSN of the last one. The records are not durable until Sync.
+// Append passes the frames to the file system without copying them and keeps no reference, so the caller may release
+// them when Append returns.
 //
-// A full disk, and any other cause that passes, gives a *FullError: the records from FullError.Written on may be appended again.
+// After a transient failure, such as a full disk, Append returns a *FullError, and the caller may retry with
+// recs[FullError.Written:].
 //
-// LSNs number all records in the log, and the log adds some of its own (at the start of each segment, and by Trim): the
-// LSNs of two Appends need not be adjacent.
+// The LSNs of consecutive Appends need not be adjacent, because the log writes records of its own at the start of each
+// segment and in Trim.
 func (l *Log) Append(recs []wire.Record) (wire.LSN, error) {
 	if err := l.ready(); err != nil {
 		return 0, err
@@ -43,7 +44,7 @@ func (l *Log) Append(recs []wire.Record) (wire.LSN, error) {
 	return wire.LSN(l.appended.Load()), nil
 }
 
-// partial notes in a *FullError how many records are in the log.
+// partial sets the Written field of err if it is a *FullError, and returns err.
 func partial(err error, written int) error {
 	var full *FullError
 	if errors.As(err, &full) {
@@ -52,7 +53,7 @@ func partial(err error, written int) error {
 	return err
 }
 
-// fit returns how many of recs, and how many bytes, still go into the active segment.
+// fit returns how many of the leading records in recs fit into the active segment, and their total size.
 func (l *Log) fit(recs []wire.Record) (n int, bytes int) {
 	a := &l.active
 	from := a.pos + groupHeaderSize
@@ -70,7 +71,7 @@ func (l *Log) fit(recs []wire.Record) (n int, bytes int) {
 	return n, bytes
 }
 
-// write puts recs into the open group or a new one. They fit.
+// write appends recs to the open commit group, or starts a new one. The caller has checked that they fit.
 func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	a := &l.active
 	h := a.open.header
@@ -106,7 +107,8 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 		l.vec = append(l.vec, zeros[:ahead])
 	}
 	if grow {
-		// The header goes last: until then the group ends where it did, and what is behind it means nothing.
+		// Write the header last. Until then the old header describes the shorter commit group, and replay does not read
+		// the new records.
 		if err = a.file.Writev(l.vec[1:], body); err == nil {
 			err = a.file.Writev(l.vec[:1], start)
 		}
@@ -115,7 +117,7 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	}
 	clear(l.vec)
 	if err != nil {
-		// Nothing above has changed: the next write goes to the same place, over what came of this one.
+		// The write position has not moved, so the next write overwrites whatever this one left behind.
 		return l.failWrite(fmt.Errorf("wal: append to segment %d: %w", a.id, err))
 	}
 	l.notePlaces(recs, body)
@@ -140,21 +142,23 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	return nil
 }
 
-// spareShare is the share of a segment, a quarter, that is used when the next one is made. A log that is not used needs none.
+// The next spare segment is requested once 1/spareShare of the active segment is used, so an idle log creates none.
 const spareShare = 4
 
-// Bounds of zerosAhead.
+// These constants tune zerosAhead.
 const (
 	largeWrite  = 32 << 10
-	aheadWrites = 32 // zeros are for so many further writes of the same size
+	aheadWrites = 32 // zero enough space for this many more writes of the same size
 	aheadMin    = 128 << 10
 	aheadMax    = largeWrite * aheadWrites
 )
 
-// zerosAhead is how many zeros follow a write of so many bytes of records, which ends at this offset.
+// zerosAhead returns how many zero bytes to add to a write that ends at offset end and carries the given number of
+// record bytes.
 //
-// The first write into a reserved block makes the sync write metadata too. Small writes share that cost: one of them writes the blocks of the
-// next ones. For a large write the zeros would cost more than the metadata.
+// The first write into a reserved block forces fdatasync to write file metadata too. To amortize that cost, a small
+// write also zeroes the blocks that the next writes will use. For a large write, the zeros would cost more than the
+// metadata does.
 func (l *Log) zerosAhead(end int64, bytes int) int64 {
 	a := &l.active
 	if end <= a.filled || bytes >= largeWrite || l.c.Policy.Mode != Always {
@@ -163,21 +167,23 @@ func (l *Log) zerosAhead(end int64, bytes int) int64 {
 	return min(max(alignUp(int64(bytes)*aheadWrites, pageSize), aheadMin), a.size-end)
 }
 
-// padding is what is written behind a group that ends at end: zeros up to the next sector, there the end mark, and behind
-// the mark zeros up to the end of a page.
+// padding returns the zeros that surround the end marker, for a commit group that ends at offset end in a segment of
+// the given size. align extends to the next sector boundary, where the marker goes. pad extends from the marker to the
+// end of the page.
 //
-//   - Whole pages: a reused segment's pages are mostly not in memory, and the kernel would have to read a page from the
-//     disk before it could change a part of it. So every write covers its last page; the first one was covered by the
-//     write before. The mark is in that page, or takes one more: it costs no write of its own and no sync.
-//   - The next sector: what replay finds behind the last group is then the mark, and anything else is a group that was
-//     being written, or damage.
+// Padding to a page boundary avoids a disk read. The pages of a reused segment are usually not cached, and the kernel
+// must read a page before it can change part of it. The write's first page is already cached, because the previous
+// write covered it. The end marker is part of the same write, so it costs no extra write or sync.
+//
+// The marker goes exactly where the next commit group would start. If replay finds anything else there, it knows that a
+// write was torn or the log is damaged.
 func padding(end, size int64) (align, pad []byte) {
 	mark := alignUp(end, sectorSize)
 	to := min(alignUp(mark+sectorSize, pageSize), size)
 	return zeros[:mark-end], zeros[:to-mark-groupHeaderSize]
 }
 
-// note keeps what the log must know about a record, whose frame is p.
+// note updates the log's in-memory state for record r, whose encoded frame is p.
 func (l *Log) note(r *wire.Record, p []byte) {
 	h, err := wire.ParseHeader(p)
 	if err != nil || h.Size() != len(p) || h.Kind != r.Kind || h.Group != r.Group || h.Cluster != l.id.Cluster {
@@ -199,8 +205,8 @@ func (l *Log) noteMembers(frame []byte) {
 	l.members.Store(&m)
 }
 
-// Sync makes every appended record durable as the policy has it and returns the LSN up to which records may be acted
-// upon. Always: one fdatasync, skipped if nothing is new. Interval and Never: nothing is waited for.
+// Sync applies the fsync policy and returns the LSN up to which the caller may act on records. Under Always it calls
+// fdatasync once, unless nothing was appended since the last sync. Under Interval and Never it returns immediately.
 func (l *Log) Sync() (wire.LSN, error) {
 	if err := l.ready(); err != nil {
 		return 0, err
@@ -213,7 +219,7 @@ func (l *Log) Sync() (wire.LSN, error) {
 	return wire.LSN(l.appended.Load()), nil
 }
 
-// Flush makes every appended record durable, whatever the policy.
+// Flush makes every appended record durable, regardless of the fsync policy.
 func (l *Log) Flush() error {
 	if err := l.ready(); err != nil {
 		return err
@@ -221,8 +227,9 @@ func (l *Log) Flush() error {
 	return l.flush()
 }
 
-// flush is one fdatasync of the active segment. It is called by the owner, and under an interval policy by the background
-// sync as well. What it covers is read before it begins: records written while it runs may or may not be on the disk.
+// flush calls fdatasync on the active segment. It runs on the owner goroutine and, under the Interval policy, also on
+// the background sync goroutine. It reads the last appended LSN before it syncs, because records that are written
+// during the sync may not reach the disk.
 func (l *Log) flush() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
@@ -244,7 +251,7 @@ func (l *Log) flush() error {
 	return nil
 }
 
-// datasync is one counted and timed fdatasync.
+// datasync calls f.Datasync, counts the call, and reports its duration to Config.OnSync.
 func (l *Log) datasync(f interface{ Datasync() error }) error {
 	var begin time.Time
 	if l.c.OnSync != nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestOneGroupPerSync: several Appends before one Sync. Were they several groups, a crash could leave the later and not
-// the earlier one, and a damaged one with another behind it would no longer prove that acknowledged records are lost.
+// TestOneGroupPerSync checks that several Appends before one Sync form a single commit group. If they formed several, a
+// crash could keep a later one and lose an earlier one, and replay could no longer tell a torn write from lost
+// acknowledged records.
 func TestOneGroupPerSync(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -23,7 +24,7 @@ func TestOneGroupPerSync(t *testing.T) {
 	mustSync(t, l)
 	appendVotes(t, l, 100, 5)
 	mustSync(t, l)
-	if s := l.Stats(); s.Groups != 2 || s.Fsyncs != 3 || s.Records != 5 { // one fsync was Replay's
+	if s := l.Stats(); s.Groups != 2 || s.Fsyncs != 3 || s.Records != 5 { // Replay accounts for one of the fsyncs.
 		t.Errorf("stats %+v, want 2 groups and 3 fsyncs", s)
 	}
 	l.Close()
@@ -33,7 +34,7 @@ func TestOneGroupPerSync(t *testing.T) {
 	}
 	l.Close()
 	groups, _ := groupsOf(t, m, 1)
-	for off := groups[1]; off < groups[2]-sectorSize; off++ { // the last sector may be all padding
+	for off := groups[1]; off < groups[2]-sectorSize; off++ { // skip the last sector, which may be all padding
 		damaged := m.Clone()
 		damaged.Corrupt(segmentFile(1), func(p []byte) []byte { p[off] ^= 0x10; return p })
 		_, _, err := openReplay(memConfig(damaged))
@@ -41,11 +42,11 @@ func TestOneGroupPerSync(t *testing.T) {
 	}
 }
 
-// TestLSN: LSNs count every record, Sync returns the last, and both go on where they were after a restart.
+// TestLSN checks that every record gets an LSN, that Sync returns the last one, and that a restart preserves it.
 func TestLSN(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
-	last := wire.LSN(1) // the membership record
+	last := wire.LSN(1) // a new log starts with one membership record
 	for range 40 {
 		rec := acceptRecord(1, 1, 1<<32|2, 400)
 		lsn, err := l.Append([]wire.Record{rec, rec})
@@ -70,8 +71,8 @@ func TestLSN(t *testing.T) {
 	}
 }
 
-// TestLargeRecords: records larger than a segment, and Appends larger than several. Each must come back, and the
-// segments made to measure must not become spares of the wrong size.
+// TestLargeRecords checks that the log accepts a record larger than a segment, and an Append that spans several
+// segments. It also checks that oversized segments are removed instead of being kept as spares.
 func TestLargeRecords(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -96,8 +97,9 @@ func TestLargeRecords(t *testing.T) {
 	l.Close()
 }
 
-// TestErrorsAreFinal: a failed write or sync may have lost anything, and a later success proves nothing (docs/faults.md F14).
-// Whichever operation fails, with whichever error, every later call must return that error and touch nothing.
+// TestErrorsAreFinal injects EIO into each kind of operation, and checks that every later call returns that error
+// without touching the disk. A failed write or sync may have lost data, so a later success would prove nothing
+// (docs/faults.md F14).
 func TestErrorsAreFinal(t *testing.T) {
 	for _, kind := range []string{"writev", "datasync", "create", "preallocate", "sync", "rename", "syncdir"} {
 		t.Run(kind, func(t *testing.T) {
@@ -126,7 +128,7 @@ func TestErrorsAreFinal(t *testing.T) {
 			if !errors.Is(err, syscall.EIO) {
 				t.Fatalf("error %v", err)
 			}
-			cleanUp := touched // of a half-made file
+			cleanUp := touched // the failed call may have removed a partly created file
 			if _, e := l.Append(nil); !errors.Is(e, syscall.EIO) {
 				t.Errorf("append: %v", e)
 			}
@@ -146,9 +148,9 @@ func TestErrorsAreFinal(t *testing.T) {
 	}
 }
 
-// TestFailedSyncThenRestart: fdatasync fails, the kernel marks the pages as clean, the process ends and a new one reads
-// them back from memory as if they were on the disk. A sync alone would succeed now without writing them; recovery
-// must write them again, or a power loss takes what was replayed.
+// TestFailedSyncThenRestart restarts the process after a failed fdatasync. The kernel has marked the unwritten pages as
+// clean, so the new process can read them, but a sync alone would not write them. Replay must rewrite them, or a power
+// loss would lose records that were already replayed.
 func TestFailedSyncThenRestart(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -176,8 +178,8 @@ func TestFailedSyncThenRestart(t *testing.T) {
 	}
 }
 
-// TestIntervalSyncs: under an interval policy records become durable soon without anybody calling, and an error of the
-// background sync reaches the caller. It would otherwise acknowledge records for ever that no disk has.
+// TestIntervalSyncs checks that the Interval policy makes records durable in the background, and that a background sync
+// error reaches the caller. Otherwise the node would keep acknowledging records that never reach the disk.
 func TestIntervalSyncs(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -185,12 +187,12 @@ func TestIntervalSyncs(t *testing.T) {
 	synced := make(chan int64, 1000)
 	c.OnSync = func(nanos int64) { synced <- nanos }
 	l := bootstrapped(t, c)
-	<-synced // Replay's
+	<-synced // skip the sync done by Replay
 	appendVotes(t, l, 100, 1)
 	if lsn, err := l.Sync(); err != nil || lsn != 2 {
 		t.Fatalf("sync: %d, %v", lsn, err)
 	}
-	waitSync := func() { // the hook runs inside the sync, which ends with the lock
+	waitSync := func() { // OnSync fires before flush has finished, so also wait for syncMu.
 		<-synced
 		l.syncMu.Lock()
 		defer l.syncMu.Unlock()
@@ -217,8 +219,8 @@ func TestIntervalSyncs(t *testing.T) {
 	}
 }
 
-// TestSyncCoversWhatWasWrittenBefore: a record appended while an fdatasync runs may not be on the disk when it returns.
-// Counted as durable it would make the next group a false witness, and a torn tail would be refused.
+// TestSyncCoversWhatWasWrittenBefore checks that a record appended during an fdatasync is not counted as durable.
+// Otherwise the next commit group's header would claim that it is, and replay would mistake a torn tail for corruption.
 func TestSyncCoversWhatWasWrittenBefore(t *testing.T) {
 	c := memConfig(vfs.NewMem())
 	c.Policy = Policy{Mode: Interval, Every: time.Hour}
@@ -239,7 +241,7 @@ func TestSyncCoversWhatWasWrittenBefore(t *testing.T) {
 	}
 }
 
-// TestPolicyNeverDoesNotSync: under "never" Sync must not touch the disk, and a clean Close must.
+// TestPolicyNeverDoesNotSync checks that under the Never policy, Sync does not sync but Close does.
 func TestPolicyNeverDoesNotSync(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -260,7 +262,8 @@ func TestPolicyNeverDoesNotSync(t *testing.T) {
 	}
 }
 
-// TestAppendAllocatesNothing: Append and Sync are called for every group commit; garbage there is a pause everywhere.
+// TestAppendAllocatesNothing checks that Append and Sync do not allocate. They run for every commit, so any garbage
+// would add GC pauses to all requests.
 func TestAppendAllocatesNothing(t *testing.T) {
 	c := Config{Dir: t.TempDir(), Cluster: testCluster, Node: 1, Members: testMembers, Bootstrap: true, Foreground: true, FirstBytes: SegmentBytesDefault}
 	l := bootstrapped(t, c)
@@ -275,7 +278,7 @@ func TestAppendAllocatesNothing(t *testing.T) {
 			if _, err := l.Append(recs[:n]); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := l.Append(recs[:n]); err != nil { // into the open group
+			if _, err := l.Append(recs[:n]); err != nil { // This Append extends the open commit group.
 				t.Fatal(err)
 			}
 			mustSync(t, l)
@@ -287,8 +290,8 @@ func TestAppendAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestBadRecordsPanic: a record whose fields and frame disagree is a bug of the caller. Written down it would be found
-// at the next start, by a node that refuses its own log.
+// TestBadRecordsPanic checks that Append panics if a record's fields disagree with its frame, which is a bug in the
+// caller. If the record were written, the node would refuse its own log at the next start.
 func TestBadRecordsPanic(t *testing.T) {
 	good := acceptRecord(1, 1, 1<<32|2, 10)
 	defer good.Frame.Release()
@@ -311,8 +314,8 @@ func TestBadRecordsPanic(t *testing.T) {
 	}
 }
 
-// TestFramesAreReturned: the log makes frames of its own (openings, marks) and copies each record for replay. One that is
-// not released is lost to the pool, once for each segment, for ever.
+// TestFramesAreReturned checks that the log releases the pooled frames that it allocates for its own records and during
+// replay. A missing release would leak a frame for every segment.
 func TestFramesAreReturned(t *testing.T) {
 	before := wire.Outstanding()
 	m := vfs.NewMem()
@@ -335,7 +338,8 @@ func TestFramesAreReturned(t *testing.T) {
 	}
 }
 
-// What can go wrong: a new log writes zeros beside large groups, which halves its rate; or small groups each touch new blocks, and wait for metadata.
+// TestZerosAhead checks that small writes zero the following blocks and large writes do not. Without the zeros, every
+// small write would wait for a metadata update. With them, the throughput of large writes would be halved.
 func TestZerosAhead(t *testing.T) {
 	for _, c := range []struct{ size, withZeros int }{{16, 1}, {largeWrite, 0}} {
 		m := vfs.NewMem()

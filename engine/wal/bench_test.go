@@ -7,8 +7,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// BenchmarkAppendSync is one group commit: an Append of so many records and a Sync, on the file system of the temporary
-// directory (TMPDIR). never: without the disk, the cost of the log itself.
+// BenchmarkAppendSync measures one Append followed by a Sync, on the file system of TMPDIR. The cases with the policy
+// "never" skip the fsync and show the cost of the log itself.
 func BenchmarkAppendSync(b *testing.B) {
 	for _, policy := range []Policy{{}, {Mode: Never}} {
 		for _, shape := range []struct{ records, bytes int }{{1, 16}, {1, 1 << 10}, {1, 64 << 10}, {32, 1 << 10}, {32, 16 << 10}} {
@@ -39,7 +39,7 @@ func benchAppend(b *testing.B, policy Policy, records, size int) {
 			b.Fatal(err)
 		}
 		mustSync(b, l)
-		if l.active.id != id { // as a snapshot would: everything in old segments is given up, and reused
+		if l.active.id != id { // Trim after each rotation, as a snapshot would, so that old segments are reused.
 			id = l.active.id
 			if err := l.Trim(1, wire.Slot(records+1)); err != nil {
 				b.Fatal(err)

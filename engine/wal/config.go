@@ -22,86 +22,89 @@ const (
 	SparesDefault       = 8
 )
 
-// Config says which log to open and how. Dir, Cluster and Node are required; everything else has a default.
+// Config specifies which log to open and how. Dir, Cluster and Node are required. All other fields have defaults.
 type Config struct {
-	// Dir is the log's directory. Nothing else should live in it.
+	// Dir is the log's directory. It should contain no other files.
 	Dir string
 
-	// Cluster and Node say whose log this is. A directory of somebody else is refused.
+	// Cluster and Node identify the log's node. Open refuses a directory that belongs to another cluster or node.
 	Cluster wire.ClusterID
 	Node    wire.NodeID
 
-	// Members are the cluster's founding nodes, Node among them. Required by Bootstrap; later they must be the ones
-	// the log was made with, or nil for "as recorded".
+	// Members lists the cluster's initial members, including Node. It is required with Bootstrap. For an existing log
+	// it must equal the list that the log was created with, or be nil to skip that check.
 	Members []wire.NodeID
 
-	// Protocol is kept with the identity by Bootstrap, and must be the same later: what the records mean depends on it. One
-	// line; empty is a value like any other.
+	// Protocol names the protocol variant that writes the log, which determines what the records mean. Bootstrap stores
+	// it in the identity file, and later calls to Open must pass the same value. It must be a single line, and may be
+	// empty.
 	Protocol string
 
-	// Bootstrap makes the log: in an absent or empty directory only. Without it an absent or empty directory is
-	// refused, because a node that lost its log and starts over has forgotten its votes and would vote again. A log that an earlier
-	// Bootstrap made and nobody wrote to is opened (Log.Made).
+	// Bootstrap allows Open to create a new log in a missing or empty directory. Without it Open refuses such a
+	// directory, because a node that lost its log has forgotten its votes and could contradict them. If an earlier
+	// Bootstrap created a log that was never written to, Open reuses that log (see Log.Made).
 	Bootstrap bool
 
-	// SegmentBytes is the size of a segment file in bytes, rounded up to 4096. 0: 64 MiB. A record that does not fit
-	// gets a larger segment of its own.
+	// SegmentBytes is the size of a segment file in bytes, rounded up to a multiple of 4096. The default is 64 MiB. A
+	// record that does not fit gets a larger segment of its own.
 	SegmentBytes int64
 
-	// FirstBytes is the size of the first segment, if that is less. Each further one is 8 times as large as the one before, up to
-	// SegmentBytes. 0: 512 KiB.
+	// FirstBytes is the size of the first segment, capped at SegmentBytes. Each later segment is 8 times as large as
+	// the previous one, up to SegmentBytes. The default is 512 KiB.
 	FirstBytes int64
 
-	// RefuseTorn has Replay refuse a torn tail, with *TornError, instead of cutting it: for a cluster of one, which
-	// has nobody to ask whether what the tail held was acknowledged (docs/faults.md, "Three rules behind this").
+	// RefuseTorn makes Replay return a *TornError instead of truncating a torn tail. It is meant for single-node
+	// clusters, where no peer can restore acknowledged records that the tail may have held (see docs/faults.md).
 	RefuseTorn bool
 
-	// SuspectTorn has Replay mark the log as suspect before it cuts a torn tail (Log.Suspect): for a node that has others to
-	// ask what it may have lost.
+	// SuspectTorn makes Replay durably record that the log may have lost votes (see Log.Suspect) before it truncates a
+	// torn tail. It is meant for nodes that can recover the lost records from their peers.
 	SuspectTorn bool
 
-	// Heals, if set, is asked about a torn tail that SuspectTorn is set for, when Replay has handed out every record: whether others can tell the
-	// node what it may have lost. If not, the tail is refused as with RefuseTorn: what is there may still be mended (Repair), and not after a cut.
+	// Heals, if set, reports whether the node can recover lost records from its peers. Replay calls it after delivering
+	// every record, if the tail is torn and SuspectTorn is set. If it returns false, Replay refuses the log as with
+	// RefuseTorn, because Repair may still be able to restore the tail as long as it has not been truncated.
 	Heals func() bool
 
-	// SparesMax is how many segments nobody needs any more are kept for reuse; more are removed. 0: 8. Disk use
-	// is bounded by (segments in use + SparesMax) * SegmentBytes.
+	// SparesMax is the maximum number of obsolete segments that are kept for reuse. Any others are removed. The default
+	// is 8. Disk use is at most (segments in use + SparesMax) * SegmentBytes.
 	SparesMax int
 
-	// HoldMax is how many full segments of SegmentBytes there may be before Holders names the groups that need the oldest one. 0: it names nobody.
+	// HoldMax is the threshold for Log.Holders. Once the sealed segments take more than HoldMax * SegmentBytes, Holders
+	// returns the Paxos groups that still need the oldest one. If HoldMax is 0, Holders always returns nil.
 	HoldMax int
 
-	// Policy says when Sync reaches the disk. Zero: always.
+	// Policy is the fsync policy. The default is Always.
 	Policy Policy
 
-	// FS is the file system. nil: the machine's.
+	// FS is the file system. The default is the operating system's.
 	FS FS
 
-	// OnSync, if set, is told the duration of each fdatasync of the log in nanoseconds. It is called by whoever
-	// syncs: the caller of Sync, Trim, Append and Close, or with an interval policy a goroutine of the log.
+	// OnSync, if set, receives the duration of each fdatasync in nanoseconds. It runs on the goroutine that syncs,
+	// which is the caller of Sync, Trim, Append or Close, or the background goroutine of the Interval policy.
 	OnSync func(nanos int64)
 
-	// Salt gives the random number that marks a segment file. nil: from the operating system's random source.
-	// A simulator passes its own, so that runs repeat.
+	// Salt returns the random number that seeds the CRCs of a new segment. By default it comes from crypto/rand. A
+	// simulator supplies its own function to make runs repeatable.
 	Salt func() uint64
 
-	// Foreground starts no goroutines: spare segments are made when they are needed and an interval policy syncs
-	// only when Flush is called. For simulators.
+	// Foreground disables the log's background goroutines, for use in simulators. Spare segments are then created on
+	// demand, and the Interval policy syncs only when Flush is called.
 	Foreground bool
 }
 
-// after is the size of the segment that follows one of this size.
+// after returns the size of the segment that follows a segment of the given size.
 func (c *Config) after(size int64) int64 {
 	return min(max(segmentGrowth*size, c.FirstBytes), c.SegmentBytes)
 }
 
-// segmentGrowth is by how much a segment is larger than the one before, until they have their full size.
+// segmentGrowth is the factor by which each segment is larger than the previous one, until SegmentBytes is reached.
 const segmentGrowth = 8
 
 // protocolMax bounds Config.Protocol in bytes.
 const protocolMax = 200
 
-// withDefaults returns c with defaults filled in, or all its faults joined.
+// withDefaults returns c with the defaults filled in. The error lists every invalid field.
 func (c Config) withDefaults() (Config, error) {
 	var faults []error
 	add := func(format string, args ...any) { faults = append(faults, fmt.Errorf("wal: "+format, args...)) }
@@ -165,22 +168,22 @@ func (c Config) withDefaults() (Config, error) {
 // Mode is the kind of an fsync policy.
 type Mode uint8
 
-// The fsync policies. Under Always an acknowledged write survives the power loss of every node; under Interval and Never
-// it survives the end of the process, and a power loss may take the last interval or more, votes included: a node
-// that lost some may contradict itself.
+// These are the fsync modes. Under Always, an acknowledged write survives a power loss on every node. Under Interval
+// and Never, it survives a process crash, but a power loss may lose the writes of the last interval or more. That
+// includes votes, so the node may contradict its earlier votes afterwards.
 const (
 	Always Mode = iota
 	Interval
 	Never
 )
 
-// Policy says when appended records are forced to the disk. The zero value is "always".
+// Policy determines when appended records are synced to disk. The zero value is "always".
 type Policy struct {
 	Mode  Mode
-	Every time.Duration // Interval only
+	Every time.Duration // the time between syncs; used only by Interval
 }
 
-// ParsePolicy reads "always", "never" or "interval=D" with D as in time.ParseDuration, for example "interval=10ms".
+// ParsePolicy parses "always", "never" or "interval=D", where D is a duration such as "10ms".
 func ParsePolicy(s string) (Policy, error) {
 	switch s {
 	case "always", "":
@@ -198,7 +201,7 @@ func ParsePolicy(s string) (Policy, error) {
 	return Policy{}, fmt.Errorf("wal: fsync policy %q: want always, never or interval=D with D such as 10ms", s)
 }
 
-// String is the form that ParsePolicy reads.
+// String returns the policy in the form that ParsePolicy accepts.
 func (p Policy) String() string {
 	switch p.Mode {
 	case Always:

@@ -1,198 +1,217 @@
-// Package wal is a node's log on disk. This is its design.
+// Package wal is plumbing for the engine: it implements the write-ahead log. A node has one log, which holds the
+// promises and votes of all of its Paxos groups.
+//
+// # Terms
+//
+//   - A record is one entry in the log. It is a frame of package wire, stored exactly as it crossed the network, with
+//     its own length and CRC.
+//   - An LSN (log sequence number) identifies a record. LSNs start at 1, and also count the records that the log adds
+//     itself.
+//   - A segment is one preallocated log file. Records are appended to the newest one, the active segment. A segment is
+//     obsolete once snapshots cover all of its votes.
+//   - A spare is an empty or obsolete file that is waiting to become the next segment.
+//   - A commit group is a header plus the records that were written together. Identifiers such as groupHeader call it
+//     just "group". It is unrelated to a Paxos group, which is one replicated log.
+//   - The opening group is a segment's first commit group. It repeats the state that must outlive older segments.
+//   - The end marker is a header without records that follows the last commit group and marks the end of the log.
+//   - The seal is a header without records that ends a full segment.
+//   - A torn tail is an incomplete write at the end of the log, as a crash leaves it. Replay truncates it.
+//   - A suspect log may have lost acknowledged records. Its node must recover from its peers before it votes again.
 //
 // # Goals
 //
-//  1. What Sync returned for under policy "always" is replayed after any crash, in order, or the log is refused with a
-//     message. It is never silently shortened by anything but a torn tail that nobody had been promised.
-//  2. One fdatasync for everything that all groups of the node wanted written in the meantime (group commit), and
-//     nothing else: in steady state no metadata in the sync, no copy of a record, no allocation.
-//  3. Disk use bounded by configuration, in steady state without making or removing files.
-//  4. A log that cannot be trusted says so, naming file, offset and the way out. A node that may have forgotten a vote or a
-//     promise must not vote, so guessing is worse than refusing.
+//  1. Under the fsync policy "always", every record that Sync has covered is replayed in order after any crash, or else
+//     the log is refused with an error. Only an unacknowledged torn tail is ever dropped.
+//  2. A single fdatasync covers the pending writes of all Paxos groups (group commit). In the steady state the sync
+//     writes no metadata, and the log neither copies records nor allocates.
+//  3. The configuration bounds disk use. In the steady state no files are created or removed.
+//  4. If the log cannot be trusted, the error names the file, the offset and the remedy. A node that may have forgotten
+//     a vote or a promise must not vote, so refusing to start is better than guessing.
 //
 // # Files
 //
-//	identity                     whose log this is; its presence makes the directory a log (see Identity)
-//	suspect                      there if the log may have lost acknowledged records; says why (suspect.go)
-//	*.lost                       put aside by Rejoin or Repair; no node reads it
-//	lock                         flock while a process has the log open, with its process id
-//	seg-0000000000000001.wal     segments; ids count from 1 without gaps
-//	spare-000000000000000a.wal   empty or formerly used files
-//	*.tmp                        being made; worth nothing after a crash
+//	identity                     names the log's node and cluster; a directory without it is not a log
+//	suspect                      exists if the log may have lost acknowledged records, and gives the reason
+//	lock                         flocked while a process has the log open; holds the process ID
+//	seg-0000000000000001.wal     segments; IDs count up from 1 without gaps
+//	spare-000000000000000a.wal   spares
+//	*.lost                       moved aside by Rejoin or Repair; never read by a node
+//	*.tmp                        under construction; discarded after a crash
 //
-// Segment files have their final size, and their blocks reserved, before they get their name. The first write into a block
-// gives fdatasync metadata to write, so a small group takes zeros for the next ones along (zerosAhead). A reused file needs
-// neither. The first segment is small, and each further one 8 times as large, up to the
-// configured size: a log that is hardly used takes little room and is read at once. A spare is made when a quarter of the
-// active segment is used. Segments of full size that nobody needs become spares and then segments again. Under "always"
-// whole sectors are written past the page cache where the system can (vfs.Direct): pages that are synced at once and seldom
-// read again are only in the way there.
+// A segment file has its final size, with its blocks reserved, before it gets its name. The first write into a reserved
+// block forces fdatasync to write metadata, so a small write also zeroes the blocks for the next writes (see
+// zerosAhead). A reused file needs neither step.
 //
-// # Bytes
+// The first segment is small, and each later one is 8 times as large, up to the configured size. A rarely used log
+// therefore takes little space and replays quickly. The next spare is created once a quarter of the active segment is
+// used. Obsolete segments of the full size become spares. Under "always", writes bypass the page cache where possible
+// (see vfs.Direct), because caching does not help data that is synced immediately and rarely read.
 //
-// All integers are little endian. A segment is a header sector, groups, and the seal. Everything begins at a multiple
-// of 512 bytes, a sector:
+// # Format
 //
-//	+--------+--------------+-------+-------+--   --+-------+----------+---------------------+
-//	| header | opening group| group | group |  ...  | group | end mark | anything, at worst  |
-//	| 512    |              |       |       |       |       | or seal  | of a former life    |
-//	+--------+--------------+-------+-------+--   --+-------+----------+---------------------+
+// All integers are little endian. Every part of a segment starts at a multiple of 512 bytes, the sector size:
 //
-// Segment header (512 bytes; what is not drawn is zero):
+//	+---------+---------+--------+--------+-----+--------+------------+------------------------+
+//	| segment | opening | commit | commit | ... | commit | end marker | zeros, or stale data   |
+//	| header  | group   | group  | group  |     | group  | or seal    | if the file was reused |
+//	+---------+---------+--------+--------+-----+--------+------------+------------------------+
+//
+// The segment header takes 512 bytes. Bytes that are not listed are zero:
 //
 //	0    magic "PXWAL\r\n\x1a"      40   file size, u64          80   members, u32 each, up to 64
 //	8    version, u32               48   first LSN, u64          508  CRC32C of bytes 0..507
-//	12   header size, u32           56   oldest segment, u64
-//	16   cluster, u64               64   salt, u64: random, new for each life of a file
+//	12   header size, u32           56   oldest segment still needed, u64
+//	16   cluster, u64               64   salt, u64; chosen at random for each segment
 //	24   node, u32                  72   CRC of the previous segment's seal, u32; 0 in segment 1
-//	28   count of members, u32
-//	32   segment id, u64
+//	28   number of members, u32
+//	32   segment ID, u64
 //
-// Group header (64 bytes), followed by the records back to back, followed by zeros (see padding):
+// A commit group consists of a 64-byte header, the records, and zeros up to the next sector. The header is:
 //
 //	0    magic "PXG1"               32   oldest segment still needed, u64
-//	4    flags, u16                 40   count of records, u32
+//	4    flags, u16                 40   number of records, u32
 //	6    0                          44   length of the records in bytes, u32
-//	8    segment id, u64            48   CRC of the group header before this, u32 (the chain)
+//	8    segment ID, u64            48   CRC of the previous header, u32
 //	16   LSN of the first record    52   CRC32C of the records, u32
-//	24   durable-through LSN        56   0
+//	24   durable LSN                56   0
 //	                                60   CRC32C of bytes 0..59, u32
 //
-// Both CRCs of a group start from the CRC of (cluster, node, segment id, salt): a group of another cluster, node, segment, or
-// of the file's former life does not validate, wherever a disk may have put it. Header and records have CRCs of their
-// own so that an intact header counts as a witness even if its records are damaged. The chain ties each group to the
-// one before: its header's CRC covers the header before, which covers its records, and so on; a segment's first group is
-// tied to the segment header, and that to the seal of the segment before.
+// The durable LSN is the LSN up to which the log was durable when the header was written.
 //
-// A record is a frame of package wire, byte for byte as it crossed the network, with its own length and CRC. LSNs number
-// records from 1, those which the log adds included.
+// Both CRCs of a commit group are seeded with the CRC of the cluster, node, segment ID and salt. A commit group from
+// another cluster, node or segment, or from an earlier use of the same file, therefore never validates. The header and
+// the records have separate CRCs, so that replay can use an intact header even if its records are damaged.
 //
-// The opening group holds the membership (RecMembers) and, for each group that has one, the highest ballot promised, by
-// a promise or by a vote (RecPromise), and the trim mark (RecTrim). With it a segment repeats all that older segments said
-// except for votes and for promises of one slot, so that an old segment can go when no group needs one of those in it.
+// The headers form a chain, because each one contains the CRC of the previous one. A segment's opening group is chained
+// to the segment header, which is chained to the previous segment's seal.
 //
-// The seal is a group header with its own flag and no records. It says: everything before is durable, and the next
-// segment exists. Its bytes are a function of what precedes it.
+// The opening group holds the membership (RecMembers) and, for each Paxos group, the highest ballot promised explicitly
+// or by a vote (RecPromise) and the trim point (RecTrim). It thus carries over everything from older segments except
+// votes and single-slot promises. An old segment can be dropped once no Paxos group needs any of those.
 //
-// The end mark is a group header with its own flag and no records as well. It stands behind the last group, in the sector
-// where the next one will begin, says which LSN that will have, and is tied by the chain to the group before. Each group is
-// written with its mark behind it, in the padding that is written in any case, and over the mark of the group before. So the
-// log's end is not the place where nothing can be read, but a place that says so. Without it a last group of one
-// sector that was zeroed, or that the disk confirmed and did not write, would leave an end like any other.
+// The seal asserts that everything before it is durable and that the next segment exists. Its bytes can be computed
+// from the preceding data.
+//
+// The end marker occupies the sector where the next commit group will start. It holds the next LSN and is chained to
+// the last commit group. Each write overwrites the previous end marker and puts a new one into its own padding. Without
+// the marker, a final one-sector commit group that was zeroed, or that the disk acknowledged but never wrote, would
+// look like a clean end of the log.
 //
 // # Writing
 //
-// Append writes one group: the header, the records from the callers' own buffers, padding and end mark, in one pwritev. Sync is one
-// fdatasync. Under policy "always" a second Append before Sync extends the group that is open: it writes the new records
-// behind the old and then the header once more. So there is never more than one group which is not durable, and
+// Append writes one commit group with a single pwritev: the header, the records straight from the caller's buffers, the
+// padding and the end marker. Sync is a single fdatasync.
 //
-//	(*) under "always" every group's durable-through LSN is the LSN before its first.
+// Under "always", a second Append before the next Sync extends the open commit group. It writes the new records after
+// the old ones, and then rewrites the header. At most one commit group is therefore unsynced at any time, and every
+// commit group's durable LSN is the LSN just before its first record.
 //
-// Under "interval" and "never" each Append is a group of its own, flagged as such, and durable-through is what the
-// background sync had reached.
+// Under "interval" and "never", each Append writes its own commit group and sets a flag in its header. The durable LSN
+// is the point that the last sync had reached.
 //
-// A new segment (rotate), with the old one called N:
+// Rotating from segment N to segment N+1 takes five steps:
 //
-//	1  fdatasync N                                      all of N is durable
-//	2  write header and opening group into a spare, fdatasync it
-//	3  rename the spare to seg-N+1, sync the directory  N+1 exists
-//	4  write the seal into N, fdatasync N               N+1 must exist
+//	1  fdatasync N                                              all of N is durable
+//	2  write the header and opening group to a spare, sync it
+//	3  rename the spare to seg-N+1, sync the directory          N+1 exists
+//	4  write the seal to N, fdatasync N                         replay now requires N+1
 //	5  append to N+1
 //
-// Trim writes the mark and, in the header of the group that carries it, the oldest segment still needed, syncs, and
-// only then renames or removes files. Thus every id from the oldest needed, as the last group has it, to the newest is there,
-// or something was lost.
+// Trim writes a trim record, in a commit group whose header names the oldest segment still needed. It syncs that before
+// it renames or removes any file. So all segments from the oldest needed one to the newest must exist, and a gap means
+// that data was lost.
 //
 // # Replay
 //
-// The newest segment says which ids are needed. These are read oldest first. In all but the newest, groups run up to
-// the seal, and the next segment's header carries the seal's CRC. In the newest they run up to the first place P where
-// there is no intact group. Then:
+// Replay learns from the newest segment which segments are needed, and reads them oldest first. Every segment but the
+// newest must be intact up to its seal, whose CRC the next segment's header holds. The newest segment is read up to the
+// first offset P that holds no intact commit group.
 //
-//	what is found                                                                  what is done
-//	the end mark that belongs at P, zeros from it to the end of the page, no       clean: go on at P
-//	  group header or end mark of this segment behind
-//	anything else at P, zeros included; no witness                                 torn: marked suspect if so configured,
-//	                                                                               then cut at P, wiped, go on at P
-//	a witness: an intact group header or end mark of this segment at P or any      refused
-//	  sector behind whose durable-through LSN is at or above the LSN expected at P
-//	an intact group header at P whose LSN or chain does not fit                    refused
-//	P is the place of the opening group, which was durable before the file's name  refused
-//	the seal at P: the newest segment is not the newest                            refused
-//	a needed id is missing, a file is short, long, of another id, node or cluster  refused
-//	another version of a file with a good CRC                                      refused, naming both versions
+// The end is clean if P holds the expected end marker, the rest of that page is zero, and no header of this segment
+// follows.
 //
-// The search for witnesses looks at every sector and at nothing else: groups begin at sectors, and the damaged group's
-// length is not believed. That is what scanning on byte by byte comes to in this layout.
+// Otherwise Replay looks for a witness: an intact header or end marker of this segment, at or after P, whose durable
+// LSN is at or above the LSN expected at P. A witness proves that the data at P was once durable, so the log is
+// corrupt. The search checks every sector boundary, and does not trust the length of the damaged commit group.
 //
-// By (*) under "always" any group behind P is a witness. Under the other policies groups that no sync covered reach
-// the disk in any order; an intact one behind a lost one proves nothing by its mere presence, and the lost one was
-// promised to nobody against a power loss, so what has no witness is cut. The durable-through LSN still makes a witness of
-// every group written after a sync, so damage further back is refused there too.
+// If there is no witness, the tail is torn. This includes the case that P holds only zeros. Replay marks the log as
+// suspect if so configured, zeroes the segment from P on, and continues writing at P.
 //
-// # Why a cut stays cut
+// Replay also refuses the log in these cases:
 //
-// After a cut at P, stale but intact groups of this very segment may lie behind P (policies other than "always"), or parts
-// of a torn one. Suppose a new group A is later written at P and an old group B begins exactly where A ends. B must not be
-// read as A's successor. Its LSN may fit. Its chain fits only if A's header equals the header of the group that stood there
-// when B was written, that is, if the same records were written again at the same durable-through LSN; this can happen. So
-// the chain alone is not enough, and the cut is made durable by wiping: before Replay returns, everything from P to the
-// segment's end is overwritten with the end mark and zeros and synced. If a crash interrupts the wipe, the next replay finds P where it
-// was: the group at P is damaged or the end mark, what is left behind P is a subset of what was there, and none of it is a witness,
-// because it was none before. After the wipe no intact group of this segment lies behind P, and only groups that follow
-// P can come into being, each written where the chain ends.
+//   - The header at P is intact but has the wrong LSN or the wrong predecessor.
+//   - P is the offset of the opening group, which was durable before the file got its name.
+//   - P holds a seal, which means that a newer segment is missing.
+//   - A needed segment is missing, has the wrong size, or has another segment ID, node or cluster.
+//   - A file has a valid CRC but another format version. The error names both versions.
 //
-// Bytes of a former life of the file, of which a reused segment is full, and records that hold what looks like a group (a
-// client may store anything) never validate: they do not know the salt.
+// Under "always", any commit group after P is a witness. Under the other policies, unsynced commit groups can reach the
+// disk in any order, so an intact one after a lost one proves nothing by itself. These policies make no promise about
+// unsynced data in a power loss, so everything without a witness is truncated. Commit groups written after a sync are
+// still witnesses for the data that this sync covered.
+//
+// # Why truncated records never reappear
+//
+// After a truncation at P, the segment may still hold parts of the torn commit group or, under "interval" and "never",
+// intact later ones. Suppose that a new commit group A is written at P and ends exactly where a stale commit group B
+// starts. B must not be read as A's successor. B's LSN may match. Its chained CRC matches too if A has the same records
+// and durable LSN as the commit group that originally preceded B, and this can happen.
+//
+// The chain alone is therefore not enough. Before Replay returns, it overwrites everything from P to the end of the
+// segment with an end marker and zeros, and syncs the file. If a crash interrupts this, the next Replay stops at the
+// same P. The data that remains after P is a subset of what was there before, so it still contains no witness. Once the
+// zeros are durable, no intact commit group of this segment lies beyond P, and new ones are only ever added at the end
+// of the chain.
+//
+// Stale data in a reused file never validates, because it was written with another salt. Neither does a client's value
+// that imitates a commit group, because clients do not know the salt.
 //
 // # Crash states
 //
-// "Process" is a crash that leaves the kernel running: all that was written is there, not all of it durable. "Power" is
-// one that leaves of the un-synced changes any part, by sectors for contents.
+// After a process crash, all written data is still readable, although it may not be durable. After a power loss, any
+// subset of the unsynced changes may survive, sector by sector. This is what Replay does after a crash at each step:
 //
-//	crash                                      left behind                          replay
-//	in bootstrap, before the identity's name   files without identity               Open: not a log; Bootstrap starts over
-//	after it, before the first record          a log without records                either opens it
-//	during a pwritev, or before its fdatasync  power: the group whole, in part or   taken if whole, else cut. Nobody was
-//	                                           not at all; its end mark or not      told of it, so both are right
-//	                                           process: likewise, or whole          likewise; what is taken is made durable
-//	during the second pwritev of an extension  the group with its old header        the first Appends' records; the rest
-//	                                                                                is cut
-//	rotation, in 1 or 2                        a half-made spare                    N is the newest
-//	rotation, between 3 and 4                  N+1 with its opening group, N        the seal is computed; N+1 carries its
-//	                                           without its seal                     CRC: written again, N+1 is the newest
-//	rotation, after 4                          N sealed, N+1                        N+1 is the newest
-//	in Trim, before its fdatasync              the mark or not                      all segments needed are there
-//	in Trim, after it                          segments below the oldest needed,    they become spares, unread
-//	                                           some of them renamed or removed
-//	making or removing spares                  *.tmp, spares                        removed; taken over
-//	in Replay                                  as before it, or parts of the wipe,  as before it
-//	                                           the seal, the rewrite
+//   - During bootstrap, before the identity file is renamed into place: Open finds no log, and Bootstrap starts over.
+//   - After that, but before the first record: Open accepts the empty log with or without Bootstrap.
+//   - During a write, or before its fdatasync: the commit group and its end marker may be complete, partial or absent.
+//     Replay keeps a complete commit group and makes it durable, and truncates a partial one. Both are correct, because
+//     the records were never acknowledged.
+//   - While the header of an extended commit group is rewritten: if the old header survives, Replay keeps the records
+//     of the earlier Appends and truncates the others.
+//   - In rotation step 1 or 2: a partly written spare remains, and N is still the newest segment.
+//   - Between rotation steps 3 and 4: N+1 exists but N has no seal. Replay recomputes the seal, checks it against the
+//     CRC in the header of N+1, and writes it.
+//   - After rotation step 4: N is sealed, and N+1 is the newest segment.
+//   - In Trim, before its fdatasync: the trim record may be missing, but all needed segments exist.
+//   - In Trim, after its fdatasync: some obsolete segments may remain. Replay recycles them without reading them.
+//   - While a spare is created or removed: Replay removes temporary files and reuses the spares.
+//   - In Replay itself: the next Replay repeats the same steps.
 //
-// Before Replay returns, the directory is synced, the groups in the newest segment that no later group vouches for are
-// written once more and the file is synced: a process that crashed may have left them in memory only, and if it ended
-// because a sync failed, the kernel may hold them as clean, so that a sync alone would write nothing. Whatever a power loss
-// takes after Replay, it takes nothing that Replay gave.
+// Before Replay returns, it syncs the directory, and rewrites and syncs the commit groups that are not known to be
+// durable. A crashed process may have left them only in the page cache. If it exited because a sync failed, the kernel
+// may have marked those pages clean, so that a sync alone would write nothing. A later power loss therefore cannot lose
+// any record that Replay delivered.
 //
-// # What a crash may leave, and what replay makes of it
+// # Fault tests
 //
-// The tests run a fixed and a random script on a log and then do to it, at every operation, everything that the table says;
-// damage is done to two logs of the fixed scripts. Replay must give exactly the state after some prefix of what the log was
-// given, and the outcome is one of
+// The tests run a fixed and a random script against a log, and inject crashes and errors at every file system
+// operation. They also damage the logs that two fixed scripts produce. Replay must always yield exactly the state after
+// some prefix of the appended records. Each case has one of these outcomes:
 //
-//	complete      all that was acknowledged, and a clean end
-//	torn          all that was acknowledged; the end is cut, and the Verdict says so
-//	refused       an error that names the file, and the offset if it is in one
-//	ambiguous     the Verdict is torn, and what was acknowledged last is cut: a torn write looks the same (see "What is not
-//	              promised"). One sector costs the last group at most; more than one may cost more
-//	needs peers   what was acknowledged last is missing, and nothing on this disk can say so: the disk confirmed the last
-//	              write or sync, did nothing, and then lost power. Only that leads here
+//   - complete: all acknowledged records are present, and the log ends cleanly.
+//   - torn: all acknowledged records are present, and the Verdict reports a torn tail.
+//   - refused: Replay fails with an error that names the file, and the offset if there is one.
+//   - ambiguous: the Verdict reports a torn tail, but the tail held acknowledged records (see "Limitations"). One
+//     damaged sector costs at most the last commit group. Wider damage may cost more.
+//   - needs peers: the last acknowledged records are missing, and nothing on this disk shows it. This happens only if
+//     the disk acknowledged the last write or sync without performing it, and then lost power.
 //
-// Anything else fails the tests: crashes and failed operations must end complete or torn, damage never in "needs peers".
-// As counted by go test -run Enumerate -v ./engine/wal (more random scripts: -args -wal.scripts=20):
+// Any other result fails the tests. Crashes and failed operations must end as complete or torn, and damage must never
+// end as "needs peers". These counts come from go test -run Enumerate -v ./engine/wal (add -args -wal.scripts=20 for
+// more random scripts):
 //
 //	fault                                              complete     torn  refused ambiguous needs peers
-//	a crash in recovery, at every operation               15900     1729        0         0           0
+//	crash during recovery, at every operation             15900     1729        0         0           0
 //	power loss at every operation, LoseAll                  506        0        0         0           0
 //	power lost right after recovery                       12034        0        0         0           0
 //	used after recovery, power lost again                  9862     2172        0         0           0
@@ -204,120 +223,127 @@
 //	power loss at every operation, KeepContents             484       22        0         0           0
 //	process crash at every operation                        484       22        0         0           0
 //	EIO                                                     559       85        0         0           0
-//	ENOSPC, once or for good                               1053      155        0         0           0
-//	EDQUOT, once or for good                               1128      160        0         0           0
-//	short write, once or for good                           717      283        0         0           0
+//	ENOSPC, temporary or permanent                         1053      155        0         0           0
+//	EDQUOT, temporary or permanent                         1128      160        0         0           0
+//	short write, temporary or permanent                     717      283        0         0           0
 //	short write inside a sector                             323      177        0         0           0
-//	EIO of a sync, success from then on                     396        0        0         0           0
-//	ENOSPC or EINTR of a sync, success from then on         792        0        0         0           0
-//	EMFILE, once or for good                                454       18        0         0           0
-//	EINTR of an allocation, once or for good                 53        3        0         0           0
-//	EIO of a read                                           112        0        0         0           0
-//	a write never done, power loss at the end                88        0       29         0           1
-//	a sync that did nothing, then a power loss              531       29        0        58          75
-//	a bit of the identity file                                0        0      616         0           0
-//	a bit of a segment                                    20984     4096    59992      9136           0
-//	a bit of a segment behind its end                      4096      512        0         0           0
-//	a bit of a spare                                       8192        0        0         0           0
+//	EIO in one sync                                         396        0        0         0           0
+//	ENOSPC or EINTR in one sync                             792        0        0         0           0
+//	EMFILE, temporary or permanent                          454       18        0         0           0
+//	EINTR in fallocate, temporary or permanent               53        3        0         0           0
+//	EIO in a read                                           112        0        0         0           0
+//	lost write, then power loss                              88        0       29         0           1
+//	skipped sync, then power loss                           531       29        0        58          75
+//	bit flip in the identity file                             0        0      616         0           0
+//	bit flip in a segment                                 20984     4096    59992      9136           0
+//	bit flip in a segment (unused part)                    4096      512        0         0           0
+//	bit flip in a spare                                    8192        0        0         0           0
 //	a sector zeroed                                          18        2       44         5           0
-//	a sector as it was before                                18        2       44         5           0
-//	a sector with the content of another                   1161      138     1622       193           0
-//	the last write of a sector went to another              419       64     2127       153           0
+//	a sector reverted to its old content                     18        2       44         5           0
+//	a sector overwritten by another                        1161      138     1622       193           0
+//	misdirected write                                       419       64     2127       153           0
 //	a sector of another node's log                           10        2       20         2           0
 //	a sector unreadable                                      16        0       64         0           0
-//	all sectors from one on zeroed                           29        2       39        10           0
+//	file tail zeroed                                         29        2       39        10           0
 //	a page zeroed                                            24        0       48         8           0
-//	a file or all files lost, cut, exchanged                  7        0       28         0           0
+//	files lost, truncated or replaced                         7        0       28         0           0
 //
-// A power loss leaves of the un-synced changes what its name says (vfs.Loss). What is cut of a torn end is wiped, so the next
-// replay ends complete. TestPlanted (build tag planted) puts mistakes into the log that these tests must find.
+// vfs.Loss describes the kinds of power loss. TestPlanted (build tag planted) enables deliberate bugs in the log, and
+// checks that these tests detect them.
 //
 // # Repair
 //
-// If each node's log is damaged in another place, every node is refused, although every byte is on some disk: votes are frames, and the same
-// frames stand in the others' logs. Repair (paxbench wal repair) puts them back. It is not a way to get a log that will do, but the
-// very log that was: it writes nothing that a checksum of this log does not prove, and leaves the log alone if one place that is
-// needed stays open.
+// If every node's log is damaged in a different place, no node can start, although every vote still exists on some
+// disk. Votes are stored as network frames, so the other nodes' logs contain the same bytes. Repair (paxbench wal
+// repair) copies them back. Its goal is the exact original log. It writes only bytes that match a checksum in the
+// damaged log itself, and changes nothing unless it can restore every needed part.
 //
-//	damaged                             what may stand there                                  what proves it
-//	records, the group's header is      intact records stay; for the others frames from all   the header's CRC of the records
-//	  whole                             logs, tried by slot, by what stands before them in
-//	                                    other logs and by the bytes left; a record whose own
-//	                                    fixed part is whole with another's value
-//	headers of groups                   a header is a function of its records and of what     the chain CRC in the next intact header, end
-//	                                    precedes, but for the oldest segment needed and the   mark or seal, or, over the seal, in the next
-//	                                    policy, of which there are few; so are the places     segment's header
-//	                                    of several in a row
-//	promises, trim marks, adopted       in no other log: tried for ballots heard of and slots the same; at most two in one place
-//	  votes                             nearby
-//	an opening group                    a function of the segments before                     the same
-//	a segment's header                  the opening group, the identity, the seal before;     the opening group's header (repairheader.go)
-//	                                    the salt, if it is gone, any with the same CRC
-//	a seal                              Replay writes it again                                the next segment's header
-//	the last group, with its end mark   as any other: it is then not torn any more            as any other
-//	or header whole
-//	unreadable sectors, a file cut      as zeros
+// Each kind of damage has its own source of data and its own check:
 //
-// Not repaired: the identity; a lost file; the header of the oldest segment if the CRC of the seal before it is gone as well, for that
-// segment is; a segment whose header and opening group's header are both gone; what is in no log, which is what all of a majority had and
-// trimmed, and what the search does not come to within its bounds: it holds at most 2^14 things against a CRC. Spares are searched as well: they
-// hold what was trimmed until they are used again.
+//   - Records under an intact header: intact records are kept. Candidates for the others come from all logs, and are
+//     selected by slot, by the preceding record, and by similarity to the remaining bytes. A record whose fixed-size
+//     fields are intact can be combined with the value from another log. The header's CRC of the records verifies the
+//     result.
+//   - Commit group headers: a header can be computed from its records and the preceding data, except for the oldest
+//     needed segment and the policy flag, which have few possible values. The boundaries between several lost commit
+//     groups are guessed too. The chained CRC in the next intact header, end marker, seal or segment header verifies
+//     the result.
+//   - Promises, trim records and RecVote records: these exist in no other log, so Repair constructs them from known
+//     ballots and nearby slots, at most two per damaged range. They are verified in the same way.
+//   - An opening group: it is computed from the earlier segments, and verified in the same way.
+//   - A segment header: it is rebuilt from the opening group, the identity file and the previous seal, and verified by
+//     the opening group's header. A lost salt is replaced by one that gives the same CRCs.
+//   - A seal: Replay rewrites it, after verifying it against the next segment's header.
+//   - The last commit group: if its header or end marker is intact, it is restored like any other, and the tail is no
+//     longer torn.
+//   - Unreadable sectors and truncated files: the missing bytes are treated as zeroed.
 //
-// Snapshots are not repaired. A node whose snapshot is damaged goes on from an older one if the log reaches back to it, and is refused otherwise
-// (engine.MissingError) and rejoins: a majority of the others must be whole. So if one node's snapshot and another's log are
-// damaged, the log is repaired first.
+// Repair also searches the spares, which keep their trimmed records until they are reused. It cannot restore:
 //
-// The segments are replaced when all of them are proved: the old content is written to *.lost, then the new file takes the name in one rename. A
-// crash leaves one or the other, and Repair may be repeated. Everything that disks do to one sector of two logs, with two other nodes' logs at
-// hand, comes to this (go test -run EnumerateRepair -v ./engine/wal); "repaired" is byte for byte what it was:
+//   - the identity file, or a segment file that is missing entirely;
+//   - the header of the oldest segment, if the CRC of the previous seal is lost too, because that segment no longer
+//     exists;
+//   - a segment that has lost both its own header and the header of its opening group;
+//   - a vote that no log holds any more, because the other nodes have trimmed it;
+//   - anything that the search does not reach within its limit of 2^14 CRC checks.
+//
+// Snapshots are not repaired. A node with a damaged snapshot uses an older one if its log reaches back far enough.
+// Otherwise it refuses to start (engine.MissingError) and must rejoin, which requires a majority of the other nodes to
+// be intact. So if one node's snapshot and another node's log are both damaged, repair the log first.
+//
+// Repair replaces files only after it has verified all segments. It saves the old content as *.lost, and then installs
+// the new file with one rename. A crash leaves either the old or the new file, and Repair can be run again.
+//
+// The table shows the results of damaging each sector of two logs, with two peers' logs available (go test -run
+// EnumerateRepair -v ./engine/wal). "Repaired" means restored byte for byte. The flipped bits that needed no repair
+// were in padding.
 //
 //	fault                                              no need    repaired   torn left     refused
 //	a sector zeroed                                          0          47           0           2
-//	a sector as it was before                                0          47           0           2
-//	a sector with the content of another                     0          45           0           2
-//	a sector with the content of the next                    0          37           0           2
+//	a sector reverted to its old content                     0          47           0           2
+//	a sector overwritten by another                          0          45           0           2
+//	a sector overwritten by the next                         0          37           0           2
 //	a sector unreadable                                      0          47           0           2
 //	a page zeroed                                            0           2           1           4
-//	a bit                                                  216         911           0           0
-//	a file cut in half                                       0           3           1           0
+//	bit flip                                               216         911           0           0
+//	a file truncated by half                                 0           3           1           0
 //	a file lost                                              0           0           0           4
 //
-// The bits in "no need" are those of padding. TestRepairEach damages three logs and repairs each from the other two.
+// TestRepairEach damages three logs and repairs each one from the other two.
 //
 // # Errors
 //
-// The first failed write or sync ends the log: every later call returns it. Nothing is retried, because a failed fdatasync
-// may have dropped the data and the next one then succeeds.
+// The first failed write or sync is fatal, and every later call returns that error. Nothing is retried, because a
+// failed fdatasync may have dropped the data, and the next one would then succeed without it.
 //
-// What fails for a reason that passes is not final (FullError): the disk is full, a quota is used up, too many files are open, a call
-// was interrupted. A write that was refused is nobody's vote yet, changes nothing that was synced, and goes to the same place when it is
-// repeated. A rotation that is held up between two steps is finished before anything else is written, for the next segment knows
-// the old one's seal. A directory that could not be opened was not synced, and nothing is lost. The error of a sync is final
-// whatever its number is.
+// Transient errors are the exception (see FullError): a full disk, an exhausted quota, too many open files, or an
+// interrupted system call. A write that fails this way has not been acknowledged and changes no synced data, and its
+// retry goes to the same offset. An interrupted rotation is finished before anything else is written, because the new
+// segment already holds the CRC of the old one's seal. Failing to open a directory in order to sync it is also
+// harmless. An error from a sync itself is always fatal, whatever its errno.
 //
 // # Assumptions
 //
-//  1. A sector of 512 bytes is written whole or not at all, or is unreadable, or holds garbage; a sector that is
-//     overwritten with the bytes it holds keeps them. The kernel writes pages of 4096 bytes, and so writes durable sectors
-//     again along with new ones.
-//  2. When fdatasync returns without error, what was written before it began is on a medium that survives a power loss,
-//     with the metadata that is needed to read it. The drive's cache is the drive's promise.
-//  3. A directory sync makes earlier renames, creations and removals durable; a rename is atomic.
-//  4. CRC32C tells damaged bytes from intact ones; damage is not made on purpose by somebody who knows the salt.
-//  5. fallocate or writing zeros reserves blocks for good: the file system does not copy on write. On one that does
-//     (btrfs, zfs) everything stays correct, and fdatasync costs more.
+//  1. After a power loss, a 512-byte sector is completely old, completely new, unreadable or garbage. A sector that is
+//     rewritten with identical bytes keeps them. This matters because the kernel writes 4096-byte pages, and so
+//     rewrites durable sectors along with new ones.
+//  2. When fdatasync succeeds, everything written before it began survives a power loss, including the metadata needed
+//     to read it. The drive is responsible for its own cache.
+//  3. A directory sync makes earlier renames, creations and removals durable. A rename is atomic.
+//  4. CRC32C detects damage. No attacker who knows the salt forges data on the disk.
+//  5. fallocate, or writing zeros, reserves blocks permanently. On a copy-on-write file system (btrfs, ZFS) this does
+//     not hold. The log stays correct there, but fdatasync is slower.
 //
-// # What is not promised
+// # Limitations
 //
-//   - If the last group (under the other policies: the groups that no later group vouches for) was acknowledged and is
-//     damaged afterwards, with nothing written behind it, this looks exactly like a torn tail, and is cut. From one disk
-//     alone the two cannot be told apart. The Verdict says that the end is not as it should be and from which LSN on records
-//     may be missing, and with Config.SuspectTorn the log is marked as suspect before anything is cut: its node asks its
-//     peers before it votes again.
-//   - A disk that confirms the whole last write and has none of it, end mark included, leaves the log as it was before, with
-//     a clean end. Peers can tell, the log cannot. That any part of it arrived is enough for the Verdict to be torn.
-//   - A directory rolled back as a whole to an older copy of itself is a good log. Peers can tell, the log cannot: a node that
-//     starts asks them before it votes (engine/paxos/back.go).
-//   - Under "interval" and "never" a power loss takes what was not synced, votes and promises included.
-//   - Two segments lost together with their successors, if these are the newest and the seal before them is damaged too.
+//   - If the last commit group is damaged after it was acknowledged, it looks exactly like a torn tail and is
+//     truncated. Under "interval" and "never", the same holds for all commit groups that have no witness. The Verdict
+//     reports the LSN from which records may be missing. With Config.SuspectTorn, the log is marked as suspect before
+//     the truncation, so that the node consults its peers before it votes again.
+//   - If the disk acknowledges the last write but stores none of it, the log ends cleanly in its previous state. Only
+//     peers can detect this. If any part of the write was stored, the Verdict reports a torn tail.
+//   - If the entire directory is replaced by an older copy, the result is a valid log. Only peers can detect this, so a
+//     starting node asks them before it votes (see package paxos).
+//   - Under "interval" and "never", a power loss can lose unsynced records, including votes and promises.
+//   - The loss of the newest segments goes unnoticed if the seal that precedes them is damaged too.
 package wal

@@ -15,9 +15,9 @@ import (
 
 var scriptsFlag = flag.Int("wal.scripts", 1, "random scripts, beside the fixed one, for the enumeration of crashes and failures")
 
-// story is the fixed script: two groups, promises and votes, Appends that extend a group, groups of one sector and of
-// many, a record too large for a segment, segments that fill, are trimmed and live again, a restart in the middle, and a last
-// group that is not synced.
+// fixedScript is the hand-written test script (see run.do for the syntax). It covers two Paxos groups, promises and
+// votes, Appends that extend a commit group, commit groups of one and of many sectors, an oversized record, segment
+// rotation and reuse, a restart, and a final write that is not synced.
 var story = []string{
 	"append 1/100 1/300 2/50", "sync",
 	"promise 2", "append 2/10", "sync",
@@ -25,15 +25,15 @@ var story = []string{
 	"promise 1", "sync",
 	"append 1/1400 2/1400", "sync",
 	"append 2/700", "append 2/20", "append 1/20", "sync",
-	"append 1/1300", "sync", // the second segment
+	"append 1/1300", "sync", // starts the second segment
 	"append 1/2000 2/900", "sync",
 	"append 1/30", "sync", "append 2/30", "sync",
-	"trim 1 2", "trim 2 1", // frees the first
+	"trim 1 2", "trim 2 1", // frees the first segment
 	"append 1/1800", "sync", "append 2/1800", "sync",
 	"promise 1", "append 1/2500", "sync",
 	"reopen",
 	"append 2/2500", "sync",
-	"append 1/9000", "sync", // does not fit any segment
+	"append 1/9000", "sync", // larger than a segment
 	"trim 2 0", "trim 1 1",
 	"append 1/1500 2/1500", "sync", "append 1/1500 1/1500", "sync",
 	"promise 2", "trim 1 2", "append 2/40", "sync",
@@ -42,7 +42,7 @@ var story = []string{
 	"append 1/60", "append 1/600",
 }
 
-// randomStory is another script of the same kind.
+// randomScript generates a random script with the same kinds of steps as fixedScript.
 func randomStory(seed uint64) []string {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	var lines []string
@@ -69,7 +69,7 @@ func randomStory(seed uint64) []string {
 			lines = append(lines, "sync")
 		}
 	}
-	// A trim or a restart before the first vote would find nothing to do.
+	// Start with some votes, so that the first trim or restart has something to work on.
 	return append([]string{"append 1/10 2/10 1/10 2/10"}, append(lines, "flush")...)
 }
 
@@ -81,10 +81,10 @@ func scripts() [][]string {
 	return all
 }
 
-// TestEnumerateCrashes: whatever operation a crash interrupts, and whatever of the un-synced changes the disk had taken by
-// then, the log opens, and replay gives everything that a Sync had returned for, in order, and nothing that was not written.
-// A log that reused a segment too early, sealed one too soon or cut too much would lose a vote or refuse to open. Recovery is
-// itself cut short at each of its operations, and the log is used and crashed again after it (docs/faults.md F11-F13).
+// TestEnumerateCrashes crashes the log at every file system operation, with every kind of power loss. The log must then
+// open, and replay every synced record in order and nothing that was not written. This catches a log that reuses or
+// seals a segment too early, or truncates too much. The test also crashes recovery at each of its operations, and uses
+// and crashes the recovered log again (docs/faults.md F11-F13).
 func TestEnumerateCrashes(t *testing.T) {
 	testcluster.Long(t)
 	all := newTally()
@@ -101,8 +101,8 @@ func enumerateCrashes(t testing.TB, all *tally, script []string, policy Policy, 
 	enumerateGrowing(t, all, script, policy, segmentBytesMin, seed)
 }
 
-// TestEnumerateGrowth: the same while the log has not grown to its full size. Each segment is then larger than the one before, and those that were
-// outgrown are removed.
+// TestEnumerateGrowth is like TestEnumerateCrashes, for a new log whose segments are still growing. Segments below the
+// full size are removed instead of being reused.
 func TestEnumerateGrowth(t *testing.T) {
 	testcluster.Long(t)
 	all := newTally()
@@ -112,7 +112,7 @@ func TestEnumerateGrowth(t *testing.T) {
 	all.must(t, complete, torn)
 }
 
-// enumerateGrowing is for a log whose segments grow to this size.
+// enumerateGrowing is like enumerateCrashes, for a log whose segments grow up to the given size.
 func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, size int64, seed uint64) {
 	whole := newGrowingRun(t, vfs.NewMem(), 1, policy, size)
 	whole.m.CrashAt(0)
@@ -143,12 +143,12 @@ func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, 
 			}
 		}
 		r.m.Reboot()
-		r.acked = r.returned // the machine goes on: all that was written is there, and must stay once recovery is done
+		r.acked = r.returned // a process crash must not lose any completed write, synced or not
 		r.survive(all, fmt.Sprintf("process crash, fsync %v", policy), r.m, uint64(at)<<8, fmt.Sprintf("script %d, operation %d of %d", seed, at, ops))
 	}
 }
 
-// triesOf is how often a loss is tried: more than once if it is a matter of chance.
+// triesOf returns how many times to simulate a kind of power loss. Randomized kinds are simulated more than once.
 func triesOf(loss vfs.Loss) uint64 {
 	if loss == vfs.KeepPrefix || loss == vfs.KeepSectors || loss == vfs.KeepGarbage {
 		return 2
@@ -156,7 +156,8 @@ func triesOf(loss vfs.Loss) uint64 {
 	return 1
 }
 
-// survive recovers the log on m, which has crashed, and goes on using it until the next power loss.
+// survive replays the crashed log on m and checks the result. It then appends more records, loses power again, and
+// checks that result too.
 func (r *run) survive(all *tally, row string, m *vfs.Mem, salt uint64, what string) {
 	c := r.configOn(m, salt)
 	l, rec, err := openReplay(c)
@@ -169,7 +170,7 @@ func (r *run) survive(all *tally, row string, m *vfs.Mem, salt uint64, what stri
 	if bad != nil || o > torn {
 		return
 	}
-	bare := m.Clone() // a power loss now, with nothing appended since: replay has promised that it gave durable records
+	bare := m.Clone() // the replayed records must survive an immediate power loss
 	bare.PowerLoss(vfs.LoseAll, 0)
 	f := r.fork(m, l, c, n)
 	f.again(all, powerAfterRecovery, bare, salt+1, what)
@@ -184,7 +185,7 @@ func (r *run) survive(all *tally, row string, m *vfs.Mem, salt uint64, what stri
 	f.again(all, "  used after recovery, power lost again", m, salt+2, what)
 }
 
-// again recovers a log that has crashed for the last time.
+// again replays the log on m after its final crash, and records the outcome.
 func (r *run) again(all *tally, row string, m *vfs.Mem, salt uint64, what string) {
 	l, rec, err := openReplay(r.configOn(m, salt))
 	if err != nil {
@@ -199,18 +200,18 @@ func (r *run) again(all *tally, row string, m *vfs.Mem, salt uint64, what string
 	all.note(row, o, bad, what, complete, torn)
 }
 
-// powerAfterRecovery must leave what recovery said was durable, and its clean end.
+// powerAfterRecovery labels a power loss right after Replay. It must lose no replayed record and leave a clean end.
 const powerAfterRecovery = "  then power lost right after recovery"
 
-// recoverTwice cuts the first recovery of the log on m short at each of its operations by another power loss: the second
-// one must find what the first would have found.
+// recoverTwice interrupts the recovery of the log on m with another power loss, at each operation in turn. It checks
+// that a second recovery still finds every acknowledged record.
 func (r *run) recoverTwice(all *tally, m *vfs.Mem, salt uint64, what string) {
 	for op := 1; ; op++ {
 		cut := m.Clone()
 		cut.CrashAt(op)
 		_, _, err := openReplay(r.configOn(cut, salt))
 		if !errors.Is(err, vfs.ErrCrashed) {
-			return // it is through, or it fails without a crash as well, which survive will see
+			return // recovery finished, or failed for another reason that survive will report
 		}
 		losses := vfs.Losses()
 		cut.PowerLoss(losses[(op+int(salt))%len(losses)], salt+uint64(op))
@@ -218,15 +219,15 @@ func (r *run) recoverTwice(all *tally, m *vfs.Mem, salt uint64, what string) {
 	}
 }
 
-// failure is an error that an operation of these kinds may have.
+// failure is an error to inject, with the kinds of operation that can return it.
 type failure struct {
 	name   string
 	kinds  []string
 	err    error
-	passes bool // it changes nothing, and the log goes on when its cause has passed
+	passes bool // the log must remain usable once the cause is gone
 }
 
-// writes are the operations that take room.
+// writes lists the operations that need disk space.
 var writes = []string{"writev", "preallocate", "create", "rename"}
 
 var failures = []failure{
@@ -245,7 +246,7 @@ var failures = []failure{
 
 var syncs = []string{"sync", "datasync", "syncdir"}
 
-// traced plays the script and returns its operations, reads included.
+// traced runs the script and returns all of its file system operations, including reads.
 func traced(t testing.TB, script []string) []vfs.Op {
 	var ops []vfs.Op
 	r := newRun(t, vfs.NewMem(), 1, Policy{})
@@ -256,7 +257,8 @@ func traced(t testing.TB, script []string) []vfs.Op {
 	return ops
 }
 
-// failing plays the script with operation number at answered by err. So are the next times-1 operations for which also holds.
+// failing runs the script and makes operation number at fail with answer. The next times-1 operations for which also
+// returns true fail in the same way.
 func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) bool, answer error) (r *run, err error) {
 	n, left := 0, times
 	r = newRun(t, vfs.NewMem(), 1, Policy{})
@@ -270,11 +272,12 @@ func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) boo
 	return r, r.play(script)
 }
 
-// TestEnumerateFailures: every operation that can fails with everything it can fail with, and the next try would
-// succeed. The log must pass the error on and be finished with, for good: going on after a failed sync would acknowledge what
-// the kernel has dropped. Only what fails for a reason that passes may be repeated, and must then do what it was to do; if the
-// reason stays, the log must stay as it is. Whatever comes then, the process ending, in order or not, or power loss, keeps what
-// was acknowledged (docs/faults.md F14, F15).
+// TestEnumerateFailures makes each file system operation fail with each error that it can return (docs/faults.md F14,
+// F15).
+//
+// After a fatal error, the log must keep returning that error, because continuing after a failed sync would acknowledge
+// data that the kernel has dropped. After a transient error, a retry must succeed once the cause is gone. In both
+// cases, acknowledged records must survive a restart or a power loss.
 func TestEnumerateFailures(t *testing.T) {
 	testcluster.Long(t)
 	all := newTally()
@@ -312,7 +315,8 @@ func enumerateFailures(t testing.TB, all *tally, script []string, seed uint64) (
 	return retried
 }
 
-// enumerateFailure plays the script with one failure, and sees what a power loss and a new process make of what it leaves.
+// enumerateFailure runs the script with one injected failure. It then checks recovery after a power loss and after a
+// process crash.
 func enumerateFailure(t testing.TB, all *tally, script []string, f failure, row string, at, times int, what string) (*run, error) {
 	r, err := failing(t, script, at, times, func(op vfs.Op) bool { return slices.Contains(f.kinds, op.Kind) }, f.err)
 	if bad := r.finished(err, f); bad != nil {
@@ -328,8 +332,9 @@ func enumerateFailure(t testing.TB, all *tally, script []string, f failure, row 
 	return r, err
 }
 
-// finished says what is wrong with how the log took a failure: it must have ended the play with it, or have needed
-// nothing of the operation, and must answer with it for ever, unless its cause passes.
+// finished returns an error if the log handled the injected failure f incorrectly. err is the script's result, which
+// must be nil or the injected error. After a fatal failure every later call must return that error, and after a
+// transient one the log must still work.
 func (r *run) finished(err error, f failure) error {
 	if err == nil {
 		return nil
@@ -363,9 +368,9 @@ func (r *run) finished(err error, f failure) error {
 	return nil
 }
 
-// TestEnumerateLies: every write that is confirmed and not done, and every sync that is confirmed and did nothing, with
-// the power loss that shows it. No software can keep what such a disk loses; what it can do is to notice. Whatever is lost
-// before the last group must be noticed here; the whole last write is what only peers can know of.
+// TestEnumerateLies simulates a disk that reports success for a write or sync without performing it, followed by a
+// power loss. No software can prevent that data loss, but the log must detect it. The only exception is a completely
+// lost final write, which only peers can detect.
 func TestEnumerateLies(t *testing.T) {
 	all := newTally()
 	for i, script := range scripts() {
@@ -402,7 +407,7 @@ func enumerateLies(t testing.TB, all *tally, script []string, seed uint64) {
 				}
 				return vfs.ErrCrashed
 			})
-			_ = r.play(script) // ends with the crash, if it does not end before
+			_ = r.play(script) // the script is expected to fail with the injected crash
 			for _, loss := range vfs.Losses() {
 				m := r.m.Clone()
 				m.PowerLoss(loss, uint64(at))
@@ -412,7 +417,8 @@ func enumerateLies(t testing.TB, all *tally, script []string, seed uint64) {
 	}
 }
 
-// reread replays the log on m, and if it opens a second time: what was cut must stay cut.
+// reread replays the log on m and records the outcome. If the log opens, reread appends a record and replays again, to
+// check that truncated records do not reappear.
 func (r *run) reread(all *tally, row string, m *vfs.Mem, salt uint64, what string, allowed ...outcome) {
 	c := r.configOn(m, salt)
 	l, rec, err := openReplay(c)

@@ -14,17 +14,21 @@ import (
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
-// smallStory leaves two segments and a spare, one of them with a former life, small enough to flip every bit.
+// smallScript produces a log that is small enough to flip every bit of it. The log has two segments, which include a
+// reused file, and a spare.
 var smallStory = []string{
-	"append 1/100 2/100", "sync", "promise 2", "append 1/2500", "sync", "append 1/2500", "sync", // the second segment
-	"append 2/200", "sync", "trim 1 0", "trim 2 0", // frees the first
-	"append 1/1500", "sync", "append 1/2500", "sync", // the third, where the first was
-	"append 1/30", "append 1/20 2/10", "sync", "append 1/2900", "sync", "append 2/1900", "sync", // the fourth
-	"trim 1 2", "trim 2 1", // frees the second
+	// starts the second segment
+	"append 1/100 2/100", "sync", "promise 2", "append 1/2500", "sync", "append 1/2500", "sync",
+	"append 2/200", "sync", "trim 1 0", "trim 2 0", // frees the first segment
+	"append 1/1500", "sync", "append 1/2500", "sync", // starts the third segment, which reuses the first one's file
+	// starts the fourth segment
+	"append 1/30", "append 1/20 2/10", "sync", "append 1/2900", "sync", "append 2/1900", "sync",
+	"trim 1 2", "trim 2 1", // frees the second segment
 	"append 1/900", "sync",
 }
 
-// rotten is a log to be damaged: all of it is acknowledged, and it was closed in order.
+// closedRun runs the script and closes the log cleanly, so that all records are acknowledged. Tests then damage copies
+// of this log. If cluster is true, the log belongs to node 2 instead of node 1.
 func rotten(t testing.TB, script []string, cluster bool) *run {
 	t.Helper()
 	m := vfs.NewMem()
@@ -46,7 +50,7 @@ func rotten(t testing.TB, script []string, cluster bool) *run {
 	return r
 }
 
-// files lists what is in the log's directory, with paths.
+// files returns the paths of the files in the log's directory.
 func (r *run) files(t testing.TB) []string {
 	t.Helper()
 	names, err := r.m.List(testDir)
@@ -59,8 +63,8 @@ func (r *run) files(t testing.TB) []string {
 	return names
 }
 
-// damaged replays a copy of the log to which damage was done. Everything is allowed but losing without a word what was
-// acknowledged: the end may be cut if the verdict says so, and unless the damage is wide no more than the last group.
+// damaged applies do to a copy of the log and replays it. Replay may refuse the log or report a torn tail, but must
+// never lose acknowledged records silently. Unless wide is set, the torn tail may include only the last commit group.
 func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Mem)) outcome {
 	m := r.m.Clone()
 	do(m)
@@ -79,9 +83,9 @@ func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Me
 	return o
 }
 
-// TestEnumerateBits: every bit of every file of a small log flipped, one at a time; of what lies behind the end of a segment
-// and in spares one bit of each byte. If a flip could pass for the end of the log, acknowledged votes would vanish without a
-// word (docs/faults.md F17).
+// TestEnumerateBits flips every bit of a small log, one at a time. In spares and in the unused part of segments, it
+// flips only one bit per byte. If a flipped bit could look like the end of the log, acknowledged votes would be lost
+// silently (docs/faults.md F17).
 func TestEnumerateBits(t *testing.T) {
 	testcluster.Long(t)
 	all := newTally()
@@ -121,9 +125,9 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 	}
 }
 
-// TestEnumerateSectors: every sector of every file zeroed, set back to what it held before, unreadable, or overwritten with
-// each other sector of the log, and with the same one of another node's log; and every group's sectors all at once
-// (docs/faults.md F16, F18, F19).
+// TestEnumerateSectors damages each sector of each file in turn. The sector is zeroed, reverted to its previous
+// content, made unreadable, or overwritten with another sector of this log or of another node's log. The test also
+// zeroes entire pages and file tails (docs/faults.md F16, F18, F19).
 func TestEnumerateSectors(t *testing.T) {
 	all := newTally()
 	for _, script := range [][]string{smallStory, story} {
@@ -133,7 +137,7 @@ func TestEnumerateSectors(t *testing.T) {
 	all.must(t, complete, torn, refused, ambiguous)
 }
 
-// place is a sector of a file.
+// place identifies a sector of a file.
 type place struct {
 	name string
 	s    int64
@@ -188,9 +192,8 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 	}
 }
 
-// TestEnumerateFiles: every file of the directory lost, emptied, another node's, or another file of the directory under its
-// name; and the whole directory lost, or another node's (docs/faults.md F20). A directory that is not whole must never be taken for
-// a new one, nor made into one.
+// TestEnumerateFiles removes, truncates or replaces each file of the log in turn, and then all files at once
+// (docs/faults.md F20). An incomplete directory must never be mistaken for a new one, and Bootstrap must refuse it.
 func TestEnumerateFiles(t *testing.T) {
 	all := newTally()
 	enumerateFiles(t, all, rotten(t, smallStory, false), rotten(t, smallStory, true))
@@ -228,7 +231,7 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 	r.notMadeAnew(all, "bootstrap over another node's directory", "all files", theirs)
 }
 
-// replayed replays a copy of the log to which damage was done.
+// replayed applies do to a copy of the log, replays it, and checks that the outcome is one of allowed.
 func (r *run) replayed(all *tally, row, what string, do func(m *vfs.Mem), allowed ...outcome) {
 	m := r.m.Clone()
 	do(m)
@@ -241,7 +244,7 @@ func (r *run) replayed(all *tally, row, what string, do func(m *vfs.Mem), allowe
 	all.note(row, o, bad, fmt.Sprintf("%s: %v %v", what, v, err), allowed...)
 }
 
-// notMadeAnew bootstraps over what damage has left of the log, which must be refused.
+// refusesBootstrap applies do to a copy of the log, and checks that Open with Bootstrap returns ErrHistory.
 func (r *run) notMadeAnew(all *tally, row, what string, do func(m *vfs.Mem)) {
 	m := r.m.Clone()
 	do(m)
@@ -269,8 +272,8 @@ func replaceAll(m *vfs.Mem, names []string, by *run) {
 	}
 }
 
-// TestRefusedReads: a log that cannot be read for now, no descriptor left or a device error, is refused with the cause, and
-// nothing is changed: the next start, when reading works, must find all of it (docs/faults.md F15, F16).
+// TestRefusedReads makes each read operation of a start fail in turn with EMFILE. The start must fail with that error
+// and do no damage, so that the next start finds the complete log (docs/faults.md F15, F16).
 func TestRefusedReads(t *testing.T) {
 	r := rotten(t, smallStory, false)
 	for at := 0; ; at++ {

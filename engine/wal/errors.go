@@ -11,28 +11,29 @@ import (
 )
 
 var (
-	// ErrInUse: another process (or another Log of this one) has the directory open. The text names the
-	// directory and the process.
+	// ErrInUse means that another process, or another Log in this process, has the directory open. The returned error
+	// names the directory and, if known, the process.
 	ErrInUse = errors.New("directory is in use")
 
-	// ErrNotBootstrapped: there is no log here, and Bootstrap was not asked for.
+	// ErrNotBootstrapped means that the directory holds no log and Config.Bootstrap is not set.
 	ErrNotBootstrapped = errors.New("no log here")
 
-	// ErrHistory: Bootstrap was asked for where a log that was written to, or part of one, already is.
+	// ErrHistory means that Config.Bootstrap is set, but the directory already holds a used log or part of one.
 	ErrHistory = errors.New("a log is already here")
 
-	// ErrClosed: the log was closed.
+	// ErrClosed is returned by calls on a closed log.
 	ErrClosed = errors.New("wal: closed")
 )
 
-// FullError says that the log could not be written for a reason that passes: the disk is full, a quota is used up, the process
-// has too many files open, a call was interrupted. It is the one error of writing after which a log goes on: what was asked for
-// was not done, apart from the first Written records of an Append, nothing else has changed, and nothing is lost that
-// was there. Once the cause has passed the rest may be asked for again. Syncs never give it: what a failed sync left
-// behind cannot be known, whatever it says.
+// FullError reports a transient write failure: the disk is full, a quota is exhausted, the process has too many open
+// files, or a system call was interrupted. It is the only write error that leaves the log usable. The operation had no
+// effect, except that Append may have written its first Written records, and no existing data was lost. The caller may
+// retry the remainder once the cause is gone.
+//
+// A failed sync never returns a FullError, whatever its errno, because the state of the file is unknown afterwards.
 type FullError struct {
-	Written int   // records of an Append that are in the log
-	Err     error // errors.Is finds the system's error: syscall.ENOSPC, EDQUOT, EMFILE and the like
+	Written int   // the number of records that Append wrote before it failed
+	Err     error // wraps the system error, such as syscall.ENOSPC, EDQUOT or EMFILE
 }
 
 func (e *FullError) Error() string {
@@ -44,14 +45,15 @@ func (e *FullError) Error() string {
 
 func (e *FullError) Unwrap() error { return e.Err }
 
-// syncError marks the error of a sync, which is final whatever its number is: the same number from another call may pass.
+// syncError wraps an error returned by a sync. Such an error is always fatal, even if its errno would be transient for
+// another system call.
 type syncError struct{ err error }
 
 func (e *syncError) Error() string { return e.err.Error() }
 
 func (e *syncError) Unwrap() error { return e.err }
 
-// final marks err as that of a sync.
+// asSyncError wraps a non-nil err in a syncError, so that it is never treated as transient.
 func final(err error) error {
 	if err == nil {
 		return nil
@@ -59,7 +61,7 @@ func final(err error) error {
 	return &syncError{err}
 }
 
-// mayPass reports whether an operation that ended with err has changed nothing, and may be repeated once the cause has passed.
+// isTransient reports whether the operation that failed with err lost no data and may be retried later.
 func mayPass(err error) bool {
 	if plant.Is(plant.DescriptorsEndLog) && transient.Of(err) == transient.Files {
 		return false
@@ -67,7 +69,8 @@ func mayPass(err error) bool {
 	return transient.Of(err) != transient.None && !errors.As(err, new(*syncError))
 }
 
-// syncDir makes the names in dir durable. For that the directory is opened: if that fails nothing was synced, and nothing lost.
+// syncDir syncs the directory dir. A failure to open the directory may be transient, because no sync was attempted and
+// nothing was lost. Any other failure is fatal.
 func syncDir(fsys FS, dir string) error {
 	err := fsys.SyncDir(dir)
 	var path *fs.PathError
@@ -77,13 +80,13 @@ func syncDir(fsys FS, dir string) error {
 	return final(err)
 }
 
-// IdentityError says that a directory is another node's or another cluster's, or that it no longer says whose it is.
+// IdentityError reports that a directory belongs to another node or cluster, or that its identity file is missing.
 type IdentityError struct {
 	Dir    string
 	Reason string
 }
 
-// Lost reports whether the directory no longer says whose it is: nobody has to look for another mistake.
+// Lost reports whether the error is about a missing identity file, as opposed to a mismatch with the configuration.
 func (e *IdentityError) Lost() bool { return e.Reason == identityLost }
 
 const identityLost = "the segments are here but not the identity file: part of the directory is lost"
@@ -92,12 +95,13 @@ func (e *IdentityError) Error() string {
 	return fmt.Sprintf("wal: %s: %s", e.Dir, e.Reason)
 }
 
-// wayOut is what an operator can do about a log that is refused, whatever cluster it is in; for more see engine.Situation. The one thing not to do
-// is to delete the bad part: the node would then vote without the votes it forgot.
+// corruptRemedy tells the operator what to do about a corrupt log. This advice holds for any cluster; engine.Situation
+// gives more specific advice. Deleting the damaged part is never a remedy, because the node would then vote without
+// knowing its earlier votes.
 const wayOut = "nothing was changed; bring back the undamaged file, or mend it with the records of the others: 'paxbench wal repair'"
 
-// TornError says that the last thing in the log is not whole and that Config.RefuseTorn is set. Nothing was changed on the
-// disk.
+// TornError reports that the log has a torn tail, and that the configuration forbids truncating it (see
+// Config.RefuseTorn). Nothing was changed on disk.
 type TornError struct{ Verdict Verdict }
 
 func (e *TornError) Error() string {
@@ -106,13 +110,13 @@ func (e *TornError) Error() string {
 		e.Verdict.File, e.Verdict.Offset, e.Verdict.Bytes, e.Verdict.Reason)
 }
 
-// CorruptError says that the log is damaged where a crash cannot have damaged it: records that were acknowledged may
-// be lost, and the node must not vote. Nothing was changed on the disk.
+// CorruptError reports damage that a crash cannot explain. Acknowledged records may be lost, so the node must not vote.
+// Nothing was changed on disk.
 type CorruptError struct {
 	File   string
 	Offset int64 // in bytes
 	Reason string
-	Err    error // the cause, if there is one
+	Err    error // the underlying error, if any
 }
 
 func (e *CorruptError) Error() string {
@@ -121,12 +125,12 @@ func (e *CorruptError) Error() string {
 
 func (e *CorruptError) Unwrap() error { return e.Err }
 
-// VersionError says that a file was written by another version of this package, which is refused and never guessed at. Nothing is wrong with
-// the file, and nothing was changed.
+// VersionError reports that a file has a format version that this build does not support. The file is not damaged, and
+// nothing was changed on disk.
 type VersionError struct {
 	File      string
 	Got, Want uint32
-	Reason    string // what is of another version, if that is not the file's format
+	Reason    string // describes the mismatch if it concerns a record and not the file format
 }
 
 func (e *VersionError) Error() string {
@@ -134,7 +138,7 @@ func (e *VersionError) Error() string {
 	return fmt.Sprintf("wal: %s is of another version: %s. Nothing is wrong with it: run the build that wrote it", e.File, reason)
 }
 
-// isVersion reports whether err says that something is of another version.
+// isVersion reports whether err is or wraps a *VersionError.
 func isVersion(err error) bool {
 	var version *VersionError
 	return errors.As(err, &version)

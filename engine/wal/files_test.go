@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestLostAndSwappedFiles: files of the directory are lost, swapped, or come from elsewhere. Each is refused with a
-// message that names a file, and the directory is left as it was.
+// TestLostAndSwappedFiles checks that a log with a missing segment, or with two swapped segments, is refused with an
+// error that names the file.
 func TestLostAndSwappedFiles(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 700, 30)
@@ -48,7 +48,8 @@ func TestLostAndSwappedFiles(t *testing.T) {
 	wantCorrupt(t, err, segmentFile(1))
 }
 
-// TestForeignSegments: a segment of another node, cluster or run in an otherwise good directory.
+// TestForeignSegments checks that a log is refused if one of its segments comes from another node, another cluster, or
+// another log of the same node.
 func TestForeignSegments(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 700, 12)
@@ -89,7 +90,8 @@ func TestForeignSegments(t *testing.T) {
 	}
 }
 
-// badSector is a file system on which reading past an offset fails, as on a disk with an unreadable sector.
+// badSector is a file system on which reading a segment beyond offset from fails, as it would with an unreadable
+// sector.
 type badSector struct {
 	FS
 	from int64
@@ -115,7 +117,8 @@ func (b badFile) ReadAt(p []byte, off int64) (int, error) {
 	return int(max(0, b.from-off)), syscall.EIO
 }
 
-// TestUnreadableSector: what cannot be read is not the end of the log. It is refused, with the cause.
+// TestUnreadableSector checks that a read error is not mistaken for the end of the log. Replay must refuse the log and
+// report the error and its offset.
 func TestUnreadableSector(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 300, 3)

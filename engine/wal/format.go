@@ -15,37 +15,38 @@ import (
 
 var le = binary.LittleEndian
 
-// Version is the version of the segment format. 2: an end mark behind every group.
+// Version is the version of the segment format. In version 2, an end marker follows the last commit group.
 const Version = 2
 
 const (
 	sectorSize = vfs.SectorSize
-	pageSize   = 4096 // the page cache's unit
+	pageSize   = 4096 // the size of a page in the kernel's page cache
 
 	segmentHeaderSize = sectorSize
 	groupHeaderSize   = 64
-	sealSize          = sectorSize // kept free at a segment's end
+	sealSize          = sectorSize // space reserved for the seal at the end of a segment
 
-	// segmentBytesMin leaves room for the header, an opening group and a small group in tests with tiny segments.
+	// segmentBytesMin is the smallest segment size, which tests use. It holds the segment header, the opening group and
+	// one small commit group.
 	segmentBytesMin = 2 * pageSize
 )
 
-// segmentMagic opens a segment file. The line ends catch a copy made in text mode.
+// segmentMagic is the first 8 bytes of a segment file. The CR LF detects files that were copied in text mode.
 var segmentMagic = [8]byte{'P', 'X', 'W', 'A', 'L', '\r', '\n', 0x1a}
 
 const groupMagic uint32 = 'P' | 'X'<<8 | 'G'<<16 | '1'<<24
 
-// segmentHeader is what a segment file opens with. doc.go draws the bytes.
+// segmentHeader is the header at the start of a segment file. The package comment shows its layout.
 type segmentHeader struct {
 	Cluster wire.ClusterID
 	Node    wire.NodeID
 	Members []wire.NodeID
-	ID      uint64   // of the segment, from 1
-	Size    int64    // of the file in bytes
-	First   wire.LSN // of the first record
-	Oldest  uint64   // id of the oldest segment still needed
+	ID      uint64   // segment ID, starting at 1
+	Size    int64    // file size in bytes
+	First   wire.LSN // LSN of the first record
+	Oldest  uint64   // ID of the oldest segment still needed
 	Salt    uint64
-	Prev    uint32 // CRC of the previous segment's seal; 0 in segment 1
+	Prev    uint32 // CRC of the previous segment's seal, or 0 in segment 1
 	CRC     uint32
 }
 
@@ -71,8 +72,8 @@ func (h *segmentHeader) encode() []byte {
 	return p
 }
 
-// decodeSegmentHeader decodes the header in p, which stands in the file name. It checks the header alone; whose segment
-// it is and where it belongs is the caller's.
+// decodeSegmentHeader decodes the segment header in p, using the file name only for errors. It validates the header in
+// isolation. The caller must check the cluster, node and segment ID.
 func decodeSegmentHeader(name string, p []byte) (segmentHeader, error) {
 	var h segmentHeader
 	bad := func(format string, args ...any) (segmentHeader, error) {
@@ -114,9 +115,9 @@ func decodeSegmentHeader(name string, p []byte) (segmentHeader, error) {
 	return h, nil
 }
 
-// seed starts every CRC inside the segment: a group validates only in the segment file it was written for, of the node
-// and cluster it was written by. The salt is random for each file made or reused, so that bytes which a client got
-// into the log cannot be shaped into a group that validates.
+// seed returns the initial value of the CRCs of all commit groups in the segment. It ties each commit group to this
+// cluster, node and segment, so that a copy found anywhere else fails its CRC check. The salt is chosen at random
+// whenever a file is created or reused, so a client cannot craft a value that passes as a commit group.
 func (h *segmentHeader) seed() uint32 {
 	var p [28]byte
 	le.PutUint64(p[0:], uint64(h.Cluster))
@@ -126,25 +127,26 @@ func (h *segmentHeader) seed() uint32 {
 	return crc32.Checksum(p[:], wire.Castagnoli)
 }
 
-// Flags of a group.
+// These are the flags in a commit group's header.
 const (
-	flagSeal    uint16 = 1 << iota // the segment ends here and the next one exists; no records
-	flagRelaxed                    // written under a policy that acknowledges before the sync
-	flagEnd                        // not a group but the end mark behind the last one; no records
+	flagSeal    uint16 = 1 << iota // a seal: this segment is finished and the next one exists
+	flagRelaxed                    // written under the Interval or Never policy
+	flagEnd                        // an end marker: the log ends here
 )
 
-// groupHeader is what a group opens with. doc.go draws the bytes.
+// groupHeader is the header of a commit group. Seals and end markers use the same structure, with no records. The
+// package comment shows its layout.
 type groupHeader struct {
 	Flags   uint16
 	Segment uint64
 	First   wire.LSN
-	Durable wire.LSN // every record up to here was on the disk when the group was written
-	Oldest  uint64   // id of the oldest segment still needed
-	Count   uint32   // records
-	Length  uint32   // of the records in bytes
-	Prev    uint32   // CRC of the previous group's header, of the segment header in a segment's first group
+	Durable wire.LSN // all records up to this LSN were durable when this header was written
+	Oldest  uint64   // ID of the oldest segment still needed
+	Count   uint32   // number of records
+	Length  uint32   // total size of the records in bytes
+	Prev    uint32   // CRC of the previous header; for the first commit group, the segment header's CRC
 	Body    uint32   // CRC of the records
-	CRC     uint32   // of this header
+	CRC     uint32   // CRC of this header
 }
 
 // encode writes the header into p and sets h.CRC.
@@ -166,7 +168,8 @@ func (h *groupHeader) encode(p []byte, seed uint32) {
 	le.PutUint32(p[60:], h.CRC)
 }
 
-// decode reads the header in p. false: p does not start with a group of this segment.
+// decode decodes the header at the start of p into h. It reports whether p starts with a valid header that belongs to
+// the given segment.
 func (h *groupHeader) decode(p []byte, segment uint64, seed uint32) bool {
 	if len(p) < groupHeaderSize || le.Uint32(p) != groupMagic || le.Uint64(p[8:]) != segment {
 		return false
@@ -187,26 +190,28 @@ func (h *groupHeader) decode(p []byte, segment uint64, seed uint32) bool {
 	return true
 }
 
-// sealOf is the header that ends a segment: everything before it is on the disk, and the next segment exists. It is a
-// function of what precedes it, so that a rotation which a crash cut short can be finished.
+// sealOf returns the seal that ends a segment. A seal asserts that everything before it is durable and that the next
+// segment exists. It is computed entirely from the preceding data, so replay can recreate it if a crash interrupted the
+// rotation.
 func sealOf(segment uint64, next wire.LSN, oldest uint64, chain uint32) groupHeader {
 	return groupHeader{Flags: flagSeal, Segment: segment, First: next, Durable: next - 1, Oldest: oldest, Prev: chain}
 }
 
-// endMark is what stands behind the group with header h, at the sector where the next group will begin, until that group
-// overwrites it: the log ends here. It is written with the group, in the padding that is written anyway. Without it the
-// log's end would be whatever looks like nothing, and an acknowledged group whose one sector was zeroed, or never
-// written, looks like nothing.
+// endMark returns the end marker for the commit group with header h. The marker is written together with the commit
+// group, in the sector where the next commit group will start and overwrite it. Without an explicit marker, an
+// acknowledged commit group that was zeroed or never reached the disk would look like a clean end of the log.
 func (h *groupHeader) endMark() groupHeader {
 	return groupHeader{
 		Flags: flagEnd, Segment: h.Segment, First: h.First + wire.LSN(h.Count), Durable: h.Durable, Oldest: h.Oldest, Prev: h.CRC,
 	}
 }
 
-// versionsAhead is how many later versions are believed of a header whose checksum is not where this version has it.
+// versionsAhead limits which version numbers are plausible. A header with a bad checksum is attributed to a newer
+// format only if its version is less than this far ahead of ours. Otherwise it is reported as damaged.
 const versionsAhead = 1000
 
-// versionDamaged reports whether the segment header at the start of p is one of this version but for the number of its version.
+// versionDamaged reports whether the segment header at the start of p is a valid header of the current format in which
+// only the version field is damaged.
 func versionDamaged(p []byte) bool {
 	head := slices.Clone(p[:segmentHeaderSize-4])
 	le.PutUint32(head[8:], Version)
@@ -231,13 +236,13 @@ const (
 	segmentPrefix = "seg-"
 	sparePrefix   = "spare-"
 	walSuffix     = ".wal"
-	tmpSuffix     = ".tmp" // being made: worth nothing after a crash
+	tmpSuffix     = ".tmp" // a file under construction, discarded after a crash
 )
 
 func segmentName(id uint64) string { return fmt.Sprintf("%s%016x%s", segmentPrefix, id, walSuffix) }
 func spareName(n uint64) string    { return fmt.Sprintf("%s%016x%s", sparePrefix, n, walSuffix) }
 
-// parseName reads the number in a name that segmentName or spareName made.
+// parseName returns the number in a file name produced by segmentName or spareName.
 func parseName(name, prefix string) (uint64, bool) {
 	hex, ok := strings.CutPrefix(name, prefix)
 	if !ok {

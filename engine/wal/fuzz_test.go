@@ -9,9 +9,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// FuzzReplay: arbitrary bytes as the newest segment. Replay must end in records or in a typed error, without a panic and
-// without believing a length: memory stays within a multiple of the bytes there. With fix set the CRCs of the segment
-// header and of every group header are made to fit, so that the fuzzer gets behind them.
+// FuzzReplay replays arbitrary bytes as the newest segment. Replay must succeed or return a typed error, must not
+// panic, and must use memory proportional to the input size. If fix is set, the test first corrects the CRCs, so that
+// the fuzzer reaches the code after the CRC checks.
 func FuzzReplay(f *testing.F) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -68,7 +68,7 @@ func FuzzReplay(f *testing.F) {
 	})
 }
 
-// replayAny is openReplay for records that no test wrote.
+// replayAny is like openReplay, but only counts the records and does not check their content.
 func replayAny(c Config) (*Log, int, error) {
 	l, err := Open(c)
 	if err != nil {
@@ -82,7 +82,7 @@ func replayAny(c Config) (*Log, int, error) {
 	return l, n, nil
 }
 
-// fixed makes a segment's header and CRCs fit what is there, padded to a possible size.
+// fixed returns a copy of p that is padded to a valid segment size, with a matching segment header and corrected CRCs.
 func fixed(p []byte) []byte {
 	p = append(append([]byte(nil), p...), make([]byte, max(0, segmentBytesMin-len(p)))...)
 	p = append(p, make([]byte, -len(p)&(sectorSize-1))...)

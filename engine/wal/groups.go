@@ -7,24 +7,26 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// groupState is what must outlive the segments it was recorded in.
+// groupState is the log's state for one Paxos group. It must survive the removal of the segments that recorded it.
 type groupState struct {
 	id       wire.GroupID
-	promised wire.Ballot // the highest ballot promised for a range of slots, by a promise or by a vote
-	trimmed  wire.Slot   // slots up to here are only in a snapshot
-	slotMax  wire.Slot   // of the votes and of the promises for one slot in the active segment; 0: none
-	asked    wire.Slot   // highest mark asked for; above trimmed: the record of it found no room yet
+	promised wire.Ballot // the highest ballot promised for a range of slots, explicitly or by a vote
+	trimmed  wire.Slot   // slots up to and including this one are trimmed
+	slotMax  wire.Slot   // highest slot with a vote or single-slot promise in the active segment, or 0
+	// asked is the highest slot that Trim was asked to trim. It exceeds trimmed if the trim record could not be written
+	// yet.
+	asked wire.Slot
 
-	incarnations []byte // as the last promise record that had any tells them; they only grow
+	incarnations []byte // the node incarnations from the latest promise record that had any
 
-	places places // of the votes appended since Replay
+	places places // locations of the votes appended since Replay
 }
 
-// groupSet is the state of every group seen, found by id and walked in order of id.
+// groupSet holds the state of every Paxos group in the log. It supports lookup by ID and iteration in ID order.
 type groupSet struct {
 	byID   map[wire.GroupID]*groupState
 	sorted []*groupState
-	last   *groupState // of the last record: records come in runs of one group
+	last   *groupState // caches the last lookup, since consecutive records usually share a group
 }
 
 func (s *groupSet) init() { s.byID = map[wire.GroupID]*groupState{} }
@@ -48,9 +50,9 @@ func (s *groupSet) get(id wire.GroupID) *groupState {
 	return g
 }
 
-// note takes what a record of a group says. An Accept is a promise as well: whoever voted at a ballot votes for
-// nothing below it (Paxos Made Simple, section 2.2). A Learn is a vote that was chosen elsewhere; it promises nothing.
-// What was promised for one slot alone keeps its segment for as long as a vote in that slot would.
+// note updates the state of r's Paxos group. An Accept also counts as a promise, because an acceptor that voted at a
+// ballot never votes at a lower one (Paxos Made Simple, section 2.2). A Learn records a value that was chosen elsewhere
+// and promises nothing. A promise for a single slot keeps its segment alive for as long as a vote in that slot would.
 func (s *groupSet) note(r *wire.Record) {
 	g := s.get(r.Group)
 	switch r.Kind {
@@ -74,7 +76,7 @@ func (s *groupSet) note(r *wire.Record) {
 	}
 }
 
-// drainMax returns the highest slots since the last call: those of a segment that has just been filled.
+// drainMax returns and resets each Paxos group's highest slot in the active segment. It is called when a segment ends.
 func (s *groupSet) drainMax() []slotMax {
 	var all []slotMax
 	for _, g := range s.sorted {
@@ -86,7 +88,8 @@ func (s *groupSet) drainMax() []slotMax {
 	return all
 }
 
-// needed reports whether any group still needs a vote in a segment with these highest slots.
+// needed reports whether a segment is still needed, given each Paxos group's highest slot in it. It is needed if any of
+// these slots has not been trimmed.
 func (s *groupSet) needed(max []slotMax) bool {
 	for _, m := range max {
 		if m.slot > s.byID[m.group].trimmed {
@@ -96,9 +99,8 @@ func (s *groupSet) needed(max []slotMax) bool {
 	return false
 }
 
-// opening returns the records that every segment opens with: the membership, and each group's promise and trim mark.
-// With them a segment says all that older ones said and that is still true, but for the votes. The caller releases
-// the frames.
+// opening returns the records that start every segment: the membership, and each Paxos group's promise and trim point.
+// They carry over all state from older segments except the votes. The caller must release the frames.
 func (l *Log) opening() []wire.Record {
 	recs := []wire.Record{wire.MembersRecord(l.id.Cluster, l.id.Node, l.Members())}
 	for _, g := range l.groups.sorted {

@@ -17,7 +17,7 @@ const (
 
 var testMembers = []wire.NodeID{1, 2, 3}
 
-// memConfig opens a log of tiny segments in memory, without goroutines and without chance.
+// memConfig returns a deterministic configuration for an in-memory log with tiny segments and no goroutines.
 func memConfig(m *vfs.Mem) Config {
 	salt := uint64(0)
 	return Config{
@@ -26,7 +26,7 @@ func memConfig(m *vfs.Mem) Config {
 	}
 }
 
-// vote is what a test compares of an Accept record.
+// vote holds the fields of an Accept record that the tests compare.
 type vote struct {
 	group  wire.GroupID
 	slot   wire.Slot
@@ -34,7 +34,7 @@ type vote struct {
 	bytes  int
 }
 
-// acceptRecord makes an Accept record whose one command has size bytes, all derived from the slot.
+// acceptRecord returns an Accept record with one command of size bytes. The command's content is derived from the slot.
 func acceptRecord(g wire.GroupID, s wire.Slot, b wire.Ballot, size int) wire.Record {
 	cmd := make([]byte, size)
 	for i := range cmd {
@@ -57,7 +57,7 @@ func releaseAll(recs []wire.Record) {
 	}
 }
 
-// recovered is what a replay handed out.
+// recovered collects the records that Replay delivers.
 type recovered struct {
 	votes    []vote
 	promised map[wire.GroupID]wire.Ballot
@@ -86,7 +86,7 @@ func (r *recovered) load(rec *wire.Record) error {
 	return nil
 }
 
-// commandSize undoes acceptRecord.
+// commandSize returns the size argument that acceptRecord built the frame with.
 func commandSize(f *wire.Buffer) int {
 	run := f.Bytes()[wire.AcceptHeadroom+wire.BatchHeaderSize+wire.BlockHeaderSize:]
 	n, _ := binary.Uvarint(run)
@@ -97,7 +97,7 @@ func newRecovered() *recovered {
 	return &recovered{promised: map[wire.GroupID]wire.Ballot{}, trimmed: map[wire.GroupID]wire.Slot{}}
 }
 
-// openReplay opens the log that is there and replays it.
+// openReplay opens an existing log and replays it.
 func openReplay(c Config) (*Log, *recovered, error) {
 	c.Bootstrap = false
 	l, err := Open(c)
@@ -112,7 +112,7 @@ func openReplay(c Config) (*Log, *recovered, error) {
 	return l, r, nil
 }
 
-// bootstrapped makes a log and opens it for appending.
+// bootstrapped creates a new log that is ready for Append.
 func bootstrapped(t testing.TB, c Config) *Log {
 	t.Helper()
 	c.Bootstrap = true
@@ -126,7 +126,7 @@ func bootstrapped(t testing.TB, c Config) *Log {
 	return l
 }
 
-// appendVotes appends one Accept for each slot in one group.
+// appendVotes appends an Accept record of Paxos group 1 for each slot, in a single Append.
 func appendVotes(t testing.TB, l *Log, size int, slots ...wire.Slot) {
 	t.Helper()
 	var recs []wire.Record
@@ -162,13 +162,14 @@ func slotRange(from, to wire.Slot) []wire.Slot {
 	return s
 }
 
-// reseal makes the CRC of the segment header in p fit again.
+// reseal recomputes the CRC of the segment header in p.
 func reseal(p []byte) []byte {
 	le.PutUint32(p[segmentHeaderSize-4:], crc32.Checksum(p[:segmentHeaderSize-4], wire.Castagnoli))
 	return p
 }
 
-// fixGroup makes the CRCs of the group at the start of p fit, as far as its records are there.
+// fixGroup recomputes the CRCs of the commit group at the start of p. It leaves the records' CRC alone if they extend
+// beyond p.
 func fixGroup(p []byte, seed uint32) {
 	length := le.Uint32(p[44:])
 	if int64(length) <= int64(len(p))-groupHeaderSize {

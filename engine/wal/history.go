@@ -10,19 +10,19 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Verdict says how Replay found the log's end. Damage anywhere else is an error of Replay, not a verdict.
+// Verdict describes the state in which Replay found the end of the log. Damage anywhere else makes Replay fail instead.
 type Verdict struct {
-	// Torn: the log does not end with its end mark. What is there instead was cut. Nothing in the log says that it was
-	// ever acknowledged, and a crash leaves exactly this; but if it was the very last thing acknowledged and rotted
-	// afterwards, that looks the same (doc.go, "What is not promised"). false: clean.
+	// Torn is true if the log did not end with a valid end marker, so that its tail was truncated. This is the normal
+	// result of a crash during a write, and nothing in the log shows that the tail was acknowledged. However, a final
+	// write that was acknowledged and later damaged looks the same (see "Limitations" in the package comment).
 	Torn bool
 
 	File   string   // the newest segment
-	Offset int64    // where the log ends now, in bytes
-	Bytes  int64    // torn: how many bytes the cut part took, as far as it can be told
-	LSN    wire.LSN // torn: of the first record that was cut
-	Groups int      // torn: intact groups behind the damage, cut as well; 0 under policy Always
-	Reason string   // torn: what was found
+	Offset int64    // the byte offset at which the log now ends
+	Bytes  int64    // if Torn, the estimated size of the truncated tail in bytes
+	LSN    wire.LSN // if Torn, the LSN of the first truncated record
+	Groups int      // if Torn, the number of intact commit groups in the truncated tail; 0 under Always
+	Reason string   // if Torn, a description of the damage
 }
 
 func (v Verdict) String() string {
@@ -33,37 +33,38 @@ func (v Verdict) String() string {
 		v.File, v.Offset, v.Bytes, v.Groups, v.LSN, v.Reason)
 }
 
-// history is what a directory holds, read without changing it.
+// history is the result of reading a log directory without modifying it.
 type history struct {
-	tail      *walker // the newest segment, at the log's end
+	tail      *walker // the walker of the newest segment, positioned at the end of the log
 	verdict   Verdict
-	lastSeal  *sealed  // of the segment before the newest
-	leftovers []uint64 // ids of segments given up whose files are still here
+	lastSeal  *sealed  // the seal of the second-newest segment, if there is one
+	leftovers []uint64 // IDs of obsolete segments whose files still exist
 	spares    []string
 	tmps      []string
 }
 
-// sealed is where a segment's seal is, or should be: a rotation that a crash cut short has not written it.
+// sealed holds a segment's seal and its location. The seal may be missing on disk if a crash interrupted the rotation.
 type sealed struct {
 	name string
 	off  int64
 	seal [groupHeaderSize]byte
 }
 
-// historyVisitor is told what readHistory finds, in log order. Nil functions are not called.
+// historyVisitor holds the callbacks that readHistory calls, in log order. Any of them may be nil.
 type historyVisitor struct {
-	begin func(w *walker) // before a segment's first group
+	begin func(w *walker) // called before a segment's first commit group
 	group func(off int64, h *groupHeader) error
-	// record is told of each record; frame is a view.
+	// record is called for each record. frame is valid only during the call.
 	record func(w *walker, off int64, lsn wire.LSN, frame []byte) error
-	end    func(w *walker, e ending) // behind a segment's last group
+	end    func(w *walker, e ending) // called after a segment's last commit group
 }
 
-// readHistory reads the log of node who in dir, oldest segment first.
+// readHistory reads the log in dir, oldest segment first, and checks that every segment belongs to owner.
 func readHistory(fsys FS, dir string, who Identity, v historyVisitor) (*history, error) {
 	h, err := readSegments(fsys, dir, who, v)
 	if err != nil {
-		if newer := checkVersions(fsys, dir); newer != nil { // in another segment than the one that is refused
+		if newer := checkVersions(fsys, dir); newer != nil {
+			// If any other file has a newer format, report that instead of the damage.
 			return h, newer
 		}
 	}
@@ -106,7 +107,7 @@ func readSegments(fsys FS, dir string, who Identity, v historyVisitor) (*history
 	return h, nil
 }
 
-// of is the part of v that a walker calls.
+// of adapts v to the visitor type that the walker w calls.
 func (v historyVisitor) of(w *walker) visitor {
 	wv := visitor{group: v.group}
 	if v.record != nil {
@@ -115,7 +116,8 @@ func (v historyVisitor) of(w *walker) visitor {
 	return wv
 }
 
-// list sorts the names in dir into segments, whose ids it returns in ascending order, and the rest.
+// list returns the IDs of the segments in dir in ascending order, and stores the names of spare and temporary files in
+// h.
 func (h *history) list(fsys FS, dir string) ([]uint64, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -138,9 +140,9 @@ func (h *history) list(fsys FS, dir string) ([]uint64, error) {
 	return ids, nil
 }
 
-// neededOf returns the ids of the segments that the log needs, and refuses if one of them is missing. The newest segment
-// says which is the oldest needed; older ones were given up, and the file of one may still be here, whole or reused. buf is
-// memory for the next segment.
+// neededOf returns the IDs of the segments that the log still needs, or an error if one of them is missing. The newest
+// segment records which is the oldest needed one. Files of older segments may still exist but are ignored. The caller
+// may reuse buf to read the next segment.
 func (h *history) neededOf(fsys FS, dir string, who Identity, ids []uint64) (needed []uint64, buf []byte, err error) {
 	newest := ids[len(ids)-1]
 	w, err := openWalker(fsys, filepath.Join(dir, segmentName(newest)), newest, who, nil)
@@ -153,7 +155,8 @@ func (h *history) neededOf(fsys FS, dir string, who Identity, ids []uint64) (nee
 	ids = ids[from:]
 	for i := range ids {
 		if want := w.oldest + uint64(i); ids[i] != want {
-			if damage != nil { // a later group may have said that the missing one is not needed
+			if damage != nil {
+				// Report the damage instead, since the unreadable part may have marked the missing segment obsolete.
 				return nil, nil, damage
 			}
 			return nil, nil, &CorruptError{
@@ -165,9 +168,9 @@ func (h *history) neededOf(fsys FS, dir string, who Identity, ids []uint64) (nee
 	return ids, w.p, nil
 }
 
-// link checks that the segment behind w follows it. If the seal between them is missing it must be the one that the
-// segment behind expects, which is a function of everything before it: then the rotation was cut short and is finished
-// by writing it, and nothing is missing.
+// link checks that the next segment continues the one that w has just read. It recomputes the seal from w's contents
+// and compares it with the CRC in the next segment's header. If they match, no data is missing even if the seal itself
+// is not on disk. In that case a crash interrupted the rotation, and Replay writes the seal.
 func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	name := filepath.Join(dir, segmentName(w.header.ID+1))
 	p, err := readSmall(fsys, name, segmentHeaderSize)
@@ -196,13 +199,12 @@ func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	return nil
 }
 
-// classifyEnd says what the end of the newest segment is: the end of the log, a tail that a crash tore, or damage.
+// classifyEnd decides whether the newest segment ends cleanly, has a torn tail, or is corrupt.
 //
-// The rule: what is at the end and not whole may be cut only if nothing intact anywhere behind it says that it was
-// durable. Every group says through which LSN the log was durable when it was written. Under policy Always
-// there is never more than one group that is not durable, so any group behind the damage says so; under the other policies
-// groups that nobody synced may have reached the disk in any order, and those behind the damage that do not say so are
-// cut with it.
+// A damaged tail may be truncated only if no intact header after it proves that it was once durable. Every header
+// records the LSN up to which the log was durable when it was written. Under Always at most one commit group is
+// unsynced at a time, so any later commit group is such a proof. Under the other policies, unsynced commit groups can
+// reach the disk in any order, so later ones that prove nothing are truncated along with the damage.
 func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	v := Verdict{File: w.name, Offset: w.off}
 	if end.sealed {

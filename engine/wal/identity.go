@@ -14,14 +14,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Identity says whose log a directory holds. It is written once, by Bootstrap, as a text file that an operator can
-// read, and its presence is what makes a directory a log.
+// Identity identifies the node that a log belongs to. It is written once, when the log is created, to a human-readable
+// file. A directory counts as a log only if it has this file.
 type Identity struct {
 	Cluster wire.ClusterID
 	Node    wire.NodeID
-	Members []wire.NodeID // the founding ones, ascending
+	Members []wire.NodeID // the initial members, in ascending order
 
-	// Protocol is what the log's records mean to whom they are from, in one line; empty: what they always meant.
+	// Protocol names the protocol variant that wrote the log, in one line. It is empty for the default, Multi-Paxos.
 	Protocol string
 }
 
@@ -54,7 +54,7 @@ func decodeIdentity(name string, p []byte) (Identity, error) {
 		id.Members = parseMembersLine(text)
 		id.Protocol = parseProtocolLine(text)
 	}
-	// The text has one spelling: whatever does not encode to itself is damaged.
+	// The encoding is canonical, so the file is damaged if encoding the parsed identity gives different text.
 	if string(id.encode()) != text {
 		return id, &CorruptError{File: name, Reason: "the identity file is damaged"}
 	}
@@ -101,7 +101,8 @@ func readIdentity(fsys FS, dir string) (id Identity, ok bool, err error) {
 	return id, err == nil, err
 }
 
-// Whose returns the identity of the log in dir. ok is false if there is none, or if it cannot be read. nil is the machine's file system.
+// Whose returns the identity of the log in dir. ok is false if the identity file is missing or unreadable. If fsys is
+// nil, Whose uses the operating system's file system.
 func Whose(fsys FS, dir string) (id Identity, ok bool) {
 	if fsys == nil {
 		fsys = vfs.OS()
@@ -128,7 +129,7 @@ func readSmall(fsys FS, name string, limit int) ([]byte, error) {
 	return p, nil
 }
 
-// writeIdentity makes the identity file, whole or not at all, and durable.
+// writeIdentity creates the identity file atomically and durably.
 func writeIdentity(fsys FS, dir string, id Identity) error {
 	name := filepath.Join(dir, identityName)
 	tmp := name + tmpSuffix
@@ -144,7 +145,7 @@ func writeIdentity(fsys FS, dir string, id Identity) error {
 	return nil
 }
 
-// writeNew makes a file with this content and syncs it.
+// writeNew creates or replaces a file with the given content and syncs it.
 func writeNew(fsys FS, name string, content []byte) error {
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -160,7 +161,7 @@ func writeNew(fsys FS, name string, content []byte) error {
 	return final(f.Sync())
 }
 
-// check compares a directory's identity with what the caller expects of it.
+// check returns an *IdentityError if id does not match the configuration.
 func (id Identity) check(c *Config) error {
 	switch {
 	case id.Cluster != c.Cluster:

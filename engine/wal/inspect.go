@@ -9,55 +9,57 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Report is what Inspect found.
+// Report is the result of Inspect.
 type Report struct {
 	Dir      string
 	Identity Identity
-	Segments []SegmentReport // oldest first, as far as the log could be read
-	Spares   int             // files that wait to be reused
-	GivenUp  int             // segments that nobody needs and that the next Open will reuse or remove
-	Verdict  Verdict         // how the log ends; meaningful if Inspect returned no error
-	Suspect  string          // why its node does not vote until it is healed; "": it votes
+	Segments []SegmentReport // the segments that could be read, oldest first
+	Spares   int             // number of spare files waiting to be reused
+	GivenUp  int             // number of obsolete segments that the next Replay will reuse or remove
+	Verdict  Verdict         // how the log ends; valid only if Inspect returned no error
+	Suspect  string          // why the node must recover before it may vote, or "" if it may vote
 }
 
 // SegmentReport describes one segment.
 type SegmentReport struct {
 	File    string
 	ID      uint64
-	Size    int64 // of the file in bytes
-	Used    int64 // bytes up to the end of the last group
+	Size    int64 // file size in bytes
+	Used    int64 // bytes up to the end of the last commit group
 	First   wire.LSN
-	Last    wire.LSN // First-1: no records
-	Sealed  bool     // full: the next one exists
+	Last    wire.LSN // equals First-1 if the segment has no records
+	Sealed  bool     // the segment is finished and the next one exists
 	Groups  int
-	Relaxed int // groups written under a policy other than always
+	Relaxed int // number of commit groups written under the Interval or Never policy
 	Records int
 	Kinds   map[wire.Kind]int
-	Slots   map[wire.GroupID]SlotRange // of the votes
+	Slots   map[wire.GroupID]SlotRange // the range of slots voted in, by Paxos group
 }
 
-// SlotRange is the lowest and the highest slot of a group's votes.
+// SlotRange holds the lowest and highest slot among a Paxos group's votes.
 type SlotRange struct{ Min, Max wire.Slot }
 
 // Entry is one record in the log.
 type Entry struct {
 	File   string
-	Offset int64 // of the frame in bytes
+	Offset int64 // byte offset of the record's frame in File
 	LSN    wire.LSN
-	Record wire.Record // Frame is valid during the call
+	Record wire.Record // Record.Frame is valid only during the callback
 }
 
-// Inspect reads the log in dir and reports what is there. It takes no lock and changes nothing, so that it can look at a log
-// that is refused, or in use; of a log in use it may see the last group half written and call it torn. fn, if not nil,
-// is told of every record in order and ends the walk with an error, which Inspect returns.
+// Inspect reads the log in dir and describes it. It takes no lock and changes nothing, so it works on a log that is
+// corrupt or in use. If the log is in use, Inspect may see a half-written commit group and report a torn tail.
 //
-// An error says why the log would be refused (*CorruptError, *VersionError, *IdentityError) or could not be read; the
-// report then holds what was read up to there.
+// If fn is not nil, Inspect calls it for every record in order. If fn returns an error, Inspect stops and returns that
+// error.
+//
+// Any other error explains why a node would refuse the log (*CorruptError, *VersionError, *IdentityError) or why it
+// could not be read. The report then covers the part that was read before the error.
 func Inspect(dir string, fn func(*Entry) error) (Report, error) {
 	return InspectFS(vfs.OS(), dir, fn)
 }
 
-// InspectFS is Inspect on another file system.
+// InspectFS is like Inspect but uses the given file system.
 func InspectFS(fsys FS, dir string, fn func(*Entry) error) (Report, error) {
 	rep := Report{Dir: dir}
 	who, damage := inspectIdentity(fsys, dir)
@@ -81,7 +83,8 @@ func InspectFS(fsys FS, dir string, fn func(*Entry) error) (Report, error) {
 	return rep, err
 }
 
-// inspectIdentity reads whose log it is from the identity file, or, with an error, from the newest segment.
+// inspectIdentity returns the identity from the identity file. If that file is missing or damaged, it returns an error
+// together with the identity in the newest segment's header, if that is readable.
 func inspectIdentity(fsys FS, dir string) (Identity, error) {
 	who, ok, err := readIdentity(fsys, dir)
 	if ok {
@@ -111,7 +114,7 @@ func inspectIdentity(fsys FS, dir string) (Identity, error) {
 	return Identity{Cluster: head.Cluster, Node: head.Node, Members: head.Members}, err
 }
 
-// visitor fills in the report while the log is read.
+// visitor returns callbacks that fill in rep while the log is read.
 func (rep *Report) visitor(fn func(*Entry) error) historyVisitor {
 	var s *SegmentReport
 	return historyVisitor{

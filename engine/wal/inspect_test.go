@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestInspect: what an operator is told about a log must be what is in it, and asking must neither need the lock nor
-// change anything, also not a torn tail.
+// TestInspect checks that Inspect describes a log accurately, works while the log is locked, and changes nothing, even
+// if the tail is torn.
 func TestInspect(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -22,8 +22,9 @@ func TestInspect(t *testing.T) {
 	rec.Frame.Release()
 	mustSync(t, l)
 	tail := l.active.pos
-	m.Corrupt(segmentFile(2), func(p []byte) []byte { p[tail+5] = 1; return p }) // a group that was being written
-	m.CrashAt(1)                                                                 // refuses whatever changes something
+	m.Corrupt(segmentFile(2), func(p []byte) []byte { p[tail+5] = 1; return p }) // simulate a torn write
+	// fail any operation that modifies the disk
+	m.CrashAt(1)
 	var entries []Entry
 	rep, err := InspectFS(m, testDir, func(e *Entry) error { entries = append(entries, *e); return nil })
 	if err != nil || m.Ops() != 0 {
@@ -53,8 +54,8 @@ func TestInspect(t *testing.T) {
 	}
 }
 
-// TestInspectDamaged: a log that is refused is looked at all the more: everything before the damage, and the same error
-// that Open or Replay would give.
+// TestInspectDamaged checks that Inspect reports everything before the damage in a corrupt log, and returns the same
+// error as Open or Replay.
 func TestInspectDamaged(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 300, 6)

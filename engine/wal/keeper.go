@@ -8,33 +8,35 @@ import (
 	"time"
 )
 
-// keeper has the spare segments: it makes one ahead of need, when the log's owner asks for it, and turns segments nobody needs into spares. Making one
-// and removing one wait for the disk: a goroutine does both, so that the log's owner
-// waits only if it fills segments faster than they can be made. With Config.Foreground the owner does it.
+// spareManager manages the spare segment files. It creates a spare in advance when the log asks for one, and turns
+// obsolete segments into spares. Creating and removing files is slow, so a background goroutine does it, and appends
+// wait only if they fill segments faster than spares can be created. With Config.Foreground, the log's owner goroutine
+// does this work.
 //
-// Nothing depends on what it does, so a full disk or missing file descriptors do not end the log here: it tries again.
+// Spares are only an optimization. A transient error, such as a full disk, therefore does not fail the log, and the
+// operation is retried later.
 type keeper struct {
 	l *Log
 
 	mu      sync.Mutex
 	changed *sync.Cond
-	spares  []spare // durable as files
-	want    int64   // the size of a spare to be made; 0: none
+	spares  []spare // spares that are ready for use
+	want    int64   // size of the spare to create next, or 0 if none is wanted
 	freed   []segment
-	renamed []spare // freed segments under names of spares, which are not durable yet
-	serial  uint64  // of the last spare's name
-	idle    bool    // no spare can be made for now: the disk is full, or the log has failed
-	resting bool    // segments could not be given up; they are tried again soon
+	renamed []spare // obsolete segments that were renamed to spares and await a directory sync
+	serial  uint64  // the number in the newest spare's file name
+	idle    bool    // do not create spares, because the disk is full or the log has failed
+	resting bool    // waiting to retry after a failure to recycle segments
 	started bool
 	closed  bool
 	done    chan struct{}
 }
 
-// spare is the file of a spare segment.
+// spare describes a spare segment file.
 type spare struct {
 	name string
 	size int64
-	used bool // it was a segment, so its blocks have been written
+	used bool // the file is a former segment, so its blocks have already been written
 }
 
 func newKeeper(l *Log) *keeper {
@@ -50,8 +52,8 @@ func (k *keeper) start() {
 	go k.run()
 }
 
-// close ends the goroutine after the step it is at. Segments still to be recycled stay where they are: replay knows
-// that they are not needed.
+// close stops the goroutine once its current step is done. Obsolete segments that have not been recycled stay on disk,
+// and the next Replay recognizes them as obsolete.
 func (k *keeper) close() {
 	k.mu.Lock()
 	k.closed = true
@@ -83,14 +85,14 @@ func (k *keeper) run() {
 	}
 }
 
-// givingUp reports whether segments wait to become spares. mu is held.
+// hasFreed reports whether any obsolete segments are waiting to be recycled. The caller must hold mu.
 func (k *keeper) givingUp() bool { return len(k.freed)+len(k.renamed) > 0 }
 
-// keeperPause is how long the goroutine waits before it tries again what failed for a reason that passes.
+// spareRetryDelay is how long the background goroutine waits before it retries after a transient error.
 const keeperPause = 100 * time.Millisecond
 
-// rest lets keeperPause go by. The owner does not wait for a spare meanwhile: it makes what it must have, and so tells its
-// node what is missing.
+// pause blocks for spareRetryDelay. During the pause, a rotation does not wait for a spare. It creates the file itself,
+// so that any error reaches the log's caller.
 func (k *keeper) rest() {
 	k.setResting(true)
 	timer := time.AfterFunc(keeperPause, func() { k.setResting(false) })
@@ -109,14 +111,14 @@ func (k *keeper) setResting(on bool) {
 	k.changed.Broadcast()
 }
 
-// ask has a spare of this size made, unless there is one.
+// ask requests a spare of the given size, unless one already exists. It does not wait.
 func (k *keeper) ask(size int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.wish(size)
 }
 
-// wish is ask. mu is held.
+// askLocked is like ask, but the caller must hold mu.
 func (k *keeper) wish(size int64) {
 	if k.find(size) < 0 && k.want != size {
 		k.want = size
@@ -124,12 +126,13 @@ func (k *keeper) wish(size int64) {
 	}
 }
 
-// find returns which spare has this size; -1: none. mu is held.
+// find returns the index of a spare of the given size, or -1 if there is none. The caller must hold mu.
 func (k *keeper) find(size int64) int {
 	return slices.IndexFunc(k.spares, func(s spare) bool { return s.size == size })
 }
 
-// claim returns a spare of this size, which is then the caller's; without a name if there is none and the caller must make one.
+// claim hands a spare of the given size over to the caller, waiting if one is being created. If none is available, it
+// returns the zero spare, and the caller must create the file itself.
 func (k *keeper) claim(size int64) spare {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -141,7 +144,7 @@ func (k *keeper) claim(size int64) spare {
 	}
 	if !k.started && k.givingUp() {
 		k.mu.Unlock()
-		_ = k.turn() // the log keeps the error if it is final
+		_ = k.turn() // a fatal error is also stored in the log, so it is not lost
 		k.mu.Lock()
 	}
 	i := k.find(size)
@@ -155,7 +158,7 @@ func (k *keeper) claim(size int64) spare {
 	return s
 }
 
-// recycle takes over segments that nobody needs. Their going must be durable on record already.
+// recycle takes ownership of obsolete segments. The log must already have durably recorded that they are obsolete.
 func (k *keeper) recycle(freed []segment) error {
 	k.mu.Lock()
 	k.freed = append(k.freed, freed...)
@@ -171,11 +174,11 @@ func (k *keeper) recycle(freed []segment) error {
 	return nil
 }
 
-// turn makes spares of the freed segments, as many as may be kept, and removes the others. A segment is published as a spare
-// only after the directory sync: were it reused before, a crash could bring its old name back with another segment's content
-// in it. Replay would not look inside, as the name is below the oldest segment needed, but an operator might.
+// recycleFreed turns obsolete segments into spares, up to Config.SparesMax, and removes the remaining ones. A spare
+// becomes available only after the directory has been synced. If it were reused earlier, a crash could leave new
+// content under the old segment name. Replay would ignore that file, but it could mislead an operator.
 //
-// After an error that passes, what is left to do is done by the next call.
+// After a transient error, the next call finishes the work.
 func (k *keeper) turn() error {
 	err := k.giveUp()
 	if err == nil {
@@ -197,7 +200,7 @@ func (k *keeper) turn() error {
 	return nil
 }
 
-// giveUp renames or removes the freed segments.
+// retireFreed renames each obsolete segment to a spare, or removes it.
 func (k *keeper) giveUp() error {
 	fsys, dir := k.l.c.FS, k.l.c.Dir
 	for {
@@ -207,7 +210,7 @@ func (k *keeper) giveUp() error {
 			return nil
 		}
 		s, kept := k.freed[0], len(k.spares)+len(k.renamed)
-		k.mu.Unlock() // to remove a large file may take long
+		k.mu.Unlock() // removing a large file can be slow, so do it without the lock
 		from, name := filepath.Join(dir, segmentName(s.id)), ""
 		var err error
 		if kept >= k.l.c.SparesMax || s.size != k.l.c.SegmentBytes {
@@ -230,15 +233,16 @@ func (k *keeper) giveUp() error {
 	}
 }
 
-// make makes a spare ahead of need. If there is no room, or no file descriptor, no other is tried until segments were given up or
-// the owner has made one, so as not to take the last of it from the owner, who makes what it must have.
+// make creates the requested spare. After a transient error, such as a full disk, it stops creating spares until
+// segments have been recycled or a rotation has created a file successfully. This leaves the remaining space or file
+// descriptors to the rotation, which cannot do without them.
 func (k *keeper) make() {
 	fsys, dir := k.l.c.FS, k.l.c.Dir
 	k.mu.Lock()
 	size := k.want
 	k.mu.Unlock()
 	if size == 0 {
-		return // the owner has given one back meanwhile
+		return // a spare of the wanted size became available in the meantime
 	}
 	k.serial++
 	name := spareName(k.serial)
@@ -249,7 +253,7 @@ func (k *keeper) make() {
 	}
 	if err == nil {
 		if err = fsys.Rename(path+tmpSuffix, path); err != nil {
-			_ = fsys.Remove(path + tmpSuffix) // else the next replay clears it away
+			_ = fsys.Remove(path + tmpSuffix) // best effort: the next Replay removes a leftover file
 		}
 	}
 	if mayPass(err) {
@@ -267,7 +271,7 @@ func (k *keeper) make() {
 	k.publish([]spare{{name: name, size: size}})
 }
 
-// room says that the owner found room for a segment: so spares can be made again.
+// unblock allows spares to be created again. It is called after a rotation has managed to create a segment file.
 func (k *keeper) room() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -292,12 +296,12 @@ func (k *keeper) publish(spares []spare) {
 	k.changed.Broadcast()
 }
 
-// fail ends the log, and with it the making of spares.
+// fail fails the log with err and stops all work on spares.
 func (k *keeper) fail(err error) error {
 	err = k.l.fail(err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.idle, k.freed, k.renamed = true, nil, nil // the next replay finds the segments
+	k.idle, k.freed, k.renamed = true, nil, nil // the next Replay finds these files again
 	k.changed.Broadcast()
 	return err
 }

@@ -16,46 +16,48 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Log is a node's log: the records of all its groups. The order of calls is Open, Replay, then Append, Sync, Reread and Trim as
-// often as needed, then Close.
+// Log is a node's write-ahead log. It holds the records of all of the node's Paxos groups. Call Open, then Replay, then
+// Append, Sync, Reread and Trim as needed, and finally Close.
 //
-// All of these are called by one goroutine, the log's owner. Stats, Err, Members and Identity may be called from anywhere.
-// The first write or sync that fails ends the log: that error is returned by every later call, and nothing is tried
-// again, because what a failed sync left behind cannot be known. Only a write that fails for a reason that passes, such as a full
-// disk, does not end it (FullError).
+// These methods must all be called from one goroutine, called the owner. Stats, Err, Members and Identity are safe to
+// call from any goroutine.
+//
+// The first failed write or sync fails the log permanently, and every later call returns that error. Nothing is
+// retried, because the file's state is unknown after a failed sync. The only exception is a transient write error, such
+// as a full disk (see FullError).
 type Log struct {
 	c    Config
 	lock io.Closer
 	id   Identity
-	made bool // by Open
+	made bool // whether Open created the log
 
 	state   state
 	verdict Verdict
-	suspect mark // no reason: it is not
+	suspect mark // the zero value unless the log may have lost records
 	sticky  atomic.Pointer[error]
 	members atomic.Pointer[[]wire.NodeID]
 
-	// syncMu is held through each fdatasync of the active segment and through each change of the active segment, so that
-	// the background sync of an interval policy never works on a closed file.
+	// syncMu is held while the active segment is synced or replaced, so that the background sync of the Interval policy
+	// never uses a closed file.
 	syncMu   sync.Mutex
 	active   active
 	appended atomic.Uint64 // LSN of the last record written. Invariant: durable <= appended.
-	durable  atomic.Uint64 // LSN of the last record under a finished fdatasync
+	durable  atomic.Uint64 // LSN of the last record covered by a completed fdatasync
 
-	rotation *rotation // a change of segments that is held up; nil: none
+	rotation *rotation // a rotation that a transient error interrupted, or nil
 
-	sealed []segment // full segments that are still needed, oldest first, without the active one
-	oldest uint64    // id of the oldest segment still needed
+	sealed []segment // the sealed segments that are still needed, oldest first
+	oldest uint64    // ID of the oldest segment still needed
 	groups groupSet
 
-	holders atomic.Pointer[[]wire.GroupID] // see Holders
+	holders atomic.Pointer[[]wire.GroupID] // the value that Holders returns
 
 	hdr  [groupHeaderSize]byte
 	mark [groupHeaderSize]byte
 	vec  [][]byte
 
 	keeper   *keeper
-	stopSync chan struct{} // interval policy: ends the background sync
+	stopSync chan struct{} // closed to stop the background sync of the Interval policy
 	syncDone chan struct{}
 	stats    stats
 }
@@ -68,46 +70,48 @@ const (
 	closed
 )
 
-// active is the segment that is appended to.
+// active is the state of the segment that is being appended to.
 type active struct {
 	id    uint64
 	size  int64
 	file  vfs.File
 	seed  uint32
-	pos   int64    // where the next group goes: a multiple of the sector size, at most size - sealSize
-	next  wire.LSN // of the next record
-	chain uint32   // CRC of the last group's header
+	pos   int64    // offset of the next commit group; sector-aligned and at most size - sealSize
+	next  wire.LSN // LSN of the next record
+	chain uint32   // CRC of the last commit group's header
 	open  openGroup
-	ahead bool // the keeper was asked for the next segment
+	ahead bool // whether a spare for the next segment has been requested
 
-	filled int64 // from here on the file's blocks may never have been written; see zerosAhead
+	filled int64 // blocks from this offset on may never have been written; see zerosAhead
 }
 
-// openGroup is the last group while it may still grow: it was appended after the last sync, under policy Always.
-// Several Appends before one Sync make one group, so that there is never more than one group which nobody may
-// acknowledge yet: a damaged group with any group after it is then known to have been acknowledged (doc.go).
+// openGroup is the commit group that was written since the last sync, under the Always policy. Further Appends extend
+// it until the next Sync, so at most one commit group is ever unsynced. Replay relies on this: if a damaged commit
+// group is followed by another one, the damaged one must have been durable.
 type openGroup struct {
 	start  int64
-	header groupHeader // Count 0: no group is open
+	header groupHeader // header.Count is 0 if no commit group is open
 }
 
-// segment is a full one.
+// segment describes a sealed segment.
 type segment struct {
 	id   uint64
 	size int64
 	max  []slotMax
 }
 
-// slotMax is the highest slot of a group's votes in a segment.
+// slotMax is the highest slot that one Paxos group has voted for in a segment.
 type slotMax struct {
 	group wire.GroupID
 	slot  wire.Slot
 }
 
-// Open opens the log in c.Dir, or with c.Bootstrap makes it. It takes the lock and checks whose log it is; the
-// records are read and checked by Replay. Errors: the faults of c, ErrInUse, ErrNotBootstrapped, ErrHistory,
-// *IdentityError, *CorruptError and *VersionError (of the identity file), and those of the file system. After an error
-// nothing is held, and nothing that was there is changed.
+// Open opens the log in c.Dir, or creates it if c.Bootstrap is set. It locks the directory and checks the identity
+// file. The records are not read until Replay.
+//
+// Open can fail with a configuration error, ErrInUse, ErrNotBootstrapped, ErrHistory, *IdentityError, a *CorruptError
+// or *VersionError for the identity file, or a file system error. After an error the lock is released and existing data
+// is unchanged.
 func Open(c Config) (*Log, error) {
 	c, err := c.withDefaults()
 	if err != nil {
@@ -156,11 +160,12 @@ func lockDir(c *Config) (io.Closer, error) {
 	return lock, nil
 }
 
-// openIdentity checks the identity of the log that is there, or makes a new log.
+// openIdentity checks the identity of the existing log, or creates a new log.
 //
-// A bootstrap goes on with a log that one before it has made, if nothing was ever written to it: then its node was stopped before it could take
-// part. What a node promises or votes for is told to nobody before the record of it is durable, so one without a record has said nothing. It
-// starts as it would without Bootstrap, and others are asked what they have seen of it: if the log is an older copy after all they know.
+// With Bootstrap it also accepts an existing log that was never written to, which happens if the node was stopped right
+// after its first start. This is safe because a node sends no promise or vote until the record is durable, so a node
+// without records has never sent one. Such a node starts as it would without Bootstrap and asks its peers what they
+// have seen from it. That check detects a log that is in fact an old copy.
 func openIdentity(c *Config) (id Identity, made bool, err error) {
 	id, ok, err := readIdentity(c.FS, c.Dir)
 	if err != nil {
@@ -188,8 +193,9 @@ func openIdentity(c *Config) (id Identity, made bool, err error) {
 	return id, false, fmt.Errorf("wal: %s: %w", c.Dir, ErrNotBootstrapped)
 }
 
-// bootstrap makes a log: first its first segment, then the identity file, whose rename is the moment the log exists.
-// A crash before that leaves at most an empty first segment, which the next bootstrap replaces.
+// bootstrap removes the leftovers of an interrupted bootstrap and creates a new log. The log exists once its identity
+// file has been renamed into place. A crash before that leaves at most an empty first segment, which the next bootstrap
+// replaces.
 func bootstrap(c *Config, names []string) (Identity, error) {
 	id := Identity{Cluster: c.Cluster, Node: c.Node, Members: c.Members, Protocol: c.Protocol}
 	for _, n := range names {
@@ -200,8 +206,8 @@ func bootstrap(c *Config, names []string) (Identity, error) {
 	return id, makeLog(c, id)
 }
 
-// clearLeftover removes what a bootstrap that a crash cut short may have left under this name, and refuses anything that
-// may be history.
+// clearLeftover removes the named file if it is a leftover from an interrupted bootstrap. It returns ErrHistory if the
+// file may be part of a log that was used.
 func clearLeftover(c *Config, id Identity, name string) error {
 	path := filepath.Join(c.Dir, name)
 	_, spare := parseName(name, sparePrefix)
@@ -218,7 +224,8 @@ func clearLeftover(c *Config, id Identity, name string) error {
 	return nil
 }
 
-// untouched reports whether nothing was written to a log since it was made. One that replaces a lost log has a mark, and is not.
+// untouched reports whether nothing has been written to the log since it was created. A log created by Rejoin has a
+// suspect file and never counts as untouched.
 func untouched(c *Config, id Identity, names []string) bool {
 	for _, n := range names {
 		if seg, ok := parseName(n, segmentPrefix); ok && seg != 1 || n == suspectName {
@@ -228,7 +235,7 @@ func untouched(c *Config, id Identity, names []string) bool {
 	return unused(c.FS, filepath.Join(c.Dir, segmentName(1)), id)
 }
 
-// unused reports whether the first segment holds nothing but its opening group.
+// unused reports whether the first segment holds only the records that it was created with.
 func unused(fsys FS, path string, id Identity) bool {
 	w, err := openWalker(fsys, path, 1, id, nil)
 	if err != nil {
@@ -238,19 +245,20 @@ func unused(fsys FS, path string, id Identity) bool {
 	return err == nil && !end.sealed && end.reason == "" && w.groups == 1 && len(w.later(w.off)) == 0
 }
 
-// Made reports whether Open made this log. It found it otherwise, perhaps one that an earlier Bootstrap had made and nobody used.
+// Made reports whether Open created the log. It returns false if the log already existed, even if it had never been
+// used.
 func (l *Log) Made() bool { return l.made }
 
-// Identity says whose log this is.
+// Identity returns the identity stored in the log's directory.
 func (l *Log) Identity() Identity { return l.id }
 
-// Members is the newest membership on record, ascending; not to be changed.
+// Members returns the latest membership in the log, in ascending order. The caller must not modify the slice.
 func (l *Log) Members() []wire.NodeID { return *l.members.Load() }
 
-// Verdict says how the log was found. Valid after Replay.
+// Verdict returns the state in which Replay found the end of the log. It is valid only after Replay.
 func (l *Log) Verdict() Verdict { return l.verdict }
 
-// Err is the error that ended the log, or nil.
+// Err returns the fatal error that failed the log, or nil.
 func (l *Log) Err() error {
 	if e := l.sticky.Load(); e != nil {
 		return *e
@@ -258,13 +266,13 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// fail records the error that ends the log and returns the one that did: the first.
+// fail records err as the log's fatal error, unless there already is one. It returns the recorded error.
 func (l *Log) fail(err error) error {
 	l.sticky.CompareAndSwap(nil, &err)
 	return l.Err()
 }
 
-// failWrite is fail for what may be repeated: a full disk is not the end.
+// failWrite returns a *FullError if err is transient. Otherwise it fails the log with err.
 func (l *Log) failWrite(err error) error {
 	if mayPass(err) {
 		return &FullError{Err: err}
@@ -272,7 +280,7 @@ func (l *Log) failWrite(err error) error {
 	return l.fail(err)
 }
 
-// ready returns why the log cannot be used, or nil.
+// ready returns an error if the log has failed or is closed.
 func (l *Log) ready() error {
 	if err := l.Err(); err != nil {
 		return err
@@ -286,7 +294,7 @@ func (l *Log) ready() error {
 	return nil
 }
 
-// start begins the background work after a good Replay.
+// start starts the background goroutines after a successful Replay.
 func (l *Log) start() {
 	l.state = running
 	if l.c.Foreground {
@@ -299,7 +307,7 @@ func (l *Log) start() {
 	}
 }
 
-// syncEvery is the background sync of an interval policy.
+// syncEvery runs the background sync loop of the Interval policy.
 func (l *Log) syncEvery(every time.Duration) {
 	defer close(l.syncDone)
 	t := time.NewTicker(every)
@@ -316,8 +324,8 @@ func (l *Log) syncEvery(every time.Duration) {
 	}
 }
 
-// Close syncs what is not synced yet, under every policy, ends the background work, and gives up the lock. It returns the
-// log's final error, if there is one; the log is closed in any case. A second Close does nothing.
+// Close stops the background goroutines, syncs any unsynced records regardless of the policy, and releases the lock. If
+// the log has failed, Close still closes it and returns the fatal error. Further calls do nothing.
 func (l *Log) Close() error {
 	if l.state == closed {
 		return nil
@@ -334,7 +342,7 @@ func (l *Log) Close() error {
 		}
 		err = errors.Join(err, l.active.file.Close())
 	}
-	if l.rotation != nil { // the next replay finishes it
+	if l.rotation != nil { // the next Replay completes the rotation
 		err = errors.Join(err, l.rotation.file.Close())
 	}
 	l.state = closed
@@ -342,5 +350,6 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.lock.Close())
 }
 
-// Hold takes the lock of a log that is only read, so that no node starts on it meanwhile. Errors: ErrInUse, and those of the file system.
+// Hold locks the log in dir without opening it, so that no node can start on it while a tool reads it. It returns
+// ErrInUse or a file system error if it cannot take the lock.
 func Hold(fsys FS, dir string) (io.Closer, error) { return lockDir(&Config{FS: fsys, Dir: dir}) }

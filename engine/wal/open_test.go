@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestOpenRefuses: a directory that is absent, empty, somebody else's, half gone or already a log. Starting over in any
-// of them would make a node forget its votes; each is refused with an error that says what is wrong.
+// TestOpenRefuses checks that Open refuses a directory that is missing, empty, incomplete or another node's, and
+// refuses to bootstrap over a used log. Starting with an empty log in these cases would make a node forget its votes.
 func TestOpenRefuses(t *testing.T) {
 	made := vfs.NewMem()
 	smallLog(t, memConfig(made), 100, 3)
@@ -77,7 +77,8 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// TestIdentityEveryBit: any bit of the identity file flipped is noticed; none makes another node's identity of it.
+// TestIdentityEveryBit checks that flipping any bit of the identity file is detected, so that damage cannot produce
+// another node's identity.
 func TestIdentityEveryBit(t *testing.T) {
 	id := Identity{Cluster: testCluster, Node: 1, Members: testMembers}
 	p := id.encode()
@@ -95,7 +96,7 @@ func TestIdentityEveryBit(t *testing.T) {
 	}
 }
 
-// TestConfigFaults: every fault of a configuration is named, all at once.
+// TestConfigFaults checks that Open reports all invalid configuration fields in one error.
 func TestConfigFaults(t *testing.T) {
 	_, err := Open(Config{SegmentBytes: -1, SparesMax: -1, Policy: Policy{Mode: Interval}, Bootstrap: true, Members: nil})
 	if err == nil {
@@ -113,7 +114,8 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// TestParsePolicy: a policy that is misread would promise durability that is not there.
+// TestParsePolicy checks valid and invalid policy strings. A misparsed policy could give less durability than the user
+// asked for.
 func TestParsePolicy(t *testing.T) {
 	for in, want := range map[string]string{"always": "always", "": "always", "never": "never", "interval=10ms": "interval=10ms", "interval=1m": "interval=1m0s"} {
 		p, err := ParsePolicy(in)
@@ -131,8 +133,8 @@ func TestParsePolicy(t *testing.T) {
 	}
 }
 
-// TestCrashDuringBootstrap: whatever a crash leaves of a bootstrap, either the log exists, and opens, or a second
-// bootstrap makes it. A directory stuck between the two could be neither used nor made.
+// TestCrashDuringBootstrap crashes at every operation of a bootstrap. Afterwards either the log must open or a second
+// bootstrap must succeed. Otherwise the directory would be unusable.
 func TestCrashDuringBootstrap(t *testing.T) {
 	for at := 1; ; at++ {
 		m := vfs.NewMem()
@@ -151,7 +153,7 @@ func TestCrashDuringBootstrap(t *testing.T) {
 			for seed := range uint64(4) {
 				after := m.Clone()
 				after.PowerLoss(loss, seed)
-				if at == 1 { // a directory is durable when MkdirAll returns; this one never returned
+				if at == 1 { // The crash interrupted MkdirAll, so the directory does not exist yet.
 					if err := after.MkdirAll(testDir); err != nil {
 						t.Fatal(err)
 					}
@@ -183,8 +185,8 @@ func bootOrOpen(t *testing.T, m *vfs.Mem, what string) {
 	}
 }
 
-// TestInUse: two logs on one directory would write over each other's groups. On the real file system, with the real
-// lock, the second is refused and told by whom; after Close the directory is free.
+// TestInUse checks, on the real file system, that a second Open of a directory fails and names the process that holds
+// the lock, and that Close releases the lock. Two logs in one directory would overwrite each other's records.
 func TestInUse(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "wal")
 	c := Config{Dir: dir, Cluster: testCluster, Node: 1, Members: testMembers, SegmentBytes: 1 << 16}
@@ -213,7 +215,8 @@ func TestInUse(t *testing.T) {
 	}
 }
 
-// What can go wrong: a first start is cut short, and the same command is refused from then on; or a log that has been used passes for such a one.
+// TestBootstrapAgain checks that Bootstrap accepts a log that was never written to, so that an interrupted first start
+// can be repeated with the same command. It must refuse the log once it holds a vote.
 func TestBootstrapAgain(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -230,7 +233,7 @@ func TestBootstrapAgain(t *testing.T) {
 		use(l)
 		l.Close()
 	}
-	start(true, func(*Log) {}) // nothing was read yet
+	start(true, func(*Log) {}) // stop before Replay
 	replay := func(l *Log) {
 		if err := l.Replay(newRecovered().load); err != nil {
 			t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// What can go wrong: the enumerations stop seeing. Each mistake that a log can make with its files is planted in turn, and
-// one of them must find it; without it they hold.
+// TestPlanted checks that the fault enumeration tests can detect bugs. It enables each deliberate log bug in turn and
+// expects at least one enumeration to fail. With no bug enabled they must all pass.
 func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{
 		plant.SyncRetried, plant.TornTailAlways, plant.EmptyDirectoryVotes, plant.ZeroIsEnd, plant.SegmentNameNotSynced,
@@ -32,7 +32,7 @@ func TestPlanted(t *testing.T) {
 	}
 }
 
-// everything runs the enumerations until one finds something.
+// runEnumerations runs the fault enumerations until one fails, and returns its failure messages.
 func everything(t *testing.T) []string {
 	for _, enumerate := range []func(all *tally){
 		func(all *tally) { enumerateRejoin(t, all) },
@@ -49,7 +49,7 @@ func everything(t *testing.T) []string {
 	} {
 		all := newTally()
 		func() {
-			defer func() { // a log in ruins may well notice that something is impossible
+			defer func() { // A planted bug may trigger a panic, which also counts as detecting it.
 				if p := recover(); p != nil {
 					all.first = append(all.first, fmt.Sprint(p))
 				}

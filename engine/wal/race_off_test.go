@@ -2,5 +2,5 @@
 
 package wal
 
-// stride: an enumeration leaves nothing out.
+// stride is the step size of the fault enumerations. Without the race detector they try every case.
 const stride = 1

@@ -2,6 +2,6 @@
 
 package wal
 
-// stride: the race detector makes an enumeration take twenty times as long, and there are no goroutines in it to race: it
-// takes every so many operations and bytes.
+// stride is the step size of the fault enumerations. The race detector slows them down twentyfold and they start no
+// goroutines, so with it they try only every 23rd operation or byte.
 const stride = 23

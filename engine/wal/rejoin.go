@@ -12,22 +12,24 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// lostSuffix marks what Rejoin has put aside. Nothing reads it; an operator may, and removes it.
+// lostSuffix is appended to the names of files that Rejoin or Repair has moved aside. No node reads these files. An
+// operator may inspect and remove them.
 const lostSuffix = ".lost"
 
-// Rejoin puts aside what is left of a log that was lost or is refused, and makes an empty one that is suspect (Log.Suspect,
-// Log.Lost): its node comes back under its old id without a vote, and gets it when a majority of the others has told it what
-// it may have forgotten. why is kept. What was there keeps its content under names that end in .lost; those of an earlier
-// Rejoin are replaced. c.Members is required.
+// Rejoin replaces a lost or corrupt log with an empty one that is marked as having lost records (see Log.Suspect and
+// Log.Lost). The node then restarts under its old ID, but does not vote until it has recovered its state from a
+// majority of the other nodes. why is stored as the reason, and c.Members is required. The old files are kept with the
+// suffix .lost, replacing any files from an earlier Rejoin.
 //
-// The order is what makes a crash harmless. The mark is durable before anything else changes, so that whatever opens afterwards
-// is suspect; the identity goes before the segments, so that half of a log is never taken for one; the new log exists when its
-// identity does. A Rejoin that was cut short is refused by Open, or suspect, and may be repeated.
+// The order of the steps makes Rejoin crash-safe. First the suspect file is made durable, so that any log opened later
+// is marked. Then the identity file is moved aside before the segments, so that a partial log is never mistaken for a
+// complete one. The new identity file is written last. After an interrupted Rejoin, Open either refuses the directory
+// or finds the suspect file, and Rejoin can be run again.
 //
-// Errors: ErrInUse, *IdentityError if the directory is another node's or cluster's, *VersionError, and those of the file
-// system.
+// Rejoin can fail with ErrInUse, an *IdentityError if the directory belongs to another node or cluster, a
+// *VersionError, or a file system error.
 func Rejoin(c Config, why string) error {
-	c.Bootstrap = true // what that needs is needed here
+	c.Bootstrap = true // validate the configuration as for a new log
 	c, err := c.withDefaults()
 	if err != nil {
 		return err
@@ -56,8 +58,8 @@ func rejoin(c *Config, why string) error {
 	if err != nil {
 		return fmt.Errorf("wal: list: %w", err)
 	}
-	// What an earlier Rejoin has put aside goes, or these files would pile up. Without an identity that Rejoin may have been cut short, and what
-	// it put aside is part of what this one does.
+	// Remove the files that an earlier Rejoin moved aside, so that they do not pile up. If the identity file is
+	// missing, keep them: the earlier Rejoin may have been interrupted, and this call is finishing its work.
 	if slices.Contains(names, identityName) {
 		for _, n := range names {
 			if strings.HasSuffix(n, lostSuffix) {
@@ -88,7 +90,8 @@ func rejoin(c *Config, why string) error {
 	return makeLog(c, Identity{Cluster: c.Cluster, Node: c.Node, Members: c.Members, Protocol: c.Protocol})
 }
 
-// checkOwner refuses a directory that says that it is somebody else's: the mistake is then in the command, not in the directory.
+// checkOwner returns an error if the directory belongs to another node or cluster, which means that the operator passed
+// the wrong arguments. It also refuses files of another format version.
 func checkOwner(c *Config) error {
 	var version *VersionError
 	who, damage := inspectIdentity(c.FS, c.Dir)
@@ -106,10 +109,10 @@ func checkOwner(c *Config) error {
 	return checkVersions(c.FS, c.Dir)
 }
 
-// checkVersions returns an error if a later build has written in a directory, whatever else is wrong there: what this build does not know it must
-// neither put aside nor replace.
+// checkVersions returns a *VersionError if any segment or the suspect file in dir has an unsupported format version. It
+// ignores all other problems. This build must not move or replace files that it does not understand.
 func checkVersions(fsys FS, dir string) error {
-	names, _ := fsys.List(dir) // what cannot be read says nothing of versions
+	names, _ := fsys.List(dir) // an unreadable directory is not a version problem
 	for _, n := range names {
 		if _, ok := parseName(n, segmentPrefix); !ok {
 			continue
@@ -129,7 +132,7 @@ func checkVersions(fsys FS, dir string) error {
 	return nil
 }
 
-// putAside renames those of the files that match, and makes that durable.
+// moveAside durably renames the matching files by appending lostSuffix.
 func putAside(c *Config, names []string, match func(string) bool) error {
 	for _, n := range names {
 		if !match(n) {
@@ -146,7 +149,8 @@ func putAside(c *Config, names []string, match func(string) bool) error {
 	return nil
 }
 
-// makeLog makes an empty log: first its first segment, then the identity file, whose rename is the moment the log exists.
+// makeLog creates an empty log. It writes the first segment and then the identity file, whose rename is the commit
+// point.
 func makeLog(c *Config, id Identity) error {
 	rec := wire.MembersRecord(c.Cluster, c.Node, c.Members)
 	defer rec.Frame.Release()

@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ruins are what may be left of a log when its node is told to rejoin.
+// damagedLogs returns file systems with the various states that a log can be in when Rejoin is called.
 func ruins(t testing.TB) map[string]*vfs.Mem {
 	r := rotten(t, smallStory, false)
 	names := r.files(t)
@@ -47,9 +47,9 @@ func (r *run) rejoinConfig(m *vfs.Mem, salt uint64) Config {
 	return c
 }
 
-// enumerateRejoin cuts a rejoin short at each of its operations, with everything that a power loss leaves of it. What opens then must
-// be suspect, or the log that was there, whole; and the rejoin must be possible again, and end in an empty log that is
-// suspect until it is cleared.
+// enumerateRejoin crashes Rejoin at each of its operations, with every kind of power loss. If the log opens afterwards,
+// it must either be marked as suspect or be the intact original. A repeated Rejoin must then produce an empty log that
+// stays suspect until ClearSuspect.
 func enumerateRejoin(t testing.TB, all *tally) {
 	r := rotten(t, smallStory, false)
 	for what, ruin := range ruins(t) {
@@ -77,7 +77,7 @@ func enumerateRejoin(t testing.TB, all *tally) {
 	}
 }
 
-// rejoined opens what a rejoin that was cut short has left, and rejoins again.
+// rejoined checks the log that an interrupted Rejoin left on m, and then repeats the Rejoin.
 func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 	const row = "a crash in rejoin, at every operation"
 	c := r.rejoinConfig(m, salt)
@@ -90,13 +90,13 @@ func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 	case l.Suspect() != "":
 		all.note(row, ambiguous, nil, what, ambiguous)
 		l.Close()
-	default: // nothing has happened yet
+	default: // Rejoin crashed before it changed anything.
 		o, _, bad := r.outcome(rec, l.Verdict(), nil)
 		all.note(row, o, bad, what, complete)
 		l.Close()
 	}
 	c.FS = m
-	for range 2 { // also twice
+	for range 2 { // Rejoin must also be repeatable after it has succeeded.
 		if err := Rejoin(c, "told again"); err != nil {
 			all.note(row, silent, err, what+": rejoin again")
 			return
@@ -119,8 +119,8 @@ func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 	l.Close()
 }
 
-// What can go wrong: a node with a lost log comes back with an empty one that votes, because a crash has cut its rejoin short
-// before the log was marked, or between the mark and the rest (docs/faults.md F32).
+// TestEnumerateRejoin checks that a crash during Rejoin never leaves an empty log without the suspect file. Such a node
+// would vote although it has lost its earlier votes (docs/faults.md F32).
 func TestEnumerateRejoin(t *testing.T) {
 	all := newTally()
 	enumerateRejoin(t, all)
@@ -128,8 +128,8 @@ func TestEnumerateRejoin(t *testing.T) {
 	all.must(t, complete, refused, ambiguous)
 }
 
-// What can go wrong: the command is given with the wrong directory, and somebody else's log is put aside; or two processes do it
-// at once; or nothing is left for whoever wants to look at the ruin.
+// TestRejoinRefuses checks that Rejoin refuses a log that belongs to another node or cluster, or is in use. It also
+// checks that a successful Rejoin keeps the old files for inspection.
 func TestRejoinRefuses(t *testing.T) {
 	r := rotten(t, smallStory, false)
 	before, err := vfs.ReadFile(r.m, segmentFile(4))
@@ -172,7 +172,8 @@ func TestRejoinRefuses(t *testing.T) {
 	}
 }
 
-// What can go wrong: a node rejoins now and then, and what was put aside each time fills its disk.
+// TestRejoinKeepsOneLogAside checks that each Rejoin removes the .lost files of the previous one, so that they cannot
+// fill the disk.
 func TestRejoinKeepsOneLogAside(t *testing.T) {
 	r := rotten(t, smallStory, false)
 	m := ruins(t)["a sound log"]
@@ -192,7 +193,7 @@ func TestRejoinKeepsOneLogAside(t *testing.T) {
 		if err := Rejoin(r.rejoinConfig(m, uint64(i)), "told to"); err != nil {
 			t.Fatal(err)
 		}
-		if names := aside(); len(names) > 2 != want { // the second log has an identity and one segment
+		if names := aside(); len(names) > 2 != want { // The second Rejoin leaves only an identity file and one segment.
 			t.Errorf("rejoined %d times, put aside: %q", i+1, names)
 		}
 	}

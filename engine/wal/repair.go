@@ -10,43 +10,45 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// RepairConfig says which log to repair, and from what.
+// RepairConfig specifies which log to repair and where to look for the missing records.
 type RepairConfig struct {
-	Dir  string   // of the log; nobody may have it open
-	From []string // directories of the other nodes' logs, damaged or not, in use or not; also older copies of this one
+	Dir string // the directory of the log to repair, which must not be open
+	// From lists the log directories of other nodes, or older copies of this log. They may be damaged or in use.
+	From []string
 
-	// DryRun has Repair find out and report, and write nothing.
+	// DryRun makes Repair report what it would do without writing anything.
 	DryRun bool
 
-	FS FS // nil: the machine's
+	FS FS // nil means the operating system's file system
 }
 
-// RepairReport is what Repair found and did.
+// RepairReport describes what Repair found and changed.
 type RepairReport struct {
 	Dir      string
 	Identity Identity
-	Places   []RepairedPlace // in log order
-	Files    []string        // replaced; what they held before is kept under the same names with .lost
-	Verdict  Verdict         // how the log ends now; a torn end that nothing proves is left as it is
+	Places   []RepairedPlace // the repaired ranges, in log order
+	Files    []string        // the replaced files; their old content is kept with the suffix .lost
+	Verdict  Verdict         // how the log ends now; a torn tail that could not be restored is left alone
 }
 
-// RepairedPlace is one place that could be made whole.
+// RepairedPlace describes one damaged byte range of a segment that Repair restored.
 type RepairedPlace struct {
 	File    string
-	Offset  int64    // of the first byte written, a group's or the segment header's
-	Bytes   int64    // up to the next intact group
-	LSN     wire.LSN // of the first record in it; 0: the segment header
+	Offset  int64    // start of the range, at a commit group or at the segment header
+	Bytes   int64    // length of the range, up to the next intact commit group
+	LSN     wire.LSN // LSN of the first record in the range, or 0 for the segment header
 	Groups  int
-	Records int // found in other places or derived; those that were intact are not counted
+	Records int // number of records restored, not counting those that were intact
 }
 
-// UnrepairableError says that a damaged place stays: what belongs there was not found, and nothing was changed on the disk.
+// UnrepairableError reports that Repair could not find the original content of a damaged range. Nothing was changed on
+// disk.
 type UnrepairableError struct {
 	File    string
 	Offset  int64
-	Reason  string // what is damaged
-	Missing string // what would be needed
-	Err     error  // why the log is refused, if that is a type of its own
+	Reason  string // describes the damage
+	Missing string // describes what Repair would need to fix it
+	Err     error  // the error that describes the damage, if any
 }
 
 func (e *UnrepairableError) Error() string {
@@ -55,12 +57,13 @@ func (e *UnrepairableError) Error() string {
 
 func (e *UnrepairableError) Unwrap() error { return e.Err }
 
-// Repair makes a log whole again that is damaged, from the frames in other nodes' logs and from what else follows from the disk. It
-// writes nothing that a checksum of this very log does not prove (doc.go, "Repair"): then the log is what it was, and its node
-// has forgotten nothing. What cannot be made whole is refused and left as it is, all of it.
+// Repair restores a damaged log, using records from other nodes' logs and data that it can derive from the intact
+// parts. It writes only bytes that match a checksum in the damaged log itself (see "Repair" in the package comment), so
+// the result is the original log and the node has lost nothing. If any needed part cannot be restored, Repair changes
+// nothing.
 //
-// Errors: ErrInUse, ErrNotBootstrapped, *IdentityError, *VersionError, *UnrepairableError (several may be joined), and those of the
-// file system. The report is good for what was found up to there.
+// Repair can fail with ErrInUse, ErrNotBootstrapped, *IdentityError, *VersionError, one or more joined
+// *UnrepairableError values, or a file system error. After an error, the report covers what was found up to that point.
 func Repair(c RepairConfig) (rep RepairReport, err error) {
 	if c.FS == nil {
 		c.FS = vfs.OS()
@@ -81,7 +84,7 @@ func Repair(c RepairConfig) (rep RepairReport, err error) {
 	return rep, errors.Join(err, lock.Close())
 }
 
-// repair is a Repair at work.
+// repair holds the state of one call to Repair.
 type repair struct {
 	c   RepairConfig
 	rep *RepairReport
@@ -90,34 +93,34 @@ type repair struct {
 	segs []*mended
 	pool pool
 
-	// What the records up to here have said, as far as they could be read. It only guides the search: what it says is tried, and
-	// proved or not.
+	// These fields summarize the records read so far. They only guide the search, and every guess that is based on them
+	// is still verified against a checksum.
 	groups  groupSet
 	members []wire.NodeID
 	last    map[wire.GroupID]tip
-	prev    frameKey // of the record before
-	flags   uint16   // of the group before
+	prev    frameKey // key of the previous record
+	flags   uint16   // flags of the previous commit group
 }
 
-// tip is the last vote of a consensus group.
+// lastVote describes the latest vote of a Paxos group.
 type tip struct {
 	slot wire.Slot
-	head []byte // its header and fixed part
+	head []byte // the vote's frame header and fixed-size fields, without the value
 }
 
-// mended is a segment being mended.
+// repairTarget holds the state of one segment during a repair.
 type mended struct {
 	id     uint64
 	name   string
-	p      []byte // its bytes, as far as they are needed
+	p      []byte // the file's content; dropped if the segment needs no repair
 	header segmentHeader
-	known  bool // header is good
+	known  bool // whether header is valid
 	dirty  bool
-	err    error // it cannot be made whole
+	err    error // why the segment cannot be repaired, or nil
 	oldest uint64
 
-	next  wire.LSN // behind its last record
-	chain uint32   // of its last group
+	next  wire.LSN // the LSN that follows the segment's last record
+	chain uint32   // CRC of the last commit group's header
 }
 
 func (r *repair) run() error {
@@ -150,7 +153,7 @@ func (r *repair) run() error {
 	return r.write()
 }
 
-// readHeader notes a segment's header, if it is whole.
+// readHeader stores the segment's header in s, if the header is intact.
 func (r *repair) readHeader(s *mended) {
 	p, err := readSmall(r.c.FS, s.name, segmentHeaderSize)
 	if err != nil {
@@ -161,7 +164,7 @@ func (r *repair) readHeader(s *mended) {
 	}
 }
 
-// checkWhole reports whether all that the log needs is whole now.
+// checkComplete returns an error if a segment that the log still needs is missing or could not be repaired.
 func (r *repair) checkWhole() error {
 	newest := r.segs[len(r.segs)-1]
 	var errs []error
@@ -173,7 +176,7 @@ func (r *repair) checkWhole() error {
 		if s.id >= oldest {
 			errs = append(errs, s.err)
 		} else {
-			s.dirty = false // given up: nobody reads it
+			s.dirty = false // the segment is obsolete, so there is no need to rewrite it
 		}
 	}
 	if first := r.segs[0].id; first > oldest {
@@ -187,8 +190,8 @@ func (r *repair) checkWhole() error {
 	return errors.Join(errs...)
 }
 
-// write replaces the files that were mended. What they held is kept; each is replaced at once and whole, so that a crash leaves the damaged
-// one or the mended one, and a repair that was cut short may be repeated.
+// write replaces the files of the repaired segments, and keeps their old content in .lost files. Each file is replaced
+// atomically, so a crash leaves either the damaged or the repaired version, and Repair can be run again.
 func (r *repair) write() error {
 	fsys := r.c.FS
 	for _, s := range r.segs {
@@ -219,7 +222,8 @@ func (r *repair) write() error {
 	if len(r.rep.Files) == 0 {
 		return nil
 	}
-	h, err := readHistory(fsys, r.c.Dir, r.who, historyVisitor{}) // once more from the disk, by those who will have to read it
+	// Verify the result by reading it back the way Replay will.
+	h, err := readHistory(fsys, r.c.Dir, r.who, historyVisitor{})
 	r.rep.Verdict = h.verdict
 	if err != nil {
 		return fmt.Errorf("wal: repair: after it was written: %w", err)
@@ -227,7 +231,7 @@ func (r *repair) write() error {
 	return nil
 }
 
-// writeSegment makes a file with this content, all of it on the disk.
+// writeSegment creates a file with the content p and syncs it.
 func writeSegment(fsys FS, name string, p []byte) error {
 	f, err := createZeroed(fsys, name, int64(len(p)))
 	if err != nil {
@@ -240,7 +244,7 @@ func writeSegment(fsys FS, name string, p []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// loadSectors reads a file. Sectors that cannot be read are zeros, and counted.
+// loadSectors reads an entire file. It fills unreadable sectors with zeros and returns their number.
 func loadSectors(fsys FS, name string, buf []byte) (p []byte, unread int, err error) {
 	f, err := fsys.OpenRead(name)
 	if err != nil {
@@ -271,5 +275,6 @@ func loadSectors(fsys FS, name string, buf []byte) (p []byte, unread int, err er
 	return p, unread, nil
 }
 
-// repairFileMax bounds the files that are read: the largest segment, with room for one record of its own.
+// repairFileMax is the size of the largest file that Repair reads. It allows for the largest segment plus an oversized
+// record.
 const repairFileMax = SegmentBytesMax + 2*wire.FrameMax

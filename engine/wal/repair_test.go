@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// peersOf puts the logs of two other nodes which were given the same votes onto the run's disk, and returns where. They
-// synced at other times, promised for themselves, and trim less.
+// peersOf creates the logs of two peers on r's file system and returns their directories. The peers have the same votes
+// as r, but sync at different times, write their own promises, and never trim.
 func (r *run) peersOf(t testing.TB, script []string) (dirs []string) {
 	t.Helper()
 	for i, node := range testMembers[1:] {
@@ -40,7 +40,7 @@ func (r *run) peersOf(t testing.TB, script []string) (dirs []string) {
 	return dirs
 }
 
-// copyLog copies the files of a directory.
+// copyLog copies the files in directory dir of from to directory as of to.
 func copyLog(t testing.TB, from *vfs.Mem, dir string, to *vfs.Mem, as string) {
 	t.Helper()
 	if err := to.MkdirAll(as); err != nil {
@@ -59,7 +59,7 @@ func copyLog(t testing.TB, from *vfs.Mem, dir string, to *vfs.Mem, as string) {
 	}
 }
 
-// mendings counts what became of damaged logs.
+// repairTally counts the results of repairs for each kind of damage.
 type mendings struct {
 	rows   []string
 	counts map[string]*[4]int
@@ -68,12 +68,12 @@ type mendings struct {
 	refusals []string
 }
 
-// What became of a log.
+// These are the possible results of a repair.
 const (
-	unneeded = iota // its node starts, with all it had
-	repaired        // byte for byte what it was
-	tornLeft        // its end is torn, and nothing proves what was there: suspect
-	unmended        // refused, and nothing was changed
+	unneeded = iota // the damage was harmless, so no repair was needed
+	repaired        // the log was restored byte for byte
+	tornLeft        // a torn tail remains that could not be restored
+	unmended        // Repair failed and changed nothing
 )
 
 func (n *mendings) note(row string, what int) {
@@ -117,7 +117,7 @@ func (n *mendings) report(t testing.TB) {
 	}
 }
 
-// used is what of each segment means something: up to the end of its last group.
+// used returns the content of each segment up to the end of its last commit group, keyed by path.
 func (r *run) used(t testing.TB) map[string][]byte {
 	t.Helper()
 	all := map[string][]byte{}
@@ -135,8 +135,8 @@ func (r *run) used(t testing.TB) map[string][]byte {
 	return all
 }
 
-// repairs damages a copy of the log and has it repaired. A log that was refused or cut must come out byte for byte as it was before, or be
-// left as it is.
+// repairs applies do to a copy of the log and runs Repair on it. Repair must either restore the original bytes or
+// change nothing.
 func (r *run) repairs(n *mendings, row, what string, from []string, used map[string][]byte, do func(m *vfs.Mem)) {
 	m := r.m.Clone()
 	do(m)
@@ -195,7 +195,7 @@ func (r *run) repairs(n *mendings, row, what string, from []string, used map[str
 	}
 }
 
-// differs is where two segments begin to differ, within the second's length; -1: nowhere.
+// differs returns the first offset in want at which got differs from it, or -1 if there is none.
 func differs(got, want []byte) int {
 	for i := range want {
 		if i >= len(got) || got[i] != want[i] {
@@ -205,7 +205,7 @@ func differs(got, want []byte) int {
 	return -1
 }
 
-// onlySalt says that two segments differ in the header's salt alone, and that no checksum tells them apart.
+// onlySalt reports whether two segments differ only in their salt, and both salts produce the same checksums.
 func onlySalt(got, want []byte) bool {
 	a, errA := decodeSegmentHeader("", got)
 	b, errB := decodeSegmentHeader("", want)
@@ -231,9 +231,9 @@ func sameFiles(a, b *vfs.Mem, fault func(string, ...any)) {
 	}
 }
 
-// TestEnumerateRepair: everything that disks do to one sector of a log, to each sector in turn, with two other nodes' logs at hand. If a
-// repair put one wrong byte into a log, a node would vote against what it has promised; so what comes out is what was there, or
-// nothing was done (docs/faults.md F24).
+// TestEnumerateRepair damages each sector of a log in several ways, and repairs it from two peers' logs. Repair must
+// restore the original bytes or change nothing, because one wrong byte could make a node break a promise
+// (docs/faults.md F24).
 func TestEnumerateRepair(t *testing.T) {
 	testcluster.Long(t)
 	var n mendings
@@ -283,8 +283,8 @@ func enumerateRepair(t testing.TB, n *mendings, script []string) {
 	}
 }
 
-// TestRepairVotedOtherwise: the others voted for the same slots at another ballot, in frames of the same lengths. What fits by its length
-// is not what was there.
+// TestRepairVotedOtherwise gives Repair a peer that voted for the same slots at a different ballot. The peer's records
+// have the right lengths but the wrong content, so Repair must not use them unchanged.
 func TestRepairVotedOtherwise(t *testing.T) {
 	var n mendings
 	enumerateRepairOthers(t, &n)
@@ -313,8 +313,8 @@ func enumerateRepairOthers(t testing.TB, n *mendings) {
 	}
 }
 
-// TestRepairEach: three logs, each with a sector gone, elsewhere in each; each is repaired from the other two as they are. Every byte exists
-// somewhere, so the cluster must come back (docs/faults.md F24).
+// TestRepairEach zeroes a different sector in each of three logs, and repairs each log from the other two damaged ones.
+// Every vote still exists somewhere, so the cluster should be able to recover (docs/faults.md F24).
 func TestRepairEach(t *testing.T) {
 	var n mendings
 	var script []string
@@ -372,14 +372,15 @@ func TestRepairEach(t *testing.T) {
 		}
 	}
 	n.report(t)
-	// Not all of them: a promise or a mark that stood in a damaged sector together with votes may be found by no bounded search.
+	// Allow a few failures. The bounded search may miss a promise or trim record that shared the damaged sector with
+	// votes.
 	if c := n.counts["a sector zeroed on each of three"]; c[repaired] < 15*(c[unmended]+c[tornLeft]) && stride == 1 {
 		t.Errorf("repaired, left, refused: %v", c)
 	}
 }
 
-// TestRepairCrash: power is lost at each operation of a repair, and the repair is done again. If the segment were ever gone, or half there, the
-// second could not find what the first had.
+// TestRepairCrash loses power at each operation of a repair and then repeats the repair. This would fail if a crash
+// could leave a segment missing or partly written.
 func TestRepairCrash(t *testing.T) {
 	r := rotten(t, smallStory, false)
 	used, from := r.used(t), r.peersOf(t, smallStory)
@@ -415,7 +416,8 @@ func TestRepairCrash(t *testing.T) {
 	}
 }
 
-// TestRepairRefuses: what is no damage, or nobody's business, is refused or left alone.
+// TestRepairRefuses checks that Repair changes nothing if the log is intact or in use, if DryRun is set, or if it has
+// no source for the missing records.
 func TestRepairRefuses(t *testing.T) {
 	script := []string{"append 1/100", "sync", "append 2/700", "sync", "append 1/40", "sync"}
 	r := rotten(t, script, false)
@@ -450,8 +452,8 @@ func TestRepairRefuses(t *testing.T) {
 	}
 }
 
-// FuzzRepairFrom: whatever is in the other directories, a repair ends with the log as it was, or with nothing changed, without a panic and in
-// bounded time.
+// FuzzRepairFrom repairs a log from a source directory with arbitrary content. Repair must restore the original log or
+// change nothing, and must neither panic nor hang.
 func FuzzRepairFrom(f *testing.F) {
 	r := rotten(f, smallStory, false)
 	used, from := r.used(f), r.peersOf(f, smallStory)
@@ -482,7 +484,8 @@ func FuzzRepairFrom(f *testing.F) {
 	})
 }
 
-// sealedFrames makes the CRC of whatever looks like a frame fit, so that the fuzzer gets behind it.
+// sealedFrames returns a copy of p in which everything that looks like a frame has a valid CRC, so that the fuzzer gets
+// past the CRC check.
 func sealedFrames(p []byte) []byte {
 	p = bytes.Clone(p)
 	for off := 0; off+wire.HeaderSize <= len(p); off++ {

@@ -6,32 +6,32 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// candidate is a record that may stand somewhere.
+// candidate is a record that may belong at a given position in a damaged range.
 type candidate struct {
 	frame []byte
-	loose int // 1: nobody's log holds it; it was made of what is in them
-	same  int // bytes that agree with what is there
+	loose int // 1 if the record was constructed by derive, 0 if it was found in a log
+	same  int // similarity to the damaged bytes, in thousandths
 }
 
-// Bounds of what is tried at one place.
+// These constants limit the candidates that are tried at one position.
 const (
-	nearMax    = 32 // frames of slots nearby
-	nearSlots  = 8  // how far that is
-	chosenMax  = 64 // chosen prefixes for one ballot
+	nearMax    = 32 // maximum number of records from nearby slots
+	nearSlots  = 8  // maximum distance of a nearby slot
+	chosenMax  = 64 // maximum number of slots to try in a trim record, or in a promise for one ballot
 	ballotsMax = 6
 )
 
-// turn is all that candidates depends on.
+// candidateKey holds all the inputs that determine a candidate list. It is the key of the candidate cache.
 type turn struct {
 	pos    int64
 	prev   frameKey
-	opens  uint32 // records in the opening group so far
+	opens  uint32 // 1 + the number of records placed so far in the opening group, or 0 elsewhere
 	strict bool
 	loose  bool
-	last   uint64 // sum of the slots
+	last   uint64 // a hash of each Paxos group's last slot
 }
 
-// candidates is list, which is asked for the same again and again.
+// candidates returns the result of list and caches it, because the search visits the same positions many times.
 func (f *filler) candidates(c *cursor) []candidate {
 	t := turn{pos: c.pos, prev: c.prev, strict: f.strict, loose: c.loose > 0}
 	if c.start == segmentHeaderSize {
@@ -51,11 +51,11 @@ func (f *filler) candidates(c *cursor) []candidate {
 	return all
 }
 
-// turnsMax bounds what of that is kept.
+// candidateCacheMax is the maximum number of cached candidate lists.
 const turnsMax = 1 << 10
 
-// list lists what may stand at c, the likely first. If the header of a record is there whole, and believed, what has its CRC is all
-// that can.
+// list returns the records that may belong at c, most likely first. In a strict pass, if the damaged record's frame
+// header is still readable and a candidate matches it, list returns only that candidate.
 func (f *filler) list(c *cursor) (all []candidate) {
 	seen := map[frameKey]bool{}
 	add := func(frame []byte, loose int) {
@@ -114,7 +114,7 @@ func (f *filler) decodes(frame []byte) bool {
 	return wire.DecodeRecord(b, &r) == nil
 }
 
-// groups lists the consensus groups that have votes, in order.
+// groups returns the IDs of the Paxos groups that have votes, in ascending order.
 func (f *filler) groups() (ids []wire.GroupID) {
 	for g := range f.last {
 		ids = append(ids, g)
@@ -123,7 +123,7 @@ func (f *filler) groups() (ids []wire.GroupID) {
 	return ids
 }
 
-// near adds the votes of slots nearby, those first that agree best with what is there.
+// near adds votes from nearby slots as candidates, starting with those most similar to the damaged bytes.
 func (f *filler) near(c *cursor, groups []wire.GroupID, add func([]byte, int)) {
 	pool, there := &f.r.pool, f.w.at(c.pos)
 	var some []candidate
@@ -141,8 +141,9 @@ func (f *filler) near(c *cursor, groups []wire.GroupID, add func([]byte, int)) {
 	}
 }
 
-// wanted is the candidate that the header of the damaged record speaks of, if that is whole; with add, and if need be, its own fixed part with the
-// value of another. nil: nothing can be told, or what is there is not believed.
+// wanted returns the candidate that matches the frame header of the damaged record at c. If there is none and add is
+// not nil, it also tries to combine the damaged record's fixed-size fields with each candidate's value. It returns nil
+// if nothing matches, if the frame header is unreadable, or if the pass is not strict.
 func (f *filler) wanted(c *cursor, all []candidate, add func([]byte, int)) *candidate {
 	p := f.w.at(c.pos)
 	h, err := wire.ParseHeader(p)
@@ -172,8 +173,8 @@ func (f *filler) wanted(c *cursor, all []candidate, add func([]byte, int)) *cand
 	return nil
 }
 
-// derive adds records that follow from others: promises at the ballots that are about, trim marks, and the values of other logs under
-// the header that this node would have had them with.
+// derive adds candidates that appear in no other log but can be constructed: other nodes' votes re-encoded as this node
+// would have logged them, trim records for recent slots, and promises for recently seen ballots.
 func (f *filler) derive(c *cursor, groups []wire.GroupID, exact []candidate, add func([]byte, int)) {
 	give := func(rec wire.Record) {
 		add(slices.Clone(rec.Frame.Bytes()), 1)
@@ -200,7 +201,7 @@ func (f *filler) derive(c *cursor, groups []wire.GroupID, exact []candidate, add
 	}
 }
 
-// ballots lists those at or above the promise that were heard of in slots nearby, and in promises.
+// ballots returns the ballots at or above promised that occur in group g's promises or in its votes for nearby slots.
 func (f *filler) ballots(g wire.GroupID, promised wire.Ballot) (all []wire.Ballot) {
 	pool, last := &f.r.pool, f.last[g]
 	for _, i := range pool.slots(g, last-min(last, nearSlots), last+nearSlots*8) {
@@ -216,7 +217,9 @@ func (f *filler) ballots(g wire.GroupID, promised wire.Ballot) (all []wire.Ballo
 	return all[:min(len(all), ballotsMax)]
 }
 
-// asOwn gives a vote as this node may have written it: adopted, or under the ballot, sender and chosen prefix of its neighbours.
+// asOwn re-encodes a vote from another log in the forms in which this node may have logged it, and passes each form to
+// give. One form is a RecVote record. The others copy the kind, ballot and sender of this node's previous vote, and try
+// a few values for the chosen prefix.
 func (f *filler) asOwn(frame []byte, give func(wire.Record)) {
 	kind := wire.Kind(frame[5])
 	if kind != wire.KindAccept && kind != wire.KindLearn && kind != wire.KindRecVote {

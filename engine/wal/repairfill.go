@@ -9,31 +9,32 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Bounds of a search. So at most 2^14 things are held against a CRC of 32 bits, and the chance that one fits which is not what was there is
-// below four in a million, if what was there is not among them.
+// These constants bound one search. It checks at most 2^14 guesses against a 32-bit CRC, so the probability of
+// accepting a wrong guess is below four in a million.
 const (
-	passes    = 36      // 2 of tight, 3 of width, 3 of derived records, 2 of strict
-	proofsMax = 450     // in a pass
-	stepsMax  = 1 << 13 // in a pass
+	passes    = 36      // 2 values of tight x 3 of width x 3 of derived x 2 of strict
+	proofsMax = 450     // per pass
+	stepsMax  = 1 << 13 // per pass
 )
 
-// filler searches for the records that fill one place: depth first, the likely ones first, within bounds.
+// filler searches for the records that originally filled one damaged range of a segment. The search is depth-first and
+// bounded, and tries the most likely records first.
 type filler struct {
 	m     *mender
 	r     *repair
 	w     *walker
-	head  *groupHeader // the place is the records of this group
-	proof proof        // head is nil: the place is from the walker's to this
-	end   int64        // where the records end at the latest
+	head  *groupHeader // the damaged commit group's header, if it is intact
+	proof proof        // if head is nil, the intact header at which the range ends
+	end   int64        // the offset that the records must not extend beyond
 
-	last   map[wire.GroupID]wire.Slot // voted in
-	after  map[wire.GroupID]wire.Slot // first vote behind the place
-	intact map[int64]int              // lengths of intact records in the place, by offset; 0: none
-	tight  bool                       // the votes' slots go on behind the place without a gap
-	next   map[int64]int64            // where the next intact record is
-	strict bool                       // an intact record stays
-	width  int                        // so many records are tried at each turn, derived ones apart
-	first  [][]byte                   // what an opening group holds, as far as that is known
+	last   map[wire.GroupID]wire.Slot // each Paxos group's last voted slot so far
+	after  map[wire.GroupID]wire.Slot // each Paxos group's first voted slot after the range
+	intact map[int64]int              // caches the length of the intact record at an offset, or 0
+	tight  bool                       // require the slots to connect to those in after without a gap
+	next   map[int64]int64            // caches the offset of the next intact record after an offset
+	strict bool                       // keep the intact records in the range instead of replacing them
+	width  int                        // candidates to try per position, not counting derived ones
+	first  [][]byte                   // the expected records, if the range is the segment's opening group
 
 	turns map[turn][]candidate
 
@@ -41,24 +42,24 @@ type filler struct {
 	picks         []pick
 }
 
-// pick is a record, or the end of a group.
+// pick is one choice made by the search: a record or, if frame is nil, the header that completes a commit group.
 type pick struct {
 	frame  []byte
-	found  bool // it was not there
+	found  bool // the record is a replacement and not an intact original
 	header groupHeader
-	start  int64 // of the group
+	start  int64 // offset of the commit group
 }
 
-// cursor is where a search is.
+// cursor is the search's position in the damaged range.
 type cursor struct {
-	start, pos int64 // of the group, of the next record
+	start, pos int64 // offsets of the current commit group and of the next record
 	count      uint32
 	body       uint32
-	next       wire.LSN // first of the group
+	next       wire.LSN // LSN of the current commit group's first record
 	chain      uint32
 	oldest     uint64
 	prev       frameKey
-	loose      int // so many records may still be derived
+	loose      int // how many more derived records the search may use
 }
 
 func newFiller(m *mender, head *groupHeader, p proof) *filler {
@@ -82,7 +83,8 @@ func newFiller(m *mender, head *groupHeader, p proof) *filler {
 	return f
 }
 
-// opening is what the segment opens with, if all that is known of the segments before is all there was.
+// opening returns the frames that the segment's opening group should contain, judging by the earlier segments that
+// could be read.
 func (m *mender) opening() (frames [][]byte) {
 	l := Log{id: m.r.who, groups: m.r.groups}
 	members := m.w.header.Members
@@ -95,8 +97,8 @@ func (m *mender) opening() (frames [][]byte) {
 	return frames
 }
 
-// startSlots notes with which slots the groups go on behind the place, and guesses, for those of which no vote was seen before it, where
-// their votes begin: not long before that.
+// startSlots scans the records after the damaged range and stores each Paxos group's first voted slot in f.after. For a
+// group that has no vote before the range, it guesses that the votes start shortly before that slot.
 func (f *filler) startSlots() {
 	const near = 1 << 16 // in bytes
 	for off := f.end; off < min(f.end+near, int64(len(f.w.p))); {
@@ -115,7 +117,7 @@ func (f *filler) startSlots() {
 	}
 }
 
-// voteIn says which slot of which group a record is a vote in.
+// voteIn returns the Paxos group and slot of a vote record. ok is false if the record is not a vote.
 func voteIn(frame []byte) (g wire.GroupID, slot wire.Slot, ok bool) {
 	if k := wire.Kind(frame[5]); k != wire.KindAccept && k != wire.KindLearn && k != wire.KindRecVote {
 		return 0, 0, false
@@ -123,7 +125,7 @@ func voteIn(frame []byte) (g wire.GroupID, slot wire.Slot, ok bool) {
 	return wire.GroupID(le.Uint32(frame[16:])), wire.Slot(le.Uint64(frame[wire.HeaderSize+8:])), true
 }
 
-// lost is how many records the place has.
+// lost returns the number of records in the damaged range.
 func (f *filler) lost() int64 {
 	if f.head != nil {
 		return int64(f.head.Count)
@@ -131,8 +133,13 @@ func (f *filler) lost() int64 {
 	return int64(f.proof.first - f.w.next)
 }
 
-// search finds what fills the place: first with slots that go on behind it, then any; first with the likeliest record at each turn, then with more of them; first with nothing but frames that
-// stand somewhere, then with a few that are derived; first keeping each intact record that is in the way, then not.
+// search reports whether it found the content of the damaged range. It makes several passes and relaxes four
+// restrictions in turn, listed here from the outermost loop to the innermost:
+//
+//   - tight: the slots must connect to those after the range without a gap.
+//   - width: only the one or two most likely records are tried at each position.
+//   - derived: at first only records found in a log are used, and later up to two constructed ones.
+//   - strict: intact records inside the range must be kept.
 func (f *filler) search() bool {
 	begin := cursor{start: f.w.off, pos: f.w.off + groupHeaderSize, body: f.w.seed, next: f.w.next, chain: f.w.chain, oldest: f.w.oldest, prev: f.r.prev}
 	if begin.pos > f.end {
@@ -148,7 +155,7 @@ func (f *filler) search() bool {
 	return false
 }
 
-// from goes on at c.
+// from continues the search at c, and reports whether it found a solution.
 func (f *filler) from(c cursor) bool {
 	if f.steps++; f.steps > stepsMax || f.proofs >= proofsMax {
 		return false
@@ -175,7 +182,7 @@ func (f *filler) from(c cursor) bool {
 	return false
 }
 
-// at is the length of the intact record at off, or 0.
+// at returns the length of the intact record at off, or 0 if there is none.
 func (f *filler) at(off int64) int {
 	n, ok := f.intact[off]
 	if !ok {
@@ -185,7 +192,8 @@ func (f *filler) at(off int64) int {
 	return n
 }
 
-// stretch is how far the records that are missing at off go in strict passes: to the next intact one.
+// stretch returns the offset that a replacement record at off must not extend beyond. In a strict pass this is the
+// start of the next intact record. Otherwise it is the end of the range.
 func (f *filler) stretch(off int64) int64 {
 	if !f.strict {
 		return f.end
@@ -205,7 +213,7 @@ func (f *filler) stretch(off int64) int64 {
 	return f.next[off]
 }
 
-// more reports whether another record can be in the group.
+// more reports whether the commit group can take another record.
 func (f *filler) more(c *cursor) bool {
 	if f.head != nil {
 		return c.count < f.head.Count
@@ -213,7 +221,8 @@ func (f *filler) more(c *cursor) bool {
 	return c.next+wire.LSN(c.count) < f.proof.first
 }
 
-// push puts a record behind those there are. What it changes in f.last is kept in was.
+// push appends a record to the current guess. It saves the old value of f.last in was, so that the caller can
+// backtrack.
 func (f *filler) push(c *cursor, frame []byte, found bool, was map[wire.GroupID]wire.Slot) {
 	f.picks = append(f.picks, pick{frame: frame, found: found})
 	if g, slot, ok := voteIn(frame); ok {
@@ -228,7 +237,7 @@ func (f *filler) push(c *cursor, frame []byte, found bool, was map[wire.GroupID]
 	c.prev = keyOf(frame)
 }
 
-// extend tries the records that may come next.
+// extend tries each candidate for the next record, and reports whether one leads to a solution.
 func (f *filler) extend(c cursor) bool {
 	if !f.more(&c) {
 		return false
@@ -255,7 +264,7 @@ func (f *filler) extend(c cursor) bool {
 	return false
 }
 
-// close ends the group here, and the search if that is proved.
+// close tries to end the current commit group at c, and reports whether that leads to a solution.
 func (f *filler) close(c cursor) bool {
 	if c.count == 0 {
 		return false
@@ -288,7 +297,8 @@ func (f *filler) close(c cursor) bool {
 	return false
 }
 
-// fits reports whether the votes behind the place follow those in it.
+// fits reports whether the guessed votes connect without a gap to the votes after the range. It always returns true if
+// the pass is not tight.
 func (f *filler) fits() bool {
 	if !f.tight {
 		return true
@@ -301,7 +311,8 @@ func (f *filler) fits() bool {
 	return true
 }
 
-// closeKnown ends a group whose header is intact.
+// closeKnown is like close, for a commit group whose header is intact. It checks the guessed records against the
+// header's CRC.
 func (f *filler) closeKnown(c cursor) bool {
 	if c.count != f.head.Count || c.pos != f.end || !f.fits() {
 		return false
@@ -317,7 +328,7 @@ func (f *filler) closeKnown(c cursor) bool {
 	return true
 }
 
-// proved reports whether the header is the one that what stands behind it follows.
+// proved reports whether the guessed header h matches the chained CRC stored in the intact header after the range.
 func (f *filler) proved(h *groupHeader, next wire.LSN) bool {
 	if f.proof.to >= 0 {
 		return h.CRC == f.proof.prev
@@ -327,12 +338,12 @@ func (f *filler) proved(h *groupHeader, next wire.LSN) bool {
 	return seal.CRC == f.proof.prev
 }
 
-// headers lists the headers that a group which was lost can have had. Under policy "always" all of it follows from what precedes, unless a
-// segment was given up in between.
+// headers returns the possible headers for the commit group that ends at c. Under the Always policy the header follows
+// from the preceding data, unless a segment became obsolete in the meantime.
 func (f *filler) headers(c *cursor) (all []groupHeader) {
 	h := groupHeader{Segment: f.w.header.ID, First: c.next, Durable: c.next - 1, Oldest: c.oldest, Count: c.count,
 		Length: uint32(c.pos - c.start - groupHeaderSize), Prev: c.chain, Body: c.body}
-	if c.start == segmentHeaderSize { // the opening group
+	if c.start == segmentHeaderSize { // the segment's opening group
 		return append(all, h)
 	}
 	flags := []uint16{f.r.flags}
@@ -359,7 +370,7 @@ func (f *filler) headers(c *cursor) (all []groupHeader) {
 	return all
 }
 
-// write puts what was found into the segment: headers, records and the zeros behind them.
+// write copies the solution's headers, records and padding into the in-memory segment.
 func (f *filler) write(place *RepairedPlace) {
 	p, first := f.w.p, 0
 	for i, pk := range f.picks {
@@ -375,7 +386,7 @@ func (f *filler) write(place *RepairedPlace) {
 		for _, q := range f.picks[first:i] {
 			records = append(records, q.frame)
 		}
-		copy(p[pos:], slices.Concat(records...)) // a copy in between: intact records are views of where they go
+		copy(p[pos:], slices.Concat(records...)) // Concatenate first, because intact records alias the destination.
 		pos += int64(pk.header.Length)
 		h := pk.header
 		h.encode(p[pk.start:], f.w.seed)

@@ -6,19 +6,22 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// mendHeader makes a segment's header anew. fault is what is wrong with it, and is returned if that cannot be done.
+// repairHeader reconstructs the header of segment i. fault describes the damage, and is returned if the header cannot
+// be reconstructed. The fields come from these sources:
 //
-//	cluster, node, id    the identity and the file's name
-//	members              the opening group's first record
-//	first LSN, oldest    the opening group's header
-//	CRC of the seal      the segment before; 0 in segment 1
-//	salt                 see below
+//	cluster, node, ID           the identity file and the segment's file name
+//	members                     the first record of the opening group
+//	first LSN, oldest segment   the opening group's header
+//	CRC of the previous seal    the previous segment, or 0 in segment 1
+//	salt                        see below
 //
-// What proves it: the opening group's header holds the CRC of all of it, and its own CRC, which covers that one, starts from the seed: the
-// CRC of cluster, node, id and salt. A CRC can be run backwards, so the header gives the seed away, and the records behind it,
-// whose CRC starts from the seed as well, say whether it is right. Of the salt's 64 bits the seed tells 32, and nothing else in the file
-// depends on the others. So a salt that can be read no more, not even with one bit turned, is replaced by one with the same seed: the one
-// thing here that need not be what it was. All that is read or written with it is.
+// The result is verified against the opening group's header, which stores the segment header's CRC.
+//
+// All commit group CRCs start from a seed, which is the CRC of the cluster, node, ID and salt. Running the opening
+// group's header CRC backwards recovers the seed, and the CRC of its records confirms it. The seed determines only 32
+// of the salt's 64 bits, and no commit group depends on the other bits. If the stored salt is off by more than one bit,
+// it is therefore replaced by another salt that gives the same seed. This is the only value that a repair may leave
+// different from the original.
 func (r *repair) mendHeader(i int, fault error) (h segmentHeader, err error) {
 	s := r.segs[i]
 	p := s.p
@@ -60,7 +63,7 @@ func (r *repair) mendHeader(i int, fault error) (h segmentHeader, err error) {
 	return h, fault
 }
 
-// prevSeals lists what the CRC of the seal of the segment before i may be.
+// prevSeals returns the possible values for the CRC of the seal that precedes segment i.
 func (r *repair) prevSeals(i int, oldest uint64) (all []uint32) {
 	s := r.segs[i]
 	if s.id == 1 {
@@ -80,7 +83,8 @@ func (r *repair) prevSeals(i int, oldest uint64) (all []uint32) {
 	return all
 }
 
-// saltOf is the salt with this seed: the one that is there, with at most one bit turned, or else any.
+// saltOf returns a salt that produces the given seed. It prefers the stored salt, or the stored salt with one bit
+// flipped. Otherwise it computes one.
 func saltOf(h *segmentHeader, there uint64, seed uint32) uint64 {
 	try := *h
 	for bit := range 65 {
@@ -91,7 +95,8 @@ func saltOf(h *segmentHeader, there uint64, seed uint32) uint64 {
 			return try.Salt
 		}
 	}
-	// The last four bytes that a CRC covers decide it: four bytes b from state x come to what four zeros from x^b come to.
+	// Solve for the salt's last four bytes. Feeding four bytes b into a CRC in state x gives the same result as feeding
+	// four zeros into a CRC in state x^b.
 	try.Salt = 0
 	zeros := make([]byte, 4)
 	at := ^unwindCRC(try.seed(), zeros)
@@ -99,7 +104,7 @@ func saltOf(h *segmentHeader, there uint64, seed uint32) uint64 {
 	return uint64(at^want) << 32
 }
 
-// unwindCRC returns c with crc32.Update(c, Castagnoli, p) == crc.
+// unwindCRC runs a CRC backwards. It returns the c for which crc32.Update(c, wire.Castagnoli, p) == crc.
 func unwindCRC(crc uint32, p []byte) uint32 {
 	crc = ^crc
 	for i := len(p) - 1; i >= 0; i-- {
@@ -109,7 +114,7 @@ func unwindCRC(crc uint32, p []byte) uint32 {
 	return ^crc
 }
 
-// unwind[b] is the index of the entry in the CRC table whose highest byte is b: there is one of each.
+// unwind[b] is the index of the CRC table entry whose highest byte is b. There is exactly one such entry for each b.
 var unwind = func() (t [256]byte) {
 	for i, v := range wire.Castagnoli {
 		t[v>>24] = byte(i)

@@ -13,22 +13,22 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// pool is every intact record of the cluster in the directories that a repair may take from, the damaged log's own included. What is
-// read there is believed in nothing: a frame is something to be tried. So files are searched byte by byte for what
-// looks like a frame and has its CRC, whatever surrounds it.
+// pool indexes every intact record of the cluster in the source directories, including the damaged log's own directory.
+// These records are only candidates and are never trusted without a checksum match. The pool therefore ignores the
+// structure of the files, and scans them byte by byte for frames with a valid CRC.
 type pool struct {
 	r      *repair
 	loaded bool
 	files  []vfs.File
-	frames []poolFrame // in the order of the files
-	bySlot []int32     // votes, by group and slot
-	byKey  []int32     // all, by key
-	own    []int32     // of the node itself and not votes, newest first
+	frames []poolFrame // in file order
+	bySlot []int32     // indexes of the votes, sorted by Paxos group and slot
+	byKey  []int32     // indexes of all frames, sorted by key
+	own    []int32     // indexes of this node's records that are not votes, newest first
 	bytes  map[int32][]byte
-	held   int // in bytes
+	held   int // total size of the frames cached in bytes
 }
 
-// frameKey tells frames apart that are tried: their length and CRC.
+// frameKey identifies a frame by its length and CRC.
 type frameKey uint64
 
 func keyOf(frame []byte) frameKey {
@@ -52,11 +52,13 @@ func (f *poolFrame) vote() bool {
 	return f.kind == wire.KindAccept || f.kind == wire.KindLearn || f.kind == wire.KindRecVote
 }
 
-// Bounds of what a repair takes from others' directories.
+// These constants limit the memory and time that a repair spends on the source directories.
 const (
 	poolFramesMax = 1 << 25
 	poolBytesHeld = 64 << 20
-	scanWorkMax   = 16 // CRC bytes for each byte of a file: one that is made of headers which lie is not read to its end
+	// scanWorkMax limits the bytes checksummed per byte of a file, so that a file full of bogus frame headers cannot
+	// stall the scan.
+	scanWorkMax = 16
 )
 
 var frameMagic = le.AppendUint32(nil, wire.Magic)
@@ -69,7 +71,7 @@ func (p *pool) close() {
 	}
 }
 
-// load reads the directories, once. What cannot be opened is done without.
+// load scans the source directories on its first call. It skips directories and files that it cannot open.
 func (p *pool) load() {
 	if p.loaded {
 		return
@@ -97,7 +99,7 @@ func (p *pool) load() {
 	p.index()
 }
 
-// scan notes the frames in a file.
+// scan adds the frames in the named file to the pool. It returns a buffer that the next call can reuse.
 func (p *pool) scan(name string, buf []byte) []byte {
 	all, _, err := loadSectors(p.r.c.FS, name, buf)
 	if err != nil {
@@ -152,7 +154,7 @@ func (p *pool) index() {
 	slices.Reverse(p.own)
 }
 
-// slots returns the votes of a group in slots from..to.
+// slots returns the indexes of group g's votes in the slots from through to.
 func (p *pool) slots(g wire.GroupID, from, to wire.Slot) []int32 {
 	lo := sort.Search(len(p.bySlot), func(i int) bool {
 		f := &p.frames[p.bySlot[i]]
@@ -165,7 +167,7 @@ func (p *pool) slots(g wire.GroupID, from, to wire.Slot) []int32 {
 	return p.bySlot[lo:hi]
 }
 
-// after returns what stands behind copies of a frame.
+// after returns the indexes of the frames that directly follow a copy of the given frame in any file.
 func (p *pool) after(key frameKey) (all []int32) {
 	lo := sort.Search(len(p.byKey), func(i int) bool { return p.frames[p.byKey[i]].key >= key })
 	for ; lo < len(p.byKey) && p.frames[p.byKey[lo]].key == key; lo++ {
@@ -177,7 +179,7 @@ func (p *pool) after(key frameKey) (all []int32) {
 	return all
 }
 
-// read returns a frame's bytes; nil: they cannot be read any more.
+// read returns the bytes of frame i, or nil if they can no longer be read.
 func (p *pool) read(i int32) []byte {
 	if b, ok := p.bytes[i]; ok {
 		return b

@@ -8,8 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// mend walks segment i and fills the places where that stops. An error is of the file system, or says that a repair is not
-// to be thought of; that a place cannot be filled is noted in the segment.
+// repairSegment reads segment i and restores its damaged ranges in memory. If a range cannot be restored, that is
+// recorded in the segment's err field. The returned error aborts the entire repair, and is either a file system error
+// or a version mismatch.
 func (r *repair) mend(i int) error {
 	s := r.segs[i]
 	p, _, err := loadSectors(r.c.FS, s.name, nil)
@@ -27,7 +28,7 @@ func (r *repair) mend(i int) error {
 		}
 	}
 	s.header, s.known = h, true
-	if size := h.Size; int64(len(s.p)) != size { // cut, or something behind it
+	if size := h.Size; int64(len(s.p)) != size { // the file was truncated or extended
 		if size > repairFileMax {
 			return r.giveUp(s, &CorruptError{File: s.name, Offset: 40, Reason: fmt.Sprintf("the header speaks of %d bytes", size)})
 		}
@@ -47,7 +48,8 @@ func (r *repair) mend(i int) error {
 	return nil
 }
 
-// giveUp notes that a segment cannot be read at all; the wrong version and the wrong owner end the repair.
+// markUnreadable records that segment s cannot be read at all, if err is a *CorruptError. It returns any other error,
+// such as a version mismatch, which aborts the repair.
 func (r *repair) giveUp(s *mended, err error) error {
 	var corrupt *CorruptError
 	if !errors.As(err, &corrupt) {
@@ -58,18 +60,18 @@ func (r *repair) giveUp(s *mended, err error) error {
 	return nil
 }
 
-// mender walks one segment.
+// segmentRepairer repairs the commit groups of one segment.
 type mender struct {
 	r *repair
 	i int
 	s *mended
 	w *walker
 
-	before position // of the walker before the last group
+	before position // the walker's position before the last commit group that it read
 	filled map[int64]int
 }
 
-// position is what a walker knows of where it is.
+// position is a saved walker state that moveTo can restore.
 type position struct {
 	off      int64
 	next     wire.LSN
@@ -88,7 +90,8 @@ func (w *walker) moveTo(p position) {
 	w.off, w.next, w.chain, w.oldest, w.mark, w.groups, w.unproven = p.off, p.next, p.chain, p.oldest, p.mark, p.groups, p.unproven
 }
 
-// run walks to the segment's end, and fills what is missing on the way. The error says that a later build wrote the segment.
+// run walks to the end of the segment and restores each damaged range that it meets. It returns an error only if a
+// newer build wrote the segment.
 func (m *mender) run() error {
 	for {
 		end, err := m.w.walk(visitor{
@@ -118,7 +121,8 @@ func (m *mender) run() error {
 	}
 }
 
-// ends reports whether the segment ends here as it should. done with a fault: it may end here, torn.
+// ends checks whether the walk stopped at the real end of the segment, and returns a nil fault if so. If done is true
+// and fault is not nil, the log has a torn tail, which is acceptable even if it cannot be restored.
 func (m *mender) ends(end ending, err error) (done bool, fault error) {
 	if m.i == len(m.r.segs)-1 {
 		if err != nil {
@@ -167,7 +171,7 @@ func (m *mender) unrepairable(err error) error {
 	return e
 }
 
-// fill fills the place at which the walker stands.
+// fill tries to restore the damaged range at the walker's position.
 func (m *mender) fill() bool {
 	w := m.w
 	var h groupHeader
@@ -187,8 +191,8 @@ func (m *mender) fill() bool {
 	return false
 }
 
-// fillBefore fills the place of the last group instead: what stands there may be an older version of it, from before it was
-// extended, and whole.
+// fillBefore is like fill, but starts at the previous commit group. That commit group may look intact and yet be a
+// stale version from before it was extended.
 func (m *mender) fillBefore() bool {
 	if m.before.off == 0 || m.before.off >= m.w.off {
 		return false
@@ -207,19 +211,20 @@ func (m *mender) fillBefore() bool {
 	return false
 }
 
-// proof is something intact behind a place whose group headers are lost. Its chain CRC covers the last of them, and with that all.
+// proof describes an intact header that follows a range whose own headers are lost. It stores the CRC of the range's
+// last header, and since the CRCs are chained, that one value verifies the entire range.
 type proof struct {
-	to     int64    // where it stands; -1: anywhere, as the seal, which the next segment's header vouches for
-	first  wire.LSN // behind the last record in the place
-	prev   uint32   // CRC of the last header; with to < 0 of the seal
+	to     int64    // offset of the header, or -1 if it is the next segment's header
+	first  wire.LSN // the LSN that follows the last record in the range
+	prev   uint32   // CRC of the range's last header, or of the seal if to is -1
 	oldest uint64
 	at     *groupHeader
 }
 
-// proofsTried bounds how many intact headers behind a place are taken for the one that follows it.
+// proofsTried is the maximum number of intact headers that are tried as the end of a damaged range.
 const proofsTried = 4
 
-// proofs lists what may follow the place at which the walker stands.
+// proofs returns the intact headers that may directly follow the damaged range at the walker's position.
 func (m *mender) proofs() (all []proof) {
 	for _, f := range m.w.later(m.w.off) {
 		if f.First > m.w.next && f.Oldest >= m.w.oldest {
@@ -235,7 +240,8 @@ func (m *mender) proofs() (all []proof) {
 	return all
 }
 
-// search looks for what fills the place, and writes it into the segment's bytes.
+// search looks for the content of the damaged range. If it succeeds, it writes the content into the in-memory segment
+// and adds the range to the report.
 func (m *mender) search(head *groupHeader, p proof) bool {
 	if m.filled[m.w.off] > 1 {
 		return false
@@ -253,7 +259,7 @@ func (m *mender) search(head *groupHeader, p proof) bool {
 	return true
 }
 
-// note keeps what a record says.
+// note updates the search hints with an intact record.
 func (r *repair) note(frame []byte) {
 	r.prev = keyOf(frame)
 	f := wire.GetCopy(frame)
@@ -275,7 +281,7 @@ func (r *repair) note(frame []byte) {
 	r.groups.note(&rec)
 }
 
-// own reports whether an intact record of this cluster begins at p, and how long it is; 0: no.
+// recordLen returns the length of the intact record of this cluster at the start of p, or 0 if there is none.
 func (r *repair) own(p []byte) int {
 	h, err := wire.CheckFrame(p)
 	if err != nil || !h.Kind.IsRecord() || h.Cluster != r.who.Cluster {
@@ -284,7 +290,7 @@ func (r *repair) own(p []byte) int {
 	return h.Size()
 }
 
-// sameBut counts in how many bytes two pieces agree, looking at no more than the first ones.
+// countEqualBytes returns the number of positions at which p and q are equal. It compares at most the first 16 KiB.
 func sameBut(p, q []byte) (n int) {
 	l := min(len(p), len(q), 1<<14)
 	if bytes.Equal(p[:l], q[:l]) {

@@ -11,15 +11,17 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Replay reads the log, hands every record to fn in order, and then makes the log ready for Append. It is called once,
-// before anything else. fn may be nil. The Record and its Frame are valid during the call; fn retains what it keeps.
-// Records that the log made itself (what each segment opens with) are handed out as well: they repeat what was said.
+// Replay reads the log, calls fn for every record in order, and prepares the log for Append. It must be called exactly
+// once, right after Open. fn may be nil. The Record and its Frame are valid only during the call, so fn must retain the
+// frame if it keeps it. fn also receives the records that the log writes at the start of each segment, which repeat
+// earlier state.
 //
-// Errors: *CorruptError, *VersionError or, if configured, *TornError (the log is refused, and nothing was changed on the disk), fn's, or those of
-// the file system. After an error the log is unusable, and what fn was given is worth nothing.
+// If Replay refuses the log, it returns a *CorruptError, a *VersionError or, if so configured, a *TornError, and
+// changes nothing on disk. It also returns errors from fn and from the file system. After any error the log is
+// unusable, and the caller must discard what fn received.
 //
-// When Replay returns nil, everything fn was given is durable, also what a process that crashed had written and not
-// synced, and a torn tail has been wiped. Nothing recovered may be acted upon before.
+// When Replay returns nil, any torn tail has been erased and every record passed to fn is durable, including records
+// that a crashed process wrote but never synced. The caller must not act on the records before then.
 func (l *Log) Replay(fn func(*wire.Record) error) error {
 	if l.state != opened || l.Err() != nil {
 		panic("BUG: wal: Replay called twice or after Close")
@@ -46,7 +48,7 @@ func (l *Log) Replay(fn func(*wire.Record) error) error {
 	return nil
 }
 
-// replay hands one record to fn.
+// replay decodes one record, updates the log's state, and passes the record to fn.
 func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) error) error {
 	f := wire.GetCopy(frame)
 	defer f.Release()
@@ -68,10 +70,11 @@ func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) e
 	return fn(&r)
 }
 
-// recover makes durable what was read, wipes what was cut, and takes up the log where it ended.
+// recover makes the replayed records durable, erases any torn tail, and positions the log for appending.
 func (l *Log) recover(h *history) error {
 	fsys, dir, w := l.c.FS, l.c.Dir, h.tail
-	// First the directory: a seal that is durable before the name of the next segment would say that one is lost.
+	// Sync the directory first. If the seal became durable before the next segment's name, a power loss could make that
+	// segment appear lost.
 	if err := fsys.SyncDir(dir); err != nil {
 		return fmt.Errorf("wal: sync directory %s: %w", dir, err)
 	}
@@ -93,7 +96,8 @@ func (l *Log) recover(h *history) error {
 	return l.tidy(h)
 }
 
-// finishRotation writes the seal of the segment before the newest: it may be missing, or not be on the disk.
+// finishRotation rewrites and syncs the seal of the second-newest segment, which may be missing or unsynced after a
+// crash.
 func (l *Log) finishRotation(s *sealed) error {
 	f, err := l.c.FS.Open(s.name)
 	if err != nil {
@@ -109,14 +113,15 @@ func (l *Log) finishRotation(s *sealed) error {
 	return nil
 }
 
-// secureTail makes the newest segment, up to where the log ends, durable, and wipes the rest of it if something was cut.
+// secureTail makes the newest segment durable up to the end of the log. If the tail was torn, it also zeroes the
+// remainder of the segment.
 //
-// The groups that no later one vouches for are written once more before the sync, and what Append writes behind them. They
-// may be in the kernel's memory only: if the process before this one ended because a sync failed, the kernel has marked
-// the pages as clean, and a sync alone would succeed without writing them.
+// Before syncing, it rewrites the commit groups that are not known to be durable, along with the end marker. They may
+// exist only in the page cache. If the previous process exited because a sync failed, the kernel has marked those pages
+// clean, and another sync would succeed without writing them.
 //
-// The wipe keeps what was cut from ever being read again: without it a new group written over the cut one could end
-// just where an old one begins.
+// Zeroing ensures that truncated records never reappear. Otherwise a new commit group could end exactly where a stale
+// one begins, and replay would read the stale one as its successor.
 func (l *Log) secureTail(f vfs.File, w *walker, torn bool) error {
 	if plant.Is(plant.RecoveredNotSynced) && !torn {
 		return nil
@@ -165,12 +170,13 @@ func (l *Log) reopenActive(f vfs.File, w *walker) {
 	}
 }
 
-// tidy removes half-made files and takes over the spares and the segments that were given up.
+// cleanUp removes temporary files, and hands the spares and obsolete segments to the spare manager.
 func (l *Log) tidy(h *history) error {
 	fsys, dir := l.c.FS, l.c.Dir
 	for _, n := range h.tmps {
 		err := fsys.Remove(filepath.Join(dir, n))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // checkSuspect may have replaced its own
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			// checkSuspect may already have renamed or removed its temporary file.
 			return fmt.Errorf("wal: remove: %w", err)
 		}
 	}

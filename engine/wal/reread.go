@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// places says where the last vote in each of a group's slots was appended. The key is the slot divided by placesPerPage.
+// places maps a Paxos group's slots to the location of their latest vote in the log. It stores the locations in pages,
+// and the map key is the slot divided by placesPerPage.
 type places map[wire.Slot]*placePage
 
 type placePage [placesPerPage]location
@@ -18,9 +19,9 @@ const placesPerPage = 64
 
 var placePages = sync.Pool{New: func() any { return new(placePage) }}
 
-// location is where a record lies.
+// location is the position of a record in the log.
 type location struct {
-	segment uint64 // 0: nowhere
+	segment uint64 // 0 if there is no record
 	offset  int64
 	size    int
 }
@@ -41,7 +42,7 @@ func (ps places) get(s wire.Slot) location {
 	return location{}
 }
 
-// trim forgets the pages that hold only slots below this one.
+// trim drops the pages that hold only slots below the given one.
 func (ps places) trim(below wire.Slot) {
 	for key, page := range ps {
 		if key < below/placesPerPage {
@@ -52,7 +53,7 @@ func (ps places) trim(below wire.Slot) {
 	}
 }
 
-// notePlaces notes that recs were written to the active segment from this offset on.
+// notePlaces records the locations of the votes in recs, which were written to the active segment starting at offset.
 func (l *Log) notePlaces(recs []wire.Record, offset int64) {
 	for i := range recs {
 		r := &recs[i]
@@ -63,10 +64,12 @@ func (l *Log) notePlaces(recs []wire.Record, offset int64) {
 	}
 }
 
-// Reread returns group g's last vote in each of the slots first to last. It leaves out slots that are trimmed, or have had no vote
-// appended since Replay. The caller releases the frames, also after an error. An error does not end the log.
+// Reread returns Paxos group g's latest vote for each slot from first through last. It omits slots that are trimmed, or
+// for which no vote was appended since Replay. The caller must release the returned frames, even after an error. An
+// error does not fail the log.
 //
-// Only the log's owner may call it: a read beside a direct write could leave a stale page in the kernel's cache.
+// Only the owner goroutine may call Reread, because a read that runs concurrently with a direct I/O write could leave a
+// stale page in the page cache.
 func (l *Log) Reread(g wire.GroupID, first, last wire.Slot) (recs []wire.Record, err error) {
 	if err := l.ready(); err != nil {
 		return nil, err
@@ -94,7 +97,7 @@ func (l *Log) Reread(g wire.GroupID, first, last wire.Slot) (recs []wire.Record,
 	return recs, nil
 }
 
-// read reads and checks the record at this place of f.
+// read reads the record at this location in f and verifies its CRC.
 func (at location) read(f vfs.File) (rec wire.Record, err error) {
 	frame := wire.Get(at.size)
 	if _, err = f.ReadAt(frame.Extend(at.size), at.offset); err == nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: Reread looks at the wrong place after a group has grown or a segment has ended. Or it returns an older vote, another
-// group's, or what lies in a segment that was given up.
+// TestReread checks that Reread returns exactly the latest untrimmed votes of the requested Paxos group, including
+// votes in extended commit groups and in sealed segments.
 func TestReread(t *testing.T) {
 	l := bootstrapped(t, memConfig(vfs.NewMem()))
 	defer l.Close()

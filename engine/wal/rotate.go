@@ -10,16 +10,17 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// rotate ends the active segment and begins the next one, in which a record of need bytes fits.
+// rotate seals the active segment and starts a new one that has space for a record of need bytes. The steps are:
 //
-//  1. Everything in the active segment is made durable.
-//  2. Header and opening group are written into a spare file and made durable.
-//  3. The spare gets the segment's name, and the directory is synced. From here on the segment exists.
-//  4. The old segment gets its seal, and is synced. From here on the new segment must exist.
-//  5. Records go to the new segment.
+//  1. Sync the active segment.
+//  2. Write the new segment's header and opening group into a spare file, and sync it.
+//  3. Rename the spare and sync the directory. The new segment now exists.
+//  4. Write the seal into the old segment, and sync it. From now on, replay requires the new segment to exist.
+//  5. Switch appends to the new segment.
 //
-// The seal comes after the new segment so that a crash between the two leaves something to finish, not something missing;
-// it must be durable before anything else is in the new segment, so that a lost newest segment is noticed.
+// The seal is written after the new segment exists, so that a crash between the two steps does not look like a lost
+// segment. The seal must be durable before any record is appended to the new segment, so that replay notices if that
+// segment is lost.
 func (l *Log) rotate(need int) error {
 	if err := l.flush(); err != nil {
 		return err
@@ -48,20 +49,20 @@ func (l *Log) rotate(need int) error {
 	return l.finishRotating()
 }
 
-// rotation is a change of segments from the moment on when the next one may have its name. The old segment then takes
-// nothing but its seal, which the next one's header knows: a change that is held up is finished before anything else is
-// written.
+// rotation holds the state of steps 3 to 5 of rotate. The new segment's header already contains the CRC of the old
+// segment's seal, so nothing more can be appended to the old segment. If a transient error interrupts the rotation, it
+// must be finished before any other write.
 type rotation struct {
-	file  vfs.File // of the next segment
-	name  string   // of the file, as long as it is a spare
-	used  bool     // see spare
+	file  vfs.File // the new segment's file
+	name  string   // the file's path before the rename
+	used  bool     // the file is a former segment, so its blocks have already been written
 	img   *image
-	seal  [groupHeaderSize]byte // of the old segment
-	tried bool                  // the file may have the segment's name
-	named bool                  // it has, durably
+	seal  [groupHeaderSize]byte // the old segment's seal
+	tried bool                  // the rename was attempted and may have happened
+	named bool                  // the rename is durable
 }
 
-// finishRotating does steps 3 to 5, as far as they are not done. Each of them may be repeated.
+// finishRotating performs the remaining steps of a pending rotation, if there is one. Each step is safe to repeat.
 func (l *Log) finishRotating() error {
 	r := l.rotation
 	if r == nil {
@@ -86,8 +87,8 @@ func (l *Log) finishRotating() error {
 	return l.activate(r.file, r.img, r.used)
 }
 
-// nameNext gives the next segment its name. A file that is gone from its old one has been renamed by an earlier try that
-// reported an error.
+// nameNext durably renames the spare to the new segment's name. On a retry the spare may be missing, which means that
+// an earlier attempt already renamed it.
 func (l *Log) nameNext(r *rotation) error {
 	err := l.c.FS.Rename(r.name, filepath.Join(l.c.Dir, segmentName(r.img.header.ID)))
 	if err != nil && !(r.tried && errors.Is(err, fs.ErrNotExist)) {
@@ -101,21 +102,21 @@ func (l *Log) nameNext(r *rotation) error {
 	return syncDir(l.c.FS, l.c.Dir)
 }
 
-// prepareNext makes the file of the segment that begins with r.img. A file that could not be filled for want of room is given
-// up, and with it the room that it takes.
+// prepareNext opens the file for the new segment and writes r.img into it. If the write fails, it removes the file to
+// free the space.
 func (l *Log) prepareNext(r *rotation) (err error) {
 	if err := l.openSpare(r); err != nil {
 		return err
 	}
 	if err := r.img.writeTo(r.file); err != nil {
 		r.file.Close()
-		_ = l.c.FS.Remove(r.name) // if it stays, the next replay clears it away
+		_ = l.c.FS.Remove(r.name) // best effort: the next Replay deals with a leftover file
 		return err
 	}
 	return nil
 }
 
-// openSpare opens a spare for r, or makes one.
+// openSpare sets r.file to an existing spare, or to a new file if no suitable spare is available.
 func (l *Log) openSpare(r *rotation) (err error) {
 	if r.img.header.Size == l.c.after(l.active.size) {
 		if s := l.keeper.claim(r.img.header.Size); s.name != "" {
@@ -135,7 +136,7 @@ func (l *Log) openSpare(r *rotation) (err error) {
 	return nil
 }
 
-// activate makes f, which begins with img, the active segment, and closes the old one.
+// activate makes f the active segment and closes the old one. img must already have been written to f.
 func (l *Log) activate(f vfs.File, img *image, used bool) error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()

@@ -11,47 +11,47 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// walker reads one segment, group by group, and changes nothing. It holds the file in memory: at most the size of a
-// segment, whatever lengths the bytes claim.
+// walker reads one segment, one commit group at a time, without modifying it. It holds the entire file in memory and
+// never allocates based on length fields, which may be damaged.
 type walker struct {
 	name   string
 	p      []byte
 	header segmentHeader
 	seed   uint32
 
-	off    int64       // of the next group
-	next   wire.LSN    // of the next record
-	chain  uint32      // CRC of the header before: the last group's, or the segment's
-	oldest uint64      // the highest "oldest segment still needed" said so far
-	mark   groupHeader // the end mark that stands at off if the log ends there
+	off    int64       // offset of the next commit group
+	next   wire.LSN    // LSN of the next record
+	chain  uint32      // CRC of the previous commit group's header, or initially of the segment header
+	oldest uint64      // ID of the oldest segment still needed, according to the headers read so far
+	mark   groupHeader // the end marker to expect at off if the log ends there
 	groups int
 
-	// unproven are the groups that no later group in this segment says were durable, oldest first.
+	// unproven lists the commit groups that no later header in this segment shows to be durable, oldest first.
 	unproven []groupPos
 }
 
-// groupPos is where a group begins.
+// groupPos holds the offset and first LSN of a commit group.
 type groupPos struct {
 	off   int64
 	first wire.LSN
 }
 
-// visitor is told what is found. Nil functions are not called. frame is a view.
+// visitor holds the callbacks for a walk. Either may be nil. frame aliases the walker's buffer.
 type visitor struct {
 	group  func(off int64, h *groupHeader) error
 	record func(off int64, lsn wire.LSN, frame []byte) error
 }
 
-// ending is how a walk ended.
+// ending describes why a walk stopped.
 type ending struct {
 	sealed bool
 	seal   groupHeader
-	reason string // not sealed: what is at w.off instead of a group; "" if the end mark is
-	claims int64  // not sealed: bytes from w.off on that a group there says are its own
+	reason string // describes the invalid data at w.off; "" for a valid end marker or seal
+	claims int64  // the estimated size of the invalid data in bytes
 }
 
-// openWalker reads the segment in the file name and checks its header: that it is segment id of the node id says. buf
-// is memory to use; it may be nil.
+// openWalker loads the named file and checks that it is segment id of the node owner. It reads into buf if that is
+// large enough. buf may be nil.
 func openWalker(fsys FS, name string, id uint64, who Identity, buf []byte) (*walker, error) {
 	f, err := fsys.OpenRead(name)
 	if err != nil {
@@ -97,7 +97,7 @@ func readAt(f vfs.File, name string, off, n int64, buf []byte) ([]byte, error) {
 	return nil, &CorruptError{File: name, Offset: off + int64(got), Reason: fmt.Sprintf("cannot be read: %v", err), Err: err}
 }
 
-// checkPlace reports whether a segment with header h belongs in the file name of this size.
+// checkSegmentHeader returns a *CorruptError if h does not match the expected segment ID, node identity and file size.
 func checkPlace(name string, h *segmentHeader, id uint64, who Identity, size int64) error {
 	bad := func(off int64, format string, args ...any) error {
 		return &CorruptError{File: name, Offset: off, Reason: fmt.Sprintf(format, args...)}
@@ -117,7 +117,8 @@ func checkPlace(name string, h *segmentHeader, id uint64, who Identity, size int
 	return nil
 }
 
-// walk reads groups from w.off to the end of the log in this segment. An error is a *CorruptError, or what v returned.
+// walk reads commit groups from w.off until it reaches a seal, an end marker or invalid data. It returns a
+// *CorruptError, a *VersionError, or an error from v.
 func (w *walker) walk(v visitor) (ending, error) {
 	for {
 		var h groupHeader
@@ -147,7 +148,7 @@ func (w *walker) walk(v visitor) (ending, error) {
 	}
 }
 
-// at is the segment from off on, up to what is kept free for the seal.
+// at returns the segment's bytes from off to the end of the file, or nil if off is past the end.
 func (w *walker) at(off int64) []byte {
 	if off >= int64(len(w.p)) {
 		return nil
@@ -155,8 +156,8 @@ func (w *walker) at(off int64) []byte {
 	return w.p[off:]
 }
 
-// follows checks that a group whose header is intact is the one that belongs here. One that is not was never left here
-// by a crash: what a cut leaves behind is wiped before anything is written after it.
+// follows checks that the intact header h is a valid successor of the previous commit group. A mismatch means
+// corruption. A crash cannot cause one, because Replay erases a torn tail before anything new is appended.
 func (w *walker) follows(h *groupHeader) error {
 	room := int64(len(w.p)) - sealSize - w.off - groupHeaderSize
 	sealed := h.Flags&flagSeal != 0
@@ -175,7 +176,7 @@ func (w *walker) corrupt(format string, args ...any) *CorruptError {
 	return &CorruptError{File: w.name, Offset: w.off, Reason: fmt.Sprintf(format, args...)}
 }
 
-// group takes an intact group: hands out its records and moves behind it.
+// group passes an intact commit group and its records to v, and advances the walker past it.
 func (w *walker) group(h *groupHeader, body []byte, v visitor) error {
 	if v.group != nil {
 		if err := v.group(w.off, h); err != nil {
@@ -214,14 +215,14 @@ func (w *walker) group(h *groupHeader, body []byte, v visitor) error {
 	w.oldest = h.Oldest
 	w.next, w.chain = lsn, h.CRC
 	w.mark = h.endMark()
-	w.mark.encode(make([]byte, groupHeaderSize), w.seed) // for its CRC
+	w.mark.encode(make([]byte, groupHeaderSize), w.seed) // sets w.mark.CRC
 	w.off = alignUp(w.off+groupHeaderSize+int64(h.Length), sectorSize)
 	w.groups++
 	return nil
 }
 
-// unknownRecord is the error for a frame that a later build has written: it stands in a group whose checksum fits, and wire refuses it, with err,
-// for its version or kind. nil: err says something else.
+// unknownRecord returns a *VersionError if err shows that the frame has an unknown version or kind, and nil otherwise.
+// The frame comes from a commit group with a valid CRC, so it is not damaged and a newer build must have written it.
 func unknownRecord(name string, frame []byte, err error) error {
 	switch {
 	case errors.Is(err, wire.ErrVersion):
@@ -233,12 +234,13 @@ func unknownRecord(name string, frame []byte, err error) error {
 	return nil
 }
 
-// page is what the write of the group before w.off put behind it, as far as it is not a group by now.
+// page returns the bytes from w.off to the end of that page. If the log ends at w.off, they hold the end marker and its
+// padding.
 func (w *walker) page() []byte {
 	return w.p[w.off:min(alignUp(w.off+sectorSize, pageSize), int64(len(w.p)))]
 }
 
-// nothing says what is at w.off, where neither a group of this segment is nor an end mark.
+// invalidEnding describes the data at w.off when it is neither a valid commit group header nor an end marker.
 func (w *walker) nothing() ending {
 	page := w.page()
 	e := ending{claims: int64(len(page))}
@@ -250,7 +252,7 @@ func (w *walker) nothing() ending {
 	return e
 }
 
-// marked says what the end mark h at w.off means.
+// checkEndMark checks that the end marker h at w.off is the expected one, and that only zeros follow it in its page.
 func (w *walker) marked(h *groupHeader) (ending, error) {
 	page := w.page()
 	switch {
@@ -280,14 +282,14 @@ func allZero(p []byte) bool {
 	return true
 }
 
-// found is a group header or an end mark behind the place where the log's groups end.
+// laterHeader is an intact commit group header or end marker that lies beyond the point where a walk stopped.
 type found struct {
 	off int64
 	groupHeader
 }
 
-// later finds every intact group header and end mark of this segment behind off, at any sector: groups begin at sectors only, and
-// the length of a damaged one is not believed.
+// later returns every intact commit group header and end marker of this segment after off. It checks every sector
+// boundary, because headers are sector-aligned and the length of a damaged commit group cannot be trusted.
 func (w *walker) later(off int64) []found {
 	var all []found
 	for off += sectorSize; off < int64(len(w.p)); off += sectorSize {

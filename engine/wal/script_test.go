@@ -12,46 +12,48 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// item is something that a script gave to the log, in log order.
+// item models one record that a script appended to the log.
 type item struct {
 	kind   wire.Kind
-	vote   vote         // KindAccept
-	group  wire.GroupID // the others
-	ballot wire.Ballot  // KindRecPromise
-	slot   wire.Slot    // KindRecTrim
+	vote   vote         // set for KindAccept
+	group  wire.GroupID // set for all other kinds
+	ballot wire.Ballot  // set for KindRecPromise
+	slot   wire.Slot    // set for KindRecTrim
 }
 
-// run is a use of a log as a script says, and what its user may rely on at each moment. It is the exact model: the log
-// must always replay to the state after some prefix of items, and the prefix must hold all that was acknowledged.
+// run executes a script against a log and keeps an exact model of what the log should contain. Replay must always yield
+// the state after some prefix of items, and that prefix must include every acknowledged item.
 type run struct {
 	m *vfs.Mem
 	c Config
 	l *Log
 
 	items    []item
-	returned int // of calls that returned: a crash of the process alone must not lose them
-	acked    int // before the last sync that returned
-	before   int // acked before that sync: what is between them is in the last group
+	returned int // number of items whose call has returned; these must survive a process crash
+	acked    int // number of items covered by the last successful sync
+	before   int // the previous value of acked; items between the two are in the last commit group
 
 	slots  map[wire.GroupID]wire.Slot
-	asked  map[wire.GroupID]wire.Slot // marks that found no room
+	asked  map[wire.GroupID]wire.Slot // trim points that could not be written because the disk was full
 	ballot uint32
-	full   int // how often a write was to be repeated
+	full   int // number of FullErrors seen
 
-	found []item // items as the last replay has shown them
+	found []item // the items as the last replay found them
 
-	restarting bool   // the log is being closed and opened
-	unsure     int    // the number of items up to a trim that found no room, or 0: a part of its write, even all of it but the end mark, may be there
-	instead    []item // later trims that found no room either, in the same place
+	restarting bool // the log is being closed and reopened
+	// unsure is 1 + the index of a trim item that failed with a FullError, or 0 if there is none. Its record may be on
+	// disk partly, or even completely except for the end marker.
+	unsure  int
+	instead []item // later failed trims, which were written at the same offset as the unsure one
 }
 
-// newRun makes a log of node to run a script on. salt tells the files of one use of a disk from those of another.
+// newRun creates a log for the given node on m and returns a run for it.
 func newRun(t testing.TB, m *vfs.Mem, node wire.NodeID, policy Policy) *run {
 	t.Helper()
 	return newGrowingRun(t, m, node, policy, segmentBytesMin)
 }
 
-// newGrowingRun is newRun with segments that grow to this size.
+// newGrowingRun is like newRun, but the log's segments grow up to the given size.
 func newGrowingRun(t testing.TB, m *vfs.Mem, node wire.NodeID, policy Policy, size int64) *run {
 	t.Helper()
 	r := &run{m: m, c: memConfig(m), slots: map[wire.GroupID]wire.Slot{}, asked: map[wire.GroupID]wire.Slot{}, ballot: 1}
@@ -60,7 +62,7 @@ func newGrowingRun(t testing.TB, m *vfs.Mem, node wire.NodeID, policy Policy, si
 	return r
 }
 
-// play runs the script up to the first error.
+// play runs the script and stops at the first error.
 func (r *run) play(script []string) error {
 	for _, line := range script {
 		if err := r.do(line); err != nil {
@@ -70,13 +72,13 @@ func (r *run) play(script []string) error {
 	return nil
 }
 
-// do runs one line:
+// do runs one line of a script. The commands are:
 //
-//	append G/SIZE ...   votes in the next slots of groups, each with one command of so many bytes
-//	promise G           at a new ballot
-//	sync | flush
-//	trim G KEEP         all but the last so many slots, after a flush, as a snapshot does; without room it is not done
-//	reopen              close, open, replay: everything must be there
+//	append G/SIZE ...   append a vote with a SIZE-byte command in Paxos group G's next slot
+//	promise G           append a promise for a new ballot
+//	sync, flush         call Sync or Flush
+//	trim G KEEP         flush, then trim all but G's last KEEP slots; not retried if the disk is full
+//	reopen              close and replay the log, and check that nothing was lost
 func (r *run) do(line string) error {
 	op, rest, _ := strings.Cut(line, " ")
 	var g wire.GroupID
@@ -139,7 +141,7 @@ func (r *run) give(recs ...wire.Record) error {
 	return err
 }
 
-// overwritten forgets a trim that found no room: something else has been written to its place.
+// overwritten removes the unsure trim from the model, because a later write has overwritten its record.
 func (r *run) overwritten() {
 	if r.unsure > 0 {
 		r.items, r.unsure, r.instead = slices.Delete(r.items, r.unsure-1, r.unsure), 0, nil
@@ -158,7 +160,7 @@ func (r *run) sync(sync func() (wire.LSN, error), durable bool) error {
 	return err
 }
 
-// ack notes that everything is durable that was given to the log.
+// ack marks all items as acknowledged, except for an unsure trim.
 func (r *run) ack() {
 	sure := len(r.items)
 	if r.unsure > 0 {
@@ -173,10 +175,10 @@ func (r *run) trim(g wire.GroupID, keep wire.Slot) error {
 	if err := r.flush(); err != nil {
 		return err
 	}
-	mark := max(r.slots[g]-keep, r.asked[g]) // a mark that found no room is made up for
+	mark := max(r.slots[g]-keep, r.asked[g]) // Trim also makes up for an earlier Trim that failed
 	r.items = append(r.items, item{kind: wire.KindRecTrim, group: g, slot: mark})
 	err := r.l.Trim(g, mark+1)
-	if errors.As(err, new(*FullError)) { // as in the engine nobody asks again before the next snapshot
+	if errors.As(err, new(*FullError)) { // Like the engine, do not retry until the next snapshot.
 		r.full, r.asked[g] = r.full+1, mark
 		if r.unsure == 0 {
 			r.unsure = len(r.items)
@@ -214,7 +216,7 @@ func (r *run) reopen() error {
 	return nil
 }
 
-// summary is what a prefix of the items amounts to.
+// summary is the state that results from a prefix of the items.
 type summary struct {
 	votes    []vote
 	promised map[wire.GroupID]wire.Ballot
@@ -232,7 +234,7 @@ func stateOf(items []item) summary {
 			s.promised[it.group] = max(s.promised[it.group], it.ballot)
 		case wire.KindRecTrim:
 			if it.slot == 0 {
-				continue // nothing to trim: no record
+				continue // trimming nothing writes no record
 			}
 			s.trimmed[it.group] = max(s.trimmed[it.group], it.slot)
 		}
@@ -240,7 +242,7 @@ func stateOf(items []item) summary {
 	return s
 }
 
-// is reports whether a replay gave exactly this state. Votes at the beginning may be missing if a trim mark covers them.
+// is reports whether the replayed state r equals s. Leading votes may be missing from r if they were trimmed.
 func (s *summary) is(r *recovered) bool {
 	missing := len(s.votes) - len(r.votes)
 	if missing < 0 || r.members == 0 || !slices.Equal(s.votes[missing:], r.votes) ||
@@ -255,15 +257,16 @@ func (s *summary) is(r *recovered) bool {
 	return true
 }
 
-// reached is how many items a replay gave the state of; false if it is the state of no prefix. Where it is uncertain what is in the
-// place of a trim that found no room, found holds what there was.
+// reached returns the length of the prefix of items that matches the replayed state, or false if no prefix matches. If
+// a trim is unsure, reached tries each record that could be at its offset. It stores the matching items in r.found.
 func (r *run) reached(rec *recovered) (int, bool) {
 	r.found = r.items
 	n, ok := prefix(r.found, rec)
 	if ok || r.unsure == 0 {
 		return n, ok
 	}
-	for _, it := range append(r.instead, item{kind: wire.KindRecTrim}) { // the last one is no trim at all: what came later was written there
+	for _, it := range append(r.instead, item{kind: wire.KindRecTrim}) {
+		// The last alternative is a no-op, for the case that a later write overwrote the trim.
 		r.found = slices.Clone(r.items)
 		r.found[r.unsure-1] = it
 		if n, ok = prefix(r.found, rec); ok {
@@ -282,16 +285,16 @@ func prefix(items []item, rec *recovered) (int, bool) {
 	return 0, false
 }
 
-// outcome is what became of a log after a fault.
+// outcome classifies the result of replaying a log after a fault.
 type outcome int
 
 const (
-	complete   outcome = iota // all that was acknowledged, clean end
-	torn                      // all that was acknowledged; a tail that never was is cut
-	refused                   // an error that names file and offset
-	ambiguous                 // acknowledged data at the end is cut, and the verdict is torn: suspect, or refused by a cluster of one
-	needsPeers                // the last acknowledged group is missing, and nothing on this disk says so
-	silent                    // anything else: never
+	complete   outcome = iota // all acknowledged records are present and the log ends cleanly
+	torn                      // all acknowledged records are present and a torn tail was truncated
+	refused                   // replay failed with an error that names the file
+	ambiguous                 // acknowledged records at the end were lost, but a torn tail was reported
+	needsPeers                // the last acknowledged commit group was lost, and only peers can detect it
+	silent                    // any other data loss, which is always a test failure
 	outcomes
 )
 
@@ -299,8 +302,8 @@ var outcomeNames = [outcomes]string{"complete", "torn tail", "refused", "ambiguo
 
 func (o outcome) String() string { return outcomeNames[o] }
 
-// outcome classifies a replay, which gave rec and v or failed with err. n is how many items are there. An error says
-// what must never be.
+// outcome classifies a replay that returned rec and v, or failed with err. n is the number of items that survived. bad
+// is non-nil if the result violates the log's guarantees.
 func (r *run) outcome(rec *recovered, v Verdict, err error) (o outcome, n int, bad error) {
 	if err != nil {
 		return refused, 0, namesFile(err)
@@ -322,8 +325,7 @@ func (r *run) outcome(rec *recovered, v Verdict, err error) (o outcome, n int, b
 	return needsPeers, n, nil
 }
 
-// namesFile says what is wrong with the error of a refusal: it must name a file of the log, and its type must be one that
-// callers know.
+// namesFile returns an error unless err has one of the documented types and mentions a path in the log's directory.
 func namesFile(err error) error {
 	var corrupt *CorruptError
 	var version *VersionError
@@ -337,14 +339,15 @@ func namesFile(err error) error {
 	return nil
 }
 
-// fork is the run that goes on where a replay of n items on m ended.
+// fork returns a new run that continues on l, after a replay on m found the first n items.
 func (r *run) fork(m *vfs.Mem, l *Log, c Config, n int) *run {
 	f := &run{m: m, c: c, l: l, items: slices.Clone(r.found[:n]), returned: n, acked: n, before: n, ballot: r.ballot + 1, asked: map[wire.GroupID]wire.Slot{}}
 	f.slots = map[wire.GroupID]wire.Slot{1: r.slots[1] + 100, 2: r.slots[2] + 100}
 	return f
 }
 
-// configOn is the run's configuration for another disk. salt sets what is written there apart from what was before.
+// configOn returns the run's configuration with m as the file system. salt makes the salts of new segments differ from
+// earlier ones.
 func (r *run) configOn(m *vfs.Mem, salt uint64) Config {
 	c := r.c
 	c.FS = m
@@ -363,8 +366,8 @@ type tally struct {
 
 func newTally() *tally { return &tally{counts: map[string]*[outcomes]int{}} }
 
-// note counts an outcome. allowed are those that the fault may have; anything else is a failure, which names what
-// was done.
+// note counts an outcome in the given row. It records a failure, described by what, if bad is non-nil or the outcome is
+// not in allowed.
 func (t *tally) note(row string, o outcome, bad error, what string, allowed ...outcome) {
 	c := t.counts[row]
 	if c == nil {
@@ -382,7 +385,7 @@ func (t *tally) note(row string, o outcome, bad error, what string, allowed ...o
 	}
 }
 
-// total is how often an outcome came of the faults in all rows.
+// total returns the count of outcome o over all rows.
 func (t *tally) total(o outcome) int {
 	n := 0
 	for _, c := range t.counts {
@@ -391,7 +394,7 @@ func (t *tally) total(o outcome) int {
 	return n
 }
 
-// String is the table.
+// String formats the counts as a table.
 func (t *tally) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-46s", "fault")
@@ -407,7 +410,7 @@ func (t *tally) String() string {
 	return b.String()
 }
 
-// report fails the test for what must not be, and logs the table.
+// report fails the test if any failure was recorded, and logs the table.
 func (t *tally) report(tb testing.TB) {
 	tb.Helper()
 	for _, f := range t.first {
@@ -419,7 +422,8 @@ func (t *tally) report(tb testing.TB) {
 	tb.Logf("\n%v", t)
 }
 
-// must demands that each of these came about: a harness in which nothing is ever torn or refused tests nothing.
+// must fails the test unless each of the given outcomes occurred at least once. This proves that the injected faults
+// had an effect.
 func (t *tally) must(tb testing.TB, all ...outcome) {
 	tb.Helper()
 	for _, o := range all {

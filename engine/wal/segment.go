@@ -10,16 +10,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// image is how a segment begins: its header and its opening group.
+// image is the initial content of a segment: the segment header and the opening group.
 type image struct {
 	header segmentHeader
 	group  groupHeader
-	bytes  []byte // padded
-	pos    int64  // where the next group goes
+	bytes  []byte // the encoded content, including the end marker and padding
+	pos    int64  // offset of the next commit group
 }
 
-// newImage builds the beginning of a segment. h.Size is filled in: size, or more if that is needed for one further
-// record of need bytes.
+// newImage builds the initial content of a segment. It sets the header's Size to size, or to more if that is necessary
+// to fit one more record of need bytes.
 func newImage(h segmentHeader, opening []wire.Record, size int64, need int) *image {
 	img := &image{header: h}
 	length := 0
@@ -53,10 +53,10 @@ func newImage(h segmentHeader, opening []wire.Record, size int64, need int) *ima
 
 func (img *image) writeTo(f vfs.File) error { return f.Writev([][]byte{img.bytes}, 0) }
 
-// next is the LSN behind the opening group.
+// next returns the LSN that follows the opening group's last record.
 func (img *image) next() wire.LSN { return img.group.First + wire.LSN(img.group.Count) }
 
-// createZeroed makes a file of size zero bytes, with its room reserved on the disk.
+// createZeroed creates a file of the given size that reads as zeros, and reserves its disk space.
 func createZeroed(fsys FS, name string, size int64) (vfs.File, error) {
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -70,7 +70,7 @@ func createZeroed(fsys FS, name string, size int64) (vfs.File, error) {
 	}
 	if err != nil {
 		f.Close()
-		fsys.Remove(name) // half a file is worth nothing, and on a full disk its space is needed
+		fsys.Remove(name) // a partial file is useless, and a full disk needs the space back
 		return nil, err
 	}
 	return f, nil

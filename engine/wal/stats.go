@@ -2,19 +2,19 @@ package wal
 
 import "sync/atomic"
 
-// Stats counts what the log did since Open. All but the segment counts only grow.
+// Stats holds the log's counters since Open. Live, Spare and Size are gauges, and all other fields only increase.
 type Stats struct {
 	Fsyncs   uint64 // fdatasync calls on the log
-	Groups   uint64 // groups written by Append and Trim
+	Groups   uint64 // commit groups written by Append and Trim
 	Records  uint64
-	Bytes    uint64 // of the records
-	Written  uint64 // Bytes, headers, and what aligns groups to sectors; not the zeros behind the last group
-	Live     int64  // segments that are needed, the active one included
-	Spare    int64  // segments that wait to be reused
-	Size     int64  // of the files of all these, in bytes
-	Recycled uint64 // segments that began a new life instead of being made
-	Created  uint64 // segments that were made
-	Removed  uint64 // segments that nobody needed and that were too many to keep
+	Bytes    uint64 // total size of the records written
+	Written  uint64 // Bytes plus headers and sector alignment, excluding end markers and further padding
+	Live     int64  // segments still needed, including the active one
+	Spare    int64  // spare segments waiting to be reused
+	Size     int64  // total size of the live and spare segments in bytes
+	Recycled uint64 // obsolete segments that were turned into spares
+	Created  uint64 // segment files created
+	Removed  uint64 // obsolete segments that were removed instead of being kept as spares
 }
 
 type stats struct {
@@ -22,7 +22,8 @@ type stats struct {
 	live, spare, size                                                   atomic.Int64
 }
 
-// Stats returns the counters. Each is exact; together they are not of one instant. Safe from any goroutine.
+// Stats returns the current counters. It is safe to call from any goroutine. Each counter is read atomically, but the
+// result is not a consistent snapshot of all of them.
 func (l *Log) Stats() Stats {
 	s := &l.stats
 	return Stats{

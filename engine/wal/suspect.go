@@ -11,21 +11,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A log is suspect when it may have lost records that were acknowledged. What says so is a file, suspect, beside the segments:
-// text that an operator can read. It is durable before the end of the log is cut, or the log is put aside, because after the cut nothing else would
-// tell that something was there, and it stays until what was lost has been learned again from others (ClearSuspect).
+// A log is called suspect if it may have lost acknowledged records. Its node must then recover from its peers before it
+// votes again. This state is stored in a human-readable file named "suspect", next to the segments. The file is made
+// durable before a torn tail is truncated or Rejoin moves the log aside, because afterwards nothing else would show
+// that records are missing. It stays until the node has recovered and calls ClearSuspect.
 //
-// Why a file: a record would have to be written where the damage is, and to be carried along from segment to segment.
+// A log record would not work for this, because it would have to overwrite the damaged tail and be copied into every
+// new segment.
 
 const suspectName = "suspect"
 
-// suspectVersion is the version of the file.
+// suspectVersion is the format version of the suspect file.
 const suspectVersion = 2
 
-// mark is what the file says.
+// suspectMark is the content of the suspect file.
 type mark struct {
-	why  string // "": there is no mark
-	lost bool   // the log was put aside (Rejoin): nobody can say of what is there now that it has lost nothing
+	why  string // the reason, or "" if there is no suspect file
+	lost bool   // Rejoin replaced the entire log, so any earlier record may be lost
 }
 
 func (m mark) encode() []byte {
@@ -37,8 +39,8 @@ func (m mark) encode() []byte {
 	return fmt.Appendf(nil, "%scrc32c %08x\n", text, crc32.Checksum([]byte(text), wire.Castagnoli))
 }
 
-// readSuspect returns the mark of the log in dir. A file that does not read as it was written is one as well, of the worse kind:
-// that it is there is what counts.
+// readSuspect reads the suspect file in dir. It returns the zero value if there is no such file. If the file is
+// damaged, it assumes the worst case and returns a mark with lost set.
 func readSuspect(fsys FS, dir string) (m mark, err error) {
 	name := filepath.Join(dir, suspectName)
 	p, err := readSmall(fsys, name, 4096)
@@ -66,7 +68,7 @@ func readSuspect(fsys FS, dir string) (m mark, err error) {
 	return mark{"it was suspect before, and the file that says why is damaged", true}, nil
 }
 
-// writeSuspect makes the mark, and makes it durable.
+// writeSuspect creates the suspect file atomically and durably.
 func writeSuspect(fsys FS, dir string, m mark) error {
 	name := filepath.Join(dir, suspectName)
 	err := writeNew(fsys, name+tmpSuffix, m.encode())
@@ -82,14 +84,15 @@ func writeSuspect(fsys FS, dir string, m mark) error {
 	return nil
 }
 
-// Suspect says why the log may have lost records that were acknowledged; "": it has not. Valid after Replay.
+// Suspect returns the reason why the log may have lost acknowledged records, or "" if it has lost none. It is valid
+// only after Replay.
 func (l *Log) Suspect() string { return l.suspect.why }
 
-// Lost says that the log is suspect because an earlier one was put aside (Rejoin). Valid after Replay.
+// Lost reports whether the log may have lost records because Rejoin replaced it. It is valid only after Replay.
 func (l *Log) Lost() bool { return l.suspect.lost }
 
-// MarkSuspect makes it durable that the log may have lost records, and why. The first reason stays. After a *FullError it may
-// be called again.
+// MarkSuspect durably records that the log may have lost records, for the given reason. If the log is already marked,
+// the earlier reason is kept. The call may be retried after a *FullError.
 func (l *Log) MarkSuspect(why string) error {
 	if err := l.ready(); err != nil {
 		return err
@@ -109,8 +112,8 @@ func (l *Log) markSuspect(why string) error {
 	return nil
 }
 
-// ClearSuspect says that the log has everything again that it may have lost: all of it must be durable. After a
-// *FullError it may be called again.
+// ClearSuspect durably records that the node has recovered everything that the log may have lost. The recovered records
+// must already be durable. The call may be retried after a *FullError.
 func (l *Log) ClearSuspect() error {
 	if err := l.ready(); err != nil {
 		return err
@@ -124,7 +127,7 @@ func (l *Log) clearSuspect() error {
 	}
 	name := filepath.Join(l.c.Dir, suspectName)
 	err := l.c.FS.Remove(name)
-	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier try removed it
+	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt may already have removed the file
 		err = syncDir(l.c.FS, l.c.Dir)
 	}
 	if err != nil {
@@ -134,7 +137,8 @@ func (l *Log) clearSuspect() error {
 	return nil
 }
 
-// checkSuspect decides, before anything is cut, whether the log is suspect.
+// checkSuspect loads the suspect file, and creates it if the tail is torn and Config.SuspectTorn is set. It must run
+// before the tail is truncated.
 func (l *Log) checkSuspect(v Verdict) (err error) {
 	if l.suspect, err = readSuspect(l.c.FS, l.c.Dir); err != nil {
 		return err

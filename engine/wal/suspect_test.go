@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// tornLog is a disk with a log of whose last acknowledged group a bit has flipped.
+// tornLog returns a log with a flipped bit in its last acknowledged commit group.
 func tornLog(t *testing.T) (*vfs.Mem, Config) {
 	t.Helper()
 	m := vfs.NewMem()
@@ -24,8 +24,9 @@ func tornLog(t *testing.T) (*vfs.Mem, Config) {
 	return m, c
 }
 
-// What can go wrong: the cut of a damaged end reaches the disk, the mark that says so does not, and the node wakes up on a
-// log that looks whole. Every crash in the recovery, and everything that a power loss leaves of it, must leave one or the other.
+// TestSuspectBeforeTheCut crashes at every operation while Replay truncates a torn tail, and checks that the log is
+// always marked as suspect afterwards. If the truncation became durable before the suspect file, the node would restart
+// with a log that looks intact but has lost votes.
 func TestSuspectBeforeTheCut(t *testing.T) {
 	torn, c := tornLog(t)
 	recovery := func(m *vfs.Mem, c Config) (*Log, error) {
@@ -69,8 +70,8 @@ func TestSuspectBeforeTheCut(t *testing.T) {
 	t.Logf("%d states after %d crashes", states, ops)
 }
 
-// What can go wrong: the mark is gone before what it stands for is, comes back, is read wrong when it is damaged itself, or is not
-// shown to somebody who looks at the directory.
+// TestSuspectMark checks that the suspect file survives a restart, still counts when it is damaged, is reported by
+// Inspect, and does not reappear after ClearSuspect.
 func TestSuspectMark(t *testing.T) {
 	m, c := tornLog(t)
 	l, _, err := openReplay(c)
@@ -115,7 +116,7 @@ func TestSuspectMark(t *testing.T) {
 	}
 }
 
-// What can go wrong: a directory that lost everything but the mark is bootstrapped as if it were new.
+// TestSuspectMarkIsHistory checks that Bootstrap refuses a directory that has lost everything except its suspect file.
 func TestSuspectMarkIsHistory(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)

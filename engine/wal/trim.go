@@ -5,14 +5,15 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Trim says that slots of group g below this one are in a durable snapshot: the log need not keep them. Segments in
-// which nobody needs anything any more, oldest first, become spares or are removed.
+// Trim tells the log that a durable snapshot covers Paxos group g's slots below the given one. Segments that no group
+// needs any more become spares or are removed, oldest first.
 //
-// The mark is a record. Unless it frees a segment it becomes durable with the next Sync; a mark that frees one is
-// made durable before the segment is touched, under every policy, and the group that carries it names the oldest
-// segment still needed: replay then knows a segment that was given up from one that was lost.
-// After a *FullError nothing is given up and no mark is on record; the mark is made up for by the group's next Trim, with
-// whatever mark.
+// Trim appends a trim record, which normally becomes durable with the next Sync. If the record makes a segment
+// obsolete, Trim syncs it under every policy before touching that segment. The record's commit group names the oldest
+// segment still needed, which lets replay tell an obsolete segment from a lost one.
+//
+// After a *FullError, no trim record was written and no segment was freed. The group's next Trim makes up for the
+// failed one, whichever slot it is called with.
 func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	if err := l.ready(); err != nil {
 		return err
@@ -50,9 +51,9 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	return l.keeper.recycle(freed)
 }
 
-// writeMark writes the record of a trim mark, in a group that names the oldest segment still needed, and returns how many segments
-// before that one are not. If there is no room for it, the mark and the segment it would have named are taken back: the next
-// group, whoever's records it carries, would otherwise name a segment that the votes below no mark speaks of are gone from.
+// writeMark writes a trim record in a commit group that names the oldest segment still needed, and returns the number
+// of segments that became obsolete. If the write fails, it rolls back s.trimmed and l.oldest. Otherwise the next commit
+// group would declare segments obsolete although no trim record covers their votes.
 func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
 	recs := []wire.Record{rec}
 	if fits, _ := l.fit(recs); fits == 0 {
@@ -76,8 +77,8 @@ func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
 	return n, err
 }
 
-// unneeded is how many of the full segments nobody needs any more, from the oldest on. Only the oldest may go: what a segment
-// says beside its votes is repeated by the next one's opening group, not by the one before.
+// unneeded returns the number of sealed segments, counting from the oldest, that no Paxos group needs any more.
+// Segments must be freed oldest first, because each one passes its promises and trim points on to the segment after it.
 func (l *Log) unneeded() (n int) {
 	for n < len(l.sealed) && !l.groups.needed(l.sealed[n].max) {
 		n++
@@ -85,10 +86,10 @@ func (l *Log) unneeded() (n int) {
 	return n
 }
 
-// noteHolders finds out who keeps the oldest segment, if there are too many.
+// noteHolders recomputes the value that Holders returns.
 func (l *Log) noteHolders() {
 	held := int64(0)
-	for _, s := range l.sealed { // the first ones of a log are small
+	for _, s := range l.sealed { // add up the sizes, because a log's first segments are smaller than the later ones
 		held += s.size
 	}
 	if l.c.HoldMax == 0 || held <= int64(l.c.HoldMax)*l.c.SegmentBytes {
@@ -104,8 +105,9 @@ func (l *Log) noteHolders() {
 	l.holders.Store(&ids)
 }
 
-// Holders returns the groups whose votes keep the oldest segment, if there are more than Config.HoldMax: a group that writes little may keep all that
-// others have written since. It may be called from any goroutine.
+// Holders returns the Paxos groups whose votes keep the oldest segment alive, or nil if the log is within
+// Config.HoldMax. A group that rarely writes can otherwise pin all the segments that other groups have filled since.
+// Holders is safe to call from any goroutine.
 func (l *Log) Holders() []wire.GroupID {
 	if ids := l.holders.Load(); ids != nil {
 		return *ids

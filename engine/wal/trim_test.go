@@ -13,7 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fill appends synced votes of group g from slot on until the log has begun segment id, and returns the next slot.
+// fill appends and syncs votes of Paxos group g, starting at slot, until segment id is the active one. It returns the
+// next unused slot.
 func fill(t testing.TB, l *Log, g wire.GroupID, slot wire.Slot, id uint64) wire.Slot {
 	t.Helper()
 	for ; l.active.id < id; slot++ {
@@ -28,16 +29,15 @@ func fill(t testing.TB, l *Log, g wire.GroupID, slot wire.Slot, id uint64) wire.
 	return slot
 }
 
-// TestPromisesOutliveTheirSegments: a promise, or a vote that promises as much, stands in a segment that is then reused.
-// If the segments behind did not repeat it, the node would after a restart vote at a ballot below it, and two values
-// could be chosen in one slot.
+// TestPromisesOutliveTheirSegments checks that a promise, whether explicit or implied by a vote, survives the reuse of
+// its segment. Otherwise a restarted node could vote at a lower ballot, and two values could be chosen in one slot.
 func TestPromisesOutliveTheirSegments(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
 	high := wire.NewBallot(7, 3)
 	recs := []wire.Record{
-		wire.PromiseRecord(testCluster, 2, 1, high, 0, nil), // a promise, no vote
-		acceptRecord(3, 1, high+1, 10),                      // a vote at a ballot never promised by a record of its own
+		wire.PromiseRecord(testCluster, 2, 1, high, 0, nil), // a promise without a vote
+		acceptRecord(3, 1, high+1, 10),                      // a vote without a separate promise record
 	}
 	if _, err := l.Append(recs); err != nil {
 		t.Fatal(err)
@@ -62,9 +62,9 @@ func TestPromisesOutliveTheirSegments(t *testing.T) {
 	}
 }
 
-// TestSlotPromisesKeepTheirSegments: a promise for one slot alone goes with its segment although the slot is still open, and
-// the node votes there at a lower ballot after a restart; or it, or a vote at a ballot for one slot alone, becomes a
-// promise for all slots, and the node refuses what it never promised to refuse.
+// TestSlotPromisesKeepTheirSegments checks that a single-slot promise keeps its segment alive until that slot is
+// trimmed. Otherwise a restarted node could vote there at a lower ballot. It also checks that single-slot promises and
+// votes do not turn into a promise for all slots.
 func TestSlotPromisesKeepTheirSegments(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -99,26 +99,26 @@ func TestSlotPromisesKeepTheirSegments(t *testing.T) {
 	}
 }
 
-// TestTrimKeepsWhatAGroupNeeds: one group's snapshot must not free a segment in which another still has its only copy
-// of a vote, and segments go oldest first only.
+// TestTrimKeepsWhatAGroupNeeds checks that trimming one Paxos group never frees a segment that holds another group's
+// untrimmed votes, and that segments are freed oldest first.
 func TestTrimKeepsWhatAGroupNeeds(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
 	defer l.Close()
-	slot1 := fill(t, l, 1, 1, 3)    // group 1: segments 1, 2 and a bit of 3
-	slot2 := fill(t, l, 2, 1, 4)    // group 2: segment 3
-	slot1 = fill(t, l, 1, slot1, 6) // group 1: segments 4, 5
+	slot1 := fill(t, l, 1, 1, 3)    // group 1 fills segments 1 and 2 and starts 3
+	slot2 := fill(t, l, 2, 1, 4)    // group 2 fills segment 3
+	slot1 = fill(t, l, 1, slot1, 6) // group 1 fills segments 4 and 5
 	steps := []struct {
 		group  wire.GroupID
 		below  wire.Slot
 		oldest uint64
 	}{
-		{2, slot2, 1},     // segment 3 still has the votes of group 1, and 1 and 2 are older
-		{1, 0, 1},         // no mark
-		{1, 2, 1},         // slot 1 only
-		{1, slot1 / 2, 3}, // 1 and 2 go
-		{1, 2, 3},         // an older mark changes nothing
-		{1, slot1, 6},     // all but the active one
+		{2, slot2, 1},     // frees nothing, because group 1 still needs segments 1 to 3
+		{1, 0, 1},         // trims nothing
+		{1, 2, 1},         // trims only slot 1
+		{1, slot1 / 2, 3}, // frees segments 1 and 2
+		{1, 2, 3},         // a lower trim point changes nothing
+		{1, slot1, 6},     // frees all but the active segment
 		{1, slot1 + 100, 6},
 	}
 	for i, step := range steps {
@@ -134,7 +134,8 @@ func TestTrimKeepsWhatAGroupNeeds(t *testing.T) {
 	}
 }
 
-// TestDiskIsBounded: with a snapshot every two segments the number of files stays what the configuration says, for ever.
+// TestDiskIsBounded trims the log after every two segments, and checks that the number of files stays within the
+// configured limit.
 func TestDiskIsBounded(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -149,7 +150,7 @@ func TestDiskIsBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if files := len(names) - 1; files > 1+c.SparesMax { // without the identity file
+		if files := len(names) - 1; files > 1+c.SparesMax { // Do not count the identity file.
 			t.Fatalf("segment %d: %v", id, names)
 		}
 	}
@@ -159,8 +160,8 @@ func TestDiskIsBounded(t *testing.T) {
 	l.Close()
 }
 
-// TestLeftoversAreTakenOver: the process ends between the record that a segment is not needed and the renaming of its
-// file, or after making spares. The next start must take them over, whatever their names and sizes.
+// TestLeftoversAreTakenOver stops the process after Trim has declared segments obsolete but before it has renamed their
+// files. The next start must reuse or remove those files, along with existing spares of any size.
 func TestLeftoversAreTakenOver(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -175,10 +176,10 @@ func TestLeftoversAreTakenOver(t *testing.T) {
 		t.Fatalf("trim: %v", err)
 	}
 	m.Reboot()
-	m.WriteFile(testDir+"/"+spareName(77), make([]byte, segmentBytesMin/2)) // another size: from another configuration
+	m.WriteFile(testDir+"/"+spareName(77), make([]byte, segmentBytesMin/2)) // a spare from a different configuration
 	m.WriteFile(testDir+"/"+spareName(3), make([]byte, segmentBytesMin))
 	m.WriteFile(testDir+"/"+spareName(9)+tmpSuffix, nil)
-	m.WriteFile(testDir+"/notes.txt", nil) // somebody's: left alone
+	m.WriteFile(testDir+"/notes.txt", nil) // an unrelated file, which must be kept
 	rep, err := InspectFS(m, testDir, nil)
 	if err != nil || rep.GivenUp != 3 || rep.Spares != 2 {
 		t.Errorf("inspect: %+v, %v", rep, err)
@@ -199,8 +200,8 @@ func TestLeftoversAreTakenOver(t *testing.T) {
 	}
 }
 
-// TestKeeperInBackground: with goroutines a spare is there before it is needed, segments are given up behind the owner's
-// back, and Close ends everything at any moment.
+// TestSparesInBackground rotates and trims repeatedly with the background goroutine enabled. It checks that obsolete
+// segments are recycled, and that Close leaves a valid log at whatever point it interrupts that goroutine.
 func TestKeeperInBackground(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -228,8 +229,8 @@ func TestKeeperInBackground(t *testing.T) {
 	l.Close()
 }
 
-// TestFullDisk: no space for a spare is nothing while nobody needs it, and no space for the segment that is needed is an
-// error that says so and ends nothing: the log keeps what it has, also over a power loss, and goes on when there is room.
+// TestFullDisk checks that a full disk is not fatal. Failing to create a spare in advance must be harmless, and failing
+// to write must return a *FullError. The log must continue once there is space again, and lose no acknowledged record.
 func TestFullDisk(t *testing.T) {
 	for _, foreground := range []bool{true, false} {
 		for _, kind := range []string{"preallocate", "writev"} {
@@ -276,7 +277,7 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 			t.Fatal(err)
 		}
 	}
-	var refused atomic.Int32 // in the background the keeper asks too
+	var refused atomic.Int32 // atomic, because the background goroutine also triggers the hook
 	m.SetHook(func(op vfs.Op) error {
 		if op.Kind == kind {
 			refused.Add(1)
@@ -284,7 +285,7 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 		}
 		return nil
 	})
-	if kind == "writev" { // a mark without room is made up for
+	if kind == "writev" { // This Trim fails, and a later one makes up for it.
 		if err := l.Trim(1, 3); !errors.As(err, new(*FullError)) {
 			t.Fatalf("trim: %v", err)
 		}
@@ -318,12 +319,12 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 	l.Close()
 }
 
-// TestTrimAfterRestart: what a segment holds is known from replay as well as from writing. A restart that forgets it
-// frees, at the next snapshot of another group, a segment with the only copy of a vote.
+// TestTrimAfterRestart checks that Replay restores the information about which Paxos groups need each segment.
+// Otherwise, after a restart, trimming one group could free a segment that holds another group's votes.
 func TestTrimAfterRestart(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
-	appendVotes(t, l, 100, 1) // group 1: in segment 1, which is the active one at the restart
+	appendVotes(t, l, 100, 1) // group 1 votes in segment 1, which is still active at the restart
 	mustSync(t, l)
 	l.Close()
 	l, _, err := openReplay(memConfig(m))
@@ -338,7 +339,7 @@ func TestTrimAfterRestart(t *testing.T) {
 		t.Fatal("the segment with the vote of group 1 was given up")
 	}
 	l.Close()
-	l, _, err = openReplay(memConfig(m)) // now segment 1 is a full one
+	l, _, err = openReplay(memConfig(m)) // this time segment 1 is sealed
 	if err != nil {
 		t.Fatal(err)
 	}

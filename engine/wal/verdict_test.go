@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// smallLog writes votes 1..n, one synced group each, and closes the log.
+// smallLog creates a log with votes for slots 1 to n, each in its own synced commit group, and closes it.
 func smallLog(t testing.TB, c Config, size int, n wire.Slot) {
 	t.Helper()
 	l := bootstrapped(t, c)
@@ -27,10 +27,10 @@ func smallLog(t testing.TB, c Config, size int, n wire.Slot) {
 	}
 }
 
-// segmentFile is the path of segment id.
+// segmentFile returns the path of segment id.
 func segmentFile(id uint64) string { return filepath.Join(testDir, segmentName(id)) }
 
-// groupsOf lists the groups of a segment as they stand in the file.
+// groupsOf returns the offsets of the commit groups in segment id, and the offset after the last one.
 func groupsOf(t testing.TB, m *vfs.Mem, id uint64) (offsets []int64, end int64) {
 	t.Helper()
 	w, err := openWalker(m, segmentFile(id), id, Identity{Cluster: testCluster, Node: 1}, nil)
@@ -43,7 +43,7 @@ func groupsOf(t testing.TB, m *vfs.Mem, id uint64) (offsets []int64, end int64) 
 	return offsets, w.off
 }
 
-// wantCorrupt checks that an error refuses the log naming this file.
+// wantCorrupt checks that err is a *CorruptError that names the given file and suggests a repair.
 func wantCorrupt(t *testing.T, err error, file string) {
 	t.Helper()
 	var c *CorruptError
@@ -58,9 +58,8 @@ func wantCorrupt(t *testing.T, err error, file string) {
 	}
 }
 
-// TestEveryByteFlipped: one flipped bit anywhere in a log of two segments. If the flip could pass for the end of the log,
-// acknowledged votes would vanish silently. Allowed is: refusal; nothing lost; or the very last group cut, which cannot be
-// told from a torn one, and then the verdict must say so.
+// TestEveryByteFlipped flips a bit in each byte of a two-segment log, to check that acknowledged votes are never lost
+// silently. Replay must refuse the log, lose nothing, or lose only the last commit group and report a torn tail.
 func TestEveryByteFlipped(t *testing.T) {
 	m := vfs.NewMem()
 	const votes = 10
@@ -102,8 +101,8 @@ func TestEveryByteFlipped(t *testing.T) {
 	}
 }
 
-// TestZeroedSectors: a sector, or all sectors from one on, read as zeros (docs/faults.md F18). Zeros must not pass for
-// the end of the log while a group behind them says otherwise.
+// TestZeroedSectors zeroes each used sector in turn (docs/faults.md F18). Zeros must not be mistaken for the end of the
+// log if a commit group follows them.
 func TestZeroedSectors(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 300, 6)
@@ -127,9 +126,9 @@ func TestZeroedSectors(t *testing.T) {
 	}
 }
 
-// TestEndMark: the last group fits in one sector, was acknowledged, and that sector then reads as zeros, or as it was before
-// (a write that the disk confirmed and lost). Before there was an end mark both looked like a clean end, and the vote was
-// gone without a word. A lost mark alone loses nothing, and is said as well: it may be all that is left of a lost group.
+// TestEndMark zeroes or reverts the single sector of the last acknowledged commit group. Without the end marker this
+// would look like a clean end, and the vote would be lost silently. A missing end marker must be reported as a torn
+// tail too, because it may be the only sign of a lost commit group.
 func TestEndMark(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 100, 5)
@@ -162,7 +161,7 @@ func TestEndMark(t *testing.T) {
 			t.Fatalf("%s: %+v, %v", test.name, r, err)
 		}
 		l.Close()
-		// What was cut stays cut, and the end is clean from now on.
+		// A second replay must find the same votes and a clean end.
 		l, r, err = openReplay(memConfig(damaged))
 		if err != nil || len(r.votes) != test.votes || l.Verdict().Torn {
 			t.Fatalf("%s: second replay: %+v, %v", test.name, r, err)
@@ -171,8 +170,8 @@ func TestEndMark(t *testing.T) {
 	}
 }
 
-// TestLyingLength: the length of a group in the middle is damaged in every way that could lead the reader over the groups
-// behind it or stop it, with the header's CRC made to fit for good measure.
+// TestLyingLength checks that Replay refuses a log in which a commit group in the middle has a wrong length, even if
+// its header's CRC is valid. Trusting the length could skip later commit groups or end the log early.
 func TestLyingLength(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 300, 6)
@@ -203,8 +202,8 @@ func TestLyingLength(t *testing.T) {
 	}
 }
 
-// TestTruncated: a segment cut at any sector, or with bytes added, is refused: a crash cannot change the size of a file
-// that was made in full before it got its name.
+// TestTruncated checks that Replay refuses a segment file that was truncated or extended. A crash cannot cause either,
+// because a segment has its final size before it gets its name.
 func TestTruncated(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 300, 4)
@@ -221,10 +220,10 @@ func TestTruncated(t *testing.T) {
 	}
 }
 
-// TestTornTailIsNeverReadAgain tells why a cut is wiped. Under a relaxed policy two groups are written and not synced; the
-// disk keeps only the second. Recovery cuts both. Then the first is written again, byte for byte: where it ends, the
-// second one begins, and its chain fits. Without the wipe, and if a power loss takes the zeros that are written behind
-// a group, a record that was cut comes back from the dead.
+// TestTornTailIsNeverReadAgain shows why Replay zeroes a truncated tail. Two commit groups are written without a sync,
+// and only the second reaches the disk, so Replay drops both. The first is then written again with identical bytes,
+// which makes the stale second one a valid successor. If Replay had not zeroed it, a power loss could bring the dropped
+// record back.
 func TestTornTailIsNeverReadAgain(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -253,7 +252,7 @@ func TestTornTailIsNeverReadAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := slices.Clone(p[behind : behind+pageSize])
-	l.durable.Store(2) // as it was when the lost group was written, so that the bytes come out the same
+	l.durable.Store(2) // restore the old value, so that the rewritten header is identical
 	appendVotes(t, l, 100, 2)
 	if l.active.pos != behind {
 		t.Fatalf("the second writing ends at %d, the first ended at %d", l.active.pos, behind)
@@ -270,8 +269,8 @@ func TestTornTailIsNeverReadAgain(t *testing.T) {
 	l.Close()
 }
 
-// TestStaleGroupDoesNotFollow: a group of this very segment that stands where the log ends, but was written after other
-// groups than those before it, is a misdirected write or a rolled-back sector. It must not be read as the next one.
+// TestStaleGroupDoesNotFollow copies an earlier commit group of the same segment to the end of the log, as a
+// misdirected write would. Replay must refuse the log instead of reading the copy as the next commit group.
 func TestStaleGroupDoesNotFollow(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 100, 5)
@@ -287,8 +286,8 @@ func TestStaleGroupDoesNotFollow(t *testing.T) {
 	}
 }
 
-// TestRecycledSegmentIsBlank: a reused file is full of valid groups of its former life, at the very offsets where
-// the new life's groups go. None may be seen.
+// TestRecycledSegmentIsBlank checks that Replay ignores the commit groups left in a reused file by its previous
+// segment, even if they are at the offsets where new commit groups go.
 func TestRecycledSegmentIsBlank(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -331,14 +330,15 @@ func TestRecycledSegmentIsBlank(t *testing.T) {
 	}
 }
 
-// TestRefusalChangesNothing: a log that is refused must be left for whoever repairs it, byte for byte.
+// TestRefusalChangesNothing checks that Replay does not modify a log that it refuses, so that the log can still be
+// repaired.
 func TestRefusalChangesNothing(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 300, 6)
 	groups, _ := groupsOf(t, m, 1)
 	m.Corrupt(segmentFile(1), func(p []byte) []byte { p[groups[3]+80] ^= 1; return p })
 	before, _ := vfs.ReadFile(m, segmentFile(1))
-	m.CrashAt(1) // counts and refuses whatever changes or syncs something
+	m.CrashAt(1) // count and fail any operation that modifies or syncs the disk
 	_, _, err := openReplay(memConfig(m))
 	wantCorrupt(t, err, segmentFile(1))
 	if after, _ := vfs.ReadFile(m, segmentFile(1)); !slices.Equal(before, after) || m.Ops() != 0 {
@@ -346,9 +346,9 @@ func TestRefusalChangesNothing(t *testing.T) {
 	}
 }
 
-// TestOpeningGroupDamaged: the newest segment holds its opening group and nothing else yet. It may be the only place
-// where promises of recycled segments still stand, it was durable before the segment got its name, and nothing behind it
-// can bear witness: it must not be cut like a torn tail.
+// TestOpeningGroupDamaged damages the first commit group (the opening group) of an otherwise empty segment. Replay must
+// refuse the log instead of treating this as a torn tail. The opening group was durable before the segment got its
+// name, and may hold the only copy of earlier promises.
 func TestOpeningGroupDamaged(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -364,7 +364,7 @@ func TestOpeningGroupDamaged(t *testing.T) {
 		if off-segmentHeaderSize < groupHeaderSize+int64(wire.HeaderSize) {
 			_, _, err := openReplay(memConfig(damaged))
 			wantCorrupt(t, err, segmentFile(2))
-		} else if l, r, err := openReplay(memConfig(damaged)); err == nil { // padding
+		} else if l, r, err := openReplay(memConfig(damaged)); err == nil { // The flipped bit was in the padding.
 			if len(r.votes) != 1 || r.members != 2 {
 				t.Errorf("byte %d: replayed %+v", off, r)
 			}
@@ -373,8 +373,8 @@ func TestOpeningGroupDamaged(t *testing.T) {
 	}
 }
 
-// TestGroupIsBoundToItsPlace: a sector that a disk wrote in the wrong place, or kept from another time, holds a group that
-// was valid there. It must not be one here.
+// TestGroupIsBoundToItsPlace checks that a commit group header is valid only for the cluster, node, segment and salt
+// that it was written for. This is what detects misdirected writes and stale sectors.
 func TestGroupIsBoundToItsPlace(t *testing.T) {
 	here := segmentHeader{Cluster: 1, Node: 2, ID: 3, Salt: 4}
 	p := make([]byte, groupHeaderSize)
@@ -392,20 +392,20 @@ func TestGroupIsBoundToItsPlace(t *testing.T) {
 		if new(groupHeader).decode(p, other.ID, other.seed()) {
 			t.Errorf("a group of another %s is valid", name)
 		}
-		// Also if only the CRC can tell.
+		// The CRC must detect this even if the segment ID matches.
 		if new(groupHeader).decode(p, here.ID, other.seed()) {
 			t.Errorf("the CRC of a group of another %s fits", name)
 		}
 	}
 }
 
-// TestChainDecides: a group whose LSN is the one expected, but that was written after another group than the one before
-// it, as after a rollback of some sectors. Only the chain tells.
+// TestChainDecides appends a commit group that has the expected LSN but the wrong predecessor, as could happen if some
+// sectors were rolled back. Only the chained header CRC can detect this.
 func TestChainDecides(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 100, 3)
 	groups, end := groupsOf(t, m, 1)
-	for _, prev := range []uint32{0, 1} { // as it should be, and off by one bit
+	for _, prev := range []uint32{0, 1} { // Try the correct predecessor CRC, then one with a flipped bit.
 		damaged := m.Clone()
 		damaged.Corrupt(segmentFile(1), func(p []byte) []byte {
 			head, err := decodeSegmentHeader("", p)
@@ -432,8 +432,8 @@ func TestChainDecides(t *testing.T) {
 	}
 }
 
-// TestRotationIsFinished: a crash between the new segment's name and the old one's seal. Recovery must write the seal: it
-// is what later tells a lost newest segment, with all that was acknowledged in it, from one that never was.
+// TestRotationIsFinished crashes after the new segment is named but before the old one is sealed. Replay must write the
+// seal, because without it a later loss of the new segment would go unnoticed.
 func TestRotationIsFinished(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -464,10 +464,9 @@ func TestRotationIsFinished(t *testing.T) {
 	wantCorrupt(t, err, segmentFile(2))
 }
 
-// TestRecoveryAfterFailedSync: a sync fails and drops the pages of a group in a segment with a former life. The next
-// process reads the group from memory, writes it once more and calls the end clean. The zeros behind the group were dropped
-// as well: were they not written again too, a power loss would bring back the former life behind the end mark, and the
-// next start would find a torn end where this one said clean.
+// TestRecoveryAfterFailedSync fails a sync in a reused segment file, so that the written pages never reach the disk.
+// The next process reads them from the page cache, and must rewrite the padding as well as the commit group. Otherwise
+// a power loss would expose old data after the end marker, and turn a clean end into a torn tail.
 func TestRecoveryAfterFailedSync(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -477,7 +476,7 @@ func TestRecoveryAfterFailedSync(t *testing.T) {
 	if err := l.Trim(1, slot); err != nil {
 		t.Fatal(err)
 	}
-	slot = fill(t, l, 1, slot, 4) // in a reused file
+	slot = fill(t, l, 1, slot, 4) // segment 4 reuses an old file
 	if l.Stats().Recycled == 0 || l.active.pos > 2*pageSize {
 		t.Fatalf("no segment was reused, or is full at %d", l.active.pos)
 	}
@@ -487,7 +486,7 @@ func TestRecoveryAfterFailedSync(t *testing.T) {
 		}
 		return nil
 	})
-	appendVotes(t, l, pageSize, slot) // into a page that nothing was written to yet
+	appendVotes(t, l, pageSize, slot) // extends into a page that this segment has not written yet
 	if _, err := l.Sync(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a log that a later build has written is called damaged, and somebody puts it aside, repairs it or starts on it. Whatever
-// of it is new, everything that opens a log must say which version it found and which it reads, and leave every byte alone.
+// TestNewerVersion checks that a log written by a newer build is not mistaken for a damaged one. Open, Inspect, Repair
+// and Rejoin must each report both versions and change nothing, whichever part of the log has the newer format.
 func TestNewerVersion(t *testing.T) {
 	r := rotten(t, smallStory, false)
 	var segments []string
@@ -47,7 +47,7 @@ func TestNewerVersion(t *testing.T) {
 	for _, test := range []struct {
 		name, file, says string
 		change           func([]byte) []byte
-		damaged          bool // the newest segment, too
+		damaged          bool // also damage the newest segment
 	}{
 		{"segment", newest, "format version 3, this build reads version 2", segment, false},
 		{"the oldest segment, in a damaged log", first, "format version 3, this build reads version 2", segment, true},
@@ -95,7 +95,7 @@ func TestNewerVersion(t *testing.T) {
 	}
 }
 
-// contents is all files but the lock, in one text.
+// contents returns the names and contents of all files except the lock file, as one string.
 func contents(t *testing.T, m *vfs.Mem) string {
 	t.Helper()
 	names, err := m.List(testDir)

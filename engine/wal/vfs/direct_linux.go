@@ -12,33 +12,35 @@ import (
 	"github.com/paxbench/paxbench/internal/huge"
 )
 
-// directFile writes a file past the page cache, through a descriptor of its own. The zero value takes nothing.
+// directFile writes to a file with direct I/O (O_DIRECT), using a separate file descriptor. The zero value means that
+// direct I/O is unavailable.
 type directFile struct {
-	f      *os.File // nil: the file system cannot
+	f      *os.File // nil if direct I/O is unavailable
 	fd     int
-	align  int64  // of offset and length
-	bounce []byte // aligned memory in which pieces are put together
+	align  int64  // the required alignment of a write's offset and length
+	bounce []byte // aligned buffer that the data is copied into before a write
 }
 
-// Sizes of the memory in which a write is put together. The disk reads a huge page in one piece, and small pages one by one.
+// These are the two sizes of a bounce buffer. The larger one is a huge page, which the disk can transfer in one piece
+// instead of page by page.
 const (
 	bounceMin = 256 << 10
 	bounceMax = huge.PageBytes
 )
 
-// bounces holds such memory between one segment of a log and the next.
-var bounces sync.Pool // of *[]byte, aligned to bounceAlign
+// bounces holds idle bounce buffers, so that the log's next segment can reuse the buffer of the previous one.
+var bounces sync.Pool // holds *[]byte values aligned to bounceAlign
 
 const bounceAlign = 4096
 
-// open prepares for direct writes to a file that is open. When anything is in the way the file is written as any other.
+// open sets up direct I/O for the open file f. If that fails for any reason, writes go through the page cache instead.
 func (d *directFile) open(f *os.File) {
 	var st unix.Statx_t
 	if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st); err != nil ||
 		st.Mask&unix.STATX_DIOALIGN == 0 || st.Dio_offset_align == 0 || st.Dio_offset_align > bounceAlign || st.Dio_mem_align > bounceAlign {
 		return
 	}
-	// Through /proc, not by name: the name may be another file's by now.
+	// Reopen the file through /proc, because its name may refer to a different file by now.
 	g, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), os.O_WRONLY|unix.O_DIRECT, 0)
 	if err != nil {
 		return
@@ -46,7 +48,7 @@ func (d *directFile) open(f *os.File) {
 	d.f, d.fd, d.align = g, int(g.Fd()), int64(st.Dio_offset_align)
 }
 
-// suits reports whether a write is aligned.
+// canWrite reports whether direct I/O is available and the write is suitably aligned.
 func (d *directFile) suits(bufs [][]byte, off int64) bool {
 	return d.f != nil && off%d.align == 0 && length(bufs)%d.align == 0
 }
@@ -58,13 +60,14 @@ func length(bufs [][]byte) (total int64) {
 	return total
 }
 
-// headLeast is the size from which a write has its head apart.
+// splitHeadMin is the minimum size of a write whose first partial page is passed in a separate buffer. See writev.
 const headLeast = 32 << 10
 
-// writev copies the pieces together and writes them: one call to the kernel for about bounceMax bytes.
+// writev copies bufs into the bounce buffer and writes them, using one system call per bounceMax bytes or so.
 //
-// The head of a large write, up to the file's next page, lies apart in memory. So the disk gets the rest as one piece of whole pages, which
-// a virtual disk stores a quarter faster in blocks that were never written.
+// For a large write, the bytes up to the file's next page boundary go into a separate buffer. The disk then receives
+// the remainder as one contiguous run of full pages. Virtual disks store such a run about 25% faster in blocks that
+// were never written before.
 func (d *directFile) writev(bufs [][]byte, off int64) error {
 	left := length(bufs)
 	d.grow(off + left)
@@ -91,7 +94,7 @@ type pieces struct {
 	next [][]byte
 }
 
-// fill copies the next bytes into p, and returns the part of p that they take.
+// fill copies the next bytes into p and returns the filled part of p.
 func (s *pieces) fill(p []byte) []byte {
 	for filled := 0; ; s.now, s.next = s.next[0], s.next[1:] {
 		n := copy(p[filled:], s.now)
@@ -102,7 +105,8 @@ func (s *pieces) fill(p []byte) []byte {
 	}
 }
 
-// grow gets the memory for a write that ends at this offset. A file that is hardly used does without a huge page.
+// grow sets up the bounce buffer for a write that ends at file offset end. It uses a huge page only after the writes
+// have passed offset bounceMin, so that a rarely used file needs little memory.
 func (d *directFile) grow(end int64) {
 	size := bounceMax
 	if end <= bounceMin {
@@ -124,7 +128,8 @@ func (d *directFile) grow(end int64) {
 	d.bounce = raw[skip : skip+bounceMin : skip+bounceMin]
 }
 
-// write writes head and body. What the kernel wrote of them is asked for no more; the rest is, as far as it is still aligned.
+// write writes head followed by body at off. After a short write it continues with the remainder, provided that the
+// remainder is still aligned.
 func (d *directFile) write(head, body []byte, off int64) error {
 	for len(body) > 0 {
 		both := [][]byte{head, body}

@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// What can go wrong: a write that is not aligned goes past the page cache and fails, or one that is and one that is not
-// undo each other on the same page, or the pieces of a long one are put in the wrong place. The model is a byte slice.
+// TestDirectWrites compares random aligned and unaligned writes against a byte slice. It catches unaligned writes that
+// are sent through direct I/O, direct and buffered writes that undo each other on the same page, and misplaced pieces
+// of a long write.
 func TestDirectWrites(t *testing.T) {
 	const size = 4 << 20
 	f, err := Direct().Create(filepath.Join(t.TempDir(), "f"))
@@ -36,7 +37,7 @@ func TestDirectWrites(t *testing.T) {
 			n = 1 + rng.IntN(3<<20)
 		}
 		off := rng.IntN(size - n - 8192)
-		if rng.IntN(3) > 0 { // aligned
+		if rng.IntN(3) > 0 { // Align two out of three writes.
 			mask := int(max(direct.align, SectorSize)) - 1
 			off &^= mask
 			n = (n + mask) &^ mask
@@ -69,9 +70,9 @@ func TestDirectWrites(t *testing.T) {
 	}
 }
 
-// What can go wrong: a direct write allocates, at each segment or even at each group.
+// TestDirectAllocatesNothing checks that a direct write does not allocate in the steady state.
 func TestDirectAllocatesNothing(t *testing.T) {
-	// A collection empties the pools, and filling them again would count here.
+	// Disable the GC. It would empty the pools, and refilling them would count as allocations.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	f, err := Direct().Create(filepath.Join(t.TempDir(), "f"))
 	if err != nil {
@@ -91,7 +92,8 @@ func TestDirectAllocatesNothing(t *testing.T) {
 	}
 }
 
-// What can go wrong: a large first write into a new segment goes to the disk in many small calls, through the memory meant for an idle log.
+// TestLargeFirstWrite checks that a large write switches to the large bounce buffer immediately. With the small buffer
+// it would be split into many system calls.
 func TestLargeFirstWrite(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "f"))
 	if err != nil {

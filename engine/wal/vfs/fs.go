@@ -1,8 +1,9 @@
-// Package vfs is the narrow file system that the log writes through: only the operations it needs, each with its
-// durability spelled out, so that a simulator can stand in for the disk and lose exactly what a disk may lose.
+// Package vfs is plumbing for the engine: it defines the file system interface that the write-ahead log uses. The
+// interface has only the operations that the log needs, and each one states when its effect becomes durable. This lets
+// a simulator replace the disk and lose exactly the data that a real disk may lose.
 //
-// OS is the machine's file system. Mem is a file system in memory that tells synced bytes from un-synced ones and
-// can crash at any operation (see its documentation for the crash model).
+// OS returns the real file system. Mem is an in-memory file system that distinguishes synced from unsynced data and can
+// crash at any operation.
 package vfs
 
 import (
@@ -11,62 +12,64 @@ import (
 	"io"
 )
 
-// SectorSize is the unit in bytes that a disk is assumed to write all or nothing.
+// SectorSize is the number of bytes that a disk is assumed to write atomically.
 const SectorSize = 512
 
-// FS is a file system. Names are paths. Every error wraps the cause, so that errors.Is finds fs.ErrNotExist,
-// syscall.ENOSPC and the like. Safe for concurrent use.
+// FS is a file system. Names are paths. Every error wraps its cause, such as fs.ErrNotExist or syscall.ENOSPC.
+// Implementations are safe for concurrent use.
 type FS interface {
-	// MkdirAll makes dir and its missing parents and syncs their entries: they are durable on return.
+	// MkdirAll creates dir and any missing parents. The new directories are durable when it returns.
 	MkdirAll(dir string) error
-	// List returns the names in dir, sorted, without the path.
+	// List returns the sorted base names of the entries in dir.
 	List(dir string) ([]string, error)
-	// Create makes a new empty file for reading and writing; fs.ErrExist if there is one. Its entry is durable
-	// after SyncDir.
+	// Create creates an empty file and opens it for reading and writing. It fails with fs.ErrExist if the file exists.
+	// The directory entry is durable after SyncDir.
 	Create(name string) (File, error)
 	// Open opens an existing file for reading and writing.
 	Open(name string) (File, error)
 	// OpenRead opens an existing file for reading only.
 	OpenRead(name string) (File, error)
-	// Rename gives a file another name in the same directory, replacing what had it. Durable after SyncDir.
+	// Rename renames a file within its directory, replacing the target if it exists. The change is durable after
+	// SyncDir.
 	Rename(from, to string) error
-	// Remove deletes a file. Durable after SyncDir.
+	// Remove deletes a file. The change is durable after SyncDir.
 	Remove(name string) error
 	// SyncDir makes the entries of dir durable: creations, renames and removals.
 	SyncDir(dir string) error
-	// Lock takes an exclusive lock on the file name, made if missing, and writes the process id into it. The lock
-	// ends with Close of the result or with the process. *LockedError if somebody holds it.
+	// Lock takes an exclusive lock on the named file, creating it if necessary, and writes the process ID into it. The
+	// lock is released when the result is closed or the process exits. Lock returns a *LockedError if the lock is
+	// already held.
 	Lock(name string) (io.Closer, error)
 }
 
-// File is an open file. One goroutine writes; Datasync may run beside it and then covers what was written before
-// it began.
+// File is an open file. Only one goroutine may write to it. Datasync may run concurrently with writes, and then covers
+// the writes that finished before it began.
 type File interface {
-	// Writev writes bufs back to back from offset off: all of it, or an error.
+	// Writev writes bufs consecutively, starting at offset off. It returns an error unless it wrote everything.
 	Writev(bufs [][]byte, off int64) error
-	// ReadAt is io.ReaderAt.
+	// ReadAt implements io.ReaderAt.
 	ReadAt(p []byte, off int64) (int, error)
-	// Size is the file's size in bytes.
+	// Size returns the file's size in bytes.
 	Size() (int64, error)
-	// Preallocate makes the new file size bytes long, every block reserved and written with zeros, so that later
-	// writes inside change no metadata. Not durable before Sync.
+	// Preallocate extends a new file to size bytes, and reserves and zeroes every block so that later writes change no
+	// metadata. The change is durable after Sync.
 	Preallocate(size int64) error
 	// Sync makes content and size durable (fsync).
 	Sync() error
-	// Datasync makes content durable (fdatasync). An error is final: what was not yet on the disk may be lost
-	// even if a later call succeeds.
+	// Datasync makes the content durable (fdatasync). An error is fatal, because unsynced data may be lost even if a
+	// later call succeeds.
 	Datasync() error
 	Close() error
 }
 
-// Reserver is a File that can take its room without writing it.
+// Reserver is implemented by a File that can reserve disk space without writing to it.
 type Reserver interface {
-	// Reserve is Preallocate without the writes. The file reads as zeros, but the first write into each block changes metadata, which
-	// Datasync then writes too.
+	// Reserve is like Preallocate but does not write the zeros. The file still reads as zeros, but the first write into
+	// each block changes metadata, which Datasync must then write too.
 	Reserve(size int64) error
 }
 
-// Reserve makes the new file f size bytes long in the cheapest way that it has.
+// Reserve extends the new file f to size bytes. It uses f's Reserve method if there is one, and Preallocate otherwise.
 func Reserve(f File, size int64) error {
 	if r, ok := f.(Reserver); ok {
 		return r.Reserve(size)
@@ -74,13 +77,13 @@ func Reserve(f File, size int64) error {
 	return f.Preallocate(size)
 }
 
-// ErrLocked is what every *LockedError is.
+// ErrLocked matches every *LockedError in errors.Is.
 var ErrLocked = errors.New("locked by another process")
 
-// LockedError says who holds a lock.
+// LockedError reports that a lock is already held.
 type LockedError struct {
 	Name string
-	PID  int // 0: not known
+	PID  int // the holder's process ID, or 0 if unknown
 }
 
 func (e *LockedError) Error() string {
@@ -93,7 +96,7 @@ func (e *LockedError) Error() string {
 // Is makes errors.Is(err, ErrLocked) true.
 func (e *LockedError) Is(target error) bool { return target == ErrLocked }
 
-// ReadFile reads all of a file.
+// ReadFile returns the content of the named file.
 func ReadFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.OpenRead(name)
 	if err != nil {

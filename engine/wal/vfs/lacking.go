@@ -6,10 +6,10 @@ import (
 	"syscall"
 )
 
-// UnsupportedError says that the file system cannot do what a log needs of it.
+// UnsupportedError reports that the file system lacks a feature that the log requires.
 type UnsupportedError struct {
-	What string // "locks", "fsync of directories"
-	Err  error  // what the system said; it names the file
+	What string // the missing feature: "locks" or "fsync of directories"
+	Err  error  // the system error, which names the file
 }
 
 func (e *UnsupportedError) Error() string {
@@ -19,7 +19,8 @@ func (e *UnsupportedError) Error() string {
 // Unwrap returns the system's error.
 func (e *UnsupportedError) Unwrap() error { return e.Err }
 
-// lacking names the file system as the cause if err is the system's answer to what it cannot do.
+// wrapUnsupported wraps err in an *UnsupportedError if its errno indicates an unsupported operation. Otherwise it
+// returns err unchanged.
 func lacking(what string, err error) error {
 	for _, e := range []error{syscall.EINVAL, syscall.ENOSYS, syscall.EOPNOTSUPP, syscall.ENOLCK} {
 		if errors.Is(err, e) {

@@ -14,7 +14,7 @@ import (
 
 type osLock struct{ f *os.File }
 
-// Lock uses flock: the kernel drops it with the process, so that a crash leaves nothing to clean up.
+// Lock uses flock. The kernel releases the lock when the process exits, so a crash leaves nothing to clean up.
 func (osFS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {
@@ -52,19 +52,21 @@ func readPID(f *os.File) int {
 	return pid
 }
 
-// pidBytes is the size of a lock file: the process id, a new line, and spaces.
+// pidBytes is the size of a lock file, which holds the process ID padded with spaces and a newline.
 const pidBytes = 32
 
-// writePID tells others who holds the lock. It writes over what is there, because a file that is cut first needs a new
-// block, and a full disk has none. If it fails the lock holds all the same, and others are not told by whom.
+// writePID records this process as the lock's holder. It overwrites the file in place, because truncating it first
+// would require a new block, which a full disk cannot supply. If the write fails, the lock is still held, but other
+// processes cannot name the holder.
 func writePID(f *os.File) {
 	_, _ = f.WriteAt(fmt.Appendf(nil, "%-*d\n", pidBytes-1, os.Getpid()), 0)
 }
 
-// Close drops the lock. The file stays: removing it would let two processes lock two files of one name.
+// Close releases the lock. It keeps the file, because removing it would let two processes lock different files with the
+// same name.
 //
-// The lock belongs to the open file, and a process that is being started has a copy of the descriptor until it
-// runs its program. Closing ours alone would leave the lock with that copy for a moment.
+// The explicit unlock is necessary because a newly forked child holds a copy of the descriptor until it calls exec.
+// Closing only our descriptor would leave the file locked for that moment.
 func (l *osLock) Close() error {
 	return errors.Join(flock(l.f, unix.LOCK_UN), l.f.Close())
 }

@@ -13,10 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOSLock: the second holder is refused and told who the first is; the lock ends with Close, the file stays.
+// TestOSLock checks that a second Lock fails and names the holder's process ID, and that Close releases the lock.
 func TestOSLock(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "lock")
-	if err := os.WriteFile(name, []byte("4194304\n"), 0o644); err != nil { // of an earlier build
+	if err := os.WriteFile(name, []byte("4194304\n"), 0o644); err != nil {
+		// An older build wrote the file without padding.
 		t.Fatal(err)
 	}
 	l, err := OS().Lock(name)
@@ -41,8 +42,8 @@ func TestOSLock(t *testing.T) {
 	l.Close()
 }
 
-// TestOSLockWhileForking: a process that is being started holds copies of all descriptors until it runs its program. A log
-// that was closed at that moment must be free at once, or its next user is told that it is in use by itself.
+// TestOSLockWhileForking checks that Close releases the lock even while a forked child still holds a copy of the
+// descriptor. Otherwise reopening the log at that moment would fail with an error that it is in use.
 func TestOSLockWhileForking(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "lock")
 	l, err := OS().Lock(name)
@@ -64,8 +65,8 @@ func TestOSLockWhileForking(t *testing.T) {
 	again.Close()
 }
 
-// TestUnsupported: on a file system without locks or without fsync of directories the user must read that it is the
-// file system, not "invalid argument".
+// TestUnsupported checks that the error blames the file system if it lacks locks or directory fsync, instead of only
+// saying "invalid argument".
 func TestUnsupported(t *testing.T) {
 	err := OS().SyncDir("/proc")
 	var lacks *UnsupportedError
@@ -83,7 +84,8 @@ func TestUnsupported(t *testing.T) {
 	}
 }
 
-// TestPrivateFiles: others on the machine must not read what clients have stored, whatever the umask is.
+// TestPrivateFiles checks that files and directories are accessible only to their owner, so that other users cannot
+// read client data.
 func TestPrivateFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	if err := OS().MkdirAll(dir); err != nil {

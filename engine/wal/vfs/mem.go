@@ -10,46 +10,46 @@ import (
 	"sync"
 )
 
-// Mem is a file system in memory that knows what a disk would have kept. It holds two images: the live one, which
-// calls read and write, and the durable one, which only syncs reach. Whatever changed the live image and is not yet
-// synced stands in a journal, in order; PowerLoss decides by its mode which journal entries had reached the disk.
+// Mem is an in-memory file system that models what a disk keeps after a crash. It holds two images. Reads and writes
+// use the live image, and only syncs update the durable image. Unsynced changes are kept in order in a journal, and
+// PowerLoss decides which of them reached the disk.
 //
-//	Writev, Preallocate   journal entry of the file; Sync and Datasync of the file carry it to the durable image
-//	Create, Rename, Remove   journal entry of the directory; SyncDir carries it
+//	Writev, Preallocate      made durable by Sync or Datasync on the file
+//	Create, Rename, Remove   made durable by SyncDir on the directory
 //
-// The model is as harsh as POSIX allows: syncing a new file does not make its name durable, syncing a directory does
-// not make contents durable. A failed Datasync drops the file's journal: the live image still shows the bytes, but no
-// later sync brings them to the disk (what Linux does with pages whose write-back failed).
+// The model is as harsh as POSIX allows. Syncing a new file does not make its name durable, and syncing a directory
+// does not make file contents durable. A failed Datasync drops the file's journal entries: reads still see the data,
+// but no later sync makes it durable. Linux treats pages whose write-back failed in the same way.
 //
-// Safe for concurrent use; deterministic if used from one goroutine.
+// Mem is safe for concurrent use, and is deterministic if it is used from one goroutine.
 type Mem struct {
 	mu      sync.Mutex
-	epoch   int // raised by Reboot and PowerLoss: handles of an older epoch are dead
+	epoch   int // incremented by Reboot and PowerLoss to invalidate open handles
 	live    map[string]*inode
 	durable map[string]*inode
 	dirs    map[string]bool
 	journal []change
 	locks   map[string]bool
 	ops     int
-	crashAt int // the operation with this number, and all later ones, fail; 0: none
+	crashAt int // the number of the first operation that fails with ErrCrashed, or 0
 	hook    func(Op) error
-	history bool     // see KeepHistory
-	spare   [][]byte // of settled writes, to be used again
+	history bool     // set by KeepHistory
+	spare   [][]byte // buffers from completed journal entries, kept for reuse
 }
 
-// spareMax bounds what is kept of settled writes.
+// spareMax is the maximum number of buffers in Mem.spare.
 const spareMax = 16
 
-// inode is a file's content. It is shared by the names in both images.
+// inode holds a file's content. The live and the durable directory entries point to the same inode.
 type inode struct {
 	live    []byte
 	durable []byte
 
-	// Copies of a file system share contents until one of them changes: an enumeration of faults copies one thousands
-	// of times. Invariant: a shared slice is never written to.
+	// Contents are copy-on-write, because fault enumeration tests clone a file system thousands of times. Invariant: a
+	// slice that is marked as shared is never modified.
 	liveShared, durableShared bool
 
-	before map[int64][]byte // by sector: what the durable image held there before; nil: not kept
+	before map[int64][]byte // each sector's previous durable content; nil without KeepHistory
 	bad    map[int64]bool   // sectors that cannot be read
 }
 
@@ -60,7 +60,7 @@ func (n *inode) write(data []byte, off int64) {
 	}
 	n.live = writeAt(n.live, data, off)
 	for s := (off + SectorSize - 1) / SectorSize; (s+1)*SectorSize <= off+int64(len(data)); s++ {
-		delete(n.bad, s) // a disk maps a sector anew when all of it is written
+		delete(n.bad, s) // a real disk remaps a bad sector when it is fully overwritten
 	}
 }
 
@@ -73,37 +73,38 @@ func (n *inode) persist(data []byte, off int64) {
 	n.durable = writeAt(n.durable, data, off)
 }
 
-// change is a journal entry: of a file's content if node is set, else of a directory entry.
+// change is a journal entry. It changes a file's content if node is set, and a directory entry otherwise.
 type change struct {
 	node *inode
 	off  int64
-	data []byte // written at off; nil: zeros up to size
+	data []byte // the bytes written at off, or nil for a preallocation of size bytes
 	size int64
 
-	shared bool // data is in a copy of the file system as well
+	shared bool // a clone of the file system also references data
 
 	dir    string
-	name   string // gets target, or disappears if target is nil
+	name   string // the entry to point at target, or to remove if target is nil
 	target *inode
-	gone   string // the old name of a rename: disappears in the same step
+	gone   string // for a rename, the old name, which is removed atomically
 }
 
 // Op describes an operation to the hook.
 type Op struct {
-	Kind string // "create", "writev", "datasync", ...: the method's name in lower case
+	Kind string // the method's name in lower case, such as "create" or "writev"
 	Name string
 	Off  int64
 	Len  int64
 }
 
-// ErrCrashed is the error of every operation from the crash on.
+// ErrCrashed is returned by operations at and after the crash point set by CrashAt, and by handles from before a crash.
 var ErrCrashed = errors.New("vfs: crashed")
 
-// ErrLie makes a hook's operation a lie: it reports success. What a Writev wrote is there to be read and never reaches the
-// disk; a sync has not synced anything, and a later one may.
+// A hook returns ErrLie to make an operation report success without doing its job. The data of such a Writev can be
+// read back but never becomes durable. Such a sync does nothing, although a later sync can still make the data durable.
 var ErrLie = errors.New("vfs: confirmed and not done")
 
-// PartialError makes a hook's Writev or Preallocate do the first Bytes bytes of its work and return Err.
+// A hook returns a *PartialError to make Writev or Preallocate process only the first Bytes bytes and then fail with
+// Err.
 type PartialError struct {
 	Bytes int64
 	Err   error
@@ -119,31 +120,32 @@ func NewMem() *Mem {
 	return &Mem{live: map[string]*inode{}, durable: map[string]*inode{}, dirs: map[string]bool{}, locks: map[string]bool{}}
 }
 
-// SetHook makes every operation ask fn first; an error from it is the operation's error, and the operation does not
-// happen (but see ErrLie and PartialError). Operations that only read ("list", "open", "openread", "readat", "lock") are not
-// counted. nil ends this.
+// SetHook installs fn to be called before every operation. If fn returns an error, the operation fails with that error
+// and has no effect (but see ErrLie and PartialError). The hook also sees the read-only operations "list", "open",
+// "openread", "readat" and "lock", which Ops does not count. A nil fn removes the hook.
 func (m *Mem) SetHook(fn func(Op) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hook = fn
 }
 
-// CrashAt lets the operation with number n (counting from 1 and from now on; only operations that change something or
-// sync count) and all later ones fail with ErrCrashed. 0: never.
+// CrashAt makes the nth operation from now, and all later ones, fail with ErrCrashed. Counting starts at 1 and includes
+// only operations that modify or sync something. If n is 0, no operation fails.
 func (m *Mem) CrashAt(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ops, m.crashAt = 0, n
 }
 
-// Ops is the number of operations since the last CrashAt or the beginning.
+// Ops returns the number of modifying or syncing operations since the last CrashAt, Reboot or PowerLoss.
 func (m *Mem) Ops() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.ops
 }
 
-// step counts an operation and lets crash point and hook refuse it. The hook runs under the lock: it must not call m.
+// step counts an operation, and returns an error if the crash point or the hook fails it. The hook runs with mu held,
+// so it must not call methods of m.
 func (m *Mem) step(op Op) error {
 	m.ops++
 	if m.crashAt > 0 && m.ops >= m.crashAt {
@@ -152,13 +154,13 @@ func (m *Mem) step(op Op) error {
 	return m.look(op)
 }
 
-// look lets the hook refuse an operation that only reads. The caller holds the lock.
+// callHook passes op to the hook, if there is one, without counting it. The caller must hold mu.
 func (m *Mem) look(op Op) error {
 	if m.hook == nil {
 		return nil
 	}
 	if err := m.hook(op); err != nil {
-		return &fs.PathError{Op: op.Kind, Path: op.Name, Err: err} // as the system's errors do, it names the file
+		return &fs.PathError{Op: op.Kind, Path: op.Name, Err: err} // name the file, as real system errors do
 	}
 	return nil
 }
@@ -286,7 +288,7 @@ func (m *Mem) SyncDir(dir string) error {
 	return nil
 }
 
-// persist removes the journal entries that match, after carrying them to the durable image if keep is set.
+// persist removes the matching journal entries. If keep is set, it first applies them to the durable image.
 func (m *Mem) persist(match func(*change) bool, keep bool) {
 	rest := m.journal[:0]
 	for i := range m.journal {
@@ -306,7 +308,7 @@ func (m *Mem) persist(match func(*change) bool, keep bool) {
 	m.journal = rest
 }
 
-// apply carries the change to the durable image.
+// apply applies the change to the durable image.
 func (c *change) apply(names map[string]*inode) {
 	switch {
 	case c.node != nil && c.data == nil:
@@ -372,7 +374,7 @@ type memFile struct {
 	closed   bool
 }
 
-// begin checks the handle and asks for the operation. The caller holds the lock.
+// begin checks that the handle is valid and writable, and then calls step. The caller must hold f.m.mu.
 func (f *memFile) begin(op Op) error {
 	if f.closed {
 		return &fs.PathError{Op: op.Kind, Path: f.name, Err: fs.ErrClosed}
@@ -411,7 +413,7 @@ func (f *memFile) Writev(bufs [][]byte, off int64) error {
 	return err
 }
 
-// alloc returns memory for a write of n bytes.
+// alloc returns an empty buffer with a capacity of at least n bytes.
 func (m *Mem) alloc(n int) []byte {
 	if k := len(m.spare); k > 0 {
 		p := m.spare[k-1]
@@ -423,7 +425,8 @@ func (m *Mem) alloc(n int) []byte {
 	return make([]byte, 0, max(n, 8<<10))
 }
 
-// partly says how many of total bytes an operation does that was answered with err, and what it returns.
+// partialResult interprets the hook's result err for an operation on total bytes. It returns the number of bytes to
+// process and the error to report.
 func partly(total int, err error) (int, error) {
 	if err == nil {
 		return total, nil

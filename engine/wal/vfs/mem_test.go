@@ -28,7 +28,8 @@ func do(t *testing.T, steps ...error) {
 	}
 }
 
-// TestMemForgetsWhatWasNotSynced: the model would hide every missing sync if it kept more than POSIX promises.
+// TestMemForgetsWhatWasNotSynced checks that Mem keeps no more after a power loss than POSIX guarantees. Otherwise
+// tests that use it would not detect a missing sync.
 func TestMemForgetsWhatWasNotSynced(t *testing.T) {
 	for _, test := range []struct {
 		name             string
@@ -49,7 +50,7 @@ func TestMemForgetsWhatWasNotSynced(t *testing.T) {
 		if test.dir {
 			do(t, m.SyncDir("/d"))
 		}
-		do(t, f.Writev([][]byte{[]byte("XX")}, 0)) // never synced
+		do(t, f.Writev([][]byte{[]byte("XX")}, 0)) // this write is never synced
 		m.PowerLoss(LoseAll, 0)
 		p, err := ReadFile(m, "/d/a")
 		if (err == nil) != test.exists || string(p) != map[bool]string{true: "hello"}[test.contents] {
@@ -58,7 +59,7 @@ func TestMemForgetsWhatWasNotSynced(t *testing.T) {
 	}
 }
 
-// TestMemRebootKeepsUnsynced: a process crash loses nothing, and a power loss after it loses what was un-synced before.
+// TestMemRebootKeepsUnsynced checks that unsynced data survives a process crash, but not a later power loss.
 func TestMemRebootKeepsUnsynced(t *testing.T) {
 	m := NewMem()
 	f := mustCreate(t, m, "/d/a")
@@ -76,8 +77,8 @@ func TestMemRebootKeepsUnsynced(t *testing.T) {
 	}
 }
 
-// TestMemFailedSyncLosesPages: after a failed sync the bytes are still readable, and no later sync saves them, until they
-// are written again.
+// TestMemFailedSyncLosesPages checks that data is still readable after a failed sync, but that a later sync does not
+// make it durable.
 func TestMemFailedSyncLosesPages(t *testing.T) {
 	m := NewMem()
 	f := mustCreate(t, m, "/d/a")
@@ -98,12 +99,12 @@ func TestMemFailedSyncLosesPages(t *testing.T) {
 	}
 }
 
-// TestMemLosses: each kind of loss leaves what its description says, and all kinds leave the synced part.
+// TestMemLosses checks that each kind of power loss leaves the mix of old, new and garbage sectors that it documents.
 func TestMemLosses(t *testing.T) {
 	const sectors = 64
 	old, young := bytes.Repeat([]byte{1}, sectors*SectorSize), bytes.Repeat([]byte{2}, sectors*SectorSize)
 	for _, loss := range Losses() {
-		kinds := map[byte]int{} // by the first byte of each sector; 0: neither
+		kinds := map[byte]int{} // sector counts: 0 is garbage, 1 is old data, 2 is new data
 		prefix := true
 		for seed := range uint64(20) {
 			m := NewMem()
@@ -147,7 +148,7 @@ func TestMemLosses(t *testing.T) {
 	}
 }
 
-// TestMemCrashAt: the operation with the number does not happen, nor any later one.
+// TestMemCrashAt checks that the operation at the crash point and all later ones fail and have no effect.
 func TestMemCrashAt(t *testing.T) {
 	m := NewMem()
 	f := mustCreate(t, m, "/d/a")

@@ -7,22 +7,22 @@ import (
 	"path/filepath"
 )
 
-// Loss says which un-synced changes a power loss leaves on the disk.
+// Loss selects which unsynced changes survive a simulated power loss.
 type Loss int
 
-// The ways to lose power. In all of them what was synced stays.
+// These are the kinds of power loss. Synced data survives all of them.
 const (
-	LoseAll      Loss = iota // nothing un-synced stays
-	LoseNone                 // everything stays
-	KeepPrefix               // the first changes stay, the last of them up to some sector
-	KeepSectors              // of each un-synced write a random set of its sectors stays; of the names a prefix
-	KeepGarbage              // as KeepSectors, but a sector that was being changed may hold garbage
-	KeepNames                // names and sizes stay, contents do not: files that grew have grown with zeros
-	KeepContents             // contents stay, names do not
+	LoseAll      Loss = iota // no unsynced change survives
+	LoseNone                 // all changes survive
+	KeepPrefix               // a random prefix of the changes survives, and the last write may be partial
+	KeepSectors              // random sectors of each write survive, and a prefix of the directory changes
+	KeepGarbage              // like KeepSectors, but a sector that was being changed may hold garbage
+	KeepNames                // names and sizes survive but contents do not, so files grow with zeros
+	KeepContents             // contents survive but directory changes do not
 	lossEnd
 )
 
-// Losses lists every way to lose power.
+// Losses returns every kind of power loss.
 func Losses() []Loss {
 	var all []Loss
 	for l := LoseAll; l < lossEnd; l++ {
@@ -39,8 +39,8 @@ func (l Loss) String() string {
 	return names[l]
 }
 
-// Reboot is a crash of the process, not of the machine: the live image stays as it is and stays un-synced where it
-// was. Open handles and locks are dead; crash point and hook are gone.
+// Reboot simulates a process crash while the machine keeps running. The live image is unchanged, and unsynced changes
+// remain unsynced. Open handles and locks become invalid, and the crash point and hook are cleared.
 func (m *Mem) Reboot() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -53,8 +53,9 @@ func (m *Mem) reset() {
 	m.ops, m.crashAt, m.hook = 0, 0, nil
 }
 
-// PowerLoss is a crash of the machine: of the un-synced changes stay those that loss and seed say, and the live image
-// becomes the durable one. Open handles and locks are dead; crash point and hook are gone.
+// PowerLoss simulates a machine crash. loss and seed select the unsynced changes that survive, and the resulting
+// durable image replaces the live image. Open handles and locks become invalid, and the crash point and hook are
+// cleared.
 func (m *Mem) PowerLoss(loss Loss, seed uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -84,7 +85,7 @@ func (m *Mem) PowerLoss(loss Loss, seed uint64) {
 	m.reset()
 }
 
-// keepOneKind carries either the names and the sizes of files to the durable image, or the contents.
+// keepOneKind applies only the directory changes and file sizes if names is true, and only the file contents otherwise.
 func (m *Mem) keepOneKind(changes []change, names bool) {
 	for i := range changes {
 		c := &changes[i]
@@ -129,7 +130,7 @@ func (m *Mem) keepSectors(changes []change, rng *rand.Rand, garbage bool) {
 			}
 			names--
 		case c.data == nil:
-			if rng.IntN(2) == 0 { // zero-filled growth without the data, or no growth
+			if rng.IntN(2) == 0 { // a preallocation survives completely or not at all
 				c.apply(m.durable)
 			}
 		default:
@@ -138,8 +139,8 @@ func (m *Mem) keepSectors(changes []change, rng *rand.Rand, garbage bool) {
 	}
 }
 
-// keepSectors carries some of a write's sectors to the durable image. Writes need not be aligned: a sector is the
-// disk's, not the write's.
+// keepSectors applies a random subset of a write's sectors to the durable image. Sector boundaries are relative to the
+// start of the file, so the write need not be aligned.
 func (c *change) keepSectors(rng *rand.Rand, garbage bool) {
 	for from := c.off; from < c.off+int64(len(c.data)); {
 		to := min(from/SectorSize*SectorSize+SectorSize, c.off+int64(len(c.data)))
@@ -158,13 +159,15 @@ func (c *change) keepSectors(rng *rand.Rand, garbage bool) {
 	}
 }
 
-// holds reports whether the durable image has these bytes already: a sector that is overwritten by what it holds keeps it.
+// holds reports whether the durable image already has these bytes at off. The model assumes that rewriting a sector
+// with identical content cannot damage it.
 func (c *change) holds(part []byte, off int64) bool {
 	d := c.node.durable
 	return int64(len(d)) >= off+int64(len(part)) && string(d[off:off+int64(len(part))]) == string(part)
 }
 
-// WriteFile makes name hold data, durably, as an outside hand would: the directory is made, nothing is counted.
+// WriteFile durably sets the content of the named file, creating its directory if necessary. It is meant for test
+// setup, so it bypasses the hook and does not count as an operation.
 func (m *Mem) WriteFile(name string, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -175,8 +178,8 @@ func (m *Mem) WriteFile(name string, data []byte) {
 	m.live[name], m.durable[name] = n, n
 }
 
-// Clone returns an independent copy of the file system, un-synced changes included, without its open handles, locks,
-// crash point and hook.
+// Clone returns an independent copy of the file system, including its unsynced changes. Open handles, locks, the crash
+// point and the hook are not copied.
 func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -5,15 +5,16 @@ import (
 	"syscall"
 )
 
-// What disks do to bytes that were safely stored. All of it happens to both images, so that it is seen at once and stays.
+// This file simulates damage to data that was already durable. Each fault changes both the live and the durable image,
+// so it is visible immediately and survives a crash.
 //
 //	flipped bit          Corrupt
 //	zeroed sector        SetSector with zeros
-//	stale sector         SetSector with SectorBefore: a write that was confirmed and never done
-//	misdirected sector   SetSector with Sector of another place, file or disk
+//	lost write           SetSector with the result of SectorBefore
+//	misdirected write    SetSector with the result of Sector for another offset, file or disk
 //	unreadable sector    Unreadable
 
-// Corrupt lets fn change a file's bytes, as rot would. fn may also return a shorter or longer slice.
+// Corrupt simulates bit rot by replacing a file's content with the result of fn, which may also change its length.
 func (m *Mem) Corrupt(name string, fn func(p []byte) []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -27,7 +28,7 @@ func (m *Mem) corrupt(name string, fn func(p []byte) []byte) {
 	n.liveShared, n.durableShared = true, true
 }
 
-// at is the file of this name, which the caller knows to be there.
+// at returns the inode of the named file. It panics if the file does not exist.
 func (m *Mem) at(name string) *inode {
 	n := m.live[filepath.Clean(name)]
 	if n == nil {
@@ -36,15 +37,15 @@ func (m *Mem) at(name string) *inode {
 	return n
 }
 
-// KeepHistory has files that are made from now on remember for each sector what was durable there before. Copies of
-// the file system go on with it.
+// KeepHistory makes files that are created from now on remember each sector's previous durable content, for
+// SectorBefore. Clones inherit the setting.
 func (m *Mem) KeepHistory() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.history = true
 }
 
-// remember keeps what the durable image holds in the sectors that data at off is about to change.
+// remember saves the durable content of the sectors that writing data at off is about to change.
 func (n *inode) remember(data []byte, off int64) {
 	if n.before == nil {
 		return
@@ -61,7 +62,7 @@ func (n *inode) remember(data []byte, off int64) {
 	}
 }
 
-// sectorOf is a view of sector s of p; nil: p does not have all of it.
+// sectorOf returns sector s of p without copying it, or nil if p does not contain the full sector.
 func sectorOf(p []byte, s int64) []byte {
 	if (s+1)*SectorSize > int64(len(p)) {
 		return nil
@@ -69,22 +70,24 @@ func sectorOf(p []byte, s int64) []byte {
 	return p[s*SectorSize : (s+1)*SectorSize]
 }
 
-// Sector is a copy of sector s of a file, counting from 0; nil: the file does not have all of it.
+// Sector returns a copy of sector s of the named file, counting from 0. It returns nil if the file does not contain the
+// full sector.
 func (m *Mem) Sector(name string, s int64) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return append([]byte(nil), sectorOf(m.at(name).durable, s)...)
 }
 
-// SectorBefore is what sector s of a file durably held before its last change; nil: nothing, or KeepHistory came too
-// late. Of a file that was renamed it is what the file held under its old name.
+// SectorBefore returns the durable content of sector s of the named file before its last change. It returns nil if the
+// sector never changed, or if the file was created before KeepHistory was called. The history follows a file across
+// renames.
 func (m *Mem) SectorBefore(name string, s int64) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return append([]byte(nil), m.at(name).before[s]...)
 }
 
-// SetSector makes sector s of a file hold p, SectorSize bytes.
+// SetSector overwrites sector s of the named file with the first SectorSize bytes of p.
 func (m *Mem) SetSector(name string, s int64, p []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -94,7 +97,7 @@ func (m *Mem) SetSector(name string, s int64, p []byte) {
 	})
 }
 
-// Unreadable makes sector s of a file unreadable, EIO, until all of it is written again.
+// Unreadable makes reads of sector s of the named file fail with EIO until the sector is fully overwritten.
 func (m *Mem) Unreadable(name string, s int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -105,7 +108,7 @@ func (m *Mem) Unreadable(name string, s int64) {
 	n.bad[s] = true
 }
 
-// Bad says that a sector of some file cannot be read.
+// Bad reports whether any file has an unreadable sector.
 func (m *Mem) Bad() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -117,7 +120,7 @@ func (m *Mem) Bad() bool {
 	return false
 }
 
-// unreadable says how many bytes from off on can be read, of size, and with which error reading then stops.
+// unreadable returns how many of the size bytes at off can be read, and EIO if a bad sector stops the read.
 func (n *inode) unreadable(off int64, size int) (int, error) {
 	if len(n.bad) == 0 {
 		return size, nil

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// sectors makes n sectors, the bytes of each of which are its number plus base.
+// sectors returns n sectors, where sector i is filled with the byte base+i.
 func sectors(base byte, n int) []byte {
 	var p []byte
 	for i := range n {
@@ -17,8 +17,9 @@ func sectors(base byte, n int) []byte {
 	return p
 }
 
-// TestMemNamesWithoutContents: what a file system may leave of a file that was written and renamed and not synced is a name
-// with zeros, or the contents under the old name. A model that keeps both or neither never shows a missing sync.
+// TestMemNamesWithoutContents writes and renames a file without syncing it. A power loss must be able to leave the new
+// name with zeros, or the content under the old name. A model that kept both or neither would not reveal a missing
+// sync.
 func TestMemNamesWithoutContents(t *testing.T) {
 	for loss, want := range map[Loss]struct{ name, content string }{
 		KeepNames: {"/d/b", "\x00\x00\x00"}, KeepContents: {"/d/a", "new"},
@@ -35,8 +36,8 @@ func TestMemNamesWithoutContents(t *testing.T) {
 	}
 }
 
-// TestMemPartialAndLyingOperations: a write of which only a part is done must leave that part; one that is confirmed and not
-// done must read well and be gone after a power loss, whatever was synced in between.
+// TestMemPartialAndLyingOperations checks PartialError and ErrLie. A partial write must leave its first bytes. A write
+// that falsely reports success must be readable, but must be gone after a power loss even if the file was synced.
 func TestMemPartialAndLyingOperations(t *testing.T) {
 	m := NewMem()
 	f := mustCreate(t, m, "/d/a")
@@ -86,16 +87,16 @@ func TestMemPartialAndLyingOperations(t *testing.T) {
 	}
 }
 
-// TestMemStoredBytes: each fault of stored bytes does what it says to the sector it is asked for, and to no other file system
-// that the contents are shared with.
+// TestMemStoredBytes checks that each kind of simulated damage affects the requested sector, and that damaging a clone
+// does not affect the original.
 func TestMemStoredBytes(t *testing.T) {
 	m := NewMem()
 	m.KeepHistory()
 	f := mustCreate(t, m, "/d/a")
 	do(t, f.Writev([][]byte{sectors(10, 4)}, 0), f.Sync(), m.SyncDir("/d"))
 	do(t, f.Writev([][]byte{sectors(20, 1)}, SectorSize), f.Datasync())
-	do(t, f.Writev([][]byte{sectors(20, 1)}, SectorSize), f.Datasync()) // changes nothing
-	do(t, f.Writev([][]byte{sectors(30, 1)}, 2*SectorSize))             // not durable
+	do(t, f.Writev([][]byte{sectors(20, 1)}, SectorSize), f.Datasync()) // rewrites identical content
+	do(t, f.Writev([][]byte{sectors(30, 1)}, 2*SectorSize))             // this write is not synced
 	if p := m.SectorBefore("/d/a", 1); !bytes.Equal(p, sectors(11, 1)) {
 		t.Errorf("sector 1 held %v before", p)
 	}

@@ -9,18 +9,17 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/unlink"
 )
 
-// OS returns the machine's file system.
+// OS returns the operating system's file system.
 func OS() FS { return osFS{} }
 
-// Direct returns the machine's file system, whose files are written past the page cache (O_DIRECT) where the system and
-// the alignment of a write allow it, and as OS's where not. For files that are synced after every write and hardly ever
-// read it saves the kernel's copy, its bookkeeping of dirty pages, and the memory; a sync then only has the disk's own
-// cache to empty. Durability is that of OS: only a sync gives it.
+// Direct is like OS, but writes bypass the page cache (O_DIRECT) whenever the platform and the write's alignment allow
+// it. For files that are synced after every write and rarely read, this saves a copy, the kernel's dirty page tracking,
+// and memory. A sync then only has to flush the disk's own cache. As with OS, data is durable only after a sync.
 func Direct() FS { return osFS{direct: true} }
 
 type osFS struct{ direct bool }
 
-// Files and directories are made for their owner alone: they hold what clients have stored.
+// Files and directories are accessible only to their owner, because they contain client data.
 const (
 	fileMode = 0o600
 	dirMode  = 0o700
@@ -87,8 +86,8 @@ func syncDir(dir string) error {
 
 const zeroChunk = 1 << 20
 
-// zeroFill writes size zero bytes from the start. Blocks that are only reserved (fallocate) are marked as such in the
-// file's metadata, and the first write into each would make fdatasync write metadata as well.
+// zeroFill writes size zero bytes at the start of f. Reserving blocks with fallocate is not equivalent: the file's
+// metadata marks such blocks as unwritten, so the first write into each one makes fdatasync write metadata as well.
 func zeroFill(f File, size int64) error {
 	zeros := make([]byte, min(size, zeroChunk))
 	for off := int64(0); off < size; off += int64(len(zeros)) {

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// iovMax is the most pieces one pwritev takes (UIO_MAXIOV of the Linux kernel).
+// iovMax is the maximum number of buffers in one pwritev call (UIO_MAXIOV in the Linux kernel).
 const iovMax = 1024
 
-// osFile writes with pwritev straight from the callers' buffers. The iovec array is kept: unix.Pwritev allocates one
-// for each call of more than 8 pieces, and a group has one piece for each record.
+// osFile writes with pwritev directly from the caller's buffers. It reuses its own iovec array, because unix.Pwritev
+// allocates one for every call with more than 8 buffers, and the log passes one buffer per record.
 type osFile struct {
 	f      *os.File
 	fd     int
@@ -57,8 +57,8 @@ func (f *osFile) Writev(bufs [][]byte, off int64) error {
 	return nil
 }
 
-// writeAll writes iov and returns the offset behind it. The kernel may write less than asked (a signal, a full
-// disk); the rest is then asked for again, and a full disk answers that with its error.
+// writeAll writes iov at off and returns the offset after it. A signal or a full disk can cause a short write. writeAll
+// then retries the remainder, which yields the actual error if the disk is full.
 func (f *osFile) writeAll(iov []unix.Iovec, off int64) (int64, error) {
 	for len(iov) > 0 {
 		n, _, errno := unix.Syscall6(unix.SYS_PWRITEV, uintptr(f.fd), uintptr(unsafe.Pointer(&iov[0])),
@@ -93,8 +93,7 @@ func advance(iov []unix.Iovec, n uint64) []unix.Iovec {
 	return iov
 }
 
-// dropViews forgets the callers' buffers, which would otherwise be kept from the garbage collector until the
-// next write.
+// dropViews clears the references to the caller's buffers, so that they can be garbage collected before the next write.
 func (f *osFile) dropViews() { clear(f.iov[:cap(f.iov)]) }
 
 func (f *osFile) ReadAt(p []byte, off int64) (int, error) { return f.f.ReadAt(p, off) }
@@ -107,8 +106,8 @@ func (f *osFile) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-// Preallocate reserves first, so that a full disk is noticed before anything is written and the blocks lie together,
-// then writes the zeros. A file system without fallocate gets the zeros alone.
+// Preallocate calls fallocate before it writes the zeros, so that a full disk is detected early and the blocks are
+// contiguous. If the file system does not support fallocate, it only writes the zeros.
 func (f *osFile) Preallocate(size int64) error {
 	if err := f.fallocate(size); err != nil {
 		return err
@@ -116,7 +115,7 @@ func (f *osFile) Preallocate(size int64) error {
 	return zeroFill(f, size)
 }
 
-// Reserve writes zeros only where fallocate has not given the file its size.
+// Reserve uses fallocate, and falls back to writing zeros if that did not extend the file.
 func (f *osFile) Reserve(size int64) error {
 	if err := f.fallocate(size); err != nil {
 		return err
@@ -134,11 +133,12 @@ func (f *osFile) fallocate(size int64) error {
 	return nil
 }
 
-// reserveTries is how often an interrupted fallocate is repeated.
+// reserveTries is the maximum number of attempts when fallocate is interrupted.
 const reserveTries = 10
 
-// reserve calls fallocate. Some file systems give up what they have reserved when a signal comes, and profilers send one every few
-// milliseconds: a large file might never be done, so after some tries the zeros have to do.
+// reserve calls fallocate and retries it after EINTR. Some file systems undo a partial allocation when a signal
+// arrives, and profilers send one every few milliseconds, so a large allocation might never finish. After reserveTries
+// attempts, reserve therefore returns nil and leaves it to the caller to write zeros.
 func reserve(fallocate func() error) error {
 	for range reserveTries {
 		switch err := fallocate(); err {
@@ -154,7 +154,7 @@ func reserve(fallocate func() error) error {
 
 func (f *osFile) Sync() error { return f.f.Sync() }
 
-// Datasync does not repeat an interrupted call either: whether a failed sync lost something cannot be known.
+// Datasync never retries, not even after EINTR, because a failed sync may have lost data.
 func (f *osFile) Datasync() error {
 	if err := unix.Fdatasync(f.fd); err != nil {
 		return fmt.Errorf("fdatasync %s: %w", f.f.Name(), err)

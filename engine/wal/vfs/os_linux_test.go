@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestAdvance: the kernel may write any part of what it is given, down to one byte. What follows must be exactly the rest.
+// TestAdvance checks that after a short write of any length, advance leaves exactly the unwritten bytes.
 func TestAdvance(t *testing.T) {
 	pieces := [][]byte{[]byte("a"), []byte("bcd"), []byte("ef"), []byte("ghijk")}
 	whole := bytes.Join(pieces, nil)
@@ -29,8 +29,8 @@ func TestAdvance(t *testing.T) {
 	}
 }
 
-// TestReserve: an interrupted fallocate must be repeated, and one that is interrupted for ever must not keep a log from its next
-// segment. A full disk must be told.
+// TestReserve checks that reserve retries an interrupted fallocate, gives up without an error if the interruptions
+// never stop, and reports a full disk.
 func TestReserve(t *testing.T) {
 	for name, c := range map[string]struct {
 		interrupted int

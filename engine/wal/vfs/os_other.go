@@ -4,10 +4,11 @@ package vfs
 
 import "os"
 
-// osFile is the portable file: correct, but it writes piece by piece and syncs metadata as well. Measure on Linux.
+// osFile is the portable implementation of File. It is correct but slow, because it writes each buffer separately and
+// always syncs metadata. Run benchmarks on Linux.
 type osFile struct{ f *os.File }
 
-// newOSFile leaves direct alone: what it asks for is spelled differently on each system.
+// newOSFile ignores direct, because there is no portable way to request direct I/O.
 func newOSFile(f *os.File, direct bool) *osFile { return &osFile{f} }
 
 func (f *osFile) Writev(bufs [][]byte, off int64) error {

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestOSWritev: more pieces than one system call takes, of all lengths, empty ones among them. A piece lost or written
-// twice would be found only by the next start.
+// TestOSWritev writes more buffers than one system call accepts, including empty ones, and checks that none is lost or
+// duplicated. In production, such a bug would only show at the next restart.
 func TestOSWritev(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	if err := OS().MkdirAll(dir); err != nil {
@@ -52,7 +52,7 @@ func TestOSWritev(t *testing.T) {
 	}
 }
 
-// TestOSErrors: a failure must come back as an error that says which file and why.
+// TestOSErrors checks that failed operations return errors that wrap the cause.
 func TestOSErrors(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "f")

@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// ReadSmall reads a file of at most limit bytes, without the padding of ReplaceSmall. A longer one is an error.
+// ReadSmall reads a file and strips the padding that ReplaceSmall added. It returns an error if the file is larger than
+// limit bytes.
 func ReadSmall(fsys FS, name string, limit int) ([]byte, error) {
 	f, err := fsys.OpenRead(name)
 	if err != nil {
@@ -29,12 +30,12 @@ func ReadSmall(fsys FS, name string, limit int) ([]byte, error) {
 	return p[:min(len(bytes.TrimRight(p, " \n"))+1, len(p))], nil
 }
 
-// ReplaceSmall gives a file new content, whole or not at all, durable on return. The content is text, and its last line does not end with
-// a space.
+// ReplaceSmall atomically and durably replaces the content of a file. The content must be text whose last line does not
+// end with a space.
 //
-// The room for the next content is taken at once: a file beside it, name.tmp, is written over and then takes the name. So a full disk
-// keeps nobody from replacing the file, a node that starts for example. For that all contents are padded to whole blocks, with
-// a line of spaces.
+// ReplaceSmall works even on a full disk, so that a node can still start there. Each call leaves a file name.tmp
+// behind, which reserves the space for the next call to overwrite and rename. The content is padded to a multiple of
+// the block size with a line of spaces, so that it normally fits into that space.
 func ReplaceSmall(fsys FS, name string, content []byte) error {
 	tmp := name + ".tmp"
 	content = padSmall(content)
@@ -55,7 +56,7 @@ func ReplaceSmall(fsys FS, name string, content []byte) error {
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
 		return err
 	}
-	if f, err := fsys.Create(tmp); err == nil { // without it the next call needs room
+	if f, err := fsys.Create(tmp); err == nil { // best effort: reserve the space for the next call
 		_ = f.Writev([][]byte{content}, 0)
 		_ = f.Close()
 	}
@@ -72,7 +73,8 @@ func padSmall(content []byte) []byte {
 	return append(p, '\n')
 }
 
-// openSmall opens the file that an earlier call has made, or makes one. One that is too long for the new content is of no use.
+// openSmall opens the temporary file that an earlier ReplaceSmall left, or creates one. It recreates the file if it is
+// longer than size, because stale bytes would remain after the new content.
 func openSmall(fsys FS, name string, size int64) (File, error) {
 	f, err := fsys.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// What can go wrong: a disk is full, and a node cannot start again because it has to replace a file of some bytes. Or the padding that
-// takes the room in advance shows in the content, in that of files without it as well.
+// TestReplaceSmall checks that ReplaceSmall works on a full disk, so that a node can still restart there. It also
+// checks that ReadSmall returns the exact content of both padded and unpadded files.
 func TestReplaceSmall(t *testing.T) {
 	m := NewMem()
 	do(t, m.MkdirAll("/d"))
@@ -46,7 +46,7 @@ func TestReplaceSmall(t *testing.T) {
 	read("durable\n")
 }
 
-// sizeOf is for hooks: they run under the lock.
+// sizeOf returns a file's size without taking the lock, so that hooks can call it.
 func (m *Mem) sizeOf(name string) (int, error) {
 	if n := m.live[name]; n != nil {
 		return len(n.live), nil
