@@ -11,7 +11,7 @@ import (
 // TestAbandonAllowsAnOlderSnapshot checks that the receiver accepts an older snapshot after Abandon. Otherwise, if the
 // sender of a newer snapshot died mid-transfer and the surviving nodes had only an older one, the receiver would ignore
 // them forever.
-func TestAbandonMakesRoomForAnOlderSnapshot(t *testing.T) {
+func TestAbandonAllowsAnOlderSnapshot(t *testing.T) {
 	src := t.TempDir()
 	body := func(w io.Writer) error { _, err := w.Write(make([]byte, 1000)); return err }
 	read := func(slot wire.Slot) []byte {

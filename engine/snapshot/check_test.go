@@ -19,7 +19,7 @@ func TestCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole, err := os.ReadFile(path)
+	original, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,20 +32,20 @@ func TestCheck(t *testing.T) {
 		}
 		return c.Err()
 	}
-	for _, piece := range []int{1, 7, 48, 49, len(whole)} {
-		if err := check(whole, piece); err != nil {
+	for _, piece := range []int{1, 7, 48, 49, len(original)} {
+		if err := check(original, piece); err != nil {
 			t.Errorf("in pieces of %d: %v", piece, err)
 		}
 	}
-	for at := range whole {
-		changed := append([]byte(nil), whole...)
+	for at := range original {
+		changed := append([]byte(nil), original...)
 		changed[at] ^= 1
 		// Only Verify checks the file length field.
-		inLength := at >= len(whole)-trailerSize+48 && at < len(whole)-len(tailMagic)
+		inLength := at >= len(original)-trailerSize+48 && at < len(original)-len(tailMagic)
 		if err := check(changed, 64); err == nil && !inLength {
 			t.Errorf("byte %d is changed, and nobody notices", at)
 		}
-		if err := check(whole[:at], 64); !errors.Is(err, ErrCut) && !errors.Is(err, ErrDamaged) {
+		if err := check(original[:at], 64); !errors.Is(err, ErrCut) && !errors.Is(err, ErrDamaged) {
 			t.Errorf("cut at %d: %v", at, err)
 		}
 	}

@@ -91,7 +91,7 @@ func pump(t *testing.T, s *Sender, r *Receiver, rng *rand.Rand, piece int) *File
 // the file.
 func TestCopySurvivesABadNetwork(t *testing.T) {
 	body := randomBody(5, 200_000)
-	f, whole := source(t, testMeta, body)
+	f, original := source(t, testMeta, body)
 	for seed := range uint64(50) {
 		dir := t.TempDir()
 		s, err := NewSender(f, 8000)
@@ -103,7 +103,7 @@ func TestCopySurvivesABadNetwork(t *testing.T) {
 			t.Fatalf("seed %d: never installed", seed)
 		}
 		got, err := os.ReadFile(installed.Path)
-		if err != nil || !bytes.Equal(got, whole) {
+		if err != nil || !bytes.Equal(got, original) {
 			t.Fatalf("seed %d: copy differs, %v", seed, err)
 		}
 		if gotBody, err := readBody(installed); err != nil || !bytes.Equal(gotBody, body) {
@@ -118,11 +118,11 @@ func TestCopySurvivesABadNetwork(t *testing.T) {
 // TestInterruptedCopyIsResumed checks that a receiver that restarts halfway through a transfer continues where it
 // stopped and installs a valid file.
 func TestInterruptedCopyIsResumed(t *testing.T) {
-	f, whole := source(t, testMeta, randomBody(6, 50_000))
+	f, original := source(t, testMeta, randomBody(6, 50_000))
 	dir := t.TempDir()
-	total, half := uint64(len(whole)), uint64(len(whole)/2)
+	total, half := uint64(len(original)), uint64(len(original)/2)
 	r := receiver(nil, dir)
-	if ack, err := r.Chunk(f.Meta.Slot, total, 0, whole[:half]); err != nil || ack.Offset != half {
+	if ack, err := r.Chunk(f.Meta.Slot, total, 0, original[:half]); err != nil || ack.Offset != half {
 		t.Fatalf("%+v, %v", ack, err)
 	}
 	if err := r.Close(); err != nil {
@@ -132,15 +132,15 @@ func TestInterruptedCopyIsResumed(t *testing.T) {
 		t.Fatal(err)
 	}
 	r = receiver(nil, dir)
-	ack, err := r.Chunk(f.Meta.Slot, total, 0, whole[:100])
+	ack, err := r.Chunk(f.Meta.Slot, total, 0, original[:100])
 	if err != nil || ack.Offset != half {
 		t.Fatalf("after restart: %+v, %v; want offset %d", ack, err, half)
 	}
-	ack, err = r.Chunk(f.Meta.Slot, total, half, whole[half:])
+	ack, err = r.Chunk(f.Meta.Slot, total, half, original[half:])
 	if err != nil || ack.Installed == nil || ack.Offset != total {
 		t.Fatalf("last piece: %+v, %v", ack, err)
 	}
-	if ack, err = r.Chunk(f.Meta.Slot, total, 0, whole[:100]); err != nil || ack.Offset != total {
+	if ack, err = r.Chunk(f.Meta.Slot, total, 0, original[:100]); err != nil || ack.Offset != total {
 		t.Fatalf("repeat after installation: %+v, %v", ack, err)
 	}
 }
@@ -148,15 +148,15 @@ func TestInterruptedCopyIsResumed(t *testing.T) {
 // TestReceiverRefusesBadCopies checks that the receiver refuses a snapshot that is damaged or has the wrong cluster,
 // slot or length, and that it still accepts a valid one afterwards.
 func TestReceiverRefusesBadCopies(t *testing.T) {
-	_, whole := source(t, testMeta, randomBody(2, 2000))
+	_, original := source(t, testMeta, randomBody(2, 2000))
 	foreign := testMeta
 	foreign.Cluster++
 	_, foreignFile := source(t, foreign, randomBody(2, 2000))
-	flipped := bytes.Clone(whole)
+	flipped := bytes.Clone(original)
 	flipped[len(flipped)/2] ^= 1
 	dir := t.TempDir()
 	r := receiver(nil, dir)
-	slot, total := testMeta.Slot, uint64(len(whole))
+	slot, total := testMeta.Slot, uint64(len(original))
 	for name, c := range map[string]struct {
 		slot   wire.Slot
 		total  uint64
@@ -165,20 +165,20 @@ func TestReceiverRefusesBadCopies(t *testing.T) {
 		want   error
 	}{
 		"foreign":         {slot, uint64(len(foreignFile)), 0, foreignFile[:100], ErrForeign},
-		"another slot":    {slot + 1, total, 0, whole[:100], ErrStale},
+		"another slot":    {slot + 1, total, 0, original[:100], ErrStale},
 		"flipped":         {slot, total, 0, flipped, ErrDamaged},
 		"not a snapshot":  {slot, 500, 0, make([]byte, 500), ErrDamaged},
-		"too small":       {slot, 100, 0, whole[:100], ErrCut},
-		"beyond its end":  {slot, total, total - 1, whole[:2], ErrCut},
-		"offset overflow": {slot, total, 1 << 63, whole[:2], ErrCut},
-		"senseless total": {slot, 1 << 62, 0, whole, ErrCut},
+		"too small":       {slot, 100, 0, original[:100], ErrCut},
+		"beyond its end":  {slot, total, total - 1, original[:2], ErrCut},
+		"offset overflow": {slot, total, 1 << 63, original[:2], ErrCut},
+		"senseless total": {slot, 1 << 62, 0, original, ErrCut},
 	} {
 		ack, err := r.Chunk(c.slot, c.total, c.offset, c.data)
 		if !errors.Is(err, c.want) || ack.Installed != nil {
 			t.Fatalf("%s: %+v, %v; want %v", name, ack, err, c.want)
 		}
 	}
-	if ack, err := r.Chunk(slot, total, 0, whole); err != nil || ack.Installed == nil {
+	if ack, err := r.Chunk(slot, total, 0, original); err != nil || ack.Installed == nil {
 		t.Fatalf("good copy after bad ones: %+v, %v", ack, err)
 	}
 	names, err := osFS{}.List(dir)
@@ -209,9 +209,9 @@ func TestNewerCopyReplacesOlder(t *testing.T) {
 	}
 }
 
-func mustChunk(t *testing.T, r *Receiver, slot wire.Slot, whole []byte, from, to int) Ack {
+func mustChunk(t *testing.T, r *Receiver, slot wire.Slot, original []byte, from, to int) Ack {
 	t.Helper()
-	ack, err := r.Chunk(slot, uint64(len(whole)), uint64(from), whole[from:to])
+	ack, err := r.Chunk(slot, uint64(len(original)), uint64(from), original[from:to])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func mustChunk(t *testing.T, r *Receiver, slot wire.Slot, whole []byte, from, to
 
 // TestAnotherFileOfTheSameSlotRestarts checks that two senders with different files for the same slot neither mix their
 // chunks nor starve each other. Only the first chunk of the other file restarts the transfer.
-func TestAnotherFileOfTheSameSlotStartsAnew(t *testing.T) {
+func TestAnotherFileOfTheSameSlotRestarts(t *testing.T) {
 	_, a := source(t, testMeta, randomBody(3, 9000))
 	_, b := source(t, testMeta, randomBody(4, 9500))
 	r := receiver(nil, t.TempDir())
@@ -239,7 +239,7 @@ func TestAnotherFileOfTheSameSlotStartsAnew(t *testing.T) {
 // TestSenderGoesBackOnlyOnRetry checks that the sender rejects acknowledgements for a different file, and that it
 // rewinds to a lower acknowledged offset only when Retry is called.
 func TestSenderGoesBackOnlyOnRetry(t *testing.T) {
-	f, whole := source(t, testMeta, randomBody(3, 9000))
+	f, original := source(t, testMeta, randomBody(3, 9000))
 	s, err := NewSender(f, 2000)
 	if err != nil {
 		t.Fatal(err)
@@ -256,7 +256,7 @@ func TestSenderGoesBackOnlyOnRetry(t *testing.T) {
 	next(0, 1000)
 	next(1000, 1000)
 	next(0, 0) // the window is full
-	total := uint64(len(whole))
+	total := uint64(len(original))
 	if s.Ack(5, total+1) == nil || s.Ack(total+1, total) == nil {
 		t.Fatal("senseless acknowledgements accepted")
 	}
@@ -322,10 +322,10 @@ func forge(t testing.TB, path string, m Meta, raw uint64, stream []byte) {
 func TestReceivedWithoutDescriptors(t *testing.T) {
 	fs := newMemFS()
 	body := randomBody(1, 5000)
-	_, whole := source(t, testMeta, body)
-	total := uint64(len(whole))
+	_, original := source(t, testMeta, body)
+	total := uint64(len(original))
 	r := receiver(fs, "d")
-	mustChunk(t, r, testMeta.Slot, whole, 0, len(whole)-10)
+	mustChunk(t, r, testMeta.Slot, original, 0, len(original)-10)
 	none := func(op vfs.Op) error {
 		if slices.Contains([]string{"open", "openread", "create", "syncdir", "list"}, op.Kind) {
 			return syscall.EMFILE
@@ -334,13 +334,13 @@ func TestReceivedWithoutDescriptors(t *testing.T) {
 	}
 	fs.SetHook(none)
 	for range 3 {
-		ack, err := r.Chunk(testMeta.Slot, total, total-10, whole[total-10:])
+		ack, err := r.Chunk(testMeta.Slot, total, total-10, original[total-10:])
 		if !errors.Is(err, syscall.EMFILE) || !ack.Ignored || ack.Installed != nil {
 			t.Fatalf("without descriptors: %+v, %v", ack, err)
 		}
 	}
 	fs.SetHook(nil)
-	ack, err := r.Chunk(testMeta.Slot, total, total-10, whole[total-10:])
+	ack, err := r.Chunk(testMeta.Slot, total, total-10, original[total-10:])
 	if err != nil || ack.Installed == nil || ack.Offset != total {
 		t.Fatalf("with descriptors again: %+v, %v", ack, err)
 	}

@@ -23,15 +23,15 @@ func metaOf(s wire.Slot) Meta {
 
 // scenario is a snapshot directory under test. acked is the slot of the newest snapshot that was reported as durable.
 // The engine may have trimmed its log up to that slot, so that snapshot or a newer one must survive every fault.
-type life struct {
+type scenario struct {
 	fs    memFS
 	copy  []byte // the snapshot file for slot 44, as a peer would send it
 	acked wire.Slot
 }
 
-func newLife(t testing.TB) *life {
+func newScenario(t testing.TB) *scenario {
 	_, copied := source(t, metaOf(44), bodyOf(44))
-	l := &life{fs: newMemFS(), copy: copied}
+	l := &scenario{fs: newMemFS(), copy: copied}
 	if err := l.write(42); err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func newLife(t testing.TB) *life {
 	return l
 }
 
-func (l *life) write(s wire.Slot) error {
+func (l *scenario) write(s wire.Slot) error {
 	if _, _, err := Write(l.fs, "d", metaOf(s), writeBody(bodyOf(s))); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (l *life) write(s wire.Slot) error {
 
 // receive feeds chunks of l.copy to r until r has at least upTo bytes. If that installs the snapshot, it removes the
 // older ones.
-func (l *life) receive(r *Receiver, upTo int) error {
+func (l *scenario) receive(r *Receiver, upTo int) error {
 	at, total := uint64(0), uint64(len(l.copy))
 	for at < uint64(upTo) {
 		end := min(at+500, total)
@@ -70,7 +70,7 @@ func (l *life) receive(r *Receiver, upTo int) error {
 }
 
 // play writes a snapshot, receives one in two halves with a restart in between, and writes another.
-func (l *life) play() error {
+func (l *scenario) play() error {
 	if err := l.write(43); err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func latest(fs FS) (*File, error) {
 
 // survive simulates a restart after a crash. Latest must find the acknowledged snapshot or a newer one, and refuse no
 // file. After Clean, that snapshot must survive a power loss, and the directory must still be usable.
-func (l *life) survive(all *table, row, what string, fs memFS) {
+func (l *scenario) survive(all *table, row, what string, fs memFS) {
 	f, err := latest(fs)
 	if err != nil || f.Meta.Slot < l.acked || len(f.Refused) > 0 {
 		all.fail("%s: %s: %+v, %v; slot %d was acknowledged", row, what, f, err, l.acked)
@@ -180,7 +180,7 @@ func (l *life) survive(all *table, row, what string, fs memFS) {
 		all.fail("%s: %s: power lost after a start from slot %d: %+v, %v", row, what, found, f, err)
 	}
 	all.note("  then power lost right after the start", intact)
-	on := &life{fs: fs, copy: l.copy, acked: found}
+	on := &scenario{fs: fs, copy: l.copy, acked: found}
 	if found < 44 {
 		err = on.receive(receiver(fs, "d"), len(l.copy)) // resumes or restarts the interrupted transfer
 	} else {
@@ -208,7 +208,7 @@ func TestEnumerateCrashes(t *testing.T) {
 
 func enumerateCrashes(t testing.TB, all *table) {
 	for at := 1; ; at++ {
-		l := newLife(t)
+		l := newScenario(t)
 		l.fs.CrashAt(at)
 		err := l.play()
 		for _, loss := range vfs.Losses() {
@@ -258,7 +258,7 @@ func enumerateFailures(t testing.TB, all *table) {
 	for at := 0; ; at++ {
 		kind := ""
 		for _, f := range failures {
-			l, n, failed := newLife(t), 0, false
+			l, n, failed := newScenario(t), 0, false
 			l.fs.SetHook(func(op vfs.Op) error {
 				if n++; n-1 != at {
 					return nil
@@ -307,7 +307,7 @@ func TestEnumerateRot(t *testing.T) {
 }
 
 func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
-	whole, err := vfs.ReadFile(m.Mem, path)
+	original, err := vfs.ReadFile(m.Mem, path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -331,19 +331,19 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 		}
 		try(row, fmt.Sprintf("sector %d", s), func(m *vfs.Mem) { m.SetSector(path, s, p) })
 	}
-	for i := range len(whole) * 8 {
+	for i := range len(original) * 8 {
 		try("a bit", fmt.Sprint(i), func(m *vfs.Mem) {
 			m.Corrupt(path, func(p []byte) []byte { p[i/8] ^= 1 << (i % 8); return p })
 		})
 	}
-	for s := range int64(len(whole)) / vfs.SectorSize {
+	for s := range int64(len(original)) / vfs.SectorSize {
 		set("a sector zeroed", s, nil)
-		for from := range int64(len(whole)) / vfs.SectorSize {
+		for from := range int64(len(original)) / vfs.SectorSize {
 			set("a sector with the content of another", s, m.Sector(path, from))
 		}
 		try("a sector unreadable", fmt.Sprint(s), func(m *vfs.Mem) { m.Unreadable(path, s) })
 	}
-	for n := range len(whole) {
+	for n := range len(original) {
 		try("cut at every byte", fmt.Sprint(n), func(m *vfs.Mem) { m.Corrupt(path, func(p []byte) []byte { return p[:n] }) })
 	}
 	for _, other := range []Meta{metaOf(44), {Cluster: testMeta.Cluster + 1, Group: testMeta.Group, Slot: 43}, {Cluster: testMeta.Cluster, Group: 9, Slot: 43}} {

@@ -69,11 +69,11 @@ func parseHeader(p []byte) (Meta, error) {
 	if string(p[:8]) != headMagic {
 		return Meta{}, &Error{Err: ErrDamaged, Detail: "does not begin like a snapshot"}
 	}
-	sound := le.Uint32(p[60:]) == crc32.Checksum(p[:60], wire.Castagnoli)
-	if v := le.Uint32(p[8:]); v != version && sound || v > version && v < version+versionsAhead && !versionDamaged(p) {
+	crcOK := le.Uint32(p[60:]) == crc32.Checksum(p[:60], wire.Castagnoli)
+	if v := le.Uint32(p[8:]); v != version && crcOK || v > version && v < version+versionsAhead && !versionDamaged(p) {
 		return Meta{}, &Error{Err: ErrVersion, Detail: fmt.Sprintf("version %d, this build reads %d: run the build that wrote it", v, version)}
 	}
-	if !sound {
+	if !crcOK {
 		return Meta{}, &Error{Err: ErrDamaged, Detail: "header checksum"}
 	}
 	return Meta{

@@ -24,9 +24,9 @@ func place(p []byte) memFS {
 
 // FuzzVerify checks that verifying and reading an arbitrary file never panics.
 func FuzzVerify(f *testing.F) {
-	_, whole := source(f, testMeta, []byte("seed"))
-	f.Add(whole)
-	f.Add(whole[:70])
+	_, original := source(f, testMeta, []byte("seed"))
+	f.Add(original)
+	f.Add(original[:70])
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, p []byte) {
 		fs := place(p)
@@ -66,8 +66,8 @@ func FuzzStream(f *testing.F) {
 
 // FuzzReceiver checks that arbitrary chunks never cause a panic, and never install a file that fails Verify.
 func FuzzReceiver(f *testing.F) {
-	_, whole := source(f, testMeta, []byte("seed"))
-	f.Add(uint64(testMeta.Slot), uint64(len(whole)), uint64(0), whole)
+	_, original := source(f, testMeta, []byte("seed"))
+	f.Add(uint64(testMeta.Slot), uint64(len(original)), uint64(0), original)
 	f.Add(uint64(1), uint64(1<<40), uint64(1<<63), []byte("x"))
 	f.Fuzz(func(t *testing.T, slot, total, offset uint64, data []byte) {
 		fs := newMemFS()

@@ -59,8 +59,8 @@ func TestBodiesAroundFrameEnds(t *testing.T) {
 	all := rows(2*sampleBytes + storeBytes + 1)
 	for _, end := range []int{sampleBytes, sampleBytes + blockBytes, sampleBytes + storeBytes, 2*sampleBytes + storeBytes} {
 		for n := end - 1; n <= end+1; n++ {
-			if whole, cut := packed(t, all[:n], n), packed(t, all[:n], 1001); whole.Sum != cut.Sum {
-				t.Errorf("%d bytes: files of %d and %d bytes, depending on the writes", n, whole.Size, cut.Size)
+			if original, cut := packed(t, all[:n], n), packed(t, all[:n], 1001); original.Sum != cut.Sum {
+				t.Errorf("%d bytes: files of %d and %d bytes, depending on the writes", n, original.Size, cut.Size)
 			}
 		}
 	}

@@ -21,7 +21,7 @@ type Sender struct {
 	acked uint64 // the receiver has all bytes below this offset
 	next  uint64 // offset of the first unsent byte
 	// lastAck is the offset in the latest acknowledgement. It can be below acked if the receiver lost its part file.
-	heard uint64
+	lastAck uint64
 }
 
 // NewSender opens file for sending. At most windowBytes may be unacknowledged at a time. If windowBytes is 0, the
@@ -78,7 +78,7 @@ func (s *Sender) Ack(offset, total uint64) error {
 	if total != s.total || offset > s.total {
 		return fmt.Errorf("snapshot: acknowledgement of %d of %d bytes, the file has %d", offset, total, s.total)
 	}
-	s.heard = offset
+	s.lastAck = offset
 	s.acked = max(s.acked, offset)
 	s.next = max(s.next, s.acked)
 	return nil
@@ -91,7 +91,7 @@ func (s *Sender) Retry() {
 	if s.Done() {
 		return
 	}
-	s.acked, s.next = s.heard, s.heard
+	s.acked, s.next = s.lastAck, s.lastAck
 }
 
 // Close closes the file.

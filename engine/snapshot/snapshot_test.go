@@ -97,19 +97,19 @@ func TestWriteThenLatestReturnsTheBody(t *testing.T) {
 func TestEveryTruncationIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	path := mustWrite(t, nil, dir, testMeta, randomBody(1, 300))
-	whole, err := os.ReadFile(path)
+	original, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for n := range len(whole) {
-		if err := os.WriteFile(path, whole[:n], 0o644); err != nil {
+	for n := range len(original) {
+		if err := os.WriteFile(path, original[:n], 0o644); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := Verify(nil, path); !errors.Is(err, ErrCut) {
-			t.Fatalf("cut to %d of %d bytes: %v", n, len(whole), err)
+			t.Fatalf("cut to %d of %d bytes: %v", n, len(original), err)
 		}
 	}
-	if err := os.WriteFile(path, append(whole, 0), 0o644); err != nil {
+	if err := os.WriteFile(path, append(original, 0), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Verify(nil, path); !errors.Is(err, ErrCut) {
@@ -126,12 +126,12 @@ func TestEveryBitFlipIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole, err := os.ReadFile(path)
+	original, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range len(whole) * 8 {
-		bad := bytes.Clone(whole)
+	for i := range len(original) * 8 {
+		bad := bytes.Clone(original)
 		bad[i/8] ^= 1 << (i % 8)
 		if err := os.WriteFile(path, bad, 0o644); err != nil {
 			t.Fatal(err)
@@ -341,10 +341,10 @@ func TestCleanMakesDurableWhatLatestFound(t *testing.T) {
 // process would resume from it, its own sync would succeed without writing anything, and it would install a snapshot
 // that is not on disk.
 func TestPartOfAFailedSyncIsNotKept(t *testing.T) {
-	_, whole := source(t, testMeta, randomBody(6, 5000))
+	_, original := source(t, testMeta, randomBody(6, 5000))
 	fs := newMemFS()
 	r := receiver(fs, "d")
-	if _, err := r.Chunk(testMeta.Slot, uint64(len(whole)), 0, whole[:1000]); err != nil {
+	if _, err := r.Chunk(testMeta.Slot, uint64(len(original)), 0, original[:1000]); err != nil {
 		t.Fatal(err)
 	}
 	boom := errors.New("boom")

@@ -60,10 +60,10 @@ func (l *Log) fit(recs []wire.Record) (n int, bytes int) {
 	if a.open.header.Count > 0 {
 		from = a.open.start + groupHeaderSize + int64(a.open.header.Length)
 	}
-	room := a.size - sealSize - from
+	space := a.size - sealSize - from
 	for i := range recs {
 		size := recs[i].Frame.Len()
-		if int64(bytes+size) > room {
+		if int64(bytes+size) > space {
 			break
 		}
 		n, bytes = n+1, bytes+size
@@ -137,7 +137,7 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	l.appended.Store(uint64(a.next - 1))
 	if !a.ahead && a.pos >= a.size/spareShare {
 		a.ahead = true
-		l.keeper.ask(l.c.after(a.size))
+		l.spareManager.ask(l.c.after(a.size))
 	}
 	return nil
 }
@@ -257,7 +257,7 @@ func (l *Log) datasync(f interface{ Datasync() error }) error {
 	if l.c.OnSync != nil {
 		begin = time.Now()
 	}
-	err := final(f.Datasync())
+	err := asSyncError(f.Datasync())
 	l.stats.fsyncs.Add(1)
 	if l.c.OnSync != nil {
 		l.c.OnSync(time.Since(begin).Nanoseconds())

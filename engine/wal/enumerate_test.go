@@ -18,7 +18,7 @@ var scriptsFlag = flag.Int("wal.scripts", 1, "random scripts, beside the fixed o
 // fixedScript is the hand-written test script (see run.do for the syntax). It covers two Paxos groups, promises and
 // votes, Appends that extend a commit group, commit groups of one and of many sectors, an oversized record, segment
 // rotation and reuse, a restart, and a final write that is not synced.
-var story = []string{
+var fixedScript = []string{
 	"append 1/100 1/300 2/50", "sync",
 	"promise 2", "append 2/10", "sync",
 	"append 1/200", "append 1/900", "sync",
@@ -43,7 +43,7 @@ var story = []string{
 }
 
 // randomScript generates a random script with the same kinds of steps as fixedScript.
-func randomStory(seed uint64) []string {
+func randomScript(seed uint64) []string {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	var lines []string
 	for range 40 {
@@ -74,9 +74,9 @@ func randomStory(seed uint64) []string {
 }
 
 func scripts() [][]string {
-	all := [][]string{story}
+	all := [][]string{fixedScript}
 	for i := range *scriptsFlag {
-		all = append(all, randomStory(uint64(i+1)))
+		all = append(all, randomScript(uint64(i+1)))
 	}
 	return all
 }
@@ -107,20 +107,20 @@ func TestEnumerateGrowth(t *testing.T) {
 	testcluster.Long(t)
 	all := newTally()
 	for i, script := range scripts() {
-		enumerateGrowing(t, all, append(slices.Clone(script), story...), Policy{}, 4*segmentBytesMin, uint64(i))
+		enumerateGrowing(t, all, append(slices.Clone(script), fixedScript...), Policy{}, 4*segmentBytesMin, uint64(i))
 	}
 	all.must(t, complete, torn)
 }
 
 // enumerateGrowing is like enumerateCrashes, for a log whose segments grow up to the given size.
 func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, size int64, seed uint64) {
-	whole := newGrowingRun(t, vfs.NewMem(), 1, policy, size)
-	whole.m.CrashAt(0)
-	if err := whole.play(script); err != nil {
+	baseline := newGrowingRun(t, vfs.NewMem(), 1, policy, size)
+	baseline.m.CrashAt(0)
+	if err := baseline.play(script); err != nil {
 		t.Fatalf("script %d: %v", seed, err)
 	}
-	ops := whole.m.Ops()
-	if s := whole.l.Stats(); seed == 0 && s.Recycled == 0 || ops < 60 {
+	ops := baseline.m.Ops()
+	if s := baseline.l.Stats(); seed == 0 && s.Recycled == 0 || ops < 60 {
 		t.Fatalf("script %d does not exercise what it is for: %d operations, %+v", seed, ops, s)
 	}
 	for at := 1; at <= ops; at += stride {
@@ -221,10 +221,10 @@ func (r *run) recoverTwice(all *tally, m *vfs.Mem, salt uint64, what string) {
 
 // failure is an error to inject, with the kinds of operation that can return it.
 type failure struct {
-	name   string
-	kinds  []string
-	err    error
-	passes bool // the log must remain usable once the cause is gone
+	name      string
+	kinds     []string
+	err       error
+	transient bool // the log must remain usable once the cause is gone
 }
 
 // writes lists the operations that need disk space.
@@ -299,7 +299,7 @@ func enumerateFailures(t testing.TB, all *tally, script []string, seed uint64) (
 				continue
 			}
 			what := fmt.Sprintf("script %d, operation %d, %s of %s", seed, at, op.Kind, op.Name)
-			if !f.passes {
+			if !f.transient {
 				r, _ := enumerateFailure(t, all, script, f, f.name, at, 1, what)
 				retried += r.full
 				continue
@@ -350,7 +350,7 @@ func (r *run) finished(err error, f failure) error {
 	if r.restarting {
 		return nil
 	}
-	if f.passes {
+	if f.transient {
 		if _, again := r.l.Sync(); !errors.As(err, new(*FullError)) || again != nil {
 			return fmt.Errorf("%w ended the log: %v", err, again)
 		}

@@ -16,7 +16,7 @@ import (
 
 // smallScript produces a log that is small enough to flip every bit of it. The log has two segments, which include a
 // reused file, and a spare.
-var smallStory = []string{
+var smallScript = []string{
 	// starts the second segment
 	"append 1/100 2/100", "sync", "promise 2", "append 1/2500", "sync", "append 1/2500", "sync",
 	"append 2/200", "sync", "trim 1 0", "trim 2 0", // frees the first segment
@@ -29,7 +29,7 @@ var smallStory = []string{
 
 // closedRun runs the script and closes the log cleanly, so that all records are acknowledged. Tests then damage copies
 // of this log. If cluster is true, the log belongs to node 2 instead of node 1.
-func rotten(t testing.TB, script []string, cluster bool) *run {
+func closedRun(t testing.TB, script []string, cluster bool) *run {
 	t.Helper()
 	m := vfs.NewMem()
 	m.KeepHistory()
@@ -89,7 +89,7 @@ func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Me
 func TestEnumerateBits(t *testing.T) {
 	testcluster.Long(t)
 	all := newTally()
-	r := rotten(t, smallStory, false)
+	r := closedRun(t, smallScript, false)
 	enumerateBits(t, all, r)
 	all.report(t)
 	all.must(t, complete, torn, refused, ambiguous)
@@ -130,8 +130,8 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 // zeroes entire pages and file tails (docs/faults.md F16, F18, F19).
 func TestEnumerateSectors(t *testing.T) {
 	all := newTally()
-	for _, script := range [][]string{smallStory, story} {
-		enumerateSectors(t, all, rotten(t, script, false), rotten(t, script, true))
+	for _, script := range [][]string{smallScript, fixedScript} {
+		enumerateSectors(t, all, closedRun(t, script, false), closedRun(t, script, true))
 	}
 	all.report(t)
 	all.must(t, complete, torn, refused, ambiguous)
@@ -196,7 +196,7 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 // (docs/faults.md F20). An incomplete directory must never be mistaken for a new one, and Bootstrap must refuse it.
 func TestEnumerateFiles(t *testing.T) {
 	all := newTally()
-	enumerateFiles(t, all, rotten(t, smallStory, false), rotten(t, smallStory, true))
+	enumerateFiles(t, all, closedRun(t, smallScript, false), closedRun(t, smallScript, true))
 	all.report(t)
 	all.must(t, complete, refused)
 }
@@ -222,13 +222,13 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 				try("another file under its name", func(m *vfs.Mem) { m.WriteFile(name, p) })
 			}
 		}
-		r.notMadeAnew(all, "bootstrap where a file is lost", name, func(m *vfs.Mem) { removeAll(m, []string{name}) })
+		r.refusesBootstrap(all, "bootstrap where a file is lost", name, func(m *vfs.Mem) { removeAll(m, []string{name}) })
 	}
 	lost := func(m *vfs.Mem) { removeAll(m, names) }
 	theirs := func(m *vfs.Mem) { replaceAll(m, names, foreign) }
 	r.replayed(all, "the directory emptied", "all files", lost, refused)
 	r.replayed(all, "the directory another node's", "all files", theirs, refused)
-	r.notMadeAnew(all, "bootstrap over another node's directory", "all files", theirs)
+	r.refusesBootstrap(all, "bootstrap over another node's directory", "all files", theirs)
 }
 
 // replayed applies do to a copy of the log, replays it, and checks that the outcome is one of allowed.
@@ -245,7 +245,7 @@ func (r *run) replayed(all *tally, row, what string, do func(m *vfs.Mem), allowe
 }
 
 // refusesBootstrap applies do to a copy of the log, and checks that Open with Bootstrap returns ErrHistory.
-func (r *run) notMadeAnew(all *tally, row, what string, do func(m *vfs.Mem)) {
+func (r *run) refusesBootstrap(all *tally, row, what string, do func(m *vfs.Mem)) {
 	m := r.m.Clone()
 	do(m)
 	c := r.configOn(m, 1)
@@ -275,7 +275,7 @@ func replaceAll(m *vfs.Mem, names []string, by *run) {
 // TestRefusedReads makes each read operation of a start fail in turn with EMFILE. The start must fail with that error
 // and do no damage, so that the next start finds the complete log (docs/faults.md F15, F16).
 func TestRefusedReads(t *testing.T) {
-	r := rotten(t, smallStory, false)
+	r := closedRun(t, smallScript, false)
 	for at := 0; ; at++ {
 		m, n, hit := r.m.Clone(), 0, false
 		m.SetHook(func(op vfs.Op) error {

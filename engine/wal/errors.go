@@ -54,7 +54,7 @@ func (e *syncError) Error() string { return e.err.Error() }
 func (e *syncError) Unwrap() error { return e.err }
 
 // asSyncError wraps a non-nil err in a syncError, so that it is never treated as transient.
-func final(err error) error {
+func asSyncError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -62,7 +62,7 @@ func final(err error) error {
 }
 
 // isTransient reports whether the operation that failed with err lost no data and may be retried later.
-func mayPass(err error) bool {
+func isTransient(err error) bool {
 	if plant.Is(plant.DescriptorsEndLog) && transient.Of(err) == transient.Files {
 		return false
 	}
@@ -77,7 +77,7 @@ func syncDir(fsys FS, dir string) error {
 	if transient.Of(err) == transient.Files || errors.As(err, &path) && path.Op == "open" {
 		return err
 	}
-	return final(err)
+	return asSyncError(err)
 }
 
 // IdentityError reports that a directory belongs to another node or cluster, or that its identity file is missing.
@@ -98,7 +98,7 @@ func (e *IdentityError) Error() string {
 // corruptRemedy tells the operator what to do about a corrupt log. This advice holds for any cluster; engine.Situation
 // gives more specific advice. Deleting the damaged part is never a remedy, because the node would then vote without
 // knowing its earlier votes.
-const wayOut = "nothing was changed; bring back the undamaged file, or mend it with the records of the others: 'paxbench wal repair'"
+const corruptRemedy = "nothing was changed; bring back the undamaged file, or mend it with the records of the others: 'paxbench wal repair'"
 
 // TornError reports that the log has a torn tail, and that the configuration forbids truncating it (see
 // Config.RefuseTorn). Nothing was changed on disk.
@@ -120,7 +120,7 @@ type CorruptError struct {
 }
 
 func (e *CorruptError) Error() string {
-	return fmt.Sprintf("wal: %s is corrupt at offset %d: %s (%s)", e.File, e.Offset, e.Reason, wayOut)
+	return fmt.Sprintf("wal: %s is corrupt at offset %d: %s (%s)", e.File, e.Offset, e.Reason, corruptRemedy)
 }
 
 func (e *CorruptError) Unwrap() error { return e.Err }

@@ -86,13 +86,13 @@ func decodeSegmentHeader(name string, p []byte) (segmentHeader, error) {
 		return bad("this is not a segment (bad magic)")
 	}
 	h.CRC = le.Uint32(p[segmentHeaderSize-4:])
-	sound := crc32.Checksum(p[:segmentHeaderSize-4], wire.Castagnoli) == h.CRC
+	crcOK := crc32.Checksum(p[:segmentHeaderSize-4], wire.Castagnoli) == h.CRC
 	switch v := le.Uint32(p[8:]); {
-	case v != Version && sound, v > Version && v < Version+versionsAhead && !versionDamaged(p):
+	case v != Version && crcOK, v > Version && v < Version+versionsAhead && !versionDamaged(p):
 		return h, &VersionError{File: name, Got: v, Want: Version}
 	case v != Version:
 		return bad("the segment header is damaged: it says format version %d, this build reads version %d", v, Version)
-	case !sound:
+	case !crcOK:
 		return bad("the segment header is damaged (CRC)")
 	}
 	h.Cluster = wire.ClusterID(le.Uint64(p[16:]))

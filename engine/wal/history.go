@@ -60,8 +60,8 @@ type historyVisitor struct {
 }
 
 // readHistory reads the log in dir, oldest segment first, and checks that every segment belongs to owner.
-func readHistory(fsys FS, dir string, who Identity, v historyVisitor) (*history, error) {
-	h, err := readSegments(fsys, dir, who, v)
+func readHistory(fsys FS, dir string, owner Identity, v historyVisitor) (*history, error) {
+	h, err := readSegments(fsys, dir, owner, v)
 	if err != nil {
 		if newer := checkVersions(fsys, dir); newer != nil {
 			// If any other file has a newer format, report that instead of the damage.
@@ -71,18 +71,18 @@ func readHistory(fsys FS, dir string, who Identity, v historyVisitor) (*history,
 	return h, err
 }
 
-func readSegments(fsys FS, dir string, who Identity, v historyVisitor) (*history, error) {
+func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*history, error) {
 	h := &history{}
 	ids, err := h.list(fsys, dir)
 	if err != nil {
 		return h, err
 	}
-	ids, buf, err := h.neededOf(fsys, dir, who, ids)
+	ids, buf, err := h.neededOf(fsys, dir, owner, ids)
 	if err != nil {
 		return h, err
 	}
 	for i, id := range ids {
-		w, err := openWalker(fsys, filepath.Join(dir, segmentName(id)), id, who, buf)
+		w, err := openWalker(fsys, filepath.Join(dir, segmentName(id)), id, owner, buf)
 		if err != nil {
 			return h, err
 		}
@@ -143,9 +143,9 @@ func (h *history) list(fsys FS, dir string) ([]uint64, error) {
 // neededOf returns the IDs of the segments that the log still needs, or an error if one of them is missing. The newest
 // segment records which is the oldest needed one. Files of older segments may still exist but are ignored. The caller
 // may reuse buf to read the next segment.
-func (h *history) neededOf(fsys FS, dir string, who Identity, ids []uint64) (needed []uint64, buf []byte, err error) {
+func (h *history) neededOf(fsys FS, dir string, owner Identity, ids []uint64) (needed []uint64, buf []byte, err error) {
 	newest := ids[len(ids)-1]
-	w, err := openWalker(fsys, filepath.Join(dir, segmentName(newest)), newest, who, nil)
+	w, err := openWalker(fsys, filepath.Join(dir, segmentName(newest)), newest, owner, nil)
 	if err != nil {
 		return nil, nil, err
 	}

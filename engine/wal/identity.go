@@ -158,7 +158,7 @@ func writeNew(fsys FS, name string, content []byte) error {
 	if err := f.Writev([][]byte{content}, 0); err != nil {
 		return err
 	}
-	return final(f.Sync())
+	return asSyncError(f.Sync())
 }
 
 // check returns an *IdentityError if id does not match the configuration.

@@ -62,9 +62,9 @@ func Inspect(dir string, fn func(*Entry) error) (Report, error) {
 // InspectFS is like Inspect but uses the given file system.
 func InspectFS(fsys FS, dir string, fn func(*Entry) error) (Report, error) {
 	rep := Report{Dir: dir}
-	who, damage := inspectIdentity(fsys, dir)
-	rep.Identity = who
-	if who.Node == 0 || isVersion(damage) {
+	owner, damage := inspectIdentity(fsys, dir)
+	rep.Identity = owner
+	if owner.Node == 0 || isVersion(damage) {
 		return rep, damage
 	}
 	suspect, unread := readSuspect(fsys, dir)
@@ -72,7 +72,7 @@ func InspectFS(fsys FS, dir string, fn func(*Entry) error) (Report, error) {
 	if isVersion(unread) {
 		return rep, unread
 	}
-	h, err := readHistory(fsys, dir, who, rep.visitor(fn))
+	h, err := readHistory(fsys, dir, owner, rep.visitor(fn))
 	rep.Spares, rep.GivenUp, rep.Verdict = len(h.spares), len(h.leftovers), h.verdict
 	if err == nil {
 		err = damage
@@ -86,9 +86,9 @@ func InspectFS(fsys FS, dir string, fn func(*Entry) error) (Report, error) {
 // inspectIdentity returns the identity from the identity file. If that file is missing or damaged, it returns an error
 // together with the identity in the newest segment's header, if that is readable.
 func inspectIdentity(fsys FS, dir string) (Identity, error) {
-	who, ok, err := readIdentity(fsys, dir)
+	owner, ok, err := readIdentity(fsys, dir)
 	if ok {
-		return who, nil
+		return owner, nil
 	}
 	var h history
 	ids, listErr := h.list(fsys, dir)

@@ -33,7 +33,7 @@ type Log struct {
 
 	state   state
 	verdict Verdict
-	suspect mark // the zero value unless the log may have lost records
+	suspect suspectMark // the zero value unless the log may have lost records
 	sticky  atomic.Pointer[error]
 	members atomic.Pointer[[]wire.NodeID]
 
@@ -56,10 +56,10 @@ type Log struct {
 	mark [groupHeaderSize]byte
 	vec  [][]byte
 
-	keeper   *keeper
-	stopSync chan struct{} // closed to stop the background sync of the Interval policy
-	syncDone chan struct{}
-	stats    stats
+	spareManager *spareManager
+	stopSync     chan struct{} // closed to stop the background sync of the Interval policy
+	syncDone     chan struct{}
+	stats        stats
 }
 
 type state uint8
@@ -135,7 +135,7 @@ func Open(c Config) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{c: c, lock: lock}
-	l.keeper = newKeeper(l)
+	l.spareManager = newSpareManager(l)
 	if l.id, l.made, err = openIdentity(&c); err != nil {
 		lock.Close()
 		return nil, err
@@ -274,7 +274,7 @@ func (l *Log) fail(err error) error {
 
 // failWrite returns a *FullError if err is transient. Otherwise it fails the log with err.
 func (l *Log) failWrite(err error) error {
-	if mayPass(err) {
+	if isTransient(err) {
 		return &FullError{Err: err}
 	}
 	return l.fail(err)
@@ -300,7 +300,7 @@ func (l *Log) start() {
 	if l.c.Foreground {
 		return
 	}
-	l.keeper.start()
+	l.spareManager.start()
 	if l.c.Policy.Mode == Interval {
 		l.stopSync, l.syncDone = make(chan struct{}), make(chan struct{})
 		go l.syncEvery(l.c.Policy.Every)
@@ -334,7 +334,7 @@ func (l *Log) Close() error {
 		close(l.stopSync)
 		<-l.syncDone
 	}
-	l.keeper.close()
+	l.spareManager.close()
 	err := l.Err()
 	if l.active.file != nil {
 		if err == nil {

@@ -19,7 +19,7 @@ func TestPlanted(t *testing.T) {
 	} {
 		t.Run(bug.String(), func(t *testing.T) {
 			plant.Choose(bug)
-			found := everything(t)
+			found := runEnumerations(t)
 			plant.Choose(plant.None)
 			if len(found) == 0 {
 				t.Fatal("not found")
@@ -27,25 +27,29 @@ func TestPlanted(t *testing.T) {
 			t.Logf("%.300s", found[0])
 		})
 	}
-	if found := everything(t); len(found) > 0 {
+	if found := runEnumerations(t); len(found) > 0 {
 		t.Errorf("found without a bug: %v", found)
 	}
 }
 
 // runEnumerations runs the fault enumerations until one fails, and returns its failure messages.
-func everything(t *testing.T) []string {
+func runEnumerations(t *testing.T) []string {
 	for _, enumerate := range []func(all *tally){
 		func(all *tally) { enumerateRejoin(t, all) },
 		func(all *tally) {
-			var n mendings
+			var n repairTally
 			enumerateRepairOthers(t, &n)
 			all.first = append(all.first, n.faults...)
 		},
-		func(all *tally) { enumerateFiles(t, all, rotten(t, smallStory, false), rotten(t, smallStory, true)) },
-		func(all *tally) { enumerateSectors(t, all, rotten(t, story, false), rotten(t, story, true)) },
-		func(all *tally) { enumerateFailures(t, all, story, 0) },
-		func(all *tally) { enumerateCrashes(t, all, story, Policy{}, 0) },
-		func(all *tally) { enumerateCrashes(t, all, story, Policy{Mode: Never}, 0) },
+		func(all *tally) {
+			enumerateFiles(t, all, closedRun(t, smallScript, false), closedRun(t, smallScript, true))
+		},
+		func(all *tally) {
+			enumerateSectors(t, all, closedRun(t, fixedScript, false), closedRun(t, fixedScript, true))
+		},
+		func(all *tally) { enumerateFailures(t, all, fixedScript, 0) },
+		func(all *tally) { enumerateCrashes(t, all, fixedScript, Policy{}, 0) },
+		func(all *tally) { enumerateCrashes(t, all, fixedScript, Policy{Mode: Never}, 0) },
 	} {
 		all := newTally()
 		func() {

@@ -50,7 +50,7 @@ func rejoin(c *Config, why string) error {
 		return err
 	}
 	if !plant.Is(plant.RejoinVotes) {
-		if err := writeSuspect(c.FS, c.Dir, mark{why: why, lost: true}); err != nil {
+		if err := writeSuspect(c.FS, c.Dir, suspectMark{why: why, lost: true}); err != nil {
 			return err
 		}
 	}
@@ -69,10 +69,10 @@ func rejoin(c *Config, why string) error {
 			}
 		}
 	}
-	if err := putAside(c, names, func(n string) bool { return n == identityName }); err != nil {
+	if err := moveAside(c, names, func(n string) bool { return n == identityName }); err != nil {
 		return err
 	}
-	err = putAside(c, names, func(n string) bool {
+	err = moveAside(c, names, func(n string) bool {
 		_, segment := parseName(n, segmentPrefix)
 		_, spare := parseName(n, sparePrefix)
 		return segment || spare
@@ -94,14 +94,14 @@ func rejoin(c *Config, why string) error {
 // the wrong arguments. It also refuses files of another format version.
 func checkOwner(c *Config) error {
 	var version *VersionError
-	who, damage := inspectIdentity(c.FS, c.Dir)
+	owner, damage := inspectIdentity(c.FS, c.Dir)
 	switch {
 	case errors.As(damage, &version):
 		return damage
-	case who.Node != 0 && who.Cluster != c.Cluster:
-		return &IdentityError{c.Dir, fmt.Sprintf("this is a log of cluster %d, not of cluster %d", uint64(who.Cluster), uint64(c.Cluster))}
-	case who.Node != 0 && who.Node != c.Node:
-		return &IdentityError{c.Dir, fmt.Sprintf("this is the log of node %d, not of node %d", who.Node, c.Node)}
+	case owner.Node != 0 && owner.Cluster != c.Cluster:
+		return &IdentityError{c.Dir, fmt.Sprintf("this is a log of cluster %d, not of cluster %d", uint64(owner.Cluster), uint64(c.Cluster))}
+	case owner.Node != 0 && owner.Node != c.Node:
+		return &IdentityError{c.Dir, fmt.Sprintf("this is the log of node %d, not of node %d", owner.Node, c.Node)}
 	}
 	if _, err := InspectFS(c.FS, c.Dir, nil); isVersion(err) {
 		return err
@@ -133,7 +133,7 @@ func checkVersions(fsys FS, dir string) error {
 }
 
 // moveAside durably renames the matching files by appending lostSuffix.
-func putAside(c *Config, names []string, match func(string) bool) error {
+func moveAside(c *Config, names []string, match func(string) bool) error {
 	for _, n := range names {
 		if !match(n) {
 			continue

@@ -12,8 +12,8 @@ import (
 )
 
 // damagedLogs returns file systems with the various states that a log can be in when Rejoin is called.
-func ruins(t testing.TB) map[string]*vfs.Mem {
-	r := rotten(t, smallStory, false)
+func damagedLogs(t testing.TB) map[string]*vfs.Mem {
+	r := closedRun(t, smallScript, false)
 	names := r.files(t)
 	last := ""
 	for _, n := range names {
@@ -21,21 +21,21 @@ func ruins(t testing.TB) map[string]*vfs.Mem {
 			last = n
 		}
 	}
-	ruin := func(do func(m *vfs.Mem)) *vfs.Mem {
+	damagedLog := func(do func(m *vfs.Mem)) *vfs.Mem {
 		m := r.m.Clone()
 		do(m)
 		m.PowerLoss(vfs.LoseNone, 0)
 		return m
 	}
 	return map[string]*vfs.Mem{
-		"a sound log":       ruin(func(*vfs.Mem) {}),
-		"an empty one":      ruin(func(m *vfs.Mem) { removeAll(m, names) }),
-		"no identity":       ruin(func(m *vfs.Mem) { removeAll(m, []string{filepath.Join(testDir, identityName)}) }),
-		"no newest segment": ruin(func(m *vfs.Mem) { removeAll(m, []string{last}) }),
-		"a damaged segment": ruin(func(m *vfs.Mem) {
+		"a sound log":       damagedLog(func(*vfs.Mem) {}),
+		"an empty one":      damagedLog(func(m *vfs.Mem) { removeAll(m, names) }),
+		"no identity":       damagedLog(func(m *vfs.Mem) { removeAll(m, []string{filepath.Join(testDir, identityName)}) }),
+		"no newest segment": damagedLog(func(m *vfs.Mem) { removeAll(m, []string{last}) }),
+		"a damaged segment": damagedLog(func(m *vfs.Mem) {
 			m.Corrupt(last, func(p []byte) []byte { p[segmentHeaderSize+70] ^= 1; return p })
 		}),
-		"a damaged identity": ruin(func(m *vfs.Mem) {
+		"a damaged identity": damagedLog(func(m *vfs.Mem) {
 			m.Corrupt(filepath.Join(testDir, identityName), func(p []byte) []byte { p[30] ^= 1; return p })
 		}),
 	}
@@ -51,10 +51,10 @@ func (r *run) rejoinConfig(m *vfs.Mem, salt uint64) Config {
 // it must either be marked as suspect or be the intact original. A repeated Rejoin must then produce an empty log that
 // stays suspect until ClearSuspect.
 func enumerateRejoin(t testing.TB, all *tally) {
-	r := rotten(t, smallStory, false)
-	for what, ruin := range ruins(t) {
+	r := closedRun(t, smallScript, false)
+	for what, damagedLog := range damagedLogs(t) {
 		for at := 1; ; at++ {
-			cut := ruin.Clone()
+			cut := damagedLog.Clone()
 			cut.CrashAt(at)
 			err := Rejoin(r.rejoinConfig(cut, uint64(at)), "told to")
 			if err == nil {
@@ -131,7 +131,7 @@ func TestEnumerateRejoin(t *testing.T) {
 // TestRejoinRefuses checks that Rejoin refuses a log that belongs to another node or cluster, or is in use. It also
 // checks that a successful Rejoin keeps the old files for inspection.
 func TestRejoinRefuses(t *testing.T) {
-	r := rotten(t, smallStory, false)
+	r := closedRun(t, smallScript, false)
 	before, err := vfs.ReadFile(r.m, segmentFile(4))
 	if err != nil {
 		t.Fatal(err)
@@ -175,8 +175,8 @@ func TestRejoinRefuses(t *testing.T) {
 // TestRejoinKeepsOneLogAside checks that each Rejoin removes the .lost files of the previous one, so that they cannot
 // fill the disk.
 func TestRejoinKeepsOneLogAside(t *testing.T) {
-	r := rotten(t, smallStory, false)
-	m := ruins(t)["a sound log"]
+	r := closedRun(t, smallScript, false)
+	m := damagedLogs(t)["a sound log"]
 	aside := func() (names []string) {
 		all, err := m.List(testDir)
 		if err != nil {

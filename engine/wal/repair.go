@@ -76,7 +76,7 @@ func Repair(c RepairConfig) (rep RepairReport, err error) {
 	if err != nil {
 		return rep, err
 	}
-	r := &repair{c: c, rep: &rep, who: rep.Identity}
+	r := &repair{c: c, rep: &rep, owner: rep.Identity}
 	if err = checkVersions(c.FS, c.Dir); err == nil {
 		err = r.run()
 	}
@@ -86,30 +86,30 @@ func Repair(c RepairConfig) (rep RepairReport, err error) {
 
 // repair holds the state of one call to Repair.
 type repair struct {
-	c   RepairConfig
-	rep *RepairReport
-	who Identity
+	c     RepairConfig
+	rep   *RepairReport
+	owner Identity
 
-	segs []*mended
+	segs []*repairTarget
 	pool pool
 
 	// These fields summarize the records read so far. They only guide the search, and every guess that is based on them
 	// is still verified against a checksum.
 	groups  groupSet
 	members []wire.NodeID
-	last    map[wire.GroupID]tip
+	last    map[wire.GroupID]lastVote
 	prev    frameKey // key of the previous record
 	flags   uint16   // flags of the previous commit group
 }
 
 // lastVote describes the latest vote of a Paxos group.
-type tip struct {
+type lastVote struct {
 	slot wire.Slot
 	head []byte // the vote's frame header and fixed-size fields, without the value
 }
 
 // repairTarget holds the state of one segment during a repair.
-type mended struct {
+type repairTarget struct {
 	id     uint64
 	name   string
 	p      []byte // the file's content; dropped if the segment needs no repair
@@ -134,38 +134,38 @@ func (r *repair) run() error {
 		from--
 	}
 	for _, id := range ids[from:] {
-		r.segs = append(r.segs, &mended{id: id, name: filepath.Join(r.c.Dir, segmentName(id))})
+		r.segs = append(r.segs, &repairTarget{id: id, name: filepath.Join(r.c.Dir, segmentName(id))})
 	}
 	r.groups.init()
-	r.members, r.last = r.who.Members, map[wire.GroupID]tip{}
+	r.members, r.last = r.owner.Members, map[wire.GroupID]lastVote{}
 	r.pool.init(r)
 	for _, s := range r.segs {
 		r.readHeader(s)
 	}
 	for i := range r.segs {
-		if err := r.mend(i); err != nil {
+		if err := r.repairSegment(i); err != nil {
 			return err
 		}
 	}
-	if err := r.checkWhole(); err != nil || r.c.DryRun {
+	if err := r.checkComplete(); err != nil || r.c.DryRun {
 		return err
 	}
 	return r.write()
 }
 
 // readHeader stores the segment's header in s, if the header is intact.
-func (r *repair) readHeader(s *mended) {
+func (r *repair) readHeader(s *repairTarget) {
 	p, err := readSmall(r.c.FS, s.name, segmentHeaderSize)
 	if err != nil {
 		return
 	}
-	if h, err := decodeSegmentHeader(s.name, p); err == nil && checkPlace(s.name, &h, s.id, r.who, h.Size) == nil {
+	if h, err := decodeSegmentHeader(s.name, p); err == nil && checkSegmentHeader(s.name, &h, s.id, r.owner, h.Size) == nil {
 		s.header, s.known = h, true
 	}
 }
 
 // checkComplete returns an error if a segment that the log still needs is missing or could not be repaired.
-func (r *repair) checkWhole() error {
+func (r *repair) checkComplete() error {
 	newest := r.segs[len(r.segs)-1]
 	var errs []error
 	oldest := newest.oldest
@@ -223,7 +223,7 @@ func (r *repair) write() error {
 		return nil
 	}
 	// Verify the result by reading it back the way Replay will.
-	h, err := readHistory(fsys, r.c.Dir, r.who, historyVisitor{})
+	h, err := readHistory(fsys, r.c.Dir, r.owner, historyVisitor{})
 	r.rep.Verdict = h.verdict
 	if err != nil {
 		return fmt.Errorf("wal: repair: after it was written: %w", err)

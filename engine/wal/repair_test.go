@@ -60,7 +60,7 @@ func copyLog(t testing.TB, from *vfs.Mem, dir string, to *vfs.Mem, as string) {
 }
 
 // repairTally counts the results of repairs for each kind of damage.
-type mendings struct {
+type repairTally struct {
 	rows   []string
 	counts map[string]*[4]int
 	faults []string
@@ -70,13 +70,13 @@ type mendings struct {
 
 // These are the possible results of a repair.
 const (
-	unneeded = iota // the damage was harmless, so no repair was needed
-	repaired        // the log was restored byte for byte
-	tornLeft        // a torn tail remains that could not be restored
-	unmended        // Repair failed and changed nothing
+	unneeded   = iota // the damage was harmless, so no repair was needed
+	repaired          // the log was restored byte for byte
+	tornLeft          // a torn tail remains that could not be restored
+	unrepaired        // Repair failed and changed nothing
 )
 
-func (n *mendings) note(row string, what int) {
+func (n *repairTally) note(row string, what int) {
 	if n.counts == nil {
 		n.counts = map[string]*[4]int{}
 	}
@@ -86,11 +86,11 @@ func (n *mendings) note(row string, what int) {
 	n.counts[row][what]++
 }
 
-func (n *mendings) fault(format string, args ...any) {
+func (n *repairTally) fault(format string, args ...any) {
 	n.faults = append(n.faults, fmt.Sprintf(format, args...))
 }
 
-func (n *mendings) String() string {
+func (n *repairTally) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-46s%12s%12s%12s%12s", "fault", "no need", "repaired", "torn left", "refused")
 	for _, row := range n.rows {
@@ -102,7 +102,7 @@ func (n *mendings) String() string {
 	return b.String()
 }
 
-func (n *mendings) report(t testing.TB) {
+func (n *repairTally) report(t testing.TB) {
 	t.Helper()
 	for i, f := range n.faults {
 		if i == 8 {
@@ -137,7 +137,7 @@ func (r *run) used(t testing.TB) map[string][]byte {
 
 // repairs applies do to a copy of the log and runs Repair on it. Repair must either restore the original bytes or
 // change nothing.
-func (r *run) repairs(n *mendings, row, what string, from []string, used map[string][]byte, do func(m *vfs.Mem)) {
+func (r *run) repairs(n *repairTally, row, what string, from []string, used map[string][]byte, do func(m *vfs.Mem)) {
 	m := r.m.Clone()
 	do(m)
 	damaged := m.Clone()
@@ -147,7 +147,7 @@ func (r *run) repairs(n *mendings, row, what string, from []string, used map[str
 	fault := func(format string, args ...any) { n.fault("%s: %s: %s", row, what, fmt.Sprintf(format, args...)) }
 	switch {
 	case err != nil:
-		n.note(row, unmended)
+		n.note(row, unrepaired)
 		n.refusals = append(n.refusals, fmt.Sprintf("%s: %s: %v", row, what, err))
 		if before == nil {
 			fault("a log that is not refused cannot be repaired: %v", err)
@@ -236,27 +236,27 @@ func sameFiles(a, b *vfs.Mem, fault func(string, ...any)) {
 // (docs/faults.md F24).
 func TestEnumerateRepair(t *testing.T) {
 	testcluster.Long(t)
-	var n mendings
-	for _, script := range [][]string{smallStory, story} {
+	var n repairTally
+	for _, script := range [][]string{smallScript, fixedScript} {
 		enumerateRepair(t, &n, script)
 	}
 	n.report(t)
 	for _, row := range n.rows {
-		if c := n.counts[row]; strings.HasPrefix(row, "a sector") && stride == 1 && c[repaired] < 9*c[unmended] {
-			t.Errorf("%s: %d repaired, %d refused", row, c[repaired], c[unmended])
+		if c := n.counts[row]; strings.HasPrefix(row, "a sector") && stride == 1 && c[repaired] < 9*c[unrepaired] {
+			t.Errorf("%s: %d repaired, %d refused", row, c[repaired], c[unrepaired])
 		}
 	}
 }
 
-func enumerateRepair(t testing.TB, n *mendings, script []string) {
-	r := rotten(t, script, false)
+func enumerateRepair(t testing.TB, n *repairTally, script []string) {
+	r := closedRun(t, script, false)
 	used, from := r.used(t), r.peersOf(t, script)
 	rep, _ := InspectFS(r.m, testDir, nil)
 	for _, s := range rep.Segments {
 		for at := int64(0); at*sectorSize < s.Used; at += stride {
-			whole := r.m.Sector(s.File, at)
+			original := r.m.Sector(s.File, at)
 			set := func(row string, p []byte) {
-				if len(p) > 0 && !bytes.Equal(p, whole) {
+				if len(p) > 0 && !bytes.Equal(p, original) {
 					r.repairs(n, row, fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *vfs.Mem) { m.SetSector(s.File, at, p) })
 				}
 			}
@@ -286,17 +286,17 @@ func enumerateRepair(t testing.TB, n *mendings, script []string) {
 // TestRepairVotedOtherwise gives Repair a peer that voted for the same slots at a different ballot. The peer's records
 // have the right lengths but the wrong content, so Repair must not use them unchanged.
 func TestRepairVotedOtherwise(t *testing.T) {
-	var n mendings
+	var n repairTally
 	enumerateRepairOthers(t, &n)
 	n.report(t)
-	if c := n.counts["a sector zeroed, the others voted otherwise"]; stride == 1 && (c[repaired] == 0 || c[tornLeft] == 0 || c[unmended] == 0) {
+	if c := n.counts["a sector zeroed, the others voted otherwise"]; stride == 1 && (c[repaired] == 0 || c[tornLeft] == 0 || c[unrepaired] == 0) {
 		t.Errorf("repaired, left, refused: %v; the test does not reach all", c)
 	}
 }
 
-func enumerateRepairOthers(t testing.TB, n *mendings) {
+func enumerateRepairOthers(t testing.TB, n *repairTally) {
 	script := []string{"append 1/100", "sync", "append 2/700", "sync", "promise 1", "append 1/40", "sync", "append 1/600 1/300 2/200", "sync"}
-	r := rotten(t, script, false)
+	r := closedRun(t, script, false)
 	peer := newRun(t, vfs.NewMem(), 2, Policy{})
 	peer.ballot = 7
 	if err := peer.play(script); err != nil {
@@ -316,9 +316,9 @@ func enumerateRepairOthers(t testing.TB, n *mendings) {
 // TestRepairEach zeroes a different sector in each of three logs, and repairs each log from the other two damaged ones.
 // Every vote still exists somewhere, so the cluster should be able to recover (docs/faults.md F24).
 func TestRepairEach(t *testing.T) {
-	var n mendings
+	var n repairTally
 	var script []string
-	for _, line := range story {
+	for _, line := range fixedScript {
 		if !strings.HasPrefix(line, "trim") {
 			script = append(script, line)
 		}
@@ -374,7 +374,7 @@ func TestRepairEach(t *testing.T) {
 	n.report(t)
 	// Allow a few failures. The bounded search may miss a promise or trim record that shared the damaged sector with
 	// votes.
-	if c := n.counts["a sector zeroed on each of three"]; c[repaired] < 15*(c[unmended]+c[tornLeft]) && stride == 1 {
+	if c := n.counts["a sector zeroed on each of three"]; c[repaired] < 15*(c[unrepaired]+c[tornLeft]) && stride == 1 {
 		t.Errorf("repaired, left, refused: %v", c)
 	}
 }
@@ -382,8 +382,8 @@ func TestRepairEach(t *testing.T) {
 // TestRepairCrash loses power at each operation of a repair and then repeats the repair. This would fail if a crash
 // could leave a segment missing or partly written.
 func TestRepairCrash(t *testing.T) {
-	r := rotten(t, smallStory, false)
-	used, from := r.used(t), r.peersOf(t, smallStory)
+	r := closedRun(t, smallScript, false)
+	used, from := r.used(t), r.peersOf(t, smallScript)
 	for id := uint64(3); id <= 4; id++ {
 		r.m.SetSector(segmentFile(id), 3, make([]byte, sectorSize))
 	}
@@ -420,7 +420,7 @@ func TestRepairCrash(t *testing.T) {
 // no source for the missing records.
 func TestRepairRefuses(t *testing.T) {
 	script := []string{"append 1/100", "sync", "append 2/700", "sync", "append 1/40", "sync"}
-	r := rotten(t, script, false)
+	r := closedRun(t, script, false)
 	c := RepairConfig{Dir: testDir, From: r.peersOf(t, script), FS: r.m}
 	if rep, err := Repair(c); err != nil || len(rep.Places)+len(rep.Files) > 0 {
 		t.Errorf("an intact log: %+v, %v", rep, err)
@@ -455,8 +455,8 @@ func TestRepairRefuses(t *testing.T) {
 // FuzzRepairFrom repairs a log from a source directory with arbitrary content. Repair must restore the original log or
 // change nothing, and must neither panic nor hang.
 func FuzzRepairFrom(f *testing.F) {
-	r := rotten(f, smallStory, false)
-	used, from := r.used(f), r.peersOf(f, smallStory)
+	r := closedRun(f, smallScript, false)
+	used, from := r.used(f), r.peersOf(f, smallScript)
 	p, err := vfs.ReadFile(r.m, filepath.Join(from[0], segmentName(1)))
 	if err != nil {
 		f.Fatal(err)
@@ -475,7 +475,7 @@ func FuzzRepairFrom(f *testing.F) {
 		m := r.m.Clone()
 		m.WriteFile("/hostile/"+segmentName(1), p)
 		on := &run{m: m, c: r.c, items: r.items, acked: r.acked, before: r.before}
-		var n mendings
+		var n repairTally
 		on.repairs(&n, "hostile", "", []string{"/hostile"}, used, func(m *vfs.Mem) { m.SetSector(segmentFile(4), 2, make([]byte, sectorSize)) })
 		on.repairs(&n, "hostile", "", []string{"/hostile"}, used, func(m *vfs.Mem) { m.SetSector(segmentFile(3), 4, make([]byte, sectorSize)) })
 		for _, f := range n.faults {

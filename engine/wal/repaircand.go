@@ -8,9 +8,9 @@ import (
 
 // candidate is a record that may belong at a given position in a damaged range.
 type candidate struct {
-	frame []byte
-	loose int // 1 if the record was constructed by derive, 0 if it was found in a log
-	same  int // similarity to the damaged bytes, in thousandths
+	frame   []byte
+	derived int // 1 if the record was constructed by derive, 0 if it was found in a log
+	same    int // similarity to the damaged bytes, in thousandths
 }
 
 // These constants limit the candidates that are tried at one position.
@@ -22,48 +22,48 @@ const (
 )
 
 // candidateKey holds all the inputs that determine a candidate list. It is the key of the candidate cache.
-type turn struct {
-	pos    int64
-	prev   frameKey
-	opens  uint32 // 1 + the number of records placed so far in the opening group, or 0 elsewhere
-	strict bool
-	loose  bool
-	last   uint64 // a hash of each Paxos group's last slot
+type candidateKey struct {
+	pos     int64
+	prev    frameKey
+	opens   uint32 // 1 + the number of records placed so far in the opening group, or 0 elsewhere
+	strict  bool
+	derived bool
+	last    uint64 // a hash of each Paxos group's last slot
 }
 
 // candidates returns the result of list and caches it, because the search visits the same positions many times.
 func (f *filler) candidates(c *cursor) []candidate {
-	t := turn{pos: c.pos, prev: c.prev, strict: f.strict, loose: c.loose > 0}
+	t := candidateKey{pos: c.pos, prev: c.prev, strict: f.strict, derived: c.derived > 0}
 	if c.start == segmentHeaderSize {
 		t.opens = c.count + 1
 	}
 	for g, slot := range f.last {
 		t.last += uint64(g)*0x9e3779b97f4a7c15 ^ uint64(slot)*0xc2b2ae3d27d4eb4f
 	}
-	all, ok := f.turns[t]
+	all, ok := f.cache[t]
 	if !ok {
 		all = f.list(c)
-		if len(f.turns) == turnsMax {
-			clear(f.turns)
+		if len(f.cache) == candidateCacheMax {
+			clear(f.cache)
 		}
-		f.turns[t] = all
+		f.cache[t] = all
 	}
 	return all
 }
 
 // candidateCacheMax is the maximum number of cached candidate lists.
-const turnsMax = 1 << 10
+const candidateCacheMax = 1 << 10
 
 // list returns the records that may belong at c, most likely first. In a strict pass, if the damaged record's frame
 // header is still readable and a candidate matches it, list returns only that candidate.
 func (f *filler) list(c *cursor) (all []candidate) {
 	seen := map[frameKey]bool{}
-	add := func(frame []byte, loose int) {
+	add := func(frame []byte, derived int) {
 		if frame == nil || seen[keyOf(frame)] || c.pos+int64(len(frame)) > f.end || !f.decodes(frame) {
 			return
 		}
 		seen[keyOf(frame)] = true
-		all = append(all, candidate{frame: frame, loose: loose})
+		all = append(all, candidate{frame: frame, derived: derived})
 	}
 	if n := f.at(c.pos); n > 0 && !f.strict {
 		add(f.w.p[c.pos:c.pos+int64(n)], 0)
@@ -73,14 +73,14 @@ func (f *filler) list(c *cursor) (all []candidate) {
 	}
 	pool := &f.r.pool
 	for _, i := range pool.after(c.prev) {
-		if pool.frames[i].usable(f.r.who.Node) {
+		if pool.frames[i].usable(f.r.owner.Node) {
 			add(pool.read(i), 0)
 		}
 	}
 	groups := f.groups()
 	for _, g := range groups {
 		for _, i := range pool.slots(g, f.last[g]+1, f.last[g]+1) {
-			if pool.frames[i].usable(f.r.who.Node) {
+			if pool.frames[i].usable(f.r.owner.Node) {
 				add(pool.read(i), 0)
 			}
 		}
@@ -93,7 +93,7 @@ func (f *filler) list(c *cursor) (all []candidate) {
 	if want := f.wanted(c, all, add); want != nil {
 		return []candidate{*want}
 	}
-	if _, err := wire.ParseHeader(f.w.at(c.pos)); c.loose == 0 && (err != nil || !f.strict) {
+	if _, err := wire.ParseHeader(f.w.at(c.pos)); c.derived == 0 && (err != nil || !f.strict) {
 		return all
 	}
 	f.derive(c, groups, all[:exact], add)
@@ -130,8 +130,8 @@ func (f *filler) near(c *cursor, groups []wire.GroupID, add func([]byte, int)) {
 	for _, g := range groups {
 		last := f.last[g]
 		for _, i := range pool.slots(g, last-min(last, nearSlots), last+nearSlots) {
-			if b := pool.read(i); b != nil && pool.frames[i].usable(f.r.who.Node) {
-				some = append(some, candidate{frame: b, same: sameBut(b, there) * 1000 / len(b)})
+			if b := pool.read(i); b != nil && pool.frames[i].usable(f.r.owner.Node) {
+				some = append(some, candidate{frame: b, same: countEqualBytes(b, there) * 1000 / len(b)})
 			}
 		}
 	}
@@ -147,13 +147,13 @@ func (f *filler) near(c *cursor, groups []wire.GroupID, add func([]byte, int)) {
 func (f *filler) wanted(c *cursor, all []candidate, add func([]byte, int)) *candidate {
 	p := f.w.at(c.pos)
 	h, err := wire.ParseHeader(p)
-	if !f.strict || err != nil || !h.Kind.IsRecord() || h.Cluster != f.r.who.Cluster || c.pos+int64(h.Size()) > f.end {
+	if !f.strict || err != nil || !h.Kind.IsRecord() || h.Cluster != f.r.owner.Cluster || c.pos+int64(h.Size()) > f.end {
 		return nil
 	}
 	key := frameKey(uint64(h.Size())<<32 | uint64(h.CRC))
 	for i := range all {
 		if keyOf(all[i].frame) == key && string(all[i].frame[:wire.HeaderSize]) == string(p[:wire.HeaderSize]) {
-			all[i].loose = 0
+			all[i].derived = 0
 			return &all[i]
 		}
 	}
@@ -180,22 +180,22 @@ func (f *filler) derive(c *cursor, groups []wire.GroupID, exact []candidate, add
 		add(slices.Clone(rec.Frame.Bytes()), 1)
 		rec.Frame.Release()
 	}
-	who := f.r.who
+	owner := f.r.owner
 	for _, cand := range exact {
 		f.asOwn(cand.frame, give)
 	}
 	for _, g := range groups {
 		s := f.r.groups.get(g)
 		for slot, n := f.last[g], 0; slot > s.trimmed && n < chosenMax; slot, n = slot-1, n+1 {
-			give(wire.TrimRecord(who.Cluster, g, who.Node, slot))
+			give(wire.TrimRecord(owner.Cluster, g, owner.Node, slot))
 		}
 	}
 	for _, g := range groups {
 		s := f.r.groups.get(g)
 		for _, b := range f.ballots(g, s.promised) {
-			give(wire.PromiseRecord(who.Cluster, g, who.Node, b, 0, s.incarnations))
+			give(wire.PromiseRecord(owner.Cluster, g, owner.Node, b, 0, s.incarnations))
 			for chosen, n := f.last[g]+1, 0; chosen > 0 && n < chosenMax; chosen, n = chosen-1, n+1 {
-				give(wire.PromiseRecord(who.Cluster, g, who.Node, b, chosen, s.incarnations))
+				give(wire.PromiseRecord(owner.Cluster, g, owner.Node, b, chosen, s.incarnations))
 			}
 		}
 	}
@@ -231,10 +231,10 @@ func (f *filler) asOwn(frame []byte, give func(wire.Record)) {
 	if err != nil {
 		return
 	}
-	who, g := f.r.who, wire.GroupID(le.Uint32(frame[16:]))
+	owner, g := f.r.owner, wire.GroupID(le.Uint32(frame[16:]))
 	body := frame[wire.HeaderSize:]
 	ballot, slot := wire.Ballot(le.Uint64(body)), wire.Slot(le.Uint64(body[8:]))
-	give(wire.VoteRecord(who.Cluster, g, who.Node, wire.Vote{Slot: slot, Ballot: ballot, Value: value}))
+	give(wire.VoteRecord(owner.Cluster, g, owner.Node, wire.Vote{Slot: slot, Ballot: ballot, Value: value}))
 	head := f.r.last[g].head
 	if head == nil || wire.Kind(head[5]) == wire.KindRecVote {
 		return
@@ -243,6 +243,6 @@ func (f *filler) asOwn(frame []byte, give func(wire.Record)) {
 		Ballot: wire.Ballot(le.Uint64(head[wire.HeaderSize:])), Scope: wire.Scope(le.Uint64(head[wire.HeaderSize+24:]))}
 	for chosen := wire.Slot(le.Uint64(head[wire.HeaderSize+16:])); chosen < slot && m.Chosen < chosen+8; chosen++ {
 		m.Chosen = chosen
-		give(wire.Record{Frame: m.Encode(who.Cluster)})
+		give(wire.Record{Frame: m.Encode(owner.Cluster)})
 	}
 }

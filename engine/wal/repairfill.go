@@ -20,7 +20,7 @@ const (
 // filler searches for the records that originally filled one damaged range of a segment. The search is depth-first and
 // bounded, and tries the most likely records first.
 type filler struct {
-	m     *mender
+	m     *segmentRepairer
 	r     *repair
 	w     *walker
 	head  *groupHeader // the damaged commit group's header, if it is intact
@@ -36,7 +36,7 @@ type filler struct {
 	width  int                        // candidates to try per position, not counting derived ones
 	first  [][]byte                   // the expected records, if the range is the segment's opening group
 
-	turns map[turn][]candidate
+	cache map[candidateKey][]candidate
 
 	steps, proofs int
 	picks         []pick
@@ -59,11 +59,11 @@ type cursor struct {
 	chain      uint32
 	oldest     uint64
 	prev       frameKey
-	loose      int // how many more derived records the search may use
+	derived    int // how many more derived records the search may use
 }
 
-func newFiller(m *mender, head *groupHeader, p proof) *filler {
-	f := &filler{m: m, r: m.r, w: m.w, head: head, proof: p, last: map[wire.GroupID]wire.Slot{}, after: map[wire.GroupID]wire.Slot{}, intact: map[int64]int{}, turns: map[turn][]candidate{}, next: map[int64]int64{}}
+func newFiller(m *segmentRepairer, head *groupHeader, p proof) *filler {
+	f := &filler{m: m, r: m.r, w: m.w, head: head, proof: p, last: map[wire.GroupID]wire.Slot{}, after: map[wire.GroupID]wire.Slot{}, intact: map[int64]int{}, cache: map[candidateKey][]candidate{}, next: map[int64]int64{}}
 	for g, t := range m.r.last {
 		f.last[g] = t.slot
 	}
@@ -85,8 +85,8 @@ func newFiller(m *mender, head *groupHeader, p proof) *filler {
 
 // opening returns the frames that the segment's opening group should contain, judging by the earlier segments that
 // could be read.
-func (m *mender) opening() (frames [][]byte) {
-	l := Log{id: m.r.who, groups: m.r.groups}
+func (m *segmentRepairer) opening() (frames [][]byte) {
+	l := Log{id: m.r.owner, groups: m.r.groups}
 	members := m.w.header.Members
 	l.members.Store(&members)
 	recs := l.opening()
@@ -146,7 +146,7 @@ func (f *filler) search() bool {
 		return false
 	}
 	for pass := range passes {
-		f.tight, f.strict, begin.loose, f.width = pass < passes/2, pass%2 == 0, pass/2%3, []int{1, 2, math.MaxInt}[pass/6%3]
+		f.tight, f.strict, begin.derived, f.width = pass < passes/2, pass%2 == 0, pass/2%3, []int{1, 2, math.MaxInt}[pass/6%3]
 		f.picks, f.steps, f.proofs = f.picks[:0], 0, 0
 		if f.from(begin) {
 			return true
@@ -186,7 +186,7 @@ func (f *filler) from(c cursor) bool {
 func (f *filler) at(off int64) int {
 	n, ok := f.intact[off]
 	if !ok {
-		n = f.r.own(f.w.at(off))
+		n = f.r.recordLen(f.w.at(off))
 		f.intact[off] = n
 	}
 	return n
@@ -244,14 +244,14 @@ func (f *filler) extend(c cursor) bool {
 	}
 	to := f.stretch(c.pos)
 	for n, cand := range f.candidates(&c) {
-		if n >= f.width && cand.loose == 0 || cand.loose > c.loose || c.pos+int64(len(cand.frame)) > to {
+		if n >= f.width && cand.derived == 0 || cand.derived > c.derived || c.pos+int64(len(cand.frame)) > to {
 			continue
 		}
 		if g, slot, ok := voteIn(cand.frame); ok && f.tight && slot >= f.after[g] && f.after[g] > 0 {
 			continue
 		}
 		kept, was, next := len(f.picks), map[wire.GroupID]wire.Slot{}, c
-		next.loose -= cand.loose
+		next.derived -= cand.derived
 		f.push(&next, cand.frame, true, was)
 		if f.from(next) {
 			return true
@@ -287,7 +287,7 @@ func (f *filler) close(c cursor) bool {
 				return true
 			}
 		} else {
-			after := cursor{start: to, pos: to + groupHeaderSize, body: f.w.seed, next: next, chain: h.CRC, oldest: h.Oldest, prev: c.prev, loose: c.loose}
+			after := cursor{start: to, pos: to + groupHeaderSize, body: f.w.seed, next: next, chain: h.CRC, oldest: h.Oldest, prev: c.prev, derived: c.derived}
 			if after.pos <= f.end && f.from(after) {
 				return true
 			}

@@ -22,7 +22,7 @@ import (
 // of the salt's 64 bits, and no commit group depends on the other bits. If the stored salt is off by more than one bit,
 // it is therefore replaced by another salt that gives the same seed. This is the only value that a repair may leave
 // different from the original.
-func (r *repair) mendHeader(i int, fault error) (h segmentHeader, err error) {
+func (r *repair) repairHeader(i int, fault error) (h segmentHeader, err error) {
 	s := r.segs[i]
 	p := s.p
 	if len(p) < segmentHeaderSize+groupHeaderSize {
@@ -36,14 +36,14 @@ func (r *repair) mendHeader(i int, fault error) (h segmentHeader, err error) {
 	seed := unwindCRC(crc, open[:groupHeaderSize-4])
 	var first groupHeader
 	body := open[groupHeaderSize : groupHeaderSize+length]
-	if !first.decode(open, s.id, seed) || crc32.Update(seed, wire.Castagnoli, body) != first.Body || r.own(body) == 0 {
+	if !first.decode(open, s.id, seed) || crc32.Update(seed, wire.Castagnoli, body) != first.Body || r.recordLen(body) == 0 {
 		return h, fault
 	}
-	members, err := wire.ParseMembers(body[:r.own(body)])
+	members, err := wire.ParseMembers(body[:r.recordLen(body)])
 	if err != nil {
 		return h, fault
 	}
-	h = segmentHeader{Cluster: r.who.Cluster, Node: r.who.Node, Members: members, ID: s.id, Size: int64(len(p)), First: first.First, Oldest: first.Oldest}
+	h = segmentHeader{Cluster: r.owner.Cluster, Node: r.owner.Node, Members: members, ID: s.id, Size: int64(len(p)), First: first.First, Oldest: first.Oldest}
 	h.Salt = saltOf(&h, le.Uint64(p[64:]), seed)
 	for _, h.Size = range []int64{int64(len(p)), int64(le.Uint64(p[40:]))} {
 		for _, h.Prev = range r.prevSeals(i, h.Oldest) {

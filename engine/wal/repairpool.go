@@ -122,7 +122,7 @@ func (p *pool) scan(name string, buf []byte) []byte {
 		if err == nil || errors.Is(err, wire.ErrCRC) {
 			work -= int64(h.Size())
 		}
-		if err != nil || !h.Kind.IsRecord() || h.Cluster != p.r.who.Cluster {
+		if err != nil || !h.Kind.IsRecord() || h.Cluster != p.r.owner.Cluster {
 			off++
 			continue
 		}
@@ -143,7 +143,7 @@ func (p *pool) index() {
 		p.byKey = append(p.byKey, int32(i))
 		if f.vote() {
 			p.bySlot = append(p.bySlot, int32(i))
-		} else if f.from == p.r.who.Node {
+		} else if f.from == p.r.owner.Node {
 			p.own = append(p.own, int32(i))
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // repairSegment reads segment i and restores its damaged ranges in memory. If a range cannot be restored, that is
 // recorded in the segment's err field. The returned error aborts the entire repair, and is either a file system error
 // or a version mismatch.
-func (r *repair) mend(i int) error {
+func (r *repair) repairSegment(i int) error {
 	s := r.segs[i]
 	p, _, err := loadSectors(r.c.FS, s.name, nil)
 	if err != nil {
@@ -20,24 +20,24 @@ func (r *repair) mend(i int) error {
 	s.p = p
 	h, err := decodeSegmentHeader(s.name, p)
 	if err == nil {
-		err = checkPlace(s.name, &h, s.id, r.who, h.Size)
+		err = checkSegmentHeader(s.name, &h, s.id, r.owner, h.Size)
 	}
 	if err != nil {
-		if h, err = r.mendHeader(i, err); err != nil {
-			return r.giveUp(s, err)
+		if h, err = r.repairHeader(i, err); err != nil {
+			return r.markUnreadable(s, err)
 		}
 	}
 	s.header, s.known = h, true
 	if size := h.Size; int64(len(s.p)) != size { // the file was truncated or extended
 		if size > repairFileMax {
-			return r.giveUp(s, &CorruptError{File: s.name, Offset: 40, Reason: fmt.Sprintf("the header speaks of %d bytes", size)})
+			return r.markUnreadable(s, &CorruptError{File: s.name, Offset: 40, Reason: fmt.Sprintf("the header speaks of %d bytes", size)})
 		}
 		s.dirty = true
-		whole := make([]byte, size)
-		copy(whole, s.p)
-		s.p = whole
+		resized := make([]byte, size)
+		copy(resized, s.p)
+		s.p = resized
 	}
-	m := mender{r: r, i: i, s: s, w: newWalker(s.name, s.p, h), filled: map[int64]int{}}
+	m := segmentRepairer{r: r, i: i, s: s, w: newWalker(s.name, s.p, h), filled: map[int64]int{}}
 	if err := m.run(); err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (r *repair) mend(i int) error {
 
 // markUnreadable records that segment s cannot be read at all, if err is a *CorruptError. It returns any other error,
 // such as a version mismatch, which aborts the repair.
-func (r *repair) giveUp(s *mended, err error) error {
+func (r *repair) markUnreadable(s *repairTarget, err error) error {
 	var corrupt *CorruptError
 	if !errors.As(err, &corrupt) {
 		return err
@@ -61,10 +61,10 @@ func (r *repair) giveUp(s *mended, err error) error {
 }
 
 // segmentRepairer repairs the commit groups of one segment.
-type mender struct {
+type segmentRepairer struct {
 	r *repair
 	i int
-	s *mended
+	s *repairTarget
 	w *walker
 
 	before position // the walker's position before the last commit group that it read
@@ -92,7 +92,7 @@ func (w *walker) moveTo(p position) {
 
 // run walks to the end of the segment and restores each damaged range that it meets. It returns an error only if a
 // newer build wrote the segment.
-func (m *mender) run() error {
+func (m *segmentRepairer) run() error {
 	for {
 		end, err := m.w.walk(visitor{
 			group: func(_ int64, h *groupHeader) error {
@@ -123,7 +123,7 @@ func (m *mender) run() error {
 
 // ends checks whether the walk stopped at the real end of the segment, and returns a nil fault if so. If done is true
 // and fault is not nil, the log has a torn tail, which is acceptable even if it cannot be restored.
-func (m *mender) ends(end ending, err error) (done bool, fault error) {
+func (m *segmentRepairer) ends(end ending, err error) (done bool, fault error) {
 	if m.i == len(m.r.segs)-1 {
 		if err != nil {
 			return false, err
@@ -161,7 +161,7 @@ func cmpReason(reason string, next wire.LSN) string {
 	return fmt.Sprintf("the segment ends before LSN %d", next)
 }
 
-func (m *mender) unrepairable(err error) error {
+func (m *segmentRepairer) unrepairable(err error) error {
 	e := &UnrepairableError{File: m.s.name, Offset: m.w.off, Reason: err.Error(), Err: err,
 		Missing: fmt.Sprintf("the records from LSN %d on were not found in %d other directories with the content that the checksums demand", m.w.next, len(m.r.c.From))}
 	var corrupt *CorruptError
@@ -172,7 +172,7 @@ func (m *mender) unrepairable(err error) error {
 }
 
 // fill tries to restore the damaged range at the walker's position.
-func (m *mender) fill() bool {
+func (m *segmentRepairer) fill() bool {
 	w := m.w
 	var h groupHeader
 	if h.decode(w.at(w.off), w.header.ID, w.seed) && h.Flags&(flagEnd|flagSeal) == 0 && w.follows(&h) == nil {
@@ -193,7 +193,7 @@ func (m *mender) fill() bool {
 
 // fillBefore is like fill, but starts at the previous commit group. That commit group may look intact and yet be a
 // stale version from before it was extended.
-func (m *mender) fillBefore() bool {
+func (m *segmentRepairer) fillBefore() bool {
 	if m.before.off == 0 || m.before.off >= m.w.off {
 		return false
 	}
@@ -225,7 +225,7 @@ type proof struct {
 const proofsTried = 4
 
 // proofs returns the intact headers that may directly follow the damaged range at the walker's position.
-func (m *mender) proofs() (all []proof) {
+func (m *segmentRepairer) proofs() (all []proof) {
 	for _, f := range m.w.later(m.w.off) {
 		if f.First > m.w.next && f.Oldest >= m.w.oldest {
 			h := f.groupHeader
@@ -242,7 +242,7 @@ func (m *mender) proofs() (all []proof) {
 
 // search looks for the content of the damaged range. If it succeeds, it writes the content into the in-memory segment
 // and adds the range to the report.
-func (m *mender) search(head *groupHeader, p proof) bool {
+func (m *segmentRepairer) search(head *groupHeader, p proof) bool {
 	if m.filled[m.w.off] > 1 {
 		return false
 	}
@@ -276,22 +276,22 @@ func (r *repair) note(frame []byte) {
 		return
 	case wire.KindAccept, wire.KindLearn, wire.KindRecVote:
 		t := r.last[rec.Group]
-		r.last[rec.Group] = tip{rec.Slot, append(t.head[:0], frame[:wire.AcceptHeadroom]...)}
+		r.last[rec.Group] = lastVote{rec.Slot, append(t.head[:0], frame[:wire.AcceptHeadroom]...)}
 	}
 	r.groups.note(&rec)
 }
 
 // recordLen returns the length of the intact record of this cluster at the start of p, or 0 if there is none.
-func (r *repair) own(p []byte) int {
+func (r *repair) recordLen(p []byte) int {
 	h, err := wire.CheckFrame(p)
-	if err != nil || !h.Kind.IsRecord() || h.Cluster != r.who.Cluster {
+	if err != nil || !h.Kind.IsRecord() || h.Cluster != r.owner.Cluster {
 		return 0
 	}
 	return h.Size()
 }
 
 // countEqualBytes returns the number of positions at which p and q are equal. It compares at most the first 16 KiB.
-func sameBut(p, q []byte) (n int) {
+func countEqualBytes(p, q []byte) (n int) {
 	l := min(len(p), len(q), 1<<14)
 	if bytes.Equal(p[:l], q[:l]) {
 		return l

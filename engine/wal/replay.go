@@ -93,7 +93,7 @@ func (l *Log) recover(h *history) error {
 	}
 	l.verdict = h.verdict
 	l.reopenActive(f, w)
-	return l.tidy(h)
+	return l.cleanUp(h)
 }
 
 // finishRotation rewrites and syncs the seal of the second-newest segment, which may be missing or unsynced after a
@@ -171,7 +171,7 @@ func (l *Log) reopenActive(f vfs.File, w *walker) {
 }
 
 // cleanUp removes temporary files, and hands the spares and obsolete segments to the spare manager.
-func (l *Log) tidy(h *history) error {
+func (l *Log) cleanUp(h *history) error {
 	fsys, dir := l.c.FS, l.c.Dir
 	for _, n := range h.tmps {
 		err := fsys.Remove(filepath.Join(dir, n))
@@ -188,7 +188,7 @@ func (l *Log) tidy(h *history) error {
 			return err
 		}
 		serial, _ := parseName(n, sparePrefix)
-		l.keeper.serial = max(l.keeper.serial, serial)
+		l.spareManager.serial = max(l.spareManager.serial, serial)
 		if size == l.c.SegmentBytes && len(spares) < l.c.SparesMax {
 			spares = append(spares, spare{name: n, size: size})
 			continue
@@ -197,7 +197,7 @@ func (l *Log) tidy(h *history) error {
 			return fmt.Errorf("wal: remove: %w", err)
 		}
 	}
-	l.keeper.publish(spares)
+	l.spareManager.publish(spares)
 	var freed []segment
 	for _, id := range h.leftovers {
 		size, err := fileSize(fsys, filepath.Join(dir, segmentName(id)))
@@ -209,7 +209,7 @@ func (l *Log) tidy(h *history) error {
 	if len(freed) == 0 {
 		return nil
 	}
-	return l.keeper.recycle(freed)
+	return l.spareManager.recycle(freed)
 }
 
 func fileSize(fsys FS, name string) (int64, error) {

@@ -119,10 +119,10 @@ func (l *Log) prepareNext(r *rotation) (err error) {
 // openSpare sets r.file to an existing spare, or to a new file if no suitable spare is available.
 func (l *Log) openSpare(r *rotation) (err error) {
 	if r.img.header.Size == l.c.after(l.active.size) {
-		if s := l.keeper.claim(r.img.header.Size); s.name != "" {
+		if s := l.spareManager.claim(r.img.header.Size); s.name != "" {
 			r.name, r.used = filepath.Join(l.c.Dir, s.name), s.used
 			if r.file, err = l.c.FS.Open(r.name); err != nil {
-				l.keeper.publish([]spare{s})
+				l.spareManager.publish([]spare{s})
 			}
 			return err
 		}
@@ -132,7 +132,7 @@ func (l *Log) openSpare(r *rotation) (err error) {
 		return err
 	}
 	l.stats.created.Add(1)
-	l.keeper.room()
+	l.spareManager.unblock()
 	return nil
 }
 

@@ -52,7 +52,7 @@ type ending struct {
 
 // openWalker loads the named file and checks that it is segment id of the node owner. It reads into buf if that is
 // large enough. buf may be nil.
-func openWalker(fsys FS, name string, id uint64, who Identity, buf []byte) (*walker, error) {
+func openWalker(fsys FS, name string, id uint64, owner Identity, buf []byte) (*walker, error) {
 	f, err := fsys.OpenRead(name)
 	if err != nil {
 		return nil, fmt.Errorf("wal: open segment: %w", err)
@@ -70,7 +70,7 @@ func openWalker(fsys FS, name string, id uint64, who Identity, buf []byte) (*wal
 	if err != nil {
 		return nil, err
 	}
-	if err := checkPlace(name, &h, id, who, size); err != nil {
+	if err := checkSegmentHeader(name, &h, id, owner, size); err != nil {
 		return nil, err
 	}
 	p, err := readAt(f, name, 0, size, buf)
@@ -98,15 +98,15 @@ func readAt(f vfs.File, name string, off, n int64, buf []byte) ([]byte, error) {
 }
 
 // checkSegmentHeader returns a *CorruptError if h does not match the expected segment ID, node identity and file size.
-func checkPlace(name string, h *segmentHeader, id uint64, who Identity, size int64) error {
+func checkSegmentHeader(name string, h *segmentHeader, id uint64, owner Identity, size int64) error {
 	bad := func(off int64, format string, args ...any) error {
 		return &CorruptError{File: name, Offset: off, Reason: fmt.Sprintf(format, args...)}
 	}
 	switch {
-	case h.Cluster != who.Cluster:
-		return bad(16, "the segment belongs to cluster %016x, the directory to cluster %016x", uint64(h.Cluster), uint64(who.Cluster))
-	case h.Node != who.Node:
-		return bad(24, "the segment belongs to node %d, the directory to node %d", h.Node, who.Node)
+	case h.Cluster != owner.Cluster:
+		return bad(16, "the segment belongs to cluster %016x, the directory to cluster %016x", uint64(h.Cluster), uint64(owner.Cluster))
+	case h.Node != owner.Node:
+		return bad(24, "the segment belongs to node %d, the directory to node %d", h.Node, owner.Node)
 	case h.ID != id:
 		return bad(32, "the file holds segment %d, its name says %d: files were swapped", h.ID, id)
 	case size < h.Size:
@@ -124,10 +124,10 @@ func (w *walker) walk(v visitor) (ending, error) {
 		var h groupHeader
 		intact := h.decode(w.at(w.off), w.header.ID, w.seed)
 		if !intact {
-			return w.nothing(), nil
+			return w.invalidEnding(), nil
 		}
 		if h.Flags&flagEnd != 0 {
-			return w.marked(&h)
+			return w.checkEndMark(&h)
 		}
 		if err := w.follows(&h); err != nil {
 			return ending{}, err
@@ -159,14 +159,14 @@ func (w *walker) at(off int64) []byte {
 // follows checks that the intact header h is a valid successor of the previous commit group. A mismatch means
 // corruption. A crash cannot cause one, because Replay erases a torn tail before anything new is appended.
 func (w *walker) follows(h *groupHeader) error {
-	room := int64(len(w.p)) - sealSize - w.off - groupHeaderSize
+	space := int64(len(w.p)) - sealSize - w.off - groupHeaderSize
 	sealed := h.Flags&flagSeal != 0
 	switch {
 	case h.First != w.next || h.Prev != w.chain:
 		return w.corrupt("a group of LSN %d stands here that does not follow the one before, which ends before LSN %d", h.First, w.next)
 	case h.Durable >= h.First || h.Oldest < w.oldest || h.Oldest > w.header.ID:
 		return w.corrupt("the group at LSN %d is senseless: durable through %d, oldest segment %d", h.First, h.Durable, h.Oldest)
-	case sealed && (h.Count != 0 || h.Length != 0), !sealed && (h.Count == 0 || int64(h.Length) > room):
+	case sealed && (h.Count != 0 || h.Length != 0), !sealed && (h.Count == 0 || int64(h.Length) > space):
 		return w.corrupt("the group at LSN %d is senseless: %d records in %d bytes", h.First, h.Count, h.Length)
 	}
 	return nil
@@ -241,7 +241,7 @@ func (w *walker) page() []byte {
 }
 
 // invalidEnding describes the data at w.off when it is neither a valid commit group header nor an end marker.
-func (w *walker) nothing() ending {
+func (w *walker) invalidEnding() ending {
 	page := w.page()
 	e := ending{claims: int64(len(page))}
 	if allZero(page[:sectorSize]) {
@@ -253,7 +253,7 @@ func (w *walker) nothing() ending {
 }
 
 // checkEndMark checks that the end marker h at w.off is the expected one, and that only zeros follow it in its page.
-func (w *walker) marked(h *groupHeader) (ending, error) {
+func (w *walker) checkEndMark(h *groupHeader) (ending, error) {
 	page := w.page()
 	switch {
 	case h.Durable >= w.next:
@@ -283,19 +283,19 @@ func allZero(p []byte) bool {
 }
 
 // laterHeader is an intact commit group header or end marker that lies beyond the point where a walk stopped.
-type found struct {
+type laterHeader struct {
 	off int64
 	groupHeader
 }
 
 // later returns every intact commit group header and end marker of this segment after off. It checks every sector
 // boundary, because headers are sector-aligned and the length of a damaged commit group cannot be trusted.
-func (w *walker) later(off int64) []found {
-	var all []found
+func (w *walker) later(off int64) []laterHeader {
+	var all []laterHeader
 	for off += sectorSize; off < int64(len(w.p)); off += sectorSize {
 		var h groupHeader
 		if h.decode(w.p[off:], w.header.ID, w.seed) {
-			all = append(all, found{off, h})
+			all = append(all, laterHeader{off, h})
 		}
 	}
 	return all

@@ -66,7 +66,7 @@ func createZeroed(fsys FS, name string, size int64) (vfs.File, error) {
 		return nil, err
 	}
 	if err = vfs.Reserve(f, size); err == nil {
-		err = final(f.Sync())
+		err = asSyncError(f.Sync())
 	}
 	if err != nil {
 		f.Close()

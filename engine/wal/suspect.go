@@ -25,12 +25,12 @@ const suspectName = "suspect"
 const suspectVersion = 2
 
 // suspectMark is the content of the suspect file.
-type mark struct {
+type suspectMark struct {
 	why  string // the reason, or "" if there is no suspect file
 	lost bool   // Rejoin replaced the entire log, so any earlier record may be lost
 }
 
-func (m mark) encode() []byte {
+func (m suspectMark) encode() []byte {
 	lost := ""
 	if m.lost {
 		lost = " lost"
@@ -41,7 +41,7 @@ func (m mark) encode() []byte {
 
 // readSuspect reads the suspect file in dir. It returns the zero value if there is no such file. If the file is
 // damaged, it assumes the worst case and returns a mark with lost set.
-func readSuspect(fsys FS, dir string) (m mark, err error) {
+func readSuspect(fsys FS, dir string) (m suspectMark, err error) {
 	name := filepath.Join(dir, suspectName)
 	p, err := readSmall(fsys, name, 4096)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -60,16 +60,16 @@ func readSuspect(fsys FS, dir string) (m mark, err error) {
 	}
 	if lines := strings.SplitN(string(p), "\n", 3); len(lines) == 3 && lines[1] != "" {
 		for _, lost := range []bool{false, true} {
-			if m = (mark{lines[1], lost}); string(m.encode()) == string(p) {
+			if m = (suspectMark{lines[1], lost}); string(m.encode()) == string(p) {
 				return m, nil
 			}
 		}
 	}
-	return mark{"it was suspect before, and the file that says why is damaged", true}, nil
+	return suspectMark{"it was suspect before, and the file that says why is damaged", true}, nil
 }
 
 // writeSuspect creates the suspect file atomically and durably.
-func writeSuspect(fsys FS, dir string, m mark) error {
+func writeSuspect(fsys FS, dir string, m suspectMark) error {
 	name := filepath.Join(dir, suspectName)
 	err := writeNew(fsys, name+tmpSuffix, m.encode())
 	if err == nil {
@@ -104,7 +104,7 @@ func (l *Log) markSuspect(why string) error {
 	if l.suspect.why != "" {
 		return nil
 	}
-	m := mark{why: why}
+	m := suspectMark{why: why}
 	if err := writeSuspect(l.c.FS, l.c.Dir, m); err != nil {
 		return l.failWrite(err)
 	}
@@ -133,7 +133,7 @@ func (l *Log) clearSuspect() error {
 	if err != nil {
 		return l.failWrite(fmt.Errorf("wal: remove %s: %w", name, err))
 	}
-	l.suspect = mark{}
+	l.suspect = suspectMark{}
 	return nil
 }
 

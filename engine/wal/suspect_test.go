@@ -34,13 +34,13 @@ func TestSuspectBeforeTheCut(t *testing.T) {
 		l, _, err := openReplay(c)
 		return l, err
 	}
-	whole := torn.Clone()
-	begin := whole.Ops()
-	l, err := recovery(whole, c)
+	baseline := torn.Clone()
+	begin := baseline.Ops()
+	l, err := recovery(baseline, c)
 	if err != nil || l.Suspect() == "" || !l.Verdict().Torn {
 		t.Fatalf("suspect %q, verdict %v, %v", l.Suspect(), l.Verdict(), err)
 	}
-	ops := whole.Ops() - begin
+	ops := baseline.Ops() - begin
 	l.Close()
 	if ops < 8 {
 		t.Fatalf("the recovery took %d operations", ops)
@@ -121,7 +121,7 @@ func TestSuspectMarkIsHistory(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
 	c.Bootstrap = true
-	m.WriteFile(filepath.Join(testDir, suspectName), mark{why: "why"}.encode())
+	m.WriteFile(filepath.Join(testDir, suspectName), suspectMark{why: "why"}.encode())
 	if _, err := Open(c); !errors.Is(err, ErrHistory) {
 		t.Errorf("bootstrapped over it: %v", err)
 	}

@@ -48,7 +48,7 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 			return err
 		}
 	}
-	return l.keeper.recycle(freed)
+	return l.spareManager.recycle(freed)
 }
 
 // writeMark writes a trim record in a commit group that names the oldest segment still needed, and returns the number

@@ -202,7 +202,7 @@ func TestLeftoversAreTakenOver(t *testing.T) {
 
 // TestSparesInBackground rotates and trims repeatedly with the background goroutine enabled. It checks that obsolete
 // segments are recycled, and that Close leaves a valid log at whatever point it interrupts that goroutine.
-func TestKeeperInBackground(t *testing.T) {
+func TestSparesInBackground(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
 	c.Foreground = false
@@ -245,12 +245,12 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 	c.Foreground = foreground
 	l := bootstrapped(t, c)
 	if !foreground {
-		l.keeper.ask(l.c.SegmentBytes)
-		l.keeper.mu.Lock()
-		for len(l.keeper.spares) == 0 {
-			l.keeper.changed.Wait()
+		l.spareManager.ask(l.c.SegmentBytes)
+		l.spareManager.mu.Lock()
+		for len(l.spareManager.spares) == 0 {
+			l.spareManager.changed.Wait()
 		}
-		l.keeper.mu.Unlock()
+		l.spareManager.mu.Unlock()
 	}
 	acked := wire.Slot(0)
 	give := func() error {

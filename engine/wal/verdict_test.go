@@ -86,12 +86,12 @@ func TestEveryByteFlipped(t *testing.T) {
 				continue
 			}
 			l.Close()
-			whole := slices.Equal(slotsOf(r.votes), slotRange(1, votes))
+			allVotes := slices.Equal(slotsOf(r.votes), slotRange(1, votes))
 			inLast := id == 2 && off >= last[len(last)-1]
-			if !whole {
+			if !allVotes {
 				cut++
 			}
-			if !whole && (!inLast || off >= end || !l.Verdict().Torn || !slices.Equal(slotsOf(r.votes), slotRange(1, votes-1))) {
+			if !allVotes && (!inLast || off >= end || !l.Verdict().Torn || !slices.Equal(slotsOf(r.votes), slotRange(1, votes-1))) {
 				t.Fatalf("%s: replayed %v, verdict %v", what, slotsOf(r.votes), l.Verdict())
 			}
 		}

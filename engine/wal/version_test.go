@@ -15,7 +15,7 @@ import (
 // TestNewerVersion checks that a log written by a newer build is not mistaken for a damaged one. Open, Inspect, Repair
 // and Rejoin must each report both versions and change nothing, whichever part of the log has the newer format.
 func TestNewerVersion(t *testing.T) {
-	r := rotten(t, smallStory, false)
+	r := closedRun(t, smallScript, false)
 	var segments []string
 	for _, n := range r.files(t) {
 		if strings.HasPrefix(filepath.Base(n), segmentPrefix) {

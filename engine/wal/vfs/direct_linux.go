@@ -49,7 +49,7 @@ func (d *directFile) open(f *os.File) {
 }
 
 // canWrite reports whether direct I/O is available and the write is suitably aligned.
-func (d *directFile) suits(bufs [][]byte, off int64) bool {
+func (d *directFile) canWrite(bufs [][]byte, off int64) bool {
 	return d.f != nil && off%d.align == 0 && length(bufs)%d.align == 0
 }
 
@@ -61,7 +61,7 @@ func length(bufs [][]byte) (total int64) {
 }
 
 // splitHeadMin is the minimum size of a write whose first partial page is passed in a separate buffer. See writev.
-const headLeast = 32 << 10
+const splitHeadMin = 32 << 10
 
 // writev copies bufs into the bounce buffer and writes them, using one system call per bounceMax bytes or so.
 //
@@ -71,14 +71,14 @@ const headLeast = 32 << 10
 func (d *directFile) writev(bufs [][]byte, off int64) error {
 	left := length(bufs)
 	d.grow(off + left)
-	room, apart := d.bounce[:len(d.bounce)-bounceAlign], d.bounce[len(d.bounce)-bounceAlign:]
+	bodyBuf, headBuf := d.bounce[:len(d.bounce)-bounceAlign], d.bounce[len(d.bounce)-bounceAlign:]
 	from := pieces{next: bufs}
 	for left > 0 {
 		var head []byte
-		if left >= headLeast {
-			head = from.fill(apart[:-off&(bounceAlign-1)])
+		if left >= splitHeadMin {
+			head = from.fill(headBuf[:-off&(bounceAlign-1)])
 		}
-		body := from.fill(room)
+		body := from.fill(bodyBuf)
 		if err := d.write(head, body, off); err != nil {
 			return err
 		}

@@ -48,7 +48,7 @@ func TestDirectWrites(t *testing.T) {
 		}
 		cut := rng.IntN(n + 1)
 		bufs := [][]byte{p[:cut], nil, p[cut:]}
-		if direct.suits(bufs, int64(off)) {
+		if direct.canWrite(bufs, int64(off)) {
 			past++
 		}
 		if err := f.Writev(bufs, int64(off)); err != nil {

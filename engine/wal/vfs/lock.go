@@ -25,7 +25,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, &LockedError{Name: name, PID: readPID(f)}
 		}
-		return nil, lacking("locks", &fs.PathError{Op: "flock", Path: name, Err: err})
+		return nil, wrapUnsupported("locks", &fs.PathError{Op: "flock", Path: name, Err: err})
 	}
 	writePID(f)
 	return &osLock{f}, nil

@@ -74,12 +74,12 @@ func TestUnsupported(t *testing.T) {
 		t.Errorf("sync of /proc: %v", err)
 	}
 	for _, errno := range []syscall.Errno{syscall.ENOLCK, syscall.ENOSYS, syscall.EOPNOTSUPP, syscall.EINVAL} {
-		err := lacking("locks", &fs.PathError{Op: "flock", Path: "/data/lock", Err: errno})
+		err := wrapUnsupported("locks", &fs.PathError{Op: "flock", Path: "/data/lock", Err: errno})
 		if !errors.As(err, &lacks) || !strings.Contains(err.Error(), "/data/lock") || !strings.Contains(err.Error(), "no locks") {
 			t.Errorf("%v: %v", errno, err)
 		}
 	}
-	if err := lacking("locks", syscall.EIO); err != syscall.EIO {
+	if err := wrapUnsupported("locks", syscall.EIO); err != syscall.EIO {
 		t.Errorf("a broken disk: %v", err)
 	}
 }

@@ -151,11 +151,11 @@ func (m *Mem) step(op Op) error {
 	if m.crashAt > 0 && m.ops >= m.crashAt {
 		return fmt.Errorf("%s %s: %w", op.Kind, op.Name, ErrCrashed)
 	}
-	return m.look(op)
+	return m.callHook(op)
 }
 
 // callHook passes op to the hook, if there is one, without counting it. The caller must hold mu.
-func (m *Mem) look(op Op) error {
+func (m *Mem) callHook(op Op) error {
 	if m.hook == nil {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (m *Mem) List(dir string) ([]string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	dir = filepath.Clean(dir)
-	if err := m.look(Op{Kind: "list", Name: dir}); err != nil {
+	if err := m.callHook(Op{Kind: "list", Name: dir}); err != nil {
 		return nil, err
 	}
 	if !m.dirs[dir] {
@@ -230,7 +230,7 @@ func (m *Mem) open(kind, name string, readOnly bool) (File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	name = filepath.Clean(name)
-	if err := m.look(Op{Kind: kind, Name: name}); err != nil {
+	if err := m.callHook(Op{Kind: kind, Name: name}); err != nil {
 		return nil, err
 	}
 	n := m.live[name]
@@ -346,7 +346,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	name = filepath.Clean(name)
-	if err := m.look(Op{Kind: "lock", Name: name}); err != nil {
+	if err := m.callHook(Op{Kind: "lock", Name: name}); err != nil {
 		return nil, err
 	}
 	if m.locks[name] {
@@ -398,7 +398,7 @@ func (f *memFile) Writev(bufs [][]byte, off int64) error {
 	}
 	err := f.begin(Op{Kind: "writev", Off: off, Len: int64(total)})
 	lie := errors.Is(err, ErrLie)
-	total, err = partly(total, err)
+	total, err = partialResult(total, err)
 	data := f.m.alloc(total)
 	for _, b := range bufs {
 		data = append(data, b[:min(len(b), total-len(data))]...)
@@ -427,7 +427,7 @@ func (m *Mem) alloc(n int) []byte {
 
 // partialResult interprets the hook's result err for an operation on total bytes. It returns the number of bytes to
 // process and the error to report.
-func partly(total int, err error) (int, error) {
+func partialResult(total int, err error) (int, error) {
 	if err == nil {
 		return total, nil
 	}
@@ -447,7 +447,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if f.closed {
 		return 0, fs.ErrClosed
 	}
-	if err := f.m.look(Op{Kind: "readat", Name: f.name, Off: off, Len: int64(len(p))}); err != nil {
+	if err := f.m.callHook(Op{Kind: "readat", Name: f.name, Off: off, Len: int64(len(p))}); err != nil {
 		return 0, err
 	}
 	if off >= int64(len(f.node.live)) {
@@ -472,7 +472,7 @@ func (f *memFile) Size() (int64, error) {
 func (f *memFile) Preallocate(size int64) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	n, err := partly(int(size), f.begin(Op{Kind: "preallocate", Len: size}))
+	n, err := partialResult(int(size), f.begin(Op{Kind: "preallocate", Len: size}))
 	if n > 0 {
 		f.node.live, f.node.liveShared, f.node.bad = make([]byte, n), false, nil
 		f.m.journal = append(f.m.journal, change{node: f.node, size: int64(n)})

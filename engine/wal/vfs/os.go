@@ -81,7 +81,7 @@ func syncDir(dir string) error {
 		return err
 	}
 	defer d.Close()
-	return lacking("fsync of directories", d.Sync())
+	return wrapUnsupported("fsync of directories", d.Sync())
 }
 
 const zeroChunk = 1 << 20

@@ -31,7 +31,7 @@ func newOSFile(f *os.File, direct bool) *osFile {
 }
 
 func (f *osFile) Writev(bufs [][]byte, off int64) error {
-	if f.direct.suits(bufs, off) {
+	if f.direct.canWrite(bufs, off) {
 		if err := f.direct.writev(bufs, off); err != nil {
 			return fmt.Errorf("direct pwrite %s at %d: %w", f.f.Name(), off, err)
 		}

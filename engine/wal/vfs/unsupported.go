@@ -21,7 +21,7 @@ func (e *UnsupportedError) Unwrap() error { return e.Err }
 
 // wrapUnsupported wraps err in an *UnsupportedError if its errno indicates an unsupported operation. Otherwise it
 // returns err unchanged.
-func lacking(what string, err error) error {
+func wrapUnsupported(what string, err error) error {
 	for _, e := range []error{syscall.EINVAL, syscall.ENOSYS, syscall.EOPNOTSUPP, syscall.ENOLCK} {
 		if errors.Is(err, e) {
 			return &UnsupportedError{What: what, Err: err}

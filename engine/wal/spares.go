@@ -15,7 +15,7 @@ import (
 //
 // Spares are only an optimization. A transient error, such as a full disk, therefore does not fail the log, and the
 // operation is retried later.
-type keeper struct {
+type spareManager struct {
 	l *Log
 
 	mu      sync.Mutex
@@ -25,8 +25,8 @@ type keeper struct {
 	freed   []segment
 	renamed []spare // obsolete segments that were renamed to spares and await a directory sync
 	serial  uint64  // the number in the newest spare's file name
-	idle    bool    // do not create spares, because the disk is full or the log has failed
-	resting bool    // waiting to retry after a failure to recycle segments
+	blocked bool    // do not create spares, because the disk is full or the log has failed
+	paused  bool    // waiting to retry after a failure to recycle segments
 	started bool
 	closed  bool
 	done    chan struct{}
@@ -39,13 +39,13 @@ type spare struct {
 	used bool // the file is a former segment, so its blocks have already been written
 }
 
-func newKeeper(l *Log) *keeper {
-	k := &keeper{l: l, done: make(chan struct{})}
+func newSpareManager(l *Log) *spareManager {
+	k := &spareManager{l: l, done: make(chan struct{})}
 	k.changed = sync.NewCond(&k.mu)
 	return k
 }
 
-func (k *keeper) start() {
+func (k *spareManager) start() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.started = true
@@ -54,7 +54,7 @@ func (k *keeper) start() {
 
 // close stops the goroutine once its current step is done. Obsolete segments that have not been recycled stay on disk,
 // and the next Replay recognizes them as obsolete.
-func (k *keeper) close() {
+func (k *spareManager) close() {
 	k.mu.Lock()
 	k.closed = true
 	k.changed.Broadcast()
@@ -65,61 +65,61 @@ func (k *keeper) close() {
 	}
 }
 
-func (k *keeper) run() {
+func (k *spareManager) run() {
 	defer close(k.done)
 	for {
 		k.mu.Lock()
-		for !k.closed && !k.givingUp() && (k.want == 0 || k.idle) {
+		for !k.closed && !k.hasFreed() && (k.want == 0 || k.blocked) {
 			k.changed.Wait()
 		}
-		closed, turn := k.closed, k.givingUp()
+		closed, freed := k.closed, k.hasFreed()
 		k.mu.Unlock()
 		switch {
 		case closed:
 			return
-		case !turn:
+		case !freed:
 			k.make()
-		case k.turn() != nil:
-			k.rest()
+		case k.recycleFreed() != nil:
+			k.pause()
 		}
 	}
 }
 
 // hasFreed reports whether any obsolete segments are waiting to be recycled. The caller must hold mu.
-func (k *keeper) givingUp() bool { return len(k.freed)+len(k.renamed) > 0 }
+func (k *spareManager) hasFreed() bool { return len(k.freed)+len(k.renamed) > 0 }
 
 // spareRetryDelay is how long the background goroutine waits before it retries after a transient error.
-const keeperPause = 100 * time.Millisecond
+const spareRetryDelay = 100 * time.Millisecond
 
 // pause blocks for spareRetryDelay. During the pause, a rotation does not wait for a spare. It creates the file itself,
 // so that any error reaches the log's caller.
-func (k *keeper) rest() {
-	k.setResting(true)
-	timer := time.AfterFunc(keeperPause, func() { k.setResting(false) })
+func (k *spareManager) pause() {
+	k.setPaused(true)
+	timer := time.AfterFunc(spareRetryDelay, func() { k.setPaused(false) })
 	defer timer.Stop()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for k.resting && !k.closed {
+	for k.paused && !k.closed {
 		k.changed.Wait()
 	}
 }
 
-func (k *keeper) setResting(on bool) {
+func (k *spareManager) setPaused(on bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.resting = on
+	k.paused = on
 	k.changed.Broadcast()
 }
 
 // ask requests a spare of the given size, unless one already exists. It does not wait.
-func (k *keeper) ask(size int64) {
+func (k *spareManager) ask(size int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.wish(size)
+	k.askLocked(size)
 }
 
 // askLocked is like ask, but the caller must hold mu.
-func (k *keeper) wish(size int64) {
+func (k *spareManager) askLocked(size int64) {
 	if k.find(size) < 0 && k.want != size {
 		k.want = size
 		k.changed.Broadcast()
@@ -127,24 +127,24 @@ func (k *keeper) wish(size int64) {
 }
 
 // find returns the index of a spare of the given size, or -1 if there is none. The caller must hold mu.
-func (k *keeper) find(size int64) int {
+func (k *spareManager) find(size int64) int {
 	return slices.IndexFunc(k.spares, func(s spare) bool { return s.size == size })
 }
 
 // claim hands a spare of the given size over to the caller, waiting if one is being created. If none is available, it
 // returns the zero spare, and the caller must create the file itself.
-func (k *keeper) claim(size int64) spare {
+func (k *spareManager) claim(size int64) spare {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.started {
-		k.wish(size)
+		k.askLocked(size)
 	}
-	for k.started && k.find(size) < 0 && !k.idle && !k.resting && !k.closed {
+	for k.started && k.find(size) < 0 && !k.blocked && !k.paused && !k.closed {
 		k.changed.Wait()
 	}
-	if !k.started && k.givingUp() {
+	if !k.started && k.hasFreed() {
 		k.mu.Unlock()
-		_ = k.turn() // a fatal error is also stored in the log, so it is not lost
+		_ = k.recycleFreed() // a fatal error is also stored in the log, so it is not lost
 		k.mu.Lock()
 	}
 	i := k.find(size)
@@ -159,7 +159,7 @@ func (k *keeper) claim(size int64) spare {
 }
 
 // recycle takes ownership of obsolete segments. The log must already have durably recorded that they are obsolete.
-func (k *keeper) recycle(freed []segment) error {
+func (k *spareManager) recycle(freed []segment) error {
 	k.mu.Lock()
 	k.freed = append(k.freed, freed...)
 	started := k.started
@@ -168,7 +168,7 @@ func (k *keeper) recycle(freed []segment) error {
 	if started {
 		return nil
 	}
-	if err := k.turn(); k.l.Err() != nil {
+	if err := k.recycleFreed(); k.l.Err() != nil {
 		return err
 	}
 	return nil
@@ -179,14 +179,14 @@ func (k *keeper) recycle(freed []segment) error {
 // content under the old segment name. Replay would ignore that file, but it could mislead an operator.
 //
 // After a transient error, the next call finishes the work.
-func (k *keeper) turn() error {
-	err := k.giveUp()
+func (k *spareManager) recycleFreed() error {
+	err := k.retireFreed()
 	if err == nil {
 		err = syncDir(k.l.c.FS, k.l.c.Dir)
 	}
 	if err != nil {
 		err = fmt.Errorf("wal: give up old segments: %w", err)
-		if !mayPass(err) {
+		if !isTransient(err) {
 			err = k.fail(err)
 		}
 		return err
@@ -201,7 +201,7 @@ func (k *keeper) turn() error {
 }
 
 // retireFreed renames each obsolete segment to a spare, or removes it.
-func (k *keeper) giveUp() error {
+func (k *spareManager) retireFreed() error {
 	fsys, dir := k.l.c.FS, k.l.c.Dir
 	for {
 		k.mu.Lock()
@@ -236,7 +236,7 @@ func (k *keeper) giveUp() error {
 // make creates the requested spare. After a transient error, such as a full disk, it stops creating spares until
 // segments have been recycled or a rotation has created a file successfully. This leaves the remaining space or file
 // descriptors to the rotation, which cannot do without them.
-func (k *keeper) make() {
+func (k *spareManager) make() {
 	fsys, dir := k.l.c.FS, k.l.c.Dir
 	k.mu.Lock()
 	size := k.want
@@ -256,9 +256,9 @@ func (k *keeper) make() {
 			_ = fsys.Remove(path + tmpSuffix) // best effort: the next Replay removes a leftover file
 		}
 	}
-	if mayPass(err) {
+	if isTransient(err) {
 		k.mu.Lock()
-		k.idle = true
+		k.blocked = true
 		k.changed.Broadcast()
 		k.mu.Unlock()
 		return
@@ -272,16 +272,16 @@ func (k *keeper) make() {
 }
 
 // unblock allows spares to be created again. It is called after a rotation has managed to create a segment file.
-func (k *keeper) room() {
+func (k *spareManager) unblock() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.idle && k.l.Err() == nil {
-		k.idle = false
+	if k.blocked && k.l.Err() == nil {
+		k.blocked = false
 		k.changed.Broadcast()
 	}
 }
 
-func (k *keeper) publish(spares []spare) {
+func (k *spareManager) publish(spares []spare) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, s := range spares {
@@ -291,17 +291,17 @@ func (k *keeper) publish(spares []spare) {
 		}
 	}
 	k.spares = append(k.spares, spares...)
-	k.idle = false
+	k.blocked = false
 	k.l.stats.spare.Add(int64(len(spares)))
 	k.changed.Broadcast()
 }
 
 // fail fails the log with err and stops all work on spares.
-func (k *keeper) fail(err error) error {
+func (k *spareManager) fail(err error) error {
 	err = k.l.fail(err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.idle, k.freed, k.renamed = true, nil, nil // the next Replay finds these files again
+	k.blocked, k.freed, k.renamed = true, nil, nil // the next Replay finds these files again
 	k.changed.Broadcast()
 	return err
 }
