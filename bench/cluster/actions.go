@@ -140,7 +140,7 @@ func (n *activeFault) resetLinks() error {
 		conns += mesh.Reset(l[0], l[1])
 	}
 	if n.Params.Reset > 0 {
-		n.note("links were lost %d times, %d connections reset", lost, conns)
+		n.note("links were dropped %d times, %d connections reset", lost, conns)
 	}
 	sleepUntil(n.ctx, n.due(), n.loadDone)
 	return nil
@@ -158,7 +158,7 @@ func (n *activeFault) conditions() disk.Conditions {
 	case DiskFull:
 		return disk.Conditions{Full: n.Params.Full}
 	}
-	panic("BUG: cluster: " + string(n.Kind) + " is no fault of a disk")
+	panic("BUG: cluster: " + string(n.Kind) + " is not a disk fault")
 }
 
 func (n *activeFault) breakDisk() error {
@@ -188,7 +188,7 @@ func (n *activeFault) repairDisk() error {
 		if words[node] != "" {
 			n.note("node %d ended: %s", node, words[node])
 		} else if counts[node].Failed > 0 {
-			return fmt.Errorf("node %d lives on although its fsync failed", node)
+			return fmt.Errorf("node %d kept running after a failed fsync", node)
 		}
 	}
 	return n.start()
@@ -198,7 +198,7 @@ func (n *activeFault) noteCounts(node wire.NodeID, c disk.Counts) {
 	for _, w := range []struct {
 		n     uint64
 		words string
-	}{{c.Slowed, "slowed fsyncs"}, {c.Stalled, "fsyncs that hung"}, {c.Refused, "writes that found no room"}} {
+	}{{c.Slowed, "slowed fsyncs"}, {c.Stalled, "fsyncs that hung"}, {c.Refused, "writes rejected for lack of space"}} {
 		if w.n > 0 {
 			n.note("node %d: %d %s", node, w.n, w.words)
 		}

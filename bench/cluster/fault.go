@@ -79,7 +79,7 @@ func parseFault(spec string) (f Fault, err error) {
 		parts = parts[1:]
 	}
 	if len(parts) > 0 {
-		return f, fmt.Errorf("%q is too much: after the kind come a target and parameters", parts[0])
+		return f, fmt.Errorf("unexpected %q: only a target and parameters may follow the kind", parts[0])
 	}
 	if k.check != nil {
 		if err := k.check(&f.Params); err != nil {
@@ -102,7 +102,7 @@ func (f *Fault) parseTime(k *kind, when string) error {
 	case !lasts && k.instant:
 		return nil
 	case !lasts:
-		return fmt.Errorf("no '+duration' after the time: every fault heals within the run")
+		return fmt.Errorf("no '+duration' after the time: say how long the fault lasts before it heals")
 	}
 	if f.For, err = time.ParseDuration(length); err != nil || f.For <= 0 {
 		return fmt.Errorf("bad duration %q; give it with a unit, as in 5s", length)

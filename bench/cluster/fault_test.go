@@ -61,11 +61,11 @@ func TestParseFault(t *testing.T) {
 		"kill:leader:how=hold@1s+1s":       `kill takes no parameter "how"`,
 		"kill:leader:x=1:more@1s+1s":       `kill takes no parameter "x"`,
 		"power:leader@1s+1s":               `power takes no target`,
-		"partition:leader:hwo=hold@1s+1s":  `unknown parameter "hwo" of partition; there are how, clients`,
+		"partition:leader:hwo=hold@1s+1s":  `unknown parameter "hwo" for partition; there are how, clients`,
 		"partition:leader:how=cut@1s+1s":   "parameter how=cut: there are hold, swallow, refuse",
 		"partition:leader:clients@1s+1s":   `parameter "clients": no '='`,
-		"partition:leader:how=hold:x@1s+1": `"x" is too much`,
-		"slow-link@1s+1s":                  "what is slow?",
+		"partition:leader:how=hold:x@1s+1": `unexpected "x"`,
+		"slow-link@1s+1s":                  "slow-link needs a parameter",
 		"slow-link:latency=5@1s+1s":        "with a unit",
 		"slow-link:bandwidth=fast@1s+1s":   "bandwidth=fast",
 		"overload:x=-1@1s+1s":              "above 0",
@@ -90,7 +90,7 @@ func TestFaultHelp(t *testing.T) {
 			t.Errorf("%s is not explained", k.name)
 		}
 		if k.heal == nil && k.inject != nil || k.inject == nil && k.during == nil && k.name != Overload {
-			t.Errorf("%s does nothing, or for ever", k.name)
+			t.Errorf("%s has no action, or is never healed", k.name)
 		}
 		f := Fault{Kind: k.name, Target: k.target, Params: k.defaults, At: 1, For: 1}
 		if k.check != nil { // this kind has no defaults and requires a parameter
@@ -133,9 +133,9 @@ func TestCheckFaults(t *testing.T) {
 		{parse("kill:4@5s+5s"), 3, 20 * time.Second, "no node 4"},
 		{parse("kill:follower@5s+5s"), 1, 20 * time.Second, "no follower"},
 		{parse("kill:node1/node4@5s+5s"), 3, 20 * time.Second, "no node 4"},
-		{parse("partition@5s+5s"), 1, 20 * time.Second, "nobody to be cut off from"},
-		{parse("partition:all@5s+5s"), 3, 20 * time.Second, "nobody to be cut off from"},
-		{parse("asym:1/2/3@5s+5s"), 3, 20 * time.Second, "nobody to be cut off from"},
+		{parse("partition@5s+5s"), 1, 20 * time.Second, "no node on the other side"},
+		{parse("partition:all@5s+5s"), 3, 20 * time.Second, "no node on the other side"},
+		{parse("asym:1/2/3@5s+5s"), 3, 20 * time.Second, "no node on the other side"},
 		{parse("partition:minority@5s+5s"), 2, 20 * time.Second, "no minority"},
 		{parse("partition:half@5s+5s"), 2, 20 * time.Second, ""},
 		{parse("restart@19s"), 1, 20 * time.Second, ""},
@@ -167,7 +167,7 @@ func TestVictims(t *testing.T) {
 		}
 	}
 	if len(hit) != 3 {
-		t.Errorf("only %v were ever drawn", hit)
+		t.Errorf("only %v were ever picked", hit)
 	}
 	if got := (Fault{Target: TargetAll}).victims(2, 3, nil); len(got) != 3 {
 		t.Errorf("all: %v", got)

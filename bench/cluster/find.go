@@ -50,7 +50,7 @@ func Why(err error) string {
 	case errors.As(err, &denied) && denied.Reason == transport.RejectCluster:
 		return "it belongs to another cluster"
 	case errors.As(err, &denied) && denied.Reason == transport.RejectVersion:
-		return "it speaks another version of the protocol"
+		return "it uses a different protocol version"
 	case errors.As(err, &denied):
 		return strings.TrimPrefix(denied.Error(), "transport: ")
 	case errors.Is(err, transport.ErrNoTLS):
@@ -231,7 +231,8 @@ func (s *search) checkDuplicateIDs() error {
 			continue
 		}
 		if b := seen[a.node]; b != nil && a.named[a.node] != b.named[a.node] {
-			return fmt.Errorf("cluster: %s and %s both answer as node %d of cluster %d, and are two nodes: two clusters have this id; name nodes of one of them",
+			return fmt.Errorf("cluster: %s and %s both answer as node %d of cluster %d, "+
+				"but are different nodes: two clusters have this id; list the nodes of only one of them",
 				b.addr, a.addr, a.node, s.nodes.Cluster)
 		}
 		seen[a.node] = a
@@ -329,7 +330,7 @@ func (s *search) found() *Found {
 	explained := map[string]bool{}
 	members, replicas := s.ids()
 	for i, id := range slices.Concat(members, replicas) {
-		m := Replica{Node: id, Err: errors.New("nobody who answers names its address")}
+		m := Replica{Node: id, Err: errors.New("no responding node knows its address")}
 		if a := s.answered(id); a != nil {
 			m.Addr, m.Status, m.Groups, m.Err = a.addr, a.status, a.each, a.err
 		} else if places := s.addrsOf(id); len(places) > 0 {
@@ -358,9 +359,9 @@ func (s *search) found() *Found {
 		case a.node == 0:
 			f.Notes = append(f.Notes, fmt.Sprintf("%s does not answer: %s", addr, Why(a.err)))
 		case i < 0:
-			f.Notes = append(f.Notes, fmt.Sprintf("%s is node %d, which is no member of the cluster", addr, a.node))
+			f.Notes = append(f.Notes, fmt.Sprintf("%s is node %d, which is not a member of the cluster", addr, a.node))
 		default:
-			f.Notes = append(f.Notes, fmt.Sprintf("%s is node %d, as %s is: it counts once", addr, a.node, all[i].Addr))
+			f.Notes = append(f.Notes, fmt.Sprintf("%s is node %d, the same node as %s; it is counted once", addr, a.node, all[i].Addr))
 		}
 	}
 	return f

@@ -60,7 +60,7 @@ func TestFind(t *testing.T) {
 		t.Errorf("up: %+v", f.Members)
 	}
 	if _, err := Find(t.Context(), c.ID(), []string{deadAddr}); err == nil || !strings.Contains(err.Error(), deadAddr+": connection refused") {
-		t.Errorf("nobody there: %v", err)
+		t.Errorf("no node at the address: %v", err)
 	}
 }
 

@@ -212,7 +212,7 @@ func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, remove func() e
 			return nil
 		}
 		if waited := pause(ctx, pollEvery); waited != nil {
-			return fmt.Errorf("cluster: without node %d %d of %d groups have no leader: %w", gone, max(n.Groups, 1)-len(led), max(n.Groups, 1), errors.Join(err, waited))
+			return fmt.Errorf("cluster: without node %d, %d of %d groups have no leader: %w", gone, max(n.Groups, 1)-len(led), max(n.Groups, 1), errors.Join(err, waited))
 		}
 	}
 }

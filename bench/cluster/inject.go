@@ -86,7 +86,7 @@ func (i *Injector) one(ctx, watching context.Context, f Fault, rng *rand.Rand, s
 			return err
 		}
 	}
-	i.log("%s: struck %s", f, i.victims(&done))
+	i.log("%s: injected into %s", f, i.victims(&done))
 	// The duration counts from the actual injection, so a fault that had to wait for a leader still lasts its full
 	// length.
 	if k.during != nil {

@@ -65,44 +65,56 @@ var kinds []kind
 func init() {
 	kinds = []kind{
 		{name: Kill, target: TargetLeader, inject: (*activeFault).kill, heal: (*activeFault).start,
-			help: "SIGKILL: the process is gone at once, its memory with it; heals by a restart on the same data. What the process had written is still in the kernel's cache, so this does not show whether it was on the disk."},
+			help: "Kills the target with SIGKILL, then restarts it on the same data. The kernel's page cache survives, " +
+				"so this does not test whether writes reached the disk."},
 		{name: Power, inject: (*activeFault).kill, heal: (*activeFault).start,
-			help: "SIGKILL of all nodes at once; heals by a restart of all. Everything must come back from the files. It is not a power loss: the kernel keeps what was written and not synced, which a power loss would take. The simulator (paxbench sim) takes it."},
+			help: "Kills all nodes at once with SIGKILL, then restarts them, so they must recover everything from " +
+				"their files. Unlike a real power loss, this keeps unsynced writes in the page cache. To test " +
+				"losing those, use the simulator (paxbench sim)."},
 		{name: Pause, target: TargetLeader, inject: (*activeFault).pause, heal: (*activeFault).resume,
-			help: "SIGSTOP: the process keeps memory, sockets and what it believes of the time, and does nothing; heals by SIGCONT."},
+			help: "Suspends the target with SIGSTOP, then resumes it with SIGCONT. The process keeps its memory and " +
+				"sockets, and does not notice time passing."},
 		{name: Restart, target: TargetLeader, instant: true, inject: (*activeFault).stop, heal: (*activeFault).start,
-			help: "SIGTERM, an orderly end; heals by a new start, without a duration at once."},
+			help: "Stops the target gracefully with SIGTERM, then restarts it. Without a duration, it restarts " +
+				"immediately."},
 		{name: Rolling, target: TargetAll, during: (*activeFault).roll, heal: (*activeFault).start,
-			help: "orderly restarts of the target's nodes one after the other, the leader last, spread over the duration; the next one begins when the one before has caught up."},
+			help: "Gracefully restarts the target nodes one at a time, spread over the duration, with the leader " +
+				"last. Each restart waits until the previous node has caught up."},
 		{name: Partition, target: TargetLeader, needsOthers: true, params: []string{"how", "clients"}, defaults: Params{How: proxy.Hold}, need: needNetwork,
 			inject: (*activeFault).partition, heal: (*activeFault).healNetwork,
-			help: "the target's nodes on one side, the others on the other, nothing in between. Clients reach both sides unless clients=yes cuts them off from the target."},
+			help: "Cuts all links between the target and the other nodes. Clients can still reach both sides, unless " +
+				"clients=yes also cuts them off from the target."},
 		{name: Asym, target: TargetLeader, needsOthers: true, params: []string{"dir", "how", "clients"}, defaults: Params{How: proxy.Hold, Dir: dirOut}, need: needNetwork,
 			inject: (*activeFault).asym, heal: (*activeFault).healNetwork,
-			help: "one direction only: what the target sends to the other nodes is lost (dir=out), or what they send to it (dir=in)."},
+			help: "Cuts the links in one direction only: from the target to the other nodes (dir=out), or from them " +
+				"to the target (dir=in)."},
 		{name: Clients, target: TargetLeader, params: []string{"dir", "how"}, defaults: Params{How: proxy.Hold, Dir: dirBoth}, need: needNetwork,
 			inject: (*activeFault).isolate, heal: (*activeFault).healNetwork,
-			help: "the target is cut off from the clients only; the nodes hear each other."},
+			help: "Cuts the target off from the clients. The nodes can still reach each other."},
 		{name: SlowLink, target: TargetAll, params: []string{"latency", "jitter", "bandwidth", "reset", "clients"}, check: checkSlowLink, need: needNetwork,
 			inject: (*activeFault).slowLink, during: (*activeFault).resetLinks, heal: (*activeFault).healNetwork,
-			help: "all links between the target and other nodes, each way: latency and jitter are added to what is sent, bandwidth bounds it, reset loses connections now and then. One of these has to be given."},
+			help: "Degrades both directions of the links between the target and the other nodes. latency and jitter " +
+				"add delay, bandwidth limits throughput, and reset drops connections at random. At least one of " +
+				"them is required."},
 		{name: SlowFsync, target: TargetLeader, params: []string{"latency"}, defaults: Params{Latency: 20 * time.Millisecond}, need: needDisk,
-			inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk, help: "each fsync of the target takes longer."},
+			inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk, help: "Makes each fsync on the target take longer."},
 		{name: StallFsync, target: TargetLeader, need: needDisk, inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk,
-			help: "no fsync of the target ends before the heal: a disk that hangs. The process lives on."},
+			help: "Blocks every fsync on the target until the fault ends, like a hung disk. The process keeps running."},
 		{name: FailFsync, target: TargetLeader, need: needDisk, inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk,
-			help: "fsyncs of the target fail with EIO. A node that cannot know what is on its disk must end, with a message; it is started again at the heal."},
+			help: "Makes fsync on the target fail with EIO. The node no longer knows what is on its disk, so it must " +
+				"exit with an error. It is restarted when the fault ends."},
 		{name: DiskFull, target: TargetLeader, params: []string{"full"}, defaults: Params{Full: disk.FullWrite}, need: needDisk,
 			inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk,
-			help: "writes of the target fail with ENOSPC. The node refuses writes, keeps what it has, and goes on when there is room."},
+			help: "Makes disk writes on the target fail with ENOSPC. The node rejects writes, keeps its data, and " +
+				"resumes when space is available again."},
 		{name: Overload, params: []string{"x"}, defaults: Params{Factor: 2},
-			help: "the open loop sends x times its rate. Nothing else is wrong."},
+			help: "Multiplies the open loop's rate by x. The cluster itself is not touched."},
 	}
 }
 
 func checkSlowLink(p *Params) error {
 	if p.Latency == 0 && p.Jitter == 0 && p.Bandwidth == 0 && p.Reset == 0 {
-		return fmt.Errorf("what is slow? give latency=5ms, jitter=, bandwidth=1MiB or reset=500ms")
+		return fmt.Errorf("slow-link needs a parameter, such as latency=5ms, jitter=2ms, bandwidth=1MiB or reset=500ms")
 	}
 	return nil
 }
@@ -128,7 +140,7 @@ func kindNames() []string {
 func WriteFaultHelp(w io.Writer) error {
 	var b strings.Builder
 	item := func(name, help string) { fmt.Fprintf(&b, "  %s\n    %s\n", name, help) }
-	b.WriteString("Kinds, with the target and parameters they have if none are given:\n")
+	b.WriteString("Kinds, shown with their default target and parameters:\n")
 	for _, k := range kinds {
 		item(k.usage(), k.help)
 	}
@@ -136,7 +148,7 @@ func WriteFaultHelp(w io.Writer) error {
 	for _, t := range targets {
 		item(t.name, t.help)
 	}
-	item("node2, node1/node3", "these")
+	item("node2, node1/node3", "the nodes with these IDs")
 	b.WriteString("\nParameters:\n")
 	for _, p := range params {
 		var of []string
@@ -145,7 +157,7 @@ func WriteFaultHelp(w io.Writer) error {
 				of = append(of, string(k.name))
 			}
 		}
-		item(p.name+"=", p.help+". Of "+strings.Join(of, ", ")+".")
+		item(p.name+"=", p.help+". Applies to "+strings.Join(of, ", ")+".")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

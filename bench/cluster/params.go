@@ -43,7 +43,8 @@ const (
 )
 
 var params = []param{
-	{"how", "hold (bytes wait and come late, as TCP has it when packets are lost), swallow (a black hole: bytes vanish, the connection is reset at the heal) or refuse (connections are reset)",
+	{"how", "what a cut link does: hold (delivers the bytes late, as TCP does after packet loss), swallow (discards " +
+		"the bytes and resets the connection when the fault ends) or refuse (resets connections)",
 		func(p *Params) string {
 			if p.How == proxy.Open {
 				return ""
@@ -59,7 +60,7 @@ var params = []param{
 			}
 			return oneOf("hold", "swallow", "refuse")
 		}},
-	{"dir", "which direction dies, as the target sees it: in, out or both",
+	{"dir", "the direction to cut, relative to the target: in, out or both",
 		func(p *Params) string { return p.Dir },
 		func(p *Params, v string) error {
 			if v != dirIn && v != dirOut && v != dirBoth {
@@ -68,7 +69,7 @@ var params = []param{
 			p.Dir = v
 			return nil
 		}},
-	{"clients", "yes: the links between the target and the clients too",
+	{"clients", "yes to also affect the links between the target and the clients",
 		func(p *Params) string { return map[bool]string{true: "yes"}[p.Clients] },
 		func(p *Params, v string) error {
 			if v != "yes" && v != "no" {
@@ -77,9 +78,9 @@ var params = []param{
 			p.Clients = v == "yes"
 			return nil
 		}},
-	{"latency", "added, as in 5ms", durationGet(func(p *Params) *time.Duration { return &p.Latency }), durationSet(func(p *Params) *time.Duration { return &p.Latency })},
-	{"jitter", "up to so much more, as in 2ms", durationGet(func(p *Params) *time.Duration { return &p.Jitter }), durationSet(func(p *Params) *time.Duration { return &p.Jitter })},
-	{"bandwidth", "bytes per second each way, as in 1MiB",
+	{"latency", "the delay to add, as in 5ms", durationGet(func(p *Params) *time.Duration { return &p.Latency }), durationSet(func(p *Params) *time.Duration { return &p.Latency })},
+	{"jitter", "the maximum additional random delay, as in 2ms", durationGet(func(p *Params) *time.Duration { return &p.Jitter }), durationSet(func(p *Params) *time.Duration { return &p.Jitter })},
+	{"bandwidth", "bytes per second in each direction, as in 1MiB",
 		func(p *Params) string {
 			if p.Bandwidth == 0 {
 				return ""
@@ -94,8 +95,8 @@ var params = []param{
 			p.Bandwidth = n
 			return err
 		}},
-	{"reset", "mean time between losses of a connection, as in 500ms", durationGet(func(p *Params) *time.Duration { return &p.Reset }), durationSet(func(p *Params) *time.Duration { return &p.Reset })},
-	{"full", "write (nothing can be written) or grow (nothing new; preallocated space still can)",
+	{"reset", "the mean time between connection resets on each link, as in 500ms", durationGet(func(p *Params) *time.Duration { return &p.Reset }), durationSet(func(p *Params) *time.Duration { return &p.Reset })},
+	{"full", "write (all writes fail) or grow (only writes that need new space fail)",
 		func(p *Params) string { return string(p.Full) },
 		func(p *Params, v string) error {
 			if f := disk.Full(v); f == disk.FullWrite || f == disk.FullGrow {
@@ -104,7 +105,7 @@ var params = []param{
 			}
 			return oneOf(string(disk.FullWrite), string(disk.FullGrow))
 		}},
-	{"x", "factor of the rate, as in 2",
+	{"x", "the factor by which to multiply the rate, as in 2",
 		func(p *Params) string {
 			if p.Factor == 0 {
 				return ""
@@ -165,7 +166,7 @@ func (k *kind) parseParams(p *Params, text string) error {
 			if len(k.params) == 0 {
 				return fmt.Errorf("%s takes no parameter %q", k.name, name)
 			}
-			return fmt.Errorf("unknown parameter %q of %s; there are %s", name, k.name, strings.Join(k.params, ", "))
+			return fmt.Errorf("unknown parameter %q for %s; there are %s", name, k.name, strings.Join(k.params, ", "))
 		}
 		if err := params[i].set(p, value); err != nil {
 			return fmt.Errorf("parameter %s=%s: %w", name, value, err)

@@ -25,7 +25,7 @@ func ParsePeers(text string) (map[wire.NodeID]string, error) {
 			return nil, fmt.Errorf("%q: %v", part, err)
 		}
 		if strings.HasSuffix(addr, ":0") {
-			return nil, fmt.Errorf("%q: the port must be a number other than 0: others dial it", part)
+			return nil, fmt.Errorf("%q: the port must be a number other than 0, because the other nodes connect to it", part)
 		}
 		if _, twice := peers[wire.NodeID(n)]; twice {
 			return nil, fmt.Errorf("%q: node %d is named twice", part, n)

@@ -131,7 +131,7 @@ func (p *process) exitError() error {
 	if p.state != nil {
 		how = p.state.String()
 	}
-	return fmt.Errorf("cluster: %s ended unasked (%s)%s", p.name, how, p.tail())
+	return fmt.Errorf("cluster: %s exited unexpectedly (%s)%s", p.name, how, p.tail())
 }
 
 func (p *process) tail() string {
@@ -199,20 +199,20 @@ func (p *process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (
 	default:
 	}
 	if _, err := p.control.Write(append(order, '\n')); err != nil {
-		return disk.Counts{}, fmt.Errorf("cluster: order to %s: %w", p.name, err)
+		return disk.Counts{}, fmt.Errorf("cluster: send a disk control request to %s: %w", p.name, err)
 	}
 	timer := time.NewTimer(answerLimit)
 	defer timer.Stop()
 	select {
 	case a := <-p.answers:
 		if a.Error != "" {
-			return a.Counts, fmt.Errorf("cluster: %s does not understand %s: %s", p.name, order, a.Error)
+			return a.Counts, fmt.Errorf("cluster: %s rejected the disk control request %s: %s", p.name, order, a.Error)
 		}
 		return a.Counts, nil
 	case <-p.exited:
 		return disk.Counts{}, p.exitError()
 	case <-timer.C:
-		return disk.Counts{}, fmt.Errorf("cluster: %s does not answer an order for its disk", p.name)
+		return disk.Counts{}, fmt.Errorf("cluster: %s did not reply to a disk control request", p.name)
 	case <-ctx.Done():
 		return disk.Counts{}, context.Cause(ctx)
 	}
@@ -261,7 +261,7 @@ func (p *process) stop(limit time.Duration) error {
 		if err := p.kill(); err != nil {
 			return err
 		}
-		return fmt.Errorf("cluster: %s did not end within %s of SIGTERM and was killed%s", p.name, limit, p.tail())
+		return fmt.Errorf("cluster: %s did not exit within %s of SIGTERM and was killed%s", p.name, limit, p.tail())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -55,7 +55,7 @@ func playChild(role string) {
 	}
 	node, _ := strconv.Atoi(flags["--node"])
 	json.NewEncoder(os.Stdout).Encode(Ready{Ready: true, Node: uint32(node), Addr: l.Addr().String(), PID: os.Getpid()})
-	if role == "dies of an order" {
+	if role == "dies on request" {
 		bufio.NewReader(os.Stdin).ReadString('\n')
 		fmt.Fprintln(os.Stderr, "the disk is on fire")
 		os.Exit(1)
@@ -134,7 +134,7 @@ func TestKillAndRestart(t *testing.T) {
 	}
 	select {
 	case err := <-c.Failed():
-		t.Fatalf("our own kill was taken for a failure: %v", err)
+		t.Fatalf("a deliberate kill was reported as a failure: %v", err)
 	default:
 	}
 	addrs := c.Addrs()
@@ -225,13 +225,13 @@ func TestUnexpectedExit(t *testing.T) {
 // an error.
 func TestBrokenDiskEndsNodeAtOnce(t *testing.T) {
 	for _, conditions := range []disk.Conditions{{FailSync: true}, {Stall: true}} {
-		c, err := fakeCluster(t, "dies of an order", 1)
+		c, err := fakeCluster(t, "dies on request", 1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, err = c.Member(1).BreakDisk(context.Background(), conditions)
 		if !conditions.FailSync {
-			if err == nil || !strings.Contains(err.Error(), "ended unasked") {
+			if err == nil || !strings.Contains(err.Error(), "exited unexpectedly") {
 				t.Errorf("%+v: error %v", conditions, err)
 			}
 			continue
@@ -240,11 +240,11 @@ func TestBrokenDiskEndsNodeAtOnce(t *testing.T) {
 			t.Fatalf("%+v: %v", conditions, err)
 		}
 		if _, words, err := c.Member(1).MendDisk(context.Background(), 30*time.Second); err != nil || !strings.Contains(words, "the disk is on fire") {
-			t.Errorf("last words %q, error %v", words, err)
+			t.Errorf("exit message %q, error %v", words, err)
 		}
 		select {
 		case err := <-c.Failed():
-			t.Errorf("taken for a failure: %v", err)
+			t.Errorf("an expected exit was reported as a failure: %v", err)
 		default:
 		}
 	}

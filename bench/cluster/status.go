@@ -146,7 +146,7 @@ func leaderOf(all []engine.Status, errs []error) wire.NodeID {
 }
 
 // ErrApart reports that the replicas did not converge in time, because new slots kept arriving or a replica lagged.
-var ErrApart = errors.New("cluster: the replicas have not come to the same slot")
+var ErrApart = errors.New("cluster: the replicas have not converged on the same slot")
 
 // Converged waits until there is a leader and, in two consecutive polls, every non-auxiliary node has applied the same
 // final slot. It returns the statuses of those nodes. An error names the node that lags. With several groups, Converged
@@ -241,7 +241,7 @@ func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 		}
 		if waited := pause(ctx, pollEvery); waited != nil {
 			if errs[0] != nil {
-				return fmt.Errorf("cluster: node %d was not seen to catch up in %d groups: %w", node, late, errors.Join(errs[0], waited))
+				return fmt.Errorf("cluster: node %d could not be confirmed as caught up in %d groups: %w", node, late, errors.Join(errs[0], waited))
 			}
 			return fmt.Errorf("cluster: node %d has applied slot %d of %d in group %d: %w", node, all[0].Applied, targets[0], open[0], waited)
 		}

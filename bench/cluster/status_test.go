@@ -48,7 +48,7 @@ func TestLagging(t *testing.T) {
 	}
 	all[0].LastSlot = 10
 	if lagging(all, errs) == nil {
-		t.Error("the leader has slot 10 under way")
+		t.Error("the leader has slot 10 in flight")
 	}
 	all[0].LastSlot, all[1].Chosen = 9, 10
 	if lagging(all, errs) == nil {
@@ -64,6 +64,6 @@ func TestLagging(t *testing.T) {
 	}
 	errs[2], all[0].Role = nil, "follower"
 	if lagging(all, errs) == nil {
-		t.Error("nobody leads")
+		t.Error("there is no leader")
 	}
 }

@@ -22,11 +22,11 @@ const (
 
 // targets holds the help text for each role.
 var targets = []struct{ name, help string }{
-	{TargetLeader, "the node that leads when the fault strikes"},
-	{TargetFollower, "one that does not, drawn with the seed"},
-	{TargetFollowers, "all but the leader"},
-	{TargetMinority, "the leader and as many followers as leave a majority without it"},
-	{TargetHalf, "the leader and followers up to a half of all: of four nodes two, so that nobody has a majority"},
+	{TargetLeader, "the leader at the time the fault is injected"},
+	{TargetFollower, "one follower, picked at random using the seed"},
+	{TargetFollowers, "every node except the leader"},
+	{TargetMinority, "the largest minority that includes the leader"},
+	{TargetHalf, "half of the nodes, rounded down, including the leader; with four nodes, neither half is a majority"},
 	{TargetAll, "every node"},
 }
 
@@ -100,7 +100,7 @@ func (f Fault) checkTarget(nodes int) error {
 		size = len(named)
 	}
 	if k.needsOthers && (size == 0 || size >= nodes) {
-		return fmt.Errorf("of %d nodes %s would leave nobody to be cut off from", nodes, f.Target)
+		return fmt.Errorf("in a cluster of %d, target %s leaves no node on the other side of the cut", nodes, f.Target)
 	}
 	return nil
 }

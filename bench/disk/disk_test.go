@@ -161,10 +161,10 @@ func TestControl(t *testing.T) {
 		t.Error(err)
 	}
 	if err := d.Serve(strings.NewReader("{}\n"), failing{}); err == nil {
-		t.Error("an answer that nobody gets is no error")
+		t.Error("Serve returned nil although writing the reply failed")
 	}
 }
 
 type failing struct{}
 
-func (failing) Write([]byte) (int, error) { return 0, errors.New("nobody listens") }
+func (failing) Write([]byte) (int, error) { return 0, errors.New("write failed") }

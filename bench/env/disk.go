@@ -41,11 +41,11 @@ func (d Disk) Forgets(syncs Times) string {
 	}
 	switch {
 	case d.Memory():
-		return fmt.Sprintf("fsync keeps nothing here: %s is in memory", d.Type)
+		return fmt.Sprintf("fsync is not durable here: %s is in memory", d.Type)
 	case d.Volatile:
-		return fmt.Sprintf("fsync does nothing here: %s at %s is mounted with the option volatile, as some containers are", d.Type, d.Mount)
+		return fmt.Sprintf("fsync does nothing here: %s at %s is mounted with the volatile option, as in some containers", d.Type, d.Mount)
 	case syncs.Count > 0 && syncs.P50 < int64(SyncTooFast):
-		return fmt.Sprintf("fdatasync takes %s here, too fast to be real: %s keeps nothing through a power loss", time.Duration(syncs.P50), where)
+		return fmt.Sprintf("fdatasync takes %s here, too fast to be real: %s would lose data in a power loss", time.Duration(syncs.P50), where)
 	}
 	return ""
 }

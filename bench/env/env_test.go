@@ -32,7 +32,7 @@ func TestDiskOf(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "not", "there", "yet")
 	d, err := DiskOf(missing)
 	if err != nil || d.Type == "" || d.Path != missing {
-		t.Errorf("a directory to come: %+v, %v", d, err)
+		t.Errorf("a directory that does not exist yet: %+v, %v", d, err)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestParseMount(t *testing.T) {
 		t.Errorf("got %+v, %v", m, ok)
 	}
 	if _, ok := parseMount("36 35 98:0"); ok {
-		t.Error("a cut row was taken")
+		t.Error("a truncated row was accepted")
 	}
 	if within("/data2", "/data") || !within("/data/x", "/data") || !within("/data", "/") {
 		t.Error("a mount must match whole path elements")

@@ -20,8 +20,8 @@ import (
 // This file implements the pipe, a replication baseline without a consensus protocol. One node sends Accept frames to
 // all others over the engine's transport. Each node appends them to its log, with one fdatasync per group commit, and
 // replies with Accepted frames. A frame is complete when a majority has it. There are no ballots, batcher, clients or
-// state machine, so the result shows what the transport and the log alone cost on this machine. It is not an upper
-// bound, because the engine can use larger batches.
+// state machine, so the result shows what the transport and the log alone cost on this machine. It is a baseline, not
+// an upper bound: the engine can exceed it.
 
 // PipeLoad describes the load for the pipe. Each frame holds Commands commands of CommandBytes bytes, and Window frames
 // are in flight at a time.
@@ -246,7 +246,7 @@ type pipeSlot struct {
 // may be called more than once.
 func (n *PipeNode) Run(ctx context.Context, load PipeLoad) (PipeResult, error) {
 	if load.Commands < 1 || load.CommandBytes < 2 || load.Window < 1 || load.Window > pipeWindowMax {
-		return PipeResult{}, fmt.Errorf("env: pipe: load %+v", load)
+		return PipeResult{}, fmt.Errorf("env: pipe: invalid load %+v", load)
 	}
 	first := n.next + 1
 	r := &pipeRun{n: n, load: load, batch: pipeBatch(load), majority: len(n.config.Peers)/2 + 1, slots: map[wire.Slot]pipeSlot{}, next: first, lowest: first}

@@ -26,12 +26,12 @@ func TestUsableCores(t *testing.T) {
 	var renumbered Usage
 	renumbered.addCores(cores, func(core int) bool { return core == 17 })
 	if renumbered.cores != 4 || renumbered.stolen != 40*clockTick {
-		t.Errorf("where no usable core has a line: %+v", renumbered)
+		t.Errorf("no usable core is listed, so all cores should count: %+v", renumbered)
 	}
 	two.at = time.Now()
 	span := two.Since(Usage{at: two.at.Add(-time.Second), stolen: 10 * clockTick, cores: 2})
 	if got := span.Share(span.Stolen); got < 0.0499 || got > 0.0501 {
-		t.Errorf("100 ms stolen of two cores in a second are a share of %v, not 0.05", got)
+		t.Errorf("share of 100 ms stolen from two cores in one second = %v, want 0.05", got)
 	}
 }
 
@@ -39,7 +39,7 @@ func TestUsableCores(t *testing.T) {
 // benchmark would mistake its own nodes for background load.
 func TestOwnProcesses(t *testing.T) {
 	if span := (Usage{busy: time.Hour, cores: 2}).Since(Usage{cores: 2}); span.Others != 0 {
-		t.Errorf("where this process is not in /proc its own time counts as that of others: %+v", span)
+		t.Errorf("this process is not in /proc, so Others should be 0: %+v", span)
 	}
 
 	before := ReadUsage()
@@ -52,7 +52,7 @@ func TestOwnProcesses(t *testing.T) {
 	}
 	used := child.ProcessState.UserTime() + child.ProcessState.SystemTime()
 	if own := ReadUsage().own - before.own; own < used-2*clockTick {
-		t.Errorf("%s of our own, but a child has used %s", own, used)
+		t.Errorf("own CPU time grew by %s, but a child used %s", own, used)
 	}
 }
 

@@ -117,7 +117,7 @@ func (l *Ledger) auditSessions(states iter.Seq2[wire.GroupID, kv.SessionRow]) *F
 	for id, s := range l.sessions {
 		if !seen[id] && s.count > 0 {
 			f.Lost += s.count
-			f.note("session %d is missing with its %d acknowledged commands", id.session, s.count)
+			f.note("session %d is missing, along with its %d acknowledged commands", id.session, s.count)
 		}
 	}
 	slices.Sort(f.Details)
@@ -128,14 +128,14 @@ func (l *Ledger) auditSessions(states iter.Seq2[wire.GroupID, kv.SessionRow]) *F
 func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 	if st.Count < s.count {
 		f.Lost += s.count - st.Count
-		f.note("session %d: %d commands were acknowledged, %d are there", st.Session, s.count, st.Count)
+		f.note("session %d: %d commands were acknowledged, but only %d were executed", st.Session, s.count, st.Count)
 		return
 	}
 	extra, extraSum := st.Count-s.count, st.Sum-s.sum
 	if extra == 0 && extraSum != 0 {
 		f.Lost++
 		f.Duplicated++
-		f.note("session %d: %d commands are there, as many as were acknowledged, but not the same ones", st.Session, st.Count)
+		f.note("session %d: %d commands were both acknowledged and executed, but not the same ones", st.Session, st.Count)
 		return
 	}
 	if !complete {
@@ -148,10 +148,11 @@ func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 	switch {
 	case extra > open:
 		f.Duplicated += extra - open
-		f.note("session %d: %d commands were acknowledged and %d may be done, but %d are there", st.Session, s.count, open, st.Count)
+		f.note("session %d: %d commands were acknowledged and %d have an unknown outcome, but %d were executed", st.Session, s.count, open, st.Count)
 	case !explains(s.open, extra, extraSum):
 		f.Wrong++
-		f.note("session %d: %d commands are there beyond the acknowledged ones, and no choice of the blocks that may be done gives their sequence numbers", st.Session, extra)
+		f.note("session %d: %d unacknowledged commands were executed, and their sequence numbers match "+
+			"no combination of the blocks with an unknown outcome", st.Session, extra)
 	}
 }
 
@@ -193,7 +194,7 @@ func (l *Ledger) auditKeys(groups int, rows iter.Seq2[wire.GroupID, kv.Row]) *Fi
 		}
 		if want := groupOf(key, groups); group != want {
 			f.Wrong++
-			f.note("key %d is in group %d, and belongs to group %d", key, group, want)
+			f.note("key %d is in group %d but belongs to group %d", key, group, want)
 			continue
 		}
 		if seen[key] {
@@ -218,13 +219,13 @@ func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 	acked, slot := uint64(e.acked), e.place>>16
 	if row.Version < base+acked {
 		f.Lost += base + acked - row.Version
-		f.note("key %d: %d writes were acknowledged, %d are there", key, acked, max(row.Version, base)-base)
+		f.note("key %d: %d writes were acknowledged, but only %d were executed", key, acked, max(row.Version, base)-base)
 		return
 	}
 	extra := row.Version - base - acked
 	if extra > uint64(len(open)) && l.overflow == 0 {
 		f.Duplicated += extra - uint64(len(open))
-		f.note("key %d: %d writes were acknowledged and %d may be done, but %d are there", key, acked, len(open), row.Version-base)
+		f.note("key %d: %d writes were acknowledged and %d have an unknown outcome, but %d were executed", key, acked, len(open), row.Version-base)
 		return
 	}
 	if row.Version == base {
@@ -233,7 +234,7 @@ func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 	switch last := uint64(row.Slot); {
 	case acked > 0 && last < slot:
 		f.Wrong++
-		f.note("key %d: the last write is of slot %d, but one of slot %d was acknowledged", key, last, slot)
+		f.note("key %d: the last write was in slot %d, but a write in slot %d was acknowledged", key, last, slot)
 		return
 	case acked > 0 && last == slot && l.holds(row, e.stamp):
 		return
@@ -241,7 +242,7 @@ func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 		return // the last write was one with an unknown outcome
 	}
 	f.Wrong++
-	f.note("key %d: the value, of slot %d, is not that of the last acknowledged write (slot %d, client %d, number %d)",
+	f.note("key %d: the value written in slot %d does not match the last acknowledged write (slot %d, client %d, number %d)",
 		key, row.Slot, slot, e.stamp.ClientIn(groups), e.stamp.Number())
 }
 

@@ -24,8 +24,10 @@ type Conflict struct {
 }
 
 // ConflictHelp is the help text for the --conflict flag.
-const ConflictHelp = "off, or the share of operations that two nodes propose at the same time, as in 10%: clients come in pairs, the steady one at the first node, its rival at another in turn; " +
-	"for so many operations both submit a block of the same size at the same moment, the others are the steady one's alone (closed loop; an even number of --clients)"
+const ConflictHelp = "off, or the share of operations that two nodes propose at the same time, as in 10%. " +
+	"Clients form pairs: one uses the first node, and its rival uses another node. For that share of the " +
+	"operations, both submit a block of the same size at the same moment; otherwise the rival is idle. " +
+	"Needs a closed loop and an even number of --clients"
 
 // ParseConflict parses the value of --conflict.
 func ParseConflict(s string) (Conflict, error) {
@@ -91,12 +93,12 @@ func (c *Config) checkConflict() error {
 		is   bool
 		text string
 	}{
-		{c.Rate > 0, "it is for a closed loop: leave out --rate"},
+		{c.Rate > 0, "it needs a closed loop: leave out --rate"},
 		{c.Clients%2 == 1, "clients come in pairs: give an even number of --clients"},
 		{c.Ops > 0, "give --duration, not --ops"},
-		{c.API == APICall, "blocks are what is submitted at the same time: --api block"},
-		{c.Part.Clients > 0, "a pair is of one process: leave out --generators"},
-		{c.Groups > 1, "it is for a cluster with one group"},
+		{c.API == APICall, "it works on blocks: use --api block"},
+		{c.Part.Clients > 0, "both clients of a pair must run in one process: leave out --generators"},
+		{c.Groups > 1, "it needs a cluster with one group"},
 		{c.OneNode, "--one-node leaves no other node for the rivals"},
 	} {
 		if bad.is {

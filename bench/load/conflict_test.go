@@ -35,7 +35,7 @@ func (c *counted) ops() (n int) {
 // moment as their steady client and never a larger block, and that the load ends normally.
 func TestConflictShare(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it makes the load of 100 seconds")
+		t.Skip("simulates 100 seconds of load")
 	}
 	for _, share := range []float64{0, 0.02, 0.1, 0.5, 1} {
 		targets := make([]*counted, 4)
@@ -70,7 +70,7 @@ func TestConflictShare(t *testing.T) {
 			}
 		}
 		if got := float64(contended) / float64(total); math.Abs(got-share) > 0.01 {
-			t.Errorf("%g of the operations were to have a rival, %.4f had", share, got)
+			t.Errorf("want a rival for %g of the operations, got %.4f", share, got)
 		}
 		if reasons, _ := out.Judge(Limits{}); len(reasons) > 0 {
 			t.Errorf("%g: a run that did what it was asked for is called invalid: %q", share, reasons)
@@ -105,7 +105,7 @@ func TestConflictSettings(t *testing.T) {
 	}
 	for _, text := range []string{"", "5", "-1%", "101%", "x%", "NaN%"} {
 		if _, err := ParseConflict(text); err == nil {
-			t.Errorf("%q is taken", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 	fine := Config{Clients: 2, Conflict: Conflict{On: true}, Values: Values{Sizes: FixedSize(16)}}
@@ -118,7 +118,7 @@ func TestConflictSettings(t *testing.T) {
 	} {
 		c := fine
 		if spoil(&c); c.Validate() == nil {
-			t.Errorf("%s: taken", what)
+			t.Errorf("%s: accepted", what)
 		}
 	}
 }

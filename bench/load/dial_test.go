@@ -93,7 +93,7 @@ func TestNodeDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r.Ledger.Acked == 0 || r.Ledger.Unknown+r.Ledger.Failed != 2000 {
-		t.Errorf("%d acknowledged, %d unknown, %d failed of 2000 under way", r.Ledger.Acked, r.Ledger.Unknown, r.Ledger.Failed)
+		t.Errorf("%d acknowledged, %d unknown, %d failed of 2000 in flight", r.Ledger.Acked, r.Ledger.Unknown, r.Ledger.Failed)
 	}
 	if err := Close(targets); err != nil {
 		t.Error(err)

@@ -51,7 +51,8 @@ func ParseDist(s string) (Dist, error) {
 		}
 		theta, err := strconv.ParseFloat(arg, 64)
 		if err != nil || !(theta > 0 && theta < 1) {
-			return Dist{}, wrong("dist", s, "the skew is above 0 and below 1; zipf:0.99 is customary, no skew is uniform, and hotspot:0.01:0.9 is more skewed")
+			return Dist{}, wrong("dist", s, "want a skew above 0 and below 1, usually zipf:0.99; "+
+				"for no skew use uniform, and for more skew use hotspot:0.01:0.9")
 		}
 		return Zipf(theta), nil
 	case "hotspot":

@@ -180,7 +180,7 @@ func (d *driver) send(want int, now int64) int {
 		if !to.block.Add(d.cmds.bytes) {
 			d.cmds.hold()
 			if to.submission.count == 0 {
-				panic("BUG: load: an empty block has no room for a command")
+				panic("BUG: load: an empty block rejected a command")
 			}
 			break
 		}

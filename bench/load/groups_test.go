@@ -84,7 +84,7 @@ func TestGroups(t *testing.T) {
 				}
 				groups[3] = groups[2]
 				if f := auditGroups(t, r.Ledger, groups); sm == KV && f.Wrong == 0 {
-					t.Errorf("the audit takes keys of group 3 for those of group 4: %+v", f)
+					t.Errorf("the audit accepted group 3's keys in group 4: %+v", f)
 				}
 			})
 		}

@@ -56,23 +56,24 @@ func (r *Result) Judge(l Limits) (reasons, notes []string) {
 	add(&reasons, r.late(l))
 	for i, g := range r.Generators {
 		if used := g.CPU.Seconds() / r.Window.Seconds(); r.Window > 0 && used > busyCores*float64(g.Cores) {
-			add(&reasons, fmt.Sprintf("generator saturated: process %d of %d used %.2f of the %d cores that it can use; use more --generators, or lower --rate", i+1, len(r.Generators), used, g.Cores))
+			add(&reasons, fmt.Sprintf("generator saturated: process %d of %d used %.2f of its %d cores; use more --generators or lower --rate", i+1, len(r.Generators), used, g.Cores))
 		}
 	}
 	if r.OutOfRange > 0 {
 		add(&reasons, fmt.Sprintf("%d latencies were outside the range of the histograms (%v) and were clamped", r.OutOfRange, time.Duration(latencyMax)))
 	}
 	if r.Refused > 0 {
-		add(&reasons, fmt.Sprintf("the state machine did not execute %d acknowledged commands: the load does not fit --sm", r.Refused))
+		add(&reasons, fmt.Sprintf("the state machine did not execute %d acknowledged commands: the load does not match --sm", r.Refused))
 	}
 	if len(r.Ledger.faults) > 0 {
-		add(&reasons, "the client library broke its promises: "+r.Ledger.faults[0])
+		add(&reasons, "the client library violated its contract: "+r.Ledger.faults[0])
 	}
 	if r.Expired > 0 {
-		add(&notes, fmt.Sprintf("%d operations were given up after they had waited %v to be sent", r.Expired, r.Config.Patience))
+		add(&notes, fmt.Sprintf("%d operations were dropped after waiting %v to be sent", r.Expired, r.Config.Patience))
 	}
 	if r.Unsettled {
-		add(&notes, fmt.Sprintf("the rate was not steady after %v of warm-up: over the last second it still differed from the one before by more than %.0f%%", r.Config.Warmup+r.Config.Settle, 100*settleShare))
+		add(&notes, fmt.Sprintf("the rate was not steady after %v of warm-up: "+
+			"the last two seconds still differed by more than %.0f%%", r.Config.Warmup+r.Config.Settle, 100*settleShare))
 	} else if r.Settled > 0 {
 		add(&notes, fmt.Sprintf("the rate was steady after %v of warm-up", r.Settled.Round(100*time.Millisecond)))
 	}
@@ -106,13 +107,16 @@ func (r *Result) saturated(l Limits) string {
 	worth := func(n uint64) string { return fmt.Sprintf("%.1f s worth of the rate", float64(n)/c.Rate) }
 	switch {
 	case r.Unsent > 0:
-		return fmt.Sprintf("generator saturated: %d operations that were due were never sent, for want of room (--inflight %d per client) or time; lower --rate or raise --inflight",
+		return fmt.Sprintf("generator saturated: %d operations that were due were never sent, "+
+			"because of the in-flight limit (--inflight %d per client) or lack of time; lower --rate or raise --inflight",
 			r.Unsent, c.Inflight)
 	case r.BacklogPeak > c.BacklogMax:
-		return fmt.Sprintf("generator saturated: up to %d operations (%s) that were due had no outcome, the bound is %d; lower --rate",
+		return fmt.Sprintf("generator saturated: up to %d operations (%s) were due but had no outcome, "+
+			"and the limit is %d; lower --rate",
 			r.BacklogPeak, worth(r.BacklogPeak), c.BacklogMax)
 	case !l.Faults && !r.Partial && float64(r.BacklogEnd) > max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())):
-		return fmt.Sprintf("the rate was not sustained: when measuring ended, %d operations (%s) were due without outcome, so latencies depend on how long it was run; lower --rate",
+		return fmt.Sprintf("the rate was not sustained: when measurement ended, %d operations (%s) were due "+
+			"but had no outcome, so latencies depend on the length of the run; lower --rate",
 			r.BacklogEnd, worth(r.BacklogEnd))
 	}
 	return ""
@@ -130,7 +134,8 @@ func (r *Result) late(l Limits) string {
 	if own <= int64(l.OwnLag) || float64(own) <= l.OwnLagShare*float64(response) {
 		return ""
 	}
-	return fmt.Sprintf("generator late: it sent operations up to %v (p99) after they were due without the target being the cause, of %v (p99) response time; lower --rate or give it more processor",
+	return fmt.Sprintf("generator late: the generator itself delayed operations by %v (p99), out of a response time "+
+		"of %v (p99); lower --rate or give the generator more CPU",
 		time.Duration(own).Round(time.Microsecond), time.Duration(response).Round(time.Microsecond))
 }
 
@@ -148,7 +153,7 @@ func (r *Result) little(l Limits) string {
 		if r.OutstandingMean < 16 || len(r.Intervals) < 20 || math.Abs(through/r.OutstandingMean-1) <= l.Little {
 			return "" // the law holds, or the numbers are too small to tell
 		}
-		return fmt.Sprintf("Little's law does not hold: throughput x mean service time is %.0f, but %.0f operations were under way", through, r.OutstandingMean)
+		return fmt.Sprintf("Little's law does not hold: throughput x mean service time is %.0f, but %.0f operations were in flight", through, r.OutstandingMean)
 	}
 	asked := float64(r.Config.Clients * r.Config.Inflight)
 	if uint64(asked)*4 > r.Ops || math.Abs(through/asked-1) <= l.Little {
@@ -158,10 +163,11 @@ func (r *Result) little(l Limits) string {
 		return "" // half of the clients are rivals, which are often idle
 	}
 	if through < asked {
-		return fmt.Sprintf("generator saturated: it was to keep %.0f operations under way and kept %.0f (throughput x mean latency); use fewer --clients or less --inflight",
+		return fmt.Sprintf("generator saturated: it should have kept %.0f operations in flight but kept %.0f "+
+			"(throughput x mean latency); use fewer --clients or a lower --inflight",
 			asked, through)
 	}
-	return fmt.Sprintf("Little's law does not hold: throughput x mean latency is %.0f, but %.0f operations were under way", through, asked)
+	return fmt.Sprintf("Little's law does not hold: throughput x mean latency is %.0f, but %.0f operations were in flight", through, asked)
 }
 
 // drift compares the throughput in the first and the last third of the window.

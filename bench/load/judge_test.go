@@ -33,7 +33,7 @@ func validResult() *Result {
 // would let a wrong number be published, and false alarms would teach users to ignore the verdict.
 func TestJudge(t *testing.T) {
 	if reasons, notes := validResult().Judge(Limits{}); len(reasons)+len(notes) > 0 {
-		t.Fatalf("a sound result: %q, %q", reasons, notes)
+		t.Fatalf("a flawless result: %q, %q", reasons, notes)
 	}
 	closed := func(r *Result) {
 		r.Config.Rate = 0
@@ -54,20 +54,20 @@ func TestJudge(t *testing.T) {
 		{"rate not sustained", "not sustained", false, func(r *Result) { r.BacklogEnd = 10_001 }},
 		{"rate not sustained, with a fault", "", true, func(r *Result) { r.BacklogEnd = 10_001 }},
 		{"late", "generator late", false, func(r *Result) { r.OwnLag = filled(1100*time.Microsecond, 100) }},
-		{"late, and no matter", "", false, func(r *Result) {
+		{"late, but small next to the response time", "", false, func(r *Result) {
 			r.OwnLag, r.Response = filled(1100*time.Microsecond, 100), filled(4*time.Millisecond, 1000)
 		}},
 		{"clamped", "outside the range", false, func(r *Result) { r.OutOfRange = 1 }},
 		{"refused", "did not execute", false, func(r *Result) { r.Refused = 1 }},
-		{"target lies", "broke its promises", false, func(r *Result) { r.Ledger.fault("acknowledged twice") }},
+		{"target lies", "violated its contract", false, func(r *Result) { r.Ledger.fault("acknowledged twice") }},
 		{"Little, open", "Little's law", false, func(r *Result) { r.OutstandingMean = 60 }},
-		{"Little, few under way", "", false, func(r *Result) { r.OutstandingMean = 9 }},
+		{"Little, few in flight", "", false, func(r *Result) { r.OutstandingMean = 9 }},
 		{"Little, with a fault", "", true, func(r *Result) { r.OutstandingMean = 60 }},
 		{"with a burst", "", false, func(r *Result) { // a burst is meant to overload the cluster
 			r.Config.Bursts = []Burst{{At: time.Second, For: time.Second, Factor: 3}}
 			r.OutstandingMean, r.BacklogEnd = 60, 10_001
 		}},
-		{"Little, closed, too few", "generator saturated: it was to keep 40", false, func(r *Result) { closed(r); r.Config.Inflight = 20 }},
+		{"Little, closed, too few", "generator saturated: it should have kept 40", false, func(r *Result) { closed(r); r.Config.Inflight = 20 }},
 		{"Little, closed, too many", "Little's law", false, func(r *Result) { closed(r); r.Config.Inflight = 5 }},
 		{"Little, after failures", "", false, func(r *Result) { closed(r); r.Config.Inflight = 5; r.Failed = 2000 }},
 	} {

@@ -220,7 +220,7 @@ func (l *Ledger) fault(format string, args ...any) {
 // ledgers differ in state machine, number of keys or seed.
 func (l *Ledger) Merge(other *Ledger) error {
 	if l.SM != other.SM || len(l.keys) != len(other.keys) || l.Values.Seed != other.Values.Seed {
-		return fmt.Errorf("load: ledgers of different loads: %v, %d keys, seed %d and %v, %d keys, seed %d",
+		return fmt.Errorf("load: cannot merge the ledgers of different loads: %v, %d keys, seed %d and %v, %d keys, seed %d",
 			l.SM, len(l.keys), l.Values.Seed, other.SM, len(other.keys), other.Values.Seed)
 	}
 	l.Acked += other.Acked

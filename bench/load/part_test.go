@@ -31,11 +31,11 @@ func TestMergeIsLossless(t *testing.T) {
 		}
 	}
 	if !reflect.DeepEqual(one.Export().Counts, merged.Export().Counts) || one.TotalCount() != merged.TotalCount() || one.Max() != merged.Max() || one.Min() != merged.Min() {
-		t.Error("the merged histogram is another")
+		t.Error("the merged histogram differs from the single one")
 	}
 	for _, bad := range []Packed{{1}, Packed("nonsense"), Pack(one)[:100]} {
 		if err := bad.unpackInto(NewHistogram()); err == nil {
-			t.Errorf("%d bytes of nonsense were taken for a histogram", len(bad))
+			t.Errorf("%d bytes of nonsense were accepted as a histogram", len(bad))
 		}
 	}
 }
@@ -67,7 +67,7 @@ func TestPartsAreTheWhole(t *testing.T) {
 			t.Errorf("%+v", merged.Generators)
 		}
 		if merged.Ops != whole.Ops || merged.Window != whole.Window || merged.OpsPerSecond != whole.OpsPerSecond || merged.Failed+merged.Unknown+merged.Unsent != 0 {
-			t.Errorf("%v: %d operations in %v, of one process %d in %v", sm, merged.Ops, merged.Window, whole.Ops, whole.Window)
+			t.Errorf("%v: %d operations in %v, but a single process had %d in %v", sm, merged.Ops, merged.Window, whole.Ops, whole.Window)
 		}
 		for _, h := range [][2][]int64{{merged.Response.Export().Counts, whole.Response.Export().Counts}, {merged.Lag.Export().Counts, whole.Lag.Export().Counts}, {merged.Reads.Export().Counts, whole.Reads.Export().Counts}} {
 			if !slices.Equal(h[0], h[1]) {
@@ -78,13 +78,13 @@ func TestPartsAreTheWhole(t *testing.T) {
 			t.Errorf("%v: intervals\n%+v\n%+v", sm, merged.Intervals, whole.Intervals)
 		}
 		if len(progress) != len(merged.Intervals)+2 {
-			t.Errorf("%v: %d intervals were told, %d measured after two of warm-up", sm, len(progress), len(merged.Intervals))
+			t.Errorf("%v: %d intervals were reported, %d measured after two of warm-up", sm, len(progress), len(merged.Intervals))
 		}
 		if !slices.Equal(merged.Timeline.Done[:4000], whole.Timeline.Done[:4000]) || !slices.Equal(merged.Timeline.First[:4000], whole.Timeline.First[:4000]) {
 			t.Errorf("%v: timelines differ", sm)
 		}
 		if merged.Ledger.Acked != whole.Ledger.Acked {
-			t.Errorf("%v: %d acknowledged writes, of one process %d", sm, merged.Ledger.Acked, whole.Ledger.Acked)
+			t.Errorf("%v: %d acknowledged writes, but a single process had %d", sm, merged.Ledger.Acked, whole.Ledger.Acked)
 		}
 		if sm == KV {
 			for k := range whole.Ledger.keys {

@@ -52,7 +52,7 @@ func TestSwapLosesNothing(t *testing.T) {
 func TestClamped(t *testing.T) {
 	h := NewHistogram()
 	if put(h, -5, 2) || put(h, latencyMax+1, 3) || !put(h, latencyMax, 1) || !put(h, 0, 1) {
-		t.Error("a sample out of range is not told, or one in range is")
+		t.Error("put misreports whether a sample is in range")
 	}
 	if h.TotalCount() != 7 {
 		t.Errorf("%d samples of 7", h.TotalCount())
@@ -118,7 +118,7 @@ func TestNoAllocationPerCommand(t *testing.T) {
 		before := w.rec.response.TotalCount()
 		allocs := testing.AllocsPerRun(200, func() { w.step() })
 		if n := w.rec.response.TotalCount() - before; n < 200*1000 {
-			t.Fatalf("%+v: only %d commands in 200 turns", c, n)
+			t.Fatalf("%+v: only %d commands in 200 steps", c, n)
 		}
 		if allocs != 0 {
 			t.Errorf("%+v: %g allocations per 1024 commands", c, allocs)
@@ -142,7 +142,7 @@ func TestAlarm(t *testing.T) {
 			select {
 			case <-rang:
 			case <-time.After(10 * time.Second):
-				t.Fatalf("%s: no ring", name)
+				t.Fatalf("%s: the alarm did not fire", name)
 			}
 			if since := time.Since(start); since < d {
 				t.Errorf("%s: rang after %v, set to %v", name, since, d)

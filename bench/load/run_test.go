@@ -46,7 +46,7 @@ func TestStallIsNotOmitted(t *testing.T) {
 		t.Errorf("response p99 = %v, want between 1 s and 2.5 s", response)
 	}
 	if service > 10*time.Millisecond {
-		t.Errorf("service p99 = %v: it was to hide the stall", service)
+		t.Errorf("service p99 = %v: the stall should show only in the response time", service)
 	}
 	if lag < time.Second {
 		t.Errorf("lag p99 = %v, want the part of the response that service hides", lag)
@@ -58,7 +58,7 @@ func TestStallIsNotOmitted(t *testing.T) {
 		t.Errorf("the stall is the target's, but the run is called invalid: %q", reasons)
 	}
 	if own := time.Duration(r.OwnLag.Max()); own > time.Millisecond {
-		t.Errorf("the generator's own lag is %v: the wait for the target was taken for it", own)
+		t.Errorf("the generator's own lag is %v: the wait for the target was counted as own lag", own)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestElectionIsNotOwnLag(t *testing.T) {
 		Clients: 4, Rate: 5000, Duration: 6 * time.Second,
 	}, func(c *fakeCluster) { c.stalled = [][2]time.Duration{{2 * time.Second, 2300 * time.Millisecond}} })
 	if c.most < 4*64 {
-		t.Errorf("at most %d blocks under way: the limit was not reached", c.most)
+		t.Errorf("at most %d blocks in flight: the limit was not reached", c.most)
 	}
 	if lag := time.Duration(r.Lag.ValueAtQuantile(99)); lag < 100*time.Millisecond {
 		t.Errorf("lag p99 = %v: nothing had to wait", lag)
@@ -93,10 +93,10 @@ func TestOpenLoopSendsWhileTargetStalls(t *testing.T) {
 		t.Errorf("service max = %v, want about 100 ms", s)
 	}
 	if l := time.Duration(r.Lag.Max()); l > 100*time.Microsecond {
-		t.Errorf("lag max = %v with room to send", l)
+		t.Errorf("lag max = %v although the client had capacity to send", l)
 	}
 	if c.most < 90 {
-		t.Errorf("at most %d blocks under way in a stall of 100 operations", c.most)
+		t.Errorf("at most %d blocks in flight in a stall of 100 operations", c.most)
 	}
 }
 
@@ -145,14 +145,14 @@ func TestClosedLoop(t *testing.T) {
 			Clients: 2, Inflight: 100, Warmup: 100 * time.Millisecond, Duration: time.Second, Interval: 100 * time.Millisecond, API: api,
 		}, nil)
 		if r.OpsPerSecond < 19_750 || r.OpsPerSecond > 20_000 {
-			t.Errorf("%v: %.0f/s, want 200 under way / 10 ms", api, r.OpsPerSecond)
+			t.Errorf("%v: %.0f/s, want 200 in flight / 10 ms", api, r.OpsPerSecond)
 		}
 		want := 8
 		if api == APICall {
 			want = 200
 		}
 		if c.most != want {
-			t.Errorf("%v: %d submissions under way, want %d", api, c.most, want)
+			t.Errorf("%v: %d submissions in flight, want %d", api, c.most, want)
 		}
 		for _, n := range c.blocks {
 			if n != 200/want {
@@ -160,7 +160,7 @@ func TestClosedLoop(t *testing.T) {
 			}
 		}
 		if r.OutstandingMean != 200 {
-			t.Errorf("%v: %.0f under way, want 200", api, r.OutstandingMean)
+			t.Errorf("%v: %.0f in flight, want 200", api, r.OutstandingMean)
 		}
 		if r.Lag.TotalCount() != 0 {
 			t.Errorf("%v: a closed loop has no lag", api)
@@ -239,7 +239,7 @@ func TestSaturationIsFlagged(t *testing.T) {
 	c := Config{Clients: 2, Inflight: 1, Blocks: 1, Rate: 1000, Duration: 2 * time.Second, BlockCommands: 1, BacklogMax: 1000, Drain: time.Second}
 	r, _ := virtual(t, Null, 10*time.Millisecond, c, nil) // the target handles 200 operations per second
 	if r.Unsent == 0 {
-		t.Error("operations that were never sent are not told")
+		t.Error("operations that were never sent are not reported")
 	}
 	due := uint64(r.Response.TotalCount()) + r.Failed + r.Unknown + r.Unsent
 	if due != 2000 {
@@ -416,7 +416,7 @@ func TestReads(t *testing.T) {
 			t.Errorf("%+v: %.3f of the operations are reads", c, share)
 		}
 		if c.Rate == 0 && math.Abs(r.OpsPerSecond-32_000) > 2500 {
-			t.Errorf("%+v: %.0f/s, want 32 under way / 1 ms", c, r.OpsPerSecond)
+			t.Errorf("%+v: %.0f/s, want 32 in flight / 1 ms", c, r.OpsPerSecond)
 		}
 		if f := r.Ledger.AuditKeys(cluster.keyRows(false)); !f.OK() || !f.Complete || f.Acked == 0 && c.Reads < 1 {
 			t.Errorf("%+v: audit %+v", c, f)

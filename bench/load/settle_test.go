@@ -36,10 +36,10 @@ func TestSettle(t *testing.T) {
 				SM: Null, Clients: 2, Inflight: 10, Rate: c.rate, Warmup: 100 * time.Millisecond, Settle: c.settle, Duration: 2 * time.Second, Seed: 1, timers: true,
 				Started: func(measuring time.Time) {
 					if !announced.IsZero() {
-						t.Error("the start was told twice")
+						t.Error("Started was called twice")
 					}
 					if announced = measuring; measuring.Before(time.Now()) {
-						t.Error("the start was told when it was over")
+						t.Error("Started was called after measurement had begun")
 					}
 				},
 			}
@@ -49,7 +49,7 @@ func TestSettle(t *testing.T) {
 			}
 			at := r.Started.Sub(start)
 			if at < c.from || at > c.to || r.Unsettled == c.settled || (r.Settled > 0) != c.settled || !announced.Equal(r.Started) {
-				t.Errorf("%+v: measured from %v, settled after %v, unsettled %v, told %v", c, at, r.Settled, r.Unsettled, announced.Sub(start))
+				t.Errorf("%+v: measured from %v, settled after %v, unsettled %v, announced %v", c, at, r.Settled, r.Unsettled, announced.Sub(start))
 			}
 			if r.Window != 2*time.Second || r.Intervals[0].Start != 0 || r.Timeline.Start != -int64(at) {
 				t.Errorf("%+v: window %v, first interval at %d, timeline from %d", c, r.Window, r.Intervals[0].Start, r.Timeline.Start)

@@ -155,7 +155,7 @@ func FormatBytes(n int64) string {
 // limit of package wire.
 const ValueBytesMax = 1<<20 - 256
 
-const sizesForm = "want a size (16), a range (uniform:1..1024) or a list (list:16,64,1KiB; a size that stands twice is drawn twice as often)"
+const sizesForm = "want a size (16), a range (uniform:1..1024) or a list (list:16,64,1KiB; a size listed twice is picked twice as often)"
 
 // Sizes is a distribution of value sizes in bytes. The zero value is a fixed size of 16 bytes.
 type Sizes struct {

@@ -222,11 +222,11 @@ func TestValues(t *testing.T) {
 			}
 			got, ok := v.StampOf(value)
 			if ok != (len(value) >= 16) || ok && got != s {
-				t.Fatalf("%s: a value of %d bytes tells stamp %d, %t", spec, len(value), got, ok)
+				t.Fatalf("%s: a value of %d bytes has stamp %d, %t", spec, len(value), got, ok)
 			}
 			if other := (Values{Seed: 4, Sizes: sizes}); len(value) >= 16 {
 				if _, ok := other.StampOf(value); ok {
-					t.Fatal("a value of another seed is taken for one of this run")
+					t.Fatal("a value from another seed was accepted for this run")
 				}
 			}
 		}
@@ -256,7 +256,7 @@ func TestKeys(t *testing.T) {
 	}
 	for _, bad := range []string{"", "k", "k0000000g", "k0000000A", "x00000000", "k000000000"} {
 		if _, ok := ParseKey([]byte(bad)); ok {
-			t.Errorf("%q passes for a key", bad)
+			t.Errorf("%q was accepted as a key", bad)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func drive(t *testing.T, ctx context.Context, k *cluster, outstanding, count, si
 		}
 		total += r.Commands
 		if r.Commands > 0 && used.CPUNanos <= 0 {
-			t.Errorf("%d commands took no processor time", r.Commands)
+			t.Errorf("%d commands took no CPU time", r.Commands)
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("%d of %d commands", total, want)

@@ -26,13 +26,13 @@ func curveCommand(ctx context.Context, args []string) error {
 		Config: peerstable.CurveConfig{Replicas: 3, Fixed: 32},
 	}}
 	c := &rec.Config
-	set.IntVar(&c.Sessions, "sessions", 3, "clusters, one after the other")
-	set.IntVar(&c.Rounds, "rounds", 5, "of all loads with all windows, in each session")
-	set.IntVar(&c.GOGC, "gogc", 400, "of all processes")
-	set.DurationVar(&c.Warmup, "warmup", 50*time.Millisecond, "before each measurement")
-	set.DurationVar(&c.Length, "length", 200*time.Millisecond, "of each measurement")
-	set.DurationVar(&c.Delay, "delay", 0, "of what a replica sends to another, through a proxy: a round trip takes twice as long; 0: no proxy")
-	windows := set.String("windows", "0,1,2,4,8,16,32", "slots in flight, comma-separated; 0: adapting")
+	set.IntVar(&c.Sessions, "sessions", 3, "number of clusters to run, one after the other")
+	set.IntVar(&c.Rounds, "rounds", 5, "rounds per session; a round runs every load with every window")
+	set.IntVar(&c.GOGC, "gogc", 400, "GOGC for all processes")
+	set.DurationVar(&c.Warmup, "warmup", 50*time.Millisecond, "warm-up before each measurement")
+	set.DurationVar(&c.Length, "length", 200*time.Millisecond, "length of each measurement")
+	set.DurationVar(&c.Delay, "delay", 0, "one-way delay between replicas, added by a proxy; 0 means no proxy")
+	windows := set.String("windows", "0,1,2,4,8,16,32", "comma-separated window sizes (slots in flight); 0 means adaptive")
 	cells := set.String("cells", curveCells, "loads, as for run, or rate:BYTES:PER_SECOND")
 	if err := parse(set, args); err != nil {
 		return err

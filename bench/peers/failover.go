@@ -30,13 +30,13 @@ const (
 func failoverCommand(ctx context.Context, args []string) error {
 	var m measurement
 	set := m.flags("failover", "")
-	names := set.String("engines", "paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat", "comma-separated; see the command engines")
+	names := set.String("engines", "paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat", "comma-separated engine names; 'go run . engines' lists them")
 	var c failoverConfig
-	set.IntVar(&c.Trials, "trials", 20, "kills of each engine, with each kind of timeouts; engines take turns")
-	set.IntVar(&c.Replicas, "replicas", 3, "of each cluster")
+	set.IntVar(&c.Trials, "trials", 20, "leader kills per engine and timeout setting, interleaved")
+	set.IntVar(&c.Replicas, "replicas", 3, "replicas per cluster")
 	set.Float64Var(&c.Rate, "rate", 1000, "commands per second at the leader")
-	set.IntVar(&c.GOGC, "gogc", 400, "of all engines' processes")
-	timeouts := set.String("timeouts", "both", "engine (those of the throughput runs), fast (equal for all), or both")
+	set.IntVar(&c.GOGC, "gogc", 400, "GOGC for all engines' processes")
+	timeouts := set.String("timeouts", "both", "election timeouts: engine (as in the throughput runs), fast (the same for all engines), or both")
 	if err := parse(set, args); err != nil {
 		return err
 	}

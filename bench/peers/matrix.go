@@ -131,10 +131,13 @@ func parseCells(text string) ([]cell, error) {
 			err = errUsage
 		}
 		if err != nil || c.Size < 8 || many < 1 || c.Block == 0 {
-			return nil, fmt.Errorf("%w: cells %q: want quick, brief, standard, reads, heavy, peak, all, or a list like call:16:256,block:16:16384 (api:bytes:outstanding; call, block, open, read or mix; blocks: 16, 256, 4096 or 16384 outstanding); of curve also rate:16:1000 (bytes:commands a second)", errUsage, part)
+			return nil, fmt.Errorf("%w: cells %q: want quick, brief, standard, reads, heavy, peak, all, "+
+				"or a list of API:BYTES:OUTSTANDING such as call:16:256,block:16:16384 "+
+				"(API is call, block, open, read or mix; block needs 16, 256, 4096 or 16384 outstanding); "+
+				"curve also accepts rate:BYTES:PER_SECOND", errUsage, part)
 		}
 		if api == "open" && !slices.Contains(cells, c.Reference()) {
-			return nil, fmt.Errorf("%w: cells: %q needs %q before it, whose rate it halves", errUsage, part, strings.Replace(part, "open", "call", 1))
+			return nil, fmt.Errorf("%w: cells: %q needs %q before it, because it runs at half of that cell's rate", errUsage, part, strings.Replace(part, "open", "call", 1))
 		}
 		cells = append(cells, c)
 	}

@@ -16,7 +16,7 @@ func TestProcs(t *testing.T) {
 	all := runtime.GOMAXPROCS(0)
 	for _, e := range engines() {
 		if e.ShareCores != strings.Contains(e.Settings, "GOMAXPROCS") {
-			t.Errorf("%s: what is configured is not what is said: %s", e.Name, e.Settings)
+			t.Errorf("%s: ShareCores does not match the description: %s", e.Name, e.Settings)
 		}
 		want := map[string]int{"paxbench": (all + 2) / 3, "pipe": all}[e.Name]
 		if want == 0 {

@@ -18,7 +18,7 @@ func etcdRaft37() peer.Engine {
 		Name: "etcd-raft-3.7", Module: raftModule, NoFsync: true, Program: buildRaft37,
 		Settings: "as etcd-raft, with etcd 3.7's WAL and the marshalling of the protobuf runtime",
 		Open: func(peer.Config) (peer.Replica, error) {
-			return nil, fmt.Errorf("etcd-raft-3.7 is not in this program")
+			return nil, fmt.Errorf("etcd-raft-3.7 runs only in the separate program etcdraft37")
 		},
 	}
 }

@@ -95,8 +95,8 @@ const defaultDir = "../../results"
 // flags returns a command's flag set with the shared flags defined. output is the default for --output.
 func (m *measurement) flags(name, output string) *flag.FlagSet {
 	set := flag.NewFlagSet(name, flag.ContinueOnError)
-	set.StringVar(&m.dir, "dir", ".", "where the replicas' data goes: a file system on a real disk")
-	set.StringVar(&m.output, "output", output, "where the record goes; without a name, "+defaultDir+"/KIND-TIME.json")
+	set.StringVar(&m.dir, "dir", ".", "directory for the replicas' data; it must be on a real disk")
+	set.StringVar(&m.output, "output", output, "file for the record; if empty, "+defaultDir+"/KIND-TIME.json")
 	return set
 }
 
@@ -108,7 +108,7 @@ func (m *measurement) disk(fsync bool) (env.Disk, error) {
 	}
 	disk, err := env.DiskOf(m.dir)
 	if err == nil && fsync && disk.Memory() {
-		err = fmt.Errorf("%w: --dir %s is in memory (%s), where fsync promises nothing; choose a disk", errUsage, m.dir, disk.Type)
+		err = fmt.Errorf("%w: --dir %s is in memory (%s), where fsync is not durable; choose a disk", errUsage, m.dir, disk.Type)
 	}
 	return disk, err
 }

@@ -37,19 +37,19 @@ type runFlags struct {
 
 func parseRun(args []string) (f runFlags, err error) {
 	set := f.flags("run", "")
-	quick := set.Bool("quick", false, "two to three minutes: --rounds 3 --cells quick --length 400ms --fill 800ms")
-	names := set.String("engines", "all", "comma-separated; see the command engines")
+	quick := set.Bool("quick", false, "a short run of two to three minutes; same as --rounds 3 --cells quick --length 400ms --fill 800ms")
+	names := set.String("engines", "all", "comma-separated engine names; 'go run . engines' lists them")
 	set.StringVar(&f.config.Matrix, "cells", "standard", "quick, brief, standard, reads, heavy, peak, all, or a list like call:16:256,block:16:16384")
-	set.IntVar(&f.config.Rounds, "rounds", 5, "sessions of each engine, interleaved")
-	set.IntVar(&f.config.Replicas, "replicas", 3, "of each cluster")
-	set.BoolVar(&f.config.Single, "one-process", false, "all replicas in one process, over loopback TCP all the same")
-	set.BoolVar(&f.config.Fsync, "fsync", true, "false: without it, and only the engines that can")
-	set.BoolVar(&f.config.Fresh, "fresh", false, "a new cluster for each cell; with --fill 0 --warmup 0 a cell is its first work")
-	set.IntVar(&f.config.GOGC, "gogc", 400, "of all engines' processes")
+	set.IntVar(&f.config.Rounds, "rounds", 5, "sessions per engine, interleaved")
+	set.IntVar(&f.config.Replicas, "replicas", 3, "replicas per cluster")
+	set.BoolVar(&f.config.Single, "one-process", false, "run all replicas in one process; they still use loopback TCP")
+	set.BoolVar(&f.config.Fsync, "fsync", true, "sync before acknowledging; --fsync=false skips the engines that cannot turn it off")
+	set.BoolVar(&f.config.Fresh, "fresh", false, "start a new cluster for each cell; add --fill 0 --warmup 0 to measure a cold cluster")
+	set.IntVar(&f.config.GOGC, "gogc", 400, "GOGC for all engines' processes")
 	set.DurationVar(&f.config.Fill, "fill", 2*time.Second, "how long each session fills the logs before its first cell")
-	set.DurationVar(&f.config.Warmup, "warmup", 150*time.Millisecond, "before each cell")
-	set.DurationVar(&f.config.Length, "length", 750*time.Millisecond, "of each cell")
-	set.StringVar(&f.profile, "profile", "", "existing directory for a CPU profile of every process; the last round's stays")
+	set.DurationVar(&f.config.Warmup, "warmup", 150*time.Millisecond, "warm-up before each cell")
+	set.DurationVar(&f.config.Length, "length", 750*time.Millisecond, "length of each cell's measurement")
+	set.StringVar(&f.profile, "profile", "", "existing directory for a CPU profile of every process; only the last round's are kept")
 	if err := parse(set, args); err != nil {
 		return f, err
 	}
@@ -69,7 +69,8 @@ func parseRun(args []string) (f runFlags, err error) {
 	}
 	for _, c := range f.cells {
 		if c.PerSecond > 0 {
-			return f, fmt.Errorf("%w: cells %q: rates are for curve; here open:%d:OUTSTANDING is half of what an engine reaches", errUsage, f.config.Matrix, c.Size)
+			return f, fmt.Errorf("%w: cells %q: only curve accepts rate cells; "+
+				"use open:%d:OUTSTANDING to run at half of each engine's closed-loop rate", errUsage, f.config.Matrix, c.Size)
 		}
 	}
 	if f.config.Rounds < 1 || f.config.Replicas < 1 {

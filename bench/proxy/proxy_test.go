@@ -103,7 +103,7 @@ func quiet(t *testing.T, c net.Conn) {
 	c.SetReadDeadline(time.Now().Add(quietPeriod))
 	defer c.SetReadDeadline(time.Now().Add(limit))
 	if n, err := c.Read(make([]byte, 64)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("%d bytes, %v; want silence", n, err)
+		t.Fatalf("%d bytes, %v; want no data", n, err)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestStreamsStayIntact(t *testing.T) {
 			got, err := io.ReadAll(conn)
 			wait.Wait()
 			if err != nil || !bytes.Equal(got, data) {
-				t.Errorf("%d bytes of %d came back, whole: %v; %v", len(got), len(data), bytes.Equal(got, data), err)
+				t.Errorf("%d bytes of %d came back, intact: %v; %v", len(got), len(data), bytes.Equal(got, data), err)
 			}
 		})
 	}
@@ -203,7 +203,7 @@ func TestLatency(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("40 pieces took %s at best: one after the other", best)
+	t.Errorf("40 chunks took %s at best: their delays do not overlap", best)
 }
 
 // TestBandwidth checks that two connections that share a limited path together get about the limit, and no more.
@@ -271,7 +271,7 @@ func TestHold(t *testing.T) {
 	expect(t, second, "late")
 	select {
 	case c := <-accepted:
-		t.Errorf("a connection whose maker had given up came through: %v", c.RemoteAddr())
+		t.Errorf("a connection that the dialer had already closed reached upstream: %v", c.RemoteAddr())
 	case <-time.After(quietPeriod):
 	}
 }
@@ -325,7 +325,7 @@ func TestResetAndRefuse(t *testing.T) {
 		expect(t, c, "x")
 	}
 	r.forth.Set(Conditions{Latency: time.Hour})
-	send(t, a, "under way")
+	send(t, a, "in flight")
 	if n := r.Reset(); n != 2 {
 		t.Errorf("%d connections reset", n)
 	}
@@ -341,7 +341,7 @@ func TestResetAndRefuse(t *testing.T) {
 		defer d.Close()
 		d.SetDeadline(time.Now().Add(limit))
 		if _, err := d.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("a refused connection lives: %v", err)
+			t.Errorf("a refused connection is still open: %v", err)
 		}
 	}
 	r.back.Set(Conditions{})
@@ -366,7 +366,7 @@ func TestUpstreamDown(t *testing.T) {
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(limit))
 		if _, err := c.Read(make([]byte, 1)); err == nil {
-			t.Error("somebody answered")
+			t.Error("received data although upstream is not listening")
 		}
 	}
 }

@@ -46,7 +46,7 @@ const (
 )
 
 // ErrStuck reports that some operations never completed.
-var ErrStuck = errors.New("peer: operations without an outcome")
+var ErrStuck = errors.New("peer: some operations never completed")
 
 type load struct {
 	Load
@@ -69,11 +69,11 @@ func Run(r Replica, l Load, base uint64) (Result, error) {
 		return loader.Load(l)
 	}
 	if l.Outstanding < 1 || l.Count < 1 || l.Size < 8 || l.Rate < 0 {
-		return Result{}, fmt.Errorf("peer: a load of %d operations of %d commands of %d bytes", l.Outstanding, l.Count, l.Size)
+		return Result{}, fmt.Errorf("peer: invalid load of %d operations of %d commands of %d bytes", l.Outstanding, l.Count, l.Size)
 	}
 	reader, ok := r.(Reader)
 	if l.Reads > 0 && !ok {
-		return Result{}, errors.New("peer: this engine answers no reads")
+		return Result{}, errors.New("peer: this engine does not support reads")
 	}
 	g := &load{
 		Load: l, replica: r, reader: reader, ops: make([]Op, l.Outstanding), number: base,

@@ -61,7 +61,7 @@ func TestRunCompletesEverything(t *testing.T) {
 			t.Errorf("%+v: proposed %d commands, result %+v", l, want, r)
 		}
 		if most := e.most.Load(); most > int64(l.Outstanding) {
-			t.Errorf("%+v: %d under way", l, most)
+			t.Errorf("%+v: %d in flight", l, most)
 		}
 		if r.Latency.P50 <= 0 || r.Latency.P50 > r.Latency.P99 || r.Latency.P99 > r.Latency.Max {
 			t.Errorf("%+v: %+v", l, r.Latency)
@@ -125,7 +125,7 @@ func TestMachine(t *testing.T) {
 		t.Errorf("%+v, %+v", a.State(), b.State())
 	}
 	if err := a.Apply([]byte{1, 2}); err == nil {
-		t.Error("two bytes are an entry")
+		t.Error("a two-byte entry was accepted")
 	}
 }
 
@@ -160,7 +160,7 @@ func TestOpenLoop(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	if r.Latency.Max < int64(40*time.Millisecond) {
-		t.Errorf("latency of what was completed within the run: %+v; the queue does not show", r.Latency)
+		t.Errorf("latency %+v does not include the queueing delay", r.Latency)
 	}
 }
 

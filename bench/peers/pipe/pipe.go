@@ -22,7 +22,7 @@ const frameBytesMax = 512 << 10
 func Engine() peer.Engine {
 	return peer.Engine{
 		Name: "pipe", Module: "github.com/paxbench/paxbench", Bare: true,
-		Settings: "bench/env: frames, CRC, three logs, fdatasync, acknowledgements and nothing else; a frame per block, single commands in two frames under way",
+		Settings: "bench/env: frames, CRC, three logs, fdatasync, acknowledgements and nothing else; a frame per block, single commands in two frames in flight",
 		Open: func(c peer.Config) (peer.Replica, error) {
 			peers := map[wire.NodeID]string{}
 			for i, addr := range c.Addrs {

@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/peer"
 )
 
-var errReads = errors.New("raftkit: closed with the read under way")
+var errReads = errors.New("raftkit: closed with the read in flight")
 
 // reads batches linearizable reads. All waiting reads share one ReadIndex, as in etcd's server.
 type reads struct {

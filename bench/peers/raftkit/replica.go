@@ -34,7 +34,7 @@ const (
 // Settings describes the configuration that all raft versions use.
 const Settings = "AsyncStorageWrites, MaxSizePerMsg 1 MiB, MaxInflightMsgs 256, PreVote, CheckQuorum; etcd's WAL, one Save for all queued appends; own TCP transport, many messages per write; all queued proposals in one MsgProp; reads: one ReadIndex for all that wait"
 
-var errLost = errors.New("raftkit: leadership lost with the proposal under way")
+var errLost = errors.New("raftkit: leadership lost with the proposal in flight")
 
 // Version holds the functions that depend on one raft version's protobuf types. M is the message type, E the entry type
 // and H the hard state type; each may be a value or a pointer. The rest of the library's API is the same in all
