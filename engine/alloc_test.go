@@ -2,7 +2,7 @@
 
 package engine
 
-// The race detector makes sync.Pool forget on purpose: allocations mean nothing under it, hence the build tag.
+// These tests are excluded from race builds, because the race detector makes sync.Pool drop items on purpose.
 
 import (
 	"context"
@@ -21,16 +21,15 @@ type done chan wire.Status
 
 func (d done) Complete(r *Result) { d <- r.Status }
 
-// steady makes the log short, so that the buffers it holds come back to their pools within the test.
+// steady configures a short log, so that its buffers return to their pools during the test.
 func steady(c *Config) {
 	c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }
 	c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 2<<20, 1<<20, 4<<20
-	c.Fsync = wal.Policy{Mode: wal.Never} // the disk's time is not what is measured
+	c.Fsync = wal.Policy{Mode: wal.Never} // the test does not measure the disk
 }
 
-// mallocsPer counts the allocations of the whole process per call of fn. It is the best of several intervals: what
-// happens once in a while (a snapshot, a collection that empties the pools, a disk that lets queues grow) is not what
-// every block pays.
+// mallocsPer returns the process-wide allocations per call of fn. It takes the minimum over several intervals, to
+// exclude occasional costs such as a snapshot, a GC that empties the pools, or queues growing behind a slow disk.
 func mallocsPer(n int, fn func()) float64 {
 	best := math.Inf(1)
 	for range 8 {
@@ -45,9 +44,8 @@ func mallocsPer(n int, fn func()) float64 {
 	return best
 }
 
-// The hot path allocates nothing in steady state, or the collector takes the time that commands should have. What is
-// counted is everything the process does between a block and its reply, on every goroutine; ticks and the emptying of
-// pools by the collector make it a little more than zero.
+// TestProposeAllocs checks that the path from ProposeBlock to the reply does not allocate in steady state. It counts
+// allocations on all goroutines, so ticks and garbage collections make the result slightly more than zero.
 func TestProposeAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
 	g := c.leader().Group(1)
@@ -71,7 +69,7 @@ func TestProposeAllocs(t *testing.T) {
 	}
 }
 
-// replies is a client that answers every Reply frame with the next block.
+// replies is a client handler that signals done for every Reply frame.
 type replies struct {
 	t    testing.TB
 	done chan struct{}
@@ -88,7 +86,8 @@ func (r *replies) Frame(f *wire.Buffer) {
 
 func (r *replies) Closed(error) {}
 
-// The same through a client's connection and three nodes: frames, calls and waiters are reused.
+// TestClientAllocs checks that proposing through a client connection to a three-node cluster does not allocate in
+// steady state.
 func TestClientAllocs(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, steady)
@@ -115,7 +114,7 @@ func TestClientAllocs(t *testing.T) {
 	}
 }
 
-// countdown is a reusable CommandDone for a number of commands, all told by one goroutine.
+// countdown is a reusable CommandDone that signals after a number of commands. Only one goroutine may complete them.
 type countdown struct {
 	left int
 	done chan struct{}
@@ -127,7 +126,7 @@ func (d *countdown) CommandDone(r *CommandResult) {
 	}
 }
 
-// The same of queries and barriers.
+// TestGoQueryAllocs checks that GoQuery and GoBarrier do not allocate in steady state.
 func TestGoQueryAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
 	g := c.leader().Group(1)
@@ -151,7 +150,7 @@ func TestGoQueryAllocs(t *testing.T) {
 	}
 }
 
-// Commands that are gathered cost no allocation either: blocks and their lists of waiters are reused.
+// TestGoAllocs checks that Group.Go does not allocate in steady state.
 func TestGoAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
 	g := c.leader().Group(1)

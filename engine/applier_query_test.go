@@ -12,12 +12,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// unsound is a state machine whose reads have every fault that a node must survive.
+// faulty is a state machine whose queries fail in every way that a node must survive.
 type unsound struct{ tally }
 
 var errUnsound = errors.New("no such page")
 
-// nilError is an error whose text cannot be had.
+// nilError is an error whose Error method panics on a nil pointer.
 type nilError struct{ text string }
 
 func (e *nilError) Error() string { return e.text }
@@ -40,7 +40,8 @@ func newUnsound(wire.GroupID) StateMachine {
 	return &unsound{tally{counts: map[string]uint64{}}}
 }
 
-// A read that makes the state machine panic must not end the node, and whoever asked must find the state machine's own error.
+// TestQueryFaults checks that a panic in Query does not stop the node, and that the caller can match the state
+// machine's own errors with errors.Is.
 func TestQueryFaults(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = newUnsound })
 	ctx, g := context.Background(), c.leader().Group(1)
@@ -69,7 +70,7 @@ func TestQueryFaults(t *testing.T) {
 	}
 }
 
-// queries asks many questions in one frame, and returns the answers: what they are, and the text of each.
+// queries sends several queries in one frame. It returns the response and the status and text of each answer.
 func (c *rawClient) queries(g wire.GroupID, q wire.Queries, reqs ...string) (a wire.Answers, told []string) {
 	c.t.Helper()
 	for _, req := range reqs {
@@ -94,7 +95,7 @@ func (c *rawClient) queries(g wire.GroupID, q wire.Queries, reqs ...string) (a w
 	}
 }
 
-// foreseeing is unsound in what it is told ahead as well.
+// foreseeing adds a Foresee method to faulty that counts the queries and panics on "ahead".
 type foreseeing struct {
 	*unsound
 	seen int
@@ -106,8 +107,8 @@ func (m *foreseeing) Foresee(reqs [][]byte) {
 	}
 }
 
-// What can go wrong: of many queries in one frame one makes the state machine panic, and the others are not answered, or by the answers of
-// their neighbours; or a refusal of all of them looks like answers.
+// TestFaultsAmongQueries checks that when one query in a frame panics, the others still get their own answers. It also
+// checks that a rejected frame contains no answers.
 func TestFaultsAmongQueries(t *testing.T) {
 	sm := &foreseeing{unsound: newUnsound(1).(*unsound)}
 	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return sm } })
@@ -137,7 +138,7 @@ func TestFaultsAmongQueries(t *testing.T) {
 	}
 }
 
-// dawdler takes a while for each query.
+// slowReader is a state machine that takes a millisecond per query.
 type dawdler struct{ null }
 
 func (m *dawdler) Query(dst, _ []byte) ([]byte, error) {
@@ -145,7 +146,8 @@ func (m *dawdler) Query(dst, _ []byte) ([]byte, error) {
 	return append(dst, 'x'), nil
 }
 
-// A thousand slow queries in one frame must not keep commands waiting until the last of them is answered.
+// TestSlowQueriesAreCutShort checks that a frame of a thousand slow queries is answered only in part, so that it cannot
+// block commands for long.
 func TestSlowQueriesAreCutShort(t *testing.T) {
 	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &dawdler{} } })
 	cl := dialRaw(t, c.leader().Addr().String())
@@ -155,7 +157,7 @@ func TestSlowQueriesAreCutShort(t *testing.T) {
 	}
 }
 
-// counted is the answer that a query of GoQuery has to get.
+// counted is a CommandDone that compares a GoQuery answer with want.
 type counted struct {
 	want string
 	told chan error
@@ -169,8 +171,8 @@ func (c counted) CommandDone(r *CommandResult) {
 	c.told <- nil
 }
 
-// What can go wrong: of queries that are gathered by many goroutines one gets no answer, or another's; or one that joined others is answered
-// from a state older than itself.
+// TestGoQuery checks that concurrent queries that share a block each get their own answer, and that no answer comes
+// from a state older than its query.
 func TestGoQuery(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.Lease = 50 * time.Millisecond })
 	g := c.leader().Group(1)
@@ -208,7 +210,8 @@ func TestGoQuery(t *testing.T) {
 	}
 }
 
-// Queries that took too long for one turn are asked again, and each has one outcome.
+// TestSlowGoQueries checks that queries left over when a block hits its time limit are resubmitted, and that each is
+// answered once.
 func TestSlowGoQueries(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &dawdler{} } })
 	g := c.leader().Group(1)
@@ -225,7 +228,7 @@ func TestSlowGoQueries(t *testing.T) {
 	}
 }
 
-// occupied answers the query "wait" when it is told to.
+// occupied is a state machine that blocks in the query "wait" until the test releases it.
 type occupied struct {
 	null
 	waits chan struct{}
@@ -243,8 +246,8 @@ type slotOf chan wire.Slot
 
 func (c slotOf) CommandDone(r *CommandResult) { c <- r.Slot }
 
-// What can go wrong: a query that joins others while the state machine is busy is answered from a state as old as the first of them, although more was
-// chosen before it was asked.
+// TestGoQueryByLeaseJoins checks that a lease read that joins a waiting block sees the slots chosen after the block's
+// first query arrived.
 func TestGoQueryByLeaseJoins(t *testing.T) {
 	waits := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
@@ -277,7 +280,7 @@ func TestGoQueryByLeaseJoins(t *testing.T) {
 	}
 }
 
-// unasked is a state machine that is never to be asked.
+// unasked is a state machine that fails the test if it is queried.
 type unasked struct {
 	null
 	t *testing.T
@@ -288,8 +291,8 @@ func (m *unasked) Query([]byte, []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// What can go wrong with barriers: one asks the state machine, is lost where several blocks of them wait, names an old slot, keeps its share
-// of Limits.ClientBytes, or passes at a node that no quorum follows.
+// TestBarrier checks that barriers never query the state machine, all complete even when they fill several blocks,
+// report a current slot, release their share of Limits.ClientBytes, and fail without a quorum.
 func TestBarrier(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) {
 		c.NewStateMachine = func(wire.GroupID) StateMachine { return &unasked{t: t} }

@@ -14,8 +14,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What a session keeps is part of the replicated state. If it depended on whether results had to leave memory early, replicas
-// would judge a retry differently: those with less room, or that run a build without the bound.
+// TestResultsKeptAreEqualInLittleMemory checks that the session table is the same whether or not results were evicted
+// from Replies early. The table is replicated state, so otherwise replicas with different memory limits would answer a
+// retry differently.
 func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	small := func() *applier {
@@ -76,7 +77,7 @@ func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 				p = wire.AppendBlockHeader(p, wire.SessionID(r.IntN(7)), wire.Seq(1+1000*slot+10*i), 0, count, 2*count)
 				for range count {
 					p = wire.AppendCommand(p, []byte("x"))
-					// Around the bound of a session on purpose: it must be met to the byte.
+					// The sizes cluster around the per-session limit, which must be enforced to the byte.
 					sizes = append(sizes, []int{0, 1, 127, 128, 300, 498, 499, 997, 998, 999, 3000}[r.IntN(11)])
 				}
 				total += count
@@ -100,7 +101,7 @@ func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 	}
 }
 
-// pages is a state machine whose every command gets a page. It keeps no state.
+// pages is a stateless state machine that returns the same large result for every command.
 type pages struct {
 	null
 	page []byte
@@ -120,7 +121,8 @@ func withPages(size int) func(*Config) {
 	}
 }
 
-// Single commands are gathered into slots, and a slot's results may take only so much: all must arrive all the same, from the first one on.
+// TestLargeResultsArrive checks that slots of Group.Go commands are kept small enough for all large results to arrive,
+// starting with the very first slot.
 func TestLargeResultsArrive(t *testing.T) {
 	testcluster.Long(t)
 	const count, size = 1000, 256 << 10 // 250 MiB
@@ -155,8 +157,8 @@ type commandDone func(*CommandResult)
 
 func (f commandDone) CommandDone(r *CommandResult) { f(r) }
 
-// A block's results can be larger than any memory, and the block is in the log by then: a replica must live through it, now and at the next
-// start, and whoever waits must be told that the commands were executed.
+// TestResultsBeyondTheBound checks that a replica survives a block with huge results, both when first applying it and
+// after a restart, and that the client gets ErrResultLost.
 func TestResultsBeyondTheBound(t *testing.T) {
 	testcluster.Long(t)
 	const count, size = 600, 1 << 20
@@ -189,7 +191,8 @@ func TestResultsBeyondTheBound(t *testing.T) {
 	}
 }
 
-// Many sessions' results together must not take more than the bound either, and each session must get its own.
+// TestLargeResultsOfSessions checks that every session gets its result, even if the results together exceed
+// ResultsBytesMax.
 func TestLargeResultsOfSessions(t *testing.T) {
 	testcluster.Long(t)
 	const size = 7 << 20

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: an auxiliary node answers from a state that it does not have, or leads; commands stop with the first main node that is
-// gone; it writes for each command; or it comes up again as something else than it was.
+// TestAuxiliary checks that an auxiliary node never leads or serves clients, writes almost nothing while the main nodes
+// are up, keeps the cluster available when one is down, and cannot be restarted as a main node.
 func TestAuxiliary(t *testing.T) {
 	c := newCluster(t, 3, true, func(c *Config) { c.Auxiliary = []wire.NodeID{3} })
 	defer c.Close()
@@ -19,7 +19,7 @@ func TestAuxiliary(t *testing.T) {
 	}
 	aux := c.Nodes[3].Group(1)
 	eventually(t, "all main nodes are there, and the auxiliary node is told what it need not keep", func() bool {
-		c.propose("a") // what was proposed when they were not there yet is forgotten with what comes after it
+		c.propose("a") // a new slot lets the auxiliary node discard its votes from startup
 		st := aux.Status()
 		return st.Trimmed >= 20 && st.LogBytes == 0 && !c.leader().Group(1).Status().Engaged
 	})
@@ -37,10 +37,10 @@ func TestAuxiliary(t *testing.T) {
 		c.propose("b")
 	}
 	wrote := aux.Metrics().WALRecords - before
-	switch { // a machine that stands still for a moment takes a main node for dead
+	switch { // on a busy machine, the leader may briefly consider a main node dead
 	case engaged() != asked:
 		t.Logf("%d records, and it was asked", wrote)
-	case wrote > 5: // a mark of what was forgotten before may come late
+	case wrote > 5: // allow for late trim records
 		t.Errorf("%d records for 100 commands, and nobody asked", wrote)
 	}
 	if _, err := aux.QueryStale(context.Background(), []byte("a")); !errors.Is(err, ErrNotLeader) {
@@ -54,13 +54,13 @@ func TestAuxiliary(t *testing.T) {
 			t.Errorf("a subscription: %v", err)
 		}
 	}
-	for _, gone := range []wire.NodeID{1, 2} { // the leader is one of them
+	for _, gone := range []wire.NodeID{1, 2} { // one of these is the leader
 		c.Stop(gone)
 		if got := c.propose("c"); got == "" {
 			t.Errorf("without node %d nothing is done", gone)
 		}
 		c.Stop(3)
-		c.Start(3) // what it has voted for, it still knows
+		c.Start(3) // its votes must survive the restart
 		aux = c.Nodes[3].Group(1)
 		c.propose("d")
 		c.Start(gone)

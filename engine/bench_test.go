@@ -8,9 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// BenchmarkProposeBlock measures the whole path from ProposeBlock to Complete in one process: real logs with fdatasync, a
-// null state machine, 16-byte commands in a session, a fixed number of blocks outstanding. commands/s is the throughput;
-// p50-ns and p99-ns are of a block.
+// BenchmarkProposeBlock measures the path from ProposeBlock to Complete in one process. It uses real logs with
+// fdatasync, a null state machine, 16-byte commands in a session, and a fixed number of blocks in flight. It reports
+// throughput as commands/s and block latency as p50-ns and p99-ns.
 func BenchmarkProposeBlock(b *testing.B) {
 	for _, bc := range []struct {
 		nodes, commands, outstanding int
@@ -50,7 +50,7 @@ func BenchmarkProposeBlock(b *testing.B) {
 				s := <-free
 				f := wire.Get(wire.BlockHeaderSize + 17*bc.commands)
 				commands16(f, id, first, bc.commands)
-				// As a client would: everything but what is outstanding is acknowledged.
+				// Like a real client, acknowledge every block that is no longer in flight.
 				if back := wire.Seq(bc.outstanding * bc.commands); first > back {
 					acked = first - back
 				}

@@ -11,7 +11,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// One process of a cluster of three. All three run the same program, each with its own id and directory.
+// This example shows one process of a three-node cluster. All three run the same program, each with its own ID and
+// directory.
 func Example_process() {
 	ctx, id := context.Background(), wire.NodeID(1)
 	members := map[wire.NodeID]string{1: "10.0.0.1:7001", 2: "10.0.0.2:7001", 3: "10.0.0.3:7001"}

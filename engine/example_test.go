@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Three nodes in one process, with real logs on the disk, replicate a key-value store. Processes of their own differ in
-// one line: without Transport a node listens on, and dials, the TCP addresses in Members.
+// This example replicates a key-value store across three nodes in one process, with real logs on disk. To run the nodes
+// as separate processes, leave out Transport. They then communicate over TCP at the addresses in Members.
 func Example() {
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
@@ -59,7 +59,8 @@ func Example() {
 	// get: green
 }
 
-// Atomic broadcast: every node delivers the same messages in the same order, also across a change of leader.
+// This example uses the log for atomic broadcast. Every node delivers the same messages in the same order, even across
+// a leader change.
 func ExampleGroup_Subscribe() {
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
@@ -124,7 +125,8 @@ func ExampleGroup_Subscribe() {
 	// [one two three]
 }
 
-// onLeader tries the nodes until one of them leads. What engine/client does from outside, with sessions.
+// onLeader calls do on each node in turn until it succeeds. Real programs should use engine/client, which also makes
+// retries safe.
 func onLeader(ctx context.Context, nodes map[wire.NodeID]*engine.Node, do func(*engine.Group) ([]byte, error)) ([]byte, error) {
 	for id := wire.NodeID(1); ; id = id%3 + 1 {
 		p, err := do(nodes[id].Group(1))

@@ -15,15 +15,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A disk whose fsync fails once and then claims success: the node must stop voting at the first error and for good, tell
-// its waiters that the outcome is unknown, report the reason, and the others must go on without it (docs/faults.md F14).
+// TestFsyncFailurePoisonsTheNode makes one fsync fail and later ones succeed. The node must stop permanently at the
+// first error, report it, and fail in-flight commands as unknown. The other nodes must continue without it
+// (docs/faults.md F14).
 func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 	disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
 	c := newCluster(t, 3, false, func(c *Config) { c.FS = disks[c.Node] })
 	c.propose("before")
 	leader := c.leader()
 	id := leader.c.Node
-	// Two others may have chosen it without this disk; the failure is for what comes now.
+	// The two followers may have chosen "before" already. Wait for the leader's own sync, so that the failure hits the
+	// next command.
 	eventually(t, "the leader's own vote is durable", func() bool { return leader.Group(1).syncBacklog.Load() == 0 })
 	var failures atomic.Int32
 	disks[id].SetHook(func(op vfs.Op) error {
@@ -32,7 +34,7 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 		}
 		return nil
 	})
-	// With the network cut nothing can be chosen: what was proposed before the failure stays unknown.
+	// Isolate the leader so that the next command cannot be chosen and its outcome stays unknown.
 	c.Net.Isolate(id, true)
 	o := proposeBlock(t, leader.Group(1), 0, 0, 0, "into the failure")
 	if o.Status != wire.StatusUnknown {
@@ -53,7 +55,7 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 	delete(c.Nodes, id)
 	c.Net.Heal()
 	c.propose("after")
-	// The machine is repaired and the process started again: what was acknowledged is there.
+	// After the disk is repaired and the node restarted, it must have all acknowledged commands.
 	disks[id].SetHook(nil)
 	disks[id].Reboot()
 	c.Start(id)
@@ -62,8 +64,8 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 	}
 }
 
-// A leader cut off from everybody must stop answering: reads cannot be confirmed and writes not be chosen, while the others
-// elect a new one. When it comes back it follows, and whoever waited knows that the outcome is open.
+// TestPartitionedLeader checks that an isolated leader fails reads and writes while the other nodes elect a new leader,
+// and that it catches up when the partition heals.
 func TestPartitionedLeader(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("before")
@@ -80,7 +82,7 @@ func TestPartitionedLeader(t *testing.T) {
 		t.Errorf("write to a cut-off leader: %v", o)
 	}
 	eventually(t, "a new leader, and a write on the other side", func() bool {
-		for _, n := range c.followers(old) { // on a busy machine who leads may change again
+		for _, n := range c.followers(old) { // try both, because leadership may change again on a busy machine
 			if _, err := n.Group(1).Propose(ctx, []byte("meanwhile")); err == nil {
 				return true
 			}
@@ -95,8 +97,8 @@ func TestPartitionedLeader(t *testing.T) {
 	}
 }
 
-// A machine that loses power loses what was not synced and nothing else: what was answered by a cluster whose nodes all lose
-// power at once must be there afterwards, on every loss a disk may have (docs/faults.md F12, F23).
+// TestPowerLossOfTheCluster checks that acknowledged commands survive a simultaneous power loss on all nodes, for every
+// way in which a disk can lose unsynced data (docs/faults.md F12, F23).
 func TestPowerLossOfTheCluster(t *testing.T) {
 	testcluster.Long(t)
 	for _, loss := range vfs.Losses() {
@@ -112,7 +114,7 @@ func TestPowerLossOfTheCluster(t *testing.T) {
 				d.CrashAt(1)
 			}
 			for id, n := range c.Nodes {
-				n.Close() // with the error of the crashed disk, if it noticed
+				n.Close() // may return the crashed disk's error
 				delete(c.Nodes, id)
 			}
 			for id, d := range disks {
@@ -131,9 +133,8 @@ func TestPowerLossOfTheCluster(t *testing.T) {
 	}
 }
 
-// A full disk loses nothing, so it must not cost the node: its leader must hand over, because nothing it accepts becomes
-// durable; it must neither vote nor take anything meanwhile, say so, and go on where it was when there is room
-// (docs/faults.md F15).
+// TestFullDisk checks that a node survives a full disk. A leader must step down, the node must reject commands and
+// report the reason, and it must resume when space is available (docs/faults.md F15).
 func TestFullDisk(t *testing.T) {
 	testcluster.Long(t)
 	fails := func(errno syscall.Errno) func(op vfs.Op) error {
@@ -151,7 +152,7 @@ func TestFullDisk(t *testing.T) {
 		c.propose("before")
 		old := c.leader()
 		disks[old.c.Node].SetHook(full)
-		// What it proposes now two others accept: it leads until its own disk has done nothing for too long.
+		// The two followers still form a quorum, so the old leader stays until its disk stall timeout expires.
 		eventually(t, "another leader", func() bool {
 			c.propose("during")
 			return c.leader() != old
@@ -222,8 +223,8 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// A node that cannot start for want of room or of file descriptors must say what to do about it. Once that is done the same start works, also if
-// it is the first one and was cut short by it.
+// TestStartNamesWhatIsMissing checks that Open suggests a remedy when it runs out of disk space or file descriptors,
+// and that the interrupted bootstrap can be repeated afterwards.
 func TestStartNamesWhatIsMissing(t *testing.T) {
 	for errno, want := range map[syscall.Errno]string{syscall.ENOSPC: "free space", syscall.EDQUOT: "quota", syscall.EMFILE: "ulimit -n"} {
 		disk, dir := vfs.NewMem(), t.TempDir()

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// outcomes collects what commands became, in the order in which it was told.
+// outcomes is a CommandDone that records results in the order of their arrival.
 type outcomes struct {
 	mu   sync.Mutex
 	text []string
@@ -25,8 +25,8 @@ func (o *outcomes) CommandDone(r *CommandResult) {
 	o.left.Done()
 }
 
-// What can go wrong: gathering loses a command, executes one twice, gives it another's result, or changes the order of
-// one goroutine's commands when a block is full. The number makes several full blocks.
+// TestGoKeepsOrderAndResults checks that commands from one goroutine are executed once and in order, and get their own
+// results, even when they span several full blocks.
 func TestGoKeepsOrderAndResults(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.Window = 2 })
 	g := c.leader().Group(1)
@@ -52,7 +52,8 @@ func TestGoKeepsOrderAndResults(t *testing.T) {
 	}
 }
 
-// What can go wrong: a large command, or one that just fills a block, is refused or cut.
+// TestGoTakesEverySize checks that Go accepts commands around the block size and up to the size limit without
+// truncating them.
 func TestGoTakesEverySize(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.Fsync = wal.Policy{Mode: wal.Never} })
 	g := c.leader().Group(1)
@@ -75,7 +76,7 @@ func TestGoTakesEverySize(t *testing.T) {
 	}
 }
 
-// What can go wrong: a follower keeps a command for ever, or a closed node takes one.
+// TestGoIsRefused checks that Go fails with *NotLeaderError on a follower and with ErrClosed on a closed node.
 func TestGoIsRefused(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	leader := c.leader()

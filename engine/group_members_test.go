@@ -17,10 +17,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// add starts node id as one that joins, and has the leader make it a member.
+// add starts node id with Config.Join and asks the leader to add it.
 func (c *cluster) add(id wire.NodeID) error { return c.join(id, paxos.Change{}) }
 
-// join is add with what else the change says.
+// join is like add, but takes the other fields of the change from ch.
 func (c *cluster) join(id wire.NodeID, ch paxos.Change) error {
 	c.T.Helper()
 	founders := c.Members
@@ -28,7 +28,7 @@ func (c *cluster) join(id wire.NodeID, ch paxos.Change) error {
 	ln := testcluster.Listen(c.T)
 	c.Members = map[wire.NodeID]string{id: ln.Addr().String()}
 	for n, a := range founders {
-		if n < 4 { // what an operator might know: the founding members
+		if n < 4 { // list only the initial members, as an operator might
 			c.Members[n] = a
 		}
 	}
@@ -47,8 +47,8 @@ func (c *cluster) join(id wire.NodeID, ch paxos.Change) error {
 	return c.change(ch)
 }
 
-// change asks whoever leads until it is done or refused. A leader that resigns meanwhile, because its disk stalls or for
-// whatever reason, does not know what became of it: the next one is asked again, and refuses what was done.
+// change retries a membership change on the current leader until it succeeds or is rejected. If a leader steps down
+// mid-change, the outcome is unknown and the next leader may reject the retry as already done. That counts as success.
 func (c *cluster) change(ch paxos.Change) (err error) {
 	c.T.Helper()
 	maybe := false
@@ -76,7 +76,7 @@ func (c *cluster) change(ch paxos.Change) (err error) {
 	return err
 }
 
-// memberIDs is the ids of the members as a node has learned them.
+// memberIDs returns the member IDs in the newest configuration known to n.
 func memberIDs(n *Node) (ids []wire.NodeID) {
 	list := n.Group(1).Members()
 	for id := range wire.NodeID(20) {
@@ -87,22 +87,22 @@ func memberIDs(n *Node) (ids []wire.NodeID) {
 	return ids
 }
 
-// What can go wrong: a cluster that was changed node by node until none of its founders is left has lost something on the way, a
-// node does not find the others, or after a restart somebody counts with the founders. Real logs and TCP, under load, with
-// snapshots, so that nodes join by them.
+// TestEveryNodeReplaced replaces all initial members one by one under load, and checks that no acknowledged command is
+// lost and that the new nodes agree on the membership. It uses real logs and TCP, and new nodes catch up from
+// snapshots.
 func TestEveryNodeReplaced(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, func(cfg *Config) { cfg.SnapshotBytes, cfg.RetainBytes, cfg.SegmentBytes = 16<<10, 1, 64<<10 })
 	stop := make(chan struct{})
 	var load sync.WaitGroup
-	var mu sync.Mutex // of c.Nodes
+	var mu sync.Mutex // guards c.Nodes
 	done := 0
 	load.Add(1)
 	end := sync.OnceFunc(func() {
 		close(stop)
 		load.Wait()
 	})
-	t.Cleanup(end) // a test that has failed closes the nodes next
+	t.Cleanup(end) // on failure, stop the load before the nodes are closed
 	go func() {
 		defer load.Done()
 		for i := 0; ; i++ {
@@ -141,7 +141,7 @@ func TestEveryNodeReplaced(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		if i == 1 { // one of them by the death of the founder
+		if i == 1 { // stop this node before removing it, as if it had crashed
 			lock(func() { c.Stop(1 + i) })
 		}
 		lock(func() {
@@ -167,8 +167,8 @@ func TestEveryNodeReplaced(t *testing.T) {
 	t.Logf("%d acknowledged", done)
 }
 
-// What can go wrong: after a restart, from a snapshot or from the log, a node goes by the founding members, or takes itself for
-// one; or addresses that came with a change are forgotten.
+// TestMembersRecovered checks that a membership change, including the new node's address, survives a restart from the
+// log and from a snapshot.
 func TestMembersRecovered(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.propose("a")
@@ -177,7 +177,7 @@ func TestMembersRecovered(t *testing.T) {
 	}
 	joined := c.Nodes[4].c
 	for _, fill := range []bool{false, true} {
-		if fill { // have snapshots taken, and the change trimmed
+		if fill { // force snapshots, so that the change is trimmed from the log
 			c.config = func(cfg *Config) { cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 }
 			joined.SnapshotBytes, joined.RetainBytes = 4<<10, 1
 		}
@@ -217,7 +217,7 @@ func TestMembersRecovered(t *testing.T) {
 			t.Errorf("two of four nodes have chosen something")
 		}
 	}
-	// The directory of a node that joined is not that of a founder.
+	// A joined node's directory must be rejected without Config.Join.
 	c.Stop(4)
 	joined.Join = false
 	var other *wal.IdentityError
@@ -229,7 +229,7 @@ func TestMembersRecovered(t *testing.T) {
 	}
 }
 
-// What can go wrong: a change that is not possible is half begun, or its caller is not told which kind of failure it was.
+// TestChangeRefused checks that impossible membership changes fail with the right kind of error.
 func TestChangeRefused(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, nil)
@@ -254,13 +254,13 @@ func TestChangeRefused(t *testing.T) {
 	if err := c.followers(leader)[0].Group(1).ChangeMembers(ctx, paxos.Change{Remove: 2}); !errors.As(err, &no) {
 		t.Errorf("asked of a follower: %v", err)
 	}
-	// Nobody is there: it is given up, and certainly not done.
+	// No node listens at this address, so the leader must abandon the change and report that as definite.
 	short, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	if err := c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: "127.0.0.1:1"}}); !errors.Is(err, ErrMembers) || short.Err() != nil {
 		t.Errorf("a node that does not answer: %v", err)
 	}
-	// Two of three are needed to decide it, and there is one.
+	// With only one of three nodes up, no change can be chosen.
 	for _, f := range c.followers(c.leader()) {
 		c.Stop(f.c.Node)
 	}
@@ -273,7 +273,8 @@ func TestChangeRefused(t *testing.T) {
 	}
 }
 
-// What can go wrong: a snapshot's configurations are damaged, and a node starts with others.
+// TestMembersSection checks that a snapshot's configurations round-trip, and that truncated or corrupt ones are
+// rejected.
 func TestMembersSection(t *testing.T) {
 	h := paxos.Memberships{
 		{From: 1, Last: 3, Members: []wire.Member{{Node: 1, Addr: "a:1"}, {Node: 3}}},
@@ -298,16 +299,18 @@ func TestMembersSection(t *testing.T) {
 	}
 }
 
-// What can go wrong: a snapshot of a build that had no configurations in it is read as one that has, or is called damaged, so that an
-// operator looks for a bad disk.
+// TestSnapshotVersions checks that a snapshot with an older or newer layout is reported as a version mismatch.
+// Reporting it as corrupt would send the operator looking for a bad disk.
 func TestSnapshotVersions(t *testing.T) {
-	old := []byte{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0} // an empty session table, where the configurations are now
+	// version 1 starts with a session table, here an empty one
+	old := []byte{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}
 	if _, _, err := readMembers(bytes.NewReader(old)); !errors.Is(err, errSnapshotVersion) || !strings.Contains(err.Error(), "its layout is 1, this build reads 2 to 4") {
 		t.Errorf("version 1: %v", err)
 	}
 	h := paxos.Memberships{{From: 1, Last: 1, Members: []wire.Member{{Node: 1, Addr: "a:1"}}}}
 	now := appendMembers(nil, h, founding{})
-	for v, between := range map[byte][]byte{now[4]: now[4:], 5: append([]byte{5, 0, 0, 0}, now[4:]...)} { // without a version, and of the next
+	for v, between := range map[byte][]byte{now[4]: now[4:], 5: append([]byte{5, 0, 0, 0}, now[4:]...)} {
+		// a section without a version field, and one with the next version
 		if _, _, err := readMembers(bytes.NewReader(between)); !errors.Is(err, errSnapshotVersion) {
 			t.Errorf("first word %d: %v", v, err)
 		}

@@ -12,11 +12,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a read replica's vote makes up for that of a member that is gone, it doesn't answer reads, or it is refused
-// when it comes back without its data, although it has no vote to forget.
+// TestReadReplica checks that a read replica catches up and answers stale reads, but never leads or counts toward a
+// quorum until it is promoted.
 func TestReadReplica(t *testing.T) {
 	c := newCluster(t, 2, true, func(cfg *Config) { cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 })
-	for i := range 40 { // so that it is sent a snapshot
+	for i := range 40 { // enough data that the replica needs a snapshot
 		c.propose(fmt.Sprint(i, strings.Repeat("x", 400)))
 	}
 	if err := c.join(4, paxos.Change{ReadReplica: true}); err != nil {
@@ -45,7 +45,7 @@ func TestReadReplica(t *testing.T) {
 		t.Errorf("the lead was handed to the read replica: %v", err)
 	}
 
-	// Snapshots have it, and so do the nodes that start from them.
+	// A node that restarts from a snapshot must still know the read replica.
 	for i := range 40 {
 		c.propose(fmt.Sprint("again", i, strings.Repeat("x", 400)))
 	}
@@ -57,7 +57,7 @@ func TestReadReplica(t *testing.T) {
 		return m[0].ReadReplicas[4] != "" && len(m[0].Members) == 2
 	})
 
-	// Of two members one is gone, and nothing is chosen.
+	// With one of the two voters down, nothing may be chosen.
 	gone := c.followers(c.leader())[0].c.Node
 	if gone == 4 {
 		gone = 3 - c.leader().c.Node
@@ -76,7 +76,7 @@ func TestReadReplica(t *testing.T) {
 	c.propose("b")
 	reads("b")
 
-	// Its vote counts once it is promoted.
+	// After promotion, the replica's vote counts.
 	if err := c.change(paxos.Change{Promote: 4}); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,8 @@ func TestReadReplica(t *testing.T) {
 	c.propose("without a founder")
 }
 
-// What can go wrong: a snapshot with read replicas is read as one without, or an older build takes it for one that it knows.
+// TestReadReplicasSection checks that read replicas round-trip through a snapshot, under a version that older builds
+// reject.
 func TestReadReplicasSection(t *testing.T) {
 	h := paxos.Memberships{{Slot: 9, From: 20, Last: 4, Members: []wire.Member{{Node: 1, Addr: "a:1"}}, ReadReplicas: []wire.Member{{Node: 4, Addr: "b:2"}}}}
 	for _, f := range []founding{{}, {wire.FoundingMin, true}} {

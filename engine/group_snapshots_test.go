@@ -6,8 +6,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: all members write their snapshots at the same slots, and every quorum is slow meanwhile; or one waits longer than
-// SnapshotBytes.
+// TestMembersTakeTurnsWithSnapshots checks that the members' first snapshots are staggered within SnapshotBytes, so
+// that they don't all slow down at once.
 func TestMembersTakeTurnsWithSnapshots(t *testing.T) {
 	c := Config{Members: map[wire.NodeID]string{2: "a", 5: "b", 9: "c"}, SnapshotBytes: 900}
 	for id, want := range map[wire.NodeID]int64{2: 900, 5: 600, 9: 300} {

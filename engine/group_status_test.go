@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// gated has every Apply wait for a token; closing the channel lets all go.
+// gated makes every Apply call wait for a token. Closing the channel unblocks all calls.
 func gated(tokens chan struct{}) func(*Config) {
 	return func(c *Config) {
 		c.NewStateMachine = func(id wire.GroupID) StateMachine {
@@ -22,7 +22,7 @@ func gated(tokens chan struct{}) func(*Config) {
 	}
 }
 
-// behind proposes count slots whose execution waits for tokens.
+// behind gets count slots chosen while the state machine is blocked waiting for tokens.
 func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	tokens <- struct{}{}
 	c.propose("first")
@@ -38,11 +38,11 @@ func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	return g
 }
 
-// learned is how many slots proposed here for somebody have been chosen, executed or not.
+// learned returns how many batches proposed by this node have been chosen, whether or not they are applied.
 func learned(g *Group) int { return int(g.stages.quorum.read(false).Count) }
 
-// Whoever looks after a node whose state machine is slow needs its status most of all: it must come although many slots wait to be executed,
-// and also when one call does not return.
+// TestStatusOfASlowStateMachine checks that Status returns while Apply is blocked, and does not wait for a backlog of
+// slots. That is when an operator needs the status most.
 func TestStatusOfASlowStateMachine(t *testing.T) {
 	testcluster.Long(t)
 	tokens := make(chan struct{}, 100)
@@ -63,7 +63,8 @@ func TestStatusOfASlowStateMachine(t *testing.T) {
 	}
 }
 
-// A state machine that does not return must not keep its node from being closed, nor from being started again in the same place.
+// TestCloseLeavesAStuckStateMachine checks that a hung state machine does not prevent closing the node and restarting
+// it on the same directory and address.
 func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 	tokens := make(chan struct{}, 1)
 	c := newCluster(t, 1, true, gated(tokens))
@@ -104,7 +105,7 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 	<-g.applier.done
 }
 
-// A state machine that is far behind makes some progress all the time. Close must not wait until it has caught up.
+// TestCloseDropsWhatIsFarBehind checks that Close does not wait for a slow state machine to work through its backlog.
 func TestCloseDropsWhatIsFarBehind(t *testing.T) {
 	tokens := make(chan struct{}, 1)
 	c := newCluster(t, 1, false, gated(tokens))
@@ -114,7 +115,7 @@ func TestCloseDropsWhatIsFarBehind(t *testing.T) {
 	closed := make(chan error)
 	go func() { closed <- n.Close() }()
 	<-n.stopping
-	n.hurry.Store(true) // as after a part of its patience
+	n.hurry.Store(true) // as if a fifth of the close timeout had passed
 	tokens <- struct{}{}
 	if err := <-closed; err != nil {
 		t.Error(err)

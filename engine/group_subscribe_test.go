@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// broadcast is what one node delivered.
+// broadcast records the messages that one node delivered.
 type broadcast struct {
 	mu       sync.Mutex
 	messages []string
@@ -26,7 +26,7 @@ type broadcast struct {
 	ended    chan struct{}
 }
 
-// follow subscribes on a node from the slot after the last delivered.
+// follow subscribes to g, starting after the last slot that b has recorded.
 func (b *broadcast) follow(g *Group) {
 	ctx, cancel := context.WithCancel(context.Background())
 	b.stop, b.ended = cancel, make(chan struct{})
@@ -57,8 +57,8 @@ func (b *broadcast) len() int {
 	return len(b.messages)
 }
 
-// What can go wrong: two nodes deliver in different orders, one delivers a message twice because a client sent it twice,
-// or leaves one out at a change of leader or when a node comes back and goes on from where it was.
+// TestSubscribeIsAtomicBroadcast checks that all nodes deliver every message once and in the same order, despite client
+// retries, leader changes and resumed subscriptions.
 func TestSubscribeIsAtomicBroadcast(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	nodes := map[wire.NodeID]*broadcast{}
@@ -72,7 +72,7 @@ func TestSubscribeIsAtomicBroadcast(t *testing.T) {
 		first := wire.Seq(1 + 2*i)
 		c.retry(id, first, first, fmt.Sprint("a", i), fmt.Sprint("b", i))
 		if i%3 == 0 {
-			c.retry(id, first, first, fmt.Sprint("a", i), fmt.Sprint("b", i)) // is in the log again
+			c.retry(id, first, first, fmt.Sprint("a", i), fmt.Sprint("b", i)) // puts a duplicate in the log
 		}
 		if i%10 == 5 {
 			leader := c.leader().c.Node
@@ -107,7 +107,8 @@ func TestSubscribeIsAtomicBroadcast(t *testing.T) {
 	}
 }
 
-// What can go wrong: a subscriber of what is only in a snapshot waits for ever, or is handed a log with a hole.
+// TestSubscribeToTrimmedSlots checks that a subscriber that falls behind the log gets a *TrimmedError instead of
+// hanging or skipping slots, and can resume at the oldest slot.
 func TestSubscribeToTrimmedSlots(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 64<<10, 16<<10, 1<<20
@@ -123,7 +124,7 @@ func TestSubscribeToTrimmedSlots(t *testing.T) {
 		if slow = err; err != nil {
 			break
 		}
-		for g.Status().Trimmed <= d.Slot+2*feedSlots { // this subscriber takes a slot each time the log has moved on
+		for g.Status().Trimmed <= d.Slot+2*feedSlots { // let the log run far ahead before taking the next slot
 			if _, err := g.Propose(context.Background(), cmd); err != nil {
 				t.Fatal(err)
 			}
@@ -133,7 +134,7 @@ func TestSubscribeToTrimmedSlots(t *testing.T) {
 	if !errors.As(slow, &trimmed) || trimmed.Oldest <= trimmed.Asked {
 		t.Fatalf("a subscriber that fell behind: %v", slow)
 	}
-	for from := trimmed.Oldest; ; from = trimmed.Oldest { // a snapshot under way may trim some more
+	for from := trimmed.Oldest; ; from = trimmed.Oldest { // a snapshot in progress may trim more
 		var d *Delivery
 		var err error
 		for d, err = range g.Subscribe(next, from) {
@@ -148,8 +149,8 @@ func TestSubscribeToTrimmedSlots(t *testing.T) {
 	}
 }
 
-// What can go wrong: while a subscriber is busy with a slot the log is trimmed behind what it was handed, which blocks of that were
-// not executed is forgotten with it, and a repeat is delivered as if it had been.
+// TestSubscriberIsBusyWhileTheLogIsTrimmed checks that a duplicate is still filtered out if the log and the skip table
+// are trimmed while the subscriber is processing an earlier slot.
 func TestSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 64<<10, 16<<10, 1<<20
@@ -158,7 +159,7 @@ func TestSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 	g := c.leader().Group(1)
 	id := c.openSession()
 	c.retry(id, 1, 1, "once")
-	c.retry(id, 1, 1, "once") // is in the log again
+	c.retry(id, 1, 1, "once") // puts a duplicate in the log
 	repeat := g.Status().Applied
 	c.retry(id, 2, 2, "last")
 	cmd := make([]byte, 8<<10)
@@ -184,8 +185,8 @@ func TestSubscriberIsBusyWhileTheLogIsTrimmed(t *testing.T) {
 	}
 }
 
-// What can go wrong: a subscriber that gives up while it waits is served nevertheless, and its frames are never given back
-// (the cluster's end demands that all are).
+// TestSubscribersThatGiveUp checks that cancelled subscriptions leak no buffers. The cluster's cleanup does the leak
+// check.
 func TestSubscribersThatGiveUp(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.Fsync = wal.Policy{Mode: wal.Never} })
 	g := c.leader().Group(1)
@@ -214,8 +215,8 @@ func TestSubscribersThatGiveUp(t *testing.T) {
 	wg.Wait()
 }
 
-// What can go wrong: a replica that learned slots while it restored a snapshot of them hands them out, although it has not executed
-// them and cannot know what in them was a repeat.
+// TestSlotsOfAnInstalledSnapshotAreNotDelivered checks that slots covered by an installed snapshot count as trimmed
+// even if the core still has them. The replica has not executed them, so it cannot filter their duplicates.
 func TestSlotsOfAnInstalledSnapshotAreNotDelivered(t *testing.T) {
 	testcluster.Long(t)
 	d := soleDriver(t)
@@ -248,7 +249,7 @@ func TestSlotsOfAnInstalledSnapshotAreNotDelivered(t *testing.T) {
 	propose(id, 1, "once")
 	s := g.g.applier.applied
 	propose(id, 2, "last")
-	// The applier restores a snapshot at s; the core had learned more by itself by then.
+	// Pretend that the applier restored a snapshot at s after the core had already learned later slots.
 	g.g.restored.Store(&restored{slot: s})
 	g.g.installed.Store(uint64(s))
 	run()
@@ -271,7 +272,7 @@ func TestSlotsOfAnInstalledSnapshotAreNotDelivered(t *testing.T) {
 	}
 }
 
-// silent is a transport that loses everything.
+// silent is a transport that drops every frame.
 type silent struct{}
 
 func (silent) Send(_ wire.NodeID, f *wire.Buffer) bool     { f.Release(); return true }
@@ -279,7 +280,7 @@ func (silent) Serve(func(wire.NodeID, *wire.Buffer)) error { return nil }
 func (silent) Close() error                                { return nil }
 func (silent) Stats() transport.Stats                      { return transport.Stats{} }
 
-// soleDriver is a driven node that is alone in its cluster.
+// soleDriver returns a Driver for a single-node cluster.
 func soleDriver(t *testing.T) *Driver {
 	t.Helper()
 	now := int64(0)

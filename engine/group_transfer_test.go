@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the leader hands over, and another one than was named leads, or nobody for a long time; or commands that were under way end
-// as "perhaps done".
+// TestTransfer checks that leadership moves to the requested node under load, and that no in-flight command fails with
+// ErrUnknown.
 func TestTransfer(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.propose("first")
@@ -40,7 +40,7 @@ func TestTransfer(t *testing.T) {
 		})
 	}
 	for _, to := range []wire.NodeID{2, 3, 1, 3} {
-		for { // who has just won is not ready to hand over at once
+		for { // retry, because a new leader may not be ready to transfer yet
 			err := c.leader().Group(1).Transfer(ctx, to)
 			if err == nil {
 				break
@@ -68,7 +68,8 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
-// What can go wrong: the leader cannot finish what is under way, gives the hand-over up and goes on, and who has asked waits for ever.
+// TestTransferGivenUp checks that Transfer does not hang when the leader abandons the transfer because it cannot finish
+// its in-flight commands.
 func TestTransferGivenUp(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("first")
@@ -89,7 +90,8 @@ func TestTransferGivenUp(t *testing.T) {
 	}
 }
 
-// What can go wrong: clients ask for something that runs in the background while the node waits for the end of all that does.
+// TestCloseWhileClientsAsk checks that shutdown is safe while clients keep requesting operations that start background
+// goroutines.
 func TestCloseWhileClientsAsk(t *testing.T) {
 	for range 20 {
 		c := newCluster(t, 1, false, nil)

@@ -18,12 +18,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// tally is a state machine that counts how often it executed each command. A command's result is its text and its
-// count so far; the query "text" returns the count of text.
+// tally is a state machine that counts how often each command has been executed. A command's result is "text:count". A
+// query for a text returns its count.
 type tally struct {
 	counts map[string]uint64
 	hash   uint64
-	gate   func() // called by Apply first
+	gate   func() // if set, called at the start of Apply
 }
 
 func newTally(wire.GroupID) StateMachine { return &tally{counts: map[string]uint64{}} }
@@ -85,7 +85,7 @@ func (m *tally) Restore(src io.Reader) error {
 	return nil
 }
 
-// null is a state machine without state: empty results at no cost.
+// null is a state machine that only counts commands and returns empty results.
 type null struct{ commands int }
 
 func (m *null) Apply(_ wire.Slot, b wire.Batch, out *Replies) {
@@ -108,14 +108,14 @@ var (
 	testLogger = testcluster.Logger
 )
 
-// cluster is a cluster of this package's nodes, with helpers for its tests.
+// cluster is a test cluster of Nodes.
 type cluster struct {
 	*testcluster.Cluster[*Node]
-	config func(*Config) // nil: changes nothing
+	config func(*Config) // adjusts each node's Config; may be nil
 	logger *slog.Logger
 }
 
-// newCluster starts size nodes. config, if not nil, changes the configuration of each before every start.
+// newCluster starts a cluster of size nodes. If config is not nil, it is applied to a node's Config before every start.
 func newCluster(t testing.TB, size int, tcp bool, config func(*Config)) *cluster {
 	t.Helper()
 	c := &cluster{config: config, logger: testLogger(t)}
@@ -133,13 +133,14 @@ func (c *cluster) boot(s testcluster.Seat) (*Node, error) {
 	if c.config != nil {
 		c.config(&cfg)
 	}
-	if cfg.FS == nil { // the real disk of a busy machine must not end a leadership
+	if cfg.FS == nil { // a slow real disk on a busy machine must not make the leader step down
 		cfg.stallTicks = 1000
 	}
 	return Open(cfg)
 }
 
-// trimmed waits until no running node has slot at in its log any more: whoever leads by then can only send a snapshot.
+// trimmed waits until every running node has trimmed slot at, so that any leader must send a snapshot to a peer that
+// needs it.
 func (c *cluster) trimmed(at wire.Slot) {
 	c.T.Helper()
 	eventually(c.T, "the logs are trimmed", func() bool {
@@ -152,7 +153,7 @@ func (c *cluster) trimmed(at wire.Slot) {
 	})
 }
 
-// leader waits for a node that leads group 1 and says so, while no other is about to replace it.
+// leader waits until a node leads group 1 and no other node is campaigning with a higher ballot, and returns that node.
 func (c *cluster) leader() *Node { return c.leaderOf(1) }
 
 func (c *cluster) leaderOf(g wire.GroupID) (leader *Node) {
@@ -173,7 +174,7 @@ func (c *cluster) leaderOf(g wire.GroupID) (leader *Node) {
 	return leader
 }
 
-// followers are the nodes other than n.
+// followers returns the running nodes other than n.
 func (c *cluster) followers(n *Node) (f []*Node) {
 	for id := range c.Members {
 		if m := c.Nodes[id]; m != nil && m != n {
@@ -183,7 +184,7 @@ func (c *cluster) followers(n *Node) (f []*Node) {
 	return f
 }
 
-// propose proposes through whoever leads, until it is done. Only for commands that may be executed twice.
+// propose retries cmd on the current leader until it succeeds. The command may be executed more than once.
 func (c *cluster) propose(cmd string) string {
 	c.T.Helper()
 	var result []byte
@@ -216,7 +217,7 @@ func (c *cluster) equal(g wire.GroupID) (s Status) {
 	return s
 }
 
-// outcome is a Result that outlives Complete.
+// outcome is a copy of a Result that stays valid after Complete returns.
 type outcome struct {
 	wire.Reply
 	texts []string
@@ -226,7 +227,8 @@ func (o outcome) String() string {
 	return fmt.Sprintf("%v at %d: %s", o.Status, o.Slot, strings.Join(o.texts, " "))
 }
 
-// block proposes a block and waits for its result; an error of ProposeBlock is a status as well.
+// proposeBlock proposes a block and waits for its result. ErrBusy and ErrClosed from ProposeBlock are converted to
+// statuses.
 func proposeBlock(t testing.TB, g *Group, id wire.SessionID, first, acked wire.Seq, cmds ...string) outcome {
 	t.Helper()
 	ch := make(chan outcome, 2)
@@ -270,7 +272,7 @@ func encodeBlock(id wire.SessionID, first, acked wire.Seq, cmds ...string) *wire
 	return wire.GetCopy(append(p, body...))
 }
 
-// openSession opens a session through whoever leads.
+// openSession opens a session on the current leader.
 func (c *cluster) openSession() (id wire.SessionID) {
 	c.T.Helper()
 	eventually(c.T, "a session", func() bool {
@@ -281,7 +283,7 @@ func (c *cluster) openSession() (id wire.SessionID) {
 	return id
 }
 
-// retry proposes a session's block through whoever leads until it is done.
+// retry resends a session's block to the current leader until it succeeds.
 func (c *cluster) retry(id wire.SessionID, first, acked wire.Seq, cmds ...string) (o outcome) {
 	c.T.Helper()
 	eventually(c.T, "an answer", func() bool {
@@ -291,7 +293,7 @@ func (c *cluster) retry(id wire.SessionID, first, acked wire.Seq, cmds ...string
 	return o
 }
 
-// commands16 is a block of count commands of 16 bytes, with headroom bytes in front of it.
+// commands16 appends a block of count 16-byte commands to f.
 func commands16(f *wire.Buffer, id wire.SessionID, first wire.Seq, count int) {
 	f.SetBytes(wire.AppendBlockHeader(f.Bytes(), id, first, first, count, count*17))
 	var cmd [16]byte

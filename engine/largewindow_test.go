@@ -8,8 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a leader dies with a full window of batches of the largest default size, and the promise that reports
-// them is larger than the queues between two nodes. Its end was dropped each time and no leader was ever elected again.
+// TestLeaderLossWithWindowOfLargeBatches checks that a new leader is elected after the old one stops with a full window
+// of 1 MiB batches. The promise that reports those batches is larger than the queues between nodes, and must still get
+// through.
 func TestLeaderLossWithWindowOfLargeBatches(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, func(c *Config) {
@@ -20,7 +21,7 @@ func TestLeaderLossWithWindowOfLargeBatches(t *testing.T) {
 	l := c.leader()
 	g := l.Group(1)
 	big := string(make([]byte, 1<<20-100))
-	slots := make(chan struct{}, 44) // more than the window, less than the queue of blocks
+	slots := make(chan struct{}, 44) // more than the window, but less than QueueBytes allows
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -35,7 +36,7 @@ func TestLeaderLossWithWindowOfLargeBatches(t *testing.T) {
 			}
 		}
 	}()
-	// A slow machine may never show a full window from outside; it then dies with whatever is in flight.
+	// On a slow machine the test may never observe a full window. It then continues with whatever is in flight.
 	for deadline := time.Now().Add(3 * time.Second); time.Now().Before(deadline) && !windowFull(c, l); {
 		time.Sleep(time.Millisecond)
 	}

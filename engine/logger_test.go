@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// stuckHandler does not return until it is told to.
+// stuckHandler is a log handler that blocks until gate is closed.
 type stuckHandler struct {
 	slog.Handler
 	gate chan struct{}
@@ -27,7 +27,7 @@ func (h stuckHandler) WithGroup(name string) slog.Handler {
 	return stuckHandler{h.Handler.WithGroup(name), h.gate}
 }
 
-// A node's standard error is a pipe to a collector that hangs: the node must start, lead, serve and close all the same.
+// TestLoggerThatBlocks checks that a node can start, lead, serve and close while its log handler is blocked.
 func TestLoggerThatBlocks(t *testing.T) {
 	gate := make(chan struct{})
 	var text lines
@@ -35,7 +35,7 @@ func TestLoggerThatBlocks(t *testing.T) {
 		c.Logger = slog.New(stuckHandler{slog.NewTextHandler(&text, nil), gate})
 	})
 	c.propose("a")
-	c.equal(1) // a node that has not taken part yet may have lost its votes, for all that the others know: it could not replace the leader
+	c.equal(1) // a node that has never participated might have lost votes, so it could not help elect a new leader
 	old := c.leader()
 	c.Stop(old.c.Node)
 	if got := c.propose("a"); got != "a:2" {
@@ -49,7 +49,7 @@ func TestLoggerThatBlocks(t *testing.T) {
 	eventually(t, "the lines are there when the logger goes on", func() bool { return text.with("leading") >= 2 })
 }
 
-// Lines must come in order, with their attributes, and none may be missing unsaid.
+// TestPatientLogger checks that lines keep their order and attributes, and that dropped lines are reported.
 func TestPatientLogger(t *testing.T) {
 	gate := make(chan struct{})
 	var text lines

@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// misreads is a real disk whose reads pass through spoil, once it is set.
+// misreads wraps a real file system. Once spoil is set, it can corrupt or fail every read.
 type misreads struct {
 	vfs.FS
 	spoil atomic.Pointer[func([]byte) error]
@@ -40,7 +40,8 @@ func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
 
 const evictedCommands = 60
 
-// evictedCluster stops a follower, and has the others evict a log of several segments. They use disk.
+// evictedCluster starts a cluster on disk, stops one follower, and writes until the other nodes have evicted several
+// log segments from memory.
 func evictedCluster(t *testing.T, disk vfs.FS) (c *cluster, away wire.NodeID) {
 	c = newCluster(t, 3, false, func(c *Config) {
 		if c.stallTicks = 1000; c.Bootstrap {
@@ -68,8 +69,8 @@ func (c *cluster) evicted() {
 	}
 }
 
-// What can go wrong: a follower that has missed evicted slots gets a snapshot though the log has them, or damaged values, or waits for ever
-// because they cannot be read.
+// TestCatchUpFromDisk checks that a follower that missed evicted slots catches up from the log on disk, and gets a
+// snapshot only if that log is corrupt or unreadable.
 func TestCatchUpFromDisk(t *testing.T) {
 	var tries atomic.Int32
 	for name, x := range map[string]struct {
@@ -100,7 +101,8 @@ func TestCatchUpFromDisk(t *testing.T) {
 	}
 }
 
-// What can go wrong: a subscriber is told that evicted slots are gone, or waits for ever for some that cannot be read.
+// TestSubscribeFromDisk checks that a subscriber receives evicted slots from disk, and gets a *TrimmedError instead of
+// hanging if they cannot be read.
 func TestSubscribeFromDisk(t *testing.T) {
 	disk := &misreads{FS: vfs.Direct()}
 	c, _ := evictedCluster(t, disk)

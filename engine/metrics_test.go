@@ -5,16 +5,16 @@ import (
 	"testing"
 )
 
-// bytesKept keeps what TestTinyAllocations allocates from staying on the stack.
+// bytesKept makes the allocations in TestTinyAllocations escape to the heap.
 var bytesKept []*uint32
 
-// The runtime packs up to 16 small objects into one block and counts blocks. Counted so, an operation that allocates a few words
-// seems to cost next to nothing.
+// TestTinyAllocations checks that Metrics.Mallocs counts tiny allocations individually. The runtime packs up to 16 of
+// them into one object, which would hide most of them.
 func TestTinyAllocations(t *testing.T) {
 	const n = 10_000
 	bytesKept = make([]*uint32, 0, n)
 	var before, after Metrics
-	runtime.GC() // a processor hands its counts of the smallest allocations on now and then, and at a collection
+	runtime.GC() // a GC flushes the runtime's per-P counts of tiny allocations
 	before.readProcess()
 	for i := range uint32(n) {
 		bytesKept = append(bytesKept, &i)

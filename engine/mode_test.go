@@ -15,8 +15,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong without a leader: a batch that lost its slot is answered with another's result, executed twice, or never;
-// the replicas order the slots differently; a read on one node misses what another has acknowledged.
+// TestEveryNodeProposes checks basic mode with competing proposers. Every command must be executed once and get its own
+// result, even if it loses its slot. Replicas must agree, and a read on any node must see every acknowledged write.
 func TestEveryNodeProposes(t *testing.T) {
 	c := newCluster(t, 3, false, func(cfg *Config) { cfg.Mode = paxos.ModeBasic })
 	const each = 60
@@ -30,7 +30,7 @@ func TestEveryNodeProposes(t *testing.T) {
 						t.Errorf("%s: %q", cmd, got)
 						return
 					}
-					for _, other := range c.Nodes { // also where it was not proposed
+					for _, other := range c.Nodes { // read on every node, not only the proposer
 						if p := queryAt(t, other, cmd); p != "1" {
 							t.Errorf("%s is there %q times", cmd, p)
 						}
@@ -54,7 +54,7 @@ func TestEveryNodeProposes(t *testing.T) {
 	}
 }
 
-// proposeAt proposes a command through a node until it is taken there; it must then be done.
+// proposeAt proposes cmd on node n, retrying on *NotLeaderError. Any other error fails the test.
 func proposeAt(t *testing.T, n *Node, cmd string) (result string) {
 	t.Helper()
 	eventually(t, "proposing "+cmd, func() bool {
@@ -79,9 +79,8 @@ func queryAt(t *testing.T, n *Node, key string) (answer string) {
 	return answer
 }
 
-// What can go wrong: anonymous commands that are equal, byte for byte, are proposed by two nodes for the same slot; it is chosen
-// once, and both clients are told that theirs was executed. With sessions, a command is sent to two nodes at once, and is
-// executed twice.
+// TestEqualBatches proposes identical batches on several nodes at once. Without a session, each acknowledged proposal
+// must be executed separately, even if two compete for one slot. With a session, the block must be executed only once.
 func TestEqualBatches(t *testing.T) {
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
 		t.Run(mode.String(), func(t *testing.T) { equalBatches(t, mode) })
@@ -104,7 +103,7 @@ func equalBatches(t *testing.T, mode paxos.Mode) {
 					done++
 				case errors.Is(err, ErrUnknown):
 					unknown++
-				case !errors.As(err, &not): // a slow disk
+				case !errors.As(err, &not): // NotLeaderError is possible after a disk stall
 					t.Error(err)
 				}
 				mu.Unlock()
@@ -135,7 +134,8 @@ func equalBatches(t *testing.T, mode paxos.Mode) {
 		wg.Wait()
 		want := fmt.Sprintf("x:%d", seq)
 		for i, o := range outcomes {
-			// A late repeat of what the others' next blocks acknowledge cannot be: all three were answered before.
+			// No node can reject this block as a late duplicate, because the next block is sent only after all three
+			// have answered.
 			if o.Status != wire.StatusOK || o.texts[0] != want || o.Slot != outcomes[0].Slot {
 				t.Fatalf("seq %d at node %d: %v, at node 1: %v", seq, i+1, o, outcomes[0])
 			}
@@ -143,8 +143,8 @@ func equalBatches(t *testing.T, mode paxos.Mode) {
 	}
 }
 
-// What can go wrong: a node that died leaves slots open for ever, and nothing behind them is executed; or it comes back without
-// the promises that it gave for single slots.
+// TestProposerDies checks that the other nodes complete the slots that a stopped proposer left open, and that the
+// proposer catches up after a restart.
 func TestProposerDies(t *testing.T) {
 	testcluster.Long(t)
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
@@ -171,7 +171,7 @@ func proposerDies(t *testing.T, mode paxos.Mode) {
 				}
 				continue
 			}
-			tries := 0 // the coordinator may be who died: what was under way is of unknown outcome
+			tries := 0 // the stopped node may have been the coordinator, so ErrUnknown is possible
 			eventually(t, "a proposal that is done", func() bool {
 				tries++
 				cmd := fmt.Sprint("alive ", round, ".", other, ".", tries)
@@ -187,9 +187,8 @@ func proposerDies(t *testing.T, mode paxos.Mode) {
 	}
 }
 
-// What can go wrong in fast rounds: a value that collided is lost, or executed in two slots; the replicas order the slots differently; a
-// read on one node misses what another has acknowledged, which the coordinator may not know yet; the counters say
-// something else than happened.
+// TestFastRounds checks fast mode with colliding proposers. Every acknowledged command must be executed exactly once,
+// replicas must agree, a read on any node must see every acknowledged write, and the counters must show the collisions.
 func TestFastRounds(t *testing.T) {
 	c := newCluster(t, 3, false, func(cfg *Config) { cfg.Mode = paxos.ModeFast })
 	const each = 60
@@ -205,7 +204,7 @@ func TestFastRounds(t *testing.T) {
 					var not *NotLeaderError
 					switch {
 					case errors.As(err, &not):
-						time.Sleep(time.Millisecond) // a slow disk; certainly not done
+						time.Sleep(time.Millisecond) // not executed, probably because of a disk stall, so retry
 						continue
 					case errors.Is(err, ErrUnknown):
 						mu.Lock()
@@ -221,7 +220,7 @@ func TestFastRounds(t *testing.T) {
 						if string(result) != cmd+":1" {
 							t.Errorf("%s: %q", cmd, result)
 						}
-						for _, other := range c.Nodes { // also where it was not proposed
+						for _, other := range c.Nodes { // read on every node, not only the proposer
 							if p := queryAt(t, other, cmd); p != "1" {
 								t.Errorf("%s is there %q times", cmd, p)
 							}
@@ -247,7 +246,7 @@ func TestFastRounds(t *testing.T) {
 	}
 }
 
-// What can go wrong: a cluster is started in another mode than it was made in, and its votes are taken for what they are not.
+// TestModeIsKept checks that a data directory is rejected in a different mode, which would misinterpret its votes.
 func TestModeIsKept(t *testing.T) {
 	mode := paxos.ModeBasic
 	c := newCluster(t, 1, false, func(cfg *Config) { cfg.Mode = mode })

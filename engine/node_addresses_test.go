@@ -15,7 +15,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// again starts a node from its own configuration, at another address if ln is given. The others' configurations stay as they are.
+// again restarts a node with its current Config, at a new address if ln is not nil. The other nodes' configurations
+// don't change.
 func (c *cluster) again(id wire.NodeID, ln net.Listener) {
 	c.T.Helper()
 	cfg := c.Nodes[id].c
@@ -32,7 +33,7 @@ func (c *cluster) again(id wire.NodeID, ln net.Listener) {
 	c.Nodes[id] = n
 }
 
-// joins starts node 4, which is told of one member only.
+// joins starts node 4 with Config.Join and the address of only one existing member.
 func (c *cluster) joins(knows wire.NodeID) (addr string) {
 	c.T.Helper()
 	founders, config := c.Members, c.config
@@ -51,8 +52,8 @@ func (c *cluster) joins(knows wire.NodeID) (addr string) {
 	return ln.Addr().String()
 }
 
-// What can go wrong: a node cannot join because it was not told of whoever leads; or one mistyped address makes the right one fail as
-// long as this leader lives; or the address of another member is tried for as long as that of a node that is late.
+// TestJoinWithoutLeaderAddress checks that a node can join without knowing the leader's address, that a mistyped
+// address does not break a later attempt, and that another member's address is rejected immediately.
 func TestJoinsWhoeverLeads(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, nil)
@@ -79,8 +80,8 @@ func TestJoinsWhoeverLeads(t *testing.T) {
 	c.equal(1)
 }
 
-// What can go wrong: a member that comes back at another address stays away for ever, although the others were told; a mistyped address
-// cuts off one that works; or the address is forgotten with the log's beginning, with a restart, or when the node moves back.
+// TestMemberMoves checks that members can move to a new address and back, that a mistyped address does not disconnect a
+// working member, and that new addresses survive log trimming and restarts.
 func TestMemberMoves(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, func(cfg *Config) { cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 })
@@ -103,7 +104,7 @@ func TestMemberMoves(t *testing.T) {
 			}
 			return true
 		})
-		c.equal(1) // it hears of what is chosen
+		c.equal(1) // the moved node receives chosen slots
 	}
 	nobody := testcluster.Listen(t)
 	nobody.Close()
@@ -129,7 +130,7 @@ func TestMemberMoves(t *testing.T) {
 		t.Errorf("moved there twice: %v", err)
 	}
 
-	// A founder, which leads: the others' Members still have its old address.
+	// Move an initial member, preferably the leader. The other nodes' Config.Members still has its old address.
 	founder := c.leader().c.Node
 	if founder == 4 {
 		founder = 1
@@ -145,7 +146,7 @@ func TestMemberMoves(t *testing.T) {
 	for i := range 40 {
 		c.propose(fmt.Sprint(i, strings.Repeat("y", 400)))
 	}
-	c.trimmed(10) // the changes are in snapshots only
+	c.trimmed(10) // now only snapshots contain the changes
 	for id := range wire.NodeID(4) {
 		c.again(1+id, nil)
 	}
@@ -163,11 +164,12 @@ func TestMemberMoves(t *testing.T) {
 	at(4, old)
 }
 
-// What can go wrong: founders that were moved by starting every node with other Members are looked for where an old entry of the log has them.
+// TestInitialMembersMoveByConfig checks that initial members can be moved by restarting every node with new
+// Config.Members, even though the log has their old addresses.
 func TestFoundersMoveByMembers(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.propose("a")
-	if err := c.add(4); err != nil { // from here on the log has the founders' addresses
+	if err := c.add(4); err != nil { // this change writes the initial members' addresses to the log
 		t.Fatal(err)
 	}
 	configs := map[wire.NodeID]Config{}
@@ -203,7 +205,8 @@ func TestFoundersMoveByMembers(t *testing.T) {
 	}
 }
 
-// What can go wrong: a follower that was removed hears of nothing any more, and neither its operator nor its subscribers are told.
+// TestRemovedFollower checks that a follower learns of its removal, and reports it in its status and to its
+// subscribers.
 func TestRemovedFollower(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.propose("a")
@@ -233,7 +236,8 @@ func TestRemovedFollower(t *testing.T) {
 	c.Stop(gone.c.Node)
 }
 
-// What can go wrong: so many members have moved that nobody leads, and nobody can be told where they are.
+// TestTooManyHaveMoved checks that Config.PeerAddrs revives a cluster in which so many members have moved that no
+// leader can be elected.
 func TestTooManyHaveMoved(t *testing.T) {
 	c := newCluster(t, 1, true, nil)
 	c.propose("a")

@@ -10,7 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a first start is cut short before the node could take part, and the same start is refused from then on.
+// TestFirstStartCutShort checks that a bootstrap interrupted before the node could participate can be repeated with the
+// same settings.
 func TestFirstStartCutShort(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.propose("a")
@@ -18,7 +19,7 @@ func TestFirstStartCutShort(t *testing.T) {
 		cfg := c.Nodes[1].c
 		cfg.Members, cfg.Bootstrap, cfg.Dir, cfg.Listener, cfg.Listen = map[wire.NodeID]string{1: c.Members[1], 4: "127.0.0.1:0"}, true, t.TempDir(), nil, ""
 		cfg.Node, cfg.Join = 4, join
-		log, err := wal.Open(cfg.wal()) // the first thing that a start makes
+		log, err := wal.Open(cfg.wal()) // simulate a start that only got as far as creating the log
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -33,8 +34,8 @@ func TestFirstStartCutShort(t *testing.T) {
 	}
 }
 
-// What can go wrong: of nodes that are always started in the same way, one that has lost its directory, or its log, votes as a new one or is
-// never counted again; or one goes on alone without a word that it may.
+// TestUnattended checks that an unattended node that lost its log or its directory recovers before it votes again, and
+// that a single node with an empty directory starts only with Bootstrap.
 func TestUnattended(t *testing.T) {
 	c := newCluster(t, 3, true, func(cfg *Config) {
 		cfg.Bootstrap, cfg.Unattended = false, true
@@ -64,7 +65,7 @@ func TestUnattended(t *testing.T) {
 
 	alone := c.Nodes[1].c
 	alone.Members, alone.Dir, alone.Listen, alone.Bootstrap, alone.Listener = map[wire.NodeID]string{1: "127.0.0.1:0"}, t.TempDir(), "", false, nil
-	alone.Rejoin = false // it is set if node 1 was the one that lost its log
+	alone.Rejoin = false // Open has set Rejoin if node 1 was the one that lost its log
 	if _, err := Open(alone); !errors.Is(err, ErrAlone) {
 		t.Errorf("alone, with an empty directory: %v", err)
 	}
@@ -79,8 +80,8 @@ func TestUnattended(t *testing.T) {
 	}
 }
 
-// What can go wrong: power is lost at the very beginning of a cluster, when the first leader has a vote of its own on its disk and the others have
-// only promised. Then all wait for each other for ever: the others take themselves for late, and there is nobody who could tell them.
+// TestPowerLostAtBootstrap simulates a power loss when the first leader has one vote on disk and the other nodes have
+// only promised. The cluster must still come up, although the others see a peer with data and have none themselves.
 func TestPowerLostAtFounding(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	configs := map[wire.NodeID]Config{}

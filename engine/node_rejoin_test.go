@@ -9,8 +9,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a node whose log was lost comes back beside its snapshot, is healed, and later the snapshot is damaged. Its log is
-// whole then, and says nothing of the slots that only the snapshot had. If the node started, it would vote there as if it never had.
+// TestLostLogReliesOnSnapshot rejoins a node that lost its log but kept its snapshots, and then corrupts the snapshots.
+// The node must refuse to start. Its new log is intact but lacks the snapshots' slots, so it would vote in them as if
+// for the first time.
 func TestLostLogReliesOnSnapshot(t *testing.T) {
 	rejoin := false
 	c := newCluster(t, 3, false, func(c *Config) {

@@ -21,8 +21,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The whole path, on one node and on three, over both transports: a command that is answered must be in every replica's
-// state, once, and a linearizable query must see it at once.
+// TestProposeAndQuery checks, with one and three nodes and both transports, that every replica executes an acknowledged
+// command once and that a linearizable query sees it immediately.
 func TestProposeAndQuery(t *testing.T) {
 	for _, tcp := range []bool{false, true} {
 		for _, size := range []int{1, 3} {
@@ -60,10 +60,10 @@ func TestProposeAndQuery(t *testing.T) {
 	}
 }
 
-// A node that dials its peers where clients are sent, or sends clients where it dials its peers, breaks clusters whose nodes
-// have a network of their own.
+// TestPeerAddrs checks that nodes dial each other at Config.PeerAddrs but redirect clients to Config.Members.
 func TestPeerAddrs(t *testing.T) {
-	public := func(id wire.NodeID) string { return fmt.Sprintf("192.0.2.%d:1", id) } // nobody is there
+	// a reserved address that is never dialed
+	public := func(id wire.NodeID) string { return fmt.Sprintf("192.0.2.%d:1", id) }
 	c := newCluster(t, 3, true, func(cfg *Config) {
 		cfg.PeerAddrs, cfg.Members = cfg.Members, map[wire.NodeID]string{}
 		for id := range cfg.PeerAddrs {
@@ -80,7 +80,7 @@ func TestPeerAddrs(t *testing.T) {
 	}
 	for _, wrong := range []map[wire.NodeID]string{{9: "192.0.2.9:1"}, {1: "nowhere"}} {
 		cfg := leader.c
-		cfg.Mode = paxos.ModeBasic // its members are fixed
+		cfg.Mode = paxos.ModeBasic // with fixed membership, PeerAddrs may not name unknown nodes
 		cfg.PeerAddrs, cfg.Transport, cfg.Listener = wrong, nil, nil
 		if err := cfg.validate(); err == nil || !strings.Contains(err.Error(), "peer address") {
 			t.Errorf("%v: %v", wrong, err)
@@ -88,7 +88,7 @@ func TestPeerAddrs(t *testing.T) {
 	}
 }
 
-// A follower must turn clients away, naming the leader, and must not execute anything.
+// TestNotLeader checks that a follower rejects proposals and queries with an error that names the leader.
 func TestNotLeader(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	leader := c.leader()
@@ -111,13 +111,13 @@ func TestNotLeader(t *testing.T) {
 	}
 }
 
-// The leader goes away under load with a session's blocks in flight, again and again. Each block is retried with the same
-// sequence numbers until it is answered: every command must be executed exactly once, on every replica.
+// TestExactlyOnceAcrossLeaders stops the leader repeatedly while a session's blocks are in flight, and retries each
+// block until it is answered. Every replica must execute every command exactly once.
 func TestExactlyOnceAcrossLeaders(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	id := c.openSession()
 	const blocks, pipeline, size = 60, 6, 3
-	var mu sync.Mutex // of c.Nodes
+	var mu sync.Mutex // guards c.Nodes
 	current := func() *Group {
 		mu.Lock()
 		defer mu.Unlock()
@@ -166,8 +166,8 @@ func TestExactlyOnceAcrossLeaders(t *testing.T) {
 	}
 }
 
-// A retry that reaches a new leader, which restarted from a snapshot, must get the first reply: a snapshot without the
-// session table would execute it again (docs/faults.md F28).
+// TestRetryAfterSnapshotToNewLeader checks that a retry gets the original reply from a new leader that restarted from a
+// snapshot. A snapshot without the session table would cause a second execution (docs/faults.md F28).
 func TestRetryAfterSnapshotToNewLeader(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.SnapshotBytes = 8 << 10 })
 	id := c.openSession()
@@ -199,7 +199,8 @@ func TestRetryAfterSnapshotToNewLeader(t *testing.T) {
 	}
 }
 
-// Sessions end: a closed or unknown one is refused by name, never executed.
+// TestSessionClose checks that blocks of a closed or unknown session are rejected with StatusSessionGone and not
+// executed.
 func TestSessionClose(t *testing.T) {
 	c := newCluster(t, 1, false, nil)
 	g := c.leader().Group(1)
@@ -220,8 +221,8 @@ func TestSessionClose(t *testing.T) {
 	}
 }
 
-// Queues are bounded: with a state machine that stands still, proposals must end in ErrBusy before memory does, and
-// everything that was taken must be answered when it moves again.
+// TestBusy checks that proposals fail with ErrBusy while the state machine is blocked, and that all accepted ones are
+// answered once it resumes.
 func TestBusy(t *testing.T) {
 	gate := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
@@ -262,7 +263,7 @@ func TestBusy(t *testing.T) {
 	}
 }
 
-// Restart: what was answered is there, from the log alone.
+// TestRestart checks that acknowledged commands and sessions survive a restart of all nodes without snapshots.
 func TestRestart(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	id := c.openSession()
@@ -287,7 +288,7 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// Data directories that must be refused, each with an error that says so, and without anything being changed.
+// TestRefusedDirectories checks that Open rejects each kind of unusable data directory with the right error.
 func TestRefusedDirectories(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("x")
@@ -320,7 +321,7 @@ func TestRefusedDirectories(t *testing.T) {
 	}
 }
 
-// tryOpen opens node 1 with a changed configuration and without a running network.
+// tryOpen opens node 1 with a modified Config, without connecting it to the cluster.
 func (c *cluster) tryOpen(change func(*Config)) (*Node, error) {
 	old := c.config
 	c.config = func(cfg *Config) {
@@ -341,7 +342,8 @@ func (c *cluster) tryOpen(change func(*Config)) (*Node, error) {
 	return n, err
 }
 
-// A port in use is found before the data directory is made: the operator mends the address and bootstraps again.
+// TestUsedPort checks that Open fails on a busy port before it creates the data directory, so that the operator can fix
+// the address and bootstrap again.
 func TestUsedPort(t *testing.T) {
 	ln := testcluster.Listen(t)
 	defer ln.Close()
@@ -358,7 +360,7 @@ func TestUsedPort(t *testing.T) {
 	}
 }
 
-// Faults of a configuration come together, not one per attempt.
+// TestConfigFaults checks that Open reports all configuration errors at once.
 func TestConfigFaults(t *testing.T) {
 	_, err := Open(Config{Node: 9, Members: map[wire.NodeID]string{1: "nonsense", 2: "b:1"}, Tick: time.Nanosecond})
 	for _, want := range []string{"cluster id 0", "no data directory", "no state machine", "tick", "nonsense", "node 9 is not among"} {
@@ -368,7 +370,8 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// Close must tell every waiter, once, and leave neither buffers nor goroutines behind.
+// TestCloseAnswersAllRequests checks that Close completes every pending request exactly once, and leaks neither buffers
+// nor goroutines.
 func TestCloseAnswersEverybody(t *testing.T) {
 	running := goleak.IgnoreCurrent()
 	gate := make(chan struct{})
@@ -415,7 +418,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 	}
 }
 
-// Several groups share one log and one syncer; they must not mix, and restart must rebuild each.
+// TestManyGroups checks that groups sharing one log stay separate, and that a restart rebuilds each of them.
 func TestManyGroups(t *testing.T) {
 	const groups = 4
 	c := newCluster(t, 3, false, func(c *Config) { c.Groups = groups })

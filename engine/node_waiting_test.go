@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
-// lockedBuffer is a log that several goroutines write.
+// lockedBuffer is a bytes.Buffer for log output that is safe for concurrent use.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -31,8 +31,8 @@ func (l *lockedBuffer) lines() []string {
 	return strings.Split(strings.TrimSpace(l.b.String()), "\n")
 }
 
-// What can go wrong: a disk that is full for hours, or that has room now and then, fills the node's log with lines, or the one
-// line that an operator needs does not say which directory it is and what to do.
+// TestWaitingIsLoggedOnce checks that a full disk is logged only once, even if writes succeed now and then, and that
+// the line names the directory and the remedy.
 func TestWaitingIsToldOnce(t *testing.T) {
 	testcluster.Long(t)
 	var log lockedBuffer

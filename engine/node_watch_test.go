@@ -9,15 +9,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// restingCluster is driven nodes with a group for each, which that node leads. Its time moves only in run.
+// quiescentCluster is a simulated cluster with one group per node, each led by that node. Time advances only in run.
 type restingCluster struct {
 	t     *testing.T
-	nodes []*Driver // by id-1
+	nodes []*Driver // indexed by node ID - 1
 	now   int64
-	cut   wire.NodeID // nothing reaches it, or comes from it
+	cut   wire.NodeID // this node is cut off from all others
 }
 
-// restingLink is a node's transport. It delivers at once.
+// directLink is a transport that delivers frames synchronously.
 type restingLink struct {
 	silent
 	c    *restingCluster
@@ -32,7 +32,7 @@ func (l restingLink) Send(to wire.NodeID, f *wire.Buffer) bool {
 	return true
 }
 
-// newRestingCluster returns four nodes when node 2 leads group 2, and its followers rest.
+// newQuiescentCluster returns a four-node cluster in which node 2 leads group 2 and its followers are quiescent.
 func newRestingCluster(t *testing.T, logBytesMax int64) *restingCluster {
 	c := &restingCluster{t: t}
 	clock := func() int64 { return c.now }
@@ -66,7 +66,7 @@ func newRestingCluster(t *testing.T, logBytesMax int64) *restingCluster {
 // replica returns a node's replica of group 2.
 func (c *restingCluster) replica(id wire.NodeID) *GroupDriver { return c.nodes[id-1].Groups()[1] }
 
-// leader returns the node that leads group 2; 0: none does.
+// leader returns the node that leads group 2, or 0 if there is none.
 func (c *restingCluster) leader() wire.NodeID {
 	for _, d := range c.nodes {
 		if id := d.n.c.Node; c.replica(id).Status().Role == paxos.Leader {
@@ -76,7 +76,8 @@ func (c *restingCluster) leader() wire.NodeID {
 	return 0
 }
 
-// run lets ticks pass. After each one the nodes do all their work, except for writing snapshots.
+// run advances time by the given number of ticks. After each tick, the nodes do all pending work except writing
+// snapshots.
 func (c *restingCluster) run(ticks int) {
 	for range ticks {
 		c.now += int64(10 * time.Millisecond)
@@ -122,22 +123,24 @@ func (c *restingCluster) deliver(to wire.NodeID, m wire.Message) {
 	c.nodes[to-1].n.receive(m.From, m.Encode(77))
 }
 
-// trim has a node's log forget all that is applied, as a snapshot does.
+// trim trims all applied slots from a node's log, as a snapshot would.
 func (c *restingCluster) trim(id wire.NodeID) {
 	r := c.replica(id)
 	r.g.mailbox.PutUrgent(event{kind: eventTrim, slot: r.Digest().Applied})
 }
 
-// What can go wrong: a replica stops leading while its node stays up. Its followers watch only the node, and rest for ever without a leader.
+// TestQuiescentFollowersReplaceLeaderOnLiveNode checks that quiescent followers elect a new leader when the old one
+// steps down but its node stays up. The failure detector cannot notice this case, because it watches only nodes.
 func TestRestingFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 	for name, end := range map[string]func(*restingCluster){
 		"removed": func(c *restingCluster) { c.remove(2) },
 		"suspect": func(c *restingCluster) {
-			c.remove(4) // after a change of the members nobody is healed
+			c.remove(4) // a membership change makes recovery impossible
 			c.replica(2).g.mailbox.PutUrgent(event{kind: eventDoubt, why: "a test says so"})
 		},
 		"in a dispute": func(c *restingCluster) {
-			for _, id := range []wire.NodeID{1, 3, 4} { // they cannot tell their sums any more
+			for _, id := range []wire.NodeID{1, 3, 4} {
+				// trimming discards the log checksums needed to settle the divergence
 				c.trim(id)
 			}
 			c.run(1)
@@ -155,8 +158,9 @@ func TestRestingFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 	}
 }
 
-// What can go wrong: a follower without ticks misses that the cluster is closed. Then one wrong sum of the leader stops it, although it
-// agrees with a majority.
+// TestQuiescentFollowerAsksMajorityAboutChecksums checks that a quiescent follower notices that the cluster UUID is
+// confirmed, which enables checksum comparison with a majority. Otherwise one wrong checksum from the leader would make
+// it stop voting.
 func TestRestingFollowerAsksMajorityAboutSums(t *testing.T) {
 	c := newRestingCluster(t, 0)
 	closing := wire.GetCopy(wire.AppendFounding(nil, wire.FoundingMin, wire.FoundingClosed))
@@ -172,7 +176,8 @@ func TestRestingFollowerAsksMajorityAboutSums(t *testing.T) {
 	}
 }
 
-// What can go wrong: the status of a replica without ticks hides that its log is full, or still says so when there is room again.
+// TestQuiescentReplicaReportsFullLog checks that an idle replica's status shows a full log, and clears it again after a
+// trim.
 func TestRestingReplicaReportsFullLog(t *testing.T) {
 	const room = 4 << 10
 	c := newRestingCluster(t, room)
@@ -190,8 +195,9 @@ func TestRestingReplicaReportsFullLog(t *testing.T) {
 	}
 }
 
-// What can go wrong: a leader stays awake while it waits to hand over to the favourite, and thousands of them overload their node. Or it rests, and
-// never hands over. Or it takes rests of hours for no time, and waits longer with each restart of the favourite.
+// TestQuiescentLeaderTransfersToPreferred checks that a leader quiesces while it waits to transfer leadership to the
+// preferred leader, and still makes the transfer. Quiescent time must count as elapsed, or the backoff would grow with
+// every round.
 func TestRestingLeaderHandsOverToFavourite(t *testing.T) {
 	c := newRestingCluster(t, 0)
 	for round := range 4 {
@@ -210,8 +216,8 @@ func TestRestingLeaderHandsOverToFavourite(t *testing.T) {
 	}
 }
 
-// What can go wrong: followers that rest from their start on still believe that they have just started. They leave the election to the favourite, which
-// is the node that was lost.
+// TestQuiescentFollowersReplacePreferredSoon checks that followers that have been quiescent since startup promptly
+// replace a failed preferred leader. Nodes that believe they have just started would leave the election to that leader.
 func TestRestingFollowersReplaceFavouriteSoon(t *testing.T) {
 	c := newRestingCluster(t, 0)
 	c.cut = 2

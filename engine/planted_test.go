@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// What can go wrong: the test of rotten snapshots stops seeing that they stay.
+// TestPlanted checks that the damaged-snapshot test detects the planted bug that keeps damaged snapshots.
 func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{plant.RottenSnapshotKept, plant.None} {
 		t.Run(bug.String(), func(t *testing.T) {
@@ -33,7 +33,7 @@ func TestPlanted(t *testing.T) {
 	}
 }
 
-// A whole test runs with a bug in a process of its own, which is told so by this flag.
+// The -plant flag lets a subprocess run a test with the named bug enabled.
 func init() {
 	flag.Func("plant", "run the tests with the bug of that name", func(name string) error {
 		for b := plant.None; b < plant.SlowApply; b++ {
@@ -46,7 +46,7 @@ func init() {
 	})
 }
 
-// What can go wrong: the tests of what operators do by mistake stop seeing.
+// TestPlantedMistakes checks that each test of operator mistakes fails with its planted bug and passes without it.
 func TestPlantedMistakes(t *testing.T) {
 	for bug, test := range map[plant.Bug]string{
 		plant.FoundersAdvised:      "TestSituation",

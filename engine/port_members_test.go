@@ -10,25 +10,25 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// adminMembers is the JSON of the operation "members" and of its refusals.
+// adminMembers is the JSON response, or error response, to the "members" admin operation.
 type adminMembers struct {
 	Leader         wire.NodeID
 	Configurations []Membership
 	Error          string
 }
 
-// members asks for an operation, over a connection.
+// members sends an admin operation and decodes the response.
 func (c *rawClient) members(op string) (a adminMembers, s wire.Status) {
 	c.t.Helper()
 	s = c.control(wire.KindAdmin, wire.KindAdminReply, 1, op, &a)
 	return a, s
 }
 
-// What can go wrong: a client's change is refused and done, or done and refused; a refusal does not say which kind it is, so that a
-// tool asks again what must not be asked again; or the answer comes before the change is in force.
+// TestMembersAdmin checks the "members" admin operation. A rejection must have the right status so that tools know
+// whether to retry, and success must be reported only once the change is in effect.
 func TestMembersAdmin(t *testing.T) {
 	testcluster.Long(t)
-	patient := func(cfg *Config) { cfg.ElectionTicks = 100 } // a leader whose disk stalls cannot say what became of a change
+	patient := func(cfg *Config) { cfg.ElectionTicks = 100 } // avoid leader changes, which would make outcomes unknown
 	c := newCluster(t, 3, true, patient)
 	c.propose("a")
 	leader := c.leader()
@@ -58,7 +58,7 @@ func TestMembersAdmin(t *testing.T) {
 		t.Errorf("asked of a follower: %v %+v", s, a)
 	}
 
-	// Adding: the answer says what is in force, and the new node knows it too.
+	// The response to an add must show the new configuration in effect.
 	ln := testcluster.Listen(t)
 	founders := c.Members
 	c.Members = map[wire.NodeID]string{1: founders[1], 2: founders[2], 3: founders[3], 4: ln.Addr().String()}
@@ -73,7 +73,7 @@ func TestMembersAdmin(t *testing.T) {
 	if a, s := cl.members(four); s != wire.StatusInvalid || !strings.Contains(a.Error, "member already") {
 		t.Errorf("added twice: %v %+v", s, a)
 	}
-	// The leader removes itself: it answers when that is in force, and then leads no more.
+	// A leader that removes itself responds once the change is in effect, and then steps down.
 	if a, s = cl.members(fmt.Sprintf("members remove %d", leader.c.Node)); s != wire.StatusOK || a.Configurations[0].Members[leader.c.Node] != "" || len(a.Configurations[0].Members) != 3 {
 		t.Fatalf("the leader removed: %v %+v", s, a)
 	}
@@ -91,10 +91,11 @@ func TestMembersAdmin(t *testing.T) {
 	c.equal(1)
 }
 
-// What can go wrong: in a mode whose members are fixed the operation does something, or is called busy, so that it is asked for ever.
+// TestMembersAdminModes checks that modes with fixed membership reject changes as invalid. A busy status would make
+// tools retry forever.
 func TestMembersAdminModes(t *testing.T) {
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
-		t.Run(mode.String(), func(t *testing.T) { // a cluster at a time: each counts the buffers that are left
+		t.Run(mode.String(), func(t *testing.T) { // one cluster at a time, because the buffer leak check is global
 			c := newCluster(t, 3, true, func(cfg *Config) { cfg.Mode = mode })
 			for _, n := range c.Nodes {
 				a, s := dialRaw(t, n.Addr().String()).members("members remove 3")

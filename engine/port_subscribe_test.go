@@ -10,10 +10,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a slot that is larger than an answer may be is cut so that a message is lost, told twice, or never comes; or an
-// answer grows beyond what a frame may hold.
+// TestDeliverCutsSlots checks that a large slot is split across responses without losing or repeating a message, and
+// that every response fits in a frame.
 func TestDeliverCutsSlots(t *testing.T) {
-	const commands, size = 60, 100 << 10 // six answers
+	const commands, size = 60, 100 << 10 // needs six responses
 	slots := []paxos.Chosen{chosenSlot(1, 3, 10), chosenSlot(2, commands, size), chosenSlot(3, 2, 10), chosenSlot(4, 20000, 1), chosenSlot(5, 1, wire.CommandBytesMax)}
 	var got []string
 	from, after, answers := wire.Slot(1), 0, 0
@@ -54,7 +54,7 @@ func TestDeliverCutsSlots(t *testing.T) {
 	}
 }
 
-// chosenSlot is a slot of one block of commands that begin with their number.
+// chosenSlot returns a slot with one block of commands. The first byte of each command is its index.
 func chosenSlot(s wire.Slot, commands, size int) paxos.Chosen {
 	var cmds []byte
 	for i := range commands {
@@ -70,8 +70,8 @@ func chosenSlot(s wire.Slot, commands, size int) paxos.Chosen {
 	return paxos.Chosen{Slot: s, Value: wire.TrustedValue(f), Frame: f}
 }
 
-// What can go wrong: a question that makes no sense, a second one on the same connection, or one for slots that are gone is left without
-// an answer, or one is left behind by a connection that ended.
+// TestDeliverRefuses checks that "deliver" rejects a malformed request, a second concurrent request and a request for
+// trimmed slots, and that a pending request ends with its connection or node.
 func TestDeliverRefuses(t *testing.T) {
 	c := newCluster(t, 1, false, nil)
 	g := c.Nodes[1].Group(1)
@@ -88,7 +88,7 @@ func TestDeliverRefuses(t *testing.T) {
 			t.Errorf("%q: %v %+v", bad, r.s, r.v)
 		}
 	}
-	ask("from=1000000&after=0") // waits
+	ask("from=1000000&after=0") // stays pending
 	ask("from=1&after=0")
 	if r := <-replies; r.s != wire.StatusBusy {
 		t.Errorf("a second question: %v %+v", r.s, r.v)

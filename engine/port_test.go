@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// rawClient is the client's end of a connection, without any of a client library's help.
+// rawClient is a client connection that sends frames directly, without package client.
 type rawClient struct {
 	t      testing.TB
 	conn   *transport.ClientConn
@@ -38,7 +38,7 @@ func dialRaw(t testing.TB, addr string) *rawClient {
 	return c
 }
 
-// next is the next frame from the node.
+// next waits for the next frame from the node and checks its kind.
 func (c *rawClient) next(kind wire.Kind) *wire.Buffer {
 	c.t.Helper()
 	select {
@@ -107,8 +107,8 @@ func (c *rawClient) control(kind, answer wire.Kind, g wire.GroupID, text string,
 	return m.Status
 }
 
-// What can go wrong: a block that waited for longer than its client does is executed all the same, and nobody is told; or it
-// is refused as certainly not done, and executed. A nanosecond has always passed when the loop gets to it.
+// TestExpiredIsNotProposed checks that a request whose timeout has passed is rejected as expired and is never executed.
+// The tests use a timeout of one nanosecond, which always passes before the loop sees the request.
 func TestExpiredIsNotProposed(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	leader := c.leader()
@@ -146,7 +146,7 @@ func TestExpiredIsNotProposed(t *testing.T) {
 	if m := leader.Group(1).Metrics(); m.Expired != 4 {
 		t.Errorf("%d expired, want 4", m.Expired)
 	}
-	// What was refused took no place in the session, and nobody has executed it.
+	// The expired block was not executed, so its sequence number is still free.
 	if r := cl.propose(1, 4, session, 2, "b"); r.Status != wire.StatusOK || r.Count != 1 {
 		t.Errorf("%+v", r)
 	}
@@ -155,8 +155,8 @@ func TestExpiredIsNotProposed(t *testing.T) {
 	}
 }
 
-// Everything a client may ask of a node, over a real connection: requests and answers must be paired by request id, carry
-// what the client library needs, and say plainly when something is not possible.
+// TestClientProtocol exercises each kind of client request over a real connection. Responses must carry the request ID,
+// the fields that the client library needs, and the right error status.
 func TestClientProtocol(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	leader := c.leader()
@@ -208,7 +208,8 @@ func TestClientProtocol(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 	counted := m.Quorum.Count
-	if cl.control(wire.KindAdmin, wire.KindAdminReply, 1, "metrics", &m); m.Quorum.Count >= counted { // the leader may have written a slot of its own since
+	if cl.control(wire.KindAdmin, wire.KindAdminReply, 1, "metrics", &m); m.Quorum.Count >= counted {
+		// not necessarily 0: the leader may have proposed the cluster UUID since
 		t.Errorf("after the reset: %+v", m.Quorum)
 	}
 	var e map[string]string
@@ -228,8 +229,7 @@ func TestClientProtocol(t *testing.T) {
 	}
 }
 
-// Frames that a client has no business to send, and blocks that are malformed inside a valid frame, must not disturb the
-// node.
+// TestSenselessClient checks that the node survives unexpected frame kinds, and malformed blocks inside valid frames.
 func TestSenselessClient(t *testing.T) {
 	c := newCluster(t, 1, true, nil)
 	addr := c.leader().Addr().String()
@@ -244,14 +244,14 @@ func TestSenselessClient(t *testing.T) {
 		}
 	}
 	f := wire.NewPropose(64)
-	f.Append(wire.AppendBlockHeader(nil, 0, 0, 0, 1, 10)) // and then nothing
+	f.Append(wire.AppendBlockHeader(nil, 0, 0, 0, 1, 10)) // a block header without its commands
 	wire.SealPropose(f, 77, 1, 3, 0)
 	cut(f)
 	f = wire.Get(128)
 	wire.AppendControl(f, 77, 1, 0, &wire.Control{Kind: wire.KindWelcome, Text: []byte("{}")})
 	cut(f)
 	cl := dialRaw(t, addr)
-	// Commands that overrun their block: the engine takes the block, every replica sees the same nil commands.
+	// The engine accepts a block whose commands overrun it. Every replica sees the same nil commands.
 	body := []byte{200, 200, 200, 200}
 	f = wire.NewPropose(64)
 	f.Append(wire.AppendBlockHeader(nil, 0, 0, 0, 3, len(body)))

@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// refounded makes a cluster of one out of the directories of some nodes that were stopped, and starts it.
+// refounded creates a single-node cluster from the directories of the given stopped nodes, and starts it.
 func (c *cluster) refounded(from ...wire.NodeID) (*cluster, *Refounding) {
 	c.T.Helper()
 	to := filepath.Join(c.T.TempDir(), "new")
@@ -50,8 +50,8 @@ func (c *cluster) refounded(from ...wire.NodeID) (*cluster, *Refounding) {
 	return d, p
 }
 
-// What can go wrong: a cluster that is made of what is left of another one lacks values that a survivor had voted for, answers clients of the
-// old one with results of their old sessions, or cannot grow.
+// TestRefounding checks that a cluster recovered from surviving nodes has all their data, ends the old sessions, and
+// can restart and grow.
 func TestRefounding(t *testing.T) {
 	testcluster.Long(t)
 	for name, snapshots := range map[string]int64{"log": 1 << 30, "snapshot and log": 4 << 10} {
@@ -95,14 +95,14 @@ func TestRefounding(t *testing.T) {
 	}
 }
 
-// grow adds a node that joins.
+// grow starts node id with Config.Join and adds it to the cluster.
 func (c *cluster) grow(id wire.NodeID) {
 	c.T.Helper()
 	ln := testcluster.Listen(c.T)
 	founders, config := c.Members, c.config
 	c.config = func(cfg *Config) {
 		config(cfg)
-		if cfg.Node == id { // it knows one member
+		if cfg.Node == id { // the new node knows only one member
 			first := slices.Min(slices.Collect(maps.Keys(founders)))
 			cfg.Join, cfg.Members = true, map[wire.NodeID]string{first: founders[first], id: ln.Addr().String()}
 		} else if !cfg.Join {
@@ -122,7 +122,8 @@ func (c *cluster) grow(id wire.NodeID) {
 	})
 }
 
-// What can go wrong: what only lost nodes had voted for is said to be there, or directories that don't belong together are taken.
+// TestRefoundingPlan checks that PlanRefounding rejects directories that are in use or don't belong together, and
+// reports the writes that may be missing.
 func TestRefoundingPlan(t *testing.T) {
 	other := newCluster(t, 1, true, func(c *Config) { c.Cluster = 78 })
 	other.propose("a")
@@ -160,8 +161,8 @@ func TestRefoundingPlan(t *testing.T) {
 	}
 }
 
-// What can go wrong: a node that joined knows founders by the addresses that it was started with, and takes these nodes for the members; or a
-// change that one node has voted for counts, while the members of before have gone on without it. Then nothing seems to be missing.
+// TestRefoundingOfChangedMembers checks that the plan reports possible data loss after membership changes. It must not
+// mistake a joined node's contact list for the membership, or rely on a change that only one node voted for.
 func TestRefoundingOfChangedMembers(t *testing.T) {
 	plan := func(c *cluster, id wire.NodeID) *Refounding {
 		p, err := PlanRefounding(RefoundConfig{From: []string{filepath.Join(c.Dir, fmt.Sprint(id))}, Dir: t.TempDir()})
@@ -213,7 +214,7 @@ func TestRefoundingOfChangedMembers(t *testing.T) {
 	}
 }
 
-// What can go wrong: a copy of a node's directory that runs beside it, and calls the cluster, votes in its place.
+// TestTwinCountsNowhere checks that the cluster rejects a second process running on a copy of a member's directory.
 func TestTwinCountsNowhere(t *testing.T) {
 	c := newCluster(t, 3, true, func(*Config) {})
 	c.propose("a")
@@ -243,7 +244,7 @@ func TestTwinCountsNowhere(t *testing.T) {
 	}
 }
 
-// What can go wrong: a member whose directory was emptied votes as a new one; or it is never let in again.
+// TestEmptiedMemberRecovers checks that a member with a wiped directory goes through recovery and then votes again.
 func TestEmptiedMemberIsHealed(t *testing.T) {
 	c := newCluster(t, 3, true, func(*Config) {})
 	for i := range 20 {
@@ -270,8 +271,8 @@ func TestEmptiedMemberIsHealed(t *testing.T) {
 	c.propose("with its vote")
 }
 
-// What can go wrong: a cluster is founded anew while a client lives on, and gives another client the same session id: one is answered with the
-// other's results, and its commands are never executed.
+// TestSessionsOfTwoClusters checks that a cluster that is bootstrapped again does not reuse session IDs. A client of
+// the old cluster could otherwise get another client's cached replies instead of having its commands executed.
 func TestSessionsOfTwoFoundings(t *testing.T) {
 	given := map[wire.SessionID]bool{}
 	for range 2 {

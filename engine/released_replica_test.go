@@ -5,12 +5,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Apart from released_test.go, which is compiled with builds that know no read replicas, too.
+// This case is kept out of released_test.go, which must also compile with releases that have no read replicas.
 func init() {
 	releasedClusters = append(releasedClusters, releasedCluster{name: "replica", fill: func(c *releasedRun) {
 		c.open(4, true)
 		c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: "node-4"}, ReadReplica: true})
-		c.write(10) // in the log of some, in the snapshots of others
+		c.write(10) // leaves the change in node 2's log and in the other nodes' snapshots
 		c.close(2)
 		c.write(60)
 	}})

@@ -32,11 +32,12 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Data directories of released builds, in testdata/released. This file makes them as well, compiled with a released commit's tree
-// (testdata/released/make): it uses the engine only as other programs do.
+// These tests check the data directories written by released builds, in testdata/released. The script
+// testdata/released/make generates that data by compiling this file in a released commit's tree, so the file may use
+// only the public API.
 var releasedWrite = flag.String("released.write", "", "make the data of TestReleased with this build, and write it into this file")
 
-// releasedClusters are what of a data directory depends on settings: each has records, or snapshots, that the others do not have.
+// releasedClusters lists the scenarios. Each produces log records or snapshots that the others don't.
 var releasedClusters = []releasedCluster{
 	{name: "multi"},
 	{name: "members", fill: func(c *releasedRun) {
@@ -57,7 +58,7 @@ var releasedClusters = []releasedCluster{
 	}},
 	{name: "suspect", fill: func(c *releasedRun) {
 		c.close(2)
-		c.close(3) // nobody is left who could heal it
+		c.close(3) // node 2 cannot complete recovery without node 3
 		c.rejoin = 2
 		c.open(2, false)
 		c.rejoin = 0
@@ -67,13 +68,13 @@ var releasedClusters = []releasedCluster{
 	{name: "fast", config: func(c *engine.Config) { c.Mode = paxos.ModeFast }},
 	{name: "auxiliary", config: func(c *engine.Config) { c.Auxiliary = []wire.NodeID{3} }, fill: func(c *releasedRun) {
 		c.close(2)
-		c.write(10) // with the votes of the auxiliary node
+		c.write(10) // these writes need the auxiliary node's votes
 	}},
 	{name: "compressed", config: func(c *engine.Config) {
 		c.Compress, c.Groups, c.Lease, c.Fsync = true, 2, 200*time.Millisecond, wal.Policy{Mode: wal.Never}
 	}},
 	{name: "alone", alone: true},
-	{name: "closed", tcp: true, fill: func(c *releasedRun) { // after 994317a: every member has the founding's number
+	{name: "closed", tcp: true, fill: func(c *releasedRun) { // a confirmed cluster UUID; builds after 994317a only
 		for id := range c.nodes {
 			c.until(fmt.Sprintf("node %d knows that the cluster is closed", id), func() bool {
 				p, err := os.ReadFile(filepath.Join(c.dir, fmt.Sprint(id), "standing"))
@@ -86,10 +87,10 @@ var releasedClusters = []releasedCluster{
 
 type releasedCluster struct {
 	name   string
-	alone  bool // else three nodes founded it
-	tcp    bool // its nodes meet over sockets, and so tell each other their standing
+	alone  bool // one initial member instead of three
+	tcp    bool // use TCP, and with it the identity handshake
 	config func(*engine.Config)
-	fill   func(*releasedRun) // what happened to it beside writes
+	fill   func(*releasedRun) // extra steps to run after the initial writes
 }
 
 func (c *releasedCluster) founders() wire.NodeID {
@@ -99,25 +100,26 @@ func (c *releasedCluster) founders() wire.NodeID {
 	return 3
 }
 
-// releasedFacts is what a cluster's clients knew when it was stopped, in facts.json beside its directories.
+// releasedFacts records what a cluster's clients knew when it was stopped. It is stored in facts.json next to the data
+// directories.
 type releasedFacts struct {
 	Session wire.SessionID
-	Blocks  []wire.Slot   // the slot of each acknowledged write, by its number in the session
-	Nodes   []wire.NodeID // whose directories there are
+	Blocks  []wire.Slot   // the slot of each acknowledged write, in sequence order
+	Nodes   []wire.NodeID // the nodes that have a data directory
 	Members []wire.NodeID
 }
 
-// releasedRun is such a cluster, running.
+// releasedRun is a running instance of a releasedCluster.
 type releasedRun struct {
 	t      *testing.T
 	of     releasedCluster
 	dir    string
 	net    *transport.Loopback
-	nodes  map[wire.NodeID]*engine.Node // nil: down
+	nodes  map[wire.NodeID]*engine.Node // a nil entry is a stopped node
 	rejoin wire.NodeID
 	facts  releasedFacts
 
-	listeners map[wire.NodeID]net.Listener // with tcp
+	listeners map[wire.NodeID]net.Listener // used only with tcp
 }
 
 func newReleasedRun(t *testing.T, of releasedCluster, dir string) *releasedRun {
@@ -189,7 +191,7 @@ func (c *releasedRun) until(what string, ok func() bool) {
 	}
 }
 
-// do has one of the nodes do something: it says whether it did.
+// do calls try on each running node, repeatedly, until it returns true.
 func (c *releasedRun) do(what string, try func(g *engine.Group) bool) {
 	c.t.Helper()
 	c.until(what, func() bool {
@@ -202,14 +204,14 @@ func (c *releasedRun) do(what string, try func(g *engine.Group) bool) {
 	})
 }
 
-// block executes a block of the session, or asks for its reply once more.
+// block proposes a block in the session and returns the reply, which is the cached one if the block is a retry.
 func (c *releasedRun) block(first wire.Seq, commands ...[]byte) (r wire.Reply) {
 	c.t.Helper()
 	var body []byte
 	for _, cmd := range commands {
 		body = wire.AppendCommand(body, cmd)
 	}
-	// Of the last 16 the replies are kept.
+	// Leave the last 16 replies unacknowledged, so that they stay cached.
 	block := append(wire.AppendBlockHeader(nil, c.facts.Session, first, max(first, 17)-16, len(commands), len(body)), body...)
 	c.do("a block is answered", func(g *engine.Group) bool {
 		done := make(chan wire.Reply, 1)
@@ -253,7 +255,7 @@ func (c *releasedRun) change(ch paxos.Change) {
 	})
 }
 
-// make runs the cluster from its beginning, and leaves its directories and facts.
+// make bootstraps and runs the scenario, leaving its data directories and facts.json behind.
 func (c *releasedRun) make() {
 	for id := range c.of.founders() {
 		c.open(id+1, true)
@@ -271,7 +273,8 @@ func (c *releasedRun) make() {
 	}
 	for id := range c.nodes {
 		c.close(id)
-		spares, _ := filepath.Glob(filepath.Join(c.dir, fmt.Sprint(id), "wal", "spare-*")) // nothing is lost with them
+		// spare segments hold no data
+		spares, _ := filepath.Glob(filepath.Join(c.dir, fmt.Sprint(id), "wal", "spare-*"))
 		for _, name := range spares {
 			os.Remove(name)
 		}
@@ -286,7 +289,7 @@ func (c *releasedRun) make() {
 	}
 }
 
-// check starts the cluster and asks for all that it had acknowledged.
+// check starts the cluster from its stored directories and verifies every acknowledged write.
 func (c *releasedRun) check() {
 	p, err := os.ReadFile(filepath.Join(c.dir, "facts.json"))
 	if err == nil {
@@ -302,7 +305,7 @@ func (c *releasedRun) check() {
 		c.open(id, false)
 	}
 	last := len(c.facts.Blocks)
-	for n := last - 5; n <= last; n++ { // asked for again: answered, not executed
+	for n := last - 5; n <= last; n++ { // retries must get the cached reply and not be executed again
 		r := c.block(wire.Seq(n), kv.AppendPut(nil, fmt.Appendf(nil, "key-%d", n), releasedValue(n)))
 		if r.Slot != c.facts.Blocks[n-1] {
 			c.t.Errorf("write %d was done in slot %d, and now again in slot %d", n, c.facts.Blocks[n-1], r.Slot)
@@ -333,8 +336,8 @@ func (c *releasedRun) check() {
 	}
 }
 
-// What can go wrong: this build calls what a released one has written damaged, or of another version; or reads it and has lost writes,
-// sessions, or members.
+// TestReleased checks that this build can start from the data directories of released builds without losing writes,
+// sessions or members.
 func TestReleased(t *testing.T) {
 	if *releasedWrite != "" {
 		dir := t.TempDir()
@@ -357,7 +360,7 @@ func TestReleased(t *testing.T) {
 		}
 		for _, of := range releasedClusters {
 			if _, err := os.Stat(filepath.Join(dir, of.name)); errors.Is(err, fs.ErrNotExist) {
-				continue // that build had no such cluster
+				continue // that release predates this scenario
 			}
 			t.Run(filepath.Base(archive)+"/"+of.name, func(t *testing.T) {
 				t.Parallel()
@@ -367,8 +370,8 @@ func TestReleased(t *testing.T) {
 	}
 }
 
-// What can go wrong: a build in which nodes speak another version to each other takes the logs of released builds for damaged. It is this
-// tree with another wire.Version.
+// TestReleasedNextWireVersion reruns TestReleased with wire.Version incremented. Changing the network protocol's
+// version must not make released logs unreadable.
 func TestReleasedNextWireVersion(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds another version")
@@ -393,7 +396,7 @@ func TestReleasedNextWireVersion(t *testing.T) {
 	if err := errors.Join(err, os.WriteFile(other, []byte(next), 0o644), os.WriteFile(overlay, text, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	// Compiling is most of this test's time, so this package is neither optimised nor vetted again.
+	// Compilation dominates this test's time, so turn off optimization and vet.
 	args := []string{"test", "-count", "1", "-vet=off", "-gcflags=-N -l -dwarf=false", "-overlay", overlay, "-run", "^TestReleased$", "."}
 	if plant.Enabled {
 		args = append(args, "-tags", "planted", "-args", "-plant", plant.Chosen().String())

@@ -13,7 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// rotSnapshots flips a bit in the newest count snapshots of a node. It returns the slot of the last of them.
+// damageSnapshots flips a bit in each of a node's newest count snapshots, and returns the slot of the oldest one
+// damaged.
 func (c *cluster) rotSnapshots(id wire.NodeID, count int) (slot wire.Slot) {
 	c.T.Helper()
 	dir := filepath.Join(c.Dir, fmt.Sprint(id), "snap")
@@ -38,8 +39,8 @@ func (c *cluster) rotSnapshots(id wire.NodeID, count int) (slot wire.Slot) {
 	return slot
 }
 
-// What can go wrong: the snapshots of a group rot while it is idle. No slot is applied, so none is ever due, and a follower that
-// needs one waits for ever, although everybody's state is whole.
+// TestDamagedSnapshotsAreReplaced checks that an idle group replaces damaged snapshots. No snapshot would otherwise
+// become due, and a follower that needs one would wait forever.
 func TestRottenSnapshotsAreReplaced(t *testing.T) {
 	testcluster.Long(t)
 	c, installed := idleRot(t)
@@ -47,7 +48,8 @@ func TestRottenSnapshotsAreReplaced(t *testing.T) {
 	eventually(t, "a snapshot is installed", installed)
 }
 
-// idleRot starts a follower that needs a snapshot, when all that the others have has rotted. installed says whether it got one.
+// idleWithDamage damages all snapshots of an idle cluster and then starts a follower that needs one. installed reports
+// whether the follower has installed a snapshot.
 func idleRot(t *testing.T) (c *cluster, installed func() bool) {
 	c = newCluster(t, 3, false, smallSnapshots)
 	c.propose("before")
@@ -66,8 +68,8 @@ func idleRot(t *testing.T) (c *cluster, installed func() bool) {
 	return c, func() bool { return n.Group(1).Metrics().SnapInstalls > 0 }
 }
 
-// What can go wrong: a node starts from an older snapshot because the newest has rotted, nothing is applied afterwards, and the
-// older one is all there is until it rots as well.
+// TestDamagedSnapshotIsReplacedAfterStart checks that a node that had to start from an older snapshot writes a new one,
+// even if it is idle.
 func TestRottenSnapshotIsReplacedAfterStart(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 1, false, func(c *Config) {

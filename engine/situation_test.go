@@ -12,15 +12,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a node whose log has lost its end is taken for what it was founded as. One that was alone then, and has others now, is told to
-// cut the end off, and votes without a vote that it has forgotten; one that is alone now waits for others for ever.
+// TestSituation checks that the handling of a torn log depends on the current membership, not the initial one.
+// Otherwise a node whose cluster has grown would be advised to truncate its log, and one that is now alone would wait
+// for peers forever.
 func TestSituation(t *testing.T) {
 	testcluster.Long(t)
 	for _, test := range []struct {
 		name     string
 		founders int
 		change   func(c *cluster)
-		node     wire.NodeID // whose log is damaged
+		node     wire.NodeID // the node whose log is damaged
 		want     Situation
 		heals    bool
 	}{
@@ -38,10 +39,10 @@ func TestSituation(t *testing.T) {
 			if test.change != nil {
 				test.change(c)
 			}
-			for range 3 { // the last but one says that the change is in force
+			for range 3 { // so that the undamaged part of the log shows the change in effect
 				c.propose("acknowledged")
 			}
-			c.equal(1) // the node whose log is damaged has a vote in it
+			c.equal(1) // make sure that the node to be damaged has these slots
 			for id := range c.Nodes {
 				c.Stop(id)
 			}
@@ -56,7 +57,7 @@ func TestSituation(t *testing.T) {
 				}
 			}
 			if test.node > wire.NodeID(test.founders) {
-				return // the others of its configuration are not known here
+				return // the test cluster cannot restart a joined node with its own Config
 			}
 			n, err := c.Open(test.node, false, nil)
 			var torn *wal.TornError

@@ -21,7 +21,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A state machine in a few lines: it counts words. Save and Load give it snapshots.
+// This example builds a word-counting state machine from plain functions. Save and Load enable snapshots.
 func ExampleSimple() {
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
@@ -64,7 +64,7 @@ func ExampleSimple() {
 	// tea: 2
 }
 
-// blocks is a batch with a block for each list of commands.
+// blocks returns a batch with one block for each list of commands.
 func blocks(lists ...[]string) wire.Batch {
 	var p []byte
 	total := 0
@@ -80,7 +80,8 @@ func blocks(lists ...[]string) wire.Batch {
 	return wire.Run(p, len(lists), total)
 }
 
-// A result that goes to another command's caller is worse than none. So commands and results keep their order across blocks.
+// TestSimpleOrder checks that commands and results keep their order across blocks, so that each caller gets its own
+// result.
 func TestSimpleOrder(t *testing.T) {
 	t.Parallel()
 	batch := blocks([]string{"a", ""}, []string{"b"}, []string{"c", "d"})
@@ -108,7 +109,7 @@ func TestSimpleOrder(t *testing.T) {
 	}
 }
 
-// The simple form must not cost an allocation for each command, or nobody could use it under load.
+// TestSimpleAllocs checks that Simple.Apply does not allocate.
 func TestSimpleAllocs(t *testing.T) {
 	batch := blocks(slices.Repeat([]string{"0123456789abcdef"}, 100), slices.Repeat([]string{"x"}, 100))
 	var out engine.Replies
@@ -122,7 +123,8 @@ func TestSimpleAllocs(t *testing.T) {
 	}
 }
 
-// A node that comes back must have its state: from a snapshot and the rest of the log, or from the whole log without snapshots.
+// TestSimpleRestart checks that a Simple's state survives a restart, both with snapshots and by replaying the entire
+// log.
 func TestSimpleRestart(t *testing.T) {
 	t.Parallel()
 	for _, snapshots := range []bool{true, false} {
@@ -186,7 +188,7 @@ func TestSimpleRestart(t *testing.T) {
 	}
 }
 
-// What a state machine does not have is an error that says so, not a panic that ends the process.
+// TestSimpleWithout checks that a missing Read, Save or Load function causes a descriptive error, not a panic.
 func TestSimpleWithout(t *testing.T) {
 	t.Parallel()
 	m := engine.Simple{Do: func([]byte) []byte { return nil }}

@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// testRun is a run of blocks with these numbers of commands.
+// testRun returns a run with one block for each of the given command counts.
 func testRun(counts ...int) wire.Batch {
 	var p []byte
 	total := 0
@@ -22,14 +22,15 @@ func testRun(counts ...int) wire.Batch {
 	return wire.Run(p, len(counts), total)
 }
 
-// Results belong to blocks by count alone: an error of one would give every later client somebody else's result.
+// TestRepliesBlocks checks that results are assigned to the right blocks. They are matched only by count, so an
+// off-by-one error would give clients each other's results.
 func TestRepliesBlocks(t *testing.T) {
 	var o Replies
-	for range 2 { // the second time on used memory
+	for range 2 { // the second pass reuses the buffer
 		o.Reset(testRun(2, 3, 1))
 		long := bytes.Repeat([]byte("r"), 300)
 		o.Append([]byte("a"))
-		o.AppendEmpty(2) // across the border
+		o.AppendEmpty(2) // crosses a block boundary
 		o.Append(long)
 		o.Append(nil)
 		o.Append([]byte("z"))
@@ -57,7 +58,7 @@ func TestRepliesBlocks(t *testing.T) {
 	}
 }
 
-// A state machine that gives too many or too few results would shift every later one: it must be stopped at once.
+// TestRepliesMiscounted checks that too many or too few results cause a panic instead of shifting all later results.
 func TestRepliesMiscounted(t *testing.T) {
 	mustPanic := func(want string, fn func()) {
 		t.Helper()
@@ -77,7 +78,7 @@ func TestRepliesMiscounted(t *testing.T) {
 	mustPanic("gave 2 results for the 3", func() { o.finish(9) })
 }
 
-// One result per command on the hot path: it must not allocate.
+// TestRepliesAllocs checks that adding results does not allocate.
 func TestRepliesAllocs(t *testing.T) {
 	var o Replies
 	run := testRun(100, 100)

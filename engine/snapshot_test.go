@@ -24,12 +24,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// smallSnapshots makes a few hundred commands enough for everything: snapshots, trimming, recycled segments.
+// smallSnapshots lowers the size limits, so that a few hundred commands trigger snapshots, trimming and segment
+// recycling.
 func smallSnapshots(c *Config) {
 	c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 32<<10, 32<<10, 64<<10
 }
 
-// fill proposes commands until n more snapshots than now exist on node id.
+// fill proposes commands until node n has written the given number of additional snapshots.
 func (c *cluster) fill(n *Node, more uint64) {
 	c.T.Helper()
 	g := n.Group(1)
@@ -39,8 +40,8 @@ func (c *cluster) fill(n *Node, more uint64) {
 	}
 }
 
-// The log must not grow for ever: with snapshots going on, disk and memory stay within what is configured, and a restart
-// from snapshot and tail gives the state that was there.
+// TestSnapshotsBoundTheLog checks that snapshots keep disk and memory use within the configured limits, and that a
+// restart from a snapshot and the log's tail restores the state.
 func TestSnapshotsBoundTheLog(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, false, smallSnapshots)
@@ -50,7 +51,7 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 	c.fill(leader, 6)
 	before := c.equal(1)
 	for nid, n := range c.Nodes {
-		// A slow disk has a snapshot and its trim follow later.
+		// On a slow disk, the last snapshot and its trim may still be in progress.
 		eventually(t, fmt.Sprintf("node %d has trimmed its log and keeps 160 KB of it in memory, 5 segments, 4 snapshots at most", nid), func() bool {
 			files, err := os.ReadDir(filepath.Join(c.Dir, fmt.Sprint(nid), "snap"))
 			if err != nil {
@@ -74,8 +75,8 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 	}
 }
 
-// What can go wrong: a state that is many times SnapshotBytes is written after every SnapshotBytes of log, one snapshot after the
-// other, and the nodes do little else; or a start forgets how large it is. Nor may a huge one let the log grow without bounds.
+// TestLargeStateIsWrittenRarely checks that the snapshot interval stretches for a state much larger than SnapshotBytes,
+// also after a restart, but stays well within the log's size limit.
 func TestLargeStateIsWrittenRarely(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
@@ -89,7 +90,7 @@ func TestLargeStateIsWrittenRarely(t *testing.T) {
 		for i := range p {
 			p[i] = byte(rng.Uint64())
 		}
-		cmds = append(cmds, base64.StdEncoding.EncodeToString(p)) // 4 KiB that hardly compress
+		cmds = append(cmds, base64.StdEncoding.EncodeToString(p)) // 4 KiB that compresses poorly
 	}
 	write := func() (snapshots uint64) {
 		before := g.Metrics().Snapshots
@@ -100,7 +101,8 @@ func TestLargeStateIsWrittenRarely(t *testing.T) {
 		return g.Metrics().Snapshots - before
 	}
 	write()
-	// 400 KiB of log, which make the state no larger: a snapshot for each half of the state's size, not for each 64 KiB.
+	// This writes 400 KiB of log without growing the state. An unstretched interval of 64 KiB would cause six
+	// snapshots.
 	if n := write(); n < 1 || n > 3 {
 		t.Errorf("%d snapshots", n)
 	}
@@ -114,8 +116,8 @@ func TestLargeStateIsWrittenRarely(t *testing.T) {
 	}
 }
 
-// A follower that was away comes back: from the log while the log reaches back, from a snapshot when it does not. Either
-// way it must end with the same state, and go on.
+// TestFollowerCatchesUp checks that a restarted follower catches up from the log if possible and from a snapshot
+// otherwise, and ends up with the same state.
 func TestFollowerCatchesUp(t *testing.T) {
 	testcluster.Long(t)
 	for _, tcp := range []bool{false, true} {
@@ -142,7 +144,7 @@ func TestFollowerCatchesUp(t *testing.T) {
 				c.Start(away)
 				c.equal(1)
 				installs := func() uint64 { return c.Nodes[away].Group(1).Metrics().SnapInstalls }
-				if far { // counted a moment after the state is there
+				if far { // the counter is updated slightly after the state
 					eventually(t, "a snapshot is installed", func() bool { return installs() > 0 })
 				} else if n := installs(); n > 0 {
 					t.Errorf("%d snapshots installed", n)
@@ -153,7 +155,7 @@ func TestFollowerCatchesUp(t *testing.T) {
 				if err != nil || string(p) != "1" {
 					t.Errorf("%q %v", p, err)
 				}
-				// What was installed must also survive.
+				// The installed state must survive a restart.
 				c.Stop(away)
 				c.Start(away)
 				c.equal(1)
@@ -162,8 +164,7 @@ func TestFollowerCatchesUp(t *testing.T) {
 	}
 }
 
-// A snapshot travels while the network loses, repeats and reorders: the pieces must come together, and the follower must
-// go on from it under load.
+// TestSnapshotOverBadNetwork checks that a snapshot transfer completes although a third of its chunks are lost.
 func TestSnapshotOverBadNetwork(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, false, smallSnapshots)
@@ -172,7 +173,7 @@ func TestSnapshotOverBadNetwork(t *testing.T) {
 	away := c.followers(leader)[0].c.Node
 	at := c.equal(1).Applied
 	c.Stop(away)
-	for i := range 2000 { // a state of several pieces
+	for i := range 2000 { // enough state for several chunks
 		c.proposeAsync(fmt.Sprintf("%d-%s", i, strings.Repeat("s", 1<<10)))
 	}
 	c.fill(leader, 2)
@@ -183,7 +184,7 @@ func TestSnapshotOverBadNetwork(t *testing.T) {
 		if err != nil || h.Kind != wire.KindSnapChunk {
 			return true
 		}
-		return chunks.Add(1)%3 != 1 // the first and every third piece is lost
+		return chunks.Add(1)%3 != 1 // drop every third chunk, starting with the first
 	})
 	c.Start(away)
 	c.propose("meanwhile")
@@ -201,8 +202,8 @@ func (c *cluster) proposeAsync(cmd string) {
 	}
 }
 
-// A damaged snapshot must never be served: an older one and the log behind it take its place if they reach that far, and
-// otherwise the node refuses to start rather than lose slots.
+// TestDamagedSnapshot checks that a node falls back to an older snapshot if the newest is damaged, and refuses to start
+// if no valid snapshot connects to the log.
 func TestDamagedSnapshot(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
@@ -258,12 +259,12 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 }
 
-// A crash between a snapshot and the removal of the oldest leaves one too many, and an idle group writes no next one that would take it
-// away: the start has to, but not if that leaves damaged ones only.
+// TestStartRemovesNeedlessSnapshots checks that startup removes a surplus snapshot left by a crash. An idle group would
+// never remove it otherwise.
 func TestStartRemovesNeedlessSnapshots(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
-		c.RetainBytes = 1 << 20 // the log reaches back to all of them
+		c.RetainBytes = 1 << 20 // the log reaches back to every snapshot
 	})
 	dir := filepath.Join(c.Dir, "1", "snap")
 	snaps := func() (names []string) {
@@ -281,7 +282,7 @@ func TestStartRemovesNeedlessSnapshots(t *testing.T) {
 	c.fill(c.Nodes[1], 6)
 	eventually(t, "as many snapshots as are kept", func() bool { return len(snaps()) == snapshotter.Kept })
 	c.Stop(1)
-	// What the crash left: an older one, under the name of a slot below all others.
+	// Simulate the leftover with a file named for a slot older than all the others.
 	oldest, err := os.ReadFile(filepath.Join(dir, snaps()[0]))
 	if err != nil {
 		t.Fatal(err)
@@ -297,7 +298,7 @@ func TestStartRemovesNeedlessSnapshots(t *testing.T) {
 	}
 }
 
-// noSpace is a file system for snapshots that has no room for one.
+// noSpace is a snapshot file system that is always full.
 type noSpace struct{}
 
 func (noSpace) Create(string) (snapshot.FileHandle, error)   { return nil, syscall.ENOSPC }
@@ -308,7 +309,7 @@ func (noSpace) Remove(string) error                          { return fs.ErrNotE
 func (noSpace) List(string) ([]string, error)                { return nil, nil }
 func (noSpace) SyncDir(string) error                         { return nil }
 
-// A snapshot that cannot be written must cost nothing but the trimming: the log stays whole, and the node goes on.
+// TestNoSpaceForSnapshots checks that a node that cannot write snapshots keeps its entire log and keeps working.
 func TestNoSpaceForSnapshots(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
@@ -325,7 +326,7 @@ func TestNoSpaceForSnapshots(t *testing.T) {
 	eventually(t, "everything is there again", func() bool { return c.Nodes[1].Group(1).Status().Commands == 200 })
 }
 
-// brittle is a file system for snapshots that fails as long as it is told to.
+// brittle is a snapshot file system that fails to create files while broken is set.
 type brittle struct {
 	snapshot.FS
 	broken *atomic.Bool
@@ -339,7 +340,7 @@ func (b brittle) Create(path string) (snapshot.FileHandle, error) {
 	return b.FS.Create(path)
 }
 
-// lines counts log lines.
+// lines collects log lines.
 type lines struct {
 	mu   sync.Mutex
 	text []string
@@ -363,8 +364,8 @@ func (l *lines) with(what string) (n int) {
 	return n
 }
 
-// Snapshots that fail stop all writes in the end. Whoever runs the cluster must find out why: in the log, once; in the status, before
-// it comes to that; and in the error of a command. When they succeed again, everything goes on by itself.
+// TestFailingSnapshotsAreNamed checks that the cause of failing snapshots is logged once, shown in the status, and
+// included in ErrLogFull. Once snapshots succeed again, the cluster must resume by itself.
 func TestFailingSnapshotsAreNamed(t *testing.T) {
 	testcluster.Long(t)
 	var broken atomic.Bool
@@ -374,7 +375,8 @@ func TestFailingSnapshotsAreNamed(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) {
 		smallSnapshots(c)
 		c.SnapshotFS = brittle{snapshot.OS(), &broken, &tries}
-		if err := os.MkdirAll(c.snapDir(), 0o700); err != nil { // the engine makes it for its own file system only
+		if err := os.MkdirAll(c.snapDir(), 0o700); err != nil {
+			// the engine creates this directory only when SnapshotFS is nil
 			t.Fatal(err)
 		}
 		c.limits = Limits{ApplyBacklog: 64 << 10, Frame: 1 << 10}

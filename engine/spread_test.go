@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: one node leads all groups, because it was up first, or because the others were restarted.
+// TestGroupsAreLedByAllNodes checks that leadership is balanced evenly across the nodes, at startup and after a node
+// restarts.
 func TestGroupsAreLedByAllNodes(t *testing.T) {
 	testcluster.Long(t)
 	const groups = 12
@@ -33,7 +34,8 @@ func TestGroupsAreLedByAllNodes(t *testing.T) {
 	eventually(t, "each leads a third again", even)
 }
 
-// What can go wrong: a group that writes little keeps the segments that others fill, until the disk is full.
+// TestQuietGroupsLeaveTheLog checks that quiet groups release old log segments. Otherwise a busy group would eventually
+// fill the disk.
 func TestQuietGroupsLeaveTheLog(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.Groups, c.SegmentBytes, c.SnapshotBytes, c.RetainBytes = 3, 64<<10, 64<<10, 64<<10
@@ -57,7 +59,7 @@ func TestQuietGroupsLeaveTheLog(t *testing.T) {
 	most := int64(n.c.holdMax()) + 2
 	for range 2 * most {
 		for range 8 {
-			propose(1, 8<<10) // a segment
+			propose(1, 8<<10) // eight of these fill a segment
 		}
 	}
 	eventually(t, "the log is short again", func() bool { return n.wal.Stats().Live <= most })

@@ -32,7 +32,7 @@ func newAuthority(t testing.TB) *authority {
 	return a
 }
 
-// holds makes a certificate, and reads it as a node or client does.
+// holds issues a certificate for who and loads it as a node or client would.
 func (a *authority) holds(who certs.Identity, valid time.Duration) *tls.Config {
 	a.t.Helper()
 	name := strings.ReplaceAll(who.String(), " ", "-")
@@ -71,7 +71,7 @@ func ask(addr string, c *tls.Config, frame func(f *wire.Buffer)) (wire.Status, e
 	}
 }
 
-// firstAnswer is told the status of the first answer.
+// firstAnswer is a client handler that reports the status of the first response.
 type firstAnswer struct {
 	frames chan wire.Status
 	closed chan error
@@ -116,8 +116,8 @@ func queryFrame(f *wire.Buffer) {
 	wire.AppendQuery(f, 77, 1, &wire.Query{Request: 1, Mode: wire.QueryStale, Body: []byte("a")})
 }
 
-// What can go wrong: a stranger, or somebody whose certificate has run out or says something else, reads, writes, or changes the members; or he is
-// turned away without a word that tells him why.
+// TestTLSRoles checks that each role may perform only its own operations, and that a client with a missing, expired or
+// wrong certificate is rejected with the reason.
 func TestTLSRoles(t *testing.T) {
 	a := newAuthority(t)
 	c := newCluster(t, 3, true, func(c *Config) { c.TLS = a.holds(certs.Identity{Node: c.Node}, time.Hour) })
@@ -154,7 +154,7 @@ func TestTLSRoles(t *testing.T) {
 	}
 }
 
-// What can go wrong: a client with a certificate is not told that the node does without.
+// TestTLSWithPlainNode checks that a TLS client gets a clear error from a node that does not use TLS.
 func TestTLSWithPlainNode(t *testing.T) {
 	c := newCluster(t, 1, true, nil)
 	c.propose("a")
@@ -164,14 +164,14 @@ func TestTLSWithPlainNode(t *testing.T) {
 	}
 }
 
-// withRoots has a client trust whom another one trusts.
+// withRoots returns a copy of c that trusts the same authorities as other.
 func withRoots(c, other *tls.Config) *tls.Config {
 	c = c.Clone()
 	c.GetConfigForClient, c.RootCAs, c.ClientCAs = nil, other.RootCAs, other.RootCAs
 	return c
 }
 
-// What can go wrong: with the certificate of a client, or of another node, somebody speaks as a member.
+// TestTLSPeers checks that neither a client's certificate nor another node's can be used to connect as a member.
 func TestTLSPeers(t *testing.T) {
 	a := newAuthority(t)
 	c := newCluster(t, 3, true, func(c *Config) { c.TLS = a.holds(certs.Identity{Node: c.Node}, time.Hour) })
@@ -207,7 +207,7 @@ func TestTLSPeers(t *testing.T) {
 	c.equal(1)
 }
 
-// What can go wrong: a running cluster cannot move to TLS without a stop: while some nodes have it and others don't they do not find each other.
+// TestTLSMoves checks that a running cluster can migrate to TLS one node at a time.
 func TestTLSMoves(t *testing.T) {
 	a := newAuthority(t)
 	var secure, strict map[wire.NodeID]bool
@@ -233,7 +233,7 @@ func TestTLSMoves(t *testing.T) {
 	}
 }
 
-// What can go wrong: a certificate that is renewed on the disk is not used before a restart, and the cluster falls apart when the old one ends.
+// TestTLSRenewed checks that a node picks up a renewed certificate from disk without a restart.
 func TestTLSRenewed(t *testing.T) {
 	testcluster.Long(t)
 	a := newAuthority(t)

@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the last acknowledged group of a cluster of one is damaged, taken for a torn write that nobody was
-// told of, and cut without a word. It must refuse, change nothing, and start when told to accept the loss.
+// TestSingleNodeRefusesDamagedTail checks that a single-node cluster does not silently truncate a damaged last write,
+// which may have been acknowledged. It must refuse to start until AcceptTornTail is set.
 func TestSingleNodeRefusesDamagedTail(t *testing.T) {
 	c := newCluster(t, 1, false, nil)
 	c.propose("first")
@@ -23,7 +23,7 @@ func TestSingleNodeRefusesDamagedTail(t *testing.T) {
 	c.Close()
 	c.damageTail(1)
 	var torn *wal.TornError
-	for range 2 { // a refusal that cut the tail would let the second start through
+	for range 2 { // the second attempt shows that the first did not truncate the log
 		if _, err := c.Open(1, false, nil); !errors.As(err, &torn) {
 			t.Fatalf("started on a damaged tail: %v", err)
 		}
@@ -60,7 +60,7 @@ func (c *cluster) damageTail(id wire.NodeID) {
 
 func (c *cluster) walDir(id wire.NodeID) string { return filepath.Join(c.Dir, fmt.Sprint(id), "wal") }
 
-// suspect says why the log of a node, up or down, is suspect.
+// recoveryReason returns the reason in the recovery marker of a node's log, or "" if there is none.
 func (c *cluster) suspect(id wire.NodeID) string {
 	c.T.Helper()
 	report, err := wal.Inspect(c.walDir(id), nil)
@@ -70,9 +70,9 @@ func (c *cluster) suspect(id wire.NodeID) string {
 	return report.Suspect
 }
 
-// What can go wrong: one of three nodes lost the end of its log, an acknowledged command's vote in it, and goes on voting: with
-// another one down, the third would choose something else in its slot. It must not vote, not even after a restart that finds a log that
-// is whole again, until both others have told it what it may have forgotten; then it must, and nothing is lost.
+// TestDamagedTailIsRecovered damages the vote at the end of one node's log. That node must not vote, even after another
+// restart, until it has recovered from both other nodes. Otherwise it could help to overwrite an acknowledged command.
+// After recovery, it must vote again.
 func TestDamagedTailIsHealed(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.Groups = 2 })
 	if got := c.propose("acked"); got != "acked:1" {
@@ -122,7 +122,7 @@ func TestDamagedTailIsHealed(t *testing.T) {
 	if m := n.Group(1).Metrics(); m.Suspicions != 1 || m.Heals != 1 {
 		t.Errorf("%d suspicions, %d heals", m.Suspicions, m.Heals)
 	}
-	// Its vote counts again, also after it was restarted: the other one goes down.
+	// The recovered node's vote must count after a restart: it is needed once the other follower stops.
 	c.Stop(victim)
 	n = c.Start(victim)
 	c.Stop(other)
@@ -136,8 +136,8 @@ func TestDamagedTailIsHealed(t *testing.T) {
 	}
 }
 
-// What can go wrong: after a power loss that tore the logs of two of three nodes nobody can heal anybody, and there is no way out; or
-// the way out, an operator's word, leaves them with votes that the third does not count, because they had asked to be healed.
+// TestTwoTornLogsNeedAnOperator tears the logs of two of three nodes, so that neither can recover. Starting one with
+// AcceptTornTail must unblock the cluster, and the votes of both must count afterwards.
 func TestTwoSuspectsNeedAnOperator(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("acked")
@@ -166,8 +166,8 @@ func TestTwoSuspectsNeedAnOperator(t *testing.T) {
 	c.equal(1)
 }
 
-// What can go wrong: a node comes back on an older copy of its directory, or on a new one that somebody bootstrapped under its
-// old id, and votes again where it has voted before.
+// TestOlderCopyIsNoticed checks that a node restarted on an outdated copy of its directory, or bootstrapped again under
+// its old ID, goes through recovery.
 func TestOlderCopyIsNoticed(t *testing.T) {
 	for _, wiped := range []bool{false, true} {
 		t.Run(fmt.Sprintf("wiped=%v", wiped), func(t *testing.T) {

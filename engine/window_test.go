@@ -11,7 +11,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the window does not hear of the disk or of chosen slots, or is not asked; what somebody has fixed is changed.
+// TestWindowFollowsTheDisk checks that the window adapts to the disk's latency unless SetWindow or Config.FixedWindow
+// fixes it.
 func TestWindowFollowsTheDisk(t *testing.T) {
 	window := func(g *Group) int { return g.Status().Window }
 	drive := func(g *Group) {
@@ -27,7 +28,7 @@ func TestWindowFollowsTheDisk(t *testing.T) {
 	c := newCluster(t, 1, false, nil)
 	g := c.leader().Group(1)
 	drive(g)
-	// With one node a slot's life is little more than the disk's round, so far fewer than the bound are enough.
+	// With one node, a slot takes little more than one sync, so a small window is enough.
 	eventually(t, "the window is small", func() bool { drive(g); return window(g) >= 1 && window(g) < 16 })
 	g.SetWindow(7)
 	eventually(t, "the window is what was set", func() bool { drive(g); return window(g) == 7 })
@@ -43,14 +44,14 @@ func TestWindowFollowsTheDisk(t *testing.T) {
 		t.Errorf("a fixed window is %d", window(fixed))
 	}
 
-	// Without a sync there is nothing to wait for: the bound.
+	// Without fsync there is no disk latency to adapt to, so the window stays at its maximum.
 	never := newCluster(t, 1, false, func(c *Config) { c.Fsync = wal.Policy{Mode: wal.Never} }).leader().Group(1)
 	drive(never)
 	eventually(t, "the window is the bound", func() bool { drive(never); return window(never) == 32 })
 }
 
-// What can go wrong: over a network, batches that are full wait for each other although there is room, or small ones are cut as small as
-// the bound allows.
+// TestWindowOverANetwork checks that on a slow network the window grows for full batches and stays moderate for small
+// ones.
 func TestWindowOverANetwork(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, false, func(c *Config) {

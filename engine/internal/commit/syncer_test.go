@@ -12,13 +12,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// journal stands in for the log and the node, and writes down what happens in which order.
+// journal is a fake Log and Host that records calls in order.
 type journal struct {
 	mu      sync.Mutex
 	lines   []string
-	hold    chan struct{} // Sync waits for it
-	failing error         // of the next Sync
-	full    []error       // of the next calls of Append, MarkSuspect and ClearSuspect
+	hold    chan struct{} // Sync blocks until it can receive from this channel
+	failing error         // the error that Sync returns
+	full    []error       // errors for the next calls to Append, MarkSuspect and ClearSuspect
 	failed  chan error
 	suspect bool
 }
@@ -95,7 +95,7 @@ func (j *journal) Wait(err error) bool { j.note("wait: %v", err); return true }
 func (j *journal) Resumed()            {}
 func (j *journal) Fail(err error)      { j.failed <- err }
 
-// group owns work.
+// group is a fake Owner.
 type group struct {
 	id      wire.GroupID
 	mu      sync.Mutex
@@ -126,7 +126,7 @@ func (g *group) Done(bytes int64) {
 	g.backlog -= bytes
 }
 
-// work is one turn's: a record of that slot, and a message gated by it.
+// work returns a Work with a record for slot, unless slot is 0, and a gated message with text, unless text is empty.
 func (g *group) work(slot wire.Slot, last wire.LSN, text string) *Work {
 	w := NewWork(g, g.id)
 	if slot > 0 {
@@ -149,9 +149,8 @@ func checkLines(t *testing.T, j *journal, want ...string) {
 	}
 }
 
-// What can go wrong: a vote leaves before its record is on the disk, and a crash takes the vote back. While one fdatasync runs,
-// the work of all groups must pile up, then go with one write and one sync. Only then may messages leave and the loops
-// hear of it.
+// TestGroupCommit checks that work queued during one sync shares the next write and sync, and that no message is sent
+// and no owner notified before its sync. Otherwise a crash could lose a vote that a peer has already counted.
 func TestGroupCommit(t *testing.T) {
 	testcluster.CheckReleased(t)
 	j, a, b := newJournal(), newGroup(1), newGroup(2)
@@ -161,7 +160,7 @@ func TestGroupCommit(t *testing.T) {
 	testcluster.Eventually(t, "the first append", func() bool { return j.count() == 1 })
 	s.Put(b.work(7, 1, "b"))
 	s.Put(a.work(2, 2, "c"))
-	s.Put(a.work(0, 0, "d")) // no record of its own, but earlier ones to wait for
+	s.Put(a.work(0, 0, "d")) // has no record, but must wait for the earlier ones
 	trim := b.work(0, 0, "")
 	trim.Trim = 5
 	s.Put(trim)
@@ -178,8 +177,8 @@ func TestGroupCommit(t *testing.T) {
 	}
 }
 
-// What can go wrong: after a failed sync something that waited for it leaves all the same, or a later sync seems to make up
-// for it.
+// TestFailureIsFinal checks that after a failed sync no gated message is sent and nothing more is written, even if the
+// disk recovers.
 func TestFailureIsFinal(t *testing.T) {
 	testcluster.CheckReleased(t)
 	broken := errors.New("broken disk")
@@ -204,8 +203,8 @@ func TestFailureIsFinal(t *testing.T) {
 	}
 }
 
-// What can go wrong: a node that has lost its directory learns of it from the first peer that knows better, and what it built
-// before as a member, such as a Prepare at a ballot of its earlier life, still reaches that peer when the disk is done.
+// TestLossReportDropsGatedMessages checks that messages built before a node learned that it lost votes are dropped
+// after the sync. A peer could otherwise receive, for example, a Prepare that reuses an old ballot.
 func TestDoubtKeepsMessagesBack(t *testing.T) {
 	testcluster.CheckReleased(t)
 	j, g := newJournal(), newGroup(1)
@@ -225,8 +224,8 @@ func TestDoubtKeepsMessagesBack(t *testing.T) {
 	checkLines(t, j, "append 1/1", "sync", "append 1/2", "sync", "send as a suspect")
 }
 
-// What can go wrong: a full disk makes the syncer write a record twice or leave one out, or the mark of a suspect log goes
-// while another group still needs it.
+// TestFullDisk checks that the syncer resumes after a full disk without duplicating or skipping records, and that it
+// keeps the recovery marker while another group is recovering.
 func TestFullDisk(t *testing.T) {
 	testcluster.CheckReleased(t)
 	j, a, b := newJournal(), newGroup(1), newGroup(2)
@@ -266,7 +265,8 @@ func TestFullDisk(t *testing.T) {
 	p.Close()
 }
 
-// What can go wrong: a node that comes back asks many groups for old slots, and votes wait for all these reads.
+// TestReadsYieldToVotes checks that a vote waits for at most one log read, even if a lagging peer has triggered reads
+// in many groups.
 func TestReadsYieldToVotes(t *testing.T) {
 	testcluster.CheckReleased(t)
 	j, a, b := newJournal(), newGroup(1), newGroup(2)

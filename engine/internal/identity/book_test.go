@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// town is nodes that call each other as transports do, on disks of their own.
+// testNet simulates handshakes between nodes that each have their own in-memory disk.
 type town struct {
 	t      *testing.T
 	lives  uint64
@@ -56,14 +56,14 @@ func (w *town) start(name string, id wire.NodeID, disk vfs.FS, edit func(*Config
 	return p
 }
 
-// call has a connect to b, and says what each of the two decides.
+// call performs a handshake from a to b and returns each side's decision.
 func (w *town) call(a, b *person) (atA, atB error) {
 	hello := a.Tell(b.id, transport.Standing{})
 	atA = a.Judge(b.id, b.Tell(a.id, hello))
 	return atA, b.Judge(a.id, hello)
 }
 
-// meet has everybody call everybody, as often as it takes to learn all that can be learned.
+// meet repeats handshakes between all pairs of nodes until the information has spread.
 func (w *town) meet(all ...*person) {
 	for range 3 {
 		for _, a := range all {
@@ -76,7 +76,8 @@ func (w *town) meet(all ...*person) {
 	}
 }
 
-// together checks that frames may pass between two nodes both ways, or neither way.
+// together checks that handshakes between a and b succeed in both directions if want is set, and fail in both
+// otherwise.
 func (w *town) together(a, b *person, want bool) {
 	w.t.Helper()
 	for _, pair := range [][2]*person{{a, b}, {b, a}} {
@@ -87,7 +88,7 @@ func (w *town) together(a, b *person, want bool) {
 	}
 }
 
-// found has the first one lead until the cluster is closed, or nothing more can be chosen.
+// bootstrap chooses and confirms a cluster UUID, as far as possible, with the first node as the leader.
 func (w *town) found(all ...*person) {
 	w.t.Helper()
 	for range 2 {
@@ -104,7 +105,7 @@ func (w *town) found(all ...*person) {
 	w.meet(all...)
 }
 
-// three is a cluster that was founded and closed.
+// three returns a bootstrapped three-node cluster with a confirmed UUID.
 func (w *town) three() (a, b, c *person) {
 	a, b, c = w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
 	w.found(a, b, c)
@@ -114,7 +115,7 @@ func (w *town) three() (a, b, c *person) {
 	return a, b, c
 }
 
-// What can go wrong: a healthy restart is taken for a copy, and the node does not vote.
+// TestRestart checks that a normal restart is not mistaken for an outdated copy, which would cost the node its vote.
 func TestRestart(t *testing.T) {
 	w := newTown(t)
 	a, b, c := w.three()
@@ -130,8 +131,8 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// What can go wrong: a founding member that is started for the first time when the others have data already is not let in, or its votes
-// are doubted although it has never given any.
+// TestLateMember checks that an initial member that first starts after the others have data is admitted without
+// recovery.
 func TestLateMember(t *testing.T) {
 	w := newTown(t)
 	a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
@@ -151,7 +152,7 @@ func TestLateMember(t *testing.T) {
 	}
 }
 
-// What can go wrong: a member that has lost its data directory votes as a new one, and contradicts votes that were counted.
+// TestEmptiedDirectory checks that a member with a wiped directory enters recovery instead of voting as a new node.
 func TestEmptiedDirectory(t *testing.T) {
 	w := newTown(t)
 	a, b, _ := w.three()
@@ -164,7 +165,7 @@ func TestEmptiedDirectory(t *testing.T) {
 	if len(c.doubts) != 1 || !strings.Contains(c.doubts[0], "empty") {
 		t.Errorf("doubts %q", c.doubts)
 	}
-	w.together(a, c, true) // it has to hear others to be healed
+	w.together(a, c, true) // a recovering node must be able to reach its peers
 	c = w.start("c", 3, c.disk, nil)
 	if c.Doubt() == "" {
 		t.Error("after a restart it knows of no doubt")
@@ -177,8 +178,8 @@ func TestEmptiedDirectory(t *testing.T) {
 	w.together(a, c, true)
 }
 
-// What can go wrong: a cluster is founded anew, and a member that still has its old directory is taken in: its old values contradict
-// the new ones.
+// TestBootstrapAgain checks that when a cluster is bootstrapped again, a node that still has its old directory is
+// rejected.
 func TestFoundedAnew(t *testing.T) {
 	for name, closed := range map[string]bool{"closed": true, "open": false} {
 		t.Run(name, func(t *testing.T) {
@@ -213,17 +214,17 @@ func TestFoundedAnew(t *testing.T) {
 	}
 }
 
-// What can go wrong: a member comes back on an older copy of its directory, which lacks votes, and votes on.
+// TestOlderCopy checks that a member restarted on an outdated copy of its directory enters recovery.
 func TestOlderCopy(t *testing.T) {
 	w := newTown(t)
 	a, b, c := w.three()
 	copied := c.own
-	c = w.start("c", 3, c.disk, nil) // goes on after the copy was made
+	c = w.start("c", 3, c.disk, nil) // the node restarts after the copy was taken
 	c.Voted()
 	w.meet(a, b, c)
 	old := w.start("old", 3, c.disk, nil)
 	old.own = copied
-	old.own.starts++ // in the copy's own first start
+	old.own.starts++ // account for the start on the copy
 	old.Voted()
 	w.call(old, a)
 	if len(old.doubts) != 1 || !strings.Contains(old.doubts[0], "older copy") {
@@ -231,7 +232,7 @@ func TestOlderCopy(t *testing.T) {
 	}
 }
 
-// What can go wrong: members of two clusters with one id count each other.
+// TestTwoClusters checks that members of two clusters with the same cluster ID reject each other.
 func TestTwoClusters(t *testing.T) {
 	w := newTown(t)
 	a, _, _ := w.three()
@@ -242,7 +243,8 @@ func TestTwoClusters(t *testing.T) {
 	}
 }
 
-// What can go wrong: while nodes of an older build are members the newer ones don't count them, or go on to what those can't read.
+// TestOlderBuilds checks that a build without the identity handshake is accepted until the UUID is confirmed, and that
+// no UUID is proposed while such a build is a member.
 func TestOlderBuilds(t *testing.T) {
 	w := newTown(t)
 	a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
@@ -255,7 +257,7 @@ func TestOlderBuilds(t *testing.T) {
 	if n, _ := a.Next(a.members); n != 0 {
 		t.Error("a number is proposed while one member runs an older build")
 	}
-	c := w.start("c", 3, nil, nil) // upgraded: its directory had no standing, but has data
+	c := w.start("c", 3, nil, nil) // upgraded: the node has data but had no identity file
 	c.Voted()
 	w.found(a, b, c)
 	if a.Own().Flags&transport.Closed == 0 {
@@ -266,7 +268,8 @@ func TestOlderBuilds(t *testing.T) {
 	}
 }
 
-// What can go wrong: a read replica is added while a member's build does not know what that is, or such a build comes back later and counts it.
+// TestReadReplicas checks that a build without read replica support is detected, and is rejected once the cluster has
+// read replicas.
 func TestReadReplicas(t *testing.T) {
 	w := newTown(t)
 	there := false
@@ -287,7 +290,8 @@ func TestReadReplicas(t *testing.T) {
 	w.together(a, c, true)
 }
 
-// What can go wrong: a member that learned nothing of the founding's number, because it was away or ran an older build then, is shut out.
+// TestLearnsNumberFromPeers checks that a member that missed the cluster UUID in the log adopts it from its peers
+// instead of being rejected.
 func TestLearnsNumberFromPeers(t *testing.T) {
 	w := newTown(t)
 	a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
@@ -311,7 +315,8 @@ func TestLearnsNumberFromPeers(t *testing.T) {
 	}
 }
 
-// What can go wrong: a node that joined, became a member and lost its directory joins again under its id, and votes at once.
+// TestEmptiedDirectoryOfJoined checks that a node that joined and became a voter cannot join again under the same ID
+// with an empty directory.
 func TestEmptiedDirectoryOfJoined(t *testing.T) {
 	w := newTown(t)
 	a, _, _ := w.three()
@@ -329,7 +334,7 @@ func TestEmptiedDirectoryOfJoined(t *testing.T) {
 	w.together(a, d, false)
 }
 
-// What can go wrong: a file of a newer build, or a damaged one, is read as something else, or overwritten.
+// TestFile checks that Open rejects an identity file that is corrupt, truncated or from a newer build.
 func TestFile(t *testing.T) {
 	w := newTown(t)
 	a, _, _ := w.three()
@@ -351,7 +356,8 @@ func TestFile(t *testing.T) {
 	}
 }
 
-// What can go wrong: a cluster that was made of another one's log takes itself for that one again when it reads the log after a restart.
+// TestRecoveredClusterKeepsNewUUID checks that a cluster created from an old cluster's log keeps its new UUID when it
+// replays the old one after a restart.
 func TestFoundedFromLog(t *testing.T) {
 	w := newTown(t)
 	a := w.start("a", 1, nil, nil)
@@ -369,8 +375,8 @@ func TestFoundedFromLog(t *testing.T) {
 	}
 }
 
-// What can go wrong: a node was healed on an older copy while a peer was away. That peer remembers a later start, and makes the node suspect
-// again when it returns, perhaps when too few are left to heal it.
+// TestRecoveredCopyStaysRecovered checks that a node that has recovered on an outdated copy is not sent into recovery
+// again by a peer that was down and remembers a later start. There might then be too few nodes left to recover from.
 func TestHealedCopyStaysHealed(t *testing.T) {
 	w := newTown(t)
 	a, away, c := w.three()

@@ -10,7 +10,8 @@ import (
 
 func unattended(c *Config) { c.Founders = []wire.NodeID{1, 2, 3} }
 
-// What can go wrong: nodes that are always started in the same way found a cluster without one that has data and is away, or never found one.
+// TestUnattendedBootstrap checks that unattended nodes bootstrap a cluster once all initial members are up, and not
+// before, since a missing member might have data.
 func TestUnattendedFounding(t *testing.T) {
 	w := newTown(t)
 	a, b := w.start("a", 1, nil, unattended), w.start("b", 2, nil, unattended)
@@ -27,12 +28,12 @@ func TestUnattendedFounding(t *testing.T) {
 	if len(a.doubts)+len(b.doubts)+len(c.doubts) > 0 {
 		t.Error(a.doubts, b.doubts, c.doubts)
 	}
-	b = w.start("b", 2, b.disk, unattended) // the same start once more
+	b = w.start("b", 2, b.disk, unattended) // restart with the same settings
 	b.Voted()
 	w.together(a, b, true)
 }
 
-// What can go wrong: members that have lost their directories are restarted by a program, and vote as new ones.
+// TestUnattendedAfterLoss checks that unattended members that lost their directories never vote as new nodes.
 func TestUnattendedAfterLoss(t *testing.T) {
 	w := newTown(t)
 	a, b, _ := w.three()
@@ -41,12 +42,12 @@ func TestUnattendedAfterLoss(t *testing.T) {
 	if len(c.doubts) != 1 {
 		t.Errorf("of one that is lost: doubts %q", c.doubts)
 	}
-	w.together(a, c, true) // it is healed
+	w.together(a, c, true) // the node may connect in order to recover
 
 	a, _, _ = w.three()
 	b, c = w.start("b", 2, nil, unattended), w.start("c", 3, nil, unattended)
 	w.meet(a, b, c)
-	w.together(b, c, false) // else they would found a cluster without what node 1 has
+	w.together(b, c, false) // otherwise they would bootstrap a cluster without node 1's data
 
 	c = w.start("c", 3, nil, unattended)
 	if err := c.Judge(1, transport.Standing{}); err != nil || len(c.doubts) != 1 || !strings.Contains(c.doubts[0], "does not tell") {

@@ -24,8 +24,8 @@ func testBlock(t testing.TB, id wire.SessionID, first, acked wire.Seq, count int
 	return b
 }
 
-// admit admits a block and, if it is fresh, executes it with this result. It returns the verdict and what the client
-// would be told.
+// admit admits a block and, if it is new, executes it with the given result. It returns the verdict and, for a
+// duplicate or rejected block, the reply.
 func admit(t testing.TB, tb *Table, slot wire.Slot, id wire.SessionID, first, acked wire.Seq, count int, result string) (Verdict, wire.Reply) {
 	t.Helper()
 	v, kept, status := tb.Admit(testBlock(t, id, first, acked, count), slot, 7)
@@ -40,8 +40,8 @@ func admit(t testing.TB, tb *Table, slot wire.Slot, id wire.SessionID, first, ac
 	return v, r
 }
 
-// A retry must get the first execution's reply, whatever came between: a lost block out of order, acknowledgements,
-// and it must never be executed again. A table that forgets too early, or mixes blocks up, shows here.
+// TestSessionWindow checks that a retry gets the original reply and is never executed again, despite out-of-order
+// blocks and acknowledgements, and that inconsistent blocks are rejected.
 func TestSessionWindow(t *testing.T) {
 	tb := New(Limits{})
 	defer tb.Release()
@@ -80,8 +80,8 @@ func TestSessionWindow(t *testing.T) {
 	}
 }
 
-// The window is bounded: a client that never acknowledges is refused, not remembered for ever, and goes on as soon as
-// it acknowledges.
+// TestSessionWindowBound checks that a client that never acknowledges replies is rejected once its window is full, and
+// can continue after acknowledging.
 func TestSessionWindowBound(t *testing.T) {
 	tb := New(Limits{})
 	defer tb.Release()
@@ -102,8 +102,8 @@ func TestSessionWindowBound(t *testing.T) {
 	}
 }
 
-// A repeat in the same batch as its original meets it while it is pending; answering then would answer before
-// execution.
+// TestSessionPending checks that a duplicate in the same batch as its original gets Pending, so that it is not answered
+// before the original has been executed.
 func TestSessionPending(t *testing.T) {
 	tb := New(Limits{})
 	defer tb.Release()
@@ -121,8 +121,8 @@ func TestSessionPending(t *testing.T) {
 	}
 }
 
-// The table is full: the least recently used session goes, by slot order and not by anything local, and its client is
-// told instead of being executed twice.
+// TestSessionEviction checks that a full table evicts the least recently used session, and that this session's blocks
+// are then rejected rather than executed again.
 func TestSessionEviction(t *testing.T) {
 	tb := New(Limits{})
 	tb.limits.Sessions = 3
@@ -131,7 +131,7 @@ func TestSessionEviction(t *testing.T) {
 		tb.Open(wire.NewSessionID(1, i))
 	}
 	admit(t, tb, 2, wire.NewSessionID(1, 0), 1, 0, 1, "kept")
-	tb.Open(wire.NewSessionID(3, 0)) // evicts (1,1)
+	tb.Open(wire.NewSessionID(3, 0)) // evicts the session opened at slot 1, index 1
 	for i, gone := range []bool{false, true, false} {
 		v, _ := admit(t, tb, 4, wire.NewSessionID(1, i), 1, 0, 1, "")
 		if (v == Refused) != gone {
@@ -143,7 +143,8 @@ func TestSessionEviction(t *testing.T) {
 	}
 }
 
-// Reply bytes are bounded per session and in all; beyond, the reply is forgotten but never the fact of the execution.
+// TestSessionReplyBounds checks the per-session and total limits on cached replies. A block whose reply is dropped must
+// still be recognized as a duplicate.
 func TestSessionReplyBounds(t *testing.T) {
 	held := wire.Outstanding()
 	tb := New(Limits{})
@@ -152,18 +153,18 @@ func TestSessionReplyBounds(t *testing.T) {
 	tb.Open(a)
 	tb.Open(b)
 	admit(t, tb, 2, a, 1, 0, 1, strings.Repeat("a", 60))
-	admit(t, tb, 3, a, 2, 0, 1, strings.Repeat("b", 60)) // the first reply must go
+	admit(t, tb, 3, a, 2, 0, 1, strings.Repeat("b", 60)) // exceeds the session's limit, so the first reply is dropped
 	if v, r := admit(t, tb, 4, a, 1, 0, 1, ""); v != Repeat || r.Status != wire.StatusUnknown {
 		t.Errorf("forgotten reply: %d %v", v, r.Status)
 	}
 	if v, r := admit(t, tb, 4, a, 2, 0, 1, ""); v != Repeat || len(r.Results) != 60 {
 		t.Errorf("kept reply: %d %+v", v, r)
 	}
-	admit(t, tb, 5, a, 3, 0, 1, strings.Repeat("c", 101)) // never kept
+	admit(t, tb, 5, a, 3, 0, 1, strings.Repeat("c", 101)) // too large to cache at all
 	if v, r := admit(t, tb, 5, a, 3, 0, 1, ""); v != Repeat || r.Status != wire.StatusUnknown {
 		t.Errorf("oversized reply: %d %v", v, r.Status)
 	}
-	admit(t, tb, 6, b, 1, 0, 1, strings.Repeat("d", 95)) // 155 bytes in all: a is evicted
+	admit(t, tb, 6, b, 1, 0, 1, strings.Repeat("d", 95)) // 155 bytes in total, so session a is evicted
 	if tb.byID[a] != nil || tb.byID[b] == nil || tb.replyBytes != 95 {
 		t.Errorf("total bound: %d sessions, %d bytes", len(tb.byID), tb.replyBytes)
 	}
@@ -173,8 +174,8 @@ func TestSessionReplyBounds(t *testing.T) {
 	}
 }
 
-// A snapshot must carry the table exactly, order of use included: a replica that restored it and one that did not have to
-// judge every later block alike, or they diverge.
+// TestSessionSnapshotEquivalence checks that a table restored from a snapshot, including its LRU order, treats later
+// blocks exactly like the original. Otherwise replicas would diverge.
 func TestSessionSnapshotEquivalence(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -243,7 +244,7 @@ func roundTrip(t *testing.T, tb *Table) *Table {
 	return got
 }
 
-// A table that is cut short or senseless is an error, not a panic, and leaks nothing.
+// TestSessionDecodeMalformed checks that decoding a truncated or corrupt table neither panics nor leaks buffers.
 func TestSessionDecodeMalformed(t *testing.T) {
 	held := wire.Outstanding()
 	tb := New(Limits{})

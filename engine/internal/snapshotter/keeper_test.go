@@ -12,12 +12,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// host is a group whose clock stands still until it is moved. What should run in the background waits in jobs.
+// host is a fake Host with a manual clock. It queues background functions in jobs.
 type host struct {
 	now      int64
 	applied  wire.Slot
 	logBytes int64
-	sent     []wire.Message // without their data
+	sent     []wire.Message // copies of the sent messages
 	restored wire.Slot
 	trimmed  wire.Slot
 	jobs     []func()
@@ -44,7 +44,7 @@ func (h *host) Restore(f *snapshot.File) error {
 	return nil
 }
 
-// work runs what waits in the background.
+// work runs the queued background functions.
 func (h *host) work() {
 	jobs := h.jobs
 	h.jobs = nil
@@ -70,7 +70,7 @@ func newKeeper(t *testing.T) (*Keeper, *host, *Steps) {
 	return k, h, p
 }
 
-// text is a state.
+// text is a snapshot Body that consists of a string.
 type text string
 
 func (s text) Encode(w io.Writer) error { _, err := io.WriteString(w, string(s)); return err }
@@ -93,8 +93,8 @@ func (h *host) take(t *testing.T, k *Keeper, s wire.Slot, state string) {
 	}
 }
 
-// What can go wrong: a peer that was away for so long that its snapshot was given up waits for another one when it is back, as if it
-// were busy restoring. A quorum may depend on it.
+// TestSendAfterOneGivenUp checks that a peer whose transfer timed out gets a new one soon after asking, without the
+// grace period that follows a successful transfer. A quorum may depend on that peer.
 func TestSendAfterOneGivenUp(t *testing.T) {
 	k, h, p := newKeeper(t)
 	h.take(t, k, 88, "state")
@@ -128,8 +128,8 @@ func TestSendAfterOneGivenUp(t *testing.T) {
 	ask(1, "after it had time to")
 }
 
-// What can go wrong: the log is trimmed past the snapshot that a peer is receiving, so that the peer needs another one at once, and so
-// on for ever; or a peer that never ends keeps the log from being trimmed at all.
+// TestLogIsKeptForAPeer checks that the log is not trimmed past a snapshot that a peer is receiving, unless the log has
+// exceeded PinMax.
 func TestLogIsKeptForAPeer(t *testing.T) {
 	k, h, p := newKeeper(t)
 	h.take(t, k, 10, "state")
@@ -142,7 +142,7 @@ func TestLogIsKeptForAPeer(t *testing.T) {
 		h.take(t, k, s, "state")
 		return h.trimmed
 	}
-	next(11) // nothing lies Retain bytes behind yet
+	next(11) // the log is still too short to trim
 	if at := next(100); at != 10 {
 		t.Errorf("trimmed to %d while a peer receives the snapshot of 10", at)
 	}
@@ -152,7 +152,7 @@ func TestLogIsKeptForAPeer(t *testing.T) {
 	}
 }
 
-// What can go wrong: what one replica writes another cannot install, or a failure leaves the receiver unable to take the next one.
+// TestInstall checks that a snapshot written by one keeper can be sent to and installed by another.
 func TestInstall(t *testing.T) {
 	from, sender, steps := newKeeper(t)
 	sender.take(t, from, 50, string(make([]byte, 300<<10)))
@@ -176,8 +176,8 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-// What can go wrong: a snapshot that fails is tried again with every slot, or never; or a damaged one is not replaced because
-// nothing makes a new one due.
+// TestDueAgain checks that a failed snapshot is retried, but not after every slot, and that a damaged snapshot makes a
+// new one due.
 func TestDueAgain(t *testing.T) {
 	k, h, _ := newKeeper(t)
 	if k.Applied(1, 999) || !k.Applied(2, 1) {
@@ -209,8 +209,8 @@ func TestDueAgain(t *testing.T) {
 	}
 }
 
-// What can go wrong: a state many times larger than Every is written again and again, or a huge one lets the log grow without
-// bounds; or a member's early first snapshot makes all of its snapshots early.
+// TestLargeSnapshotsAreRare checks that the snapshot interval grows with the snapshot size up to EveryMax, and that
+// Config.First affects only the first snapshot.
 func TestLargeSnapshotsAreRare(t *testing.T) {
 	k, _, _ := newKeeper(t)
 	k.c.First = 300
@@ -222,7 +222,8 @@ func TestLargeSnapshotsAreRare(t *testing.T) {
 	}
 }
 
-// What can go wrong: with a long interval the log no longer reaches the snapshot before, so the newest is the only one to start from.
+// TestLogReachesTheSnapshotBefore checks that the log reaches back to the previous snapshot for any interval, so that
+// there is a fallback if the newest is damaged.
 func TestLogReachesTheSnapshotBefore(t *testing.T) {
 	for _, size := range []int64{1, 300, 700, 5000} {
 		k, h, _ := newKeeper(t)
@@ -242,8 +243,8 @@ func TestLogReachesTheSnapshotBefore(t *testing.T) {
 	}
 }
 
-// The marks decide what may be trimmed: too much, and a lagging peer needs a snapshot at once; a slot above the
-// snapshot's, and data is lost.
+// TestMarks checks the trim points that marks computes. Trimming too much would force lagging peers to fetch a
+// snapshot, and trimming past the snapshot would lose data.
 func TestMarks(t *testing.T) {
 	m := newMarks(1000)
 	if m.taken(1000) != 0 {

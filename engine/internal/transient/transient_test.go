@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A broken disk that is waited out loses votes, and a full one that is taken for broken costs a node. What an operator
-// reads must say what to do about each cause.
+// TestOf checks the classification of each errno, and that every transient cause has a remedy. Treating a broken disk
+// as transient would lose votes, and treating a full one as fatal would stop a healthy node.
 func TestOf(t *testing.T) {
 	for errno, want := range map[syscall.Errno]Cause{
 		syscall.ENOSPC: Disk, syscall.EDQUOT: Quota, syscall.EMFILE: Files, syscall.ENFILE: Files,

@@ -19,7 +19,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// largeFile makes a file that takes several steps.
+// largeFile creates a file that takes several steps to free.
 func largeFile(t *testing.T) string {
 	name := filepath.Join(t.TempDir(), "large")
 	must(t, os.WriteFile(name, nil, 0o600))
@@ -27,7 +27,7 @@ func largeFile(t *testing.T) string {
 	return name
 }
 
-// sizeAfter removes name, and returns the size that stat then finds.
+// sizeAfter removes name with InSteps and returns the size that stat reports afterwards.
 func sizeAfter(t *testing.T, name string, stat func() (fs.FileInfo, error)) int64 {
 	t.Helper()
 	must(t, InSteps(name))
@@ -39,7 +39,8 @@ func sizeAfter(t *testing.T, name string, stat func() (fs.FileInfo, error)) int6
 	return info.Size()
 }
 
-// What can go wrong: the steps shorten a file that somebody still reads, or keeps under another name as a backup.
+// TestFileInUseIsNotTruncated checks that InSteps does not truncate a file that is open elsewhere, has another hard
+// link, or is the target of the removed symlink.
 func TestOthersKeepTheWholeFile(t *testing.T) {
 	name := largeFile(t)
 	f, err := os.Open(name)
@@ -62,7 +63,8 @@ func TestOthersKeepTheWholeFile(t *testing.T) {
 	}
 }
 
-// What can go wrong: no file is ever freed in steps. A descriptor of the path alone sees the size without using the file.
+// TestUnusedFileShrinks checks that an unused file really is freed in steps. It watches the size through an O_PATH
+// descriptor, which does not count as an open file.
 func TestUnusedFileShrinks(t *testing.T) {
 	name := largeFile(t)
 	f, err := os.OpenFile(name, unix.O_PATH, 0)
