@@ -32,7 +32,7 @@ func TestAbandonAllowsAnOlderSnapshot(t *testing.T) {
 		t.Fatal(a, err)
 	}
 	if a, err := r.Chunk(900, uint64(len(older)), 0, older); err != nil || !a.Ignored {
-		t.Fatalf("a newer copy is under way, the older one is not ignored: %+v, %v", a, err)
+		t.Fatalf("the older snapshot was not ignored during a newer transfer: %+v, %v", a, err)
 	}
 	r.Abandon()
 	a, err := r.Chunk(900, uint64(len(older)), 0, older)

@@ -43,7 +43,7 @@ func TestCheck(t *testing.T) {
 		// Only Verify checks the file length field.
 		inLength := at >= len(original)-trailerSize+48 && at < len(original)-len(tailMagic)
 		if err := check(changed, 64); err == nil && !inLength {
-			t.Errorf("byte %d is changed, and nobody notices", at)
+			t.Errorf("a change to byte %d was not detected", at)
 		}
 		if err := check(original[:at], 64); !errors.Is(err, ErrCut) && !errors.Is(err, ErrDamaged) {
 			t.Errorf("cut at %d: %v", at, err)

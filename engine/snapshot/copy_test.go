@@ -51,7 +51,7 @@ func pump(t *testing.T, s *Sender, r *Receiver, rng *rand.Rand, piece int) *File
 	buf := make([]byte, piece)
 	for round := 0; !s.Done(); round++ {
 		if round > 100000 {
-			t.Fatalf("no end: acked %d of %d", s.Acked(), s.Total())
+			t.Fatalf("the transfer does not finish: acked %d of %d", s.Acked(), s.Total())
 		}
 		offset, n, err := s.Next(buf)
 		if err != nil {
@@ -171,7 +171,7 @@ func TestReceiverRefusesBadCopies(t *testing.T) {
 		"too small":       {slot, 100, 0, original[:100], ErrCut},
 		"beyond its end":  {slot, total, total - 1, original[:2], ErrCut},
 		"offset overflow": {slot, total, 1 << 63, original[:2], ErrCut},
-		"senseless total": {slot, 1 << 62, 0, original, ErrCut},
+		"absurd total":    {slot, 1 << 62, 0, original, ErrCut},
 	} {
 		ack, err := r.Chunk(c.slot, c.total, c.offset, c.data)
 		if !errors.Is(err, c.want) || ack.Installed != nil {
@@ -229,7 +229,7 @@ func TestAnotherFileOfTheSameSlotRestarts(t *testing.T) {
 		t.Fatalf("a middle piece of another file: %+v, want its sender to go back to 0", ack)
 	}
 	if ack := mustChunk(t, r, testMeta.Slot, a, 1000, 2000); ack.Offset != 2000 {
-		t.Fatalf("the copy under way was lost: %+v", ack)
+		t.Fatalf("the transfer in progress was discarded: %+v", ack)
 	}
 	if ack := mustChunk(t, r, testMeta.Slot, b, 0, len(b)); ack.Installed == nil {
 		t.Fatalf("the other file from its start: %+v", ack)
@@ -258,7 +258,7 @@ func TestSenderGoesBackOnlyOnRetry(t *testing.T) {
 	next(0, 0) // the window is full
 	total := uint64(len(original))
 	if s.Ack(5, total+1) == nil || s.Ack(total+1, total) == nil {
-		t.Fatal("senseless acknowledgements accepted")
+		t.Fatal("invalid acknowledgements were accepted")
 	}
 	if err := s.Ack(1500, total); err != nil {
 		t.Fatal(err)

@@ -142,7 +142,7 @@ func (tb *table) report(t testing.TB, must ...int) {
 	t.Log(b.String())
 	for _, o := range must {
 		if total[o] == 0 {
-			t.Errorf("outcome %d never came about", o)
+			t.Errorf("outcome %d never occurred", o)
 		}
 	}
 }
@@ -248,12 +248,12 @@ func enumerateFailures(t testing.TB, all *table) {
 		err   error
 	}{
 		{"EIO", []string{"writev", "create", "rename", "remove"}, syscall.EIO},
-		{"EIO of a sync, success from then on", []string{"sync", "syncdir"}, syscall.EIO},
+		{"EIO in one sync", []string{"sync", "syncdir"}, syscall.EIO},
 		{"ENOSPC", []string{"writev", "create", "rename", "syncdir"}, syscall.ENOSPC},
 		{"short write", []string{"writev"}, &vfs.PartialError{Bytes: 30, Err: syscall.ENOSPC}},
 		{"EDQUOT", []string{"writev", "create", "rename"}, syscall.EDQUOT},
 		{"EMFILE", []string{"create", "open", "openread", "list", "syncdir"}, syscall.EMFILE},
-		{"EIO of a read", []string{"readat", "list"}, syscall.EIO},
+		{"EIO in a read", []string{"readat", "list"}, syscall.EIO},
 	}
 	for at := 0; ; at++ {
 		kind := ""
@@ -275,7 +275,7 @@ func enumerateFailures(t testing.TB, all *table) {
 			}
 			var part *vfs.PartialError
 			if cause := f.err; err != nil && !errors.Is(err, cause) && !errors.As(err, &part) {
-				all.fail("%s: operation %d, %s: the play ended with %v", f.name, at, kind, err)
+				all.fail("%s: operation %d, %s: the scenario ended with %v", f.name, at, kind, err)
 			}
 			for i, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNone, vfs.KeepGarbage} {
 				after := memFS{l.fs.Clone()}
@@ -332,14 +332,14 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 		try(row, fmt.Sprintf("sector %d", s), func(m *vfs.Mem) { m.SetSector(path, s, p) })
 	}
 	for i := range len(original) * 8 {
-		try("a bit", fmt.Sprint(i), func(m *vfs.Mem) {
+		try("bit flip", fmt.Sprint(i), func(m *vfs.Mem) {
 			m.Corrupt(path, func(p []byte) []byte { p[i/8] ^= 1 << (i % 8); return p })
 		})
 	}
 	for s := range int64(len(original)) / vfs.SectorSize {
 		set("a sector zeroed", s, nil)
 		for from := range int64(len(original)) / vfs.SectorSize {
-			set("a sector with the content of another", s, m.Sector(path, from))
+			set("a sector overwritten by another", s, m.Sector(path, from))
 		}
 		try("a sector unreadable", fmt.Sprint(s), func(m *vfs.Mem) { m.Unreadable(path, s) })
 	}
@@ -348,13 +348,13 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 	}
 	for _, other := range []Meta{metaOf(44), {Cluster: testMeta.Cluster + 1, Group: testMeta.Group, Slot: 43}, {Cluster: testMeta.Cluster, Group: 9, Slot: 43}} {
 		_, p := source(t, other, bodyOf(43))
-		try("another snapshot, cluster's or group's under its name", fmt.Sprintf("%+v", other), func(m *vfs.Mem) { m.WriteFile(path, p) })
+		try("replaced by another snapshot", fmt.Sprintf("%+v", other), func(m *vfs.Mem) { m.WriteFile(path, p) })
 	}
 	if left := (memFS{m.Clone()}); two {
 		// If the newest file is missing, Latest returns the older one. The engine detects any gap to the log.
 		left.Remove(path)
 		if f, err := latest(left); err != nil || filepath.Base(f.Path) != Name(testMeta.Group, 42) {
-			t.Errorf("the newer lost: %+v, %v", f, err)
+			t.Errorf("after removing the newer snapshot: %+v, %v", f, err)
 		}
 	}
 }

@@ -6,23 +6,23 @@ import "errors"
 // file.
 var (
 	// ErrCut means that the file is truncated, or that its size differs from the size recorded in it.
-	ErrCut = errors.New("cut short")
+	ErrCut = errors.New("truncated")
 
 	// ErrDamaged means that a checksum does not match.
 	ErrDamaged = errors.New("damaged")
 
 	// ErrVersion means that the file was written by a build that uses another file format.
-	ErrVersion = errors.New("of another version")
+	ErrVersion = errors.New("unsupported format version")
 
 	// ErrForeign means that the snapshot belongs to another cluster or group.
-	ErrForeign = errors.New("of another cluster or group")
+	ErrForeign = errors.New("belongs to another cluster or group")
 
 	// ErrStale means that the file is intact but holds a different snapshot than its name indicates.
-	ErrStale = errors.New("not the snapshot its name says")
+	ErrStale = errors.New("content does not match the file name")
 )
 
 // ErrNone means that the directory holds no snapshot file of the group, valid or invalid.
-var ErrNone = errors.New("snapshot: none")
+var ErrNone = errors.New("snapshot: no snapshot found")
 
 // Error describes why a snapshot file was refused. It wraps ErrCut, ErrDamaged, ErrVersion, ErrForeign, ErrStale or a
 // file system error. Nothing was changed on disk.
@@ -50,7 +50,7 @@ type AllRefusedError struct {
 }
 
 func (e *AllRefusedError) Error() string {
-	return "snapshot: no good one: " + errors.Join(e.Refused...).Error()
+	return "snapshot: no valid snapshot: " + errors.Join(e.Refused...).Error()
 }
 
 // Unwrap returns the reasons.

@@ -64,17 +64,17 @@ const versionsAhead = 1000
 // version may compute the CRC differently.
 func parseHeader(p []byte) (Meta, error) {
 	if len(p) < headerSize {
-		return Meta{}, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes do not hold a header", len(p))}
+		return Meta{}, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes are too few for a header", len(p))}
 	}
 	if string(p[:8]) != headMagic {
-		return Meta{}, &Error{Err: ErrDamaged, Detail: "does not begin like a snapshot"}
+		return Meta{}, &Error{Err: ErrDamaged, Detail: "not a snapshot file (bad magic)"}
 	}
 	crcOK := le.Uint32(p[60:]) == crc32.Checksum(p[:60], wire.Castagnoli)
 	if v := le.Uint32(p[8:]); v != version && crcOK || v > version && v < version+versionsAhead && !versionDamaged(p) {
 		return Meta{}, &Error{Err: ErrVersion, Detail: fmt.Sprintf("version %d, this build reads %d: run the build that wrote it", v, version)}
 	}
 	if !crcOK {
-		return Meta{}, &Error{Err: ErrDamaged, Detail: "header checksum"}
+		return Meta{}, &Error{Err: ErrDamaged, Detail: "header checksum mismatch"}
 	}
 	return Meta{
 		Group:   wire.GroupID(le.Uint32(p[12:])),
@@ -109,12 +109,12 @@ func appendLengths(dst []byte, raw, stream uint64) []byte {
 func parseTrailer(p []byte, size int64) (trailer, error) {
 	var t trailer
 	if len(p) != trailerSize || string(p[56:]) != tailMagic {
-		return t, &Error{Err: ErrCut, Detail: "does not end like a snapshot"}
+		return t, &Error{Err: ErrCut, Detail: "the trailer is missing"}
 	}
 	t.raw, t.stream = le.Uint64(p), le.Uint64(p[8:])
 	copy(t.sum[:], p[trailerHashed:])
 	if said := le.Uint64(p[48:]); said != uint64(size) || t.stream != uint64(size)-headerSize-trailerSize {
-		return t, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes, should have %d", size, said)}
+		return t, &Error{Err: ErrCut, Detail: fmt.Sprintf("the file has %d bytes instead of %d", size, said)}
 	}
 	return t, nil
 }

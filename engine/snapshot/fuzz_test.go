@@ -50,7 +50,7 @@ func FuzzStream(f *testing.F) {
 		fs := place(forged(testMeta, raw, stream))
 		v, err := Verify(fs, "d/"+Name(testMeta.Group, testMeta.Slot))
 		if err != nil {
-			t.Fatalf("sound file refused: %v", err)
+			t.Fatalf("valid file refused: %v", err)
 		}
 		r, err := v.Open()
 		if err != nil {

@@ -27,7 +27,7 @@ func TestIndexHasTheNamesOnTheDisk(t *testing.T) {
 			known, err := listSlots(fs, dir, g)
 			there, _ := listSlots(OS(), dir, g)
 			if err != nil || !slices.Equal(known, there) {
-				t.Fatalf("group %d: %v known, %v there: %v", g, known, there, err)
+				t.Fatalf("group %d: %v in the cache, %v on disk: %v", g, known, there, err)
 			}
 		}
 	}

@@ -47,7 +47,7 @@ func packed(t *testing.T, body []byte, piece int) *File {
 	}
 	defer r.Close()
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, body) {
-		t.Fatalf("a body of %d bytes comes back as %d others: %v", len(body), len(got), err)
+		t.Fatalf("wrote a body of %d bytes, read back %d different bytes: %v", len(body), len(got), err)
 	}
 	return f
 }

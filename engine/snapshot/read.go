@@ -74,7 +74,7 @@ func verify(f FileHandle) (*File, error) {
 		return nil, err
 	}
 	if !bytes.Equal(sum.Sum(nil), t.sum[:]) {
-		return nil, &Error{Err: ErrDamaged, Detail: "checksum"}
+		return nil, &Error{Err: ErrDamaged, Detail: "checksum mismatch"}
 	}
 	return &File{Meta: m, Size: size, Raw: int64(t.raw), Sum: t.sum}, nil
 }
@@ -86,7 +86,7 @@ func readEnds(f FileHandle) (Meta, trailer, int64, error) {
 		return Meta{}, trailer{}, 0, err
 	}
 	if size < headerSize+trailerSize {
-		return Meta{}, trailer{}, 0, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes do not hold a snapshot", size)}
+		return Meta{}, trailer{}, 0, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes are too few for a snapshot", size)}
 	}
 	var b [headerSize]byte
 	if err := readFull(f, b[:], 0); err != nil {
@@ -167,7 +167,7 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 	r.n += uint64(n)
 	switch {
 	case r.n > r.t.raw:
-		n, err = 0, at(r.path, &Error{Err: ErrDamaged, Detail: "body longer than it says"})
+		n, err = 0, at(r.path, &Error{Err: ErrDamaged, Detail: "the body exceeds its recorded length"})
 	case errors.Is(err, io.EOF):
 		err = r.finish()
 	case err != nil:
@@ -184,7 +184,7 @@ func (r *bodyReader) finish() error {
 	}
 	r.sum.Write(appendLengths(nil, r.t.raw, r.t.stream))
 	if r.n != r.t.raw || !bytes.Equal(r.sum.Sum(nil), r.t.sum[:]) {
-		return at(r.path, &Error{Err: ErrDamaged, Detail: "body does not fit its checksum"})
+		return at(r.path, &Error{Err: ErrDamaged, Detail: "the body does not match its checksum"})
 	}
 	return io.EOF
 }

@@ -187,7 +187,7 @@ func padding(end, size int64) (align, pad []byte) {
 func (l *Log) note(r *wire.Record, p []byte) {
 	h, err := wire.ParseHeader(p)
 	if err != nil || h.Size() != len(p) || h.Kind != r.Kind || h.Group != r.Group || h.Cluster != l.id.Cluster {
-		panic(fmt.Sprintf("BUG: wal: append of a %v record of group %d whose frame of %d bytes says %+v (%v)",
+		panic(fmt.Sprintf("BUG: wal: %v record of group %d does not match its frame of %d bytes with header %+v (%v)",
 			r.Kind, r.Group, len(p), h, err))
 	}
 	if r.Kind == wire.KindRecMembers {

@@ -360,7 +360,7 @@ func TestZerosAhead(t *testing.T) {
 			}
 		}
 		if err := l.Close(); err != nil || withZeros != c.withZeros {
-			t.Errorf("commands of %d bytes: %d of 100 writes took zeros along, want %d; %v", c.size, withZeros, c.withZeros, err)
+			t.Errorf("commands of %d bytes: %d of 100 writes zeroed ahead, want %d; %v", c.size, withZeros, c.withZeros, err)
 		}
 	}
 }

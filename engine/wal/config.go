@@ -112,19 +112,19 @@ func (c Config) withDefaults() (Config, error) {
 		add("no directory given")
 	}
 	if c.Node == 0 {
-		add("node id 0 names no node")
+		add("node id must not be 0")
 	}
 	if c.SegmentBytes < 0 || c.SegmentBytes > SegmentBytesMax {
 		add("segment size of %d bytes is outside 0..%d", c.SegmentBytes, SegmentBytesMax)
 	}
 	if c.FirstBytes < 0 {
-		add("first segment of %d bytes", c.FirstBytes)
+		add("size of the first segment must not be negative, got %d bytes", c.FirstBytes)
 	}
 	if c.SparesMax < 0 {
-		add("%d spare segments", c.SparesMax)
+		add("number of spare segments must not be negative, got %d", c.SparesMax)
 	}
 	if c.Policy.Mode == Interval && c.Policy.Every <= 0 {
-		add("fsync interval of %v", c.Policy.Every)
+		add("fsync interval must be positive, got %v", c.Policy.Every)
 	}
 	if c.Bootstrap && len(c.Members) == 0 {
 		add("bootstrap needs the members of the cluster")
@@ -138,10 +138,10 @@ func (c Config) withDefaults() (Config, error) {
 		add("protocol %.40q: need one line of at most %d bytes", c.Protocol, protocolMax)
 	}
 	if len(c.Members) > wire.NodesMax {
-		add("%d members, limit %d", len(c.Members), wire.NodesMax)
+		add("%d members exceed the limit of %d", len(c.Members), wire.NodesMax)
 	}
 	if len(slices.Compact(slices.Clone(c.Members))) != len(c.Members) || slices.Contains(c.Members, 0) {
-		add("members %v: zero or repeated id", c.Members)
+		add("members %v contain a zero or duplicate id", c.Members)
 	}
 	if c.SegmentBytes == 0 {
 		c.SegmentBytes = SegmentBytesDefault

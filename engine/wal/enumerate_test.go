@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
-var scriptsFlag = flag.Int("wal.scripts", 1, "random scripts, beside the fixed one, for the enumeration of crashes and failures")
+var scriptsFlag = flag.Int("wal.scripts", 1, "number of random scripts that the fault enumerations run in addition to the fixed one")
 
 // fixedScript is the hand-written test script (see run.do for the syntax). It covers two Paxos groups, promises and
 // votes, Appends that extend a commit group, commit groups of one and of many sectors, an oversized record, segment
@@ -121,7 +121,7 @@ func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, 
 	}
 	ops := baseline.m.Ops()
 	if s := baseline.l.Stats(); seed == 0 && s.Recycled == 0 || ops < 60 {
-		t.Fatalf("script %d does not exercise what it is for: %d operations, %+v", seed, ops, s)
+		t.Fatalf("script %d is too short or recycles no segment: %d operations, %+v", seed, ops, s)
 	}
 	for at := 1; at <= ops; at += stride {
 		r := newGrowingRun(t, vfs.NewMem(), 1, policy, size)
@@ -232,16 +232,16 @@ var writes = []string{"writev", "preallocate", "create", "rename"}
 
 var failures = []failure{
 	{"EIO", append(writes, "remove", "mkdirall"), syscall.EIO, false},
-	{"EIO of a sync, success from then on", syncs, syscall.EIO, false},
-	{"ENOSPC of a sync, success from then on", syncs, syscall.ENOSPC, false},
-	{"EINTR of a sync, success from then on", syncs, syscall.EINTR, false},
+	{"EIO in one sync", syncs, syscall.EIO, false},
+	{"ENOSPC in one sync", syncs, syscall.ENOSPC, false},
+	{"EINTR in one sync", syncs, syscall.EINTR, false},
 	{"ENOSPC", writes, syscall.ENOSPC, true},
 	{"EDQUOT", append(writes, "remove"), syscall.EDQUOT, true},
 	{"short write", []string{"writev", "preallocate"}, &vfs.PartialError{Bytes: vfs.SectorSize, Err: syscall.ENOSPC}, true},
 	{"short write inside a sector", []string{"writev", "preallocate"}, &vfs.PartialError{Bytes: 700, Err: syscall.EIO}, false},
-	{"EINTR of an allocation", []string{"preallocate"}, &vfs.PartialError{Bytes: 5000, Err: syscall.EINTR}, true},
+	{"EINTR in fallocate", []string{"preallocate"}, &vfs.PartialError{Bytes: 5000, Err: syscall.EINTR}, true},
 	{"EMFILE", []string{"create", "open", "openread", "list", "lock", "syncdir"}, syscall.EMFILE, true},
-	{"EIO of a read", []string{"readat", "list"}, syscall.EIO, false},
+	{"EIO in a read", []string{"readat", "list"}, syscall.EIO, false},
 }
 
 var syncs = []string{"sync", "datasync", "syncdir"}
@@ -307,9 +307,9 @@ func enumerateFailures(t testing.TB, all *tally, script []string, seed uint64) (
 			r, err := enumerateFailure(t, all, script, f, f.name, at, 1+at%3, what)
 			retried += r.full
 			if err != nil && !r.restarting {
-				all.note(f.name, silent, fmt.Errorf("the cause has passed, and the log does not go on: %w", err), what)
+				all.note(f.name, silent, fmt.Errorf("the log still fails after the transient error is gone: %w", err), what)
 			}
-			enumerateFailure(t, all, script, f, f.name+", for good", at, 1<<30, what)
+			enumerateFailure(t, all, script, f, f.name+", permanent", at, 1<<30, what)
 		}
 	}
 	return retried
@@ -345,14 +345,14 @@ func (r *run) finished(err error, f failure) error {
 		answer = part.Err
 	}
 	if !errors.Is(err, answer) {
-		return fmt.Errorf("the play ended with %w, not with %w", err, answer)
+		return fmt.Errorf("the script ended with %w, not with %w", err, answer)
 	}
 	if r.restarting {
 		return nil
 	}
 	if f.transient {
 		if _, again := r.l.Sync(); !errors.As(err, new(*FullError)) || again != nil {
-			return fmt.Errorf("%w ended the log: %v", err, again)
+			return fmt.Errorf("transient error %w was fatal to the log: %v", err, again)
 		}
 		return nil
 	}
@@ -394,7 +394,7 @@ func enumerateLies(t testing.TB, all *tally, script []string, seed uint64) {
 				t.Fatalf("%s: %v", what, err)
 			}
 			r.m.PowerLoss(vfs.LoseAll, 0)
-			r.reread(all, "a write never done, power loss at the end", r.m, uint64(at), what, any...)
+			r.reread(all, "lost write, then power loss", r.m, uint64(at), what, any...)
 		case "datasync", "sync", "syncdir":
 			n := 0
 			r := newRun(t, vfs.NewMem(), 1, Policy{})
@@ -411,7 +411,7 @@ func enumerateLies(t testing.TB, all *tally, script []string, seed uint64) {
 			for _, loss := range vfs.Losses() {
 				m := r.m.Clone()
 				m.PowerLoss(loss, uint64(at))
-				r.reread(all, "a sync that did nothing, then "+loss.String(), m, uint64(at), what, any...)
+				r.reread(all, "skipped sync, then "+loss.String(), m, uint64(at), what, any...)
 			}
 		}
 	}

@@ -101,20 +101,20 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		row, used := "a bit of the identity file", int64(len(p))
+		row, used := "bit flip in the identity file", int64(len(p))
 		if id, ok := parseName(filepath.Base(name), segmentPrefix); ok {
-			row = "a bit of a segment"
+			row = "bit flip in a segment"
 			_, used = groupsOf(t, r.m, id)
 			used += sectorSize
 		} else if strings.Contains(name, sparePrefix) {
-			row, used = "a bit of a spare", 0
+			row, used = "bit flip in a spare", 0
 		}
 		for i := int64(0); i < int64(len(p)); i += stride {
 			bits, in := []int{int(i) % 8}, ""
 			if i < used {
 				bits = []int{0, 1, 2, 3, 4, 5, 6, 7}
 			} else if used > 0 {
-				in = " behind its end"
+				in = " (unused part)"
 			}
 			for _, bit := range bits {
 				r.damaged(all, row+in, fmt.Sprintf("%s, byte %d, bit %d", name, i, bit), false, func(m *vfs.Mem) {
@@ -163,14 +163,14 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 	}
 	for _, at := range places {
 		set("a sector zeroed", at, make([]byte, sectorSize), "zeros")
-		set("a sector as it was before", at, r.m.SectorBefore(at.name, at.s), "stale")
+		set("a sector reverted to its old content", at, r.m.SectorBefore(at.name, at.s), "stale")
 		for _, from := range places {
-			set("a sector with the content of another", at, r.m.Sector(from.name, from.s), fmt.Sprintf("that of %s, %d", from.name, from.s))
+			set("a sector overwritten by another", at, r.m.Sector(from.name, from.s), fmt.Sprintf("copied from %s, sector %d", from.name, from.s))
 			old := r.m.SectorBefore(from.name, from.s)
 			if len(old) == 0 || at == from {
 				continue
 			}
-			r.damaged(all, "the last write of a sector went to another", fmt.Sprintf("%v instead of %v", at, from), true, func(m *vfs.Mem) {
+			r.damaged(all, "misdirected write", fmt.Sprintf("%v instead of %v", at, from), true, func(m *vfs.Mem) {
 				m.SetSector(at.name, at.s, m.Sector(from.name, from.s))
 				m.SetSector(from.name, from.s, old)
 			})
@@ -179,7 +179,7 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 			set("a sector of another node's log", at, foreign.m.Sector(at.name, at.s), "foreign")
 		}
 		r.damaged(all, "a sector unreadable", fmt.Sprintf("%s, sector %d", at.name, at.s), false, func(m *vfs.Mem) { m.Unreadable(at.name, at.s) })
-		r.damaged(all, "all sectors from one on zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *vfs.Mem) {
+		r.damaged(all, "file tail zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *vfs.Mem) {
 			m.Corrupt(at.name, func(p []byte) []byte { clear(p[at.s*sectorSize:]); return p })
 		})
 		r.damaged(all, "a page zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *vfs.Mem) {
@@ -213,7 +213,7 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 		}
 		try("a file lost", func(m *vfs.Mem) { removeAll(m, []string{name}) })
 		try("a file emptied", func(m *vfs.Mem) { m.WriteFile(name, nil) })
-		try("a file cut in half", func(m *vfs.Mem) { m.Corrupt(name, func(p []byte) []byte { return p[:len(p)/2] }) })
+		try("a file truncated by half", func(m *vfs.Mem) { m.Corrupt(name, func(p []byte) []byte { return p[:len(p)/2] }) })
 		if p, err := vfs.ReadFile(foreign.m, name); err == nil {
 			try("another node's file", func(m *vfs.Mem) { m.WriteFile(name, p) })
 		}
@@ -227,7 +227,7 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 	lost := func(m *vfs.Mem) { removeAll(m, names) }
 	theirs := func(m *vfs.Mem) { replaceAll(m, names, foreign) }
 	r.replayed(all, "the directory emptied", "all files", lost, refused)
-	r.replayed(all, "the directory another node's", "all files", theirs, refused)
+	r.replayed(all, "another node's directory", "all files", theirs, refused)
 	r.refusesBootstrap(all, "bootstrap over another node's directory", "all files", theirs)
 }
 

@@ -16,10 +16,10 @@ var (
 	ErrInUse = errors.New("directory is in use")
 
 	// ErrNotBootstrapped means that the directory holds no log and Config.Bootstrap is not set.
-	ErrNotBootstrapped = errors.New("no log here")
+	ErrNotBootstrapped = errors.New("no log found")
 
 	// ErrHistory means that Config.Bootstrap is set, but the directory already holds a used log or part of one.
-	ErrHistory = errors.New("a log is already here")
+	ErrHistory = errors.New("the directory already contains a log")
 
 	// ErrClosed is returned by calls on a closed log.
 	ErrClosed = errors.New("wal: closed")
@@ -40,7 +40,7 @@ func (e *FullError) Error() string {
 	if transient.Of(e.Err) == transient.Disk {
 		return fmt.Sprintf("disk full: %v", e.Err)
 	}
-	return fmt.Sprintf("not written yet: %v", e.Err)
+	return fmt.Sprintf("write failed temporarily: %v", e.Err)
 }
 
 func (e *FullError) Unwrap() error { return e.Err }
@@ -89,7 +89,7 @@ type IdentityError struct {
 // Lost reports whether the error is about a missing identity file, as opposed to a mismatch with the configuration.
 func (e *IdentityError) Lost() bool { return e.Reason == identityLost }
 
-const identityLost = "the segments are here but not the identity file: part of the directory is lost"
+const identityLost = "the directory has log segments but no identity file, so part of it has been lost"
 
 func (e *IdentityError) Error() string {
 	return fmt.Sprintf("wal: %s: %s", e.Dir, e.Reason)
@@ -98,15 +98,17 @@ func (e *IdentityError) Error() string {
 // corruptRemedy tells the operator what to do about a corrupt log. This advice holds for any cluster; engine.Situation
 // gives more specific advice. Deleting the damaged part is never a remedy, because the node would then vote without
 // knowing its earlier votes.
-const corruptRemedy = "nothing was changed; bring back the undamaged file, or mend it with the records of the others: 'paxbench wal repair'"
+const corruptRemedy = "nothing was changed; restore an undamaged copy of the file, " +
+	"or repair it from the other nodes' logs with 'paxbench wal repair'"
 
 // TornError reports that the log has a torn tail, and that the configuration forbids truncating it (see
 // Config.RefuseTorn). Nothing was changed on disk.
 type TornError struct{ Verdict Verdict }
 
 func (e *TornError) Error() string {
-	return fmt.Sprintf("wal: %s ends at offset %d with %d bytes that are not a whole group: %s. After a power loss this is most likely a write"+
-		" that nobody was told of; after damage to the disk it may have held acknowledged records. Nothing was changed",
+	return fmt.Sprintf("wal: %s ends at offset %d with a torn tail of %d bytes: %s. "+
+		"After a power loss, this is most likely a write that was never acknowledged. "+
+		"After disk damage, it may have held acknowledged records. Nothing was changed",
 		e.Verdict.File, e.Verdict.Offset, e.Verdict.Bytes, e.Verdict.Reason)
 }
 
@@ -135,7 +137,7 @@ type VersionError struct {
 
 func (e *VersionError) Error() string {
 	reason := cmp.Or(e.Reason, fmt.Sprintf("format version %d, this build reads version %d", e.Got, e.Want))
-	return fmt.Sprintf("wal: %s is of another version: %s. Nothing is wrong with it: run the build that wrote it", e.File, reason)
+	return fmt.Sprintf("wal: %s is of another version: %s. The file is not damaged: run the build that wrote it", e.File, reason)
 }
 
 // isVersion reports whether err is or wraps a *VersionError.

@@ -106,7 +106,7 @@ func decodeSegmentHeader(name string, p []byte) (segmentHeader, error) {
 	count := le.Uint32(p[28:])
 	if count > wire.NodesMax || h.Size < segmentHeaderSize+sealSize || h.Size%sectorSize != 0 || h.First == 0 ||
 		h.Oldest == 0 || h.Oldest > h.ID {
-		return bad("the segment header is senseless: %d members, %d bytes, segment %d, oldest %d, LSN %d",
+		return bad("the segment header is invalid: %d members, %d bytes, segment %d, oldest %d, LSN %d",
 			count, h.Size, h.ID, h.Oldest, h.First)
 	}
 	for i := range int(count) {

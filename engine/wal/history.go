@@ -29,7 +29,8 @@ func (v Verdict) String() string {
 	if !v.Torn {
 		return "clean"
 	}
-	return fmt.Sprintf("torn tail cut in %s at offset %d: %d bytes and %d whole groups from LSN %d on, none known to have been acknowledged (%s)",
+	return fmt.Sprintf("torn tail truncated in %s at offset %d: %d bytes, including %d intact commit groups, "+
+		"starting at LSN %d; none of it is known to have been acknowledged (%s)",
 		v.File, v.Offset, v.Bytes, v.Groups, v.LSN, v.Reason)
 }
 
@@ -191,9 +192,9 @@ func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	case !follows:
 		reason := end.reason
 		if reason == "" {
-			reason = fmt.Sprintf("the segment ends before LSN %d, with an end mark", w.next)
+			reason = fmt.Sprintf("the segment has an end marker before LSN %d", w.next)
 		}
-		return w.corrupt("%s; it was durable, for segment %d begins at LSN %d", reason, next.ID, next.First)
+		return w.corrupt("%s; this is not a torn write, because segment %d begins at LSN %d", reason, next.ID, next.First)
 	}
 	h.lastSeal = s
 	return nil
@@ -210,11 +211,12 @@ func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	if end.sealed {
 		return v, &CorruptError{
 			File:   filepath.Join(dir, segmentName(w.header.ID+1)),
-			Reason: fmt.Sprintf("the file is missing: segment %d says that it exists", w.header.ID),
+			Reason: fmt.Sprintf("the file is missing, although the seal of segment %d shows that it existed", w.header.ID),
 		}
 	}
 	if w.groups == 0 {
-		return v, w.corrupt("the segment's opening group is damaged; it was durable before the segment got its name")
+		return v, w.corrupt("the segment's first commit group is damaged; " +
+			"this is not a torn write, because it was synced when the segment was created")
 	}
 	later := w.later(w.off)
 	if plant.Is(plant.ZeroIsEnd) && allZero(w.page()[:sectorSize]) {
@@ -227,7 +229,8 @@ func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	v.Bytes = end.claims
 	for _, f := range later {
 		if f.Durable >= w.next && !plant.Is(plant.TornTailAlways) {
-			return v, w.corrupt("%s; it was durable, for what stands for LSN %d at offset %d says that everything through LSN %d was",
+			return v, w.corrupt("%s; this is not a torn write, because the header for LSN %d at offset %d "+
+				"shows that the log was durable through LSN %d",
 				reason, f.First, f.off, f.Durable)
 		}
 		v.Bytes = max(v.Bytes, f.off+groupHeaderSize+int64(f.Length)-w.off)

@@ -170,10 +170,10 @@ func (id Identity) check(c *Config) error {
 	case id.Node != c.Node:
 		return &IdentityError{c.Dir, fmt.Sprintf("this is the log of node %d, not of node %d", id.Node, c.Node)}
 	case len(c.Members) > 0 && !slices.Equal(id.Members, c.Members):
-		return &IdentityError{c.Dir, fmt.Sprintf("this log was made for the members %v, not for %v",
+		return &IdentityError{c.Dir, fmt.Sprintf("this log was created with the members %v, not %v",
 			id.Members, c.Members)}
 	case len(c.Members) > 0 && id.Protocol != c.Protocol:
-		return &IdentityError{c.Dir, fmt.Sprintf("this log was written by protocol %q, not by %q: the votes in it mean something else",
+		return &IdentityError{c.Dir, fmt.Sprintf("this log was written by protocol %q, not by %q, and their votes are not compatible",
 			cmp.Or(id.Protocol, "multi"), cmp.Or(c.Protocol, "multi"))}
 	}
 	return nil

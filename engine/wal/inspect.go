@@ -147,7 +147,7 @@ func (s *SegmentReport) record(w *walker, off int64, lsn wire.LSN, frame []byte,
 		if newer := unknownRecord(w.name, frame, err); newer != nil {
 			return newer
 		}
-		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("not a record of this version: %v", err), Err: err}
+		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("cannot decode the record: %v", err), Err: err}
 	}
 	r := &e.Record
 	s.Records, s.Last = s.Records+1, lsn

@@ -184,7 +184,7 @@ func openIdentity(c *Config) (id Identity, made bool, err error) {
 		return id, true, err
 	case ok && !segments:
 		return id, false, &CorruptError{File: filepath.Join(c.Dir, identityName),
-			Reason: "the log was made, but none of its segments is here"}
+			Reason: "the identity file exists, but all log segments are missing"}
 	case ok:
 		return id, false, id.check(c)
 	case segments:
@@ -214,7 +214,7 @@ func clearLeftover(c *Config, id Identity, name string) error {
 	switch seg, isSegment := parseName(name, segmentPrefix); {
 	case isSegment && seg == 1 && unused(c.FS, path, id):
 	case isSegment || spare || name == suspectName:
-		return fmt.Errorf("wal: %s: %w: %s is in the way", c.Dir, ErrHistory, name)
+		return fmt.Errorf("wal: %s: %w: found %s", c.Dir, ErrHistory, name)
 	case filepath.Ext(name) != tmpSuffix:
 		return nil
 	}

@@ -64,7 +64,7 @@ func rejoin(c *Config, why string) error {
 		for _, n := range names {
 			if strings.HasSuffix(n, lostSuffix) {
 				if err := c.FS.Remove(filepath.Join(c.Dir, n)); err != nil {
-					return fmt.Errorf("wal: rejoin: remove what was put aside before: %w", err)
+					return fmt.Errorf("wal: rejoin: remove old .lost file: %w", err)
 				}
 			}
 		}
@@ -140,7 +140,7 @@ func moveAside(c *Config, names []string, match func(string) bool) error {
 		}
 		path := filepath.Join(c.Dir, n)
 		if err := c.FS.Rename(path, path+lostSuffix); err != nil {
-			return fmt.Errorf("wal: put aside: %w", err)
+			return fmt.Errorf("wal: move aside: %w", err)
 		}
 	}
 	if err := c.FS.SyncDir(c.Dir); err != nil {

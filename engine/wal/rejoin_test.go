@@ -28,7 +28,7 @@ func damagedLogs(t testing.TB) map[string]*vfs.Mem {
 		return m
 	}
 	return map[string]*vfs.Mem{
-		"a sound log":       damagedLog(func(*vfs.Mem) {}),
+		"an intact log":     damagedLog(func(*vfs.Mem) {}),
 		"an empty one":      damagedLog(func(m *vfs.Mem) { removeAll(m, names) }),
 		"no identity":       damagedLog(func(m *vfs.Mem) { removeAll(m, []string{filepath.Join(testDir, identityName)}) }),
 		"no newest segment": damagedLog(func(m *vfs.Mem) { removeAll(m, []string{last}) }),
@@ -105,7 +105,7 @@ func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 	m.PowerLoss(vfs.LoseAll, salt)
 	l, rec, err = openReplay(c)
 	if err != nil || l.Suspect() == "" || !l.Lost() || len(rec.votes) != 0 {
-		all.note(row, silent, err, what+": not an empty suspect log after all")
+		all.note(row, silent, err, what+": the log is not empty and suspect after Rejoin")
 		return
 	}
 	if err := l.ClearSuspect(); err != nil {
@@ -176,7 +176,7 @@ func TestRejoinRefuses(t *testing.T) {
 // fill the disk.
 func TestRejoinKeepsOneLogAside(t *testing.T) {
 	r := closedRun(t, smallScript, false)
-	m := damagedLogs(t)["a sound log"]
+	m := damagedLogs(t)["an intact log"]
 	aside := func() (names []string) {
 		all, err := m.List(testDir)
 		if err != nil {

@@ -181,7 +181,7 @@ func (r *repair) checkComplete() error {
 	}
 	if first := r.segs[0].id; first > oldest {
 		errs = append(errs, &UnrepairableError{File: filepath.Join(r.c.Dir, segmentName(first-1)), Reason: "the file is missing",
-			Missing: fmt.Sprintf("the log needs segments %d to %d, and no other node has their like", oldest, newest.id)})
+			Missing: fmt.Sprintf("the log needs segments %d to %d, and a lost segment cannot be rebuilt from other nodes", oldest, newest.id)})
 	}
 	r.rep.Places = slices.DeleteFunc(r.rep.Places, func(p RepairedPlace) bool {
 		id, _ := parseName(filepath.Base(p.File), segmentPrefix)
@@ -226,7 +226,7 @@ func (r *repair) write() error {
 	h, err := readHistory(fsys, r.c.Dir, r.owner, historyVisitor{})
 	r.rep.Verdict = h.verdict
 	if err != nil {
-		return fmt.Errorf("wal: repair: after it was written: %w", err)
+		return fmt.Errorf("wal: repair: verify the repaired log: %w", err)
 	}
 	return nil
 }
@@ -256,7 +256,7 @@ func loadSectors(fsys FS, name string, buf []byte) (p []byte, unread int, err er
 		return nil, 0, err
 	}
 	if size > repairFileMax {
-		return nil, 0, fmt.Errorf("%s has %d bytes: no segment has", name, size)
+		return nil, 0, fmt.Errorf("%s has %d bytes, which is too large for a segment", name, size)
 	}
 	p = slices.Grow(buf[:0], int(size))[:size]
 	for off := int64(0); off < size; {

@@ -150,7 +150,7 @@ func (r *run) repairs(n *repairTally, row, what string, from []string, used map[
 		n.note(row, unrepaired)
 		n.refusals = append(n.refusals, fmt.Sprintf("%s: %s: %v", row, what, err))
 		if before == nil {
-			fault("a log that is not refused cannot be repaired: %v", err)
+			fault("Repair failed on a log that Inspect accepts: %v", err)
 		}
 		if !strings.Contains(err.Error(), testDir) {
 			fault("no file is named: %v", err)
@@ -160,7 +160,7 @@ func (r *run) repairs(n *repairTally, row, what string, from []string, used map[
 		fault("%+v was repaired and is refused: %v", rep, after)
 	case len(rep.Files) == 0:
 		if before != nil {
-			fault("nothing was done, and it was refused: %v", before)
+			fault("Repair succeeded without changing a corrupt log: %v", before)
 		}
 		if h.Verdict.Torn {
 			n.note(row, tornLeft)
@@ -261,9 +261,9 @@ func enumerateRepair(t testing.TB, n *repairTally, script []string) {
 				}
 			}
 			set("a sector zeroed", make([]byte, sectorSize))
-			set("a sector as it was before", r.m.SectorBefore(s.File, at))
-			set("a sector with the content of another", r.m.Sector(s.File, (at*7+3)%(s.Size/sectorSize)))
-			set("a sector with the content of the next", r.m.Sector(s.File, at+1))
+			set("a sector reverted to its old content", r.m.SectorBefore(s.File, at))
+			set("a sector overwritten by another", r.m.Sector(s.File, (at*7+3)%(s.Size/sectorSize)))
+			set("a sector overwritten by the next", r.m.Sector(s.File, at+1))
 			r.repairs(n, "a sector unreadable", fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *vfs.Mem) { m.Unreadable(s.File, at) })
 			if at%(pageSize/sectorSize) == 0 {
 				r.repairs(n, "a page zeroed", fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *vfs.Mem) {
@@ -271,12 +271,12 @@ func enumerateRepair(t testing.TB, n *repairTally, script []string) {
 				})
 			}
 			for i := at * sectorSize; i < (at+1)*sectorSize; i += 23 * stride {
-				r.repairs(n, "a bit", fmt.Sprintf("%s, byte %d", s.File, i), from, used, func(m *vfs.Mem) {
+				r.repairs(n, "bit flip", fmt.Sprintf("%s, byte %d", s.File, i), from, used, func(m *vfs.Mem) {
 					m.Corrupt(s.File, func(p []byte) []byte { p[i] ^= 1 << (i % 8); return p })
 				})
 			}
 		}
-		r.repairs(n, "a file cut in half", s.File, from, used, func(m *vfs.Mem) {
+		r.repairs(n, "a file truncated by half", s.File, from, used, func(m *vfs.Mem) {
 			m.Corrupt(s.File, func(p []byte) []byte { return p[:len(p)/2] })
 		})
 		r.repairs(n, "a file lost", s.File, from, used, func(m *vfs.Mem) { m.Remove(s.File) })
@@ -290,7 +290,7 @@ func TestRepairVotedOtherwise(t *testing.T) {
 	enumerateRepairOthers(t, &n)
 	n.report(t)
 	if c := n.counts["a sector zeroed, the others voted otherwise"]; stride == 1 && (c[repaired] == 0 || c[tornLeft] == 0 || c[unrepaired] == 0) {
-		t.Errorf("repaired, left, refused: %v; the test does not reach all", c)
+		t.Errorf("repaired, left, refused: %v; want each outcome at least once", c)
 	}
 }
 
@@ -448,7 +448,7 @@ func TestRepairRefuses(t *testing.T) {
 	}
 	sameFiles(before, r.m, t.Errorf)
 	if _, err := Repair(RepairConfig{Dir: "/empty", FS: r.m}); err == nil {
-		t.Error("no log: repaired")
+		t.Error("Repair succeeded on a directory without a log")
 	}
 }
 

@@ -30,7 +30,7 @@ func (r *repair) repairSegment(i int) error {
 	s.header, s.known = h, true
 	if size := h.Size; int64(len(s.p)) != size { // the file was truncated or extended
 		if size > repairFileMax {
-			return r.markUnreadable(s, &CorruptError{File: s.name, Offset: 40, Reason: fmt.Sprintf("the header speaks of %d bytes", size)})
+			return r.markUnreadable(s, &CorruptError{File: s.name, Offset: 40, Reason: fmt.Sprintf("the header gives an invalid size of %d bytes", size)})
 		}
 		s.dirty = true
 		resized := make([]byte, size)
@@ -55,7 +55,7 @@ func (r *repair) markUnreadable(s *repairTarget, err error) error {
 	if !errors.As(err, &corrupt) {
 		return err
 	}
-	s.err = &UnrepairableError{File: s.name, Offset: corrupt.Offset, Reason: corrupt.Reason, Missing: "no checksum proves another content", Err: err}
+	s.err = &UnrepairableError{File: s.name, Offset: corrupt.Offset, Reason: corrupt.Reason, Missing: "no intact checksum is left to verify a reconstruction", Err: err}
 	s.oldest = s.id
 	return nil
 }
@@ -149,7 +149,7 @@ func (m *segmentRepairer) ends(end ending, err error) (done bool, fault error) {
 		return true, nil
 	}
 	if err == nil {
-		err = m.w.corrupt("%s; it was durable, for there is a next segment", cmpReason(end.reason, m.w.next))
+		err = m.w.corrupt("%s; this is not a torn write, because a later segment exists", cmpReason(end.reason, m.w.next))
 	}
 	return false, err
 }
@@ -163,7 +163,8 @@ func cmpReason(reason string, next wire.LSN) string {
 
 func (m *segmentRepairer) unrepairable(err error) error {
 	e := &UnrepairableError{File: m.s.name, Offset: m.w.off, Reason: err.Error(), Err: err,
-		Missing: fmt.Sprintf("the records from LSN %d on were not found in %d other directories with the content that the checksums demand", m.w.next, len(m.r.c.From))}
+		Missing: fmt.Sprintf("the records starting at LSN %d are needed, "+
+			"but none in the %d other directories match this log's checksums", m.w.next, len(m.r.c.From))}
 	var corrupt *CorruptError
 	if errors.As(err, &corrupt) {
 		e.File, e.Offset, e.Reason = corrupt.File, corrupt.Offset, corrupt.Reason

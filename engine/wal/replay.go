@@ -57,7 +57,7 @@ func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) e
 		if newer := unknownRecord(w.name, frame, err); newer != nil {
 			return newer
 		}
-		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("not a record of this version: %v", err), Err: err}
+		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("cannot decode the record: %v", err), Err: err}
 	}
 	if r.Kind == wire.KindRecMembers {
 		l.noteMembers(frame)
@@ -138,7 +138,7 @@ func (l *Log) secureTail(f vfs.File, w *walker, torn bool) error {
 		blank := make([]byte, min(chunk, size-begin))
 		for off := begin; off < size; off += chunk {
 			if err := f.Writev([][]byte{blank[:min(int64(len(blank)), size-off)]}, off); err != nil {
-				return fmt.Errorf("wal: wipe the torn tail of %s: %w", w.name, err)
+				return fmt.Errorf("wal: erase the torn tail of %s: %w", w.name, err)
 			}
 		}
 	}

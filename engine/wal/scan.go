@@ -110,7 +110,7 @@ func checkSegmentHeader(name string, h *segmentHeader, id uint64, owner Identity
 	case h.ID != id:
 		return bad(32, "the file holds segment %d, its name says %d: files were swapped", h.ID, id)
 	case size < h.Size:
-		return bad(size, "the file was cut: it has %d bytes of %d", size, h.Size)
+		return bad(size, "the file is truncated: it has %d bytes instead of %d", size, h.Size)
 	case size > h.Size:
 		return bad(h.Size, "the file has %d bytes, its header says %d", size, h.Size)
 	}
@@ -163,11 +163,11 @@ func (w *walker) follows(h *groupHeader) error {
 	sealed := h.Flags&flagSeal != 0
 	switch {
 	case h.First != w.next || h.Prev != w.chain:
-		return w.corrupt("a group of LSN %d stands here that does not follow the one before, which ends before LSN %d", h.First, w.next)
+		return w.corrupt("the commit group at LSN %d does not follow the previous one, which ends before LSN %d", h.First, w.next)
 	case h.Durable >= h.First || h.Oldest < w.oldest || h.Oldest > w.header.ID:
-		return w.corrupt("the group at LSN %d is senseless: durable through %d, oldest segment %d", h.First, h.Durable, h.Oldest)
+		return w.corrupt("the commit group at LSN %d is invalid: durable through %d, oldest segment %d", h.First, h.Durable, h.Oldest)
 	case sealed && (h.Count != 0 || h.Length != 0), !sealed && (h.Count == 0 || int64(h.Length) > space):
-		return w.corrupt("the group at LSN %d is senseless: %d records in %d bytes", h.First, h.Count, h.Length)
+		return w.corrupt("the commit group at LSN %d is invalid: %d records in %d bytes", h.First, h.Count, h.Length)
 	}
 	return nil
 }
@@ -187,13 +187,13 @@ func (w *walker) group(h *groupHeader, body []byte, v visitor) error {
 	for range h.Count {
 		f, err := wire.CheckFrame(body[pos:])
 		if err == nil && f.Cluster != w.header.Cluster {
-			err = fmt.Errorf("it is of cluster %016x", uint64(f.Cluster))
+			err = fmt.Errorf("it belongs to cluster %016x", uint64(f.Cluster))
 		}
 		if newer := unknownRecord(w.name, body[pos:], err); newer != nil {
 			return newer
 		}
 		if err != nil {
-			c := w.corrupt("record %d in an intact group is not one: %v", lsn, err)
+			c := w.corrupt("record %d is invalid, although its commit group is intact: %v", lsn, err)
 			c.Offset += groupHeaderSize + pos
 			c.Err = err
 			return c
@@ -206,7 +206,7 @@ func (w *walker) group(h *groupHeader, body []byte, v visitor) error {
 		pos, lsn = pos+int64(f.Size()), lsn+1
 	}
 	if pos != int64(len(body)) {
-		return w.corrupt("the %d records of the group at LSN %d take %d of its %d bytes", h.Count, h.First, pos, len(body))
+		return w.corrupt("the %d records of the commit group at LSN %d fill only %d of its %d bytes", h.Count, h.First, pos, len(body))
 	}
 	for len(w.unproven) > 0 && w.unproven[0].first <= h.Durable {
 		w.unproven = w.unproven[1:]
@@ -257,7 +257,7 @@ func (w *walker) checkEndMark(h *groupHeader) (ending, error) {
 	page := w.page()
 	switch {
 	case h.Durable >= w.next:
-		return ending{}, w.corrupt("an end mark stands here which says that everything through LSN %d was durable, and the log ends before LSN %d",
+		return ending{}, w.corrupt("an end marker shows that the log was durable through LSN %d, but it ends before LSN %d",
 			h.Durable, w.next)
 	case *h != w.mark:
 		return ending{

@@ -311,7 +311,7 @@ func (r *run) outcome(rec *recovered, v Verdict, err error) (o outcome, n int, b
 	n, ok := r.reached(rec)
 	switch {
 	case !ok:
-		return silent, n, fmt.Errorf("replay gave the state of no prefix: %d votes, promised %v, trimmed %v; verdict %v",
+		return silent, n, fmt.Errorf("the replayed state matches no prefix of the script: %d votes, promised %v, trimmed %v; verdict %v",
 			len(rec.votes), rec.promised, rec.trimmed, v)
 	case n >= r.acked && v.Torn:
 		return torn, n, nil

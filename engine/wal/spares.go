@@ -185,7 +185,7 @@ func (k *spareManager) recycleFreed() error {
 		err = syncDir(k.l.c.FS, k.l.c.Dir)
 	}
 	if err != nil {
-		err = fmt.Errorf("wal: give up old segments: %w", err)
+		err = fmt.Errorf("wal: recycle obsolete segments: %w", err)
 		if !isTransient(err) {
 			err = k.fail(err)
 		}
@@ -264,7 +264,7 @@ func (k *spareManager) make() {
 		return
 	}
 	if err != nil {
-		k.fail(fmt.Errorf("wal: make a spare segment: %w", err))
+		k.fail(fmt.Errorf("wal: create a spare segment: %w", err))
 		return
 	}
 	k.l.stats.created.Add(1)

@@ -60,7 +60,7 @@ func TestSuspectBeforeTheCut(t *testing.T) {
 					t.Fatalf("crash at operation %d, %v, seed %d: %v", at, loss, seed, err)
 				}
 				if l.Suspect() == "" {
-					t.Errorf("crash at operation %d, %v, seed %d: the cut is on the disk, the mark is not", at, loss, seed)
+					t.Errorf("crash at operation %d, %v, seed %d: the tail was truncated but the log is not marked as suspect", at, loss, seed)
 				}
 				states++
 				l.Close()
@@ -88,7 +88,7 @@ func TestSuspectMark(t *testing.T) {
 	l.Close()
 	name := filepath.Join(testDir, suspectName)
 	for what, damage := range map[string]func([]byte) []byte{
-		"whole":     func(p []byte) []byte { return p },
+		"intact":    func(p []byte) []byte { return p },
 		"a bit":     func(p []byte) []byte { p[20] ^= 1; return p },
 		"truncated": func(p []byte) []byte { return p[:7] },
 		"emptied":   func([]byte) []byte { return nil },
@@ -96,7 +96,7 @@ func TestSuspectMark(t *testing.T) {
 		d := m.Clone()
 		d.Corrupt(name, damage)
 		report, err := InspectFS(d, testDir, nil)
-		if err != nil || report.Suspect == "" || (report.Suspect == why) != (what == "whole") {
+		if err != nil || report.Suspect == "" || (report.Suspect == why) != (what == "intact") {
 			t.Errorf("%s: inspected as %q, %v", what, report.Suspect, err)
 		}
 		c.FS = d

@@ -336,7 +336,7 @@ func TestTrimAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if l.oldest != 1 {
-		t.Fatal("the segment with the vote of group 1 was given up")
+		t.Fatal("the segment with the vote of group 1 was freed")
 	}
 	l.Close()
 	l, _, err = openReplay(memConfig(m)) // this time segment 1 is sealed
@@ -345,7 +345,7 @@ func TestTrimAfterRestart(t *testing.T) {
 	}
 	defer l.Close()
 	if err := l.Trim(2, slot+1); err != nil || l.oldest != 1 {
-		t.Fatalf("the segment with the vote of group 1 was given up after a restart (%v)", err)
+		t.Fatalf("the segment with the vote of group 1 was freed after a restart (%v)", err)
 	}
 	if err := l.Trim(1, 2); err != nil || l.oldest != 3 {
 		t.Errorf("oldest segment is %d, %v", l.oldest, err)

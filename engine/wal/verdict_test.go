@@ -54,7 +54,7 @@ func wantCorrupt(t *testing.T, err error, file string) {
 		t.Errorf("error names %s at %d (%s), want %s", c.File, c.Offset, c.Reason, file)
 	}
 	if !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "wal repair") {
-		t.Errorf("message does not name the file and the way out: %v", err)
+		t.Errorf("message does not name the file and the remedy: %v", err)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestEveryByteFlipped(t *testing.T) {
 		}
 	}
 	if refused == 0 || cut == 0 {
-		t.Errorf("%d refused, %d cut: the test does not reach both", refused, cut)
+		t.Errorf("%d refused, %d cut: want both outcomes at least once", refused, cut)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestEndMark(t *testing.T) {
 		{"last group never written", func(p []byte) { copy(p[final:end], old[final:]) }, 4},
 		{"last group and its mark zeroed", func(p []byte) { clear(p[final : end+sectorSize]) }, 4},
 		{"mark zeroed", func(p []byte) { clear(p[end : end+sectorSize]) }, 5},
-		{"the mark of before in its place", func(p []byte) { copy(p[end:end+sectorSize], old[final:]) }, 5},
+		{"stale end marker", func(p []byte) { copy(p[end:end+sectorSize], old[final:]) }, 5},
 	} {
 		damaged := m.Clone()
 		damaged.Corrupt(segmentFile(1), func(p []byte) []byte { test.damage(p); return p })
@@ -318,7 +318,7 @@ func TestRecycledSegmentIsBlank(t *testing.T) {
 		}
 	}
 	if stale == 0 {
-		t.Fatal("the segment holds nothing of a former life")
+		t.Fatal("the segment holds no stale commit groups, so the test proves nothing")
 	}
 	l, r, err := openReplay(c)
 	if err != nil {
@@ -426,7 +426,7 @@ func TestChainDecides(t *testing.T) {
 			continue
 		}
 		if err != nil || len(r.votes) != 4 {
-			t.Fatalf("the forged group itself is not good: %+v, %v", r, err)
+			t.Fatalf("the forged commit group is refused even with the correct CRC: %+v, %v", r, err)
 		}
 		l.Close()
 	}

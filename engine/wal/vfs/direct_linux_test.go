@@ -24,7 +24,7 @@ func TestDirectWrites(t *testing.T) {
 	}
 	direct := &f.(*osFile).direct
 	if direct.f == nil {
-		t.Log("this file system has no direct writes: only the other way is tested")
+		t.Log("this file system has no direct writes: only buffered writes are tested")
 	}
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

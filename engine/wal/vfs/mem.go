@@ -101,7 +101,7 @@ var ErrCrashed = errors.New("vfs: crashed")
 
 // A hook returns ErrLie to make an operation report success without doing its job. The data of such a Writev can be
 // read back but never becomes durable. Such a sync does nothing, although a later sync can still make the data durable.
-var ErrLie = errors.New("vfs: confirmed and not done")
+var ErrLie = errors.New("vfs: operation acknowledged but not performed")
 
 // A hook returns a *PartialError to make Writev or Preallocate process only the first Bytes bytes and then fail with
 // Err.

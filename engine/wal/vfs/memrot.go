@@ -32,7 +32,7 @@ func (m *Mem) corrupt(name string, fn func(p []byte) []byte) {
 func (m *Mem) at(name string) *inode {
 	n := m.live[filepath.Clean(name)]
 	if n == nil {
-		panic("BUG: vfs: a fault in a file that is not there: " + name)
+		panic("BUG: vfs: fault injected into a nonexistent file: " + name)
 	}
 	return n
 }

@@ -130,6 +130,6 @@ func TestMemStoredBytes(t *testing.T) {
 	}
 	do(t, f.Writev([][]byte{sectors(60, 1)}, 2*SectorSize))
 	if n, err := f.ReadAt(p, 0); n != len(p) || err != nil {
-		t.Errorf("read after it was written anew: %d, %v", n, err)
+		t.Errorf("read after the sector was rewritten: %d, %v", n, err)
 	}
 }
