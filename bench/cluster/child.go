@@ -39,6 +39,7 @@ func startChild(ctx context.Context, m *Member, nc NodeConfig) (runner, error) {
 		return nil, err
 	}
 	m.pprof = ready.Pprof
+	m.processes = append(m.processes, p)
 	return child{p}, nil
 }
 

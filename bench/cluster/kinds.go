@@ -136,10 +136,11 @@ func kindNames() []string {
 	return names
 }
 
-// WriteFaultHelp writes a description of every fault kind, target and parameter to w.
-func WriteFaultHelp(w io.Writer) error {
+// WriteFaultHelp writes a description of every fault kind, target and parameter to w. If a width is given, it wraps
+// the descriptions at that column.
+func WriteFaultHelp(w io.Writer, width ...int) error {
 	var b strings.Builder
-	item := func(name, help string) { fmt.Fprintf(&b, "  %s\n    %s\n", name, help) }
+	item := func(name, help string) { fmt.Fprintf(&b, "  %s\n    %s\n", name, wrapHelp(help, width)) }
 	b.WriteString("Kinds, shown with their default target and parameters:\n")
 	for _, k := range kinds {
 		item(k.usage(), k.help)

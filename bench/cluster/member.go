@@ -26,6 +26,8 @@ type Member struct {
 	paused bool
 	starts int // the number of successful starts
 	pprof  string
+
+	processes []*process // every process that the member has started, for DeadCPU
 }
 
 // runner controls one run of a node, from its start to its exit.

@@ -25,7 +25,7 @@ func (e *HostError) Error() string {
 
 // Read reads the recorded runs of a file, or of all files of a directory (*.json, not deeper). With force they may come from
 // unlike machines.
-func Read(path string, force bool) ([]*result.Result, error) {
+func Read(path string, force ...bool) ([]*result.Result, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func Read(path string, force bool) ([]*result.Result, error) {
 	if err := oneConfig(path, runs); err != nil {
 		return runs, err
 	}
-	if d := unlike(runs[0], runs); len(d) > 0 && !force {
+	if d := unlike(runs[0], runs); len(d) > 0 && !slices.Contains(force, true) {
 		return runs, fmt.Errorf("%s: its runs come from unlike machines (%s); --force compares them all the same", path, strings.Join(d, ", "))
 	}
 	return runs, nil

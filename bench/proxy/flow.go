@@ -98,7 +98,7 @@ func (f *flow) write(dst *net.TCPConn) {
 	for {
 		now, changed := f.path.look()
 		if f.mustReset(now) {
-			f.conn.reset()
+			f.conn.reset(f.path)
 			return
 		}
 		select {
@@ -133,7 +133,7 @@ func (f *flow) deliver(dst *net.TCPConn, p *chunk) (over bool) {
 		now, changed := f.path.look()
 		switch {
 		case f.mustReset(now):
-			f.conn.reset()
+			f.conn.reset(f.path)
 			return true
 		case now.Cut == Swallow:
 			f.lostBytes = true
@@ -153,14 +153,15 @@ func (f *flow) deliver(dst *net.TCPConn, p *chunk) (over bool) {
 		break
 	}
 	if p.reset {
-		f.conn.reset()
+		f.conn.reset(nil)
 		return true
 	}
 	// If the path is cut during this wait, the chunk is still delivered, like a packet that is already on the wire.
 	if done := f.path.reserve(len(p.bytes)); !done.IsZero() && !f.wait(done, nil) {
 		return true
 	}
-	_, err := dst.Write(p.bytes)
+	n, err := dst.Write(p.bytes)
+	f.path.delivered.Add(uint64(n))
 	// A write error means that the receiver is gone. The sender must learn that only from the end of the reverse
 	// stream, because it must not find out while the reverse direction is cut.
 	f.broken = err != nil
@@ -194,7 +195,7 @@ func (f *flow) finish(dst *net.TCPConn) {
 		for f.lostBytes {
 			now, changed := f.path.look()
 			if f.mustReset(now) {
-				f.conn.reset()
+				f.conn.reset(f.path)
 				return
 			}
 			if !f.wait(time.Time{}, changed) {

@@ -37,7 +37,7 @@ type Conditions struct {
 
 // Path is one direction between two endpoints. It is safe for concurrent use.
 type Path struct {
-	swallowed atomic.Uint64 // number of bytes discarded; used by tests
+	delivered, swallowed, resets atomic.Uint64 // see Stats
 
 	mu      sync.Mutex
 	now     Conditions

@@ -70,7 +70,7 @@ func (p *Proxy) Reset() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.conns {
-		c.reset()
+		c.reset(p.forth)
 	}
 	return len(p.conns)
 }
@@ -81,7 +81,7 @@ func (p *Proxy) Close() error {
 	p.mu.Lock()
 	p.shut = true
 	for c := range p.conns {
-		c.reset()
+		c.reset(nil)
 	}
 	p.mu.Unlock()
 	p.running.Wait()
@@ -105,7 +105,7 @@ type conn struct {
 func (c *conn) run() {
 	p := c.proxy
 	defer func() {
-		c.close(false)
+		c.close(false, nil)
 		p.mu.Lock()
 		delete(p.conns, c)
 		p.mu.Unlock()
@@ -113,7 +113,7 @@ func (c *conn) run() {
 	forth := newFlow(c, p.forth, c.near)
 	var flows sync.WaitGroup
 	defer flows.Wait()
-	defer c.close(false)
+	defer c.close(false, nil)
 	flows.Go(func() { forth.read(p.rng(2 * c.number)) })
 	if !c.connect(forth) {
 		return
@@ -140,7 +140,7 @@ func (c *conn) connect(forth *flow) bool {
 		b, backChanged := p.back.look()
 		open := f.Cut == Open && b.Cut == Open
 		if f.Cut == Refuse || b.Cut == Refuse || open && forth.lostBytes {
-			c.reset()
+			c.reset(p.forth)
 			return false
 		}
 		if open {
@@ -177,7 +177,7 @@ func (c *conn) dial() bool {
 	}}
 	raw, err := d.Dial("tcp", c.proxy.upstream)
 	if err != nil {
-		c.reset()
+		c.reset(nil)
 		return false
 	}
 	far := raw.(*net.TCPConn)
@@ -192,15 +192,19 @@ func (c *conn) dial() bool {
 }
 
 // reset closes both sides with an RST.
-func (c *conn) reset() { c.close(true) }
+// If cause is not nil, the reset counts in the Stats of that path.
+func (c *conn) reset(cause *Path) { c.close(true, cause) }
 
-func (c *conn) close(abort bool) {
+func (c *conn) close(abort bool, cause *Path) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
 		return
 	}
 	c.over = true
+	if cause != nil {
+		cause.resets.Add(1)
+	}
 	close(c.closed)
 	for _, side := range []*net.TCPConn{c.near, c.far} {
 		if side == nil {

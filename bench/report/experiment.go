@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
 )
 
 // Experiment is the record of an experiment, and what it is called among others.
@@ -28,12 +29,13 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		if err := section(&p.Sections, own); err != nil {
 			return err
 		}
-		if s, ok := e.Record.(*experiment.SearchRecord); ok {
-			if c := curveChart(s.Curve); c != nil {
+		curve, r := curveAndRun(e.Record)
+		if len(curve) > 0 {
+			if c := curveChart(curve); c != nil {
 				p.Plots = append(p.Plots, c.plot("at each rate the run in the middle by p99; response counts from when an operation was due, service from when it was sent"))
 			}
 		}
-		if r := experiment.RunOf(e.Record); r != nil {
+		if r != nil {
 			runs = append(runs, Run{e.Name, r})
 		}
 	}
@@ -76,4 +78,15 @@ func curveChart(points []*experiment.SearchPoint) *chart {
 	_, least, most := extent(c.lines, true)
 	c.x, c.y = fit(perSecond, true, low, high), fit(nanos, true, least, most)
 	return c.orNil()
+}
+
+// curveAndRun returns the latency curve and the single run of a record. Each is nil if the record has none.
+func curveAndRun(r experiment.Record) ([]*experiment.SearchPoint, *result.Result) {
+	switch r := r.(type) {
+	case *experiment.SearchRecord:
+		return r.Curve, nil
+	case scenarioRecord:
+		return r.curve, r.run
+	}
+	return nil, experiment.RunOf(r)
 }

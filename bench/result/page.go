@@ -55,7 +55,15 @@ func (r *Result) Outcome() string {
 func (r *Result) Met() bool { return !slices.ContainsFunc(r.SLOs, func(s SLO) bool { return !s.Met }) }
 
 // Say adds the verdicts on the run to a page.
-func (r *Result) Say(p *table.Page) {
+//
+// The argument must be a *table.Page. As a deprecated alternative, it may be a function with the signature of
+// [table.Page.Say]. Any other type panics.
+func (r *Result) Say(to any) {
+	p, ok := to.(*table.Page)
+	if !ok {
+		r.sayToFunc(to)
+		return
+	}
 	if r.Violates() {
 		p.Say("SAFETY", "VIOLATED: %s", r.SafetyWords())
 		for _, d := range r.Safety.Details {

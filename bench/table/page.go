@@ -68,9 +68,9 @@ func (l Line) verdict() (words, rest, mood string) {
 }
 
 // Text writes the page for people.
-func (p *Page) Text(w io.Writer, color bool) error {
+func (p *Page) Text(w io.Writer, color ...bool) error {
 	style := func(code, text string) string {
-		if !color || text == "" {
+		if !slices.Contains(color, true) || text == "" {
 			return text
 		}
 		return code + text + plain

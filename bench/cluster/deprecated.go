@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// DeadCPU returns the CPU time, user and system, of the member's processes that have exited.
+//
+// Deprecated: Read CPUNanos in the node's metrics.
+func (m *Member) DeadCPU() (sum time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.processes {
+		p.mu.Lock()
+		if p.state != nil {
+			sum += p.state.UserTime() + p.state.SystemTime()
+		}
+		p.mu.Unlock()
+	}
+	return sum
+}
+
+// Procs is a value of GOMAXPROCS and its source.
+//
+// Deprecated: Use [Config.Procs] and [runtime.GOMAXPROCS].
+type Procs struct {
+	N    int
+	From string // where the value comes from, in words
+}
+
+// String returns the value and its source.
+func (p Procs) String() string { return fmt.Sprintf("%d, %s", p.N, p.From) }
+
+// ProcsOf returns the GOMAXPROCS of a child process: asked if it is positive, else the value in the environment, else
+// the number of cores.
+//
+// Deprecated: Use cmp.Or(asked, runtime.GOMAXPROCS(0)).
+func ProcsOf(asked int) Procs {
+	if asked > 0 {
+		return Procs{asked, "as asked for"}
+	}
+	return procsUnlessSet(Procs{runtime.GOMAXPROCS(0), "all cores, the runtime's choice"})
+}
+
+// ProcsShare divides the cores among the given number of processes, rounding up. A GOMAXPROCS in the environment takes
+// precedence.
+//
+// Deprecated: Divide runtime.GOMAXPROCS(0) by the number of processes.
+func ProcsShare(processes int) Procs {
+	processes = max(processes, 1)
+	return procsUnlessSet(Procs{(runtime.GOMAXPROCS(0) + processes - 1) / processes, "its share of the cores"})
+}
+
+// procsUnlessSet returns p unless the environment sets GOMAXPROCS to a value that the runtime accepts.
+func procsUnlessSet(p Procs) Procs {
+	if n, err := strconv.ParseInt(os.Getenv(ProcsVariable), 10, 32); err == nil && n > 0 {
+		return Procs{int(n), ProcsVariable + " of the environment"}
+	}
+	return p
+}
+
+// Helpers is a set of child processes that are not nodes. Each has a reserved port and prints a [Ready] line.
+//
+// Deprecated: Use [ReservePort] and [StartPiped].
+type Helpers struct {
+	ports   []*Port
+	running []*process
+}
+
+// StartHelpers starts n processes and waits until all are ready. args returns the arguments of process i, counted from
+// 0. binary is as in [Config], and the logs go to dir.
+//
+// Deprecated: Use [ReservePort] and [StartPiped].
+func StartHelpers(ctx context.Context, binary, dir string, n int, args func(i int, addrs []string) []string) (*Helpers, error) {
+	h := &Helpers{}
+	for range n {
+		port, err := ReservePort()
+		if err != nil {
+			return nil, errors.Join(err, h.Close())
+		}
+		h.ports = append(h.ports, port)
+	}
+	for i := range n {
+		name, log := fmt.Sprintf("helper %d", i+1), filepath.Join(dir, fmt.Sprintf("helper%d.log", i+1))
+		p, err := startProcess(name, cmp.Or(binary, SelfBinary), args(i, h.Addrs()), ChildEnv(os.Environ()), log, func(*process) {})
+		if err != nil {
+			return nil, errors.Join(err, h.Close())
+		}
+		h.running = append(h.running, p)
+	}
+	for _, p := range h.running {
+		if _, err := p.waitReady(ctx, readyLimit); err != nil {
+			return nil, errors.Join(err, h.Close())
+		}
+	}
+	return h, nil
+}
+
+// Addrs returns the addresses that are reserved for the processes.
+func (h *Helpers) Addrs() []string {
+	addrs := make([]string, len(h.ports))
+	for i, port := range h.ports {
+		addrs[i] = port.Addr
+	}
+	return addrs
+}
+
+// Close kills the processes and releases their ports.
+func (h *Helpers) Close() (err error) {
+	for _, p := range h.running {
+		err = errors.Join(err, p.kill())
+	}
+	for _, port := range h.ports {
+		port.Release()
+	}
+	return err
+}
+
+// wrapHelp wraps an indented paragraph of WriteFaultHelp at the optional width.
+func wrapHelp(text string, width []int) string {
+	if len(width) == 0 {
+		return text
+	}
+	const indent = "    "
+	var lines []string
+	for word := range strings.FieldsSeq(text) {
+		if last := len(lines) - 1; last >= 0 && len(indent+lines[last]+" "+word) <= width[0] {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, word)
+		}
+	}
+	return strings.Join(lines, "\n"+indent)
+}
