@@ -5,29 +5,31 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// acceptor promises and votes (Paxos Made Simple, section 2.2).
+// acceptor makes promises and casts votes (Paxos Made Simple, section 2.2).
 //
-//	phase 1b   Prepare(b): if it admits b, it promises b and reports its votes
-//	phase 2b   Accept(b, slot, value): if it admits b, it votes and acknowledges the vote (ack.go)
+//	phase 1b  Prepare(b):             unless it promised a higher ballot, it promises b and reports its votes
+//	phase 2b  Accept(b, slot, value): unless it promised a higher ballot, it votes and acknowledges the vote (ack.go)
 //
-// An answer leaves only when the records behind it are durable: each is gated by the number of the last record so far.
+// A reply must not be sent before the records it depends on are durable, so each reply is gated on the LSN of the
+// latest record.
 type acceptor struct {
 	*env
-	log          *slotLog // the votes, and the promises for single slots
+	log          *slotLog // holds the votes and the per-slot promises
 	members      *membership
 	incarnations *incarnations
 	learner      *learner
 
-	promised wire.Ballot // for all slots: no vote below
-	highest  wire.Ballot // the highest promise for a single slot
-	own      ownRecords  // our votes, which count here once they are durable
+	promised wire.Ballot // the promise for all slots; lower ballots get no vote
+	highest  wire.Ballot // the highest per-slot promise
+	own      ownRecords  // our own votes, which are counted once they are durable
 
-	// In the current output:
-	ack      ackRun  // votes that are not acknowledged yet
+	// The following fields are reset with each Output.
+	ack      ackRun  // votes that have not been acknowledged yet
 	reported nodeSet // nodes that were sent a promise
 }
 
-// admits reports whether ballot b, at which m was sent, is at least the promise (P1a). If not, it rejects m.
+// admits reports whether b, the ballot of m, is at least the promised ballot (P1a). If it is not, admits sends a
+// Reject.
 func (a *acceptor) admits(m *wire.Message, b wire.Ballot) bool {
 	if a.refuses(b) {
 		a.reject(m, b, a.promised)
@@ -36,10 +38,10 @@ func (a *acceptor) admits(m *wire.Message, b wire.Ballot) bool {
 	return true
 }
 
-// refuses reports whether a ballot above b was promised for all slots.
+// refuses reports whether this acceptor has promised a ballot above b for all slots.
 func (a *acceptor) refuses(b wire.Ballot) bool { return refuses(a.promised, b) }
 
-// reject tells a node that leads or proposes at ballot b which ballot it has to exceed.
+// reject tells the sender of m that its ballot b was refused and that it must exceed the ballot promised.
 func (a *acceptor) reject(m *wire.Message, b, promised wire.Ballot) {
 	a.count.stale++
 	a.send(m.From, &wire.Message{Kind: wire.KindReject, Ballot: b, Slot: m.Slot, Promised: promised}, 0)
@@ -47,9 +49,9 @@ func (a *acceptor) reject(m *wire.Message, b, promised wire.Ballot) {
 
 // promise raises the promise to b and records it together with the chosen prefix.
 //
-// The prefix has to go with it. Slots learned from an announcement at the old ballot get no vote at the new one, so no
-// later record would tell a restarted replica that they are chosen, and every slot above them would stay uncertain for
-// ever.
+// The record must include the prefix. Slots learned from the old leader's announcement get no vote at the new ballot,
+// so no later record would tell a restarted replica that they are chosen. The replica's chosen prefix would then stop
+// at those slots forever.
 func (a *acceptor) promise(b wire.Ballot) wire.LSN {
 	a.promised = b
 	a.incarnations.recorded = true
@@ -59,18 +61,18 @@ func (a *acceptor) promise(b wire.Ballot) wire.LSN {
 	return a.record(wire.PromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, a.recordedPrefix(), a.incarnations.stamp))
 }
 
-// renew records the present promise again, for the sake of the chosen prefix and the incarnations that go with it.
+// renew records the current promise again in order to persist the chosen prefix and the incarnations stored with it.
 func (a *acceptor) renew() wire.LSN { return a.promise(a.promised) }
 
-// report sends every vote from slot from on to a candidate, or to a replica that heals. One answer is a burst of a
-// few parts; the other asks again for what comes after it. Each part covers a range of slots, and the ranges join
-// without a gap, so parts of different answers can't be combined into one that lacks a slot.
+// report sends all votes in slots >= from to a candidate or to a recovering replica. One reply is a burst of a few
+// parts, and the receiver sends another request for the remaining slots. Each part covers a range of slots and the
+// ranges must join without gaps, so combining parts of different replies can never omit a slot.
 //
-// Why bursts: with a window of large batches, a whole promise is larger than the queues between two nodes. They would
-// drop its end each time, and nobody would ever be elected.
+// Bursts are needed because, with a window of large batches, a complete promise is larger than the queues between two
+// nodes. The queues would drop its tail every time, and no node would ever be elected.
 func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot) {
 	if a.reported.has(to) {
-		return // once per output: a promise is large, and a repeated request asks for the same
+		return // reply once per Output: a promise is large, and a repeated request would get the same reply
 	}
 	a.reported = a.reported.with(to)
 	from = max(from, 1)
@@ -85,16 +87,16 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot)
 	}
 }
 
-// promisePart is a part of a promise: every vote in the slots first to last, encoded.
+// promisePart is one part of a promise. It holds the encoded votes for the slots first through last.
 type promisePart struct {
 	first, last wire.Slot
 	votes       []byte
 }
 
-// PromiseBurst is how many parts an acceptor sends in answer to one Prepare.
+// PromiseBurst is the maximum number of parts that an acceptor sends in reply to one Prepare.
 const PromiseBurst = 4
 
-// cutPromise encodes the votes from slot from on in at most PromiseBurst parts of about Config.PromiseBytes.
+// cutPromise encodes the votes in slots >= from into at most PromiseBurst parts of about Config.PromiseBytes each.
 func (a *acceptor) cutPromise(from wire.Slot) []promisePart {
 	parts := []promisePart{{first: from, last: ^wire.Slot(0)}}
 	for s := max(from, a.log.base); s <= a.log.last(); s++ {
@@ -117,9 +119,9 @@ func (a *acceptor) cutPromise(from wire.Slot) []promisePart {
 	return parts
 }
 
-// vote records the vote that m asks for, unless it was cast before. It reports whether m's sender may be told of a
-// vote. For a slot that is only in a snapshot there is nothing to record: it is chosen, and another vote for the chosen
-// value is true.
+// vote records the vote that m requests, unless it is already recorded, and reports whether the vote may be
+// acknowledged. A slot that has been trimmed into a snapshot needs no record: its value is already chosen, and
+// acknowledging another vote for the chosen value is harmless.
 func (a *acceptor) vote(m *wire.Message) bool {
 	if m.Slot <= a.learner.trimmed {
 		return true
@@ -143,14 +145,14 @@ func (a *acceptor) vote(m *wire.Message) bool {
 	return true
 }
 
-// cast puts a vote into the log and records it. The Accept frame is both the value and the record, and the log keeps
-// the caller's reference. chosen is the chosen prefix that the frame announces.
+// cast puts a vote into the log and records it. The Accept frame serves as both the value and the record. The log takes
+// over the caller's reference to it. chosen is the chosen prefix that the frame announces.
 func (a *acceptor) cast(e *entry, s wire.Slot, b wire.Ballot, scope wire.Scope, chosen wire.Slot, accept *wire.Buffer) {
 	a.log.put(e, accept, b)
 	a.record(wire.Record{Kind: wire.KindAccept, Group: a.c.Group, Ballot: b, Slot: s, Chosen: chosen, Scope: scope, Frame: accept.Retain()})
 }
 
-// adopt records another node's vote as ours, unless this replica still has one of the same or a higher ballot.
+// adopt records another node's vote as our own, unless we already have a vote at the same or a higher ballot.
 func (a *acceptor) adopt(s wire.Slot, v wire.Vote) {
 	e := a.log.ensure(s)
 	if e.chosen || e.frame != nil && e.ballot >= v.Ballot {
@@ -162,7 +164,7 @@ func (a *acceptor) adopt(s wire.Slot, v wire.Vote) {
 	a.record(rec)
 }
 
-// lastVoted is the highest slot in which this replica has voted, or knows the chosen value.
+// lastVoted returns the highest slot in which this replica has voted or knows the chosen value.
 func (a *acceptor) lastVoted() wire.Slot {
 	for s := a.log.last(); s > a.learner.chosen; s-- {
 		if e := a.log.get(s); e.frame != nil {
@@ -172,17 +174,17 @@ func (a *acceptor) lastVoted() wire.Slot {
 	return a.learner.chosen
 }
 
-// tellVoted answers how far this replica has voted. That includes votes that are not durable yet, of which others may
-// soon hear.
+// tellVoted sends a node the highest slot in which this replica has voted. Votes that are not durable yet are included,
+// because other nodes may soon learn of them.
 func (a *acceptor) tellVoted(to wire.NodeID, b wire.Ballot, round uint64) {
 	a.send(to, &wire.Message{Kind: wire.KindHeartbeatAck, Ballot: b, Slot: a.lastVoted(), Round: round}, 0)
 }
 
-// onPrepareSlot answers phase 1 for one slot alone, and reports whether this replica has promised. If the slot is known
-// to be chosen, the proposer gets its value instead.
+// onPrepareSlot handles phase 1 for a single slot and reports whether this replica promised. If the slot is known to be
+// chosen, the proposer is sent the chosen value instead.
 func (a *acceptor) onPrepareSlot(m *wire.Message) (promised bool) {
 	if m.Slot <= a.learner.trimmed {
-		a.reportSlot(m.From, m.Ballot, m.Slot) // it says that the slot is trimmed
+		a.reportSlot(m.From, m.Ballot, m.Slot) // the reply tells the proposer that the slot is trimmed
 		return false
 	}
 	e := a.log.ensure(m.Slot)
@@ -202,8 +204,8 @@ func (a *acceptor) onPrepareSlot(m *wire.Message) (promised bool) {
 	return true
 }
 
-// promiseSlot raises the promise for one slot to b and records it, together with the chosen prefix: see
-// promise.
+// promiseSlot raises the promise for slot s to b and records it together with the chosen prefix. See promise for why
+// the prefix is needed.
 func (a *acceptor) promiseSlot(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
 	a.raiseSlot(e, b)
 	if plant.Is(plant.SlotPromiseNotRecorded) {
@@ -213,7 +215,7 @@ func (a *acceptor) promiseSlot(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
 	return a.record(wire.SlotPromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, s, a.learner.chosen, a.incarnations.stamp))
 }
 
-// promiseOwn is promiseSlot for our own ballot. The mode counts the promise once it is durable.
+// promiseOwn is like promiseSlot, but for our own ballot. The mode counts the promise once it is durable.
 func (a *acceptor) promiseOwn(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
 	lsn := a.promiseSlot(s, e, b)
 	a.own.push(ownRecord{slot: s, ballot: b, lsn: lsn, promise: true})
@@ -237,8 +239,8 @@ func (a *acceptor) reportSlot(to wire.NodeID, b wire.Ballot, s wire.Slot) {
 	a.send(to, &m, a.disk.lsn)
 }
 
-// promisedIn is the promise that holds in a slot.
+// promisedIn returns the promise that applies to e's slot.
 func (a *acceptor) promisedIn(e *entry) wire.Ballot { return e.promisedUnder(a.promised) }
 
-// highestPromise is at least every ballot that this replica has promised in any slot.
+// highestPromise returns an upper bound on the ballots that this replica has promised in any slot.
 func (a *acceptor) highestPromise() wire.Ballot { return max(a.promised, a.highest) }

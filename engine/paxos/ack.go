@@ -5,11 +5,11 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// How the acceptor's votes reach the learners: by an Accepted message to other nodes, and through a queue to our own.
-// Both wait until the vote is durable.
+// This file delivers the acceptor's votes to the learners: to other nodes in an Accepted message, and to the local
+// learner through a queue. In both cases delivery waits until the vote is durable.
 
-// acknowledge queues the Accepted for a vote that node index from asked for. At a fast ballot, tag names the value; else
-// it is 0.
+// acknowledge queues the Accepted message for a vote that the node with index from requested. tag identifies the value
+// at a fast ballot and is 0 otherwise.
 func (a *acceptor) acknowledge(from int, b wire.Ballot, s wire.Slot, tag uint64) {
 	to := a.audience(from, tag)
 	if to.has(a.self) {
@@ -24,15 +24,15 @@ func (a *acceptor) acknowledge(from int, b wire.Ballot, s wire.Slot, tag uint64)
 	}
 }
 
-// hasCounted reports whether our own vote in slot s at ballot b was counted already. A repeated Accept must not queue
-// it again.
+// hasCounted reports whether our own vote in slot s at ballot b has already been counted. A repeated Accept must not
+// queue that vote again.
 func (a *acceptor) hasCounted(s wire.Slot, b wire.Ballot) bool {
 	e := a.log.get(s)
 	return e != nil && (e.votes.ballot == b && e.votes.nodes.has(a.self) || e.votersAt(b).has(a.self))
 }
 
-// audience is the nodes that are told of a vote which node index from asked for. At a fast ballot the coordinator is
-// among them.
+// audience returns the nodes to notify of a vote that the node with index from requested. At a fast ballot they include
+// the coordinator.
 func (a *acceptor) audience(from int, tag uint64) nodeSet {
 	to := a.members.learners(from)
 	if i := a.index(a.promised.Node()); tag != 0 && i >= 0 {
@@ -41,7 +41,8 @@ func (a *acceptor) audience(from int, tag uint64) nodeSet {
 	return to
 }
 
-// flushAck sends the queued Accepted. It waits for every record so far, which includes those of its votes.
+// flushAck sends the queued Accepted. The message is gated on the latest record, and therefore on the records of all
+// the votes it covers.
 func (a *acceptor) flushAck() {
 	if run := a.ack; run.count > 0 {
 		a.ack = ackRun{}
@@ -62,23 +63,23 @@ func (a *acceptor) flushAck() {
 	}
 }
 
-// endOutput is called before the output is handed out.
+// endOutput is called just before Output returns.
 func (a *acceptor) endOutput() {
 	a.flushAck()
 	a.reported = 0
 }
 
-// ackRun is a run of neighbouring slots with votes at one ballot, which one Accepted tells of. It holds the ballot of
-// the votes, so a later promise in the same output can't change what it says.
+// ackRun is a run of consecutive slots with votes at the same ballot, acknowledged by a single Accepted. It stores the
+// ballot of the votes so that a later promise in the same Output cannot change the message.
 type ackRun struct {
 	to     nodeSet
 	ballot wire.Ballot
 	first  wire.Slot
 	count  uint32
-	tag    uint64 // at a fast ballot the tag of the first slot's value, the others count up from it; else 0
+	tag    uint64 // the first value's tag at a fast ballot (later tags are consecutive); otherwise 0
 }
 
-// add adds slot s to the run, and reports whether it continues the run.
+// add appends slot s to the run if s continues it, and reports whether it did.
 func (a *ackRun) add(to nodeSet, b wire.Ballot, s wire.Slot, tag uint64) bool {
 	if a.count == 0 || a.to != to || a.ballot != b || s != a.first+wire.Slot(a.count) || a.count >= wire.WindowMax {
 		return false
@@ -90,19 +91,19 @@ func (a *ackRun) add(to nodeSet, b wire.Ballot, s wire.Slot, tag uint64) bool {
 	return true
 }
 
-// ownRecords queues our own votes, and our promises for single slots, until their records are durable.
+// ownRecords queues our own votes and per-slot promises until their records are durable.
 type ownRecords struct {
 	q    []ownRecord
 	head int
 }
 
-// ownRecord is our own vote or promise. It names its ballot, because the slot may have moved on to another one when the
-// record is durable.
+// ownRecord is one of our own votes or promises. It stores the ballot because the slot may have moved to another ballot
+// by the time the record is durable.
 type ownRecord struct {
 	slot    wire.Slot
 	ballot  wire.Ballot
 	lsn     wire.LSN
-	tag     uint64 // of the value, at a fast ballot; else 0
+	tag     uint64 // the value's tag at a fast ballot; otherwise 0
 	promise bool
 }
 
@@ -112,14 +113,14 @@ func (o *ownRecords) push(r ownRecord) {
 	if o.head > 0 && o.head == len(o.q) {
 		o.clear()
 	}
-	if o.head > 64 && o.head > len(o.q)/2 { // or the queue would grow as long as it never runs empty
+	if o.head > 64 && o.head > len(o.q)/2 { // compact, or a queue that never empties would grow without bound
 		o.q = append(o.q[:0], o.q[o.head:]...)
 		o.head = 0
 	}
 	o.q = append(o.q, r)
 }
 
-// pop returns the next one whose record is durable.
+// pop removes and returns the oldest entry if its record is durable.
 func (o *ownRecords) pop(durable wire.LSN) (ownRecord, bool) {
 	if o.head == len(o.q) || o.q[o.head].lsn > durable {
 		return ownRecord{}, false

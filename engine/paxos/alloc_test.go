@@ -1,6 +1,6 @@
 //go:build !race
 
-// Not under the race detector: there sync.Pool drops buffers at random, on purpose.
+// These tests do not run under the race detector, which makes sync.Pool drop buffers at random.
 
 package paxos
 
@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// hotPath is a leader of three and one follower, driven slot by slot as the shell does.
+// hotPath drives the leader and one follower of a three-node cluster slot by slot, as the engine does.
 type hotPath struct {
 	leader, follower *Replica
 	batch            []byte
@@ -66,7 +66,8 @@ func (h *hotPath) step(r *Replica, f *wire.Buffer) {
 	f.Release()
 }
 
-// drain takes an output, keeps the first frame of a kind to a node, releases the rest, and reports the records durable.
+// drain takes r's output and marks its records durable. It stores in keep the first frame with the given kind and
+// destination, and releases all other frames.
 func (h *hotPath) drain(r *Replica, kind wire.Kind, to wire.NodeID, keep **wire.Buffer) {
 	out := r.Output()
 	for _, rec := range out.Records {
@@ -89,10 +90,11 @@ func (h *hotPath) drain(r *Replica, kind wire.Kind, to wire.NodeID, keep **wire.
 	r.Durable(out.LastLSN)
 }
 
-// What can go wrong: an allocation per slot, which at tens of thousands of slots a second is a garbage collector in the
-// path of every command.
+// TestSteadyStateAllocatesNothing checks that choosing a slot does not allocate. At tens of thousands of slots per
+// second, even one allocation per slot would put the garbage collector in the path of every command.
 func TestSteadyStateAllocatesNothing(t *testing.T) {
-	// A collection empties the pools, and filling them again would count here.
+	// Disable the garbage collector, because a collection empties the pools and refilling them would count as
+	// allocation.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	h := newHotPath(t, 1000)
 	for range 1000 {
@@ -103,7 +105,8 @@ func TestSteadyStateAllocatesNothing(t *testing.T) {
 	}
 }
 
-// fastPath is a cluster of mode fast, driven slot by slot: node 1 coordinates, any node proposes, all three vote and learn.
+// fastPath drives a three-node ModeFast cluster slot by slot. Node 1 is the coordinator, any node may propose, and all
+// three vote and learn.
 type fastPath struct {
 	nodes [3]*Replica
 	batch []byte
@@ -123,7 +126,7 @@ func newFastPath(t testing.TB, batchBytes int) *fastPath {
 	return p
 }
 
-// slot has node index at propose, and everybody vote, choose, apply and trim one slot.
+// slot proposes one value on the node with index at, and has every node vote for it, learn it, apply it and trim it.
 func (p *fastPath) slot(t testing.TB, at int) {
 	f := wire.NewAccept(len(p.batch) + wire.TagSize)
 	f.Append(p.batch)
@@ -134,7 +137,7 @@ func (p *fastPath) slot(t testing.TB, at int) {
 	for i := range p.nodes {
 		p.collect(i)
 	}
-	for k := 0; k < len(p.net); k++ { // grows meanwhile
+	for k := 0; k < len(p.net); k++ { // p.net grows during the loop
 		m := p.net[k]
 		if err := wire.DecodeMessage(m.Frame, &p.m); err != nil {
 			panic(err)
@@ -153,7 +156,8 @@ func (p *fastPath) slot(t testing.TB, at int) {
 	}
 }
 
-// collect puts on the net what a replica says now, when its records are durable and of that again.
+// collect moves replica i's messages to the network and marks its records durable, repeating until it produces no more
+// records.
 func (p *fastPath) collect(i int) {
 	for r := p.nodes[i]; ; {
 		out := r.Output()
@@ -171,10 +175,11 @@ func (p *fastPath) collect(i int) {
 	}
 }
 
-// What can go wrong: a tally of votes for several values, kept for each open slot, is made anew for each; or the proposer's list of
-// what is under way. With a proposer at the coordinator, and elsewhere.
+// TestFastSteadyStateAllocatesNothing checks that choosing a slot in ModeFast does not allocate, whether the
+// coordinator or another node proposes. It would catch vote tallies or the list of offers being reallocated for each
+// slot.
 func TestFastSteadyStateAllocatesNothing(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // as above
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would empty the pools
 	for _, at := range []int{0, 1} {
 		h := newFastPath(t, 1000)
 		for range 1000 {

@@ -7,54 +7,58 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// auxiliaries is which nodes are auxiliary acceptors (Lamport and Massa, Cheap Paxos, DSN 2004; PALF calls one an
-// arbitration member). As many nodes are main ones as must vote. They have logs and state, and one of them leads. The
-// others, Config.Auxiliary, are only acceptors. They are asked for votes only while a main node does not answer, and
-// keep only the votes that a main node may need.
+// auxiliaries identifies the auxiliary acceptors (Lamport and Massa, Cheap Paxos, DSN 2004; PALF calls them arbitration
+// members). The number of main nodes equals the size of a phase 2 quorum. Main nodes keep the log and the state
+// machine, and one of them leads. The other nodes, listed in Config.Auxiliary, are only acceptors. The leader asks them
+// to vote only while a main node is unresponsive, and they keep only the votes that a main node may still need.
 //
-//	all main nodes vote     Accept goes to them alone; auxiliaries hear heartbeats, and write nothing
-//	one is silent           after SuspectTicks, Accepts go to the auxiliaries as well, also those of the open slots (engage)
-//	it is back              once every main node holds what was chosen when it was heard again, main nodes alone are asked
-//	in any case             with heartbeats: Held(T), every main node holds what is chosen up to T; votes up to T are forgotten
+//   - While all main nodes vote, Accepts go only to them. The auxiliaries receive heartbeats and write nothing.
+//   - When a main node has been unresponsive for SuspectTicks, the leader engages the auxiliaries: it sends them all
+//     new Accepts and the Accepts of the open slots.
+//   - When that node returns and every main node holds all slots that were chosen before its return, Accepts again go
+//     only to the main nodes.
+//   - With each heartbeat the leader sends Held(T), meaning that every main node holds the chosen values up to slot T.
+//     The auxiliaries then discard their votes up to T.
 //
 // # Why it is safe
 //
-// An auxiliary promises and votes like any acceptor, durably before it tells anybody, and it belongs to the quorums. So
-// all that is said of ballots and quorums holds. What is special is what it forgets: its votes in slots up to T.
+// An auxiliary promises and votes like any other acceptor, makes each record durable before replying, and counts in
+// quorums. The usual arguments about ballots and quorums therefore hold. The only difference is that it discards its
+// votes in slots up to T.
 //
-//   - A1. T is at most what every main node holds: in each slot up to T, a durable record of the chosen value. The
-//     node either learned the value, or voted for it at a ballot at which it was chosen, or was proposed again later
-//     (holds). It keeps the record until a snapshot of its own has the slot. A node that may have forgotten it is
-//     suspect, and its next incarnation begins from nothing (peerForgot).
-//   - A2. Only main nodes run phase 1. A candidate belongs to its own quorum. In each slot up to T it reports to
-//     itself the chosen value, as chosen or at a ballot that no vote for another value exceeds (P2c). So no vote of an
-//     auxiliary is missed there.
-//   - A3. It need not ask for values there either: what it holds is what was chosen (heldHere). An auxiliary tells T
-//     in its promises, and to whoever fetches from it. A main node that holds less has forgotten something, and
-//     becomes suspect.
-//   - A4. Asked to vote in a slot up to T, an auxiliary says that it has, and writes nothing. The slot is chosen, any
-//     leader proposes the chosen value, and another vote for it is true. Every node treats slots like that which are
-//     only in its snapshot.
-//   - A5. T is recorded with promises, and when votes are forgotten because of it. After a restart an auxiliary may
-//     know a lower T, and hold votes that it had forgotten. They are its own votes, at the ballots at which it cast
-//     them.
+//   - A1. Every main node has a durable record of the chosen value in each slot up to T. The node either learned the
+//     value, or voted for it at the ballot that chose it or at a later one (see holds). It keeps the record until its
+//     own snapshot covers the slot. A node that may have lost the record enters recovery, and the leader credits its
+//     next incarnation with nothing (see peerForgot).
+//   - A2. Only main nodes run phase 1, and a candidate belongs to its own quorum. In each slot up to T the candidate's
+//     own log supplies the chosen value, either marked as chosen or at a ballot that no vote for another value exceeds
+//     (P2c). The auxiliary's discarded votes are therefore not needed.
+//   - A3. A main node need not fetch the values up to T either, because the values it holds are the chosen ones (see
+//     heldHere). An auxiliary reports T in its promises and in reply to a Fetch. A main node that holds fewer slots has
+//     lost data and enters recovery.
+//   - A4. An auxiliary that is asked to vote in a slot up to T acknowledges the vote without writing anything. The slot
+//     is already chosen, so any leader proposes the chosen value and another vote for it is harmless. Every node does
+//     the same for slots that it has trimmed into a snapshot.
+//   - A5. T is recorded with each promise and whenever it causes votes to be discarded. After a restart an auxiliary
+//     may know only a lower T and hold votes that it had discarded. That is safe, because they are its own votes at the
+//     ballots at which it cast them.
 //
-// A suspect auxiliary heals only above T: below it has nothing to remember.
+// A recovering auxiliary recovers only the slots above T, since it needs nothing below.
 //
 // # What it costs
 //
-// No more nodes keep the state than must vote, so each of them counts. While one is away, the auxiliaries keep every
-// vote that it lacks, up to Config.LogBytesMax. Beyond that they refuse to vote, and nothing is chosen until the node is
-// back. A node that is away for good must be brought back under its id (Rejoin of the shell), because memberships with
-// auxiliaries do not change.
+// Only a quorum's worth of nodes keeps the state, so every main node matters. While one is down, the auxiliaries keep
+// every vote that it is missing, up to Config.LogBytesMax. Beyond that limit they refuse to vote, and nothing is chosen
+// until the node returns. A node that is lost permanently must be brought back under the same ID (the engine's Rejoin
+// option), because a membership with auxiliaries cannot change.
 //
-// A main node that comes back while the other one is gone learns from an auxiliary what it missed. In one case it has
-// to wait for the other. An auxiliary may lack slots between T and those that it voted in, and nobody could teach it
-// these (worthLearning). Then it can only report what lies above them, not teach it, and a candidate that is more than
-// wire.SlotsAheadMax behind gives up.
+// A main node that returns while the other main node is down fetches the slots it missed from an auxiliary. In one case
+// it must wait for the other main node instead. The auxiliary may be missing slots between T and the slots it voted in,
+// and may have been unable to fetch them (see worthLearning). It can then report the later slots in a promise but
+// cannot serve them to a Fetch, and a candidate that is more than wire.SlotsAheadMax behind gives up.
 type auxiliaries struct {
-	nodes nodeSet // 0: there are none
-	self  bool    // this replica is one
+	nodes nodeSet // the auxiliary nodes; empty if there are none
+	self  bool    // whether this replica is an auxiliary
 }
 
 func newAuxiliaries(c *Config, st *State) auxiliaries {
@@ -70,22 +74,22 @@ func newAuxiliaries(c *Config, st *State) auxiliaries {
 	return aux
 }
 
-// standby is whether a leader asks the auxiliaries to vote, and what decides it.
+// standby is the state from which a leader decides whether to ask the auxiliaries to vote.
 type standby struct {
-	engaged bool      // they are asked
-	last    wire.Slot // the highest that an auxiliary may hold a vote in
-	well    uint64    // tick since which the main nodes can do without; 0: they cannot
-	goal    wire.Slot // what was chosen then
+	engaged bool      // whether the auxiliaries are being asked to vote
+	last    wire.Slot // highest slot in which an auxiliary may hold a vote
+	well    uint64    // tick since which the main nodes alone have been a working quorum, or 0
+	goal    wire.Slot // the chosen prefix at tick healthySince
 	chosen  wire.Slot // the chosen prefix as of the last tick
-	moved   uint64    // tick at which it last grew, or nothing was open
-	own     wire.Slot // this replica holds the slots up to here once record mark is durable
+	moved   uint64    // last tick at which the chosen prefix grew or no slot was open
+	own     wire.Slot // this replica durably holds the slots up to own once the record at mark is durable
 	mark    wire.LSN
 }
 
-// onlyVotes reports whether this replica is an auxiliary: it executes nothing, has no snapshots, and never leads.
+// onlyVotes reports whether this replica is an auxiliary, which applies nothing, has no snapshots and never leads.
 func (x *env) onlyVotes() bool { return x.aux.self }
 
-// asked is the nodes that are asked to vote in slot s.
+// asked returns the nodes that the leader asks to vote in slot s.
 func (l *leader) asked(s wire.Slot) nodeSet {
 	nodes := l.members.configOf(s).nodes
 	switch {
@@ -101,12 +105,12 @@ func (l *leader) asked(s wire.Slot) nodeSet {
 	return nodes
 }
 
-// asks reports whether node i is asked to vote, in any slot.
+// asks reports whether the leader currently asks node i to vote.
 func (l *leader) asks(i int) bool { return l.standby.engaged || !l.aux.nodes.has(i) }
 
-// startStandby begins with a new leader. If the main nodes that promised are no quorum of votes, one of them is
-// probably gone, and the auxiliaries are asked from the start. found is the slot after those in which somebody may have
-// voted.
+// startStandby initializes the standby state of a new leader. If the main nodes that promised do not form a phase 2
+// quorum, one of them is probably down, so the auxiliaries are engaged from the start. found is the first slot above
+// all slots that may hold a vote.
 func (l *leader) startStandby(found wire.Slot) {
 	if l.aux.nodes == 0 {
 		return
@@ -118,11 +122,11 @@ func (l *leader) startStandby(found wire.Slot) {
 	}
 }
 
-// closeSlots is how far behind a main node may be that seems able to vote. It is more than what such a node misses
-// between two heartbeats under load.
+// closeSlots is how many slots a main node may lag and still be considered able to vote. It exceeds the number of slots
+// that a healthy node falls behind between two heartbeats under load.
 const closeSlots = wire.WindowMax
 
-// mainsUp is the main nodes that seem able to vote: they answer, have room, and are not far behind.
+// mainsUp returns the main nodes that appear able to vote: they respond, have log space and are not far behind.
 func (l *leader) mainsUp() nodeSet {
 	up := nodeSet(0).with(l.self)
 	for i := range l.peers {
@@ -134,8 +138,8 @@ func (l *leader) mainsUp() nodeSet {
 	return up & l.members.voters
 }
 
-// auxTick decides whether auxiliaries are asked. It isn't enough that a main node answers: what it is sent may be lost
-// all the same. So slots that stay open count as well.
+// auxTick engages or releases the auxiliaries. A main node may answer heartbeats and still lose the Accepts sent to it,
+// so slots that stay open for too long also engage the auxiliaries.
 func (l *leader) auxTick() {
 	a := &l.standby
 	if l.aux.nodes == 0 {
@@ -157,7 +161,8 @@ func (l *leader) auxTick() {
 		a.engaged, a.well = false, 0
 		l.event(Event{Kind: EventReleased, Ballot: l.election.ballot, Slot: l.next})
 	}
-	if upTo := min(a.last, l.learner.chosen); l.held() < upTo { // an idle cluster hears no votes that say how much their nodes hold
+	if upTo := min(a.last, l.learner.chosen); l.held() < upTo {
+		// an idle cluster sends no votes that would show what each node holds, so ask
 		behind := nodeSet(0)
 		for i := range l.peers {
 			if i != l.self && !l.aux.nodes.has(i) && l.holds(i) < upTo {
@@ -168,7 +173,7 @@ func (l *leader) auxTick() {
 	}
 }
 
-// engage asks the auxiliaries to vote in the open slots, and from now on.
+// engage starts asking the auxiliaries to vote, beginning with the slots that are already open.
 func (l *leader) engage() {
 	l.standby.engaged = true
 	l.event(Event{Kind: EventEngaged, Ballot: l.election.ballot, Slot: l.learner.chosen + 1})
@@ -180,8 +185,8 @@ func (l *leader) engage() {
 	}
 }
 
-// holds is the slot up to which main node i durably holds the chosen values. That is the prefix that it has reported,
-// and the chosen slots after it in which it has voted at this leader's ballot.
+// holds returns the slot up to which main node i durably holds the chosen values. This is the chosen prefix that the
+// node reported, extended by the following chosen slots in which it voted at this leader's ballot.
 func (l *leader) holds(i int) wire.Slot {
 	f := &l.followers[i]
 	for {
@@ -193,7 +198,7 @@ func (l *leader) holds(i int) wire.Slot {
 	}
 }
 
-// held is the slot up to which every main node holds the chosen values.
+// held returns the slot up to which every main node holds the chosen values.
 func (l *leader) held() wire.Slot {
 	all := l.learner.chosen
 	for i := range l.peers {
@@ -204,11 +209,12 @@ func (l *leader) held() wire.Slot {
 	return all
 }
 
-// stillCounts reports whether it matters who has voted in a slot. Once it is chosen, that matters only to holds.
+// stillCounts reports whether the tally of votes in e is still needed. Once the slot is chosen, only leader.holds uses
+// the tally.
 func (l *learner) stillCounts(e *entry) bool { return !e.chosen || l.aux.nodes != 0 }
 
-// tellHeld tells the auxiliaries what they may forget. It also notes what this replica will hold once its disk has
-// caught up.
+// tellHeld tells the auxiliaries which votes they may discard. It also notes which slots this replica will hold once
+// its pending records are durable.
 func (l *leader) tellHeld() {
 	a := &l.standby
 	if l.aux.nodes == 0 {
@@ -224,7 +230,8 @@ func (l *leader) tellHeld() {
 	}
 }
 
-// onHeld notes that every main node holds what is chosen up to a slot. That stays true for ever.
+// onHeld handles a Held message, which states that every main node holds the chosen values up to m.Slot. The statement
+// never becomes stale.
 func (r *Replica) onHeld(m *wire.Message) {
 	switch {
 	case r.aux.nodes == 0:
@@ -238,7 +245,7 @@ func (r *Replica) onHeld(m *wire.Message) {
 	}
 }
 
-// heldHere marks what this replica, a main one, holds in slots up to s as chosen: A3.
+// heldHere marks the values that this main node holds in slots up to s as chosen (A3).
 func (h *healing) heldHere(s wire.Slot, from wire.NodeID) {
 	for t := h.learner.chosen + 1; t <= min(s, h.log.last()); t++ {
 		if e := h.log.get(t); e.frame != nil && !e.chosen {
@@ -251,24 +258,24 @@ func (h *healing) heldHere(s wire.Slot, from wire.NodeID) {
 	}
 }
 
-// checkHeld looks at a Promise before the proposer does. If an auxiliary has forgotten votes that phase 1 asked for,
-// no snapshot is needed: this replica holds the chosen values there (A3), or becomes suspect.
+// checkHeld inspects a Promise before the proposer handles it. If an auxiliary has discarded votes that phase 1 asked
+// for, no snapshot is needed: this replica either holds the chosen values of those slots (A3) or enters recovery.
 func (r multi) checkHeld(m *wire.Message, from int) {
 	if r.aux.nodes == 0 || !r.proposer.awaits(m, from) {
 		return
 	}
-	r.peers[from].chosen = max(r.peers[from].chosen, m.Chosen) // for mainsUp
+	r.peers[from].chosen = max(r.peers[from].chosen, m.Chosen) // used by mainsUp
 	if r.aux.nodes.has(from) && m.Trimmed >= r.promises.parts[from].need {
 		r.healing.heldHere(m.Trimmed, m.From)
 	}
 }
 
-// canReport reports whether a promise can tell a candidate all that it needs to know of the slots from s on. It can't if
-// some are only in a snapshot. That of an auxiliary always can (A2).
+// canReport reports whether a promise from this acceptor can give a candidate everything it needs for the slots >= s.
+// It cannot if some of those slots have been trimmed into a snapshot. An auxiliary's promise is always sufficient (A2).
 func (a *acceptor) canReport(s wire.Slot) bool { return a.aux.self || s > a.learner.trimmed }
 
-// goesWithoutSnapshot deals with a Fetch of slots that aren't held here any more, if no snapshot will help: an auxiliary
-// has none, and has no use for one.
+// goesWithoutSnapshot handles a Fetch for trimmed slots when either side is an auxiliary, and reports whether that was
+// the case. A snapshot cannot help then, because an auxiliary neither has nor uses one.
 func (l *learner) goesWithoutSnapshot(m *wire.Message, from int) bool {
 	if l.aux.self {
 		l.send(m.From, &wire.Message{Kind: wire.KindHeld, Slot: l.trimmed}, 0)
@@ -276,8 +283,9 @@ func (l *learner) goesWithoutSnapshot(m *wire.Message, from int) bool {
 	return l.aux.self || l.aux.nodes.has(from)
 }
 
-// recordedPrefix is the slots in which this replica needs no vote of its own after a restart: those that it knows to be
-// chosen. An auxiliary keeps its votes there as well, until a Held message lets it forget them.
+// recordedPrefix returns the slot up to which this replica does not need its own votes after a restart. For a main node
+// that is the chosen prefix. An auxiliary keeps even its votes in chosen slots until a Held message lets it discard
+// them.
 func (a *acceptor) recordedPrefix() wire.Slot {
 	if a.aux.self {
 		return a.learner.trimmed
@@ -285,7 +293,8 @@ func (a *acceptor) recordedPrefix() wire.Slot {
 	return a.learner.chosen
 }
 
-// forgetTo drops an auxiliary's votes in the slots up to s, and reports whether s is news.
+// forgetTo discards an auxiliary's votes in the slots up to s, and reports whether s is above the slots already
+// discarded.
 func (l *learner) forgetTo(s wire.Slot) bool {
 	if s <= l.trimmed {
 		return false
@@ -301,8 +310,9 @@ func (l *learner) forgetTo(s wire.Slot) bool {
 	return true
 }
 
-// reaches reports whether an auxiliary can vote in slot m.Slot. It knows of the leader's progress only what m says, and
-// its log begins where it was first asked to vote. So the distance to the other slots that it holds is the bound.
+// reaches reports whether m.Slot is close enough for an auxiliary to vote in it. An auxiliary knows the leader's
+// progress only from m, and its log begins at the first slot in which it was asked to vote. The limit is therefore
+// measured from m.Chosen and from the slots that it already holds.
 func (a *acceptor) reaches(m *wire.Message) bool {
 	if m.Slot == 0 || m.Slot <= m.Chosen || m.Slot-m.Chosen > wire.SlotsAheadMax {
 		return false
@@ -310,9 +320,9 @@ func (a *acceptor) reaches(m *wire.Message) bool {
 	return a.log.count == 0 || m.Slot+wire.SlotsAheadMax >= a.log.base && m.Slot <= a.log.last()+wire.SlotsAheadMax
 }
 
-// worthLearning is the last slot that this replica asks to be taught, when the leader has them up to upTo. An auxiliary
-// needs only the slots between T and those that it voted in, so that it can teach them all to others. If these are more
-// than are chosen between two Held messages, it isn't worth while.
+// worthLearning returns the last slot that this replica should fetch, given that the leader has the slots up to upTo.
+// An auxiliary fetches only the gap between T and the slots it voted in, so that it can serve all of them to other
+// nodes. It fetches nothing if the gap is larger than the number of slots chosen between two Held messages.
 func (l *learner) worthLearning(upTo wire.Slot) wire.Slot {
 	if !l.aux.self {
 		return upTo

@@ -8,15 +8,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// commandCosts is what a number of commands, one after the other, took.
+// commandCosts is the total cost of a series of sequential commands.
 type commandCosts struct {
-	accepts, accepted int         // frames
-	syncs             map[int]int // disks that had something to write, by index
-	records           map[int]int // by index
+	accepts, accepted int         // number of Accept and Accepted frames
+	syncs             map[int]int // number of syncs that wrote something, by node index
+	records           map[int]int // number of records written, by node index
 }
 
-// commands proposes n commands at node 1, one after the other, and demands that each is chosen. Nothing but Accept and Accepted may be on the
-// net.
+// commands proposes n commands on node 1, one at a time, and returns their cost. It fails the test if a command is not
+// chosen or if any message other than Accept and Accepted is sent.
 func (c *simCluster) commands(t *testing.T, n int) (got commandCosts) {
 	got.syncs, got.records = map[int]int{}, map[int]int{}
 	for range n {
@@ -60,8 +60,8 @@ func (c *simCluster) commands(t *testing.T, n int) (got commandCosts) {
 	return got
 }
 
-// What can go wrong: auxiliary nodes are asked for votes that nobody needs, and write to their disks for commands. The counts are exact. Of
-// n nodes, m of them main ones, a command takes m-1 Accepts and as many Accepted, and m disks, and nothing of an auxiliary.
+// TestAuxiliaryCosts checks that auxiliary nodes get no Accepts and write nothing while all main nodes are up. With m
+// main nodes, each command must cost exactly m-1 Accepts, m-1 Accepted messages and m disk writes.
 func TestAuxiliaryCosts(t *testing.T) {
 	for _, v := range []struct {
 		nodes int
@@ -92,8 +92,9 @@ func TestAuxiliaryCosts(t *testing.T) {
 	}
 }
 
-// What can go wrong: while a main node is away an auxiliary does more than its part, or goes on afterwards, or keeps what nobody needs. With
-// one of two main nodes gone a command takes an Accept to each other node, of which one is lost, one Accepted, and two disks.
+// TestEngagedCosts checks that an auxiliary does no extra work while a main node is down, and that it stops voting and
+// discards its votes once the node returns. With one of two main nodes down, each command must cost two Accepts (one of
+// which is lost), one Accepted and two disk writes.
 func TestEngagedCosts(t *testing.T) {
 	c := idle(t, Config{Auxiliary: []wire.NodeID{3}}, 3)
 	defer c.close()
@@ -130,8 +131,8 @@ func TestEngagedCosts(t *testing.T) {
 	}
 }
 
-// What can go wrong: an auxiliary's log, which no snapshot bounds, grows without end while a main node is away. It stops at its
-// bound, nothing more is chosen, and all goes on when the node is back.
+// TestAuxiliaryLogIsBounded checks that an auxiliary's log, which snapshots never trim, stops growing at LogBytesMax
+// while a main node is down. No more slots may be chosen at that point, and progress must resume when the node returns.
 func TestAuxiliaryLogIsBounded(t *testing.T) {
 	const most = 2000
 	c := idle(t, Config{Auxiliary: []wire.NodeID{3}, LogBytesMax: most}, 3)
@@ -143,7 +144,7 @@ func TestAuxiliaryLogIsBounded(t *testing.T) {
 			if _, o := c.propose(c.node(1), fmt.Sprint("y", c.token)); o == Taken {
 				c.token++
 			}
-			for _, nd := range c.nodes[:2] { // their own logs are no bound
+			for _, nd := range c.nodes[:2] { // trim the main nodes' logs so that they do not fill up first
 				if nd.r != nil {
 					c.snap(nd)
 				}
@@ -173,7 +174,8 @@ func TestAuxiliaryLogIsBounded(t *testing.T) {
 	}
 }
 
-// What can go wrong: a setting with which auxiliary nodes cannot work is taken. Each is refused, and the message says why.
+// TestAuxiliaryConfig checks that every setting which is incompatible with auxiliary nodes is rejected with an error
+// that explains why.
 func TestAuxiliaryConfig(t *testing.T) {
 	good := Config{Cluster: testCluster, Group: 1, Self: 1, Nodes: []wire.NodeID{1, 2, 3}, Auxiliary: []wire.NodeID{3}}
 	if err := good.Validate(); err != nil {
@@ -209,7 +211,9 @@ func TestAuxiliaryConfig(t *testing.T) {
 	}
 }
 
-// What can go wrong: an auxiliary, whose log begins wherever it is first asked to vote, makes it grow to a senseless slot (docs/faults.md F40).
+// TestAuxiliaryIgnoresSlotsOutOfReach checks that an Accept for an implausible slot cannot make an auxiliary's log grow
+// to that slot (docs/faults.md F40). An auxiliary needs its own check because its log begins wherever it is first asked
+// to vote.
 func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}, Auxiliary: []wire.NodeID{3}, Fresh: true}, nil)
 	defer r.Close()
@@ -219,10 +223,10 @@ func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
 		votes        bool
 	}{
 		{first, first - 1, true},
-		{first + wire.SlotsAheadMax + 1, first + wire.SlotsAheadMax, false},     // too far above the slots that it holds
-		{first - wire.SlotsAheadMax - 1, first - wire.SlotsAheadMax - 2, false}, // or below
-		{first + 1, first - wire.SlotsAheadMax, false},                          // above what is chosen
-		{first + 1, first + 1, false},                                           // chosen already
+		{first + wire.SlotsAheadMax + 1, first + wire.SlotsAheadMax, false},     // too far above the slots in its log
+		{first - wire.SlotsAheadMax - 1, first - wire.SlotsAheadMax - 2, false}, // too far below the slots in its log
+		{first + 1, first - wire.SlotsAheadMax, false},                          // too far above the chosen prefix
+		{first + 1, first + 1, false},                                           // already chosen
 		{first + 2, first, true},
 	} {
 		before := r.count.ignored

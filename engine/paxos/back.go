@@ -8,44 +8,50 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// comeback is the time after a start in which a replica asks the others what they have seen of it.
+// startupCheck is the phase after a restart in which a replica asks its peers for the promises and votes they received
+// from it.
 //
-// A replica that starts on a log cannot see whether the directory is an older copy of itself (docs/faults.md F21): such
-// a log is good, it only ends too early. Others may know. So it asks them, and until they have answered it is as good
-// as suspect: it learns and serves what is chosen, and does not promise, vote, refuse, grant or lead.
+// A replica cannot tell from its own log whether its data directory was rolled back to an older copy (docs/faults.md
+// F21), because such a log is valid and merely ends too early. Its peers may be able to tell, so it asks them. Until
+// they reply it is passive, like a recovering replica: it learns and serves chosen values, but does not promise, vote,
+// reject, grant or lead.
 //
-//	started X                               every other member Y
-//	Back(number)                        ->
-//	                                    <-  Seen(number, highest ballot X promised it, highest slot X told it a vote for)
-//	X had promised less, or its log ends before: suspect, to be healed (suspect.go)
-//	all have answered, or half of ElectionTicks are over: takes part
+//	restarted node X      every other member Y
+//	Back(number)      ->
+//	                  <-  Seen(number, highest ballot X promised to Y, highest slot X acknowledged to Y)
 //
-// The wait lasts a round trip if all nodes are up, and else half of ElectionTicks. X would not begin an election
-// before ElectionTicks anyway, so a restarted cluster elects no later. A leader whose last follower is X has not given
-// up by then. A replica doesn't wait if it never ran, or is the only member.
+// If X's log shows a lower promise or ends before that slot, X enters recovery (vote_recovery.go). Otherwise X becomes
+// active when all members have replied or half of ElectionTicks has passed.
 //
-// # What is promised
+// The check takes one round trip if all nodes are up, and half of ElectionTicks otherwise. X would not start an
+// election before ElectionTicks anyway, so the check does not delay the election in a restarted cluster. It also ends
+// before a leader that needs X for its quorum steps down. A replica skips the check if it has never run or is the only
+// member.
 //
-// What Y tells was durable at X before X said it. So a log that ends before it is an older copy, and nobody is suspect
-// for nothing. An older copy is found before it can vote or promise if a node that has been running since
+// # Guarantees
 //
-//   - was told of a vote of X's for a slot behind the end of the copy's log: the leader of then, with other Learn others too; or
-//   - was promised a ballot above the copy's, or told of a vote at one (ModeMulti),
+// Everything that Y reports was durable on X before X sent it. A log that ends earlier is therefore an older copy, and
+// there are no false positives. An older copy is detected before it can vote or promise if some peer replies within
+// half of ElectionTicks and has been running since it received either of the following:
 //
-// and answers within half of ElectionTicks. A leader tells nobody of its own votes.
+//   - a vote from X for a slot beyond the end of the copy's log (votes go to the leader at the time, and to other nodes
+//     depending on Config.Learn);
+//   - a promise or vote from X at a ballot above the copy's promise (ModeMulti only).
 //
-// Y doesn't know what X said if that is still under way when Y answers. Over connections that end with the process,
-// nothing is. A leader that is heard of later still tells (checkVote), but X may have voted by then. If all who knew
-// have been restarted, nobody can tell.
+// A leader does not send its own votes to any node, so they give no evidence.
+//
+// Y cannot report a message from X that is still in flight when Y replies. That does not happen over connections that
+// close with the process. A leader's later heartbeat can still reveal the rollback (see checkVote), but X may have
+// voted by then. If every node that had evidence has restarted, the rollback goes undetected.
 type comeback struct {
-	until  uint64 // tick at which it ends; 0: it takes part
-	number uint64 // identifies this start: answers to an earlier start's questions are out of date
-	asked  uint64 // tick of the last question
+	until  uint64 // tick at which the check times out; 0 once the check is over
+	number uint64 // identifies this start, so that replies to an earlier start are ignored
+	asked  uint64 // tick of the last request
 }
 
 func (c *comeback) waiting() bool { return c.until != 0 }
 
-// startBack makes a replica that ran before ask the others what they have seen of it.
+// beginStartupCheck starts the startup check, unless this replica does not need one.
 func (h *healing) startBack() {
 	if h.c.Fresh || h.suspect.on || h.members.voters.without(h.self) == 0 || plant.Is(plant.BackAtOnce) {
 		return
@@ -65,7 +71,7 @@ func (h *healing) askSeen() {
 	h.sendTo(ask, &wire.Message{Kind: wire.KindBack, Round: h.back.number, Incarnations: h.incarnations.stamp}, 0)
 }
 
-// backTick repeats the question, and ends the wait.
+// startupTick repeats the request, and ends the startup check when it times out.
 func (h *healing) backTick() {
 	switch {
 	case h.now >= h.back.until:
@@ -75,8 +81,8 @@ func (h *healing) backTick() {
 	}
 }
 
-// onBack tells a restarted replica the highest promise and vote that we have had from it since our own start. A suspect
-// replica answers too: this knowledge is not from its disk.
+// onBack sends a restarted peer the highest promise and vote that we have received from it since our own start. A
+// recovering replica also replies, because this information does not come from its disk.
 func (h *healing) onBack(m *wire.Message, from int) {
 	p := &h.peers[from]
 	h.send(m.From, &wire.Message{
@@ -84,8 +90,8 @@ func (h *healing) onBack(m *wire.Message, from int) {
 	}, 0)
 }
 
-// onSeen compares what another node has seen of this replica with what is on its disk. An answer that doesn't know our
-// present incarnation tells of an earlier one, and what was said then doesn't count any more.
+// onSeen compares the promise and vote that a peer received from this replica with our log. It ignores a reply from a
+// peer that does not know our current incarnation, because promises and votes of earlier incarnations no longer count.
 func (h *healing) onSeen(m *wire.Message, from int) {
 	if !h.back.waiting() || m.Round != h.back.number || number(m, h.c.Self) < h.incarnations.own() {
 		return

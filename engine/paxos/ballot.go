@@ -6,16 +6,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ballots numbers this replica's ballots. Each new one lies above all that it has seen.
+// ballots allocates this replica's ballots. Each new ballot is higher than every ballot seen so far.
 type ballots struct {
 	self    wire.NodeID
-	pairs   bool   // a fast ballot and a classic one go together: see below
+	pairs   bool   // whether ballots come in pairs of one fast and one classic ballot (ModeFast)
 	counter uint32 // highest ballot counter seen
 	jump    uint32 // how far messages may raise counter before the next tick
 }
 
-// ballotRefill is how far others may raise the ballot counter per tick, on average. It is far more than any number of
-// elections needs, and the counter still lasts for months.
+// ballotRefill is the average amount per tick by which other nodes may raise the ballot counter. It is far more than
+// elections ever need, yet low enough for the counter to last for months.
 const ballotRefill = 8
 
 func (bs *ballots) tick() { bs.jump = min(bs.jump+ballotRefill, wire.BallotJumpMax) }
@@ -25,7 +25,7 @@ func (bs *ballots) tooHigh(b wire.Ballot) bool {
 	return b.Counter() > bs.counter && b.Counter()-bs.counter > bs.jump
 }
 
-// see notes a ballot from a message, which is not tooHigh.
+// see notes a ballot received in a message. The caller has already checked it with tooHigh.
 func (bs *ballots) see(b wire.Ballot) {
 	if c := b.Counter(); c > bs.counter {
 		bs.jump -= c - bs.counter
@@ -33,7 +33,7 @@ func (bs *ballots) see(b wire.Ballot) {
 	}
 }
 
-// use notes a ballot of our own.
+// use notes that this replica has used ballot b.
 func (bs *ballots) use(b wire.Ballot) { bs.counter = max(bs.counter, b.Counter()) }
 
 // next returns our lowest ballot above all that were seen, or 0 if there is none.
@@ -55,19 +55,19 @@ func (bs *ballots) above(counter uint32) wire.Ballot {
 	return wire.NewBallot(uint32(pair<<1), bs.self)
 }
 
-// healSkip is how many ballot counters a healed replica leaves out. It may have forgotten Prepares of its own whose
-// records were in one unfinished write, and far fewer elections fit into a write.
+// recoverySkip is the number of ballot counters that a replica skips after recovery. The replica may have lost the
+// records of its own Prepares in one unfinished write, and one write holds far fewer elections than this.
 const healSkip = 64
 
-// leaveOut makes sure that our next ballot lies healSkip above the counter seen, and above all others.
+// skipAhead advances the counter to recoverySkip above the higher of seen and its current value.
 func (bs *ballots) leaveOut(seen uint32) {
 	bs.counter = max(bs.counter, seen)
 	bs.counter += min(healSkip, math.MaxUint32-bs.counter)
 }
 
-// classic is the ballot at which the leader of b proposes values itself: b, or in ModeFast the classic ballot of the
-// pair. What a leader says of chosen slots is about votes at this ballot, because a fast ballot may have votes for
-// other values.
+// classic returns the ballot at which the leader of b proposes values itself. This is b, or in ModeFast the classic
+// ballot of b's pair. The leader's announcements of chosen slots apply only to votes at this ballot, because votes at a
+// fast ballot may be for other values.
 func (bs *ballots) classic(b wire.Ballot) wire.Ballot {
 	if bs.pairs {
 		return classicOf(b)
@@ -75,7 +75,7 @@ func (bs *ballots) classic(b wire.Ballot) wire.Ballot {
 	return b
 }
 
-// rule returns the rule that picks a value once these nodes of configuration c have reported their votes.
+// rule returns the parameters for picking a value once reporters have reported their votes in configuration c.
 func (bs *ballots) rule(c *configuration, reporters nodeSet) rule {
 	if !bs.pairs {
 		return rule{}
@@ -84,20 +84,20 @@ func (bs *ballots) rule(c *configuration, reporters nodeSet) rule {
 }
 
 // ModeFast numbers ballots in pairs. An even counter is a fast ballot. The next counter is the classic ballot that
-// recovers the slots which the fast one leaves open. Both belong to one node: node i owns the pairs k with k = i modulo
-// wire.NodesMax. So nothing lies between the two, and a vote at the fast ballot is a promise for the classic one (Fast
-// Paxos, section 3.2).
+// recovers the slots which the fast ballot leaves open. Both belong to the same node: node i owns the pairs k with k =
+// i modulo wire.NodesMax. No ballot lies between the two, so a vote at the fast ballot is also a promise for the
+// classic one (Fast Paxos, section 3.2).
 
 // isFast reports whether b is a fast ballot.
 func isFast(b wire.Ballot) bool { return b.Counter()&1 == 0 }
 
-// classicOf is the classic ballot of b's pair.
+// classicOf returns the classic ballot of b's pair.
 func classicOf(b wire.Ballot) wire.Ballot { return b | 1<<32 }
 
-// fastOf is the fast ballot of b's pair.
+// fastOf returns the fast ballot of b's pair.
 func fastOf(b wire.Ballot) wire.Ballot { return b &^ (1 << 32) }
 
-// pairOwner reports whether b belongs to the node that it names.
+// pairOwner reports whether b's pair is owned by the node b.Node().
 func pairOwner(b wire.Ballot) bool {
 	return b.Counter()>>1%wire.NodesMax == uint32(b.Node())%wire.NodesMax
 }

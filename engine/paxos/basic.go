@@ -9,60 +9,62 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// basic runs independent instances: both phases in every slot, on a ballot that counts in that slot alone, and any node
-// proposes (Paxos Made Simple, section 2, once for each slot; section 3 is what a leader saves).
+// basic implements ModeBasic, in which each slot is an independent Paxos instance. Any node may propose, and it runs
+// both phases with a ballot that applies only to that slot (Paxos Made Simple, section 2, without the leader
+// optimization of section 3).
 //
-// A value that loses its slot is proposed again in a later one. A slot that its proposer has left open is finished by
-// another node (beacon.go).
+// A value that loses its slot is proposed again in a later slot. If a proposer leaves a slot open, another node
+// finishes it (beacon.go).
 type basic struct {
 	perSlot
 
-	runs []*run    // under way, by slot
-	ours int       // of these, the ones with a value from Propose
-	next wire.Slot // no own value goes below this slot
+	runs []*run    // instances in progress, sorted by slot
+	ours int       // number of runs that carry a value from Propose
+	next wire.Slot // lowest slot in which we may propose a value of our own
 
-	// Holes: the first slot that is open, since when it has been, and how long it may stay so.
+	// These fields detect holes: the first open slot, the tick since which it has been open, and how many ticks it may
+	// stay open.
 	open     wire.Slot
 	since    uint64
 	patience uint64
 
-	above uint32 // highest counter met in any slot: a healed node refuses lower ones in all slots
-	pace  uint64 // about how many ticks a round takes: the unit of back-offs
+	above uint32 // highest ballot counter in any Reject; a recovered node refuses lower ones in all slots
+	pace  uint64 // estimated ticks per round, used as the unit of back-off
 
 	stats BasicStats
 }
 
-// run is the instance of one slot, as its proposer here sees it.
+// run is the local proposer's state for the Paxos instance of one slot.
 //
-// Invariant: unless waiting, ballot is this replica's promise for the slot.
+// Invariant: unless the phase is waiting, ballot is this replica's promise for the slot.
 type run struct {
 	slot   wire.Slot
 	phase  phase
 	ballot wire.Ballot
-	grants tally        // promises
-	found  wire.Vote    // the highest vote that these report, or our own
-	from   *wire.Buffer // found is a view into it, one reference; nil: nothing was found
-	value  *wire.Buffer // from Propose, one reference; nil: the slot is finished for others
-	sent   wire.Ballot  // the last ballot at which value was proposed; 0: nobody has seen it, so it cannot be chosen
-	above  uint32       // highest counter met in the slot: the next ballot exceeds it
-	lost   int          // ballots given up
-	at     uint64       // tick of the last transmission; waiting: when to begin again
+	grants tally        // promises received at ballot
+	found  wire.Vote    // the highest vote among those promises and our own log
+	from   *wire.Buffer // the frame that found points into (one reference), or nil if no vote was found
+	value  *wire.Buffer // the value from Propose (one reference), or nil if we are only finishing the slot
+	sent   wire.Ballot  // last ballot at which value was sent; 0 if never sent, so it cannot be chosen
+	above  uint32       // highest ballot counter seen in the slot; our next ballot exceeds it
+	lost   int          // number of ballots abandoned
+	at     uint64       // tick of the last transmission or, while waiting, of the next attempt
 	start  uint64       // tick at which the round began
-	hole   bool         // others left the slot open
-	began  uint64       // tick of the last sign of life in the slot, when it is being finished
-	lsn    wire.LSN     // record of our own promise
-	tight  bool         // others probably had no room for the value, as its slot was not the next one
+	hole   bool         // whether another node left the slot open
+	began  uint64       // if hole is set, tick of the last activity in the slot before this run
+	lsn    wire.LSN     // LSN of our own promise
+	tight  bool         // peers probably had no space for the value, because its slot was not the next one
 }
 
 type phase uint8
 
 const (
-	waiting   phase = iota // for the end of a back-off
+	waiting   phase = iota // backing off
 	preparing              // phase 1
 	accepting              // phase 2
 )
 
-// start begins to take proposals. It is called once the replica is set up.
+// start begins accepting proposals. It is called once the replica is set up.
 func (r *basic) start() {
 	r.drawNumbers()
 	r.qualify()
@@ -93,7 +95,7 @@ func (r *basic) step(m *wire.Message, from int) {
 	}
 }
 
-// propose starts an instance for a value, in a slot that nobody uses yet.
+// propose starts an instance for a value in a slot that is not known to be in use.
 func (r *basic) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	if r.election.role != Proposer {
 		return 0, NotLeader
@@ -110,8 +112,8 @@ func (r *basic) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	return s, Taken
 }
 
-// freeSlot is the lowest slot in which nobody is known to have begun anything. If others pick the same one, only one
-// value stays there.
+// freeSlot returns the lowest slot that no node is known to have used. If another node picks the same slot, only one of
+// the values stays there.
 func (r *basic) freeSlot() wire.Slot {
 	s := max(r.next, r.learner.chosen+1, min(r.chosenElsewhere(), r.learner.chosen+r.reach())+1)
 	for e := r.log.get(s); e != nil && (e.frame != nil || e.promised != 0 || e.votes.ballot != 0); e = r.log.get(s) {
@@ -120,7 +122,7 @@ func (r *basic) freeSlot() wire.Slot {
 	return s
 }
 
-// chosenElsewhere is the highest chosen prefix that another node has reported.
+// chosenElsewhere returns the highest chosen prefix that another node has reported.
 func (r *basic) chosenElsewhere() (s wire.Slot) {
 	for i := range r.peers {
 		s = max(s, r.peers[i].prefix)
@@ -128,7 +130,7 @@ func (r *basic) chosenElsewhere() (s wire.Slot) {
 	return s
 }
 
-// startRun starts the instance of slot s. value is nil to finish the slot for others.
+// startRun starts the instance for slot s. value is nil if the run only finishes a slot that another node left open.
 func (r *basic) startRun(s wire.Slot, value *wire.Buffer) {
 	u := &run{slot: s, value: value}
 	_, i := r.find(s)
@@ -141,7 +143,7 @@ func (r *basic) startRun(s wire.Slot, value *wire.Buffer) {
 	r.startRound(u)
 }
 
-// startRound begins phase 1 at a ballot above all that were met in the slot. Prepare waits until our own promise is
+// startRound begins phase 1 at a ballot above all ballots seen in the slot. The Prepare waits until our own promise is
 // durable, so no ballot is used twice in a slot, even after a crash.
 func (r *basic) startRound(u *run) {
 	e := r.log.ensure(u.slot)
@@ -174,7 +176,7 @@ func (r *basic) onSlotPromise(m *wire.Message, from int) {
 		return
 	}
 	if m.Trimmed >= u.slot {
-		// The slot is only in that peer's snapshot: ask for it.
+		// The peer has trimmed the slot, so ask for its snapshot.
 		u.phase, u.at = waiting, r.now+uint64(r.c.RetransmitTicks)
 		r.learner.ask(m.From, max(m.Trimmed, r.learner.chosen+1))
 		return
@@ -191,7 +193,7 @@ func (r *basic) onSlotPromise(m *wire.Message, from int) {
 	r.countPromise(u, from)
 }
 
-// recorded counts our own promise or vote.
+// recorded counts our own promise or vote, which is now durable.
 func (r *basic) recorded(o ownRecord) {
 	if !o.promise {
 		r.learner.countVote(o.slot, o.ballot, r.self)
@@ -200,16 +202,16 @@ func (r *basic) recorded(o ownRecord) {
 	}
 }
 
-// countPromise counts node i's promise. A quorum begins phase 2.
+// countPromise counts node i's promise and starts phase 2 once a quorum has promised.
 func (r *basic) countPromise(u *run, i int) {
 	if u.grants.add(u.ballot, i) >= r.members.configOf(u.slot).prepare {
 		r.startAccept(u)
 	}
 }
 
-// startAccept proposes the highest vote that phase 1 found, else our own value, else a no-op (P2c). If a vote was
-// found, our own value goes to another slot: at once if nobody has seen it here, and otherwise when this slot is
-// decided, because it may yet be chosen here.
+// startAccept proposes the highest vote that phase 1 found (P2c). If there is none, it proposes our own value, or a
+// no-op if we have none. If a vote was found, our own value moves to another slot. It moves immediately if it was never
+// sent in this slot. Otherwise it moves only after this slot is decided, because it may still be chosen here.
 func (r *basic) startAccept(u *run) {
 	var f *wire.Buffer
 	switch {
@@ -222,7 +224,7 @@ func (r *basic) startAccept(u *run) {
 	case u.value == nil:
 		f = wire.NewNoopAccept()
 	default:
-		if u.sent != 0 { // the buffer was shared with the network and the log
+		if u.sent != 0 { // copy, because the network and the log share the old buffer
 			again := copyAccept(batchOf(u.value))
 			u.value.Release()
 			u.value = again
@@ -242,11 +244,11 @@ func (r *basic) startAccept(u *run) {
 	r.acceptor.acknowledge(r.self, u.ballot, u.slot, 0)
 }
 
-// onAccept answers phase 2 (P1a again: vote unless a higher ballot was promised).
+// onAccept handles phase 2: it votes unless a higher ballot was promised (P1a).
 //
-// A slot that is only in a snapshot gets no answer. Its promises and votes are forgotten, so an old Accept for a value
-// that lost looks like one for the value that won. (A leader's Accept doesn't: the promise for all slots refuses an old
-// one.) The proposer is behind, and finds out by itself.
+// An Accept for a trimmed slot gets no reply. The slot's promises and votes are gone, so a stale Accept for a value
+// that lost cannot be told from an Accept for the value that won. (ModeMulti has no such problem, because the promise
+// for all slots rejects stale Accepts.) The proposer is behind and will discover that by itself.
 func (r *basic) onAccept(m *wire.Message, from int) {
 	if m.Slot <= r.learner.trimmed {
 		if plant.Is(plant.TrimmedSlotAcked) {
@@ -285,7 +287,7 @@ func (r *basic) onAccepted(m *wire.Message, from int) {
 	}
 }
 
-// learned ends our run of slot s, and tells the nodes that count no votes.
+// learned ends our run for slot s and announces the result to the nodes that do not count votes.
 func (r *basic) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	r.endRun(s, e)
 	if by != 0 {
@@ -307,17 +309,17 @@ func (r *basic) endRun(s wire.Slot, e *entry) {
 	}
 	if u.value != nil {
 		if e.own = u.sent != 0 && bytes.Equal(e.value().Bytes(), batchOf(u.value)); e.own {
-			r.stats.Won++ // the tag says that it is ours, whoever proposed it last
+			r.stats.Won++ // the tag shows that the value is ours, even if another node proposed it last
 		} else {
-			r.displace(u) // to a later slot, which keeps runs in order
+			r.displace(u) // inserts a run for a later slot, so index i stays valid
 		}
 	}
 	r.remove(u, i)
 }
 
-// displace moves the value of u to another slot. u goes on, to finish its slot. A replica that takes no proposals
-// doesn't begin another slot: it would leave slot after slot for others to finish. Then the outcome of the value stays
-// unknown.
+// displace moves u's value to another slot, while u continues in order to finish its own slot. A replica that is not
+// accepting proposals does not start another slot, because it would keep leaving slots for other nodes to finish. In
+// that case the value's outcome is reported as unknown.
 func (r *basic) displace(u *run) {
 	f := u.value
 	if r.election.role != Proposer {
@@ -339,7 +341,7 @@ func (r *basic) displace(u *run) {
 	r.startRun(to, f)
 }
 
-// onSlotReject ends a round because of a higher ballot.
+// onSlotReject ends a round that an acceptor rejected because of a higher ballot.
 func (r *basic) onSlotReject(m *wire.Message) {
 	if u, _ := r.find(m.Slot); u != nil && u.ballot == m.Ballot && m.Promised > m.Ballot {
 		r.above = max(r.above, m.Promised.Counter())
@@ -347,7 +349,7 @@ func (r *basic) onSlotReject(m *wire.Message) {
 	}
 }
 
-// overtaken is called when this replica has promised, or voted at, ballot b of another node in slot s.
+// overtaken is called after this replica has promised or voted at another node's ballot b in slot s.
 func (r *basic) overtaken(s wire.Slot, b wire.Ballot) {
 	if b.Node() == r.c.Self {
 		return
@@ -358,7 +360,7 @@ func (r *basic) overtaken(s wire.Slot, b wire.Ballot) {
 		return
 	}
 	if e := r.log.get(s); e.frame != nil && e.ballot == b && u.sent == 0 {
-		// The other value is likely to win, and nobody has seen ours.
+		// The other value is likely to win, and ours was never sent, so leave the slot to the other proposer.
 		if u.value != nil {
 			r.displace(u)
 		}
@@ -368,14 +370,14 @@ func (r *basic) overtaken(s wire.Slot, b wire.Ballot) {
 	r.giveUp(u, b)
 }
 
-// giveUp ends a round that has met ballot b, and waits before the next one.
+// giveUp ends a round that lost to ballot b and backs off before the next round.
 func (r *basic) giveUp(u *run, b wire.Ballot) {
 	u.above = max(u.above, b.Counter())
 	if u.phase == waiting {
 		return
 	}
 	u.lost++
-	r.pace = max(r.pace, r.roundTicks(u)) // a whole round takes longer
+	r.pace = max(r.pace, r.roundTicks(u)) // a complete round takes at least this long
 	r.stats.Duels++
 	r.event(Event{Kind: EventDuel, Ballot: b, Slot: u.slot})
 	u.forget()
@@ -387,16 +389,16 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 	u.at = r.now + 1 + r.rng.below(max(r.pace, 1)<<min(u.lost, backoffDoublings))
 }
 
-// roundTicks is how many ticks u's round has taken, without its repeats.
+// roundTicks returns how many ticks u's round has taken, capped so that retransmissions do not inflate it.
 func (r *basic) roundTicks(u *run) uint64 { return min(r.now-u.start, 2*uint64(r.c.RetransmitTicks)) }
 
-// backoffDoublings bounds the longest back-off, at 2^n rounds. A proposer wins when the others leave it alone for a
-// round. So the back-offs of all proposers have to spread over several rounds each: with back-offs shorter than that,
-// five proposers choose nothing.
+// backoffDoublings limits the longest back-off to 2^backoffDoublings rounds. A proposer wins only if the others leave
+// it alone for a full round, so the back-off range must span several rounds per proposer. With shorter back-offs, five
+// competing proposers get nothing chosen.
 const backoffDoublings = 6
 
-// skipTo drops what is under way in slots that a snapshot holds. Whether a value that was proposed there is in the
-// snapshot is unknown.
+// skipTo drops the runs for the slots up to s, which a snapshot replaces. It is unknown whether the values that we
+// proposed in those slots are in the snapshot.
 func (r *basic) skipTo(s wire.Slot) {
 	for k := r.learner.chosen + 1; k <= min(s, r.log.last()); k++ {
 		if e := r.log.get(k); e.own {
@@ -416,7 +418,7 @@ func (r *basic) skipTo(s wire.Slot) {
 	}
 }
 
-// suspend drops everything under way: this replica becomes passive, perhaps for long.
+// suspend drops all runs because this replica is becoming passive, possibly for a long time.
 func (r *basic) suspend() {
 	for _, u := range r.runs {
 		if u.value != nil {
@@ -436,7 +438,8 @@ func (r *basic) listen(m *wire.Message) {
 	}
 }
 
-// rejoin returns a ballot of our own. Others don't need a promise for all slots: each slot has its own.
+// rejoin returns one of our own ballots. Each slot has its own promise in this mode, so other nodes do not rely on a
+// promise for all slots.
 func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.ballots.counter, r.c.Self) }
 
 func (r *basic) uncount(i int) {
@@ -462,7 +465,7 @@ func (r *basic) close() {
 	r.runs = nil
 }
 
-// find returns the run of slot s, or nil, and its place in runs.
+// find returns the run for slot s, or nil, and the index in runs where it is or belongs.
 func (r *basic) find(s wire.Slot) (*run, int) {
 	i, ok := slices.BinarySearchFunc(r.runs, s, func(u *run, s wire.Slot) int { return cmp.Compare(u.slot, s) })
 	if !ok {
@@ -479,7 +482,7 @@ func (r *basic) remove(u *run, i int) {
 	u.release()
 }
 
-// see notes a vote that phase 1 found, a view into f.
+// see notes a vote found in phase 1. v points into f.
 func (u *run) see(v wire.Vote, f *wire.Buffer) {
 	if best := higherVote(u.found, v); best.Ballot != u.found.Ballot || u.from == nil {
 		u.from.Release()
@@ -498,12 +501,12 @@ func (u *run) release() {
 	u.value, u.from = nil, nil
 }
 
-// copyAccept makes an Accept frame, not sealed yet, with a copy of a batch.
+// copyAccept returns an unsealed Accept frame that holds a copy of batch.
 func copyAccept(batch []byte) *wire.Buffer {
 	f := wire.NewAccept(len(batch))
 	f.Append(batch)
 	return f
 }
 
-// batchOf is the batch in an Accept frame, sealed or not.
+// batchOf returns the batch in an Accept frame, which may be sealed or unsealed.
 func batchOf(f *wire.Buffer) []byte { return f.Bytes()[wire.AcceptHeadroom:] }

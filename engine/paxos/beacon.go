@@ -2,8 +2,8 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// Independent instances have no leader whose heartbeats tell how far the log goes. Instead, every node sends a beacon.
-// Beacons also show holes, slow nodes and dead nodes.
+// ModeBasic has no leader whose heartbeats would announce how far the log extends. Instead, every node periodically
+// sends a beacon. Beacons also reveal holes, slow nodes and dead nodes.
 
 // tick advances each run, finishes holes, and sends a beacon.
 func (r *basic) tick() {
@@ -14,12 +14,13 @@ func (r *basic) tick() {
 		case u.phase == waiting && r.now >= u.at:
 			r.startRound(u)
 		case u.phase == preparing && r.disk.durable < u.lsn:
-			u.at = r.now // as in repeatPrepare
+			u.at = r.now // the first Prepare is still waiting for the disk, so do not repeat it yet
 		case u.phase == preparing && r.now-u.at >= uint64(r.c.RetransmitTicks):
 			r.askSlot(u)
 		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) || u.tight && u.slot == r.learner.chosen+1):
-			// Every node has room for the next slot's value, so it is sent at once. If it came too late, the others would fill the slot
-			// with a no-op, the value would go to another slot, and the same would happen there.
+			// Every node has space for the value of the next slot, so a tight run resends as soon as its slot is next.
+			// If the value arrived too late, other nodes would fill the slot with a no-op, the value would move to
+			// another slot, and the same would happen there.
 			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
 			e := r.log.get(u.slot)
 			r.resendFrame(e.frame, r.members.configOf(u.slot).nodes&^e.votes.nodes)
@@ -31,7 +32,7 @@ func (r *basic) tick() {
 	}
 }
 
-// hears reports whether this replica has lately heard of a quorum, itself included, and may vote.
+// hearsQuorum reports whether this replica is able to vote and has recently heard from a quorum, counting itself.
 func (r *basic) hears() bool {
 	n := 1
 	for i := range r.peers {
@@ -42,9 +43,9 @@ func (r *basic) hears() bool {
 	return n >= max(r.members.current().prepare, r.members.current().accept) && !r.disk.stalled && !r.passive()
 }
 
-// qualify decides whether this replica takes proposals: only while it hears a quorum. With a distinguished proposer,
-// only the first of the nodes that hear a quorum does. If two of them think so at a time, that costs duels, nothing
-// else.
+// qualify decides whether this replica accepts proposals, which it does only while it hears from a quorum. With
+// BackoffDistinguished, only the first node that hears from a quorum accepts them. If two nodes both believe they are
+// first, they merely compete for slots, which is safe.
 func (r *basic) qualify() {
 	fit := r.hears()
 	role, leader := Follower, wire.NodeID(0)
@@ -74,15 +75,15 @@ func (r *basic) qualify() {
 	r.election.role, r.election.leader = role, leader
 }
 
-// retire stops taking proposals.
+// retire stops accepting proposals.
 func (r *basic) retire(why string) {
 	r.election.role, r.election.leader = Follower, 0
 	r.reads.fail()
 	r.event(Event{Kind: EventResting, Reason: why})
 }
 
-// sendBeacon tells the others how far this replica has come, and whether it hears a quorum (the ballot's counter).
-// While reads wait, it also asks how far the others have voted.
+// sendBeacon broadcasts this replica's progress. The ballot's counter is 1 if the replica hears from a quorum and 0
+// otherwise. While reads are pending, the beacon also asks the peers for their highest voted slot.
 func (r *basic) sendBeacon() {
 	r.election.beat = r.now
 	m := wire.Message{
@@ -110,7 +111,7 @@ func (r *basic) onBeacon(m *wire.Message, from int) {
 	}
 }
 
-// read asks a quorum, with a beacon, how far it has voted.
+// read sends a beacon that asks a quorum for their highest voted slot.
 func (r *basic) read(token uint64) Outcome {
 	if r.election.role != Proposer {
 		return NotLeader
@@ -124,15 +125,15 @@ func (r *basic) read(token uint64) Outcome {
 	return Taken
 }
 
-// lastUsed is the highest slot that anybody is known to have begun.
+// lastUsed returns the highest slot that any node is known to have used.
 func (r *basic) lastUsed() wire.Slot { return max(r.used, r.log.last(), r.learner.chosen) }
 
-// finishHoles finishes slots that others have left open, or never begun, while later slots go on. The state machine
-// can't pass them. Each is run like any other, without a value of our own: with what phase 1 finds, else a no-op.
+// finishHoles finishes slots that other nodes left open or skipped, because the state machine cannot advance past them.
+// Each hole gets a normal run without a value of our own, which proposes the value found in phase 1, or else a no-op.
 func (r *basic) finishHoles() {
 	last := r.lastUsed()
 	switch {
-	case r.election.role != Proposer || last <= r.learner.chosen: // not our task, or nothing is open
+	case r.election.role != Proposer || last <= r.learner.chosen: // we are not a proposer, or no slot is open
 		r.open = 0
 		return
 	case r.open != r.learner.chosen+1:
@@ -143,7 +144,7 @@ func (r *basic) finishHoles() {
 		return
 	}
 	if _, upTo := r.whoIsAhead(); upTo > r.learner.chosen && r.now-r.since < 4*r.patience {
-		return // others know what is chosen, and are asked; but perhaps none of them answers
+		return // a peer knows the chosen value, so allow extra time to fetch it
 	}
 	for s := r.open; s <= min(last, r.learner.chosen+wire.Slot(r.c.Window)); s++ {
 		e := r.log.ensure(s)
@@ -151,7 +152,8 @@ func (r *basic) finishHoles() {
 		if u, _ := r.find(s); u != nil || e.chosen || r.now-began < r.patience {
 			continue
 		}
-		if e.frame == nil && r.learner.full(s) { // its value may have found no room here, and comes again when the slot is the next one
+		if e.frame == nil && r.learner.full(s) {
+			// the value may have been refused for lack of space; it is resent when its slot is next
 			continue
 		}
 		r.event(Event{Kind: EventFinishing, Slot: s})

@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// feed gives r a message as from the net, takes the output, and returns its records.
+// feed encodes m, delivers it to r, drains the output and returns its records.
 func feed(r *Replica, m wire.Message) []wire.Record {
 	m.Group = 1
 	f := m.Encode(testCluster)
@@ -17,10 +17,11 @@ func feed(r *Replica, m wire.Message) []wire.Record {
 	return drain(r)
 }
 
-// drain releases an output's frames but those of its records, and makes the records durable.
+// drain takes r's output, marks the records durable and returns them. It releases all frames except the records'
+// frames.
 func drain(r *Replica) []wire.Record { return drainSeeing(r, func(*wire.Message) {}) }
 
-// drainSeeing is drain, and shows the messages.
+// drainSeeing is like drain, but also passes each outgoing message to see.
 func drainSeeing(r *Replica, see func(*wire.Message)) []wire.Record {
 	out := r.Output()
 	recs := append([]wire.Record(nil), out.Records...)
@@ -42,7 +43,8 @@ func release(recs []wire.Record) {
 	}
 }
 
-// answer gives r a message as from the net, and returns the message of a kind that it sends in return. Views in that are dead.
+// answer delivers m to r and returns r's reply of the given kind. The reply's frame is already released, so fields that
+// point into it must not be used.
 func answer(r *Replica, m wire.Message, kind wire.Kind) (sent wire.Message, ok bool) {
 	m.Group = 1
 	r.Step(&m)
@@ -54,8 +56,8 @@ func answer(r *Replica, m wire.Message, kind wire.Kind) (sent wire.Message, ok b
 	return sent, ok
 }
 
-// What can go wrong: a vote on a slot that was learned at the same, higher ballot raises the promise in memory and not on
-// the disk; after a restart the replica would promise less than it told.
+// TestPromiseRaisedByAcceptIsRecorded checks that an Accept which raises the promise also records it, even if the slot
+// was already learned at that ballot. Otherwise a restarted replica would have a lower promise than it had reported.
 func TestPromiseRaisedByAcceptIsRecorded(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}, Fresh: true}, nil)
 	f := testAccept("v")
@@ -77,8 +79,9 @@ func TestPromiseRaisedByAcceptIsRecorded(t *testing.T) {
 	}
 }
 
-// What can go wrong: frames with a good CRC, each lifting the ballot counter by as much as one may, use up all ballots
-// within one tick, and the node never asks for votes again (docs/faults.md F40).
+// TestBallotsAreNotUsedUp checks that a flood of well-formed messages, each raising the ballot counter by the maximum
+// step, cannot exhaust the ballots within one tick. The node could otherwise never start an election again
+// (docs/faults.md F40).
 func TestBallotsAreNotUsedUp(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}}, nil)
 	own := wire.NewBallot(1, 3)
@@ -97,7 +100,8 @@ func TestBallotsAreNotUsedUp(t *testing.T) {
 	}
 }
 
-// What can go wrong: the leader's queue of own votes grows by an entry a slot while its pipeline never runs empty.
+// TestOwnVotesStayBounded checks that the leader's queue of its own votes stays small even if the pipeline never
+// empties.
 func TestOwnVotesStayBounded(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 1, Nodes: []wire.NodeID{1}}, nil)
 	for i := 0; r.election.role != Leader || r.learner.chosen == 0; i++ {
@@ -116,7 +120,7 @@ func TestOwnVotesStayBounded(t *testing.T) {
 		out := r.Output()
 		release(out.Records)
 		last := out.LastLSN
-		r.Durable(previous) // the slot before: this one is still on its way to the disk
+		r.Durable(previous) // only the previous slot is durable, so the queue is never empty
 		for _, c := range r.Output().Chosen {
 			c.Frame.Release()
 		}
@@ -129,8 +133,9 @@ func TestOwnVotesStayBounded(t *testing.T) {
 	}
 }
 
-// What can go wrong: in a fast round each repeat of an Accept queues the coordinator's own vote again, which nothing takes away before the
-// next record is durable; an idle coordinator has none to come.
+// TestRepeatedOffersStayBounded checks that a duplicate Accept in a fast round does not queue the coordinator's own
+// vote again. The queue is drained only when a new record becomes durable, so on an idle coordinator it would grow
+// without bound.
 func TestRepeatedOffersStayBounded(t *testing.T) {
 	c := idle(t, Config{Mode: ModeFast}, 3)
 	defer c.close()
@@ -156,8 +161,8 @@ func TestRepeatedOffersStayBounded(t *testing.T) {
 	}
 }
 
-// What can go wrong: a follower that is behind passes for one that has caught up, because it counts only what it has learned itself; and the next node
-// is restarted before this one can stand in for it.
+// TestFollowerKnowsHowFarItIsBehind checks that a lagging follower reports the leader's chosen prefix in Status.Heard.
+// Otherwise it would appear caught up, and a rolling restart could stop the next node too early.
 func TestFollowerKnowsHowFarItIsBehind(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}}, nil)
 	feed(r, wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: wire.NewBallot(3, 1), Chosen: 40})
@@ -166,8 +171,9 @@ func TestFollowerKnowsHowFarItIsBehind(t *testing.T) {
 	}
 }
 
-// What can go wrong: fast votes do not say what was chosen. After a restart all slots since the snapshot are open and proposed again at once, and a
-// log with more than 2*SlotsAheadMax of them is refused.
+// TestFastLogKeepsChosenPrefix checks that ModeFast records the chosen prefix, which fast votes alone do not reveal.
+// Otherwise a restart would reopen every slot since the snapshot, and a log with more than 2*SlotsAheadMax such slots
+// would fail to load.
 func TestFastLogKeepsChosenPrefix(t *testing.T) {
 	c := idle(t, Config{Mode: ModeFast}, 3)
 	defer c.close()

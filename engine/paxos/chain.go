@@ -6,15 +6,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The chain of sums: each replica sums up the values that it has learned, in slot order. Heartbeats carry the sum up to
-// the sender's chosen prefix. If two replicas have learned different values for the same slots, agreement is broken, by
-// a bug or by damage in memory that no frame's CRC saw. Going on would spread it, so one of them has to stop. (PhxPaxos
-// carries such a checksum with its values.)
+// This file maintains the log checksum: a running checksum over the values that a replica has learned, in slot order.
+// Heartbeats carry the checksum up to the sender's chosen prefix. If two replicas have learned different values for the
+// same slots, agreement has been broken by a bug or by memory corruption that no frame CRC caught. Continuing would
+// spread the damage, so one of the replicas must stop. (PhxPaxos sends a similar checksum with its values.)
 //
-// A majority decides which one stops (dispute.go). The chain begins anew every wire.ChainLength slots, so it needs no
-// place in snapshots: a replica that has one, and not the slots before it, compares from the next beginning on.
+// A majority decides which replica stops (divergence.go). The checksum restarts every wire.ChainLength slots, so
+// snapshots do not need to store it: a replica that starts from a snapshot resumes comparing at the next checksum
+// interval.
 
-// audit checks that all replicas have learned the same values. This file keeps the sums; dispute.go acts on a difference.
+// audit checks that all replicas have learned the same values. This file maintains the checksums, and divergence.go
+// handles a mismatch.
 type audit struct {
 	*env
 	log      *slotLog
@@ -26,26 +28,27 @@ type audit struct {
 	dispute dispute
 }
 
-// sums is what a replica compares with others.
+// checksums holds the log checksums that a replica compares with its peers.
 type sums struct {
-	on      bool   // every member understands messages about sums
-	last    uint32 // of the values of the chosen prefix (chain.go); 0: not known
+	on      bool   // whether every member understands Sum messages
+	last    uint32 // checksum up to the end of the chosen prefix, or 0 if unknown
 	borders [bordersKept]border
 }
 
-// bordersKept is how many ends of chains a replica remembers the sums of. The slots themselves may be trimmed.
+// boundariesKept is the number of completed checksum intervals whose final checksum a replica remembers, even after
+// their slots are trimmed.
 const bordersKept = 4
 
-// border is the end of a chain.
+// boundary is the last slot of a checksum interval and the checksum up to that slot.
 type border struct {
 	slot wire.Slot
 	sum  uint32
 }
 
-// extendChain adds slot s, the next of the chosen prefix, to the sum.
+// extendChecksum adds slot s, the next slot of the chosen prefix, to the checksum.
 func (a *audit) extendChain(s wire.Slot, e *entry) {
 	if a.sums.last == 0 && s%wire.ChainLength != 1 {
-		return // it has begun in slots that are not here
+		return // this replica did not see the start of the interval
 	}
 	a.sums.last = wire.ChainCRC(a.sums.last, s, e.frame)
 	e.sum = a.sums.last
@@ -54,10 +57,10 @@ func (a *audit) extendChain(s wire.Slot, e *entry) {
 	}
 }
 
-// breakChain notes that slots were skipped. The sum is unknown until the next chain begins.
+// resetChecksum notes that slots were skipped. The checksum is unknown until the next interval begins.
 func (a *audit) breakChain() { a.sums.last = 0 }
 
-// tellBorder tells the others the sum at the end of a chain.
+// sendBoundary remembers and broadcasts the checksum at slot s, the end of an interval.
 func (a *audit) tellBorder(s wire.Slot) {
 	a.sums.borders[s/wire.ChainLength%bordersKept] = border{s, a.sums.last}
 	if a.sums.on && a.members.voters.has(a.self) {
@@ -65,9 +68,9 @@ func (a *audit) tellBorder(s wire.Slot) {
 	}
 }
 
-// sumAt is the sum of the chain up to slot s; 0: not known, or no longer known.
+// checksumAt returns the checksum up to slot s, or 0 if it is not known.
 func (a *audit) sumAt(s wire.Slot) uint32 {
-	if a.dispute.on && s == a.dispute.slot { // perhaps trimmed since
+	if a.dispute.on && s == a.dispute.slot { // the slot may have been trimmed since the check began
 		return a.dispute.sum
 	}
 	if b := a.sums.borders[s/wire.ChainLength%bordersKept]; b.slot == s {
@@ -79,8 +82,8 @@ func (a *audit) sumAt(s wire.Slot) uint32 {
 	return 0
 }
 
-// compareChain compares the sum in another replica's message with our own. If this replica has not learned that far yet,
-// or no longer holds the slot, a later heartbeat will do.
+// compareChecksum compares the checksum in a peer's message with our own. It does nothing if this replica has not
+// learned the slot yet or no longer holds it, and leaves the comparison to a later heartbeat.
 func (a *audit) compareChain(m *wire.Message) {
 	e := a.log.get(m.Chosen)
 	if m.Chain == 0 || e == nil || !e.prefix || e.sum == 0 || e.sum == m.Chain {

@@ -8,8 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a replica that was given a snapshot, or restarted from one, compares sums of which it has seen only a part, and
-// stops for nothing; or it never compares again.
+// TestChecksumRestartsAfterSnapshot checks that a replica which installs a snapshot or restarts from one reports no
+// checksum until the next checksum interval, and a correct one from then on. A partial checksum would stop a healthy
+// node.
 func TestChainBeginsAnew(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Window: 32, Seed: 1})
 	defer c.close()
@@ -42,11 +43,11 @@ func TestChainBeginsAnew(t *testing.T) {
 	if s := c.node(3).r.audit.sums.last; s != 0 {
 		t.Fatalf("node 3, which has not seen slots 11 to 20, says that their sum is %08x", s)
 	}
-	// The same of a restart from a snapshot.
+	// The same applies after a restart from a snapshot.
 	c.snap(c.node(2))
 	c.crash(c.node(2), 0)
 	c.start(c.node(2))
-	tr.settle() // it votes again
+	tr.settle() // let node 2 finish its startup check
 	propose(40)
 	if s := c.node(2).r.audit.sums.last; s != 0 {
 		t.Fatalf("node 2, restarted from a snapshot, says that the sum is %08x", s)
@@ -59,7 +60,8 @@ func TestChainBeginsAnew(t *testing.T) {
 	}
 }
 
-// What can go wrong: beacons' sums are not compared, or one for a slot that is not learned yet, or is held no more, stops a node.
+// TestChecksumInBeacons checks that a wrong checksum in a ModeBasic beacon stops the node, and that a checksum for a
+// slot which the node has not learned or does not hold is ignored.
 func TestChainOfInstances(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Mode: ModeBasic, Seed: 1})
 	defer c.close()

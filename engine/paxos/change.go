@@ -9,86 +9,90 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// The leader's part in a change of the membership. It goes through these steps, and is aborted, having changed nothing,
-// when one before the last does not end:
+// This file implements the leader's part of a membership change. A change goes through the steps below. If it stalls
+// before it is proposed, the leader aborts it and nothing changes.
 //
-//	catching up   a new node hears heartbeats and fetches what is chosen, snapshot included; it votes nowhere, and the members of
-//	              today go on without it. A member that must vote once another has left catches up here as well
-//	covering      nodes of the new configuration promise the leader's ballot until they are a quorum of promises there
-//	proposing     the change is the value of a slot, decided by the members of today
-//	waiting       no-ops fill the slots up to the first one that the new members decide
-//	inheriting    a quorum of them learns all slots before it, durably
+//	catching up  A new node receives heartbeats and fetches the chosen slots, by snapshot if necessary. It does not
+//	             vote, and the current members continue without it. When a node is removed, the members that are
+//	             needed for the new quorum catch up in this step too.
+//	covering     Nodes of the new configuration promise the leader's ballot until they form a phase 1 quorum in it.
+//	proposing    The leader proposes the change as the value of a slot, which the current members decide.
+//	waiting      No-ops fill the slots up to the first slot that the new members decide.
+//	inheriting   A quorum of the new members durably learns all earlier slots.
 //
-// A member that has moved keeps its vote and everything else; only its address differs in the next configuration.
-// Instead of catching up, it is called at the new address, and only there, until it answers. So a mistyped address is
-// never chosen: if the member does not answer, it is called at the old one again.
+// A member that moves keeps its vote, and only its address differs in the next configuration. Instead of waiting for it
+// to catch up, the leader dials it at the new address only, until it responds. A mistyped address is therefore never
+// chosen: if the member does not respond, the leader returns to the old address.
 //
-// Why inheriting: a slot is held by a quorum of those who decided it. Without this step, a few changes of one node each
-// could lead to members of whom none was ever among those. {2}, {2,3}, {3} loses what 2 had decided alone, and 3 cannot
-// even know that it is a member. So a change begins when this step of the last one has ended, and only if a quorum of
-// the members that it leads to has learned what former members decided.
+// The inheriting step is needed because a slot is only guaranteed to be stored on a quorum of the members that decided
+// it. Without the step, a few single-node changes could lead to a configuration that contains none of those nodes. For
+// example, going from {2} to {2,3} to {3} would lose the slots that node 2 decided alone, and node 3 would not even
+// know that it is a member. So a change begins only after the previous change has finished this step, and is proposed
+// only if a quorum of its members has learned the slots decided by earlier configurations.
 
-// A read replica goes through the same steps. It is not asked for promises, as it decides nothing. Promoting it is the
-// same as adding a node that has caught up before.
+// A read replica is added by the same steps, except that it is not asked for promises because it does not vote.
+// Promoting a read replica is the same as adding a node that has already caught up.
 
-// MembersMax is the most members that a change may make, read replicas included. Their sets, leaving members and a
-// joining node have to fit into wire.NodesMax bits.
+// MembersMax is the maximum number of members, including read replicas, that a change may produce. The members, the
+// nodes that are leaving and a joining node must together fit into a set of wire.NodesMax bits.
 const MembersMax = wire.NodesMax - 4
 
-// Change asks for one more node, one less, a vote for a read replica, or another address for a node: only one of these.
+// Change describes a membership change: adding a node, removing a node, promoting a read replica or changing a node's
+// address. It must request exactly one of these.
 type Change struct {
 	Add    wire.Member
 	Remove wire.NodeID
-	Move   wire.Member // a member, and where it is reached from now on
+	Move   wire.Member // a member and its new address
 
-	ReadReplica bool        // the node to add has no vote
-	Promote     wire.NodeID // a read replica that gets a vote
+	ReadReplica bool        // whether Add is a read replica, which has no vote
+	Promote     wire.NodeID // a read replica to turn into a voting member
 }
 
-// changing is a change under way.
+// changing is the state of a membership change in progress.
 type changing struct {
 	on     bool
 	next   wire.Membership
-	join   int       // index of the node that joins; -1: none
-	move   int       // index of the node that has moved; -1: none
-	back   place     // where it was called before
-	asked  uint64    // it has answered at the new address when it answers in this round of heartbeats
-	slot   wire.Slot // in which it was proposed; 0: not yet
-	since  uint64    // tick at which it began
-	better uint64    // tick of its last progress
-	best   wire.Slot // chosen prefix of the node that joins, the highest
-	mark   wire.LSN  // record that holds all that this leader had learned
-	waits  bool      // it will be proposed as soon as there is room, before anything else, or a busy cluster would never make it
+	join   int       // index of the joining node, or -1
+	move   int       // index of the node whose address changes, or -1
+	back   place     // the moved node's previous address
+	asked  uint64    // heartbeat round that the moved node must answer from its new address
+	slot   wire.Slot // slot in which the change was proposed, or 0 before that
+	since  uint64    // tick at which the change began
+	better uint64    // tick at which the change last made progress
+	best   wire.Slot // highest chosen prefix that the joining node has reported
+	mark   wire.LSN  // LSN that covers everything the leader had learned when the change began
+	waits  bool      // waiting for a free slot; blocks other proposals so that load cannot starve the change
 	round  catchUp
 }
 
-// catchUp is a stretch of time in which the members to be have to learn what was chosen at its start.
+// catchUp is one catch-up round. The future members must learn the slots that were chosen at its start before it ends.
 type catchUp struct {
 	goal  wire.Slot
-	began uint64    // tick
-	ticks uint64    // how long it lasts
-	best  wire.Slot // changing.best then
+	began uint64    // tick at which the round began
+	ticks uint64    // length of the round
+	best  wire.Slot // changing.best at the start of the round
 }
 
-// How long a change may stand still, and last, before it is proposed, in ElectionTicks. The second is an hour with the
-// defaults: the snapshot for a new node may be large. To abort the change earlier, stop that node.
+// These constants limit a change that has not been proposed yet, in multiples of ElectionTicks. changeStuck is how long
+// it may go without progress. changeLong is how long it may take in total, which is an hour with the defaults because a
+// new node may need a large snapshot. To abort a change earlier, stop the joining node.
 const (
 	changeStuck = 20
 	changeLong  = 12_000
 )
 
-// ChangeError says why ChangeMembers refused a change. Nothing was done.
+// ChangeError explains why ChangeMembers refused a change. The membership is unchanged.
 type ChangeError struct{ Reason string }
 
 func (e *ChangeError) Error() string { return "paxos: membership not changed: " + e.Reason }
 
-// ChangeMembers begins a change of the membership. The outcome is
+// ChangeMembers begins a membership change. The outcome is one of:
 //
-//	Taken       EventChanged will say that it is done, or EventChangeFailed why not
-//	Busy        another change is under way, or this leader is new
-//	NotLeader   ask the leader
+//	Taken      the change has begun; EventChanged or EventChangeFailed reports the result
+//	Busy       another change is in progress, or this leader was only just elected
+//	NotLeader  this replica is not the leader
 //
-// A *ChangeError says why the change is not possible. The outcome is then Busy.
+// If the change is not possible, ChangeMembers returns Busy and a *ChangeError.
 func (r *Replica) ChangeMembers(ch Change) (Outcome, error) {
 	r.begin()
 	if why := r.c.Fixed(); why != "" {
@@ -100,7 +104,7 @@ func (r *Replica) ChangeMembers(ch Change) (Outcome, error) {
 	return r.proposer.leading.beginChange(ch)
 }
 
-// Fixed says why the membership cannot be changed; "": it can. c has its defaults.
+// Fixed returns the reason why the membership cannot be changed, or "" if it can. c must have its defaults applied.
 func (c Config) Fixed() string {
 	switch {
 	case c.Mode != ModeMulti:
@@ -113,7 +117,7 @@ func (c Config) Fixed() string {
 	return ""
 }
 
-// beginChange begins a change of the membership.
+// beginChange begins a membership change.
 func (l *leader) beginChange(ch Change) (Outcome, error) {
 	if l.change.on || !l.members.stable() || l.learner.chosen < l.barrier || !l.inherited {
 		return Busy, nil
@@ -123,7 +127,8 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 		return Busy, err
 	}
 	now := l.members.current()
-	if ch.Move.Node != 0 && now.Slot != 0 && slices.Equal(next.All(), now.All()) { // else it is only what this node was started with
+	if ch.Move.Node != 0 && now.Slot != 0 && slices.Equal(next.All(), now.All()) {
+		// initial addresses (Slot 0) are only local settings, so they do not count as a match
 		l.event(Event{Kind: EventChanged, Slot: now.Slot, To: now.From})
 		return Taken, nil
 	}
@@ -157,7 +162,7 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 	return Taken, nil
 }
 
-// plan works out the configuration that a change leads to.
+// plan validates ch and returns the configuration that it leads to.
 func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	refuse := func(format string, args ...any) (wire.Membership, error) {
 		return wire.Membership{}, &ChangeError{fmt.Sprintf(format, args...)}
@@ -228,8 +233,8 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	return next, nil
 }
 
-// adjacent checks the quorums of n nodes against those of the next configuration, which has one node more or less. Its
-// error shows the sum.
+// adjacent checks that the quorums of n nodes intersect those of the next configuration, which has one node more or
+// less. The error shows the arithmetic.
 func (q Quorums) adjacent(n, next int) error {
 	if err := q.Check(next); err != nil {
 		return err
@@ -242,7 +247,7 @@ func (q Quorums) adjacent(n, next int) error {
 	return nil
 }
 
-// driveChange advances a change.
+// driveChange advances the membership change in progress, up to proposing it.
 func (l *leader) driveChange() {
 	g := &l.change
 	if !g.on || g.slot != 0 {
@@ -285,16 +290,16 @@ func (l *leader) driveChange() {
 	l.proposeNext(wire.NewMembersAccept(&g.next))
 }
 
-// caughtUp reports whether the members of next can decide slots at once. As many of them as must vote, and the joining
-// node, have to have learned what was chosen when this round began. Otherwise every slot would wait for a node that is
-// still being sent a snapshot.
+// caughtUp reports whether the members of next could decide slots right away. A phase 2 quorum of them, and the joining
+// node, must have learned the slots that were chosen when this catch-up round began. Otherwise every slot would wait
+// for a node that is still receiving a snapshot.
 //
-// A round lasts for an election timeout. Under a load that leaves nodes further behind, the next rounds are longer, up
-// to a bound: a short pause is better than a change that is never made.
+// The first round lasts one election timeout. If the load keeps nodes further behind than that, later rounds get
+// longer, up to a limit, because a short pause is better than a change that never completes.
 func (l *leader) caughtUp(next *configuration) bool {
 	g := &l.change.round
 	if l.now-g.began > g.ticks {
-		if l.change.join < 0 || l.change.best > g.best { // not while a snapshot is under way
+		if l.change.join < 0 || l.change.best > g.best { // do not lengthen the round during a snapshot transfer
 			g.ticks = min(2*g.ticks, changeStuck*uint64(l.c.ElectionTicks))
 		}
 		g.goal, g.began, g.best = l.learner.chosen, l.now, l.change.best
@@ -308,13 +313,13 @@ func (l *leader) caughtUp(next *configuration) bool {
 	return next.chooses(up) && (l.change.join < 0 || up.has(l.change.join))
 }
 
-// reached reports whether the node that joins or has moved answers at its address.
+// reached reports whether the joining or moved node has responded at its address.
 func (l *leader) reached() bool {
 	g := &l.change
 	return (g.join < 0 || l.followers[g.join].seen > g.since) && (g.move < 0 || l.peers[g.move].round >= g.asked)
 }
 
-// whoLags says which node keeps the members of next from deciding.
+// stallReason describes the node that prevents the members of next from deciding slots.
 func (l *leader) whoLags(next *configuration) string {
 	if i := max(l.change.join, l.change.move); !l.reached() {
 		return fmt.Sprintf("node %d does not answer at %q", l.nodes[i], l.members.addrs[i].addr)
@@ -332,7 +337,8 @@ func (l *leader) whoLags(next *configuration) string {
 		next.accept, len(next.Members), l.nodes[last], l.peers[last].chosen, l.learner.chosen)
 }
 
-// learned is the nodes that have durably learned every slot up to s. This replica has when record mark is durable.
+// learned returns the nodes that have durably learned every slot up to s. This replica is included once the record at
+// mark is durable.
 func (l *leader) learned(s wire.Slot, mark wire.LSN) (set nodeSet) {
 	for i := range l.peers {
 		if i == l.self && l.disk.durable >= mark || i != l.self && l.followers[i].learned >= s {
@@ -342,8 +348,8 @@ func (l *leader) learned(s wire.Slot, mark wire.LSN) (set nodeSet) {
 	return set
 }
 
-// askLate asks nodes, now and then, for a promise for slots beyond those proposed. Their answers also tell how much
-// they have learned. Nodes that haven't learned slot s yet are left alone.
+// askLate asks nodes for a promise that covers only slots beyond those proposed, at most once per RetransmitTicks.
+// Their replies also show how much they have durably learned. It skips nodes that have not learned slot s yet.
 func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	for i := range l.peers {
 		if l.peers[i].chosen < s {
@@ -359,7 +365,8 @@ func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	}
 }
 
-// checkInherited notices that a quorum of the members in force has learned what earlier members decided.
+// checkInherited completes a change once a quorum of the current members has learned the slots that earlier
+// configurations decided.
 func (l *leader) checkInherited() {
 	if l.inherited || !l.members.stable() {
 		return
@@ -380,30 +387,32 @@ func (l *leader) checkInherited() {
 	l.event(Event{Kind: EventChanged, Slot: c.Slot, To: c.From})
 }
 
-// changeStalled reports whether a change has made no progress for so long that the leader gives it up.
+// changeStalled reports whether the change has made no progress or taken so long that the leader should abort it.
 func (l *leader) changeStalled() bool {
 	g := &l.change
 	return l.now-g.better >= changeStuck*uint64(l.c.ElectionTicks) || l.now-g.since >= changeLong*uint64(l.c.ElectionTicks)
 }
 
-// abortChange gives up a change. If it was proposed already, the next leader may still make it.
+// abortChange aborts the change in progress. If the change was already proposed, the next leader may still complete it.
 func (l *leader) abortChange(why string) {
 	if g := &l.change; g.on {
 		l.event(Event{Kind: EventChangeFailed, Slot: g.slot, Reason: why})
-		if g.move >= 0 && l.members.addrs[g.move].slot == g.back.slot { // else the log has said where it is
+		if g.move >= 0 && l.members.addrs[g.move].slot == g.back.slot {
+			// restore the old address unless the log has set a newer one
 			l.members.call(g.move, g.back.addr, false)
 		}
 	}
 	l.change, l.members.joining = changing{}, 0
 }
 
-// onLatePromise counts a promise to a leader, from a node of the configuration to come. The promise reports votes from
-// the first slot of that configuration on. There are none: they could only be cast under a configuration that is yet to
-// be proposed. If there are, this replica doesn't understand what is going on, and starts over with phase 1.
+// onLatePromise counts a promise that a node of the next configuration sends to an established leader. The promise
+// reports votes starting at the first slot of that configuration. There should be none, because they could only be cast
+// in a configuration that has not been proposed yet. If there are any, the leader's view is inconsistent, so it steps
+// down and starts over with phase 1.
 func (l *leader) onLatePromise(m *wire.Message, from int) {
 	f := &l.followers[from]
-	f.learned = max(f.learned, m.Chosen)   // it was durable before the message left
-	first := l.next + wire.Slot(l.c.Alpha) // or later
+	f.learned = max(f.learned, m.Chosen)   // this prefix was durable before the message was sent
+	first := l.next + wire.Slot(l.c.Alpha) // earliest slot that the next configuration can decide
 	if !l.change.on || l.change.slot != 0 || m.First > first || m.Last != ^wire.Slot(0) {
 		return
 	}
@@ -421,15 +430,15 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 	l.driveChange()
 }
 
-// fill proposes no-ops up to the first slot of the configuration to come, so that it comes into force without clients
-// as well. Half of the window stays free for clients.
+// fill proposes no-ops up to the first slot of the next configuration, so that the configuration takes effect even
+// without client traffic. It leaves half of the window free for clients.
 func (l *leader) fill() {
 	for l.members.upcoming() && l.next < l.members.newest().From && l.canPropose((l.c.Window+1)/2) && !l.learner.applyLags() {
 		l.proposeNext(wire.NewNoopAccept())
 	}
 }
 
-// leadOn proposes the values that have waited for the chosen prefix to grow.
+// proposeDeferred proposes the values that were waiting for the chosen prefix to grow.
 func (l *leader) leadOn() {
 	if len(l.pending) > 0 || l.members.upcoming() {
 		l.proposePending()

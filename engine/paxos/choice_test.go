@@ -7,9 +7,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: of a promise quorum's votes at a fast ballot the rule picks a value although another one has been chosen, or may be yet;
-// or it is bound where it need not be. Every way in which up to five nodes can have voted for up to three values, or not at all,
-// every set of nodes that reports, every size of quorums: enumerated.
+// TestChooseFast checks that the fast-ballot rule always picks a value that is or may be chosen, and that it reports a
+// value as mandatory only in that case. It enumerates every way in which up to five nodes can abstain or vote for up to
+// three values, every set of reporting nodes and every quorum size.
 func TestChooseFast(t *testing.T) {
 	const values = 3
 	bound, free := 0, 0
@@ -17,7 +17,7 @@ func TestChooseFast(t *testing.T) {
 		for prepare := 1; prepare <= n; prepare++ {
 			for quorum := fastQuorum(n, prepare); quorum <= n; quorum++ {
 				for code := range pow(values+1, n) {
-					votes := make([]int, n) // by node: 0 none, else the value
+					votes := make([]int, n) // each node's value, or 0 if it did not vote
 					total := [values + 1]int{}
 					for i, c := 0, code; i < n; i, c = i+1, c/(values+1) {
 						votes[i] = c % (values + 1)
@@ -29,14 +29,15 @@ func TestChooseFast(t *testing.T) {
 						}
 						picked, must := pickOf(t, votes, nodeSet(set), rule{bits.OnesCount(uint(set)), n, quorum})
 						if picked == 0 {
-							continue // nobody has voted
+							continue // no reporting node has voted
 						}
 						for v := 1; v <= values; v++ {
 							if total[v] >= quorum && (picked != v || !must) {
 								t.Fatalf("%d nodes, fast quorum %d, votes %v, %b report: value %d is chosen, %d is picked (must: %v)", n, quorum, votes, set, v, picked, must)
 							}
 						}
-						// Whether it is bound depends on what is reported, and on what the others may have done at most.
+						// The value is mandatory exactly if its reported votes plus all nodes that did not report reach
+						// a fast quorum.
 						reported, silent := 0, n-bits.OnesCount(uint(set))
 						for i := range votes {
 							if set>>i&1 == 1 && votes[i] == picked {
@@ -62,7 +63,8 @@ func TestChooseFast(t *testing.T) {
 	}
 }
 
-// pickOf runs the choice as a coordinator does; 0: nobody who reports has voted.
+// pickOf picks a value from the votes of the nodes in set, as a coordinator does. It returns 0 if none of them has
+// voted.
 func pickOf(t *testing.T, votes []int, set nodeSet, r rule) (value int, must bool) {
 	var c choice
 	fast := wire.NewBallot(4, 2)
@@ -74,7 +76,7 @@ func pickOf(t *testing.T, votes []int, set nodeSet, r rule) (value int, must boo
 	if c.Ballot == 0 {
 		return 0, false
 	}
-	// Votes at lower ballots, and those of a lower classic one, decide nothing beside them.
+	// A vote at a lower ballot must not affect the result.
 	c.add(wire.Vote{Slot: 1, Ballot: wire.NewBallot(3, 1), Value: choiceValues[0]})
 	v, must := c.pick(r)
 	for i := range choiceValues {
@@ -107,8 +109,8 @@ func pow(b, n int) int {
 	return p
 }
 
-// What can go wrong: fast quorums are let in of which two have no node in common with a promise quorum, or the default is larger than it has
-// to be; with majorities it is three quarters, rounded up.
+// TestFastQuorums checks that a fast quorum size is accepted only if any two fast quorums and a phase 1 quorum share a
+// node. It also checks that the default with majorities is three quarters of the nodes, rounded up.
 func TestFastQuorums(t *testing.T) {
 	for n := 1; n <= 9; n++ {
 		if got, want := (Quorums{}).Of(n).Fast, (3*n+3)/4; got != want {
@@ -120,7 +122,8 @@ func TestFastQuorums(t *testing.T) {
 				if back, err := ParseQuorums(q.String()); err != nil || back != q {
 					t.Errorf("%v reads back as %v, %v", q, back, err)
 				}
-				// Two fast sets may miss n-fast nodes each: a promise quorum that fits into those meets the two nowhere together.
+				// Each of two fast quorums may omit n-fast nodes. If a phase 1 quorum fits within the omitted nodes,
+				// the three share no node.
 				apart := min(n, 2*(n-fast)) >= prepare
 				if err := q.CheckIn(ModeFast, n); (err != nil) != apart {
 					t.Errorf("%v of %d nodes: %v", q, n, err)
@@ -133,8 +136,8 @@ func TestFastQuorums(t *testing.T) {
 	}
 }
 
-// What can go wrong: two nodes own a ballot of the same pair, or one between the two of a pair, and a vote at a fast ballot is no promise for the
-// classic one above it.
+// TestBallotPairs checks that both ballots of a pair belong to exactly one node. If another node owned a ballot in the
+// pair, a vote at the fast ballot would not be a valid promise for the classic ballot.
 func TestBallotPairs(t *testing.T) {
 	var last wire.Ballot
 	for above := uint32(0); above < 2000; above++ {

@@ -9,15 +9,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A cluster of replicas in one goroutine: the network is a slice of frames, a disk is a slice of records with a mark of
-// what is synced. Tests decide what is delivered, synced, lost and crashed. After every step it checks what must always
-// hold (agreement, gapless delivery, no answer ahead of the disk).
+// This file simulates a cluster of replicas in one goroutine. The network is a slice of frames, and each disk is a
+// slice of records with a count of how many are synced. Tests decide what is delivered, synced, lost and crashed. After
+// every step the cluster checks its invariants: replicas agree, slots are delivered without gaps, and no reply is sent
+// before its record is durable.
 
 const testCluster = wire.ClusterID(7)
 
 type packet struct {
 	from, to wire.NodeID
-	addr     string // at which the sender takes the other to be
+	addr     string // the address that the sender dialed
 	frame    []byte
 }
 
@@ -29,29 +30,29 @@ type gated struct {
 
 type testNode struct {
 	id       wire.NodeID
-	r        *Replica      // nil: down
-	disk     [][]byte      // records; [:synced] survive a crash for certain
-	said     []wire.Record // the same, decoded, without frames; Chosen is the value's tag at a fast ballot
+	r        *Replica      // nil while the node is down
+	disk     [][]byte      // encoded records; disk[:synced] always survives a crash
+	said     []wire.Record // disk, decoded and without frames; at a fast ballot, Chosen holds the value's tag
 	synced   int
-	base     int // records in disk before this incarnation
+	base     int // number of records on disk when the node last started
 	lsn      wire.LSN
 	waiting  []gated
 	applied  wire.Slot
 	snapshot wire.Slot
-	forgot   wire.Slot              // of an auxiliary: its votes up to here are gone, on the disk as well
-	forgets  wire.Slot              // the same, when the next sync is over
-	members  Memberships            // as of applied
-	snapped  Memberships            // as of snapshot
-	joined   bool                   // it was not there when the cluster was founded
-	knows    wire.NodeID            // the one member that a node that joined was told of; 0: all founders
-	addr     string                 // where it is
-	calls    map[wire.NodeID]string // where it takes others to be
-	suspect  string                 // why; "" if it is trusted
-	vouched  bool                   // by an operator
+	forgot   wire.Slot              // auxiliary only: votes up to this slot are durably discarded
+	forgets  wire.Slot              // the value that forgot takes after the next sync
+	members  Memberships            // configurations as of the applied slot
+	snapped  Memberships            // configurations as of the snapshot
+	joined   bool                   // the node is not an initial member
+	knows    wire.NodeID            // the only member that a joining node knows, or 0 if it knows all initial members
+	addr     string                 // the address that the node listens on
+	calls    map[wire.NodeID]string // the address at which the node dials each peer
+	suspect  string                 // why the node is recovering, or "" if it is not
+	vouched  bool                   // an operator has vouched for the node's disk
 	starts   uint64
-	clock    int64                // what its clock shows at time 0
-	rate     float64              // of its clock: how much it advances in a unit of time
-	proposed map[wire.Slot]string // payloads that Propose took, by the slot where they are now
+	clock    int64                // the node's clock reading at simulated time 0
+	rate     float64              // how far the node's clock advances per unit of simulated time
+	proposed map[wire.Slot]string // payloads accepted by Propose, keyed by their current slot
 }
 
 type simCluster struct {
@@ -62,21 +63,21 @@ type simCluster struct {
 	chosen   map[wire.Slot][]byte // first value delivered in a slot
 	where    map[string]wire.Slot // the slot that a payload was chosen in
 	byRound  map[string][]byte    // slot/ballot -> value proposed there
-	reads    map[uint64]wire.Slot // token -> chosen anywhere when asked
-	answers  map[uint64]ReadReady // token -> answer
+	reads    map[uint64]wire.Slot // read token -> highest slot delivered on any node when the read began
+	answers  map[uint64]ReadReady // read token -> result
 	maxSeen  wire.Slot            // highest slot delivered anywhere
 	onEvent  func(n *testNode, e Event)
-	found    bool // nodes are reached wherever they are: their operator has told all others
-	told     bool // nodes that start have been told by the others what they saw of them (back.go)
+	found    bool // deliver packets even if the sender dialed an outdated address
+	told     bool // starting nodes skip the startup check (startup.go)
 	token    uint64
 	stats    map[string]int
-	owners   map[string]uint64    // slot/ballot -> the life of the node that prepared it
-	isolated wire.NodeID          // 0: none; frames to and from it vanish
-	side     map[wire.NodeID]bool // nil: whole; else frames between these nodes and the others vanish
-	trace    *trace               // nil: not a trace test
-	configs  Memberships          // every one, in the order in which they were chosen
-	rotted   bool                 // disks have lost what was durable
-	time     int64                // true
+	owners   map[string]uint64    // slot/ballot -> start count of the node when it prepared the ballot
+	isolated wire.NodeID          // frames to and from this node are dropped; 0 for none
+	side     map[wire.NodeID]bool // one side of a network partition, or nil if there is no partition
+	trace    *trace               // nil unless this is a trace test
+	configs  Memberships          // all configurations, in the order in which they were chosen
+	rotted   bool                 // some disk has lost durable records
+	time     int64                // simulated real time
 	asked    []leaseRead
 }
 
@@ -99,7 +100,7 @@ func newTestCluster(t testing.TB, n int, cfg Config) *simCluster {
 	return c
 }
 
-// join brings up a node that is no member.
+// join starts a node that is not a member yet.
 func (c *simCluster) join(knows wire.NodeID) *testNode {
 	nd := &testNode{id: wire.NodeID(len(c.nodes) + 1), joined: true, knows: knows}
 	c.nodes = append(c.nodes, nd)
@@ -107,14 +108,14 @@ func (c *simCluster) join(knows wire.NodeID) *testNode {
 	return nd
 }
 
-// change asks a node for a change of the membership.
+// change requests a membership change on a node.
 func (c *simCluster) change(nd *testNode, ch Change) (Outcome, error) {
 	o, err := nd.r.ChangeMembers(ch)
 	c.collect(nd)
 	return o, err
 }
 
-// decides is the configuration of slot s, up to which all is chosen but for the last slots.
+// decides returns the configuration that decides slot s. All slots up to s-Alpha must already be chosen.
 func (c *simCluster) decides(s wire.Slot) *wire.Membership {
 	i := len(c.configs) - 1
 	for c.configs[i].From > s {
@@ -123,8 +124,8 @@ func (c *simCluster) decides(s wire.Slot) *wire.Membership {
 	return &c.configs[i]
 }
 
-// newlyChosen is told of each slot's value when it is first delivered. It demands that a quorum of the slot's own configuration has
-// durable votes for it at one ballot, whatever a replica says.
+// newlyChosen is called when a slot is first delivered on any node. It inspects the disks to check that a quorum of the
+// slot's configuration has durable votes for the slot at one ballot.
 func (c *simCluster) newlyChosen(nd *testNode, ch *Chosen) {
 	m := c.decides(ch.Slot)
 	if !c.rotted {
@@ -163,7 +164,7 @@ func (c *simCluster) newlyChosen(nd *testNode, ch *Chosen) {
 	}
 }
 
-// agrees demands that a node that has just learned a change goes by the configuration that is true.
+// agrees checks that a node which has just learned a membership change uses the correct configuration.
 func (c *simCluster) agrees(nd *testNode) {
 	for _, m := range slices.Backward(c.configs) {
 		if m.Slot <= nd.r.learner.chosen {
@@ -175,8 +176,8 @@ func (c *simCluster) agrees(nd *testNode) {
 	}
 }
 
-// changeChosen judges a change of the members by itself: it counts if it was made from the configuration that decides its slot, and no
-// other follows that one.
+// changeChosen applies a chosen membership change to the cluster's model, independently of the code under test. The
+// change counts only if it is based on the newest configuration and that configuration decides its slot.
 func (c *simCluster) changeChosen(s wire.Slot, next wire.Membership) {
 	last := c.configs[len(c.configs)-1]
 	if s < last.From || next.Base != last.Slot {
@@ -184,7 +185,7 @@ func (c *simCluster) changeChosen(s wire.Slot, next wire.Membership) {
 		return
 	}
 	next.Slot, next.From = s, s+wire.Slot(c.cfg.WithDefaults().Alpha)
-	apart := map[wire.NodeID]bool{} // nodes that are not in both, with the same address and kind
+	apart := map[wire.NodeID]bool{} // true for nodes whose presence, address or voting status differs
 	for _, of := range [...][2]wire.Membership{{last, next}, {next, last}} {
 		for _, x := range of[0].Members {
 			apart[x.Node] = apart[x.Node] || !slices.Contains(of[1].Members, x)
@@ -216,7 +217,7 @@ func (c *simCluster) changeChosen(s wire.Slot, next wire.Membership) {
 
 func (c *simCluster) node(id wire.NodeID) *testNode { return c.nodes[id-1] }
 
-// start brings a node up from its disk.
+// start starts a node from its disk.
 func (c *simCluster) start(nd *testNode) {
 	st := NewState(nd.snapshot)
 	if nd.auxiliary(c) {
@@ -281,10 +282,10 @@ func (c *simCluster) start(nd *testNode) {
 	c.collect(nd)
 }
 
-// auxiliary reports whether the node is one.
+// auxiliary reports whether the node is an auxiliary.
 func (nd *testNode) auxiliary(c *simCluster) bool { return slices.Contains(c.cfg.Auxiliary, nd.id) }
 
-// told is the slot up to which an Accepted needs no vote.
+// told returns the slot up to which the node may send Accepted without having a vote on disk.
 func (nd *testNode) told(c *simCluster) wire.Slot {
 	if nd.auxiliary(c) {
 		return nd.r.learner.trimmed
@@ -292,7 +293,8 @@ func (nd *testNode) told(c *simCluster) wire.Slot {
 	return nd.snapshot
 }
 
-// forgetVotes is told that an auxiliary forgets its votes up to slot s: every main node must hold what is chosen there.
+// forgetVotes is called when an auxiliary discards its votes up to slot s. It checks that every main node durably holds
+// those slots.
 func (c *simCluster) forgetVotes(nd *testNode, s wire.Slot) {
 	nd.forgets = s
 	for _, n := range c.nodes {
@@ -304,19 +306,19 @@ func (c *simCluster) forgetVotes(nd *testNode, s wire.Slot) {
 	}
 }
 
-// crash stops a node; of what was not synced the first keep records survive.
+// crash stops a node. The first keep unsynced records survive.
 func (c *simCluster) crash(nd *testNode, keep int) {
 	nd.r.Close()
 	nd.r = nil
 	nd.disk = nd.disk[:min(nd.synced+keep, len(nd.disk))]
-	for i := range nd.said[len(nd.disk):] { // never told to anybody: it may vote otherwise
+	for i := range nd.said[len(nd.disk):] { // a lost vote was never acknowledged, so the node may vote differently
 		delete(c.byRound, fastVote(nd, &nd.said[len(nd.disk)+i]))
 	}
 	nd.said = nd.said[:len(nd.disk)]
 	nd.waiting = nil
 }
 
-// rot takes the last n records of a node that is down, synced or not, and lets it know.
+// rot removes the last n records, synced or not, from a stopped node's disk. The node will start in recovery.
 func (c *simCluster) rot(nd *testNode, n int) {
 	c.rotted = true
 	nd.disk = nd.disk[:max(0, len(nd.disk)-n)]
@@ -325,7 +327,7 @@ func (c *simCluster) rot(nd *testNode, n int) {
 	nd.suspect = "the end of its log is damaged"
 }
 
-// suspects is how many nodes are, those that are down included.
+// recoveringNodes returns the number of nodes that need recovery, including nodes that are down.
 func (c *simCluster) suspects() (n int) {
 	for _, nd := range c.nodes {
 		if nd.suspect != "" {
@@ -335,7 +337,7 @@ func (c *simCluster) suspects() (n int) {
 	return n
 }
 
-// quorum is how many nodes must not be suspect.
+// quorum returns the number of nodes that must keep their votes for the others to be able to recover.
 func (c *simCluster) quorum() int {
 	n := len(c.configs[len(c.configs)-1].Members)
 	q := c.cfg.Quorums.of(n)
@@ -346,7 +348,7 @@ func (c *simCluster) quorum() int {
 	return most
 }
 
-// collect takes a node's output: records to its disk, messages to the net or behind their gate.
+// collect processes a node's output. Records go to its disk, and messages go to the network or wait for their gate.
 func (c *simCluster) collect(nd *testNode) {
 	out := nd.r.Output()
 	for _, rec := range out.Records {
@@ -447,7 +449,7 @@ func (c *simCluster) collect(nd *testNode) {
 	nd.r.Applied(nd.applied)
 }
 
-// moved takes a value's new slot.
+// moved tracks a proposed value that has lost its slot.
 func (c *simCluster) moved(nd *testNode, mv Moved) {
 	p, ok := nd.proposed[mv.From]
 	if !ok {
@@ -473,7 +475,7 @@ func (c *simCluster) once(ch *Chosen) {
 	c.where[p] = ch.Slot
 }
 
-// claims checks what a proposer is told of its values.
+// claims checks that Chosen.Own is set exactly for the values that the node proposed.
 func (c *simCluster) claims(nd *testNode, ch *Chosen) {
 	if c.cfg.Mode == ModeMulti {
 		return
@@ -488,7 +490,7 @@ func (c *simCluster) claims(nd *testNode, ch *Chosen) {
 	}
 }
 
-// emit puts a frame on the net, checking that what it says is on the sender's disk.
+// emit puts a frame on the network, after checking that the promise or vote it reports is durable on the sender's disk.
 func (c *simCluster) emit(nd *testNode, to wire.NodeID, frame []byte) {
 	f := wire.GetCopy(frame)
 	defer f.Release()
@@ -519,7 +521,8 @@ func (c *simCluster) emit(nd *testNode, to wire.NodeID, frame []byte) {
 	c.net = append(c.net, packet{nd.id, to, nd.calls[to], frame})
 }
 
-// checkOwner holds every Prepare against the rule that a ballot is used by one life of its node, whatever that has forgotten.
+// checkOwner checks that a node never prepares the same ballot in two process runs, even if it has lost records in
+// between.
 func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 	k := fmt.Sprint("/", m.Ballot)
 	if m.Scope == wire.ScopeSlot {
@@ -531,7 +534,8 @@ func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 	c.owners[k] = nd.starts
 }
 
-// durablePromise is the promise on the disk for the slot that m is about, or, in healing, the highest for any.
+// durablePromise returns the durable promise for m's slot. For a recovery reply it returns the highest durable promise
+// for any slot.
 func (nd *testNode) durablePromise(m *wire.Message) (b wire.Ballot) {
 	nd.eachDurable(func(rec *wire.Record) {
 		ofSlot := rec.Kind == wire.KindRecPromise && rec.Slot != 0 || rec.Kind == wire.KindAccept && rec.Scope == wire.ScopeSlot
@@ -553,8 +557,8 @@ func (nd *testNode) eachDurable(fn func(*wire.Record)) {
 	}
 }
 
-// checkRound holds every vote against the rule that one ballot proposes one value in a slot; a fast ballot may propose several,
-// and a node votes for one of them.
+// checkRound checks that all votes in a slot at one ballot are for the same value. A fast ballot may have several
+// values, so there it checks that each node votes for only one.
 func (c *simCluster) checkRound(nd *testNode, rec *wire.Record, v []byte) {
 	s, b := rec.Slot, rec.Ballot
 	k := fmt.Sprint(s, "/", b)
@@ -570,15 +574,15 @@ func (c *simCluster) checkRound(nd *testNode, rec *wire.Record, v []byte) {
 	c.byRound[k] = bytes.Clone(v)
 }
 
-// tagAsSlot puts the tag of a value where testNode.said has room for it.
+// tagAsSlot converts a value's tag so that it can be stored in the Chosen field of testNode.said.
 func tagAsSlot(v wire.Batch) wire.Slot { return wire.Slot(v.Tag()) }
 
-// fastVote is byRound's key for a node's own vote at a fast ballot.
+// fastVote returns the byRound key for a node's vote at a fast ballot.
 func fastVote(nd *testNode, rec *wire.Record) string {
 	return fmt.Sprint(rec.Slot, "/", rec.Ballot, " by ", nd.id)
 }
 
-// sync makes the first n records not yet synced durable and lets go what waited for them.
+// sync makes the next n unsynced records durable and sends the messages that were waiting for them.
 func (c *simCluster) sync(nd *testNode, n int) {
 	nd.synced, nd.forgot = min(nd.synced+n, len(nd.disk)), nd.forgets
 	lsn := wire.LSN(nd.synced - nd.base)
@@ -595,7 +599,7 @@ func (c *simCluster) sync(nd *testNode, n int) {
 	c.collect(nd)
 }
 
-// deliver takes packet i off the net and gives it to its node, if that is up.
+// deliver removes packet i from the network and delivers it if its destination is up.
 func (c *simCluster) deliver(i int) {
 	p := c.net[i]
 	c.net = append(c.net[:i], c.net[i+1:]...)
@@ -604,7 +608,7 @@ func (c *simCluster) deliver(i int) {
 
 func (c *simCluster) hand(p packet) {
 	if int(p.to) > len(c.nodes) {
-		return // nobody is there
+		return // no such node exists
 	}
 	nd := c.node(p.to)
 	if nd.r == nil || p.addr != nd.addr && !c.found || c.isolated != 0 && (p.from == c.isolated || p.to == c.isolated) || c.side[p.from] != c.side[p.to] {
@@ -620,14 +624,14 @@ func (c *simCluster) hand(p packet) {
 
 func (c *simCluster) tick(nd *testNode) {
 	if nd.rate == 0 {
-		nd.clock++ // a story counts time in ticks
+		nd.clock++ // without a clock rate, each tick is one unit of time
 	}
 	nd.r.Clock(nd.now(c))
 	nd.r.Tick()
 	c.collect(nd)
 }
 
-// propose hands node nd a batch whose one command says payload.
+// propose proposes, on node nd, a batch whose only command is payload.
 func (c *simCluster) propose(nd *testNode, payload string) (wire.Slot, Outcome) {
 	f := testAccept(payload)
 	s, o := nd.r.Propose(f)
@@ -673,25 +677,25 @@ func (c *simCluster) read(nd *testNode) {
 	c.collect(nd)
 }
 
-// now is what a node's clock shows.
+// now returns the node's clock reading.
 func (nd *testNode) now(c *simCluster) int64 { return nd.clock + int64(float64(c.time)*nd.rate) }
 
-// leaseRead is a read by lease that was asked for and not answered.
+// leaseRead is a lease read that has started but has not been served yet.
 type leaseRead struct {
 	nd   *testNode
 	life uint64
 	l    Lease
-	seen wire.Slot // delivered anywhere when it was asked for
+	seen wire.Slot // highest slot delivered on any node when the read began
 }
 
-// readByLease asks for a read by lease, if there is one.
+// readByLease starts a lease read on nd, if nd has a lease.
 func (c *simCluster) readByLease(nd *testNode) {
 	if l := nd.r.Lease(); l.Ballot != 0 && len(c.asked) < 100 {
 		c.asked = append(c.asked, leaseRead{nd, nd.starts, l, c.maxSeen})
 	}
 }
 
-// answerByLease answers read i, if it may be.
+// answerByLease serves lease read i if the lease is still valid, and checks that the result is not stale.
 func (c *simCluster) answerByLease(i int) {
 	q := c.asked[i]
 	c.asked = append(c.asked[:i], c.asked[i+1:]...)
@@ -708,7 +712,7 @@ func (c *simCluster) answerByLease(i int) {
 	}
 }
 
-// oneHolder demands that nobody leads beside a lease.
+// oneHolder checks that no node leads at a higher ballot while another leader's lease is valid.
 func (c *simCluster) oneHolder() {
 	for _, a := range c.nodes {
 		if a.r == nil || a.r.election.role != Leader || a.r.c.Lease == 0 || a.r.proposer.leading.leaseUntil() <= a.now(c) {
@@ -722,7 +726,7 @@ func (c *simCluster) oneHolder() {
 	}
 }
 
-// snap lets a node take a snapshot of what it applied and trim its log and disk below it.
+// snap makes a node take a snapshot at its applied slot and trim its log.
 func (c *simCluster) snap(nd *testNode) {
 	s := nd.applied
 	nd.r.Trim(s)
@@ -731,12 +735,12 @@ func (c *simCluster) snap(nd *testNode) {
 	nd.snapped = nd.members
 }
 
-// trimDisk rewrites the disk as a log with a new first segment would be: the promise, then what is above the snapshot.
+// trimDisk advances the node's snapshot to slot s. The older records stay on the simulated disk.
 func (nd *testNode) trimDisk(s wire.Slot, promised wire.Ballot) {
 	nd.snapshot = max(nd.snapshot, s)
 }
 
-// install copies the state of node from to node to, as a snapshot transfer does.
+// install copies one node's snapshot to another node, as a snapshot transfer does.
 func (c *simCluster) install(from, to *testNode) {
 	s := from.snapshot
 	if s <= to.applied {
@@ -750,7 +754,8 @@ func (c *simCluster) install(from, to *testNode) {
 	c.stats["installs"]++
 }
 
-// settle delivers, syncs and ticks without faults until nothing is left to do or the rounds are used up.
+// settle delivers, syncs and ticks without faults for at most the given number of rounds. It stops early, and returns
+// true, when done returns true.
 func (c *simCluster) settle(rounds int, done func() bool) bool {
 	for range rounds {
 		c.time += 20
@@ -770,7 +775,8 @@ func (c *simCluster) settle(rounds int, done func() bool) bool {
 	return false
 }
 
-// leader returns the node that leads at the highest ballot, or the first that takes proposals, or nil.
+// leader returns the leader with the highest ballot or, in ModeBasic, the first node that accepts proposals. It returns
+// nil if there is none.
 func (c *simCluster) leader() (best *testNode) {
 	for _, nd := range c.nodes {
 		if nd.r != nil && nd.r.election.role == Proposer {

@@ -11,15 +11,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Mode is the algorithm: how a slot gets its ballot. All modes share acceptor, log and learner.
+// Mode selects the Paxos variant. All modes share the acceptor, the log and the learner.
 type Mode uint8
 
 const (
-	// ModeMulti prepares once for all slots; the leader then sends Accepts only.
+	// ModeMulti is Multi-Paxos. The leader runs phase 1 once for all slots and then sends only Accepts.
 	ModeMulti Mode = iota
-	// ModeBasic runs both phases in every slot, on a ballot of its own. Any node proposes.
+	// ModeBasic runs both phases in every slot, with a separate ballot for each slot. Any node may propose.
 	ModeBasic
-	// ModeFast prepares once for all slots too, at a fast ballot. Any node then sends values straight to the acceptors.
+	// ModeFast is Fast Paxos. The leader runs phase 1 once for all slots, at a fast ballot. Any node may then send
+	// values directly to the acceptors.
 	ModeFast
 )
 
@@ -27,13 +28,13 @@ var modeNames = [...]string{"multi", "basic", "fast"}
 
 func (m Mode) String() string { return modeNames[m] }
 
-// Backoff is what a proposer of an independent instance does when it meets a higher ballot.
+// Backoff selects what a proposer in ModeBasic does when it loses to a higher ballot.
 type Backoff uint8
 
 const (
-	BackoffRandom        Backoff = iota // wait for a random time that grows with each defeat
-	BackoffNone                         // try again at once; two proposers may do so for ever (livelock)
-	BackoffDistinguished                // only one node proposes; the others send their clients there
+	BackoffRandom        Backoff = iota // wait for a random time that grows with each lost round
+	BackoffNone                         // retry immediately; two proposers may livelock
+	BackoffDistinguished                // only one node proposes, and the others redirect clients to it
 )
 
 var backoffNames = [...]string{"random", "none", "distinguished"}
@@ -44,9 +45,9 @@ func (b Backoff) String() string { return backoffNames[b] }
 type Learn int
 
 const (
-	LearnOne Learn = 0  // the proposer of the ballot, which then tells the others
-	LearnAll Learn = -1 // everybody, so that nobody needs to be told
-	// n > 0: the proposer and the n-1 nodes after it, which then tell the others
+	LearnOne Learn = 0  // only the proposer, which then notifies the other nodes
+	LearnAll Learn = -1 // every node, so no notification is needed
+	// A value n > 0 selects the proposer and the n-1 nodes after it, which then notify the other nodes.
 )
 
 func (l Learn) String() string {
@@ -92,17 +93,19 @@ func ParseLearn(s string) (Learn, error) {
 	return 0, fmt.Errorf("paxos: learners %q: need one, all or set:N", s)
 }
 
-// Quorums are the sizes of quorums: Prepare nodes have to promise, and Accept nodes have to vote. They need not be
-// majorities, as long as any two of different kinds share a node (Howard, Malkhi, Spiegelman, Flexible Paxos, 2016).
-// Fewer voters make a slot cheaper and a new leader dearer. 0 is a majority.
+// Quorums holds the quorum sizes: Prepare nodes must promise in phase 1, and Accept nodes must vote in phase 2. They
+// need not be majorities, as long as every phase 1 quorum intersects every phase 2 quorum (Howard, Malkhi, Spiegelman,
+// Flexible Paxos, 2016). A smaller Accept makes each slot cheaper and each election more expensive. Zero means a
+// majority.
 //
-// Fast is for ModeFast: how many have to vote for the same value at a fast ballot. Any two such quorums must have a
-// node in common with any Prepare nodes. Otherwise these couldn't tell which of two values may have been chosen (Fast
-// Paxos, section 3.1). 0 is the smallest size that does; with majorities that is three quarters of the nodes.
+// Fast applies to ModeFast and is the number of nodes that must vote for the same value at a fast ballot. Any two fast
+// quorums and any phase 1 quorum must have a node in common, or phase 1 could not tell which of two values may have
+// been chosen (Fast Paxos, section 3.1). Zero means the smallest such size, which with majorities is three quarters of
+// the nodes.
 type Quorums struct{ Prepare, Accept, Fast int }
 
-// ParseQuorums is the inverse of Quorums.String: "majority", or "p1=4,p2=2" for sizes of Prepare and Accept, with
-// ",fast=4" behind.
+// ParseQuorums is the inverse of Quorums.String. It accepts "majority", or the sizes of Prepare and Accept as in
+// "p1=4,p2=2", optionally followed by the size of Fast as in ",fast=4".
 func ParseQuorums(s string) (q Quorums, err error) {
 	if s == "majority" {
 		return q, nil
@@ -129,7 +132,7 @@ func (q Quorums) of(n int) Quorums {
 	return Quorums{prepare, cmp.Or(q.Accept, majority(n)), cmp.Or(q.Fast, fastQuorum(n, prepare))}
 }
 
-// Check returns what is wrong with q for n nodes; the error shows the sum.
+// Check returns an error if q is not valid for n nodes. The error shows the arithmetic.
 func (q Quorums) Check(n int) error {
 	switch q := q.of(n); {
 	case q.Prepare < 1 || q.Prepare > n || q.Accept < 1 || q.Accept > n:
@@ -146,7 +149,7 @@ func (q Quorums) Check(n int) error {
 	return nil
 }
 
-// CheckIn is Check for a mode: only ModeFast has fast quorums.
+// CheckIn is like Check, but also rejects a fast quorum size in any mode other than ModeFast.
 func (q Quorums) CheckIn(m Mode, n int) error {
 	if m != ModeFast && q.Fast != 0 {
 		return fmt.Errorf("paxos: fast quorums of %d nodes in mode %v: only mode %v has fast ballots", q.Fast, m, ModeFast)
@@ -154,72 +157,100 @@ func (q Quorums) CheckIn(m Mode, n int) error {
 	return q.Check(n)
 }
 
-// Config describes one replica. The zero value of a field means its default; Self and Nodes have none.
+// Config describes one replica. A zero field selects its default. Group, Self and Nodes are required.
 type Config struct {
 	Cluster wire.ClusterID
 	Group   wire.GroupID
 	Self    wire.NodeID
-	Nodes   []wire.NodeID // every founding member in ascending order, Self among them; at most wire.NodesMax
-	Addrs   []string      // where each of Nodes is reached, for those who join; nil: nobody needs to know
+	Nodes   []wire.NodeID // the initial members in ascending order, including Self; at most wire.NodesMax
+	Addrs   []string      // the address of each of Nodes, for nodes that join later; may be nil
 
-	// Join is for a node that is no founding member. It takes part in nothing before it learns that it was made a member.
-	// Nodes is then whom it may hear from, Self included.
+	// Join is set on a node that is not an initial member. The node does not participate until it learns that it has
+	// been added. Nodes then lists the nodes from which it accepts messages, including Self.
 	Join bool
 
-	// Auxiliary is those of Nodes, in ascending order, that are only acceptors, and vote only while another node does not answer
-	// (auxiliary.go). The other nodes have to be exactly as many as must vote. ModeMulti, without leases. The same on all nodes,
-	// and for ever.
+	// Auxiliary lists, in ascending order, the Nodes that are only acceptors and vote only while another node is
+	// unresponsive (auxiliary.go). The number of remaining nodes must equal the phase 2 quorum size. It requires
+	// ModeMulti without leases, must be the same on all nodes, and must never change.
 	Auxiliary []wire.NodeID
 
-	Mode    Mode    // the same on all nodes, and for ever
-	Backoff Backoff // ModeBasic; the same on all nodes
-	Learn   Learn   // the same on all nodes
-	Quorums Quorums // the same on all nodes, and for ever
+	Mode    Mode    // must be the same on all nodes and never change
+	Backoff Backoff // used by ModeBasic; must be the same on all nodes
+	Learn   Learn   // must be the same on all nodes
+	Quorums Quorums // must be the same on all nodes and never change
 
-	Window          int   // slots in flight; default 32, at most wire.WindowMax
-	Alpha           int   // slots from a change of the members to the first slot that the new ones decide; at least Window; the same on all nodes, and for ever; default wire.WindowMax
-	HeartbeatTicks  int   // between a leader's heartbeats; default 2
-	ElectionTicks   int   // silence before a follower probes, drawn from [ElectionTicks, 2*ElectionTicks); default 30
-	SilenceTicks    int   // 0: always wait for ElectionTicks. Else the silence follows what is measured (silence.go), from so many ticks to ElectionTicks
-	RetransmitTicks int   // before an unanswered Accept, Prepare or Fetch is sent again; default 20
-	HoleTicks       int   // silence in an open slot before another node finishes it, in ModeBasic drawn from [HoleTicks, 2*HoleTicks); default 10
-	SuspectTicks    int   // with auxiliary nodes: silence of another node before they are asked; default 5 heartbeats
-	StallTicks      int   // a leader resigns when its disk has finished nothing for so long; default 2*ElectionTicks
-	ApplyLagMax     int   // chosen slots not yet applied beyond which Propose answers Busy; default 1024
-	PromiseBytes    int   // votes in one part of a promise, in bytes; default wire.PromiseBytesMax
-	LogBytesMax     int64 // frames of chosen slots kept until Trim, beyond which further votes are refused; default 1 GiB
-	AheadBytesMax   int64 // frames of votes above the chosen prefix, beyond which only the next slot gets a vote; default 256 MiB
-	PromiseTotalMax int64 // frames of promises, beyond which a candidate gives up; default 1 GiB
+	// Window is the maximum number of slots in flight. The default is 32 and the limit is wire.WindowMax.
+	Window int
+	// Alpha is the distance in slots from a membership change to the first slot that the new members decide. It must be
+	// at least Window, must be the same on all nodes, and must never change. The default is wire.WindowMax.
+	Alpha int
+	// HeartbeatTicks is the interval between a leader's heartbeats. The default is 2.
+	HeartbeatTicks int
+	// ElectionTicks is the election timeout. A follower that does not hear from a leader starts a pre-vote after a
+	// random time in [ElectionTicks, 2*ElectionTicks). The default is 30.
+	ElectionTicks int
+	// SilenceTicks, if not zero, makes the election timeout adapt to measured delays (timeout.go). The timeout then
+	// stays between SilenceTicks and ElectionTicks.
+	SilenceTicks int
+	// RetransmitTicks is the time after which an unanswered Accept, Prepare or Fetch is resent. The default is 20.
+	RetransmitTicks int
+	// HoleTicks is how long an open slot may be inactive before another node finishes it. ModeBasic picks a random time
+	// in [HoleTicks, 2*HoleTicks). The default is 10.
+	HoleTicks int
+	// SuspectTicks is how long a main node may be unresponsive before the leader asks the auxiliary nodes to vote. The
+	// default is 5 heartbeat intervals.
+	SuspectTicks int
+	// StallTicks is how long a leader's disk may complete no write before the leader steps down. The default is
+	// 2*ElectionTicks.
+	StallTicks int
+	// ApplyLagMax is the number of chosen but unapplied slots above which Propose returns Busy. The default is 1024.
+	ApplyLagMax int
+	// PromiseBytes is the size of the votes in one part of a promise. The default is wire.PromiseBytesMax.
+	PromiseBytes int
+	// LogBytesMax limits the size of the chosen slots that have not been trimmed. Above the limit the replica refuses
+	// to vote. The default is 1 GiB.
+	LogBytesMax int64
+	// AheadBytesMax limits the size of the votes above the chosen prefix. Above the limit the replica votes only in the
+	// next slot. The default is 256 MiB.
+	AheadBytesMax int64
+	// PromiseTotalMax limits the size of the promises that a candidate collects. Above the limit it abandons the
+	// election. The default is 1 GiB.
+	PromiseTotalMax int64
 
-	// Lease is how long a follower's grant of the leader's lease lasts, in nanoseconds of Clock; 0: no leases. LeaseDrift is how far two
-	// clocks may drift apart in that time; default an eighth of it; lease.Drift computes it. ModeMulti.
+	// Lease is how long a follower's lease grant to the leader lasts, in nanoseconds as passed to Replica.Clock. Zero
+	// disables leases. LeaseDrift is how far two clocks may drift apart in that time. It defaults to an eighth of
+	// Lease, and lease.Drift computes it from a clock rate error. Leases apply only to ModeMulti.
 	//
-	// The same on all nodes. A restarted node promises nothing for the length of one lease, which protects no lease that was longer. So
-	// to change it, stop all nodes for the length of the longer one.
+	// Both must be the same on all nodes. A restarted node makes no promises for the length of one lease, which does
+	// not cover a longer lease granted before the restart. To change Lease, therefore, stop all nodes for the longer of
+	// the old and new durations.
 	Lease, LeaseDrift int64
 
-	// Compares is for members that all understand messages about sums (dispute.go); Replica.Compare sets it later.
+	// Compares is set if every member understands the Sum messages that resolve log divergence (divergence.go).
+	// Replica.Compare enables the same behavior at run time.
 	Compares bool
 
-	// Spread says that the nodes have many groups, each of which should be led by another one of them (spread.go). ModeMulti.
+	// Spread enables leader balancing: when the nodes host many groups, each group prefers a different node as its
+	// leader (transfer.go). It applies only to ModeMulti.
 	Spread bool
-	// Prefer is the node that should lead whenever it can (spread.go), whatever Spread says; 0: nobody in particular. ModeMulti.
+	// Prefer is the node that should lead whenever it can, or 0 for no preference (transfer.go). It overrides Spread
+	// and applies only to ModeMulti.
 	Prefer wire.NodeID
 
-	Fresh bool   // the replica never ran before: there is nothing that it may have forgotten
-	Seed  uint64 // of the election jitter and of incarnations; should differ from start to start
+	Fresh bool   // the replica has never run, so it cannot have lost any votes
+	Seed  uint64 // seeds election jitter and incarnation numbers; should differ on each start
 }
 
-// LogBytesBound is the most bytes of frames that a replica holds for slots, if no frame is larger than the given one:
-// what full admits, an answer to a Fetch, and what a candidate learns and proposes again, which is what it was
-// promised.
+// LogBytesBound returns an upper bound on the bytes of frames that a replica holds for slots, given the largest frame
+// size. The bound covers the limits of the log, one reply to a Fetch, and the promised votes that a candidate learns or
+// proposes again.
 func (c Config) LogBytesBound(frame int64) int64 {
 	bound := c.LogBytesMax + c.AheadBytesMax + min(2*fetchBytes, fetchSlots*frame) + c.PromiseTotalMax + 2*frame
 	switch c.Mode {
 	case ModeBasic:
-		bound += 2 * int64(c.Window) * frame // own proposals, and slots being finished, get a vote in any case
+		bound += 2 * int64(c.Window) * frame // our own proposals and the holes that we finish always get our vote
 	case ModeFast:
-		bound += 2*int64(c.Window)*frame + c.AheadBytesMax // the same, and the second value in a slot
+		bound += 2*int64(c.Window)*frame + c.AheadBytesMax // as in ModeBasic, plus the values kept from collisions
 	}
 	return bound
 }
@@ -253,7 +284,7 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Validate joins all faults of the configuration. Zero values count as their defaults.
+// Validate returns all errors in the configuration, joined. It treats zero fields as their defaults.
 func (c Config) Validate() error {
 	c = c.WithDefaults()
 	var errs []error
@@ -304,7 +335,7 @@ func (c Config) Validate() error {
 // isAuxiliary reports whether node n is an auxiliary.
 func (c *Config) isAuxiliary(n wire.NodeID) bool { return slices.Contains(c.Auxiliary, n) }
 
-// CheckAuxiliary is the part of Validate that is about auxiliary nodes.
+// CheckAuxiliary runs only the checks of Validate that concern auxiliary nodes.
 func (c Config) CheckAuxiliary() error {
 	c = c.WithDefaults()
 	var errs []error
@@ -316,7 +347,7 @@ func (c Config) CheckAuxiliary() error {
 	return errors.Join(errs...)
 }
 
-// checkAuxiliary joins every fault of Config.Auxiliary, zero values counting as their defaults.
+// checkAuxiliary passes each check of Config.Auxiliary to fault. c must have its defaults applied.
 func (c Config) checkAuxiliary(fault func(bad bool, format string, args ...any)) {
 	if len(c.Auxiliary) == 0 {
 		return
@@ -337,7 +368,7 @@ func (c Config) checkAuxiliary(fault func(bad bool, format string, args ...any))
 	fault(c.SuspectTicks < 2*c.HeartbeatTicks, "main nodes suspected after %d ticks: need at least two heartbeats (%d ticks)", c.SuspectTicks, 2*c.HeartbeatTicks)
 }
 
-// ParseAuxiliary is the inverse of FormatAuxiliary: ids in ascending order, as in "4,5", or "none".
+// ParseAuxiliary is the inverse of FormatAuxiliary. It accepts node IDs in ascending order, as in "4,5", or "none".
 func ParseAuxiliary(s string) (nodes []wire.NodeID, err error) {
 	if s == "none" {
 		return nil, nil
@@ -352,7 +383,7 @@ func ParseAuxiliary(s string) (nodes []wire.NodeID, err error) {
 	return nodes, nil
 }
 
-// FormatAuxiliary writes the ids of auxiliary nodes.
+// FormatAuxiliary returns the node IDs separated by commas, or "none" if there are none.
 func FormatAuxiliary(nodes []wire.NodeID) string {
 	if len(nodes) == 0 {
 		return "none"

@@ -7,37 +7,40 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// cost is what one command takes when nothing else is under way. A message takes one delay, a disk none; what has to be durable
-// before something else can go on is counted by itself.
+// cost is the cost of one command in an otherwise idle cluster. Each message takes one delay. Disk writes take no time
+// and are counted separately.
 type cost struct {
-	delays   int // message delays until the node that was asked to propose knows that it is chosen
-	waits    int // disk writes on that way that nothing else overlaps: one that goes on beside a message and its answer does not count
-	messages int // by everybody, until everybody knows; heartbeats are not counted
-	syncs    int // of all disks
-	all      int // message delays until everybody knows that it is chosen
+	delays   int // message delays until the proposing node knows that the command is chosen
+	waits    int // disk writes on the critical path, excluding those that overlap a round trip
+	messages int // messages sent until all nodes know the result, excluding heartbeats
+	syncs    int // fsyncs on all nodes
+	all      int // message delays until all nodes know that the command is chosen
 }
 
-// What can go wrong: a mode takes more round trips, messages or disk writes than its paper says, and nobody notices, since all that is
-// slow is still right. The counts are exact, for one command on an idle cluster; a leader's followers learn from its next
-// message, here a heartbeat, which counts as a delay and not as a message.
+// TestCosts checks the exact number of message delays, messages and disk writes that each mode needs for one command in
+// an idle cluster. No other test would notice extra work, because a slower protocol is still correct. Followers learn
+// the result from the leader's next heartbeat, which counts as a delay but not as a message.
 func TestCosts(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		mode  Mode
 		learn Learn
 		nodes int
-		at    wire.NodeID // node 1 leads
+		at    wire.NodeID // the proposing node; node 1 is the leader
 		want  cost
 	}{
-		// Multi-Paxos: Accept, Accepted. From another node a command has to be sent to the leader and its answer back: two delays more.
+		// Multi-Paxos sends Accept and Accepted. A command from another node would take two more delays, to the leader
+		// and back.
 		{"multi", ModeMulti, LearnOne, 3, 1, cost{2, 1, 4, 3, 3}},
 		{"multi", ModeMulti, LearnOne, 5, 1, cost{2, 1, 8, 5, 3}},
 		{"multi, all learn", ModeMulti, LearnAll, 3, 1, cost{2, 1, 8, 3, 2}},
-		// Each slot on its own: Prepare, Promise, Accept, Accepted, and Chosen for those who do not count. The own promise is recorded first.
+		// Basic Paxos records its own promise first. It then sends Prepare, Promise, Accept and Accepted, and finally
+		// Chosen to the nodes that do not count votes.
 		{"basic", ModeBasic, LearnOne, 3, 2, cost{4, 3, 10, 6, 5}},
 		{"basic", ModeBasic, LearnOne, 5, 2, cost{4, 3, 20, 10, 5}},
 		{"basic, all learn", ModeBasic, LearnAll, 3, 2, cost{4, 3, 12, 6, 4}},
-		// Fast Paxos: Accept, FastAccepted from any node; the coordinator is told too, the others when it is known.
+		// Fast Paxos sends Accept from any node, FastAccepted to the proposer and the coordinator, and finally the
+		// result to the other nodes.
 		{"fast, at the coordinator", ModeFast, LearnOne, 3, 1, cost{2, 1, 6, 3, 3}},
 		{"fast, elsewhere", ModeFast, LearnOne, 3, 2, cost{2, 1, 7, 3, 3}},
 		{"fast, at the coordinator", ModeFast, LearnOne, 5, 1, cost{2, 1, 12, 5, 3}},
@@ -55,10 +58,11 @@ func TestCosts(t *testing.T) {
 	}
 }
 
-// What can go wrong: a collision takes more than the two delays that coordinated recovery adds (Fast Paxos, section 3.2). Nodes 2 and 3
-// propose at once, and vote for their own values, which they tell the coordinator: it knows of the collision after one delay, and asks
-// for votes in place of theirs. It knows after three what is chosen, and the proposers after four: as long as where there
-// was no leader and no collision. The value that lost takes two more in the next slot.
+// TestCollisionCosts checks that a collision adds only the two message delays of coordinated recovery (Fast Paxos,
+// section 3.2). Nodes 2 and 3 propose at the same time, vote for their own values and notify the coordinator. The
+// coordinator sees the collision after one delay and starts a classic round. It knows the chosen value after three
+// delays and the proposers know it after four, the same as in ModeBasic without a collision. The losing value takes two
+// more delays in the next slot.
 func TestCollisionCosts(t *testing.T) {
 	c := idle(t, Config{Mode: ModeFast}, 3)
 	defer c.close()
@@ -78,7 +82,7 @@ func TestCollisionCosts(t *testing.T) {
 		}
 		for _, id := range []wire.NodeID{2, 3} {
 			if nd := c.node(id); len(got) > 0 && len(got) < 3 && len(nd.proposed) == 0 && nd.starts == 1 {
-				nd.starts++ // seen
+				nd.starts++ // mark this node as counted
 				got = append(got, delay)
 			}
 		}
@@ -91,7 +95,7 @@ func TestCollisionCosts(t *testing.T) {
 	}
 }
 
-// idle is a cluster that node 1 leads, or that knows of no leader, with nothing under way.
+// idle returns a cluster with no messages in flight. Node 1 is the leader, except in ModeBasic, which has none.
 func idle(t testing.TB, cfg Config, nodes int) *simCluster {
 	cfg.Seed = 1
 	c := newTestCluster(t, nodes, cfg)
@@ -117,7 +121,7 @@ func idle(t testing.TB, cfg Config, nodes int) *simCluster {
 	return c
 }
 
-// syncAll syncs every disk, and says how many had something to write.
+// syncAll syncs every disk and returns how many of them had unsynced records.
 func (c *simCluster) syncAll() (wrote int) {
 	for _, nd := range c.nodes {
 		if nd.synced < len(nd.disk) {
@@ -128,7 +132,7 @@ func (c *simCluster) syncAll() (wrote int) {
 	return wrote
 }
 
-// exchange delivers what is on the net now, and nothing that comes of it.
+// exchange delivers the messages that are currently on the network, but not the replies to them.
 func (c *simCluster) exchange() (messages int) {
 	for n := len(c.net); n > 0; n-- {
 		c.deliver(0)
@@ -156,12 +160,13 @@ func measure(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) (g
 	for delay := 0; delay < 20 && (got.all == 0 || len(c.net) > 0); delay++ {
 		if delay > 0 {
 			got.messages += c.exchange()
-			if got.delays != 0 && !everybody() && len(c.net) == 0 && mode == ModeMulti { // the followers hear of it with the next message
+			if got.delays != 0 && !everybody() && len(c.net) == 0 && mode == ModeMulti {
+				// the followers learn the result from the next heartbeat
 				for len(c.net) == 0 {
 					c.tick(nd)
 				}
 				c.exchange()
-				c.net = nil // the answers to a heartbeat
+				c.net = nil // drop the heartbeat replies
 			}
 		}
 		got.syncs += c.syncAll()
@@ -175,8 +180,8 @@ func measure(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) (g
 	return got
 }
 
-// critical is how long it takes until the node that was asked to propose knows that the command is chosen, when a message and a disk write
-// drain one unit of time each.
+// critical returns the time until the proposing node knows that a command is chosen, if each message and each disk
+// write takes one unit of time.
 func critical(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) int {
 	c := idle(t, Config{Mode: mode, Learn: learn}, nodes)
 	defer c.close()

@@ -6,32 +6,33 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// dispute is how replicas that have learned different values find out which of them has to stop. The sums of the chain
-// (chain.go) don't say which. The majority does: it has what was chosen.
+// divergence is the state of a divergence check, by which replicas that have learned different values find out which of
+// them must stop. A checksum mismatch (checksum.go) does not show which replica is wrong. The majority decides, because
+// it holds the values that were chosen.
 //
-// Every replica tells the others its sum at the end of each chain, so every slot that it has learned is compared,
-// however it came by the value. Heartbeats compare earlier. A replica that finds another sum than its own begins a
-// dispute: it votes for nothing, leads nobody, and asks all members for their sum up to that slot. If a majority has
-// its own sum, it goes on, and the others find out by theirs. If a majority has another sum, it stops. If all have
-// answered and there is no majority, all stop.
+// Every replica broadcasts its checksum at the end of each checksum interval, so every learned slot is compared no
+// matter how the replica obtained the value. Heartbeats allow an earlier comparison. A replica that sees a mismatch
+// starts a divergence check: it stops voting and leading, and asks all members for their checksum up to that slot. If a
+// majority agrees with it, it resumes, and the divergent replicas find out through their own checks. If a majority has
+// a different checksum, it stops. If no checksum can reach a majority, all replicas stop.
 //
-// Builds up to 994317a don't know these messages. Until every member runs a newer one (Compare), a replica that hears
-// another sum stops at once.
+// Builds up to 994317a do not understand these messages. Until every member runs a newer build (see Compare), a replica
+// that sees a mismatch stops immediately.
 type dispute struct {
 	on    bool
 	slot  wire.Slot
-	sum   uint32   // of the values up to slot, here
-	told  []uint32 // by node index: theirs; 0: not heard
-	asked uint64   // tick of the last question
+	sum   uint32   // our checksum up to slot
+	told  []uint32 // each peer's checksum by node index, or 0 if it has not replied
+	asked uint64   // tick of the last request
 }
 
-// Compare tells the replica that every member understands messages about sums.
+// Compare tells the replica that every member understands the Sum messages that resolve log divergence.
 func (r *Replica) Compare() { r.audit.sums.on = true }
 
-// asks marks a Sum that wants an answer.
+// replyRequested is the bit in a Sum message's Round that asks the receiver to reply with its own checksum.
 const asks = 1 << 32
 
-// onSum compares another replica's sum up to a slot with our own.
+// onSum compares a peer's checksum up to m.Slot with our own.
 func (a *audit) onSum(m *wire.Message, from int) {
 	if m.Round&asks != 0 {
 		a.election.abstains(m.From)
@@ -55,7 +56,7 @@ func (a *audit) onSum(m *wire.Message, from int) {
 	}
 }
 
-// beginDispute ends this replica's part in votes until a majority has told its sum up to slot s.
+// beginDivergenceCheck makes this replica passive until a majority has reported its checksum up to slot s.
 func (a *audit) beginDispute(s wire.Slot, own uint32) {
 	a.host.standAside("another node has learned other values")
 	a.dispute = dispute{on: true, slot: s, sum: own, told: make([]uint32, wire.NodesMax)}
@@ -69,15 +70,16 @@ func (a *audit) askSums() {
 	a.sendTo(a.witnesses().without(a.self), &wire.Message{Kind: wire.KindSum, Slot: d.slot, Round: uint64(d.sum) | asks}, 0)
 }
 
-// tick is Tick during a dispute.
+// tick repeats the request for checksums during a divergence check.
 func (a *audit) tick() {
 	if a.now-a.dispute.asked >= uint64(a.c.RetransmitTicks) {
 		a.askSums()
 	}
 }
 
-// stateReplaced ends a dispute about a slot that a snapshot of another node replaces, with all that was learned here. The
-// others may hold that slot only in snapshots as well, and could never tell its sum.
+// stateReplaced ends the divergence check if a peer's snapshot at slot s covers the slot in question. The snapshot
+// replaces everything that this replica had learned. The peers may also have trimmed that slot, in which case they
+// could never report its checksum.
 func (a *audit) stateReplaced(s wire.Slot) {
 	if a.dispute.on && a.dispute.slot <= s {
 		a.dispute = dispute{}
@@ -88,7 +90,7 @@ func (a *audit) stateReplaced(s wire.Slot) {
 func (a *audit) status(st *Status) {
 	if d := &a.dispute; d.on {
 		st.Suspect = fmt.Sprintf("another node has learned other values up to slot %d, and a majority has yet to say which are right", d.slot)
-		st.HealQuorum = a.witnesses().without(a.self).size() // fewer, if they agree with each other
+		st.HealQuorum = a.witnesses().without(a.self).size() // an upper bound: fewer replies suffice if they agree
 		for _, sum := range d.told {
 			if sum != 0 {
 				st.Healing++
@@ -97,8 +99,8 @@ func (a *audit) status(st *Status) {
 	}
 }
 
-// witnesses is the nodes whose sums decide a dispute: the members. A joining node may know no members yet, and then
-// asks its contacts.
+// witnesses returns the nodes whose checksums decide a divergence check, which are the members. A joining node that
+// does not know the members yet uses all the nodes it knows.
 func (a *audit) witnesses() nodeSet {
 	if m := a.members.current().nodes; m != 0 {
 		return m
@@ -106,7 +108,8 @@ func (a *audit) witnesses() nodeSet {
 	return (nodeSet(1)<<len(a.nodes) - 1).without(a.self)
 }
 
-// countSums ends the dispute if the sums told so far decide it.
+// countChecksums ends the divergence check if the checksums received so far decide it. It panics if this replica must
+// stop.
 func (a *audit) countSums() {
 	d, witnesses := &a.dispute, a.witnesses()
 	need, silent := majority(witnesses.size()), 0

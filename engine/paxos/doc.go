@@ -1,66 +1,88 @@
-// Package paxos is the pure core of the engine: one replica of one group of Paxos, as a function of its inputs.
+// Package paxos is plumbing for the engine: it implements the consensus core, one replica of one Paxos group, as a
+// deterministic function of its inputs.
 //
-// # What it is
+// # Overview
 //
-// A Replica is acceptor, proposer and learner over one log of slots. It has no clock, no goroutine, no lock, no socket and
-// no file: time comes in as Tick, messages as Step, finished writes as Durable, and what is to be done goes out as Output.
-// Two replicas fed the same calls do the same things, which is what lets a test or a simulator try any schedule and
-// replay it from a seed. It is not safe for concurrent use: one goroutine owns it. Every call is bounded work.
+// A Replica is the acceptor, proposer and learner for one log of slots. It has no clock, goroutine, lock, socket or
+// file. The caller reports time with Tick, messages with Step and completed writes with Durable, and collects the
+// resulting work with Output. Two replicas that receive the same calls behave identically, so a test or simulator can
+// try any schedule and replay it from a seed. A Replica is not safe for concurrent use. Every call does a bounded
+// amount of work.
 //
-// docs/protocol.md explains the protocol: how a slot is chosen, how a leader is made, the three modes, changes of the members, leases
-// and auxiliary nodes, each with its argument. docs/glossary.md explains the words.
+// docs/protocol.md explains the protocol and why it is safe: choosing a value, elections, the three modes, membership
+// changes, leases and auxiliary nodes. docs/glossary.md defines the terms. For readers who know Raft: a ballot
+// corresponds to a term, a slot to a log index, and the chosen prefix to the commit index. Labels such as P1a and P2c
+// refer to the invariants in Lamport's Paxos Made Simple.
 //
-// # What keeps it safe
+// Some exported names and message kinds use other words than the comments do:
 //
-//   - An answer names the ballot of the moment when its record was made, and leaves when that record is durable (Outgoing.Gate).
-//   - A tally belongs to one ballot, and is a set of nodes.
-//   - A vote raises the promise. A record of a vote is also a record of the promise.
-//   - A follower learns from an announcement only what it voted for at the announcer's ballot.
-//   - A candidate that finds a vote in a slot too far up to hold gives up. Leaving the vote out could lose a chosen value.
-//   - A replica that may have forgotten something is passive until others have healed it. Its earlier promises and
-//     votes no longer count (suspect.go).
-//   - A replica that starts on a log first asks the others whether they have seen more of it (back.go).
-//   - Only members count, each once. Whose messages reach a replica, and whether its own votes may be trusted after a start, is decided
-//     before this package sees anything (engine/internal/identity).
-//   - A replica that has learned other values than a majority stops (chain.go, dispute.go).
-//   - Two values in a chosen slot, or at one ballot in a slot, stop the node.
+//	Probe               pre-vote
+//	Suspect, Heal       a replica that may have lost votes; its recovery
+//	Back, Seen          request and reply of the startup check for a rolled-back data directory
+//	Chain, Sum          log checksum
+//	Dispute, Astray     divergence check; a replica whose log has diverged
+//	Restful, Rested     quiescence of an idle group
+//	Spread, Favourite   leader balancing; the preferred leader
+//	Silence             adaptive election timeout
+//	Founding, Founded   the initial membership
+//	Seat                acceptor state of a single Paxos instance
+//
+// # Safety rules
+//
+//   - A reply carries the ballot that was current when its record was created, and is sent only when that record is
+//     durable (Outgoing.Gate).
+//   - A tally belongs to one ballot and counts each node once.
+//   - A vote raises the promise, so the record of a vote also records the promise.
+//   - From a leader's announcement of the chosen prefix, a follower learns only the slots in which it voted at that
+//     leader's ballot.
+//   - A candidate gives up if it finds a vote in a slot too far ahead to store. Ignoring the vote could lose a chosen
+//     value.
+//   - A replica that may have lost votes is passive until it has recovered them from its peers. Its earlier promises
+//     and votes no longer count (vote_recovery.go).
+//   - A restarted replica first asks its peers whether they received promises or votes that its log lacks (startup.go).
+//   - Only members count, and each counts once. Package engine/internal/identity decides whose messages reach a replica
+//     and whether the replica's own votes can be trusted after a start.
+//   - A replica stops if it has learned different values than a majority (checksum.go, divergence.go).
+//   - A replica stops if it sees two values in a chosen slot, or two values at one ballot in the same slot.
 //
 // # Where to look
 //
 // Begin with the three roles of Paxos Made Simple. Each is a type with its own state and rules.
 //
-//	proposer   proposer.go: phase 1; promises.go: the value to propose; leader.go: phase 2
-//	acceptor   acceptor.go: promises and votes; seat.go: the rules for one slot; ack.go: telling the learners
-//	learner    learner.go: counting votes, the chosen prefix; fetch.go: catching up
+//	proposer  proposer.go: phase 1; promises.go: picking the value to propose; leader.go: phase 2
+//	acceptor  acceptor.go: promises and votes; instance.go: the rules for one slot; ack.go: notifying learners
+//	learner   learner.go: counting votes, the chosen prefix; fetch.go: catching up
 //
-// Replica puts the roles together (replica.go), and routes messages to them (step.go, follower.go). A mode directs them
-// (mode.go), and its step function lists its messages.
+// Replica combines the roles (replica.go) and routes messages to them (step.go, follower.go). A mode drives the roles
+// (mode.go), and each mode's step function lists the messages it handles.
 //
-//	multi   multi.go: Multi-Paxos
-//	basic   basic.go: both phases in every slot; beacon.go: who proposes, holes
-//	fast    fast.go: Fast Paxos; fastvote.go: votes by value; recovery.go: the coordinator
-//	        slots.go: what basic and fast share
+//	multi  multi.go: Multi-Paxos
+//	basic  basic.go: both phases in every slot; beacon.go: deciding who proposes, finishing holes
+//	fast   fast.go: Fast Paxos; fastvote.go: counting votes by value; coordinator.go: slot recovery
+//	       slots.go: code shared by basic and fast
 //
-// The other parts are what a running system needs beyond the paper.
+// The remaining parts add what a production system needs beyond the paper.
 //
-//	election      election.go: who leads; silence.go: timeouts; spread.go: hand-overs; rest.go: idle groups
-//	membership    members.go: who decides which slot; change.go: the leader's part in a change
-//	healing       suspect.go: damaged disks; back.go: older copies of a directory; incarnation.go
-//	audit         chain.go: sums of the learned values; dispute.go: whose sum is right
-//	reads         read.go: linearizable reads
-//	eviction      evict.go: older values stay only on the disk
-//	grantor       lease.go: the leader's lease, on both sides
-//	auxiliaries   auxiliary.go: acceptors without a state machine, and what they mean to each role
+//	election     election.go: tracking the leader; timeout.go: adaptive election timeout;
+//	             transfer.go: leadership transfer and balancing; quiesce.go: idle groups
+//	membership   members.go: which nodes decide which slot; change.go: the leader's part in a change
+//	recovery     vote_recovery.go: lost votes; startup.go: rolled-back directories; incarnation.go
+//	audit        checksum.go: log checksums; divergence.go: resolving a mismatch
+//	reads        read.go: linearizable reads
+//	eviction     evict.go: keeping older values only on disk
+//	grantor      lease.go: both sides of the leader's lease
+//	auxiliaries  auxiliary.go: acceptors without a state machine
 //
-// All of them build on env.go (time, peers, output), log.go, ballot.go and quorum.go. state.go recovers a replica from
-// its records, and salvage.go a group that has lost its quorum.
+// All parts build on env.go (time, peers, output), log.go, ballot.go and quorum.go. state.go rebuilds a replica from
+// its records, and salvage.go rebuilds a group that has lost its quorum.
 //
-//	single/       one decree: the roles as small types
-//	conform/      a suite for any implementation; conform/toy/: one with every classic mistake
-//	lease/        PaxosLease
-//	testdata/     the protocols' stories, message by message
+//	single/    single-decree Paxos, with each role as a small type
+//	conform/   a conformance suite for any implementation; conform/toy/ can make every classic mistake
+//	lease/     PaxosLease
+//	testdata/  protocol traces, message by message
 //
-// TestTraces tells the stories; TestRandomSchedules tries thousands of random schedules with crashes, loss, repetition and
-// reordering against agreement, durability, linearizability of reads, and progress once the faults stop. TestRandomRounds draws whole
-// exchanges between some of five nodes, and finds bugs that need several leaderships.
+// TestTraces runs the traces. TestRandomSchedules runs random schedules with crashes and with lost, duplicated and
+// reordered messages. It checks agreement, durability, linearizable reads, and progress once the faults stop.
+// TestRandomRounds picks random complete exchanges among five nodes, which finds bugs that take several leader changes
+// to appear.
 package paxos

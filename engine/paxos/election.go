@@ -5,41 +5,41 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// election knows who leads, and decides when it is time for another leader (Paxos Made Simple, section 2.4). The
-// proposer then stands for election. Safety rests on ballots and quorums alone, not on anything here.
+// election tracks the current leader and decides when to elect a new one (Paxos Made Simple, section 2.4). The proposer
+// then runs the election. Safety depends only on ballots and quorums, not on anything in this file.
 type election struct {
 	*env
 	members *membership
 	lease   *grantor
 
 	role     Role
-	leader   wire.NodeID // 0: not known
-	ballot   wire.Ballot // our own when probing, preparing or leading; else the leader's
-	heard    uint64      // tick of the leader's last sign of life
-	deadline uint64      // tick at which silence becomes an election
-	beat     uint64      // tick of our last heartbeat, beacon or probe
-	doubted  bool        // a message since the leader's last sign of life suggests that it no longer leads (rest.go)
+	leader   wire.NodeID // the current leader, or 0 if unknown
+	ballot   wire.Ballot // our own ballot in a pre-vote, in phase 1 or as leader; otherwise the leader's
+	heard    uint64      // tick of the last message from the leader
+	deadline uint64      // tick at which the election timeout expires
+	beat     uint64      // tick of our last heartbeat, beacon or pre-vote request
+	doubted  bool        // a message since the leader's last one suggests that it no longer leads (quiesce.go)
 	silence  silence
 	spread   spread
 }
 
-// due reports whether it is time to stand for election.
+// due reports whether the election timeout has expired.
 func (e *election) due() bool { return e.now >= e.deadline }
 
-// beatDue reports whether it is time for the next heartbeat, beacon or probe.
+// beatDue reports whether it is time for the next heartbeat, beacon or pre-vote request.
 func (e *election) beatDue() bool { return e.now-e.beat >= uint64(e.c.HeartbeatTicks) }
 
-// restart draws the tick at which silence becomes an election. It is random so that two followers of a dead
-// leader don't prepare against each other again and again.
+// restart resets the election timer. The timeout is randomized so that two followers of a dead leader do not keep
+// starting competing elections.
 func (e *election) restart() { e.waitFor(uint64(e.c.ElectionTicks), uint64(e.c.ElectionTicks)) }
 
-// waitFor starts an election after so many ticks, and up to spread more.
+// waitFor schedules an election after ticks plus a random delay of less than jitter.
 func (e *election) waitFor(ticks, spread uint64) { e.deadline = e.now + ticks + e.rng.below(spread) }
 
 // letOthersLead delays our next election, so that another node wins first.
 func (e *election) letOthersLead() { e.deadline += 4 * uint64(e.c.ElectionTicks) }
 
-// follow notes a sign of life of the leader of ballot b, and reports whether this leadership is new to us.
+// follow notes a message from the leader of ballot b, and reports whether the leader or its ballot has changed.
 func (e *election) follow(leader wire.NodeID, b wire.Ballot) (changed bool) {
 	if e.leader == leader {
 		e.waited(e.now - e.heard)
@@ -59,22 +59,22 @@ func (e *election) follow(leader wire.NodeID, b wire.Ballot) (changed bool) {
 	return changed
 }
 
-// giveUpLeader stops following a leader that has been silent for too long.
+// giveUpLeader stops following a leader that has timed out.
 func (e *election) giveUpLeader() {
 	if e.leader != 0 {
 		e.silence.given, e.leader = e.leader, 0
 	}
 }
 
-// welcomes reports whether node n may start an election: we hear no leader, and neither a lease nor a favourite is in
-// the way.
+// grantsPreVote reports whether this replica would support an election by node n. It would if it has not heard from a
+// leader recently, no lease forbids it, and it is not waiting for the preferred leader.
 func (e *election) welcomes(n wire.NodeID) bool {
 	silent := e.now - e.heard
 	quiet := e.leader == 0 || silent+2*uint64(e.c.HeartbeatTicks) >= uint64(e.c.ElectionTicks) || silent >= e.patience()
 	return quiet && e.role != Leader && !e.leasedFrom(n) && !e.standsBack(n)
 }
 
-// leasedFrom reports whether a grant forbids to promise node n anything.
+// leasedFrom reports whether a lease that we granted forbids a promise to node n.
 func (e *election) leasedFrom(n wire.NodeID) bool {
 	if plant.Is(plant.GrantOutwaited) && e.now-e.heard >= e.patience() {
 		return false
@@ -82,7 +82,7 @@ func (e *election) leasedFrom(n wire.NodeID) bool {
 	return e.lease.blocks(n)
 }
 
-// leaderGone makes a follower of node n start an election soon.
+// leaderGone schedules an early election if this replica follows node n.
 func (e *election) leaderGone(n wire.NodeID) {
 	if e.role != Follower || n == 0 || e.leader != n {
 		return
@@ -92,14 +92,14 @@ func (e *election) leaderGone(n wire.NodeID) {
 	e.deadline = min(e.deadline, soon)
 }
 
-// onResign handles a leader's word that it no longer leads at a ballot.
+// onResign handles a leader's announcement that it no longer leads at m.Ballot.
 func (e *election) onResign(m *wire.Message) {
 	e.lease.release(m.From, m.Ballot)
 	if m.Ballot == e.ballot && e.leader == m.From {
-		late := e.now-e.heard >= farewellTicks // after its last heartbeat: it has told its successor first
+		late := e.now-e.heard >= farewellTicks // a delayed Resign means that the leader notified its successor first
 		e.leaderGone(m.From)
 		if f := e.members.favourite(); late || f != 0 && f != m.From && f != e.c.Self {
-			e.deadline += 4 * uint64(e.c.HeartbeatTicks) // it leaves in favour of that one
+			e.deadline += 4 * uint64(e.c.HeartbeatTicks) // give the successor a head start
 		}
 	}
 }

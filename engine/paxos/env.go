@@ -8,41 +8,41 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// env is the world as every role sees it: the configuration, the time, the other nodes, and the output that records,
-// messages and events go to. It knows no rule of Paxos.
+// env is the environment that all roles share: the configuration, the time, the peers, and the output that collects
+// records, messages and events. It contains no Paxos logic.
 type env struct {
 	c   Config
-	now uint64 // ticks
+	now uint64 // current time in ticks
 	rng rng
 
-	self  int           // index of this replica's node
-	nodes []wire.NodeID // contacts: members, former members, and perhaps future ones. A nodeSet goes by this index
-	peers []peer        // by the same index; our own is unused
+	self  int           // this replica's index in nodes
+	nodes []wire.NodeID // the contacts: current, former and possibly future members; nodeSet uses these indexes
+	peers []peer        // indexed like nodes; our own entry is unused
 	aux   auxiliaries
 
 	out       Output
-	handedOut bool       // the caller has out, so the next call starts a new one
+	handedOut bool       // out was returned to the caller, so the next call starts a new Output
 	prefix    *wire.Slot // the learner's chosen prefix, which every message carries
 	disk      disk
 	count     counters
 }
 
-// counters are only reported. Status explains them.
+// counters holds statistics that do not affect the protocol. Status documents them.
 type counters struct{ ignored, stale, resent, refused, leased uint64 }
 
-// peer is what a replica knows of another.
+// peer is what a replica knows about another replica.
 type peer struct {
-	heard  uint64    // tick of the last message
-	prefix wire.Slot // its chosen prefix, as of then
-	chosen wire.Slot // its highest chosen prefix that this replica heard of as leader or candidate
-	voted  wire.Slot // the highest slot of its votes that this replica was told of
-	round  uint64    // highest round of reads answered
-	upTo   wire.Slot // where any node proposes: the last slot it had voted in, as of that round
-	fit    bool      // ModeBasic: it says that it hears a quorum
+	heard  uint64    // tick of the peer's last message
+	prefix wire.Slot // chosen prefix in the peer's last message
+	chosen wire.Slot // highest chosen prefix that the peer reported to us as leader or candidate
+	voted  wire.Slot // highest slot in which the peer has acknowledged a vote to us
+	round  uint64    // highest read round that the peer has answered
+	upTo   wire.Slot // ModeBasic and ModeFast: the peer's highest voted slot as of that read round
+	fit    bool      // ModeBasic: the peer reports that it hears from a quorum
 
-	promised wire.Ballot // ModeMulti: the highest ballot that it promised this replica
-	astray   bool        // a majority has learned other values than this node
-	answered bool        // it has said what it saw of this replica before the start (back.go)
+	promised wire.Ballot // ModeMulti: highest ballot that the peer has promised to us
+	astray   bool        // the peer has learned different values than a majority
+	answered bool        // the peer has replied to our startup check (startup.go)
 }
 
 // noteVotes notes the last slot that the peer acknowledges in m.
@@ -51,7 +51,7 @@ func (p *peer) noteVotes(m *wire.Message) { p.voted = max(p.voted, m.Slot+wire.S
 // index returns the index of node n, or -1.
 func (x *env) index(n wire.NodeID) int { return slices.Index(x.nodes, n) }
 
-// begin starts a new output if the last one was handed out.
+// begin starts a new Output if the previous one was returned to the caller.
 func (x *env) begin() {
 	if !x.handedOut {
 		return
@@ -67,7 +67,7 @@ func (x *env) begin() {
 
 func (x *env) event(e Event) { x.out.Events = append(x.out.Events, e) }
 
-// record adds a record to the output, with one reference to its frame, and returns its number.
+// record adds a record to the output and returns its LSN. The output takes over one reference to the record's frame.
 func (x *env) record(rec wire.Record) wire.LSN {
 	if !x.disk.busy() {
 		x.disk.moved = x.now
@@ -77,17 +77,18 @@ func (x *env) record(rec wire.Record) wire.LSN {
 	return x.disk.lsn
 }
 
-// send adds a message to one peer. gate is the record that has to be durable first.
+// send queues a message to one peer. gate is the LSN that must be durable before the message is sent, or 0.
 func (x *env) send(to wire.NodeID, m *wire.Message, gate wire.LSN) {
 	if x.c.Join && x.disk.durable == 0 && gate == 0 {
-		// The leader may add this node on its word. A member whose log is empty after a crash counts as one that has lost it.
+		// The leader may add this joining node because of this message, and a member that restarts with an empty log is
+		// treated as having lost its data. So wait until the first records are durable.
 		gate = x.disk.lsn
 	}
 	x.sign(m)
 	x.sendFrame(to, m.Encode(x.c.Cluster), gate)
 }
 
-// sendTo adds a message to each peer in the set. It is encoded once.
+// sendTo queues a message to each peer in the set, encoding it only once.
 func (x *env) sendTo(to nodeSet, m *wire.Message, gate wire.LSN) {
 	switch to.size() {
 	case 0:
@@ -110,7 +111,7 @@ func (x *env) sign(m *wire.Message) {
 	}
 }
 
-// sendFrame adds a frame to one peer, with one reference.
+// sendFrame queues a frame to one peer and takes over one reference to it.
 func (x *env) sendFrame(to wire.NodeID, f *wire.Buffer, gate wire.LSN) {
 	if gate <= x.disk.durable {
 		gate = 0
@@ -118,7 +119,7 @@ func (x *env) sendFrame(to wire.NodeID, f *wire.Buffer, gate wire.LSN) {
 	x.out.Messages = append(x.out.Messages, Outgoing{To: to, Frame: f, Gate: gate})
 }
 
-// sendFrameTo adds a frame to every peer in the set, with a new reference for each.
+// sendFrameTo queues a frame to each peer in the set, retaining it once for each.
 func (x *env) sendFrameTo(f *wire.Buffer, gate wire.LSN, to nodeSet) {
 	for i, n := range x.nodes {
 		if i != x.self && to.has(i) {
@@ -127,26 +128,26 @@ func (x *env) sendFrameTo(f *wire.Buffer, gate wire.LSN, to nodeSet) {
 	}
 }
 
-// resendFrame repeats an Accept frame to the peers in the set.
+// resendFrame resends an Accept frame to the peers in the set.
 func (x *env) resendFrame(f *wire.Buffer, to nodeSet) {
 	x.count.resent += uint64(to.without(x.self).size())
 	x.sendFrameTo(f, 0, to)
 }
 
-// disk is how far our records are durable.
+// disk tracks which of our records are durable.
 //
 // Invariant: durable <= lsn.
 type disk struct {
-	lsn     wire.LSN // of the last record
+	lsn     wire.LSN // LSN of the latest record
 	durable wire.LSN
-	moved   uint64 // tick at which durable last moved, or at which a record began to wait
-	stalled bool   // durable has not moved for too long
+	moved   uint64 // tick at which durable last advanced, or at which an idle disk was given a record
+	stalled bool   // durable has not advanced for StallTicks
 }
 
 // busy reports whether a record is waiting to become durable.
 func (d *disk) busy() bool { return d.lsn != d.durable }
 
-// advance notes that the records up to lsn are durable, and reports whether that is news.
+// advance notes that the records up to lsn are durable, and reports whether the durable LSN increased.
 func (d *disk) advance(lsn wire.LSN, now uint64) bool {
 	if lsn > d.lsn {
 		panic(fmt.Sprintf("BUG: paxos: record %d is durable, only %d were handed out", lsn, d.lsn))
@@ -158,7 +159,7 @@ func (d *disk) advance(lsn wire.LSN, now uint64) bool {
 	return true
 }
 
-// rng is the source of jitter: splitmix64 (Steele, Lea, Flood 2014), seeded, so that a run repeats.
+// rng is the source of jitter. It is a seeded splitmix64 (Steele, Lea, Flood 2014), so runs are reproducible.
 type rng uint64
 
 // below returns a number in [0, n).

@@ -5,30 +5,33 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Eviction keeps only a tail of the log's values in memory. The records on the disk have the same bytes.
+// Eviction keeps only the most recent values of the log in memory. The records on disk hold the same bytes.
 //
-// An evicted slot is still a vote, and the protocol doesn't change. A message whose answer needs an evicted value has
-// no effect until the caller has reloaded it. To its sender that message is late or lost, which Paxos allows.
+// An evicted slot still counts as a vote, so the protocol is unchanged. A message whose reply needs an evicted value is
+// ignored until the caller has reloaded the value. To the sender the message appears delayed or lost, which Paxos
+// tolerates.
 
-// evicted stands in an entry for a frame that is only on the disk. It has no bytes, so any use of its value panics.
+// evicted is the placeholder in entry.frame for a frame that is only on disk. It is empty, so any attempt to read its
+// value panics.
 var evicted = new(wire.Buffer)
 
-// eviction is how far a log's values are evicted.
+// eviction tracks which of a log's values are evicted.
 //
 // Invariant: every evicted slot s is applied, and first <= s <= last.
 type eviction struct {
-	first wire.Slot // slots below were recovered at the start, and stay in memory until they are trimmed
+	first wire.Slot // lower slots were loaded at startup and stay in memory until they are trimmed
 	last  wire.Slot
-	next  wire.Slot // where Evict goes on
+	next  wire.Slot // slot at which Evict resumes
 	bytes int64
 }
 
-// Evict releases the values of applied slots, but for the last keep bytes of them. The caller must be able to read
-// again the records that it has got from Output: see Lacks. Only ModeMulti evicts.
+// Evict releases the values of applied slots, except for the most recent keep bytes. The caller must be able to read
+// back the records that it received from Output (see Lacks). Only ModeMulti evicts.
 func (r *Replica) Evict(keep int64) {
 	l, ev := &r.log, &r.log.eviction
 	end := l.get(r.learner.applied)
-	// A candidate merges its own votes with those that it has asked for, also in slots that were chosen since.
+	// A candidate must not evict: phase 1 merges its own votes with the reported ones, even in slots chosen since it
+	// began.
 	if end == nil || r.c.Mode != ModeMulti || r.onlyVotes() || r.election.role == Preparing {
 		return
 	}
@@ -54,8 +57,8 @@ func crcOf(f *wire.Buffer) uint32 {
 	return h.CRC
 }
 
-// Lacks returns the first evicted slot whose value the answer to m may need; 0 if there is none. Step ignores m until
-// then. The caller should Reload the slot, or Trim it if its record can't be read.
+// Lacks returns the first evicted slot whose value may be needed to reply to m, or 0 if there is none. Step ignores m
+// while there is such a slot. The caller should Reload the slot, or Trim it if its record cannot be read.
 func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 	if m.Slot > r.log.eviction.last {
 		return 0
@@ -76,13 +79,14 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 }
 
 func (r *Replica) lacksToTeach(first, until wire.Slot) wire.Slot {
-	if first <= r.learner.trimmed { // the answer is a snapshot
+	if first <= r.learner.trimmed { // the reply will be a snapshot
 		return 0
 	}
 	return r.Evicted(first, r.learner.lastTaught(first, until))
 }
 
-// lacksToReport looks at least as far as cutPromise does: a part holds PromiseBytes of votes, or one that is larger.
+// lacksToReport returns the first evicted slot that a promise starting at first may include, or 0. It scans at least as
+// far as cutPromise does, where each part holds PromiseBytes of votes or a single larger vote.
 func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
 	room := PromiseBurst * r.c.PromiseBytes
 	for s := max(first, r.log.base); s <= r.log.eviction.last && room >= 0; s++ {
@@ -95,7 +99,7 @@ func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
 	return 0
 }
 
-// Evicted returns the first evicted slot among first to last; 0 if there is none.
+// Evicted returns the first evicted slot in the range first through last, or 0 if there is none.
 func (r *Replica) Evicted(first, last wire.Slot) wire.Slot {
 	for s := max(first, r.log.base); s <= min(last, r.log.eviction.last); s++ {
 		if r.log.get(s).frame == evicted {
@@ -105,10 +109,10 @@ func (r *Replica) Evicted(first, last wire.Slot) wire.Slot {
 	return 0
 }
 
-// reloadSlots bounds a run of EvictedRun, together with fetchBytes.
+// reloadSlots is the maximum number of slots in a run returned by EvictedRun. fetchBytes limits the run's size.
 const reloadSlots = 1024
 
-// EvictedRun returns the last slot that is worth reloading together with first, which is evicted.
+// EvictedRun returns the last slot that is worth reloading together with the evicted slot first.
 func (r *Replica) EvictedRun(first wire.Slot) (last wire.Slot) {
 	bytes := 0
 	for last = first; ; last++ {
@@ -119,8 +123,8 @@ func (r *Replica) EvictedRun(first wire.Slot) (last wire.Slot) {
 	}
 }
 
-// Reload gives an evicted slot its value back. It ignores a record that is not the evicted one. The caller has checked
-// the frame's CRC, and keeps its reference.
+// Reload restores the value of an evicted slot from rec. It ignores a record that does not match the evicted frame. The
+// caller must have checked the frame's CRC, and keeps its own reference to the frame.
 func (r *Replica) Reload(rec *wire.Record) {
 	e, ev := r.log.get(rec.Slot), &r.log.eviction
 	if e == nil || e.frame != evicted || rec.Group != r.c.Group || rec.Ballot != e.ballot || crcOf(rec.Frame) != e.crc {

@@ -9,45 +9,45 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// fast is Fast Paxos (Lamport, 2006). The leader, also called coordinator, runs phase 1 once for all slots. Then it
-// lets any node's value into any slot above those that it had to finish (Any). Proposers send their values straight to
-// the acceptors, and an acceptor votes for the first value that comes. A fast quorum of equal votes chooses it: two
-// message delays after the proposal, on any node.
+// fast implements Fast Paxos (Lamport, 2006). The leader, also called the coordinator, runs phase 1 once for all slots
+// and finishes the slots in which it finds votes. It then sends Any, which opens all later slots to values from any
+// node. Proposers send their values directly to the acceptors, and each acceptor votes for the first value that
+// arrives. A value is chosen when a fast quorum has voted for it, which takes two message delays from any node.
 //
-//	fast.go       what each message means; the proposer
-//	fastvote.go   the acceptor and the learner
-//	recovery.go   the coordinator, and what it does about slots that stay open
+//	fast.go         message dispatch and the proposer
+//	fastvote.go     the acceptor and the learner
+//	coordinator.go  the coordinator and its recovery of slots that stay open
 //
-// docs/protocol.md, "Mode fast", says what makes it safe.
+// The section on mode fast in docs/protocol.md explains why this is safe.
 type fast struct {
 	perSlot
 
-	// Proposer.
+	// Proposer state.
 	open     opening
-	offering wire.Ballot // the fast ballot at which proposals are taken here; 0: none are
-	offers   []offer     // own values under way, by slot
-	asked    uint64      // tick at which askVoted last asked
+	offering wire.Ballot // fast ballot at which this replica accepts proposals, or 0 if it accepts none
+	offers   []offer     // our values in flight, sorted by slot
+	asked    uint64      // tick of the last call to askVoted
 
-	noted wire.Slot    // the chosen prefix that notePrefix has recorded last
-	spare []*fastVotes // tallies for reuse
-	kept  int64        // bytes of the frames that tallies keep for the coordinator
+	noted wire.Slot    // chosen prefix that notePrefix last recorded
+	spare []*fastVotes // free list of tallies
+	kept  int64        // total bytes of the frames in fastVotes.kept
 	stats FastStats
 }
 
-// opening is what the coordinator of a fast ballot has announced with Any: slots from here on are open to any node's
-// value.
+// opening is the content of a coordinator's Any message: at this fast ballot, the slots >= from are open to values from
+// any node.
 type opening struct {
 	ballot wire.Ballot
 	from   wire.Slot
 }
 
-// offer is our own value that was sent to the acceptors.
+// offer is one of our own values that has been sent to the acceptors at a fast ballot.
 type offer struct {
 	slot   wire.Slot
 	ballot wire.Ballot
-	frame  *wire.Buffer // as sent; one reference
+	frame  *wire.Buffer // the Accept frame as sent; holds one reference
 	at     uint64       // tick of the last transmission
-	tight  bool         // others probably had no room for it, as its slot was not the next one
+	tight  bool         // peers probably had no space for the value, because its slot was not the next one
 }
 
 func newFast(r *Replica) *fast {
@@ -71,7 +71,7 @@ func (r *fast) step(m *wire.Message, from int) {
 	case m.Kind == wire.KindAny:
 		r.onAny(m)
 
-	// Any node's value, at the fast ballot.
+	// Phase 2 at the fast ballot, with a value from any node.
 	case m.Kind == wire.KindAccept:
 		r.onAccept(m, from)
 	case m.Kind == wire.KindFastAccepted:
@@ -79,7 +79,7 @@ func (r *fast) step(m *wire.Message, from int) {
 	case m.Kind == wire.KindFastChosen:
 		r.onFastChosen(m)
 
-	// The recovery of a single slot, at the classic ballot.
+	// Recovery of a single slot, at the classic ballot.
 	case m.Kind == wire.KindPrepare:
 		if r.fromCoordinator(m) {
 			r.acceptor.onPrepareSlot(m)
@@ -104,7 +104,7 @@ func (r *fast) step(m *wire.Message, from int) {
 	}
 }
 
-// onAny joins the fast round of a coordinator whose phase 1 has ended.
+// onAny joins the fast round of a coordinator that has completed phase 1.
 func (r *fast) onAny(m *wire.Message) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -112,11 +112,11 @@ func (r *fast) onAny(m *wire.Message) {
 	r.promiseAndFollow(m.From, m.Ballot)
 	r.open = opening{m.Ballot, m.Slot}
 	r.learner.noteChosen(classicOf(m.Ballot), m.Chosen)
-	r.acceptor.tellVoted(m.From, wire.NewBallot(0, m.From), 0) // the coordinator may not know of these slots
+	r.acceptor.tellVoted(m.From, wire.NewBallot(0, m.From), 0) // the coordinator may not know about our highest votes
 }
 
-// openNow is the fast ballot at which this replica may offer values now; 0: none. Its coordinator has to be alive,
-// because slots that collide or stay open wait for it.
+// openNow returns the fast ballot at which this replica may currently offer values, or 0 if there is none. The ballot's
+// coordinator must be alive, because only it can finish slots that collide or stay open.
 func (r *fast) openNow() wire.Ballot {
 	o := r.open
 	follows := r.election.role == Follower && r.election.leader == o.ballot.Node()
@@ -126,8 +126,8 @@ func (r *fast) openNow() wire.Ballot {
 	return o.ballot
 }
 
-// qualify decides whether this replica takes proposals. When a fast ballot ends, what was offered at it may be chosen or
-// not, as when a leader loses its place.
+// qualify decides whether this replica accepts proposals. When a fast ballot ends, the outcome of the values offered at
+// that ballot is unknown, just as when a leader loses leadership.
 func (r *fast) qualify() {
 	now := r.openNow()
 	if now == r.offering {
@@ -154,7 +154,7 @@ func (r *fast) output() {
 	r.flushChosen()
 }
 
-// propose offers a value to the acceptors, in a slot that nobody uses yet.
+// propose offers a value to the acceptors in a slot that is not known to be in use.
 func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	r.qualify()
 	if r.offering == 0 {
@@ -172,8 +172,8 @@ func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	return s, Taken
 }
 
-// unusedSlot is the slot after all that anybody is known to have used. So no slot is left out, unless a message is lost
-// or late. Two proposers that don't know of each other yet pick the same slot, and collide.
+// unusedSlot returns the slot after the highest one that any node is known to have used. No slot is skipped unless a
+// message is lost or delayed. Two proposers that have not yet seen each other's offers pick the same slot and collide.
 func (r *fast) unusedSlot() wire.Slot {
 	s := max(r.used, r.learner.chosen) + 1
 	for e := r.log.get(s); e != nil && (e.chosen || e.ballot >= r.offering || e.promised > r.offering); e = r.log.get(s) {
@@ -182,12 +182,13 @@ func (r *fast) unusedSlot() wire.Slot {
 	return s
 }
 
-// offer sends a value for slot s to the acceptors, this replica among them.
+// offer sends a value for slot s to all acceptors, including this replica.
 func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
 	b := r.offering
 	wire.SealAcceptIn(accept, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeAny)
 	i, _ := r.find(s)
-	r.offers = slices.Insert(r.offers, i, offer{slot: s, ballot: b, frame: accept, at: r.now}) // it keeps the reference
+	// the offer takes over the reference
+	r.offers = slices.Insert(r.offers, i, offer{slot: s, ballot: b, frame: accept, at: r.now})
 	r.markUsed(s)
 	e := r.log.ensure(s)
 	r.voteFast(e, s, b, accept, r.learner.chosen)
@@ -196,7 +197,8 @@ func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
 	r.acceptor.acknowledge(r.self, b, s, e.tag())
 }
 
-// learned ends the count of votes in slot s. The coordinator tells those who count no votes what it has recovered.
+// learned ends the vote count for slot s. If the coordinator recovered the slot, it announces the result to the nodes
+// that do not count votes.
 func (r *fast) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	r.dropVotes(e)
 	r.dropRecoveries(s, s)
@@ -206,7 +208,7 @@ func (r *fast) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	}
 }
 
-// endOffer ends our offer in slot s, which is chosen. If another value has won, ours goes to another slot.
+// endOffer ends our offer in slot s, which is now chosen. If another value won, ours moves to another slot.
 func (r *fast) endOffer(s wire.Slot, e *entry) {
 	i, ok := r.find(s)
 	if !ok {
@@ -222,8 +224,8 @@ func (r *fast) endOffer(s wire.Slot, e *entry) {
 	r.displace(o)
 }
 
-// displace offers a value again that has lost its slot for good. It must not happen before the slot is learned: until
-// then a later coordinator may find a vote for the value there, and have it chosen.
+// displace offers a value again after it has definitely lost its slot. It must not be called before the slot is
+// learned, because until then a later coordinator could find a vote for the value in that slot and get it chosen.
 func (r *fast) displace(o offer) {
 	defer o.frame.Release()
 	if r.openNow() == 0 || r.openNow() != r.offering {
@@ -236,7 +238,7 @@ func (r *fast) displace(o offer) {
 	r.offer(to, copyAccept(batchOf(o.frame)))
 }
 
-// tick repeats our offers. Like every leader, the coordinator sends heartbeats; it also recovers slots that stay open.
+// tick resends our offers. The coordinator also sends heartbeats and recovers slots that stay open.
 func (r *fast) tick() {
 	r.notePrefix(noteAlone)
 	l := r.proposer.leading
@@ -252,7 +254,7 @@ func (r *fast) tick() {
 	if !l.tick() {
 		return
 	}
-	if r.election.beat == r.now { // with each heartbeat
+	if r.election.beat == r.now { // a heartbeat was just sent
 		r.sendAny()
 	}
 	r.learner.fetchTick()
@@ -260,7 +262,7 @@ func (r *fast) tick() {
 	r.resendOffers()
 }
 
-// resendOffers repeats offers and questions that have had no answer.
+// resendOffers resends unanswered offers and read requests.
 func (r *fast) resendOffers() {
 	for i := range r.offers {
 		o := &r.offers[i]
@@ -268,8 +270,9 @@ func (r *fast) resendOffers() {
 		if next := o.tight && o.slot == r.learner.chosen+1; !next && r.now-o.at < uint64(r.c.RetransmitTicks) || e.ballot > o.ballot {
 			continue
 		}
-		// Every node has room for the next slot's value, so it is sent at once. After a timeout, the slot would have been recovered
-		// without it, and the same would happen in the next slot.
+		// Every node has space for the value of the next slot, so a tight offer is resent as soon as its slot is next.
+		// If it waited for the timeout, the slot would be recovered without the value, and the same would happen in the
+		// next slot.
 		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
 		r.resendFrame(o.frame, r.members.configOf(o.slot).nodes&^e.votersAt(o.ballot))
 	}
@@ -278,7 +281,7 @@ func (r *fast) resendOffers() {
 	}
 }
 
-// read asks a quorum how far it has voted.
+// read asks a quorum for their highest voted slot.
 func (r *fast) read(token uint64) Outcome {
 	r.qualify()
 	if r.offering == 0 && r.proposer.leading == nil {
@@ -297,8 +300,8 @@ func (r *fast) read(token uint64) Outcome {
 	return Taken
 }
 
-// askVoted asks everybody how far it has voted, for the reads that wait. Heartbeats can't confirm these: they show that
-// the leader still leads, but values are chosen without its knowing.
+// askVoted asks all members for their highest voted slot on behalf of the pending reads. Leader heartbeats cannot
+// confirm reads in this mode. They show that the leader still leads, but values can be chosen without its knowledge.
 func (r *fast) askVoted() {
 	r.asked = r.now
 	r.members.broadcast(&wire.Message{
@@ -307,8 +310,8 @@ func (r *fast) askVoted() {
 	}, 0)
 }
 
-// fromCoordinator reports whether a Prepare for one slot comes from the coordinator that this replica has promised, or
-// from a later one.
+// fromCoordinator reports whether a single-slot Prepare comes from the coordinator that this replica has promised or
+// from a later one. If so, the replica follows that coordinator.
 func (r *fast) fromCoordinator(m *wire.Message) bool {
 	base := fastOf(m.Ballot)
 	if !r.acceptor.admits(m, base) {
@@ -319,7 +322,8 @@ func (r *fast) fromCoordinator(m *wire.Message) bool {
 	return true
 }
 
-// skipTo drops our offers in slots that a snapshot holds. Whether their values are in it is unknown.
+// skipTo drops our offers in the slots up to s, which a snapshot replaces. It is unknown whether their values are in
+// the snapshot.
 func (r *fast) skipTo(s wire.Slot) {
 	for k := r.learner.chosen + 1; k <= min(s, r.log.last()); k++ {
 		e := r.log.get(k)
@@ -340,7 +344,7 @@ func (r *fast) skipTo(s wire.Slot) {
 	}
 }
 
-func (r *fast) suspend() {} // its offers end with the fast ballot
+func (r *fast) suspend() {} // qualify drops the offers once the replica is passive
 
 func (r *fast) listen(m *wire.Message) {
 	switch {
@@ -353,7 +357,8 @@ func (r *fast) listen(m *wire.Message) {
 	}
 }
 
-// rejoin promises more than the fast ballot of now: this replica may have voted at it, and must not vote again.
+// rejoin returns a ballot above the current fast ballot. This replica may have voted at that ballot before it lost its
+// votes, and must not vote at it again.
 func (r *fast) rejoin(promised wire.Ballot) wire.Ballot {
 	if b := r.ballots.next(); b != 0 {
 		promised = b
@@ -362,7 +367,8 @@ func (r *fast) rejoin(promised wire.Ballot) wire.Ballot {
 	return promised
 }
 
-// sensible checks that ballots keep to the rule of pairs, and that the scope fits the ballot.
+// valid reports whether m's ballots follow the pairing rule (ballot.go) and whether its kind and scope match its
+// ballot.
 func (r *fast) sensible(m *wire.Message) bool {
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		asks := b.Counter() == 0 && (m.Kind == wire.KindHeartbeat || m.Kind == wire.KindHeartbeatAck)
@@ -398,7 +404,7 @@ func (r *fast) close() {
 	}
 }
 
-// find returns the place of slot s in offers, and whether it is there.
+// find returns the index in offers where slot s is or belongs, and whether it is present.
 func (r *fast) find(s wire.Slot) (int, bool) {
 	return slices.BinarySearchFunc(r.offers, s, func(o offer, s wire.Slot) int { return cmp.Compare(o.slot, s) })
 }

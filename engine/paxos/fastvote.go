@@ -7,18 +7,18 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// The acceptor and the learner of fast rounds. An acceptor votes for the first value that comes in a slot. A learner
-// counts votes by value.
+// This file implements the acceptor and the learner for fast rounds. An acceptor votes for the first value that arrives
+// for a slot. A learner counts the votes for each value separately.
 
-// fastVotes is the votes in one slot at a fast ballot, as far as this replica was told.
+// fastVotes tallies the votes that this replica has received for one slot at a fast ballot.
 type fastVotes struct {
 	ballot wire.Ballot
-	values []taggedVotes  // in the order in which they came; more than one: a collision
-	won    uint64         // tag of the value that a fast quorum voted for; 0: none yet
-	kept   []*wire.Buffer // by the coordinator: Accepts of values that it did not vote for; one reference each
+	values []taggedVotes  // in order of arrival; more than one value means a collision
+	won    uint64         // tag of the value that reached a fast quorum, or 0
+	kept   []*wire.Buffer // coordinator only: Accepts for values that it did not vote for; one reference each
 }
 
-// taggedVotes are the votes for one value. No other proposal has its tag.
+// taggedVotes holds the votes for one value, which is identified by its unique tag.
 type taggedVotes struct {
 	tag   uint64
 	nodes nodeSet
@@ -44,7 +44,7 @@ func (v *fastVotes) add(tag uint64, i int) int {
 	return 1
 }
 
-// voters is the nodes that have voted, for whatever value.
+// voters returns the nodes that have voted for any value.
 func (v *fastVotes) voters() (set nodeSet) {
 	for _, t := range v.values {
 		set |= t.nodes
@@ -52,7 +52,7 @@ func (v *fastVotes) voters() (set nodeSet) {
 	return set
 }
 
-// votersAt is the nodes known to have voted in the slot at fast ballot b.
+// votersAt returns the nodes known to have voted in the slot at fast ballot b.
 func (e *entry) votersAt(b wire.Ballot) nodeSet {
 	if e.fast == nil || e.fast.ballot != b {
 		return 0
@@ -60,10 +60,10 @@ func (e *entry) votersAt(b wire.Ballot) nodeSet {
 	return e.fast.voters()
 }
 
-// tag is the tag of the slot's value; 0: it has none.
+// tag returns the tag of the slot's value, or 0 if the value has none.
 func (e *entry) tag() uint64 { return e.value().Tag() }
 
-// votesAt returns the tally of a slot at fast ballot b, or nil if it has one of a higher ballot.
+// votesAt returns e's tally for fast ballot b, or nil if e already has a tally for a higher ballot.
 func (r *fast) votesAt(e *entry, b wire.Ballot) *fastVotes {
 	if e.fast == nil {
 		if n := len(r.spare); n > 0 {
@@ -85,7 +85,7 @@ func (r *fast) votesAt(e *entry, b wire.Ballot) *fastVotes {
 // spareMax bounds the tallies kept for reuse.
 const spareMax = 256
 
-// dropVotes ends the tally of a slot.
+// dropVotes discards e's tally of fast votes.
 func (r *fast) dropVotes(e *entry) {
 	if e.fast == nil {
 		return
@@ -98,14 +98,15 @@ func (r *fast) dropVotes(e *entry) {
 	e.fast = nil
 }
 
-// How many slots are chosen between two records of the prefix: beside a vote, whose sync it shares, and without one.
+// These constants set how many slots are chosen between two records of the chosen prefix. noteWithVote applies when the
+// record can share an fsync with a vote, and noteAlone when it needs its own.
 const (
 	noteWithVote = 32
 	noteAlone    = 1024
 )
 
-// notePrefix records the chosen prefix if it has grown by so many slots. A fast vote may be for a value that lost, so
-// votes alone would leave every slot since the snapshot open after a restart.
+// notePrefix records the chosen prefix if it has grown by at least the given number of slots. A fast vote may be for a
+// value that lost, so without this record every slot since the snapshot would be open again after a restart.
 func (r *fast) notePrefix(slots wire.Slot) {
 	if r.learner.chosen >= r.noted+slots && r.acceptor.promised != 0 {
 		r.noted = r.learner.chosen
@@ -113,7 +114,7 @@ func (r *fast) notePrefix(slots wire.Slot) {
 	}
 }
 
-// voteFast records our vote in slot s at fast ballot b: the first and only one.
+// voteFast records our vote in slot s at fast ballot b. An acceptor votes only once per slot at a fast ballot.
 func (r *fast) voteFast(e *entry, s wire.Slot, b wire.Ballot, frame *wire.Buffer, chosen wire.Slot) {
 	r.notePrefix(noteWithVote)
 	r.acceptor.cast(e, s, b, wire.ScopeAny, chosen, frame.Retain())
@@ -122,8 +123,8 @@ func (r *fast) voteFast(e *entry, s wire.Slot, b wire.Ballot, frame *wire.Buffer
 	}
 }
 
-// onAccept answers phase 2, at the fast ballot or at the classic one. If a proposer says that ballot b is open, that is
-// as good as Any, which is how it learned of it.
+// onAccept handles phase 2 at either the fast or the classic ballot. A proposer's Accept at a fast ballot is as good as
+// the coordinator's Any, because the proposer only uses the ballot after receiving Any.
 func (r *fast) onAccept(m *wire.Message, from int) {
 	base := fastOf(m.Ballot)
 	if r.acceptor.refuses(base) {
@@ -143,7 +144,7 @@ func (r *fast) onAccept(m *wire.Message, from int) {
 		r.learner.noteChosen(classicOf(base), m.Chosen)
 	}
 	if m.Slot <= r.learner.trimmed {
-		return // our votes there are forgotten: see basic.onAccept
+		return // our votes in the slot are gone; see basic.onAccept
 	}
 	r.markUsed(m.Slot)
 	e := r.log.ensure(m.Slot)
@@ -152,7 +153,7 @@ func (r *fast) onAccept(m *wire.Message, from int) {
 		return
 	}
 	if m.Ballot < r.acceptor.promisedIn(e) {
-		r.count.stale++ // its slot is being recovered
+		r.count.stale++ // the coordinator is recovering the slot
 		return
 	}
 	if m.Scope == wire.ScopeAny {
@@ -165,8 +166,8 @@ func (r *fast) onAccept(m *wire.Message, from int) {
 	r.learner.advance()
 }
 
-// onOffer votes at a fast ballot, for the first value that comes and for no other (Fast Paxos, section 3.1, action 2b).
-// Later proposers are told which value has the vote.
+// onOffer votes at a fast ballot for the first value that arrives, and for no other (Fast Paxos, section 3.1, action
+// 2b). A later proposer is told which value got the vote.
 func (r *fast) onOffer(m *wire.Message, from int, e *entry) {
 	switch {
 	case e.frame != nil && e.ballot == m.Ballot && e.tag() != m.Value.Tag() && !plant.Is(plant.FastVotesTwice):
@@ -220,7 +221,8 @@ func (r *fast) recorded(o ownRecord) {
 	}
 }
 
-// countFastVote counts a vote of node index i, perhaps our own, in slot s at fast ballot b. tag names the value.
+// countFastVote counts the vote of the node with index i, which may be this replica, in slot s at fast ballot b. tag
+// identifies the value.
 func (r *fast) countFastVote(s wire.Slot, b wire.Ballot, tag uint64, i int) {
 	if s <= r.learner.trimmed {
 		return
@@ -252,8 +254,8 @@ func (r *fast) countFastVote(s wire.Slot, b wire.Ballot, tag uint64, i int) {
 	r.recoverEarly(s, e)
 }
 
-// checkFastQuorum marks slot s as chosen if a fast quorum has voted for one value and this replica has it. Our own vote
-// has it if it is for that value, or at a higher ballot (P2b).
+// checkFastQuorum marks slot s as chosen if a fast quorum has voted for one value and this replica has that value. Our
+// own vote supplies the value if it has the winning tag or is at a higher ballot (P2b).
 func (r *fast) checkFastQuorum(s wire.Slot, e *entry) {
 	v := e.fast
 	if e.chosen || v == nil || v.won == 0 || e.frame == nil || e.ballot < v.ballot {
@@ -265,7 +267,7 @@ func (r *fast) checkFastQuorum(s wire.Slot, e *entry) {
 		}
 		f := v.keeps(v.won)
 		if f == nil {
-			return // it will come, or be asked for
+			return // the value will arrive later or be fetched
 		}
 		r.learner.learn(s, &wire.Vote{Slot: s, Ballot: v.ballot, Value: wire.TrustedValue(f)})
 		return
@@ -300,7 +302,7 @@ func (r *fast) onFastChosen(m *wire.Message) {
 
 func (r *fast) uncount(i int) {
 	if r.proposer.leading != nil {
-		r.proposer.leading.release() // what is still needed begins again
+		r.proposer.leading.release() // drop the slot recoveries; those still needed will restart
 	}
 	for s := r.learner.chosen + 1; s <= r.log.last(); s++ {
 		if e := r.log.get(s); e.fast != nil {

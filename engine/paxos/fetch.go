@@ -2,32 +2,33 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// How the learner catches up: it sends Fetch for the chosen slots that it has missed, and gets a Learn for each.
+// This file lets the learner catch up. It sends a Fetch for the chosen slots that it missed and receives one Learn per
+// slot.
 
-// fetchSlots is how many slots a follower asks for at a time, fetchBytes how much a replica sends in answer at most:
-// enough to keep a link busy for a round trip, little enough not to stand in the way of Accepts.
+// A follower fetches between fetchSlotsMin and fetchSlots slots at a time, aiming for a reply of fetchBytes. That is
+// enough to keep a link busy for a round trip, but not enough to delay Accepts.
 const (
 	fetchSlots    = 128
 	fetchSlotsMin = 4
 	fetchBytes    = 4 << 20
 )
 
-// fetchState is how a follower catches up with slots that it missed.
+// fetchState tracks a follower's progress in fetching the slots that it missed.
 type fetchState struct {
-	stuck wire.Slot // the slot after the chosen prefix when it was last looked at
+	stuck wire.Slot // first slot after the chosen prefix, as of the last check
 	since uint64    // tick at which stuck was first seen
-	until wire.Slot // last slot asked for; 0: nothing asked
+	until wire.Slot // last slot requested, or 0 if no Fetch is outstanding
 	sent  uint64    // tick of the last Fetch
-	size  int       // bytes of the last Learn frame, from which the next Fetch estimates how many slots to ask for
+	size  int       // size of the last Learn frame, used to estimate how many slots to fetch next
 
-	missed wire.Slot // the highest slot whose Accept from the leader found no room here
-	again  bool      // frames were dropped since the last Fetch, and there is room now
+	missed wire.Slot // highest slot whose Accept from the leader was dropped for lack of space
+	again  bool      // frames were dropped since the last Fetch, so retry without the full timeout
 }
 
-// reset forgets all but the size of the values.
+// reset clears everything except the estimated value size.
 func (f *fetchState) reset() { *f = fetchState{size: f.size} }
 
-// missed notes that proposals of ballot b up to slot s found no room here. See Replica.Missed.
+// missed notes that proposals at ballot b up to slot s were dropped for lack of space. See Replica.Missed.
 func (l *learner) missed(b wire.Ballot, s wire.Slot) {
 	l.fetch.again = true
 	if b == l.ballots.classic(l.election.ballot) && s > l.chosen && s-l.chosen <= wire.SlotsAheadMax {
@@ -35,20 +36,20 @@ func (l *learner) missed(b wire.Ballot, s wire.Slot) {
 	}
 }
 
-// fromLeader returns the leader, and the last slot to fetch from it; 0 if no other node is known to lead.
+// fromLeader returns the leader and the last slot to fetch from it. leader is 0 if no other node is known to lead.
 func (l *learner) fromLeader() (leader wire.NodeID, upTo wire.Slot) {
 	if l.election.leader == l.c.Self {
 		return 0, 0
 	}
 	upTo = l.told.upTo
-	if l.hasRoom() { // else they would be refused again
+	if l.hasRoom() { // without space, the missed values would be refused again
 		upTo = max(upTo, l.fetch.missed)
 	}
 	return l.election.leader, l.worthLearning(upTo)
 }
 
-// fetchTick runs once a tick on a follower. It asks for a gap that nothing under way has filled for two ticks, and for
-// what found no room before.
+// fetchTick runs on every tick of a follower. It fetches a gap that in-flight messages have not filled within two
+// ticks, and values that were dropped earlier for lack of space.
 func (l *learner) fetchTick() {
 	f := &l.fetch
 	if from, upTo := l.mode.source(); from == 0 || upTo <= l.chosen {
@@ -83,20 +84,21 @@ func (l *learner) sendFetch() {
 	l.ask(from, l.fetch.until)
 }
 
-// ask asks node n for the slots above the chosen prefix, up to slot until.
+// ask asks node n for the slots above the chosen prefix, up to and including until.
 func (l *learner) ask(n wire.NodeID, until wire.Slot) {
 	l.send(n, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: until}, 0)
 }
 
-// catchUpWith asks the sender of m for chosen slots, in whatever form it has them. Then there is less to promise.
+// catchUpWith asks the sender of m for the chosen slots that we lack, as log entries or as a snapshot. Catching up
+// makes the sender's next promise smaller.
 func (l *learner) catchUpWith(m *wire.Message) {
 	if until := max(m.Trimmed, min(m.Chosen, l.chosen+fetchSlots)); until > l.chosen {
 		l.ask(m.From, until)
 	}
 }
 
-// onFetch sends a replica the chosen values that it asks for, and returns their size in bytes. Any replica that has
-// them may answer. ok is false if the log no longer holds the first one.
+// onFetch sends a peer the chosen values that it requested and returns their size in bytes. Any replica that has the
+// values may reply. ok is false if the log no longer holds the first one.
 func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 	if m.Slot == 0 {
 		return 0, false
@@ -115,7 +117,8 @@ func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 	return sent, true
 }
 
-// lastTaught is the last slot in the answer to a Fetch of the slots first to until. first is not trimmed.
+// lastInReply returns the last slot to include in the reply to a Fetch of the slots first through until. first must not
+// be trimmed.
 func (l *learner) lastTaught(first, until wire.Slot) wire.Slot {
 	s := first
 	for bytes := 0; s <= min(until, l.chosen, first+fetchSlots) && bytes < 2*fetchBytes; s++ {
@@ -124,7 +127,7 @@ func (l *learner) lastTaught(first, until wire.Slot) wire.Slot {
 	return s - 1
 }
 
-// teach sends a replica the chosen value of slot s.
+// sendChosen sends a peer the chosen value of slot s.
 func (l *learner) teach(to wire.NodeID, s wire.Slot, e *entry) {
 	l.send(to, &wire.Message{Kind: wire.KindLearn, Ballot: e.ballot, Slot: s, Value: e.value()}, 0)
 }

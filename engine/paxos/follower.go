@@ -2,9 +2,9 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// What the messages of a candidate or a leader mean to the roles of another replica. Modes multi and fast share this.
+// This file handles the messages that a replica receives from a candidate or a leader. ModeMulti and ModeFast share it.
 
-// leadershipStep routes the messages with which the modes that have a leader find and keep one.
+// leadershipStep dispatches the messages that elect a leader and maintain its leadership.
 func (r *Replica) leadershipStep(m *wire.Message, from int) {
 	switch m.Kind {
 	case wire.KindReject:
@@ -26,8 +26,9 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 	}
 }
 
-// onProbe answers whether this replica would promise. It would if it hears no leader, and if the prober isn't so far
-// behind that its Prepare would ask for slots that are only in a snapshot here, or for more than a window or two.
+// onPreVote replies whether this replica would promise the sender's ballot. It would if it has not heard from a leader
+// recently and the sender is not too far behind. The sender is too far behind if its Prepare would ask for slots that
+// we have trimmed, or for more than two full windows of chosen slots.
 func (r *Replica) onProbe(m *wire.Message) {
 	r.proposer.sought(r.index(m.From))
 	if m.Ballot <= r.acceptor.promised {
@@ -38,7 +39,8 @@ func (r *Replica) onProbe(m *wire.Message) {
 	r.send(m.From, &wire.Message{Kind: wire.KindProbeAck, Ballot: m.Ballot, Granted: near && r.election.welcomes(m.From)}, 0)
 }
 
-// onPrepare answers phase 1 (Paxos Made Simple, section 2.2, P1a): promise and report the votes, or refuse.
+// onPrepare handles phase 1 (Paxos Made Simple, section 2.2, P1a). It either promises and reports its votes, or rejects
+// the ballot.
 func (r *Replica) onPrepare(m *wire.Message, from int) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -46,7 +48,7 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 	if m.Ballot > r.acceptor.promised {
 		if r.election.leasedFrom(m.From) {
 			r.count.leased++
-			return // no answer: it asks again
+			return // do not reply; the candidate will retry
 		}
 		r.raise(m.Ballot, "another node prepares")
 		r.election.leader = 0
@@ -55,7 +57,8 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 	r.acceptor.report(wire.KindPromise, from, m.Ballot, m.Slot)
 }
 
-// onHeartbeat keeps a follower following. The answer confirms reads, grants the lease, and reports a full log.
+// onHeartbeat resets a follower's election timer. The reply confirms reads, grants the lease and reports whether our
+// log is full.
 func (r *Replica) onHeartbeat(m *wire.Message) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -75,7 +78,7 @@ func (r *Replica) onHeartbeat(m *wire.Message) {
 	r.send(m.From, &ack, 0)
 }
 
-// hearLeader learns from a leader's Accept or Heartbeat, while this replica is passive.
+// hearLeader learns the leader and its chosen prefix from an Accept or Heartbeat while this replica is passive.
 func (r *Replica) hearLeader(m *wire.Message) {
 	if m.Kind == wire.KindHeartbeat && r.healing.back.waiting() {
 		r.healing.checkVote(m)
@@ -86,17 +89,17 @@ func (r *Replica) hearLeader(m *wire.Message) {
 	r.learner.noteChosen(r.ballots.classic(m.Ballot), m.Chosen)
 }
 
-// raise raises the promise to b, and ends whatever this replica was doing at a lower ballot.
+// raise raises the promise to b and ends any election or leadership of ours at a lower ballot.
 func (r *Replica) raise(b wire.Ballot, why string) {
 	if l := r.proposer.leading; l != nil {
-		l.tellEnd = false // another node is about to lead: elections would disturb it
+		l.tellEnd = false // another node is about to lead, and a Resign would trigger competing elections
 	}
 	r.proposer.stepDown(why)
 	r.acceptor.promise(b)
 }
 
-// promiseAndFollow follows the leader of ballot b, which the acceptor admits. If b is above our promise, we have missed
-// the leader's Prepare. A quorum has promised b, so we do the same.
+// promiseAndFollow follows the leader of ballot b, which the acceptor must already have admitted. If b is above our
+// promise, we missed the leader's Prepare. A quorum has promised b, so we promise it too.
 func (r *Replica) promiseAndFollow(leader wire.NodeID, b wire.Ballot) {
 	if b > r.acceptor.promised {
 		r.raise(b, "another node leads")
@@ -104,7 +107,7 @@ func (r *Replica) promiseAndFollow(leader wire.NodeID, b wire.Ballot) {
 	r.follow(leader, b)
 }
 
-// follow notes a sign of life of the leader of ballot b, which this replica has promised.
+// follow notes a message from the leader of ballot b and ends any election or leadership of ours.
 func (r *Replica) follow(leader wire.NodeID, b wire.Ballot) {
 	r.proposer.stepDown("another node leads")
 	if r.election.follow(leader, b) {

@@ -8,19 +8,19 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// incarnations knows which life each node is in. A node begins a new one when it is healed, and its earlier promises
-// and votes then no longer count. suspect.go has the argument.
+// incarnations tracks the incarnation number of each node. A node starts a new incarnation when it recovers from lost
+// votes, and its earlier promises and votes then no longer count. vote_recovery.go explains why this is safe.
 type incarnations struct {
 	*env
 
-	numbers    []uint64               // by node index: the highest known; 0: never healed
-	remembered map[wire.NodeID]uint64 // from the disk, for nodes that become contacts later
-	stamp      []byte                 // numbers as messages and records carry them; empty: all are 0
-	recorded   bool                   // the last promise record has the present stamp
-	order      []int                  // scratch
+	numbers    []uint64               // highest known incarnation by node index; 0 if the node never recovered
+	remembered map[wire.NodeID]uint64 // incarnations loaded from disk, for nodes that become contacts later
+	stamp      []byte                 // numbers, encoded for messages and records; empty if all are 0
+	recorded   bool                   // whether the latest promise record contains the current stamp
+	order      []int                  // scratch space for ascending
 }
 
-// recall gives node i the number that the disk had for it. i may be a new index.
+// recall sets node i's incarnation to the one loaded from disk. i may be a new index.
 func (ins *incarnations) recall(i int) {
 	if i == len(ins.numbers) {
 		ins.numbers = append(ins.numbers, 0)
@@ -28,22 +28,22 @@ func (ins *incarnations) recall(i int) {
 	ins.numbers[i] = ins.remembered[ins.nodes[i]]
 }
 
-// start makes the first stamp, once the contacts are known.
+// start builds the first stamp. It is called once the contacts are known.
 func (ins *incarnations) start() {
 	ins.stamp, ins.recorded = ins.encode(nil, ins.own()), true
 }
 
-// own is this replica's incarnation.
+// own returns this replica's incarnation.
 func (ins *incarnations) own() uint64 { return ins.numbers[ins.self] }
 
-// set notes that node i is in another incarnation.
+// set changes the incarnation of node i.
 func (ins *incarnations) set(i int, number uint64) {
 	ins.numbers[i] = number
 	ins.stamp, ins.recorded = ins.encode(ins.stamp[:0], ins.own()), false
 }
 
-// fresh reports whether m comes from the incarnation in which its sender lives now. Call it before counting a promise
-// or a vote, and after hear.
+// isCurrent reports whether m was sent by its sender's current incarnation. It must be called after
+// recovery.noteIncarnations and before counting a promise or a vote.
 func (ins *incarnations) fresh(m *wire.Message, from int) bool {
 	if ins.numbers[from] == 0 || plant.Is(plant.IncarnationIgnored) {
 		return true
@@ -55,15 +55,16 @@ func (ins *incarnations) fresh(m *wire.Message, from int) bool {
 	return true
 }
 
-// spokenFor reports whether m asks for healing in an incarnation whose counter another known one has. Its sender may
-// have been healed in that one, and has forgotten it; or the request is late, from an earlier life. The first one known
-// stays. The answer names it, and the sender, if it still waits, asks again with a higher counter.
+// counterTaken reports whether m is a recovery request for an incarnation whose counter (the high 32 bits) equals that
+// of the sender's known incarnation. Either the sender already recovered with that counter and forgot it, or the
+// request is a delayed one from an earlier process run. The incarnation that we knew first wins. Our reply names it,
+// and a sender that is still waiting retries with a higher counter.
 func (ins *incarnations) spokenFor(m *wire.Message, in wire.Incarnation) bool {
 	known := ins.numbers[ins.index(in.Node)]
 	return m.Kind == wire.KindHealRequest && in.Node == m.From && known != 0 && in.Number>>32 == known>>32
 }
 
-// number is the incarnation of a node according to m; 0: none.
+// incarnationOf returns the incarnation that m lists for a node, or 0 if it lists none.
 func number(m *wire.Message, of wire.NodeID) uint64 {
 	for it := wire.IterIncarnations(m.Incarnations); ; {
 		in, ok := it.Next()
@@ -87,7 +88,7 @@ func (ins *incarnations) encode(dst []byte, own uint64) []byte {
 	return dst
 }
 
-// ascending is the indices of the contacts in the order of their ids.
+// ascending returns the indexes of the contacts, sorted by node ID.
 func (ins *incarnations) ascending() []int {
 	order := ins.order[:0]
 	for i := range ins.nodes {

@@ -8,45 +8,46 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// leader is the state that a replica has only while it leads. Stepping down drops it. newLeader makes one at the end of
-// phase 1; this file is phase 2, heartbeats, and the reasons to resign.
+// leader is the state that a replica has only while it leads. newLeader creates it at the end of phase 1, and stepping
+// down discards it. This file implements phase 2, heartbeats and the conditions for stepping down.
 type leader struct {
 	*proposer
 
 	next      wire.Slot      // the next slot to propose in
-	pending   []*wire.Buffer // what phase 1 found from slot next on, where the configuration is not known yet; nil: chosen
-	barrier   wire.Slot      // the first slot that is not from a predecessor: no read before it is chosen
+	pending   []*wire.Buffer // phase 1 values for slots >= next, awaiting their configuration; nil for a chosen slot
+	barrier   wire.Slot      // slot of this leader's first own no-op; reads wait until it is chosen
 	began     uint64         // tick at which this leadership began
-	round     uint64         // of heartbeats, which confirm reads; ModeFast: 0
-	quick     nodeSet        // the quorum that has confirmed reads since the last tick; 0: none has
-	spared    bool           // some nodes were not asked in the last round
-	crowded   uint64         // tick since which our log has been full; 0: it is not
+	round     uint64         // current heartbeat round, used to confirm reads; always 0 in ModeFast
+	quick     nodeSet        // first quorum to confirm a read since the last tick, or empty
+	spared    bool           // the last heartbeat round went only to readQuorum
+	crowded   uint64         // tick since which our log has been full, or 0 if it is not full
 	followers [wire.NodesMax]follower
 
-	change      changing // of the membership
-	inherited   bool     // a quorum of the members in force has learned what earlier members decided
-	inheritMark wire.LSN // once this record is durable, this replica has learned it too
-	lateAsked   uint64   // tick of the last late request for promises
+	change      changing // the membership change in progress
+	inherited   bool     // a quorum of the current members has learned the slots that earlier members decided
+	inheritMark wire.LSN // this replica counts toward that quorum once this LSN is durable
+	lateAsked   uint64   // tick at which askLate last sent a Prepare
 
-	standby    standby     // whether auxiliary nodes are needed
-	handover   handover    // to the node that should lead this group
-	recoveries []*recovery // ModeFast: slots for which promises are collected
-	ends       []int64     // scratch for leaseUntil
-	tellEnd    bool        // tell the others when this leadership ends: some have granted it a lease
+	standby    standby     // decides whether auxiliary nodes are asked to vote
+	handover   handover    // the leadership transfer in progress
+	recoveries []*recovery // ModeFast: slots for which we are collecting promises
+	ends       []int64     // scratch space for leaseUntil
+	tellEnd    bool        // broadcast Resign on stepping down, so that followers release their lease grants
 }
 
-// follower is what a leader knows of another node.
+// follower is what a leader knows about another node.
 type follower struct {
-	seen    uint64    // tick of the last answer at the leader's ballot
-	crowded bool      // its log is full
-	leased  int64     // until when its grant of the lease counts
-	learned wire.Slot // its chosen prefix, durable, as last told; with auxiliaries: see holds
-	seeks   bool      // it has looked for a leader since its last answer
+	seen    uint64    // tick of the node's last reply at the leader's ballot
+	crowded bool      // the node reports that its log is full
+	leased  int64     // time until which the leader may rely on the node's lease grant
+	learned wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
+	seeks   bool      // the node has looked for a leader since its last reply
 }
 
-// finish ends phase 1. For each slot that the promises report, it learns the value if that is known to be chosen, and
-// else proposes the vote of the highest ballot again (P2c). Holes get no-ops. Then it opens the log with a slot of its
-// own, the barrier. put proposes a frame in the next slot; nil is for a slot that is known to be chosen.
+// finish completes phase 1. For each slot that the promises report, it learns the value if it is known to be chosen,
+// and otherwise proposes the highest-ballot vote again (P2c). It fills holes with no-ops. It then proposes a no-op of
+// its own, called the barrier. put must propose the frame in the given slot; a nil frame means that the slot is already
+// chosen.
 func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
 	ev := Event{Kind: EventLeading, Ballot: l.election.ballot}
 	for i := range found {
@@ -80,8 +81,8 @@ func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
 	l.event(ev)
 }
 
-// put proposes in slot s, the next one, what phase 1 found there; nil: the slot is known to be chosen. If the slot's
-// configuration is not known yet, the value waits in pending.
+// put proposes the value that phase 1 found for slot s, which must be the next slot. f is nil if the slot is known to
+// be chosen. If the slot's configuration is not known yet, the value waits in pending.
 func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	if s != l.next+wire.Slot(len(l.pending)) {
 		panic(fmt.Sprintf("BUG: paxos: slot %d is found after slot %d, %d wait", s, l.next, len(l.pending)))
@@ -96,7 +97,7 @@ func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	}
 }
 
-// proposePending proposes what phase 1 found in slots whose configuration was not known then.
+// proposePending proposes the values in pending whose configuration has become known.
 func (l *leader) proposePending() {
 	for len(l.pending) > 0 && l.next <= l.learner.chosen+wire.Slot(l.c.Alpha) {
 		f := l.pending[0]
@@ -118,13 +119,14 @@ func (l *leader) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	return l.proposeNext(accept), Taken
 }
 
-// canPropose reports whether the next slot is free for a new value, with room in the log and in a window of this size.
+// canPropose reports whether a new value can be proposed: fewer than window slots are in flight, no value from phase 1
+// is pending, and the log has space.
 func (l *leader) canPropose(window int) bool {
 	return l.inFlight() < window && len(l.pending) == 0 && !l.learner.full(l.next)
 }
 
-// proposeNext runs phase 2 in the next slot. The same bytes go to every peer and into our own log. Accept doesn't wait
-// for our disk; our own vote does (ownRecords).
+// proposeNext runs phase 2 in the next slot. The same frame goes to every peer and into our own log. The Accept does
+// not wait for our disk, but our own vote counts only once it is durable (see ownRecords).
 func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
 	s, b := l.next, l.election.ballot
 	l.next++
@@ -140,21 +142,21 @@ func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
 	return s
 }
 
-// inFlight is the number of slots proposed and not yet in the chosen prefix.
+// inFlight returns the number of slots that are proposed but not yet in the chosen prefix.
 func (l *leader) inFlight() int { return int(l.next - 1 - l.learner.chosen) }
 
-// readSlot is a slot whose state includes every write acknowledged so far. A new leader knows how far its predecessors
-// got once the barrier is chosen.
+// readSlot returns a slot whose state includes every write acknowledged so far. It is at least the barrier, because a
+// new leader knows how far its predecessors got only once the barrier is chosen.
 func (l *leader) readSlot() wire.Slot {
 	s := max(l.learner.chosen, l.barrier)
 	if l.c.Learn != LearnOne {
-		s = max(s, l.next-1) // others may have learned what this replica has not
+		s = max(s, l.next-1) // other learners may know of chosen slots before we do
 	}
 	return s
 }
 
-// resend repeats an Accept to the nodes that have not answered it for RetransmitTicks. A follower that misses chosen
-// slots asks for them itself (Fetch).
+// resend resends each open slot's Accept to the nodes that have not acknowledged it within RetransmitTicks. Chosen
+// slots are not resent, because followers fetch them.
 func (l *leader) resend() {
 	for s := l.learner.chosen + 1; s < l.next; s++ {
 		e := l.log.get(s)
@@ -166,7 +168,8 @@ func (l *leader) resend() {
 	}
 }
 
-// resendFetched repeats our proposals in the slots of Fetch m that aren't chosen yet. The answer has sent bytes so far.
+// resendFetched resends our proposals for the slots requested by Fetch m that are not chosen yet. sent is the number of
+// bytes already sent in reply to m.
 func (l *leader) resendFetched(m *wire.Message, from, sent int) {
 	if !l.asks(from) {
 		return
@@ -181,10 +184,10 @@ func (l *leader) resendFetched(m *wire.Message, from, sent int) {
 	}
 }
 
-// alive is this replica and the nodes that have answered it lately.
+// alive returns this replica and the nodes that have replied to it within the election timeout.
 func (l *leader) alive() nodeSet { return l.heardWithin(l.c.ElectionTicks) }
 
-// heardWithin is this replica and the nodes that have answered it in so many ticks.
+// heardWithin returns this replica and the nodes that have replied to it within the given number of ticks.
 func (l *leader) heardWithin(ticks int) nodeSet {
 	alive := nodeSet(0).with(l.self)
 	for i := range l.peers {
@@ -195,12 +198,13 @@ func (l *leader) heardWithin(ticks int) nodeSet {
 	return alive
 }
 
-// aloneBeats is how many heartbeats may go without a quorum of answers before a leader reports that it is alone. It
-// leads on, but clients should ask others as well.
+// aloneBeats is the number of heartbeats without a quorum of replies after which a leader reports Status.Alone. It
+// keeps leading, but clients should try other nodes as well.
 const aloneBeats = 4
 
-// tick sends heartbeats, and resigns when no quorum answers. A leader that is cut off must not let its clients wait for
-// ever, nor keep a returning node from electing one that is connected. tick reports whether this replica still leads.
+// tick sends heartbeats and reports whether this replica still leads. It steps down if no quorum replies, because a
+// partitioned leader must neither keep its clients waiting forever nor prevent a returning node from electing a
+// connected leader.
 func (l *leader) tick() bool {
 	if !l.members.canChoose(l.alive()) {
 		l.stepDown("no quorum answers")
@@ -214,7 +218,7 @@ func (l *leader) tick() bool {
 	l.quick = 0
 	if l.election.beatDue() || l.spared && len(l.reads.queue) > 0 {
 		l.sendHeartbeat()
-		if l.members.removed && l.inherited { // the members find a leader among themselves
+		if l.members.removed && l.inherited { // the remaining members will elect a new leader
 			l.stepDown("it is no member any more")
 			return false
 		}
@@ -222,7 +226,7 @@ func (l *leader) tick() bool {
 	return true
 }
 
-// roomy is the nodes that have not reported a full log.
+// withLogSpace returns the nodes that have not reported a full log.
 func (l *leader) roomy() (set nodeSet) {
 	for i := range l.peers {
 		if !l.followers[i].crowded {
@@ -232,9 +236,9 @@ func (l *leader) roomy() (set nodeSet) {
 	return set
 }
 
-// crowdedOut reports whether our log has been full for StallTicks while a quorum of others has room. The snapshots fail
-// then, or the disk stalls under them, which checkDisk doesn't notice because there are no records to write. If the
-// others have no room either, a new leader could do no better.
+// logFullTooLong reports whether our log has been full for StallTicks while a quorum of other nodes has space. This
+// happens when snapshots fail or the disk stalls while writing one. checkDisk does not notice such a stall, because a
+// replica with a full log writes no records. If the other nodes are full too, a new leader would do no better.
 func (l *leader) crowdedOut() bool {
 	if l.learner.hasRoom() {
 		l.crowded = 0
@@ -246,9 +250,9 @@ func (l *leader) crowdedOut() bool {
 	return l.now-l.crowded >= uint64(l.c.StallTicks) && l.members.canChoose((l.alive() & l.roomy()).without(l.self))
 }
 
-// askRound begins a round that confirms reads. The first round of a tick asks all nodes, and the others only the quorum that answered
-// first. If one of these is slow, the next round or the next tick asks all again. Who is asked has no bearing on safety: a read still
-// waits for the answers of a quorum.
+// askRound starts a heartbeat round to confirm reads. The first round in a tick goes to all nodes, and later rounds go
+// only to the quorum that replied first. If one of those nodes is slow, the next round or tick goes to all nodes again.
+// This choice does not affect safety, because a read always waits for replies from a quorum.
 func (l *leader) askRound() {
 	l.round++
 	if len(l.reads.queue) > 0 || !l.members.canChoose(l.quick) {
@@ -267,7 +271,8 @@ func (l *leader) sendHeartbeat() {
 	l.tellHeld()
 }
 
-// heartbeatTo sends each peer its own frame, because the frame names that peer's last known vote (healing.checkVote).
+// heartbeatTo sends a heartbeat to the given peers. Each peer gets its own frame, because the frame includes that
+// peer's highest known vote (see recovery.checkVote).
 func (l *leader) heartbeatTo(to nodeSet) {
 	for i, n := range l.nodes {
 		if to.has(i) && i != l.self {
@@ -298,13 +303,13 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 	}
 }
 
-// heardFrom notes from a vote that its sender is alive, and what it has learned.
+// heardFrom notes that the sender of vote m is alive, and how much it has learned.
 func (l *leader) heardFrom(m *wire.Message, from int) {
 	f := &l.followers[from]
 	f.seen, f.learned, f.seeks = l.now, max(f.learned, m.Chosen), false
 }
 
-// release releases the frames of the values that are not proposed yet.
+// release releases the frames of the values that have not been proposed yet.
 func (l *leader) release() {
 	for _, f := range l.pending {
 		f.Release()

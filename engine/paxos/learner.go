@@ -7,12 +7,12 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// learner finds out which values are chosen (Paxos Made Simple, section 2.3), and delivers them in slot order. It
+// learner determines which values are chosen (Paxos Made Simple, section 2.3) and delivers them in slot order. It
 // learns a slot in one of three ways:
 //
-//	countVote    a quorum has voted at one ballot
-//	noteChosen   a leader announces its chosen prefix, and we have voted at its ballot
-//	onLearn      another replica sends the chosen value (fetch.go)
+//	countVote   a quorum has voted at the same ballot
+//	noteChosen  a leader announces its chosen prefix, and we voted at that leader's ballot
+//	onLearn     another replica sends the chosen value (fetch.go)
 //
 // Invariant: trimmed <= applied <= chosen; log.base == trimmed+1.
 type learner struct {
@@ -31,24 +31,25 @@ type learner struct {
 	fetch   fetchState
 }
 
-// learnerMode is what the learner needs of the mode.
+// learnerMode is the part of the mode that the learner uses.
 type learnerMode interface {
-	// learned is called when slot s is chosen, perhaps twice. by is the ballot at which this replica has counted a
-	// quorum of votes; 0 if it was told.
+	// learned is called when slot s is chosen, possibly twice for the same slot. by is the ballot at which this replica
+	// counted a quorum of votes, or 0 if it learned the result from another node.
 	learned(s wire.Slot, e *entry, by wire.Ballot)
 
-	// source returns the node to fetch missing slots from, and up to which slot it has them; 0 if there is none.
+	// source returns the node to fetch missing slots from and the last slot that it has. from is 0 if there is no such
+	// node.
 	source() (from wire.NodeID, upTo wire.Slot)
 }
 
-// countVote counts a vote of node index i, perhaps our own, in slot s at ballot b.
+// countVote counts the vote of the node with index i, which may be this replica, in slot s at ballot b.
 func (l *learner) countVote(s wire.Slot, b wire.Ballot, i int) {
 	e := l.log.get(s)
 	if e == nil {
 		if s <= l.trimmed {
 			return
 		}
-		e = l.log.ensure(s) // our own Accept for it is late, or lost
+		e = l.log.ensure(s) // the Accept for this slot was delayed or lost on its way to us
 	}
 	if e.chosen {
 		return
@@ -61,8 +62,8 @@ func (l *learner) countVote(s wire.Slot, b wire.Ballot, i int) {
 	}
 }
 
-// checkQuorum marks slot s as chosen if a quorum has voted at one ballot and this replica has the value. votes is how
-// many have voted. Our own vote has the value if it is at the quorum's ballot or a higher one (P2b).
+// checkQuorum marks slot s as chosen if a quorum has voted at one ballot and this replica has the value. votes is the
+// number of votes counted. Our own vote supplies the value if it is at the quorum's ballot or a higher one (P2b).
 func (l *learner) checkQuorum(s wire.Slot, e *entry, votes int) {
 	if e.chosen || e.frame == nil || votes < l.members.configOf(s).accept || e.ballot < e.votes.ballot {
 		return
@@ -74,7 +75,7 @@ func (l *learner) checkQuorum(s wire.Slot, e *entry, votes int) {
 	l.markChosen(s, e, by)
 }
 
-// markChosen marks slot s, whose value is known, as chosen; by is as in learnerMode.learned.
+// markChosen marks slot s, whose value is in e, as chosen. See learnerMode.learned for the meaning of by.
 func (l *learner) markChosen(s wire.Slot, e *entry, by wire.Ballot) {
 	e.chosen = true
 	l.mode.learned(s, e, by)
@@ -89,13 +90,13 @@ func (l *learner) uncount(i int) {
 	}
 }
 
-// announcement is how far the log is chosen, according to the leader of the highest ballot heard of.
+// announcement is the chosen prefix announced by the leader with the highest ballot seen so far.
 type announcement struct {
 	ballot wire.Ballot
 	upTo   wire.Slot
 }
 
-// note adds that every slot up to s is chosen, according to ballot b's leader.
+// note records that the leader of ballot b has announced every slot up to s as chosen.
 func (a *announcement) note(b wire.Ballot, s wire.Slot) {
 	if b > a.ballot {
 		*a = announcement{b, s}
@@ -104,14 +105,14 @@ func (a *announcement) note(b wire.Ballot, s wire.Slot) {
 	}
 }
 
-// noteChosen notes that every slot up to s is chosen, as the leader of ballot b says.
+// noteChosen handles the announcement, by the leader of ballot b, that every slot up to s is chosen.
 func (l *learner) noteChosen(b wire.Ballot, s wire.Slot) {
 	l.told.note(b, s)
 	l.advance()
 }
 
-// onLearn stores a chosen value. The record is like that of a vote: if this acceptor reports it to a later candidate it
-// reports the chosen value, whatever ballot it names.
+// onLearn stores a chosen value in the log as if it were a vote. Reporting it to a later candidate is safe at any
+// ballot, because the value is the chosen one.
 func (l *learner) onLearn(m *wire.Message) {
 	l.fetch.size = m.Frame.Len()
 	if m.Slot <= l.chosen {
@@ -139,7 +140,7 @@ func (l *learner) learn(s wire.Slot, v *wire.Vote) {
 	l.store(e, s, v.Ballot, l.chosen, m.Encode(l.c.Cluster))
 }
 
-// store puts a Learn frame into the log, which keeps the caller's reference, and records it.
+// store puts a Learn frame into the log and records it. The log takes over the caller's reference.
 func (l *learner) store(e *entry, s wire.Slot, b wire.Ballot, chosen wire.Slot, f *wire.Buffer) {
 	l.log.put(e, f, b)
 	l.markChosen(s, e, 0)
@@ -151,7 +152,7 @@ func (l *learner) advance() {
 	from := l.chosen
 	to := extendPrefix(l.log, from, l.told)
 	for s := from + 1; s <= to; s++ {
-		l.mode.learned(s, l.log.get(s), 0) // perhaps only the watermark told of it
+		l.mode.learned(s, l.log.get(s), 0) // the mode has not seen the slot yet if only an announcement covered it
 		l.deliver(s)
 	}
 	if l.chosen >= l.fetch.until && l.fetch.until != 0 {
@@ -162,11 +163,11 @@ func (l *learner) advance() {
 	}
 }
 
-// extendPrefix returns the new end of the chosen prefix. It marks as chosen the slots above prefix that were learned as
-// such, or in which this replica voted at the ballot whose leader announced that they are chosen.
+// extendPrefix extends the chosen prefix and returns its new end. A slot joins the prefix if it is already marked as
+// chosen, or if announcement a covers it and this replica voted in it at a's ballot.
 //
-// Why the ballots must match: a vote at a lower ballot may be for a value that lost. But in a slot that it knows to be
-// chosen, a leader proposes the chosen value (P2c), and a vote at its ballot is for what it proposed.
+// The ballots must match because a vote at a lower ballot may be for a value that lost. A vote at the leader's own
+// ballot is for the value that the leader proposed, and in a chosen slot that is always the chosen value (P2c).
 func extendPrefix(l *slotLog, prefix wire.Slot, a announcement) wire.Slot {
 	for {
 		e := l.get(prefix + 1)
@@ -187,7 +188,7 @@ func (l *learner) deliver(s wire.Slot) {
 	l.log.deliver(e)
 	l.chosen = s
 	l.audit.extendChain(s, e)
-	if l.onlyVotes() { // nobody executes it here
+	if l.onlyVotes() { // an auxiliary has no state machine
 		l.applied = s
 		return
 	}
@@ -237,20 +238,19 @@ func (l *learner) skipTo(s wire.Slot) {
 	l.fetch.reset()
 }
 
-// hasRoom reports whether the log can grow: its chosen slots, which no snapshot has replaced yet, are within
-// their bound.
+// hasSpace reports whether the log may grow, which it may while its untrimmed chosen slots are within LogBytesMax.
 func (l *learner) hasRoom() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
 
-// full reports whether the log has no room for a value in slot s. There are two bounds: on chosen slots that
-// no snapshot has replaced yet, and on what lies above the chosen prefix. The second doesn't apply to the next slot and
-// to answers to a Fetch, because these make the prefix grow. What is refused is sent again (resend, Fetch).
+// full reports whether the log has no space for a value in slot s. LogBytesMax limits the untrimmed chosen slots, and
+// AheadBytesMax limits the slots above the chosen prefix. The second limit is waived for the next slot and raised for
+// replies to a Fetch, because those values extend the prefix. A refused value is later resent or fetched.
 func (l *learner) full(s wire.Slot) bool {
-	if l.onlyVotes() { // one bound for everything: it doesn't matter to it what is chosen
+	if l.onlyVotes() { // an auxiliary has a single limit, whether or not its slots are chosen
 		return l.log.bytes > l.c.LogBytesMax
 	}
 	ahead := l.c.AheadBytesMax
 	if s <= l.fetch.until {
-		ahead += 2 * fetchBytes // an answer; the leader may repeat more
+		ahead += 2 * fetchBytes // allow for one reply to our Fetch
 	}
 	return !l.hasRoom() || s > l.chosen+1 && l.log.ahead() > ahead
 }

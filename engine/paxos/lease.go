@@ -8,56 +8,61 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// grantor grants leases to leaders, and remembers the last grant. While a lease lasts, no other node can have anything
-// chosen. So the leader answers reads from its own state, without a round (Paxos Made Live, section 5.2, master leases).
+// grantor grants leases to leaders and remembers the latest grant. While a leader holds the lease, no other node can
+// get a value chosen, so the leader can serve reads from its own state without a round of messages (Paxos Made Live,
+// section 5.2, master leases).
 //
-//	leader of ballot b                                  follower
-//	Heartbeat(b, stamp = own clock, span)           ->  promises nobody but the leader until own clock + span
-//	counts on it until stamp + span - drift         <-  HeartbeatAck(b, the same stamp, span)
+//	leader of ballot b                            follower
+//	Heartbeat(b, stamp = own clock, span)     ->  promises no other node until own clock + span
+//	relies on it until stamp + span - drift   <-  HeartbeatAck(b, the same stamp, span)
 //
-// It is PaxosLease (package lease) with the leadership as its first phase: the ballot was prepared already, so that a
-// heartbeat is the request and its answer the grant, and nothing is sent that is not sent anyway. What the two share is
-// in package lease: Grant, End, Until.
+// This is PaxosLease (package lease) with the leader's election serving as its first phase. The ballot is already
+// prepared, so a heartbeat is the request and its reply is the grant, and no extra messages are needed. The shared code
+// is lease.Grant, lease.End and lease.Until.
 //
 // # Why it is safe
 //
-// The leader holds the lease as long as so many nodes have granted it that no quorum of promises is left without one of
-// them: n - prepare + 1, itself included (leaseUntil); with flexible quorums that may be one node, or all. It needs no
-// grant of itself: before it promises anybody anything it ends its leadership, and its lease with it.
+// The leader holds the lease while every possible phase 1 quorum contains a node that has granted it. That takes n -
+// prepare + 1 nodes including the leader (see leaseUntil), which with flexible quorums may be anything from one node to
+// all of them. The leader needs no explicit grant from itself, because it gives up its leadership and its lease before
+// it promises another ballot.
 //
-//  1. A granter promised nothing above b when it granted, or it would have refused the heartbeat, and promises nobody else
-//     before its grant ends. That is later, in true time, than the leader stops counting on it (lease.End).
-//  2. So until the lease ends there is no quorum of promises above b, no leader but this one, and nothing is chosen but what
-//     it proposes. A vote for, or a heartbeat of, a higher ballot needs no check of its own: there is none before.
-//  3. What was chosen at lower ballots is at most the barrier, and the lease says nothing before that is chosen.
+//   - A follower that grants the lease has promised nothing above b, or it would have rejected the heartbeat. It
+//     promises no other node until its grant ends. In real time that is after the leader stops relying on the grant
+//     (lease.End).
+//   - Until the lease ends, therefore, no ballot above b has a quorum of promises, there is no newer leader, and only
+//     this leader's proposals are chosen. Accepts and heartbeats at a higher ballot need no lease check, because they
+//     cannot exist without such a quorum.
+//   - Every value chosen at a lower ballot is in a slot before the barrier, and the lease is not used until the barrier
+//     is chosen.
 //
-// A granter that restarts has forgotten its grant. It promises nobody, itself included, until the longest that it can
-// have granted is over (Grant.Wait), and needs no disk for that. That its promise of b may be gone as well (a
-// HeartbeatAck does not wait for the record) changes nothing: the wait covers it. A node that is suspect does not
-// answer heartbeats, so it grants nothing; what it granted before still binds it when it is healed.
+// A follower that restarts has forgotten its grant. It makes no promise, not even to itself, until the longest grant it
+// could have given has expired (Grant.Wait), so grants need not be stored on disk. The same wait covers the case that
+// it also lost its promise of b, which is possible because a HeartbeatAck does not wait for that record. A recovering
+// node does not reply to heartbeats and so grants nothing, but its earlier grant still binds it after recovery.
 //
-// Clocks are monotonic, may show any time, and are bounded in how fast they run against each other (Config.LeaseDrift).
-// Beyond the bound leases promise nothing, and everything else still holds: reads by Replica.Read do not look at a
-// clock (docs/faults.md F8).
+// Clocks must be monotonic and their rates must differ by no more than Config.LeaseDrift allows. Their absolute values
+// do not matter. If the drift exceeds that bound, lease reads may be stale, but all other guarantees hold: Replica.Read
+// does not use a clock (docs/faults.md F8).
 //
-// # Who looks at the clock
+// # Who checks the clock
 //
-// The core knows the time of the last call of Clock only. A process may stand still for any time after it (F9), so the
-// caller that answers a read checks the clock itself, after reading the state: see Lease.
+// The core knows only the time passed to the last call of Clock. The process may be paused for any length of time after
+// that call (F9), so the caller that serves a read must check the clock itself, after reading the state. See
+// Replica.Lease.
 type grantor struct {
 	span    int64 // Config.Lease
-	now     int64 // of the last call of Clock
+	now     int64 // time passed to the last call of Clock
 	grant   lease.Grant
-	unknown bool // restarted, and the time is not known yet
+	unknown bool // the replica has restarted and Clock has not been called yet
 }
 
 func newGrantor(c *Config) grantor {
 	return grantor{span: c.Lease, unknown: c.Lease > 0 && !c.Fresh && !plant.Is(plant.GrantForgotten)}
 }
 
-// Clock tells the time, in nanoseconds of a monotonic clock of any origin, not negative. Call it before stepping what
-// came in. A time that is too early only makes our lease shorter and our grants longer. Without leases Clock does
-// nothing.
+// Clock sets the current time, in non-negative nanoseconds of a monotonic clock with any origin. Call it after
+// receiving messages and before passing them to Step. Clock has no effect unless leases are enabled.
 func (r *Replica) Clock(now int64) { r.lease.setClock(now) }
 
 func (g *grantor) setClock(now int64) {
@@ -68,7 +73,7 @@ func (g *grantor) setClock(now int64) {
 	}
 }
 
-// give grants the lease that heartbeat m asks for, and adds it to the answer.
+// give grants the lease that heartbeat m requests and adds the grant to ack.
 func (g *grantor) give(m, ack *wire.Message) {
 	span := min(int64(m.Span), g.span)
 	if span <= 0 || g.unknown {
@@ -78,7 +83,7 @@ func (g *grantor) give(m, ack *wire.Message) {
 	ack.Stamp, ack.Span = m.Stamp, uint64(span)
 }
 
-// blocks reports whether a grant, perhaps a forgotten one, forbids a promise to node n.
+// blocks reports whether a grant, including one possibly forgotten in a restart, forbids a promise to node n.
 func (g *grantor) blocks(n wire.NodeID) bool {
 	return g.span > 0 && (g.unknown || g.grant.Blocks(g.now, n))
 }
@@ -86,14 +91,15 @@ func (g *grantor) blocks(n wire.NodeID) bool {
 // release ends the grant to node n, which no longer leads at ballot b.
 func (g *grantor) release(n wire.NodeID, b wire.Ballot) { g.grant.Release(n, b) }
 
-// askLease adds to a heartbeat the lease that it asks for.
+// askLease adds a lease request to heartbeat m.
 func (l *leader) askLease(m *wire.Message) {
 	if l.c.Lease > 0 {
 		m.Stamp, m.Span = uint64(l.lease.now), uint64(l.c.Lease)
 	}
 }
 
-// leaseGranted counts a grant. It ignores a stamp that was never given, and a span that was never asked for.
+// leaseGranted counts a follower's grant. It ignores a grant whose stamp is in the future or whose span is longer than
+// requested.
 func (l *leader) leaseGranted(m *wire.Message, from int) {
 	stamp, span := int64(m.Stamp), int64(m.Span)
 	if span <= 0 || span > l.c.Lease || stamp > l.lease.now {
@@ -111,8 +117,8 @@ func (l *leader) leaseGranted(m *wire.Message, from int) {
 	f.leased = max(f.leased, lease.End(stamp, span, drift))
 }
 
-// leaseUntil is until when this leader holds the lease. In every configuration that is or may come into force, so many
-// nodes have granted it that each quorum of promises contains one of them.
+// leaseUntil returns the time until which this leader holds the lease. Until then, every phase 1 quorum of every
+// current, upcoming or proposed configuration contains a node whose grant is still valid.
 func (l *leader) leaseUntil() int64 {
 	return min(l.leasedIn(l.members.configs), l.leasedIn(l.members.proposed))
 }
@@ -135,33 +141,34 @@ func (l *leader) leasedIn(configs []configuration) int64 {
 		if need := len(ends) - m.prepare + 1; need > 0 {
 			until = min(until, lease.Until(ends, need))
 		} else {
-			until = 0 // a configuration of nobody
+			until = 0 // the configuration has no members
 		}
 	}
 	return until
 }
 
-// endLease gives the lease up. If others have granted any, they are told, and need not wait for its end.
+// endLease gives up the lease. It notifies the followers if any have granted it, so that they need not wait for it to
+// expire.
 func (l *leader) endLease() {
 	if l.tellEnd {
 		l.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: l.election.ballot}, 0)
 	}
 }
 
-// Lease is the leader's lease, for callers that look at the clock themselves.
+// Lease describes the leader's lease. The caller must check it against the clock.
 type Lease struct {
-	Ballot wire.Ballot // of the leadership; 0: there is no lease
-	Until  int64       // of the time of Clock
-	From   wire.Slot   // the state must be of this slot or a later one
+	Ballot wire.Ballot // the leader's ballot, or 0 if there is no lease
+	Until  int64       // expiry, on the clock passed to Replica.Clock
+	From   wire.Slot   // a read must see the state at this slot or a later one
 }
 
-// Lease returns the lease that this replica holds, which may be over by now. There is none before the first slot of a
-// new leader's own is chosen, because it doesn't know yet how far its predecessors got.
+// Lease returns the lease that this replica holds, which may already have expired. A new leader has no lease until its
+// barrier slot is chosen, because until then it does not know how far its predecessors got.
 //
-// To answer a read by lease, keep this order. After the read was asked for, note Ballot and From. Read the state once
-// it has come to From. Then get Until, of the same Ballot, and after that the time. If that is before Until, no other
-// leader has had anything chosen between the first step and the last. So the state held everything that anybody can
-// have known to be chosen at the first step.
+// To serve a read under the lease, follow this order. After the read arrives, note Ballot and From. Read the state once
+// it has reached From. Then call Lease again, check that Ballot is unchanged, and only then read the clock. If the time
+// is before Until, no other leader got a value chosen between the first step and the last. The state then included
+// every slot that any node could have known to be chosen when the read arrived.
 func (r *Replica) Lease() Lease { return r.mode.heldLease() }
 
 func (r multi) heldLease() Lease {

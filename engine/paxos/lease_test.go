@@ -6,8 +6,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a replica that was started a moment ago grants a lease before it has been told the time, and by its own clock the grant ends too
-// early.
+// TestNoGrantBeforeTheTimeIsKnown checks that a restarted replica grants no lease before the first call to Clock. Such
+// a grant would expire too early by the replica's own clock.
 func TestNoGrantBeforeTheTimeIsKnown(t *testing.T) {
 	before := wire.Outstanding()
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Lease: 1000}, nil)
@@ -15,7 +15,7 @@ func TestNoGrantBeforeTheTimeIsKnown(t *testing.T) {
 		ack, _ := answer(r, wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: wire.NewBallot(1, 1), Stamp: 5, Span: 1000}, wire.KindHeartbeatAck)
 		return ack.Span
 	}
-	for range r.c.ElectionTicks/2 + 1 { // until it takes part
+	for range r.c.ElectionTicks/2 + 1 { // wait for the startup check to time out
 		r.Tick()
 	}
 	if span := granted(); span != 0 {
@@ -31,7 +31,8 @@ func TestNoGrantBeforeTheTimeIsKnown(t *testing.T) {
 	}
 }
 
-// What can go wrong: a leader takes an answer for one to a heartbeat that it has yet to send, and counts on its lease for too long.
+// TestGrantOfTheFuture checks that a leader ignores a grant whose timestamp is in the future. Counting it would make
+// the leader rely on its lease for too long.
 func TestGrantOfTheFuture(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Seed: 1, Lease: 1000})
 	defer c.close()

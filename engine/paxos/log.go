@@ -6,54 +6,55 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// entry is what a replica knows of one slot.
+// entry is what a replica knows about one slot.
 type entry struct {
-	frame    *wire.Buffer // Accept or Learn frame with the value, one reference held; nil: no vote; or evicted
-	ballot   wire.Ballot  // of the vote
-	promised wire.Ballot  // for this slot alone; see promisedUnder
-	votes    tally        // nodes that have voted, at the highest ballot heard of
-	sent     uint64       // tick of the last transmission; where any node proposes: of the last sign of life in the slot
+	frame    *wire.Buffer // Accept or Learn frame with the value (one reference), evicted, or nil if no vote
+	ballot   wire.Ballot  // ballot of the vote in frame
+	promised wire.Ballot  // the promise for this slot only; see promisedUnder
+	votes    tally        // nodes that have voted at the highest ballot seen
+	sent     uint64       // tick of the last transmission; in ModeBasic and ModeFast, of any activity in the slot
 	chosen   bool
-	prefix   bool   // in the chosen prefix, and delivered
-	told     bool   // others said that it was chosen at votes.ballot
+	prefix   bool   // the slot is in the chosen prefix and has been delivered
+	told     bool   // another node announced that the slot was chosen at votes.ballot
 	own      bool   // the chosen value is the one that Propose put here
-	sum      uint32 // of the values up to here (chain.go); 0: not known
+	sum      uint32 // log checksum up to this slot (checksum.go), or 0 if unknown
 
-	size      int32  // of the frame, in bytes
-	crc       uint32 // of the frame, while it is evicted
-	delivered int64  // slotLog.delivered when this slot had joined the prefix
+	size      int32  // frame size in bytes
+	crc       uint32 // the frame's CRC, set while the frame is evicted
+	delivered int64  // value of slotLog.delivered just after this slot joined the prefix
 
-	fast *fastVotes // votes at a fast ballot; nil: none were heard of, or the slot is chosen
+	fast *fastVotes // votes at a fast ballot; nil if there are none or the slot is chosen
 }
 
 func (e *entry) value() wire.Batch { return wire.TrustedValue(e.frame) }
 
-// vote is the vote in e, which is the entry of slot s.
+// vote returns the vote held in e, which must be the entry for slot s.
 func (e *entry) vote(s wire.Slot) wire.Vote {
 	return wire.Vote{Slot: s, Ballot: e.ballot, Value: e.value()}
 }
 
-// slotLog holds the entries of the slots above the snapshot: a ring indexed by slot, so that a slot is found without a
-// search and trimming moves nothing.
+// slotLog holds the entries for the slots above the snapshot. It is a ring indexed by slot, so lookups need no search
+// and trimming moves no entries.
 //
 // Invariant: base >= 1; slots base..base+count-1 are present (possibly without a vote); len(ring) is a power of two.
 type slotLog struct {
 	ring  []entry
 	base  wire.Slot // first slot held
 	count int
-	bytes int64 // of all frames, evicted or not
+	bytes int64 // total size of all frames, including evicted ones
 
-	// In an auxiliary's log, base is where its votes begin, which may be above the slots that it has forgotten.
+	// floats is set in an auxiliary's log. Its base is the first slot in which it holds a vote, which may be well above
+	// the slots that it has discarded.
 	floats bool
 
-	// Invariant: prefixBytes is the sum over the entries in the chosen prefix, prefixBytes <= bytes.
+	// prefixBytes is the total size of the frames in the chosen prefix. Invariant: prefixBytes <= bytes.
 	prefixBytes int64
 
 	delivered int64 // bytes that have joined the chosen prefix since the start
 	eviction  eviction
 }
 
-// ahead is the bytes of the frames above the chosen prefix.
+// ahead returns the total size of the frames above the chosen prefix.
 func (l *slotLog) ahead() int64 { return l.bytes - l.prefixBytes }
 
 // deliver adds e to the chosen prefix.
@@ -66,7 +67,7 @@ func (l *slotLog) deliver(e *entry) {
 
 func newSlotLog(base wire.Slot) slotLog { return slotLog{ring: make([]entry, 64), base: base} }
 
-// last is the highest slot held; base-1 if there is none.
+// last returns the highest slot held, or base-1 if the log is empty.
 func (l *slotLog) last() wire.Slot { return l.base + wire.Slot(l.count) - 1 }
 
 // get returns the entry of slot s, or nil if s is not held. The pointer is valid until the next ensure.
@@ -77,8 +78,8 @@ func (l *slotLog) get(s wire.Slot) *entry {
 	return &l.ring[int(s)&(len(l.ring)-1)]
 }
 
-// ensure returns the entry of slot s, which is at least base, and adds empty entries up to it. A log that floats also
-// grows below base.
+// ensure returns the entry for slot s, adding empty entries up to it if necessary. s must be at least base, unless the
+// log floats, in which case it also grows downward.
 func (l *slotLog) ensure(s wire.Slot) *entry {
 	if l.floats {
 		l.float(s)
@@ -95,7 +96,8 @@ func (l *slotLog) ensure(s wire.Slot) *entry {
 	return &l.ring[int(s)&(len(l.ring)-1)]
 }
 
-// float moves base to slot s if nothing is held, or adds empty entries from s on.
+// float makes the log start at or below slot s. It moves base to s if the log is empty, and otherwise prepends empty
+// entries.
 func (l *slotLog) float(s wire.Slot) {
 	switch {
 	case l.count == 0:
@@ -105,7 +107,8 @@ func (l *slotLog) float(s wire.Slot) {
 		if need := below + l.count; need > len(l.ring) {
 			l.grow(need)
 		}
-		l.base, l.count = s, below+l.count // the entries below were empty: dropTo and grow leave none behind
+		// the new entries are already zero, because dropTo and grow leave no stale ones
+		l.base, l.count = s, below+l.count
 	}
 }
 
@@ -121,7 +124,8 @@ func (l *slotLog) grow(need int) {
 	l.ring = ring
 }
 
-// put makes f the value of e, with one reference. A tally of a lower ballot ends, because it was for another vote.
+// put stores f as e's vote at ballot b and takes over one reference to f. It resets a tally of a lower ballot, which
+// counted votes for a different proposal.
 func (l *slotLog) put(e *entry, f *wire.Buffer, b wire.Ballot) {
 	l.release(e)
 	e.frame, e.ballot, e.size = f, b, int32(f.Len())
@@ -134,7 +138,7 @@ func (l *slotLog) put(e *entry, f *wire.Buffer, b wire.Ballot) {
 	}
 }
 
-// release gives up e's frame, if it has one. The caller overwrites frame and size.
+// release releases e's frame, if it has one. The caller must overwrite e.frame and e.size.
 func (l *slotLog) release(e *entry) {
 	l.bytes -= int64(e.size)
 	if e.prefix {
@@ -147,12 +151,12 @@ func (l *slotLog) release(e *entry) {
 	}
 }
 
-// fits reports whether f takes no more room in slot e than the frame it would replace. e may be nil.
+// fits reports whether f is no larger than the frame that it would replace in e. e may be nil.
 func (e *entry) fits(f *wire.Buffer) bool {
 	return e != nil && e.frame != nil && f.Len() <= int(e.size)
 }
 
-// whole reports whether there is a vote in every slot up to s.
+// complete reports whether the log has a vote in every slot up to s.
 func (l *slotLog) whole(s wire.Slot) bool {
 	for i := l.base; i <= s; i++ {
 		if e := l.get(i); e == nil || e.frame == nil {

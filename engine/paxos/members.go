@@ -7,13 +7,16 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Who decides which slot. docs/protocol.md has the argument; change.go is the leader's part in a change.
+// This file tracks which nodes decide which slots. docs/protocol.md explains why membership changes are safe, and
+// change.go implements the leader's part in them.
 
-// Memberships lists the configurations that decide the slots above a chosen prefix: that of the next slot, then those
-// chosen after it. It is never empty, and every snapshot of that prefix has to contain it. A value never changes.
+// Memberships lists the configurations that decide the slots above a chosen prefix. The first one decides the next
+// slot, and the others are chosen but not yet in effect. The list is never empty, and every snapshot of that prefix
+// must store it. A Memberships value is immutable.
 type Memberships []wire.Membership
 
-// Founding returns the configuration before any slot is chosen: the cluster's nodes, or an empty one on a joining node.
+// Founding returns the initial configuration, which applies before any slot is chosen. It consists of c.Nodes, or is
+// empty on a joining node.
 func (c Config) Founding() Memberships {
 	m := wire.Membership{From: 1}
 	if !c.Join {
@@ -28,9 +31,9 @@ func (c Config) Founding() Memberships {
 	return Memberships{m}
 }
 
-// Own replaces the founders' addresses in a snapshot's configurations by those that this node was started with, as long
-// as the founding configuration is in force. The snapshot has the addresses that its writer was started with, perhaps
-// long ago.
+// Own returns a snapshot's configurations h with the initial members' addresses replaced by the addresses in c,
+// provided that the initial configuration is still in effect. The snapshot holds the addresses that its writer was
+// started with, which may be outdated.
 func (c Config) Own(h Memberships) Memberships {
 	if c.Join || h[0].Slot != 0 {
 		return h
@@ -38,10 +41,10 @@ func (c Config) Own(h Memberships) Memberships {
 	return append(c.Founding(), h[1:]...)
 }
 
-// After is what is known once value is chosen in slot s, too; alpha is Config.Alpha. A change counts only if it was
-// made from the newest configuration, and after that one came into force. So of two changes that two leaders propose
-// without knowing of each other only one is made, and a configuration differs from the one before by what one leader
-// has checked.
+// After returns the configurations that apply once value is chosen in slot s. alpha is Config.Alpha. A change counts
+// only if it is based on the newest configuration and was chosen after that configuration took effect. So if two
+// leaders propose changes without knowing of each other, only one change is made, and each configuration differs from
+// its predecessor by a single change that one leader has validated.
 func (h Memberships) After(s wire.Slot, value wire.Batch, alpha int) Memberships {
 	if value.IsMembers() {
 		m, last := value.Membership(), &h[len(h)-1]
@@ -56,31 +59,32 @@ func (h Memberships) After(s wire.Slot, value wire.Batch, alpha int) Memberships
 	return h
 }
 
-// membership knows which nodes decide which slots, and where they are reached. It keeps env.nodes.
+// membership tracks which nodes decide which slots, and the nodes' addresses. It maintains env.nodes.
 type membership struct {
 	*env
 	host membershipHost
 
-	addrs    []place         // by node index
-	configs  []configuration // that of the next slot above the chosen prefix, and the chosen ones after it
-	proposed []configuration // changes that this leader or candidate proposes; not chosen yet
-	voters   nodeSet         // all that vote in any of these configurations
-	replicas nodeSet         // the read replicas of any of them
-	joining  nodeSet         // a node that this leader is about to make a member
-	fixed    bool            // the mode has no way to change the members
-	met      bool            // there are contacts that Config didn't name
-	others   bool            // another node has reported members that are not the founders
-	removed  bool            // this replica was a member and isn't any more
+	addrs    []place         // indexed like env.nodes
+	configs  []configuration // the configuration for the next slot, followed by chosen ones not yet in effect
+	proposed []configuration // changes that we propose as leader or candidate and that are not chosen yet
+	voters   nodeSet         // nodes that vote in any of configs or proposed
+	replicas nodeSet         // read replicas in any of configs or proposed
+	joining  nodeSet         // the node that this leader is about to add, if any
+	fixed    bool            // the mode does not support membership changes
+	met      bool            // some contacts are not listed in Config.Nodes
+	others   bool            // a peer has reported a membership that differs from the initial one
+	removed  bool            // this replica has been removed from the membership
 }
 
-// membershipHost passes changes on to the roles, which keep state by node index.
+// membershipHost forwards changes to the roles, which keep state by node index.
 type membershipHost interface {
-	contactAdded(i int)   // index i, perhaps a new one, now stands for nodes[i]
-	contactDropped(i int) // index i is about to be given to another node
-	membersInForce()      // another configuration decides the next slot
+	contactAdded(i int)   // index i, which may be new, now refers to nodes[i]
+	contactDropped(i int) // index i is about to be reused for another node
+	membersInForce()      // a new configuration has taken effect
 }
 
-// start sets up the known configurations: those of a snapshot, or the founding one if h is nil.
+// start initializes the configurations from h, which comes from a snapshot. If h is nil, it uses the initial
+// configuration.
 func (ms *membership) start(h Memberships) {
 	ms.addrs = make([]place, len(ms.nodes))
 	for i, addr := range ms.c.Addrs {
@@ -92,27 +96,28 @@ func (ms *membership) start(h Memberships) {
 	ms.set(h)
 }
 
-// onlyReads reports whether node i is a read replica, and no change under way gives it a vote.
+// onlyReads reports whether node i is a read replica that no pending change promotes.
 func (ms *membership) onlyReads(i int) bool { return (ms.replicas &^ ms.voters).has(i) }
 
 // configuration is one set of members, with the sizes of its quorums.
 type configuration struct {
 	wire.Membership
-	nodes           nodeSet // who votes
-	replicas        nodeSet // read replicas: nobody counts them
-	prepare, accept int     // sizes of quorums: any prepare of the nodes share one with any accept of them
-	fast            int     // of a fast quorum: any two share a node with any prepare of the nodes
+	nodes           nodeSet // the voting members
+	replicas        nodeSet // the read replicas, which count in no quorum
+	prepare, accept int     // phase 1 and phase 2 quorum sizes; any two such quorums intersect
+	fast            int     // fast quorum size; any two fast quorums and a phase 1 quorum share a node
 }
 
-// prepared reports whether a set of nodes holds a quorum of promises.
+// prepared reports whether set contains a phase 1 quorum.
 func (m *configuration) prepared(set nodeSet) bool { return (set & m.nodes).size() >= m.prepare }
 
-// chooses reports whether a set of nodes holds a quorum of votes.
+// chooses reports whether set contains a phase 2 quorum.
 func (m *configuration) chooses(set nodeSet) bool { return (set & m.nodes).size() >= m.accept }
 
-// configure works out a configuration's node sets and quorum sizes. Its nodes become contacts.
+// configure computes the node sets and quorum sizes of m, and adds its nodes to the contacts.
 func (ms *membership) configure(m wire.Membership) configuration {
-	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1} // of nobody: never enough
+	// an empty configuration can never reach a quorum
+	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1}
 	if n := len(m.Members); n > 0 {
 		q := ms.c.Quorums.of(n)
 		if plant.Is(plant.QuorumsApart) {
@@ -146,7 +151,7 @@ func (ms *membership) set(h Memberships) {
 	ms.unite()
 }
 
-// Contacts is how many nodes this replica may hear from, itself included.
+// Contacts returns the number of nodes that this replica accepts messages from, including itself.
 func (r *Replica) Contacts() int { return len(r.nodes) }
 
 // Memberships returns the configurations that decide the slots above the chosen prefix.
@@ -161,19 +166,19 @@ func (ms *membership) chosen() Memberships {
 	return h
 }
 
-// current is the configuration that decides the next slot above the chosen prefix.
+// current returns the configuration that decides the first slot above the chosen prefix.
 func (ms *membership) current() *configuration { return &ms.configs[0] }
 
-// upcoming reports whether a configuration is chosen and not yet in force.
+// upcoming reports whether a configuration is chosen but not yet in effect.
 func (ms *membership) upcoming() bool { return len(ms.configs) > 1 }
 
 // stable reports whether no other configuration is upcoming or proposed.
 func (ms *membership) stable() bool { return !ms.upcoming() && len(ms.proposed) == 0 }
 
-// newest is the configuration that was chosen last.
+// newest returns the most recently chosen configuration.
 func (ms *membership) newest() *configuration { return &ms.configs[len(ms.configs)-1] }
 
-// configOf is the configuration that decides slot s, which is above the chosen prefix, by Config.Alpha at most.
+// configOf returns the configuration that decides slot s. s must be above the chosen prefix by at most Config.Alpha.
 func (ms *membership) configOf(s wire.Slot) *configuration {
 	i := len(ms.configs) - 1
 	for i > 0 && ms.configs[i].From > s && !plant.Is(plant.TodaysQuorum) {
@@ -182,7 +187,7 @@ func (ms *membership) configOf(s wire.Slot) *configuration {
 	return &ms.configs[i]
 }
 
-// canPromise reports whether a set of nodes holds a quorum of promises in every configuration.
+// canPromise reports whether set contains a phase 1 quorum of every chosen configuration.
 func (ms *membership) canPromise(set nodeSet) bool {
 	for c := range ms.configs {
 		if !ms.configs[c].prepared(set) {
@@ -192,7 +197,7 @@ func (ms *membership) canPromise(set nodeSet) bool {
 	return true
 }
 
-// canChoose reports whether a set of nodes holds a quorum of votes in every configuration.
+// canChoose reports whether set contains a phase 2 quorum of every chosen or proposed configuration.
 func (ms *membership) canChoose(set nodeSet) bool {
 	for i := range ms.configs {
 		if !ms.configs[i].chooses(set) {
@@ -207,7 +212,7 @@ func (ms *membership) canChoose(set nodeSet) bool {
 	return true
 }
 
-// unite works out which nodes belong to any configuration.
+// updateNodeSets recomputes voters and replicas from the configurations.
 func (ms *membership) unite() {
 	ms.voters, ms.replicas = 0, 0
 	for _, configs := range [...][]configuration{ms.configs, ms.proposed} {
@@ -218,15 +223,15 @@ func (ms *membership) unite() {
 	}
 }
 
-// fed is the nodes that a leader keeps up to date.
+// replicationTargets returns the nodes that a leader keeps up to date.
 func (ms *membership) fed() nodeSet { return ms.voters | ms.replicas | ms.joining }
 
-// broadcast adds a message to every peer. It is encoded once.
+// broadcast queues a message to every other voter, encoding it only once.
 func (ms *membership) broadcast(m *wire.Message, gate wire.LSN) {
 	ms.sendTo(ms.voters.without(ms.self), m, gate)
 }
 
-// learners is the nodes that acceptors tell of a vote which node index owner asked for.
+// learners returns the nodes that acceptors notify of a vote requested by the node with index owner.
 func (ms *membership) learners(owner int) nodeSet {
 	switch n := len(ms.nodes); {
 	case ms.c.Learn == LearnOne:
@@ -242,17 +247,18 @@ func (ms *membership) learners(owner int) nodeSet {
 	}
 }
 
-// changed reports whether the members are, or may be, others than the founders.
+// changed reports whether the members differ, or may differ, from the initial members.
 func (ms *membership) changed() bool { return ms.others || !ms.c.Founded(&ms.newest().Membership) }
 
-// Founded reports whether a configuration has exactly the founding members, and every one before it had them too. That
-// is so if every other id that was ever used is that of a read replica now, because nobody who stays loses its vote or
-// becomes a member again. Addresses may differ.
+// Founded reports whether m and all configurations before it have exactly the initial members as voters. This is true
+// if every other node ID ever used belongs to a current read replica, because a member never loses its vote while it
+// stays and a removed node never returns. Addresses may differ.
 func (c Config) Founded(m *wire.Membership) bool {
 	return !c.Join && len(m.Members) == len(c.Nodes) && m.Last == c.Nodes[len(c.Nodes)-1]+wire.NodeID(len(m.ReadReplicas))
 }
 
-// Afresh tells an operator how to bring back a member whose data is useless. Healing works only among the founders.
+// Afresh returns instructions for an operator on how to bring back a member whose data is unusable. They depend on the
+// membership, because vote recovery works only while the initial members are unchanged.
 func (r *Replica) Afresh() string { return r.members.afresh() }
 
 func (ms *membership) afresh() string {
@@ -262,23 +268,23 @@ func (ms *membership) afresh() string {
 	return "move its data directory away and start it once with Rejoin (serve --rejoin)"
 }
 
-// Changed reports whether the members differ from the founders, or may.
+// Changed reports whether the members differ, or may differ, from the initial members.
 func (r *Replica) Changed() bool { return r.members.changed() }
 
-// mayLead reports whether this replica may become the leader. It has to belong to the newest configuration, and to know
-// the configuration of the next slot.
+// mayLead reports whether this replica may become the leader. It must be a voter in the newest configuration and must
+// know the configuration of the next slot.
 func (ms *membership) mayLead() bool {
 	return !ms.removed && !ms.onlyVotes() && ms.newest().nodes.has(ms.self) && len(ms.configs[0].Members) > 0
 }
 
-// place is where a node is reached.
+// address is a node's network address and where it came from.
 type place struct {
-	addr  string    // empty: not known
-	slot  wire.Slot // of the configuration that says so; 0: of none that was chosen
-	trial bool      // it is yet to be seen whether the node is there
+	addr  string    // empty if unknown
+	slot  wire.Slot // slot of the configuration that set addr, or 0 if no chosen configuration did
+	trial bool      // the node has not yet been confirmed at addr
 }
 
-// contact returns the index of a node, by which sets of nodes know it. A new node gets one.
+// contact returns the node's index, as used in a nodeSet. It assigns an index to a node that has none.
 func (ms *membership) contact(n wire.Member, trial bool) int {
 	i := ms.index(n.Node)
 	if i < 0 {
@@ -291,9 +297,9 @@ func (ms *membership) contact(n wire.Member, trial bool) int {
 	return i
 }
 
-// locate has the members called at the addresses in a chosen configuration. A replica that catches up learns old
-// configurations after it has heard of newer ones. It ignores the old addresses, or it would lose the nodes that feed
-// it. It also ignores what is only proposed.
+// locate switches to the addresses in the chosen configuration m. A replica that is catching up learns old
+// configurations after it has been told of newer ones. It ignores the old addresses, or it would lose contact with the
+// nodes it is fetching from. Addresses in configurations that are only proposed are never passed here.
 func (ms *membership) locate(m *wire.Membership) {
 	for _, n := range m.All() {
 		i := ms.index(n.Node)
@@ -304,7 +310,7 @@ func (ms *membership) locate(m *wire.Membership) {
 	}
 }
 
-// call asks the shell to reach node i at addr from now on.
+// setAddr tells the engine to dial node i at addr from now on.
 func (ms *membership) call(i int, addr string, trial bool) {
 	if p := &ms.addrs[i]; p.addr != addr || p.trial != trial {
 		p.addr, p.trial = addr, trial
@@ -312,7 +318,7 @@ func (ms *membership) call(i int, addr string, trial bool) {
 	}
 }
 
-// free returns a free index, if necessary that of a former member.
+// free returns an unused node index. If there is none, it reuses a former member's index.
 func (ms *membership) free() int {
 	if i := len(ms.nodes); i < wire.NodesMax {
 		ms.nodes, ms.addrs, ms.peers = append(ms.nodes, 0), append(ms.addrs, place{}), append(ms.peers, peer{})
@@ -325,7 +331,8 @@ func (ms *membership) free() int {
 			return i
 		}
 	}
-	panic(fmt.Sprintf("BUG: paxos: %d nodes are members", len(ms.nodes))) // MembersMax leaves room
+	// unreachable: MembersMax leaves spare indexes
+	panic(fmt.Sprintf("BUG: paxos: %d nodes are members", len(ms.nodes)))
 }
 
 // learn updates the configurations for slot s, which has just entered the chosen prefix.
@@ -356,8 +363,9 @@ func (ms *membership) propose(c configuration) {
 	ms.unite()
 }
 
-// findChanges reports whether phase 1 has found changes of the members, and adds them to the proposed ones. found begins
-// at slot first. The candidate needs promises in these configurations as well, because they may have decided slots.
+// findChanges adds the membership changes found in phase 1 to the proposed configurations and reports whether there are
+// any. found starts at slot first. The candidate needs promises in these configurations too, because they may have
+// decided slots.
 func (ms *membership) findChanges(found []foundVote, first, chosen wire.Slot) bool {
 	h := ms.chosen()
 	for i := range found {
@@ -374,7 +382,7 @@ func (ms *membership) findChanges(found []foundVote, first, chosen wire.Slot) bo
 	return len(ms.proposed) > 0
 }
 
-// withdraw drops the proposed changes up to slot s: what was chosen there is known now.
+// withdraw drops the proposed changes in slots up to s, which are now decided.
 func (ms *membership) withdraw(s wire.Slot) {
 	kept := ms.proposed[:0]
 	for _, c := range ms.proposed {
@@ -391,7 +399,8 @@ func (ms *membership) dropProposed() {
 	ms.unite()
 }
 
-// Last is the last slot that this replica will ever learn: for one that was removed, the chosen prefix.
+// Last returns the last slot that this replica will ever learn. This is the chosen prefix for a removed replica, and
+// wire.SlotMax otherwise.
 func (r *Replica) Last() wire.Slot {
 	if r.members.removed && r.proposer.leading == nil {
 		return r.learner.chosen
@@ -399,7 +408,7 @@ func (r *Replica) Last() wire.Slot {
 	return wire.SlotMax
 }
 
-// checkRemoved notices that this replica was a member and isn't any more.
+// checkRemoved marks this replica as removed if configuration m shows that it is a former member.
 func (ms *membership) checkRemoved(m *wire.Membership) {
 	if ms.removed || len(m.Members) == 0 || m.Has(ms.c.Self) || m.HasReadReplica(ms.c.Self) || m.Last < ms.c.Self {
 		return
@@ -408,7 +417,8 @@ func (ms *membership) checkRemoved(m *wire.Membership) {
 	ms.event(Event{Kind: EventRemoved, Slot: m.Slot, To: m.From})
 }
 
-// expels reports whether node n was removed, as far as is known here. It is told so, and must not disturb anybody.
+// wasRemoved reports whether node n is known to have been removed. Such a node is told of its removal and must not be
+// allowed to start elections.
 func (ms *membership) expels(n wire.NodeID) bool {
 	c := &ms.configs[0]
 	if c.Slot == 0 || n > c.Last {
@@ -418,18 +428,17 @@ func (ms *membership) expels(n wire.NodeID) bool {
 	return i < 0 || !ms.fed().has(i)
 }
 
-// tell sends a node the newest configuration. From it the node learns whom it will hear of, or that it is no
-// member.
+// tell sends a node the newest configuration, from which the node learns who its peers are or that it has been removed.
 func (ms *membership) tell(to wire.NodeID) {
 	c := ms.newest()
 	ms.send(to, &wire.Message{Kind: wire.KindMembers, Slot: c.Slot, Members: wire.AppendMembership(nil, &c.Membership)}, 0)
 }
 
-// introduce sends the newest configuration to those nodes in to that may not have learned it. Without it, a node that
-// was away while all others were replaced would listen to nobody.
+// introduce sends the newest configuration to the nodes in to that may not have learned it. Otherwise a node that was
+// down while all other members were replaced would accept messages from none of them.
 //
-// Nodes without a vote also get it while they are silent. A joining node, or a read replica on an empty directory, may
-// not know this replica, and learns the founding configuration from this message alone.
+// Non-voting nodes in silent also receive it. A joining node, or a read replica with an empty data directory, may not
+// know this replica, and this message is its only way to learn the initial configuration.
 func (ms *membership) introduce(to, silent nodeSet) {
 	silent &^= ms.voters
 	for i, n := range ms.nodes {
@@ -439,8 +448,9 @@ func (ms *membership) introduce(to, silent nodeSet) {
 	}
 }
 
-// onMembers handles a configuration that another node has learned. It decides nothing here until this replica learns it
-// from the log. But it says whom this replica may hear from, and whether it was removed.
+// onMembers handles a configuration that a peer has learned. The configuration does not affect quorums until this
+// replica learns it from the log. It only tells the replica which nodes to accept messages from, and whether it has
+// been removed.
 func (ms *membership) onMembers(m *wire.Message) (removed bool) {
 	c, _, err := wire.ParseMembership(m.Members)
 	if err != nil {

@@ -8,9 +8,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: while nodes come and go, crash, lose frames and take each other's place as leaders, a slot is counted as
-// chosen with votes of nodes that do not decide it, a new leader does not ask those who do, a node that was away comes back
-// with a configuration of long ago, or nothing gets done any more. Replay a failure with -paxos.seed.
+// TestRandomChanges runs random membership changes together with crashes, lost messages and leader changes. It would
+// catch a slot being chosen with votes from the wrong configuration, a new leader not asking the nodes that decide a
+// slot, a returning node acting on an old configuration, and a cluster that stops making progress. Replay a failure
+// with -paxos.seed.
 func TestRandomChanges(t *testing.T) {
 	first, n := uint64(1), *seedsFlag
 	if *seedFlag != 0 {
@@ -46,7 +47,7 @@ func TestRandomChanges(t *testing.T) {
 	}
 }
 
-// changesMax bounds the nodes of a schedule, those removed included.
+// changesMax limits the number of nodes in a schedule, including removed ones.
 const changesMax = 9
 
 func randomChanges(t testing.TB, seed uint64) map[string]int {
@@ -111,7 +112,7 @@ func randomChanges(t testing.TB, seed uint64) map[string]int {
 		case k < 992:
 			cut = [2]wire.NodeID{}
 		case nd.r != nil:
-			nd.r.PeerGone(wire.NodeID(1 + rng.IntN(nodes))) // true or not
+			nd.r.PeerGone(wire.NodeID(1 + rng.IntN(nodes))) // the hint may be wrong
 			c.collect(nd)
 		}
 	}
@@ -119,7 +120,8 @@ func randomChanges(t testing.TB, seed uint64) map[string]int {
 	return c.stats
 }
 
-// readReplica adds a read replica before the faults begin: later, nodes that join seldom catch up.
+// readReplica adds a read replica. It is called before the faults begin, because joining nodes rarely catch up under
+// faults.
 func (c *simCluster) readReplica() {
 	c.settle(100, func() bool { return c.leader() != nil })
 	id := c.join(0).id
@@ -134,7 +136,7 @@ func (c *simCluster) readReplica() {
 	}
 }
 
-// countChange counts what no event says alone.
+// countChange counts the membership scenarios that cannot be recognized from the event kind alone.
 func (c *simCluster) countChange(nd *testNode, e Event) {
 	switch {
 	case e.Kind == EventLost && e.Reason == "it is no member any more":
@@ -146,8 +148,8 @@ func (c *simCluster) countChange(nd *testNode, e Event) {
 	}
 }
 
-// randomChange asks a leader for a change: a node that has come up, or comes up now, is added, with or without a vote, a read replica is
-// promoted, or a node removed.
+// randomChange asks the leader for a random change: adding a voter or a read replica, promoting a read replica, moving
+// a node or removing a node.
 func (c *simCluster) randomChange(rng *rand.Rand) {
 	nd := c.leader()
 	if nd == nil {
@@ -176,7 +178,8 @@ func (c *simCluster) randomChange(rng *rand.Rand) {
 	}
 }
 
-// randomMove has a member come up at another address, or nobody: then the leader is told a wrong one.
+// randomMove asks the leader to change a member's address. One time in three the member does not actually move, so the
+// new address is wrong.
 func (c *simCluster) randomMove(rng *rand.Rand, leader *testNode) {
 	all := leader.r.members.newest().All()
 	nd := c.node(all[rng.IntN(len(all))].Node)
@@ -187,8 +190,8 @@ func (c *simCluster) randomMove(rng *rand.Rand, leader *testNode) {
 	c.change(leader, Change{Move: wire.Member{Node: nd.id, Addr: addr}})
 }
 
-// What can go wrong: a node that has voted in slots of members it does not know yet tells a suspect one what it knows. The votes that the other has
-// forgotten may be known to those members alone.
+// TestAnswersRecoveryOnlyWithKnownMembers checks that a node does not reply to a recovery request if it has voted in a
+// slot whose configuration it does not know yet. The lost votes may be known only to the members of that configuration.
 func TestHealsIfItKnowsWhoDecided(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Window: 2, Alpha: 4, Fresh: true}, nil)
 	defer r.Close()

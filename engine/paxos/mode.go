@@ -2,34 +2,36 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// mode is what tells the algorithms apart: multi.go, basic.go and fast.go. A mode directs the roles, and its step
-// function lists its messages.
+// mode is the part of the protocol that differs between the Paxos variants in multi.go, basic.go and fast.go. A mode
+// drives the roles, and its step function lists the messages it handles.
 type mode interface {
-	start() // the roles are set up
+	start() // called once the roles are set up
 
-	// Inputs, while the replica is active.
+	// These methods receive the replica's inputs.
 	propose(accept *wire.Buffer) (wire.Slot, Outcome)
 	read(token uint64) Outcome
 	transfer(to wire.NodeID) (Outcome, error)
 	tick()
-	sensible(m *wire.Message) bool // whether m's ballot and scope fit the algorithm
+	sensible(m *wire.Message) bool // reports whether m's ballot and scope are valid in this mode
 	step(m *wire.Message, from int)
-	recorded(o ownRecord) // one of our own votes, or promises for a single slot, is durable
-	skipTo(s wire.Slot)   // a snapshot is about to replace the slots up to s
+	recorded(o ownRecord) // called when one of our own votes or per-slot promises becomes durable
+	skipTo(s wire.Slot)   // called before a snapshot replaces the slots up to s
 
-	// Calls from the roles.
+	// The roles call these methods.
 	learnerMode
 	readMode
-	lead(found []foundVote) // phase 1 for all slots has succeeded, and found these votes
+	lead(found []foundVote) // called when phase 1 for all slots succeeds, with the votes it found
 
-	// A replica is passive while it may have forgotten something (suspect.go), or learned something wrong (dispute.go).
-	suspend()                                // it becomes passive: its proposals end
-	listen(m *wire.Message)                  // meanwhile: learn what is chosen, and nothing else
-	rejoin(promised wire.Ballot) wire.Ballot // healed: what to promise, when others know of promises up to this one
-	uncount(i int)                           // node i has forgotten: its promises and votes no longer count
+	// These methods concern passive replicas. A replica is passive while it may have lost votes (vote_recovery.go) or
+	// may have learned wrong values (divergence.go).
+	suspend()               // ends our proposals when the replica becomes passive
+	listen(m *wire.Message) // replaces step while passive, and only learns chosen values
+	// returns the ballot to promise after recovery, given the peers' highest promise
+	rejoin(promised wire.Ballot) wire.Ballot
+	uncount(i int) // discards the promises and votes of node i, which has lost them
 
-	// Outputs.
-	output() // the output is about to be handed out
+	// These methods produce the replica's outputs.
+	output() // called just before Output returns
 	status(st *Status)
 	heldLease() Lease
 	restful(up []wire.NodeID) bool

@@ -5,14 +5,14 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// multi is Multi-Paxos (Paxos Made Simple, section 3). A leader runs phase 1 once, for all slots, and then only phase 2
-// for each slot.
+// multi implements Multi-Paxos (Paxos Made Simple, section 3). A leader runs phase 1 once for all slots, and then only
+// phase 2 for each slot.
 //
-//	election.go   nobody leads
-//	proposer.go   Probe, then phase 1: Prepare, Promise
-//	leader.go     phase 2: Accept to all; heartbeats, repeats
-//	follower.go   the answers to a candidate or a leader
-//	this file     what each message means; votes; reads
+//	election.go  detecting that there is no leader
+//	proposer.go  pre-vote, then phase 1 (Prepare, Promise)
+//	leader.go    phase 2 (Accept), heartbeats and retransmission
+//	follower.go  replies to a candidate or a leader
+//	this file    message dispatch, votes and reads
 type multi struct{ *Replica }
 
 func (r multi) start() {}
@@ -36,7 +36,7 @@ func (r multi) step(m *wire.Message, from int) {
 	}
 }
 
-// lead begins a leadership. The rounds that confirm its reads count from 1 again.
+// lead makes this replica the leader. The heartbeat rounds that confirm reads restart at 1.
 func (r multi) lead(found []foundVote) {
 	for i := range r.peers {
 		if !plant.Is(plant.RoundsOfEarlierLead) {
@@ -57,7 +57,7 @@ func (r multi) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	return r.proposer.leading.propose(accept)
 }
 
-// onAccept answers phase 2 (P1a again: vote unless a higher ballot was promised).
+// onAccept handles phase 2: it votes unless a higher ballot was promised (P1a).
 func (r multi) onAccept(m *wire.Message, from int) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -66,19 +66,22 @@ func (r multi) onAccept(m *wire.Message, from int) {
 		r.raise(m.Ballot, "another node leads")
 	}
 	r.follow(m.From, m.Ballot)
-	r.learner.noteChosen(m.Ballot, m.Chosen)                                    // first: it makes room for the vote
-	if r.acceptor.vote(m) && !r.members.configOf(m.Slot).replicas.has(r.self) { // a read replica only keeps the value
+	// before voting, because advancing the prefix frees space for the vote
+	r.learner.noteChosen(m.Ballot, m.Chosen)
+	if r.acceptor.vote(m) && !r.members.configOf(m.Slot).replicas.has(r.self) {
+		// a read replica stores the value without acknowledging it
 		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
 	}
 }
 
 // onAccepted counts a peer's votes. Slots may reach their quorum in any order.
 func (r multi) onAccepted(m *wire.Message, from int) {
-	if !r.incarnations.fresh(m, from) || r.members.onlyReads(from) { // it has yet to learn that it is a read replica
+	if !r.incarnations.fresh(m, from) || r.members.onlyReads(from) {
+		// a read replica votes only if it does not know its role yet
 		return
 	}
 	p := &r.peers[from]
-	p.noteVotes(m) // even if it counts for nothing
+	p.noteVotes(m) // even if the vote is not counted below
 	if !plant.Is(plant.VoteNoPromise) {
 		p.promised = max(p.promised, m.Ballot)
 	}
@@ -105,8 +108,8 @@ func (r multi) recorded(o ownRecord) {
 	}
 }
 
-// countsAt reports whether this replica counts votes at ballot b. A leader counts those at its own ballot. With other
-// learners than one, everybody who is told of votes counts them.
+// countsAt reports whether this replica counts votes at ballot b. A leader counts the votes at its own ballot. Unless
+// Config.Learn is LearnOne, every node counts all votes that it receives.
 func (r multi) countsAt(b wire.Ballot) bool {
 	return r.proposer.leading != nil && b == r.election.ballot || r.c.Learn != LearnOne
 }
@@ -130,7 +133,7 @@ func (r multi) tick() {
 	l.spreadTick()
 }
 
-// read makes the leader ask, with its next heartbeat, whether a quorum still follows it.
+// read queues a read and has the leader confirm, with a heartbeat round, that a quorum still follows it.
 func (r multi) read(token uint64) Outcome {
 	l := r.proposer.leading
 	if l == nil {
@@ -148,19 +151,19 @@ func (r multi) read(token uint64) Outcome {
 	return Taken
 }
 
-// confirms asks for a quorum of votes: while these nodes follow us, no other leader can finish phase 1.
+// confirms requires a phase 2 quorum. While these nodes follow us, no other leader can complete phase 1.
 func (r multi) confirms(answered nodeSet) bool { return r.members.canChoose(answered) }
 
-// readSlot is only a fallback: read gives each read the leader's slot.
+// readSlot is only a fallback, because read assigns each read its slot when it is queued.
 func (r multi) readSlot() wire.Slot { return r.acceptor.lastVoted() }
 
 func (r multi) source() (wire.NodeID, wire.Slot) { return r.learner.fromLeader() }
 
-// learned does nothing: followers learn from the watermark in the leader's next message.
+// learned does nothing, because followers learn from the chosen prefix in the leader's next message.
 func (r multi) learned(wire.Slot, *entry, wire.Ballot) {}
 
-// skipTo ends phase 1, or a leadership. Its Prepare asked for slots that are now in the snapshot, and what it proposed
-// there is decided.
+// skipTo makes a candidate or leader step down. Its Prepare asked for slots that the snapshot now covers, and its
+// proposals in those slots are already decided.
 func (r multi) skipTo(wire.Slot) {
 	if r.election.role == Preparing || r.election.role == Leader {
 		r.proposer.stepDown("a snapshot overtook its prepare")

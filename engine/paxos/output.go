@@ -2,90 +2,90 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// Output is what the replica wants done since the last Output. Every Frame in it carries one reference, which now
-// belongs to the caller. The slices are valid until the next call on the replica.
+// Output is the work that the replica has produced since the last call to Replica.Output. The caller owns one reference
+// to every Frame in it. The slices are valid until the next call on the replica.
 type Output struct {
-	Records  []wire.Record // to append to the log, in this order
-	LastLSN  wire.LSN      // number of the last record handed out so far, Records included
+	Records  []wire.Record // records to append to the write-ahead log, in this order
+	LastLSN  wire.LSN      // LSN of the last record produced so far, including Records
 	Messages []Outgoing
-	Chosen   []Chosen    // slots newly in the chosen prefix, in slot order, without gaps
-	Moved    []Moved     // values from Propose that left their slot
-	Reads    []ReadReady // reads that may be answered, or have failed
-	Events   []Event     // for logs, metrics and waiters
+	Chosen   []Chosen    // slots that joined the chosen prefix, in order and without gaps
+	Moved    []Moved     // proposed values that lost their slot
+	Reads    []ReadReady // reads that are confirmed or have failed
+	Events   []Event     // notifications for logs, metrics and waiting callers
 }
 
-// Outgoing is a frame to a peer. Gate says what it waits for: 0, nothing; otherwise it may leave only when this
-// replica's records up to that number are durable.
+// Outgoing is a frame to send to a peer. If Gate is not 0, the frame must not be sent until this replica's records up
+// to that LSN are durable.
 type Outgoing struct {
 	To    wire.NodeID
 	Frame *wire.Buffer
 	Gate  wire.LSN
 }
 
-// Chosen is a slot whose value is known. Value is a view into Frame.
+// Chosen is a slot and its chosen value. Value points into Frame.
 type Chosen struct {
 	Slot   wire.Slot
-	Ballot wire.Ballot // of this replica's vote for it: whoever proposed at that ballot in that slot proposed this value
-	Own    bool        // independent instances: it is what Propose put there. With a leader the ballot says it
+	Ballot wire.Ballot // ballot of this replica's vote; the proposer of that ballot proposed Value in this slot
+	Own    bool        // ModeBasic and ModeFast: Value came from our own Propose; in ModeMulti, check Ballot instead
 	Value  wire.Batch
 	Frame  *wire.Buffer
 }
 
-// Moved says that a value from Propose is no longer under way in slot From. It was proposed again in slot To; 0: its
-// outcome is unknown.
+// Moved reports that a value passed to Propose is no longer in flight in slot From. It was proposed again in slot To.
+// If To is 0, its outcome is unknown.
 type Moved struct{ From, To wire.Slot }
 
-// ReadReady answers Read: the state is fresh enough once every slot up to Slot is applied. If OK is false, leadership
-// was lost.
+// ReadReady is the result of a Read. The read may be served once every slot up to Slot is applied. If OK is false, the
+// read failed because leadership was lost.
 type ReadReady struct {
 	Token uint64
 	Slot  wire.Slot
 	OK    bool
 }
 
-// Outcome is the answer to Propose and Read.
+// Outcome is the immediate result of a request such as Propose or Read.
 type Outcome uint8
 
 const (
-	Taken     Outcome = iota // under way
-	NotLeader                // not here: ask Status().Leader
-	Busy                     // the window or the log is full, or applying lags too far behind
+	Taken     Outcome = iota // the request was accepted and is in progress
+	NotLeader                // send the request to Status().Leader instead
+	Busy                     // the window or the log is full, or the state machine lags too far behind
 )
 
 func (o Outcome) String() string { return [...]string{"taken", "not leader", "busy"}[o] }
 
-// EventKind is what an Event tells of.
+// EventKind identifies the type of an Event.
 type EventKind uint8
 
 const (
-	EventLeading      EventKind = iota // this replica leads at Ballot; Slot is the barrier; Holes were filled, Reproposed finished
-	EventLost                          // this replica no longer leads at Ballot, because of Reason
-	EventFollowing                     // Peer leads at Ballot
-	EventProbing                       // no leader is heard; asking whether an election could succeed
-	EventPreparing                     // phase 1 at Ballot
-	EventPeerBehind                    // Peer asked for slot Slot, which is only in a snapshot here
-	EventDiskStall                     // this replica's disk has finished nothing for StallTicks
-	EventSuspect                       // this replica may have forgotten votes, because of Reason, and does not vote
-	EventCannotHeal                    // so many others are suspect that this replica cannot be healed
-	EventHealed                        // this replica votes again
-	EventProposing                     // this replica takes proposals (independent instances; fast rounds: at Ballot)
-	EventResting                       // it no longer does, because of Reason; what is under way goes on
-	EventDuel                          // this replica's ballot met a higher Ballot in Slot
-	EventDisplaced                     // another value has Slot; this replica's goes to slot To
-	EventFinishing                     // Slot was left open by others; this replica finishes it
-	EventCollision                     // votes for several values in Slot at the fast Ballot (fast rounds, at the coordinator)
-	EventContact                       // connect to Peer, at Addr
-	EventChanging                      // this replica proposes a change of the membership in Slot
-	EventMembers                       // the configuration of Slot was chosen; slots from To on are its
-	EventInForce                       // the configuration of Slot is that of the next slot: To or later
-	EventChanged                       // at a leader: a quorum of the members of Slot has learned what was decided before them; they decide from slot To on
-	EventChangeFailed                  // ChangeMembers failed because of Reason; if it was proposed in a Slot, the change may still be made
-	EventEngaged                       // at a leader: auxiliary nodes are asked to vote, from Slot on
-	EventReleased                      // at a leader: they are no longer asked, from Slot on
-	EventForgot                        // at an auxiliary: its votes up to Slot are no longer needed
-	EventRemoved                       // this replica is no longer a member: the configuration of Slot decides slots from To on
-	EventDispute                       // another replica has learned other values up to Slot; this one doesn't vote until a majority has told theirs
-	EventAstray                        // Peer has learned other values up to Slot than a majority, this replica among them
+	EventLeading      EventKind = iota // we became leader at Ballot with barrier Slot; see Holes and Reproposed
+	EventLost                          // we lost leadership at Ballot because of Reason
+	EventFollowing                     // we now follow Peer, which leads at Ballot
+	EventProbing                       // we started a pre-vote because we hear no leader
+	EventPreparing                     // we started phase 1 at Ballot
+	EventPeerBehind                    // Peer requested Slot, which we have trimmed, so it needs a snapshot
+	EventDiskStall                     // our disk has completed no write for StallTicks
+	EventSuspect                       // we may have lost votes because of Reason, and stop voting to recover
+	EventCannotHeal                    // we cannot recover our votes because of Reason
+	EventHealed                        // we have recovered and vote again
+	EventProposing                     // we now accept proposals (ModeBasic; ModeFast at Ballot)
+	EventResting                       // we stopped accepting new proposals because of Reason
+	EventDuel                          // our ballot lost to the higher Ballot in Slot
+	EventDisplaced                     // another value won Slot, and ours moves to slot To
+	EventFinishing                     // we are finishing Slot, which other nodes left open
+	EventCollision                     // ModeFast coordinator: Slot has votes for several values at Ballot
+	EventContact                       // the engine should connect to Peer at Addr
+	EventChanging                      // we proposed a membership change in Slot
+	EventMembers                       // a configuration was chosen in Slot and decides the slots >= To
+	EventInForce                       // the configuration chosen in Slot took effect at slot To
+	EventChanged                       // leader: the change in Slot is complete, and applies to the slots >= To
+	EventChangeFailed                  // ChangeMembers failed because of Reason; if Slot is set, it may still apply
+	EventEngaged                       // leader: auxiliary nodes are asked to vote, starting at Slot
+	EventReleased                      // leader: auxiliary nodes are no longer asked, starting at Slot
+	EventForgot                        // auxiliary: our votes up to Slot are no longer needed
+	EventRemoved                       // the configuration chosen in Slot removes us, effective at slot To
+	EventDispute                       // a peer's log checksum differs at Slot; we stop voting until a majority decides
+	EventAstray                        // Peer's log up to Slot diverges from a majority that includes us
 )
 
 var eventNames = [...]string{
@@ -97,7 +97,8 @@ var eventNames = [...]string{
 
 func (k EventKind) String() string { return eventNames[k] }
 
-// Event is something that happened, for people and counters. Nothing in the protocol depends on it.
+// Event notifies the caller of something that happened in the replica. The replica's own state never depends on how
+// events are handled.
 type Event struct {
 	Kind       EventKind
 	Ballot     wire.Ballot
@@ -107,11 +108,12 @@ type Event struct {
 	Holes      int
 	Reproposed int
 	Reason     string
-	Addr       string // EventContact
-	Trial      bool   // EventContact: call Peer only there, to find out whether it is at Addr
+	Addr       string // the peer's address, for EventContact
+	Trial      bool   // for EventContact: dial Peer only at Addr, to verify that it is there
 }
 
-// Role is what a replica is doing about leadership.
+// Role is a replica's role in leader election. Probing means that it is running a pre-vote, and Preparing that it is a
+// candidate in phase 1.
 type Role uint8
 
 const (
@@ -119,80 +121,80 @@ const (
 	Probing
 	Preparing
 	Leader
-	Proposer // independent instances: taking proposals
+	Proposer // ModeBasic: the replica accepts proposals
 )
 
 func (r Role) String() string {
 	return [...]string{"follower", "probing", "preparing", "leader", "proposer"}[r]
 }
 
-// Status is a copy of a replica's state for those outside.
+// Status is a copy of a replica's state.
 type Status struct {
 	Role     Role
-	Leader   wire.NodeID // 0: not known
-	Ballot   wire.Ballot // own ballot when preparing or leading, else the leader's
+	Leader   wire.NodeID // the current leader, or 0 if unknown
+	Ballot   wire.Ballot // our own ballot as candidate or leader; otherwise the leader's
 	Promised wire.Ballot
-	Chosen   wire.Slot // chosen prefix
-	Heard    wire.Slot // up to here slots are chosen, as others say; it may be behind Chosen
+	Chosen   wire.Slot // end of the chosen prefix
+	Heard    wire.Slot // chosen prefix announced by the leader; may be below Chosen
 	Applied  wire.Slot
 	Trimmed  wire.Slot // slots up to here are only in a snapshot
-	Last     wire.Slot // highest slot with a vote, or Trimmed; independent instances: that is known to be in use
-	Alone    bool      // leader: no quorum has answered its last heartbeats
+	Last     wire.Slot // highest slot with a vote, or Trimmed; in ModeBasic, highest slot known to be in use
+	Alone    bool      // leader only: no quorum has replied to the last few heartbeats
 	InFlight int       // slots proposed here and not yet in the chosen prefix
 	Window   int
-	Reads    int   // that wait for a quorum to confirm that this replica leads
-	LogBytes int64 // bytes of the frames of the slots above Trimmed
+	Reads    int   // number of reads waiting for confirmation from a quorum
+	LogBytes int64 // total size of the frames of the slots above Trimmed
 
-	EvictedBytes int64 // of LogBytes: only on the disk
-	AheadBytes   int64 // of LogBytes: above the chosen prefix
-	PromiseBytes int64 // bytes of the promises collected
+	EvictedBytes int64 // the part of LogBytes that is only on disk
+	AheadBytes   int64 // the part of LogBytes that is above the chosen prefix
+	PromiseBytes int64 // total size of the promises collected
 
-	Suspect     string // why this replica does not vote; empty: it does
-	Healing     int    // suspect: nodes that have told all they know
-	HealQuorum  int    // suspect: how many have to
-	Incarnation uint64 // 0: never healed
+	Suspect     string // why this replica is recovering or checking for divergence; empty if it is not
+	Healing     int    // while Suspect is set, the number of peers that have replied in full
+	HealQuorum  int    // while Suspect is set, the number of peers that must reply
+	Incarnation uint64 // 0 if the replica has never recovered lost votes
 
-	Auxiliary bool // it is an auxiliary node
-	Engaged   bool // leader: auxiliary nodes are asked to vote
-	Voted     bool // it has voted for something, or knows of something that was chosen
+	Auxiliary bool // the replica is an auxiliary node
+	Engaged   bool // leader only: auxiliary nodes are being asked to vote
+	Voted     bool // the replica has voted in some slot or knows a chosen value
 
-	Members wire.Slot // in which the newest configuration was chosen; 0: that of the founding
-	Removed bool      // it is no member any more
-	Replica bool      // it is a read replica: it does not vote
+	Members wire.Slot // slot in which the newest configuration was chosen, or 0 for the initial one
+	Removed bool      // the replica has been removed from the membership
+	Replica bool      // the replica is a read replica, which does not vote
 
-	Ignored uint64 // messages dropped: senseless ballots, slots or senders
+	Ignored uint64 // messages dropped because of an invalid ballot, slot or sender
 	Stale   uint64 // messages refused because of a higher promise
 	Resent  uint64 // Accept frames sent again
-	Leased  uint64 // Prepares not answered because of a lease granted to another
+	Leased  uint64 // Prepares left unanswered because of a lease granted to another node
 
-	LeaseUntil int64 // leader: until when it holds the lease, by the time of Clock; 0: it does not
+	LeaseUntil int64 // leader only: lease expiry on the clock passed to Clock, or 0 without a lease
 
 	Refused uint64 // values refused because the log was full (Config.LogBytesMax, AheadBytesMax)
 
-	Basic  BasicStats // independent instances
-	Fast   FastStats  // fast rounds
-	Taking bool       // fast rounds: proposals are taken here
+	Basic  BasicStats // statistics for ModeBasic
+	Fast   FastStats  // statistics for ModeFast
+	Taking bool       // ModeFast: the replica accepts proposals
 }
 
-// FastStats counts what happened in fast rounds. Won and Displaced are counted on the proposers, the rest on the
-// coordinator.
+// FastStats holds the statistics of ModeFast. Each proposer counts Fast, Won and Displaced. The coordinator counts the
+// others.
 type FastStats struct {
-	Fast       uint64 // of Won: those that this replica saw chosen by a fast quorum
+	Fast       uint64 // slots in Won that this replica saw chosen by a fast quorum
 	Won        uint64 // slots chosen with the value that Propose put there
-	Displaced  uint64 // values that had to go to another slot
+	Displaced  uint64 // values that had to move to another slot
 	Collisions uint64 // slots with votes for several values
 	Recovered  uint64 // slots recovered at the classic ballot
-	Prepared   uint64 // of Recovered: those that needed promises for the slot alone
-	Holes      uint64 // of Prepared: those that got a no-op
-	HoleTicks  uint64 // sum of the ticks from the last sign of life in a hole to its recovery
+	Prepared   uint64 // slot recoveries that needed their own phase 1
+	Holes      uint64 // slots in Prepared that were filled with a no-op
+	HoleTicks  uint64 // total ticks from the last activity in each hole to its recovery
 }
 
-// BasicStats counts what happened to the instances of this replica, in ModeBasic.
+// BasicStats holds a replica's statistics for ModeBasic.
 type BasicStats struct {
-	Rounds    uint64 // ballots begun
-	Duels     uint64 // ballots given up for a higher one
+	Rounds    uint64 // ballots started
+	Duels     uint64 // ballots abandoned because of a higher one
 	Won       uint64 // slots chosen with the value that Propose put there
-	Displaced uint64 // values that had to go to another slot
-	Holes     uint64 // slots of others finished here, with a found value or a no-op
-	HoleTicks uint64 // sum of the ticks from the last sign of life in such a slot until it was chosen
+	Displaced uint64 // values that had to move to another slot
+	Holes     uint64 // slots left open by other nodes that this replica finished
+	HoleTicks uint64 // total ticks from the last activity in each hole until it was chosen
 }

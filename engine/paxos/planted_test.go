@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// What can go wrong: the random schedules stop seeing what a suspect replica must not do. Each bug of healing is planted in
-// turn, and one of the schedules must find it.
+// TestPlanted checks that the random schedules and scripted scenarios are able to find bugs. It plants each known bug
+// in turn and requires that a schedule or scenario detects it.
 func TestPlanted(t *testing.T) {
 	const most = 30000
 	for _, p := range []struct {
@@ -93,8 +93,8 @@ func TestPlanted(t *testing.T) {
 	t.Run(plant.LeftOutBallotsReused.String(), func(t *testing.T) { told(t, plant.LeftOutBallotsReused, leftOut) })
 }
 
-// told plays a story to its end, with the bug and without: only with it may something be broken. For what happens too rarely by
-// chance to wait for.
+// runScenario runs a scripted scenario with and without the bug, and checks that it fails only with the bug. It is used
+// for bugs that random schedules hit too rarely.
 func told(t *testing.T, bug plant.Bug, story func(c *simCluster)) {
 	for _, b := range []plant.Bug{bug, plant.None} {
 		plant.Choose(b)
@@ -115,15 +115,15 @@ func told(t *testing.T, bug plant.Bug, story func(c *simCluster)) {
 	}
 }
 
-// What can go wrong: incarnations are carried around and decide nothing. The story of testdata/17_stale_life: with the bug two
-// values are chosen in one slot. (It takes five nodes, a candidate whose Prepare reaches one of them, and that one's promise
-// overtaken by its healing.)
+// stalePromise is a scenario in which a promise from an earlier incarnation arrives late. If incarnations are ignored,
+// two values are chosen in one slot. It needs five nodes: a candidate's Prepare reaches one node, and that node loses
+// its promise and recovers before the Promise is delivered. A trace in testdata shows the same scenario.
 func staleLife(c *simCluster) {
 	(&trace{c: c, quiet: true}).elect(failing{}, c.node(2))
-	c.candidate(1) // only node 5 hears of it, and its promise is slow
+	c.candidate(1) // only node 5 receives the Prepare, and its Promise is delayed
 	c.to(wire.KindPrepare, 1, 5)
-	c.healing(5, 2, 3, 4) // it has lost the promise
-	// Node 2, which still leads, has "a" chosen by 2, 4 and 5.
+	c.healing(5, 2, 3, 4) // node 5 loses its promise and recovers
+	// Node 2, which still leads, gets "a" chosen by nodes 2, 4 and 5.
 	c.propose(c.node(2), "a")
 	c.sync(c.node(2), 1<<30)
 	for _, n := range []wire.NodeID{4, 5} {
@@ -144,8 +144,8 @@ func staleLife(c *simCluster) {
 	}
 }
 
-// What can go wrong: two leaders' changes are made from the same members, both are chosen, and both count (testdata/mc_members_two_changes). By
-// chance it happens too rarely.
+// twoChanges is a scenario in which two leaders propose changes to the same configuration and both changes are chosen.
+// Only the first may take effect. A trace in testdata shows the same scenario.
 func twoChanges(c *simCluster) {
 	tr := &trace{c: c, quiet: true}
 	wants := func(leader, gone wire.NodeID, heard ...wire.NodeID) {
@@ -161,7 +161,7 @@ func twoChanges(c *simCluster) {
 	c.propose(c.node(1), "a")
 	c.propose(c.node(1), "b")
 	c.sync(c.node(1), 1<<30)
-	c.net = nil // nobody hears of them
+	c.net = nil // no other node receives these proposals
 	wants(1, 5, 2)
 	c.side = map[wire.NodeID]bool{2: true}
 	tr.elect(failing{}, c.node(3))
@@ -169,11 +169,11 @@ func twoChanges(c *simCluster) {
 	wants(3, 1, 4, 5)
 	c.side = nil
 	c.start(c.node(1))
-	c.settle(80, func() bool { return false }) // somebody leads by then
+	c.settle(80, func() bool { return false }) // long enough to elect a leader
 }
 
-// What can go wrong: a healed node leaves out the ballots that it may have forgotten, and has forgotten after a restart that it
-// does (testdata/27_left_out).
+// skippedBallots is a scenario in which a node recovers, skips the ballots that it may have used, and then restarts. It
+// must still skip those ballots after the restart. A trace in testdata shows the same scenario.
 func leftOut(c *simCluster) {
 	(&trace{c: c, quiet: true}).elect(failing{}, c.node(2))
 	c.candidate(5)
@@ -186,11 +186,12 @@ func leftOut(c *simCluster) {
 	c.candidate(5)
 }
 
-// What can go wrong: a node on an older copy of its directory votes before anybody can tell it (testdata/32_back_promise). With the
-// bug two values are chosen in one slot.
+// olderCopy is a scenario in which a node restarts from an older copy of its data directory. If it votes without the
+// startup check, two values are chosen in one slot. A trace in testdata shows the same scenario.
 func olderCopy(c *simCluster) {
 	(&trace{c: c, quiet: true}).elect(failing{}, c.node(1))
-	// Node 2 leads by the promises of 3 and 5. Node 1 hears nothing of it, and node 5's is lost.
+	// Node 2 becomes leader with promises from nodes 3 and 5. Node 1 does not notice, and node 5 then loses its
+	// promise.
 	c.candidate(2)
 	for _, n := range []wire.NodeID{3, 5} {
 		c.to(wire.KindPrepare, 2, n)
@@ -198,7 +199,7 @@ func olderCopy(c *simCluster) {
 	}
 	c.crash(c.node(5), 0)
 	c.rot(c.node(5), 1)
-	c.node(5).suspect, c.rotted = "", false // it does not know
+	c.node(5).suspect, c.rotted = "", false // node 5 is unaware of the loss
 	c.start(c.node(5))
 	c.asks(5, 1, 2)
 	c.propose(c.node(1), "a")
@@ -209,7 +210,7 @@ func olderCopy(c *simCluster) {
 	}
 }
 
-// asks has node n, which has started, ask others what they have seen of it.
+// runStartupCheck exchanges the startup check messages between the restarted node n and the given peers.
 func (c *simCluster) asks(n wire.NodeID, others ...wire.NodeID) {
 	for _, other := range others {
 		c.to(wire.KindBack, n, other)
@@ -217,15 +218,16 @@ func (c *simCluster) asks(n wire.NodeID, others ...wire.NodeID) {
 	}
 }
 
-// What can go wrong: a node is asked for its promises only, and an older copy ends with the same slot, but lacks the vote at a higher ballot
-// there (testdata/33_back_vote). With the bug two values are chosen in one slot.
+// olderVote is a scenario in which an older copy of a log ends at the right slot but lacks a higher-ballot vote in it.
+// If the startup check does not treat a vote as a promise, two values are chosen in one slot. A trace in testdata shows
+// the same scenario.
 func olderVote(c *simCluster) {
 	(&trace{c: c, quiet: true}).elect(failing{}, c.node(1))
 	c.propose(c.node(1), "a")
 	c.sync(c.node(1), 1<<30)
 	c.to(wire.KindAccept, 1, 5)
 	c.net = nil
-	// Node 2 leads by the promises of 3 and 4, and has a no-op chosen in that slot by 2, 3 and 5.
+	// Node 2 becomes leader with promises from nodes 3 and 4, and gets a no-op chosen in that slot by nodes 2, 3 and 5.
 	c.candidate(2)
 	for _, n := range []wire.NodeID{3, 4} {
 		c.to(wire.KindPrepare, 2, n)
@@ -237,11 +239,11 @@ func olderVote(c *simCluster) {
 		c.to(wire.KindAccepted, n, 2)
 	}
 	c.crash(c.node(5), 0)
-	c.rot(c.node(5), 3) // the promise and the votes in slots 1 and 2
+	c.rot(c.node(5), 3) // lose the promise and the votes in slots 1 and 2
 	c.node(5).suspect, c.rotted = "", false
 	c.start(c.node(5))
 	c.asks(5, 1, 2, 3, 4)
-	// Node 1, which has voted for a, would be promised by 4 and 5, at the second try.
+	// Node 1, which voted for "a", asks nodes 4 and 5 for promises. With the bug it gets them on the second attempt.
 	for range 2 {
 		c.candidate(1)
 		for _, n := range []wire.NodeID{4, 5} {
@@ -257,7 +259,7 @@ func olderVote(c *simCluster) {
 	}
 }
 
-// violates plays a schedule and returns how it fails; "" if it does not.
+// violates runs a random schedule and returns its failure message, or "" if it passes.
 func violates(t *testing.T, mode Mode, seed uint64) (found string) {
 	return fails(func() { randomSchedule(failing{t}, mode, seed) })
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// promises collects the votes that acceptors report for all slots from one on, and picks each slot's value (P2c). The
-// proposer uses it in phase 1, and healing uses it to recover forgotten votes; never both at a time.
+// promises collects the votes that acceptors report for the slots >= from, and picks each slot's value (P2c). The
+// proposer uses it in phase 1 and recovery uses it to restore lost votes, but never at the same time.
 type promises struct {
 	*env
 	log     *slotLog
@@ -14,11 +14,11 @@ type promises struct {
 	members *membership
 	learner *learner
 
-	from  wire.Slot      // first slot asked for
-	parts []promiseParts // by node index
+	from  wire.Slot      // first slot requested
+	parts []promiseParts // each node's promise, indexed like env.nodes
 }
 
-// restart begins to collect for the slots above the chosen prefix.
+// restart starts a new collection for the slots above the chosen prefix.
 func (ps *promises) restart() {
 	ps.from = ps.learner.chosen + 1
 	ps.drop()
@@ -39,12 +39,12 @@ func (ps *promises) reset(i int) {
 	ps.parts[i].restart(ps.from)
 }
 
-// overdue reports whether node i's promise is incomplete, and it is time to ask again.
+// overdue reports whether node i's promise is incomplete and the request should be resent.
 func (ps *promises) overdue(i int) bool {
 	return !ps.parts[i].whole && ps.now-ps.parts[i].asked >= uint64(ps.c.RetransmitTicks)
 }
 
-// bytes is the size of the frames that promises hold.
+// bytes returns the total size of the collected frames.
 func (ps *promises) bytes() (total int64) {
 	for i := range ps.parts {
 		for _, fs := range [...][]*wire.Buffer{ps.parts[i].frames, ps.parts[i].early} {
@@ -56,7 +56,7 @@ func (ps *promises) bytes() (total int64) {
 	return total
 }
 
-// highest is the highest ballot that a whole promise names.
+// highest returns the highest ballot in any complete promise.
 func (ps *promises) highest() (b wire.Ballot) {
 	for i := range ps.parts {
 		if p := &ps.parts[i]; p.whole {
@@ -68,25 +68,26 @@ func (ps *promises) highest() (b wire.Ballot) {
 	return b
 }
 
-// foundVote is what phase 1 found in one slot. In the end, Vote is what to propose.
+// foundVote is what phase 1 found in one slot. After merge, Vote is the value to propose.
 type foundVote struct {
 	choice
 	chosen bool // reported by a replica whose chosen prefix includes the slot
-	must   bool // the value may be chosen already
+	must   bool // the value may already be chosen, so it must be proposed again
 }
 
-// merge combines the promises of the quorum and our own votes, slot by slot from ps.from on. ok is false if a vote
-// lies so far above the chosen prefix that this replica has to catch up first. It can't leave such a vote out: the
+// merge combines the quorum's promises with our own votes, slot by slot starting at ps.from. ok is false if a vote is
+// so far above the chosen prefix that this replica must catch up first. Such a vote cannot be ignored, because its
 // value may be chosen.
 //
-// With fast ballots it matters who has reported: a node counts only if its promise is durable. So our own votes count
-// once our own promise is durable; after a crash before that, we might vote again at a ballot that we seemed to have
-// left. They don't count in healing, when others are asked for what this replica has lost of them.
+// With fast ballots the set of reporting nodes affects the result, and a node may count as a reporter only if its
+// promise is durable. Our own votes therefore count only if ownDurable is set. Otherwise we could crash, lose the
+// promise, and vote at a ballot that we appeared to have left. Our own votes also do not count during recovery, when
+// some of them may have been lost.
 func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 	own := !ps.ballots.pairs || ownDurable
 	add := func(v wire.Vote, chosen bool) {
 		if v.Slot < ps.from {
-			return // learned since it was asked for
+			return // the slot was learned after the request was sent
 		}
 		i := int(v.Slot - ps.from)
 		for len(found) <= i {
@@ -137,18 +138,18 @@ func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 	return found, true
 }
 
-// promiseParts collects one peer's promise at the current ballot. The promise counts only when it is whole: when its
-// parts, in whatever order they came, cover every slot from the first that was asked for.
+// promiseParts collects one peer's promise at the current ballot. The parts may arrive in any order. The promise counts
+// only when it is complete, meaning that its parts cover the first requested slot and all later ones.
 type promiseParts struct {
-	frames []*wire.Buffer // in slot order, without a gap; one reference each
-	early  []*wire.Buffer // parts that overtook others; one reference each
+	frames []*wire.Buffer // parts in slot order, without gaps; one reference each
+	early  []*wire.Buffer // parts that arrived out of order; one reference each
 	need   wire.Slot      // first slot not covered by frames
 	asked  uint64         // tick of the last Prepare to this peer
 	whole  bool
-	ended  bool // the last part joined is the last of its burst
+	ended  bool // the last part in frames ends its burst
 }
 
-// earlyMax bounds the parts kept for later: a part can't overtake more than a burst.
+// earlyMax limits the number of out-of-order parts that are kept. A part cannot arrive more than one burst early.
 const earlyMax = 2 * PromiseBurst
 
 func (p *promiseParts) restart(from wire.Slot) {
@@ -161,7 +162,7 @@ func (p *promiseParts) restart(from wire.Slot) {
 	*p = promiseParts{frames: p.frames[:0], early: p.early[:0], need: from}
 }
 
-// add adds a part, and the early ones that follow it. It reports whether the promise covers more slots now.
+// add adds a part, along with any early parts that follow it, and reports whether the promise now covers more slots.
 func (p *promiseParts) add(m *wire.Message) (moved bool) {
 	if m.First > p.need && len(p.early) < earlyMax {
 		p.early = append(p.early, m.Frame.Retain())
@@ -187,7 +188,7 @@ func (p *promiseParts) join(f *wire.Buffer, m *wire.Message) {
 	p.need = m.Last + 1
 }
 
-// mustDecode decodes a frame that was decoded before.
+// mustDecode decodes a frame that is already known to be valid.
 func mustDecode(f *wire.Buffer) wire.Message {
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {

@@ -5,14 +5,15 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// proposer makes this replica the leader: the distinguished proposer of Paxos Made Simple, section 3.
+// proposer runs the elections that make this replica the leader, which is the distinguished proposer of Paxos Made
+// Simple, section 3. The replica moves through these roles:
 //
-//	Follower    the election is due: startProbe
-//	Probing     a quorum would promise: startPrepare
-//	Preparing   phase 1 for all slots. A quorum has promised: newLeader
-//	Leader      phase 2, slot by slot (leader.go)
+//	Follower   when the election timeout expires, startPreVote
+//	Probing    pre-vote; when a quorum would promise, startPrepare
+//	Preparing  phase 1 for all slots; when a quorum has promised, newLeader
+//	Leader     phase 2 for each slot (leader.go)
 //
-// stepDown leads back from each of these. Mode basic has no leader, and doesn't use the proposer.
+// stepDown returns to Follower from any role. ModeBasic has no leader and does not use the proposer.
 type proposer struct {
 	*env
 	log          *slotLog
@@ -28,13 +29,12 @@ type proposer struct {
 	reads        *reads
 	mode         interface{ lead(found []foundVote) }
 
-	grants  tally    // answers to Probe, then to Prepare
-	prepLSN wire.LSN // record of our own promise
+	grants  tally    // granted pre-votes while Probing, then promises
+	prepLSN wire.LSN // LSN of our own promise
 	leading *leader  // nil unless the role is Leader
 }
 
-// campaign starts an election when the leader has been silent for too long, and repeats the questions of one under
-// way.
+// campaign starts an election when the election timeout expires, and resends the requests of an election in progress.
 func (p *proposer) campaign() {
 	switch {
 	case p.election.due():
@@ -46,22 +46,23 @@ func (p *proposer) campaign() {
 	}
 }
 
-// startProbe asks the others whether an election could succeed, before it uses up a ballot and disturbs a working
-// leader. Without it, a node that was cut off would depose the leader each time it comes back.
+// startPreVote asks the other nodes whether an election could succeed, before using up a ballot and disrupting a
+// working leader. Without a pre-vote, a partitioned node would depose the leader each time it reconnects.
 func (p *proposer) startProbe() {
 	p.stepDown("its election failed")
 	if p.election.leasedFrom(p.c.Self) {
-		return // at the next tick again
+		return // retry at the next tick
 	}
 	p.election.restart()
 	if p.election.standsBack(p.c.Self) {
 		return
 	}
-	// A removed member may never learn the last slots that it voted in: the leader falls silent when the others decide alone.
+	// A removed member may never learn the last slots that it voted in, because the leader stops sending to it once the
+	// new configuration takes effect. So check the newest configuration, not only the current one.
 	p.members.checkRemoved(&p.members.newest().Membership)
 	next := p.ballots.next()
 	p.election.giveUpLeader()
-	if p.members.onlyReads(p.self) { // its leader may rest (rest.go), and this wakes it as a probe would
+	if p.members.onlyReads(p.self) { // a read replica sends no pre-vote, so wake a quiescent leader with Back
 		p.sendTo(p.members.voters, &wire.Message{Kind: wire.KindBack, Incarnations: p.incarnations.stamp}, 0)
 	}
 	if p.disk.busy() && p.disk.stalled || next == 0 || !p.members.mayLead() {
@@ -86,26 +87,27 @@ func (p *proposer) onProbeAck(m *wire.Message, from int) {
 		p.countProbe(m.Ballot, from)
 		return
 	}
-	// Refused by a node that is ahead, perhaps because this one is too far behind. Perhaps no other node reaches a quorum
-	// (docs/faults.md F4), so catch up from that node. The next refusal asks for more.
+	// A node that is ahead of us refused, perhaps because we are too far behind. We may be the only node that can reach
+	// a quorum (docs/faults.md F4), so catch up from that node. Each further refusal fetches more slots.
 	if p.election.role == Probing && m.Ballot == p.election.ballot && m.Chosen > p.learner.chosen {
 		p.learner.ask(m.From, min(m.Chosen, p.learner.chosen+fetchSlots))
 	}
 }
 
-// countProbe counts a grant. A quorum of them starts phase 1.
+// countPreVote counts a granted pre-vote and starts phase 1 once a quorum has granted it.
 func (p *proposer) countProbe(b wire.Ballot, from int) {
 	if p.election.role == Probing && p.countGrant(b, from) {
 		p.startPrepare()
 	}
 }
 
-// countGrant counts that node i grants ballot b, and reports whether that makes a quorum in every configuration.
+// countGrant counts node i's grant of ballot b, and reports whether the grants now form a quorum in every
+// configuration.
 func (p *proposer) countGrant(b wire.Ballot, i int) bool {
 	if b != p.grants.ballot {
 		return false
 	}
-	twice := p.grants.add(b, i) - p.grants.nodes.size() // 0, unless a bug is planted
+	twice := p.grants.add(b, i) - p.grants.nodes.size() // always 0, unless a test has planted a double-counting bug
 	return p.hasQuorum(p.members.configs, twice) && p.hasQuorum(p.members.proposed, twice)
 }
 
@@ -119,9 +121,8 @@ func (p *proposer) hasQuorum(configs []configuration, twice int) bool {
 	return true
 }
 
-// startPrepare begins phase 1, at once for every slot above the chosen prefix (Paxos Made Simple, section 3: one
-// prepare for infinitely many instances). Prepare waits until our own promise is durable, so no ballot is ever used
-// twice, even after a crash.
+// startPrepare starts phase 1 for all slots above the chosen prefix at once (Paxos Made Simple, section 3). The Prepare
+// waits until our own promise is durable, so no ballot is ever used twice, even after a crash.
 func (p *proposer) startPrepare() {
 	if p.election.ballot <= p.acceptor.promised {
 		p.stepDown("a higher ballot was promised")
@@ -160,16 +161,17 @@ func (p *proposer) askPromise(i int) {
 	}
 }
 
-// repeatPrepare asks the nodes again that have not answered for RetransmitTicks. Those that have promised everything
-// get a Prepare for no slot, as often as a leader would send heartbeats. Otherwise their patience would end while the
-// candidate still collects long promises from others, and they would begin an election at a higher ballot.
+// repeatPrepare resends the Prepare to nodes that have not replied within RetransmitTicks. Nodes whose promise is
+// complete get a Prepare that covers no slots, once per heartbeat interval. Otherwise their election timeout could
+// expire while we are still collecting large promises from other nodes, and they would start an election at a higher
+// ballot.
 func (p *proposer) repeatPrepare() {
 	for i := range p.peers {
 		answer := &p.promises.parts[i]
 		switch {
 		case i == p.self || !p.members.voters.has(i):
 		case p.disk.durable < p.prepLSN:
-			answer.asked = p.now // the first Prepare still waits for the disk, and more would only wait with it
+			answer.asked = p.now // the first Prepare is still waiting for the disk, and a repeat would wait too
 		case p.promises.overdue(i):
 			p.askPromise(i)
 		case answer.whole && p.now-answer.asked >= uint64(p.c.HeartbeatTicks):
@@ -191,7 +193,7 @@ func (p *proposer) awaits(m *wire.Message, from int) bool {
 	return p.election.role == Preparing && m.Ballot == p.election.ballot && !p.promises.parts[from].whole
 }
 
-// onPromise adds a part of a promise. After the last part of a burst it asks for the next one.
+// onPromise adds one part of a promise. After the last part of a burst, it requests the next burst.
 func (p *proposer) onPromise(m *wire.Message, from int) {
 	answer := &p.promises.parts[from]
 	if l := p.leading; l != nil && m.Ballot == p.election.ballot {
@@ -201,7 +203,8 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 	if !p.awaits(m, from) {
 		return
 	}
-	if m.Trimmed >= answer.need && !p.aux.nodes.has(from) { // only its snapshot has these slots; for auxiliaries see checkHeld
+	if m.Trimmed >= answer.need && !p.aux.nodes.has(from) {
+		// the peer has trimmed slots that we need; for auxiliaries, see checkHeld
 		p.stepDown("it is behind a snapshot")
 		p.learner.catchUpWith(m)
 		return
@@ -214,18 +217,18 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 		p.learner.catchUpWith(m)
 		return
 	}
-	p.election.restart() // there is progress, however much there is to report
+	p.election.restart() // a large promise must not time out while it makes progress
 	switch {
 	case answer.whole:
 		p.countPromise(from)
-	case answer.ended: // other parts may have come later
+	case answer.ended: // the burst is complete, even if m was not its last part
 		p.askPromise(from)
 	}
 }
 
-// countPromise counts node i's whole promise. A quorum makes this replica the leader.
+// countPromise counts node i's complete promise and makes this replica the leader once a quorum has promised.
 func (p *proposer) countPromise(i int) {
-	p.members.proposed = p.members.proposed[:0] // found again below
+	p.members.proposed = p.members.proposed[:0] // findChanges rebuilds the list below
 	if !p.countGrant(p.election.ballot, i) {
 		return
 	}
@@ -256,8 +259,9 @@ func (p *proposer) newLeader(found int) *leader {
 	return l
 }
 
-// onReject ends the use of a ballot because of a higher one. A prober has disturbed nobody yet, and asks again above
-// it. Others wait for a random while.
+// onReject abandons our ballot because a peer has promised a higher one. During a pre-vote no node has been disrupted
+// yet, so we retry immediately with a higher ballot. A candidate or leader steps down and waits for a random election
+// timeout.
 func (p *proposer) onReject(m *wire.Message) {
 	if m.Ballot != p.election.ballot || p.election.role == Follower || m.Promised <= m.Ballot {
 		return
@@ -269,7 +273,7 @@ func (p *proposer) onReject(m *wire.Message) {
 	p.stepDown("a higher ballot was promised")
 }
 
-// uncount forgets node i's promise, and what it said that it had learned.
+// uncount discards node i's promise and its reported chosen prefix.
 func (p *proposer) uncount(i int) {
 	p.grants.nodes = p.grants.nodes.without(i)
 	if p.leading != nil {
@@ -277,8 +281,8 @@ func (p *proposer) uncount(i int) {
 	}
 }
 
-// stepDown ends probing, preparing or leading. Our votes for what was proposed stay; the next leader finds out whether
-// it is chosen.
+// stepDown ends any pre-vote, phase 1 or leadership. Our votes for the values we proposed stay in the log, and the next
+// leader determines whether those values are chosen.
 func (p *proposer) stepDown(why string) {
 	if p.election.role == Follower {
 		return
@@ -298,7 +302,7 @@ func (p *proposer) stepDown(why string) {
 	p.election.restart()
 }
 
-// handOver ends this replica's leadership so that another node leads.
+// yieldLeadership steps down and delays our next election so that another node takes over.
 func (p *proposer) handOver(why string) {
 	b := p.election.ballot
 	p.stepDown(why)

@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// nodeSet is a set of members: bit i is the i-th of Config.Nodes.
+// nodeSet is a set of nodes. Bit i stands for env.nodes[i].
 type nodeSet uint64
 
 func (s nodeSet) has(i int) bool        { return s&(1<<i) != 0 }
@@ -17,9 +17,8 @@ func (s nodeSet) without(i int) nodeSet { return s &^ (1 << i) }
 func (s nodeSet) size() int             { return bits.OnesCount64(uint64(s)) }
 func (s nodeSet) first() int            { return bits.TrailingZeros64(uint64(s)) }
 
-// tally collects what nodes grant at one ballot. It belongs to that ballot, counts a node once however often it repeats
-// itself, and starts over when the ballot changes. Promises kept from one ballot to the next are the classic way to
-// lose a chosen value.
+// tally collects the nodes that have granted, promised or voted at one ballot. It counts each node once and starts over
+// when the ballot changes. Carrying promises over from one ballot to the next is a classic way to lose a chosen value.
 type tally struct {
 	ballot wire.Ballot
 	nodes  nodeSet
@@ -28,7 +27,8 @@ type tally struct {
 // reset starts the tally of ballot b.
 func (t *tally) reset(b wire.Ballot) { *t = tally{ballot: b} }
 
-// add counts node i at ballot b, and returns how many nodes have granted b. Another ballot counts nothing.
+// add counts node i at ballot b and returns the number of nodes counted. If b is not the tally's ballot, it counts
+// nothing and returns 0.
 func (t *tally) add(b wire.Ballot, i int) int {
 	if b != t.ballot {
 		return 0
@@ -40,16 +40,17 @@ func (t *tally) add(b wire.Ballot, i int) int {
 	return t.nodes.size()
 }
 
-// majority is the quorum size of n nodes: any two majorities share a node.
+// majority returns the size of a majority of n nodes. Any two majorities share a node.
 func majority(n int) int { return n/2 + 1 }
 
-// fastQuorum is the smallest fast quorum of n nodes: any two share a node with any prepare nodes. With majorities that
-// is three quarters of n, rounded up (Fast Paxos, section 3.1, Quorum Requirement).
+// fastQuorum returns the smallest fast quorum size for n nodes, such that any two fast quorums and any phase 1 quorum
+// of size prepare share a node. With majorities this is three quarters of n, rounded up (Fast Paxos, section 3.1,
+// Quorum Requirement).
 func fastQuorum(n, prepare int) int { return (2*n-prepare)/2 + 1 }
 
-// higherVote is the rule that picks the value of a proposal. Of all votes that a promise quorum reports for a slot, the
-// one of the highest ballot has to be proposed again (Paxos Made Simple, section 2.2, P2c). Votes of equal ballots have
-// equal values, so a tie needs no rule.
+// higherVote returns the vote with the higher ballot. Of all votes that a phase 1 quorum reports for a slot, the one
+// with the highest ballot must be proposed again (Paxos Made Simple, section 2.2, P2c). Votes at the same ballot have
+// the same value, so ties do not matter.
 func higherVote(a, b wire.Vote) wire.Vote {
 	if b.Ballot > a.Ballot != (plant.Is(plant.LowestVoteWins) && a.Ballot != 0) {
 		return b
@@ -57,15 +58,15 @@ func higherVote(a, b wire.Vote) wire.Vote {
 	return a
 }
 
-// choice is the highest-ballot votes that a promise quorum reports for one slot. One ballot has one value, unless it is
-// fast.
+// choice collects the highest-ballot votes that a phase 1 quorum reports for one slot. They all have the same value
+// unless the ballot is fast.
 type choice struct {
-	wire.Vote             // the first value reported at the highest ballot; Ballot 0: nobody has voted
-	votes     int         // reports of it
+	wire.Vote             // first value reported at the highest ballot; Ballot is 0 if no node has voted
+	votes     int         // number of nodes that reported that value
 	others    []candidate // other values at that ballot
 }
 
-// candidate is a value and how many voted for it.
+// candidate is a value and the number of votes for it.
 type candidate struct {
 	wire.Vote
 	votes int
@@ -91,11 +92,12 @@ func (c *choice) add(v wire.Vote) {
 	}
 }
 
-// rule is what the choice depends on beside the votes.
-type rule struct{ reporters, nodes, quorum int } // nodes that have promised; all nodes; size of a fast quorum, 0: no ballot is fast
+// rule holds the inputs to choice.pick other than the votes: the number of nodes that have promised, the total number
+// of nodes, and the fast quorum size, which is 0 if the mode has no fast ballots.
+type rule struct{ reporters, nodes, quorum int }
 
-// pick returns the value to propose: of the highest-ballot votes the one that may have been chosen, or any. must
-// reports whether it may have been chosen.
+// pick returns the value to propose. Among the highest-ballot votes it picks the value that may have been chosen, or
+// any value if none can have been. must reports whether the value may have been chosen.
 func (c *choice) pick(r rule) (v wire.Vote, must bool) {
 	if r.quorum == 0 || !isFast(c.Ballot) {
 		return c.Vote, true
@@ -112,15 +114,16 @@ func (c *choice) pick(r rule) (v wire.Vote, must bool) {
 	return c.others[i-1].Vote, must
 }
 
-// chooseFast is higherVote's rule for a fast ballot, at which several values may have votes (Fast Paxos, section 3.1,
-// O4). counts is the votes for each value, and best is the index of the one to propose.
+// chooseFast picks the value to propose when the highest ballot is fast, so that several values may have votes (Fast
+// Paxos, section 3.1, O4). counts holds the number of votes for each value, and best is the index of the value to
+// propose.
 //
-// A value may have been chosen if its votes and all nodes that have not reported make a fast quorum. At most one value
-// can, because two fast quorums and the reporters share a node. It must be proposed again. If there is none, any value
-// may be proposed: here the one with most votes.
+// A value may have been chosen if its voters and all nodes that did not report together form a fast quorum. At most one
+// value qualifies, because any two fast quorums and the reporters share a node. That value must be proposed again. If
+// no value qualifies, any value may be proposed, and chooseFast picks the one with the most votes.
 //
-// So a value with fewer than quorum - (nodes - reporters) votes cannot have been chosen. A majority of all nodes would
-// be too much to ask for.
+// The threshold is therefore quorum - (nodes - reporters) votes. Requiring a majority of all nodes instead could miss a
+// chosen value.
 func chooseFast(counts []int, r rule) (best int, must bool) {
 	for i, n := range counts {
 		if n > counts[best] {

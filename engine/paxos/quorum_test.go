@@ -7,8 +7,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a repeat counts as a second node, or a grant of an older ballot as one of this ballot; then a minority
-// chooses.
+// TestTally checks that a tally counts neither a duplicate nor a grant of another ballot. Either mistake would let a
+// minority choose a value.
 func TestTally(t *testing.T) {
 	var ty tally
 	b1, b2 := wire.NewBallot(1, 1), wire.NewBallot(2, 2)
@@ -31,7 +31,7 @@ func TestTally(t *testing.T) {
 	}
 }
 
-// What can go wrong: two quorums without a common node, of any cluster size.
+// TestMajoritiesIntersect checks that any two majorities share a node, for every cluster size.
 func TestMajoritiesIntersect(t *testing.T) {
 	for n := 1; n <= wire.NodesMax; n++ {
 		if q := majority(n); 2*q <= n || q > n {
@@ -40,8 +40,8 @@ func TestMajoritiesIntersect(t *testing.T) {
 	}
 }
 
-// What can go wrong: sizes that do not intersect are taken, or ones that do are refused; or a setting is not read back as it was
-// written.
+// TestQuorums checks that quorum sizes are accepted exactly if the quorums intersect, and that they survive a round
+// trip through String and ParseQuorums.
 func TestQuorums(t *testing.T) {
 	for n := 1; n <= 9; n++ {
 		for p := 1; p <= n; p++ {
@@ -66,7 +66,8 @@ func TestQuorums(t *testing.T) {
 	}
 }
 
-// What can go wrong: a proposer picks a value that is not the one a lower ballot may have chosen (P2c).
+// TestHigherVote checks that a proposer picks the vote with the highest ballot, whose value may already be chosen
+// (P2c).
 func TestHigherVote(t *testing.T) {
 	none := wire.Vote{}
 	low := wire.Vote{Slot: 1, Ballot: wire.NewBallot(1, 3)}
@@ -80,7 +81,8 @@ func TestHigherVote(t *testing.T) {
 	}
 }
 
-// What can go wrong: a senseless configuration is taken and shows up as a hang later; or only its first fault is told.
+// TestConfigFaults checks that Validate rejects invalid configurations, which would otherwise cause hangs later, and
+// that it reports all errors rather than only the first.
 func TestConfigFaults(t *testing.T) {
 	good := Config{Group: 1, Self: 1, Nodes: []wire.NodeID{1, 2, 3}}
 	if err := good.Validate(); err != nil {
@@ -113,8 +115,8 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// What can go wrong: a frame with a good CRC and senseless content moves the ballot counter out of reach, makes the log grow
-// to its slot, or speaks for another node (docs/faults.md F36, F40).
+// TestInvalidMessages checks that well-formed messages with invalid content are ignored. They must not exhaust the
+// ballot counter, grow the log to a distant slot or use another node's ballot (docs/faults.md F36, F40).
 func TestSenselessMessages(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Seed: 1})
 	defer c.close()

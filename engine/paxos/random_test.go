@@ -17,10 +17,10 @@ var (
 	seedsFlag = flag.Uint64("paxos.seeds", 300, "number of random schedules")
 )
 
-// What can go wrong: any interleaving of loss, repetition, reordering, crashes with half-written disks, snapshots and
-// duels in which two replicas learn different values for a slot, an answer overtakes its record, a read misses a write
-// that was chosen before it was asked for, or, once the faults stop, nothing is chosen any more. Each schedule is drawn from
-// a seed; a failure prints mode and seed, and -paxos.mode and -paxos.seed replay it.
+// TestRandomSchedules runs random schedules with lost, duplicated and reordered messages, crashes with partial writes,
+// snapshots and competing proposers. It checks that replicas never learn different values for a slot, that no reply is
+// sent before its record is durable, that reads see all earlier writes, and that progress resumes once the faults stop.
+// A failure prints the mode and seed, which -paxos.mode and -paxos.seed replay.
 func TestRandomSchedules(t *testing.T) {
 	vital := map[Mode][]string{
 		ModeMulti: {"leading", "lost leadership", "holes", "reproposed", "lease reads", "auxiliaries engaged", "auxiliaries released", "votes forgotten"},
@@ -56,7 +56,7 @@ func randomSchedules(t *testing.T, mode Mode, vital []string) {
 	}
 	t.Log(total)
 	if n >= 100 {
-		// Anti-vacuity: schedules in which these never happen test nothing.
+		// Check that the schedules exercised each of these events, so that the test cannot pass vacuously.
 		for _, k := range append(vital, "peer behind", "installs", "crashes", "reads", "disk stall", "healed") {
 			if total[k] == 0 {
 				t.Errorf("in %d schedules there was not one: %s", n, k)
@@ -71,7 +71,7 @@ func randomSchedules(t *testing.T, mode Mode, vital []string) {
 func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	nodes := []int{1, 3, 3, 3, 5}[rng.IntN(5)]
-	if mode == ModeFast { // with three nodes a fast quorum is everybody, and the choice easy
+	if mode == ModeFast { // prefer larger clusters: with three nodes, a fast quorum is simply all of them
 		nodes = []int{1, 3, 4, 5, 5}[rng.IntN(5)]
 	}
 	alpha := 0
@@ -91,7 +91,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 	c.randomClocks(rng)
 	c.randomAuxiliary(seed)
 	if alpha != 0 && c.cfg.Fixed() == "" {
-		c.readReplica() // it takes no part in what follows, and members are healed all the same
+		c.readReplica() // it only syncs from here on, and must not prevent members from recovering
 	}
 	c.onEvent = func(nd *testNode, e Event) {
 		if e.Kind == EventPeerBehind && rng.IntN(3) == 0 && c.node(e.Peer).r != nil {
@@ -102,7 +102,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 		loss   = rng.IntN(20)
 		repeat = rng.IntN(20)
 		crash  = rng.IntN(8)
-		slow   = c.nodes[rng.IntN(nodes)] // syncs rarely
+		slow   = c.nodes[rng.IntN(nodes)] // this node rarely syncs if lazy is set
 		lazy   = rng.IntN(4) == 0
 		cut    [2]wire.NodeID // one direction of one link is down
 		rot    = rng.IntN(2) == 0
@@ -152,7 +152,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 		case k < 992:
 			cut = [2]wire.NodeID{}
 		case nd.r != nil:
-			nd.r.PeerGone(wire.NodeID(1 + rng.IntN(nodes))) // true or not
+			nd.r.PeerGone(wire.NodeID(1 + rng.IntN(nodes))) // the hint may be wrong
 			c.collect(nd)
 		}
 		if len(c.nodes) > nodes {
@@ -160,20 +160,20 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 		}
 	}
 	if mode == ModeBasic && c.cfg.Backoff == BackoffNone {
-		return c.stats // which may go on for ever, as one knows
+		return c.stats // proposers without back-off may livelock, so skip the liveness check
 	}
 	c.recovers()
 	return c.stats
 }
 
-// randomClocks draws, in half of the schedules with a leader, leases and clocks that run as far apart as they may.
+// randomClocks enables leases in half of the ModeMulti schedules, with random clock rates up to the allowed drift.
 func (c *simCluster) randomClocks(rng *rand.Rand) {
 	const ppm = 50_000
 	if c.cfg.Mode != ModeMulti || rng.IntN(2) == 0 {
 		return
 	}
 	c.cfg.Lease = 20 + rng.Int64N(600)
-	c.cfg.LeaseDrift = lease.Drift(c.cfg.Lease, ppm) + 2 // the clocks show whole units
+	c.cfg.LeaseDrift = lease.Drift(c.cfg.Lease, ppm) + 2 // allow for clock readings being rounded to whole units
 	for _, nd := range c.nodes {
 		nd.r.Close()
 		nd.clock = rng.Int64N(1e6)
@@ -183,7 +183,8 @@ func (c *simCluster) randomClocks(rng *rand.Rand) {
 	}
 }
 
-// randomAuxiliary makes some nodes of a third of the schedules with a leader auxiliary ones. It draws from numbers of its own.
+// randomAuxiliary turns some nodes into auxiliaries in a third of the ModeMulti schedules. It uses its own random
+// generator, so it does not affect the rest of the schedule.
 func (c *simCluster) randomAuxiliary(seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	n := len(c.nodes)
@@ -203,7 +204,7 @@ func (c *simCluster) randomAuxiliary(seed uint64) {
 	}
 }
 
-// randomQuorums draws sizes that intersect.
+// randomQuorums returns the default quorums or, one time in three, random valid quorum sizes.
 func randomQuorums(rng *rand.Rand, mode Mode, nodes int) (q Quorums) {
 	if rng.IntN(3) > 0 {
 		return q
@@ -216,7 +217,7 @@ func randomQuorums(rng *rand.Rand, mode Mode, nodes int) (q Quorums) {
 	return q
 }
 
-// recovers ends the faults and demands that a proposal is chosen and learned by everyone.
+// recovers stops all faults and checks that a new proposal is chosen and learned by every member.
 func (c *simCluster) recovers() {
 	c.onEvent = func(nd *testNode, e Event) {
 		c.countChange(nd, e)
@@ -234,7 +235,7 @@ func (c *simCluster) recovers() {
 	ok := c.settle(400, func() bool {
 		nd := c.leader()
 		if nd == nil || done != nil && done != nd {
-			done = nil // what a leader had not got chosen may be lost with it
+			done = nil // the proposal may have been lost with its leader, so propose again
 			return false
 		}
 		if done == nil {

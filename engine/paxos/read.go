@@ -5,41 +5,42 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// reads holds linearizable reads until a quorum has answered a question that was asked after them. The mode asks.
+// reads queues linearizable reads until a quorum has answered a confirmation round that started after they arrived. The
+// mode sends the rounds.
 type reads struct {
 	*env
 	mode readMode
 
 	queue     []pendingRead
-	roundOpen bool // the current output has a question, which further reads can share
+	roundOpen bool // the current Output already contains a round, which further reads can share
 }
 
-// readMode is what reads need of the mode.
+// readMode is the part of the mode that reads uses.
 type readMode interface {
-	confirms(answered nodeSet) bool // whether the answers of these nodes are enough
-	readSlot() wire.Slot            // for a confirmed read that has no slot yet
+	confirms(answered nodeSet) bool // reports whether replies from these nodes confirm a read
+	readSlot() wire.Slot            // returns the slot for a confirmed read that has none yet
 }
 
-// pendingRead is a read that waits for answers to a question that was asked after it.
+// pendingRead is a read that is waiting for a quorum to answer its confirmation round.
 type pendingRead struct {
 	token uint64
-	slot  wire.Slot // whose state is fresh enough; 0: the last one that a quorum has voted in by then
-	round uint64    // of questions
+	slot  wire.Slot // slot that must be applied before the read; if 0, readSlot decides on confirmation
+	round uint64    // the confirmation round that the read waits for
 }
 
-// Read asks for a slot whose applied state is fresh enough for a linearizable read. The slot is the chosen prefix at
-// this moment: every write acknowledged so far is in it. The read may be answered once a quorum, asked after this
-// moment, says that it has promised nothing higher; so no other leader can have chosen anything by then. Reads of one
-// output share a round. token comes back in Output().Reads. (Ongaro's thesis, section 6.4, describes the same for Raft;
-// for Paxos, Chubby's master reads are the case with a lease instead of the round.)
+// Read requests a slot whose applied state is recent enough for a linearizable read. The result appears in
+// Output().Reads with the same token. The slot is the current chosen prefix, which includes every write acknowledged so
+// far. The read is confirmed once a quorum, asked after this call, replies that it has promised no higher ballot, which
+// proves that no other leader has had a value chosen. Reads in the same Output share one round. (This is ReadIndex from
+// Ongaro's Raft thesis, section 6.4. Chubby's master reads use a lease instead of the round.)
 //
-// Where any node proposes, a quorum is asked how far it has voted: see readSlot.
+// In ModeBasic and ModeFast, the replica instead asks a quorum for their highest voted slot. See perSlot.readSlot.
 func (r *Replica) Read(token uint64) Outcome {
 	r.begin()
 	return r.mode.read(token)
 }
 
-// await queues a read. It is answered at once if this replica is a quorum by itself.
+// await queues a read. The read is confirmed immediately if this replica is a quorum by itself.
 func (rs *reads) await(q pendingRead) {
 	rs.queue = append(rs.queue, q)
 	if rs.mode.confirms(nodeSet(0).with(rs.self)) || plant.Is(plant.ReadUnconfirmed) {
@@ -47,8 +48,8 @@ func (rs *reads) await(q pendingRead) {
 	}
 }
 
-// confirm answers the reads of every round that enough nodes, this replica included, have answered. It returns the nodes that
-// confirmed the last of them; 0: no read was answered.
+// confirm releases the reads of every round that a quorum, counting this replica, has answered. It returns the nodes
+// that confirmed the last of those reads, or the empty set if it released none.
 func (rs *reads) confirm() (by nodeSet) {
 	n := 0
 	for _, q := range rs.queue {
@@ -59,7 +60,7 @@ func (rs *reads) confirm() (by nodeSet) {
 			}
 		}
 		if !rs.mode.confirms(answered) && !plant.Is(plant.ReadUnconfirmed) {
-			break // rounds only grow along the queue
+			break // later reads in the queue wait for the same round or a later one
 		}
 		if q.slot == 0 {
 			q.slot = rs.mode.readSlot()

@@ -7,29 +7,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The coordinator of fast rounds is the leader. It counts votes like any learner. The fast round may leave a slot open:
-// several values have votes there (a collision), too few nodes have voted, or nobody has used it. The coordinator
-// recovers such a slot with phase 2 at the classic ballot above its fast one.
+// This file implements the coordinator of fast rounds, which is the leader. It counts votes like any learner. A fast
+// round may leave a slot open because several values have votes (a collision), too few nodes have voted, or no node has
+// used the slot. The coordinator recovers such a slot by running phase 2 at the classic ballot paired with its fast
+// ballot.
 //
-// What it proposes there follows from the votes of a quorum whose members can't vote in that slot at the fast ballot
-// any more. A node that has voted there votes only once, so its vote is as good as a promise (coordinated recovery,
-// Fast Paxos, section 3.2). The others are asked for a promise for that slot alone.
+// It picks the value from the votes of a quorum whose members can no longer vote in that slot at the fast ballot. A
+// node votes only once at a fast ballot, so its vote also serves as a promise (coordinated recovery, Fast Paxos,
+// section 3.2). If those votes are not enough, the coordinator runs phase 1 for that slot alone.
 
-// recovery collects promises for one slot.
+// slotRecovery collects the promises for one slot that the coordinator is recovering.
 //
 // Invariant: classicOf(election.ballot) is this replica's promise for the slot.
 type recovery struct {
 	slot   wire.Slot
 	grants tally
 	found  choice
-	frames []*wire.Buffer // found has views into them; one reference each
-	lsn    wire.LSN       // record of our own promise
+	frames []*wire.Buffer // the frames that found points into; one reference each
+	lsn    wire.LSN       // LSN of our own promise
 	at     uint64         // tick of the last Prepare
-	began  uint64         // tick of the last sign of life in the slot
+	began  uint64         // tick of the last activity in the slot before recovery began
 }
 
-// lead finishes at the classic ballot what phase 1 found, and opens the fast round: from the next slot on, any node's
-// value may be voted for.
+// lead finishes the slots found in phase 1 at the classic ballot, and then opens all later slots to values from any
+// node.
 func (r *fast) lead(found []foundVote) {
 	l := r.proposer.newLeader(len(found))
 	l.finish(found, func(s wire.Slot, f *wire.Buffer) {
@@ -47,7 +48,8 @@ func (r *fast) sendAny() {
 	r.members.broadcast(&wire.Message{Kind: wire.KindAny, Ballot: r.open.ballot, Slot: r.open.from}, 0)
 }
 
-// reachable reports whether enough nodes answer for a fast quorum. Otherwise there is no point in waiting for one.
+// reachable reports whether enough nodes are responding to form a fast quorum. If not, there is no point in waiting for
+// one.
 func (l *leader) reachable() bool {
 	alive := l.alive()
 	for c := range l.members.configs {
@@ -73,8 +75,8 @@ func (r *fast) recoverEarly(s wire.Slot, e *entry) {
 	}
 }
 
-// recoverByVotes recovers slot s with the votes of a quorum, which serve as promises for the classic ballot. If the
-// chosen value isn't at hand, phase 1 asks for it.
+// recoverByVotes recovers slot s from the fast votes of a quorum, which serve as promises for the classic ballot. If we
+// do not have the value that must be proposed, it runs phase 1 to obtain the value.
 func (r *fast) recoverByVotes(s wire.Slot, e *entry) {
 	v := e.fast
 	counts := make([]int, len(v.values))
@@ -83,7 +85,7 @@ func (r *fast) recoverByVotes(s wire.Slot, e *entry) {
 	}
 	i, must := chooseFast(counts, r.ballots.rule(r.members.configOf(s), v.voters()))
 	f := r.valueAt(e, v.values[i].tag)
-	if f == nil && !must { // any will do
+	if f == nil && !must { // any value may be proposed, so use our own vote
 		f = e.frame
 		if e.ballot != v.ballot {
 			f = nil
@@ -97,7 +99,7 @@ func (r *fast) recoverByVotes(s wire.Slot, e *entry) {
 	r.proposeIn(s, copyAccept(wire.TrustedValue(f).Bytes()))
 }
 
-// valueAt returns a frame with the value that has a tag, among those received for a slot, or nil.
+// valueAt returns the frame received for e's slot whose value has the given tag, or nil.
 func (r *fast) valueAt(e *entry, tag uint64) *wire.Buffer {
 	if e.frame != nil && e.ballot == e.fast.ballot && e.tag() == tag {
 		return e.frame
@@ -105,10 +107,12 @@ func (r *fast) valueAt(e *entry, tag uint64) *wire.Buffer {
 	return e.fast.keeps(tag)
 }
 
-// keptMax bounds the values kept per slot. Collisions of more than two values are rare, and phase 1 can ask for them.
+// keptMax limits the extra values kept per slot. Collisions of more than two values are rare, and phase 1 can fetch a
+// missing value.
 const keptMax = 2
 
-// collided keeps the value of an Accept that came second, in case this replica has to recover the slot.
+// collided keeps the value of an Accept that arrived after we voted for another value, in case this coordinator must
+// recover the slot.
 func (r *fast) collided(m *wire.Message, e *entry) {
 	if r.proposer.leading == nil || m.Ballot != r.election.ballot {
 		return
@@ -121,7 +125,7 @@ func (r *fast) collided(m *wire.Message, e *entry) {
 	r.kept += int64(m.Frame.Len())
 }
 
-// keeps returns the kept frame of the value with a tag, or nil.
+// keeps returns the kept frame whose value has the given tag, or nil.
 func (v *fastVotes) keeps(tag uint64) *wire.Buffer {
 	for _, f := range v.kept {
 		if wire.TrustedValue(f).Tag() == tag {
@@ -131,7 +135,7 @@ func (v *fastVotes) keeps(tag uint64) *wire.Buffer {
 	return nil
 }
 
-// unkeep subtracts the frames that v keeps from the total; reset releases them.
+// unkeep subtracts the size of v's kept frames from r.kept. It does not release them; v.reset does.
 func (r *fast) unkeep(v *fastVotes) {
 	for _, f := range v.kept {
 		r.kept -= int64(f.Len())
@@ -171,7 +175,7 @@ func (u *recovery) release() {
 	u.frames = nil
 }
 
-// startRecovery asks for promises in slot s alone.
+// startRecovery runs phase 1 for slot s alone.
 func (r *fast) startRecovery(s wire.Slot, e *entry) {
 	b := classicOf(r.election.ballot)
 	u := &recovery{slot: s, grants: tally{ballot: b}, at: r.now, began: e.sent}
@@ -228,8 +232,8 @@ func (r *fast) recoveryRecorded(s wire.Slot, b wire.Ballot) {
 	r.countPromise(u, r.self)
 }
 
-// countPromise counts node i's promise. A quorum is then asked to vote for the value that the choice rule picks, or for
-// a no-op.
+// countPromise counts node i's promise. Once a quorum has promised, it proposes the value that choice.pick selects, or
+// a no-op if there are no votes.
 func (r *fast) countPromise(u *recovery, i int) {
 	if u.grants.add(u.grants.ballot, i); !r.members.configOf(u.slot).prepared(u.grants.nodes) {
 		return
@@ -249,7 +253,7 @@ func (r *fast) countPromise(u *recovery, i int) {
 	r.proposeIn(s, f)
 }
 
-// proposeIn runs phase 2 of slot s at the classic ballot, with an Accept that is not sealed yet.
+// proposeIn runs phase 2 for slot s at the classic ballot. f is an unsealed Accept frame.
 func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
 	b := classicOf(r.election.ballot)
 	e := r.log.ensure(s)
@@ -263,7 +267,8 @@ func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
 	r.acceptor.acknowledge(r.self, b, s, 0)
 }
 
-// recoverOpen repeats what recoveries wait for, and begins one for each slot that has been open for too long.
+// recoverOpen resends the unanswered messages of slot recoveries, and starts recovering each slot that has been open
+// for too long.
 func (r *fast) recoverOpen() {
 	for s := r.learner.chosen + 1; s <= min(r.used, r.learner.chosen+r.reach()); s++ {
 		e := r.log.ensure(s)
@@ -280,7 +285,8 @@ func (r *fast) recoverOpen() {
 			}
 		default:
 			if e.sent < r.proposer.leading.began || e.sent == 0 || e.frame == nil && r.learner.full(s) {
-				// The wait starts now: the slot is news, or its value was refused for lack of room until it is the next slot.
+				// Restart the timer. Either this leader has only just seen the slot, or we have no space for its value
+				// until the slot is the next one.
 				e.sent = r.now
 			}
 			if r.now-e.sent >= uint64(r.c.HoleTicks) {

@@ -7,12 +7,13 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Replica is one member of one group. It puts the roles together, and hands each input to the role or the mode that it
-// is for. The package comment says where to find them.
+// Replica is one member of one group. It combines the roles and passes each input to the role or mode that handles it.
+// The package comment lists the files that implement them.
 type Replica struct {
 	env
 
-	// A part points only to parts above it in this list. It calls the others through a small interface of its own.
+	// Each part holds pointers only to the parts above it in this list. It calls the other parts through a small
+	// interface that it defines.
 	log          slotLog
 	ballots      ballots
 	members      membership
@@ -30,9 +31,9 @@ type Replica struct {
 	mode mode
 }
 
-// New makes a replica. st is what was recovered, and belongs to the replica from now on; nil is an empty disk. The
-// first Output hands out the recovered chosen slots above the snapshot. New panics if the configuration is invalid: see
-// Config.Validate.
+// New returns a replica that starts from st, the state loaded from disk, and takes ownership of st. A nil st stands for
+// an empty disk. The first Output delivers the loaded chosen slots above the snapshot. New panics if c is invalid (see
+// Config.Validate).
 func New(c Config, st *State) *Replica {
 	if err := c.Validate(); err != nil {
 		panic("BUG: " + err.Error())
@@ -57,7 +58,7 @@ func New(c Config, st *State) *Replica {
 	return r
 }
 
-// assemble gives each part its recovered state and the parts that it uses.
+// assemble gives each part its loaded state and pointers to the parts that it uses.
 func assemble(c Config, st *State) *Replica {
 	r := &Replica{log: st.log, lease: newGrantor(&c)}
 	r.log.eviction.first = r.log.last() + 1
@@ -67,7 +68,7 @@ func assemble(c Config, st *State) *Replica {
 	}
 	r.ballots = ballots{self: c.Self, counter: st.Promised().Counter(), jump: wire.BallotJumpMax}
 	r.members = membership{env: &r.env, host: r}
-	r.mode = newMode(r) // it adjusts ballots and members
+	r.mode = newMode(r) // newMode modifies r.ballots and r.members
 	r.incarnations = incarnations{env: &r.env, remembered: st.incarnations}
 	r.election = election{env: &r.env, members: &r.members, lease: &r.lease}
 	r.audit = audit{env: &r.env, log: &r.log, members: &r.members, election: &r.election, host: r, sums: sums{on: c.Compares}}
@@ -93,7 +94,7 @@ func assemble(c Config, st *State) *Replica {
 	return r
 }
 
-// Output returns what is to be done since the last call. Type Output says who owns what.
+// Output returns the work produced since the last call. See the Output type for the ownership rules.
 func (r *Replica) Output() *Output {
 	r.begin()
 	r.acceptor.endOutput()
@@ -104,14 +105,15 @@ func (r *Replica) Output() *Output {
 	return &r.out
 }
 
-// Propose puts a batch into the next slot. accept was made by wire.NewAccept and holds the batch. The replica keeps the
-// reference only if the outcome is Taken. It doesn't check the batch: the caller vouches for it.
+// Propose proposes a batch in the next slot. accept must come from wire.NewAccept and hold the batch. The replica takes
+// over the caller's reference only if the outcome is Taken. The caller must ensure that the batch is valid, because
+// Propose does not check it.
 func (r *Replica) Propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	r.begin()
 	return r.mode.propose(accept)
 }
 
-// Tick advances the time by one unit.
+// Tick advances the replica's logical clock by one tick.
 func (r *Replica) Tick() {
 	r.begin()
 	r.now++
@@ -132,8 +134,8 @@ func (r *Replica) Tick() {
 	}
 }
 
-// checkDisk notices a disk that has finished nothing for too long. Its node may not lead: however lively its
-// heartbeats, nothing that it accepts becomes durable (docs/faults.md F22).
+// checkDisk detects a disk that has completed no write for StallTicks. Such a node must not lead: it can still send
+// heartbeats, but nothing that it accepts becomes durable (docs/faults.md F22).
 func (r *Replica) checkDisk() {
 	if r.disk.stalled || !r.disk.busy() || r.now-r.disk.moved < uint64(r.c.StallTicks) || plant.Is(plant.StalledDiskLeads) {
 		return
@@ -145,7 +147,7 @@ func (r *Replica) checkDisk() {
 	}
 }
 
-// Durable tells the replica that its records up to lsn are on the disk. Calls may skip and repeat numbers.
+// Durable tells the replica that its records up to lsn are on disk. Calls may skip or repeat LSNs.
 func (r *Replica) Durable(lsn wire.LSN) {
 	r.begin()
 	if !r.disk.advance(lsn, r.now) {
@@ -172,15 +174,16 @@ func (r *Replica) Applied(s wire.Slot) {
 	r.learner.markApplied(s)
 }
 
-// Trim forgets the slots up to and including s, which a durable snapshot has. Trimming beyond what is applied is a bug.
+// Trim discards the slots up to and including s, which must be covered by a durable snapshot. It panics if s has not
+// been applied.
 func (r *Replica) Trim(s wire.Slot) {
 	r.begin()
 	r.learner.trim(s)
 }
 
-// Installed tells the replica that a snapshot at slot s, received from a peer, is durable and is the state machine's
-// state now. h is the snapshot's configurations; nil if the membership never changes. Nothing is undone: neither the
-// promise, nor a chosen prefix that is already beyond s.
+// Installed tells the replica that a peer's snapshot at slot s is durable and has been loaded into the state machine. h
+// holds the snapshot's configurations, and may be nil if the membership never changes. Installed never lowers the
+// promise or the chosen prefix.
 func (r *Replica) Installed(s wire.Slot, h Memberships) {
 	r.begin()
 	if plant.Is(plant.InstallForgetsPromise) {
@@ -201,32 +204,33 @@ func (r *Replica) Installed(s wire.Slot, h Memberships) {
 		r.members.checkRemoved(&r.members.current().Membership)
 	}
 	r.learner.advance()
-	// Ask at once for the slots above the snapshot. A few ticks later the others may have trimmed them, and under load
-	// the next snapshot would be too old again.
+	// Request the slots above the snapshot immediately. The peers may trim them within a few ticks, and under load the
+	// next snapshot would be too old as well.
 	r.healing.askAll()
 	r.learner.sendFetch()
 }
 
-// Missed tells the replica that frames with values for this replica were dropped, and that there is room again. They
-// were proposals of ballot b up to slot s, or, with s 0, chosen values only. The replica soon asks for what it still
-// lacks. Otherwise a follower whose vote completes the quorum would get one slot with each of the leader's repeats, for
-// seconds after an election with many open slots.
+// Missed tells the replica that incoming frames with values were dropped and that there is space again. The frames were
+// proposals at ballot b up to slot s or, if s is 0, only chosen values. The replica then soon fetches the values it
+// lacks. Without this call, a follower that is needed for the quorum would receive only one slot per retransmission,
+// which takes seconds after an election with many open slots.
 func (r *Replica) Missed(b wire.Ballot, s wire.Slot) {
 	r.begin()
 	r.learner.missed(b, s)
 }
 
-// PeerGone is a hint that the process of node n is gone: its connections ended and its port is closed. The hint may be
-// late, missing or wrong. If n leads, the others start an election soon, without waiting for its silence to last. A
-// short random wait keeps two of them from the same tick. A leader that is alive after all is followed again at its
-// next heartbeat, and no probe succeeds while a quorum hears it.
+// PeerGone is a hint that node n's process has exited, because its connections closed and its port refuses new ones.
+// The hint may be late, missing or wrong. If n is the leader, this replica starts an election without waiting for the
+// election timeout, after a short random delay that keeps followers from starting in the same tick. A wrong hint is
+// harmless: the replica follows the leader again at its next heartbeat, and no pre-vote succeeds while a quorum hears
+// from the leader.
 func (r *Replica) PeerGone(n wire.NodeID) {
-	r.PeerBack(n) // if it comes back
+	r.PeerBack(n) // if n returns, it will need a heartbeat
 	r.election.leaderGone(n)
 }
 
-// Resign ends this replica's leadership because it is about to stop. It releases the lease, and the others need not
-// wait for its silence.
+// Resign gives up leadership because this replica is about to stop. It releases the lease, so the followers need not
+// wait for the lease to expire.
 func (r *Replica) Resign(why string) {
 	r.begin()
 	if r.proposer.leading != nil {
@@ -234,7 +238,7 @@ func (r *Replica) Resign(why string) {
 	}
 }
 
-// Close releases every frame the replica holds. Nothing may be called afterwards.
+// Close releases every frame that the replica holds. The replica must not be used afterwards.
 func (r *Replica) Close() {
 	r.begin()
 	r.promises.drop()
@@ -245,7 +249,7 @@ func (r *Replica) Close() {
 	r.log.dropTo(r.log.last())
 }
 
-// Config is the configuration with its defaults.
+// Config returns the replica's configuration with defaults applied.
 func (r *Replica) Config() Config { return r.c }
 
 // Status returns a copy of the replica's state.
@@ -267,18 +271,18 @@ func (r *Replica) Status() Status {
 	return st
 }
 
-// Held is how much of its bounded resources a replica uses. Status explains the fields.
+// Held is a replica's usage of its bounded resources. Status documents the fields.
 type Held struct {
 	LogBytes     int64
 	PromiseBytes int64
 	Reads        int
 }
 
-// Held is a cheap part of Status.
+// Held returns the replica's resource usage. It is cheaper than Status.
 func (r *Replica) Held() Held { return Held{r.log.bytes, r.promises.bytes(), len(r.reads.queue)} }
 
-// Choked reports whether nothing can be chosen because logs are full: this replica's, or, if it leads, those of too
-// many others.
+// Choked reports whether full logs prevent progress: either this replica's log is full, or it is the leader and the
+// nodes with log space do not form a quorum.
 func (r *Replica) Choked() bool {
 	if r.proposer.leading == nil || !r.learner.hasRoom() {
 		return !r.learner.hasRoom()
@@ -286,19 +290,20 @@ func (r *Replica) Choked() bool {
 	return !r.members.canChoose(r.proposer.leading.roomy())
 }
 
-// ChosenAt returns slot s of the chosen prefix. ok is false if it isn't chosen yet, trimmed or evicted. The frame stays
-// the replica's: Retain it before the next call.
+// ChosenAt returns slot s of the chosen prefix. ok is false if the slot is not chosen yet, or is trimmed or evicted.
+// The replica keeps ownership of the frame, so the caller must Retain it to use it after the next call.
 func (r *Replica) ChosenAt(s wire.Slot) (c Chosen, ok bool) { return r.learner.at(s) }
 
-// The rest of this file is what one role's findings mean to the others: healingHost and membershipHost.
+// The remaining methods implement recoveryHost and membershipHost, through which one part notifies the others.
 
-// standAside ends our proposals and any leadership, because this replica becomes passive.
+// becomePassive ends our proposals and any leadership because this replica is about to stop voting.
 func (r *Replica) standAside(why string) {
 	r.mode.suspend()
 	r.proposer.stepDown(why)
 }
 
-// peerForgot removes node i's promises and votes from the open tallies. Completed quorums stand: see healing.
+// peerForgot removes node i's promises and votes from the open tallies. Quorums that are already complete remain valid
+// (see the recovery type).
 func (r *Replica) peerForgot(i int) {
 	r.peers[i].voted, r.peers[i].promised = 0, 0
 	r.promises.reset(i)

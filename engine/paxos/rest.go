@@ -7,19 +7,19 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// A replica needs ticks only while it waits for something. A node may have thousands of idle groups, and lets them
-// rest: their time stands still until a message or a proposal arrives, and their leaders send no heartbeats. The node
-// knows from the frames of all groups which other nodes are up.
+// This file implements quiescence. A replica needs ticks only while it is waiting for something. A node may host
+// thousands of idle groups, so it lets them quiesce: they get no ticks, and their leaders send no heartbeats, until a
+// message or a proposal arrives. The node uses the traffic of all its groups to track which peers are up.
 //
-//   - A follower rests while its leader's node is up. Ticks begin again when that node falls silent (PeerGone), or
-//     the leader is removed, or shows that it has stepped down (abstains).
-//   - A leader rests when every live node that it feeds has answered it and has learned all chosen slots. A node that
-//     comes back (PeerBack) or looks for a leader gets heartbeats first.
+//   - A follower quiesces while its leader's node is up. It needs ticks again when that node stops responding
+//     (PeerGone), when the leader is removed, or when a message shows that the leader has stepped down (notePassive).
+//   - A leader quiesces when every live node that it replicates to has replied and has learned all chosen slots. A node
+//     that returns (PeerBack) or looks for a leader gets heartbeats before the leader quiesces again.
 //
-// Without leases, safety does not depend on time, and so not on any of this.
+// Groups with leases never quiesce. Without leases, safety does not depend on time, so quiescence cannot affect it.
 
-// Restful reports whether this replica needs no ticks for now. up is the other nodes that are heard of. Ask again after
-// each input, and when up has changed.
+// Restful reports whether this replica may quiesce, meaning that it needs no ticks for now. up lists the peers that are
+// known to be up. Call it again after each input and whenever up changes.
 func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.restful(up) }
 
 func (r multi) restful(up []wire.NodeID) bool {
@@ -32,10 +32,12 @@ func (r multi) restful(up []wire.NodeID) bool {
 	if r.election.role != Follower {
 		return false
 	}
-	if r.members.removed || len(r.members.current().Members) == 0 && r.election.leader == 0 { // others call it, if anybody does
+	if r.members.removed || len(r.members.current().Members) == 0 && r.election.leader == 0 {
+		// a removed or joining node only waits to be contacted
 		return true
 	}
-	if !r.members.current().Has(r.election.leader) { // there is no leader, or it was removed and steps down without a word
+	if !r.members.current().Has(r.election.leader) {
+		// there is no leader, or it was removed and will step down without notice
 		return false
 	}
 	from, upTo := r.source()
@@ -49,7 +51,7 @@ func (l *leader) restful(up []wire.NodeID) bool {
 		return false
 	}
 	if f := l.members.favourite(); f != l.c.Self && slices.Contains(up, f) && l.now+l.election.spread.rested >= l.handover.due {
-		return false // the wait for it has to begin, or has ended
+		return false // a tick is needed to start waiting for the preferred leader, or to transfer to it
 	}
 	here := nodeSet(0).with(l.self)
 	for i, n := range l.nodes {
@@ -64,13 +66,15 @@ func (l *leader) restful(up []wire.NodeID) bool {
 	return l.members.canChoose(here)
 }
 
-// AwaitsFavourite reports whether this replica leads, and waits for the time to hand over. If it rests, call Rested now and then.
+// AwaitsFavourite reports whether this replica leads and is waiting to transfer leadership to the preferred leader. If
+// the replica is quiescent meanwhile, the caller should call Rested periodically.
 func (r *Replica) AwaitsFavourite() bool {
 	return r.proposer.leading != nil && r.proposer.leading.handover.steady != 0
 }
 
-// Rested tells how many ticks this replica has gone without. They count as waiting for the favourite, if that node is among those that are up.
-// Thousands of groups that waited awake would keep their nodes so busy that no favourite ever seemed steady.
+// Rested tells the replica how many ticks it skipped while quiescent. They count toward the wait for the preferred
+// leader, provided that this node is in up. If thousands of groups had to stay awake for that wait, their nodes would
+// be so busy that no preferred leader would ever appear stable.
 func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
 	r.election.spread.rested += ticks
 	if l := r.proposer.leading; l != nil && ticks > 0 {
@@ -81,11 +85,11 @@ func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
 	}
 }
 
-// recallTicks is how often a replica that leads no more says so again while it knows of no successor.
+// repeatResignTicks is the interval at which a former leader repeats its Resign while it knows of no successor.
 const recallTicks = 2 * farewellTicks
 
-// recallTick repeats to resting followers that this replica no longer leads. The first message may be lost, and they
-// won't notice by themselves while the node is up.
+// repeatResignTick tells quiescent followers again that this replica no longer leads. The first message may have been
+// lost, and the followers would not notice by themselves while this node is up.
 func (e *election) recallTick() {
 	if e.c.Spread && e.role == Follower && e.leader == 0 && e.ballot.Node() == e.c.Self && e.now-e.beat >= recallTicks {
 		e.beat = e.now
@@ -93,8 +97,8 @@ func (e *election) recallTick() {
 	}
 }
 
-// PeerBack tells the replica that node n is heard of again after a while. If this replica leads, that one may have
-// forgotten it.
+// PeerBack tells the replica that node n is reachable again. If this replica leads, it sends heartbeats to n before it
+// quiesces, because n may no longer know the leader.
 func (r *Replica) PeerBack(n wire.NodeID) {
 	r.begin()
 	if i := r.index(n); i >= 0 && r.proposer.leading != nil {
@@ -102,8 +106,8 @@ func (r *Replica) PeerBack(n wire.NodeID) {
 	}
 }
 
-// sought notes that node index i looks for a leader. A leader has to tell it who leads. A follower has to find out
-// whether its own one still does.
+// noteSeeksLeader notes that the node with index i is looking for a leader. A leader must then send it a heartbeat, and
+// a follower must stay awake to find out whether its own leader still leads.
 func (p *proposer) sought(i int) {
 	if p.leading != nil {
 		p.leading.followers[i].seeks = true
@@ -112,8 +116,8 @@ func (p *proposer) sought(i int) {
 	}
 }
 
-// abstains notes that node n is suspect or in a dispute. If it led, it has stepped down. It sends no probes, so nothing
-// else wakes its followers.
+// notePassive notes that node n is recovering or checking for divergence. If n was the leader, it has stepped down. A
+// passive node sends no pre-votes, so nothing else would wake its quiescent followers.
 func (e *election) abstains(n wire.NodeID) {
 	if n == e.leader {
 		e.doubted = true

@@ -8,10 +8,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: mistakes that take several leaderships, of which each reaches some nodes only, and answers that come after the next one has
-// begun. Schedules that are drawn message by message hardly ever get there with five nodes. Here a step is a whole exchange with some of
-// the nodes: an election, a round of votes, a read, a healing, a snapshot. What was not delivered stays on the net, and comes later or
-// never. Replay a failure with -paxos.seed.
+// TestRandomRounds looks for bugs that need several successive leaders, each reaching only some nodes, and replies that
+// arrive after the next leader has started. With five nodes, schedules that pick one message at a time almost never get
+// that far. Here each random step is a complete exchange with some of the nodes: an election, a round of votes, a read,
+// a recovery or a snapshot. Undelivered messages stay on the network and arrive later or never. Replay a failure with
+// -paxos.seed.
 func TestRandomRounds(t *testing.T) {
 	first, n := uint64(1), 10**seedsFlag
 	if *seedFlag != 0 {
@@ -34,7 +35,7 @@ func TestRandomRounds(t *testing.T) {
 	}
 }
 
-// rounds draws the steps. Few nodes want to lead, so that more comes of it.
+// rounds generates the random steps. Only a few nodes run for leader, which makes conflicts between them more likely.
 type rounds struct {
 	*simCluster
 	rng       *rand.Rand
@@ -44,12 +45,12 @@ type rounds struct {
 
 func randomRounds(t testing.TB, seed uint64, total map[string]int) {
 	r := &rounds{rng: rand.New(rand.NewPCG(seed, 3))}
-	never := 1 << 20 // nothing happens by itself
+	never := 1 << 20 // no timeout ever fires
 	r.simCluster = newTestCluster(t, 5, Config{Window: 4, HeartbeatTicks: 1, ElectionTicks: never, RetransmitTicks: never, StallTicks: never, Seed: seed})
 	r.told = true
 	defer r.close()
 	steps := []func(){r.terms, r.terms, r.terms, r.goesOn, r.late}
-	switch r.rng.IntN(5) { // what else there is; all together hide each other
+	switch r.rng.IntN(5) { // add only some kinds of steps, because mixing all of them hides bugs
 	case 0:
 		steps = append(steps, r.reads, r.reads, r.reads)
 	case 1:
@@ -70,15 +71,16 @@ func randomRounds(t testing.TB, seed uint64, total map[string]int) {
 	}
 }
 
-// some draws other nodes, mostly as many as make a majority with this one.
+// some returns random nodes other than nd, most often just enough to form a majority with nd.
 func (r *rounds) some(nd *testNode) (others []wire.NodeID) {
 	return r.but(nd)[:[]int{1, 1, 2, 2, 2, 2, 3, 4}[r.rng.IntN(8)]]
 }
 
-// one draws one of the nodes that want to lead.
+// one returns a random node among those that run for leader.
 func (r *rounds) one() *testNode { return r.ambitious[r.rng.IntN(len(r.ambitious))] }
 
-// exchange has others take what a node has sent them, and it their answers, if those are not late.
+// exchange delivers nd's requests to others. Three times out of four it also delivers their replies; otherwise the
+// replies stay on the network.
 func (r *rounds) exchange(nd *testNode, others []wire.NodeID, ask, answer wire.Kind) {
 	late := r.rng.IntN(4) == 0
 	for _, o := range others {
@@ -89,7 +91,8 @@ func (r *rounds) exchange(nd *testNode, others []wire.NodeID, ask, answer wire.K
 	}
 }
 
-// aside runs fn with an empty net: what it delivers was sent by it, and older messages stay for later.
+// aside runs fn with an empty network, so that fn delivers only the messages it causes. Older messages are kept for
+// later.
 func (r *rounds) aside(fn func()) {
 	old := r.net
 	r.net = nil
@@ -97,7 +100,7 @@ func (r *rounds) aside(fn func()) {
 	r.net = append(old, r.net...)
 }
 
-// terms has a node be elected by some others, and some of them vote.
+// terms has a node run phase 1 with some other nodes, and then phase 2 with some of those.
 func (r *rounds) terms() {
 	nd, others := r.one(), []wire.NodeID(nil)
 	if nd.r.healing.suspect.on {
@@ -111,7 +114,7 @@ func (r *rounds) terms() {
 	})
 }
 
-// goesOn has a node that prepares ask others, and one that leads propose more.
+// goesOn continues a candidate's phase 1 with more nodes, and has a leader propose another value.
 func (r *rounds) goesOn() {
 	nd := r.one()
 	others := r.some(nd)
@@ -123,13 +126,13 @@ func (r *rounds) votes(nd *testNode, others []wire.NodeID) {
 	if nd.r.election.role != Leader {
 		return
 	}
-	r.values++ // where one proposes a no-op and the other a value they differ
+	r.values++ // use distinct values so that conflicting choices are detected
 	r.propose(nd, fmt.Sprint("value ", r.values))
 	r.sync(nd, 1<<30)
 	r.exchange(nd, others, wire.KindAccept, wire.KindAccepted)
 }
 
-// reads has a leader ask others whether it still leads.
+// reads has a leader start reads and confirm its leadership with some other nodes.
 func (r *rounds) reads() {
 	if nd := r.one(); nd.r.election.role == Leader {
 		r.aside(func() {
@@ -144,7 +147,7 @@ func (r *rounds) reads() {
 	}
 }
 
-// heals has a node lose the end of its log, and others tell it what that may have been.
+// recoversNode has a node lose the end of its log and recover from the other nodes.
 func (r *rounds) heals() {
 	if r.suspects() == 0 {
 		nd := r.nodes[r.rng.IntN(len(r.nodes))]
@@ -152,7 +155,8 @@ func (r *rounds) heals() {
 	}
 }
 
-// forgets has a candidate reach one node only, which loses its promise and is healed by those who know nothing of it. Its answer is late.
+// forgets has a candidate's Prepare reach only one node. That node loses its promise and recovers from nodes that never
+// saw the Prepare, while its Promise stays on the network.
 func (r *rounds) forgets() {
 	nd := r.one()
 	if nd.r.healing.suspect.on || r.suspects() > 0 {
@@ -166,7 +170,7 @@ func (r *rounds) forgets() {
 	})
 }
 
-// but is all other nodes, in any order.
+// but returns all nodes except nd, in random order.
 func (r *rounds) but(nd *testNode) (others []wire.NodeID) {
 	for _, i := range r.rng.Perm(len(r.nodes)) {
 		if r.nodes[i] != nd {
@@ -176,7 +180,7 @@ func (r *rounds) but(nd *testNode) (others []wire.NodeID) {
 	return others
 }
 
-// installs has one that is ahead write a snapshot, and one that wants to lead get it.
+// installs has a node that is ahead take a snapshot, and installs the snapshot on a node that runs for leader.
 func (r *rounds) installs() {
 	nd := r.one()
 	for _, o := range r.but(nd) {
@@ -190,7 +194,7 @@ func (r *rounds) installs() {
 	}
 }
 
-// fetches has followers hear how much is chosen, and ask for what they missed.
+// fetches has some followers receive the leader's chosen prefix and fetch the slots that they missed.
 func (r *rounds) fetches() {
 	nd := r.one()
 	if nd.r.election.role != Leader {
@@ -220,7 +224,7 @@ func (r *rounds) late() {
 	r.old(r.one(), []wire.Kind{wire.KindPromise, wire.KindAccepted, wire.KindAccept}[r.rng.IntN(3)])
 }
 
-// old has a node get what is under way of one kind, however old.
+// old delivers to nd all in-flight messages of the given kind, however old they are.
 func (r *rounds) old(nd *testNode, kind wire.Kind) {
 	for _, p := range r.net {
 		if wire.Kind(p.frame[5]) == kind && p.to == nd.id {
@@ -232,7 +236,7 @@ func (r *rounds) old(nd *testNode, kind wire.Kind) {
 	}
 }
 
-// countLate counts what a correct node has to tell from what it waits for.
+// countLate counts the stale replies that a correct node must not mistake for current ones.
 func (r *rounds) countLate(nd *testNode, frame []byte) {
 	f := wire.GetCopy(frame)
 	defer f.Release()
@@ -244,7 +248,7 @@ func (r *rounds) countLate(nd *testNode, frame []byte) {
 	}
 }
 
-// candidate has node n prepare the next ballot without asking first.
+// candidate has node n start phase 1 at its next ballot without waiting for a pre-vote.
 func (c *simCluster) candidate(n wire.NodeID) {
 	r := c.node(n).r
 	r.begin()
@@ -254,7 +258,7 @@ func (c *simCluster) candidate(n wire.NodeID) {
 	c.sync(c.node(n), 1<<30)
 }
 
-// to delivers what is under way of a kind from one node to another, which syncs.
+// to delivers all in-flight messages of kind k from one node to another, and syncs the receiver's disk after each.
 func (c *simCluster) to(k wire.Kind, from, to wire.NodeID) {
 	var rest []packet
 	for _, p := range c.net {
@@ -268,7 +272,7 @@ func (c *simCluster) to(k wire.Kind, from, to wire.NodeID) {
 	c.net = append(rest, c.net[len(rest):]...)
 }
 
-// healing has node n, which has lost its last record, be healed by others.
+// loseAndRecover restarts node n without its last record and has it recover from the given nodes.
 func (c *simCluster) healing(n wire.NodeID, by ...wire.NodeID) {
 	c.crash(c.node(n), 0)
 	c.rot(c.node(n), 1)
@@ -280,7 +284,7 @@ func (c *simCluster) healing(n wire.NodeID, by ...wire.NodeID) {
 	}
 }
 
-// fails returns how fn fails; "" if it does not.
+// fails runs fn and returns its panic message, or "" if it does not panic.
 func fails(fn func()) (found string) {
 	defer func() {
 		if x := recover(); x != nil {
@@ -291,7 +295,7 @@ func fails(fn func()) (found string) {
 	return ""
 }
 
-// failing is a test whose failure is a panic.
+// failing is a testing.TB whose Fatalf panics, so that the caller can recover from a failure.
 type failing struct{ testing.TB }
 
 func (failing) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }

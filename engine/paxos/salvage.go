@@ -2,17 +2,17 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// Salvaged is what the surviving states of a group say of one slot.
+// Salvaged is the value of one slot according to the surviving replicas of a group.
 type Salvaged struct {
-	wire.Vote      // Ballot 0: no survivor has a value for the slot
+	wire.Vote      // Ballot is 0 if no survivor has a value for the slot
 	Known     bool // a survivor knew that the value was chosen
 }
 
-// Salvage brings together what the surviving replicas of a group recovered from their disks, when too many others are
-// lost for a leader to do it. It calls fn for each slot from first up to the last one that a survivor has voted in.
-// Each slot gets the value that a new leader would propose if the survivors were a quorum: the chosen one if a survivor
-// knows it, else the vote at the highest ballot. So a chosen value is kept if one survivor has voted for it. c is the
-// configuration that the group was founded with.
+// Salvage merges the on-disk states of a group's surviving replicas when too many replicas are lost to elect a leader.
+// It calls fn for each slot from first through the last slot in which a survivor voted. Each slot gets the value that a
+// new leader would propose if the survivors were a quorum: the chosen value if a survivor knows it, and otherwise the
+// vote with the highest ballot. A chosen value is therefore kept if at least one survivor voted for it. c is the
+// configuration with which the group was bootstrapped.
 func Salvage(c Config, first wire.Slot, states []*State, fn func(wire.Slot, Salvaged) error) error {
 	last := first - 1
 	for _, s := range states {
@@ -48,11 +48,11 @@ func Salvage(c Config, first wire.Slot, states []*State, fn func(wire.Slot, Salv
 	return nil
 }
 
-// Promised is the highest ballot that the replica had promised.
+// Promised returns the highest ballot that the replica had promised.
 func (s *State) Promised() wire.Ballot { return max(s.promised, s.highest) }
 
-// Chosen is the slot up to which the replica knew what was chosen.
+// Chosen returns the end of the chosen prefix that the replica knew.
 func (s *State) Chosen() wire.Slot { return s.chosen }
 
-// Close releases what the state holds. It is for states that no replica is made of.
+// Close releases the state's frames. Call it only on a State that is not passed to New.
 func (s *State) Close() { s.log.dropTo(s.log.last()) }

@@ -8,11 +8,11 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// An acceptor's rules for one slot, and what a proposer makes of the answers. They exist once: Replica applies them to
-// each of its slots, and package single to the one that it has.
+// This file holds the rules of a single Paxos instance: how an acceptor promises and votes, and how a proposer counts
+// the replies. Replica applies the rules to each of its slots, and package single uses the same code for its one slot.
 
-// refuses reports whether an acceptor that has promised a ballot refuses ballot b. It refuses every lower one; an equal
-// one is the one that it promised (Paxos Made Simple, section 2.2, P1a).
+// refuses reports whether an acceptor with the given promise refuses ballot b. It refuses every lower ballot, but
+// admits the promised ballot itself (Paxos Made Simple, section 2.2, P1a).
 func refuses(promised, b wire.Ballot) bool {
 	if plant.Is(plant.TieWithoutNode) {
 		return b.Counter() < promised.Counter()
@@ -23,11 +23,12 @@ func refuses(promised, b wire.Ballot) bool {
 	return b < promised
 }
 
-// promisedUnder is the promise that holds in the slot: the higher of the one for all slots and the one for this slot.
+// promisedUnder returns the promise that applies to the slot, which is the higher of the slot's own promise and all,
+// the promise for all slots.
 func (e *entry) promisedUnder(all wire.Ballot) wire.Ballot { return max(all, e.promised) }
 
-// prepare answers phase 1 at ballot b. If higher is 0 it promises; with news, the promise has to be recorded first.
-// Otherwise higher is the ballot that b has to exceed.
+// prepare decides phase 1 at ballot b. If higher is 0, the acceptor may promise, and mustRecord reports whether it has
+// to record the promise first. Otherwise higher is the ballot that the proposer must exceed.
 func (e *entry) prepare(b, all wire.Ballot) (higher wire.Ballot, news bool) {
 	if p := e.promisedUnder(all); refuses(p, b) {
 		return p, false
@@ -35,8 +36,8 @@ func (e *entry) prepare(b, all wire.Ballot) (higher wire.Ballot, news bool) {
 	return 0, b > e.promised
 }
 
-// accept answers phase 2 at ballot b. If it returns 0, the acceptor may vote, which raises its promise to b. Otherwise
-// it returns the ballot that b has to exceed.
+// accept decides phase 2 at ballot b. If it returns 0, the acceptor may vote, which raises its promise to b. Otherwise
+// it returns the ballot that the proposer must exceed.
 func (e *entry) accept(b, all wire.Ballot) (higher wire.Ballot) {
 	if p := e.promisedUnder(all); refuses(p, b) {
 		return p
@@ -44,9 +45,10 @@ func (e *entry) accept(b, all wire.Ballot) (higher wire.Ballot) {
 	return 0
 }
 
-// agrees reports whether m asks for the value that the slot already has, chosen or proposed at m's ballot. A proposer
-// whose ballot is lower than the chosen value's may ask for another one: it was overtaken, and gets no answer. At the
-// same or a higher ballot that is impossible by P2c. Agreement is broken then, so the node stops rather than spread it.
+// agrees reports whether m proposes the value that e already holds. e must be chosen or hold a vote at m's ballot. A
+// stale proposer, whose ballot is lower than the chosen value's, may propose a different value and gets no reply. At
+// the same or a higher ballot, a different value violates P2c. Agreement is then broken, so agrees panics rather than
+// let the damage spread.
 func (e *entry) agrees(m *wire.Message) bool {
 	if bytes.Equal(e.value().Bytes(), m.Value.Bytes()) {
 		return true
@@ -58,11 +60,12 @@ func (e *entry) agrees(m *wire.Message) bool {
 		m.Slot, m.From, m.Ballot, e.ballot, e.chosen))
 }
 
-// Seat is the acceptor of one slot by itself: what it promised and how it voted. The zero value has promised nothing.
-// Release gives back the frame of the vote.
+// Seat is the acceptor state of a single Paxos instance: its promise and its last vote. The zero value has promised
+// nothing. Call Release to free the vote's frame.
 type Seat struct{ e entry }
 
-// Seat extracts one slot's acceptor from the recovered state. It releases the rest of s, which must not be used again.
+// Seat extracts the acceptor state of one slot from the loaded state. It releases the rest of s, which must not be used
+// again.
 func (s *State) Seat(slot wire.Slot) Seat {
 	var seat Seat
 	if e := s.log.get(slot); e != nil {
@@ -75,8 +78,9 @@ func (s *State) Seat(slot wire.Slot) Seat {
 	return seat
 }
 
-// Prepare answers phase 1 at ballot b. If higher is 0 it promises; with news, a record of the promise has to be durable
-// before anybody is told. Otherwise higher is the ballot that b has to exceed.
+// Prepare handles phase 1 at ballot b. If higher is 0, the acceptor has promised b; if mustRecord is also true, the
+// caller must make a record of the promise durable before replying. Otherwise higher is the ballot that the proposer
+// must exceed.
 func (s *Seat) Prepare(b wire.Ballot) (higher wire.Ballot, news bool) {
 	if higher, news = s.e.prepare(b, 0); news {
 		s.e.promised = b
@@ -84,15 +88,15 @@ func (s *Seat) Prepare(b wire.Ballot) (higher wire.Ballot, news bool) {
 	return higher, news
 }
 
-// Accept answers phase 2 for the Accept message m, and retains its frame. If higher is 0 it has voted; with news, the
-// record, which is m's frame, has to be durable before anybody is told. Accept panics if m has another value than the
-// vote at the same ballot.
+// Accept handles phase 2 for the Accept message m. If higher is 0, the acceptor has voted. If mustRecord is also true,
+// it has retained m's frame, and the caller must make that frame durable before replying. Accept panics if it has
+// already voted for a different value at the same ballot.
 func (s *Seat) Accept(m *wire.Message) (higher wire.Ballot, news bool) {
 	if higher = s.e.accept(m.Ballot, 0); higher != 0 {
 		return higher, false
 	}
 	if s.e.frame != nil && s.e.ballot == m.Ballot {
-		s.e.agrees(m) // or panics
+		s.e.agrees(m) // panics if the values differ
 		return 0, false
 	}
 	s.e.frame.Release()
@@ -100,10 +104,11 @@ func (s *Seat) Accept(m *wire.Message) (higher wire.Ballot, news bool) {
 	return 0, true
 }
 
-// Promised is the highest ballot that was promised; 0: none.
+// Promised returns the highest ballot promised, or 0 if there is none.
 func (s *Seat) Promised() wire.Ballot { return s.e.promised }
 
-// Vote is the last vote, without its slot. The value is a view into the frame. ok is false before the first vote.
+// Vote returns the last vote, with its Slot unset. The value points into the retained frame. ok is false before the
+// first vote.
 func (s *Seat) Vote() (v wire.Vote, ok bool) {
 	if s.e.frame == nil {
 		return v, false
@@ -111,32 +116,33 @@ func (s *Seat) Vote() (v wire.Vote, ok bool) {
 	return wire.Vote{Ballot: s.e.ballot, Value: s.e.value()}, true
 }
 
-// Release gives back the frame of the vote.
+// Release releases the frame of the vote.
 func (s *Seat) Release() {
 	s.e.frame.Release()
 	s.e.frame = nil
 }
 
-// Tally is what nodes granted at one ballot. See tally.
+// Tally counts the nodes that have promised or voted at one ballot. It counts each node once.
 type Tally struct{ t tally }
 
-// Reset starts the tally of ballot b, and forgets other ballots.
+// Reset clears the tally and starts counting ballot b.
 func (t *Tally) Reset(b wire.Ballot) { t.t.reset(b) }
 
-// Ballot is the ballot that is counted.
+// Ballot returns the ballot being counted.
 func (t *Tally) Ballot() wire.Ballot { return t.t.ballot }
 
-// Add counts the i-th member (0 to 63) at ballot b, and returns how many have granted b. A repeat counts once, and
-// another ballot counts nothing.
+// Add counts the i-th member (0 to 63) at ballot b and returns the number of members counted. Each member counts once.
+// If b is not the tally's ballot, Add counts nothing and returns 0.
 func (t *Tally) Add(b wire.Ballot, i int) int { return t.t.add(b, i) }
 
 // Has reports whether the i-th member was counted.
 func (t *Tally) Has(i int) bool { return t.t.nodes.has(i) }
 
-// Size is how many members were counted.
+// Size returns the number of members counted.
 func (t *Tally) Size() int { return t.t.nodes.size() }
 
-// HigherVote is the rule that picks a proposal's value. See higherVote.
+// HigherVote returns the vote with the higher ballot. A proposer must propose the value of the highest vote that phase
+// 1 reports.
 func HigherVote(a, b wire.Vote) wire.Vote { return higherVote(a, b) }
 
 // Of returns q for n nodes with defaults filled in: majorities, and the smallest fast quorum.

@@ -5,34 +5,37 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// silence is how long a follower waits for its leader before it asks for an election. ElectionTicks are enough on any
-// network and any machine. Where messages come in time, a dead leader can be noticed much earlier (Config.SilenceTicks).
-// So a follower measures how late signs of life have come lately, and waits for a multiple of that: patience.
+// adaptiveTimeout holds the measurements from which a follower derives its election timeout. ElectionTicks is long
+// enough for any network and machine, but where messages arrive promptly, a dead leader can be detected much earlier
+// (Config.SilenceTicks). So a follower measures the recent gaps between its leader's messages and waits for a multiple
+// of the longest gap.
 //
-// None of it matters for safety. If a replica is too impatient, the others still hear the leader and refuse its probe.
+// Safety does not depend on this. If a replica times out too early, the other nodes still hear from the leader and
+// refuse its pre-vote.
 //
-// Leases, the wait after a start (back.go) and a leader that hears no quorum count ElectionTicks, whatever was measured.
+// Leases, the startup check (startup.go) and the leader's own quorum check do not use the adaptive timeout.
 type silence struct {
-	since   uint64    // tick at which this replica began to follow its leader
-	longest [2]uint64 // ticks from one sign of life to the next, at most: in this period and in the one before
-	period  uint64    // its number
+	since   uint64    // tick at which this replica began to follow its current leader
+	longest [2]uint64 // longest gap between leader messages, in ticks, in this period and the previous one
+	period  uint64    // number of the current measurement period
 
-	trip  uint64 // ticks of a round trip to the leader
-	known bool   // trip is known
+	trip  uint64 // round-trip time to the leader, in ticks
+	known bool   // whether roundTrip has been set
 
-	given wire.NodeID // the last leader that fell silent for too long, until it is heard of again
+	given wire.NodeID // the last leader that timed out, until we hear from it again
 }
 
 const (
-	// silenceFactor is by how much a silence must be longer than all that were measured.
+	// timeoutFactor is the ratio of the election timeout to the longest measured gap.
 	silenceFactor = 4
-	// silencePeriod is the length of a period, in election timeouts.
+	// timeoutPeriod is the length of a measurement period, in multiples of ElectionTicks.
 	silencePeriod = 100
-	// silenceLearn is how many election timeouts a replica follows a leader before it trusts what it has measured.
+	// timeoutWarmup is how long a replica follows a leader before it trusts its measurements, in multiples of
+	// ElectionTicks.
 	silenceLearn = 3
 )
 
-// patience is how many ticks of the leader's silence are too long.
+// timeout returns the current election timeout in ticks, before randomization.
 func (e *election) patience() uint64 {
 	most := uint64(e.c.ElectionTicks)
 	if e.c.SilenceTicks == 0 || !e.silence.known || e.now-e.silence.since < silenceLearn*most {
@@ -45,8 +48,8 @@ func (e *election) patience() uint64 {
 	return min(most, max(uint64(e.c.SilenceTicks), silenceFactor*longest))
 }
 
-// waited notes that a sign of life came so many ticks after the one before. A silence of ElectionTicks does not count:
-// no patience would have been long enough.
+// recordGap records the number of ticks between two messages from the leader. It ignores a gap of ElectionTicks or
+// more, which even the longest timeout would not have covered.
 func (e *election) waited(ticks uint64) {
 	s := &e.silence
 	if n := e.now / (silencePeriod * uint64(e.c.ElectionTicks)); n != s.period {
@@ -61,30 +64,32 @@ func (e *election) waited(ticks uint64) {
 	}
 }
 
-// Late tells the replica that a tick came later than it should have, by so many ticks. On a busy machine the leader's
-// messages may be as late.
+// Late tells the replica that a tick fired late by the given number of ticks. On a busy machine the leader's messages
+// may be just as late, so the election timeout grows accordingly.
 func (r *Replica) Late(ticks int) {
 	r.begin()
 	r.election.waited(uint64(r.c.HeartbeatTicks + ticks))
 	r.election.extend()
 }
 
-// RoundTrip tells the replica how many whole ticks a message to the leader and its answer take at least. A message that
-// the network loses is sent again after about as long. Before the first call, ElectionTicks count.
+// RoundTrip tells the replica the minimum round-trip time to the leader, in whole ticks. The election timeout allows
+// for it, because the network takes about that long to retransmit a lost message. Until the first call, the timeout is
+// ElectionTicks.
 func (r *Replica) RoundTrip(ticks int) {
 	r.begin()
 	r.election.silence.trip, r.election.silence.known = uint64(ticks), true
 	r.election.extend()
 }
 
-// extend moves the deadline if patience has grown.
+// extend postpones the election deadline if the timeout has grown.
 func (e *election) extend() {
 	if e.role == Follower && e.leader != 0 {
 		e.deadline = max(e.deadline, e.heard+e.patience())
 	}
 }
 
-// heardAgain notes the length of a silence after which we gave up a leader that was alive.
+// heardAgain is called when a leader that we timed out turns out to be alive. It records the gap since that node's
+// previous message.
 func (e *election) heardAgain(from int) {
 	e.silence.given = 0
 	e.waited(e.now - e.peers[from].heard)

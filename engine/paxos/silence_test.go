@@ -2,12 +2,14 @@ package paxos
 
 import "testing"
 
-// What can go wrong: followers grow impatient with a leader whose messages have come late before, and depose it again and again.
+// TestTimeoutAdaptsToDelays checks that followers lengthen their election timeout after the leader's messages have been
+// delayed. Otherwise they would depose a healthy leader again and again.
 func TestSurvivedSilence(t *testing.T) {
 	survivedSilence(newTestCluster(t, 3, Config{Seed: 1}))
 }
 
-// survivedSilence lets the leader's messages be late by the same time again and again. Only the first time may come as a surprise.
+// repeatedDelays delays the leader's messages repeatedly by the same amount. Only the first delay may cause an
+// election.
 func survivedSilence(c *simCluster) {
 	const late = 9
 	c = newTestCluster(c.t, 3, Config{Seed: 1, SilenceTicks: 7})

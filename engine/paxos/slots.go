@@ -7,15 +7,15 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// perSlot is what the modes share in which any node proposes, basic and fast. No leader knows all that is chosen. So
-// nodes announce single slots, and ask each other how far they have come.
+// perSlot holds the code shared by ModeBasic and ModeFast, in which any node may propose. No leader knows all chosen
+// slots in these modes, so nodes announce chosen slots individually and ask each other for their progress.
 type perSlot struct {
 	*Replica
 
-	used      wire.Slot // highest slot that anybody is known to have begun
-	tag       uint64    // of our last value
-	question  uint64    // number of our last question how far the others have voted
-	announced ackRun    // in the current output: chosen slots to announce to the nodes that count no votes
+	used      wire.Slot // highest slot that any node is known to have used
+	tag       uint64    // counter in the tag of our last proposed value
+	question  uint64    // number of our last request for the peers' highest voted slots
+	announced ackRun    // chosen slots that the current Output will announce to nodes that count no votes
 }
 
 func newPerSlot(r *Replica) perSlot {
@@ -23,15 +23,16 @@ func newPerSlot(r *Replica) perSlot {
 	return perSlot{Replica: r}
 }
 
-// tagBits is how many bits of a tag count a node's proposals. The count starts at random, so tags differ from those of
-// an earlier life.
+// tagBits is the number of bits in a tag that count a node's proposals. The count starts at a random value, so that
+// tags differ from those of earlier process runs.
 const tagBits = 56
 
-// roundBits bounds the random number from which questions count. An answer to a question of an earlier life knows
-// nothing of what was done since, and must not pass for an answer to a present one. (A leader has its ballot for that.)
+// roundBits is the size of the random number at which read rounds start. A reply to a round of an earlier process run
+// does not reflect later writes, and must not be mistaken for a reply to a current round. (In ModeMulti the leader's
+// ballot serves this purpose.)
 const roundBits = 60
 
-// drawNumbers makes this life's tags and questions differ from those of earlier ones.
+// randomizeCounters makes the tags and read rounds of this process run differ from those of earlier runs.
 func (r *perSlot) drawNumbers() {
 	r.tag = r.rng.below(1 << tagBits)
 	r.question = r.rng.below(1 << roundBits)
@@ -43,19 +44,20 @@ func (r *perSlot) tagValue(accept *wire.Buffer) {
 	wire.TagBatch(accept, uint64(r.self+1)<<tagBits|r.tag&(1<<tagBits-1))
 }
 
-// displaced tells the caller that our value has lost its slot, and is proposed in another.
+// displaced tells the caller that our value lost its slot and was proposed again in another slot.
 func (r *perSlot) displaced(from, to wire.Slot) {
 	r.out.Moved = append(r.out.Moved, Moved{from, to})
 	r.event(Event{Kind: EventDisplaced, Slot: from, To: to})
 }
 
-// outcomeUnknown tells the caller that we no longer follow our value in slot s. It may be chosen or not.
+// outcomeUnknown tells the caller that we have stopped tracking our value in slot s. The value may or may not be
+// chosen.
 func (r *perSlot) outcomeUnknown(s wire.Slot) { r.out.Moved = append(r.out.Moved, Moved{From: s}) }
 
-// markUsed notes that somebody has begun slot s.
+// markUsed notes that some node has used slot s.
 func (r *perSlot) markUsed(s wire.Slot) { r.used = max(r.used, s) }
 
-// announce tells the nodes that count no votes that slot s was chosen at ballot b.
+// announce tells the nodes that do not count votes that slot s was chosen at ballot b.
 func (r *perSlot) announce(s wire.Slot, b wire.Ballot) {
 	owner := r.index(b.Node())
 	if !r.members.learners(owner).has(r.self) {
@@ -64,7 +66,7 @@ func (r *perSlot) announce(s wire.Slot, b wire.Ballot) {
 	r.tellChosen(r.members.learners(owner), b, s, 0)
 }
 
-// tellChosen queues word, for all nodes but the learners, that slot s was chosen.
+// tellChosen queues an announcement that slot s was chosen, for all voters that are not in learners.
 func (r *perSlot) tellChosen(learners nodeSet, b wire.Ballot, s wire.Slot, tag uint64) {
 	to := r.members.voters &^ learners
 	if t := &r.announced; !t.add(to, b, s, tag) {
@@ -107,14 +109,15 @@ func (r *perSlot) onChosen(m *wire.Message) {
 	r.learner.advance()
 }
 
-// reach is how far above the chosen prefix slots may be begun: a window for each node, as all of them propose.
+// reach returns how far above the chosen prefix a new slot may be started. It allows one window per node, because every
+// node may propose.
 func (r *perSlot) reach() wire.Slot {
 	return wire.Slot(min(r.c.Window*len(r.nodes), wire.SlotsAheadMax/2))
 }
 
-// readSlot is a slot whose applied state shows everything that was done before the question of these reads. A quorum
-// voted for whatever was done, and one of its nodes has answered (Paxos quorum reads: Charapko, Ailijiang, Demirbas,
-// 2019).
+// readSlot returns a slot whose applied state includes every write that completed before the read round began. A quorum
+// voted for each such write, and at least one node of that quorum has replied with its highest voted slot (Paxos quorum
+// reads: Charapko, Ailijiang, Demirbas, 2019).
 func (r *perSlot) readSlot() wire.Slot {
 	s := r.acceptor.lastVoted()
 	for i := range r.peers {
@@ -124,10 +127,10 @@ func (r *perSlot) readSlot() wire.Slot {
 	return s
 }
 
-// confirms asks for a quorum of promises, which shares a node with every quorum of votes.
+// confirms requires a phase 1 quorum, which intersects every phase 2 quorum.
 func (r *perSlot) confirms(answered nodeSet) bool { return r.members.canPromise(answered) }
 
-// source is the leader if it has slots that we lack, and else any node that is ahead.
+// source returns the leader if it has slots that we lack, and otherwise any node that is ahead of us.
 func (r *perSlot) source() (from wire.NodeID, upTo wire.Slot) {
 	if from, upTo = r.learner.fromLeader(); from != 0 && upTo > r.learner.chosen {
 		return from, upTo
@@ -135,8 +138,8 @@ func (r *perSlot) source() (from wire.NodeID, upTo wire.Slot) {
 	return r.whoIsAhead()
 }
 
-// whoIsAhead is a live node that knows of chosen slots which this replica lacks. Such nodes take turns, as one of them
-// may hear nothing.
+// peerAhead returns a live peer that knows chosen slots which this replica lacks, and that peer's chosen prefix. It
+// rotates among such peers, because one of them may not be receiving our messages.
 func (r *perSlot) whoIsAhead() (from wire.NodeID, upTo wire.Slot) {
 	n := len(r.peers)
 	for k := range n {
@@ -148,7 +151,7 @@ func (r *perSlot) whoIsAhead() (from wire.NodeID, upTo wire.Slot) {
 	return 0, 0
 }
 
-// onVoted notes how far a peer has voted, and answers the reads that waited for it.
+// onVoted notes a peer's highest voted slot and confirms the reads that were waiting for this reply.
 func (r *perSlot) onVoted(m *wire.Message, from int) {
 	if p := &r.peers[from]; m.Round > p.round && m.Round <= r.question && m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		p.round, p.upTo = m.Round, m.Slot
@@ -156,7 +159,7 @@ func (r *perSlot) onVoted(m *wire.Message, from int) {
 	}
 }
 
-// countVotes counts a peer's votes, which are for single slots.
+// countVotes counts the votes in a peer's Accepted message.
 func (r *perSlot) countVotes(m *wire.Message, from int) {
 	for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
 		r.learner.countVote(s, m.Ballot, from)
@@ -164,7 +167,8 @@ func (r *perSlot) countVotes(m *wire.Message, from int) {
 	r.learner.advance()
 }
 
-// Leases, rest and hand-overs need a leader that is the only proposer.
+// Leases, quiescence and leadership transfer require a leader that is the only proposer, so these modes do not support
+// them.
 
 func (r *perSlot) heldLease() Lease { return Lease{} }
 

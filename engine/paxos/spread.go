@@ -6,49 +6,53 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Where a node has many groups (Config.Spread), the one that is up first would win all elections, lead all groups, and
-// keep them. So each group has a favourite among its members. An operator may name one as well (Config.Prefer).
+// balancing is a replica's state for leader balancing. When nodes host many groups, the node that starts first would
+// win every election and keep leading all groups. So with Config.Spread, each group has a preferred leader among its
+// members. An operator may also name one with Config.Prefer.
 //
-//   - for a while after its start, a replica leaves the election to the favourite, and grants nobody else's probe;
-//   - a leader that is not the favourite hands over when the favourite has been up, and up to date, for long. It proposes nothing more,
-//     waits until all that it has proposed is chosen, and resigns, so that no outcome is unknown because of it.
+//   - For a while after it starts, a replica leaves the election to the preferred leader and grants no other node's
+//     pre-vote.
+//   - Any other leader transfers leadership once the preferred leader has been up and caught up for a long time. It
+//     stops proposing, waits until all its proposals are chosen, and then resigns, so the transfer leaves no outcome
+//     unknown.
 //
-// None of it matters for safety: anybody may lead at any time. A favourite that is down costs a group time only at the
-// start.
+// Safety does not depend on this, because any node may lead at any time. A preferred leader that is down delays its
+// group only at startup.
 type spread struct {
-	// The favourite may be up and still lose the group again and again, because its disk is slow, say. So each time that this replica has to
-	// hand over soon after the last time, it waits for twice as long as before.
-	last   uint64 // tick of the last time
-	repeat int    // how often it was soon
-	rested uint64 // ticks that this replica went without (Rested). standsBack, last and handover.due count them too
+	// The preferred leader may be up and still keep losing leadership, for example because its disk is slow. So
+	// whenever a transfer follows soon after the previous one, the wait before the next transfer doubles.
+	last   uint64 // tick of the last transfer to the preferred leader
+	repeat int    // number of consecutive transfers that soon followed the previous one
+	rested uint64 // ticks skipped while quiescent (see Rested); the balancing timers include them
 
 	farewell farewell
 }
 
-// farewell is a delayed Resign. After a hand-over, the nodes other than the successor get it a moment later, so that
-// they don't stand for election against the successor.
+// delayedResign is a Resign message that is waiting to be sent. After a leadership transfer, the nodes other than the
+// successor receive the Resign slightly later, so that they do not compete with the successor's election.
 type farewell struct {
-	at     uint64      // tick; 0: nothing is to be said
-	ballot wire.Ballot // at which it led
+	at     uint64      // tick at which to send, or 0 if nothing is pending
+	ballot wire.Ballot // the ballot at which this replica led
 	to     nodeSet
 }
 
-// farewellTicks is how long the successor has for itself. Its election begins within 2 * HeartbeatTicks. After this
-// delay the others hear that there is a successor, and leave the election to it for a little longer.
+// resignDelayTicks is the successor's head start. The successor begins its election within 2 * HeartbeatTicks. The
+// other nodes infer from the delay that there is a successor, and wait a little longer before starting their own
+// elections.
 const farewellTicks = 6
 
-// spreadRepeatMax bounds spread.repeat: to about ten minutes.
+// balanceRepeatMax caps balancing.repeat, which limits the base wait between transfers to about ten minutes.
 const spreadRepeatMax = 6
 
-// handover is how far a leader is with handing over to the favourite, or to the node that somebody has named.
+// leaderTransfer tracks a leadership transfer, either to the preferred leader or to a node passed to Transfer.
 type handover struct {
-	named  wire.NodeID // 0: nobody
-	steady uint64      // tick since which the favourite could take over; 0: it cannot
-	due    uint64      // tick at which it is to take over
-	yields uint64      // tick since which nothing is proposed; 0: this replica proposes
+	named  wire.NodeID // the node passed to Transfer, or 0
+	steady uint64      // tick since which the preferred leader has been able to lead, or 0 if it is not
+	due    uint64      // tick at which to transfer to the preferred leader
+	yields uint64      // tick at which we stopped taking proposals, or 0 if we still take them
 }
 
-// favourite is the node that should lead this group; 0: nobody in particular.
+// preferredLeader returns the node that should lead this group, or 0 if there is no preference.
 func (ms *membership) favourite() wire.NodeID {
 	if p := ms.c.Prefer; p != 0 {
 		if !ms.newest().Has(p) {
@@ -77,8 +81,8 @@ func (ms *membership) favourite() wire.NodeID {
 	return 0
 }
 
-// standsBack reports whether node n should leave the election to the favourite, because this replica has started a
-// moment ago.
+// defersToPreferred reports whether node n should leave the election to the preferred leader. This applies only shortly
+// after this replica has started.
 func (e *election) standsBack(n wire.NodeID) bool {
 	if !e.c.Spread && e.c.Prefer == 0 || e.now+e.spread.rested >= 3*uint64(e.c.ElectionTicks) {
 		return false
@@ -87,20 +91,21 @@ func (e *election) standsBack(n wire.NodeID) bool {
 	return f != 0 && f != n
 }
 
-// Yielding reports whether this replica, which leads, is about to hand over: it should not be given any more to propose.
+// Yielding reports whether this replica is a leader that is about to transfer leadership. The caller should stop
+// proposing while it is true.
 func (r *Replica) Yielding() bool {
 	return r.proposer.leading != nil && r.proposer.leading.handover.yields != 0
 }
 
-// TransferError says why this replica cannot hand over to a node.
+// TransferError explains why this replica cannot transfer leadership to a node.
 type TransferError struct{ Reason string }
 
 func (e *TransferError) Error() string { return "paxos: not handed over: " + e.Reason }
 
-// Transfer makes this leader hand over to node to. Like a hand-over to the favourite, it leaves no outcome unknown.
-// Taken: this replica resigns as soon as all that it has proposed is chosen, or goes on leading if that takes longer
-// than half an election timeout. An election then decides who leads; it is almost always that node. An error says why
-// it is not possible; the outcome is then Busy.
+// Transfer starts a leadership transfer to the given node, without leaving the outcome of any proposal unknown. If it
+// returns Taken, this replica resigns as soon as all its proposals are chosen, or keeps leading if that takes more than
+// half an election timeout. A normal election follows, which the target almost always wins. If the transfer is not
+// possible, Transfer returns Busy and a *TransferError.
 func (r *Replica) Transfer(to wire.NodeID) (Outcome, error) {
 	r.begin()
 	return r.mode.transfer(to)
@@ -126,12 +131,12 @@ func (r multi) transfer(to wire.NodeID) (Outcome, error) {
 	return Taken, nil
 }
 
-// transferTick hands over to the node that was named.
+// transferTick advances a transfer that was requested with Transfer.
 func (l *leader) transferTick() {
 	to, b := l.handover.named, l.election.ballot
 	switch {
 	case l.couldLead(l.index(to)) && l.inFlight() == 0:
-		l.tellEnd = false // the farewell ends the leases of the others: told now, they would stand for election as well
+		l.tellEnd = false // the delayed Resign releases the leases; an immediate one would start competing elections
 		l.stepDown(fmt.Sprintf("node %d is to lead", to))
 		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
 		l.election.letOthersLead()
@@ -141,7 +146,7 @@ func (l *leader) transferTick() {
 	}
 }
 
-// farewellTick tells the others that this replica leads no more.
+// delayedResignTick sends the delayed Resign when it is due.
 func (e *election) farewellTick() {
 	if f := e.spread.farewell; f.at != 0 && e.now >= f.at {
 		e.spread.farewell = farewell{}
@@ -149,7 +154,7 @@ func (e *election) farewellTick() {
 	}
 }
 
-// spreadTick hands over to the favourite.
+// balanceTick advances a requested transfer, or transfers leadership to the preferred leader when that is due.
 func (l *leader) spreadTick() {
 	if l.handover.named != 0 {
 		l.transferTick()
@@ -162,7 +167,7 @@ func (l *leader) spreadTick() {
 	}
 	now, long := l.now+s.rested, uint64(30*l.c.ElectionTicks)<<s.repeat
 	switch {
-	case h.steady == 0: // not all groups at the same time
+	case h.steady == 0: // randomize the wait so that groups do not all transfer at once
 		h.steady, h.due = l.now, now+long+l.rng.below(long)
 	case now < h.due:
 	case l.inFlight() == 0:
@@ -170,17 +175,18 @@ func (l *leader) spreadTick() {
 			s.repeat = 0
 		}
 		s.last = now
-		l.tellEnd = true // the others need not wait for its silence
+		l.tellEnd = true // so that the followers need not wait for the election timeout
 		l.stepDown(fmt.Sprintf("node %d is back, and this group is its to lead", f))
 		l.election.letOthersLead()
 	case h.yields == 0:
 		h.yields = l.now
-	case l.now-h.yields >= uint64(l.c.ElectionTicks)/2: // a vote is missing: this is no time for a change
+	case l.now-h.yields >= uint64(l.c.ElectionTicks)/2:
+		// proposals are still waiting for votes, so postpone the transfer
 		h.yields, h.due = 0, now+long
 	}
 }
 
-// couldLead reports whether peer i answers, has room in its log, and is up to date.
+// couldLead reports whether peer i is ready to take over: it responds, has log space and is caught up.
 func (l *leader) couldLead(i int) bool {
 	if i < 0 || l.change.on || l.members.upcoming() || l.learner.chosen < l.barrier || l.standby.engaged {
 		return false

@@ -8,13 +8,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Where nodes have many groups each must lead some, whoever was up first. The hand-over must not make the outcome of a command unknown, and
-// must not come back to a node that is up and down all the time.
+// TestLeadersAreBalanced checks that each group has a different preferred leader, that this node is elected first, and
+// that it regains leadership after an outage. The transfer must not leave any command's outcome unknown, and must wait
+// until the node has been up for a long time.
 func TestLeadersAreSpread(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()
 	for group, want := range []wire.NodeID{1: 1, 2: 2, 3: 3, 4: 1} {
-		r := New(c.nodes[0].r.c, nil) // not one of the cluster, which has group 1 only
+		r := New(c.nodes[0].r.c, nil) // a separate replica, because the cluster has only group 1
 		if r.c.Group = wire.GroupID(group); group > 0 && r.members.favourite() != want {
 			t.Errorf("the favourite of group %d is node %d", group, r.members.favourite())
 		}
@@ -33,7 +34,7 @@ func TestLeadersAreSpread(t *testing.T) {
 	}
 	c.isolated = 0
 
-	// It is back, and the load goes on. Everything that the leader takes is chosen before it resigns.
+	// Node 1 is back and the load continues. Every command that the leader accepts must be chosen before it resigns.
 	moved, taken, early := 0, 0, 0
 	c.onEvent = func(n *testNode, e Event) {
 		if e.Kind == EventLost && strings.Contains(e.Reason, "its to lead") {
@@ -69,7 +70,8 @@ func TestLeadersAreSpread(t *testing.T) {
 	}
 }
 
-// A favourite that cannot hold the group must not take it again and again: each time costs the group an election.
+// TestTransfersBackOff checks that a preferred leader which keeps losing leadership gets it back less and less often,
+// because each transfer costs the group an election.
 func TestHandingOverIsNotRepeated(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()
@@ -84,7 +86,7 @@ func TestHandingOverIsNotRepeated(t *testing.T) {
 		c.settle(10, func() bool { return false })
 		if l := c.leader(); l != nil && l.id == 1 {
 			l.r.Resign("its disk stalls")
-			l.r.election.deadline += 200 // the others come first
+			l.r.election.deadline += 200 // let another node win the election
 			c.collect(l)
 		}
 	}
@@ -93,8 +95,8 @@ func TestHandingOverIsNotRepeated(t *testing.T) {
 	}
 }
 
-// Handing over to a node that was named: it has to lead, soon, and nothing that was taken before may be of unknown outcome. Another one may win the
-// election now and then, not often.
+// TestTransfer checks that a leadership transfer soon produces a new leader, and that the target node wins at least
+// nine out of ten of these elections.
 func TestTransfer(t *testing.T) {
 	for _, c := range []struct {
 		nodes int
@@ -113,7 +115,7 @@ func TestTransfer(t *testing.T) {
 			if _, o := c.propose(from, "before"); o != Taken {
 				t.Fatal(o)
 			}
-			for tries := 0; ; tries++ { // a new leader is not ready at once
+			for tries := 0; ; tries++ { // a new leader cannot transfer immediately
 				o, err := from.r.Transfer(to)
 				c.collect(from)
 				if o == Taken {
@@ -145,7 +147,8 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
-// The node that is preferred leads from the start, and again when it has come back for a while.
+// TestPreferredLeads checks that the node in Config.Prefer is elected first, and leads again some time after it returns
+// from an outage.
 func TestPreferredLeads(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Prefer: 2, Seed: 3})
 	defer c.close()

@@ -6,13 +6,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// State is what a replica recovers from its disk. Feed it every record in log order, then give it to New. It follows
-// the rules of the running acceptor and learner, because the log lists what they did.
+// State is the state that a replica loads from disk at startup. Pass every record to Load in log order, and then pass
+// the State to New. Load applies the same rules as the running acceptor and learner, because the log is a record of
+// their actions.
 type State struct {
-	promised wire.Ballot // for all slots
-	highest  wire.Ballot // for single slots, the highest
+	promised wire.Ballot // the promise for all slots
+	highest  wire.Ballot // the highest per-slot promise
 	log      slotLog
-	chosen   wire.Slot // contiguous
+	chosen   wire.Slot // end of the chosen prefix
 	told     announcement
 	snapshot wire.Slot
 
@@ -22,27 +23,27 @@ type State struct {
 	memberships  Memberships
 }
 
-// Suspect marks the disk as one that may have lost durable records, and says why. The replica doesn't vote until others
-// have told it what it may have forgotten.
+// Suspect marks the state as possibly missing durable records, for the given reason. The replica then does not vote
+// until it has recovered its promises and votes from its peers.
 func (s *State) Suspect(why string) { s.suspect = why }
 
-// Vouch marks a suspect disk as one that has lost nothing, on an operator's word.
+// Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.
 func (s *State) Vouch() { s.vouched = true }
 
-// NewState starts a recovery. snapshot is the slot of the newest good snapshot, or 0. The state machine has every slot
-// up to it, so records of those slots are ignored.
+// NewState returns a State that is ready for Load. snapshot is the slot of the newest valid snapshot, or 0. The state
+// machine already includes every slot up to it, so the values of those slots are not loaded.
 func NewState(snapshot wire.Slot) *State {
 	return &State{log: newSlotLog(snapshot + 1), chosen: snapshot, snapshot: snapshot}
 }
 
-// NewAuxiliaryState starts the recovery of an auxiliary, which has no snapshots.
+// NewAuxiliaryState is like NewState for an auxiliary node, which has no snapshots.
 func NewAuxiliaryState() *State {
 	s := NewState(0)
 	s.log.floats = true
 	return s
 }
 
-// newState is the state of a replica that never ran.
+// newState returns the state of a replica that has never run.
 func (c Config) newState() *State {
 	if c.isAuxiliary(c.Self) {
 		return NewAuxiliaryState()
@@ -59,11 +60,11 @@ func (s *State) forget(slot wire.Slot) {
 	s.snapshot, s.chosen = slot, max(s.chosen, slot)
 }
 
-// Members sets the configurations that the snapshot holds. Without it they are the founding ones.
+// Members sets the configurations stored in the snapshot. By default the replica uses the initial configuration.
 func (s *State) Members(h Memberships) { s.memberships = h }
 
-// Load adds the next record of this replica's group, and retains the frames that it keeps. An error means that the
-// engine cannot have written the record.
+// Load applies the next record of this replica's group, and retains the record's frame if it keeps the value. An error
+// means that the engine cannot have written the record.
 func (s *State) Load(r *wire.Record) error {
 	switch r.Kind {
 	case wire.KindRecPromise, wire.KindAccept, wire.KindLearn, wire.KindRecVote:
@@ -103,7 +104,7 @@ func (s *State) Load(r *wire.Record) error {
 	return nil
 }
 
-// promise notes the promise in a record of a promise or a vote, for all slots or for one.
+// promise applies the promise in a promise or vote record, either to all slots or to the record's slot.
 func (s *State) promise(r *wire.Record) {
 	switch {
 	case r.Kind == wire.KindRecPromise && r.Slot == 0, r.Kind == wire.KindAccept && r.Scope != wire.ScopeSlot:
@@ -117,7 +118,7 @@ func (s *State) promise(r *wire.Record) {
 	}
 }
 
-// loadIncarnations reads the incarnations in a record. They only grow.
+// loadIncarnations merges the incarnations in a record, keeping the highest for each node.
 func (s *State) loadIncarnations(p []byte) {
 	for it := wire.IterIncarnations(p); ; {
 		in, ok := it.Next()
@@ -131,8 +132,8 @@ func (s *State) loadIncarnations(p []byte) {
 	}
 }
 
-// learned is what a promise record says: when it was made, every slot up to upTo was learned. So the votes read so far
-// for those slots are for the chosen values.
+// learned applies the chosen prefix stored in a promise record. Every slot up to upTo had been learned when the record
+// was written, so the votes loaded so far for those slots hold the chosen values.
 func (s *State) learned(upTo wire.Slot) {
 	for slot := s.chosen + 1; slot <= min(upTo, s.log.last()); slot++ {
 		if e := s.log.get(slot); e.frame != nil {

@@ -2,8 +2,8 @@ package paxos
 
 import "github.com/paxbench/paxbench/wire"
 
-// Step handles a message from a peer. Messages may be lost, repeated, late or overtaken. A message that makes no sense is
-// counted and dropped. The frame stays the caller's: Step retains what it keeps.
+// Step handles a message from a peer. Messages may be lost, duplicated, delayed or reordered. An invalid message is
+// counted and dropped. The caller keeps its reference to the frame, and Step retains the frame if it needs it.
 func (r *Replica) Step(m *wire.Message) {
 	r.begin()
 	if r.Lacks(m) != 0 {
@@ -16,7 +16,8 @@ func (r *Replica) Step(m *wire.Message) {
 		}
 		return
 	}
-	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) && r.members.expels(m.From) { // but follow a leader that completes its own removal
+	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) && r.members.expels(m.From) {
+		// other messages pass, so that a leader can complete its own removal
 		r.members.tell(m.From)
 		return
 	}
@@ -32,7 +33,7 @@ func (r *Replica) Step(m *wire.Message) {
 	r.route(m, from)
 }
 
-// route hands a message to the role that it is for.
+// route passes a message to the role that handles it.
 func (r *Replica) route(m *wire.Message, from int) {
 	distrusted := r.healing.suspect.on || r.audit.dispute.on
 	switch m.Kind {
@@ -57,7 +58,7 @@ func (r *Replica) route(m *wire.Message, from int) {
 		switch {
 		case distrusted:
 			r.healing.onFellowSuspect(m, from)
-		case r.passive(): // just started: it may not know enough to heal others, and will be asked again
+		case r.passive(): // still in the startup check, so our votes cannot be trusted yet; the peer will retry
 			r.healing.serve(m)
 		default:
 			r.healing.onHealRequest(m, from)
@@ -77,15 +78,15 @@ func (r *Replica) route(m *wire.Message, from int) {
 	}
 }
 
-// passive reports whether this replica only learns and serves what is chosen. It then doesn't promise, vote, refuse,
-// grant or lead.
+// passive reports whether this replica only learns and serves chosen values. A passive replica does not promise, vote,
+// reject, grant or lead.
 func (r *Replica) passive() bool {
 	return r.healing.suspect.on || r.audit.dispute.on || r.healing.back.waiting()
 }
 
-// screen reports whether m makes sense. It refuses ballots that their sender cannot own or that would use up the
-// counter, and slots beyond reach (docs/faults.md F36 and F40). It also notes the highest ballot seen, which our next
-// ballot exceeds.
+// validate reports whether m is valid. It rejects ballots that the sender cannot own or that would exhaust the counter,
+// and slots that are too far ahead (docs/faults.md F36 and F40). It also notes the highest ballot seen, so that our
+// next ballot exceeds it.
 func (r *Replica) screen(m *wire.Message) bool {
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		if r.ballots.tooHigh(b) {
@@ -112,13 +113,14 @@ func (r *Replica) screen(m *wire.Message) bool {
 	if !r.mode.sensible(m) || !r.withinReach(m) {
 		return false
 	}
-	if m.Kind != wire.KindProbe { // a probe's ballot is not in use yet
+	if m.Kind != wire.KindProbe { // a pre-vote's ballot is not in use yet
 		r.ballots.see(max(m.Ballot, m.Promised))
 	}
 	return true
 }
 
-// withinReach reports whether this replica can hold the slots that m is about.
+// withinReach reports whether the slots that m refers to are close enough to the chosen prefix for this replica to
+// store them.
 func (r *Replica) withinReach(m *wire.Message) bool {
 	last := m.Slot
 	switch m.Kind {

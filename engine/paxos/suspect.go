@@ -8,62 +8,70 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// healing restores the promises and votes that a replica may have forgotten, and helps others to restore theirs.
+// recovery restores the promises and votes that this replica may have lost, and helps peers to restore theirs.
 //
-// A replica is suspect if it may have forgotten a promise or a vote: its log ended in something that may have been
-// durable, or another node proves that it once knew more. It still learns and serves what is chosen. It does not
-// promise, vote, refuse, grant or lead until it has been healed (docs/faults.md, "Three rules behind this").
+// A replica enters recovery if it may have lost a promise or a vote: either the damaged tail of its log may have been
+// durable, or a peer proves that the replica once knew more. While recovering, it still learns and serves chosen
+// values, but does not promise, vote, reject, grant or lead (see docs/faults.md). Exported names call such a replica
+// "suspect" and its recovery "healing".
 //
-//	suspect X                                   every other node Y
-//	HealRequest(number, from slot)          ->  record that X lives in incarnation `number` now
-//	                                            and, once that is durable,
-//	collect the parts of each Y             <-  HealReply(number, highest promise, every vote from slot on)
-//	a majority of the cluster without X whole:
-//	adopt the highest promise and the highest vote of each slot, record them with our own number; durable: vote again
+//	recovering node X                    every other node Y
+//	HealRequest(number, first slot)  ->  records that X is now in incarnation number,
+//	                                     and replies once that record is durable
+//	collects the parts from each Y   <-  HealReply(number, highest promise, all votes from the first slot on)
 //
-// An adopted vote is reported to later proposers like one's own. It is recorded as RecVote and not as Accept, because it
-// was not cast: at its ballot it must not complete a quorum.
+// Once X has complete replies from a majority of the cluster, not counting itself, it adopts the highest promise and
+// the highest vote in each slot. It records them with its new incarnation number, and votes again when those records
+// are durable.
+//
+// X reports an adopted vote to later proposers like one of its own. It records the vote as RecVote rather than Accept,
+// because it never cast the vote, so the vote must not complete a quorum at its ballot.
 //
 // # Why it is safe
 //
-// Call a quorum's members other than X its rest; it has quorum-1 of the other nodes. The healing quorum H has quorum of
-// them, so it meets every rest in at least one node Y (3 nodes: rest 1, H 2 of 2; 5 nodes: rest 2, H 3 of 4).
+// Any quorum that includes X also has quorum-1 other nodes. The recovery quorum H has quorum nodes other than X, so it
+// contains at least one of them, Y. (With 3 nodes, H is both peers and the quorum has 1 of them. With 5 nodes, H is 3
+// of the 4 peers and the quorum has 2 of them.)
 //
-// 1. X's forgotten promise of ballot m, counted by proposer P in a quorum of promises. Y of its rest promised m (or is P,
-// whose promise is durable before its Prepare leaves).
+//  1. Suppose that X lost a promise of ballot m that proposer P counts in a phase 1 quorum. Some Y in both that quorum
+//     and H also promised m. (Y may be P, whose promise is durable before it sends Prepare.)
 //
-//   - Y promised before it answered X: X adopts a promise >= m, and keeps what it forgot that it had promised.
-//   - Y promised after: its Promise carries X's new number, P hears of it before it counts Y, and drops X's earlier
-//     promise (peerForgot). Also when P is not in H (5 nodes: P, X and Y promise, H is Y and the two others).
+//     - If Y promised before it replied to X, then X adopts a promise >= m and so keeps the promise that it lost.
+//     - If Y promised afterwards, its Promise carries X's new incarnation. P sees that before it counts Y, and drops X's
+//     earlier promise (peerForgot). This also works if P is not in H (with 5 nodes: P, X and Y promise, and H is Y and
+//     the other two).
 //
-// 2. X's forgotten vote in slot s at ballot b, counted by leader P in a quorum of votes. Y of its rest voted.
+//  2. Suppose that X lost a vote in slot s at ballot b that leader P counts in a phase 2 quorum. Some Y in both that
+//     quorum and H also voted.
 //
-//   - Y voted before it answered X: X adopts that vote, or one of a higher ballot, which has the same value if the slot
-//     was chosen (P2c). Every later quorum of promises with X in it hears of it.
-//   - Y voted after: Y's Accepted carries X's new number, and P drops X's earlier vote before it counts Y's.
+//     - If Y voted before it replied to X, then X adopts that vote or one at a higher ballot, which has the same value if
+//     the slot was chosen (P2c). Every later phase 1 quorum that includes X sees the vote.
+//     - If Y voted afterwards, its Accepted carries X's new incarnation, and P drops X's earlier vote before it counts
+//     Y's.
 //
-// 3. X's earlier messages may still be under way. By 1 and 2 they are dropped wherever that matters. If P has heard no
-// new number from any node that it counts, counting them is right.
+//  3. X's earlier messages may still be in flight. By 1 and 2, they are dropped wherever it matters. If none of the
+//     nodes that P counts has reported a new incarnation of X, counting X's messages is correct.
 //
-//   - HeartbeatAck needs no number. It says that X had promised nothing higher when it was sent, which was true. A
-//     leader of a higher ballot by then had X's promise in a quorum, which 1 covers.
-//   - Accept, Prepare and Heartbeat come from X's former life as the leader of ballot b. A quorum had promised b, so
-//     by 1 X adopts a promise >= b, and never proposes at its old ballots again.
+//     - HeartbeatAck needs no incarnation. It states that X had promised no higher ballot when it was sent, which was
+//     true. If a leader with a higher ballot had X's promise in its quorum by then, case 1 applies.
+//     - Accept, Prepare and Heartbeat may come from X's earlier leadership at ballot b. A quorum had promised b, so by 1,
+//     X adopts a promise >= b and never proposes at its old ballots again.
 //
-// 4. X never uses the number of a former life again, nor its counter. A healing quorum has recorded that number, and
-// any two healing quorums share a node. That node names the number when X asks with the same counter (spokenFor), and
-// X begins again above it. The low half of a number is random, so X cannot mistake an answer to a forgotten attempt
-// for an answer to a later one.
+//  4. X never reuses the number of an earlier incarnation, or the counter in the number's high half. A recovery quorum
+//     has recorded that number, and any two recovery quorums share a node. If X asks with the same counter, that node
+//     replies with the recorded number (counterTaken), and X retries with a higher counter. The low half of a number is
+//     random, so X cannot mistake a reply to a forgotten attempt for a reply to a later one.
 //
-// (Numbers carried by messages are the crash vectors of Michael, Ports, Sharma and Szekeres, Recovering Shared Objects
-// Without Stable Storage, DISC 2017; there nothing is durable, here a node's vector is, so that only a damaged disk
-// starts one.)
+// (The incarnation numbers in messages are the crash vectors of Michael, Ports, Sharma and Szekeres, Recovering Shared
+// Objects Without Stable Storage, DISC 2017. In that paper nothing is durable. Here each node's vector is durable, so
+// only a damaged disk starts a new incarnation.)
 //
-// # When it does not end
+// # When recovery cannot finish
 //
-// Answers come from nodes that are not suspect themselves. If fewer than a majority of the cluster is left without X
-// (two of three suspect, or one suspect and one gone; always with two nodes), X stays suspect: what the others lack may
-// have been chosen, and inventing a no-op would lose it (docs/faults.md F25). EventCannotHeal says so.
+// Only nodes that are not recovering themselves can reply. If those nodes are fewer than a majority of the cluster, X
+// stays in recovery and emits EventCannotHeal. This happens if two of three nodes are recovering, if one is recovering
+// and one is down (no event is emitted then), and always in a cluster of two. A value that the remaining nodes lack may
+// have been chosen, and filling its slot with a no-op would lose it (docs/faults.md F25).
 type healing struct {
 	*env
 	log          *slotLog
@@ -81,27 +89,28 @@ type healing struct {
 	back    comeback
 }
 
-// healingHost passes findings on to the proposer and the mode.
+// recoveryHost forwards the effects of recovery to the proposer and the mode.
 type healingHost interface {
-	standAside(why string) // this replica becomes passive
-	peerForgot(i int)      // node i is in a new incarnation
+	standAside(why string) // called when this replica stops voting
+	peerForgot(i int)      // called when node i has started a new incarnation
 }
 
-// suspicion is why a replica is suspect, and how far its healing has got.
+// recoveryState holds the reason why a replica is recovering and the progress of its recovery.
 type suspicion struct {
 	on      bool
 	why     string
-	attempt uint64   // the incarnation in which it wants to live on; 0: not drawn yet
-	others  nodeSet  // nodes that said that they are suspect themselves
-	stuck   bool     // EventCannotHeal was told
-	lsn     wire.LSN // the record that ends it; 0: answers are still collected
+	attempt uint64   // the incarnation that we are requesting, or 0 before the first request
+	others  nodeSet  // peers known to be recovering too
+	stuck   bool     // EventCannotHeal has been emitted
+	lsn     wire.LSN // LSN of the record that completes recovery, or 0 while collecting replies
 }
 
-// start decides whether the recovered state can be trusted.
+// start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
 func (h *healing) start(st *State) {
 	if h.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
-		// This replica was healed before, and left out ballots. They are on record only if it has used a higher one since. It left
-		// out more each time, above those that it may have used in between.
+		// This replica has recovered before and skipped ballots then. The skip is on disk only if the replica has used
+		// a higher ballot since, so repeat it. Each recovery skipped a further range, above the ballots that may have
+		// been used since the previous one.
 		for range min(max(heals(h.incarnations.own()), 1), healsMost) {
 			h.ballots.leaveOut(h.ballots.counter)
 		}
@@ -114,26 +123,29 @@ func (h *healing) start(st *State) {
 	}
 }
 
-// vouchJump is far more incarnations than a suspect replica asks to be healed in.
+// vouchJump is added to the incarnation number when an operator vouches for the disk. It raises the counter by far more
+// than the number of attempts that a recovering replica makes.
 const vouchJump = 1 << 16 << 32
 
-// heals is how often a replica in this incarnation may have been healed: each time raises the counter in the number.
+// recoveryCount returns an upper bound on how often a replica in this incarnation has recovered. Each recovery raises
+// the counter in the incarnation number.
 func heals(incarnation uint64) uint64 { return incarnation % vouchJump >> 32 }
 
-// healsMost is for how many heals a start leaves out ballots. With more, the next ballot would be so high that others
-// drop it as senseless.
+// recoveryCountMax limits the number of past recoveries for which start skips ballots. Skipping more would make the
+// next ballot so high that peers would drop it as invalid.
 const healsMost = wire.BallotJumpMax / healSkip / 4
 
-// vouched trusts an operator's word that the disk has lost nothing. The replica keeps all its memory, and lives on in a
-// new incarnation of its own choice. It needs a new one: it may have asked others to heal it in incarnations that it
-// doesn't know, and they would ignore what it says in the present one. It votes once the record is durable.
+// vouched acts on an operator's assertion that the disk has lost nothing. The replica keeps its state and picks a new
+// incarnation by itself. It needs a new one because it may have requested recovery in incarnations that it no longer
+// remembers, in which case its peers would ignore messages from the current one. It votes again once the new
+// incarnation is durable.
 func (h *healing) vouched() {
 	h.incarnations.set(h.self, h.incarnations.own()+vouchJump)
 	h.suspect = suspicion{on: true, why: "an operator vouches for its disk; the record of it is not durable yet", lsn: h.acceptor.renew()}
 }
 
-// hear notes the incarnations in a message. If a node lives in a higher one than was known, its promises and votes
-// leave every open tally.
+// noteIncarnations processes the incarnations listed in m. If a peer has a higher incarnation than we knew, its
+// promises and votes are removed from all open tallies.
 func (h *healing) hear(m *wire.Message) {
 	for it := wire.IterIncarnations(m.Incarnations); ; {
 		in, ok := it.Next()
@@ -151,8 +163,8 @@ func (h *healing) hear(m *wire.Message) {
 	}
 }
 
-// hearOf is called when node from says that this replica lives in an incarnation that it doesn't know. It once asked to
-// be healed in it, and has forgotten that. So it may have forgotten other things as well.
+// onOwnIncarnation is called when a peer reports a higher incarnation of this replica than our own. We once requested
+// that incarnation and have forgotten doing so, which means that we may have lost other records too.
 func (h *healing) hearOf(number uint64, from wire.NodeID) {
 	own := h.incarnations.own()
 	switch {
@@ -165,10 +177,11 @@ func (h *healing) hearOf(number uint64, from wire.NodeID) {
 	}
 }
 
-// liveOnAs continues in another incarnation with the same counter. This replica asked for it in an earlier life, before
-// the one that it was healed in, and the request came late to a node that didn't know the other. Nobody was ever healed
-// in it: two healing quorums share a node, and that node goes by the first number that it knew (spokenFor). So nothing
-// was forgotten, and the number is as good as any. Others count no other one any more.
+// adoptIncarnation switches to another incarnation number with the same counter as ours. This replica requested that
+// number in a process run before the one in which it recovered, and the request arrived late at a node that did not
+// know our current number. No recovery ever completed with that number, because any two recovery quorums share a node
+// and that node keeps the first number it saw (counterTaken). So nothing was lost and the number is safe to use. We
+// must use it, because peers that know it no longer count the lower one.
 func (h *healing) liveOnAs(number uint64) {
 	h.incarnations.set(h.self, number)
 	lsn := h.acceptor.renew()
@@ -177,16 +190,17 @@ func (h *healing) liveOnAs(number uint64) {
 	}
 }
 
-// checkVote compares the highest vote that a leader knows of this replica with our log. If the log ends earlier, the
-// data directory is an older copy (docs/faults.md F21) or empty (F32). Slots only grow, so an old message proves no
-// less than a new one.
+// checkVote compares our log with the highest slot in which the sender of m has received a vote from us. If the log
+// ends earlier, the data directory is an older copy (docs/faults.md F21) or empty (F32), and recovery starts. The end
+// of the log never moves back, so a delayed message is just as conclusive as a recent one.
 func (h *healing) checkVote(m *wire.Message) {
 	if last := max(h.log.last(), h.learner.chosen); m.Slot > last {
 		h.becomeSuspect(fmt.Sprintf("node %d has its vote for slot %d, its log ends at slot %d", m.From, m.Slot, last))
 	}
 }
 
-// Doubt tells the replica that it may have forgotten votes, although its own disk shows nothing of it.
+// Doubt tells the replica that it may have lost votes even though its own disk shows no damage. The replica starts
+// recovery.
 func (r *Replica) Doubt(why string) {
 	r.begin()
 	if !r.healing.suspect.on {
@@ -194,47 +208,48 @@ func (r *Replica) Doubt(why string) {
 	}
 }
 
-// becomeSuspect ends this replica's part in votes and promises.
+// startRecovering stops this replica from promising and voting until it has recovered.
 func (h *healing) becomeSuspect(why string) {
 	h.host.standAside("it is suspect")
 	h.suspect, h.back = suspicion{on: true, why: why}, comeback{}
 	h.event(Event{Kind: EventSuspect, Reason: why})
 }
 
-// quorum is how many others have to answer. One of them has to be in every quorum without this replica, and any two
-// healing quorums have to share a node.
+// quorum returns the number of peers that must reply to a recovery request. They must include a node of every quorum
+// that this replica belongs to, and any two recovery quorums must share a node.
 func (h *healing) quorum() int {
 	c := h.members.current()
 	return healQuorum(c.nodes.size(), Quorums{c.prepare, c.accept, c.fast}, h.c.Mode)
 }
 
-// HealQuorum is how many other founding members have to answer until one of them surely knows of any vote that this
-// replica forgot.
+// HealQuorum returns the size of a recovery quorum: the number of other initial members that must reply to guarantee
+// that one of them knows of any vote that this replica has lost.
 func (c Config) HealQuorum() int {
 	return healQuorum(len(c.Nodes), c.Quorums.of(len(c.Nodes)), c.Mode)
 }
 
 func healQuorum(n int, q Quorums, m Mode) int {
 	need := max(majority(n), n-min(q.Prepare, q.Accept)+1)
-	if m == ModeFast { // and that at most one value may have been chosen with what was forgotten
+	if m == ModeFast { // enough replies that at most one value could have been chosen with the lost vote
 		need = max(need, 2*(n-q.Fast)+1)
 	}
 	return need
 }
 
-// mayHeal reports whether this replica may answer a suspect one. As far as it knows, the members have to be the
-// founding ones, and it has to know the configuration of every slot that it has voted in. The argument above is about
-// the quorums of one configuration, and a suspect replica may have forgotten others. After a change of the members,
-// such a node is replaced by a new one instead.
+// mayAnswer reports whether this replica may reply to a recovery request. To its knowledge the members must still be
+// the initial ones, and it must know the configuration of every slot that it has voted in. The safety argument for
+// recovery covers the quorums of only one configuration, and a recovering replica may have forgotten others. After a
+// membership change, a node that may have lost votes must be replaced instead.
 //
-// It is enough that the nodes that answer go by what they know. Let X have forgotten a vote in a slot that the first
-// changed configuration decides. That one has one node more than the founding one, or one less, so the rest of X's
-// quorum there still meets the healing quorum in some Y. Either Y voted before it would have answered: then it knew the
-// configuration, and did not answer. Or it votes later, and 2 above holds. A second change is chosen by a quorum of the
-// first configuration, to which the same applies. A configuration that only adds read replicas has the same quorums.
+// It is sufficient for each replying node to go by its own knowledge. Suppose that X lost a vote in a slot decided by
+// the first changed configuration. That configuration has one node more or less than the initial one, so X's quorum in
+// it still shares another node Y with the recovery quorum. If Y voted before the recovery request arrived, it knew the
+// configuration and did not reply. If Y votes afterwards, case 2 of the safety argument applies. A second change is
+// chosen by a quorum of the first changed configuration, so the same reasoning covers it. A configuration that only
+// adds read replicas has the same quorums.
 //
-// Where any node proposes, or some are auxiliary, the members never change. Slots may be in use however far above the
-// chosen prefix.
+// In ModeBasic, in ModeFast and with auxiliary nodes, the membership never changes, so the replica may always reply,
+// however far above the chosen prefix it has voted.
 func (h *healing) mayHeal() bool {
 	if h.members.fixed || len(h.c.Auxiliary) > 0 {
 		return true
@@ -242,7 +257,7 @@ func (h *healing) mayHeal() bool {
 	return !h.members.changed() && h.log.last() <= h.learner.chosen+wire.Slot(h.c.Alpha)
 }
 
-// checkStuck tells once that too few others are left to heal this replica.
+// checkStuck emits EventCannotHeal once if the membership has changed or too few peers are able to reply.
 func (h *healing) checkStuck() {
 	if h.members.changed() && !h.suspect.stuck {
 		h.suspect.stuck = true
@@ -256,10 +271,10 @@ func (h *healing) checkStuck() {
 	}
 }
 
-// tick begins the healing, or repeats questions that have had no answer.
+// tick starts the first recovery attempt, or resends requests that have had no reply.
 func (h *healing) tick() {
 	switch {
-	case h.suspect.lsn != 0: // it knows all it needs; the disk has to finish
+	case h.suspect.lsn != 0: // all replies are in, and we are waiting for the disk
 	case h.suspect.attempt == 0:
 		h.beginHeal(0)
 		h.checkStuck()
@@ -272,7 +287,8 @@ func (h *healing) tick() {
 	}
 }
 
-// beginHeal asks everybody, in an incarnation above all that are known. above is one that somebody has named.
+// beginAttempt sends a recovery request to all peers, with an incarnation above all known ones. above is an incarnation
+// of ours that a peer has reported, or 0.
 func (h *healing) beginHeal(above uint64) {
 	counter := max(above, h.suspect.attempt, h.incarnations.own())>>32 + 1
 	h.suspect.attempt = counter<<32 | h.rng.below(math.MaxUint32)
@@ -281,7 +297,7 @@ func (h *healing) beginHeal(above uint64) {
 	h.askAll()
 }
 
-// askAll asks every peer at once, if this replica is collecting answers.
+// askAll immediately sends the recovery request to every peer, if this replica is collecting replies.
 func (h *healing) askAll() {
 	if h.suspect.on && h.suspect.attempt != 0 && h.suspect.lsn == 0 {
 		for i := range h.peers {
@@ -290,8 +306,8 @@ func (h *healing) askAll() {
 	}
 }
 
-// ask asks peer i for its promise, and for its votes in the slots that its answer doesn't cover yet. Slots learned
-// meanwhile are not needed any more.
+// ask asks peer i for its promise and for its votes in the slots that its reply does not cover yet. It skips slots that
+// we have learned in the meantime.
 func (h *healing) ask(i int) {
 	p := &h.promises.parts[i]
 	if i == h.self || p.whole {
@@ -306,7 +322,8 @@ func (h *healing) ask(i int) {
 	}, 0)
 }
 
-// serve sends a suspect replica what is chosen, and reports whether it is near. If it isn't, it has to catch up first.
+// serve reports whether the recovering sender of m is nearly caught up. If it is not, serve sends it chosen values so
+// that it can catch up first.
 func (h *healing) serve(m *wire.Message) (near bool) {
 	if h.near(m) {
 		return true
@@ -315,13 +332,13 @@ func (h *healing) serve(m *wire.Message) (near bool) {
 	return false
 }
 
-// near reports whether the sender of m lacks few enough slots to be told of them as votes.
+// near reports whether the sender of m lacks few enough slots that they can be reported as votes in a recovery reply.
 func (h *healing) near(m *wire.Message) bool {
 	return m.Slot > h.learner.trimmed && m.Slot+2*wire.WindowMax >= h.learner.chosen
 }
 
-// onHealRequest answers a suspect replica. The answer waits for the record of its new incarnation. From then on this
-// replica tells everybody, even after a crash, that what the other said in earlier ones is void.
+// onHealRequest replies to a recovering peer. The reply waits until the peer's new incarnation is durable here. From
+// then on, even after a crash, our messages tell every node that the peer's earlier promises and votes no longer count.
 func (h *healing) onHealRequest(m *wire.Message, from int) {
 	if number(m, m.From) == 0 {
 		h.count.ignored++
@@ -337,14 +354,15 @@ func (h *healing) onHealRequest(m *wire.Message, from int) {
 	h.acceptor.report(wire.KindHealReply, from, h.acceptor.highestPromise(), m.Slot)
 }
 
-// onFellowSuspect handles a HealRequest while this replica cannot be trusted either. Neither can heal the other.
+// onRequestWhileRecovering handles a recovery request while this replica's own state cannot be trusted either. Neither
+// replica can help the other to recover its votes.
 func (h *healing) onFellowSuspect(m *wire.Message, from int) {
 	h.suspect.others = h.suspect.others.with(from)
 	h.serve(m)
 	h.checkStuck()
 }
 
-// onHealReply adds a part of an answer, as onPromise adds a part of a promise.
+// onHealReply adds one part of a recovery reply, just as onPromise adds one part of a promise.
 func (h *healing) onHealReply(m *wire.Message, from int) {
 	p := &h.promises.parts[from]
 	if !h.suspect.on || h.suspect.lsn != 0 || number(m, h.c.Self) != h.suspect.attempt || !h.incarnations.fresh(m, from) || p.whole {
@@ -363,7 +381,7 @@ func (h *healing) onHealReply(m *wire.Message, from int) {
 		return
 	}
 	switch {
-	case h.promises.bytes() > h.c.PromiseTotalMax: // catch up first: the answers are then shorter
+	case h.promises.bytes() > h.c.PromiseTotalMax: // catch up first, which makes the replies smaller
 		h.promises.drop()
 		h.learner.catchUpWith(m)
 	case p.whole:
@@ -375,7 +393,7 @@ func (h *healing) onHealReply(m *wire.Message, from int) {
 	}
 }
 
-// answered is the number of peers whose answer is complete.
+// answered returns the number of peers whose reply is complete.
 func (h *healing) answered() (n int) {
 	for i := range h.peers {
 		if h.promises.parts[i].whole {
@@ -388,11 +406,11 @@ func (h *healing) answered() (n int) {
 	return n
 }
 
-// heal adopts the highest promise and the votes that the healing quorum has reported.
+// adoptReplies adopts the highest promise and the votes that the recovery quorum has reported.
 func (h *healing) heal() {
 	h.promises.from = h.learner.chosen + 1
 	found, ok := h.promises.merge(false)
-	if !ok { // votes too far up to be held: what is chosen below has to be learned first
+	if !ok { // some votes are too far ahead to store, so we must learn the earlier slots first
 		h.promises.drop()
 		return
 	}
@@ -413,7 +431,7 @@ func (h *healing) heal() {
 	h.learner.advance()
 }
 
-// checkDurable ends the suspicion once everything adopted is durable.
+// checkDurable completes recovery once all adopted promises and votes are durable.
 func (h *healing) checkDurable() {
 	if h.suspect.on && h.suspect.lsn != 0 && h.disk.durable >= h.suspect.lsn {
 		h.suspect = suspicion{}

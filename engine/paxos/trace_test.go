@@ -13,43 +13,56 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the protocol does something else than its story says, and no invariant notices. Each file under
-// testdata tells one story, command by command, with every message and record it causes; a change of behaviour shows up as a
-// change of a story, to be read in review like code. Run with -rewrite to write down what the code does now.
+// TestTraces runs the scenarios in testdata. Each file lists commands together with every message and record that they
+// cause. A change in behavior therefore shows up as a diff for reviewers to read, even if it violates no invariant. Run
+// with -rewrite to update the expected output. The commands are:
 //
-//	cluster nodes=N [window=W] [promise-bytes=B] [log-bytes=B] [ahead-bytes=B] [promise-total=B]    N replicas, nothing on the net
-//	        [silence=TICKS] [aux=(I,...)] [suspect=TICKS] [alpha=A] [mode=M] [backoff=B] [learn=L] [p1=N] [p2=N] [lease=UNITS] [drift=UNITS] [compares]
-//	tick node=I [count=K]                           K ticks of node I
-//	trip ticks=K / late node=I ticks=K              all nodes hear how long a round trip is / a tick of node I came late
-//	patience                                        how long each node waits for its leader now
-//	gone node=I peer=J                              node I hears that J's process is gone
-//	rests up=(I,...)                                who needs no ticks while these nodes are heard of
-//	elect node=I [verbose]                          the others silent, I ticks until it probes; then settle
-//	propose node=I values=(a,b,...)                 one slot for each
-//	sync node=I [records=K]                         K records (all) durable; what waited for them leaves
-//	deliver|drop|repeat [from=I] [to=J] [kind=K] [slot=S] [count=N] [last]  frames that match, oldest (or newest) first
-//	settle                                          deliver and sync until the net is empty; prints only what was chosen
-//	isolate node=I / heal                           frames to and from I vanish / no more
-//	split side=(I,...)                              frames between these nodes and the others vanish, until heal
-//	read node=I                                     a linearizable read
-//	lease node=I / resign node=I                    what its lease is worth now, after a look at the clock / it gives up leading
-//	clock node=I by=K                               K units pass at node I without a tick: it stands still (each tick is a unit)
-//	crash node=I [keep=K] / restart node=I          K un-synced records survive
-//	... asks                                        (of restart) the others are not yet asked what they have seen of it: else they have answered
-//	rot node=I [lose=K]                             of a node that is down: its last K records are gone, and it knows
-//	rollback node=I lose=K / vouch node=I           the same, but it does not know / an operator says that it has lost nothing
-//	snap node=I / install from=I to=J               snapshot and trim / copy the snapshot
-//	evict node=I / reload node=I                    the values of applied slots leave its memory / are read from its disk
-//	join [knows=J]                                  the next node, which is no member, comes up with an empty disk, told of all founders or of J
-//	change node=I add=J [replica]|promote=J|remove=J|move=J [addr=A]    node I is asked to change the membership
-//	move node=I addr=A                              node I is at another address from now on
-//	run ticks=K                                     K times: a tick of each node, then settle
-//	rested node=I ticks=K up=(J,…)                  node I has gone without K ticks, and hears these nodes
-//	members                                         what each replica knows of configurations
-//	spoil node=I slot=S                             the value that node I holds in slot S is another from now on: damaged memory
-//	spoil node=I sum                                the same, as far as sums show it: what it has learned so far has another sum
-//	... stops                                       (of any command) a node stops, and says why
-//	net / status                                    what is on the net / each replica in a line
+//	cluster nodes=N [OPTION...]      start N replicas; the options are window=W, alpha=A, mode=M, backoff=B,
+//	                                 learn=L, p1=N, p2=N, fast=N, aux=(I,...), prefer=I, silence=TICKS,
+//	                                 suspect=TICKS, lease=UNITS, drift=UNITS, promise-bytes=B, promise-total=B,
+//	                                 log-bytes=B, ahead-bytes=B and compares
+//	tick node=I [count=K]            tick node I K times
+//	run ticks=K                      tick every node and then settle, K times
+//	trip ticks=K                     tell all nodes the round-trip time
+//	late node=I ticks=K              tell node I that a tick fired K ticks late
+//	patience                         print each node's current election timeout
+//	gone node=I peer=J               tell node I that J's process has exited
+//	rests up=(I,...)                 print which nodes may quiesce while these nodes are up
+//	rested node=I ticks=K up=(J,...) tell node I that it skipped K ticks while these nodes were up
+//	elect node=I [verbose]           let the other nodes almost time out, tick I until its pre-vote, and settle
+//	resign node=I                    make node I give up leadership
+//	transfer node=I to=J             transfer leadership from I to J
+//	propose node=I values=(a,b,...)  propose each value in its own slot
+//	read node=I                      start a linearizable read
+//	sync node=I [records=K]          make K records (default all) durable and send the messages that waited
+//	deliver|drop|repeat [from=I] [to=J] [kind=K] [slot=S] [count=N] [last]
+//	                                 act on the oldest matching frames, or on the newest with last
+//	settle                           deliver and sync until the network is empty, without printing messages
+//	isolate node=I                   drop all frames to and from I
+//	split side=(I,...)               drop all frames between these nodes and the others
+//	heal                             undo isolate and split
+//	lease node=I                     print the state of node I's lease at its current clock reading
+//	clock node=I by=K                advance I's clock by K units without ticks, as in a pause (a tick is 1 unit)
+//	crash node=I [keep=K]            stop node I; K unsynced records survive
+//	restart node=I [asks]            start node I; it runs the startup check only with asks
+//	rot node=I [lose=K]              remove the last K records of a stopped node, which notices the damage
+//	rollback node=I lose=K           like rot, but the node does not notice
+//	vouch node=I                     assert, as an operator, that node I has lost nothing
+//	snap node=I                      take a snapshot and trim the log
+//	install from=I to=J              copy I's snapshot to J
+//	evict node=I                     drop the values of applied slots from memory
+//	reload node=I                    read the evicted values back from disk
+//	join [knows=J]                   start a new non-member that knows all initial members, or only J
+//	change node=I add=J [replica]|promote=J|remove=J|move=J [addr=A]
+//	                                 ask node I to change the membership
+//	move node=I addr=A               move node I to another address
+//	members                          print each replica's configurations
+//	spoil node=I slot=S              corrupt the value of slot S in node I's memory
+//	spoil node=I sum                 corrupt node I's log checksum
+//	net                              print the frames on the network
+//	status                           print one line for each replica
+//
+// Any command may take the argument stops, which expects a node to panic and prints the panic message.
 func TestTraces(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		tr := &trace{}
@@ -69,7 +82,8 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// squeeze writes a run of repetitions of one to four lines once, with its count: heartbeats would hide the story.
+// squeeze collapses each repeated group of one to four lines into a single copy with a count, so that heartbeats do not
+// drown out the rest of a trace.
 func squeeze(s string) string {
 	lines := strings.Split(strings.TrimSuffix(s, "\n"), "\n")
 	var b strings.Builder
@@ -102,7 +116,7 @@ type trace struct {
 	quiet bool
 }
 
-// runOrStop is run, and where a story says so, a node that stops.
+// runOrStop runs a command. If the command has the argument stops, it recovers from the panic and prints it.
 func (tr *trace) runOrStop(t *testing.T, d *datadriven.TestData) {
 	if d.HasArg("stops") {
 		defer func() { fmt.Fprintf(&tr.out, "stops: %v\n", recover()) }()
@@ -287,7 +301,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	}
 }
 
-// elect lets the others fall silent for as long as they may without probing themselves, and nd until it probes.
+// elect ticks the other followers until just before their election timeout, ticks nd until it starts a pre-vote, and
+// then settles the cluster.
 func (tr *trace) elect(t testing.TB, nd *testNode) {
 	for _, other := range tr.c.nodes {
 		for i := 0; other != nd && other.r != nil && other.r.election.role == Follower && i < 28; i++ {
@@ -339,7 +354,7 @@ func values(d *datadriven.TestData, key string) []string {
 	return nil
 }
 
-// nodesArg returns the nodes of an argument.
+// nodesArg returns the node IDs listed in an argument.
 func nodesArg(t *testing.T, d *datadriven.TestData, key string) (nodes []wire.NodeID) {
 	for _, v := range values(d, key) {
 		id, err := strconv.Atoi(v)
@@ -351,7 +366,7 @@ func nodesArg(t *testing.T, d *datadriven.TestData, key string) (nodes []wire.No
 	return nodes
 }
 
-// name returns which of the names an argument has; 0 without it.
+// name returns the index in names of an argument's value, or 0 if the argument is absent.
 func name(d *datadriven.TestData, key string, names []string) int {
 	for _, v := range values(d, key) {
 		if i := slices.Index(names, v); i >= 0 {
@@ -375,7 +390,7 @@ func learnArg(d *datadriven.TestData) Learn {
 	return l
 }
 
-// settle delivers and syncs, without ticks, until nothing moves.
+// settle delivers messages and syncs disks, without ticks, until neither has anything left to do.
 func (tr *trace) settle() {
 	for moved := true; moved; {
 		moved = len(tr.c.net) > 0
@@ -464,7 +479,7 @@ func (tr *trace) status() {
 	}
 }
 
-// The cluster's collect tells the trace what a replica put out.
+// simCluster.collect calls the following methods to print a replica's output.
 
 func (tr *trace) record(nd *testNode, rec *wire.Record) {
 	if tr.quiet {
@@ -550,7 +565,7 @@ func inSlot(s wire.Slot) string {
 	return fmt.Sprintf(" in slot %d", s)
 }
 
-// describe prints a frame in a line.
+// describe formats a frame as a single line.
 func describe(frame []byte) string {
 	f := wire.GetCopy(frame)
 	defer f.Release()
