@@ -189,15 +189,15 @@ func (a *acceptor) onPrepareSlot(m *wire.Message) (promised bool) {
 	}
 	e := a.log.ensure(m.Slot)
 	if e.chosen {
-		a.learner.teach(m.From, m.Slot, e)
+		a.learner.sendChosen(m.From, m.Slot, e)
 		return false
 	}
-	higher, news := e.prepare(m.Ballot, a.promised)
+	higher, mustRecord := e.prepare(m.Ballot, a.promised)
 	if higher != 0 {
 		a.reject(m, m.Ballot, higher)
 		return false
 	}
-	if news {
+	if mustRecord {
 		a.promiseSlot(m.Slot, e, m.Ballot)
 	}
 	a.reportSlot(m.From, m.Ballot, m.Slot)

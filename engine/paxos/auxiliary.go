@@ -76,14 +76,14 @@ func newAuxiliaries(c *Config, st *State) auxiliaries {
 
 // standby is the state from which a leader decides whether to ask the auxiliaries to vote.
 type standby struct {
-	engaged bool      // whether the auxiliaries are being asked to vote
-	last    wire.Slot // highest slot in which an auxiliary may hold a vote
-	well    uint64    // tick since which the main nodes alone have been a working quorum, or 0
-	goal    wire.Slot // the chosen prefix at tick healthySince
-	chosen  wire.Slot // the chosen prefix as of the last tick
-	moved   uint64    // last tick at which the chosen prefix grew or no slot was open
-	own     wire.Slot // this replica durably holds the slots up to own once the record at mark is durable
-	mark    wire.LSN
+	engaged      bool      // whether the auxiliaries are being asked to vote
+	last         wire.Slot // highest slot in which an auxiliary may hold a vote
+	healthySince uint64    // tick since which the main nodes alone have been a working quorum, or 0
+	goal         wire.Slot // the chosen prefix at tick healthySince
+	chosen       wire.Slot // the chosen prefix as of the last tick
+	moved        uint64    // last tick at which the chosen prefix grew or no slot was open
+	own          wire.Slot // this replica durably holds the slots up to own once the record at mark is durable
+	mark         wire.LSN
 }
 
 // onlyVotes reports whether this replica is an auxiliary, which applies nothing, has no snapshots and never leads.
@@ -131,7 +131,7 @@ func (l *leader) mainsUp() nodeSet {
 	up := nodeSet(0).with(l.self)
 	for i := range l.peers {
 		f := &l.followers[i]
-		if i != l.self && !l.aux.nodes.has(i) && l.now-f.seen < uint64(l.c.SuspectTicks) && !f.crowded && l.peers[i].chosen+closeSlots >= l.learner.chosen {
+		if i != l.self && !l.aux.nodes.has(i) && l.now-f.seen < uint64(l.c.SuspectTicks) && !f.logFull && l.peers[i].chosen+closeSlots >= l.learner.chosen {
 			up = up.with(i)
 		}
 	}
@@ -148,17 +148,17 @@ func (l *leader) auxTick() {
 	if a.chosen != l.learner.chosen || l.inFlight() == 0 {
 		a.chosen, a.moved = l.learner.chosen, l.now
 	}
-	patience := uint64(l.c.SuspectTicks)
-	switch well := l.members.canChoose(l.mainsUp()) && l.now-a.moved < patience; {
-	case !well:
-		a.well = 0
+	timeout := uint64(l.c.SuspectTicks)
+	switch healthy := l.members.canChoose(l.mainsUp()) && l.now-a.moved < timeout; {
+	case !healthy:
+		a.healthySince = 0
 		if !a.engaged {
 			l.engage()
 		}
-	case a.engaged && a.well == 0:
-		a.well, a.goal = l.now, l.learner.chosen
-	case a.engaged && l.now-a.well >= patience && l.held() >= a.goal:
-		a.engaged, a.well = false, 0
+	case a.engaged && a.healthySince == 0:
+		a.healthySince, a.goal = l.now, l.learner.chosen
+	case a.engaged && l.now-a.healthySince >= timeout && l.held() >= a.goal:
+		a.engaged, a.healthySince = false, 0
 		l.event(Event{Kind: EventReleased, Ballot: l.election.ballot, Slot: l.next})
 	}
 	if upTo := min(a.last, l.learner.chosen); l.held() < upTo {
@@ -238,23 +238,23 @@ func (r *Replica) onHeld(m *wire.Message) {
 		r.count.ignored++
 	case r.aux.self:
 		if r.learner.forgetTo(m.Slot) {
-			r.healing.askAll()
+			r.recovery.askAll()
 		}
-	case !r.healing.suspect.on:
-		r.healing.heldHere(m.Slot, m.From)
+	case !r.recovery.state.on:
+		r.recovery.heldHere(m.Slot, m.From)
 	}
 }
 
 // heldHere marks the values that this main node holds in slots up to s as chosen (A3).
-func (h *healing) heldHere(s wire.Slot, from wire.NodeID) {
-	for t := h.learner.chosen + 1; t <= min(s, h.log.last()); t++ {
-		if e := h.log.get(t); e.frame != nil && !e.chosen {
-			h.learner.markChosen(t, e, 0)
+func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
+	for t := rc.learner.chosen + 1; t <= min(s, rc.log.last()); t++ {
+		if e := rc.log.get(t); e.frame != nil && !e.chosen {
+			rc.learner.markChosen(t, e, 0)
 		}
 	}
-	h.learner.advance()
-	if h.learner.chosen < s {
-		h.becomeSuspect(fmt.Sprintf("node %d was told that this one holds what is chosen up to slot %d; it holds that up to slot %d", from, s, h.learner.chosen))
+	rc.learner.advance()
+	if rc.learner.chosen < s {
+		rc.startRecovering(fmt.Sprintf("node %d was told that this one holds what is chosen up to slot %d; it holds that up to slot %d", from, s, rc.learner.chosen))
 	}
 }
 
@@ -266,7 +266,7 @@ func (r multi) checkHeld(m *wire.Message, from int) {
 	}
 	r.peers[from].chosen = max(r.peers[from].chosen, m.Chosen) // used by mainsUp
 	if r.aux.nodes.has(from) && m.Trimmed >= r.promises.parts[from].need {
-		r.healing.heldHere(m.Trimmed, m.From)
+		r.recovery.heldHere(m.Trimmed, m.From)
 	}
 }
 

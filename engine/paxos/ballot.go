@@ -57,12 +57,12 @@ func (bs *ballots) above(counter uint32) wire.Ballot {
 
 // recoverySkip is the number of ballot counters that a replica skips after recovery. The replica may have lost the
 // records of its own Prepares in one unfinished write, and one write holds far fewer elections than this.
-const healSkip = 64
+const recoverySkip = 64
 
 // skipAhead advances the counter to recoverySkip above the higher of seen and its current value.
-func (bs *ballots) leaveOut(seen uint32) {
+func (bs *ballots) skipAhead(seen uint32) {
 	bs.counter = max(bs.counter, seen)
-	bs.counter += min(healSkip, math.MaxUint32-bs.counter)
+	bs.counter += min(recoverySkip, math.MaxUint32-bs.counter)
 }
 
 // classic returns the ballot at which the leader of b proposes values itself. This is b, or in ModeFast the classic

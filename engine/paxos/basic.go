@@ -24,9 +24,9 @@ type basic struct {
 
 	// These fields detect holes: the first open slot, the tick since which it has been open, and how many ticks it may
 	// stay open.
-	open     wire.Slot
-	since    uint64
-	patience uint64
+	open    wire.Slot
+	since   uint64
+	timeout uint64
 
 	above uint32 // highest ballot counter in any Reject; a recovered node refuses lower ones in all slots
 	pace  uint64 // estimated ticks per round, used as the unit of back-off
@@ -66,7 +66,7 @@ const (
 
 // start begins accepting proposals. It is called once the replica is set up.
 func (r *basic) start() {
-	r.drawNumbers()
+	r.randomizeCounters()
 	r.qualify()
 }
 
@@ -172,7 +172,7 @@ func (r *basic) askSlot(u *run) {
 // onSlotPromise counts a peer's promise for one slot.
 func (r *basic) onSlotPromise(m *wire.Message, from int) {
 	u, _ := r.find(m.Slot)
-	if !r.incarnations.fresh(m, from) || u == nil || u.phase != preparing || u.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
+	if !r.incarnations.isCurrent(m, from) || u == nil || u.phase != preparing || u.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
 		return
 	}
 	if m.Trimmed >= u.slot {
@@ -258,7 +258,7 @@ func (r *basic) onAccept(m *wire.Message, from int) {
 	}
 	e := r.log.ensure(m.Slot)
 	if e.chosen {
-		r.learner.teach(m.From, m.Slot, e)
+		r.learner.sendChosen(m.From, m.Slot, e)
 		return
 	}
 	if higher := e.accept(m.Ballot, r.acceptor.promised); higher != 0 {
@@ -281,7 +281,7 @@ func (r *basic) onAccept(m *wire.Message, from int) {
 }
 
 func (r *basic) onAccepted(m *wire.Message, from int) {
-	if r.incarnations.fresh(m, from) {
+	if r.incarnations.isCurrent(m, from) {
 		r.peers[from].noteVotes(m)
 		r.countVotes(m, from)
 	}
@@ -448,7 +448,7 @@ func (r *basic) uncount(i int) {
 	}
 }
 
-func (r *basic) sensible(m *wire.Message) bool {
+func (r *basic) valid(m *wire.Message) bool {
 	return m.Kind != wire.KindPrepare && m.Kind != wire.KindAccept || m.Scope == wire.ScopeSlot
 }
 

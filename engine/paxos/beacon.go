@@ -33,7 +33,7 @@ func (r *basic) tick() {
 }
 
 // hearsQuorum reports whether this replica is able to vote and has recently heard from a quorum, counting itself.
-func (r *basic) hears() bool {
+func (r *basic) hearsQuorum() bool {
 	n := 1
 	for i := range r.peers {
 		if i != r.self && r.now-r.peers[i].heard < uint64(r.c.ElectionTicks) {
@@ -47,16 +47,16 @@ func (r *basic) hears() bool {
 // BackoffDistinguished, only the first node that hears from a quorum accepts them. If two nodes both believe they are
 // first, they merely compete for slots, which is safe.
 func (r *basic) qualify() {
-	fit := r.hears()
+	eligible := r.hearsQuorum()
 	role, leader := Follower, wire.NodeID(0)
 	if r.c.Backoff == BackoffDistinguished {
 		for i, n := range r.nodes {
-			if i == r.self && fit || i != r.self && r.peers[i].fit && r.now-r.peers[i].heard < uint64(r.c.ElectionTicks) {
+			if i == r.self && eligible || i != r.self && r.peers[i].eligible && r.now-r.peers[i].heard < uint64(r.c.ElectionTicks) {
 				leader = n
 				break
 			}
 		}
-	} else if fit {
+	} else if eligible {
 		leader = r.c.Self
 	}
 	if leader == r.c.Self {
@@ -67,7 +67,7 @@ func (r *basic) qualify() {
 	case was == role:
 	case role == Proposer:
 		r.event(Event{Kind: EventProposing})
-	case fit:
+	case eligible:
 		r.retire("another node proposes")
 	default:
 		r.retire("no quorum answers")
@@ -88,21 +88,21 @@ func (r *basic) sendBeacon() {
 	r.election.beat = r.now
 	m := wire.Message{
 		Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Slot: r.lastUsed(),
-		Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp,
+		Chain: r.audit.checksums.last, Incarnations: r.incarnations.stamp,
 	}
-	if r.hears() {
+	if r.hearsQuorum() {
 		m.Ballot = wire.NewBallot(1, r.c.Self)
 	}
 	if len(r.reads.queue) > 0 || r.reads.roundOpen {
-		m.Round = r.question
+		m.Round = r.readRound
 	}
 	r.members.broadcast(&m, 0)
 }
 
 func (r *basic) onBeacon(m *wire.Message, from int) {
 	p := &r.peers[from]
-	p.fit = m.Ballot.Counter() > 0
-	r.audit.compareChain(m)
+	p.eligible = m.Ballot.Counter() > 0
+	r.audit.compareChecksum(m)
 	if m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		r.markUsed(m.Slot)
 	}
@@ -118,10 +118,10 @@ func (r *basic) read(token uint64) Outcome {
 	}
 	if !r.reads.roundOpen {
 		r.reads.roundOpen = true
-		r.question++
+		r.readRound++
 		r.sendBeacon()
 	}
-	r.reads.await(pendingRead{token: token, round: r.question})
+	r.reads.await(pendingRead{token: token, round: r.readRound})
 	return Taken
 }
 
@@ -138,18 +138,18 @@ func (r *basic) finishHoles() {
 		return
 	case r.open != r.learner.chosen+1:
 		r.open, r.since = r.learner.chosen+1, r.now
-		r.patience = uint64(r.c.HoleTicks) + r.rng.below(uint64(r.c.HoleTicks))
+		r.timeout = uint64(r.c.HoleTicks) + r.rng.below(uint64(r.c.HoleTicks))
 		return
-	case r.now-r.since < r.patience:
+	case r.now-r.since < r.timeout:
 		return
 	}
-	if _, upTo := r.whoIsAhead(); upTo > r.learner.chosen && r.now-r.since < 4*r.patience {
+	if _, upTo := r.peerAhead(); upTo > r.learner.chosen && r.now-r.since < 4*r.timeout {
 		return // a peer knows the chosen value, so allow extra time to fetch it
 	}
 	for s := r.open; s <= min(last, r.learner.chosen+wire.Slot(r.c.Window)); s++ {
 		e := r.log.ensure(s)
 		began := max(e.sent, r.since)
-		if u, _ := r.find(s); u != nil || e.chosen || r.now-began < r.patience {
+		if u, _ := r.find(s); u != nil || e.chosen || r.now-began < r.timeout {
 			continue
 		}
 		if e.frame == nil && r.learner.full(s) {

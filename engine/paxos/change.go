@@ -50,19 +50,19 @@ type Change struct {
 
 // changing is the state of a membership change in progress.
 type changing struct {
-	on     bool
-	next   wire.Membership
-	join   int       // index of the joining node, or -1
-	move   int       // index of the node whose address changes, or -1
-	back   place     // the moved node's previous address
-	asked  uint64    // heartbeat round that the moved node must answer from its new address
-	slot   wire.Slot // slot in which the change was proposed, or 0 before that
-	since  uint64    // tick at which the change began
-	better uint64    // tick at which the change last made progress
-	best   wire.Slot // highest chosen prefix that the joining node has reported
-	mark   wire.LSN  // LSN that covers everything the leader had learned when the change began
-	waits  bool      // waiting for a free slot; blocks other proposals so that load cannot starve the change
-	round  catchUp
+	on         bool
+	next       wire.Membership
+	join       int       // index of the joining node, or -1
+	move       int       // index of the node whose address changes, or -1
+	back       address   // the moved node's previous address
+	asked      uint64    // heartbeat round that the moved node must answer from its new address
+	slot       wire.Slot // slot in which the change was proposed, or 0 before that
+	since      uint64    // tick at which the change began
+	progressed uint64    // tick at which the change last made progress
+	best       wire.Slot // highest chosen prefix that the joining node has reported
+	mark       wire.LSN  // LSN that covers everything the leader had learned when the change began
+	waits      bool      // waiting for a free slot; blocks other proposals so that load cannot starve the change
+	round      catchUp
 }
 
 // catchUp is one catch-up round. The future members must learn the slots that were chosen at its start before it ends.
@@ -133,17 +133,17 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 		return Taken, nil
 	}
 	if ch.Move.Node == l.c.Self && len(now.Members) > 1 {
-		l.handOver("its address changes, and others have to reach it there")
+		l.yieldLeadership("its address changes, and others have to reach it there")
 		return NotLeader, nil
 	}
 	g := changing{
-		on: true, next: next, join: -1, move: -1, since: l.now, better: l.now, mark: l.disk.lsn,
+		on: true, next: next, join: -1, move: -1, since: l.now, progressed: l.now, mark: l.disk.lsn,
 		round: catchUp{l.learner.chosen, l.now, uint64(l.c.ElectionTicks), 0},
 	}
 	switch {
 	case ch.Add.Node != 0:
 		g.join = l.members.contact(ch.Add, true)
-		l.members.call(g.join, ch.Add.Addr, true)
+		l.members.setAddr(g.join, ch.Add.Addr, true)
 	case ch.Promote != 0:
 		g.join = l.index(ch.Promote)
 	case ch.Move.Node != 0 && ch.Move.Node != l.c.Self:
@@ -151,7 +151,7 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 		g.back = l.members.addrs[g.move]
 		l.round++
 		g.asked, l.reads.roundOpen = l.round, false
-		l.members.call(g.move, ch.Move.Addr, true)
+		l.members.setAddr(g.move, ch.Move.Addr, true)
 	}
 	if g.join >= 0 {
 		l.peers[g.join].chosen, l.followers[g.join].seen = 0, 0
@@ -257,13 +257,13 @@ func (l *leader) driveChange() {
 	if g.join >= 0 {
 		p, f := &l.peers[g.join], &l.followers[g.join]
 		if p.chosen > g.best || f.seen > g.since && l.now-f.seen < uint64(l.c.ElectionTicks) {
-			g.best, g.better = max(g.best, p.chosen), l.now
+			g.best, g.progressed = max(g.best, p.chosen), l.now
 		}
 	}
 	c := l.members.configure(g.next)
 	if !(l.reached() && l.caughtUp(&c)) && !plant.Is(plant.ChangeUncovered) {
 		if l.changeStalled() {
-			l.abortChange(l.whoLags(&c))
+			l.abortChange(l.stallReason(&c))
 		}
 		return
 	}
@@ -320,7 +320,7 @@ func (l *leader) reached() bool {
 }
 
 // stallReason describes the node that prevents the members of next from deciding slots.
-func (l *leader) whoLags(next *configuration) string {
+func (l *leader) stallReason(next *configuration) string {
 	if i := max(l.change.join, l.change.move); !l.reached() {
 		return fmt.Sprintf("node %d does not answer at %q", l.nodes[i], l.members.addrs[i].addr)
 	}
@@ -390,7 +390,7 @@ func (l *leader) checkInherited() {
 // changeStalled reports whether the change has made no progress or taken so long that the leader should abort it.
 func (l *leader) changeStalled() bool {
 	g := &l.change
-	return l.now-g.better >= changeStuck*uint64(l.c.ElectionTicks) || l.now-g.since >= changeLong*uint64(l.c.ElectionTicks)
+	return l.now-g.progressed >= changeStuck*uint64(l.c.ElectionTicks) || l.now-g.since >= changeLong*uint64(l.c.ElectionTicks)
 }
 
 // abortChange aborts the change in progress. If the change was already proposed, the next leader may still complete it.
@@ -399,7 +399,7 @@ func (l *leader) abortChange(why string) {
 		l.event(Event{Kind: EventChangeFailed, Slot: g.slot, Reason: why})
 		if g.move >= 0 && l.members.addrs[g.move].slot == g.back.slot {
 			// restore the old address unless the log has set a newer one
-			l.members.call(g.move, g.back.addr, false)
+			l.members.setAddr(g.move, g.back.addr, false)
 		}
 	}
 	l.change, l.members.joining = changing{}, 0
@@ -439,7 +439,7 @@ func (l *leader) fill() {
 }
 
 // proposeDeferred proposes the values that were waiting for the chosen prefix to grow.
-func (l *leader) leadOn() {
+func (l *leader) proposeDeferred() {
 	if len(l.pending) > 0 || l.members.upcoming() {
 		l.proposePending()
 		l.fill()

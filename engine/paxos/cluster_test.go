@@ -29,30 +29,30 @@ type gated struct {
 }
 
 type testNode struct {
-	id       wire.NodeID
-	r        *Replica      // nil while the node is down
-	disk     [][]byte      // encoded records; disk[:synced] always survives a crash
-	said     []wire.Record // disk, decoded and without frames; at a fast ballot, Chosen holds the value's tag
-	synced   int
-	base     int // number of records on disk when the node last started
-	lsn      wire.LSN
-	waiting  []gated
-	applied  wire.Slot
-	snapshot wire.Slot
-	forgot   wire.Slot              // auxiliary only: votes up to this slot are durably discarded
-	forgets  wire.Slot              // the value that forgot takes after the next sync
-	members  Memberships            // configurations as of the applied slot
-	snapped  Memberships            // configurations as of the snapshot
-	joined   bool                   // the node is not an initial member
-	knows    wire.NodeID            // the only member that a joining node knows, or 0 if it knows all initial members
-	addr     string                 // the address that the node listens on
-	calls    map[wire.NodeID]string // the address at which the node dials each peer
-	suspect  string                 // why the node is recovering, or "" if it is not
-	vouched  bool                   // an operator has vouched for the node's disk
-	starts   uint64
-	clock    int64                // the node's clock reading at simulated time 0
-	rate     float64              // how far the node's clock advances per unit of simulated time
-	proposed map[wire.Slot]string // payloads accepted by Propose, keyed by their current slot
+	id             wire.NodeID
+	r              *Replica      // nil while the node is down
+	disk           [][]byte      // encoded records; disk[:synced] always survives a crash
+	said           []wire.Record // disk, decoded and without frames; at a fast ballot, Chosen holds the value's tag
+	synced         int
+	base           int // number of records on disk when the node last started
+	lsn            wire.LSN
+	waiting        []gated
+	applied        wire.Slot
+	snapshot       wire.Slot
+	forgot         wire.Slot              // auxiliary only: votes up to this slot are durably discarded
+	forgets        wire.Slot              // the value that forgot takes after the next sync
+	members        Memberships            // configurations as of the applied slot
+	snapped        Memberships            // configurations as of the snapshot
+	joined         bool                   // the node is not an initial member
+	knows          wire.NodeID            // the only member that a joining node knows, or 0 if it knows all initial members
+	addr           string                 // the address that the node listens on
+	calls          map[wire.NodeID]string // the address at which the node dials each peer
+	recoveryReason string                 // why the node is recovering, or "" if it is not
+	vouched        bool                   // an operator has vouched for the node's disk
+	starts         uint64
+	clock          int64                // the node's clock reading at simulated time 0
+	rate           float64              // how far the node's clock advances per unit of simulated time
+	proposed       map[wire.Slot]string // payloads accepted by Propose, keyed by their current slot
 }
 
 type simCluster struct {
@@ -260,8 +260,8 @@ func (c *simCluster) start(nd *testNode) {
 	st.Members(nd.snapped)
 	cfg.Seed ^= nd.starts << 32
 	nd.starts++
-	if nd.suspect != "" {
-		st.Suspect(nd.suspect)
+	if nd.recoveryReason != "" {
+		st.Suspect(nd.recoveryReason)
 	}
 	if nd.vouched {
 		st.Vouch()
@@ -324,13 +324,13 @@ func (c *simCluster) rot(nd *testNode, n int) {
 	nd.disk = nd.disk[:max(0, len(nd.disk)-n)]
 	nd.said = nd.said[:len(nd.disk)]
 	nd.synced = len(nd.disk)
-	nd.suspect = "the end of its log is damaged"
+	nd.recoveryReason = "the end of its log is damaged"
 }
 
 // recoveringNodes returns the number of nodes that need recovery, including nodes that are down.
-func (c *simCluster) suspects() (n int) {
+func (c *simCluster) recoveringNodes() (n int) {
 	for _, nd := range c.nodes {
-		if nd.suspect != "" {
+		if nd.recoveryReason != "" {
 			n++
 		}
 	}
@@ -430,9 +430,9 @@ func (c *simCluster) collect(nd *testNode) {
 	for _, e := range out.Events {
 		switch e.Kind {
 		case EventSuspect:
-			nd.suspect = e.Reason
+			nd.recoveryReason = e.Reason
 		case EventHealed:
-			nd.suspect = ""
+			nd.recoveryReason = ""
 		case EventForgot:
 			c.forgetVotes(nd, e.Slot)
 		}
@@ -498,7 +498,7 @@ func (c *simCluster) emit(nd *testNode, to wire.NodeID, frame []byte) {
 	switch m.Kind {
 	case wire.KindLearn, wire.KindFetch, wire.KindHealRequest, wire.KindSeen, wire.KindHeld:
 	default:
-		if nd.suspect != "" && nd.r.healing.suspect.on {
+		if nd.recoveryReason != "" && nd.r.recovery.state.on {
 			c.t.Fatalf("AMNESIA: node %d sends %v while it is suspect", nd.id, m.Kind)
 		}
 	}
@@ -683,7 +683,7 @@ func (nd *testNode) now(c *simCluster) int64 { return nd.clock + int64(float64(c
 // leaseRead is a lease read that has started but has not been served yet.
 type leaseRead struct {
 	nd   *testNode
-	life uint64
+	run  uint64
 	l    Lease
 	seen wire.Slot // highest slot delivered on any node when the read began
 }
@@ -699,7 +699,7 @@ func (c *simCluster) readByLease(nd *testNode) {
 func (c *simCluster) answerByLease(i int) {
 	q := c.asked[i]
 	c.asked = append(c.asked[:i], c.asked[i+1:]...)
-	if q.nd.r == nil || q.nd.starts != q.life || q.nd.applied < q.l.From {
+	if q.nd.r == nil || q.nd.starts != q.run || q.nd.applied < q.l.From {
 		return
 	}
 	if l := q.nd.r.Lease(); l.Ballot != q.l.Ballot || q.nd.now(c) >= l.Until {

@@ -149,7 +149,7 @@ func measure(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) (g
 	if o != Taken {
 		t.Fatal(o)
 	}
-	everybody := func() bool {
+	allLearned := func() bool {
 		for _, n := range c.nodes {
 			if n.applied < slot {
 				return false
@@ -160,7 +160,7 @@ func measure(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) (g
 	for delay := 0; delay < 20 && (got.all == 0 || len(c.net) > 0); delay++ {
 		if delay > 0 {
 			got.messages += c.exchange()
-			if got.delays != 0 && !everybody() && len(c.net) == 0 && mode == ModeMulti {
+			if got.delays != 0 && !allLearned() && len(c.net) == 0 && mode == ModeMulti {
 				// the followers learn the result from the next heartbeat
 				for len(c.net) == 0 {
 					c.tick(nd)
@@ -173,7 +173,7 @@ func measure(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) (g
 		if got.delays == 0 && nd.applied >= slot {
 			got.delays = delay
 		}
-		if got.all == 0 && everybody() {
+		if got.all == 0 && allLearned() {
 			got.all = delay
 		}
 	}

@@ -12,15 +12,15 @@ type election struct {
 	members *membership
 	lease   *grantor
 
-	role     Role
-	leader   wire.NodeID // the current leader, or 0 if unknown
-	ballot   wire.Ballot // our own ballot in a pre-vote, in phase 1 or as leader; otherwise the leader's
-	heard    uint64      // tick of the last message from the leader
-	deadline uint64      // tick at which the election timeout expires
-	beat     uint64      // tick of our last heartbeat, beacon or pre-vote request
-	doubted  bool        // a message since the leader's last one suggests that it no longer leads (quiesce.go)
-	silence  silence
-	spread   spread
+	role            Role
+	leader          wire.NodeID // the current leader, or 0 if unknown
+	ballot          wire.Ballot // our own ballot in a pre-vote, in phase 1 or as leader; otherwise the leader's
+	heard           uint64      // tick of the last message from the leader
+	deadline        uint64      // tick at which the election timeout expires
+	beat            uint64      // tick of our last heartbeat, beacon or pre-vote request
+	leaderUncertain bool        // a message since the leader's last one suggests that it no longer leads (quiesce.go)
+	adaptiveTimeout adaptiveTimeout
+	balancing       balancing
 }
 
 // due reports whether the election timeout has expired.
@@ -34,7 +34,7 @@ func (e *election) beatDue() bool { return e.now-e.beat >= uint64(e.c.HeartbeatT
 func (e *election) restart() { e.waitFor(uint64(e.c.ElectionTicks), uint64(e.c.ElectionTicks)) }
 
 // waitFor schedules an election after ticks plus a random delay of less than jitter.
-func (e *election) waitFor(ticks, spread uint64) { e.deadline = e.now + ticks + e.rng.below(spread) }
+func (e *election) waitFor(ticks, jitter uint64) { e.deadline = e.now + ticks + e.rng.below(jitter) }
 
 // letOthersLead delays our next election, so that another node wins first.
 func (e *election) letOthersLead() { e.deadline += 4 * uint64(e.c.ElectionTicks) }
@@ -42,16 +42,16 @@ func (e *election) letOthersLead() { e.deadline += 4 * uint64(e.c.ElectionTicks)
 // follow notes a message from the leader of ballot b, and reports whether the leader or its ballot has changed.
 func (e *election) follow(leader wire.NodeID, b wire.Ballot) (changed bool) {
 	if e.leader == leader {
-		e.waited(e.now - e.heard)
+		e.recordGap(e.now - e.heard)
 	} else {
-		e.silence.since = e.now
+		e.adaptiveTimeout.since = e.now
 	}
 	if changed = e.leader != leader || e.ballot != b; changed {
 		e.leader, e.ballot = leader, b
 		e.event(Event{Kind: EventFollowing, Peer: leader, Ballot: b})
 	}
-	e.heard, e.doubted = e.now, false
-	if p := e.patience(); p < uint64(e.c.ElectionTicks) {
+	e.heard, e.leaderUncertain = e.now, false
+	if p := e.timeout(); p < uint64(e.c.ElectionTicks) {
 		e.waitFor(p, p/2+1)
 	} else {
 		e.restart()
@@ -62,21 +62,21 @@ func (e *election) follow(leader wire.NodeID, b wire.Ballot) (changed bool) {
 // giveUpLeader stops following a leader that has timed out.
 func (e *election) giveUpLeader() {
 	if e.leader != 0 {
-		e.silence.given, e.leader = e.leader, 0
+		e.adaptiveTimeout.timedOut, e.leader = e.leader, 0
 	}
 }
 
 // grantsPreVote reports whether this replica would support an election by node n. It would if it has not heard from a
 // leader recently, no lease forbids it, and it is not waiting for the preferred leader.
-func (e *election) welcomes(n wire.NodeID) bool {
+func (e *election) grantsPreVote(n wire.NodeID) bool {
 	silent := e.now - e.heard
-	quiet := e.leader == 0 || silent+2*uint64(e.c.HeartbeatTicks) >= uint64(e.c.ElectionTicks) || silent >= e.patience()
-	return quiet && e.role != Leader && !e.leasedFrom(n) && !e.standsBack(n)
+	quiet := e.leader == 0 || silent+2*uint64(e.c.HeartbeatTicks) >= uint64(e.c.ElectionTicks) || silent >= e.timeout()
+	return quiet && e.role != Leader && !e.leasedFrom(n) && !e.defersToPreferred(n)
 }
 
 // leasedFrom reports whether a lease that we granted forbids a promise to node n.
 func (e *election) leasedFrom(n wire.NodeID) bool {
-	if plant.Is(plant.GrantOutwaited) && e.now-e.heard >= e.patience() {
+	if plant.Is(plant.GrantOutwaited) && e.now-e.heard >= e.timeout() {
 		return false
 	}
 	return e.lease.blocks(n)
@@ -96,9 +96,9 @@ func (e *election) leaderGone(n wire.NodeID) {
 func (e *election) onResign(m *wire.Message) {
 	e.lease.release(m.From, m.Ballot)
 	if m.Ballot == e.ballot && e.leader == m.From {
-		late := e.now-e.heard >= farewellTicks // a delayed Resign means that the leader notified its successor first
+		late := e.now-e.heard >= resignDelayTicks // a delayed Resign means that the leader notified its successor first
 		e.leaderGone(m.From)
-		if f := e.members.favourite(); late || f != 0 && f != m.From && f != e.c.Self {
+		if f := e.members.preferredLeader(); late || f != 0 && f != m.From && f != e.c.Self {
 			e.deadline += 4 * uint64(e.c.HeartbeatTicks) // give the successor a head start
 		}
 	}

@@ -32,16 +32,16 @@ type counters struct{ ignored, stale, resent, refused, leased uint64 }
 
 // peer is what a replica knows about another replica.
 type peer struct {
-	heard  uint64    // tick of the peer's last message
-	prefix wire.Slot // chosen prefix in the peer's last message
-	chosen wire.Slot // highest chosen prefix that the peer reported to us as leader or candidate
-	voted  wire.Slot // highest slot in which the peer has acknowledged a vote to us
-	round  uint64    // highest read round that the peer has answered
-	upTo   wire.Slot // ModeBasic and ModeFast: the peer's highest voted slot as of that read round
-	fit    bool      // ModeBasic: the peer reports that it hears from a quorum
+	heard    uint64    // tick of the peer's last message
+	prefix   wire.Slot // chosen prefix in the peer's last message
+	chosen   wire.Slot // highest chosen prefix that the peer reported to us as leader or candidate
+	voted    wire.Slot // highest slot in which the peer has acknowledged a vote to us
+	round    uint64    // highest read round that the peer has answered
+	upTo     wire.Slot // ModeBasic and ModeFast: the peer's highest voted slot as of that read round
+	eligible bool      // ModeBasic: the peer reports that it hears from a quorum
 
 	promised wire.Ballot // ModeMulti: highest ballot that the peer has promised to us
-	astray   bool        // the peer has learned different values than a majority
+	diverged bool        // the peer has learned different values than a majority
 	answered bool        // the peer has replied to our startup check (startup.go)
 }
 

@@ -69,32 +69,32 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 	case m.Kind == wire.KindAccept:
 		return r.Evicted(m.Slot, m.Slot)
 	case m.Kind == wire.KindFetch:
-		return r.lacksToTeach(m.Slot, m.Until)
-	case m.Kind == wire.KindHealRequest && !r.healing.near(m):
-		return r.lacksToTeach(m.Slot, r.learner.chosen)
+		return r.lacksForFetch(m.Slot, m.Until)
+	case m.Kind == wire.KindHealRequest && !r.recovery.near(m):
+		return r.lacksForFetch(m.Slot, r.learner.chosen)
 	case m.Kind == wire.KindHealRequest, m.Kind == wire.KindPrepare && !plant.Is(plant.EvictedIsNoVote):
 		return r.lacksToReport(m.Slot)
 	}
 	return 0
 }
 
-func (r *Replica) lacksToTeach(first, until wire.Slot) wire.Slot {
+func (r *Replica) lacksForFetch(first, until wire.Slot) wire.Slot {
 	if first <= r.learner.trimmed { // the reply will be a snapshot
 		return 0
 	}
-	return r.Evicted(first, r.learner.lastTaught(first, until))
+	return r.Evicted(first, r.learner.lastInReply(first, until))
 }
 
 // lacksToReport returns the first evicted slot that a promise starting at first may include, or 0. It scans at least as
 // far as cutPromise does, where each part holds PromiseBytes of votes or a single larger vote.
 func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
-	room := PromiseBurst * r.c.PromiseBytes
-	for s := max(first, r.log.base); s <= r.log.eviction.last && room >= 0; s++ {
+	budget := PromiseBurst * r.c.PromiseBytes
+	for s := max(first, r.log.base); s <= r.log.eviction.last && budget >= 0; s++ {
 		e := r.log.get(s)
 		if e.frame == evicted {
 			return s
 		}
-		room -= min(len(e.value().Bytes()), r.c.PromiseBytes)
+		budget -= min(len(e.value().Bytes()), r.c.PromiseBytes)
 	}
 	return 0
 }

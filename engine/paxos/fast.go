@@ -53,7 +53,7 @@ type offer struct {
 func newFast(r *Replica) *fast {
 	r.ballots.pairs = true
 	f := &fast{perSlot: newPerSlot(r)}
-	f.drawNumbers()
+	f.randomizeCounters()
 	return f
 }
 
@@ -65,7 +65,7 @@ func (r *fast) step(m *wire.Message, from int) {
 	case m.Kind == wire.KindPrepare && all:
 		r.onPrepare(m, from)
 	case m.Kind == wire.KindPromise && all:
-		if r.incarnations.fresh(m, from) {
+		if r.incarnations.isCurrent(m, from) {
 			r.proposer.onPromise(m, from)
 		}
 	case m.Kind == wire.KindAny:
@@ -289,10 +289,10 @@ func (r *fast) read(token uint64) Outcome {
 	}
 	if !r.reads.roundOpen {
 		r.reads.roundOpen = true
-		r.question++
+		r.readRound++
 		r.askVoted()
 	}
-	q := pendingRead{token: token, round: r.question}
+	q := pendingRead{token: token, round: r.readRound}
 	if plant.Is(plant.FastReadByAcks) {
 		q.slot = r.learner.chosen
 	}
@@ -305,8 +305,8 @@ func (r *fast) read(token uint64) Outcome {
 func (r *fast) askVoted() {
 	r.asked = r.now
 	r.members.broadcast(&wire.Message{
-		Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Round: r.question,
-		Chain: r.audit.sums.last, Incarnations: r.incarnations.stamp,
+		Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Round: r.readRound,
+		Chain: r.audit.checksums.last, Incarnations: r.incarnations.stamp,
 	}, 0)
 }
 
@@ -369,7 +369,7 @@ func (r *fast) rejoin(promised wire.Ballot) wire.Ballot {
 
 // valid reports whether m's ballots follow the pairing rule (ballot.go) and whether its kind and scope match its
 // ballot.
-func (r *fast) sensible(m *wire.Message) bool {
+func (r *fast) valid(m *wire.Message) bool {
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		asks := b.Counter() == 0 && (m.Kind == wire.KindHeartbeat || m.Kind == wire.KindHeartbeatAck)
 		if b != 0 && !asks && (!pairOwner(b) || b.Counter() == 0) {

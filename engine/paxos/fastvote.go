@@ -149,7 +149,7 @@ func (r *fast) onAccept(m *wire.Message, from int) {
 	r.markUsed(m.Slot)
 	e := r.log.ensure(m.Slot)
 	if e.chosen {
-		r.learner.teach(m.From, m.Slot, e)
+		r.learner.sendChosen(m.From, m.Slot, e)
 		return
 	}
 	if m.Ballot < r.acceptor.promisedIn(e) {
@@ -185,7 +185,7 @@ func (r *fast) onOffer(m *wire.Message, from int, e *entry) {
 
 // onFastAccepted counts a peer's votes at a fast ballot.
 func (r *fast) onFastAccepted(m *wire.Message, from int) {
-	if !r.incarnations.fresh(m, from) {
+	if !r.incarnations.isCurrent(m, from) {
 		return
 	}
 	r.peers[from].noteVotes(m)
@@ -200,7 +200,7 @@ func (r *fast) onFastAccepted(m *wire.Message, from int) {
 
 // onAccepted counts a peer's votes at a classic ballot.
 func (r *fast) onAccepted(m *wire.Message, from int) {
-	if !r.incarnations.fresh(m, from) {
+	if !r.incarnations.isCurrent(m, from) {
 		return
 	}
 	r.peers[from].noteVotes(m)

@@ -42,7 +42,7 @@ func (l *learner) fromLeader() (leader wire.NodeID, upTo wire.Slot) {
 		return 0, 0
 	}
 	upTo = l.told.upTo
-	if l.hasRoom() { // without space, the missed values would be refused again
+	if l.hasSpace() { // without space, the missed values would be refused again
 		upTo = max(upTo, l.fetch.missed)
 	}
 	return l.election.leader, l.worthLearning(upTo)
@@ -60,11 +60,11 @@ func (l *learner) fetchTick() {
 		f.stuck, f.since = l.chosen+1, l.now
 		return
 	}
-	patience := uint64(2)
+	timeout := uint64(2)
 	if f.until != 0 && !f.again {
-		patience = uint64(l.c.RetransmitTicks)
+		timeout = uint64(l.c.RetransmitTicks)
 	}
-	if l.now-f.since >= patience && (f.until == 0 || l.now-f.sent >= patience) {
+	if l.now-f.since >= timeout && (f.until == 0 || l.now-f.sent >= timeout) {
 		l.sendFetch()
 	}
 }
@@ -109,17 +109,17 @@ func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 		}
 		return 0, false
 	}
-	for s, last := m.Slot, l.lastTaught(m.Slot, m.Until); s <= last; s++ {
+	for s, last := m.Slot, l.lastInReply(m.Slot, m.Until); s <= last; s++ {
 		e := l.log.get(s)
 		sent += e.frame.Len()
-		l.teach(m.From, s, e)
+		l.sendChosen(m.From, s, e)
 	}
 	return sent, true
 }
 
 // lastInReply returns the last slot to include in the reply to a Fetch of the slots first through until. first must not
 // be trimmed.
-func (l *learner) lastTaught(first, until wire.Slot) wire.Slot {
+func (l *learner) lastInReply(first, until wire.Slot) wire.Slot {
 	s := first
 	for bytes := 0; s <= min(until, l.chosen, first+fetchSlots) && bytes < 2*fetchBytes; s++ {
 		bytes += int(l.log.get(s).size)
@@ -128,6 +128,6 @@ func (l *learner) lastTaught(first, until wire.Slot) wire.Slot {
 }
 
 // sendChosen sends a peer the chosen value of slot s.
-func (l *learner) teach(to wire.NodeID, s wire.Slot, e *entry) {
+func (l *learner) sendChosen(to wire.NodeID, s wire.Slot, e *entry) {
 	l.send(to, &wire.Message{Kind: wire.KindLearn, Ballot: e.ballot, Slot: s, Value: e.value()}, 0)
 }

@@ -16,9 +16,9 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 			r.proposer.leading.onHeartbeatAck(m, from)
 		}
 	case wire.KindProbe:
-		r.onProbe(m)
+		r.onPreVote(m)
 	case wire.KindProbeAck:
-		r.proposer.onProbeAck(m, from)
+		r.proposer.onPreVoteAck(m, from)
 	case wire.KindResign:
 		r.election.onResign(m)
 	default:
@@ -29,14 +29,14 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 // onPreVote replies whether this replica would promise the sender's ballot. It would if it has not heard from a leader
 // recently and the sender is not too far behind. The sender is too far behind if its Prepare would ask for slots that
 // we have trimmed, or for more than two full windows of chosen slots.
-func (r *Replica) onProbe(m *wire.Message) {
-	r.proposer.sought(r.index(m.From))
+func (r *Replica) onPreVote(m *wire.Message) {
+	r.proposer.noteSeeksLeader(r.index(m.From))
 	if m.Ballot <= r.acceptor.promised {
 		r.acceptor.reject(m, m.Ballot, r.acceptor.promised)
 		return
 	}
 	near := r.acceptor.canReport(m.Chosen+1) && m.Chosen+2*wire.WindowMax >= r.learner.chosen
-	r.send(m.From, &wire.Message{Kind: wire.KindProbeAck, Ballot: m.Ballot, Granted: near && r.election.welcomes(m.From)}, 0)
+	r.send(m.From, &wire.Message{Kind: wire.KindProbeAck, Ballot: m.Ballot, Granted: near && r.election.grantsPreVote(m.From)}, 0)
 }
 
 // onPrepare handles phase 1 (Paxos Made Simple, section 2.2, P1a). It either promises and reports its votes, or rejects
@@ -63,15 +63,15 @@ func (r *Replica) onHeartbeat(m *wire.Message) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
 	}
-	if r.healing.checkVote(m); r.healing.suspect.on {
+	if r.recovery.checkVote(m); r.recovery.state.on {
 		r.mode.listen(m)
 		return
 	}
 	r.promiseAndFollow(m.From, m.Ballot)
 	r.learner.noteChosen(r.ballots.classic(m.Ballot), m.Chosen)
-	r.audit.compareChain(m)
+	r.audit.compareChecksum(m)
 	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round}
-	if !r.learner.hasRoom() {
+	if !r.learner.hasSpace() {
 		ack.Slot = r.learner.chosen + 1
 	}
 	r.lease.give(m, &ack)
@@ -80,8 +80,8 @@ func (r *Replica) onHeartbeat(m *wire.Message) {
 
 // hearLeader learns the leader and its chosen prefix from an Accept or Heartbeat while this replica is passive.
 func (r *Replica) hearLeader(m *wire.Message) {
-	if m.Kind == wire.KindHeartbeat && r.healing.back.waiting() {
-		r.healing.checkVote(m)
+	if m.Kind == wire.KindHeartbeat && r.recovery.startup.waiting() {
+		r.recovery.checkVote(m)
 	}
 	if m.Ballot >= max(r.acceptor.promised, r.election.ballot) {
 		r.follow(m.From, m.Ballot)
@@ -92,7 +92,7 @@ func (r *Replica) hearLeader(m *wire.Message) {
 // raise raises the promise to b and ends any election or leadership of ours at a lower ballot.
 func (r *Replica) raise(b wire.Ballot, why string) {
 	if l := r.proposer.leading; l != nil {
-		l.tellEnd = false // another node is about to lead, and a Resign would trigger competing elections
+		l.announceResign = false // another node is about to lead, and a Resign would trigger competing elections
 	}
 	r.proposer.stepDown(why)
 	r.acceptor.promise(b)

@@ -44,11 +44,11 @@ func (ins *incarnations) set(i int, number uint64) {
 
 // isCurrent reports whether m was sent by its sender's current incarnation. It must be called after
 // recovery.noteIncarnations and before counting a promise or a vote.
-func (ins *incarnations) fresh(m *wire.Message, from int) bool {
+func (ins *incarnations) isCurrent(m *wire.Message, from int) bool {
 	if ins.numbers[from] == 0 || plant.Is(plant.IncarnationIgnored) {
 		return true
 	}
-	if number(m, m.From) < ins.numbers[from] {
+	if incarnationOf(m, m.From) < ins.numbers[from] {
 		ins.count.stale++
 		return false
 	}
@@ -59,13 +59,13 @@ func (ins *incarnations) fresh(m *wire.Message, from int) bool {
 // of the sender's known incarnation. Either the sender already recovered with that counter and forgot it, or the
 // request is a delayed one from an earlier process run. The incarnation that we knew first wins. Our reply names it,
 // and a sender that is still waiting retries with a higher counter.
-func (ins *incarnations) spokenFor(m *wire.Message, in wire.Incarnation) bool {
+func (ins *incarnations) counterTaken(m *wire.Message, in wire.Incarnation) bool {
 	known := ins.numbers[ins.index(in.Node)]
 	return m.Kind == wire.KindHealRequest && in.Node == m.From && known != 0 && in.Number>>32 == known>>32
 }
 
 // incarnationOf returns the incarnation that m lists for a node, or 0 if it lists none.
-func number(m *wire.Message, of wire.NodeID) uint64 {
+func incarnationOf(m *wire.Message, of wire.NodeID) uint64 {
 	for it := wire.IterIncarnations(m.Incarnations); ; {
 		in, ok := it.Next()
 		if !ok || in.Node == of {

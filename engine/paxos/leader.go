@@ -13,35 +13,35 @@ import (
 type leader struct {
 	*proposer
 
-	next      wire.Slot      // the next slot to propose in
-	pending   []*wire.Buffer // phase 1 values for slots >= next, awaiting their configuration; nil for a chosen slot
-	barrier   wire.Slot      // slot of this leader's first own no-op; reads wait until it is chosen
-	began     uint64         // tick at which this leadership began
-	round     uint64         // current heartbeat round, used to confirm reads; always 0 in ModeFast
-	quick     nodeSet        // first quorum to confirm a read since the last tick, or empty
-	spared    bool           // the last heartbeat round went only to readQuorum
-	crowded   uint64         // tick since which our log has been full, or 0 if it is not full
-	followers [wire.NodesMax]follower
+	next         wire.Slot      // the next slot to propose in
+	pending      []*wire.Buffer // phase 1 values for slots >= next, awaiting their configuration; nil for a chosen slot
+	barrier      wire.Slot      // slot of this leader's first own no-op; reads wait until it is chosen
+	began        uint64         // tick at which this leadership began
+	round        uint64         // current heartbeat round, used to confirm reads; always 0 in ModeFast
+	readQuorum   nodeSet        // first quorum to confirm a read since the last tick, or empty
+	partialRound bool           // the last heartbeat round went only to readQuorum
+	logFullSince uint64         // tick since which our log has been full, or 0 if it is not full
+	followers    [wire.NodesMax]follower
 
 	change      changing // the membership change in progress
 	inherited   bool     // a quorum of the current members has learned the slots that earlier members decided
 	inheritMark wire.LSN // this replica counts toward that quorum once this LSN is durable
 	lateAsked   uint64   // tick at which askLate last sent a Prepare
 
-	standby    standby     // decides whether auxiliary nodes are asked to vote
-	handover   handover    // the leadership transfer in progress
-	recoveries []*recovery // ModeFast: slots for which we are collecting promises
-	ends       []int64     // scratch space for leaseUntil
-	tellEnd    bool        // broadcast Resign on stepping down, so that followers release their lease grants
+	standby        standby         // decides whether auxiliary nodes are asked to vote
+	leaderTransfer leaderTransfer  // the leadership transfer in progress
+	recoveries     []*slotRecovery // ModeFast: slots for which we are collecting promises
+	ends           []int64         // scratch space for leaseUntil
+	announceResign bool            // broadcast Resign on stepping down, so that followers release their lease grants
 }
 
 // follower is what a leader knows about another node.
 type follower struct {
-	seen    uint64    // tick of the node's last reply at the leader's ballot
-	crowded bool      // the node reports that its log is full
-	leased  int64     // time until which the leader may rely on the node's lease grant
-	learned wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
-	seeks   bool      // the node has looked for a leader since its last reply
+	seen           uint64    // tick of the node's last reply at the leader's ballot
+	logFull        bool      // the node reports that its log is full
+	leased         int64     // time until which the leader may rely on the node's lease grant
+	learned        wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
+	needsHeartbeat bool      // the node has looked for a leader since its last reply
 }
 
 // finish completes phase 1. For each slot that the promises report, it learns the value if it is known to be chosen,
@@ -210,13 +210,13 @@ func (l *leader) tick() bool {
 		l.stepDown("no quorum answers")
 		return false
 	}
-	if l.crowdedOut() {
+	if l.logFullTooLong() {
 		l.stepDown("its log is full, and those of others are not")
 		l.election.letOthersLead()
 		return false
 	}
-	l.quick = 0
-	if l.election.beatDue() || l.spared && len(l.reads.queue) > 0 {
+	l.readQuorum = 0
+	if l.election.beatDue() || l.partialRound && len(l.reads.queue) > 0 {
 		l.sendHeartbeat()
 		if l.members.removed && l.inherited { // the remaining members will elect a new leader
 			l.stepDown("it is no member any more")
@@ -227,9 +227,9 @@ func (l *leader) tick() bool {
 }
 
 // withLogSpace returns the nodes that have not reported a full log.
-func (l *leader) roomy() (set nodeSet) {
+func (l *leader) withLogSpace() (set nodeSet) {
 	for i := range l.peers {
-		if !l.followers[i].crowded {
+		if !l.followers[i].logFull {
 			set = set.with(i)
 		}
 	}
@@ -239,15 +239,15 @@ func (l *leader) roomy() (set nodeSet) {
 // logFullTooLong reports whether our log has been full for StallTicks while a quorum of other nodes has space. This
 // happens when snapshots fail or the disk stalls while writing one. checkDisk does not notice such a stall, because a
 // replica with a full log writes no records. If the other nodes are full too, a new leader would do no better.
-func (l *leader) crowdedOut() bool {
-	if l.learner.hasRoom() {
-		l.crowded = 0
+func (l *leader) logFullTooLong() bool {
+	if l.learner.hasSpace() {
+		l.logFullSince = 0
 		return false
 	}
-	if l.crowded == 0 {
-		l.crowded = l.now
+	if l.logFullSince == 0 {
+		l.logFullSince = l.now
 	}
-	return l.now-l.crowded >= uint64(l.c.StallTicks) && l.members.canChoose((l.alive() & l.roomy()).without(l.self))
+	return l.now-l.logFullSince >= uint64(l.c.StallTicks) && l.members.canChoose((l.alive() & l.withLogSpace()).without(l.self))
 }
 
 // askRound starts a heartbeat round to confirm reads. The first round in a tick goes to all nodes, and later rounds go
@@ -255,19 +255,19 @@ func (l *leader) crowdedOut() bool {
 // This choice does not affect safety, because a read always waits for replies from a quorum.
 func (l *leader) askRound() {
 	l.round++
-	if len(l.reads.queue) > 0 || !l.members.canChoose(l.quick) {
+	if len(l.reads.queue) > 0 || !l.members.canChoose(l.readQuorum) {
 		l.sendHeartbeat()
 		return
 	}
-	l.spared = true
-	l.heartbeatTo(l.quick & l.members.fed())
+	l.partialRound = true
+	l.heartbeatTo(l.readQuorum & l.members.replicationTargets())
 }
 
 // sendHeartbeat tells all nodes that this replica still leads.
 func (l *leader) sendHeartbeat() {
-	l.election.beat, l.spared = l.now, false
-	l.heartbeatTo(l.members.fed())
-	l.members.introduce(l.members.fed(), ^l.alive())
+	l.election.beat, l.partialRound = l.now, false
+	l.heartbeatTo(l.members.replicationTargets())
+	l.members.introduce(l.members.replicationTargets(), ^l.alive())
 	l.tellHeld()
 }
 
@@ -278,7 +278,7 @@ func (l *leader) heartbeatTo(to nodeSet) {
 		if to.has(i) && i != l.self {
 			m := wire.Message{
 				Kind: wire.KindHeartbeat, Ballot: l.election.ballot, Slot: l.peers[i].voted, Round: l.round,
-				Chain: l.audit.sums.last, Incarnations: l.incarnations.stamp,
+				Chain: l.audit.checksums.last, Incarnations: l.incarnations.stamp,
 			}
 			if plant.Is(plant.AnnouncedBeyondPrefix) && l.inFlight() != 0 {
 				m.Chosen, m.Chain = l.next-1, 0
@@ -295,18 +295,18 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 	}
 	p, f := &l.peers[from], &l.followers[from]
 	p.chosen = max(p.chosen, m.Chosen)
-	f.seen, f.crowded, f.seeks = l.now, m.Slot != 0, false
+	f.seen, f.logFull, f.needsHeartbeat = l.now, m.Slot != 0, false
 	l.leaseGranted(m, from)
 	if m.Round > p.round && m.Round <= l.round {
 		p.round = m.Round
-		l.quick = cmp.Or(l.reads.confirm(), l.quick)
+		l.readQuorum = cmp.Or(l.reads.confirm(), l.readQuorum)
 	}
 }
 
 // heardFrom notes that the sender of vote m is alive, and how much it has learned.
 func (l *leader) heardFrom(m *wire.Message, from int) {
 	f := &l.followers[from]
-	f.seen, f.learned, f.seeks = l.now, max(f.learned, m.Chosen), false
+	f.seen, f.learned, f.needsHeartbeat = l.now, max(f.learned, m.Chosen), false
 }
 
 // release releases the frames of the values that have not been proposed yet.

@@ -187,7 +187,7 @@ func (l *learner) deliver(s wire.Slot) {
 	e := l.log.get(s)
 	l.log.deliver(e)
 	l.chosen = s
-	l.audit.extendChain(s, e)
+	l.audit.extendChecksum(s, e)
 	if l.onlyVotes() { // an auxiliary has no state machine
 		l.applied = s
 		return
@@ -234,12 +234,12 @@ func (l *learner) trim(s wire.Slot) {
 // skipTo moves the chosen prefix up to slot s without delivering the slots between.
 func (l *learner) skipTo(s wire.Slot) {
 	l.chosen, l.applied = s, s
-	l.audit.breakChain()
+	l.audit.resetChecksum()
 	l.fetch.reset()
 }
 
 // hasSpace reports whether the log may grow, which it may while its untrimmed chosen slots are within LogBytesMax.
-func (l *learner) hasRoom() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
+func (l *learner) hasSpace() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
 
 // full reports whether the log has no space for a value in slot s. LogBytesMax limits the untrimmed chosen slots, and
 // AheadBytesMax limits the slots above the chosen prefix. The second limit is waived for the next slot and raised for
@@ -252,5 +252,5 @@ func (l *learner) full(s wire.Slot) bool {
 	if s <= l.fetch.until {
 		ahead += 2 * fetchBytes // allow for one reply to our Fetch
 	}
-	return !l.hasRoom() || s > l.chosen+1 && l.log.ahead() > ahead
+	return !l.hasSpace() || s > l.chosen+1 && l.log.ahead() > ahead
 }

@@ -112,7 +112,7 @@ func (l *leader) leaseGranted(m *wire.Message, from int) {
 	if plant.Is(plant.LeaseFromReceipt) {
 		stamp = l.lease.now
 	}
-	l.tellEnd = true
+	l.announceResign = true
 	f := &l.followers[from]
 	f.leased = max(f.leased, lease.End(stamp, span, drift))
 }
@@ -150,7 +150,7 @@ func (l *leader) leasedIn(configs []configuration) int64 {
 // endLease gives up the lease. It notifies the followers if any have granted it, so that they need not wait for it to
 // expire.
 func (l *leader) endLease() {
-	if l.tellEnd {
+	if l.announceResign {
 		l.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: l.election.ballot}, 0)
 	}
 }

@@ -17,7 +17,7 @@ type entry struct {
 	prefix   bool   // the slot is in the chosen prefix and has been delivered
 	told     bool   // another node announced that the slot was chosen at votes.ballot
 	own      bool   // the chosen value is the one that Propose put here
-	sum      uint32 // log checksum up to this slot (checksum.go), or 0 if unknown
+	checksum uint32 // log checksum up to this slot (checksum.go), or 0 if unknown
 
 	size      int32  // frame size in bytes
 	crc       uint32 // the frame's CRC, set while the frame is evicted
@@ -157,7 +157,7 @@ func (e *entry) fits(f *wire.Buffer) bool {
 }
 
 // complete reports whether the log has a vote in every slot up to s.
-func (l *slotLog) whole(s wire.Slot) bool {
+func (l *slotLog) complete(s wire.Slot) bool {
 	for i := l.base; i <= s; i++ {
 		if e := l.get(i); e == nil || e.frame == nil {
 			return false

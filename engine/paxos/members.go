@@ -64,7 +64,7 @@ type membership struct {
 	*env
 	host membershipHost
 
-	addrs    []place         // indexed like env.nodes
+	addrs    []address       // indexed like env.nodes
 	configs  []configuration // the configuration for the next slot, followed by chosen ones not yet in effect
 	proposed []configuration // changes that we propose as leader or candidate and that are not chosen yet
 	voters   nodeSet         // nodes that vote in any of configs or proposed
@@ -86,7 +86,7 @@ type membershipHost interface {
 // start initializes the configurations from h, which comes from a snapshot. If h is nil, it uses the initial
 // configuration.
 func (ms *membership) start(h Memberships) {
-	ms.addrs = make([]place, len(ms.nodes))
+	ms.addrs = make([]address, len(ms.nodes))
 	for i, addr := range ms.c.Addrs {
 		ms.addrs[i].addr = addr
 	}
@@ -148,7 +148,7 @@ func (ms *membership) set(h Memberships) {
 		ms.configs = append(ms.configs, ms.configure(m))
 		ms.locate(&m)
 	}
-	ms.unite()
+	ms.updateNodeSets()
 }
 
 // Contacts returns the number of nodes that this replica accepts messages from, including itself.
@@ -213,7 +213,7 @@ func (ms *membership) canChoose(set nodeSet) bool {
 }
 
 // updateNodeSets recomputes voters and replicas from the configurations.
-func (ms *membership) unite() {
+func (ms *membership) updateNodeSets() {
 	ms.voters, ms.replicas = 0, 0
 	for _, configs := range [...][]configuration{ms.configs, ms.proposed} {
 		for i := range configs {
@@ -224,7 +224,7 @@ func (ms *membership) unite() {
 }
 
 // replicationTargets returns the nodes that a leader keeps up to date.
-func (ms *membership) fed() nodeSet { return ms.voters | ms.replicas | ms.joining }
+func (ms *membership) replicationTargets() nodeSet { return ms.voters | ms.replicas | ms.joining }
 
 // broadcast queues a message to every other voter, encoding it only once.
 func (ms *membership) broadcast(m *wire.Message, gate wire.LSN) {
@@ -259,9 +259,9 @@ func (c Config) Founded(m *wire.Membership) bool {
 
 // Afresh returns instructions for an operator on how to bring back a member whose data is unusable. They depend on the
 // membership, because vote recovery works only while the initial members are unchanged.
-func (r *Replica) Afresh() string { return r.members.afresh() }
+func (r *Replica) Afresh() string { return r.members.remedy() }
 
-func (ms *membership) afresh() string {
+func (ms *membership) remedy() string {
 	if ms.changed() {
 		return "while a majority of the members works, remove it and add a new one (Group.ChangeMembers, 'paxbench members')"
 	}
@@ -278,7 +278,7 @@ func (ms *membership) mayLead() bool {
 }
 
 // address is a node's network address and where it came from.
-type place struct {
+type address struct {
 	addr  string    // empty if unknown
 	slot  wire.Slot // slot of the configuration that set addr, or 0 if no chosen configuration did
 	trial bool      // the node has not yet been confirmed at addr
@@ -289,7 +289,7 @@ func (ms *membership) contact(n wire.Member, trial bool) int {
 	i := ms.index(n.Node)
 	if i < 0 {
 		i = ms.free()
-		ms.nodes[i], ms.addrs[i] = n.Node, place{addr: n.Addr, trial: trial}
+		ms.nodes[i], ms.addrs[i] = n.Node, address{addr: n.Addr, trial: trial}
 		ms.host.contactAdded(i)
 		ms.met = true
 		ms.event(Event{Kind: EventContact, Peer: n.Node, Addr: n.Addr, Trial: trial})
@@ -305,13 +305,13 @@ func (ms *membership) locate(m *wire.Membership) {
 		i := ms.index(n.Node)
 		if p := &ms.addrs[i]; n.Addr != "" && m.Slot >= p.slot {
 			p.slot = m.Slot
-			ms.call(i, n.Addr, false)
+			ms.setAddr(i, n.Addr, false)
 		}
 	}
 }
 
 // setAddr tells the engine to dial node i at addr from now on.
-func (ms *membership) call(i int, addr string, trial bool) {
+func (ms *membership) setAddr(i int, addr string, trial bool) {
 	if p := &ms.addrs[i]; p.addr != addr || p.trial != trial {
 		p.addr, p.trial = addr, trial
 		ms.event(Event{Kind: EventContact, Peer: ms.nodes[i], Addr: addr, Trial: trial})
@@ -321,11 +321,11 @@ func (ms *membership) call(i int, addr string, trial bool) {
 // free returns an unused node index. If there is none, it reuses a former member's index.
 func (ms *membership) free() int {
 	if i := len(ms.nodes); i < wire.NodesMax {
-		ms.nodes, ms.addrs, ms.peers = append(ms.nodes, 0), append(ms.addrs, place{}), append(ms.peers, peer{})
+		ms.nodes, ms.addrs, ms.peers = append(ms.nodes, 0), append(ms.addrs, address{}), append(ms.peers, peer{})
 		return i
 	}
 	for i := range ms.nodes {
-		if i != ms.self && !ms.fed().has(i) {
+		if i != ms.self && !ms.replicationTargets().has(i) {
 			ms.host.contactDropped(i)
 			ms.peers[i] = peer{}
 			return i
@@ -346,11 +346,11 @@ func (ms *membership) learn(s wire.Slot, value wire.Batch) {
 			ms.locate(&m)
 			ms.event(Event{Kind: EventMembers, Slot: s, To: m.From})
 		}
-		ms.unite()
+		ms.updateNodeSets()
 	}
 	if len(ms.configs) > 1 && ms.configs[1].From <= s+1 {
 		ms.configs = append(ms.configs[:0], ms.configs[1:]...)
-		ms.unite()
+		ms.updateNodeSets()
 		ms.event(Event{Kind: EventInForce, Slot: ms.configs[0].Slot, To: ms.configs[0].From})
 		ms.host.membersInForce()
 		ms.checkRemoved(&ms.configs[0].Membership)
@@ -360,7 +360,7 @@ func (ms *membership) learn(s wire.Slot, value wire.Batch) {
 // propose adds a configuration that our leader proposes.
 func (ms *membership) propose(c configuration) {
 	ms.proposed = append(ms.proposed, c)
-	ms.unite()
+	ms.updateNodeSets()
 }
 
 // findChanges adds the membership changes found in phase 1 to the proposed configurations and reports whether there are
@@ -378,7 +378,7 @@ func (ms *membership) findChanges(found []foundVote, first, chosen wire.Slot) bo
 			ms.proposed = append(ms.proposed, ms.configure(m))
 		}
 	}
-	ms.unite()
+	ms.updateNodeSets()
 	return len(ms.proposed) > 0
 }
 
@@ -396,7 +396,7 @@ func (ms *membership) withdraw(s wire.Slot) {
 // dropProposed drops all proposed changes.
 func (ms *membership) dropProposed() {
 	ms.proposed = nil
-	ms.unite()
+	ms.updateNodeSets()
 }
 
 // Last returns the last slot that this replica will ever learn. This is the chosen prefix for a removed replica, and
@@ -419,13 +419,13 @@ func (ms *membership) checkRemoved(m *wire.Membership) {
 
 // wasRemoved reports whether node n is known to have been removed. Such a node is told of its removal and must not be
 // allowed to start elections.
-func (ms *membership) expels(n wire.NodeID) bool {
+func (ms *membership) wasRemoved(n wire.NodeID) bool {
 	c := &ms.configs[0]
 	if c.Slot == 0 || n > c.Last {
 		return false
 	}
 	i := ms.index(n)
-	return i < 0 || !ms.fed().has(i)
+	return i < 0 || !ms.replicationTargets().has(i)
 }
 
 // tell sends a node the newest configuration, from which the node learns who its peers are or that it has been removed.
@@ -456,9 +456,9 @@ func (ms *membership) onMembers(m *wire.Message) (removed bool) {
 	if err != nil {
 		panic("BUG: paxos: " + err.Error())
 	}
-	news := c.Slot > ms.newest().Slot || len(ms.newest().Members) == 0 && ms.newest().Slot == 0
+	isNewer := c.Slot > ms.newest().Slot || len(ms.newest().Members) == 0 && ms.newest().Slot == 0
 	all := c.All()
-	if ms.fixed || !news || len(all) > MembersMax {
+	if ms.fixed || !isNewer || len(all) > MembersMax {
 		ms.count.ignored++
 		return false
 	}

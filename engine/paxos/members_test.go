@@ -192,18 +192,18 @@ func (c *simCluster) randomMove(rng *rand.Rand, leader *testNode) {
 
 // TestAnswersRecoveryOnlyWithKnownMembers checks that a node does not reply to a recovery request if it has voted in a
 // slot whose configuration it does not know yet. The lost votes may be known only to the members of that configuration.
-func TestHealsIfItKnowsWhoDecided(t *testing.T) {
+func TestAnswersRecoveryOnlyWithKnownMembers(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Window: 2, Alpha: 4, Fresh: true}, nil)
 	defer r.Close()
 	for i, v := range []struct {
-		slot  wire.Slot
-		heals bool
+		slot    wire.Slot
+		replies bool
 	}{{2, true}, {4, true}, {5, false}} {
 		release(feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: v.slot, Value: testNoop(t)}))
-		life := wire.Incarnation{Node: 3, Number: uint64(i+1) << 32}
-		_, heals := answer(r, wire.Message{Kind: wire.KindHealRequest, From: 3, Slot: 1, Incarnations: wire.AppendIncarnation(nil, life)}, wire.KindHealReply)
-		if heals != v.heals {
-			t.Errorf("with a vote in slot %d, 4 slots before new members decide: it answers %v", v.slot, heals)
+		run := wire.Incarnation{Node: 3, Number: uint64(i+1) << 32}
+		_, replies := answer(r, wire.Message{Kind: wire.KindHealRequest, From: 3, Slot: 1, Incarnations: wire.AppendIncarnation(nil, run)}, wire.KindHealReply)
+		if replies != v.replies {
+			t.Errorf("with a vote in slot %d, 4 slots before new members decide: it answers %v", v.slot, replies)
 		}
 	}
 }

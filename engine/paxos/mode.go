@@ -12,7 +12,7 @@ type mode interface {
 	read(token uint64) Outcome
 	transfer(to wire.NodeID) (Outcome, error)
 	tick()
-	sensible(m *wire.Message) bool // reports whether m's ballot and scope are valid in this mode
+	valid(m *wire.Message) bool // reports whether m's ballot and scope are valid in this mode
 	step(m *wire.Message, from int)
 	recorded(o ownRecord) // called when one of our own votes or per-slot promises becomes durable
 	skipTo(s wire.Slot)   // called before a snapshot replaces the slots up to s
@@ -34,7 +34,7 @@ type mode interface {
 	output() // called just before Output returns
 	status(st *Status)
 	heldLease() Lease
-	restful(up []wire.NodeID) bool
+	canQuiesce(up []wire.NodeID) bool
 	close()
 }
 

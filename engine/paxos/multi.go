@@ -22,7 +22,7 @@ func (r multi) step(m *wire.Message, from int) {
 	case wire.KindPrepare:
 		r.onPrepare(m, from)
 	case wire.KindPromise:
-		if r.incarnations.fresh(m, from) || plant.Is(plant.PromiseOfEarlierLife) {
+		if r.incarnations.isCurrent(m, from) || plant.Is(plant.PromiseOfEarlierLife) {
 			r.peers[from].promised = max(r.peers[from].promised, m.Ballot)
 			r.checkHeld(m, from)
 			r.proposer.onPromise(m, from)
@@ -76,7 +76,7 @@ func (r multi) onAccept(m *wire.Message, from int) {
 
 // onAccepted counts a peer's votes. Slots may reach their quorum in any order.
 func (r multi) onAccepted(m *wire.Message, from int) {
-	if !r.incarnations.fresh(m, from) || r.members.onlyReads(from) {
+	if !r.incarnations.isCurrent(m, from) || r.members.onlyReads(from) {
 		// a read replica votes only if it does not know its role yet
 		return
 	}
@@ -98,7 +98,7 @@ func (r multi) onAccepted(m *wire.Message, from int) {
 	}
 	r.learner.advance()
 	if r.proposer.leading != nil {
-		r.proposer.leading.leadOn()
+		r.proposer.leading.proposeDeferred()
 	}
 }
 
@@ -115,10 +115,10 @@ func (r multi) countsAt(b wire.Ballot) bool {
 }
 
 func (r multi) tick() {
-	r.election.farewellTick()
+	r.election.delayedResignTick()
 	l := r.proposer.leading
 	if l == nil {
-		r.election.recallTick()
+		r.election.repeatResignTick()
 		r.proposer.campaign()
 		return
 	}
@@ -128,9 +128,9 @@ func (r multi) tick() {
 	l.auxTick()
 	l.driveChange()
 	l.checkInherited()
-	l.leadOn()
+	l.proposeDeferred()
 	l.resend()
-	l.spreadTick()
+	l.balanceTick()
 }
 
 // read queues a read and has the leader confirm, with a heartbeat round, that a quorum still follows it.
@@ -182,7 +182,7 @@ func (r multi) rejoin(promised wire.Ballot) wire.Ballot { return promised }
 
 func (r multi) uncount(int) {}
 
-func (r multi) sensible(m *wire.Message) bool {
+func (r multi) valid(m *wire.Message) bool {
 	return m.Kind != wire.KindPrepare && m.Kind != wire.KindAccept || m.Scope == wire.ScopeRange
 }
 

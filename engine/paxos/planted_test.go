@@ -85,17 +85,17 @@ func TestPlanted(t *testing.T) {
 			t.Errorf("not found in %d schedules", most)
 		})
 	}
-	t.Run(plant.IncarnationIgnored.String(), func(t *testing.T) { told(t, plant.IncarnationIgnored, staleLife) })
-	t.Run(plant.BackAtOnce.String(), func(t *testing.T) { told(t, plant.BackAtOnce, olderCopy) })
-	t.Run(plant.VoteNoPromise.String(), func(t *testing.T) { told(t, plant.VoteNoPromise, olderVote) })
-	t.Run(plant.PatienceForgotten.String(), func(t *testing.T) { told(t, plant.PatienceForgotten, survivedSilence) })
-	t.Run(plant.ChangeFromAnyBase.String(), func(t *testing.T) { told(t, plant.ChangeFromAnyBase, twoChanges) })
-	t.Run(plant.LeftOutBallotsReused.String(), func(t *testing.T) { told(t, plant.LeftOutBallotsReused, leftOut) })
+	t.Run(plant.IncarnationIgnored.String(), func(t *testing.T) { runScenario(t, plant.IncarnationIgnored, stalePromise) })
+	t.Run(plant.BackAtOnce.String(), func(t *testing.T) { runScenario(t, plant.BackAtOnce, olderCopy) })
+	t.Run(plant.VoteNoPromise.String(), func(t *testing.T) { runScenario(t, plant.VoteNoPromise, olderVote) })
+	t.Run(plant.PatienceForgotten.String(), func(t *testing.T) { runScenario(t, plant.PatienceForgotten, repeatedDelays) })
+	t.Run(plant.ChangeFromAnyBase.String(), func(t *testing.T) { runScenario(t, plant.ChangeFromAnyBase, twoChanges) })
+	t.Run(plant.LeftOutBallotsReused.String(), func(t *testing.T) { runScenario(t, plant.LeftOutBallotsReused, skippedBallots) })
 }
 
 // runScenario runs a scripted scenario with and without the bug, and checks that it fails only with the bug. It is used
 // for bugs that random schedules hit too rarely.
-func told(t *testing.T, bug plant.Bug, story func(c *simCluster)) {
+func runScenario(t *testing.T, bug plant.Bug, scenario func(c *simCluster)) {
 	for _, b := range []plant.Bug{bug, plant.None} {
 		plant.Choose(b)
 		found := ""
@@ -105,7 +105,7 @@ func told(t *testing.T, bug plant.Bug, story func(c *simCluster)) {
 					found = fmt.Sprint(x)
 				}
 			}()
-			story(newTestCluster(failing{t}, 5, Config{Seed: 1}))
+			scenario(newTestCluster(failing{t}, 5, Config{Seed: 1}))
 		}()
 		plant.Choose(plant.None)
 		if (found != "") != (b != plant.None) {
@@ -118,11 +118,11 @@ func told(t *testing.T, bug plant.Bug, story func(c *simCluster)) {
 // stalePromise is a scenario in which a promise from an earlier incarnation arrives late. If incarnations are ignored,
 // two values are chosen in one slot. It needs five nodes: a candidate's Prepare reaches one node, and that node loses
 // its promise and recovers before the Promise is delivered. A trace in testdata shows the same scenario.
-func staleLife(c *simCluster) {
+func stalePromise(c *simCluster) {
 	(&trace{c: c, quiet: true}).elect(failing{}, c.node(2))
 	c.candidate(1) // only node 5 receives the Prepare, and its Promise is delayed
 	c.to(wire.KindPrepare, 1, 5)
-	c.healing(5, 2, 3, 4) // node 5 loses its promise and recovers
+	c.loseAndRecover(5, 2, 3, 4) // node 5 loses its promise and recovers
 	// Node 2, which still leads, gets "a" chosen by nodes 2, 4 and 5.
 	c.propose(c.node(2), "a")
 	c.sync(c.node(2), 1<<30)
@@ -174,11 +174,11 @@ func twoChanges(c *simCluster) {
 
 // skippedBallots is a scenario in which a node recovers, skips the ballots that it may have used, and then restarts. It
 // must still skip those ballots after the restart. A trace in testdata shows the same scenario.
-func leftOut(c *simCluster) {
+func skippedBallots(c *simCluster) {
 	(&trace{c: c, quiet: true}).elect(failing{}, c.node(2))
 	c.candidate(5)
-	c.healing(5, 1, 2, 3, 4)
-	if c.node(5).suspect != "" {
+	c.loseAndRecover(5, 1, 2, 3, 4)
+	if c.node(5).recoveryReason != "" {
 		c.t.Fatalf("not healed")
 	}
 	c.crash(c.node(5), 0)
@@ -199,9 +199,9 @@ func olderCopy(c *simCluster) {
 	}
 	c.crash(c.node(5), 0)
 	c.rot(c.node(5), 1)
-	c.node(5).suspect, c.rotted = "", false // node 5 is unaware of the loss
+	c.node(5).recoveryReason, c.rotted = "", false // node 5 is unaware of the loss
 	c.start(c.node(5))
-	c.asks(5, 1, 2)
+	c.runStartupCheck(5, 1, 2)
 	c.propose(c.node(1), "a")
 	c.sync(c.node(1), 1<<30)
 	for _, a := range []struct{ leader, voter wire.NodeID }{{1, 4}, {1, 5}, {2, 3}, {2, 4}} {
@@ -211,7 +211,7 @@ func olderCopy(c *simCluster) {
 }
 
 // runStartupCheck exchanges the startup check messages between the restarted node n and the given peers.
-func (c *simCluster) asks(n wire.NodeID, others ...wire.NodeID) {
+func (c *simCluster) runStartupCheck(n wire.NodeID, others ...wire.NodeID) {
 	for _, other := range others {
 		c.to(wire.KindBack, n, other)
 		c.to(wire.KindSeen, other, n)
@@ -240,9 +240,9 @@ func olderVote(c *simCluster) {
 	}
 	c.crash(c.node(5), 0)
 	c.rot(c.node(5), 3) // lose the promise and the votes in slots 1 and 2
-	c.node(5).suspect, c.rotted = "", false
+	c.node(5).recoveryReason, c.rotted = "", false
 	c.start(c.node(5))
-	c.asks(5, 1, 2, 3, 4)
+	c.runStartupCheck(5, 1, 2, 3, 4)
 	// Node 1, which voted for "a", asks nodes 4 and 5 for promises. With the bug it gets them on the second attempt.
 	for range 2 {
 		c.candidate(1)

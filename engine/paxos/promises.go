@@ -41,7 +41,7 @@ func (ps *promises) reset(i int) {
 
 // overdue reports whether node i's promise is incomplete and the request should be resent.
 func (ps *promises) overdue(i int) bool {
-	return !ps.parts[i].whole && ps.now-ps.parts[i].asked >= uint64(ps.c.RetransmitTicks)
+	return !ps.parts[i].complete && ps.now-ps.parts[i].asked >= uint64(ps.c.RetransmitTicks)
 }
 
 // bytes returns the total size of the collected frames.
@@ -59,7 +59,7 @@ func (ps *promises) bytes() (total int64) {
 // highest returns the highest ballot in any complete promise.
 func (ps *promises) highest() (b wire.Ballot) {
 	for i := range ps.parts {
-		if p := &ps.parts[i]; p.whole {
+		if p := &ps.parts[i]; p.complete {
 			for _, f := range p.frames {
 				b = max(b, mustDecode(f).Ballot)
 			}
@@ -109,7 +109,7 @@ func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 		}
 	}
 	for i := range ps.parts {
-		if !ps.parts[i].whole {
+		if !ps.parts[i].complete {
 			continue
 		}
 		if plant.Is(plant.AuxiliaryVotesIgnored) && ps.aux.nodes.has(i) {
@@ -141,12 +141,12 @@ func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 // promiseParts collects one peer's promise at the current ballot. The parts may arrive in any order. The promise counts
 // only when it is complete, meaning that its parts cover the first requested slot and all later ones.
 type promiseParts struct {
-	frames []*wire.Buffer // parts in slot order, without gaps; one reference each
-	early  []*wire.Buffer // parts that arrived out of order; one reference each
-	need   wire.Slot      // first slot not covered by frames
-	asked  uint64         // tick of the last Prepare to this peer
-	whole  bool
-	ended  bool // the last part in frames ends its burst
+	frames   []*wire.Buffer // parts in slot order, without gaps; one reference each
+	early    []*wire.Buffer // parts that arrived out of order; one reference each
+	need     wire.Slot      // first slot not covered by frames
+	asked    uint64         // tick of the last Prepare to this peer
+	complete bool
+	ended    bool // the last part in frames ends its burst
 }
 
 // earlyMax limits the number of out-of-order parts that are kept. A part cannot arrive more than one burst early.
@@ -171,7 +171,7 @@ func (p *promiseParts) add(m *wire.Message) (moved bool) {
 		return false
 	}
 	p.join(m.Frame.Retain(), m)
-	for i := 0; i < len(p.early) && !p.whole; i++ {
+	for i := 0; i < len(p.early) && !p.complete; i++ {
 		if e := mustDecode(p.early[i]); e.First == p.need {
 			p.join(p.early[i], &e)
 			p.early = append(p.early[:i], p.early[i+1:]...)
@@ -183,7 +183,7 @@ func (p *promiseParts) add(m *wire.Message) (moved bool) {
 
 func (p *promiseParts) join(f *wire.Buffer, m *wire.Message) {
 	p.frames = append(p.frames, f)
-	p.whole = m.Last == ^wire.Slot(0)
+	p.complete = m.Last == ^wire.Slot(0)
 	p.ended = m.Part == m.Parts-1
 	p.need = m.Last + 1
 }

@@ -38,9 +38,9 @@ type proposer struct {
 func (p *proposer) campaign() {
 	switch {
 	case p.election.due():
-		p.startProbe()
+		p.startPreVote()
 	case p.election.role == Probing && p.election.beatDue():
-		p.sendProbe()
+		p.sendPreVote()
 	case p.election.role == Preparing:
 		p.repeatPrepare()
 	}
@@ -48,13 +48,13 @@ func (p *proposer) campaign() {
 
 // startPreVote asks the other nodes whether an election could succeed, before using up a ballot and disrupting a
 // working leader. Without a pre-vote, a partitioned node would depose the leader each time it reconnects.
-func (p *proposer) startProbe() {
+func (p *proposer) startPreVote() {
 	p.stepDown("its election failed")
 	if p.election.leasedFrom(p.c.Self) {
 		return // retry at the next tick
 	}
 	p.election.restart()
-	if p.election.standsBack(p.c.Self) {
+	if p.election.defersToPreferred(p.c.Self) {
 		return
 	}
 	// A removed member may never learn the last slots that it voted in, because the leader stops sending to it once the
@@ -72,19 +72,19 @@ func (p *proposer) startProbe() {
 	p.election.ballot = next
 	p.grants.reset(p.election.ballot)
 	p.event(Event{Kind: EventProbing, Ballot: p.election.ballot})
-	p.sendProbe()
-	p.countProbe(p.election.ballot, p.self)
+	p.sendPreVote()
+	p.countPreVote(p.election.ballot, p.self)
 }
 
-func (p *proposer) sendProbe() {
+func (p *proposer) sendPreVote() {
 	p.election.beat = p.now
 	p.members.introduce(p.members.voters, 0)
 	p.members.broadcast(&wire.Message{Kind: wire.KindProbe, Ballot: p.election.ballot, Incarnations: p.incarnations.stamp}, 0)
 }
 
-func (p *proposer) onProbeAck(m *wire.Message, from int) {
+func (p *proposer) onPreVoteAck(m *wire.Message, from int) {
 	if m.Granted {
-		p.countProbe(m.Ballot, from)
+		p.countPreVote(m.Ballot, from)
 		return
 	}
 	// A node that is ahead of us refused, perhaps because we are too far behind. We may be the only node that can reach
@@ -95,7 +95,7 @@ func (p *proposer) onProbeAck(m *wire.Message, from int) {
 }
 
 // countPreVote counts a granted pre-vote and starts phase 1 once a quorum has granted it.
-func (p *proposer) countProbe(b wire.Ballot, from int) {
+func (p *proposer) countPreVote(b wire.Ballot, from int) {
 	if p.election.role == Probing && p.countGrant(b, from) {
 		p.startPrepare()
 	}
@@ -153,7 +153,7 @@ func (p *proposer) startPrepare() {
 
 // askPromise sends peer i a Prepare for the slots that its promise doesn't cover yet.
 func (p *proposer) askPromise(i int) {
-	if answer := &p.promises.parts[i]; i != p.self && !answer.whole {
+	if answer := &p.promises.parts[i]; i != p.self && !answer.complete {
 		answer.asked = p.now
 		p.send(p.nodes[i], &wire.Message{
 			Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: answer.need, Incarnations: p.incarnations.stamp,
@@ -174,7 +174,7 @@ func (p *proposer) repeatPrepare() {
 			answer.asked = p.now // the first Prepare is still waiting for the disk, and a repeat would wait too
 		case p.promises.overdue(i):
 			p.askPromise(i)
-		case answer.whole && p.now-answer.asked >= uint64(p.c.HeartbeatTicks):
+		case answer.complete && p.now-answer.asked >= uint64(p.c.HeartbeatTicks):
 			answer.asked = p.now
 			p.send(p.nodes[i], &wire.Message{Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: wire.SlotMax}, p.prepLSN)
 		}
@@ -190,7 +190,7 @@ func (p *proposer) ownPromiseDurable() {
 
 // awaits reports whether phase 1 still needs Promise m.
 func (p *proposer) awaits(m *wire.Message, from int) bool {
-	return p.election.role == Preparing && m.Ballot == p.election.ballot && !p.promises.parts[from].whole
+	return p.election.role == Preparing && m.Ballot == p.election.ballot && !p.promises.parts[from].complete
 }
 
 // onPromise adds one part of a promise. After the last part of a burst, it requests the next burst.
@@ -219,7 +219,7 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 	}
 	p.election.restart() // a large promise must not time out while it makes progress
 	switch {
-	case answer.whole:
+	case answer.complete:
 		p.countPromise(from)
 	case answer.ended: // the burst is complete, even if m was not its last part
 		p.askPromise(from)
@@ -253,7 +253,7 @@ func (p *proposer) newLeader(found int) *leader {
 	l := &leader{proposer: p, began: p.now, next: p.promises.from, inherited: p.members.newest().Slot == 0}
 	p.election.role, p.election.leader, p.leading = Leader, p.c.Self, l
 	for i := range p.peers {
-		l.followers[i] = follower{seen: p.now, seeks: true}
+		l.followers[i] = follower{seen: p.now, needsHeartbeat: true}
 	}
 	l.startStandby(p.promises.from + wire.Slot(found))
 	return l
@@ -267,7 +267,7 @@ func (p *proposer) onReject(m *wire.Message) {
 		return
 	}
 	if p.election.role == Probing {
-		p.startProbe()
+		p.startPreVote()
 		return
 	}
 	p.stepDown("a higher ballot was promised")
@@ -303,7 +303,7 @@ func (p *proposer) stepDown(why string) {
 }
 
 // yieldLeadership steps down and delays our next election so that another node takes over.
-func (p *proposer) handOver(why string) {
+func (p *proposer) yieldLeadership(why string) {
 	b := p.election.ballot
 	p.stepDown(why)
 	p.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: b}, 0)

@@ -22,19 +22,19 @@ var (
 // sent before its record is durable, that reads see all earlier writes, and that progress resumes once the faults stop.
 // A failure prints the mode and seed, which -paxos.mode and -paxos.seed replay.
 func TestRandomSchedules(t *testing.T) {
-	vital := map[Mode][]string{
+	required := map[Mode][]string{
 		ModeMulti: {"leading", "lost leadership", "holes", "reproposed", "lease reads", "auxiliaries engaged", "auxiliaries released", "votes forgotten"},
 		ModeFast:  {"leading", "lost leadership", "holes", "reproposed", "proposing", "not proposing", "collision", "displaced", "finishing", "own", "lost track"},
 		ModeBasic: {"proposing", "not proposing", "duel", "displaced", "finishing", "own", "lost track"},
 	}
-	for mode := range vital {
+	for mode := range required {
 		if *modeFlag == "" || *modeFlag == mode.String() {
-			t.Run(mode.String(), func(t *testing.T) { randomSchedules(t, mode, vital[mode]) })
+			t.Run(mode.String(), func(t *testing.T) { randomSchedules(t, mode, required[mode]) })
 		}
 	}
 }
 
-func randomSchedules(t *testing.T, mode Mode, vital []string) {
+func randomSchedules(t *testing.T, mode Mode, required []string) {
 	first, n := uint64(1), *seedsFlag
 	if *seedFlag != 0 {
 		first, n = *seedFlag, 1
@@ -57,7 +57,7 @@ func randomSchedules(t *testing.T, mode Mode, vital []string) {
 	t.Log(total)
 	if n >= 100 {
 		// Check that the schedules exercised each of these events, so that the test cannot pass vacuously.
-		for _, k := range append(vital, "peer behind", "installs", "crashes", "reads", "disk stall", "healed") {
+		for _, k := range append(required, "peer behind", "installs", "crashes", "reads", "disk stall", "healed") {
 			if total[k] == 0 {
 				t.Errorf("in %d schedules there was not one: %s", n, k)
 			}
@@ -140,7 +140,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 		case k < 960+crash && nd.r != nil:
 			c.crash(nd, rng.IntN(4))
 			c.stats["crashes"]++
-			if rot && c.suspects() < nodes-c.quorum() && rng.IntN(2) == 0 {
+			if rot && c.recoveringNodes() < nodes-c.quorum() && rng.IntN(2) == 0 {
 				c.rot(nd, 1+rng.IntN(4))
 			}
 		case k < 980 && nd.r == nil:

@@ -26,7 +26,7 @@ type Replica struct {
 	promises     promises
 	reads        reads
 	proposer     proposer
-	healing      healing
+	recovery     recovery
 
 	mode mode
 }
@@ -48,12 +48,12 @@ func New(c Config, st *State) *Replica {
 	}
 	r.members.start(st.memberships)
 	r.incarnations.start()
-	r.healing.start(st)
+	r.recovery.start(st)
 	for s := st.snapshot + 1; s <= st.chosen; s++ {
 		r.learner.deliver(s)
 	}
 	r.election.restart()
-	r.healing.startBack()
+	r.recovery.beginStartupCheck()
 	r.mode.start()
 	return r
 }
@@ -71,7 +71,7 @@ func assemble(c Config, st *State) *Replica {
 	r.mode = newMode(r) // newMode modifies r.ballots and r.members
 	r.incarnations = incarnations{env: &r.env, remembered: st.incarnations}
 	r.election = election{env: &r.env, members: &r.members, lease: &r.lease}
-	r.audit = audit{env: &r.env, log: &r.log, members: &r.members, election: &r.election, host: r, sums: sums{on: c.Compares}}
+	r.audit = audit{env: &r.env, log: &r.log, members: &r.members, election: &r.election, host: r, checksums: checksums{on: c.Compares}}
 	r.learner = learner{
 		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, election: &r.election, audit: &r.audit, mode: r.mode,
 		chosen: st.snapshot, applied: st.snapshot, trimmed: st.snapshot, told: st.told,
@@ -87,7 +87,7 @@ func assemble(c Config, st *State) *Replica {
 		election: &r.election, audit: &r.audit, learner: &r.learner, acceptor: &r.acceptor, promises: &r.promises,
 		reads: &r.reads, mode: r.mode,
 	}
-	r.healing = healing{
+	r.recovery = recovery{
 		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, incarnations: &r.incarnations,
 		election: &r.election, learner: &r.learner, acceptor: &r.acceptor, promises: &r.promises, mode: r.mode, host: r,
 	}
@@ -123,12 +123,12 @@ func (r *Replica) Tick() {
 		r.learner.fetchTick()
 	}
 	switch {
-	case r.healing.suspect.on:
-		r.healing.tick()
-	case r.audit.dispute.on:
+	case r.recovery.state.on:
+		r.recovery.tick()
+	case r.audit.divergence.on:
 		r.audit.tick()
-	case r.healing.back.waiting():
-		r.healing.backTick()
+	case r.recovery.startup.waiting():
+		r.recovery.startupTick()
 	default:
 		r.mode.tick()
 	}
@@ -163,9 +163,9 @@ func (r *Replica) Durable(lsn wire.LSN) {
 	}
 	r.learner.advance()
 	if l := r.proposer.leading; l != nil {
-		l.leadOn()
+		l.proposeDeferred()
 	}
-	r.healing.checkDurable()
+	r.recovery.checkDurable()
 }
 
 // Applied tells the replica that the state machine has executed every slot up to s.
@@ -195,7 +195,7 @@ func (r *Replica) Installed(s wire.Slot, h Memberships) {
 	}
 	r.mode.skipTo(s)
 	r.learner.skipTo(s)
-	if !plant.Is(plant.VotesSurviveInstall) || !r.log.whole(s) {
+	if !plant.Is(plant.VotesSurviveInstall) || !r.log.complete(s) {
 		r.learner.trim(s)
 	}
 	r.audit.stateReplaced(s)
@@ -206,7 +206,7 @@ func (r *Replica) Installed(s wire.Slot, h Memberships) {
 	r.learner.advance()
 	// Request the slots above the snapshot immediately. The peers may trim them within a few ticks, and under load the
 	// next snapshot would be too old as well.
-	r.healing.askAll()
+	r.recovery.askAll()
 	r.learner.sendFetch()
 }
 
@@ -260,8 +260,8 @@ func (r *Replica) Status() Status {
 		Window: r.c.Window, LogBytes: r.log.bytes, AheadBytes: r.log.ahead(), PromiseBytes: r.promises.bytes(), Reads: len(r.reads.queue),
 		Ignored: r.count.ignored, Stale: r.count.stale, Resent: r.count.resent, Refused: r.count.refused, Leased: r.count.leased,
 	}
-	r.healing.status(&st)
-	if !r.healing.suspect.on {
+	r.recovery.status(&st)
+	if !r.recovery.state.on {
 		r.audit.status(&st)
 	}
 	st.Members, st.Removed, st.Replica = r.members.newest().Slot, r.members.removed, r.members.onlyReads(r.self)
@@ -284,10 +284,10 @@ func (r *Replica) Held() Held { return Held{r.log.bytes, r.promises.bytes(), len
 // Choked reports whether full logs prevent progress: either this replica's log is full, or it is the leader and the
 // nodes with log space do not form a quorum.
 func (r *Replica) Choked() bool {
-	if r.proposer.leading == nil || !r.learner.hasRoom() {
-		return !r.learner.hasRoom()
+	if r.proposer.leading == nil || !r.learner.hasSpace() {
+		return !r.learner.hasSpace()
 	}
-	return !r.members.canChoose(r.proposer.leading.roomy())
+	return !r.members.canChoose(r.proposer.leading.withLogSpace())
 }
 
 // ChosenAt returns slot s of the chosen prefix. ok is false if the slot is not chosen yet, or is trimmed or evicted.
@@ -297,7 +297,7 @@ func (r *Replica) ChosenAt(s wire.Slot) (c Chosen, ok bool) { return r.learner.a
 // The remaining methods implement recoveryHost and membershipHost, through which one part notifies the others.
 
 // becomePassive ends our proposals and any leadership because this replica is about to stop voting.
-func (r *Replica) standAside(why string) {
+func (r *Replica) becomePassive(why string) {
 	r.mode.suspend()
 	r.proposer.stepDown(why)
 }
@@ -321,7 +321,7 @@ func (r *Replica) contactDropped(i int) {
 	r.acceptor.flushAck()
 	r.peerForgot(i)
 	r.acceptor.reported = r.acceptor.reported.without(i)
-	r.healing.suspect.others = r.healing.suspect.others.without(i)
+	r.recovery.state.others = r.recovery.state.others.without(i)
 	r.incarnations.set(i, 0)
 	if l := r.proposer.leading; l != nil {
 		l.followers[i] = follower{}

@@ -38,9 +38,9 @@ func TestRandomRounds(t *testing.T) {
 // rounds generates the random steps. Only a few nodes run for leader, which makes conflicts between them more likely.
 type rounds struct {
 	*simCluster
-	rng       *rand.Rand
-	values    int
-	ambitious []*testNode
+	rng        *rand.Rand
+	values     int
+	candidates []*testNode
 }
 
 func randomRounds(t testing.TB, seed uint64, total map[string]int) {
@@ -54,14 +54,14 @@ func randomRounds(t testing.TB, seed uint64, total map[string]int) {
 	case 0:
 		steps = append(steps, r.reads, r.reads, r.reads)
 	case 1:
-		steps = append(steps, r.heals, r.forgets, r.goesOn, r.goesOn, r.late)
+		steps = append(steps, r.recoversNode, r.forgets, r.goesOn, r.goesOn, r.late)
 	case 2:
 		steps = append(steps, r.installs, r.fetches, r.fetches)
 	case 3:
-		steps = append(steps, r.reads, r.heals, r.installs, r.fetches, r.crashes)
+		steps = append(steps, r.reads, r.recoversNode, r.installs, r.fetches, r.crashes)
 	}
 	for _, i := range r.rng.Perm(len(r.nodes))[:2+r.rng.IntN(4)/3] {
-		r.ambitious = append(r.ambitious, r.nodes[i])
+		r.candidates = append(r.candidates, r.nodes[i])
 	}
 	for range 30 {
 		steps[r.rng.IntN(len(steps))]()
@@ -77,7 +77,7 @@ func (r *rounds) some(nd *testNode) (others []wire.NodeID) {
 }
 
 // one returns a random node among those that run for leader.
-func (r *rounds) one() *testNode { return r.ambitious[r.rng.IntN(len(r.ambitious))] }
+func (r *rounds) one() *testNode { return r.candidates[r.rng.IntN(len(r.candidates))] }
 
 // exchange delivers nd's requests to others. Three times out of four it also delivers their replies; otherwise the
 // replies stay on the network.
@@ -103,7 +103,7 @@ func (r *rounds) aside(fn func()) {
 // terms has a node run phase 1 with some other nodes, and then phase 2 with some of those.
 func (r *rounds) terms() {
 	nd, others := r.one(), []wire.NodeID(nil)
-	if nd.r.healing.suspect.on {
+	if nd.r.recovery.state.on {
 		return
 	}
 	others = r.some(nd)
@@ -148,10 +148,10 @@ func (r *rounds) reads() {
 }
 
 // recoversNode has a node lose the end of its log and recover from the other nodes.
-func (r *rounds) heals() {
-	if r.suspects() == 0 {
+func (r *rounds) recoversNode() {
+	if r.recoveringNodes() == 0 {
 		nd := r.nodes[r.rng.IntN(len(r.nodes))]
-		r.aside(func() { r.healing(nd.id, r.but(nd)...) })
+		r.aside(func() { r.loseAndRecover(nd.id, r.but(nd)...) })
 	}
 }
 
@@ -159,14 +159,14 @@ func (r *rounds) heals() {
 // saw the Prepare, while its Promise stays on the network.
 func (r *rounds) forgets() {
 	nd := r.one()
-	if nd.r.healing.suspect.on || r.suspects() > 0 {
+	if nd.r.recovery.state.on || r.recoveringNodes() > 0 {
 		return
 	}
 	r.aside(func() {
 		r.candidate(nd.id)
 		all := r.but(nd)
 		r.to(wire.KindPrepare, nd.id, all[0])
-		r.aside(func() { r.healing(all[0], all[1:]...) })
+		r.aside(func() { r.loseAndRecover(all[0], all[1:]...) })
 	})
 }
 
@@ -243,7 +243,7 @@ func (r *rounds) countLate(nd *testNode, frame []byte) {
 	switch m := mustDecode(f); {
 	case m.Kind == wire.KindHeartbeatAck && nd.r.election.role == Leader && m.Ballot < nd.r.election.ballot && m.Round > 0:
 		r.stats["answers to an earlier leadership"]++
-	case m.Kind == wire.KindPromise && nd.r.election.role == Preparing && m.Ballot == nd.r.election.ballot && number(&m, m.From) < nd.r.incarnations.numbers[nd.r.index(m.From)]:
+	case m.Kind == wire.KindPromise && nd.r.election.role == Preparing && m.Ballot == nd.r.election.ballot && incarnationOf(&m, m.From) < nd.r.incarnations.numbers[nd.r.index(m.From)]:
 		r.stats["promises from before a healing"]++
 	}
 }
@@ -252,7 +252,7 @@ func (r *rounds) countLate(nd *testNode, frame []byte) {
 func (c *simCluster) candidate(n wire.NodeID) {
 	r := c.node(n).r
 	r.begin()
-	r.proposer.startProbe()
+	r.proposer.startPreVote()
 	r.proposer.startPrepare()
 	c.collect(c.node(n))
 	c.sync(c.node(n), 1<<30)
@@ -273,7 +273,7 @@ func (c *simCluster) to(k wire.Kind, from, to wire.NodeID) {
 }
 
 // loseAndRecover restarts node n without its last record and has it recover from the given nodes.
-func (c *simCluster) healing(n wire.NodeID, by ...wire.NodeID) {
+func (c *simCluster) loseAndRecover(n wire.NodeID, by ...wire.NodeID) {
 	c.crash(c.node(n), 0)
 	c.rot(c.node(n), 1)
 	c.start(c.node(n))

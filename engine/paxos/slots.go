@@ -14,7 +14,7 @@ type perSlot struct {
 
 	used      wire.Slot // highest slot that any node is known to have used
 	tag       uint64    // counter in the tag of our last proposed value
-	question  uint64    // number of our last request for the peers' highest voted slots
+	readRound uint64    // number of our last request for the peers' highest voted slots
 	announced ackRun    // chosen slots that the current Output will announce to nodes that count no votes
 }
 
@@ -33,9 +33,9 @@ const tagBits = 56
 const roundBits = 60
 
 // randomizeCounters makes the tags and read rounds of this process run differ from those of earlier runs.
-func (r *perSlot) drawNumbers() {
+func (r *perSlot) randomizeCounters() {
 	r.tag = r.rng.below(1 << tagBits)
-	r.question = r.rng.below(1 << roundBits)
+	r.readRound = r.rng.below(1 << roundBits)
 }
 
 // tagValue gives our value a tag that no other proposal has.
@@ -135,12 +135,12 @@ func (r *perSlot) source() (from wire.NodeID, upTo wire.Slot) {
 	if from, upTo = r.learner.fromLeader(); from != 0 && upTo > r.learner.chosen {
 		return from, upTo
 	}
-	return r.whoIsAhead()
+	return r.peerAhead()
 }
 
 // peerAhead returns a live peer that knows chosen slots which this replica lacks, and that peer's chosen prefix. It
 // rotates among such peers, because one of them may not be receiving our messages.
-func (r *perSlot) whoIsAhead() (from wire.NodeID, upTo wire.Slot) {
+func (r *perSlot) peerAhead() (from wire.NodeID, upTo wire.Slot) {
 	n := len(r.peers)
 	for k := range n {
 		i := (int(r.now/uint64(r.c.RetransmitTicks)) + k) % n
@@ -153,7 +153,7 @@ func (r *perSlot) whoIsAhead() (from wire.NodeID, upTo wire.Slot) {
 
 // onVoted notes a peer's highest voted slot and confirms the reads that were waiting for this reply.
 func (r *perSlot) onVoted(m *wire.Message, from int) {
-	if p := &r.peers[from]; m.Round > p.round && m.Round <= r.question && m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
+	if p := &r.peers[from]; m.Round > p.round && m.Round <= r.readRound && m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		p.round, p.upTo = m.Round, m.Slot
 		r.reads.confirm()
 	}
@@ -172,7 +172,7 @@ func (r *perSlot) countVotes(m *wire.Message, from int) {
 
 func (r *perSlot) heldLease() Lease { return Lease{} }
 
-func (r *perSlot) restful([]wire.NodeID) bool { return false }
+func (r *perSlot) canQuiesce([]wire.NodeID) bool { return false }
 
 func (r *perSlot) transfer(wire.NodeID) (Outcome, error) {
 	return Busy, &TransferError{fmt.Sprintf("in mode %v any node proposes", r.c.Mode)}

@@ -17,15 +17,15 @@ type State struct {
 	told     announcement
 	snapshot wire.Slot
 
-	suspect      string
-	vouched      bool
-	incarnations map[wire.NodeID]uint64
-	memberships  Memberships
+	recoveryReason string
+	vouched        bool
+	incarnations   map[wire.NodeID]uint64
+	memberships    Memberships
 }
 
 // Suspect marks the state as possibly missing durable records, for the given reason. The replica then does not vote
 // until it has recovered its promises and votes from its peers.
-func (s *State) Suspect(why string) { s.suspect = why }
+func (s *State) Suspect(why string) { s.recoveryReason = why }
 
 // Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.
 func (s *State) Vouch() { s.vouched = true }

@@ -16,17 +16,17 @@ func (r *Replica) Step(m *wire.Message) {
 		}
 		return
 	}
-	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) && r.members.expels(m.From) {
+	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) && r.members.wasRemoved(m.From) {
 		// other messages pass, so that a leader can complete its own removal
 		r.members.tell(m.From)
 		return
 	}
-	if from < 0 || from == r.self || m.Group != r.c.Group || !r.screen(m) {
+	if from < 0 || from == r.self || m.Group != r.c.Group || !r.validate(m) {
 		r.count.ignored++
 		return
 	}
-	r.healing.hear(m)
-	if m.From == r.election.silence.given {
+	r.recovery.noteIncarnations(m)
+	if m.From == r.election.adaptiveTimeout.timedOut {
 		r.election.heardAgain(from)
 	}
 	r.peers[from].heard, r.peers[from].prefix = r.now, m.Chosen
@@ -35,7 +35,7 @@ func (r *Replica) Step(m *wire.Message) {
 
 // route passes a message to the role that handles it.
 func (r *Replica) route(m *wire.Message, from int) {
-	distrusted := r.healing.suspect.on || r.audit.dispute.on
+	distrusted := r.recovery.state.on || r.audit.divergence.on
 	switch m.Kind {
 	case wire.KindFetch:
 		if sent, ok := r.learner.onFetch(m, from); ok && r.proposer.leading != nil {
@@ -48,24 +48,24 @@ func (r *Replica) route(m *wire.Message, from int) {
 	case wire.KindSum:
 		r.audit.onSum(m, from)
 	case wire.KindBack:
-		r.proposer.sought(from)
-		r.healing.onBack(m, from)
+		r.proposer.noteSeeksLeader(from)
+		r.recovery.onBack(m, from)
 	case wire.KindSeen:
 		if !distrusted {
-			r.healing.onSeen(m, from)
+			r.recovery.onSeen(m, from)
 		}
 	case wire.KindHealRequest:
 		switch {
 		case distrusted:
-			r.healing.onFellowSuspect(m, from)
+			r.recovery.onRequestWhileRecovering(m, from)
 		case r.passive(): // still in the startup check, so our votes cannot be trusted yet; the peer will retry
-			r.healing.serve(m)
+			r.recovery.serve(m)
 		default:
-			r.healing.onHealRequest(m, from)
+			r.recovery.onHealRequest(m, from)
 		}
 	case wire.KindHealReply:
 		if r.passive() {
-			r.healing.onHealReply(m, from)
+			r.recovery.onHealReply(m, from)
 		} else {
 			r.count.ignored++
 		}
@@ -81,13 +81,13 @@ func (r *Replica) route(m *wire.Message, from int) {
 // passive reports whether this replica only learns and serves chosen values. A passive replica does not promise, vote,
 // reject, grant or lead.
 func (r *Replica) passive() bool {
-	return r.healing.suspect.on || r.audit.dispute.on || r.healing.back.waiting()
+	return r.recovery.state.on || r.audit.divergence.on || r.recovery.startup.waiting()
 }
 
 // validate reports whether m is valid. It rejects ballots that the sender cannot own or that would exhaust the counter,
 // and slots that are too far ahead (docs/faults.md F36 and F40). It also notes the highest ballot seen, so that our
 // next ballot exceeds it.
-func (r *Replica) screen(m *wire.Message) bool {
+func (r *Replica) validate(m *wire.Message) bool {
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		if r.ballots.tooHigh(b) {
 			return false
@@ -110,7 +110,7 @@ func (r *Replica) screen(m *wire.Message) bool {
 			return false
 		}
 	}
-	if !r.mode.sensible(m) || !r.withinReach(m) {
+	if !r.mode.valid(m) || !r.withinReach(m) {
 		return false
 	}
 	if m.Kind != wire.KindProbe { // a pre-vote's ballot is not in use yet

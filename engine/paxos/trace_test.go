@@ -157,7 +157,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.r.Late(arg("ticks", 0))
 	case "patience":
 		for _, nd := range tr.c.nodes {
-			fmt.Fprintf(&tr.out, "%d: %d ticks\n", nd.id, nd.r.election.patience())
+			fmt.Fprintf(&tr.out, "%d: %d ticks\n", nd.id, nd.r.election.timeout())
 		}
 	case "rests":
 		up := nodesArg(t, d, "up")
@@ -219,12 +219,12 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.c.rot(nd, arg("lose", 1))
 	case "rollback":
 		tr.c.rot(nd, arg("lose", 1))
-		nd.suspect = ""
+		nd.recoveryReason = ""
 	case "vouch":
-		nd.suspect, nd.vouched = "", true
+		nd.recoveryReason, nd.vouched = "", true
 	case "spoil":
 		if d.HasArg("sum") {
-			nd.r.audit.sums.last ^= 0xff
+			nd.r.audit.checksums.last ^= 0xff
 			return
 		}
 		s := wire.Slot(arg("slot", 0))

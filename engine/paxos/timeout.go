@@ -14,45 +14,45 @@ import (
 // refuse its pre-vote.
 //
 // Leases, the startup check (startup.go) and the leader's own quorum check do not use the adaptive timeout.
-type silence struct {
+type adaptiveTimeout struct {
 	since   uint64    // tick at which this replica began to follow its current leader
 	longest [2]uint64 // longest gap between leader messages, in ticks, in this period and the previous one
 	period  uint64    // number of the current measurement period
 
-	trip  uint64 // round-trip time to the leader, in ticks
-	known bool   // whether roundTrip has been set
+	roundTrip uint64 // round-trip time to the leader, in ticks
+	known     bool   // whether roundTrip has been set
 
-	given wire.NodeID // the last leader that timed out, until we hear from it again
+	timedOut wire.NodeID // the last leader that timed out, until we hear from it again
 }
 
 const (
 	// timeoutFactor is the ratio of the election timeout to the longest measured gap.
-	silenceFactor = 4
+	timeoutFactor = 4
 	// timeoutPeriod is the length of a measurement period, in multiples of ElectionTicks.
-	silencePeriod = 100
+	timeoutPeriod = 100
 	// timeoutWarmup is how long a replica follows a leader before it trusts its measurements, in multiples of
 	// ElectionTicks.
-	silenceLearn = 3
+	timeoutWarmup = 3
 )
 
 // timeout returns the current election timeout in ticks, before randomization.
-func (e *election) patience() uint64 {
+func (e *election) timeout() uint64 {
 	most := uint64(e.c.ElectionTicks)
-	if e.c.SilenceTicks == 0 || !e.silence.known || e.now-e.silence.since < silenceLearn*most {
+	if e.c.SilenceTicks == 0 || !e.adaptiveTimeout.known || e.now-e.adaptiveTimeout.since < timeoutWarmup*most {
 		return most
 	}
-	longest := max(e.silence.longest[0], e.silence.longest[1], uint64(e.c.HeartbeatTicks)+e.silence.trip)
+	longest := max(e.adaptiveTimeout.longest[0], e.adaptiveTimeout.longest[1], uint64(e.c.HeartbeatTicks)+e.adaptiveTimeout.roundTrip)
 	if plant.Is(plant.PatienceForgotten) {
 		longest = 0
 	}
-	return min(most, max(uint64(e.c.SilenceTicks), silenceFactor*longest))
+	return min(most, max(uint64(e.c.SilenceTicks), timeoutFactor*longest))
 }
 
 // recordGap records the number of ticks between two messages from the leader. It ignores a gap of ElectionTicks or
 // more, which even the longest timeout would not have covered.
-func (e *election) waited(ticks uint64) {
-	s := &e.silence
-	if n := e.now / (silencePeriod * uint64(e.c.ElectionTicks)); n != s.period {
+func (e *election) recordGap(ticks uint64) {
+	s := &e.adaptiveTimeout
+	if n := e.now / (timeoutPeriod * uint64(e.c.ElectionTicks)); n != s.period {
 		s.longest[1] = s.longest[0]
 		if n != s.period+1 {
 			s.longest[1] = 0
@@ -68,7 +68,7 @@ func (e *election) waited(ticks uint64) {
 // may be just as late, so the election timeout grows accordingly.
 func (r *Replica) Late(ticks int) {
 	r.begin()
-	r.election.waited(uint64(r.c.HeartbeatTicks + ticks))
+	r.election.recordGap(uint64(r.c.HeartbeatTicks + ticks))
 	r.election.extend()
 }
 
@@ -77,20 +77,20 @@ func (r *Replica) Late(ticks int) {
 // ElectionTicks.
 func (r *Replica) RoundTrip(ticks int) {
 	r.begin()
-	r.election.silence.trip, r.election.silence.known = uint64(ticks), true
+	r.election.adaptiveTimeout.roundTrip, r.election.adaptiveTimeout.known = uint64(ticks), true
 	r.election.extend()
 }
 
 // extend postpones the election deadline if the timeout has grown.
 func (e *election) extend() {
 	if e.role == Follower && e.leader != 0 {
-		e.deadline = max(e.deadline, e.heard+e.patience())
+		e.deadline = max(e.deadline, e.heard+e.timeout())
 	}
 }
 
 // heardAgain is called when a leader that we timed out turns out to be alive. It records the gap since that node's
 // previous message.
 func (e *election) heardAgain(from int) {
-	e.silence.given = 0
-	e.waited(e.now - e.peers[from].heard)
+	e.adaptiveTimeout.timedOut = 0
+	e.recordGap(e.now - e.peers[from].heard)
 }

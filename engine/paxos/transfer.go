@@ -18,19 +18,19 @@ import (
 //
 // Safety does not depend on this, because any node may lead at any time. A preferred leader that is down delays its
 // group only at startup.
-type spread struct {
+type balancing struct {
 	// The preferred leader may be up and still keep losing leadership, for example because its disk is slow. So
 	// whenever a transfer follows soon after the previous one, the wait before the next transfer doubles.
-	last   uint64 // tick of the last transfer to the preferred leader
-	repeat int    // number of consecutive transfers that soon followed the previous one
-	rested uint64 // ticks skipped while quiescent (see Rested); the balancing timers include them
+	last          uint64 // tick of the last transfer to the preferred leader
+	repeat        int    // number of consecutive transfers that soon followed the previous one
+	quiescedTicks uint64 // ticks skipped while quiescent (see Rested); the balancing timers include them
 
-	farewell farewell
+	delayedResign delayedResign
 }
 
 // delayedResign is a Resign message that is waiting to be sent. After a leadership transfer, the nodes other than the
 // successor receive the Resign slightly later, so that they do not compete with the successor's election.
-type farewell struct {
+type delayedResign struct {
 	at     uint64      // tick at which to send, or 0 if nothing is pending
 	ballot wire.Ballot // the ballot at which this replica led
 	to     nodeSet
@@ -39,21 +39,21 @@ type farewell struct {
 // resignDelayTicks is the successor's head start. The successor begins its election within 2 * HeartbeatTicks. The
 // other nodes infer from the delay that there is a successor, and wait a little longer before starting their own
 // elections.
-const farewellTicks = 6
+const resignDelayTicks = 6
 
 // balanceRepeatMax caps balancing.repeat, which limits the base wait between transfers to about ten minutes.
-const spreadRepeatMax = 6
+const balanceRepeatMax = 6
 
 // leaderTransfer tracks a leadership transfer, either to the preferred leader or to a node passed to Transfer.
-type handover struct {
-	named  wire.NodeID // the node passed to Transfer, or 0
-	steady uint64      // tick since which the preferred leader has been able to lead, or 0 if it is not
-	due    uint64      // tick at which to transfer to the preferred leader
-	yields uint64      // tick at which we stopped taking proposals, or 0 if we still take them
+type leaderTransfer struct {
+	target     wire.NodeID // the node passed to Transfer, or 0
+	readySince uint64      // tick since which the preferred leader has been able to lead, or 0 if it is not
+	due        uint64      // tick at which to transfer to the preferred leader
+	drainSince uint64      // tick at which we stopped taking proposals, or 0 if we still take them
 }
 
 // preferredLeader returns the node that should lead this group, or 0 if there is no preference.
-func (ms *membership) favourite() wire.NodeID {
+func (ms *membership) preferredLeader() wire.NodeID {
 	if p := ms.c.Prefer; p != 0 {
 		if !ms.newest().Has(p) {
 			return 0
@@ -83,18 +83,18 @@ func (ms *membership) favourite() wire.NodeID {
 
 // defersToPreferred reports whether node n should leave the election to the preferred leader. This applies only shortly
 // after this replica has started.
-func (e *election) standsBack(n wire.NodeID) bool {
-	if !e.c.Spread && e.c.Prefer == 0 || e.now+e.spread.rested >= 3*uint64(e.c.ElectionTicks) {
+func (e *election) defersToPreferred(n wire.NodeID) bool {
+	if !e.c.Spread && e.c.Prefer == 0 || e.now+e.balancing.quiescedTicks >= 3*uint64(e.c.ElectionTicks) {
 		return false
 	}
-	f := e.members.favourite()
+	f := e.members.preferredLeader()
 	return f != 0 && f != n
 }
 
 // Yielding reports whether this replica is a leader that is about to transfer leadership. The caller should stop
 // proposing while it is true.
 func (r *Replica) Yielding() bool {
-	return r.proposer.leading != nil && r.proposer.leading.handover.yields != 0
+	return r.proposer.leading != nil && r.proposer.leading.leaderTransfer.drainSince != 0
 }
 
 // TransferError explains why this replica cannot transfer leadership to a node.
@@ -127,62 +127,62 @@ func (r multi) transfer(to wire.NodeID) (Outcome, error) {
 	case !l.couldLead(r.index(to)):
 		return Busy, &TransferError{fmt.Sprintf("node %d does not answer, or lags, or the members are being changed", to)}
 	}
-	l.handover = handover{named: to, yields: r.now}
+	l.leaderTransfer = leaderTransfer{target: to, drainSince: r.now}
 	return Taken, nil
 }
 
 // transferTick advances a transfer that was requested with Transfer.
 func (l *leader) transferTick() {
-	to, b := l.handover.named, l.election.ballot
+	to, b := l.leaderTransfer.target, l.election.ballot
 	switch {
 	case l.couldLead(l.index(to)) && l.inFlight() == 0:
-		l.tellEnd = false // the delayed Resign releases the leases; an immediate one would start competing elections
+		l.announceResign = false // the delayed Resign releases the leases; an immediate one would start competing elections
 		l.stepDown(fmt.Sprintf("node %d is to lead", to))
 		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
 		l.election.letOthersLead()
-		l.election.spread.farewell = farewell{l.now + farewellTicks, b, l.members.voters.without(l.self).without(l.index(to))}
-	case l.now-l.handover.yields >= uint64(l.c.ElectionTicks)/2:
-		l.handover = handover{}
+		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks, b, l.members.voters.without(l.self).without(l.index(to))}
+	case l.now-l.leaderTransfer.drainSince >= uint64(l.c.ElectionTicks)/2:
+		l.leaderTransfer = leaderTransfer{}
 	}
 }
 
 // delayedResignTick sends the delayed Resign when it is due.
-func (e *election) farewellTick() {
-	if f := e.spread.farewell; f.at != 0 && e.now >= f.at {
-		e.spread.farewell = farewell{}
+func (e *election) delayedResignTick() {
+	if f := e.balancing.delayedResign; f.at != 0 && e.now >= f.at {
+		e.balancing.delayedResign = delayedResign{}
 		e.sendTo(f.to&e.members.voters, &wire.Message{Kind: wire.KindResign, Ballot: f.ballot}, 0)
 	}
 }
 
 // balanceTick advances a requested transfer, or transfers leadership to the preferred leader when that is due.
-func (l *leader) spreadTick() {
-	if l.handover.named != 0 {
+func (l *leader) balanceTick() {
+	if l.leaderTransfer.target != 0 {
 		l.transferTick()
 		return
 	}
-	h, s, f := &l.handover, &l.election.spread, l.members.favourite()
+	h, s, f := &l.leaderTransfer, &l.election.balancing, l.members.preferredLeader()
 	if f == 0 || f == l.c.Self || !l.couldLead(l.index(f)) {
-		*h = handover{}
+		*h = leaderTransfer{}
 		return
 	}
-	now, long := l.now+s.rested, uint64(30*l.c.ElectionTicks)<<s.repeat
+	now, long := l.now+s.quiescedTicks, uint64(30*l.c.ElectionTicks)<<s.repeat
 	switch {
-	case h.steady == 0: // randomize the wait so that groups do not all transfer at once
-		h.steady, h.due = l.now, now+long+l.rng.below(long)
+	case h.readySince == 0: // randomize the wait so that groups do not all transfer at once
+		h.readySince, h.due = l.now, now+long+l.rng.below(long)
 	case now < h.due:
 	case l.inFlight() == 0:
-		if s.repeat = min(s.repeat+1, spreadRepeatMax); s.last == 0 || now-s.last > 4*long {
+		if s.repeat = min(s.repeat+1, balanceRepeatMax); s.last == 0 || now-s.last > 4*long {
 			s.repeat = 0
 		}
 		s.last = now
-		l.tellEnd = true // so that the followers need not wait for the election timeout
+		l.announceResign = true // so that the followers need not wait for the election timeout
 		l.stepDown(fmt.Sprintf("node %d is back, and this group is its to lead", f))
 		l.election.letOthersLead()
-	case h.yields == 0:
-		h.yields = l.now
-	case l.now-h.yields >= uint64(l.c.ElectionTicks)/2:
+	case h.drainSince == 0:
+		h.drainSince = l.now
+	case l.now-h.drainSince >= uint64(l.c.ElectionTicks)/2:
 		// proposals are still waiting for votes, so postpone the transfer
-		h.yields, h.due = 0, now+long
+		h.drainSince, h.due = 0, now+long
 	}
 }
 
@@ -192,5 +192,5 @@ func (l *leader) couldLead(i int) bool {
 		return false
 	}
 	f := &l.followers[i]
-	return l.now-f.seen <= 3*uint64(l.c.HeartbeatTicks) && !f.crowded && l.peers[i].chosen+wire.WindowMax >= l.learner.chosen
+	return l.now-f.seen <= 3*uint64(l.c.HeartbeatTicks) && !f.logFull && l.peers[i].chosen+wire.WindowMax >= l.learner.chosen
 }

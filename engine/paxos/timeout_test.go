@@ -4,13 +4,13 @@ import "testing"
 
 // TestTimeoutAdaptsToDelays checks that followers lengthen their election timeout after the leader's messages have been
 // delayed. Otherwise they would depose a healthy leader again and again.
-func TestSurvivedSilence(t *testing.T) {
-	survivedSilence(newTestCluster(t, 3, Config{Seed: 1}))
+func TestTimeoutAdaptsToDelays(t *testing.T) {
+	repeatedDelays(newTestCluster(t, 3, Config{Seed: 1}))
 }
 
 // repeatedDelays delays the leader's messages repeatedly by the same amount. Only the first delay may cause an
 // election.
-func survivedSilence(c *simCluster) {
+func repeatedDelays(c *simCluster) {
 	const late = 9
 	c = newTestCluster(c.t, 3, Config{Seed: 1, SilenceTicks: 7})
 	tr := &trace{c: c, quiet: true}

@@ -19,7 +19,7 @@ import (
 // slotRecovery collects the promises for one slot that the coordinator is recovering.
 //
 // Invariant: classicOf(election.ballot) is this replica's promise for the slot.
-type recovery struct {
+type slotRecovery struct {
 	slot   wire.Slot
 	grants tally
 	found  choice
@@ -143,7 +143,7 @@ func (r *fast) unkeep(v *fastVotes) {
 }
 
 // recoveryOf returns the recovery of slot s, or nil.
-func (r *fast) recoveryOf(s wire.Slot) *recovery {
+func (r *fast) recoveryOf(s wire.Slot) *slotRecovery {
 	if r.proposer.leading != nil {
 		for _, u := range r.proposer.leading.recoveries {
 			if u.slot == s {
@@ -159,7 +159,7 @@ func (r *fast) dropRecoveries(first, last wire.Slot) {
 	if r.proposer.leading == nil {
 		return
 	}
-	r.proposer.leading.recoveries = slices.DeleteFunc(r.proposer.leading.recoveries, func(u *recovery) bool {
+	r.proposer.leading.recoveries = slices.DeleteFunc(r.proposer.leading.recoveries, func(u *slotRecovery) bool {
 		if u.slot < first || u.slot > last {
 			return false
 		}
@@ -168,7 +168,7 @@ func (r *fast) dropRecoveries(first, last wire.Slot) {
 	})
 }
 
-func (u *recovery) release() {
+func (u *slotRecovery) release() {
 	for _, f := range u.frames {
 		f.Release()
 	}
@@ -178,7 +178,7 @@ func (u *recovery) release() {
 // startRecovery runs phase 1 for slot s alone.
 func (r *fast) startRecovery(s wire.Slot, e *entry) {
 	b := classicOf(r.election.ballot)
-	u := &recovery{slot: s, grants: tally{ballot: b}, at: r.now, began: e.sent}
+	u := &slotRecovery{slot: s, grants: tally{ballot: b}, at: r.now, began: e.sent}
 	r.proposer.leading.recoveries = append(r.proposer.leading.recoveries, u)
 	u.lsn = r.acceptor.promiseOwn(s, e, b)
 	r.stats.Prepared++
@@ -186,7 +186,7 @@ func (r *fast) startRecovery(s wire.Slot, e *entry) {
 	r.askRecovery(u)
 }
 
-func (r *fast) askRecovery(u *recovery) {
+func (r *fast) askRecovery(u *slotRecovery) {
 	u.at = r.now
 	r.sendTo((r.members.configOf(u.slot).nodes &^ u.grants.nodes).without(r.self), &wire.Message{
 		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.grants.ballot, Slot: u.slot, Incarnations: r.incarnations.stamp,
@@ -196,7 +196,7 @@ func (r *fast) askRecovery(u *recovery) {
 // onRecoveryPromise counts a peer's promise for one slot.
 func (r *fast) onRecoveryPromise(m *wire.Message, from int) {
 	u := r.recoveryOf(m.Slot)
-	if !r.incarnations.fresh(m, from) || u == nil || u.grants.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
+	if !r.incarnations.isCurrent(m, from) || u == nil || u.grants.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
 		return
 	}
 	if m.Trimmed >= u.slot { // the slot is only in that peer's snapshot
@@ -234,7 +234,7 @@ func (r *fast) recoveryRecorded(s wire.Slot, b wire.Ballot) {
 
 // countPromise counts node i's promise. Once a quorum has promised, it proposes the value that choice.pick selects, or
 // a no-op if there are no votes.
-func (r *fast) countPromise(u *recovery, i int) {
+func (r *fast) countPromise(u *slotRecovery, i int) {
 	if u.grants.add(u.grants.ballot, i); !r.members.configOf(u.slot).prepared(u.grants.nodes) {
 		return
 	}

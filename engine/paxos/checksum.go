@@ -22,77 +22,77 @@ type audit struct {
 	log      *slotLog
 	members  *membership
 	election *election
-	host     interface{ standAside(why string) }
+	host     interface{ becomePassive(why string) }
 
-	sums    sums
-	dispute dispute
+	checksums  checksums
+	divergence divergence
 }
 
 // checksums holds the log checksums that a replica compares with its peers.
-type sums struct {
-	on      bool   // whether every member understands Sum messages
-	last    uint32 // checksum up to the end of the chosen prefix, or 0 if unknown
-	borders [bordersKept]border
+type checksums struct {
+	on         bool   // whether every member understands Sum messages
+	last       uint32 // checksum up to the end of the chosen prefix, or 0 if unknown
+	boundaries [boundariesKept]boundary
 }
 
 // boundariesKept is the number of completed checksum intervals whose final checksum a replica remembers, even after
 // their slots are trimmed.
-const bordersKept = 4
+const boundariesKept = 4
 
 // boundary is the last slot of a checksum interval and the checksum up to that slot.
-type border struct {
-	slot wire.Slot
-	sum  uint32
+type boundary struct {
+	slot     wire.Slot
+	checksum uint32
 }
 
 // extendChecksum adds slot s, the next slot of the chosen prefix, to the checksum.
-func (a *audit) extendChain(s wire.Slot, e *entry) {
-	if a.sums.last == 0 && s%wire.ChainLength != 1 {
+func (a *audit) extendChecksum(s wire.Slot, e *entry) {
+	if a.checksums.last == 0 && s%wire.ChainLength != 1 {
 		return // this replica did not see the start of the interval
 	}
-	a.sums.last = wire.ChainCRC(a.sums.last, s, e.frame)
-	e.sum = a.sums.last
+	a.checksums.last = wire.ChainCRC(a.checksums.last, s, e.frame)
+	e.checksum = a.checksums.last
 	if s%wire.ChainLength == 0 {
-		a.tellBorder(s)
+		a.sendBoundary(s)
 	}
 }
 
 // resetChecksum notes that slots were skipped. The checksum is unknown until the next interval begins.
-func (a *audit) breakChain() { a.sums.last = 0 }
+func (a *audit) resetChecksum() { a.checksums.last = 0 }
 
 // sendBoundary remembers and broadcasts the checksum at slot s, the end of an interval.
-func (a *audit) tellBorder(s wire.Slot) {
-	a.sums.borders[s/wire.ChainLength%bordersKept] = border{s, a.sums.last}
-	if a.sums.on && a.members.voters.has(a.self) {
-		a.members.broadcast(&wire.Message{Kind: wire.KindSum, Slot: s, Round: uint64(a.sums.last)}, 0)
+func (a *audit) sendBoundary(s wire.Slot) {
+	a.checksums.boundaries[s/wire.ChainLength%boundariesKept] = boundary{s, a.checksums.last}
+	if a.checksums.on && a.members.voters.has(a.self) {
+		a.members.broadcast(&wire.Message{Kind: wire.KindSum, Slot: s, Round: uint64(a.checksums.last)}, 0)
 	}
 }
 
 // checksumAt returns the checksum up to slot s, or 0 if it is not known.
-func (a *audit) sumAt(s wire.Slot) uint32 {
-	if a.dispute.on && s == a.dispute.slot { // the slot may have been trimmed since the check began
-		return a.dispute.sum
+func (a *audit) checksumAt(s wire.Slot) uint32 {
+	if a.divergence.on && s == a.divergence.slot { // the slot may have been trimmed since the check began
+		return a.divergence.checksum
 	}
-	if b := a.sums.borders[s/wire.ChainLength%bordersKept]; b.slot == s {
-		return b.sum
+	if b := a.checksums.boundaries[s/wire.ChainLength%boundariesKept]; b.slot == s {
+		return b.checksum
 	}
 	if e := a.log.get(s); e != nil && e.prefix {
-		return e.sum
+		return e.checksum
 	}
 	return 0
 }
 
 // compareChecksum compares the checksum in a peer's message with our own. It does nothing if this replica has not
 // learned the slot yet or no longer holds it, and leaves the comparison to a later heartbeat.
-func (a *audit) compareChain(m *wire.Message) {
+func (a *audit) compareChecksum(m *wire.Message) {
 	e := a.log.get(m.Chosen)
-	if m.Chain == 0 || e == nil || !e.prefix || e.sum == 0 || e.sum == m.Chain {
+	if m.Chain == 0 || e == nil || !e.prefix || e.checksum == 0 || e.checksum == m.Chain {
 		return
 	}
-	if i := a.index(m.From); a.sums.on {
+	if i := a.index(m.From); a.checksums.on {
 		a.onSum(&wire.Message{From: m.From, Slot: m.Chosen, Round: uint64(m.Chain)}, i)
 		return
 	}
 	panic(fmt.Sprintf("BUG: paxos: node %d has learned other values than this one: the sums up to slot %d are %08x there and %08x here; one of the two must not go on: compare their logs",
-		m.From, m.Chosen, m.Chain, e.sum))
+		m.From, m.Chosen, m.Chain, e.checksum))
 }

@@ -43,71 +43,71 @@ import (
 // Y cannot report a message from X that is still in flight when Y replies. That does not happen over connections that
 // close with the process. A leader's later heartbeat can still reveal the rollback (see checkVote), but X may have
 // voted by then. If every node that had evidence has restarted, the rollback goes undetected.
-type comeback struct {
+type startupCheck struct {
 	until  uint64 // tick at which the check times out; 0 once the check is over
 	number uint64 // identifies this start, so that replies to an earlier start are ignored
 	asked  uint64 // tick of the last request
 }
 
-func (c *comeback) waiting() bool { return c.until != 0 }
+func (c *startupCheck) waiting() bool { return c.until != 0 }
 
 // beginStartupCheck starts the startup check, unless this replica does not need one.
-func (h *healing) startBack() {
-	if h.c.Fresh || h.suspect.on || h.members.voters.without(h.self) == 0 || plant.Is(plant.BackAtOnce) {
+func (rc *recovery) beginStartupCheck() {
+	if rc.c.Fresh || rc.state.on || rc.members.voters.without(rc.self) == 0 || plant.Is(plant.BackAtOnce) {
 		return
 	}
-	h.back = comeback{until: h.now + uint64(h.c.ElectionTicks+1)/2, number: 1 + h.rng.below(math.MaxInt64)}
-	h.askSeen()
+	rc.startup = startupCheck{until: rc.now + uint64(rc.c.ElectionTicks+1)/2, number: 1 + rc.rng.below(math.MaxInt64)}
+	rc.askSeen()
 }
 
-func (h *healing) askSeen() {
-	h.back.asked = h.now
-	ask := h.members.voters.without(h.self)
-	for i := range h.peers {
-		if h.peers[i].answered {
+func (rc *recovery) askSeen() {
+	rc.startup.asked = rc.now
+	ask := rc.members.voters.without(rc.self)
+	for i := range rc.peers {
+		if rc.peers[i].answered {
 			ask = ask.without(i)
 		}
 	}
-	h.sendTo(ask, &wire.Message{Kind: wire.KindBack, Round: h.back.number, Incarnations: h.incarnations.stamp}, 0)
+	rc.sendTo(ask, &wire.Message{Kind: wire.KindBack, Round: rc.startup.number, Incarnations: rc.incarnations.stamp}, 0)
 }
 
 // startupTick repeats the request, and ends the startup check when it times out.
-func (h *healing) backTick() {
+func (rc *recovery) startupTick() {
 	switch {
-	case h.now >= h.back.until:
-		h.back.until = 0
-	case h.now-h.back.asked >= uint64(h.c.HeartbeatTicks):
-		h.askSeen()
+	case rc.now >= rc.startup.until:
+		rc.startup.until = 0
+	case rc.now-rc.startup.asked >= uint64(rc.c.HeartbeatTicks):
+		rc.askSeen()
 	}
 }
 
 // onBack sends a restarted peer the highest promise and vote that we have received from it since our own start. A
 // recovering replica also replies, because this information does not come from its disk.
-func (h *healing) onBack(m *wire.Message, from int) {
-	p := &h.peers[from]
-	h.send(m.From, &wire.Message{
-		Kind: wire.KindSeen, Ballot: p.promised, Slot: p.voted, Round: m.Round, Incarnations: h.incarnations.stamp,
+func (rc *recovery) onBack(m *wire.Message, from int) {
+	p := &rc.peers[from]
+	rc.send(m.From, &wire.Message{
+		Kind: wire.KindSeen, Ballot: p.promised, Slot: p.voted, Round: m.Round, Incarnations: rc.incarnations.stamp,
 	}, 0)
 }
 
 // onSeen compares the promise and vote that a peer received from this replica with our log. It ignores a reply from a
 // peer that does not know our current incarnation, because promises and votes of earlier incarnations no longer count.
-func (h *healing) onSeen(m *wire.Message, from int) {
-	if !h.back.waiting() || m.Round != h.back.number || number(m, h.c.Self) < h.incarnations.own() {
+func (rc *recovery) onSeen(m *wire.Message, from int) {
+	if !rc.startup.waiting() || m.Round != rc.startup.number || incarnationOf(m, rc.c.Self) < rc.incarnations.own() {
 		return
 	}
-	if m.Ballot > h.acceptor.promised {
-		h.becomeSuspect(fmt.Sprintf("node %d has its promise of ballot %v, its log knows of %v", m.From, m.Ballot, h.acceptor.promised))
+	if m.Ballot > rc.acceptor.promised {
+		rc.startRecovering(fmt.Sprintf("node %d has its promise of ballot %v, its log knows of %v", m.From, m.Ballot, rc.acceptor.promised))
 		return
 	}
-	if h.checkVote(m); h.suspect.on {
+	if rc.checkVote(m); rc.state.on {
 		return
 	}
-	h.peers[from].answered = true
-	for i := range h.peers {
-		if i != h.self && h.members.voters.has(i) && !h.peers[i].answered {
+	rc.peers[from].answered = true
+	for i := range rc.peers {
+		if i != rc.self && rc.members.voters.has(i) && !rc.peers[i].answered {
 			return
 		}
 	}
-	h.back.until = 0
+	rc.startup.until = 0
 }

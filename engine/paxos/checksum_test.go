@@ -11,7 +11,7 @@ import (
 // TestChecksumRestartsAfterSnapshot checks that a replica which installs a snapshot or restarts from one reports no
 // checksum until the next checksum interval, and a correct one from then on. A partial checksum would stop a healthy
 // node.
-func TestChainBeginsAnew(t *testing.T) {
+func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Window: 32, Seed: 1})
 	defer c.close()
 	tr := &trace{c: c, quiet: true}
@@ -31,7 +31,7 @@ func TestChainBeginsAnew(t *testing.T) {
 		tr.settle()
 	}
 	propose(10)
-	if a, b := c.node(1).r.audit.sums.last, c.node(2).r.audit.sums.last; a == 0 || a != b {
+	if a, b := c.node(1).r.audit.checksums.last, c.node(2).r.audit.checksums.last; a == 0 || a != b {
 		t.Fatalf("sums %08x and %08x", a, b)
 	}
 	c.isolated = 3
@@ -40,7 +40,7 @@ func TestChainBeginsAnew(t *testing.T) {
 	c.isolated = 0
 	c.install(c.node(1), c.node(3))
 	propose(30)
-	if s := c.node(3).r.audit.sums.last; s != 0 {
+	if s := c.node(3).r.audit.checksums.last; s != 0 {
 		t.Fatalf("node 3, which has not seen slots 11 to 20, says that their sum is %08x", s)
 	}
 	// The same applies after a restart from a snapshot.
@@ -49,20 +49,20 @@ func TestChainBeginsAnew(t *testing.T) {
 	c.start(c.node(2))
 	tr.settle() // let node 2 finish its startup check
 	propose(40)
-	if s := c.node(2).r.audit.sums.last; s != 0 {
+	if s := c.node(2).r.audit.checksums.last; s != 0 {
 		t.Fatalf("node 2, restarted from a snapshot, says that the sum is %08x", s)
 	}
 	propose(wire.ChainLength + 8)
 	for _, nd := range c.nodes[1:] {
-		if nd.r.learner.chosen != c.node(1).r.learner.chosen || nd.r.audit.sums.last == 0 || nd.r.audit.sums.last != c.node(1).r.audit.sums.last {
-			t.Errorf("node %d: sum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.audit.sums.last, nd.r.learner.chosen, c.node(1).r.audit.sums.last, c.node(1).r.learner.chosen)
+		if nd.r.learner.chosen != c.node(1).r.learner.chosen || nd.r.audit.checksums.last == 0 || nd.r.audit.checksums.last != c.node(1).r.audit.checksums.last {
+			t.Errorf("node %d: sum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.audit.checksums.last, nd.r.learner.chosen, c.node(1).r.audit.checksums.last, c.node(1).r.learner.chosen)
 		}
 	}
 }
 
 // TestChecksumInBeacons checks that a wrong checksum in a ModeBasic beacon stops the node, and that a checksum for a
 // slot which the node has not learned or does not hold is ignored.
-func TestChainOfInstances(t *testing.T) {
+func TestChecksumInBeacons(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Mode: ModeBasic, Seed: 1})
 	defer c.close()
 	tr := &trace{c: c, quiet: true}
@@ -73,27 +73,27 @@ func TestChainOfInstances(t *testing.T) {
 		tr.settle()
 	}
 	r := c.node(2).r
-	if r.learner.chosen != 3 || r.audit.sums.last == 0 {
-		t.Fatalf("chosen %d, sum %08x", r.learner.chosen, r.audit.sums.last)
+	if r.learner.chosen != 3 || r.audit.checksums.last == 0 {
+		t.Fatalf("chosen %d, sum %08x", r.learner.chosen, r.audit.checksums.last)
 	}
-	beacon := func(chosen wire.Slot, sum uint32) (stops string) {
+	beacon := func(chosen wire.Slot, checksum uint32) (stops string) {
 		defer func() {
 			if x := recover(); x != nil {
 				stops = fmt.Sprint(x)
 			}
 		}()
-		r.Step(&wire.Message{Kind: wire.KindHeartbeat, Group: 1, From: 1, Ballot: wire.NewBallot(1, 1), Slot: chosen, Chosen: chosen, Chain: sum})
+		r.Step(&wire.Message{Kind: wire.KindHeartbeat, Group: 1, From: 1, Ballot: wire.NewBallot(1, 1), Slot: chosen, Chosen: chosen, Chain: checksum})
 		return ""
 	}
 	for _, fine := range []struct {
-		slot wire.Slot
-		sum  uint32
-	}{{3, r.audit.sums.last}, {3, 0}, {4, r.audit.sums.last ^ 1}, {0, 1}} {
-		if s := beacon(fine.slot, fine.sum); s != "" {
-			t.Errorf("slot %d, sum %08x: %s", fine.slot, fine.sum, s)
+		slot     wire.Slot
+		checksum uint32
+	}{{3, r.audit.checksums.last}, {3, 0}, {4, r.audit.checksums.last ^ 1}, {0, 1}} {
+		if s := beacon(fine.slot, fine.checksum); s != "" {
+			t.Errorf("slot %d, sum %08x: %s", fine.slot, fine.checksum, s)
 		}
 	}
-	if s := beacon(3, r.audit.sums.last^1); !strings.Contains(s, "up to slot 3") {
+	if s := beacon(3, r.audit.checksums.last^1); !strings.Contains(s, "up to slot 3") {
 		t.Errorf("it does not stop: %q", s)
 	}
 }

@@ -72,7 +72,7 @@ import (
 // stays in recovery and emits EventCannotHeal. This happens if two of three nodes are recovering, if one is recovering
 // and one is down (no event is emitted then), and always in a cluster of two. A value that the remaining nodes lack may
 // have been chosen, and filling its slot with a no-op would lose it (docs/faults.md F25).
-type healing struct {
+type recovery struct {
 	*env
 	log          *slotLog
 	ballots      *ballots
@@ -83,20 +83,20 @@ type healing struct {
 	acceptor     *acceptor
 	promises     *promises
 	mode         interface{ rejoin(wire.Ballot) wire.Ballot }
-	host         healingHost
+	host         recoveryHost
 
-	suspect suspicion
-	back    comeback
+	state   recoveryState
+	startup startupCheck
 }
 
 // recoveryHost forwards the effects of recovery to the proposer and the mode.
-type healingHost interface {
-	standAside(why string) // called when this replica stops voting
-	peerForgot(i int)      // called when node i has started a new incarnation
+type recoveryHost interface {
+	becomePassive(why string) // called when this replica stops voting
+	peerForgot(i int)         // called when node i has started a new incarnation
 }
 
 // recoveryState holds the reason why a replica is recovering and the progress of its recovery.
-type suspicion struct {
+type recoveryState struct {
 	on      bool
 	why     string
 	attempt uint64   // the incarnation that we are requesting, or 0 before the first request
@@ -106,20 +106,20 @@ type suspicion struct {
 }
 
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
-func (h *healing) start(st *State) {
-	if h.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
+func (rc *recovery) start(st *State) {
+	if rc.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
 		// This replica has recovered before and skipped ballots then. The skip is on disk only if the replica has used
 		// a higher ballot since, so repeat it. Each recovery skipped a further range, above the ballots that may have
 		// been used since the previous one.
-		for range min(max(heals(h.incarnations.own()), 1), healsMost) {
-			h.ballots.leaveOut(h.ballots.counter)
+		for range min(max(recoveryCount(rc.incarnations.own()), 1), recoveryCountMax) {
+			rc.ballots.skipAhead(rc.ballots.counter)
 		}
 	}
 	switch {
 	case st.vouched:
-		h.vouched()
-	case st.suspect != "" && !plant.Is(plant.SuspectVotes):
-		h.becomeSuspect(st.suspect)
+		rc.vouched()
+	case st.recoveryReason != "" && !plant.Is(plant.SuspectVotes):
+		rc.startRecovering(st.recoveryReason)
 	}
 }
 
@@ -129,51 +129,51 @@ const vouchJump = 1 << 16 << 32
 
 // recoveryCount returns an upper bound on how often a replica in this incarnation has recovered. Each recovery raises
 // the counter in the incarnation number.
-func heals(incarnation uint64) uint64 { return incarnation % vouchJump >> 32 }
+func recoveryCount(incarnation uint64) uint64 { return incarnation % vouchJump >> 32 }
 
 // recoveryCountMax limits the number of past recoveries for which start skips ballots. Skipping more would make the
 // next ballot so high that peers would drop it as invalid.
-const healsMost = wire.BallotJumpMax / healSkip / 4
+const recoveryCountMax = wire.BallotJumpMax / recoverySkip / 4
 
 // vouched acts on an operator's assertion that the disk has lost nothing. The replica keeps its state and picks a new
 // incarnation by itself. It needs a new one because it may have requested recovery in incarnations that it no longer
 // remembers, in which case its peers would ignore messages from the current one. It votes again once the new
 // incarnation is durable.
-func (h *healing) vouched() {
-	h.incarnations.set(h.self, h.incarnations.own()+vouchJump)
-	h.suspect = suspicion{on: true, why: "an operator vouches for its disk; the record of it is not durable yet", lsn: h.acceptor.renew()}
+func (rc *recovery) vouched() {
+	rc.incarnations.set(rc.self, rc.incarnations.own()+vouchJump)
+	rc.state = recoveryState{on: true, why: "an operator vouches for its disk; the record of it is not durable yet", lsn: rc.acceptor.renew()}
 }
 
 // noteIncarnations processes the incarnations listed in m. If a peer has a higher incarnation than we knew, its
 // promises and votes are removed from all open tallies.
-func (h *healing) hear(m *wire.Message) {
+func (rc *recovery) noteIncarnations(m *wire.Message) {
 	for it := wire.IterIncarnations(m.Incarnations); ; {
 		in, ok := it.Next()
 		if !ok {
 			return
 		}
-		switch i := h.index(in.Node); {
-		case i < 0 || in.Number <= h.incarnations.numbers[i] || h.incarnations.spokenFor(m, in):
-		case i == h.self:
-			h.hearOf(in.Number, m.From)
+		switch i := rc.index(in.Node); {
+		case i < 0 || in.Number <= rc.incarnations.numbers[i] || rc.incarnations.counterTaken(m, in):
+		case i == rc.self:
+			rc.onOwnIncarnation(in.Number, m.From)
 		default:
-			h.incarnations.set(i, in.Number)
-			h.host.peerForgot(i)
+			rc.incarnations.set(i, in.Number)
+			rc.host.peerForgot(i)
 		}
 	}
 }
 
 // onOwnIncarnation is called when a peer reports a higher incarnation of this replica than our own. We once requested
 // that incarnation and have forgotten doing so, which means that we may have lost other records too.
-func (h *healing) hearOf(number uint64, from wire.NodeID) {
-	own := h.incarnations.own()
+func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
+	own := rc.incarnations.own()
 	switch {
-	case own != 0 && number>>32 == own>>32 && (!h.suspect.on || h.suspect.lsn != 0):
-		h.liveOnAs(number)
-	case h.suspect.on && number != h.suspect.attempt && number>>32 >= h.suspect.attempt>>32:
-		h.beginHeal(number)
-	case !h.suspect.on:
-		h.becomeSuspect(fmt.Sprintf("node %d knows of a later incarnation of it: its data directory is an older copy", from))
+	case own != 0 && number>>32 == own>>32 && (!rc.state.on || rc.state.lsn != 0):
+		rc.adoptIncarnation(number)
+	case rc.state.on && number != rc.state.attempt && number>>32 >= rc.state.attempt>>32:
+		rc.beginAttempt(number)
+	case !rc.state.on:
+		rc.startRecovering(fmt.Sprintf("node %d knows of a later incarnation of it: its data directory is an older copy", from))
 	}
 }
 
@@ -182,20 +182,20 @@ func (h *healing) hearOf(number uint64, from wire.NodeID) {
 // know our current number. No recovery ever completed with that number, because any two recovery quorums share a node
 // and that node keeps the first number it saw (counterTaken). So nothing was lost and the number is safe to use. We
 // must use it, because peers that know it no longer count the lower one.
-func (h *healing) liveOnAs(number uint64) {
-	h.incarnations.set(h.self, number)
-	lsn := h.acceptor.renew()
-	if h.suspect.on {
-		h.suspect.lsn = lsn
+func (rc *recovery) adoptIncarnation(number uint64) {
+	rc.incarnations.set(rc.self, number)
+	lsn := rc.acceptor.renew()
+	if rc.state.on {
+		rc.state.lsn = lsn
 	}
 }
 
 // checkVote compares our log with the highest slot in which the sender of m has received a vote from us. If the log
 // ends earlier, the data directory is an older copy (docs/faults.md F21) or empty (F32), and recovery starts. The end
 // of the log never moves back, so a delayed message is just as conclusive as a recent one.
-func (h *healing) checkVote(m *wire.Message) {
-	if last := max(h.log.last(), h.learner.chosen); m.Slot > last {
-		h.becomeSuspect(fmt.Sprintf("node %d has its vote for slot %d, its log ends at slot %d", m.From, m.Slot, last))
+func (rc *recovery) checkVote(m *wire.Message) {
+	if last := max(rc.log.last(), rc.learner.chosen); m.Slot > last {
+		rc.startRecovering(fmt.Sprintf("node %d has its vote for slot %d, its log ends at slot %d", m.From, m.Slot, last))
 	}
 }
 
@@ -203,32 +203,32 @@ func (h *healing) checkVote(m *wire.Message) {
 // recovery.
 func (r *Replica) Doubt(why string) {
 	r.begin()
-	if !r.healing.suspect.on {
-		r.healing.becomeSuspect(why)
+	if !r.recovery.state.on {
+		r.recovery.startRecovering(why)
 	}
 }
 
 // startRecovering stops this replica from promising and voting until it has recovered.
-func (h *healing) becomeSuspect(why string) {
-	h.host.standAside("it is suspect")
-	h.suspect, h.back = suspicion{on: true, why: why}, comeback{}
-	h.event(Event{Kind: EventSuspect, Reason: why})
+func (rc *recovery) startRecovering(why string) {
+	rc.host.becomePassive("it is suspect")
+	rc.state, rc.startup = recoveryState{on: true, why: why}, startupCheck{}
+	rc.event(Event{Kind: EventSuspect, Reason: why})
 }
 
 // quorum returns the number of peers that must reply to a recovery request. They must include a node of every quorum
 // that this replica belongs to, and any two recovery quorums must share a node.
-func (h *healing) quorum() int {
-	c := h.members.current()
-	return healQuorum(c.nodes.size(), Quorums{c.prepare, c.accept, c.fast}, h.c.Mode)
+func (rc *recovery) quorum() int {
+	c := rc.members.current()
+	return recoveryQuorum(c.nodes.size(), Quorums{c.prepare, c.accept, c.fast}, rc.c.Mode)
 }
 
 // HealQuorum returns the size of a recovery quorum: the number of other initial members that must reply to guarantee
 // that one of them knows of any vote that this replica has lost.
 func (c Config) HealQuorum() int {
-	return healQuorum(len(c.Nodes), c.Quorums.of(len(c.Nodes)), c.Mode)
+	return recoveryQuorum(len(c.Nodes), c.Quorums.of(len(c.Nodes)), c.Mode)
 }
 
-func healQuorum(n int, q Quorums, m Mode) int {
+func recoveryQuorum(n int, q Quorums, m Mode) int {
 	need := max(majority(n), n-min(q.Prepare, q.Accept)+1)
 	if m == ModeFast { // enough replies that at most one value could have been chosen with the lost vote
 		need = max(need, 2*(n-q.Fast)+1)
@@ -250,38 +250,38 @@ func healQuorum(n int, q Quorums, m Mode) int {
 //
 // In ModeBasic, in ModeFast and with auxiliary nodes, the membership never changes, so the replica may always reply,
 // however far above the chosen prefix it has voted.
-func (h *healing) mayHeal() bool {
-	if h.members.fixed || len(h.c.Auxiliary) > 0 {
+func (rc *recovery) mayAnswer() bool {
+	if rc.members.fixed || len(rc.c.Auxiliary) > 0 {
 		return true
 	}
-	return !h.members.changed() && h.log.last() <= h.learner.chosen+wire.Slot(h.c.Alpha)
+	return !rc.members.changed() && rc.log.last() <= rc.learner.chosen+wire.Slot(rc.c.Alpha)
 }
 
 // checkStuck emits EventCannotHeal once if the membership has changed or too few peers are able to reply.
-func (h *healing) checkStuck() {
-	if h.members.changed() && !h.suspect.stuck {
-		h.suspect.stuck = true
-		h.event(Event{Kind: EventCannotHeal, Reason: "the membership was changed since the founding: such a node is replaced by a new one, not healed"})
+func (rc *recovery) checkStuck() {
+	if rc.members.changed() && !rc.state.stuck {
+		rc.state.stuck = true
+		rc.event(Event{Kind: EventCannotHeal, Reason: "the membership was changed since the founding: such a node is replaced by a new one, not healed"})
 	}
-	members := h.members.current().nodes
-	if left := (members &^ h.suspect.others).without(h.self).size(); left < h.quorum() && !h.suspect.stuck {
-		h.suspect.stuck = true
-		h.event(Event{Kind: EventCannotHeal, Reason: fmt.Sprintf("%d of %d nodes are suspect or alone, %d others that are not are needed",
-			members.size()-left, members.size(), h.quorum())})
+	members := rc.members.current().nodes
+	if left := (members &^ rc.state.others).without(rc.self).size(); left < rc.quorum() && !rc.state.stuck {
+		rc.state.stuck = true
+		rc.event(Event{Kind: EventCannotHeal, Reason: fmt.Sprintf("%d of %d nodes are suspect or alone, %d others that are not are needed",
+			members.size()-left, members.size(), rc.quorum())})
 	}
 }
 
 // tick starts the first recovery attempt, or resends requests that have had no reply.
-func (h *healing) tick() {
+func (rc *recovery) tick() {
 	switch {
-	case h.suspect.lsn != 0: // all replies are in, and we are waiting for the disk
-	case h.suspect.attempt == 0:
-		h.beginHeal(0)
-		h.checkStuck()
+	case rc.state.lsn != 0: // all replies are in, and we are waiting for the disk
+	case rc.state.attempt == 0:
+		rc.beginAttempt(0)
+		rc.checkStuck()
 	default:
-		for i := range h.peers {
-			if h.members.voters.has(i) && h.promises.overdue(i) {
-				h.ask(i)
+		for i := range rc.peers {
+			if rc.members.voters.has(i) && rc.promises.overdue(i) {
+				rc.ask(i)
 			}
 		}
 	}
@@ -289,114 +289,114 @@ func (h *healing) tick() {
 
 // beginAttempt sends a recovery request to all peers, with an incarnation above all known ones. above is an incarnation
 // of ours that a peer has reported, or 0.
-func (h *healing) beginHeal(above uint64) {
-	counter := max(above, h.suspect.attempt, h.incarnations.own())>>32 + 1
-	h.suspect.attempt = counter<<32 | h.rng.below(math.MaxUint32)
-	h.suspect.lsn = 0
-	h.promises.restart()
-	h.askAll()
+func (rc *recovery) beginAttempt(above uint64) {
+	counter := max(above, rc.state.attempt, rc.incarnations.own())>>32 + 1
+	rc.state.attempt = counter<<32 | rc.rng.below(math.MaxUint32)
+	rc.state.lsn = 0
+	rc.promises.restart()
+	rc.askAll()
 }
 
 // askAll immediately sends the recovery request to every peer, if this replica is collecting replies.
-func (h *healing) askAll() {
-	if h.suspect.on && h.suspect.attempt != 0 && h.suspect.lsn == 0 {
-		for i := range h.peers {
-			h.ask(i)
+func (rc *recovery) askAll() {
+	if rc.state.on && rc.state.attempt != 0 && rc.state.lsn == 0 {
+		for i := range rc.peers {
+			rc.ask(i)
 		}
 	}
 }
 
 // ask asks peer i for its promise and for its votes in the slots that its reply does not cover yet. It skips slots that
 // we have learned in the meantime.
-func (h *healing) ask(i int) {
-	p := &h.promises.parts[i]
-	if i == h.self || p.whole {
+func (rc *recovery) ask(i int) {
+	p := &rc.promises.parts[i]
+	if i == rc.self || p.complete {
 		return
 	}
-	if p.need <= h.learner.chosen {
-		p.restart(h.learner.chosen + 1)
+	if p.need <= rc.learner.chosen {
+		p.restart(rc.learner.chosen + 1)
 	}
-	p.asked = h.now
-	h.send(h.nodes[i], &wire.Message{
-		Kind: wire.KindHealRequest, Slot: p.need, Incarnations: h.incarnations.encode(nil, h.suspect.attempt),
+	p.asked = rc.now
+	rc.send(rc.nodes[i], &wire.Message{
+		Kind: wire.KindHealRequest, Slot: p.need, Incarnations: rc.incarnations.encode(nil, rc.state.attempt),
 	}, 0)
 }
 
 // serve reports whether the recovering sender of m is nearly caught up. If it is not, serve sends it chosen values so
 // that it can catch up first.
-func (h *healing) serve(m *wire.Message) (near bool) {
-	if h.near(m) {
+func (rc *recovery) serve(m *wire.Message) (near bool) {
+	if rc.near(m) {
 		return true
 	}
-	h.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: h.learner.chosen}, h.index(m.From))
+	rc.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: rc.learner.chosen}, rc.index(m.From))
 	return false
 }
 
 // near reports whether the sender of m lacks few enough slots that they can be reported as votes in a recovery reply.
-func (h *healing) near(m *wire.Message) bool {
-	return m.Slot > h.learner.trimmed && m.Slot+2*wire.WindowMax >= h.learner.chosen
+func (rc *recovery) near(m *wire.Message) bool {
+	return m.Slot > rc.learner.trimmed && m.Slot+2*wire.WindowMax >= rc.learner.chosen
 }
 
 // onHealRequest replies to a recovering peer. The reply waits until the peer's new incarnation is durable here. From
 // then on, even after a crash, our messages tell every node that the peer's earlier promises and votes no longer count.
-func (h *healing) onHealRequest(m *wire.Message, from int) {
-	if number(m, m.From) == 0 {
-		h.count.ignored++
+func (rc *recovery) onHealRequest(m *wire.Message, from int) {
+	if incarnationOf(m, m.From) == 0 {
+		rc.count.ignored++
 		return
 	}
-	h.election.abstains(m.From)
-	if !h.serve(m) || !h.mayHeal() {
+	rc.election.notePassive(m.From)
+	if !rc.serve(m) || !rc.mayAnswer() {
 		return
 	}
-	if !h.incarnations.recorded {
-		h.acceptor.renew()
+	if !rc.incarnations.recorded {
+		rc.acceptor.renew()
 	}
-	h.acceptor.report(wire.KindHealReply, from, h.acceptor.highestPromise(), m.Slot)
+	rc.acceptor.report(wire.KindHealReply, from, rc.acceptor.highestPromise(), m.Slot)
 }
 
 // onRequestWhileRecovering handles a recovery request while this replica's own state cannot be trusted either. Neither
 // replica can help the other to recover its votes.
-func (h *healing) onFellowSuspect(m *wire.Message, from int) {
-	h.suspect.others = h.suspect.others.with(from)
-	h.serve(m)
-	h.checkStuck()
+func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
+	rc.state.others = rc.state.others.with(from)
+	rc.serve(m)
+	rc.checkStuck()
 }
 
 // onHealReply adds one part of a recovery reply, just as onPromise adds one part of a promise.
-func (h *healing) onHealReply(m *wire.Message, from int) {
-	p := &h.promises.parts[from]
-	if !h.suspect.on || h.suspect.lsn != 0 || number(m, h.c.Self) != h.suspect.attempt || !h.incarnations.fresh(m, from) || p.whole {
+func (rc *recovery) onHealReply(m *wire.Message, from int) {
+	p := &rc.promises.parts[from]
+	if !rc.state.on || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt || !rc.incarnations.isCurrent(m, from) || p.complete {
 		return
 	}
-	h.suspect.others, h.suspect.stuck = h.suspect.others.without(from), false
+	rc.state.others, rc.state.stuck = rc.state.others.without(from), false
 	if m.Trimmed >= p.need {
-		if m.Trimmed > h.learner.chosen {
-			h.learner.ask(m.From, m.Trimmed)
+		if m.Trimmed > rc.learner.chosen {
+			rc.learner.ask(m.From, m.Trimmed)
 		}
-		p.restart(h.learner.chosen + 1)
-		p.asked = h.now
+		p.restart(rc.learner.chosen + 1)
+		p.asked = rc.now
 		return
 	}
 	if !p.add(m) {
 		return
 	}
 	switch {
-	case h.promises.bytes() > h.c.PromiseTotalMax: // catch up first, which makes the replies smaller
-		h.promises.drop()
-		h.learner.catchUpWith(m)
-	case p.whole:
-		if h.answered() >= h.quorum() {
-			h.heal()
+	case rc.promises.bytes() > rc.c.PromiseTotalMax: // catch up first, which makes the replies smaller
+		rc.promises.drop()
+		rc.learner.catchUpWith(m)
+	case p.complete:
+		if rc.answered() >= rc.quorum() {
+			rc.adoptReplies()
 		}
 	case p.ended:
-		h.ask(from)
+		rc.ask(from)
 	}
 }
 
 // answered returns the number of peers whose reply is complete.
-func (h *healing) answered() (n int) {
-	for i := range h.peers {
-		if h.promises.parts[i].whole {
+func (rc *recovery) answered() (n int) {
+	for i := range rc.peers {
+		if rc.promises.parts[i].complete {
 			n++
 		}
 	}
@@ -407,43 +407,43 @@ func (h *healing) answered() (n int) {
 }
 
 // adoptReplies adopts the highest promise and the votes that the recovery quorum has reported.
-func (h *healing) heal() {
-	h.promises.from = h.learner.chosen + 1
-	found, ok := h.promises.merge(false)
+func (rc *recovery) adoptReplies() {
+	rc.promises.from = rc.learner.chosen + 1
+	found, ok := rc.promises.merge(false)
 	if !ok { // some votes are too far ahead to store, so we must learn the earlier slots first
-		h.promises.drop()
+		rc.promises.drop()
 		return
 	}
-	promised := max(h.acceptor.promised, h.promises.highest())
+	promised := max(rc.acceptor.promised, rc.promises.highest())
 	for i := range found {
 		v := &found[i]
-		s := h.promises.from + wire.Slot(i)
+		s := rc.promises.from + wire.Slot(i)
 		if v.chosen {
-			h.learner.learn(s, &v.Vote)
+			rc.learner.learn(s, &v.Vote)
 		} else if v.Ballot != 0 && v.must {
-			h.acceptor.adopt(s, v.Vote)
+			rc.acceptor.adopt(s, v.Vote)
 		}
 	}
-	h.incarnations.set(h.self, h.suspect.attempt)
-	h.ballots.leaveOut(promised.Counter())
-	h.suspect.lsn = h.acceptor.promise(h.mode.rejoin(promised))
-	h.promises.drop()
-	h.learner.advance()
+	rc.incarnations.set(rc.self, rc.state.attempt)
+	rc.ballots.skipAhead(promised.Counter())
+	rc.state.lsn = rc.acceptor.promise(rc.mode.rejoin(promised))
+	rc.promises.drop()
+	rc.learner.advance()
 }
 
 // checkDurable completes recovery once all adopted promises and votes are durable.
-func (h *healing) checkDurable() {
-	if h.suspect.on && h.suspect.lsn != 0 && h.disk.durable >= h.suspect.lsn {
-		h.suspect = suspicion{}
-		h.election.restart()
-		h.event(Event{Kind: EventHealed, Ballot: h.acceptor.promised})
+func (rc *recovery) checkDurable() {
+	if rc.state.on && rc.state.lsn != 0 && rc.disk.durable >= rc.state.lsn {
+		rc.state = recoveryState{}
+		rc.election.restart()
+		rc.event(Event{Kind: EventHealed, Ballot: rc.acceptor.promised})
 	}
 }
 
-func (h *healing) status(st *Status) {
-	st.Incarnation = h.incarnations.own()
-	if h.suspect.on {
-		st.Suspect, st.HealQuorum = h.suspect.why, h.quorum()
-		st.Healing = h.answered()
+func (rc *recovery) status(st *Status) {
+	st.Incarnation = rc.incarnations.own()
+	if rc.state.on {
+		st.Suspect, st.HealQuorum = rc.state.why, rc.quorum()
+		st.Healing = rc.answered()
 	}
 }

@@ -20,14 +20,14 @@ import (
 
 // Restful reports whether this replica may quiesce, meaning that it needs no ticks for now. up lists the peers that are
 // known to be up. Call it again after each input and whenever up changes.
-func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.restful(up) }
+func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.canQuiesce(up) }
 
-func (r multi) restful(up []wire.NodeID) bool {
-	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || r.election.spread.farewell.at != 0 || !r.members.stable() {
+func (r multi) canQuiesce(up []wire.NodeID) bool {
+	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || r.election.balancing.delayedResign.at != 0 || !r.members.stable() {
 		return false
 	}
 	if r.proposer.leading != nil {
-		return r.proposer.leading.restful(up)
+		return r.proposer.leading.canQuiesce(up)
 	}
 	if r.election.role != Follower {
 		return false
@@ -41,24 +41,24 @@ func (r multi) restful(up []wire.NodeID) bool {
 		return false
 	}
 	from, upTo := r.source()
-	return !r.election.doubted && r.election.ballot == r.acceptor.promised && (from == 0 || upTo <= r.learner.chosen) &&
+	return !r.election.leaderUncertain && r.election.ballot == r.acceptor.promised && (from == 0 || upTo <= r.learner.chosen) &&
 		(slices.Contains(up, r.election.leader) || plant.Is(plant.RestsBesideDead))
 }
 
-func (l *leader) restful(up []wire.NodeID) bool {
-	if l.inFlight() > 0 || len(l.pending) > 0 || l.learner.chosen < l.barrier || len(l.reads.queue) > 0 || l.disk.busy() || !l.learner.hasRoom() ||
-		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.handover.yields != 0 {
+func (l *leader) canQuiesce(up []wire.NodeID) bool {
+	if l.inFlight() > 0 || len(l.pending) > 0 || l.learner.chosen < l.barrier || len(l.reads.queue) > 0 || l.disk.busy() || !l.learner.hasSpace() ||
+		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.leaderTransfer.drainSince != 0 {
 		return false
 	}
-	if f := l.members.favourite(); f != l.c.Self && slices.Contains(up, f) && l.now+l.election.spread.rested >= l.handover.due {
+	if f := l.members.preferredLeader(); f != l.c.Self && slices.Contains(up, f) && l.now+l.election.balancing.quiescedTicks >= l.leaderTransfer.due {
 		return false // a tick is needed to start waiting for the preferred leader, or to transfer to it
 	}
 	here := nodeSet(0).with(l.self)
 	for i, n := range l.nodes {
-		if i == l.self || !l.members.fed().has(i) || !slices.Contains(up, n) {
+		if i == l.self || !l.members.replicationTargets().has(i) || !slices.Contains(up, n) {
 			continue
 		}
-		if f := &l.followers[i]; f.seeks || f.crowded || l.peers[i].prefix != l.learner.chosen || l.now-f.seen >= uint64(aloneBeats*l.c.HeartbeatTicks) {
+		if f := &l.followers[i]; f.needsHeartbeat || f.logFull || l.peers[i].prefix != l.learner.chosen || l.now-f.seen >= uint64(aloneBeats*l.c.HeartbeatTicks) {
 			return false
 		}
 		here = here.with(i)
@@ -69,29 +69,29 @@ func (l *leader) restful(up []wire.NodeID) bool {
 // AwaitsFavourite reports whether this replica leads and is waiting to transfer leadership to the preferred leader. If
 // the replica is quiescent meanwhile, the caller should call Rested periodically.
 func (r *Replica) AwaitsFavourite() bool {
-	return r.proposer.leading != nil && r.proposer.leading.handover.steady != 0
+	return r.proposer.leading != nil && r.proposer.leading.leaderTransfer.readySince != 0
 }
 
 // Rested tells the replica how many ticks it skipped while quiescent. They count toward the wait for the preferred
 // leader, provided that this node is in up. If thousands of groups had to stay awake for that wait, their nodes would
 // be so busy that no preferred leader would ever appear stable.
 func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
-	r.election.spread.rested += ticks
+	r.election.balancing.quiescedTicks += ticks
 	if l := r.proposer.leading; l != nil && ticks > 0 {
-		l.quick = 0
+		l.readQuorum = 0
 	}
-	if r.AwaitsFavourite() && !slices.Contains(up, r.members.favourite()) {
-		r.proposer.leading.handover = handover{}
+	if r.AwaitsFavourite() && !slices.Contains(up, r.members.preferredLeader()) {
+		r.proposer.leading.leaderTransfer = leaderTransfer{}
 	}
 }
 
 // repeatResignTicks is the interval at which a former leader repeats its Resign while it knows of no successor.
-const recallTicks = 2 * farewellTicks
+const repeatResignTicks = 2 * resignDelayTicks
 
 // repeatResignTick tells quiescent followers again that this replica no longer leads. The first message may have been
 // lost, and the followers would not notice by themselves while this node is up.
-func (e *election) recallTick() {
-	if e.c.Spread && e.role == Follower && e.leader == 0 && e.ballot.Node() == e.c.Self && e.now-e.beat >= recallTicks {
+func (e *election) repeatResignTick() {
+	if e.c.Spread && e.role == Follower && e.leader == 0 && e.ballot.Node() == e.c.Self && e.now-e.beat >= repeatResignTicks {
 		e.beat = e.now
 		e.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: e.ballot}, 0)
 	}
@@ -102,24 +102,24 @@ func (e *election) recallTick() {
 func (r *Replica) PeerBack(n wire.NodeID) {
 	r.begin()
 	if i := r.index(n); i >= 0 && r.proposer.leading != nil {
-		r.proposer.sought(i)
+		r.proposer.noteSeeksLeader(i)
 	}
 }
 
 // noteSeeksLeader notes that the node with index i is looking for a leader. A leader must then send it a heartbeat, and
 // a follower must stay awake to find out whether its own leader still leads.
-func (p *proposer) sought(i int) {
+func (p *proposer) noteSeeksLeader(i int) {
 	if p.leading != nil {
-		p.leading.followers[i].seeks = true
+		p.leading.followers[i].needsHeartbeat = true
 	} else {
-		p.election.doubted = true
+		p.election.leaderUncertain = true
 	}
 }
 
 // notePassive notes that node n is recovering or checking for divergence. If n was the leader, it has stepped down. A
 // passive node sends no pre-votes, so nothing else would wake its quiescent followers.
-func (e *election) abstains(n wire.NodeID) {
+func (e *election) notePassive(n wire.NodeID) {
 	if n == e.leader {
-		e.doubted = true
+		e.leaderUncertain = true
 	}
 }

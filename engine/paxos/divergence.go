@@ -18,62 +18,62 @@ import (
 //
 // Builds up to 994317a do not understand these messages. Until every member runs a newer build (see Compare), a replica
 // that sees a mismatch stops immediately.
-type dispute struct {
-	on    bool
-	slot  wire.Slot
-	sum   uint32   // our checksum up to slot
-	told  []uint32 // each peer's checksum by node index, or 0 if it has not replied
-	asked uint64   // tick of the last request
+type divergence struct {
+	on       bool
+	slot     wire.Slot
+	checksum uint32   // our checksum up to slot
+	told     []uint32 // each peer's checksum by node index, or 0 if it has not replied
+	asked    uint64   // tick of the last request
 }
 
 // Compare tells the replica that every member understands the Sum messages that resolve log divergence.
-func (r *Replica) Compare() { r.audit.sums.on = true }
+func (r *Replica) Compare() { r.audit.checksums.on = true }
 
 // replyRequested is the bit in a Sum message's Round that asks the receiver to reply with its own checksum.
-const asks = 1 << 32
+const replyRequested = 1 << 32
 
 // onSum compares a peer's checksum up to m.Slot with our own.
 func (a *audit) onSum(m *wire.Message, from int) {
-	if m.Round&asks != 0 {
-		a.election.abstains(m.From)
+	if m.Round&replyRequested != 0 {
+		a.election.notePassive(m.From)
 	}
-	own, theirs, d := a.sumAt(m.Slot), uint32(m.Round), &a.dispute
+	own, theirs, d := a.checksumAt(m.Slot), uint32(m.Round), &a.divergence
 	if own == 0 {
 		return
 	}
-	if m.Round&asks != 0 {
+	if m.Round&replyRequested != 0 {
 		a.send(m.From, &wire.Message{Kind: wire.KindSum, Slot: m.Slot, Round: uint64(own)}, 0)
 	}
 	switch {
-	case theirs != own && !a.peers[from].astray && (!d.on || m.Slot < d.slot):
-		a.beginDispute(m.Slot, own)
+	case theirs != own && !a.peers[from].diverged && (!d.on || m.Slot < d.slot):
+		a.beginDivergenceCheck(m.Slot, own)
 	case !d.on || m.Slot != d.slot:
 		return
 	}
 	if d.on {
 		d.told[from] = theirs
-		a.countSums()
+		a.countChecksums()
 	}
 }
 
 // beginDivergenceCheck makes this replica passive until a majority has reported its checksum up to slot s.
-func (a *audit) beginDispute(s wire.Slot, own uint32) {
-	a.host.standAside("another node has learned other values")
-	a.dispute = dispute{on: true, slot: s, sum: own, told: make([]uint32, wire.NodesMax)}
+func (a *audit) beginDivergenceCheck(s wire.Slot, own uint32) {
+	a.host.becomePassive("another node has learned other values")
+	a.divergence = divergence{on: true, slot: s, checksum: own, told: make([]uint32, wire.NodesMax)}
 	a.event(Event{Kind: EventDispute, Slot: s})
-	a.askSums()
+	a.requestChecksums()
 }
 
-func (a *audit) askSums() {
-	d := &a.dispute
+func (a *audit) requestChecksums() {
+	d := &a.divergence
 	d.asked = a.now
-	a.sendTo(a.witnesses().without(a.self), &wire.Message{Kind: wire.KindSum, Slot: d.slot, Round: uint64(d.sum) | asks}, 0)
+	a.sendTo(a.witnesses().without(a.self), &wire.Message{Kind: wire.KindSum, Slot: d.slot, Round: uint64(d.checksum) | replyRequested}, 0)
 }
 
 // tick repeats the request for checksums during a divergence check.
 func (a *audit) tick() {
-	if a.now-a.dispute.asked >= uint64(a.c.RetransmitTicks) {
-		a.askSums()
+	if a.now-a.divergence.asked >= uint64(a.c.RetransmitTicks) {
+		a.requestChecksums()
 	}
 }
 
@@ -81,18 +81,18 @@ func (a *audit) tick() {
 // replaces everything that this replica had learned. The peers may also have trimmed that slot, in which case they
 // could never report its checksum.
 func (a *audit) stateReplaced(s wire.Slot) {
-	if a.dispute.on && a.dispute.slot <= s {
-		a.dispute = dispute{}
+	if a.divergence.on && a.divergence.slot <= s {
+		a.divergence = divergence{}
 		a.election.restart()
 	}
 }
 
 func (a *audit) status(st *Status) {
-	if d := &a.dispute; d.on {
+	if d := &a.divergence; d.on {
 		st.Suspect = fmt.Sprintf("another node has learned other values up to slot %d, and a majority has yet to say which are right", d.slot)
 		st.HealQuorum = a.witnesses().without(a.self).size() // an upper bound: fewer replies suffice if they agree
-		for _, sum := range d.told {
-			if sum != 0 {
+		for _, checksum := range d.told {
+			if checksum != 0 {
 				st.Healing++
 			}
 		}
@@ -110,12 +110,12 @@ func (a *audit) witnesses() nodeSet {
 
 // countChecksums ends the divergence check if the checksums received so far decide it. It panics if this replica must
 // stop.
-func (a *audit) countSums() {
-	d, witnesses := &a.dispute, a.witnesses()
+func (a *audit) countChecksums() {
+	d, witnesses := &a.divergence, a.witnesses()
 	need, silent := majority(witnesses.size()), 0
 	votes := map[uint32]int{}
 	if witnesses.has(a.self) {
-		votes[d.sum] = 1
+		votes[d.checksum] = 1
 	}
 	for i := range a.nodes {
 		if i == a.self || !witnesses.has(i) {
@@ -128,24 +128,24 @@ func (a *audit) countSums() {
 		}
 	}
 	best := 0
-	for sum, n := range votes {
-		if best = max(best, n); n >= need && sum != d.sum {
+	for checksum, n := range votes {
+		if best = max(best, n); n >= need && checksum != d.checksum {
 			panic(fmt.Sprintf("BUG: paxos: this node has learned other values than a majority of the members: the sums up to slot %d are %08x here and %08x there;"+
-				" its data is of no use: %s", d.slot, d.sum, sum, a.members.afresh()))
+				" its data is of no use: %s", d.slot, d.checksum, checksum, a.members.remedy()))
 		}
 	}
 	switch {
-	case votes[d.sum] >= need:
-		for i, sum := range d.told {
-			if sum != 0 && sum != d.sum {
-				a.peers[i].astray = true
+	case votes[d.checksum] >= need:
+		for i, checksum := range d.told {
+			if checksum != 0 && checksum != d.checksum {
+				a.peers[i].diverged = true
 				a.event(Event{Kind: EventAstray, Peer: a.nodes[i], Slot: d.slot})
 			}
 		}
-		a.dispute = dispute{}
+		a.divergence = divergence{}
 		a.election.restart()
 	case silent == 0 || best+silent < need:
 		panic(fmt.Sprintf("BUG: paxos: the members have learned different values, and no majority has the same: the sums up to slot %d are %08x here and %08x there; compare their logs (paxbench wal inspect)",
-			d.slot, d.sum, d.told))
+			d.slot, d.checksum, d.told))
 	}
 }

@@ -29,7 +29,7 @@ func (e *entry) promisedUnder(all wire.Ballot) wire.Ballot { return max(all, e.p
 
 // prepare decides phase 1 at ballot b. If higher is 0, the acceptor may promise, and mustRecord reports whether it has
 // to record the promise first. Otherwise higher is the ballot that the proposer must exceed.
-func (e *entry) prepare(b, all wire.Ballot) (higher wire.Ballot, news bool) {
+func (e *entry) prepare(b, all wire.Ballot) (higher wire.Ballot, mustRecord bool) {
 	if p := e.promisedUnder(all); refuses(p, b) {
 		return p, false
 	}
@@ -81,17 +81,17 @@ func (s *State) Seat(slot wire.Slot) Seat {
 // Prepare handles phase 1 at ballot b. If higher is 0, the acceptor has promised b; if mustRecord is also true, the
 // caller must make a record of the promise durable before replying. Otherwise higher is the ballot that the proposer
 // must exceed.
-func (s *Seat) Prepare(b wire.Ballot) (higher wire.Ballot, news bool) {
-	if higher, news = s.e.prepare(b, 0); news {
+func (s *Seat) Prepare(b wire.Ballot) (higher wire.Ballot, mustRecord bool) {
+	if higher, mustRecord = s.e.prepare(b, 0); mustRecord {
 		s.e.promised = b
 	}
-	return higher, news
+	return higher, mustRecord
 }
 
 // Accept handles phase 2 for the Accept message m. If higher is 0, the acceptor has voted. If mustRecord is also true,
 // it has retained m's frame, and the caller must make that frame durable before replying. Accept panics if it has
 // already voted for a different value at the same ballot.
-func (s *Seat) Accept(m *wire.Message) (higher wire.Ballot, news bool) {
+func (s *Seat) Accept(m *wire.Message) (higher wire.Ballot, mustRecord bool) {
 	if higher = s.e.accept(m.Ballot, 0); higher != 0 {
 		return higher, false
 	}

@@ -11,13 +11,13 @@ import (
 // TestLeadersAreBalanced checks that each group has a different preferred leader, that this node is elected first, and
 // that it regains leadership after an outage. The transfer must not leave any command's outcome unknown, and must wait
 // until the node has been up for a long time.
-func TestLeadersAreSpread(t *testing.T) {
+func TestLeadersAreBalanced(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()
 	for group, want := range []wire.NodeID{1: 1, 2: 2, 3: 3, 4: 1} {
 		r := New(c.nodes[0].r.c, nil) // a separate replica, because the cluster has only group 1
-		if r.c.Group = wire.GroupID(group); group > 0 && r.members.favourite() != want {
-			t.Errorf("the favourite of group %d is node %d", group, r.members.favourite())
+		if r.c.Group = wire.GroupID(group); group > 0 && r.members.preferredLeader() != want {
+			t.Errorf("the favourite of group %d is node %d", group, r.members.preferredLeader())
 		}
 		drain(r)
 		r.Close()
@@ -72,7 +72,7 @@ func TestLeadersAreSpread(t *testing.T) {
 
 // TestTransfersBackOff checks that a preferred leader which keeps losing leadership gets it back less and less often,
 // because each transfer costs the group an election.
-func TestHandingOverIsNotRepeated(t *testing.T) {
+func TestTransfersBackOff(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()
 	moved := 0
