@@ -69,7 +69,7 @@ func newAuxiliaries(c *Config, st *State) auxiliaries {
 		}
 	}
 	if st.log.floats != aux.self {
-		panic(fmt.Sprintf("BUG: paxos: node %d is an auxiliary: %v; its state was recovered as that of one: %v", c.Self, aux.self, st.log.floats))
+		panic(fmt.Sprintf("BUG: paxos: node %d has auxiliary=%v in its configuration but auxiliary=%v in its loaded state", c.Self, aux.self, st.log.floats))
 	}
 	return aux
 }
@@ -254,7 +254,7 @@ func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
 	}
 	rc.learner.advance()
 	if rc.learner.chosen < s {
-		rc.startRecovering(fmt.Sprintf("node %d was told that this one holds what is chosen up to slot %d; it holds that up to slot %d", from, s, rc.learner.chosen))
+		rc.startRecovering(fmt.Sprintf("node %d reports that this node held all chosen slots up to %d, but its log has them only up to %d", from, s, rc.learner.chosen))
 	}
 }
 

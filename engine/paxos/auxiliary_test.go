@@ -123,7 +123,7 @@ func TestEngagedCosts(t *testing.T) {
 	c.start(c.node(2))
 	run(60)
 	if st := c.node(3).r.Status(); st.LogBytes != 0 || st.Trimmed != c.node(1).r.learner.chosen || c.node(1).r.Status().Engaged {
-		t.Errorf("node 2 is back, and node 3 holds %d bytes, has forgotten slots up to %d of %d", st.LogBytes, st.Trimmed, c.node(1).r.learner.chosen)
+		t.Errorf("after node 2 returned, node 3 holds %d bytes and has discarded %d of %d slots", st.LogBytes, st.Trimmed, c.node(1).r.learner.chosen)
 	}
 	got = c.commands(t, n)
 	if want := (commandCosts{n, n, map[int]int{0: n, 1: n}, map[int]int{0: n, 1: n}}); fmt.Sprint(got) != fmt.Sprint(want) {
@@ -170,7 +170,7 @@ func TestAuxiliaryLogIsBounded(t *testing.T) {
 	c.start(c.node(2))
 	rounds(100)
 	if last < full+20 || c.node(3).r.Status().LogBytes != 0 {
-		t.Errorf("node 2 is back; chosen are slots up to %d, %d when the log was full; %d bytes are held", last, full, c.node(3).r.Status().LogBytes)
+		t.Errorf("after node 2 returned, the chosen prefix is %d (%d when the log was full) and the auxiliary holds %d bytes", last, full, c.node(3).r.Status().LogBytes)
 	}
 }
 
@@ -232,7 +232,7 @@ func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
 		before := r.count.ignored
 		recs := feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: m.slot, Chosen: m.chosen, Value: testNoop(t)})
 		if votes := len(recs) > 0; votes != m.votes || r.count.ignored == before != m.votes {
-			t.Errorf("slot %d, chosen %d: it votes %v", m.slot, m.chosen, votes)
+			t.Errorf("slot %d, chosen prefix %d: voted = %v, or the Ignored count is wrong", m.slot, m.chosen, votes)
 		}
 		release(recs)
 	}

@@ -89,14 +89,14 @@ func TestBallotsAreNotUsedUp(t *testing.T) {
 		feed(r, wire.Message{Kind: wire.KindReject, From: 1, Ballot: own, Promised: wire.NewBallot(n*wire.BallotJumpMax, 1)})
 	}
 	if r.ballots.counter > wire.BallotJumpMax {
-		t.Errorf("the counter was lifted to %d in one tick, the bound is %d", r.ballots.counter, wire.BallotJumpMax)
+		t.Errorf("the ballot counter rose to %d in one tick, the bound is %d", r.ballots.counter, wire.BallotJumpMax)
 	}
 	for range 100 {
 		r.Tick()
 		drain(r)
 	}
 	if r.election.role == Follower {
-		t.Error("never asks for votes again")
+		t.Error("the node never starts another election")
 	}
 }
 
@@ -106,7 +106,7 @@ func TestOwnVotesStayBounded(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 1, Nodes: []wire.NodeID{1}}, nil)
 	for i := 0; r.election.role != Leader || r.learner.chosen == 0; i++ {
 		if i > 1000 {
-			t.Fatal("a cluster of one elects nobody")
+			t.Fatal("a single-node cluster elects no leader")
 		}
 		r.Tick()
 		release(drain(r))
@@ -157,7 +157,7 @@ func TestRepeatedOffersStayBounded(t *testing.T) {
 		c.hand(offers[0])
 	}
 	if own := &c.node(1).r.acceptor.own; len(own.q)-own.head > 1 {
-		t.Errorf("%d own records wait after 100 repeats", len(own.q)-own.head)
+		t.Errorf("%d own records are queued after 100 repeats", len(own.q)-own.head)
 	}
 }
 
@@ -167,7 +167,7 @@ func TestFollowerKnowsHowFarItIsBehind(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}}, nil)
 	feed(r, wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: wire.NewBallot(3, 1), Chosen: 40})
 	if s := r.Status(); s.Heard != 40 || s.Chosen != 0 {
-		t.Errorf("heard of slot %d, has learned slot %d", s.Heard, s.Chosen)
+		t.Errorf("Heard = %d and Chosen = %d, want 40 and 0", s.Heard, s.Chosen)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestFastLogKeepsChosenPrefix(t *testing.T) {
 		c.crash(nd, 0)
 		c.start(nd)
 		if chosen := nd.r.Status().Chosen; chosen < slots-40 {
-			t.Errorf("node %d knows of %d chosen slots after a restart, of %d", nd.id, chosen, slots)
+			t.Errorf("after a restart, node %d knows only %d of %d chosen slots", nd.id, chosen, slots)
 		}
 	}
 }

@@ -108,9 +108,9 @@ func (r *Replica) ChangeMembers(ch Change) (Outcome, error) {
 func (c Config) Fixed() string {
 	switch {
 	case c.Mode != ModeMulti:
-		return fmt.Sprintf("mode %v has a fixed membership, mode %v can change it", c.Mode, ModeMulti)
+		return fmt.Sprintf("mode %v has a fixed membership; only mode %v can change it", c.Mode, ModeMulti)
 	case c.Learn != LearnOne:
-		return fmt.Sprintf("with learners %v the membership is fixed, learners %v can change it", c.Learn, LearnOne)
+		return fmt.Sprintf("with learners %v the membership is fixed; it can change only with learners %v", c.Learn, LearnOne)
 	case len(c.Auxiliary) != 0:
 		return "with auxiliary nodes the membership is fixed"
 	}
@@ -133,7 +133,7 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 		return Taken, nil
 	}
 	if ch.Move.Node == l.c.Self && len(now.Members) > 1 {
-		l.yieldLeadership("its address changes, and others have to reach it there")
+		l.yieldLeadership("its address is changing, and another leader must verify the new one")
 		return NotLeader, nil
 	}
 	g := changing{
@@ -179,9 +179,9 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	}
 	switch {
 	case asked != 1:
-		return refuse("one node is added, removed, promoted or moved at a time")
+		return refuse("a change must add, remove, promote or move exactly one node")
 	case ch.ReadReplica && ch.Add.Node == 0:
-		return refuse("only a node that is added can become a read replica")
+		return refuse("a node can become a read replica only when it is added")
 	case ch.Add.Node != 0 && now.Has(ch.Add.Node):
 		return refuse("node %d is a member already", ch.Add.Node)
 	case now.HasReadReplica(ch.Add.Node):
@@ -189,9 +189,9 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	case ch.Promote != 0 && !now.HasReadReplica(ch.Promote):
 		return refuse("node %d is not a read replica", ch.Promote)
 	case ch.Add.Node != 0 && ch.Add.Node <= now.Last:
-		return refuse("node id %d may have been used before: ids are never used again, the next is %d", ch.Add.Node, now.Last+1)
+		return refuse("node id %d may have been used before, and ids are never reused; the next free id is %d", ch.Add.Node, now.Last+1)
 	case ch.Add.Node != 0 && len(all) >= MembersMax:
-		return refuse("%d nodes are members, the limit is %d", len(all), MembersMax)
+		return refuse("the cluster already has %d members, and the limit is %d", len(all), MembersMax)
 	case ch.Remove != 0 && !known(ch.Remove):
 		return refuse("node %d is not a member", ch.Remove)
 	case n == 1 && now.Has(ch.Remove):
@@ -271,7 +271,7 @@ func (l *leader) driveChange() {
 	if !(c.prepared(l.grants.nodes) && c.chooses(learned)) && !plant.Is(plant.ChangeUncovered) {
 		l.askLate(c.nodes&^(l.grants.nodes&learned), l.members.current().From-1)
 		if l.changeStalled() {
-			l.abortChange("not enough of the new members promise, or have learned what former members decided")
+			l.abortChange("too few members of the new configuration have promised and caught up")
 		}
 		return
 	}
@@ -325,7 +325,7 @@ func (l *leader) stallReason(next *configuration) string {
 		return fmt.Sprintf("node %d does not answer at %q", l.nodes[i], l.members.addrs[i].addr)
 	}
 	if i := l.change.join; i >= 0 {
-		return fmt.Sprintf("node %d does not catch up: it has learned slots up to %d, chosen is %d", l.nodes[i], l.peers[i].chosen, l.learner.chosen)
+		return fmt.Sprintf("node %d is not catching up: it has learned %d of %d chosen slots", l.nodes[i], l.peers[i].chosen, l.learner.chosen)
 	}
 	last := l.self
 	for i := range l.peers {
@@ -333,7 +333,8 @@ func (l *leader) stallReason(next *configuration) string {
 			last = i
 		}
 	}
-	return fmt.Sprintf("%d of the %d members that stay must vote, and node %d has learned slots up to %d only, chosen is %d: try again when it has caught up",
+	return fmt.Sprintf("a quorum needs %d of the %d remaining members, but node %d has learned only %d of %d chosen slots: "+
+		"try again when it has caught up",
 		next.accept, len(next.Members), l.nodes[last], l.peers[last].chosen, l.learner.chosen)
 }
 
@@ -422,7 +423,7 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 			break
 		}
 		if v.Slot >= first && v.Ballot != l.election.ballot {
-			l.stepDown(fmt.Sprintf("node %d voted in slot %d at ballot %v, of which nothing is known", m.From, v.Slot, v.Ballot))
+			l.stepDown(fmt.Sprintf("node %d reports an unexpected vote in slot %d at ballot %v", m.From, v.Slot, v.Ballot))
 			return
 		}
 	}

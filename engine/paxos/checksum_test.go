@@ -32,7 +32,7 @@ func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	}
 	propose(10)
 	if a, b := c.node(1).r.audit.checksums.last, c.node(2).r.audit.checksums.last; a == 0 || a != b {
-		t.Fatalf("sums %08x and %08x", a, b)
+		t.Fatalf("checksums %08x and %08x, want equal and not zero", a, b)
 	}
 	c.isolated = 3
 	propose(20)
@@ -41,7 +41,7 @@ func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	c.install(c.node(1), c.node(3))
 	propose(30)
 	if s := c.node(3).r.audit.checksums.last; s != 0 {
-		t.Fatalf("node 3, which has not seen slots 11 to 20, says that their sum is %08x", s)
+		t.Fatalf("node 3, which has not seen slots 11 to 20, reports checksum %08x, want 0", s)
 	}
 	// The same applies after a restart from a snapshot.
 	c.snap(c.node(2))
@@ -50,12 +50,12 @@ func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	tr.settle() // let node 2 finish its startup check
 	propose(40)
 	if s := c.node(2).r.audit.checksums.last; s != 0 {
-		t.Fatalf("node 2, restarted from a snapshot, says that the sum is %08x", s)
+		t.Fatalf("node 2, restarted from a snapshot, reports checksum %08x, want 0", s)
 	}
 	propose(wire.ChainLength + 8)
 	for _, nd := range c.nodes[1:] {
 		if nd.r.learner.chosen != c.node(1).r.learner.chosen || nd.r.audit.checksums.last == 0 || nd.r.audit.checksums.last != c.node(1).r.audit.checksums.last {
-			t.Errorf("node %d: sum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.audit.checksums.last, nd.r.learner.chosen, c.node(1).r.audit.checksums.last, c.node(1).r.learner.chosen)
+			t.Errorf("node %d: checksum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.audit.checksums.last, nd.r.learner.chosen, c.node(1).r.audit.checksums.last, c.node(1).r.learner.chosen)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestChecksumInBeacons(t *testing.T) {
 	}
 	r := c.node(2).r
 	if r.learner.chosen != 3 || r.audit.checksums.last == 0 {
-		t.Fatalf("chosen %d, sum %08x", r.learner.chosen, r.audit.checksums.last)
+		t.Fatalf("chosen %d, checksum %08x", r.learner.chosen, r.audit.checksums.last)
 	}
 	beacon := func(chosen wire.Slot, checksum uint32) (stops string) {
 		defer func() {
@@ -90,10 +90,10 @@ func TestChecksumInBeacons(t *testing.T) {
 		checksum uint32
 	}{{3, r.audit.checksums.last}, {3, 0}, {4, r.audit.checksums.last ^ 1}, {0, 1}} {
 		if s := beacon(fine.slot, fine.checksum); s != "" {
-			t.Errorf("slot %d, sum %08x: %s", fine.slot, fine.checksum, s)
+			t.Errorf("slot %d, checksum %08x: %s", fine.slot, fine.checksum, s)
 		}
 	}
 	if s := beacon(3, r.audit.checksums.last^1); !strings.Contains(s, "up to slot 3") {
-		t.Errorf("it does not stop: %q", s)
+		t.Errorf("a wrong checksum did not stop the node: %q", s)
 	}
 }

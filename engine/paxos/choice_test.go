@@ -57,9 +57,9 @@ func TestChooseFast(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d times bound, %d times free", bound, free)
+	t.Logf("the value was mandatory %d times and free %d times", bound, free)
 	if bound == 0 || free == 0 {
-		t.Error("one of the two never came up")
+		t.Error("the enumeration did not cover both mandatory and free values")
 	}
 }
 
@@ -84,7 +84,7 @@ func pickOf(t *testing.T, votes []int, set nodeSet, r rule) (value int, must boo
 			return i + 1, must
 		}
 	}
-	t.Fatal("a value that nobody voted for is picked")
+	t.Fatal("picked a value that no node voted for")
 	return 0, false
 }
 
@@ -129,7 +129,7 @@ func TestFastQuorums(t *testing.T) {
 					t.Errorf("%v of %d nodes: %v", q, n, err)
 				}
 				if err := q.CheckIn(ModeMulti, n); err == nil {
-					t.Errorf("%v of %d nodes in mode multi is let in", q, n)
+					t.Errorf("%v of %d nodes was accepted in mode multi", q, n)
 				}
 			}
 		}
@@ -149,7 +149,7 @@ func TestBallotPairs(t *testing.T) {
 			}
 			for _, m := range []wire.NodeID{1, 2, 63, 64, 1000} {
 				if other := wire.NewBallot(b.Counter(), m); m != n && (pairOwner(other) || pairOwner(classicOf(other))) {
-					t.Fatalf("%v and %v are of one pair", b, other)
+					t.Fatalf("%v and %v belong to the same pair", b, other)
 				}
 			}
 			last = max(last, b)

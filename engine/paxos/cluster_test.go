@@ -169,7 +169,7 @@ func (c *simCluster) agrees(nd *testNode) {
 	for _, m := range slices.Backward(c.configs) {
 		if m.Slot <= nd.r.learner.chosen {
 			if got := nd.r.members.newest(); got.Slot != m.Slot || got.From != m.From {
-				c.t.Fatalf("CONFIGURATION: node %d goes by the one %v, true is %v", nd.id, got.Membership, m)
+				c.t.Fatalf("CONFIGURATION: node %d uses configuration %v, want %v", nd.id, got.Membership, m)
 			}
 			return
 		}
@@ -453,7 +453,7 @@ func (c *simCluster) collect(nd *testNode) {
 func (c *simCluster) moved(nd *testNode, mv Moved) {
 	p, ok := nd.proposed[mv.From]
 	if !ok {
-		c.t.Fatalf("node %d: moves what nobody proposed in slot %d to slot %d", nd.id, mv.From, mv.To)
+		c.t.Fatalf("node %d: reports a move from slot %d, where it proposed nothing, to slot %d", nd.id, mv.From, mv.To)
 	}
 	delete(nd.proposed, mv.From)
 	if mv.To != 0 {
@@ -499,7 +499,7 @@ func (c *simCluster) emit(nd *testNode, to wire.NodeID, frame []byte) {
 	case wire.KindLearn, wire.KindFetch, wire.KindHealRequest, wire.KindSeen, wire.KindHeld:
 	default:
 		if nd.recoveryReason != "" && nd.r.recovery.state.on {
-			c.t.Fatalf("AMNESIA: node %d sends %v while it is suspect", nd.id, m.Kind)
+			c.t.Fatalf("AMNESIA: node %d sends %v while it is recovering", nd.id, m.Kind)
 		}
 	}
 	if m.Kind == wire.KindPrepare {
@@ -529,7 +529,7 @@ func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 		k = fmt.Sprint(m.Slot, k)
 	}
 	if was, ok := c.owners[k]; ok && was != nd.starts {
-		c.t.Fatalf("BALLOT REUSED: node %d prepares ballot %v again, in its start %d; before it was %d", nd.id, m.Ballot, nd.starts, was)
+		c.t.Fatalf("BALLOT REUSED: node %d prepares ballot %v in run %d, and already did in run %d", nd.id, m.Ballot, nd.starts, was)
 	}
 	c.owners[k] = nd.starts
 }

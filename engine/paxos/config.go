@@ -111,7 +111,7 @@ func ParseQuorums(s string) (q Quorums, err error) {
 		return q, nil
 	}
 	if n, _ := fmt.Sscanf(s, "p1=%d,p2=%d,fast=%d", &q.Prepare, &q.Accept, &q.Fast); n < 2 || q.String() != s {
-		return Quorums{}, fmt.Errorf("paxos: quorums %q: need majority or p1=N,p2=M, in mode fast also p1=N,p2=M,fast=F", s)
+		return Quorums{}, fmt.Errorf("paxos: quorums %q: need majority or p1=N,p2=M (in mode fast also p1=N,p2=M,fast=F)", s)
 	}
 	return q, nil
 }
@@ -138,12 +138,14 @@ func (q Quorums) Check(n int) error {
 	case q.Prepare < 1 || q.Prepare > n || q.Accept < 1 || q.Accept > n:
 		return fmt.Errorf("paxos: quorums of %d and %d nodes: need 1 to %d", q.Prepare, q.Accept, n)
 	case q.Prepare+q.Accept <= n:
-		return fmt.Errorf("paxos: quorums p1=%d and p2=%d of %d nodes may have no node in common: %d + %d = %d, need more than %d, or a new leader hears nothing of what was chosen",
+		return fmt.Errorf("paxos: quorums p1=%d and p2=%d of %d nodes may have no node in common: "+
+			"%d + %d = %d, need more than %d, or a new leader could miss chosen values",
 			q.Prepare, q.Accept, n, q.Prepare, q.Accept, q.Prepare+q.Accept, n)
 	case q.Fast < 1 || q.Fast > n:
 		return fmt.Errorf("paxos: fast quorums of %d of %d nodes: need 1 to %d", q.Fast, n, n)
 	case 2*q.Fast+q.Prepare <= 2*n:
-		return fmt.Errorf("paxos: two fast quorums of %d and p1=%d of %d nodes may have no node in common: %d + %d + %d = %d, need more than 2 x %d = %d, or a recovery cannot tell which of two values may have been chosen",
+		return fmt.Errorf("paxos: two fast quorums of %d and p1=%d of %d nodes may have no node in common: "+
+			"%d + %d + %d = %d, need more than 2 x %d = %d, or a recovery cannot tell which of two values may have been chosen",
 			q.Fast, q.Prepare, n, q.Fast, q.Fast, q.Prepare, 2*q.Fast+q.Prepare, n, 2*n)
 	}
 	return nil
@@ -306,22 +308,22 @@ func (c Config) Validate() error {
 	}
 	fault(!self, "node %d is not among the nodes %v", c.Self, c.Nodes)
 	fault(c.Window < 1 || c.Window > wire.WindowMax, "window of %d slots: need 1 to %d", c.Window, wire.WindowMax)
-	fault(c.Alpha < c.Window || c.Alpha > wire.WindowMax, "changes of the membership after %d slots: need the window of %d at least, and %d at most", c.Alpha, c.Window, wire.WindowMax)
-	fault(c.Addrs != nil && len(c.Addrs) != len(c.Nodes), "%d addresses of %d nodes", len(c.Addrs), len(c.Nodes))
+	fault(c.Alpha < c.Window || c.Alpha > wire.WindowMax, "Alpha (the delay of a membership change) of %d slots: need at least the window of %d and at most %d", c.Alpha, c.Window, wire.WindowMax)
+	fault(c.Addrs != nil && len(c.Addrs) != len(c.Nodes), "%d addresses for %d nodes: need one for each node", len(c.Addrs), len(c.Nodes))
 	fault(c.Join && (c.Mode != ModeMulti || c.Learn != LearnOne), "a node cannot join in mode %v with learners %v: need %v and %v", c.Mode, c.Learn, ModeMulti, LearnOne)
 	fault(c.HeartbeatTicks < 1, "heartbeat every %d ticks: need 1 or more", c.HeartbeatTicks)
-	fault(c.ElectionTicks < 3*c.HeartbeatTicks, "election after %d ticks: need at least three heartbeats (%d ticks)", c.ElectionTicks, 3*c.HeartbeatTicks)
-	fault(c.SilenceTicks != 0 && (c.SilenceTicks < 3*c.HeartbeatTicks || c.SilenceTicks > c.ElectionTicks), "election after %d ticks where messages are in time: need three heartbeats (%d ticks) to %d",
+	fault(c.ElectionTicks < 3*c.HeartbeatTicks, "election timeout of %d ticks: need at least three heartbeats (%d ticks)", c.ElectionTicks, 3*c.HeartbeatTicks)
+	fault(c.SilenceTicks != 0 && (c.SilenceTicks < 3*c.HeartbeatTicks || c.SilenceTicks > c.ElectionTicks), "minimum election timeout of %d ticks: need between three heartbeats (%d ticks) and %d ticks",
 		c.SilenceTicks, 3*c.HeartbeatTicks, c.ElectionTicks)
 	fault(c.RetransmitTicks < 1, "retransmission after %d ticks: need 1 or more", c.RetransmitTicks)
 	fault(int(c.Mode) >= len(modeNames), "mode %d: need 0 to %d", c.Mode, len(modeNames)-1)
 	fault(int(c.Backoff) >= len(backoffNames), "back-off %d: need 0 to %d", c.Backoff, len(backoffNames)-1)
 	fault(c.Learn < LearnAll || int(c.Learn) > len(c.Nodes), "a set of %d learners: need 1 to %d", c.Learn, len(c.Nodes))
-	fault(c.HoleTicks < 1, "holes after %d ticks: need 1 or more", c.HoleTicks)
-	fault(c.StallTicks < 1, "disk stall of %d ticks: need 1 or more", c.StallTicks)
+	fault(c.HoleTicks < 1, "hole timeout of %d ticks: need 1 or more", c.HoleTicks)
+	fault(c.StallTicks < 1, "disk stall timeout of %d ticks: need 1 or more", c.StallTicks)
 	fault(c.ApplyLagMax < 1, "apply lag of %d slots: need 1 or more", c.ApplyLagMax)
 	fault(c.PromiseBytes < 1 || c.PromiseBytes > wire.PromiseBytesMax, "promise parts of %d bytes: need 1 to %d", c.PromiseBytes, wire.PromiseBytesMax)
-	fault(c.LogBytesMax < 1 || c.AheadBytesMax < 1 || c.PromiseTotalMax < 1, "log of %d bytes, %d ahead, promises of %d: need 1 or more",
+	fault(c.LogBytesMax < 1 || c.AheadBytesMax < 1 || c.PromiseTotalMax < 1, "LogBytesMax %d, AheadBytesMax %d, PromiseTotalMax %d: each must be 1 or more",
 		c.LogBytesMax, c.AheadBytesMax, c.PromiseTotalMax)
 	fault(c.Lease < 0 || c.Lease > wire.LeaseSpanMax, "leases of %d ns: need 0 to %d", c.Lease, int64(wire.LeaseSpanMax))
 	fault(c.Lease > 0 && (c.LeaseDrift < 0 || c.LeaseDrift >= c.Lease), "leases of %d ns with a drift of %d ns: need less than the lease", c.Lease, c.LeaseDrift)
@@ -359,13 +361,15 @@ func (c Config) checkAuxiliary(fault func(bad bool, format string, args ...any))
 	n, mains := len(c.Nodes), len(c.Nodes)-len(c.Auxiliary)
 	need := c.Quorums.of(n).Accept
 	fault(mains < 1, "all of %d nodes are auxiliary: need one that keeps the state and leads", n)
-	fault(mains >= 1 && mains != need, "%d main nodes and %d auxiliary ones, of which %d must vote: need as many main nodes as must vote: with fewer auxiliary ones would always be asked, with more hardly ever",
+	fault(mains >= 1 && mains != need, "%d main nodes and %d auxiliary ones, of which %d must vote: "+
+		"the number of main nodes must equal the quorum size; "+
+		"with fewer the auxiliaries would always vote, and with more they would hardly ever be used",
 		mains, len(c.Auxiliary), need)
-	fault(c.Mode != ModeMulti, "auxiliary nodes in mode %v: only mode %v has a leader that decides whom to ask", c.Mode, ModeMulti)
+	fault(c.Mode != ModeMulti, "auxiliary nodes in mode %v: they are supported only in mode %v", c.Mode, ModeMulti)
 	fault(c.Learn != LearnOne, "auxiliary nodes with learners %v: need %v", c.Learn, LearnOne)
 	fault(c.Lease != 0, "auxiliary nodes with leases of %d ns: not supported together", c.Lease)
 	fault(c.Join, "a node cannot join a cluster with auxiliary nodes")
-	fault(c.SuspectTicks < 2*c.HeartbeatTicks, "main nodes suspected after %d ticks: need at least two heartbeats (%d ticks)", c.SuspectTicks, 2*c.HeartbeatTicks)
+	fault(c.SuspectTicks < 2*c.HeartbeatTicks, "main node timeout (SuspectTicks) of %d ticks: need at least two heartbeats (%d ticks)", c.SuspectTicks, 2*c.HeartbeatTicks)
 }
 
 // ParseAuxiliary is the inverse of FormatAuxiliary. It accepts node IDs in ascending order, as in "4,5", or "none".

@@ -88,7 +88,7 @@ func TestCollisionCosts(t *testing.T) {
 		}
 	}
 	if fmt.Sprint(got) != "[3 4 6]" {
-		t.Errorf("the coordinator, the winner and the other know after %v delays, want 3, 4 and 6", got)
+		t.Errorf("the coordinator, the winner and the loser know the result after %v delays, want 3, 4 and 6", got)
 	}
 	if c.stats["collision"] != 1 || c.stats["displaced"] != 1 || c.stats["finishing"] != 0 {
 		t.Errorf("%v", c.stats)

@@ -58,7 +58,7 @@ func (a *audit) onSum(m *wire.Message, from int) {
 
 // beginDivergenceCheck makes this replica passive until a majority has reported its checksum up to slot s.
 func (a *audit) beginDivergenceCheck(s wire.Slot, own uint32) {
-	a.host.becomePassive("another node has learned other values")
+	a.host.becomePassive("another node has learned different values")
 	a.divergence = divergence{on: true, slot: s, checksum: own, told: make([]uint32, wire.NodesMax)}
 	a.event(Event{Kind: EventDispute, Slot: s})
 	a.requestChecksums()
@@ -89,7 +89,8 @@ func (a *audit) stateReplaced(s wire.Slot) {
 
 func (a *audit) status(st *Status) {
 	if d := &a.divergence; d.on {
-		st.Suspect = fmt.Sprintf("another node has learned other values up to slot %d, and a majority has yet to say which are right", d.slot)
+		st.Suspect = fmt.Sprintf("another node has learned different values up to slot %d; "+
+			"waiting for a majority to confirm which are correct", d.slot)
 		st.HealQuorum = a.witnesses().without(a.self).size() // an upper bound: fewer replies suffice if they agree
 		for _, checksum := range d.told {
 			if checksum != 0 {
@@ -130,8 +131,9 @@ func (a *audit) countChecksums() {
 	best := 0
 	for checksum, n := range votes {
 		if best = max(best, n); n >= need && checksum != d.checksum {
-			panic(fmt.Sprintf("BUG: paxos: this node has learned other values than a majority of the members: the sums up to slot %d are %08x here and %08x there;"+
-				" its data is of no use: %s", d.slot, d.checksum, checksum, a.members.remedy()))
+			panic(fmt.Sprintf("BUG: paxos: this node has learned different values than a majority of the members: "+
+				"the log checksum up to slot %d is %08x here and %08x there; "+
+				"its data is unusable: %s", d.slot, d.checksum, checksum, a.members.remedy()))
 		}
 	}
 	switch {
@@ -145,7 +147,8 @@ func (a *audit) countChecksums() {
 		a.divergence = divergence{}
 		a.election.restart()
 	case silent == 0 || best+silent < need:
-		panic(fmt.Sprintf("BUG: paxos: the members have learned different values, and no majority has the same: the sums up to slot %d are %08x here and %08x there; compare their logs (paxbench wal inspect)",
+		panic(fmt.Sprintf("BUG: paxos: the members have learned different values, and no majority agrees: "+
+			"the log checksum up to slot %d is %08x here and %08x on the others; compare their logs (paxbench wal inspect)",
 			d.slot, d.checksum, d.told))
 	}
 }

@@ -150,7 +150,7 @@ func (d *disk) busy() bool { return d.lsn != d.durable }
 // advance notes that the records up to lsn are durable, and reports whether the durable LSN increased.
 func (d *disk) advance(lsn wire.LSN, now uint64) bool {
 	if lsn > d.lsn {
-		panic(fmt.Sprintf("BUG: paxos: record %d is durable, only %d were handed out", lsn, d.lsn))
+		panic(fmt.Sprintf("BUG: paxos: record %d is reported durable, but only %d records were produced", lsn, d.lsn))
 	}
 	if lsn <= d.durable {
 		return false

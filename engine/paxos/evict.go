@@ -52,7 +52,7 @@ func (r *Replica) Evict(keep int64) {
 func crcOf(f *wire.Buffer) uint32 {
 	h, err := wire.ParseHeader(f.Bytes())
 	if err != nil {
-		panic("BUG: paxos: a frame of the log: " + err.Error())
+		panic("BUG: paxos: invalid frame in the log: " + err.Error())
 	}
 	return h.CRC
 }

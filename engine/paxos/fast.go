@@ -340,7 +340,7 @@ func (r *fast) skipTo(s wire.Slot) {
 	r.dropRecoveries(0, s)
 	r.markUsed(s)
 	if r.election.role == Preparing {
-		r.proposer.stepDown("a snapshot overtook its prepare")
+		r.proposer.stepDown("it installed a snapshot that covers slots it had prepared")
 	}
 }
 

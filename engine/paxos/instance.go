@@ -56,7 +56,8 @@ func (e *entry) agrees(m *wire.Message) bool {
 	if m.Ballot < e.ballot {
 		return false
 	}
-	panic(fmt.Sprintf("BUG: paxos: slot %d: node %d proposes another value at ballot %v than is held at ballot %v (chosen: %v)",
+	panic(fmt.Sprintf("BUG: paxos: slot %d: node %d proposes a value at ballot %v "+
+		"that differs from the value held at ballot %v (chosen: %v)",
 		m.Slot, m.From, m.Ballot, e.ballot, e.chosen))
 }
 

@@ -85,7 +85,7 @@ func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
 // be chosen. If the slot's configuration is not known yet, the value waits in pending.
 func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	if s != l.next+wire.Slot(len(l.pending)) {
-		panic(fmt.Sprintf("BUG: paxos: slot %d is found after slot %d, %d wait", s, l.next, len(l.pending)))
+		panic(fmt.Sprintf("BUG: paxos: phase 1 result for slot %d is out of order: the next slot is %d, with %d pending", s, l.next, len(l.pending)))
 	}
 	switch {
 	case len(l.pending) > 0 || s > l.learner.chosen+wire.Slot(l.c.Alpha):
@@ -211,7 +211,7 @@ func (l *leader) tick() bool {
 		return false
 	}
 	if l.logFullTooLong() {
-		l.stepDown("its log is full, and those of others are not")
+		l.stepDown("its log is full while other nodes have space")
 		l.election.letOthersLead()
 		return false
 	}
@@ -219,7 +219,7 @@ func (l *leader) tick() bool {
 	if l.election.beatDue() || l.partialRound && len(l.reads.queue) > 0 {
 		l.sendHeartbeat()
 		if l.members.removed && l.inherited { // the remaining members will elect a new leader
-			l.stepDown("it is no member any more")
+			l.stepDown("it is no longer a member")
 			return false
 		}
 	}

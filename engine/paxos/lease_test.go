@@ -45,7 +45,7 @@ func TestGrantOfTheFuture(t *testing.T) {
 	}
 	grant := wire.Message{Kind: wire.KindHeartbeatAck, Group: 1, From: 2, Ballot: r.election.ballot, Stamp: uint64(r.lease.now) + 1, Span: 1000}
 	if r.Step(&grant); r.proposer.leading.leaseUntil() != until {
-		t.Errorf("the lease lasts until %d, and not %d", r.proposer.leading.leaseUntil(), until)
+		t.Errorf("the lease lasts until %d, want %d", r.proposer.leading.leaseUntil(), until)
 	}
 	c.collect(c.node(1))
 }

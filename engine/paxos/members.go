@@ -263,7 +263,7 @@ func (r *Replica) Afresh() string { return r.members.remedy() }
 
 func (ms *membership) remedy() string {
 	if ms.changed() {
-		return "while a majority of the members works, remove it and add a new one (Group.ChangeMembers, 'paxbench members')"
+		return "while a majority of the members is up, remove this node and add a new one (Group.ChangeMembers, 'paxbench members')"
 	}
 	return "move its data directory away and start it once with Rejoin (serve --rejoin)"
 }
@@ -332,7 +332,7 @@ func (ms *membership) free() int {
 		}
 	}
 	// unreachable: MembersMax leaves spare indexes
-	panic(fmt.Sprintf("BUG: paxos: %d nodes are members", len(ms.nodes)))
+	panic(fmt.Sprintf("BUG: paxos: no free node index: all %d are used by members", len(ms.nodes)))
 }
 
 // learn updates the configurations for slot s, which has just entered the chosen prefix.

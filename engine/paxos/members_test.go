@@ -38,7 +38,7 @@ func TestRandomChanges(t *testing.T) {
 			"members in force", "members not changed", "moves", "read replicas", "promoted", "removed", "removed leaders", "changes by the next leader",
 			"changes with quorums that are no majorities"} {
 			if total[k] == 0 {
-				t.Errorf("in %d schedules there was not one: %s", n, k)
+				t.Errorf("%d schedules never produced %q", n, k)
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func (c *simCluster) readReplica() {
 // countChange counts the membership scenarios that cannot be recognized from the event kind alone.
 func (c *simCluster) countChange(nd *testNode, e Event) {
 	switch {
-	case e.Kind == EventLost && e.Reason == "it is no member any more":
+	case e.Kind == EventLost && e.Reason == "it is no longer a member":
 		c.stats["removed leaders"]++
 	case e.Kind == EventLeading && len(nd.r.members.proposed) > 0:
 		c.stats["changes by the next leader"]++
@@ -203,7 +203,7 @@ func TestAnswersRecoveryOnlyWithKnownMembers(t *testing.T) {
 		run := wire.Incarnation{Node: 3, Number: uint64(i+1) << 32}
 		_, replies := answer(r, wire.Message{Kind: wire.KindHealRequest, From: 3, Slot: 1, Incarnations: wire.AppendIncarnation(nil, run)}, wire.KindHealReply)
 		if replies != v.replies {
-			t.Errorf("with a vote in slot %d, 4 slots before new members decide: it answers %v", v.slot, replies)
+			t.Errorf("with a vote in slot %d and Alpha 4: replied = %v, want the opposite", v.slot, replies)
 		}
 	}
 }

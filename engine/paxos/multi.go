@@ -166,7 +166,7 @@ func (r multi) learned(wire.Slot, *entry, wire.Ballot) {}
 // proposals in those slots are already decided.
 func (r multi) skipTo(wire.Slot) {
 	if r.election.role == Preparing || r.election.role == Leader {
-		r.proposer.stepDown("a snapshot overtook its prepare")
+		r.proposer.stepDown("it installed a snapshot that covers slots it had prepared")
 	}
 }
 

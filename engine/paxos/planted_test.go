@@ -179,7 +179,7 @@ func skippedBallots(c *simCluster) {
 	c.candidate(5)
 	c.loseAndRecover(5, 1, 2, 3, 4)
 	if c.node(5).recoveryReason != "" {
-		c.t.Fatalf("not healed")
+		c.t.Fatalf("node 5 did not recover")
 	}
 	c.crash(c.node(5), 0)
 	c.start(c.node(5))

@@ -205,7 +205,7 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 	}
 	if m.Trimmed >= answer.need && !p.aux.nodes.has(from) {
 		// the peer has trimmed slots that we need; for auxiliaries, see checkHeld
-		p.stepDown("it is behind a snapshot")
+		p.stepDown("it lacks slots that a peer has only in a snapshot")
 		p.learner.catchUpWith(m)
 		return
 	}
@@ -213,7 +213,7 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 		return
 	}
 	if p.promises.bytes() > p.c.PromiseTotalMax {
-		p.stepDown("its promises are too large")
+		p.stepDown("the promises it collected are too large")
 		p.learner.catchUpWith(m)
 		return
 	}

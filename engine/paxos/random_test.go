@@ -59,7 +59,7 @@ func randomSchedules(t *testing.T, mode Mode, required []string) {
 		// Check that the schedules exercised each of these events, so that the test cannot pass vacuously.
 		for _, k := range append(required, "peer behind", "installs", "crashes", "reads", "disk stall", "healed") {
 			if total[k] == 0 {
-				t.Errorf("in %d schedules there was not one: %s", n, k)
+				t.Errorf("%d schedules never produced %q", n, k)
 			}
 		}
 	}

@@ -28,9 +28,9 @@ func TestRandomRounds(t *testing.T) {
 		}
 	}
 	t.Log(total)
-	for _, k := range []string{"leading", "reproposed", "healed", "installs", "reads", "crashes", "answers to an earlier leadership", "promises from before a healing", "peer behind"} {
+	for _, k := range []string{"leading", "reproposed", "healed", "installs", "reads", "crashes", "answers to an earlier leadership", "promises from before a recovery", "peer behind"} {
 		if total[k] == 0 && n >= 500 {
-			t.Errorf("in %d schedules there was not one of: %s", n, k)
+			t.Errorf("%d schedules never produced %q", n, k)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func (r *rounds) countLate(nd *testNode, frame []byte) {
 	case m.Kind == wire.KindHeartbeatAck && nd.r.election.role == Leader && m.Ballot < nd.r.election.ballot && m.Round > 0:
 		r.stats["answers to an earlier leadership"]++
 	case m.Kind == wire.KindPromise && nd.r.election.role == Preparing && m.Ballot == nd.r.election.ballot && incarnationOf(&m, m.From) < nd.r.incarnations.numbers[nd.r.index(m.From)]:
-		r.stats["promises from before a healing"]++
+		r.stats["promises from before a recovery"]++
 	}
 }
 

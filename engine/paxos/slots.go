@@ -175,5 +175,5 @@ func (r *perSlot) heldLease() Lease { return Lease{} }
 func (r *perSlot) canQuiesce([]wire.NodeID) bool { return false }
 
 func (r *perSlot) transfer(wire.NodeID) (Outcome, error) {
-	return Busy, &TransferError{fmt.Sprintf("in mode %v any node proposes", r.c.Mode)}
+	return Busy, &TransferError{fmt.Sprintf("mode %v does not support leadership transfer, because any node may propose", r.c.Mode)}
 }

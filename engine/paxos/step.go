@@ -12,7 +12,7 @@ func (r *Replica) Step(m *wire.Message) {
 	from := r.index(m.From)
 	if m.Kind == wire.KindMembers && m.From != r.c.Self && m.Group == r.c.Group {
 		if removed := r.members.onMembers(m); removed {
-			r.proposer.stepDown("it is no member any more")
+			r.proposer.stepDown("it is no longer a member")
 		}
 		return
 	}

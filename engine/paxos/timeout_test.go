@@ -47,7 +47,7 @@ func repeatedDelays(c *simCluster) {
 		}
 		run(20)
 		if now := leader(); i > 0 && now != led {
-			c.t.Fatalf("the leader was deposed after it had been as silent %d times before", i)
+			c.t.Fatalf("the leader was deposed by a delay that had already occurred %d times", i)
 		}
 	}
 }

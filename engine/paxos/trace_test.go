@@ -311,7 +311,7 @@ func (tr *trace) elect(t testing.TB, nd *testNode) {
 	}
 	for i := 0; nd.r.election.role == Follower; i++ {
 		if i > 1000 {
-			t.Fatalf("node %d never probes", nd.id)
+			t.Fatalf("node %d never starts a pre-vote", nd.id)
 		}
 		tr.c.tick(nd)
 	}

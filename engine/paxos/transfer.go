@@ -100,7 +100,7 @@ func (r *Replica) Yielding() bool {
 // TransferError explains why this replica cannot transfer leadership to a node.
 type TransferError struct{ Reason string }
 
-func (e *TransferError) Error() string { return "paxos: not handed over: " + e.Reason }
+func (e *TransferError) Error() string { return "paxos: leadership not transferred: " + e.Reason }
 
 // Transfer starts a leadership transfer to the given node, without leaving the outcome of any proposal unknown. If it
 // returns Taken, this replica resigns as soon as all its proposals are chosen, or keeps leading if that takes more than
@@ -125,7 +125,7 @@ func (r multi) transfer(to wire.NodeID) (Outcome, error) {
 	case r.c.isAuxiliary(to):
 		return Busy, &TransferError{fmt.Sprintf("node %d is an auxiliary node, which never leads", to)}
 	case !l.couldLead(r.index(to)):
-		return Busy, &TransferError{fmt.Sprintf("node %d does not answer, or lags, or the members are being changed", to)}
+		return Busy, &TransferError{fmt.Sprintf("node %d does not answer or is lagging, or a membership change is in progress", to)}
 	}
 	l.leaderTransfer = leaderTransfer{target: to, drainSince: r.now}
 	return Taken, nil
@@ -137,7 +137,7 @@ func (l *leader) transferTick() {
 	switch {
 	case l.couldLead(l.index(to)) && l.inFlight() == 0:
 		l.announceResign = false // the delayed Resign releases the leases; an immediate one would start competing elections
-		l.stepDown(fmt.Sprintf("node %d is to lead", to))
+		l.stepDown(fmt.Sprintf("it is transferring leadership to node %d", to))
 		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
 		l.election.letOthersLead()
 		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks, b, l.members.voters.without(l.self).without(l.index(to))}
@@ -176,7 +176,7 @@ func (l *leader) balanceTick() {
 		}
 		s.last = now
 		l.announceResign = true // so that the followers need not wait for the election timeout
-		l.stepDown(fmt.Sprintf("node %d is back, and this group is its to lead", f))
+		l.stepDown(fmt.Sprintf("the preferred leader, node %d, is back", f))
 		l.election.letOthersLead()
 	case h.drainSince == 0:
 		h.drainSince = l.now

@@ -17,7 +17,7 @@ func TestLeadersAreBalanced(t *testing.T) {
 	for group, want := range []wire.NodeID{1: 1, 2: 2, 3: 3, 4: 1} {
 		r := New(c.nodes[0].r.c, nil) // a separate replica, because the cluster has only group 1
 		if r.c.Group = wire.GroupID(group); group > 0 && r.members.preferredLeader() != want {
-			t.Errorf("the favourite of group %d is node %d", group, r.members.preferredLeader())
+			t.Errorf("the preferred leader of group %d is node %d", group, r.members.preferredLeader())
 		}
 		drain(r)
 		r.Close()
@@ -26,21 +26,21 @@ func TestLeadersAreBalanced(t *testing.T) {
 		return func() bool { l := c.leader(); return l != nil && l.id == id }
 	}
 	if !c.settle(3*30, leads(1)) {
-		t.Fatal("the favourite is not elected first")
+		t.Fatal("the preferred leader is not elected first")
 	}
 	c.isolated = 1
 	if !c.settle(3*30, func() bool { l := c.leader(); return l != nil && l.id != 1 }) {
-		t.Fatal("nobody else is elected")
+		t.Fatal("no other node is elected")
 	}
 	c.isolated = 0
 
 	// Node 1 is back and the load continues. Every command that the leader accepts must be chosen before it resigns.
 	moved, taken, early := 0, 0, 0
 	c.onEvent = func(n *testNode, e Event) {
-		if e.Kind == EventLost && strings.Contains(e.Reason, "its to lead") {
+		if e.Kind == EventLost && strings.Contains(e.Reason, "the preferred leader") {
 			moved++
 			if open := n.r.log.last() - n.r.learner.chosen; open != 0 {
-				t.Errorf("node %d resigns with %d slots under way", n.id, open)
+				t.Errorf("node %d resigns with %d slots in flight", n.id, open)
 			}
 		}
 	}
@@ -57,7 +57,7 @@ func TestLeadersAreBalanced(t *testing.T) {
 		return false
 	})
 	if !back || moved != 1 || early < 30*30 {
-		t.Errorf("back %v after %d ticks, handed over %d times", back, early, moved)
+		t.Errorf("preferred leader back = %v after %d ticks and %d transfers", back, early, moved)
 	}
 	if taken < early/2 {
 		t.Errorf("%d commands were taken in %d ticks", taken, early)
@@ -66,7 +66,7 @@ func TestLeadersAreBalanced(t *testing.T) {
 		t.Errorf("of %d commands %d were chosen", taken, len(c.where))
 	}
 	if !leads(1)() {
-		t.Error("the favourite does not keep the group")
+		t.Error("the preferred leader does not keep leadership")
 	}
 }
 
@@ -77,7 +77,7 @@ func TestTransfersBackOff(t *testing.T) {
 	defer c.close()
 	moved := 0
 	c.onEvent = func(_ *testNode, e Event) {
-		if e.Kind == EventLost && strings.Contains(e.Reason, "its to lead") {
+		if e.Kind == EventLost && strings.Contains(e.Reason, "the preferred leader") {
 			moved++
 		}
 	}
@@ -91,7 +91,7 @@ func TestTransfersBackOff(t *testing.T) {
 		}
 	}
 	if moved < 2 || moved > 24 {
-		t.Errorf("it was handed over %d times in an hour", moved)
+		t.Errorf("leadership was transferred %d times in an hour", moved)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestTransfer(t *testing.T) {
 				l := c.leader()
 				return l != nil && l != from
 			}) {
-				t.Fatalf("%d nodes, seed %d: nobody leads after the hand-over", nodes, seed)
+				t.Fatalf("%d nodes, seed %d: no leader after the transfer", nodes, seed)
 			}
 			if c.leader().id == to {
 				won++
@@ -140,9 +140,9 @@ func TestTransfer(t *testing.T) {
 			slowest = max(slowest, ticks)
 			c.close()
 		}
-		t.Logf("%d nodes, leases of %d: the one that was named won %d of %d elections; the slowest took %d ticks", nodes, lease, won, times, slowest)
+		t.Logf("%d nodes, leases of %d: the target won %d of %d elections; the slowest took %d ticks", nodes, lease, won, times, slowest)
 		if won < times*9/10 {
-			t.Errorf("%d nodes, leases of %d: the one that was named won only %d of %d elections", nodes, lease, won, times)
+			t.Errorf("%d nodes, leases of %d: the target won only %d of %d elections", nodes, lease, won, times)
 		}
 	}
 }
@@ -154,14 +154,14 @@ func TestPreferredLeads(t *testing.T) {
 	defer c.close()
 	leads := func() bool { l := c.leader(); return l != nil && l.id == 2 }
 	if !c.settle(3*30, leads) {
-		t.Fatal("it is not elected first")
+		t.Fatal("the preferred leader is not elected first")
 	}
 	c.isolated = 2
 	if !c.settle(3*30, func() bool { l := c.leader(); return l != nil && l.id != 2 }) {
-		t.Fatal("nobody else is elected")
+		t.Fatal("no other node is elected")
 	}
 	c.isolated = 0
 	if !c.settle(70*30, leads) {
-		t.Error("it does not lead again")
+		t.Error("the preferred leader does not regain leadership")
 	}
 }

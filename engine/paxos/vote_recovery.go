@@ -141,7 +141,7 @@ const recoveryCountMax = wire.BallotJumpMax / recoverySkip / 4
 // incarnation is durable.
 func (rc *recovery) vouched() {
 	rc.incarnations.set(rc.self, rc.incarnations.own()+vouchJump)
-	rc.state = recoveryState{on: true, why: "an operator vouches for its disk; the record of it is not durable yet", lsn: rc.acceptor.renew()}
+	rc.state = recoveryState{on: true, why: "an operator has vouched for this node's disk, and the record of that is not durable yet", lsn: rc.acceptor.renew()}
 }
 
 // noteIncarnations processes the incarnations listed in m. If a peer has a higher incarnation than we knew, its
@@ -173,7 +173,7 @@ func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
 	case rc.state.on && number != rc.state.attempt && number>>32 >= rc.state.attempt>>32:
 		rc.beginAttempt(number)
 	case !rc.state.on:
-		rc.startRecovering(fmt.Sprintf("node %d knows of a later incarnation of it: its data directory is an older copy", from))
+		rc.startRecovering(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", from))
 	}
 }
 
@@ -195,7 +195,7 @@ func (rc *recovery) adoptIncarnation(number uint64) {
 // of the log never moves back, so a delayed message is just as conclusive as a recent one.
 func (rc *recovery) checkVote(m *wire.Message) {
 	if last := max(rc.log.last(), rc.learner.chosen); m.Slot > last {
-		rc.startRecovering(fmt.Sprintf("node %d has its vote for slot %d, its log ends at slot %d", m.From, m.Slot, last))
+		rc.startRecovering(fmt.Sprintf("node %d received a vote for slot %d from this node, but this node's log ends at slot %d", m.From, m.Slot, last))
 	}
 }
 
@@ -210,7 +210,7 @@ func (r *Replica) Doubt(why string) {
 
 // startRecovering stops this replica from promising and voting until it has recovered.
 func (rc *recovery) startRecovering(why string) {
-	rc.host.becomePassive("it is suspect")
+	rc.host.becomePassive("it may have lost votes")
 	rc.state, rc.startup = recoveryState{on: true, why: why}, startupCheck{}
 	rc.event(Event{Kind: EventSuspect, Reason: why})
 }
@@ -261,12 +261,14 @@ func (rc *recovery) mayAnswer() bool {
 func (rc *recovery) checkStuck() {
 	if rc.members.changed() && !rc.state.stuck {
 		rc.state.stuck = true
-		rc.event(Event{Kind: EventCannotHeal, Reason: "the membership was changed since the founding: such a node is replaced by a new one, not healed"})
+		rc.event(Event{Kind: EventCannotHeal, Reason: "the membership has changed since bootstrap, " +
+			"so this node cannot recover its votes and must be replaced by a new one"})
 	}
 	members := rc.members.current().nodes
 	if left := (members &^ rc.state.others).without(rc.self).size(); left < rc.quorum() && !rc.state.stuck {
 		rc.state.stuck = true
-		rc.event(Event{Kind: EventCannotHeal, Reason: fmt.Sprintf("%d of %d nodes are suspect or alone, %d others that are not are needed",
+		rc.event(Event{Kind: EventCannotHeal, Reason: fmt.Sprintf("%d of %d nodes may have lost votes, "+
+			"but recovery needs %d other nodes with intact logs",
 			members.size()-left, members.size(), rc.quorum())})
 	}
 }
