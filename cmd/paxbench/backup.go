@@ -21,11 +21,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// A backup is a tar archive. For each group it has a description and the snapshot, and a last entry that says that it is whole:
+// A backup is a tar archive. It holds a description and a snapshot for each group, followed by a final entry that marks
+// the archive as complete:
 //
-//	group-1/backup.json   engine.Backup
-//	group-1/NAME          the snapshot, as a node keeps it
-//	whole.json            backupEnd
+//	group-1/backup.json  an engine.Backup
+//	group-1/NAME         the snapshot file, as a node stores it
+//	whole.json           a backupEnd
 const (
 	backupDescription = "backup.json"
 	backupWhole       = "whole.json"
@@ -35,10 +36,10 @@ const (
 type backupEnd struct {
 	SchemaVersion int       `json:"schema_version"`
 	Groups        int       `json:"groups"`
-	Time          time.Time `json:"time"` // everything that was acknowledged before is in it
+	Time          time.Time `json:"time"` // the backup contains every write acknowledged before this time
 }
 
-// backupConfig are the flags of backup.
+// backupConfig holds the flags of the backup command.
 type backupConfig struct {
 	targets   []string
 	clusterID uint64
@@ -88,22 +89,22 @@ func (a *app) backup(c *backupConfig) error {
 	copied, w := io.Pipe()
 	go func() { w.CloseWithError(a.copyCluster(ctx, nodes, w)) }()
 	err = output.Copy(c.output, copied, 0o600)
-	copied.Close() // a disk that is full ends the copying
+	copied.Close() // stops copyCluster if writing the file failed, for example on a full disk
 	var nobody *cluster.UnreachableError
 	if errors.As(err, &nobody) {
-		return nobody // it says all
+		return nobody // this error needs no further context
 	}
 	return interrupted(ctx, err)
 }
 
-// copyCluster writes the archive.
+// copyCluster writes a backup archive of all groups to out.
 func (a *app) copyCluster(ctx context.Context, nodes cluster.Nodes, out io.Writer) error {
 	end := backupEnd{SchemaVersion: backupVersion, Groups: 1, Time: time.Now().UTC()}
 	w := tar.NewWriter(out)
 	for g := 1; g <= end.Groups; g++ {
 		b, err := copyGroup(ctx, nodes, wire.GroupID(g), end.Time, w)
 		for begun := time.Now(); errors.Is(err, errNoLeader) && g > 1 && time.Since(begun) < electionPatience && ctx.Err() == nil; {
-			time.Sleep(membersPause) // groups change their leaders now and then
+			time.Sleep(membersPause) // the group may be in the middle of an election
 			b, err = copyGroup(ctx, nodes, wire.GroupID(g), end.Time, w)
 		}
 		if err != nil {
@@ -132,10 +133,11 @@ func writeJSON(w *tar.Writer, name string, at time.Time, v any) error {
 
 var errNoLeader = errors.New("no leader answers, so nobody knows what was acknowledged last; use 'paxbench refound' on copies of the data directories")
 
-// electionPatience is how long a backup of many groups waits for one that has no leader.
+// electionWait is how long a multi-group backup waits for a leaderless group to elect a leader.
 const electionPatience = 10 * time.Second
 
-// copyGroup writes a group's entries. Nodes are asked one after the other until one gives its state, the leader last.
+// copyGroup writes the archive entries of group g. It asks the nodes for their state one at a time until one delivers,
+// and asks the leader last.
 func copyGroup(ctx context.Context, nodes cluster.Nodes, g wire.GroupID, at time.Time, w *tar.Writer) (engine.Backup, error) {
 	var b engine.Backup
 	found, err := nodes.Find(ctx)
@@ -177,8 +179,9 @@ func copyGroup(ctx context.Context, nodes cluster.Nodes, g wire.GroupID, at time
 		if s.status.Leader != s.status.Node {
 			continue
 		}
-		// What it has applied is not enough: a new leader may not know yet what the one before has acknowledged. A linearizable query waits until
-		// it does. The state machine need not understand it.
+		// The leader's applied slot is not a safe lower bound, because a new leader may not yet have applied everything
+		// that its predecessor acknowledged. A linearizable query waits until it has. The query is empty, and it does
+		// not matter if the state machine rejects it.
 		_, slot, err := n.Query(ctx, nil, wire.QueryLinearizable)
 		if err != nil && !errors.Is(err, client.ErrInvalid) {
 			why = err
@@ -189,7 +192,8 @@ func copyGroup(ctx context.Context, nodes cluster.Nodes, g wire.GroupID, at time
 	if !leader && (len(sources) == 0 || sources[0].status.Mode == "multi") {
 		return b, errors.Join(errNoLeader, why)
 	}
-	slices.SortStableFunc(sources, func(a, b source) int { // who leads has enough to do, and a read replica the least
+	slices.SortStableFunc(sources, func(a, b source) int {
+		// least busy first: read replicas, then followers, then the leader
 		return rank(a.status) - rank(b.status)
 	})
 	for _, s := range sources {
@@ -215,7 +219,7 @@ func rank(s engine.Status) int {
 	return 2
 }
 
-// writeGroup writes the description and the snapshot as it comes.
+// writeGroup writes a group's description, and then streams its snapshot from node n into the archive.
 func writeGroup(ctx context.Context, n *client.Node, b *engine.Backup, at time.Time, w *tar.Writer) error {
 	dir := fmt.Sprintf("group-%d/", b.Group)
 	if err := writeJSON(w, dir+backupDescription, at, b); err != nil {
@@ -242,7 +246,7 @@ func writeGroup(ctx context.Context, n *client.Node, b *engine.Backup, at time.T
 	return check.Err()
 }
 
-// restoreConfig are the flags of restore.
+// restoreConfig holds the flags of the restore command.
 type restoreConfig struct {
 	to        string
 	node      uint32
@@ -292,9 +296,10 @@ func (a *app) restore(c *restoreConfig, name string) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	tmp, err := os.MkdirTemp(filepath.Dir(to), ".restore-*") // on the disk that the data goes to
+	tmp, err := os.MkdirTemp(filepath.Dir(to), ".restore-*") // prefer the disk that will hold the data directory
 	if err != nil {
-		tmp, err = os.MkdirTemp("", "paxbench-restore-*") // the directory may be a volume, in a place that cannot be written
+		// the data directory may be a mounted volume whose parent is read-only
+		tmp, err = os.MkdirTemp("", "paxbench-restore-*")
 	}
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -319,7 +324,8 @@ func (a *app) restore(c *restoreConfig, name string) error {
 	return nil
 }
 
-// unpackBackup writes the snapshots into a directory.
+// unpackBackup reads a backup archive. It extracts the snapshots into dir and returns their paths, the description of
+// each group, and the final entry.
 func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []string, end backupEnd, err error) {
 	whole := false
 	for r := tar.NewReader(in); ; {

@@ -15,13 +15,14 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// bound is what a setting may be, wherever it comes from. In the packages below a zero is a default; whoever types one means
-// it, and must not be given something else.
+// A bound is the valid range of a numeric setting, whether the value comes from a flag, the environment or a file. The
+// library packages treat zero as "use the default", so without this check a user who types 0 would silently get another
+// value.
 type bound struct {
 	flag  string
 	least float64
-	most  float64 // 0: no bound
-	want  string  // the way out
+	most  float64 // upper limit, or 0 if there is none
+	want  string  // advice that is appended to the error message
 }
 
 const (
@@ -29,7 +30,8 @@ const (
 	day  = 24 * hour
 )
 
-// bounds are of settings whose own packages would take them for their default, or would refuse them only when nodes start.
+// bounds covers the settings for which the library would replace an invalid value by its default, or would reject it
+// only once the nodes start.
 var bounds = []bound{
 	{"clients", 1, load.ClientsMax, "give how many clients there are"},
 	{"inflight", 1, 1 << 22, "give how many operations a client has outstanding"},
@@ -69,12 +71,13 @@ var bounds = []bound{
 	{"to", 0, 1e9, "operations per second, or 0 for no end"},
 }
 
-// checkBounds reports the settings out of their bounds that somebody gave, all of them.
+// checkBounds returns an error that lists every setting that the user set to a value outside its bound.
 func checkBounds(flags *pflag.FlagSet) error {
 	var errs []error
 	for _, b := range bounds {
 		f := flags.Lookup(b.flag)
-		if f == nil || !f.Changed || f.Value.String() == f.DefValue { // a default may stand for what the command chooses
+		if f == nil || !f.Changed || f.Value.String() == f.DefValue {
+			// a default may be out of range, to mean "let the command choose"
 			continue
 		}
 		v, ok := read(f.Value)
@@ -88,7 +91,8 @@ func checkBounds(flags *pflag.FlagSet) error {
 	return nil
 }
 
-// read gives a value's number; not ok: it is a word, which its own parser has taken.
+// numericValue returns a flag's value as a number. ok is false if the value is not numeric; the flag's own parser has
+// then checked it.
 func read(value pflag.Value) (v float64, ok bool) {
 	text := value.String()
 	switch value.Type() {
@@ -103,7 +107,7 @@ func read(value pflag.Value) (v float64, ok bool) {
 	return v, err == nil
 }
 
-// span is the bounds in words, for a type of flags.
+// describe returns the range as text, formatted for a flag of the given pflag type.
 func (b *bound) span(of string) string {
 	form := func(v float64) string {
 		switch of {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// certConfig are the flags of cert.
+// certConfig holds the flags of the cert command.
 type certConfig struct {
 	dir   string
 	nodes uint32

@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newChild is a process that runs and probes start for themselves. It is told everything on standard input.
+// newChild returns a hidden command that benchmark runs and machine probes start as a helper process. The helper reads
+// its configuration from standard input.
 func newChild(a *app, name string, work func(context.Context, io.Reader, io.Writer) error) *cobra.Command {
 	return &cobra.Command{Use: name, Hidden: true, Args: noArgs, RunE: func(*cobra.Command, []string) error {
 		a.begin()

@@ -23,12 +23,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// compareConfig are the flags of compare.
+// compareConfig holds the flags of the compare command.
 type compareConfig struct {
 	*experimentConfig
-	flags    [2]string // of each side
+	flags    [2]string // the values of --a and --b
 	binaries [2]string
-	names    [2]string // what they are called; "": programs and flags
+	names    [2]string // labels for the report; an empty one is derived from the side's binary and flags
 	rounds   int
 	most     int
 	limit    time.Duration
@@ -38,10 +38,10 @@ type compareConfig struct {
 	lockstep int
 	force    bool
 	options  compare.Options
-	pinned   []*os.File // programs of the sides, open until the end
+	pinned   []*os.File // the sides' executables, held open until the comparison ends
 }
 
-// Runs of a comparison are short and many: what differs from one to the next is what intervals are made of.
+// A comparison uses many short runs, because its confidence intervals are computed from the variation between runs.
 const (
 	compareDuration = 4 * time.Second
 	compareWarmup   = time.Second
@@ -119,7 +119,7 @@ Flags that are not --a or --b hold for both sides. Exit codes: 0 no regression s
 	return cmd
 }
 
-// parseShare reads 3% or 0.03.
+// parseShare parses a fraction below 1, written as 3% or 0.03.
 func parseShare(text string) (float64, error) {
 	number, percent := strings.CutSuffix(text, "%")
 	v, err := strconv.ParseFloat(number, 64)
@@ -146,7 +146,8 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 	if len(paths) != 2 {
 		return usagef("compare needs two recorded files or folders; there are %d", len(paths))
 	}
-	if err := a.checkOutputs(&c.output, &bench.Config{Cluster: bench.Remote}); err != nil { // no run needs a directory
+	if err := a.checkOutputs(&c.output, &bench.Config{Cluster: bench.Remote}); err != nil {
+		// Remote skips the check of the data directory, which is not needed here
 		return err
 	}
 	for _, name := range []string{"a", "b", "binary-a", "binary-b", "rounds"} {
@@ -177,16 +178,16 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 	return a.conclude(r, &c.output, false)
 }
 
-// side is how one side is run.
+// A side describes how to run side A or side B of a comparison.
 type side struct {
-	program        string // as its user calls it
-	binary         string // what is started
+	program        string // the executable's name in messages
+	binary         string // the path that is executed
 	args, lockstep []string
-	sliced         []string // nil: its settings need whole runs
-	profiles       string   // directory; "": none
+	sliced         []string // arguments for sliced mode, or nil if the side's settings require full runs
+	profiles       string   // directory for CPU profiles, or empty for no profiles
 	settings       bench.Config
 	label          string
-	runs           int // whole runs so far
+	runs           int // number of profiled runs so far
 }
 
 func (a *app) compareRuns(c *compareConfig) error {
@@ -194,7 +195,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 		return usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two recorded files or folders")
 	}
 	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
-		c.most = c.rounds // so many were asked for
+		c.most = c.rounds // --rounds alone asks for exactly that many pairs
 	}
 	if err := checkSlices(c.slices, c.slice); err != nil {
 		return usagef("%v", err)
@@ -214,7 +215,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 	return a.perform(c.experimentConfig, &p)
 }
 
-// comparison is the plan of a comparison of runs.
+// comparison is the experiment.Plan that measures two sides and compares them.
 type comparison struct {
 	*compareConfig
 	sides [2]side
@@ -240,7 +241,7 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 	}
 	if p.slices > 0 && a.sliceable(p.env, l.Log) && b.sliceable(p.env, l.Log) {
 		plan.Slices = p.slices
-		if plan.Gates == nil { // results of slices do not tell whether the loop was open
+		if plan.Gates == nil { // slice results do not record whether the load was an open loop
 			plan.Gates = compare.DefaultGates(a.settings.Load.Rate > 0)
 		}
 		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
@@ -261,7 +262,7 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 	return r, nil
 }
 
-// whole gives the arguments of a whole run.
+// runArgs returns the arguments for a full (unsliced) run.
 func (s *side) whole(o compare.Order) []string {
 	args := s.args
 	if o.Lockstep {
@@ -278,14 +279,15 @@ func (s *side) whole(o compare.Order) []string {
 	return args
 }
 
-// How long clusters take besides the load, on a machine that is not busy: to start, to be read back, to restart and to end.
+// These constants estimate a run's overhead on an idle machine: the time to start the cluster, read the writes back,
+// restart it and stop it.
 const (
-	lockstepTime = 2500 * time.Millisecond // the load, too
+	lockstepTime = 2500 * time.Millisecond // includes the load itself
 	wholeTime    = 3 * time.Second
-	slicedTime   = 4 * time.Second // two clusters at a time
+	slicedTime   = 4 * time.Second // for both clusters together
 )
 
-// length estimates how long a comparison takes at most.
+// estimate returns an approximate upper limit for the duration of the comparison.
 func (c *compareConfig) length(sliced bool) time.Duration {
 	pair := 2 * (c.Load.Warmup + c.Load.Duration + wholeTime)
 	if sliced {
@@ -300,12 +302,12 @@ func (c *compareConfig) length(sliced bool) time.Duration {
 	}
 	all := pairs + 2*time.Duration(c.lockstep)*lockstepTime
 	if !sliced {
-		all += pair // the warm-up
+		all += pair // the first pair is a warm-up and is discarded
 	}
 	return all.Round(10 * time.Second)
 }
 
-// sliceable reports whether a side can be driven in slices. Older programs cannot.
+// sliceable reports whether the side can run in slices. Older binaries lack the slices command.
 func (s *side) sliceable(env []string, log func(string, ...any)) bool {
 	if s.sliced == nil {
 		return false
@@ -319,11 +321,11 @@ func (s *side) sliceable(env []string, log func(string, ...any)) bool {
 	return true
 }
 
-// ownLoad are the flags for which a lockstep run has values of its own.
+// lockstepOverrides lists the flags that a lockstep run does not take from the user.
 var ownLoad = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo", "seed", "profile"}
 
-// side makes the arguments of one side. It reads them as the side's run will, so that mistakes are found before anything
-// starts. It knows the flags of this program only, also where the side is another one.
+// side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
+// anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
 func (c *compareConfig) side(i int) (side, error) {
 	name := string("ab"[i])
 	s := side{program: "paxbench", binary: cluster.SelfBinary, label: c.flags[i]}
@@ -366,8 +368,8 @@ func (c *compareConfig) side(i int) (side, error) {
 	return s, nil
 }
 
-// pin opens the program and gives a path to it that a rebuild during the comparison does not change. Scripts keep their path,
-// because they may look for files beside them.
+// pin opens an executable and returns a /proc path to the open file, so that a rebuild during the comparison does not
+// change what is measured. A script keeps its own path, because it may look for files next to itself.
 func (c *compareConfig) pin(path string) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -375,7 +377,7 @@ func (c *compareConfig) pin(path string) (string, error) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return path, nil // it may be executable all the same
+		return path, nil // a file may be executable without being readable
 	}
 	magic := make([]byte, len(elf.ELFMAG))
 	if _, err := io.ReadFull(f, magic); err != nil || string(magic) != elf.ELFMAG {

@@ -6,7 +6,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// configFlags gives a command the two sources of settings besides its flags, and runs it with all of them in place.
+// configFlags adds --config and --print-config to cmd. It sets cmd.RunE to a function that applies the settings from
+// the environment and the configuration file, checks them, and then calls run.
 func configFlags(cmd *cobra.Command, a *app, run func() error) {
 	file := cmd.Flags().String("config", "", "YAML file of settings, one 'flag-name: value' per line")
 	printOnly := cmd.Flags().Bool("print-config", false, "print the effective settings as a --config file and end")

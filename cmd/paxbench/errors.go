@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Exit codes: the contract of the command line.
+// Exit codes. Scripts depend on them, so they never change.
 const (
 	exitOK          = 0
 	exitRuntime     = 1
@@ -20,12 +20,13 @@ const (
 	exitRegression  = 4
 	exitViolated    = 5
 	exitInvalid     = 6
-	exitAttention   = 7 // status: the cluster works, and something needs attention
-	exitNoWrites    = 8 // status: the cluster accepts no writes
+	exitAttention   = 7 // from status: the cluster works, but something needs attention
+	exitNoWrites    = 8 // from status: the cluster does not accept writes
 	exitInterrupted = 130
 )
 
-// codeError is an error with an exit code of its own. A nil err exits without a message: the report has said it.
+// A codeError is an error that carries an exit code. If err is nil, no message is printed, because the report has
+// already explained the outcome.
 type codeError struct {
 	code int
 	err  error
@@ -40,18 +41,19 @@ func (e *codeError) Error() string {
 
 func (e *codeError) Unwrap() error { return e.err }
 
-// usagef is a mistake of the caller: exit 2.
+// usagef returns a usage error, which exits with code 2.
 func usagef(format string, args ...any) error {
 	return &codeError{exitUsage, fmt.Errorf(format, args...)}
 }
 
-// noArgs refuses arguments. Cobra's own check would call them unknown commands.
+// noArgs rejects positional arguments. It replaces cobra.NoArgs, which would report them as unknown commands.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	hint := ""
-	cmd.Flags().Visit(func(f *pflag.Flag) { // a flag whose value may be left out, as in --watch 5s
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		// in "--watch 5s" the 5s becomes an argument, because the flag's value is optional
 		if f.NoOptDefVal != "" && f.Value.Type() != "bool" {
 			hint = fmt.Sprintf("; to give it to --%s write --%[1]s=%s", f.Name, args[0])
 		}
@@ -59,7 +61,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return usagef("%s takes no argument, got %q%s", cmd.CommandPath(), args[0], hint)
 }
 
-// oneArg demands exactly one argument, which what describes.
+// oneArg requires exactly one positional argument. The error message describes the argument as what.
 func oneArg(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != 1 {
@@ -69,7 +71,8 @@ func oneArg(what string) cobra.PositionalArgs {
 	}
 }
 
-// exitCode gives the code of an error from a command. ran says that the command line was understood.
+// exitCode returns the exit code for a command's error. ran is true if the command line was accepted and the command
+// started its work.
 func exitCode(err error, ran bool) int {
 	var coded *codeError
 	switch {
@@ -83,7 +86,8 @@ func exitCode(err error, ran bool) int {
 	return exitRuntime
 }
 
-// didYouMean names the known words that begin with what was typed, or those nearest to it; "" if none is near.
+// didYouMean returns a "; did you mean ...?" suffix that suggests up to three known words that start with typed or are
+// spelled similarly. It returns "" if no word is close.
 func didYouMean(typed string, known []string) string {
 	all := &cobra.Command{}
 	for _, word := range known {

@@ -11,14 +11,15 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// experimentConfig are the flags of a command that makes several runs, or one with many faults: those of run, and its own.
+// experimentConfig holds the flags of an experiment: a command that makes several runs, or one run with many faults. An
+// experiment accepts the flags of the run command as well as its own.
 type experimentConfig struct {
 	runConfig
 	fs   *pflag.FlagSet
-	many bool // short runs, whose intervals are shown only with --verbose
+	many bool // the experiment makes many short runs, so per-run progress is shown only with --verbose
 }
 
-// newExperiment begins such a command. Its own flags come first in its help.
+// newExperiment returns the default configuration for the experiment command cmd.
 func newExperiment(cmd *cobra.Command, name string) *experimentConfig {
 	c := &experimentConfig{fs: cmd.Flags()}
 	c.Config = bench.DefaultConfig()
@@ -29,7 +30,8 @@ func newExperiment(cmd *cobra.Command, name string) *experimentConfig {
 	return c
 }
 
-// experiment gives the command the flags of run, and has it carry out the plan that is made when all flags are read.
+// experiment adds the flags of the run command to cmd. When cmd executes, it calls plan after all settings have been
+// read, and runs the resulting plan. file is the description of --output, or empty to omit that flag.
 func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, plan func() (experiment.Plan, error)) *cobra.Command {
 	settingFlags(c.fs, &c.Config)
 	pageFlags(c.fs, &c.output, file)
@@ -44,7 +46,7 @@ func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, p
 	return cmd
 }
 
-// perform carries out a plan. What is wrong with it or its settings is said before anything starts.
+// runPlan runs an experiment. It reports invalid plans and settings before it starts anything.
 func (a *app) perform(c *experimentConfig, plan experiment.Plan) error {
 	if err := a.checkOutputs(&c.output, &c.Config); err != nil {
 		return err
@@ -67,8 +69,8 @@ func (a *app) perform(c *experimentConfig, plan experiment.Plan) error {
 	return a.conclude(r, &c.output, stopped && !c.many)
 }
 
-// conduct does what all runs need around them: it looks for what killed ones have left, watches for signals and shows
-// progress, counted against the settings planned. It reports whether a signal has ended the load.
+// supervise calls run with the setup that every benchmark needs: it checks for data left by killed runs, handles
+// signals, and shows progress relative to the planned duration. It reports whether a signal stopped the load.
 func (a *app) conduct(c *runConfig, planned *bench.Config, many bool, run func(context.Context, *progress) error) (stopped bool, err error) {
 	a.begin()
 	if c.Cluster != bench.Remote {
@@ -89,8 +91,8 @@ func (a *app) conduct(c *runConfig, planned *bench.Config, many bool, run func(c
 	return isClosed(stop), runError(err)
 }
 
-// conclude writes the record to the file that was asked for, and the report to standard output. The verdict decides the exit
-// code.
+// finish writes the record to the --output file and the report to standard output. The returned error carries the exit
+// code for the verdict.
 func (a *app) conclude(r experiment.Record, o *outputConfig, stopped bool) error {
 	a.keep(r, o)
 	if err := writePage(a.out, r, o.format, o.noColor); err != nil {
@@ -102,7 +104,8 @@ func (a *app) conclude(r experiment.Record, o *outputConfig, stopped bool) error
 
 var pageFormats = []string{"text", "json", "markdown"}
 
-// pageFlags say where a report that has no form for other programs goes; file "": its record has no file.
+// pageFlags adds the output flags for a command whose report can be text, JSON or Markdown. file is the description of
+// --output, or empty to omit that flag.
 func pageFlags(fs *pflag.FlagSet, o *outputConfig, file string) {
 	o.format = "text"
 	if file != "" {
@@ -112,7 +115,7 @@ func pageFlags(fs *pflag.FlagSet, o *outputConfig, file string) {
 	progressFlags(fs, o)
 }
 
-// seed is the seed that was given, or one for this time.
+// seed returns the value of --seed. If none was given, it picks one at random and stores it.
 func (c *experimentConfig) seed() uint64 {
 	if c.Load.Seed == 0 {
 		c.Load.Seed = rand.Uint64() >> 1

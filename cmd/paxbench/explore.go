@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/sim/explore"
 )
 
-// explore visits every state of a scope. ^C ends it and says how far it came.
+// explore visits every reachable state of the selected scope. On Ctrl-C it stops and reports how far it got.
 func (a *app) explore(c *simConfig) error {
 	if c.explore == "list" {
 		for _, s := range explore.Scopes() {

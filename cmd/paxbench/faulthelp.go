@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newFaultHelp is a topic of help: a command that does nothing.
+// newFaultHelp returns the "faults" help topic, which cobra represents as a command without a Run function.
 func newFaultHelp() *cobra.Command {
 	var b strings.Builder
 	b.WriteString(`A fault is kind[:target][:name=value,...]@at+duration, several make a timeline:
@@ -20,6 +20,6 @@ acknowledged and when the rate was back to 95%, how many operations failed or ar
 lengthened the waits of all operations together (extra latency). Lost writes are looked for in all replicas at the end.
 
 `)
-	_ = cluster.WriteFaultHelp(&b) // into memory: it cannot fail
+	_ = cluster.WriteFaultHelp(&b) // writing to a strings.Builder cannot fail
 	return &cobra.Command{Use: "faults", Short: "What --fault can do: kinds, targets, parameters", Long: b.String()}
 }

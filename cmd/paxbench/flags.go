@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// engineFlags are the settings that all nodes of a cluster share; defaults are in s.
+// engineFlags adds the flags for the settings that all nodes of a cluster share. The current values in s are the
+// defaults.
 func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 	fs.Var(&choice{value: &s.Mode, choices: cluster.Protocols}, "mode",
 		"protocol: multi (prepare once, a stable leader), basic (every slot runs both phases, every node proposes) or fast (prepare once, every node sends values straight to the acceptors)")
@@ -37,7 +38,7 @@ func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 	fs.Var(size[int64]{&s.SegmentBytes}, "segment-bytes", "size of a log segment, which is allocated as a whole; the first ones of a new log are smaller")
 }
 
-// loadFlags describe the load; defaults are in c.
+// loadFlags adds the flags that describe the load. The current values in c are the defaults.
 func loadFlags(fs *pflag.FlagSet, c *load.Config) {
 	fs.IntVar(&c.Clients, "clients", c.Clients, "client sessions, each with a connection of its own")
 	fs.BoolVar(&c.OneNode, "one-node", c.OneNode, "all clients start at the same node; otherwise they are spread over the nodes, which matters where every node proposes")
@@ -62,12 +63,13 @@ func loadFlags(fs *pflag.FlagSet, c *load.Config) {
 	fs.Uint64Var(&c.Seed, "seed", c.Seed, "fixes keys, values, arrivals and which follower a fault hits, but not the timing; 0: drawn and reported")
 }
 
-// spec is a flag whose value has a text form that parse reads and String writes.
+// spec returns a flag value for a type that is parsed by parse and printed by its String method.
 func spec[T fmt.Stringer](value *T, kind string, parse func(string) (T, error)) *parsed[T] {
 	return &parsed[T]{text: (*value).String(), kind: kind, value: value, parse: parse}
 }
 
-// parseClusterID reads a flag: a whole number other than 0.
+// parseClusterID parses a cluster ID, which is a positive integer. It rejects leading zeros, because an earlier release
+// read them as octal.
 func parseClusterID(text string) (uint64, error) {
 	if input.Decimal(text) != text {
 		return 0, fmt.Errorf("write it without the zeros ahead; a cluster that was started with them under commit 994317a has the octal number, as in 8 for 010")

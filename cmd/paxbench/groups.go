@@ -29,7 +29,7 @@ All acknowledged writes are read back at the end. The defaults take about seven 
   paxbench groups --counts 1,64 --slices 20 -o groups.json`,
 	}
 	c := newExperiment(cmd, "groups")
-	c.Load.Duration = 4 * time.Second // with thousands of groups a write takes a second
+	c.Load.Duration = 4 * time.Second // with thousands of groups, a single write can take a second
 	fs := c.fs
 	fs.Var(&parsed[[]int]{text: "1,16,256,4096", kind: "numbers", value: &p.Counts, parse: parseCounts}, "counts", "how many groups the clusters have, one after the other, as in 1,16")
 	fs.IntVar(&p.Slices, "slices", p.Slices, "slices of load on each cluster, each --duration long")

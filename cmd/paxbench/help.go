@@ -9,14 +9,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Help texts are broken into lines where they are shown, so that they fit the terminal.
+// Help texts are wrapped at run time to fit the terminal.
 
 const (
 	helpNarrow = 80
-	helpWide   = 120 // also if the width is not known
+	helpWide   = 120 // also used if the terminal's width is unknown
 )
 
-// helpWidth is the length of lines of help that goes to w.
+// helpWidth returns the line width for help that is written to w.
 func helpWidth(w io.Writer) int {
 	if columns, _ := terminal(w); columns > 0 {
 		return min(max(columns, helpNarrow), helpWide)
@@ -24,7 +24,7 @@ func helpWidth(w io.Writer) int {
 	return helpWide
 }
 
-// fitHelp breaks the help of all commands into lines of a width.
+// fitHelp wraps the help of all commands at width.
 func fitHelp(root *cobra.Command, width int) {
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", width)))
 	for _, cmd := range commands(root) {
@@ -32,13 +32,15 @@ func fitHelp(root *cobra.Command, width int) {
 	}
 }
 
-// helpItem matches the beginning of a line of a list: its indentation, and a name if blanks part it from what follows.
+// helpItem matches the start of a list item: its indentation, and its label if two or more spaces separate the label
+// from the text.
 var helpItem = regexp.MustCompile(`^ +(\S+( \S+)*  +)?`)
 
-// fill breaks paragraphs into lines of a width. An indented line begins an item, and lines below its text continue it.
+// fill wraps the paragraphs of text at width. An indented line starts a list item, and following lines that are aligned
+// with the item's text continue it.
 func fill(text string, width int) string {
 	var out strings.Builder
-	indent, column := -1, 0 // of the paragraph or item under way; -1: none
+	indent, column := -1, 0 // indent is -1 between paragraphs
 	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, "\n")
 		head := helpItem.FindString(line)

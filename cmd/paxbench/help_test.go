@@ -13,7 +13,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// accept runs a command line up to where the command would begin to work. It gives what is wrong with the line; "": nothing.
+// accept runs a command line up to the point where the command would start its work. It returns the error output, or ""
+// if the command line is valid.
 func accept(args ...string) (mistake string) {
 	type begun struct{}
 	var out, errs bytes.Buffer
@@ -30,7 +31,8 @@ func accept(args ...string) (mistake string) {
 	return "it ended before it began: " + errs.String()
 }
 
-// examples are the command lines of a command's help, without the program's name and without what a shell does with the output.
+// examples returns the example command lines in a command's help, without the program name and without pipes or
+// redirections.
 func examples(t *testing.T, cmd *cobra.Command) (lines [][]string) {
 	t.Helper()
 	shell := regexp.MustCompile(` (<|>|&&|\|) .*`)
@@ -46,7 +48,7 @@ func examples(t *testing.T, cmd *cobra.Command) (lines [][]string) {
 	return lines
 }
 
-// certificates makes those that examples name, in certs/.
+// certificates creates the certificates that the examples refer to, in certs/.
 func certificates(t *testing.T) {
 	t.Helper()
 	if code, _, errs := call(nil, "cert", "--dir", "certs", "--nodes", "3"); code != exitOK {
@@ -54,8 +56,8 @@ func certificates(t *testing.T) {
 	}
 }
 
-// An example that does not work, or a value that the help names and the command refuses, sends people away. Nothing is started
-// here: each line goes as far as a command checks what it was given.
+// TestHelpIsTrue checks that every example in the help, and every value that a flag's description mentions, is
+// accepted. It starts nothing: each command only runs until it has validated its arguments.
 func TestHelpIsTrue(t *testing.T) {
 	record, err := os.ReadFile("../../results/nodes-3.json")
 	if err != nil {
@@ -80,7 +82,7 @@ func TestHelpIsTrue(t *testing.T) {
 	}
 	t.Chdir(dir)
 	certificates(t)
-	// "0: as many as needed", "-1: none": a value that stands for something else.
+	// Descriptions give special values in the form "0 means ..." or "-1 for ...".
 	special := regexp.MustCompile(`(?:^|[;:,] )(0s?|-1): `)
 	asIn := regexp.MustCompile(`as in (?:'([^']+)'|(\S+?)[;:,.)]?(?: |$))`)
 	tried := 0
@@ -136,12 +138,12 @@ func TestHelpIsTrue(t *testing.T) {
 	}
 }
 
-// What --print-config prints must mean the same when --config reads it: also where nothing was given, a word is one that YAML knows,
-// or a command refuses what it decides itself.
+// TestPrintedConfigIsRead checks that --config reads the output of --print-config back with the same meaning. It covers
+// defaults, values that are special in YAML, and settings that a command rejects when they are given explicitly.
 func TestPrintedConfigIsRead(t *testing.T) {
 	t.Parallel()
 	odd := filepath.Join(t.TempDir(), "it's #1:\tnull")
-	more := map[string][]string{ // beside the defaults
+	more := map[string][]string{ // flags to try in addition to the defaults
 		"run":           {"--sm", "null", "--ops", "1000", "--data-dir", odd, "--value-size", "list:16,64", "--slo", "p99<5ms", "--fault", "kill:leader@1s+1s"},
 		"load":          {"--targets", "127.0.0.1:1,127.0.0.1:2", "--cluster-id", "7", "--sm", "null"},
 		"serve":         {"--peers", "1=a:1,2=b:2", "--cluster-id", "0x1f", "--data-dir", "null", "--join"},
@@ -183,8 +185,8 @@ func TestPrintedConfigIsRead(t *testing.T) {
 	}
 }
 
-// A default that another build has printed is a setting here, if the default is another one by now. Written by hand, a default is
-// one too: who writes it means it.
+// TestPrintedDefaults checks when a line of a configuration file counts as explicitly set. A line marked "# default"
+// does if this build's default is different. An unmarked line always does, even if its value equals the default.
 func TestPrintedDefaults(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "c.yaml")
@@ -199,7 +201,8 @@ func TestPrintedDefaults(t *testing.T) {
 	}
 }
 
-// Lines that the terminal breaks destroy the lists in a help text. No word may be lost where they are broken before.
+// TestHelpFits checks that help texts can be wrapped to a narrow terminal without overlong lines, lost words or broken
+// lists.
 func TestHelpFits(t *testing.T) {
 	t.Parallel()
 	for _, cmd := range commands(newRoot(&app{err: &bytes.Buffer{}})) {

@@ -20,18 +20,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// monitor serves a node's metrics and its health over HTTP. It is there before the node is, because a long log takes time to read.
+// A monitor serves a node's metrics and health checks over HTTP. It starts before the node does, so that health checks
+// are answered while the node replays a long log.
 type monitor struct {
 	addr     string
 	close    func()
 	registry *prometheus.Registry
-	node     atomic.Pointer[engine.Node] // nil: it is being started
+	node     atomic.Pointer[engine.Node] // nil while the node is starting
 }
 
-// monitorLimit is how long one answer may take.
+// monitorTimeout limits the time to read an HTTP request and to write its response.
 const monitorLimit = 10 * time.Second
 
-// serveHTTP begins to serve at an address.
+// serveHTTP starts a monitor that listens on addr.
 func serveHTTP(addr string) (m *monitor, err error) {
 	m = &monitor{registry: prometheus.NewRegistry()}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -44,7 +45,7 @@ func serveHTTP(addr string) (m *monitor, err error) {
 	return m, err
 }
 
-// say answers a probe.
+// writeHealth answers a health check with 200 if err is nil, and with 503 otherwise.
 func say(w http.ResponseWriter, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -53,15 +54,15 @@ func say(w http.ResponseWriter, err error) {
 	io.WriteString(w, "ok\n")
 }
 
-// watch has the node's metrics and its health served from now on.
+// attach starts serving the metrics and health of node.
 func (m *monitor) watch(c *serveConfig, node *engine.Node) {
 	labels := prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10), "node": strconv.FormatUint(uint64(c.node), 10)}
 	prometheus.WrapRegistererWith(labels, m.registry).MustRegister(prom.New(node))
 	m.node.Store(node)
 }
 
-// healthy reports whether the process should be left alone. A node that waits, for a disk, the other nodes or its vote, is healthy: starting it again
-// would not help.
+// healthy returns an error if the process should be restarted. A node that is waiting for its disk, for other nodes or
+// for recovery counts as healthy, because a restart would not help.
 func (m *monitor) healthy() error {
 	if n := m.node.Load(); n != nil {
 		return n.Err()
@@ -76,8 +77,8 @@ func (m *monitor) ready() error {
 	return errors.New("the node starts: it reads its log")
 }
 
-// servePprof serves the profiles on a mux of its own: importing the package also puts them on the default one, which
-// nothing serves.
+// servePprof serves runtime profiles on addr. It uses its own mux; net/http/pprof also registers on the default mux,
+// but this program never serves that one.
 func servePprof(addr string) (stop func(), at string, err error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
@@ -86,7 +87,8 @@ func servePprof(addr string) (stop func(), at string, err error) {
 	return listenAndServe("--pprof", addr, &http.Server{Handler: mux})
 }
 
-// listenAndServe serves at the address that a flag names. stop gives answers under way a second to finish.
+// listenAndServe starts server on addr, which is the value of the named flag. The returned stop function gives requests
+// in progress one second to finish.
 func listenAndServe(flag, addr string, server *http.Server) (stop func(), at string, err error) {
 	l, err := net.Listen("tcp", addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -99,7 +101,7 @@ func listenAndServe(flag, addr string, server *http.Server) (stop func(), at str
 	server.BaseContext = func(net.Listener) context.Context { return ctx }
 	go server.Serve(l)
 	return func() {
-		end() // a profile under way is sent as far as it is
+		end() // ends a running profile early, so that its response is still sent
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		if server.Shutdown(ctx) != nil {

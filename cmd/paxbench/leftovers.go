@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// answerLimit is how long a question may hold up a run: perhaps nobody is there.
+// promptTimeout limits how long a prompt delays a run, because the terminal may be unattended.
 const answerLimit = 10 * time.Second
 
-// leftovers names what killed runs have left in the data directory. At a terminal it offers to remove it.
+// leftovers warns about data that killed runs left in dataDir. On a terminal it offers to remove the data.
 func (a *app) leftovers(dataDir string) {
 	all := bench.Leftovers(dataDir)
 	if len(all) == 0 {
@@ -50,8 +50,8 @@ func (a *app) leftovers(dataDir string) {
 	}
 }
 
-// asks reports whether somebody can be asked: input and messages are a terminal's, and we are not in its background, where reading
-// would stop us.
+// canPrompt reports whether the user can be asked a question. Standard input and standard error must be terminals, and
+// the process must be in the foreground, because reading from the terminal suspends a background process.
 func (a *app) asks() bool {
 	in, ok := a.in.(*os.File)
 	if !ok || !isTerminal(in) || !isTerminal(a.err) {
@@ -61,7 +61,7 @@ func (a *app) asks() bool {
 	return err == nil && front == unix.Getpgrp()
 }
 
-// answer reads a line from the terminal; "" if none comes in time.
+// readAnswer reads a line from the terminal. It returns "" if no line arrives within limit.
 func (a *app) answer(limit time.Duration) string {
 	in := a.in.(*os.File)
 	ready := []unix.PollFd{{Fd: int32(in.Fd()), Events: unix.POLLIN}}

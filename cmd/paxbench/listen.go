@@ -12,17 +12,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Where a node listens. Without --listen it is at this node's address in --peers, which on its own machine may lead elsewhere than on others, or
-// nowhere.
+// This file diagnoses problems with a node's listen address. Without --listen, a node listens on its own address from
+// --peers. On the node's own machine, that host name may resolve differently than on other machines, or not at all.
 
-// anyAddr is the address to listen on that is reached under every name of this machine.
+// wildcardListenFlag returns the --listen flag that would make the node listen on all interfaces.
 func (c *serveConfig) anyAddr() string {
 	_, port, _ := net.SplitHostPort(c.listen)
 	return "--listen 0.0.0.0:" + port
 }
 
-// warnOfLoopback tells that nobody else reaches the node, if its name leads to this machine's loopback, as Debian's /etc/hosts has it. A
-// cluster whose nodes all have one name runs on one machine.
+// warnOfLoopback warns that other machines cannot reach the node if its host name resolved to a loopback address, as it
+// does with Debian's default /etc/hosts. There is no warning if the cluster has several nodes that all use the same
+// host, because they then share a machine.
 func (c *serveConfig) warnOfLoopback(at net.Addr, logger *slog.Logger) {
 	own := hostOf(c.peers[wire.NodeID(c.node)])
 	tcp, ok := at.(*net.TCPAddr)
@@ -45,13 +46,14 @@ func hostOf(addr string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// isLoopback reports whether a host is this machine by its very name.
+// isLoopback reports whether host is a loopback address or a localhost name, without resolving it.
 func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return err == nil && ip.IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
-// explainListen says what to do if the address to listen on is none of this machine's; "": that is not what is wrong.
+// explainListen returns advice if err means that the listen address does not belong to this machine. For any other
+// error it returns "".
 func (c *serveConfig) explainListen(err error) string {
 	var name *net.DNSError
 	what := ""

@@ -10,18 +10,19 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 )
 
-// syncsFor is long enough to tell a disk from one that writes nothing.
+// syncProbeTime is how long fsync calls are timed at startup. It is long enough to detect a disk that ignores fsync.
 const syncsFor = 10 * time.Millisecond
 
-// warnOfMachine warns of what the operator of a node may not know of its machine: a disk that keeps nothing, and a quota that pauses
-// the node.
+// warnOfMachine logs warnings about risks that the operator may have overlooked: connections without TLS, a disk that
+// does not make writes durable, and a CPU quota that throttles the node.
 func warnOfMachine(c *serveConfig, logger *slog.Logger) {
 	if c.tls == "" || c.plainToo {
 		logger.Warn("whoever reaches this node's port may read, write and change the members: connections without TLS are accepted", "node", c.node)
 	}
 	if policy, err := wal.ParsePolicy(c.settings.Fsync); err == nil && policy.Mode != wal.Never {
 		disk, _ := env.DiskOf(c.dir)
-		syncs, _ := env.SyncCalls(context.Background(), c.dir, syncsFor) // without them the kind of disk decides
+		// if this fails, Forgets judges by the type of disk alone
+		syncs, _ := env.SyncCalls(context.Background(), c.dir, syncsFor)
 		if why := disk.Forgets(syncs); why != "" {
 			logger.Warn("acknowledged writes do not survive a power loss: "+why, "node", c.node, "data-dir", c.dir)
 		} else if disk.NoBarrier {

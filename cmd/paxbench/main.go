@@ -1,5 +1,6 @@
-// Command paxbench starts clusters of the engine's replicas, drives load, breaks things, checks that nothing was lost,
-// and reports throughput and latency. `paxbench run` is the main job and needs no argument.
+// Command paxbench benchmarks and operates clusters of the Multi-Paxos engine. It starts a cluster, generates load,
+// injects faults, checks that no acknowledged write was lost, and reports throughput and latency. Start with "paxbench
+// run", which needs no arguments.
 package main
 
 import (
@@ -21,19 +22,19 @@ func main() {
 	os.Exit(execute(&app{in: os.Stdin, out: os.Stdout, err: os.Stderr, environ: os.Environ()}, os.Args[1:]))
 }
 
-// app is the process as the commands see it; tests put buffers in.
+// An app holds the standard streams and the environment that commands use. Tests replace the streams with buffers.
 type app struct {
 	in      io.Reader
-	out     io.Writer // results only
-	err     io.Writer // progress, logs, messages
+	out     io.Writer // for results only
+	err     io.Writer // for progress, logs and error messages
 	environ []string
-	ran     bool   // the command line was understood and a command has begun
-	begun   func() // if set, is told of it; tests end a command there
+	ran     bool   // the command line was accepted and the command started its work
+	begun   func() // optional hook that begin calls; tests use it to stop a command before it does any work
 
-	incomplete atomic.Bool // an output could not be written, and its user was told
+	incomplete atomic.Bool // an output file could not be written; the user has been warned
 }
 
-// getenv is the value of an environment variable.
+// getenv returns the value of an environment variable, or "" if it is not set.
 func (a *app) getenv(name string) string {
 	for _, entry := range a.environ {
 		if value, ok := strings.CutPrefix(entry, name+"="); ok {
@@ -47,10 +48,11 @@ func (a *app) warnf(format string, args ...any) {
 	fmt.Fprintf(a.err, "paxbench: "+format+"\n", args...)
 }
 
-// packageNames are what packages begin their errors with. It tells a programmer where an error comes from, and a command's user nothing.
+// packageNames matches the package prefixes in error messages, such as "wal: ". They help a programmer but mean nothing
+// to a user of the command, so they are removed.
 var packageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|snapshot|transport|wal): )+`)
 
-// execute runs one command line and gives its exit code.
+// execute runs one command line and returns its exit code.
 func execute(a *app, args []string) int {
 	root := newRoot(a)
 	root.SetArgs(args)
@@ -117,7 +119,8 @@ Exit codes: 0 ok, 1 runtime error, 2 usage, 3 SLO missed, 4 regression, 5 safety
 	group("Measure:", newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a), newFailover(a), newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newVerify(a))
 	group("Operate a cluster:", newServe(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a), newCert(a), newBackup(a), newRestore(a), newRefound(a), newWAL(a))
 	root.AddCommand(newSim(a), newVersion(a), newFaultHelp())
-	root.AddCommand(newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate), newChild(a, bench.PipePeerCommand, bench.PipePeer)) // hidden
+	// hidden commands
+	root.AddCommand(newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate), newChild(a, bench.PipePeerCommand, bench.PipePeer))
 	helpRefuses(root)
 	for _, cmd := range commands(root) {
 		decimal(cmd.Flags())
@@ -126,7 +129,7 @@ Exit codes: 0 ok, 1 runtime error, 2 usage, 3 SLO missed, 4 regression, 5 safety
 	return root
 }
 
-// commands are a command and all below it.
+// commands returns cmd and all its descendants.
 func commands(cmd *cobra.Command) []*cobra.Command {
 	all := []*cobra.Command{cmd}
 	for _, sub := range cmd.Commands() {
@@ -135,7 +138,8 @@ func commands(cmd *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// helpRefuses has help refuse what there is no help for. Cobra shows that of the whole program instead.
+// rejectUnknownHelpTopics makes "paxbench help X" a usage error if there is no command X. By default cobra prints the
+// top-level help instead.
 func helpRefuses(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	for _, help := range root.Commands() {
@@ -166,7 +170,7 @@ func noSuchCommand(cmd *cobra.Command, args []string) error {
 	return usagef("unknown command %q%s", args[0], didYouMean(args[0], names))
 }
 
-// flagError turns what the flag parser says into a message that names the way out.
+// flagError converts an error from the flag parser into a usage error. For an unknown flag it suggests similar ones.
 func flagError(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	if errors.As(err, &unknown) {
@@ -180,7 +184,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	return usagef("%s: %v", cmd.CommandPath(), plainer(err))
 }
 
-// plainer strips the internals from the errors of numeric flags.
+// explainFlagError rewrites pflag's error for an invalid value as "--flag value: reason".
 func plainer(err error) error {
 	var invalid *pflag.InvalidValueError
 	if !errors.As(err, &invalid) {
@@ -198,13 +202,14 @@ func plainer(err error) error {
 	case "bool":
 		cause = fmt.Errorf("it must be true or false")
 	}
-	// What parsers say of a value by itself begins with it.
+	// Some parsers start their errors with the flag and the value. Don't print those twice.
 	text := strings.TrimPrefix(cause.Error(), "--")
 	text = strings.TrimPrefix(text, fmt.Sprintf("%s %q: ", f.Name, invalid.GetValue()))
 	return fmt.Errorf("--%s %s: %s", f.Name, invalid.GetValue(), text)
 }
 
-// begin marks the end of usage errors that need no code of their own: whatever fails from here is a runtime error.
+// begin marks the point where a command has validated its arguments and starts its work. An error without an explicit
+// exit code is a usage error before this call and a runtime error after it.
 func (a *app) begin() {
 	a.ran = true
 	if a.begun != nil {

@@ -21,49 +21,54 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// membersConfig are the flags of members.
+// membersConfig holds the flags of the members command.
 type membersConfig struct {
 	targets   []string
 	clusterID uint64
 	tls       string
-	nodes     cluster.Nodes // how they are reached
+	nodes     cluster.Nodes // derived from targets, clusterID and tls
 	group     uint32
 	timeout   time.Duration
 	format    string
 
 	replica bool
 
-	change string // "add N=HOST:PORT", perhaps with replicaWord, "promote N", "remove N" or "move N=HOST:PORT"; empty: list
+	// change is the requested operation: "add N=HOST:PORT" (optionally followed by replicaSuffix), "promote N", "remove
+	// N" or "move N=HOST:PORT". It is empty for a listing.
+	change string
 }
 
-// replicaWord stands behind "add N=HOST:PORT" if the node is to be a read replica.
+// replicaSuffix follows "add N=HOST:PORT" to add the node as a read replica.
 const replicaWord = " replica"
 
-// Outcomes of a change. A refusal is of the first kind.
+// Outcomes of a membership change. A rejected change is "not done".
 const (
 	outcomeNotDone = "not done"
 	outcomeUnknown = "unknown"
 	outcomeDone    = "done"
 )
 
-// membersAnswer is the JSON of members. Of a list it has no change and no outcome.
+// membersAnswer is the JSON output of the members command. Change and Outcome are empty for a listing.
 type membersAnswer struct {
-	SchemaVersion  int                 `json:"schema_version"`
-	Change         string              `json:"change,omitempty"`
-	Outcome        string              `json:"outcome,omitempty"` // "done", "not done", "unknown"
-	Error          string              `json:"error,omitempty"`
-	Node           wire.NodeID         `json:"node"`            // that answered; 0: none did
-	Leader         wire.NodeID         `json:"leader"`          // that it follows; 0: none
-	Configurations []engine.Membership `json:"configurations"`  // that of the next slot, and one that will follow it, if a change is chosen
-	Nodes          []memberState       `json:"nodes,omitempty"` // of a list: who answers
+	SchemaVersion int         `json:"schema_version"`
+	Change        string      `json:"change,omitempty"`
+	Outcome       string      `json:"outcome,omitempty"` // "done", "not done" or "unknown"
+	Error         string      `json:"error,omitempty"`
+	Node          wire.NodeID `json:"node"`   // the node that answered, or 0 if none did
+	Leader        wire.NodeID `json:"leader"` // the leader according to Node, or 0 if it knows none
+	// Configurations holds the configuration in effect for the next slot. If a change is chosen but not yet in effect,
+	// the new configuration follows.
+	Configurations []engine.Membership `json:"configurations"`
+	Nodes          []memberState       `json:"nodes,omitempty"` // which nodes are reachable; only set for a listing
 
-	// Of a cluster with several groups, unless one was asked for. The fields above are of group 1 then, and Outcome may be "partly done".
+	// The following fields are set if the cluster has several groups and --group was not given. The fields above then
+	// describe group 1, and Outcome may be "partly done".
 	Groups     int            `json:"groups,omitempty"`
-	GroupsDone int            `json:"groups_done,omitempty"` // that have the change
-	Unfinished []wire.GroupID `json:"unfinished,omitempty"`  // that have other members than most
+	GroupsDone int            `json:"groups_done,omitempty"` // number of groups in which the change is done
+	Unfinished []wire.GroupID `json:"unfinished,omitempty"`  // groups whose members differ from those of most groups
 }
 
-// membersPause is how long to wait before the leader is looked for again.
+// retryInterval is the pause between attempts to reach a leader.
 const membersPause = 50 * time.Millisecond
 
 func newMembers(a *app) *cobra.Command {
@@ -124,7 +129,7 @@ Exit codes: 0 done, 1 not done or not known, 2 usage, 130 interrupted.`,
 	return cmd
 }
 
-// parseMembersArgs gives the change that is asked for; "": none, a list is.
+// parseMembersArgs returns the requested change in the form of membersConfig.change. It returns "" for a listing.
 func parseMembersArgs(args []string) (string, error) {
 	if len(args) == 0 || len(args) == 1 && args[0] == "list" {
 		return "", nil
@@ -188,7 +193,8 @@ func (a *app) members(c *membersConfig) error {
 	return interrupted(signals, err)
 }
 
-// ask does what is asked for. A change is asked for again only while it is certain that nothing was done.
+// ask lists or changes the members of one group. It retries a change only if the previous attempt certainly had no
+// effect.
 func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
 	if err := c.checkPlace(ctx); err != nil {
 		answer := &membersAnswer{SchemaVersion: 1, Change: c.change, Outcome: outcomeNotDone}
@@ -206,8 +212,8 @@ func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
 	}
 }
 
-// retry pauses after a failed attempt, and reports whether there is time for another. It keeps the most telling error in why:
-// that of an attempt that was cut short says only that.
+// retry pauses after a failed attempt and reports whether there is time for another. It stores err in *why, unless ctx
+// cut the attempt short and *why already holds an earlier, more informative error.
 func retry(ctx context.Context, err error, why *error) bool {
 	if ctx.Err() == nil || *why == nil {
 		*why = err
@@ -220,7 +226,8 @@ func retry(ctx context.Context, err error, why *error) bool {
 	}
 }
 
-// attempt finds the leader and asks it once. again: nothing was done, and it may be otherwise soon.
+// attempt finds the leader and sends it the request once. again is true if the request had no effect and a retry may
+// succeed.
 func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, again bool, err error) {
 	answer = &membersAnswer{SchemaVersion: 1, Change: c.change}
 	if c.change != "" {
@@ -256,7 +263,8 @@ func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, aga
 	return answer, false, err
 }
 
-// explain says of a failed change which kind of failure it is.
+// explain adds to err whether the change certainly failed or may have taken effect. It also records the error in
+// answer.
 func (c *membersConfig) explain(answer *membersAnswer, err error) error {
 	if err == nil {
 		return nil
@@ -274,7 +282,7 @@ func (c *membersConfig) explain(answer *membersAnswer, err error) error {
 	return fmt.Errorf("members %s: certainly not done: %w", c.change, err)
 }
 
-// refusal is what a node says of a refusal, without its wrapping; err if it says nothing.
+// refusal returns the reason that a node gave in body for rejecting a request. It returns err if body holds no reason.
 func refusal(body []byte, err error) error {
 	var said struct{ Error string }
 	if json.Unmarshal(body, &said) == nil && said.Error != "" {
@@ -283,7 +291,7 @@ func refusal(body []byte, err error) error {
 	return err
 }
 
-// text prints the members, one a line, of each configuration.
+// text prints each configuration with one line per member.
 func (m *membersAnswer) text(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	switch {

@@ -19,27 +19,29 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A cluster with several groups has members in each. A sweep makes one change in all of them. It may be cut short at any point: the same
-// command leaves alone the groups that have the change, and goes on with the others.
+// A groupsChange applies one membership change to every group of a cluster, because each group has its own membership.
+// It is safe to interrupt: running the same command again skips the groups that already have the change.
 type sweep struct {
 	c    *membersConfig
-	op   string      // add, promote, remove or move
-	id   wire.NodeID // the node
-	addr string      // where it is to be; empty: not said
+	op   string      // "add", "promote", "remove" or "move"
+	id   wire.NodeID // the node that the change is about
+	addr string      // the node's new address; empty for promote and remove
 
 	mu    sync.Mutex
-	nodes map[string]*client.Node // by address
-	known map[wire.NodeID]string  // where the members are
-	last  wire.NodeID             // that led a group
+	nodes map[string]*client.Node // open connections, by address
+	known map[wire.NodeID]string  // addresses of the members seen so far
+	last  wire.NodeID             // the leader that was found most recently
 }
 
-// sweepers is how many groups are changed at a time. The node that joins gets the state of each.
+// groupsChangeWorkers is the number of groups that are changed concurrently. A joining node must receive the state of
+// each of them.
 const sweepers = 16
 
-// outcomePartly: the change was made in some groups.
+// outcomePartly is the outcome of a change that succeeded in only some groups.
 const outcomePartly = "partly done"
 
-// sweep changes the members of all groups. done is how many have the change now.
+// changeAllGroups applies the change to every group and returns the number of groups that now have it. It calls report
+// periodically with the number done so far.
 func (c *membersConfig) sweep(ctx context.Context, groups int, tell func(done int)) (done int, err error) {
 	if err := c.checkPlace(ctx); err != nil {
 		return 0, err
@@ -60,10 +62,10 @@ func (c *membersConfig) sweep(ctx context.Context, groups int, tell func(done in
 	for i := range order {
 		order[i] = wire.GroupID(i + 1)
 	}
-	if op == "remove" { // it leaves group 1 last: the nodes go by that one when they ask who belongs to the cluster
+	if op == "remove" { // change group 1 last, because nodes use its members to decide who belongs to the cluster
 		order = append(order[1:], 1)
 	}
-	// One group alone first: what is refused there is refused in all.
+	// Change a single group first. If it rejects the change, all the others would too.
 	if err := s.change(ctx, order[0]); err != nil {
 		return 0, err
 	}
@@ -102,14 +104,14 @@ func (c *membersConfig) sweep(ctx context.Context, groups int, tell func(done in
 	return groups, nil
 }
 
-// groupMembers is what a node answers to "members".
+// groupMembers is a node's response to the "members" admin request.
 type groupMembers struct {
 	Leader         wire.NodeID
 	Configurations []engine.Membership
 }
 
-// change makes the change in one group, unless it has it, and returns when it is in force. It is asked for again also when it may have been done: then
-// the group has it, or is changed now.
+// change applies the change to group g and returns once it is in effect. It also retries when the outcome of an attempt
+// is unknown. That is safe because each attempt first checks whether the group already has the change.
 func (s *sweep) change(ctx context.Context, g wire.GroupID) error {
 	ctx, cancel := context.WithTimeout(ctx, s.c.timeout)
 	defer cancel()
@@ -123,7 +125,7 @@ func (s *sweep) change(ctx context.Context, g wire.GroupID) error {
 					return nil
 				}
 				err = errors.New("the change is chosen, and not in force yet")
-			case refused != nil: // and it was not made by an earlier request
+			case refused != nil: // the leader rejected the change, and no earlier request had made it
 				return refused
 			default:
 				var body []byte
@@ -144,7 +146,7 @@ func (s *sweep) change(ctx context.Context, g wire.GroupID) error {
 	}
 }
 
-// has reports whether a configuration has the change.
+// has reports whether configuration m already contains the change.
 func (s *sweep) has(m engine.Membership) bool {
 	at, votes := m.Members[s.id]
 	readsAt, reads := m.ReadReplicas[s.id]
@@ -159,7 +161,8 @@ func (s *sweep) has(m engine.Membership) bool {
 	return (votes || reads) && cmp.Or(at, readsAt) == s.addr
 }
 
-// leader finds the node that leads a group. Those that led others are asked first.
+// leader finds the leader of group g. It starts with the leader that it found last, because that node probably leads
+// other groups too.
 func (s *sweep) leader(ctx context.Context, g wire.GroupID) (*client.Node, groupMembers, error) {
 	s.mu.Lock()
 	last, ids := s.last, slices.Sorted(maps.Keys(s.known))
@@ -209,19 +212,19 @@ func (s *sweep) leader(ctx context.Context, g wire.GroupID) (*client.Node, group
 			s.mu.Unlock()
 			return n, m, nil
 		}
-		if m.Leader != 0 { // it is asked next
+		if m.Leader != 0 { // ask the reported leader next
 			queue = append([]wire.NodeID{m.Leader}, queue...)
 		}
 	}
 	if len(ids) == 0 {
-		for _, addr := range s.c.targets { // they name the members
+		for _, addr := range s.c.targets { // learn the members from the targets, for the next attempt
 			try(0, addr)
 		}
 	}
 	return nil, groupMembers{}, cmp.Or(errors.Join(errs...), errors.New("the group has no leader"))
 }
 
-// node connects to the node at an address, once for all groups.
+// node returns a connection to the node at addr. All groups share the connection.
 func (s *sweep) node(ctx context.Context, addr string) (*client.Node, error) {
 	s.mu.Lock()
 	n := s.nodes[addr]
@@ -245,7 +248,7 @@ func (s *sweep) node(ctx context.Context, addr string) (*client.Node, error) {
 	return n, nil
 }
 
-// drop has the next one connect anew.
+// drop forgets the connection n, so that the next call of node dials addr again.
 func (s *sweep) drop(addr string, n *client.Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -254,7 +257,7 @@ func (s *sweep) drop(addr string, n *client.Node) {
 	}
 }
 
-// askAll does what is asked for in all groups. one does it in the first.
+// askAllGroups is like ask for a cluster with several groups. It changes all groups, and lists the members of group 1.
 func (c *membersConfig) askAll(ctx context.Context, groups int, tell func(string, ...any)) (*membersAnswer, error) {
 	list := *c
 	list.change = ""

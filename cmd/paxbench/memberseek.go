@@ -14,15 +14,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Who leads, and who answers. All nodes are asked at a time, so that dead ones cost their time once, however many there are.
+// This file finds the leader and checks which members are reachable. It queries all nodes concurrently, so that any
+// number of dead nodes costs only one timeout.
 
-// membersAskLimit is how long a node may take to say who it is.
+// nodeReplyTimeout limits how long a node may take to identify itself or to list its members.
 const membersAskLimit = 2 * time.Second
 
-// greeting is what an address said when it was asked who it is.
+// A nodeReply is the result of asking the node at an address to identify itself.
 type greeting struct {
 	addr string
-	node *client.Node // nil: it did not answer
+	node *client.Node // nil if the node did not answer
 	client.Welcome
 	err error
 }
@@ -41,8 +42,9 @@ func (c *membersConfig) greet(ctx context.Context, addr string) (g greeting) {
 	return g
 }
 
-// leader connects to the node that says that it leads. Nodes that the targets name are asked as well: none of the targets may be a member any more.
-// Where nobody leads it is the first that answered: it shows what it knows, and refuses changes, saying why.
+// leader connects to the node that claims to be the leader. It also queries the members that the targets report,
+// because the targets themselves may have been removed. If no node leads, it returns the first one that answered. That
+// node can still list the members, and explains why it rejects a change.
 func (c *membersConfig) leader(ctx context.Context) (*client.Node, client.Welcome, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	greetings := make(chan greeting)
@@ -94,15 +96,15 @@ func (c *membersConfig) leader(ctx context.Context) (*client.Node, client.Welcom
 	return nil, client.Welcome{}, nobody
 }
 
-// memberState is whether a member answers whoever runs the command.
+// memberState records whether a member is reachable from the machine that runs the command.
 type memberState struct {
 	Node    wire.NodeID `json:"node"`
 	Addr    string      `json:"addr"`
 	Answers bool        `json:"answers"`
-	Error   string      `json:"error,omitempty"` // why not
+	Error   string      `json:"error,omitempty"` // why the node is unreachable
 }
 
-// states asks every member of some configurations.
+// states checks the reachability of every member and read replica in the given configurations.
 func (c *membersConfig) states(ctx context.Context, list []engine.Membership) (states []memberState) {
 	addrs := slices.Clone(c.targets)
 	for _, m := range list {
@@ -125,8 +127,9 @@ func (c *membersConfig) states(ctx context.Context, list []engine.Membership) (s
 	return states
 }
 
-// checkPlace refuses a change that would put a node where another one answers: the members would find that out later, or never. Nobody need answer
-// yet: the members may reach what this machine does not.
+// checkAddress rejects an add or move if a different node answers at the new address, a mistake that the members might
+// never notice. It accepts an address where no node answers, because the members may be able to reach a host that this
+// machine cannot.
 func (c *membersConfig) checkPlace(ctx context.Context) error {
 	_, place, ok := strings.Cut(strings.TrimSuffix(c.change, replicaWord), " ")
 	id, addr, named := strings.Cut(place, "=")
@@ -146,7 +149,8 @@ func (c *membersConfig) checkPlace(ctx context.Context) error {
 	return nil
 }
 
-// olderLeader explains the refusal of a leader that does not know an operation.
+// explainOlderLeader adds upgrade advice to err if the leader rejected the operation because its build is too old to
+// know it.
 func (c *membersConfig) olderLeader(err error) error {
 	switch {
 	case err == nil || !strings.Contains(err.Error(), ": need add ID=HOST:PORT"):
@@ -158,7 +162,7 @@ func (c *membersConfig) olderLeader(err error) error {
 	return err
 }
 
-// role is what the list says behind a member's address.
+// role returns the annotation that follows a member's address in the listing, such as "leader".
 func (m *membersAnswer) role(id wire.NodeID) string {
 	words := []string{}
 	if id == m.Leader {

@@ -8,13 +8,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// More than a cluster can take must be able to reach it: with fewer operations outstanding, the overload would wait in
-// the generator, where it does no harm.
+// The clients must be able to have more operations in flight than the cluster can handle. Otherwise the excess load
+// would queue in the generator and never overload the cluster.
 const (
 	overloadClients  = 8
 	overloadInflight = 1 << 14
 
-	// overloadBytes bounds what a client has outstanding: large values would otherwise need more memory than an overload.
+	// overloadBytes limits the bytes that one client has in flight, so that large values do not exhaust the generator's
+	// memory.
 	overloadBytes = 32 << 20
 )
 

@@ -8,12 +8,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// wholeNumber is a flag for a whole number that reads 010 as ten.
+// wholeNumber wraps an integer flag so that it reads 010 as ten, not as octal.
 type wholeNumber struct{ pflag.Value }
 
 func (n wholeNumber) Set(text string) error { return n.Value.Set(input.Decimal(text)) }
 
-// decimal makes all flags for whole numbers read what people mean. Every set of flags must go through it.
+// decimal wraps every integer flag of flags in a wholeNumber. It must be called for every flag set.
 func decimal(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if _, done := f.Value.(wholeNumber); done {
@@ -26,11 +26,12 @@ func decimal(flags *pflag.FlagSet) {
 	})
 }
 
-// zerosWithin finds zeros ahead of numbers anywhere in a value, as in 010ms or uniform:01..08, but not behind a point.
+// zerosWithin matches the leading zeros of any number in a value, as in 010ms or uniform:01..08. It does not match
+// zeros after a decimal point.
 var zerosWithin = regexp.MustCompile(`(^|[^0-9.]|\.\.)0+([0-9])`)
 
-// asMeasured writes the values of an axis as what they stand for, so that no table names another setting than was measured. Of two
-// values that stand for the same one is refused.
+// normalizeAxis rewrites the values of a sweep axis the way the flag interprets them, so that the table's labels match
+// what was measured. It returns an error if two values mean the same.
 func asMeasured(flags *pflag.FlagSet, axis *experiment.Axis) error {
 	f := flags.Lookup(axis.Name)
 	if _, list := f.Value.(pflag.SliceValue); list {
@@ -39,7 +40,7 @@ func asMeasured(flags *pflag.FlagSet, axis *experiment.Axis) error {
 	seen := map[string]string{}
 	for i, text := range axis.Values {
 		if err := f.Value.Set(text); err != nil {
-			continue // whoever makes the run says it better
+			continue // the error is reported later, with more context, when the run's settings are parsed
 		}
 		value := f.Value.String()
 		if other, twice := seen[value]; twice {

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 )
 
-// A number that is read as another one than was typed measures something else than its table says. Each must be what a person
-// means by it, or refused; from wherever it comes.
+// TestNumbersAreWhatIsTyped checks that a number from a flag, the environment or a file is either read as a person
+// would mean it or rejected. A misread number would make a run measure something other than what its label says.
 func TestNumbersAreWhatIsTyped(t *testing.T) {
 	t.Parallel()
 	const refused = ""
@@ -45,13 +45,15 @@ func TestNumbersAreWhatIsTyped(t *testing.T) {
 			}
 		}
 	}
-	// Nodes that were started with 010 before it meant ten are of cluster 8, and must not be taken for those of another.
+	// An earlier release read --cluster-id 010 as octal 8. Reading it as 10 now would silently select a different
+	// cluster, so it is rejected.
 	if code, _, errs := call(nil, "serve", "--cluster-id", "010", "--print-config"); code != exitUsage || !strings.Contains(errs, "without the zeros") {
 		t.Errorf("--cluster-id 010: exit %d, %s", code, errs)
 	}
 }
 
-// A row of a sweep must name the setting that was measured, and no setting may have two.
+// TestSweepNamesWhatIsMeasured checks that a sweep labels each row with the value that was measured, and rejects two
+// spellings of the same value.
 func TestSweepNamesWhatIsMeasured(t *testing.T) {
 	t.Parallel()
 	known, _, err := parseSettings(nil)

@@ -17,23 +17,23 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Every setting of a command is one flag; the environment (PAXBENCH_ and the flag's name in capitals) and the
-// configuration file (the flag's name as the key) set the same flags. So there is one parser, one validation and
-// one list of names: flags > environment > file > defaults.
+// Every setting of a command is a flag. Environment variables (PAXBENCH_ plus the flag's name in capitals) and the
+// configuration file (with the flag's name as the key) set the same flags, so all three sources share their names,
+// parsers and validation. Flags override the environment, which overrides the file, which overrides the defaults.
 
 const envPrefix = "PAXBENCH_"
 
-// notSettings are flags about the command line itself.
+// notSettings lists the flags that control the command line itself and are therefore not settings.
 var notSettings = map[string]bool{"help": true, "config": true, "print-config": true}
 
 func envName(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// sources says where the value of a flag came from, for --print-config and for messages.
+// sources maps a flag's name to the source of its value: "flag", "environment", "file" or "default".
 type sources map[string]string
 
-// resolve fills the flags that were not given on the command line from the environment and the file.
+// resolve sets the flags that were not given on the command line from the environment and the configuration file.
 func resolve(flags *pflag.FlagSet, environ []string, configFile string) (sources, error) {
 	from := sources{}
 	flags.Visit(func(f *pflag.Flag) { from[f.Name] = "flag" })
@@ -85,8 +85,8 @@ func setAll(f *pflag.Flag, values []string) error {
 	return nil
 }
 
-// unknownEnv lists PAXBENCH_ variables that no command knows, with the nearest name. They are warned of, not
-// refused: the environment is often not the user's own.
+// unknownEnv returns a warning, with a spelling suggestion, for each PAXBENCH_ variable that no command knows. These
+// are not errors, because users often do not control their whole environment.
 func unknownEnv(environ []string, known []string) []string {
 	var warnings []string
 	names := map[string]bool{}
@@ -104,19 +104,20 @@ func unknownEnv(environ []string, known []string) []string {
 	return warnings
 }
 
-// serviceVariable matches what Kubernetes sets in every pod for each service of the namespace, behind the service's name. _PORT alone
-// could be meant as a setting, and has the form of a URL there.
+// serviceVariable matches the suffixes of the variables that Kubernetes sets in every pod for each service in the
+// namespace. A plain _PORT suffix could also be a mistyped setting, so it only counts if its value is a URL that
+// matches servicePort.
 var (
 	serviceVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`)
 	servicePort     = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 )
 
-// ofService reports whether Kubernetes made a variable for a service whose name begins as the program's does.
+// isServiceVariable reports whether Kubernetes generated the variable, for a service whose name starts with "paxbench".
 func ofService(name, value string) bool {
 	return serviceVariable.MatchString(name) || strings.HasSuffix(name, "_PORT") && servicePort.MatchString(value)
 }
 
-// fromFile reads a YAML mapping of settings. A key that is not a setting of this command is refused with its line.
+// fromFile applies the settings in a YAML file. An unknown key is an error that names its line.
 func fromFile(flags *pflag.FlagSet, path string, from sources) error {
 	text, err := input.ReadFile(path)
 	if err != nil {
@@ -148,8 +149,9 @@ func fromFile(flags *pflag.FlagSet, path string, from sources) error {
 	return nil
 }
 
-// isDefault recognises a setting that printConfig wrote because nobody had given it. It stays so: commands choose better values for
-// what is not given, and refuse some settings that are. Where this build has another default, the line counts as given.
+// isDefault reports whether line is one that printConfig wrote for a setting left at its default. Such a setting must
+// not count as given, because commands choose better values for unset settings and reject some explicit ones. If this
+// build has a different default, the line does count as given.
 func isDefault(flags *pflag.FlagSet, pair *ast.MappingValueNode, line string, from sources) bool {
 	f := flags.Lookup(pair.Key.GetToken().Value)
 	if f == nil || from[f.Name] != "" || !strings.HasPrefix(line, configLine(f, "default")) {
@@ -197,10 +199,10 @@ func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) er
 	return nil
 }
 
-// valuesOf gives the words of a value as they are written: the flags make of them what they make of the command line's.
+// valuesOf returns a YAML scalar or list as raw text, so that a flag parses it exactly as it would on the command line.
 func valuesOf(node ast.Node) ([]string, error) {
 	switch n := node.(type) {
-	case *ast.NullNode: // the word null is the name of a state machine; no word at all is a mistake
+	case *ast.NullNode: // "null" is the name of a state machine, but an empty value is a mistake
 		if n.GetToken().Type != token.ImplicitNullType && n.GetToken().Value != "~" {
 			return []string{n.GetToken().Value}, nil
 		}
@@ -223,7 +225,8 @@ func valuesOf(node ast.Node) ([]string, error) {
 	return []string{node.GetToken().Value}, nil
 }
 
-// decides hides settings that a command makes itself. They stay flags, so that whoever gives one is told what to use instead.
+// hideFlags hides settings that the command chooses itself. The flags still exist, so that a user who passes one gets
+// an error that says what to use instead.
 func decides(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		flags.Lookup(name).Hidden = true
@@ -240,7 +243,8 @@ func settingNames(flags *pflag.FlagSet) []string {
 	return names
 }
 
-// printConfig writes the effective settings as a configuration file, each with where it came from.
+// printConfig writes the effective settings as a configuration file. A comment on each line gives the source of the
+// value.
 func printConfig(w io.Writer, flags *pflag.FlagSet, from sources) error {
 	for _, name := range settingNames(flags) {
 		f := flags.Lookup(name)
@@ -255,7 +259,7 @@ func printConfig(w io.Writer, flags *pflag.FlagSet, from sources) error {
 	return nil
 }
 
-// configLine is the line of a setting in a configuration file.
+// configLine formats one setting as a line of a configuration file.
 func configLine(f *pflag.Flag, origin string) string {
 	value := quoteYAML(f.Value.String())
 	if list, ok := f.Value.(pflag.SliceValue); ok {
@@ -268,16 +272,16 @@ func configLine(f *pflag.Flag, origin string) string {
 	return fmt.Sprintf("%s: %s # %s", f.Name, value, origin)
 }
 
-// quoteYAML quotes what YAML might not read back as the same text.
+// quoteYAML quotes value if YAML might otherwise read it back as different text.
 func quoteYAML(value string) string {
 	switch {
 	case plainYAML.MatchString(value) && !strings.EqualFold(value, "null"):
 		return value
 	case strings.IndexFunc(value, func(r rune) bool { return !unicode.IsPrint(r) }) >= 0:
-		return strconv.Quote(value) // YAML has the same escapes
+		return strconv.Quote(value) // YAML's double-quoted strings use the same escapes as Go
 	}
 	return "'" + strings.ReplaceAll(value, "'", "''") + "'"
 }
 
-// plainYAML are words that YAML takes for nothing else.
+// plainYAML matches values that need no quotes in YAML.
 var plainYAML = regexp.MustCompile(`^[A-Za-z0-9./][A-Za-z0-9./_+-]*$`)

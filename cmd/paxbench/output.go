@@ -16,10 +16,10 @@ import (
 
 var formats = []string{"text", "json", "markdown", "go"}
 
-// destination is a file that a user has asked for.
+// A destination is an output file and the flag that named it.
 type destination struct{ flag, path string }
 
-// destinations are the files that a run writes besides its report.
+// destinations returns the files that a run writes in addition to its report.
 func destinations(o *outputConfig, c *bench.Config) []destination {
 	all := []destination{{"output", o.file}, {"history", c.History}}
 	for _, path := range c.Profiles() {
@@ -28,7 +28,8 @@ func destinations(o *outputConfig, c *bench.Config) []destination {
 	return all
 }
 
-// checkOutputs finds out before a run what would fail only after it.
+// checkOutputs verifies that the output files and directories are writable and distinct, so that a mistake is reported
+// before the run and not after it.
 func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 	if c.ProfileDir != "" {
 		if err := output.CheckDir(c.ProfileDir); err != nil {
@@ -57,7 +58,7 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 			if o.format != "json" {
 				return usagef("--output %s: the report goes there, too; to have the record there instead, use --format json without --output", d.path)
 			}
-			o.file = "" // the report is the record
+			o.file = "" // the JSON report on standard output already is the record
 			continue
 		}
 		for _, other := range []struct {
@@ -73,13 +74,14 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 	return nil
 }
 
-// goesTo reports whether what is written to w ends up in the file that path names.
+// goesTo reports whether w writes to the file at path.
 func goesTo(path string, w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && output.IsFile(path, f)
 }
 
-// check says why the file cannot be written. What does not exist yet in a directory of profiles is made with it.
+// check returns an error if the file cannot be written. A missing profile directory is fine, because the run creates
+// it.
 func (d destination) check() error {
 	if _, err := os.Stat(filepath.Dir(d.path)); d.flag == "profile" && errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -90,8 +92,8 @@ func (d destination) check() error {
 	return nil
 }
 
-// checkRendered is checkOutputs for what is made of records: none of them may be lost by it. As JSON a record can take its own
-// place.
+// checkRendered is the equivalent of checkOutputs for commands that read records. It refuses an output file that would
+// overwrite one of the records, unless the format is JSON, which preserves the record.
 func checkRendered(file, format string, records []string) error {
 	if file == "" {
 		return nil
@@ -107,14 +109,14 @@ func checkRendered(file, format string, records []string) error {
 	return nil
 }
 
-// unwritten tells that an output could not be written, at once and with the exit code. What was measured is not lost with it: the
-// report follows.
+// outputFailed warns that an output file could not be written, and makes the command exit with an error. The command
+// still prints its report, so the measurement is not lost.
 func (a *app) unwritten(err error) {
 	a.warnf("%v; the report follows all the same", err)
 	a.incomplete.Store(true)
 }
 
-// keep writes a record to the file, if one was asked for.
+// saveRecord writes record to the --output file, if there is one.
 func (a *app) keep(record any, o *outputConfig) {
 	if o.file == "" {
 		return
@@ -132,7 +134,7 @@ func writeTo(file string, encode func(io.Writer) error) error {
 	return output.Write(file, b.Bytes())
 }
 
-// render writes a result to w in one of formats.
+// render writes a run's result to w. format must be an element of formats.
 func render(w io.Writer, r *result.Result, format string, noColor bool) error {
 	if format == "go" {
 		return r.GoBench(w)

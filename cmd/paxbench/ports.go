@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// portTaken says who has a port that cannot be listened on, and what to do. Outgoing connections are given ports, too, and one that
-// nobody listens on may be theirs.
+// portTaken explains why the port of addr is in use and what to do about it. If no process listens on the port, an
+// outgoing connection may hold it as its ephemeral port.
 func portTaken(addr string) string {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -22,8 +22,8 @@ func portTaken(addr string) string {
 	return fmt.Sprintf("nobody listens there, but a connection has port %s as its own end ('ss -tanp sport = :%s' shows it): wait for its end%s", port, port, outgoingPorts())
 }
 
-// listened reports whether a process listens on a port, on any address. A process may have threads in several network namespaces, so
-// the list is that of this thread.
+// listened reports whether any process listens on port, on any address. It reads the socket table of the current
+// thread, because the threads of a process can be in different network namespaces.
 func listened(port uint16) bool {
 	const listen = "0A"
 	for _, file := range []string{"/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"} {
@@ -31,7 +31,7 @@ func listened(port uint16) bool {
 		if err != nil {
 			continue
 		}
-		for line := range strings.Lines(string(text)) { // number: local remote state ...
+		for line := range strings.Lines(string(text)) { // columns: index, local address, remote address, state, ...
 			f := strings.Fields(line)
 			if len(f) > 3 && f[3] == listen && strings.HasSuffix(f[1], fmt.Sprintf(":%04X", port)) {
 				return true
@@ -41,7 +41,7 @@ func listened(port uint16) bool {
 	return false
 }
 
-// outgoingPorts names the ports that the kernel gives to connections; "" if it does not say.
+// outgoingPorts returns a hint that names the kernel's ephemeral port range, or "" if the range cannot be read.
 func outgoingPorts() string {
 	text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if f := strings.Fields(string(text)); err == nil && len(f) == 2 {

@@ -14,12 +14,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// probed is the JSON of a probe.
+// probeResult is the JSON output of the probe command.
 type probed struct {
 	SchemaVersion int          `json:"schema_version"`
 	Env           env.Info     `json:"env"`
 	Limits        bench.Limits `json:"limits"`
-	span          env.Span     // what the cores did meanwhile
+	span          env.Span     // the machine's CPU usage during the probe
 }
 
 func newProbe(a *app) *cobra.Command {
@@ -55,7 +55,7 @@ over the engine's transport, three logs with fdatasync, and acknowledgements bac
 	return cmd
 }
 
-// othersShown is the share of other processes from which on a probe names it.
+// busyThreshold is the fraction of CPU time used by other processes above which probe warns that the machine was busy.
 const othersShown = 0.05
 
 func (a *app) probe(c bench.ProbeConfig) (*probed, error) {
@@ -64,7 +64,7 @@ func (a *app) probe(c bench.ProbeConfig) (*probed, error) {
 		return nil, fmt.Errorf("--data-dir: %w", err)
 	}
 	if missing != nil {
-		defer os.Remove(c.Dir) // fails if somebody else uses it by now
+		defer os.Remove(c.Dir) // fails harmlessly if another process has put files there since
 	}
 	a.leftovers(c.Dir)
 	ctx, stop, release := a.signals()

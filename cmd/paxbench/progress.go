@@ -12,23 +12,23 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// How often progress is shown.
+// Intervals between progress updates.
 const (
-	liveEvery  = 250 * time.Millisecond // on a terminal: one line, written over
-	plainEvery = time.Second            // elsewhere: a line each
+	liveEvery  = 250 * time.Millisecond // on a terminal, where each update overwrites the previous one
+	plainEvery = time.Second            // in a file or pipe, where each update is a new line
 )
 
-// progress tells on standard error what happens. Its methods may be called from any goroutine.
+// progress writes progress messages to standard error. It is safe for concurrent use.
 type progress struct {
 	mu      sync.Mutex
 	w       io.Writer
 	quiet   bool
 	verbose bool
-	live    bool // w is a terminal that can write over a line
-	shown   bool // a live line stands there
+	live    bool // w is a terminal, so the status line can be overwritten
+	shown   bool // a status line is currently displayed
 	total   time.Duration
 
-	// What the intervals since the last line have in common.
+	// These fields accumulate the intervals since the last update.
 	since       time.Duration
 	ops, failed uint64
 	p50, p99    int64
@@ -60,7 +60,7 @@ func (p *progress) debug(format string, args ...any) {
 	}
 }
 
-// clear removes the live line. mu is held.
+// clear erases the status line. The caller must hold mu.
 func (p *progress) clear() {
 	if p.shown {
 		fmt.Fprint(p.w, "\r\x1b[K")
@@ -68,14 +68,15 @@ func (p *progress) clear() {
 	}
 }
 
-// end leaves no live line behind.
+// end erases the status line when the run is over.
 func (p *progress) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.clear()
 }
 
-// interval is bench.Config.Progress.
+// interval adds one measurement interval and updates the display if an update is due. It is the callback for
+// bench.Config.Progress.
 func (p *progress) interval(i load.Interval) {
 	if p.quiet {
 		return
@@ -104,7 +105,7 @@ func (p *progress) interval(i load.Interval) {
 	p.shown = true
 }
 
-// line describes the time since the last one. The percentiles are the worst of its intervals.
+// line formats the statistics since the last update. Each percentile is the maximum over the intervals in that time.
 func (p *progress) line(warming bool, end time.Duration) string {
 	var b strings.Builder
 	switch {

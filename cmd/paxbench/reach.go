@@ -10,19 +10,19 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// clusterFlags say how a command reaches a running cluster.
+// clusterFlags adds the flags that identify a running cluster.
 func clusterFlags(fs *pflag.FlagSet, targets *[]string, id *uint64, tls *string) {
 	fs.Var(&parsed[[]string]{kind: "addresses", value: targets, parse: parseTargets}, "targets", "nodes of the cluster, one that answers is enough: host:port,host:port,...")
 	fs.Var(&parsed[uint64]{kind: "id", value: id, parse: parseClusterID}, "cluster-id", "the cluster's id")
 	tlsFlag(fs, tls)
 }
 
-// tlsFlag is how clients name their certificate.
+// tlsFlag adds the flag that names a client's certificate.
 func tlsFlag(fs *pflag.FlagSet, prefix *string) {
 	fs.StringVar(prefix, "tls", "", "the client's certificate, for a cluster with TLS: `PREFIX` stands for PREFIX.crt, PREFIX.key and ca.crt beside them")
 }
 
-// reach returns the nodes that the clusterFlags of a command name.
+// targetNodes validates the values of clusterFlags and returns the nodes that they identify.
 func reach(command string, targets []string, id uint64, tls string) (nodes cluster.Nodes, err error) {
 	switch {
 	case len(targets) == 0:
@@ -35,7 +35,7 @@ func reach(command string, targets []string, id uint64, tls string) (nodes clust
 	return nodes, err
 }
 
-// loadTLS reads it; nil: there is none.
+// loadTLS loads the certificate files with the given prefix. It returns nil if prefix is empty.
 func loadTLS(prefix string) (*tls.Config, error) {
 	if prefix == "" {
 		return nil, nil

@@ -11,14 +11,15 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// record is what a file holds: a run, or an experiment, which may be about one run.
+// A record is the content of a result file: either a single run or an experiment. For an experiment that consists of
+// one run, run is set too.
 type record struct {
 	name       string
 	run        *result.Result
-	experiment experiment.Record // nil: of a run
+	experiment experiment.Record // nil for the record of a plain run
 }
 
-// readAny reads a record of any kind.
+// readAny reads the record of a run or of any experiment.
 func readAny(file string) (*record, error) {
 	text, err := input.ReadFile(file)
 	if err != nil {
@@ -38,7 +39,7 @@ func readAny(file string) (*record, error) {
 	return &record{run: run}, nil
 }
 
-// writePage writes a report in one of the pageFormats.
+// writePage writes a report to w. format must be an element of pageFormats.
 func writePage(w io.Writer, r interface{ Page() *table.Page }, format string, noColor bool) error {
 	switch format {
 	case "json":

@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// refoundConfig are the flags of refound.
+// refoundConfig holds the flags of the refound command.
 type refoundConfig struct {
 	engine.RefoundConfig
 	node      uint32
@@ -96,7 +96,7 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	return nil
 }
 
-// printFounded says how to go on with a new cluster.
+// printNextSteps prints how to start the newly created cluster.
 func (a *app) printFounded(p *engine.Refounding, dir string) {
 	mode := ""
 	if p.Mode != "multi" {
@@ -110,7 +110,7 @@ func (a *app) printFounded(p *engine.Refounding, dir string) {
 	fmt.Fprintf(a.out, "A data directory does not remember TLS: add --tls with a certificate of node %d, or anybody may connect.\n", p.Node)
 }
 
-// print says what will be kept, and what may be missing.
+// print lists what the new cluster will contain and what may be missing from it.
 func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 	var members []wire.NodeID
 	for _, m := range p.Members.Members {
@@ -131,7 +131,7 @@ func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 	fmt.Fprintf(w, "the new cluster has one member, node %d, in %s\n", p.Node, c.Dir)
 }
 
-// confirm asks whether to go on.
+// confirm prompts the user, and returns an error unless the answer is "yes".
 func confirm(in io.Reader, out io.Writer) error {
 	if f, ok := in.(*os.File); ok {
 		if st, err := f.Stat(); err == nil && st.Mode()&os.ModeCharDevice == 0 {
@@ -149,12 +149,12 @@ func confirm(in io.Reader, out io.Writer) error {
 	return nil
 }
 
-// memberLimit is how long an old member has to answer.
+// memberTimeout is how long refound waits for a member of the old cluster to answer.
 const memberLimit = 2 * time.Second
 
-// checkLost refuses a new founding while a majority of the old members may be alive.
+// checkMajorityLost returns an error if a majority of the old cluster's members may still be alive.
 func (c *refoundConfig) checkLost(ctx context.Context, p *engine.Refounding) error {
-	addrs := map[wire.NodeID]string{} // of the others
+	addrs := map[wire.NodeID]string{} // the members whose directories were not given
 	for _, in := range p.MayBeInForce() {
 		if len(in.Members) == 0 {
 			return usagef("nothing was written: the directories do not say who the members were, so it is not known whether a majority is alive; add --copy to make another cluster out of a copy")
@@ -199,7 +199,7 @@ func (c *refoundConfig) checkLost(ctx context.Context, p *engine.Refounding) err
 	return nil
 }
 
-// answers reports whether a node of the old cluster answers at an address.
+// answers reports whether node id of the old cluster answers at addr.
 func answers(ctx context.Context, addr string, p *engine.Refounding, id wire.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, memberLimit)
 	defer cancel()
@@ -211,7 +211,7 @@ func answers(ctx context.Context, addr string, p *engine.Refounding, id wire.Nod
 	w, err := n.Welcome(ctx)
 	var denied *transport.DeniedError
 	if errors.As(err, &denied) && denied.Reason == transport.RejectPlain {
-		return true // somebody is there, and does not say who to strangers
+		return true // a node is running there, but it does not identify itself without TLS
 	}
 	return err == nil && w.Node == id
 }

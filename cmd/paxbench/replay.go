@@ -75,7 +75,8 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	return verdictCode(again.Outcome(), stopped)
 }
 
-// replayArgs gives the flags of run that repeat a recorded run, and the settings that this program does not know.
+// replayArgs returns the flags of the run command that repeat a recorded run. left lists the recorded settings for
+// which this build has no flag.
 func replayArgs(r *result.Result) (args, left []string, err error) {
 	if r.Config.Cluster == bench.Remote {
 		return nil, nil, fmt.Errorf("the run used a cluster that ran already; start one like it and use: paxbench load --targets ... --cluster-id ... --seed %d", r.Seed)
@@ -85,7 +86,7 @@ func replayArgs(r *result.Result) (args, left []string, err error) {
 		setting := strings.TrimPrefix(f.Name, "extra.")
 		name := strings.ReplaceAll(setting, "_", "-")
 		if flags.Lookup(name) == nil {
-			name = strings.TrimSuffix(name, "s") // of a list
+			name = strings.TrimSuffix(name, "s") // a list has a plural name in the record: "faults" for --fault
 		}
 		if flags.Lookup(name) == nil {
 			left = append(left, setting+"="+f.String())
@@ -100,7 +101,7 @@ func replayArgs(r *result.Result) (args, left []string, err error) {
 	return settingArgs(flags), left, err
 }
 
-// quoted is a command line for a shell.
+// quoted joins args into a command line, quoting them for a shell where necessary.
 func quoted(args []string) string {
 	out := make([]string, len(args))
 	for i, arg := range args {

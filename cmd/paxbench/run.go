@@ -15,13 +15,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// runConfig are the flags of run and load.
+// runConfig holds the flags of the run and load commands.
 type runConfig struct {
 	bench.Config
 	output outputConfig
 }
 
-// outputConfig is where the result and the progress go.
+// outputConfig holds the flags that control the report and the progress messages.
 type outputConfig struct {
 	file    string
 	format  string
@@ -67,7 +67,7 @@ data that it left in --data-dir, and offers to remove it.`,
 	return cmd
 }
 
-// settingFlags are the settings of a run, which all commands that make runs share.
+// settingFlags adds the flags that configure a run. All commands that start runs share them.
 func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 	fs.Var(&choice{value: &c.Cluster, choices: []string{bench.Process, bench.InProc}, later: map[string]string{
 		"sim": "use process (real processes) or inproc (all nodes in this process)",
@@ -86,7 +86,8 @@ func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 	decimal(fs)
 }
 
-// machineFlags say how a run uses this machine. Records do not keep them, so replay has them too.
+// machineFlags adds the flags that control how a run uses the local machine. Records do not store these settings, so
+// replay accepts the flags too.
 func machineFlags(fs *pflag.FlagSet, c *bench.Config) {
 	fs.StringVar(&c.DataDir, "data-dir", c.DataDir, "each run gets a fresh directory in here")
 	fs.BoolVar(&c.KeepData, "keep-data", false, "leave the data there after the run (a run that failed always does)")
@@ -98,11 +99,11 @@ func historyFlag(fs *pflag.FlagSet, c *bench.Config) {
 	fs.StringVar(&c.History, "history", "", "keep the history of operations in this file, for paxbench verify (a run that violates safety always keeps it)")
 }
 
-// deriveSettings brings settings in line that follow from one another.
+// deriveSettings updates the settings that depend on other settings.
 func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
-	c.Load.SM, _ = load.ParseSM(c.Engine.StateMachine) // the flag's choices are those of ParseSM
+	c.Load.SM, _ = load.ParseSM(c.Engine.StateMachine) // cannot fail: --sm only accepts what ParseSM accepts
 	if c.Load.Ops > 0 && !fs.Changed("duration") {
-		c.Load.Duration = 0 // a default must not cut short what was asked for
+		c.Load.Duration = 0 // the default duration must not end the run before --ops is reached
 	}
 }
 
@@ -145,7 +146,7 @@ func (a *app) measure(c *runConfig) error {
 	return verdictCode(out.Outcome(), stopped)
 }
 
-// runOnce makes one run, checks its objectives and writes its record. It reports whether a signal has ended the load.
+// runOnce performs one run, checks its SLOs and writes its record. It reports whether a signal stopped the load.
 func (a *app) runOnce(c *runConfig) (r *result.Result, stopped bool, err error) {
 	stopped, err = a.conduct(c, &c.Config, false, func(ctx context.Context, _ *progress) (err error) {
 		if r, err = bench.Run(ctx, c.Config); err == nil {
@@ -159,7 +160,7 @@ func (a *app) runOnce(c *runConfig) (r *result.Result, stopped bool, err error) 
 	return r, stopped, err
 }
 
-// runError gives the errors of a run their exit codes.
+// runError attaches an exit code to those errors of a run that have a specific one.
 func runError(err error) error {
 	var memory *bench.MemoryDiskError
 	switch {
@@ -171,7 +172,7 @@ func runError(err error) error {
 	return err
 }
 
-// verdictCodes are the exit codes of the verdicts on runs, experiments and comparisons; others are good ones.
+// verdictCodes maps the verdicts of runs, experiments and comparisons to exit codes. Any other verdict is a success.
 var verdictCodes = map[string]int{
 	result.Violated: exitViolated, compare.Regression: exitRegression,
 	result.Missed: exitSLO, experiment.None: exitSLO, experiment.NotRecovered: exitSLO,
@@ -179,7 +180,8 @@ var verdictCodes = map[string]int{
 	experiment.Failed: exitRuntime,
 }
 
-// verdictCode ends a command whose report has said why. Of what was interrupted only a violation of safety is known.
+// verdictCode returns a silent error with the exit code for verdict, or nil on success. An interrupted run exits with
+// 130 unless it violated safety, because no other verdict is reliable for a partial run.
 func verdictCode(verdict string, interrupted bool) error {
 	code := verdictCodes[verdict]
 	if interrupted && code != exitViolated {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Runs of a search are short and many.
+// A search makes many runs, so each one is short.
 const (
 	searchDuration = 4 * time.Second
 	searchWarmup   = time.Second

@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// serveConfig are the flags of serve.
+// serveConfig holds the flags of the serve command.
 type serveConfig struct {
 	node       uint32
 	clusterID  uint64
@@ -46,7 +46,7 @@ type serveConfig struct {
 	withParent bool
 	withDisk   bool
 
-	listenByPeers bool // there was no --listen
+	listenByPeers bool // --listen was not given, so listen was taken from --peers
 }
 
 // Values of --start.
@@ -164,7 +164,7 @@ func (c *serveConfig) check() error {
 	return nil
 }
 
-// checkJoin refuses what a node that joins cannot be started with.
+// checkJoin rejects settings that are incompatible with --join.
 func (c *serveConfig) checkJoin() error {
 	last := slices.Max(slices.Collect(maps.Keys(c.peers)))
 	switch {
@@ -186,11 +186,12 @@ func serve(a *app, c *serveConfig) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	logger := engine.PatientLogger(newLogger(a.err, c.logFormat)) // standard error may be a pipe that nobody reads
+	// never block on standard error, which may be a full pipe
+	logger := engine.PatientLogger(newLogger(a.err, c.logFormat))
 	slog.SetDefault(logger)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	if !signal.Ignored(syscall.SIGHUP) { // by nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and that must stay in effect
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	defer signal.Stop(signals)
@@ -220,7 +221,7 @@ func serve(a *app, c *serveConfig) error {
 		return explainOpen(err, c)
 	}
 	c.warnOfLoopback(node.Addr(), logger)
-	if !c.withParent { // who starts nodes for a benchmark looks for itself
+	if !c.withParent { // a benchmark that starts nodes checks the machine itself
 		warnOfMachine(c, logger)
 	}
 	ready := cluster.Ready{Ready: true, Node: c.node, Addr: node.Addr().String(), PID: os.Getpid()}
@@ -252,7 +253,8 @@ func serve(a *app, c *serveConfig) error {
 	return node.Close()
 }
 
-// parent takes the parent's orders for the disk, if there may be any. The channel is closed when the parent is gone.
+// watchParent returns a channel that is closed when the parent process closes standard input. If d is not nil, it also
+// executes the disk fault commands that the parent sends. Without --with-parent the channel is never closed.
 func (c *serveConfig) parent(a *app, d *disk.Disk, logger *slog.Logger) <-chan struct{} {
 	orphaned := make(chan struct{})
 	if !c.withParent {
@@ -285,7 +287,7 @@ func printReady(w io.Writer, format string, r cluster.Ready) error {
 	return err
 }
 
-// explainOpen adds the way out to what the engine says about a directory or an address.
+// explainOpen adds a remedy to an error from opening the node's data directory or listen address.
 func explainOpen(err error, c *serveConfig) error {
 	var identity *wal.IdentityError
 	var corrupt *wal.CorruptError

@@ -9,9 +9,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Settings of runs as arguments, for commands that make runs with others than their own.
+// This file converts between run settings and command-line arguments, for commands such as compare and sweep that start
+// runs with varying settings.
 
-// settingArgs are the flags that were set, by whatever source, as arguments: for a run in a process of its own.
+// settingArgs returns the run settings that were set in fs, from any source, as command-line arguments. It omits the
+// flags named in leave.
 func settingArgs(fs *pflag.FlagSet, leave ...string) []string {
 	known := pflag.NewFlagSet("", pflag.ContinueOnError)
 	defaults := bench.DefaultConfig()
@@ -32,18 +34,18 @@ func settingArgs(fs *pflag.FlagSet, leave ...string) []string {
 	return args
 }
 
-// copySettings gives a run the settings that were chosen, but for lists.
+// copySettings copies the run settings that were set in fs into to. It skips repeatable flags.
 func copySettings(fs *pflag.FlagSet, to *bench.Config) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	settingFlags(flags, to)
 	fs.VisitAll(func(f *pflag.Flag) {
 		if _, list := f.Value.(pflag.SliceValue); f.Changed && !list && flags.Lookup(f.Name) != nil {
-			_ = flags.Set(f.Name, f.Value.String()) // it was checked when it was given
+			_ = flags.Set(f.Name, f.Value.String()) // cannot fail: the value has been parsed before
 		}
 	})
 }
 
-// parseSettings reads arguments as run would.
+// parseSettings parses and validates args as the run command would.
 func parseSettings(args []string) (*pflag.FlagSet, *bench.Config, error) {
 	c := bench.DefaultConfig()
 	c.Name = "run"
@@ -60,7 +62,7 @@ func parseSettings(args []string) (*pflag.FlagSet, *bench.Config, error) {
 	return fs, &c, c.Validate()
 }
 
-// words splits a line of flags as a shell would: blanks part, quotes of either kind hold together.
+// words splits line into arguments as a shell would: at whitespace, except inside single or double quotes.
 func words(line string) ([]string, error) {
 	var out []string
 	var word strings.Builder
@@ -93,7 +95,8 @@ func words(line string) ([]string, error) {
 	return out, nil
 }
 
-// plainEnv is the environment without settings: those have been read, and go on as arguments.
+// plainEnv returns environ without the PAXBENCH_ variables. Child processes receive those settings as arguments
+// instead.
 func plainEnv(environ []string) []string {
 	return slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return strings.HasPrefix(entry, envPrefix) })
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/bench"
 )
 
-// interruptible gives a context that ^C and SIGTERM end, for commands that have nothing to report then. interrupted gives their error its
-// exit code.
+// interruptible returns a context that is canceled by Ctrl-C or SIGTERM. It is for commands that have no partial result
+// to report. They pass their error through interrupted to get exit code 130.
 func interruptible() (ctx context.Context, release func()) {
 	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 }
@@ -25,23 +25,25 @@ func interrupted(ctx context.Context, err error) error {
 	return &codeError{exitInterrupted, fmt.Errorf("interrupted: %w", err)}
 }
 
-// repeatedWithin is how long signals after the first count as the same: some senders, such as timeout(1), signal a process and then
-// its whole group.
+// repeatedWithin is the time after the first signal during which further signals are ignored as duplicates. Some
+// senders, such as timeout(1), signal a process and then its whole process group.
 const repeatedWithin = 100 * time.Millisecond
 
-// signals watches for ^C, SIGTERM and SIGHUP. The first closes stop: the load ends, the checks run, and what there is gets
-// reported. The second ends ctx: everything is killed at once. release gives ^C and SIGTERM their usual effect back, but not
-// SIGHUP: the report is still to be written, if only to a file.
+// signals handles Ctrl-C, SIGTERM and SIGHUP. The first signal closes stop, which ends the load but lets the checks and
+// the report finish. A second Ctrl-C or SIGTERM cancels ctx, which kills everything immediately.
+//
+// release restores the default handling of Ctrl-C and SIGTERM. SIGHUP stays caught, so that the report can still be
+// written to a file after the terminal is gone.
 func (a *app) signals() (ctx context.Context, stop <-chan struct{}, release func()) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	stopping := make(chan struct{})
 	caught := make(chan os.Signal, 2)
 	signal.Notify(caught, os.Interrupt, syscall.SIGTERM)
 	hangup := make(chan os.Signal, 1)
-	if !signal.Ignored(syscall.SIGHUP) { // by nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and that must stay in effect
 		signal.Notify(hangup, syscall.SIGHUP)
 	}
-	// Whoever reads our progress may go first, a terminal with a tee in it for one. That must not kill the run.
+	// The reader of the progress output, such as tee, may exit first. The resulting SIGPIPE must not kill the run.
 	broken := make(chan os.Signal, 1)
 	signal.Notify(broken, syscall.SIGPIPE)
 	over := make(chan struct{})
@@ -56,7 +58,8 @@ func (a *app) signals() (ctx context.Context, stop <-chan struct{}, release func
 		close(stopping)
 		drain(caught, repeatedWithin)
 		a.warnf("%s: ending the load; checks and report follow within %s. Once more ends everything at once.", first, bench.EndLimit)
-		// A second SIGHUP is no second wish: the shell and the kernel both say that a terminal is gone.
+		// A second SIGHUP does not count as a second signal, because the shell and the kernel each send one when a
+		// terminal closes.
 		select {
 		case <-caught:
 			cancel(bench.ErrInterrupted)
@@ -71,7 +74,7 @@ func (a *app) signals() (ctx context.Context, stop <-chan struct{}, release func
 	})
 }
 
-// drain takes what arrives within d.
+// drain discards the signals that arrive within d.
 func drain(signals <-chan os.Signal, d time.Duration) {
 	for over := time.After(d); ; {
 		select {

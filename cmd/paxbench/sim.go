@@ -12,20 +12,20 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// simConfig is what the flags of sim say.
+// simConfig holds the flags of the sim command.
 type simConfig struct {
 	seeds   uint64
 	seed    uint64
 	nodes   int
 	workers int
-	most    int // violations
+	most    int // stop after this many violations
 	trace   bool
 	beyond  bool
-	one     bool // --seed was given and --seeds was not
+	one     bool // run a single schedule: --seed was given without --seeds
 	fresh   bool
 
-	explore     string // scope
-	exploreOnly string // properties
+	explore     string // name of the scope to explore
+	exploreOnly string // comma-separated properties to check
 	exploreMiB  int
 	exploreEnds int
 }
@@ -66,7 +66,8 @@ schedule again.`,
 				if c.explore != "" || cmd.Flags().Changed("seed") {
 					return usagef("sim: --fresh chooses the seeds: it goes without --seed and --explore")
 				}
-				c.seed = uint64(time.Now().UnixMilli()) // fewer than a thousand are played in a second
+				// earlier runs cannot have got this far: they use fewer than 1000 seeds per second
+				c.seed = uint64(time.Now().UnixMilli())
 			}
 			if c.trace && (!c.one || c.explore != "") {
 				a.warnf("--trace is ignored: it prints one schedule, as in --seed 7 --trace")
@@ -100,7 +101,7 @@ schedule again.`,
 	return cmd
 }
 
-// simOne plays one schedule.
+// simOne runs a single schedule.
 func (a *app) simOne(c *simConfig) error {
 	o := sim.Options{Seed: c.seed, Nodes: c.nodes, Beyond: c.beyond}
 	if c.trace {
@@ -111,14 +112,15 @@ func (a *app) simOne(c *simConfig) error {
 	return a.simVerdict(c, r.Violation, !c.trace)
 }
 
-// simSlow is how long a schedule may take before it is spoken of: one that never ends would otherwise look like a slow machine.
+// simSlow is the running time after which a schedule's seed is printed. Without that, a schedule that never ends would
+// look like a slow machine.
 const simSlow = time.Minute
 
-// simMany plays a batch. ^C ends it after the schedules under way.
+// simMany runs a batch of schedules. On Ctrl-C it stops once the running schedules have finished.
 func (a *app) simMany(c *simConfig) error {
 	_, stop, release := a.signals()
 	defer release()
-	// Schedules make much garbage and keep little: a heap of some hundred megabytes is swept less often.
+	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	fmt.Fprintf(a.err, "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
 	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers, Most: c.most, Stop: stop}
@@ -161,7 +163,7 @@ func (a *app) simMany(c *simConfig) error {
 	return nil
 }
 
-// simVerdict prints a violation and how to play it again.
+// simVerdict prints the violation v, if there is one, and the command that reproduces it.
 func (a *app) simVerdict(c *simConfig, v *sim.Violation, trace bool) error {
 	if v == nil {
 		fmt.Fprintln(a.out, "0 violations")
@@ -176,7 +178,8 @@ func (a *app) simVerdict(c *simConfig, v *sim.Violation, trace bool) error {
 	return &codeError{exitViolated, nil}
 }
 
-// invocation is how this program was started, so that a command in a message can be copied as it stands.
+// invocation returns the command that started this program, so that commands printed in messages can be pasted into the
+// shell.
 func invocation() string {
 	if strings.Contains(os.Args[0], "/go-build") {
 		return "go run ./cmd/paxbench"
@@ -184,7 +187,7 @@ func invocation() string {
 	return os.Args[0]
 }
 
-// again is the command that plays a violated schedule once more.
+// reproCommand returns the command that reproduces violation v.
 func (c *simConfig) again(v *sim.Violation) string {
 	s := fmt.Sprintf("%s sim --seed %d --trace", invocation(), v.Seed)
 	if c.beyond {

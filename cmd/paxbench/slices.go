@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newSlices is the side of a comparison that drives its cluster slice by slice, on the orders of `paxbench compare`: a
-// line of standard input for each slice, its end for the end. Answers are compare.Answer, a line of JSON each.
+// newSlices returns the hidden command that compare starts for each side. It runs one slice of load for each line on
+// standard input, and finishes when the input ends. Each response is a compare.Answer on one line of JSON.
 func newSlices(a *app) *cobra.Command {
 	c := &runConfig{Config: bench.DefaultConfig()}
 	c.Name = "slices"
@@ -39,7 +39,7 @@ func newSlices(a *app) *cobra.Command {
 	return cmd
 }
 
-// orders gives one value for each line, and ends with r.
+// sliceRequests returns a channel that delivers one value for each line of r, and is closed when r ends.
 func orders(ctx context.Context, r io.Reader) <-chan struct{} {
 	next := make(chan struct{})
 	go func() {
@@ -55,7 +55,7 @@ func orders(ctx context.Context, r io.Reader) <-chan struct{} {
 	return next
 }
 
-// checkSlices says what is wrong with the length of slices.
+// checkSlices validates --slices and --slice.
 func checkSlices(slices int, length time.Duration) error {
 	if slices < 0 || slices > 0 && length < 50*time.Millisecond {
 		return fmt.Errorf("--slices %d --slice %s: 0 for whole runs, else slices of at least 50ms", slices, length)

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// statusConfig are the flags of status.
+// statusConfig holds the flags of the status command.
 type statusConfig struct {
 	targets   []string
 	clusterID uint64
@@ -26,53 +26,59 @@ type statusConfig struct {
 	nodes cluster.Nodes
 }
 
-// What a cluster is in, in a word.
+// The overall states of a cluster.
 const (
 	stateOK        = "ok"
 	stateAttention = "attention"
 	stateNoWrites  = "no_writes"
 )
 
-// stateCodes are the exit codes of status.
+// stateCodes maps each state to the exit code of the status command.
 var stateCodes = map[string]int{stateOK: exitOK, stateAttention: exitAttention, stateNoWrites: exitNoWrites}
 
-// statusAnswer is the JSON of status. Fields are only ever added.
+// statusAnswer is the JSON output of the status command. Fields may be added, but never renamed or removed.
 type statusAnswer struct {
 	SchemaVersion int            `json:"schema_version"`
 	Time          time.Time      `json:"time"`
 	Cluster       wire.ClusterID `json:"cluster"`
-	State         string         `json:"state"`                   // "ok", "attention" or "no_writes"
-	Leader        wire.NodeID    `json:"leader"`                  // 0: nobody leads; in mode basic one that proposes
-	Epoch         wire.Ballot    `json:"epoch"`                   // the ballot at which it leads
-	Members       []statusMember `json:"members"`                 // by id
-	ReadReplicas  []statusMember `json:"read_replicas,omitempty"` // they have no vote
-	Attention     []remark       `json:"attention,omitempty"`     // the worst first
-	Notes         []string       `json:"notes,omitempty"`         // worth knowing; nothing has to be done
-	Groups        *statusGroups  `json:"groups,omitempty"`        // nil: there is one. Leader and Epoch are the first one's
+	State         string         `json:"state"` // "ok", "attention" or "no_writes"
+	// 0 if there is no leader; in basic mode, one of the proposers
+	Leader       wire.NodeID    `json:"leader"`
+	Epoch        wire.Ballot    `json:"epoch"`                   // the leader's ballot
+	Members      []statusMember `json:"members"`                 // sorted by node ID
+	ReadReplicas []statusMember `json:"read_replicas,omitempty"` // nodes that do not vote
+	Attention    []remark       `json:"attention,omitempty"`     // most severe first
+	Notes        []string       `json:"notes,omitempty"`         // information that requires no action
+	// Groups is nil if the cluster has a single group. Otherwise Leader and Epoch describe group 1.
+	Groups *statusGroups `json:"groups,omitempty"`
 
-	tls string // --tls of the commands that are advised
+	tls string // the --tls value to use in suggested commands
 }
 
-// statusMember is a member as it was found.
+// statusMember is the observed state of one member.
 type statusMember struct {
-	Node    wire.NodeID    `json:"node"`
-	Addr    string         `json:"addr"`
-	Answers bool           `json:"answers"`
-	Error   string         `json:"error,omitempty"`  // why it does not
-	Lag     wire.Slot      `json:"lag"`              // chosen slots that it has not applied; with several groups, in the worst of them
-	Leads   int            `json:"leads,omitempty"`  // groups, if there are several
-	Status  *engine.Status `json:"status,omitempty"` // as the node says it; of an older build some of it is missing
+	Node    wire.NodeID `json:"node"`
+	Addr    string      `json:"addr"`
+	Answers bool        `json:"answers"`
+	Error   string      `json:"error,omitempty"` // why the node did not answer
+	// Lag is the number of chosen slots that the node has not applied. With several groups it is the maximum over all
+	// groups.
+	Lag    wire.Slot      `json:"lag"`
+	Leads  int            `json:"leads,omitempty"`  // number of groups that the node leads, if there are several
+	Status *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
 
-	refuses bool // it runs, and takes no connection from here
+	refuses bool // the node is running but rejected our connection
 	groups  *engine.GroupsStatus
 }
 
-// statusGroups is what status says of a cluster with several groups.
+// statusGroups summarizes the groups of a multi-group cluster.
 type statusGroups struct {
 	Count      int            `json:"count"`
-	Leaderless []wire.GroupID `json:"leaderless"`      // their keys cannot be written
-	Unfinished []wire.GroupID `json:"unfinished"`      // they have other members than most groups: a change has not reached all of them
-	Fewer      []wire.NodeID  `json:"fewer,omitempty"` // nodes that were founded with fewer groups than others
+	Leaderless []wire.GroupID `json:"leaderless"` // groups without a leader, whose keys cannot be written
+	// Unfinished lists the groups whose members differ from those of most groups, because a membership change was
+	// interrupted.
+	Unfinished []wire.GroupID `json:"unfinished"`
+	Fewer      []wire.NodeID  `json:"fewer,omitempty"` // nodes that were bootstrapped with fewer groups than the others
 }
 
 func newStatus(a *app) *cobra.Command {
@@ -139,7 +145,7 @@ func (a *app) status(c *statusConfig) error {
 	}
 }
 
-// show prints what was found, or, while it is watched, why nothing was.
+// show prints the cluster's status. With --watch, failed may be set instead of answer, and show prints that error.
 func (c *statusConfig) show(w io.Writer, answer *statusAnswer, failed error) error {
 	if c.format == "json" {
 		if failed != nil {
@@ -170,10 +176,12 @@ func (c *statusConfig) show(w io.Writer, answer *statusAnswer, failed error) err
 	return err
 }
 
-// doubtPause is longer than a leader takes to notice that it has lost its majority, and a follower that it has lost its leader.
+// recheckDelay is longer than a leader needs to notice that it has lost its majority, or a follower to notice that it
+// has lost its leader.
 const doubtPause = time.Second
 
-// look asks every member. If no majority confirms the leader it asks once more: those that answer may not have noticed yet what is gone.
+// poll queries every member. If the leader or a majority is unreachable, or a group has no leader, it waits and queries
+// again, because the remaining nodes may not have noticed a failure yet.
 func (c *statusConfig) look(ctx context.Context) (*statusAnswer, error) {
 	found, err := c.nodes.Find(ctx)
 	if err == nil {
@@ -202,7 +210,8 @@ func majority(found *cluster.Found) bool {
 	return 2*answer > len(found.Members)
 }
 
-// adminTLS returns --tls for a command that changes the members. It is a placeholder if the cluster would refuse the caller's certificate for that.
+// adminTLS returns the --tls value for a suggested membership command. It returns a placeholder if the user's own
+// certificate lacks the admin role.
 func (c *statusConfig) adminTLS() string {
 	if c.nodes.TLS != nil {
 		if who, err := certs.Own(c.nodes.TLS); err != nil || who.Role != certs.Admin {
@@ -264,8 +273,9 @@ func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
 	return s
 }
 
-// lag is how many chosen slots a member has not applied. The nodes are asked one after the other while the log grows, so what the member
-// itself has heard counts; what the leader says does if the member does not hear the leader, or is of a build that does not say it.
+// lag returns the number of chosen slots that a member has not applied. The nodes are queried at different moments
+// while the log grows, so lag prefers the highest chosen slot that the member itself knows of. It uses the leader's
+// figure, chosen, if the member does not follow the leader or is too old to report its own.
 func lag(s *engine.Status, leader wire.NodeID, chosen wire.Slot) wire.Slot {
 	known := s.Heard
 	if known == 0 || leader != 0 && s.Leader != leader {

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// leads counts the groups that a node leads, as it says itself.
+// leads returns the number of groups that a node claims to lead.
 func leads(g *engine.GroupsStatus) (n int) {
 	for _, leader := range g.Leaders {
 		if leader == g.Node {
@@ -20,7 +20,8 @@ func leads(g *engine.GroupsStatus) (n int) {
 	return n
 }
 
-// leaderless returns the groups that nobody leads: no node that answers says so of itself, or is told so of one that does not answer.
+// leaderless returns the groups that have no leader. A group has a leader if a reachable node claims to lead it, or
+// reports that an unreachable node does.
 func leaderless(members []cluster.Replica) (none []wire.GroupID) {
 	led, count := map[int]bool{}, 0
 	silent := func(id wire.NodeID) bool {
@@ -45,10 +46,10 @@ func leaderless(members []cluster.Replica) (none []wire.GroupID) {
 	return none
 }
 
-// lookAtGroups sums up what the members say of their groups; nil: there is one.
+// summarizeGroups combines the members' reports about their groups. It returns nil if the cluster has a single group.
 func lookAtGroups(members []cluster.Replica) *statusGroups {
 	s := &statusGroups{Leaderless: leaderless(members)}
-	var most []engine.GroupsMembers // of the node that knows of the fewest differences: others may not have learned yet
+	var most []engine.GroupsMembers // from the node that sees the fewest distinct memberships; the others may lag
 	for _, m := range members {
 		if m.Err != nil || m.Groups == nil {
 			continue
@@ -70,7 +71,7 @@ func lookAtGroups(members []cluster.Replica) *statusGroups {
 	return s
 }
 
-// unfinished returns the groups that do not have the members that most have.
+// unfinished returns the groups whose membership differs from the most common one.
 func unfinished(all []engine.GroupsMembers) (groups []wire.GroupID) {
 	all = slices.Clone(all)
 	slices.SortStableFunc(all, func(a, b engine.GroupsMembers) int { return len(b.Groups) - len(a.Groups) })
@@ -91,7 +92,7 @@ func (g *statusGroups) text() string {
 	return fmt.Sprintf("%d groups, each with a leader", g.Count)
 }
 
-// groupRemarks is what needs attention in some groups and not in all.
+// groupFindings returns the problems that affect only some of the groups.
 func (s *statusAnswer) groupRemarks() (all []remark) {
 	g := s.Groups
 	if g == nil {
@@ -112,7 +113,8 @@ func (s *statusAnswer) groupRemarks() (all []remark) {
 	return all
 }
 
-// groupList names some groups, the first few by their ids.
+// groupList returns the start of a sentence about the given groups, such as "groups 2, 5 are". It lists at most five
+// IDs.
 func groupList(ids []wire.GroupID) string {
 	const most = 5
 	var parts []string

@@ -12,20 +12,20 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// remark is something that needs attention.
+// A finding is a problem that needs the operator's attention, together with its remedy.
 type remark struct {
-	Node wire.NodeID `json:"node,omitempty"` // 0: the cluster as a whole
+	Node wire.NodeID `json:"node,omitempty"` // 0 if the problem concerns the whole cluster
 	What string      `json:"what"`
 	Do   string      `json:"do"`
 }
 
 const (
-	lagLeast  = 128             // slots; a follower of a busy leader is several windows behind for a moment
-	writeSlow = 2 * time.Second // a write to the log that takes so long stands still
-	roomLeast = 256 << 20       // bytes free beside what a new log and a new snapshot take
+	lagLeast  = 128             // in slots; followers of a busy leader are briefly several windows behind
+	writeSlow = 2 * time.Second // a log write that takes this long is considered hung
+	roomLeast = 256 << 20       // free bytes required on top of the space for a new log and a new snapshot
 )
 
-// remarks lists what needs attention: first what concerns the whole cluster, then each member.
+// findings returns the problems that need attention, first for the whole cluster and then for each member.
 func (s *statusAnswer) remarks(leaderAnswers bool) (all []remark) {
 	if s.Leader == 0 {
 		all = append(all, s.leaderless())
@@ -43,7 +43,7 @@ func (s *statusAnswer) remarks(leaderAnswers bool) (all []remark) {
 				do = "it runs, and refuses this connection"
 			} else if i >= len(s.Members) {
 				do += ". A read replica whose data is lost is started as for the first time, with --join --bootstrap"
-			} else if s.Leader != 0 { // without one nobody can be replaced
+			} else if s.Leader != 0 { // replacing a member requires a leader
 				do += ". " + s.lost(m.Node)
 			}
 			all = append(all, remark{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
@@ -52,10 +52,10 @@ func (s *statusAnswer) remarks(leaderAnswers bool) (all []remark) {
 	return all
 }
 
-// all is the members and the read replicas.
+// all returns the members followed by the read replicas.
 func (s *statusAnswer) all() []statusMember { return slices.Concat(s.Members, s.ReadReplicas) }
 
-// leaderless explains why nobody leads.
+// leaderless returns a finding that explains why the cluster has no leader.
 func (s *statusAnswer) leaderless() remark {
 	voters, most := 0, len(s.Members)/2+1
 	for _, m := range s.Members {
@@ -73,7 +73,7 @@ func (s *statusAnswer) leaderless() remark {
 	return remark{What: "no leader, and no writes: an election is under way", Do: "look again in a second. If there is still none, check the connections between the members: their logs name the peers that they miss"}
 }
 
-// lost says what to do about a member that does not come back.
+// lostMemberRemedy returns advice for the case that member id is permanently lost.
 func (s *statusAnswer) lost(id wire.NodeID) string {
 	if !s.changeable() {
 		return "If its directory is lost, --start auto brings it back, or --rejoin, once, while the others run"
@@ -82,9 +82,9 @@ func (s *statusAnswer) lost(id wire.NodeID) string {
 	for _, m := range s.all() {
 		next = max(next, m.Node+1)
 		if m.Answers {
-			next = max(next, m.Status.LastID+1) // of a removed one, which is never used again
+			next = max(next, m.Status.LastID+1) // the IDs of removed nodes are never reused
 		} else if m.Node < id {
-			others++ // whose successors come first
+			others++ // leave an ID for the replacement of each unreachable node listed earlier
 		}
 	}
 	next += others
@@ -92,14 +92,15 @@ func (s *statusAnswer) lost(id wire.NodeID) string {
 		next, s.at(), id, s.at())
 }
 
-// changeable reports whether members can be added and removed, as far as they tell.
+// changeable reports whether the cluster supports membership changes, according to the members that answered.
 func (s *statusAnswer) changeable() bool {
 	return !slices.ContainsFunc(s.Members, func(m statusMember) bool {
-		return m.Answers && (m.Status.FixedMembers || m.Status.Mode != "multi" || m.Status.AuxiliaryNodes != "") // older builds only say the latter
+		// older builds do not report FixedMembers
+		return m.Answers && (m.Status.FixedMembers || m.Status.Mode != "multi" || m.Status.AuxiliaryNodes != "")
 	})
 }
 
-// at is the flags that lead a command to the cluster.
+// targetFlags returns the flags with which a suggested command reaches this cluster.
 func (s *statusAnswer) at() string {
 	var addrs []string
 	for _, m := range s.Members {
@@ -114,7 +115,7 @@ func (s *statusAnswer) at() string {
 	return at
 }
 
-// ailments lists what is wrong with a member that answers.
+// memberFindings returns the problems of a reachable member.
 func (s *statusAnswer) ailments(m *statusMember) (all []remark) {
 	st := m.Status
 	add := func(bad bool, do, what string, args ...any) {
@@ -130,7 +131,7 @@ func (s *statusAnswer) ailments(m *statusMember) (all []remark) {
 	add(st.LogFull, "mend the snapshots of the nodes below; the cluster goes on by itself", "accepts no command: the log has reached its bound, and waits for a snapshot")
 	add(st.SnapshotError != "", "make room on the disk of its --data-dir, or mend what is named; the node tries again by itself", "cannot write a snapshot: %s", st.SnapshotError)
 	add(st.Busy != "", "see what it does: its profiles are at the address of serve --pprof", "has not returned from %s for a second or more", st.Busy)
-	until := st.CertificateUntil // in the last tenth of its life, be that a day or a year
+	until := st.CertificateUntil // warn during the last tenth of the certificate's lifetime
 	add(until != 0 && until-time.Now().Unix() < (until-st.CertificateFrom)/10, "replace the files that its --tls names; it needs no restart",
 		"has a certificate that expires on %s", time.Unix(until, 0).UTC().Format("2006-01-02 at 15:04 UTC"))
 	add(st.Removed, "stop its process", "is no member any more")
@@ -147,15 +148,17 @@ func (s *statusAnswer) ailments(m *statusMember) (all []remark) {
 	return all
 }
 
-// needs is how much room a node should have: for as much log as it has, a snapshot beside the last one, and some for surprises.
+// diskNeeded returns the free disk space that a node should have: the size of its log, the size of another snapshot,
+// and a reserve.
 func needs(s *engine.Status) int64 { return s.LogDiskBytes + s.SnapshotBytes + roomLeast }
 
-// refuses reports whether the leader takes no commands.
+// refuses reports whether the leader rejects commands because its log is full.
 func (s *statusAnswer) refuses() bool {
 	return slices.ContainsFunc(s.Members, func(m statusMember) bool { return m.Node == s.Leader && m.Answers && m.Status.LogFull })
 }
 
-// builds notes that the members run different builds. That is how an upgrade looks, so it needs no attention.
+// builds returns a note if the members run different builds. It is not a finding, because this is normal during an
+// upgrade.
 func (s *statusAnswer) builds() []string {
 	by := map[string][]string{}
 	for _, m := range s.all() {

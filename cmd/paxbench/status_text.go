@@ -11,10 +11,10 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// leadsColumn is where the table says how many groups a node leads, if there are several: before the lag.
+// leadsColumn is the index of the LEADS column, just before LAG. The column only appears for a multi-group cluster.
 const leadsColumn = 6
 
-// text is the answer for people: a line that says it all, a line for each member, and what to do.
+// text formats the status for humans: a summary line, a table of the members, and the findings.
 func (s *statusAnswer) text() string {
 	var b strings.Builder
 	answer, propose := 0, 0
@@ -32,7 +32,7 @@ func (s *statusAnswer) text() string {
 		leads = s.Groups.text()
 	case s.Leader == 0:
 		leads = "nobody leads"
-	case propose == 1: // mode basic
+	case propose == 1: // only basic mode has the "proposer" role
 		leads = fmt.Sprintf("node %d proposes", s.Leader)
 	case propose > 1:
 		leads = fmt.Sprintf("%d nodes propose", propose)
@@ -66,7 +66,7 @@ func (s *statusAnswer) text() string {
 	return b.String()
 }
 
-// cells is the member's line. What an older build does not say is a dash.
+// cells returns the member's table row. A value that an older build does not report is shown as a dash.
 func (m *statusMember) cells() []string {
 	id := fmt.Sprint(m.Node)
 	if !m.Answers {
@@ -91,7 +91,7 @@ func (m *statusMember) cells() []string {
 	return []string{id, m.Addr, s.Role, cmp.Or(s.Version, "-"), uptime(s.UptimeNanos), count(uint64(s.Applied)), count(uint64(m.Lag)), snapshot, bytes(s.LogDiskBytes), free}
 }
 
-// uptime is a time in its largest unit.
+// uptime formats a duration in a single unit, such as 5m or 3d.
 func uptime(nanos int64) string {
 	switch d := time.Duration(nanos); {
 	case d == 0:

@@ -20,7 +20,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// subscribeConfig are the flags of subscribe.
+// subscribeConfig holds the flags of the subscribe command.
 type subscribeConfig struct {
 	tls       string
 	node      string
@@ -66,7 +66,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 	a.begin()
 	ctx, stop, release := a.signals()
 	defer release()
-	signal.Reset(syscall.SIGPIPE) // as any filter, it ends with its reader
+	signal.Reset(syscall.SIGPIPE) // like any Unix filter, exit when the reader closes the pipe
 	ctx, cancel := bench.UntilStopped(ctx, stop)
 	defer cancel()
 	if err := cluster.CheckAddr(c.node); err != nil {
@@ -103,7 +103,8 @@ func (a *app) subscribe(c *subscribeConfig) error {
 			return &codeError{code: exitInterrupted}
 		case !errors.As(err, &trimmed):
 			return runError(err)
-		case c.from == 0 && trimmed.Asked == max(from, 1) && trimmed.Oldest > from: // nothing was shown, so nothing is missed
+		case c.from == 0 && trimmed.Asked == max(from, 1) && trimmed.Oldest > from:
+			// nothing has been printed yet, so skipping ahead leaves no gap
 			a.warnf("slots before %d are in the node's snapshot only; beginning there", trimmed.Oldest)
 			from = trimmed.Oldest
 		default:
@@ -113,7 +114,8 @@ func (a *app) subscribe(c *subscribeConfig) error {
 	}
 }
 
-// watch says when the node does not answer any more, and when it does again: its silence alone may also mean that nothing new is there.
+// watch pings the node, and warns when it stops answering and when it is back. Without this, the user could not tell a
+// dead node from an idle log.
 func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, say func(string, ...any)) {
 	greet := func() error {
 		ctx, cancel := context.WithTimeout(ctx, subscribeAsk)
@@ -150,7 +152,8 @@ func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, say
 	}
 }
 
-// follow shows messages from a slot on, until left of them are shown.
+// follow prints the messages from slot from onwards. It decrements *left for each one, and returns when *left reaches
+// zero.
 func (c *subscribeConfig) follow(ctx context.Context, n *client.Node, out *bufio.Writer, from wire.Slot, left *uint64) error {
 	for d, err := range n.Subscribe(ctx, from) {
 		if err != nil {
@@ -164,7 +167,8 @@ func (c *subscribeConfig) follow(ctx context.Context, n *client.Node, out *bufio
 				return nil
 			}
 		}
-		// Each slot is shown when it is there; to a pipe that nobody reads this waits, and asks for nothing meanwhile.
+		// Flush each slot immediately. If the reader is slow this blocks, and no more slots are requested from the node
+		// until it returns.
 		if err := out.Flush(); err != nil {
 			return err
 		}
@@ -173,12 +177,12 @@ func (c *subscribeConfig) follow(ctx context.Context, n *client.Node, out *bufio
 }
 
 const (
-	subscribeAnswer = 5 * time.Second // how long a node may take to say who it is
-	subscribeAsk    = 2 * time.Second // how often it is asked whether it is still there
-	subscribeMissed = 3               // answers in a row that it must miss: a busy one may miss one
+	subscribeAnswer = 5 * time.Second // limit for the initial handshake
+	subscribeAsk    = 2 * time.Second // time between pings, and the timeout of each
+	subscribeMissed = 3               // consecutive failed pings before a warning; a busy node may miss one
 )
 
-// greet finds out whether the node answers, and has the group.
+// identify checks that the node answers, belongs to the cluster and has the requested group.
 func (c *subscribeConfig) greet(ctx context.Context, n *client.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, subscribeAnswer)
 	defer cancel()

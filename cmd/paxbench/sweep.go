@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// sweepConfig are the flags of sweep.
+// sweepConfig holds the flags of the sweep command.
 type sweepConfig struct {
 	*experimentConfig
 	axes    []experiment.Axis
@@ -50,10 +50,11 @@ given. If one combination fails, the others still run.`,
 	})
 }
 
-// notVaried are flags of which nothing about the measurement depends: the same point with others is the same point.
+// notVaried lists the flags that are not part of a point's identity. A recorded point is reused even if these flags
+// differ.
 var notVaried = []string{"seed", "data-dir", "keep-data", "allow-tmpfs", "no-probe", "profile"}
 
-// points are the combinations with their settings, all of them valid.
+// points returns every combination of the varied settings. It returns an error if any combination is invalid.
 func (c *sweepConfig) points() ([]experiment.Point, error) {
 	if len(c.axes) == 0 {
 		return nil, usagef("sweep needs --vary SETTING=V1,V2,..., as in --vary nodes=1,3,5")
@@ -77,7 +78,7 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 		args := append(settingArgs(c.fs, "seed"), "--seed="+strconv.FormatUint(seed+uint64(p.Repeat-1), 10))
 		for _, s := range p.Settings {
 			_, list := known.Lookup(s.Name).Value.(pflag.SliceValue)
-			if !list || s.Value != "" { // a list may be without values: no fault, say
+			if !list || s.Value != "" { // an empty value for a repeatable flag means "none", as in a run without faults
 				args = append(args, "--"+s.Name+"="+s.Value)
 			}
 		}
@@ -92,7 +93,8 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	return points, nil
 }
 
-// allSettings are what makes a point: also defaults, which another version may have changed.
+// allSettings returns the settings that identify a point. It includes the defaults, because they may differ between
+// versions.
 func allSettings(fs *pflag.FlagSet, p *experiment.Point) (all []string) {
 	fs.VisitAll(func(f *pflag.Flag) {
 		varied := slices.ContainsFunc(p.Settings, func(s experiment.Setting) bool { return s.Name == f.Name })

@@ -48,7 +48,8 @@ milliseconds none is accepted. A node that is ended with SIGTERM needs no transf
 	return cmd
 }
 
-// transfer asks whoever leads, until the node does. Another one may win the election, and a new leader cannot hand over at once.
+// transfer asks the current leader to transfer leadership, and retries until node to leads. Retries are needed because
+// another node may win the election, and a newly elected leader cannot transfer immediately.
 func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
 	var why error
 	for {
@@ -60,7 +61,8 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
 			}
 			body, err = node.Admin(ctx, fmt.Sprintf("transfer %d", to))
 			node.Close()
-			if err == nil && w.Leader == w.Node { // a follower may still believe in a leader that is gone
+			if err == nil && w.Leader == w.Node {
+				// trust only the leader's answer; a follower may report a leader that is gone
 				return nil
 			}
 			if errors.Is(err, client.ErrForbidden) {

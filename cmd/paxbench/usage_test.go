@@ -12,7 +12,8 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 )
 
-// Whoever types something wrong must be told what, and what would be right, with exit code 2, before anything starts.
+// TestUsageErrors checks that each invalid command line exits with code 2 before anything starts, with a message that
+// names the mistake and the fix.
 func TestUsageErrors(t *testing.T) {
 	t.Parallel()
 	file := func(text string) string {
@@ -222,7 +223,8 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-// A durable run in memory must be refused with the ways out, and leave nothing there.
+// TestMemoryRefused checks that a run with fsync on a tmpfs is refused, that the message mentions --allow-tmpfs, and
+// that no directory is left behind.
 func TestMemoryRefused(t *testing.T) {
 	t.Parallel()
 	disk, err := env.DiskOf("/dev/shm")
@@ -240,7 +242,8 @@ func TestMemoryRefused(t *testing.T) {
 	}
 }
 
-// A setting taken from the wrong source measures something else than was asked for.
+// TestPrecedence checks that flags override the environment and the environment overrides the file. Otherwise a run
+// would measure settings that the user did not ask for.
 func TestPrecedence(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "c.yaml")
@@ -265,7 +268,7 @@ func TestPrecedence(t *testing.T) {
 	if !strings.Contains(errs, `PAXBENCH_CLEINTS is ignored: no such setting; did you mean "PAXBENCH_CLIENTS"?`) {
 		t.Errorf("no warning of the misspelt variable: %s", errs)
 	}
-	// What is printed is a configuration file that means the same.
+	// The printed configuration must read back with the same values.
 	again := filepath.Join(t.TempDir(), "again.yaml")
 	if err := os.WriteFile(again, []byte(out), 0o644); err != nil {
 		t.Fatal(err)
@@ -284,7 +287,8 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// Kubernetes gives every pod variables for the services beside it. Warnings of them, at every command, hide those that help.
+// TestKubernetesVariables checks that the service variables that Kubernetes adds to every pod cause no warnings, while
+// mistyped settings still do.
 func TestKubernetesVariables(t *testing.T) {
 	t.Parallel()
 	var env []string
@@ -303,8 +307,8 @@ func TestKubernetesVariables(t *testing.T) {
 	}
 }
 
-// Settings and records are read as Windows' editors and PowerShell write them. In another encoding a setting would become another
-// word: the name of a directory, say.
+// TestForeignFiles checks that configuration files and records written by Windows editors and PowerShell are read
+// correctly. Other encodings must be rejected, because a wrong guess could change a value such as a directory name.
 func TestForeignFiles(t *testing.T) {
 	t.Parallel()
 	wide := func(text string) string {
@@ -341,7 +345,8 @@ func TestForeignFiles(t *testing.T) {
 	}
 }
 
-// A wrong value in the environment must name the variable, and a list in it is parted by commas.
+// TestEnvironment checks that an invalid environment variable is named in the error, and that commas separate the
+// elements of a list.
 func TestEnvironment(t *testing.T) {
 	t.Parallel()
 	code, _, errs := call([]string{"PAXBENCH_NODES=many"}, "run", "--print-config")
@@ -362,7 +367,8 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-// The help is what a newcomer reads first; an empty or broken one would send them away.
+// TestHelp checks that the top-level help, a command's help, the faults topic and the version all print their essential
+// content.
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	code, out, _ := call(nil)

@@ -9,11 +9,11 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// choice is a flag that takes one of a few words.
+// choice is a flag value that must be one of a fixed list of words.
 type choice struct {
 	value   *string
 	choices []string
-	// later maps a word of the contract that this build does not do to what to use instead.
+	// unsupported maps a reserved word that this build does not implement to advice on what to use instead.
 	later map[string]string
 }
 
@@ -30,7 +30,7 @@ func (c *choice) Set(s string) error {
 	return nil
 }
 
-// size is a flag in bytes with a unit.
+// size is a flag value for a number of bytes with an optional unit.
 type size[T int | int64] struct{ value *T }
 
 func (s size[T]) String() string { return load.FormatBytes(int64(*s.value)) }
@@ -47,7 +47,7 @@ func (s size[T]) Set(text string) error {
 	return err
 }
 
-// parsed is a flag whose text a parser understands; it keeps the text.
+// parsed is a flag value with a custom parser. It keeps the original text for String.
 type parsed[T any] struct {
 	text  string
 	kind  string
@@ -65,7 +65,7 @@ func (p *parsed[T]) Set(text string) error {
 	return err
 }
 
-// repeated is a flag that may be given several times, each time one value. In the environment commas part them.
+// repeated is the value of a flag that can be given several times, with one element each time.
 type repeated[T any] struct {
 	texts []string
 	kind  string

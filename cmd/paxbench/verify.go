@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// verifyConfig are the flags of verify.
+// verifyConfig holds the flags of the verify command.
 type verifyConfig struct {
 	limit  time.Duration
 	format string
@@ -51,7 +51,7 @@ Exit codes: 0 linearizable, 1 a damaged file (the message names the offset), 2 u
 	return cmd
 }
 
-// verifyHistories checks all files; the gravest verdict is the exit code.
+// verifyHistories checks all files. The most severe verdict determines the exit code.
 func (a *app) verifyHistories(c *verifyConfig, files []string) error {
 	for _, file := range files {
 		if _, err := os.Stat(file); err != nil {

@@ -24,7 +24,7 @@ func newVersion(a *app) *cobra.Command {
 	}
 }
 
-// versionLine says what this program is. version and commit may both be unknown.
+// versionLine returns the output of the version command. version and commit are empty if unknown.
 func versionLine(version, commit string, modified bool) string {
 	parts := []string{"paxbench"}
 	switch {

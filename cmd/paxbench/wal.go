@@ -86,7 +86,7 @@ func needDirs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// logDir is where the log is: in DIR/wal of a node's data directory, or DIR itself.
+// logDir returns the log directory: dir/wal if that exists, and otherwise dir itself.
 func logDir(dir string) string {
 	if info, err := os.Stat(filepath.Join(dir, "wal")); err == nil && info.IsDir() {
 		return filepath.Join(dir, "wal")
@@ -127,7 +127,7 @@ func (a *app) inspect(dir string, records bool, format string) error {
 	return err
 }
 
-// printSuspect says what the node will do about a log that may have lost something, and what an operator can.
+// printRecovery explains, for a log that may have lost votes, how the node will behave and what the operator can do.
 func (a *app) printSuspect(dir string, report wal.Report) {
 	if report.Suspect == "" && !report.Verdict.Torn {
 		return
@@ -149,12 +149,12 @@ func (a *app) printSuspect(dir string, report wal.Report) {
 	}
 }
 
-// situationIn is the situation of the node whose data directory, or log, is dir.
+// situationIn returns the engine.Situation of the node whose data directory or log directory is dir.
 func situationIn(dir string) engine.Situation {
 	return engine.Examine(engine.Config{Dir: dataDir(dir)})
 }
 
-// dataDir is the node's data directory, of which dir may be the log.
+// dataDir returns the node's data directory, given either that directory or the log directory inside it.
 func dataDir(dir string) string {
 	if logDir(dir) == dir && filepath.Base(filepath.Clean(dir)) == "wal" {
 		return filepath.Dir(dir)
@@ -193,7 +193,7 @@ func kindsText(kinds map[wire.Kind]int) string {
 	return strings.Join(parts, " ")
 }
 
-// verify reads the log and every snapshot of a node.
+// verify checks the log, the "standing" file and every snapshot in a node's data directory.
 func (a *app) verify(dir string) error {
 	report, err := wal.Inspect(logDir(dir), nil)
 	if err == nil {
@@ -218,7 +218,7 @@ func (a *app) verify(dir string) error {
 	}))
 }
 
-// checkSnapshots reads every snapshot of a node, and gives those that are whole to fn.
+// checkSnapshots verifies every snapshot in a node's data directory, and calls fn for each intact one.
 func checkSnapshots(dir string, fn func(*snapshot.File)) error {
 	dir = filepath.Join(dir, "snap")
 	entries, err := os.ReadDir(dir)
@@ -235,7 +235,8 @@ func checkSnapshots(dir string, fn func(*snapshot.File)) error {
 		}
 		f, err := snapshot.Verify(nil, filepath.Join(dir, e.Name()))
 		if err == nil {
-			if _, e := engine.SnapshotMembers(f); errors.Is(e, snapshot.ErrVersion) { // what is in it is the engine's, with a version of its own
+			if _, e := engine.SnapshotMembers(f); errors.Is(e, snapshot.ErrVersion) {
+				// the engine's payload has its own format version
 				err = fmt.Errorf("%s: %w", f.Path, e)
 			}
 		}

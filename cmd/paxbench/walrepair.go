@@ -40,7 +40,8 @@ func newWALRepair(a *app) *cobra.Command {
 }
 
 func (a *app) repair(dir string, from []string, dryRun bool) error {
-	// Another build's directory, also where the log looks like one of this build.
+	// Refuse a directory whose other files have a format that this build does not know, even if the log itself is
+	// readable.
 	if err := checkSnapshots(dataDir(dir), func(*snapshot.File) {}); errors.Is(err, snapshot.ErrVersion) {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// explainDir adds the way out to the error of a command that reads data directories of nodes that do not run.
+// explainDir adds a remedy to an error from a command that reads the data directories of stopped nodes.
 func explainDir(err error) error {
 	switch {
 	case errors.Is(err, wal.ErrInUse):
@@ -20,15 +20,16 @@ func explainDir(err error) error {
 	return err
 }
 
-// Ways out of a data directory that a node cannot run on. Each must leave alone what the cluster has acknowledged, in the cluster as it is now: that
-// is what engine.Situation tells.
+// The functions below return advice for a node that cannot run on its data directory. The advice must never lose an
+// acknowledged write. What is safe depends on the cluster's current membership, which engine.Situation describes.
 
-// mend is what an operator can do about a damaged log.
+// corruptLogRemedy returns advice for a corrupt log.
 func mend(s engine.Situation, dir string) string {
 	return fmt.Sprintf("mend it from the other nodes' logs, or from a copy ('paxbench wal repair %s --from DIR --from DIR'), or %s", dir, otherwise(s))
 }
 
-// tornEnd is what can be done about a log whose end is not whole, where nobody can tell the node what it may have lost.
+// tornTailRemedy returns advice for a log with a torn tail, for a node that cannot recover its lost votes from the
+// others.
 func tornEnd(s engine.Situation, dir string) string {
 	if s.Alone() || s.Removed || s.ReadReplica {
 		return tornLeft(s)
@@ -36,7 +37,7 @@ func tornEnd(s engine.Situation, dir string) string {
 	return fmt.Sprintf("what is missing may have been acknowledged: 'paxbench wal repair %s --from DIR --from DIR' looks for it in the other nodes' logs. If that finds nothing: %s", dir, tornLeft(s))
 }
 
-// tornLeft is what remains if no log proves what belongs there.
+// unrepairedTailRemedy returns advice for a torn tail that cannot be repaired from another log.
 func tornLeft(s engine.Situation) string {
 	switch {
 	case s.Alone():
@@ -51,7 +52,7 @@ func tornLeft(s engine.Situation) string {
 	return "after a power loss nobody was told of it, and --accept-torn-tail cuts it"
 }
 
-// otherwise is what can be done about a node whose log or snapshot stays lost.
+// lostDataRemedy returns advice for a node whose log or snapshot cannot be restored.
 func otherwise(s engine.Situation) string {
 	way := "bring back a copy of the whole directory: without this node too few are left to heal or to replace it. If there is no copy," +
 		" 'paxbench refound' makes a new cluster out of what is left"
@@ -73,7 +74,8 @@ func otherwise(s engine.Situation) string {
 	return way
 }
 
-// standingGone is what can be done about a node whose standing is damaged, and nothing else.
+// standingFileRemedy returns advice for a node whose only damage is in its "standing" file, which holds its cluster
+// UUID and start count.
 func standingGone(s engine.Situation) string {
 	switch {
 	case s.Alone():
@@ -84,7 +86,8 @@ func standingGone(s engine.Situation) string {
 	return "if there is no copy, " + otherwise(s)
 }
 
-// replace is the way out for a node that has lost its votes where members have changed.
+// replaceRemedy returns advice to replace a node. This is the remedy for a node that has lost its votes in a cluster
+// whose membership has changed.
 func replace(node wire.NodeID) string {
 	return fmt.Sprintf("remove it ('paxbench members remove %d') and add a new node, with an empty directory and an id above all that were used", node)
 }
