@@ -29,7 +29,7 @@ import (
 //	whole.json           a backupEnd
 const (
 	backupDescription = "backup.json"
-	backupWhole       = "whole.json"
+	backupEndEntry    = "whole.json"
 	backupVersion     = 1
 )
 
@@ -76,7 +76,7 @@ func (a *app) backup(c *backupConfig) error {
 	a.begin()
 	ctx, release := interruptible()
 	defer release()
-	nodes, err := reach("backup", c.targets, c.clusterID, c.tls)
+	nodes, err := targetNodes("backup", c.targets, c.clusterID, c.tls)
 	if err != nil {
 		return err
 	}
@@ -90,9 +90,9 @@ func (a *app) backup(c *backupConfig) error {
 	go func() { w.CloseWithError(a.copyCluster(ctx, nodes, w)) }()
 	err = output.Copy(c.output, copied, 0o600)
 	copied.Close() // stops copyCluster if writing the file failed, for example on a full disk
-	var nobody *cluster.UnreachableError
-	if errors.As(err, &nobody) {
-		return nobody // this error needs no further context
+	var unreachable *cluster.UnreachableError
+	if errors.As(err, &unreachable) {
+		return unreachable // this error needs no further context
 	}
 	return interrupted(ctx, err)
 }
@@ -103,8 +103,8 @@ func (a *app) copyCluster(ctx context.Context, nodes cluster.Nodes, out io.Write
 	w := tar.NewWriter(out)
 	for g := 1; g <= end.Groups; g++ {
 		b, err := copyGroup(ctx, nodes, wire.GroupID(g), end.Time, w)
-		for begun := time.Now(); errors.Is(err, errNoLeader) && g > 1 && time.Since(begun) < electionPatience && ctx.Err() == nil; {
-			time.Sleep(membersPause) // the group may be in the middle of an election
+		for begun := time.Now(); errors.Is(err, errNoLeader) && g > 1 && time.Since(begun) < electionWait && ctx.Err() == nil; {
+			time.Sleep(retryInterval) // the group may be in the middle of an election
 			b, err = copyGroup(ctx, nodes, wire.GroupID(g), end.Time, w)
 		}
 		if err != nil {
@@ -113,7 +113,7 @@ func (a *app) copyCluster(ctx context.Context, nodes cluster.Nodes, out io.Write
 		end.Groups = b.Groups
 		a.warnf("group %d: slot %d, %d bytes, from node %d", g, b.Slot, b.Size, b.Node)
 	}
-	if err := errors.Join(writeJSON(w, backupWhole, end.Time, end), w.Close()); err != nil {
+	if err := errors.Join(writeJSON(w, backupEndEntry, end.Time, end), w.Close()); err != nil {
 		return err
 	}
 	a.warnf("the copy has all that was acknowledged before %s", end.Time.Format(time.RFC3339))
@@ -134,7 +134,7 @@ func writeJSON(w *tar.Writer, name string, at time.Time, v any) error {
 var errNoLeader = errors.New("no leader answers, so nobody knows what was acknowledged last; use 'paxbench refound' on copies of the data directories")
 
 // electionWait is how long a multi-group backup waits for a leaderless group to elect a leader.
-const electionPatience = 10 * time.Second
+const electionWait = 10 * time.Second
 
 // copyGroup writes the archive entries of group g. It asks the nodes for their state one at a time until one delivers,
 // and asks the leader last.
@@ -149,7 +149,7 @@ func copyGroup(ctx context.Context, nodes cluster.Nodes, g wire.GroupID, at time
 		status engine.Status
 	}
 	var sources []source
-	front, leader := wire.Slot(0), false
+	minSlot, leader := wire.Slot(0), false
 	defer func() {
 		for _, s := range sources {
 			s.node.Close()
@@ -187,17 +187,17 @@ func copyGroup(ctx context.Context, nodes cluster.Nodes, g wire.GroupID, at time
 			why = err
 			continue
 		}
-		front, leader = max(front, slot), true
+		minSlot, leader = max(minSlot, slot), true
 	}
 	if !leader && (len(sources) == 0 || sources[0].status.Mode == "multi") {
 		return b, errors.Join(errNoLeader, why)
 	}
 	slices.SortStableFunc(sources, func(a, b source) int {
 		// least busy first: read replicas, then followers, then the leader
-		return rank(a.status) - rank(b.status)
+		return sourceRank(a.status) - sourceRank(b.status)
 	})
 	for _, s := range sources {
-		text, err := s.node.Admin(ctx, fmt.Sprintf("backup %d", front))
+		text, err := s.node.Admin(ctx, fmt.Sprintf("backup %d", minSlot))
 		if err == nil {
 			err = json.Unmarshal(text, &b)
 		}
@@ -209,7 +209,7 @@ func copyGroup(ctx context.Context, nodes cluster.Nodes, g wire.GroupID, at time
 	return b, why
 }
 
-func rank(s engine.Status) int {
+func sourceRank(s engine.Status) int {
 	switch {
 	case s.ReadReplica:
 		return 0
@@ -320,14 +320,14 @@ func (a *app) restore(c *restoreConfig, name string) error {
 	for _, b := range backups {
 		fmt.Fprintf(a.out, "group %d: everything up to slot %d, and all that was acknowledged before %s\n", b.Group, b.Slot, end.Time.Format(time.RFC3339))
 	}
-	a.printFounded(p, c.to)
+	a.printNextSteps(p, c.to)
 	return nil
 }
 
 // unpackBackup reads a backup archive. It extracts the snapshots into dir and returns their paths, the description of
 // each group, and the final entry.
 func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []string, end backupEnd, err error) {
-	whole := false
+	complete := false
 	for r := tar.NewReader(in); ; {
 		h, err := r.Next()
 		if err == io.EOF {
@@ -337,14 +337,14 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 			return nil, nil, end, fmt.Errorf("not what 'paxbench backup' has written, or cut short: %w", err)
 		}
 		switch base := filepath.Base(h.Name); {
-		case h.Name == backupWhole:
+		case h.Name == backupEndEntry:
 			if err := json.NewDecoder(r).Decode(&end); err != nil {
 				return nil, nil, end, err
 			}
 			if end.SchemaVersion != backupVersion {
 				return nil, nil, end, fmt.Errorf("a backup of version %d, and this build reads version %d: use the build that made it", end.SchemaVersion, backupVersion)
 			}
-			whole = true
+			complete = true
 		case base == backupDescription:
 			var b engine.Backup
 			if err := json.NewDecoder(r).Decode(&b); err != nil {
@@ -367,7 +367,7 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 			files = append(files, file)
 		}
 	}
-	if !whole {
+	if !complete {
 		return nil, nil, end, errors.New("not what 'paxbench backup' has written, or cut short: the last entry is missing")
 	}
 	return backups, files, end, nil

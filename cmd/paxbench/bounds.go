@@ -19,10 +19,10 @@ import (
 // library packages treat zero as "use the default", so without this check a user who types 0 would silently get another
 // value.
 type bound struct {
-	flag  string
-	least float64
-	most  float64 // upper limit, or 0 if there is none
-	want  string  // advice that is appended to the error message
+	flag string
+	low  float64
+	high float64 // upper limit, or 0 if there is none
+	hint string  // advice that is appended to the error message
 }
 
 const (
@@ -80,9 +80,9 @@ func checkBounds(flags *pflag.FlagSet) error {
 			// a default may be out of range, to mean "let the command choose"
 			continue
 		}
-		v, ok := read(f.Value)
-		if ok && !(v >= b.least && (b.most == 0 || v <= b.most)) {
-			errs = append(errs, fmt.Errorf("--%s %s: it must be %s; %s", b.flag, f.Value, b.span(f.Value.Type()), b.want))
+		v, ok := numericValue(f.Value)
+		if ok && !(v >= b.low && (b.high == 0 || v <= b.high)) {
+			errs = append(errs, fmt.Errorf("--%s %s: it must be %s; %s", b.flag, f.Value, b.describe(f.Value.Type()), b.hint))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -93,7 +93,7 @@ func checkBounds(flags *pflag.FlagSet) error {
 
 // numericValue returns a flag's value as a number. ok is false if the value is not numeric; the flag's own parser has
 // then checked it.
-func read(value pflag.Value) (v float64, ok bool) {
+func numericValue(value pflag.Value) (v float64, ok bool) {
 	text := value.String()
 	switch value.Type() {
 	case "size":
@@ -108,9 +108,9 @@ func read(value pflag.Value) (v float64, ok bool) {
 }
 
 // describe returns the range as text, formatted for a flag of the given pflag type.
-func (b *bound) span(of string) string {
+func (b *bound) describe(flagType string) string {
 	form := func(v float64) string {
-		switch of {
+		switch flagType {
 		case "size":
 			return load.FormatBytes(int64(v))
 		case "duration":
@@ -119,10 +119,10 @@ func (b *bound) span(of string) string {
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	}
 	switch {
-	case b.least > 0 && b.least < 1:
-		return "above 0 and at most " + form(b.most)
-	case of == "duration" && b.least == 1:
-		return "above 0s and at most " + form(b.most)
+	case b.low > 0 && b.low < 1:
+		return "above 0 and at most " + form(b.high)
+	case flagType == "duration" && b.low == 1:
+		return "above 0s and at most " + form(b.high)
 	}
-	return form(b.least) + " to " + form(b.most)
+	return form(b.low) + " to " + form(b.high)
 }

@@ -26,19 +26,19 @@ import (
 // compareConfig holds the flags of the compare command.
 type compareConfig struct {
 	*experimentConfig
-	flags    [2]string // the values of --a and --b
-	binaries [2]string
-	names    [2]string // labels for the report; an empty one is derived from the side's binary and flags
-	rounds   int
-	most     int
-	limit    time.Duration
-	detect   float64
-	slices   int
-	slice    time.Duration
-	lockstep int
-	force    bool
-	options  compare.Options
-	pinned   []*os.File // the sides' executables, held open until the comparison ends
+	flags     [2]string // the values of --a and --b
+	binaries  [2]string
+	names     [2]string // labels for the report; an empty one is derived from the side's binary and flags
+	rounds    int
+	roundsMax int
+	limit     time.Duration
+	detect    float64
+	slices    int
+	slice     time.Duration
+	lockstep  int
+	force     bool
+	options   compare.Options
+	pinned    []*os.File // the sides' executables, held open until the comparison ends
 }
 
 // A comparison uses many short runs, because its confidence intervals are computed from the variation between runs.
@@ -97,7 +97,7 @@ Flags that are not --a or --b hold for both sides. Exit codes: 0 no regression s
 	fs.StringVar(&c.names[0], "name-a", "", "what side A is called in the report (default its program and flags)")
 	fs.StringVar(&c.names[1], "name-b", "", "what side B is called in the report")
 	fs.IntVar(&c.rounds, "rounds", compareRounds, "pairs to measure, at least; 6 are needed for a verdict")
-	fs.IntVar(&c.most, "rounds-max", compareMost, "pairs to measure, at most, until --detect is reached")
+	fs.IntVar(&c.roundsMax, "rounds-max", compareMost, "pairs to measure, at most, until --detect is reached")
 	fs.DurationVar(&c.limit, "limit", compareLimit, "how long pairs are added to --rounds until --detect is reached; 0s: without end")
 	fs.Var(&parsed[float64]{text: "7%", kind: "share", value: &c.detect, parse: parseShare}, "detect", "change for the worse that is to be detected, four times in five")
 	fs.IntVar(&c.slices, "slices", compareSlices, "slices a side and pair; 0: a pair is two whole runs")
@@ -175,7 +175,7 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 		return err
 	}
 	r.LabelA, r.LabelB = paths[0], paths[1]
-	return a.conclude(r, &c.output, false)
+	return a.finish(r, &c.output, false)
 }
 
 // A side describes how to run side A or side B of a comparison.
@@ -195,7 +195,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 		return usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two recorded files or folders")
 	}
 	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
-		c.most = c.rounds // --rounds alone asks for exactly that many pairs
+		c.roundsMax = c.rounds // --rounds alone asks for exactly that many pairs
 	}
 	if err := checkSlices(c.slices, c.slice); err != nil {
 		return usagef("%v", err)
@@ -212,7 +212,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 			return err
 		}
 	}
-	return a.perform(c.experimentConfig, &p)
+	return a.runPlan(c.experimentConfig, &p)
 }
 
 // comparison is the experiment.Plan that measures two sides and compares them.
@@ -230,11 +230,11 @@ func (p *comparison) First(bench.Config) (bench.Config, error) { return p.sides[
 func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
 	a, b := &p.sides[0], &p.sides[1]
 	plan := compare.Config{
-		Options: p.options, Rounds: p.rounds, RoundsMax: p.most, Detect: p.detect, Limit: p.limit, Lockstep: p.lockstep, Seed: p.seed(), Stop: l.Config.Stop, Log: l.Log,
+		Options: p.options, Rounds: p.rounds, RoundsMax: p.roundsMax, Detect: p.detect, Limit: p.limit, Lockstep: p.lockstep, Seed: p.seed(), Stop: l.Config.Stop, Log: l.Log,
 		Labels: [2]string{a.label, b.label},
 		Run: func(ctx context.Context, stop <-chan struct{}, o compare.Order) (*result.Result, error) {
 			s := &p.sides[o.Side]
-			args := s.whole(o)
+			args := s.runArgs(o)
 			l.Config.Debug("%s run %s", s.program, strings.Join(args, " "))
 			return compare.Spawn(ctx, stop, s.binary, args, p.env)
 		},
@@ -254,7 +254,7 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 			p.warnf("--profile: there are no profiles of slices; use --slices 0")
 		}
 	}
-	l.Log("this takes up to about %s", p.length(plan.Live != nil))
+	l.Log("this takes up to about %s", p.estimate(plan.Live != nil))
 	r, err := compare.Run(ctx, plan)
 	if err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 }
 
 // runArgs returns the arguments for a full (unsliced) run.
-func (s *side) whole(o compare.Order) []string {
+func (s *side) runArgs(o compare.Order) []string {
 	args := s.args
 	if o.Lockstep {
 		args = s.lockstep
@@ -283,18 +283,18 @@ func (s *side) whole(o compare.Order) []string {
 // restart it and stop it.
 const (
 	lockstepTime = 2500 * time.Millisecond // includes the load itself
-	wholeTime    = 3 * time.Second
+	fullRunTime  = 3 * time.Second
 	slicedTime   = 4 * time.Second // for both clusters together
 )
 
 // estimate returns an approximate upper limit for the duration of the comparison.
-func (c *compareConfig) length(sliced bool) time.Duration {
-	pair := 2 * (c.Load.Warmup + c.Load.Duration + wholeTime)
+func (c *compareConfig) estimate(sliced bool) time.Duration {
+	pair := 2 * (c.Load.Warmup + c.Load.Duration + fullRunTime)
 	if sliced {
 		pair = 2*time.Duration(c.slices+1)*c.slice + slicedTime
 	}
 	pairs := time.Duration(c.rounds) * pair
-	if more := time.Duration(c.most) * pair; more > pairs {
+	if more := time.Duration(c.roundsMax) * pair; more > pairs {
 		if c.limit > 0 {
 			more = min(more, c.limit+pair)
 		}
@@ -322,7 +322,7 @@ func (s *side) sliceable(env []string, log func(string, ...any)) bool {
 }
 
 // lockstepOverrides lists the flags that a lockstep run does not take from the user.
-var ownLoad = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo", "seed", "profile"}
+var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo", "seed", "profile"}
 
 // side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
@@ -364,7 +364,7 @@ func (c *compareConfig) side(i int) (side, error) {
 	if len(settings.Faults) == 0 && settings.Load.Ops == 0 {
 		s.sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"), "--duration="+c.slice.String())
 	}
-	s.lockstep = append(settingArgs(fs, ownLoad...), "--clients=1", "--inflight=1", "--warmup=300ms", "--ops="+strconv.Itoa(lockstepOps))
+	s.lockstep = append(settingArgs(fs, lockstepOverrides...), "--clients=1", "--inflight=1", "--warmup=300ms", "--ops="+strconv.Itoa(lockstepOps))
 	return s, nil
 }
 

@@ -41,13 +41,13 @@ func (a *app) experiment(cmd *cobra.Command, c *experimentConfig, file string, p
 		if err != nil {
 			return err
 		}
-		return a.perform(c, p)
+		return a.runPlan(c, p)
 	})
 	return cmd
 }
 
 // runPlan runs an experiment. It reports invalid plans and settings before it starts anything.
-func (a *app) perform(c *experimentConfig, plan experiment.Plan) error {
+func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 	if err := a.checkOutputs(&c.output, &c.Config); err != nil {
 		return err
 	}
@@ -59,19 +59,19 @@ func (a *app) perform(c *experimentConfig, plan experiment.Plan) error {
 		return &codeError{exitUsage, err}
 	}
 	var r experiment.Record
-	stopped, err := a.conduct(&c.runConfig, &first, c.many, func(ctx context.Context, p *progress) (err error) {
+	stopped, err := a.supervise(&c.runConfig, &first, c.many, func(ctx context.Context, p *progress) (err error) {
 		r, err = plan.Run(ctx, experiment.NewLab(c.Config, p.log))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return a.conclude(r, &c.output, stopped && !c.many)
+	return a.finish(r, &c.output, stopped && !c.many)
 }
 
 // supervise calls run with the setup that every benchmark needs: it checks for data left by killed runs, handles
 // signals, and shows progress relative to the planned duration. It reports whether a signal stopped the load.
-func (a *app) conduct(c *runConfig, planned *bench.Config, many bool, run func(context.Context, *progress) error) (stopped bool, err error) {
+func (a *app) supervise(c *runConfig, planned *bench.Config, many bool, run func(context.Context, *progress) error) (stopped bool, err error) {
 	a.begin()
 	if c.Cluster != bench.Remote {
 		a.leftovers(c.DataDir)
@@ -81,7 +81,7 @@ func (a *app) conduct(c *runConfig, planned *bench.Config, many bool, run func(c
 	ctx, stop, release := a.signals()
 	defer release()
 	p := a.newProgress(&c.output, planned)
-	c.Stop, c.Debug, c.Unwritten = stop, p.debug, a.unwritten
+	c.Stop, c.Debug, c.Unwritten = stop, p.debug, a.outputFailed
 	if !many || c.output.verbose {
 		c.Log, c.Progress = p.log, p.interval
 	}
@@ -93,8 +93,8 @@ func (a *app) conduct(c *runConfig, planned *bench.Config, many bool, run func(c
 
 // finish writes the record to the --output file and the report to standard output. The returned error carries the exit
 // code for the verdict.
-func (a *app) conclude(r experiment.Record, o *outputConfig, stopped bool) error {
-	a.keep(r, o)
+func (a *app) finish(r experiment.Record, o *outputConfig, stopped bool) error {
+	a.saveRecord(r, o)
 	if err := writePage(a.out, r, o.format, o.noColor); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ The seed decides when losses strike, besides keys and values. 20 losses take abo
 	f.Value, f.DefValue = &parsed[string]{text: p.Fault, kind: "kind[:target][:name=value,...]", value: &p.Fault, parse: parseLoss}, p.Fault
 	f.Usage = "what is done each time, as in kill:leader, partition:leader or stall-fsync:leader (see paxbench help faults)"
 	fs.Lookup("rate").Usage = "operations per second over all clients, open loop"
-	decides(fs, "duration", "ops")
+	hideFlags(fs, "duration", "ops")
 	return cmd
 }
 

@@ -43,7 +43,7 @@ All acknowledged writes are read back at the end. The defaults take about seven 
 		c.seed()
 		return p, nil
 	})
-	decides(fs, follow...)
+	hideFlags(fs, follow...)
 	fs.Lookup("duration").Usage = "length of a slice"
 	return cmd
 }

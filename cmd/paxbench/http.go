@@ -30,7 +30,7 @@ type monitor struct {
 }
 
 // monitorTimeout limits the time to read an HTTP request and to write its response.
-const monitorLimit = 10 * time.Second
+const monitorTimeout = 10 * time.Second
 
 // serveHTTP starts a monitor that listens on addr.
 func serveHTTP(addr string) (m *monitor, err error) {
@@ -38,15 +38,15 @@ func serveHTTP(addr string) (m *monitor, err error) {
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { say(w, m.healthy()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { say(w, m.ready()) })
-	server := &http.Server{Handler: mux, ReadTimeout: monitorLimit, WriteTimeout: monitorLimit, MaxHeaderBytes: 16 << 10}
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.healthy()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.ready()) })
+	server := &http.Server{Handler: mux, ReadTimeout: monitorTimeout, WriteTimeout: monitorTimeout, MaxHeaderBytes: 16 << 10}
 	m.close, m.addr, err = listenAndServe("--http", addr, server)
 	return m, err
 }
 
 // writeHealth answers a health check with 200 if err is nil, and with 503 otherwise.
-func say(w http.ResponseWriter, err error) {
+func writeHealth(w http.ResponseWriter, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
@@ -55,7 +55,7 @@ func say(w http.ResponseWriter, err error) {
 }
 
 // attach starts serving the metrics and health of node.
-func (m *monitor) watch(c *serveConfig, node *engine.Node) {
+func (m *monitor) attach(c *serveConfig, node *engine.Node) {
 	labels := prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10), "node": strconv.FormatUint(uint64(c.node), 10)}
 	prometheus.WrapRegistererWith(labels, m.registry).MustRegister(prom.New(node))
 	m.node.Store(node)

@@ -12,7 +12,7 @@ import (
 )
 
 // promptTimeout limits how long a prompt delays a run, because the terminal may be unattended.
-const answerLimit = 10 * time.Second
+const promptTimeout = 10 * time.Second
 
 // leftovers warns about data that killed runs left in dataDir. On a terminal it offers to remove the data.
 func (a *app) leftovers(dataDir string) {
@@ -28,14 +28,14 @@ func (a *app) leftovers(dataDir string) {
 		dirs = append(dirs, l.Dir)
 	}
 	remove := "rm -r " + quoted(dirs)
-	if !a.asks() {
+	if !a.canPrompt() {
 		a.warnf("killed runs have left %s in %s. To remove it: %s", result.Bytes(float64(bytes)), dataDir, remove)
 		return
 	}
 	a.warnf("killed runs have left %s:\n  %s", result.Bytes(float64(bytes)), strings.Join(dirs, "\n  "))
-	fmt.Fprintf(a.err, "Remove it? y: yes, n: no, and do not ask again (in %s the run begins) ", answerLimit)
+	fmt.Fprintf(a.err, "Remove it? y: yes, n: no, and do not ask again (in %s the run begins) ", promptTimeout)
 	do := (*bench.Leftover).Remove
-	switch answer := a.answer(answerLimit); strings.ToLower(answer) {
+	switch answer := a.readAnswer(promptTimeout); strings.ToLower(answer) {
 	case "y", "yes":
 	case "n", "no":
 		do = (*bench.Leftover).Keep
@@ -52,17 +52,17 @@ func (a *app) leftovers(dataDir string) {
 
 // canPrompt reports whether the user can be asked a question. Standard input and standard error must be terminals, and
 // the process must be in the foreground, because reading from the terminal suspends a background process.
-func (a *app) asks() bool {
+func (a *app) canPrompt() bool {
 	in, ok := a.in.(*os.File)
 	if !ok || !isTerminal(in) || !isTerminal(a.err) {
 		return false
 	}
-	front, err := unix.IoctlGetInt(int(in.Fd()), unix.TIOCGPGRP)
-	return err == nil && front == unix.Getpgrp()
+	foreground, err := unix.IoctlGetInt(int(in.Fd()), unix.TIOCGPGRP)
+	return err == nil && foreground == unix.Getpgrp()
 }
 
 // readAnswer reads a line from the terminal. It returns "" if no line arrives within limit.
-func (a *app) answer(limit time.Duration) string {
+func (a *app) readAnswer(limit time.Duration) string {
 	in := a.in.(*os.File)
 	ready := []unix.PollFd{{Fd: int32(in.Fd()), Events: unix.POLLIN}}
 	for end := time.Now().Add(limit); ; {

@@ -16,7 +16,7 @@ import (
 // --peers. On the node's own machine, that host name may resolve differently than on other machines, or not at all.
 
 // wildcardListenFlag returns the --listen flag that would make the node listen on all interfaces.
-func (c *serveConfig) anyAddr() string {
+func (c *serveConfig) wildcardListenFlag() string {
 	_, port, _ := net.SplitHostPort(c.listen)
 	return "--listen 0.0.0.0:" + port
 }
@@ -36,7 +36,7 @@ func (c *serveConfig) warnOfLoopback(at net.Addr, logger *slog.Logger) {
 		elsewhere = elsewhere || host != own && !isLoopback(host)
 	}
 	if elsewhere {
-		logger.Warn(fmt.Sprintf("other machines do not reach this node: %q leads to %v here; start it with %s, or correct /etc/hosts", own, tcp.IP, c.anyAddr()),
+		logger.Warn(fmt.Sprintf("other machines do not reach this node: %q leads to %v here; start it with %s, or correct /etc/hosts", own, tcp.IP, c.wildcardListenFlag()),
 			"node", c.node, "addr", at.String())
 	}
 }
@@ -68,5 +68,5 @@ func (c *serveConfig) explainListen(err error) string {
 	if !c.listenByPeers {
 		return what + ": correct --listen"
 	}
-	return fmt.Sprintf("%s: name the address to listen on apart from --peers: %s", what, c.anyAddr())
+	return fmt.Sprintf("%s: name the address to listen on apart from --peers: %s", what, c.wildcardListenFlag())
 }

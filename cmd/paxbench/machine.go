@@ -11,7 +11,7 @@ import (
 )
 
 // syncProbeTime is how long fsync calls are timed at startup. It is long enough to detect a disk that ignores fsync.
-const syncsFor = 10 * time.Millisecond
+const syncProbeTime = 10 * time.Millisecond
 
 // warnOfMachine logs warnings about risks that the operator may have overlooked: connections without TLS, a disk that
 // does not make writes durable, and a CPU quota that throttles the node.
@@ -22,7 +22,7 @@ func warnOfMachine(c *serveConfig, logger *slog.Logger) {
 	if policy, err := wal.ParsePolicy(c.settings.Fsync); err == nil && policy.Mode != wal.Never {
 		disk, _ := env.DiskOf(c.dir)
 		// if this fails, Forgets judges by the type of disk alone
-		syncs, _ := env.SyncCalls(context.Background(), c.dir, syncsFor)
+		syncs, _ := env.SyncCalls(context.Background(), c.dir, syncProbeTime)
 		if why := disk.Forgets(syncs); why != "" {
 			logger.Warn("acknowledged writes do not survive a power loss: "+why, "node", c.node, "data-dir", c.dir)
 		} else if disk.NoBarrier {

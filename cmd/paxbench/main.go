@@ -121,7 +121,7 @@ Exit codes: 0 ok, 1 runtime error, 2 usage, 3 SLO missed, 4 regression, 5 safety
 	root.AddCommand(newSim(a), newVersion(a), newFaultHelp())
 	// hidden commands
 	root.AddCommand(newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate), newChild(a, bench.PipePeerCommand, bench.PipePeer))
-	helpRefuses(root)
+	rejectUnknownHelpTopics(root)
 	for _, cmd := range commands(root) {
 		decimal(cmd.Flags())
 	}
@@ -140,7 +140,7 @@ func commands(cmd *cobra.Command) []*cobra.Command {
 
 // rejectUnknownHelpTopics makes "paxbench help X" a usage error if there is no command X. By default cobra prints the
 // top-level help instead.
-func helpRefuses(root *cobra.Command) {
+func rejectUnknownHelpTopics(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	for _, help := range root.Commands() {
 		if help.Name() != "help" {
@@ -181,11 +181,11 @@ func flagError(cmd *cobra.Command, err error) error {
 		}
 		return usagef("%s: unknown flag %s%s%s", cmd.CommandPath(), dashes, name, didYouMean(name, settingNames(cmd.Flags())))
 	}
-	return usagef("%s: %v", cmd.CommandPath(), plainer(err))
+	return usagef("%s: %v", cmd.CommandPath(), explainFlagError(err))
 }
 
 // explainFlagError rewrites pflag's error for an invalid value as "--flag value: reason".
-func plainer(err error) error {
+func explainFlagError(err error) error {
 	var invalid *pflag.InvalidValueError
 	if !errors.As(err, &invalid) {
 		return err

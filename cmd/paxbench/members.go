@@ -39,7 +39,7 @@ type membersConfig struct {
 }
 
 // replicaSuffix follows "add N=HOST:PORT" to add the node as a read replica.
-const replicaWord = " replica"
+const replicaSuffix = " replica"
 
 // Outcomes of a membership change. A rejected change is "not done".
 const (
@@ -69,7 +69,7 @@ type membersAnswer struct {
 }
 
 // retryInterval is the pause between attempts to reach a leader.
-const membersPause = 50 * time.Millisecond
+const retryInterval = 50 * time.Millisecond
 
 func newMembers(a *app) *cobra.Command {
 	c := &membersConfig{format: "text", timeout: time.Minute}
@@ -119,9 +119,9 @@ Exit codes: 0 done, 1 not done or not known, 2 usage, 130 interrupted.`,
 		case c.replica && !strings.HasPrefix(c.change, "add "):
 			return usagef("--replica is for members add: a member that votes cannot become a read replica; remove it, and add a new node")
 		case c.replica:
-			c.change += replicaWord
+			c.change += replicaSuffix
 		}
-		if c.nodes, err = reach("members", c.targets, c.clusterID, c.tls); err != nil {
+		if c.nodes, err = targetNodes("members", c.targets, c.clusterID, c.tls); err != nil {
 			return err
 		}
 		return a.members(c)
@@ -177,7 +177,7 @@ func (a *app) members(c *membersConfig) error {
 	var answer *membersAnswer
 	var err error
 	if groups > 1 {
-		answer, err = c.askAll(signals, groups, a.warnf)
+		answer, err = c.askAllGroups(signals, groups, a.warnf)
 	} else {
 		answer, err = c.ask(ctx)
 	}
@@ -196,7 +196,7 @@ func (a *app) members(c *membersConfig) error {
 // ask lists or changes the members of one group. It retries a change only if the previous attempt certainly had no
 // effect.
 func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
-	if err := c.checkPlace(ctx); err != nil {
+	if err := c.checkAddress(ctx); err != nil {
 		answer := &membersAnswer{SchemaVersion: 1, Change: c.change, Outcome: outcomeNotDone}
 		return answer, c.explain(answer, err)
 	}
@@ -219,7 +219,7 @@ func retry(ctx context.Context, err error, why *error) bool {
 		*why = err
 	}
 	select {
-	case <-time.After(membersPause):
+	case <-time.After(retryInterval):
 		return true
 	case <-ctx.Done():
 		return false
@@ -244,7 +244,7 @@ func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, aga
 	case errors.Is(err, client.ErrNotLeader), errors.Is(err, client.ErrBusy):
 		return answer, true, refusal(body, err)
 	case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrTooLarge), errors.Is(err, client.ErrForbidden):
-		return answer, false, c.olderLeader(refusal(body, err))
+		return answer, false, c.explainOlderLeader(refusal(body, err))
 	case err == nil:
 		if err = json.Unmarshal(body, answer); err != nil {
 			err = fmt.Errorf("node %d answers %.100q: %w", w.Node, body, err)

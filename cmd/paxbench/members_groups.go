@@ -21,7 +21,7 @@ import (
 
 // A groupsChange applies one membership change to every group of a cluster, because each group has its own membership.
 // It is safe to interrupt: running the same command again skips the groups that already have the change.
-type sweep struct {
+type groupsChange struct {
 	c    *membersConfig
 	op   string      // "add", "promote", "remove" or "move"
 	id   wire.NodeID // the node that the change is about
@@ -35,19 +35,19 @@ type sweep struct {
 
 // groupsChangeWorkers is the number of groups that are changed concurrently. A joining node must receive the state of
 // each of them.
-const sweepers = 16
+const groupsChangeWorkers = 16
 
 // outcomePartly is the outcome of a change that succeeded in only some groups.
 const outcomePartly = "partly done"
 
 // changeAllGroups applies the change to every group and returns the number of groups that now have it. It calls report
 // periodically with the number done so far.
-func (c *membersConfig) sweep(ctx context.Context, groups int, tell func(done int)) (done int, err error) {
-	if err := c.checkPlace(ctx); err != nil {
+func (c *membersConfig) changeAllGroups(ctx context.Context, groups int, report func(done int)) (done int, err error) {
+	if err := c.checkAddress(ctx); err != nil {
 		return 0, err
 	}
-	s := &sweep{c: c, nodes: map[string]*client.Node{}, known: map[wire.NodeID]string{}}
-	op, place, _ := strings.Cut(strings.TrimSuffix(c.change, replicaWord), " ")
+	s := &groupsChange{c: c, nodes: map[string]*client.Node{}, known: map[wire.NodeID]string{}}
+	op, place, _ := strings.Cut(strings.TrimSuffix(c.change, replicaSuffix), " ")
 	s.op = op
 	if _, err := fmt.Sscan(place, &s.id); err != nil {
 		return 0, fmt.Errorf("members %s: %w", c.change, err)
@@ -78,18 +78,18 @@ func (c *membersConfig) sweep(ctx context.Context, groups int, tell func(done in
 		for {
 			select {
 			case <-progress.C:
-				tell(int(count.Load()))
+				report(int(count.Load()))
 			case <-ended:
 				return
 			}
 		}
 	}()
 	defer close(ended)
-	most := order[1 : groups-1]
-	if len(most) > 0 {
-		err = cluster.EachOf(ctx, len(most), sweepers, func(ctx context.Context, at int) error {
-			if err := s.change(ctx, most[at]); err != nil {
-				return fmt.Errorf("group %d: %w", most[at], err)
+	middle := order[1 : groups-1]
+	if len(middle) > 0 {
+		err = cluster.EachOf(ctx, len(middle), groupsChangeWorkers, func(ctx context.Context, at int) error {
+			if err := s.change(ctx, middle[at]); err != nil {
+				return fmt.Errorf("group %d: %w", middle[at], err)
 			}
 			count.Add(1)
 			return nil
@@ -112,7 +112,7 @@ type groupMembers struct {
 
 // change applies the change to group g and returns once it is in effect. It also retries when the outcome of an attempt
 // is unknown. That is safe because each attempt first checks whether the group already has the change.
-func (s *sweep) change(ctx context.Context, g wire.GroupID) error {
+func (s *groupsChange) change(ctx context.Context, g wire.GroupID) error {
 	ctx, cancel := context.WithTimeout(ctx, s.c.timeout)
 	defer cancel()
 	var why, refused error
@@ -134,7 +134,7 @@ func (s *sweep) change(ctx context.Context, g wire.GroupID) error {
 				case err == nil:
 					return nil
 				case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrTooLarge), errors.Is(err, client.ErrForbidden):
-					refused = s.c.olderLeader(refusal(body, err))
+					refused = s.c.explainOlderLeader(refusal(body, err))
 					continue
 				}
 				err = refusal(body, err)
@@ -147,7 +147,7 @@ func (s *sweep) change(ctx context.Context, g wire.GroupID) error {
 }
 
 // has reports whether configuration m already contains the change.
-func (s *sweep) has(m engine.Membership) bool {
+func (s *groupsChange) has(m engine.Membership) bool {
 	at, votes := m.Members[s.id]
 	readsAt, reads := m.ReadReplicas[s.id]
 	switch {
@@ -163,7 +163,7 @@ func (s *sweep) has(m engine.Membership) bool {
 
 // leader finds the leader of group g. It starts with the leader that it found last, because that node probably leads
 // other groups too.
-func (s *sweep) leader(ctx context.Context, g wire.GroupID) (*client.Node, groupMembers, error) {
+func (s *groupsChange) leader(ctx context.Context, g wire.GroupID) (*client.Node, groupMembers, error) {
 	s.mu.Lock()
 	last, ids := s.last, slices.Sorted(maps.Keys(s.known))
 	s.mu.Unlock()
@@ -173,7 +173,7 @@ func (s *sweep) leader(ctx context.Context, g wire.GroupID) (*client.Node, group
 		var m groupMembers
 		n, err := s.node(ctx, addr)
 		if err == nil {
-			ask, cancel := context.WithTimeout(ctx, membersAskLimit)
+			ask, cancel := context.WithTimeout(ctx, nodeReplyTimeout)
 			defer cancel()
 			var body []byte
 			if body, err = n.AdminOf(ask, g, "members"); err == nil {
@@ -225,14 +225,14 @@ func (s *sweep) leader(ctx context.Context, g wire.GroupID) (*client.Node, group
 }
 
 // node returns a connection to the node at addr. All groups share the connection.
-func (s *sweep) node(ctx context.Context, addr string) (*client.Node, error) {
+func (s *groupsChange) node(ctx context.Context, addr string) (*client.Node, error) {
 	s.mu.Lock()
 	n := s.nodes[addr]
 	s.mu.Unlock()
 	if n != nil {
 		return n, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, membersAskLimit)
+	ctx, cancel := context.WithTimeout(ctx, nodeReplyTimeout)
 	defer cancel()
 	n, err := s.c.nodes.Dial(ctx, addr, 1)
 	if err != nil {
@@ -249,7 +249,7 @@ func (s *sweep) node(ctx context.Context, addr string) (*client.Node, error) {
 }
 
 // drop forgets the connection n, so that the next call of node dials addr again.
-func (s *sweep) drop(addr string, n *client.Node) {
+func (s *groupsChange) drop(addr string, n *client.Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.nodes[addr] == n {
@@ -258,13 +258,13 @@ func (s *sweep) drop(addr string, n *client.Node) {
 }
 
 // askAllGroups is like ask for a cluster with several groups. It changes all groups, and lists the members of group 1.
-func (c *membersConfig) askAll(ctx context.Context, groups int, tell func(string, ...any)) (*membersAnswer, error) {
+func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report func(string, ...any)) (*membersAnswer, error) {
 	list := *c
 	list.change = ""
 	var done int
 	var err error
 	if c.change != "" {
-		done, err = c.sweep(ctx, groups, func(done int) { tell("members %s: done in %d of %d groups", c.change, done, groups) })
+		done, err = c.changeAllGroups(ctx, groups, func(done int) { report("members %s: done in %d of %d groups", c.change, done, groups) })
 	}
 	answer, _, listErr := list.attempt(ctx)
 	answer.Groups = groups

@@ -58,6 +58,6 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 		c.seed()
 		return &p, nil
 	})
-	decides(fs, follow...)
+	hideFlags(fs, follow...)
 	return cmd
 }

@@ -32,7 +32,7 @@ var zerosWithin = regexp.MustCompile(`(^|[^0-9.]|\.\.)0+([0-9])`)
 
 // normalizeAxis rewrites the values of a sweep axis the way the flag interprets them, so that the table's labels match
 // what was measured. It returns an error if two values mean the same.
-func asMeasured(flags *pflag.FlagSet, axis *experiment.Axis) error {
+func normalizeAxis(flags *pflag.FlagSet, axis *experiment.Axis) error {
 	f := flags.Lookup(axis.Name)
 	if _, list := f.Value.(pflag.SliceValue); list {
 		return nil

@@ -70,7 +70,7 @@ func TestSweepNamesWhatIsMeasured(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := asMeasured(known, &axis); err != nil {
+		if err := normalizeAxis(known, &axis); err != nil {
 			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v", text, err)
 			}

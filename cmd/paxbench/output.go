@@ -111,18 +111,18 @@ func checkRendered(file, format string, records []string) error {
 
 // outputFailed warns that an output file could not be written, and makes the command exit with an error. The command
 // still prints its report, so the measurement is not lost.
-func (a *app) unwritten(err error) {
+func (a *app) outputFailed(err error) {
 	a.warnf("%v; the report follows all the same", err)
 	a.incomplete.Store(true)
 }
 
 // saveRecord writes record to the --output file, if there is one.
-func (a *app) keep(record any, o *outputConfig) {
+func (a *app) saveRecord(record any, o *outputConfig) {
 	if o.file == "" {
 		return
 	}
 	if err := writeTo(o.file, func(w io.Writer) error { return table.JSON(w, record) }); err != nil {
-		a.unwritten(err)
+		a.outputFailed(err)
 	}
 }
 

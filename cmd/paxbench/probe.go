@@ -15,7 +15,7 @@ import (
 )
 
 // probeResult is the JSON output of the probe command.
-type probed struct {
+type probeResult struct {
 	SchemaVersion int          `json:"schema_version"`
 	Env           env.Info     `json:"env"`
 	Limits        bench.Limits `json:"limits"`
@@ -56,9 +56,9 @@ over the engine's transport, three logs with fdatasync, and acknowledgements bac
 }
 
 // busyThreshold is the fraction of CPU time used by other processes above which probe warns that the machine was busy.
-const othersShown = 0.05
+const busyThreshold = 0.05
 
-func (a *app) probe(c bench.ProbeConfig) (*probed, error) {
+func (a *app) probe(c bench.ProbeConfig) (*probeResult, error) {
 	_, missing := os.Stat(c.Dir)
 	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
 		return nil, fmt.Errorf("--data-dir: %w", err)
@@ -75,15 +75,15 @@ func (a *app) probe(c bench.ProbeConfig) (*probed, error) {
 	limits, err := bench.Probe(ctx, c)
 	span := env.ReadUsage().Since(usage)
 	info.StealNanos, info.OthersNanos, info.ThrottledNanos = int64(env.Steal()-steal), int64(span.Others), int64(span.Throttled)
-	return &probed{result.SchemaVersion, info, limits, span}, err
+	return &probeResult{result.SchemaVersion, info, limits, span}, err
 }
 
-func (p *probed) text(w io.Writer) error {
+func (p *probeResult) text(w io.Writer) error {
 	l, e := &p.Limits, &p.Env
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(name, format string, args ...any) { fmt.Fprintf(t, name+"\t"+format+"\n", args...) }
 	row("machine", "%s, %d cores, %s, Linux %s, %s", e.CPU, e.Cores, result.Bytes(float64(e.MemoryBytes)), e.Kernel, e.Go)
-	if share := p.span.Share(p.span.Others); share > othersShown {
+	if share := p.span.Share(p.span.Others); share > busyThreshold {
 		row("", "it was busy: other processes used %.0f%% of the processor time meanwhile, and these figures are too low", 100*share)
 	}
 	if e.CPUQuota > 0 && e.CPUQuota < float64(e.Cores) {

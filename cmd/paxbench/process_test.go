@@ -474,7 +474,7 @@ func TestProbeCommand(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "probe")
 	code, out, errs := spawn(t, "probe", "--quick", "--format", "json", "--data-dir", dir)
-	var p probed
+	var p probeResult
 	if err := json.Unmarshal([]byte(out), &p); err != nil || code != exitOK {
 		t.Fatalf("exit %d, %v: %s", code, err, errs)
 	}

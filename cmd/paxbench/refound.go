@@ -79,7 +79,7 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	}
 	defer p.Close()
 	if !c.copied {
-		if err := c.checkLost(ctx, p); err != nil {
+		if err := c.checkMajorityLost(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -92,12 +92,12 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	if err := p.Write(); err != nil {
 		return err
 	}
-	a.printFounded(p, c.Dir)
+	a.printNextSteps(p, c.Dir)
 	return nil
 }
 
 // printNextSteps prints how to start the newly created cluster.
-func (a *app) printFounded(p *engine.Refounding, dir string) {
+func (a *app) printNextSteps(p *engine.Refounding, dir string) {
 	mode := ""
 	if p.Mode != "multi" {
 		mode = " --mode " + p.Mode
@@ -150,10 +150,10 @@ func confirm(in io.Reader, out io.Writer) error {
 }
 
 // memberTimeout is how long refound waits for a member of the old cluster to answer.
-const memberLimit = 2 * time.Second
+const memberTimeout = 2 * time.Second
 
 // checkMajorityLost returns an error if a majority of the old cluster's members may still be alive.
-func (c *refoundConfig) checkLost(ctx context.Context, p *engine.Refounding) error {
+func (c *refoundConfig) checkMajorityLost(ctx context.Context, p *engine.Refounding) error {
 	addrs := map[wire.NodeID]string{} // the members whose directories were not given
 	for _, in := range p.MayBeInForce() {
 		if len(in.Members) == 0 {
@@ -201,7 +201,7 @@ func (c *refoundConfig) checkLost(ctx context.Context, p *engine.Refounding) err
 
 // answers reports whether node id of the old cluster answers at addr.
 func answers(ctx context.Context, addr string, p *engine.Refounding, id wire.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, memberLimit)
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	n, err := client.DialNode(ctx, addr, p.OldCluster(), 1)
 	if err != nil {

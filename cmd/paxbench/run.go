@@ -69,7 +69,7 @@ data that it left in --data-dir, and offers to remove it.`,
 
 // settingFlags adds the flags that configure a run. All commands that start runs share them.
 func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&choice{value: &c.Cluster, choices: []string{bench.Process, bench.InProc}, later: map[string]string{
+	fs.Var(&choice{value: &c.Cluster, choices: []string{bench.Process, bench.InProc}, unsupported: map[string]string{
 		"sim": "use process (real processes) or inproc (all nodes in this process)",
 	}}, "cluster", "process: a real process per node; inproc: all nodes in this process")
 	fs.IntVar(&c.Nodes, "nodes", c.Nodes, "replicas")
@@ -148,14 +148,14 @@ func (a *app) measure(c *runConfig) error {
 
 // runOnce performs one run, checks its SLOs and writes its record. It reports whether a signal stopped the load.
 func (a *app) runOnce(c *runConfig) (r *result.Result, stopped bool, err error) {
-	stopped, err = a.conduct(c, &c.Config, false, func(ctx context.Context, _ *progress) (err error) {
+	stopped, err = a.supervise(c, &c.Config, false, func(ctx context.Context, _ *progress) (err error) {
 		if r, err = bench.Run(ctx, c.Config); err == nil {
 			r.Check(c.SLOs)
 		}
 		return err
 	})
 	if err == nil {
-		a.keep(r, &c.output)
+		a.saveRecord(r, &c.output)
 	}
 	return r, stopped, err
 }

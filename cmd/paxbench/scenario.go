@@ -46,7 +46,7 @@ func newScenario(a *app) *cobra.Command {
 	mode := fs.Lookup("mode")
 	mode.Value, mode.DefValue = &choice{value: &c.Engine.Mode, choices: []string{"multi", "basic"}}, ""
 	mode.Usage = "protocol: multi (prepare once, a stable leader) or basic (every slot runs both phases, every node proposes); without it both are run"
-	decides(fs, "fault")
+	hideFlags(fs, "fault")
 	return cmd
 }
 

@@ -43,6 +43,6 @@ objectives, 5 safety violated, 6 the generator is the limit, or the machine was 
 		c.seed()
 		return p, nil
 	})
-	decides(fs, "rate")
+	hideFlags(fs, "rate")
 	return cmd
 }

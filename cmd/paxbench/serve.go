@@ -139,7 +139,7 @@ func (c *serveConfig) check() error {
 	case c.start == startAlone && (len(c.peers) > 1 || c.join):
 		return usagef("--start alone is for a cluster of one, and there are %d nodes in --peers: use --start auto, which asks the others", len(c.peers))
 	case c.rejoin && len(c.peers) < 3:
-		return usagef("--rejoin needs three founders at least: a majority of the others has to give the vote back. If the cluster has grown to three or more, %s", replace(wire.NodeID(c.node)))
+		return usagef("--rejoin needs three founders at least: a majority of the others has to give the vote back. If the cluster has grown to three or more, %s", replaceRemedy(wire.NodeID(c.node)))
 	case c.join:
 		if err := c.checkJoin(); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (c *serveConfig) checkJoin() error {
 	last := slices.Max(slices.Collect(maps.Keys(c.peers)))
 	switch {
 	case c.rejoin:
-		return usagef("--rejoin gives founders their vote back; a node with --join is replaced: %s", replace(wire.NodeID(c.node)))
+		return usagef("--rejoin gives founders their vote back; a node with --join is replaced: %s", replaceRemedy(wire.NodeID(c.node)))
 	case c.settings.Mode != "multi" || c.settings.Learn != "one":
 		return usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with --mode multi --learn one", c.settings.Mode, c.settings.Learn)
 	case len(c.peers) < 2:
@@ -207,7 +207,7 @@ func serve(a *app, c *serveConfig) error {
 	if c.withDisk {
 		nc.Disk = disk.New()
 	}
-	orphaned := c.parent(a, nc.Disk, logger)
+	orphaned := c.watchParent(a, nc.Disk, logger)
 	var m *monitor
 	if c.http != "" {
 		var err error
@@ -226,7 +226,7 @@ func serve(a *app, c *serveConfig) error {
 	}
 	ready := cluster.Ready{Ready: true, Node: c.node, Addr: node.Addr().String(), PID: os.Getpid()}
 	if m != nil {
-		m.watch(c, node)
+		m.attach(c, node)
 		ready.HTTP = m.addr
 	}
 	if c.pprof != "" {
@@ -255,7 +255,7 @@ func serve(a *app, c *serveConfig) error {
 
 // watchParent returns a channel that is closed when the parent process closes standard input. If d is not nil, it also
 // executes the disk fault commands that the parent sends. Without --with-parent the channel is never closed.
-func (c *serveConfig) parent(a *app, d *disk.Disk, logger *slog.Logger) <-chan struct{} {
+func (c *serveConfig) watchParent(a *app, d *disk.Disk, logger *slog.Logger) <-chan struct{} {
 	orphaned := make(chan struct{})
 	if !c.withParent {
 		return orphaned
@@ -309,33 +309,33 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.Is(err, wal.ErrInUse):
 		hint = "stop the other process, or check --node and --data-dir"
 	case errors.Is(err, wal.ErrNotBootstrapped) && c.join:
-		hint = "if this node has never run, start it once with --bootstrap as well\n  if it has, its data is gone: " + otherwise(situation())
+		hint = "if this node has never run, start it once with --bootstrap as well\n  if it has, its data is gone: " + lostDataRemedy(situation())
 	case errors.Is(err, wal.ErrNotBootstrapped):
 		start := "auto"
 		if len(c.peers) == 1 {
 			start = "alone"
 		}
 		hint = "if this node has never run, start it with --start " + start + " each time, or once with --bootstrap\n" +
-			"  if it has, its data is gone, and --bootstrap would found another cluster: " + otherwise(situation())
+			"  if it has, its data is gone, and --bootstrap would found another cluster: " + lostDataRemedy(situation())
 	case errors.Is(err, wal.ErrHistory):
 		hint = "leave out --bootstrap: the node has run before"
 	case errors.As(err, &identity) && identity.Lost():
-		hint = "bring back the file 'identity' in " + identity.Dir + ", or " + otherwise(situation())
+		hint = "bring back the file 'identity' in " + identity.Dir + ", or " + lostDataRemedy(situation())
 	case errors.As(err, &identity):
 		hint = "check --node, --cluster-id, --peers, --mode, --quorum, --auxiliary, --join and --data-dir"
 		hint += "\n  --peers keeps the ids of this node's first start, also after the members have changed"
 	case errors.As(err, &groups):
 		hint = fmt.Sprintf("start it with --groups %d; for another number found a new cluster, and write the data there", groups.Founded)
 	case errors.As(err, &torn):
-		hint = tornEnd(situation(), c.dir)
+		hint = tornTailRemedy(situation(), c.dir)
 	case errors.As(err, &corrupt):
-		hint = fmt.Sprintf("'paxbench wal verify %s' shows what is damaged; the node must not run on it: %s", c.dir, mend(situation(), c.dir))
+		hint = fmt.Sprintf("'paxbench wal verify %s' shows what is damaged; the node must not run on it: %s", c.dir, corruptLogRemedy(situation(), c.dir))
 	case errors.Is(err, engine.ErrStandingDamaged):
-		hint = standingGone(situation())
+		hint = standingFileRemedy(situation())
 	case errors.Is(err, syscall.ENOTDIR):
 		hint = "check --data-dir: it names a file, or leads through one"
 	case errors.As(err, &missing):
-		hint = "bring the snapshot back, or " + otherwise(situation())
+		hint = "bring the snapshot back, or " + lostDataRemedy(situation())
 	default:
 		return err
 	}

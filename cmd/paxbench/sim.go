@@ -14,15 +14,15 @@ import (
 
 // simConfig holds the flags of the sim command.
 type simConfig struct {
-	seeds   uint64
-	seed    uint64
-	nodes   int
-	workers int
-	most    int // stop after this many violations
-	trace   bool
-	beyond  bool
-	one     bool // run a single schedule: --seed was given without --seeds
-	fresh   bool
+	seeds         uint64
+	seed          uint64
+	nodes         int
+	workers       int
+	maxViolations int // stop after this many violations
+	trace         bool
+	beyond        bool
+	one           bool // run a single schedule: --seed was given without --seeds
+	fresh         bool
 
 	explore     string // name of the scope to explore
 	exploreOnly string // comma-separated properties to check
@@ -59,8 +59,8 @@ schedule again.`,
 			if c.workers < 1 {
 				return usagef("sim: --workers %d: it must be 1 or more", c.workers)
 			}
-			if c.most < 1 {
-				return usagef("sim: --findings %d: it must be 1 or more", c.most)
+			if c.maxViolations < 1 {
+				return usagef("sim: --findings %d: it must be 1 or more", c.maxViolations)
 			}
 			if c.fresh {
 				if c.explore != "" || cmd.Flags().Changed("seed") {
@@ -91,7 +91,7 @@ schedule again.`,
 	f.BoolVar(&c.fresh, "fresh", false, "play seeds that no run before has played")
 	f.IntVar(&c.nodes, "nodes", 0, "nodes of each cluster; 0: drawn from the seed")
 	f.IntVar(&c.workers, "workers", runtime.GOMAXPROCS(0), "schedules played at a time")
-	f.IntVar(&c.most, "findings", 1, "end after so many violated schedules")
+	f.IntVar(&c.maxViolations, "findings", 1, "end after so many violated schedules")
 	f.StringVar(&c.explore, "explore", "", "instead of schedules from seeds, visit every state of the core in this scope; \"list\" lists the scopes")
 	f.StringVar(&c.exploreOnly, "explore-only", "", "with --explore: check these properties only, as in S1,S7")
 	f.IntVar(&c.exploreMiB, "explore-memory", 4096, "with --explore: MiB for the states; when they are full it ends without having visited all")
@@ -123,13 +123,13 @@ func (a *app) simMany(c *simConfig) error {
 	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	fmt.Fprintf(a.err, "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
-	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers, Most: c.most, Stop: stop}
-	told := map[uint64]bool{}
+	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers, Most: c.maxViolations, Stop: stop}
+	reported := map[uint64]bool{}
 	b.Progress = func(s *sim.Summary) {
 		for _, v := range s.Found {
-			if !told[v.Seed] {
-				told[v.Seed] = true
-				fmt.Fprintf(a.err, "VIOLATED %v\nagain: %s\n", v, c.again(v))
+			if !reported[v.Seed] {
+				reported[v.Seed] = true
+				fmt.Fprintf(a.err, "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
 			}
 		}
 		var m runtime.MemStats
@@ -145,7 +145,7 @@ func (a *app) simMany(c *simConfig) error {
 		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers, s.Counts)
 	if len(s.Found) > 1 {
 		for _, v := range s.Found[1:] {
-			fmt.Fprintf(a.out, "VIOLATED %v\nagain: %s\n", v, c.again(v))
+			fmt.Fprintf(a.out, "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
 		}
 	}
 	if err := a.simVerdict(c, s.Violation, true); err != nil {
@@ -174,7 +174,7 @@ func (a *app) simVerdict(c *simConfig, v *sim.Violation, trace bool) error {
 			fmt.Fprintln(a.out, line)
 		}
 	}
-	fmt.Fprintf(a.out, "VIOLATED %v\nagain: %s\n", v, c.again(v))
+	fmt.Fprintf(a.out, "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
 	return &codeError{exitViolated, nil}
 }
 
@@ -188,7 +188,7 @@ func invocation() string {
 }
 
 // reproCommand returns the command that reproduces violation v.
-func (c *simConfig) again(v *sim.Violation) string {
+func (c *simConfig) reproCommand(v *sim.Violation) string {
 	s := fmt.Sprintf("%s sim --seed %d --trace", invocation(), v.Seed)
 	if c.beyond {
 		s += " --beyond"

@@ -51,7 +51,7 @@ func TestSimFresh(t *testing.T) {
 	if n, err := fmt.Sscanf(errs.String(), "seeds %d to %d", &from, &to); n != 2 || from < first || to != from-1 {
 		t.Errorf("%v: %s", err, errs.String())
 	}
-	again := (&simConfig{nodes: 3, beyond: true}).again(&sim.Violation{Seed: from})
+	again := (&simConfig{nodes: 3, beyond: true}).reproCommand(&sim.Violation{Seed: from})
 	if want := fmt.Sprintf(" sim --seed %d --trace --beyond --nodes 3", from); !strings.HasSuffix(again, want) {
 		t.Errorf("%q does not end in %q", again, want)
 	}

@@ -29,8 +29,8 @@ func newSlices(a *app) *cobra.Command {
 		ctx, cancel := bench.UntilStopped(ctx, stop)
 		defer cancel()
 		answers := json.NewEncoder(a.out)
-		told := func(s bench.Slice) error { return answers.Encode(compare.Answer{Slice: &s}) }
-		safety, err := bench.Slices(ctx, c.Config, orders(ctx, a.in), told)
+		send := func(s bench.Slice) error { return answers.Encode(compare.Answer{Slice: &s}) }
+		safety, err := bench.Slices(ctx, c.Config, sliceRequests(ctx, a.in), send)
 		if err != nil {
 			return runError(err)
 		}
@@ -40,7 +40,7 @@ func newSlices(a *app) *cobra.Command {
 }
 
 // sliceRequests returns a channel that delivers one value for each line of r, and is closed when r ends.
-func orders(ctx context.Context, r io.Reader) <-chan struct{} {
+func sliceRequests(ctx context.Context, r io.Reader) <-chan struct{} {
 	next := make(chan struct{})
 	go func() {
 		defer close(next)

@@ -47,7 +47,7 @@ type statusAnswer struct {
 	Epoch        wire.Ballot    `json:"epoch"`                   // the leader's ballot
 	Members      []statusMember `json:"members"`                 // sorted by node ID
 	ReadReplicas []statusMember `json:"read_replicas,omitempty"` // nodes that do not vote
-	Attention    []remark       `json:"attention,omitempty"`     // most severe first
+	Attention    []finding      `json:"attention,omitempty"`     // most severe first
 	Notes        []string       `json:"notes,omitempty"`         // information that requires no action
 	// Groups is nil if the cluster has a single group. Otherwise Leader and Epoch describe group 1.
 	Groups *statusGroups `json:"groups,omitempty"`
@@ -108,7 +108,7 @@ Exit codes: 0 nothing needs attention, 7 the cluster works and something needs a
 		if c.watch < 0 {
 			return usagef("--watch %s: it must be above 0s", c.watch)
 		}
-		if c.nodes, err = reach("status", c.targets, c.clusterID, c.tls); err != nil {
+		if c.nodes, err = targetNodes("status", c.targets, c.clusterID, c.tls); err != nil {
 			return err
 		}
 		return a.status(c)
@@ -121,7 +121,7 @@ func (a *app) status(c *statusConfig) error {
 	ctx, release := interruptible()
 	defer release()
 	for {
-		answer, err := c.look(ctx)
+		answer, err := c.poll(ctx)
 		if ctx.Err() != nil {
 			return &codeError{code: exitInterrupted}
 		}
@@ -178,16 +178,16 @@ func (c *statusConfig) show(w io.Writer, answer *statusAnswer, failed error) err
 
 // recheckDelay is longer than a leader needs to notice that it has lost its majority, or a follower to notice that it
 // has lost its leader.
-const doubtPause = time.Second
+const recheckDelay = time.Second
 
 // poll queries every member. If the leader or a majority is unreachable, or a group has no leader, it waits and queries
 // again, because the remaining nodes may not have noticed a failure yet.
-func (c *statusConfig) look(ctx context.Context) (*statusAnswer, error) {
+func (c *statusConfig) poll(ctx context.Context) (*statusAnswer, error) {
 	found, err := c.nodes.Find(ctx)
 	if err == nil {
 		if leader, answers := found.Leader(); leader != 0 && (!answers || !majority(found)) || len(leaderless(found.Members)) > 0 {
 			select {
-			case <-time.After(doubtPause):
+			case <-time.After(recheckDelay):
 			case <-ctx.Done():
 			}
 			found, err = c.nodes.Find(ctx)
@@ -260,8 +260,8 @@ func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
 			s.ReadReplicas = append(s.ReadReplicas, member)
 		}
 	}
-	s.Groups = lookAtGroups(found.Members)
-	s.Attention = s.remarks(reached)
+	s.Groups = summarizeGroups(found.Members)
+	s.Attention = s.findings(reached)
 	s.Notes = append(s.Notes, s.builds()...)
 	s.State = stateOK
 	switch {

@@ -24,7 +24,7 @@ func leads(g *engine.GroupsStatus) (n int) {
 // reports that an unreachable node does.
 func leaderless(members []cluster.Replica) (none []wire.GroupID) {
 	led, count := map[int]bool{}, 0
-	silent := func(id wire.NodeID) bool {
+	unreachable := func(id wire.NodeID) bool {
 		return slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.Node == id && m.Err != nil })
 	}
 	for _, m := range members {
@@ -33,7 +33,7 @@ func leaderless(members []cluster.Replica) (none []wire.GroupID) {
 		}
 		count = max(count, len(m.Groups.Leaders))
 		for g, leader := range m.Groups.Leaders {
-			if leader == m.Node || leader != 0 && silent(leader) {
+			if leader == m.Node || leader != 0 && unreachable(leader) {
 				led[g] = true
 			}
 		}
@@ -47,7 +47,7 @@ func leaderless(members []cluster.Replica) (none []wire.GroupID) {
 }
 
 // summarizeGroups combines the members' reports about their groups. It returns nil if the cluster has a single group.
-func lookAtGroups(members []cluster.Replica) *statusGroups {
+func summarizeGroups(members []cluster.Replica) *statusGroups {
 	s := &statusGroups{Leaderless: leaderless(members)}
 	var most []engine.GroupsMembers // from the node that sees the fewest distinct memberships; the others may lag
 	for _, m := range members {
@@ -93,21 +93,21 @@ func (g *statusGroups) text() string {
 }
 
 // groupFindings returns the problems that affect only some of the groups.
-func (s *statusAnswer) groupRemarks() (all []remark) {
+func (s *statusAnswer) groupFindings() (all []finding) {
 	g := s.Groups
 	if g == nil {
 		return nil
 	}
 	if n := len(g.Leaderless); n > 0 && s.Leader != 0 {
-		all = append(all, remark{What: fmt.Sprintf("%s without a leader: their keys take no writes", groupList(g.Leaderless)),
+		all = append(all, finding{What: fmt.Sprintf("%s without a leader: their keys take no writes", groupList(g.Leaderless)),
 			Do: "look again in a second: an election may be under way. If there is still none, mend what is listed below"})
 	}
 	for _, id := range g.Fewer {
-		all = append(all, remark{Node: id, What: fmt.Sprintf("node %d was founded with fewer groups than the others, and does not vote in the rest", id),
+		all = append(all, finding{Node: id, What: fmt.Sprintf("node %d was founded with fewer groups than the others, and does not vote in the rest", id),
 			Do: fmt.Sprintf("replace it by a new node with --groups %d: 'paxbench members add', then 'remove'", g.Count)})
 	}
 	if len(g.Unfinished) > 0 {
-		all = append(all, remark{What: fmt.Sprintf("%s with other members than the rest: a change of the members has not reached all groups", groupList(g.Unfinished)),
+		all = append(all, finding{What: fmt.Sprintf("%s with other members than the rest: a change of the members has not reached all groups", groupList(g.Unfinished)),
 			Do: "run the same 'paxbench members add', 'remove' or 'move' again: it goes on where it stopped"})
 	}
 	return all

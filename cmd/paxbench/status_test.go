@@ -195,11 +195,11 @@ func TestStatusAdvisesAnAdmin(t *testing.T) {
 	t.Chdir(t.TempDir())
 	certificates(t)
 	for own, want := range map[string]string{"certs/client-read": "ADMIN-CERTIFICATE", "certs/client-admin": "certs/client-admin"} {
-		nodes, err := reach("status", []string{"n1:7001"}, 7, own)
+		nodes, err := targetNodes("status", []string{"n1:7001"}, 7, own)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at := diagnose(&statusConfig{clusterID: 7, tls: own, nodes: nodes}, &cluster.Found{}).at(); !strings.HasSuffix(at, " --tls "+want) {
+		if at := diagnose(&statusConfig{clusterID: 7, tls: own, nodes: nodes}, &cluster.Found{}).targetFlags(); !strings.HasSuffix(at, " --tls "+want) {
 			t.Errorf("%s: %s", own, at)
 		}
 	}

@@ -82,7 +82,7 @@ func (a *app) subscribe(c *subscribeConfig) error {
 		return fmt.Errorf("--node %s: %s", c.node, cluster.Why(err))
 	}
 	defer n.Close()
-	if err := c.greet(ctx, n); err != nil {
+	if err := c.identify(ctx, n); err != nil {
 		if isClosed(stop) {
 			return &codeError{code: exitInterrupted}
 		}
@@ -116,9 +116,9 @@ func (a *app) subscribe(c *subscribeConfig) error {
 
 // watch pings the node, and warns when it stops answering and when it is back. Without this, the user could not tell a
 // dead node from an idle log.
-func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, say func(string, ...any)) {
-	greet := func() error {
-		ctx, cancel := context.WithTimeout(ctx, subscribeAsk)
+func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, warnf func(string, ...any)) {
+	identify := func() error {
+		ctx, cancel := context.WithTimeout(ctx, subscribePingInterval)
 		defer cancel()
 		n, err := node.Dial(ctx)
 		if err != nil {
@@ -128,7 +128,7 @@ func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, say
 		_, err = n.Welcome(ctx)
 		return err
 	}
-	ask := time.NewTicker(subscribeAsk)
+	ask := time.NewTicker(subscribePingInterval)
 	defer ask.Stop()
 	for missed := 0; ; {
 		select {
@@ -136,16 +136,16 @@ func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, say
 		case <-ctx.Done():
 			return
 		}
-		switch err := greet(); {
+		switch err := identify(); {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			if missed++; missed == subscribeMissed {
-				say("%s does not answer any more: %s. What it delivers is shown when it comes back", c.node, cluster.Why(err))
+			if missed++; missed == subscribeMissedPings {
+				warnf("%s does not answer any more: %s. What it delivers is shown when it comes back", c.node, cluster.Why(err))
 			}
 		default:
-			if missed >= subscribeMissed {
-				say("%s answers again", c.node)
+			if missed >= subscribeMissedPings {
+				warnf("%s answers again", c.node)
 			}
 			missed = 0
 		}
@@ -177,14 +177,14 @@ func (c *subscribeConfig) follow(ctx context.Context, n *client.Node, out *bufio
 }
 
 const (
-	subscribeAnswer = 5 * time.Second // limit for the initial handshake
-	subscribeAsk    = 2 * time.Second // time between pings, and the timeout of each
-	subscribeMissed = 3               // consecutive failed pings before a warning; a busy node may miss one
+	subscribeTimeout      = 5 * time.Second // limit for the initial handshake
+	subscribePingInterval = 2 * time.Second // time between pings, and the timeout of each
+	subscribeMissedPings  = 3               // consecutive failed pings before a warning; a busy node may miss one
 )
 
 // identify checks that the node answers, belongs to the cluster and has the requested group.
-func (c *subscribeConfig) greet(ctx context.Context, n *client.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, subscribeAnswer)
+func (c *subscribeConfig) identify(ctx context.Context, n *client.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, subscribeTimeout)
 	defer cancel()
 	w, err := n.Welcome(ctx)
 	var denied *transport.DeniedError

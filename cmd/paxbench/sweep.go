@@ -64,7 +64,7 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 		if known.Lookup(axis.Name) == nil || slices.Contains(notVaried, axis.Name) && axis.Name != "seed" {
 			return nil, usagef("--vary %s: not a setting of a run%s", axis.Name, didYouMean(axis.Name, settingNames(known)))
 		}
-		if err := asMeasured(known, &c.axes[i]); err != nil {
+		if err := normalizeAxis(known, &c.axes[i]); err != nil {
 			return nil, err
 		}
 	}

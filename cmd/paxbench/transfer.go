@@ -31,7 +31,7 @@ milliseconds none is accepted. A node that is ended with SIGTERM needs no transf
 		if to == 0 {
 			return usagef("transfer needs --to: the node that is to lead")
 		}
-		if c.nodes, err = reach("transfer", c.targets, c.clusterID, c.tls); err != nil {
+		if c.nodes, err = targetNodes("transfer", c.targets, c.clusterID, c.tls); err != nil {
 			return err
 		}
 		a.begin()

@@ -14,13 +14,13 @@ type choice struct {
 	value   *string
 	choices []string
 	// unsupported maps a reserved word that this build does not implement to advice on what to use instead.
-	later map[string]string
+	unsupported map[string]string
 }
 
 func (c *choice) String() string { return *c.value }
 func (c *choice) Type() string   { return strings.Join(c.choices, "|") }
 func (c *choice) Set(s string) error {
-	if why, ok := c.later[s]; ok {
+	if why, ok := c.unsupported[s]; ok {
 		return fmt.Errorf("%q is not in this build; %s", s, why)
 	}
 	if !slices.Contains(c.choices, s) {

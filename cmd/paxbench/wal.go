@@ -123,12 +123,12 @@ func (a *app) inspect(dir string, records bool, format string) error {
 	if err == nil {
 		fmt.Fprintf(a.out, "ends: %s\n", report.Verdict)
 	}
-	a.printSuspect(dir, report)
+	a.printRecovery(dir, report)
 	return err
 }
 
 // printRecovery explains, for a log that may have lost votes, how the node will behave and what the operator can do.
-func (a *app) printSuspect(dir string, report wal.Report) {
+func (a *app) printRecovery(dir string, report wal.Report) {
 	if report.Suspect == "" && !report.Verdict.Torn {
 		return
 	}
@@ -137,7 +137,7 @@ func (a *app) printSuspect(dir string, report wal.Report) {
 	case report.Suspect != "":
 		fmt.Fprintf(a.out, "suspect: %s\n", report.Suspect)
 	case !s.CanRejoin():
-		fmt.Fprintln(a.out, "with --fsync always the node will not start: "+tornEnd(s, dir))
+		fmt.Fprintln(a.out, "with --fsync always the node will not start: "+tornTailRemedy(s, dir))
 		return
 	default:
 		fmt.Fprintln(a.out, "suspect: what was cut may have been acknowledged (fsync policies other than always promise less, and do not mind)")
@@ -145,7 +145,7 @@ func (a *app) printSuspect(dir string, report wal.Report) {
 	if s.CanRejoin() {
 		fmt.Fprintln(a.out, "the node will serve what is chosen and not vote until a majority of the cluster's other nodes has told it what it may have forgotten")
 	} else {
-		fmt.Fprintln(a.out, "the node will serve what is chosen and not vote, for the others cannot tell it what it may have forgotten: "+otherwise(s))
+		fmt.Fprintln(a.out, "the node will serve what is chosen and not vote, for the others cannot tell it what it may have forgotten: "+lostDataRemedy(s))
 	}
 }
 
@@ -207,11 +207,11 @@ func (a *app) verify(dir string) error {
 			_, err = fmt.Fprintln(a.out, "a crash in the middle of a write leaves such an end, and so does damage to what was written last: this disk alone"+
 				" cannot tell which. Nothing was changed")
 		}
-		a.printSuspect(dir, report)
+		a.printRecovery(dir, report)
 	}
 	var corrupt *wal.CorruptError
 	if errors.As(err, &corrupt) {
-		err = fmt.Errorf("%w\n  %s", err, mend(situationIn(dir), dir))
+		err = fmt.Errorf("%w\n  %s", err, corruptLogRemedy(situationIn(dir), dir))
 	}
 	return errors.Join(err, engine.CheckStanding(dataDir(dir)), checkSnapshots(dataDir(dir), func(f *snapshot.File) {
 		fmt.Fprintf(a.out, "%s: intact, group %d, slots up to %d\n", f.Path, f.Meta.Group, f.Meta.Slot)

@@ -23,7 +23,7 @@ func tlsFlag(fs *pflag.FlagSet, prefix *string) {
 }
 
 // targetNodes validates the values of clusterFlags and returns the nodes that they identify.
-func reach(command string, targets []string, id uint64, tls string) (nodes cluster.Nodes, err error) {
+func targetNodes(command string, targets []string, id uint64, tls string) (nodes cluster.Nodes, err error) {
 	switch {
 	case len(targets) == 0:
 		return nodes, usagef("%s needs --targets: a node of the cluster, host:port", command)

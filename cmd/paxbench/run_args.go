@@ -53,7 +53,7 @@ func parseSettings(args []string) (*pflag.FlagSet, *bench.Config, error) {
 	fs.Usage = func() {}
 	settingFlags(fs, &c)
 	if err := fs.Parse(args); err != nil {
-		return nil, nil, plainer(err)
+		return nil, nil, explainFlagError(err)
 	}
 	if fs.NArg() > 0 {
 		return nil, nil, fmt.Errorf("%q is not a flag; a side is flags as run has them, as in '--window 8'", fs.Arg(0))

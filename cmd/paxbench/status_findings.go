@@ -13,30 +13,30 @@ import (
 )
 
 // A finding is a problem that needs the operator's attention, together with its remedy.
-type remark struct {
+type finding struct {
 	Node wire.NodeID `json:"node,omitempty"` // 0 if the problem concerns the whole cluster
 	What string      `json:"what"`
 	Do   string      `json:"do"`
 }
 
 const (
-	lagLeast  = 128             // in slots; followers of a busy leader are briefly several windows behind
-	writeSlow = 2 * time.Second // a log write that takes this long is considered hung
-	roomLeast = 256 << 20       // free bytes required on top of the space for a new log and a new snapshot
+	lagThreshold = 128             // in slots; followers of a busy leader are briefly several windows behind
+	writeSlow    = 2 * time.Second // a log write that takes this long is considered hung
+	diskReserve  = 256 << 20       // free bytes required on top of the space for a new log and a new snapshot
 )
 
 // findings returns the problems that need attention, first for the whole cluster and then for each member.
-func (s *statusAnswer) remarks(leaderAnswers bool) (all []remark) {
+func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 	if s.Leader == 0 {
 		all = append(all, s.leaderless())
 	} else if !leaderAnswers {
-		all = append(all, remark{s.Leader, fmt.Sprintf("node %d leads, as the others say, and does not answer here", s.Leader),
+		all = append(all, finding{s.Leader, fmt.Sprintf("node %d leads, as the others say, and does not answer here", s.Leader),
 			"check the way from this machine to it; clients here need it as well"})
 	}
-	all = append(all, s.groupRemarks()...)
+	all = append(all, s.groupFindings()...)
 	for i, m := range s.all() {
 		if m.Answers {
-			all = append(all, s.ailments(&m)...)
+			all = append(all, s.memberFindings(&m)...)
 		} else if m.Node != s.Leader {
 			do := "start it again"
 			if m.refuses {
@@ -44,9 +44,9 @@ func (s *statusAnswer) remarks(leaderAnswers bool) (all []remark) {
 			} else if i >= len(s.Members) {
 				do += ". A read replica whose data is lost is started as for the first time, with --join --bootstrap"
 			} else if s.Leader != 0 { // replacing a member requires a leader
-				do += ". " + s.lost(m.Node)
+				do += ". " + s.lostMemberRemedy(m.Node)
 			}
-			all = append(all, remark{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
+			all = append(all, finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
 		}
 	}
 	return all
@@ -56,25 +56,25 @@ func (s *statusAnswer) remarks(leaderAnswers bool) (all []remark) {
 func (s *statusAnswer) all() []statusMember { return slices.Concat(s.Members, s.ReadReplicas) }
 
 // leaderless returns a finding that explains why the cluster has no leader.
-func (s *statusAnswer) leaderless() remark {
-	voters, most := 0, len(s.Members)/2+1
+func (s *statusAnswer) leaderless() finding {
+	voters, needed := 0, len(s.Members)/2+1
 	for _, m := range s.Members {
 		if m.Answers {
-			most = max(most, m.Status.Needed)
+			needed = max(needed, m.Status.Needed)
 		}
 		if m.Answers && m.Status.Suspect == "" && m.Status.Waiting == "" {
 			voters++
 		}
 	}
-	if voters < most {
-		return remark{What: fmt.Sprintf("no leader, and no writes: %d of %d members can vote, and %d are needed", voters, len(s.Members), most),
+	if voters < needed {
+		return finding{What: fmt.Sprintf("no leader, and no writes: %d of %d members can vote, and %d are needed", voters, len(s.Members), needed),
 			Do: "mend what is listed below. If a majority is lost for good: paxbench refound --from DIR, with the directory of every survivor"}
 	}
-	return remark{What: "no leader, and no writes: an election is under way", Do: "look again in a second. If there is still none, check the connections between the members: their logs name the peers that they miss"}
+	return finding{What: "no leader, and no writes: an election is under way", Do: "look again in a second. If there is still none, check the connections between the members: their logs name the peers that they miss"}
 }
 
 // lostMemberRemedy returns advice for the case that member id is permanently lost.
-func (s *statusAnswer) lost(id wire.NodeID) string {
+func (s *statusAnswer) lostMemberRemedy(id wire.NodeID) string {
 	if !s.changeable() {
 		return "If its directory is lost, --start auto brings it back, or --rejoin, once, while the others run"
 	}
@@ -89,7 +89,7 @@ func (s *statusAnswer) lost(id wire.NodeID) string {
 	}
 	next += others
 	return fmt.Sprintf("If it is lost for good: start a new node with 'paxbench serve --join --start auto', then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
-		next, s.at(), id, s.at())
+		next, s.targetFlags(), id, s.targetFlags())
 }
 
 // changeable reports whether the cluster supports membership changes, according to the members that answered.
@@ -101,26 +101,26 @@ func (s *statusAnswer) changeable() bool {
 }
 
 // targetFlags returns the flags with which a suggested command reaches this cluster.
-func (s *statusAnswer) at() string {
+func (s *statusAnswer) targetFlags() string {
 	var addrs []string
 	for _, m := range s.Members {
 		if m.Answers {
 			addrs = append(addrs, m.Addr)
 		}
 	}
-	at := fmt.Sprintf("--targets %s --cluster-id %d", strings.Join(addrs, ","), s.Cluster)
+	targetFlags := fmt.Sprintf("--targets %s --cluster-id %d", strings.Join(addrs, ","), s.Cluster)
 	if s.tls != "" {
-		at += " --tls " + s.tls
+		targetFlags += " --tls " + s.tls
 	}
-	return at
+	return targetFlags
 }
 
 // memberFindings returns the problems of a reachable member.
-func (s *statusAnswer) ailments(m *statusMember) (all []remark) {
+func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 	st := m.Status
 	add := func(bad bool, do, what string, args ...any) {
 		if bad {
-			all = append(all, remark{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
+			all = append(all, finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
 		}
 	}
 	add(st.Waiting != "", "make room on the disk of its --data-dir, or mend what is named; the node goes on by itself", "does not vote: %s", st.Waiting)
@@ -137,20 +137,20 @@ func (s *statusAnswer) ailments(m *statusMember) (all []remark) {
 	add(st.Removed, "stop its process", "is no member any more")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
 	add(!follows && st.Mode == "multi", "check the connections between it and the leader: its log names the peers that it misses", "does not follow the leader")
-	add(follows && m.Lag > max(lagLeast, 4*wire.Slot(st.Window)), "look again: it should shrink. If it grows, its disk or its network is too slow", "lags by %s slots", result.Count(float64(m.Lag)))
+	add(follows && m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)), "look again: it should shrink. If it grows, its disk or its network is too slow", "lags by %s slots", result.Count(float64(m.Lag)))
 	if g := m.groups; g != nil {
 		some := fmt.Sprintf("of %d groups", len(g.Leaders))
 		add(st.Suspect == "" && g.Suspect > 0, "leave it running, and start the members that do not answer: they give it its vote back", "does not vote in %d %s, because it may have forgotten votes", g.Suspect, some)
 		add(!st.LogFull && g.LogFull > 0, "mend the snapshots of the nodes below; the cluster goes on by itself", "takes no command in %d %s: their log has reached its bound", g.LogFull, some)
 		add(st.SnapshotError == "" && g.SnapshotFailing > 0, "make room on the disk of its --data-dir, or see its log; the node tries again by itself", "cannot write the snapshots of %d %s", g.SnapshotFailing, some)
 	}
-	add(st.DiskSize > 0 && st.DiskFree < needs(st), "make room on the disk of its --data-dir, or enlarge it", "has %s left on its disk", result.Bytes(float64(st.DiskFree)))
+	add(st.DiskSize > 0 && st.DiskFree < diskNeeded(st), "make room on the disk of its --data-dir, or enlarge it", "has %s left on its disk", result.Bytes(float64(st.DiskFree)))
 	return all
 }
 
 // diskNeeded returns the free disk space that a node should have: the size of its log, the size of another snapshot,
 // and a reserve.
-func needs(s *engine.Status) int64 { return s.LogDiskBytes + s.SnapshotBytes + roomLeast }
+func diskNeeded(s *engine.Status) int64 { return s.LogDiskBytes + s.SnapshotBytes + diskReserve }
 
 // refuses reports whether the leader rejects commands because its log is full.
 func (s *statusAnswer) refuses() bool {

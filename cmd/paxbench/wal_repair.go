@@ -62,14 +62,14 @@ func (a *app) repair(dir string, from []string, dryRun bool) error {
 	}
 	var stays *wal.UnrepairableError
 	if errors.As(err, &stays) {
-		return fmt.Errorf("%w\n  %s", err, otherwise(situationIn(dir)))
+		return fmt.Errorf("%w\n  %s", err, lostDataRemedy(situationIn(dir)))
 	}
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(a.out, "%s: log of node %d, ends: %s\n", report.Dir, report.Identity.Node, report.Verdict)
 	if report.Verdict.Torn {
-		fmt.Fprintln(a.out, "no log here proves what belongs at its end: "+tornLeft(situationIn(dir)))
+		fmt.Fprintln(a.out, "no log here proves what belongs at its end: "+unrepairedTailRemedy(situationIn(dir)))
 	}
 	switch {
 	case len(report.Places) == 0 && len(report.Files) == 0:

@@ -96,7 +96,7 @@ func unknownEnv(environ []string, known []string) []string {
 	}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, envPrefix) && !names[name] && !ofService(name, value) {
+		if strings.HasPrefix(name, envPrefix) && !names[name] && !isServiceVariable(name, value) {
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is ignored: no such setting%s", name, didYouMean(name, known)))
 		}
 	}
@@ -113,7 +113,7 @@ var (
 )
 
 // isServiceVariable reports whether Kubernetes generated the variable, for a service whose name starts with "paxbench".
-func ofService(name, value string) bool {
+func isServiceVariable(name, value string) bool {
 	return serviceVariable.MatchString(name) || strings.HasSuffix(name, "_PORT") && servicePort.MatchString(value)
 }
 
@@ -227,7 +227,7 @@ func valuesOf(node ast.Node) ([]string, error) {
 
 // hideFlags hides settings that the command chooses itself. The flags still exist, so that a user who passes one gets
 // an error that says what to use instead.
-func decides(flags *pflag.FlagSet, names ...string) {
+func hideFlags(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		flags.Lookup(name).Hidden = true
 	}

@@ -18,22 +18,22 @@ import (
 // number of dead nodes costs only one timeout.
 
 // nodeReplyTimeout limits how long a node may take to identify itself or to list its members.
-const membersAskLimit = 2 * time.Second
+const nodeReplyTimeout = 2 * time.Second
 
 // A nodeReply is the result of asking the node at an address to identify itself.
-type greeting struct {
+type nodeReply struct {
 	addr string
 	node *client.Node // nil if the node did not answer
 	client.Welcome
 	err error
 }
 
-func (c *membersConfig) greet(ctx context.Context, addr string) (g greeting) {
+func (c *membersConfig) identify(ctx context.Context, addr string) (g nodeReply) {
 	g.addr = addr
 	if g.node, g.err = c.nodes.Dial(ctx, addr, wire.GroupID(c.group)); g.err != nil {
 		return g
 	}
-	ctx, cancel := context.WithTimeout(ctx, membersAskLimit)
+	ctx, cancel := context.WithTimeout(ctx, nodeReplyTimeout)
 	defer cancel()
 	if g.Welcome, g.err = g.node.Welcome(ctx); g.err != nil {
 		g.node.Close()
@@ -47,18 +47,18 @@ func (c *membersConfig) greet(ctx context.Context, addr string) (g greeting) {
 // node can still list the members, and explains why it rejects a change.
 func (c *membersConfig) leader(ctx context.Context) (*client.Node, client.Welcome, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	greetings := make(chan greeting)
+	replies := make(chan nodeReply)
 	asked, open := map[string]bool{}, 0
 	ask := func(addr string) {
 		if !asked[addr] {
 			asked[addr] = true
 			open++
-			go func() { greetings <- c.greet(ctx, addr) }()
+			go func() { replies <- c.identify(ctx, addr) }()
 		}
 	}
 	defer func() {
 		for cancel(); open > 0; open-- {
-			if g := <-greetings; g.node != nil {
+			if g := <-replies; g.node != nil {
 				g.node.Close()
 			}
 		}
@@ -66,13 +66,13 @@ func (c *membersConfig) leader(ctx context.Context) (*client.Node, client.Welcom
 	for _, addr := range c.targets {
 		ask(addr)
 	}
-	var first greeting
-	nobody := &cluster.UnreachableError{Cluster: c.nodes.Cluster}
+	var first nodeReply
+	unreachable := &cluster.UnreachableError{Cluster: c.nodes.Cluster}
 	for open > 0 {
-		g := <-greetings
+		g := <-replies
 		open--
 		if g.err != nil {
-			nobody.Addrs, nobody.Errs = append(nobody.Addrs, g.addr), append(nobody.Errs, g.err)
+			unreachable.Addrs, unreachable.Errs = append(unreachable.Addrs, g.addr), append(unreachable.Errs, g.err)
 			continue
 		}
 		if g.Leader == g.Node {
@@ -93,7 +93,7 @@ func (c *membersConfig) leader(ctx context.Context) (*client.Node, client.Welcom
 	if first.node != nil {
 		return first.node, first.Welcome, nil
 	}
-	return nil, client.Welcome{}, nobody
+	return nil, client.Welcome{}, unreachable
 }
 
 // memberState records whether a member is reachable from the machine that runs the command.
@@ -130,15 +130,15 @@ func (c *membersConfig) states(ctx context.Context, list []engine.Membership) (s
 // checkAddress rejects an add or move if a different node answers at the new address, a mistake that the members might
 // never notice. It accepts an address where no node answers, because the members may be able to reach a host that this
 // machine cannot.
-func (c *membersConfig) checkPlace(ctx context.Context) error {
-	_, place, ok := strings.Cut(strings.TrimSuffix(c.change, replicaWord), " ")
+func (c *membersConfig) checkAddress(ctx context.Context) error {
+	_, place, ok := strings.Cut(strings.TrimSuffix(c.change, replicaSuffix), " ")
 	id, addr, named := strings.Cut(place, "=")
 	if !ok || !named {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, membersAskLimit)
+	ctx, cancel := context.WithTimeout(ctx, nodeReplyTimeout)
 	defer cancel()
-	g := c.greet(ctx, addr)
+	g := c.identify(ctx, addr)
 	if g.node == nil {
 		return nil
 	}
@@ -151,12 +151,12 @@ func (c *membersConfig) checkPlace(ctx context.Context) error {
 
 // explainOlderLeader adds upgrade advice to err if the leader rejected the operation because its build is too old to
 // know it.
-func (c *membersConfig) olderLeader(err error) error {
+func (c *membersConfig) explainOlderLeader(err error) error {
 	switch {
 	case err == nil || !strings.Contains(err.Error(), ": need add ID=HOST:PORT"):
 	case strings.HasPrefix(c.change, "move "):
 		return fmt.Errorf("%w: the leader's build cannot change addresses: upgrade it first", err)
-	case strings.HasPrefix(c.change, "promote "), strings.HasSuffix(c.change, replicaWord):
+	case strings.HasPrefix(c.change, "promote "), strings.HasSuffix(c.change, replicaSuffix):
 		return fmt.Errorf("%w: the leader's build knows no read replicas: upgrade it first", err)
 	}
 	return err
