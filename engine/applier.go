@@ -28,16 +28,16 @@ const (
 
 // applyItem is one entry of an applier's mailbox.
 type applyItem struct {
-	kind   applyKind
-	chosen paxos.Chosen // holds one reference to the frame
-	flight *flight      // the local clients waiting for the slot, or nil
-	reads  *readBatch
-	query  *query
-	file   *snapshot.File
-	done   chan<- error // receives the result of a restore
-	status *statusQuestion
-	asked  bool // take a snapshot even if none is due
-	vacate bool // take a snapshot that replaces the entire log
+	kind     applyKind
+	chosen   paxos.Chosen // holds one reference to the frame
+	inflight *inflight    // the local clients waiting for the slot, or nil
+	reads    *readBatch
+	query    *query
+	file     *snapshot.File
+	done     chan<- error // receives the result of a restore
+	status   *statusRequest
+	asked    bool // take a snapshot even if none is due
+	vacate   bool // take a snapshot that replaces the entire log
 }
 
 // applier is the goroutine that owns a group's state machine and sessions. It executes chosen slots in order and
@@ -56,9 +56,9 @@ type applier struct {
 	members paxos.Memberships // as of the applied slot
 	alpha   int               // see paxos.Config.Alpha
 
-	founding founding    // as of the applied slot
-	dead     bool        // a restore failed, so the state must not be used
-	epoch    wire.Ballot // epoch to put in the replies for the current slot
+	clusterUUID clusterUUID // as of the applied slot
+	dead        bool        // a restore failed, so the state must not be used
+	epoch       wire.Ballot // epoch to put in the replies for the current slot
 
 	run     applyRun
 	replies Replies
@@ -67,11 +67,11 @@ type applier struct {
 	waiting []*readBatch // reads whose slot is not applied yet
 	answer  []byte       // reusable buffer for a single answer
 	answers []byte       // reusable buffer for the answers to a block of queries
-	coming  [readLook][]byte
+	coming  [readChunk][]byte
 	out     wire.Answer // the answer being built
 
 	panicAt int64 // nanotime of the last logged panic, or 0
-	asked   asked
+	status  statusRequests
 	calling atomic.Uint32 // the userCall in progress
 }
 
@@ -116,13 +116,13 @@ func (a *applier) serve() {
 	for range a.box.Wait() {
 		a.items = a.box.Swap(a.items)
 		for i := range a.items {
-			if a.node.hurry.Load() {
+			if a.node.dropQueued.Load() {
 				a.drop(&a.items[i])
 				continue
 			}
 			a.handle(&a.items[i])
-			if a.asked.pressing.Load() {
-				a.tell(a.state())
+			if a.status.urgent.Load() {
+				a.answerStatus(a.state())
 			}
 		}
 		if a.g.wantApplied.Swap(false) {
@@ -136,7 +136,7 @@ func (a *applier) serve() {
 		b.fail(a.g, wire.StatusClosed)
 	}
 	a.sessions.Release()
-	a.tell(nil)
+	a.answerStatus(nil)
 }
 
 // close stops the applier and drops the queued items.
@@ -153,8 +153,8 @@ func (a *applier) drop(it *applyItem) {
 	case applyChosen:
 		a.g.applyBacklog.Sub(int64(it.chosen.Frame.Len()))
 		it.chosen.Frame.Release()
-		if it.flight != nil {
-			a.g.failFlight(it.flight, wire.StatusUnknown)
+		if it.inflight != nil {
+			a.g.failInflight(it.inflight, wire.StatusUnknown)
 		}
 	case applyReads:
 		it.reads.fail(a.g, wire.StatusClosed)
@@ -163,7 +163,7 @@ func (a *applier) drop(it *applyItem) {
 	case applyRestore:
 		it.done <- ErrClosed
 	case applyStatus:
-		if a.asked.forget(it.status) {
+		if a.status.forget(it.status) {
 			it.status.fn(nil)
 		}
 	}
@@ -208,7 +208,7 @@ func (a *applier) handle(it *applyItem) {
 			a.snapshot()
 		}
 	case applyStatus:
-		if a.asked.forget(it.status) {
+		if a.status.forget(it.status) {
 			it.status.fn(a.state())
 		}
 	default:
@@ -223,8 +223,8 @@ func (a *applier) slot(it *applyItem) {
 	if c.Slot <= a.applied {
 		// A snapshot restored since the slot was queued already covers it.
 		c.Frame.Release()
-		if it.flight != nil {
-			a.g.failFlight(it.flight, wire.StatusUnknown)
+		if it.inflight != nil {
+			a.g.failInflight(it.inflight, wire.StatusUnknown)
 		}
 		return
 	}
@@ -232,8 +232,8 @@ func (a *applier) slot(it *applyItem) {
 		panic(fmt.Sprintf("BUG: engine: slot %d handed to the applier after slot %d", c.Slot, a.applied))
 	}
 	var waiters []Completion
-	if it.flight != nil {
-		waiters, a.epoch = it.flight.waiters, it.flight.ballot
+	if it.inflight != nil {
+		waiters, a.epoch = it.inflight.waiters, it.inflight.ballot
 	}
 	a.execute(c.Slot, c.Value, waiters)
 	if c.Value.IsMembers() || len(a.members) > 1 {
@@ -243,9 +243,9 @@ func (a *applier) slot(it *applyItem) {
 	a.applied, a.ballot = c.Slot, c.Ballot
 	a.published()
 	a.g.count.slots.Inc()
-	if it.flight != nil {
-		a.g.stages.apply.record(a.node.nanotime() - it.flight.learned)
-		putFlight(it.flight)
+	if it.inflight != nil {
+		a.g.stages.apply.record(a.node.nanotime() - it.inflight.learned)
+		putInflight(it.inflight)
 	}
 	if len(a.waiting) > 0 {
 		a.answerWaiting()
@@ -349,10 +349,10 @@ func (a *applier) openOrClose(i int, blk wire.Block) {
 	r := a.reply(blk)
 	r.Slot, r.Index, r.Empty = a.run.slot, uint32(i), true
 	if blk.Session() == 0 {
-		r.Session = a.founding.session(a.run.slot, i)
+		r.Session = a.clusterUUID.session(a.run.slot, i)
 		a.sessions.Open(r.Session)
 	} else if number, step := blk.Founding(); number != 0 {
-		a.found(founding{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
+		a.applyUUID(clusterUUID{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
 	} else if !a.sessions.Close(blk.Session()) {
 		r.Status = wire.StatusSessionGone
 	}

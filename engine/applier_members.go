@@ -23,8 +23,8 @@ import (
 //
 // Version 1 had no configurations. It started with the session table, whose first word is the table's own version.
 const (
-	membersOpen     = 2
-	membersClosed   = 3
+	membersPlain    = 2
+	membersUUID     = 3
 	membersReplicas = 4
 	membersBytesMax = 64 * wire.MembershipBytesMax
 )
@@ -34,10 +34,10 @@ var (
 	errSnapshotVersion = fmt.Errorf("engine: snapshot %w", snapshot.ErrVersion)
 )
 
-func appendMembers(dst []byte, h paxos.Memberships, f founding) []byte {
-	version := uint32(membersOpen)
-	if f.closed {
-		version = membersClosed
+func appendMembers(dst []byte, h paxos.Memberships, f clusterUUID) []byte {
+	version := uint32(membersPlain)
+	if f.confirmed {
+		version = membersUUID
 	} else {
 		f.number = 0
 	}
@@ -47,7 +47,7 @@ func appendMembers(dst []byte, h paxos.Memberships, f founding) []byte {
 	dst = binary.LittleEndian.AppendUint32(dst, version)
 	at := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
-	if version != membersOpen {
+	if version != membersPlain {
 		dst = binary.LittleEndian.AppendUint64(dst, f.number)
 	}
 	dst = append(dst, byte(len(h)), byte(len(h)>>8), 0, 0)
@@ -59,15 +59,15 @@ func appendMembers(dst []byte, h paxos.Memberships, f founding) []byte {
 }
 
 // readMembers decodes the section written by appendMembers and reads nothing beyond it.
-func readMembers(src io.Reader) (m paxos.Memberships, f founding, err error) {
+func readMembers(src io.Reader) (m paxos.Memberships, f clusterUUID, err error) {
 	var h [8]byte
 	if _, err := io.ReadFull(src, h[:]); err != nil {
 		return nil, f, fmt.Errorf("%w: %w", errMembersSection, err)
 	}
 	version, n := binary.LittleEndian.Uint32(h[:]), binary.LittleEndian.Uint32(h[4:])
-	if version < membersOpen || version > membersReplicas {
+	if version < membersPlain || version > membersReplicas {
 		return nil, f, fmt.Errorf("%w: its layout is %d, this build reads %d to %d: run the build that made it",
-			errSnapshotVersion, version, membersOpen, membersReplicas)
+			errSnapshotVersion, version, membersPlain, membersReplicas)
 	}
 	if n > membersBytesMax {
 		return nil, f, fmt.Errorf("%w: %d bytes", errMembersSection, n)
@@ -76,12 +76,12 @@ func readMembers(src io.Reader) (m paxos.Memberships, f founding, err error) {
 	if _, err := io.ReadFull(src, p); err != nil {
 		return nil, f, fmt.Errorf("%w: %w", errMembersSection, err)
 	}
-	if version != membersOpen {
+	if version != membersPlain {
 		if len(p) < 8 {
 			return nil, f, errMembersSection
 		}
 		f.number = binary.LittleEndian.Uint64(p)
-		f.closed = f.number != 0
+		f.confirmed = f.number != 0
 		p = p[8:]
 	}
 	m, err = parseMembers(p)

@@ -44,7 +44,7 @@ func (a *applier) answerQuery(q *query, epoch wire.Ballot) {
 
 // finish completes a query with the answer that read stored in a.out.
 func (a *applier) finish(q *query, epoch wire.Ballot) {
-	a.g.count.queries.Add(uint64(max(q.told, 1)))
+	a.g.count.queries.Add(uint64(max(q.covered, 1)))
 	a.out.Epoch = epoch
 	q.finish(a.g, &a.out)
 	a.out.Body = nil
@@ -65,7 +65,7 @@ func (a *applier) read(q *query) {
 	q.seal()
 	a.out = wire.Answer{Slot: a.applied}
 	if q.barrier() {
-		q.told = q.count
+		q.covered = q.count
 		return
 	}
 	if q.count > 0 {
@@ -94,19 +94,19 @@ const (
 	// queued behind them. It is generous because a busy machine may deschedule the applier for a while.
 	readNanos = int64(50 * time.Millisecond)
 	// readChunk is the number of queries answered between two clock checks, and the number passed to one Foresee call.
-	readLook = 32
+	readChunk = 32
 )
 
 // readAll answers a block of queries, all from the same state. If that takes too long or the answers grow too large, it
 // answers only a prefix of the block (at least one query), and the client resends the rest.
 func (a *applier) readAll(q *query) {
-	a.answers, q.told = a.answers[:0], 0
+	a.answers, q.covered = a.answers[:0], 0
 	if q.many != nil {
 		q.many.causes = q.many.causes[:0]
 	}
-	questions, begun := wire.Questions(q.req, q.count), int64(0)
-	for q.told < q.count && len(a.answers) < wire.AnswersBytes {
-		if q.told > 0 {
+	reqs, begun := wire.Questions(q.req, q.count), int64(0)
+	for q.covered < q.count && len(a.answers) < wire.AnswersBytes {
+		if q.covered > 0 {
 			now := a.node.nanotime()
 			if begun == 0 {
 				begun = now
@@ -116,15 +116,15 @@ func (a *applier) readAll(q *query) {
 			}
 		}
 		n := 0
-		for ok := true; n < readLook; n++ {
-			if a.coming[n], ok = questions.Next(); !ok {
+		for ok := true; n < readChunk; n++ {
+			if a.coming[n], ok = reqs.Next(); !ok {
 				break
 			}
 		}
-		begin := q.told
+		begin := q.covered
 		foreseer, _ := a.sm.(Foreseer)
-		for q.told < begin+n && len(a.answers) < wire.AnswersBytes {
-			a.readSome(q, a.coming[q.told-begin:n], foreseer)
+		for q.covered < begin+n && len(a.answers) < wire.AnswersBytes {
+			a.readSome(q, a.coming[q.covered-begin:n], foreseer)
 			foreseer = nil
 		}
 	}
@@ -135,7 +135,7 @@ func (a *applier) readAll(q *query) {
 	}
 }
 
-var errQuestion = errors.New("engine: malformed query")
+var errMalformedQuery = errors.New("engine: malformed query")
 
 // readSome answers reqs in order. It stops early if the state machine panics or the answer buffer is full.
 func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
@@ -143,7 +143,7 @@ func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 	defer func() {
 		a.enter(callNone)
 		if err := a.survive(recover()); err != nil {
-			a.say(q, nil, err)
+			a.appendAnswer(q, nil, err)
 		}
 	}()
 	if foreseer != nil {
@@ -151,14 +151,14 @@ func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 	}
 	for _, req := range reqs {
 		if req == nil {
-			a.say(q, nil, errQuestion)
+			a.appendAnswer(q, nil, errMalformedQuery)
 		} else {
 			body, err := a.sm.Query(a.answer[:0], req)
 			if err == nil && len(body) <= wire.QueryBytesMax { // appendAnswer, inlined for the common case
 				a.answers = wire.AppendAnswered(a.answers, wire.StatusOK, body)
-				q.told++
+				q.covered++
 			} else {
-				a.say(q, body, err)
+				a.appendAnswer(q, body, err)
 			}
 			a.reuse(body)
 		}
@@ -169,13 +169,13 @@ func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 }
 
 // appendAnswer appends the answer to the next query of the block q.
-func (a *applier) say(q *query, body []byte, err error) {
+func (a *applier) appendAnswer(q *query, body []byte, err error) {
 	status, text := outcomeOf(body, err)
 	if err != nil && q.many != nil {
-		q.many.causes = append(q.many.causes, cause{q.told, err})
+		q.many.causes = append(q.many.causes, cause{q.covered, err})
 	}
 	a.answers = wire.AppendAnswered(a.answers, status, text)
-	q.told++
+	q.covered++
 }
 
 // reuse keeps an answer's buffer for the next query.
@@ -256,6 +256,6 @@ func (a *applier) byLease(q *query) {
 		}
 		return
 	}
-	a.g.count.leaseReads.Add(uint64(max(q.told, 1)))
+	a.g.count.leaseReads.Add(uint64(max(q.covered, 1)))
 	a.finish(q, q.ballot)
 }

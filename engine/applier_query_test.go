@@ -13,37 +13,37 @@ import (
 )
 
 // faulty is a state machine whose queries fail in every way that a node must survive.
-type unsound struct{ tally }
+type faulty struct{ tally }
 
-var errUnsound = errors.New("no such page")
+var errFaulty = errors.New("no such page")
 
 // nilError is an error whose Error method panics on a nil pointer.
 type nilError struct{ text string }
 
 func (e *nilError) Error() string { return e.text }
 
-func (m *unsound) Query(dst, req []byte) ([]byte, error) {
+func (m *faulty) Query(dst, req []byte) ([]byte, error) {
 	switch string(req) {
 	case "panic":
 		return append(dst, req[99]), nil
 	case "error":
-		return nil, fmt.Errorf("page 7: %w", errUnsound)
+		return nil, fmt.Errorf("page 7: %w", errFaulty)
 	case "nil":
 		return nil, (*nilError)(nil)
 	}
 	return m.tally.Query(dst, req)
 }
 
-func (m *unsound) StateHash() uint64 { panic("no hash") }
+func (m *faulty) StateHash() uint64 { panic("no hash") }
 
-func newUnsound(wire.GroupID) StateMachine {
-	return &unsound{tally{counts: map[string]uint64{}}}
+func newFaulty(wire.GroupID) StateMachine {
+	return &faulty{tally{counts: map[string]uint64{}}}
 }
 
 // TestQueryFaults checks that a panic in Query does not stop the node, and that the caller can match the state
 // machine's own errors with errors.Is.
 func TestQueryFaults(t *testing.T) {
-	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = newUnsound })
+	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = newFaulty })
 	ctx, g := context.Background(), c.leader().Group(1)
 	c.propose("a")
 	for name, ask := range map[string]func(context.Context, []byte) ([]byte, error){
@@ -52,7 +52,7 @@ func TestQueryFaults(t *testing.T) {
 		if _, err := ask(ctx, []byte("panic")); !errors.Is(err, ErrQueryPanic) {
 			t.Errorf("%s: panic: %v", name, err)
 		}
-		if _, err := ask(ctx, []byte("error")); !errors.Is(err, errUnsound) {
+		if _, err := ask(ctx, []byte("error")); !errors.Is(err, errFaulty) {
 			t.Errorf("%s: error: %v", name, err)
 		}
 		if _, err := ask(ctx, []byte("nil")); err == nil {
@@ -97,7 +97,7 @@ func (c *rawClient) queries(g wire.GroupID, q wire.Queries, reqs ...string) (a w
 
 // foreseeing adds a Foresee method to faulty that counts the queries and panics on "ahead".
 type foreseeing struct {
-	*unsound
+	*faulty
 	seen int
 }
 
@@ -110,7 +110,7 @@ func (m *foreseeing) Foresee(reqs [][]byte) {
 // TestFaultsAmongQueries checks that when one query in a frame panics, the others still get their own answers. It also
 // checks that a rejected frame contains no answers.
 func TestFaultsAmongQueries(t *testing.T) {
-	sm := &foreseeing{unsound: newUnsound(1).(*unsound)}
+	sm := &foreseeing{faulty: newFaulty(1).(*faulty)}
 	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return sm } })
 	c.propose("a")
 	cl := dialRaw(t, c.leader().Addr().String())
@@ -139,9 +139,9 @@ func TestFaultsAmongQueries(t *testing.T) {
 }
 
 // slowReader is a state machine that takes a millisecond per query.
-type dawdler struct{ null }
+type slowReader struct{ null }
 
-func (m *dawdler) Query(dst, _ []byte) ([]byte, error) {
+func (m *slowReader) Query(dst, _ []byte) ([]byte, error) {
 	time.Sleep(time.Millisecond)
 	return append(dst, 'x'), nil
 }
@@ -149,7 +149,7 @@ func (m *dawdler) Query(dst, _ []byte) ([]byte, error) {
 // TestSlowQueriesAreCutShort checks that a frame of a thousand slow queries is answered only in part, so that it cannot
 // block commands for long.
 func TestSlowQueriesAreCutShort(t *testing.T) {
-	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &dawdler{} } })
+	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &slowReader{} } })
 	cl := dialRaw(t, c.leader().Addr().String())
 	a, told := cl.queries(1, wire.Queries{Mode: wire.QueryStale}, make([]string, 1000)...)
 	if a.Status != wire.StatusOK || a.Count == 0 || a.Count > 200 || len(told) != a.Count {
@@ -213,7 +213,7 @@ func TestGoQuery(t *testing.T) {
 // TestSlowGoQueries checks that queries left over when a block hits its time limit are resubmitted, and that each is
 // answered once.
 func TestSlowGoQueries(t *testing.T) {
-	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &dawdler{} } })
+	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &slowReader{} } })
 	g := c.leader().Group(1)
 	told := make(chan error, 300)
 	for range cap(told) {

@@ -31,7 +31,7 @@ func (a *applier) snapshot() {
 		j.Failed(a.applied, fmt.Errorf("StateMachine.Snapshot: %w", err))
 		return
 	}
-	j.Write(a.applied, a.ballot, &frozen{appendMembers(nil, a.members, a.founding), a.sessions.View(), view, a.node})
+	j.Write(a.applied, a.ballot, &frozen{appendMembers(nil, a.members, a.clusterUUID), a.sessions.View(), view, a.node})
 }
 
 // snapshotsAtOnce limits how many groups write a snapshot concurrently. Each write needs a file descriptor, and state
@@ -74,7 +74,7 @@ func (a *applier) restore(f *snapshot.File) error {
 	}
 	defer body.Close()
 	src := bufio.NewReaderSize(body, 1<<16)
-	members, founding, err := readMembers(src)
+	members, uuid, err := readMembers(src)
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Path, err)
 	}
@@ -100,8 +100,8 @@ func (a *applier) restore(f *snapshot.File) error {
 	}
 	members = a.node.paxos(a.g.id).Own(members)
 	a.applied, a.ballot, a.members = f.Meta.Slot, f.Meta.Ballot, members
-	if founding.number != 0 {
-		a.found(founding, false)
+	if uuid.number != 0 {
+		a.applyUUID(uuid, false)
 	}
 	a.g.snapshots.Restored(a.applied, f.Size)
 	// loop.notices depends on the order of these stores.

@@ -20,55 +20,55 @@ type applyState struct {
 }
 
 // statusRequests holds the pending requests for the applier's state.
-type asked struct {
-	pressing  atomic.Bool // answer the requests before the next mailbox item
-	mu        sync.Mutex
-	questions []*statusQuestion
+type statusRequests struct {
+	urgent   atomic.Bool // answer the requests before the next mailbox item
+	mu       sync.Mutex
+	requests []*statusRequest
 }
 
 // statusRequest is a request for the applier's state. It is either answered by calling fn or withdrawn.
-type statusQuestion struct {
+type statusRequest struct {
 	fn    func(*applyState) // called with nil if the applier has stopped
 	timer *time.Timer
 }
 
-func (s *asked) add(q *statusQuestion) {
+func (s *statusRequests) add(q *statusRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.questions = append(s.questions, q)
+	s.requests = append(s.requests, q)
 }
 
 // expedite makes the applier answer q before its next mailbox item, unless q has already been answered.
-func (s *asked) press(q *statusQuestion) {
+func (s *statusRequests) expedite(q *statusRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if slices.Contains(s.questions, q) {
-		s.pressing.Store(true)
+	if slices.Contains(s.requests, q) {
+		s.urgent.Store(true)
 	}
 }
 
 // forget withdraws a request. It returns false if the request has already been answered.
-func (s *asked) forget(q *statusQuestion) bool {
+func (s *statusRequests) forget(q *statusRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := slices.Index(s.questions, q)
+	i := slices.Index(s.requests, q)
 	if i >= 0 {
-		s.questions = slices.Delete(s.questions, i, i+1)
+		s.requests = slices.Delete(s.requests, i, i+1)
 	}
-	if len(s.questions) == 0 {
-		s.pressing.Store(false)
+	if len(s.requests) == 0 {
+		s.urgent.Store(false)
 	}
 	return i >= 0
 }
 
 // answerStatus answers all pending status requests with st.
-func (a *applier) tell(st *applyState) {
-	a.asked.mu.Lock()
-	questions := a.asked.questions
-	a.asked.questions = nil
-	a.asked.pressing.Store(false)
-	a.asked.mu.Unlock()
-	for _, q := range questions {
+func (a *applier) answerStatus(st *applyState) {
+	a.status.mu.Lock()
+	requests := a.status.requests
+	a.status.requests = nil
+	a.status.urgent.Store(false)
+	a.status.mu.Unlock()
+	for _, q := range requests {
 		q.fn(st)
 	}
 }

@@ -185,9 +185,9 @@ type Config struct {
 	// lines are queued, and dropped and counted if the queue fills up.
 	Logger *slog.Logger
 
-	silenceTicks int    // lower bound of the adaptive election timeout; 0 disables adaptation
-	stallTicks   int    // set only by tests
-	limits       Limits // set only by tests
+	minElectionTicks int    // lower bound of the adaptive election timeout; 0 disables adaptation
+	stallTicks       int    // set only by tests
+	limits           Limits // set only by tests
 }
 
 // withDefaults returns c with every zero field set to its default.
@@ -195,7 +195,7 @@ func (c Config) withDefaults() Config {
 	def(&c.Groups, 1)
 	def(&c.Listen, c.Members[c.Node])
 	if c.Tick == 0 && c.HeartbeatTicks == 0 && c.ElectionTicks == 0 {
-		c.silenceTicks = 10
+		c.minElectionTicks = 10
 	}
 	def(&c.Tick, 10*time.Millisecond)
 	def(&c.HeartbeatTicks, 2)
@@ -242,7 +242,7 @@ func (c *Config) validate() error {
 	fault(c.Unattended && c.Rejoin, "Unattended finds out by itself when Rejoin is needed")
 	fault(c.Unattended && c.Bootstrap && len(c.Members) > 1, "Unattended with Bootstrap is for a cluster of one: in one of %d the others are asked", len(c.Members))
 	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: others are asked over it")
-	fault(c.Rejoin && len(c.Members) < rejoinLeast, "Rejoin in a cluster of %d: a majority of the others has to give the vote back, and there is none", len(c.Members))
+	fault(c.Rejoin && len(c.Members) < rejoinMinMembers, "Rejoin in a cluster of %d: a majority of the others has to give the vote back, and there is none", len(c.Members))
 	fault(c.Tick < time.Millisecond || c.Tick > time.Minute, "tick of %v: need 1ms to 1m", c.Tick)
 	beat := time.Duration(c.HeartbeatTicks) * c.Tick
 	fault(c.Lease != 0 && c.Mode != paxos.ModeMulti, "leases in mode %v: there is nobody to hold one", c.Mode)
@@ -292,7 +292,7 @@ func (c *Config) paxos(g wire.GroupID) paxos.Config {
 	return paxos.Config{
 		Cluster: c.Cluster, Group: g, Self: c.Node, Nodes: nodes, Addrs: addrs, Join: c.Join,
 		Mode: c.Mode, Backoff: c.Backoff, Learn: c.Learn, Quorums: c.Quorums, Auxiliary: slices.Sorted(slices.Values(c.Auxiliary)),
-		Window: c.Window, HeartbeatTicks: c.HeartbeatTicks, ElectionTicks: c.ElectionTicks, SilenceTicks: c.silenceTicks, StallTicks: c.stallTicks,
+		Window: c.Window, HeartbeatTicks: c.HeartbeatTicks, ElectionTicks: c.ElectionTicks, SilenceTicks: c.minElectionTicks, StallTicks: c.stallTicks,
 		Lease: int64(c.Lease), LeaseDrift: int64(c.LeaseDrift), Fresh: c.Bootstrap,
 		Spread: c.Groups > 1 && c.Mode == paxos.ModeMulti, Prefer: c.Prefer,
 		Seed: c.Seed ^ uint64(g)*0x9e3779b97f4a7c15,

@@ -19,42 +19,42 @@ type Group struct {
 	node *Node
 	log  *slog.Logger
 
-	mailbox   *batching.Mailbox[event]
-	gatherer  gatherer
-	askers    [3]asker // indexed by wire.QueryMode
-	barriers  asker
-	loop      *loop
-	applier   *applier
-	snapshots *snapshotter.Keeper
-	receiver  *snapshotter.Receiver
-	skips     skipTable
-	loopDone  chan struct{}
-	driver    *GroupDriver // set only in a simulation
+	mailbox       *batching.Mailbox[event]
+	gatherer      gatherer
+	queryBatchers [3]queryBatcher // indexed by wire.QueryMode
+	barriers      queryBatcher
+	loop          *loop
+	applier       *applier
+	snapshots     *snapshotter.Keeper
+	receiver      *snapshotter.Receiver
+	skips         skipTable
+	loopDone      chan struct{}
+	driver        *GroupDriver // set only in a simulation
 
 	count  counters
 	stages stages
 
 	// Each of the following fields has a single writer, named in parentheses. Other goroutines only read them.
-	leader      atomic.Uint32  // ID of the node that clients are redirected to, or 0 (loop)
-	alone       atomic.Bool    // this node leads but cannot reach a majority (loop)
-	epoch       aligned.Uint64 // highest ballot known to have had a leader (loop)
-	durable     aligned.Uint64 // number of the replica's last durable record (syncer)
-	installed   aligned.Uint64 // slot of the last restored snapshot, stored before applied (applier)
-	applied     aligned.Uint64 // last applied slot (applier)
-	commands    aligned.Uint64 // commands executed up to the applied slot (applier)
-	sessions    aligned.Int64  // open sessions (applier)
-	portion     aligned.Int64  // Group.Go commands per slot that keep the results small enough (applier)
-	logBytes    aligned.Int64  // size of the untrimmed log (loop, every tick)
-	nudged      atomic.Bool    // a nudge is in the mailbox
-	tickDue     atomic.Bool    // the loop owes the core a tick (monitor)
-	awaits      atomic.Bool    // quiescent, and leading although the preferred leader is back (loop)
-	wantApplied atomic.Bool    // the loop wants a nudge when the applier makes progress
-	window      aligned.Int64  // see SetWindow
-	windowNow   aligned.Int64  // current limit on slots in flight (loop, every tick)
-	snapAsked   atomic.Bool    // an applySnapshot item is in the applier's mailbox
-	closed      atomic.Bool    // the log records that every member has the cluster UUID (applier)
-	suspect     atomic.Bool    // the replica may have lost votes; counted in Node.recoveringGroups
-	doubts      aligned.Uint64 // reports of lost votes, counted before the loop sees them (Node.startRecovery)
+	leader          atomic.Uint32  // ID of the node that clients are redirected to, or 0 (loop)
+	alone           atomic.Bool    // this node leads but cannot reach a majority (loop)
+	epoch           aligned.Uint64 // highest ballot known to have had a leader (loop)
+	durable         aligned.Uint64 // number of the replica's last durable record (syncer)
+	installed       aligned.Uint64 // slot of the last restored snapshot, stored before applied (applier)
+	applied         aligned.Uint64 // last applied slot (applier)
+	commands        aligned.Uint64 // commands executed up to the applied slot (applier)
+	sessions        aligned.Int64  // open sessions (applier)
+	portion         aligned.Int64  // Group.Go commands per slot that keep the results small enough (applier)
+	logBytes        aligned.Int64  // size of the untrimmed log (loop, every tick)
+	nudged          atomic.Bool    // a nudge is in the mailbox
+	tickDue         atomic.Bool    // the loop owes the core a tick (monitor)
+	awaitsPreferred atomic.Bool    // quiescent, and leading although the preferred leader is back (loop)
+	wantApplied     atomic.Bool    // the loop wants a nudge when the applier makes progress
+	window          aligned.Int64  // see SetWindow
+	windowNow       aligned.Int64  // current limit on slots in flight (loop, every tick)
+	snapAsked       atomic.Bool    // an applySnapshot item is in the applier's mailbox
+	uuidConfirmed   atomic.Bool    // the log records that every member has the cluster UUID (applier)
+	recovering      atomic.Bool    // the replica may have lost votes; counted in Node.recoveringGroups
+	lossReports     aligned.Uint64 // reports of lost votes, counted before the loop sees them (Node.startRecovery)
 
 	logFull atomic.Bool // nothing can be chosen until a snapshot frees log space (loop, every tick)
 
@@ -143,9 +143,9 @@ func (g *Group) publish(st paxos.Status) {
 	g.leader.Store(uint32(leader))
 	g.alone.Store(st.Alone)
 	// A joining node can become a member with only a promise on its disk, so for such a node a promise counts too.
-	if book := g.node.standing.Load(); book != nil && !g.voted && (st.Voted || g.node.c.Join && st.Promised != 0) {
+	if reg := g.node.registry.Load(); reg != nil && !g.voted && (st.Voted || g.node.c.Join && st.Promised != 0) {
 		g.voted = true
-		book.Voted()
+		reg.Voted()
 	}
 	g.statusMu.Lock()
 	g.status = st

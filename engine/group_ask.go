@@ -8,16 +8,16 @@ import (
 )
 
 // queryBlock is a block of GoQuery calls that are answered together.
-type questions struct {
+type queryBlock struct {
 	query
-	g      *Group
-	asker  *asker
-	mode   wire.QueryMode
-	dones  []CommandDone
-	causes []cause
-	bytes  int64 // amount charged against Limits.ClientBytes
-	credit int64 // part of bytes charged in advance, so that small queries share one atomic add
-	result CommandResult
+	g            *Group
+	queryBatcher *queryBatcher
+	mode         wire.QueryMode
+	dones        []CommandDone
+	causes       []cause
+	bytes        int64 // amount charged against Limits.ClientBytes
+	credit       int64 // part of bytes charged in advance, so that small queries share one atomic add
+	result       CommandResult
 }
 
 // cause is the state machine's error for one query of a block. It is kept separately because the encoded answer holds
@@ -27,16 +27,16 @@ type cause struct {
 	err error
 }
 
-var questionsPool = sync.Pool{New: func() any { return new(questions) }}
+var queryBlockPool = sync.Pool{New: func() any { return new(queryBlock) }}
 
 // queryBlockKeptBytes is the largest request buffer that a pooled queryBlock keeps.
-const questionsKept = 64 << 10
+const queryBlockKeptBytes = 64 << 10
 
 // queryBatcher collects queries of one mode until the loop or the applier picks them up. The busier those goroutines
 // are, the more queries share a block.
-type asker struct {
+type queryBatcher struct {
 	mu   sync.Mutex
-	open *questions // the block being filled, or nil
+	open *queryBlock // the block being filled, or nil
 }
 
 // GoQuery is the asynchronous form of Query, QueryLease and QueryStale; mode selects which. It returns immediately, and
@@ -48,10 +48,10 @@ func (g *Group) GoQuery(req []byte, mode wire.QueryMode, done CommandDone) error
 	if len(req) > wire.QueryBytesMax {
 		return fmt.Errorf("%w: query of %d bytes, limit %d", ErrTooLarge, len(req), wire.QueryBytesMax)
 	}
-	if int(mode) >= len(g.askers) {
+	if int(mode) >= len(g.queryBatchers) {
 		return fmt.Errorf("%w: query of mode %d", ErrInvalid, mode)
 	}
-	return g.join(&g.askers[mode], req, mode, done)
+	return g.join(&g.queryBatchers[mode], req, mode, done)
 }
 
 // GoBarrier is the asynchronous form of Barrier. Unless it returns ErrBusy, it calls done exactly once, with an empty
@@ -61,10 +61,10 @@ func (g *Group) GoBarrier(done CommandDone) error {
 }
 
 // barrier reports whether q is a block of barriers, which wait for the read index but do not query the state machine.
-func (q *query) barrier() bool { return q.many != nil && q.many.asker == &q.many.g.barriers }
+func (q *query) barrier() bool { return q.many != nil && q.many.queryBatcher == &q.many.g.barriers }
 
 // join adds a query to the batcher's open block, starting a new block if necessary.
-func (g *Group) join(a *asker, req []byte, mode wire.QueryMode, done CommandDone) error {
+func (g *Group) join(a *queryBatcher, req []byte, mode wire.QueryMode, done CommandDone) error {
 	a.mu.Lock()
 	q := a.open
 	first := q == nil || q.count >= wire.BlockCommandsMax || len(q.req)+len(req) > wire.BlockBytesMax
@@ -80,8 +80,8 @@ func (g *Group) join(a *asker, req []byte, mode wire.QueryMode, done CommandDone
 		}
 	}
 	if first {
-		q = questionsPool.Get().(*questions)
-		q.g, q.asker, q.mode, q.to, q.many = g, a, mode, q, q
+		q = queryBlockPool.Get().(*queryBlock)
+		q.g, q.queryBatcher, q.mode, q.to, q.many = g, a, mode, q, q
 		a.open = q
 	}
 	if a != &g.barriers {
@@ -103,7 +103,7 @@ func (q *query) seal() {
 	if q.many == nil {
 		return
 	}
-	a := q.many.asker
+	a := q.many.queryBatcher
 	a.mu.Lock()
 	if a.open == q.many {
 		a.open = nil
@@ -113,7 +113,7 @@ func (q *query) seal() {
 
 // askAgain resubmits the queries from index first on. They were left unanswered because the block hit its time or size
 // limit.
-func (q *questions) askAgain(first int) {
+func (q *queryBlock) askAgain(first int) {
 	reqs := wire.Questions(q.req, q.count)
 	for i, done := range q.dones {
 		req, _ := reqs.Next()
@@ -127,7 +127,7 @@ func (q *questions) askAgain(first int) {
 }
 
 // answered implements answerer.
-func (q *questions) answered(a *wire.Answer, addr string) {
+func (q *queryBlock) answered(a *wire.Answer, addr string) {
 	if q.barrier() && a.Status == wire.StatusOK {
 		for i, done := range q.dones {
 			q.result = CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
@@ -140,13 +140,13 @@ func (q *questions) answered(a *wire.Answer, addr string) {
 }
 
 // deliver gives each caller its answer or error.
-func (q *questions) deliver(a *wire.Answer, addr string) {
+func (q *queryBlock) deliver(a *wire.Answer, addr string) {
 	all := q.answers(a)
-	answers, causes, told := all.Iter(), q.causes, q.dones
+	answers, causes, covered := all.Iter(), q.causes, q.dones
 	if a.Status == wire.StatusOK {
-		told = told[:q.told]
+		covered = covered[:q.covered]
 	}
-	for i, done := range told {
+	for i, done := range covered {
 		q.result = CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
 		switch s, body, _ := answers.Next(); {
 		case a.Status != wire.StatusOK:
@@ -161,18 +161,18 @@ func (q *questions) deliver(a *wire.Answer, addr string) {
 		}
 		done.CommandDone(&q.result)
 	}
-	if len(told) < q.count {
-		q.askAgain(len(told))
+	if len(covered) < q.count {
+		q.askAgain(len(covered))
 	}
 }
 
-func (q *questions) recycle() {
+func (q *queryBlock) recycle() {
 	clear(q.dones)
 	clear(q.causes)
-	kept := questions{dones: q.dones[:0], causes: q.causes[:0]}
-	if cap(q.req) <= questionsKept {
+	kept := queryBlock{dones: q.dones[:0], causes: q.causes[:0]}
+	if cap(q.req) <= queryBlockKeptBytes {
 		kept.req = q.req[:0]
 	}
 	*q = kept
-	questionsPool.Put(q)
+	queryBlockPool.Put(q)
 }

@@ -115,7 +115,7 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 	q := event{kind: eventChange, change: &changeRequest{ch, done}}
 	if n := g.node; ch.Move.Node != 0 && n.tcp != nil && wire.NodeID(g.leader.Load()) == n.c.Node {
 		if !g.spawn(func() {
-			if err := n.misplaced(ch.Move); err != nil {
+			if err := n.checkNewAddr(ch.Move); err != nil {
 				done(err)
 			} else if !g.mailbox.PutUrgent(q) {
 				done(ErrClosed)

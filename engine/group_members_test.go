@@ -23,11 +23,11 @@ func (c *cluster) add(id wire.NodeID) error { return c.join(id, paxos.Change{}) 
 // join is like add, but takes the other fields of the change from ch.
 func (c *cluster) join(id wire.NodeID, ch paxos.Change) error {
 	c.T.Helper()
-	founders := c.Members
-	defer func() { c.Members = founders }()
+	initialMembers := c.Members
+	defer func() { c.Members = initialMembers }()
 	ln := testcluster.Listen(c.T)
 	c.Members = map[wire.NodeID]string{id: ln.Addr().String()}
-	for n, a := range founders {
+	for n, a := range initialMembers {
 		if n < 4 { // list only the initial members, as an operator might
 			c.Members[n] = a
 		}
@@ -280,7 +280,7 @@ func TestMembersSection(t *testing.T) {
 		{From: 1, Last: 3, Members: []wire.Member{{Node: 1, Addr: "a:1"}, {Node: 3}}},
 		{Slot: 9, From: 20, Last: 4, Members: []wire.Member{{Node: 4, Addr: "b:2"}}},
 	}
-	enc := appendMembers(nil, h, founding{})
+	enc := appendMembers(nil, h, clusterUUID{})
 	got, _, err := readMembers(bytes.NewReader(enc))
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(h) {
 		t.Fatalf("%v, %v", got, err)
@@ -308,7 +308,7 @@ func TestSnapshotVersions(t *testing.T) {
 		t.Errorf("version 1: %v", err)
 	}
 	h := paxos.Memberships{{From: 1, Last: 1, Members: []wire.Member{{Node: 1, Addr: "a:1"}}}}
-	now := appendMembers(nil, h, founding{})
+	now := appendMembers(nil, h, clusterUUID{})
 	for v, between := range map[byte][]byte{now[4]: now[4:], 5: append([]byte{5, 0, 0, 0}, now[4:]...)} {
 		// a section without a version field, and one with the next version
 		if _, _, err := readMembers(bytes.NewReader(between)); !errors.Is(err, errSnapshotVersion) {

@@ -9,9 +9,9 @@ import (
 // different cache lines.
 type counters struct {
 	// Written by the loop.
-	peerFrames, peerInvalid, elections, losses, engaged, busyLoop, suspicions, heals, expired aligned.Uint64
-	_                                                                                         [64]byte
-	prepared, reproposed, holes, fillNanos, reloaded                                          aligned.Uint64
+	peerFrames, peerInvalid, elections, losses, engaged, busyLoop, recoveriesStarted, recoveriesDone, expired aligned.Uint64
+	_                                                                                                         [64]byte
+	prepared, reproposed, holes, fillNanos, reloaded                                                          aligned.Uint64
 
 	// Written by the applier.
 	slots, noops, blocks, commands, repeats, refused, malformed, queries, leaseReads, leaseLapses aligned.Uint64
@@ -29,13 +29,13 @@ type stages struct {
 
 // stagesMax is the largest number of groups for which each group gets its own histograms. Above it, all groups share
 // one set, because thousands of sets would take gigabytes.
-const stagesMost = 16
+const stagesMax = 16
 
 func (n *Node) newStages() stages {
 	if n.driver != nil {
 		return stages{}
 	}
-	if n.c.Groups > stagesMost && len(n.groups) > 0 {
+	if n.c.Groups > stagesMax && len(n.groups) > 0 {
 		return n.groups[0].stages
 	}
 	return stages{newHistogram(), newHistogram(), newHistogram(), newHistogram(), newHistogram(), newHistogram()}
@@ -107,7 +107,7 @@ func (g *Group) counts() Metrics {
 		Repeats: c.repeats.Load(), Refused: c.refused.Load(), Malformed: c.malformed.Load(), Queries: c.queries.Load(),
 		Busy: c.busy.Load() + c.busyLoop.Load(), Expired: c.expired.Load(), PeerFrames: c.peerFrames.Load(), PeerDropped: c.peerDropped.Load() + s.Dropped.Load(),
 		PeerInvalid: c.peerInvalid.Load(), Elections: c.elections.Load(), LossesOfLead: c.losses.Load(), Engaged: c.engaged.Load(),
-		Suspicions: c.suspicions.Load(), Heals: c.heals.Load(),
+		Suspicions: c.recoveriesStarted.Load(), Heals: c.recoveriesDone.Load(),
 		Snapshots: s.Written.Load(), SnapInstalls: s.Installed.Load(), SnapSent: s.Sent.Load(),
 	}
 	g.statusMu.Lock()

@@ -10,7 +10,7 @@ import (
 
 // propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and calls
 // done later. Otherwise the caller keeps both. The timeout is in nanoseconds, and 0 means none.
-func (g *Group) propose(frame *wire.Buffer, blk wire.Block, patience uint64, done Completion) wire.Status {
+func (g *Group) propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
 	cost := clientCost(frame)
 	if g.clientBytes.Add(cost) > g.node.limits.ClientBytes {
 		g.clientBytes.Sub(cost)
@@ -18,7 +18,7 @@ func (g *Group) propose(frame *wire.Buffer, blk wire.Block, patience uint64, don
 		return wire.StatusBusy
 	}
 	e := event{kind: eventPropose, frame: frame, block: blk, done: done, at: g.node.nanotime()}
-	e.until = until(e.at, patience)
+	e.until = until(e.at, timeout)
 	if !g.mailbox.PutUrgent(e) {
 		g.clientBytes.Sub(cost)
 		return wire.StatusClosed
@@ -27,11 +27,11 @@ func (g *Group) propose(frame *wire.Buffer, blk wire.Block, patience uint64, don
 }
 
 // until converts a timeout in nanoseconds to a deadline. It returns 0, meaning no deadline, if the timeout is 0.
-func until(now int64, patience uint64) int64 {
-	if patience == 0 {
+func until(now int64, timeout uint64) int64 {
+	if timeout == 0 {
 		return 0
 	}
-	return now + int64(min(patience, wire.PatienceMax))
+	return now + int64(min(timeout, wire.PatienceMax))
 }
 
 // ProposeBlock proposes a block of commands. The buffer must contain exactly one encoded wire.Block. ProposeBlock
@@ -46,7 +46,7 @@ func (g *Group) ProposeBlock(block *wire.Buffer, done Completion) error {
 // ProposeBlockWithin is like ProposeBlock, but limits how long the block may wait in the queue. If the block has not
 // been proposed within timeout, done receives ErrExpired and the commands are never executed. A block that was proposed
 // in time may still complete after the timeout. The timeout is capped at one day, and 0 means none.
-func (g *Group) ProposeBlockWithin(block *wire.Buffer, patience time.Duration, done Completion) error {
+func (g *Group) ProposeBlockWithin(block *wire.Buffer, timeout time.Duration, done Completion) error {
 	blk, n, err := wire.ParseBlock(block.Bytes())
 	if err == nil && n != block.Len() {
 		err = fmt.Errorf("%d bytes after the block", block.Len()-n)
@@ -55,7 +55,7 @@ func (g *Group) ProposeBlockWithin(block *wire.Buffer, patience time.Duration, d
 		block.Release()
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	if s := g.propose(block, blk, uint64(max(patience, 0)), done); s != wire.StatusOK {
+	if s := g.propose(block, blk, uint64(max(timeout, 0)), done); s != wire.StatusOK {
 		block.Release()
 		return statusError(s, 0, "")
 	}
@@ -103,11 +103,11 @@ func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 }
 
 // failInflight completes every block of an in-flight batch with status s.
-func (g *Group) failFlight(f *flight, s wire.Status) {
+func (g *Group) failInflight(f *inflight, s wire.Status) {
 	for _, c := range f.waiters {
 		g.refuse(c, s)
 	}
-	putFlight(f)
+	putInflight(f)
 }
 
 // refuse completes a block with status s and no results.
@@ -125,7 +125,7 @@ func (g *Group) refuse(c Completion, s wire.Status) {
 }
 
 // refuseLogFull rejects a block because the log is full. The client sees ErrLogFull with the given reason.
-func (g *Group) turnAway(c Completion, why string) {
+func (g *Group) refuseLogFull(c Completion, why string) {
 	g.count.busyLoop.Inc()
 	r := Result{}
 	r.Status, r.Epoch = wire.StatusBusy, wire.Ballot(g.epoch.Load())

@@ -9,13 +9,13 @@ import (
 
 // query is a pending read-only request, or a block of such requests. Exactly one of finish and fail is called on it.
 type query struct {
-	frame *wire.Buffer // one reference to the buffer behind req, or nil if the query owns req
-	req   []byte
-	count int // number of queries encoded in req (wire.Questions), or 0 for a single query
-	told  int // number of leading queries that the answer covers
-	to    answerer
-	until int64      // deadline in nanotime, or 0 for none
-	many  *questions // the enclosing block of GoQuery calls, or nil
+	frame   *wire.Buffer // one reference to the buffer behind req, or nil if the query owns req
+	req     []byte
+	count   int // number of queries encoded in req (wire.Questions), or 0 for a single query
+	covered int // number of leading queries that the answer covers
+	to      answerer
+	until   int64       // deadline in nanotime, or 0 for none
+	many    *queryBlock // the enclosing block of GoQuery calls, or nil
 
 	// For a lease read, ballot is the lease's ballot and from is the slot that must be applied first. See leaseState.
 	ballot wire.Ballot
@@ -32,7 +32,7 @@ type answerer interface {
 func (q *query) answers(a *wire.Answer) wire.Answers {
 	all := wire.Answers{Answer: *a}
 	if a.Status == wire.StatusOK {
-		all.Count = q.told
+		all.Count = q.covered
 	}
 	return all
 }
@@ -129,14 +129,14 @@ func (g *Group) route(q *query, mode wire.QueryMode) {
 }
 
 // queryCall holds the state of a blocking Query or Barrier call.
-type question struct {
+type queryCall struct {
 	done chan struct{}
 	body []byte
 	err  error
 }
 
 // CommandDone implements CommandDone.
-func (q *question) CommandDone(r *CommandResult) {
+func (q *queryCall) CommandDone(r *CommandResult) {
 	if q.err = r.Err; q.err == nil {
 		q.body = append([]byte(nil), r.Result...)
 	}
@@ -174,7 +174,7 @@ func (g *Group) QueryStale(ctx context.Context, req []byte) ([]byte, error) {
 //
 // Barrier returns ErrBusy, ErrClosed, *NotLeaderError or ctx.Err().
 func (g *Group) Barrier(ctx context.Context) error {
-	w := &question{done: make(chan struct{})}
+	w := &queryCall{done: make(chan struct{})}
 	if err := g.GoBarrier(w); err != nil {
 		return err
 	}
@@ -183,14 +183,14 @@ func (g *Group) Barrier(ctx context.Context) error {
 }
 
 func (g *Group) query(ctx context.Context, req []byte, mode wire.QueryMode) ([]byte, error) {
-	w := &question{done: make(chan struct{})}
+	w := &queryCall{done: make(chan struct{})}
 	if err := g.GoQuery(req, mode, w); err != nil {
 		return nil, err
 	}
 	return w.await(ctx, g.node.stopped)
 }
 
-func (q *question) await(ctx context.Context, stopped <-chan struct{}) ([]byte, error) {
+func (q *queryCall) await(ctx context.Context, stopped <-chan struct{}) ([]byte, error) {
 	select {
 	case <-q.done:
 		return q.body, q.err

@@ -89,14 +89,14 @@ func TestReadReplica(t *testing.T) {
 // reject.
 func TestReadReplicasSection(t *testing.T) {
 	h := paxos.Memberships{{Slot: 9, From: 20, Last: 4, Members: []wire.Member{{Node: 1, Addr: "a:1"}}, ReadReplicas: []wire.Member{{Node: 4, Addr: "b:2"}}}}
-	for _, f := range []founding{{}, {wire.FoundingMin, true}} {
+	for _, f := range []clusterUUID{{}, {wire.FoundingMin, true}} {
 		enc := appendMembers(nil, h, f)
 		if enc[0] != membersReplicas {
 			t.Errorf("version %d", enc[0])
 		}
-		got, founded, err := readMembers(strings.NewReader(string(enc)))
-		if err != nil || fmt.Sprint(got) != fmt.Sprint(h) || founded != f {
-			t.Errorf("%v, %v, %v", got, founded, err)
+		got, uuid, err := readMembers(strings.NewReader(string(enc)))
+		if err != nil || fmt.Sprint(got) != fmt.Sprint(h) || uuid != f {
+			t.Errorf("%v, %v, %v", got, uuid, err)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 	return snapshotter.New(snapshotter.Config{
 		FS: c.SnapshotFS, Dir: c.snapDir(), Cluster: c.Cluster, Group: g.id, SizeMax: c.SnapshotMaxSize,
 		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes, PinMax: pinFactor * c.RetainBytes,
-		PieceItems: l.ReceiverItems, PieceBytes: l.ReceiverBytes, Log: g.log,
+		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, Log: g.log,
 	}, snapshotHost{g})
 }
 

@@ -86,7 +86,7 @@ type Status struct {
 }
 
 // statusTimeout is how long a status request waits for the state machine.
-const statusPatience = time.Second
+const statusTimeout = time.Second
 
 // Status returns the state of this replica. If the state machine is busy for more than a second, Status sets
 // Status.Busy and omits the state hash.
@@ -102,16 +102,16 @@ func (g *Group) Status() Status {
 // Normally the status is taken after the applier has worked through its current queue. After half of statusTimeout, it
 // is taken as soon as the running state machine call returns. After the full timeout, it is taken without the applier.
 func (g *Group) readStatus(fn func(Status)) {
-	q := &statusQuestion{}
+	q := &statusRequest{}
 	a, about := g.applier, g.node.about(g)
 	late := false
 	q.timer = time.AfterFunc(time.Hour, func() {
 		switch {
 		case !late:
 			late = true
-			a.asked.press(q)
-			q.timer.Reset(statusPatience / 2)
-		case a.asked.forget(q):
+			a.status.expedite(q)
+			q.timer.Reset(statusTimeout / 2)
+		case a.status.forget(q):
 			fn(g.statusNow(nil, a.busyWith()).of(about))
 		}
 	})
@@ -119,9 +119,9 @@ func (g *Group) readStatus(fn func(Status)) {
 		q.timer.Stop()
 		fn(g.statusNow(a, "").of(about))
 	}
-	a.asked.add(q)
+	a.status.add(q)
 	a.put(applyItem{kind: applyStatus, status: q})
-	q.timer.Reset(statusPatience / 2) // arm the timer only now that its callback can find the request
+	q.timer.Reset(statusTimeout / 2) // arm the timer only now that its callback can find the request
 }
 
 // statusNow builds the group's status without blocking. a is the applier's part, or nil if that is not available.

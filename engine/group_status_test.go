@@ -27,7 +27,7 @@ func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	tokens <- struct{}{}
 	c.propose("first")
 	g := c.leader().Group(1)
-	eventually(t, "the leader proposes nothing of its own any more", func() bool { return g.node.standing.Load() == nil || g.closed.Load() })
+	eventually(t, "the leader proposes nothing of its own any more", func() bool { return g.node.registry.Load() == nil || g.uuidConfirmed.Load() })
 	before := learned(g)
 	for i := range count {
 		if err := g.ProposeBlock(encodeBlock(0, 0, 0, fmt.Sprint(i)), CompletionFunc(func(*Result) {})); err != nil {
@@ -55,7 +55,7 @@ func TestStatusOfASlowStateMachine(t *testing.T) {
 	}
 	next := make(chan Status)
 	go func() { next <- g.Status() }()
-	eventually(t, "it is asked", g.applier.asked.pressing.Load)
+	eventually(t, "it is asked", g.applier.status.urgent.Load)
 	done := s.Commands
 	tokens <- struct{}{}
 	if s = <-next; s.Busy != "" || s.Commands != done+1 || s.StateHash == "" {
@@ -81,7 +81,7 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 	}()
 	eventually(t, "the command is chosen", func() bool { return learned(g) == before+1 })
 	n := c.Nodes[1]
-	n.patience = 50 * time.Millisecond
+	n.closeTimeout = 50 * time.Millisecond
 	if err := n.Close(); !errors.Is(err, ErrAbandoned) {
 		t.Fatalf("close: %v", err)
 	}
@@ -111,11 +111,11 @@ func TestCloseDropsWhatIsFarBehind(t *testing.T) {
 	c := newCluster(t, 1, false, gated(tokens))
 	g := behind(t, c, tokens, 100)
 	n := c.Nodes[1]
-	n.patience = time.Minute
+	n.closeTimeout = time.Minute
 	closed := make(chan error)
 	go func() { closed <- n.Close() }()
 	<-n.stopping
-	n.hurry.Store(true) // as if a fifth of the close timeout had passed
+	n.dropQueued.Store(true) // as if a fifth of the close timeout had passed
 	tokens <- struct{}{}
 	if err := <-closed; err != nil {
 		t.Error(err)

@@ -97,7 +97,7 @@ func (g *Group) Subscribe(ctx context.Context, from wire.Slot) iter.Seq2[*Delive
 				return
 			}
 			next += wire.Slot(len(f.held))
-			if !f.hand(yield) {
+			if !f.deliver(yield) {
 				return
 			}
 		}
@@ -105,18 +105,18 @@ func (g *Group) Subscribe(ctx context.Context, from wire.Slot) iter.Seq2[*Delive
 }
 
 // deliver yields the feed's slots and releases them. It returns false if the subscriber has stopped iterating.
-func (f *feed) hand(yield func(*Delivery, error) bool) bool {
+func (f *feed) deliver(yield func(*Delivery, error) bool) bool {
 	more := true
 	for _, c := range f.held {
 		if more && !c.Value.IsNoop() {
-			more = f.handOne(c, yield)
+			more = f.deliverOne(c, yield)
 		}
 		c.Frame.Release()
 	}
 	return more
 }
 
-func (f *feed) handOne(c paxos.Chosen, yield func(*Delivery, error) bool) bool {
+func (f *feed) deliverOne(c paxos.Chosen, yield func(*Delivery, error) bool) bool {
 	skipped, some := f.skipped[c.Slot]
 	if some && skipped == nil {
 		return true

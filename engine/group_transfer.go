@@ -24,7 +24,7 @@ var ErrTransfer = errors.New("engine: not handed over")
 // can be repeated there.
 func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 	election := g.node.c.Tick * time.Duration(g.node.c.ElectionTicks)
-	tick := time.NewTicker(transferLook)
+	tick := time.NewTicker(transferPollInterval)
 	defer tick.Stop()
 	for asked := (time.Time{}); ; {
 		switch now := wire.NodeID(g.leader.Load()); now {
@@ -38,7 +38,7 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 			// This is the first attempt, or the previous one timed out because a message was lost or the target did not
 			// win the election.
 			done := make(chan error, 1)
-			if !g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, told: func(err error) { done <- err }}) {
+			if !g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, onTransfer: func(err error) { done <- err }}) {
 				return ErrClosed
 			}
 			if err := <-done; err != nil {
@@ -59,25 +59,25 @@ func (g *Group) Transfer(ctx context.Context, to wire.NodeID) error {
 }
 
 // transferPollInterval is how often Transfer checks which node is the leader.
-const transferLook = 2 * time.Millisecond
+const transferPollInterval = 2 * time.Millisecond
 
 // transfer asks the core to start a leadership transfer and passes the outcome to the callback.
-func (l *loop) transfer(to wire.NodeID, told func(error)) {
+func (l *loop) transfer(to wire.NodeID, report func(error)) {
 	outcome, err := l.core.Transfer(to)
 	var no *paxos.TransferError
 	switch {
 	case errors.As(err, &no):
-		told(fmt.Errorf("%w: %s", ErrTransfer, no.Reason))
+		report(fmt.Errorf("%w: %s", ErrTransfer, no.Reason))
 	case outcome == paxos.NotLeader:
 		id := wire.NodeID(l.core.Status().Leader)
-		told(&NotLeaderError{Leader: id, Addr: l.g.addr(id)})
+		report(&NotLeaderError{Leader: id, Addr: l.g.addr(id)})
 	default:
-		told(nil)
+		report(nil)
 	}
 }
 
 // transferTimeout limits the duration of the "transfer N" admin operation.
-const transferPatience = 5 * time.Second
+const transferTimeout = 5 * time.Second
 
 // transferAdmin handles the "transfer N" admin operation. It calls answer exactly once.
 func (g *Group) transferAdmin(arg string, answer func(wire.Status, any)) {
@@ -88,7 +88,7 @@ func (g *Group) transferAdmin(arg string, answer func(wire.Status, any)) {
 		return
 	}
 	if !g.spawn(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), transferPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
 		defer cancel()
 		switch err := g.Transfer(ctx, wire.NodeID(to)); {
 		case err == nil:

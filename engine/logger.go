@@ -13,7 +13,7 @@ import (
 // A separate goroutine writes the lines. The caller waits up to loggerTimeout for its line, so that the line is
 // normally out before the next event, such as process exit. After one wait has timed out, callers stop waiting until
 // the queue has drained.
-type patientLogger struct {
+type asyncLogger struct {
 	mu      sync.Mutex
 	lines   []*logLine // lines waiting to be written, in order
 	dropped int        // lines dropped because the queue was full
@@ -30,41 +30,41 @@ type logLine struct {
 }
 
 const (
-	loggerPatience = 50 * time.Millisecond
-	loggerLines    = 1000 // queue capacity; further lines are dropped and counted
+	loggerTimeout = 50 * time.Millisecond
+	loggerLines   = 1000 // queue capacity; further lines are dropped and counted
 )
 
 // PatientLogger returns a logger that writes to the same handler as log but does not block when that handler does. Open
 // already wraps Config.Logger this way. Use PatientLogger for the rest of your program, which could otherwise hang on
 // the same output.
 func PatientLogger(log *slog.Logger) *slog.Logger {
-	if _, ok := log.Handler().(patientHandler); ok {
+	if _, ok := log.Handler().(asyncHandler); ok {
 		return log
 	}
-	return slog.New(patientHandler{log.Handler(), &patientLogger{}})
+	return slog.New(asyncHandler{log.Handler(), &asyncLogger{}})
 }
 
 // asyncHandler is a slog.Handler that writes through an asyncLogger.
-type patientHandler struct {
+type asyncHandler struct {
 	slog.Handler
-	l *patientLogger
+	l *asyncLogger
 }
 
-func (h patientHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return patientHandler{h.Handler.WithAttrs(attrs), h.l}
+func (h asyncHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return asyncHandler{h.Handler.WithAttrs(attrs), h.l}
 }
 
-func (h patientHandler) WithGroup(name string) slog.Handler {
-	return patientHandler{h.Handler.WithGroup(name), h.l}
+func (h asyncHandler) WithGroup(name string) slog.Handler {
+	return asyncHandler{h.Handler.WithGroup(name), h.l}
 }
 
 // Handle implements slog.Handler. It discards the wrapped handler's error, as slog.Logger does.
-func (h patientHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h asyncHandler) Handle(ctx context.Context, r slog.Record) error {
 	line := &logLine{h.Handler, ctx, r.Clone(), make(chan struct{})}
 	if !h.l.put(line) {
 		return nil
 	}
-	timer := time.NewTimer(loggerPatience)
+	timer := time.NewTimer(loggerTimeout)
 	defer timer.Stop()
 	select {
 	case <-line.done:
@@ -77,7 +77,7 @@ func (h patientHandler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // put queues a line and reports whether the caller should wait for it to be written.
-func (l *patientLogger) put(line *logLine) (wait bool) {
+func (l *asyncLogger) put(line *logLine) (wait bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.lines) >= loggerLines {
@@ -93,7 +93,7 @@ func (l *patientLogger) put(line *logLine) (wait bool) {
 }
 
 // write writes queued lines until the queue is empty.
-func (l *patientLogger) write() {
+func (l *asyncLogger) write() {
 	for {
 		l.mu.Lock()
 		if len(l.lines) == 0 {

@@ -18,57 +18,57 @@ import (
 type eventKind uint8
 
 const (
-	eventNudge     eventKind = iota // reread the group's atomics: durable, applied and installed
-	eventFrame                      // a frame from a peer; the event holds one reference
-	eventPropose                    // a block from a client; the event holds one reference to frame
-	eventQuery                      // a linearizable query
-	eventGathered                   // Group.Go commands are waiting in the gatherer
-	eventFeed                       // a subscriber requests slots
-	eventGone                       // the peer's process may have exited
-	eventBack                       // the peer is reachable again
-	eventChange                     // a membership change is requested
-	eventTransfer                   // a leadership transfer to the peer is requested
-	eventDoubt                      // the replica may have lost votes; why holds the reason
-	eventChartered                  // the proposal of the cluster UUID has completed
-	eventTrim                       // a snapshot is durable, so the log can be trimmed up to slot
-	eventRead                       // the syncer has read evicted slots
+	eventNudge        eventKind = iota // reread the group's atomics: durable, applied and installed
+	eventFrame                         // a frame from a peer; the event holds one reference
+	eventPropose                       // a block from a client; the event holds one reference to frame
+	eventQuery                         // a linearizable query
+	eventGathered                      // Group.Go commands are waiting in the gatherer
+	eventFeed                          // a subscriber requests slots
+	eventGone                          // the peer's process may have exited
+	eventBack                          // the peer is reachable again
+	eventChange                        // a membership change is requested
+	eventTransfer                      // a leadership transfer to the peer is requested
+	eventVotesLost                     // the replica may have lost votes; why holds the reason
+	eventUUIDProposed                  // the proposal of the cluster UUID has completed
+	eventTrim                          // a snapshot is durable, so the log can be trimmed up to slot
+	eventRead                          // the syncer has read evicted slots
 )
 
 // event is one entry of a loop's mailbox.
 type event struct {
-	kind   eventKind
-	frame  *wire.Buffer
-	block  wire.Block // points into frame
-	done   Completion
-	query  *query
-	feed   *feed
-	read   *commit.Read
-	change *changeRequest
-	told   func(error) // called once with the outcome of eventTransfer
-	peer   wire.NodeID
-	slot   wire.Slot
-	at     int64 // arrival time, in nanotime
-	why    string
-	until  int64 // the block's deadline in nanotime, or 0 for none
+	kind       eventKind
+	frame      *wire.Buffer
+	block      wire.Block // points into frame
+	done       Completion
+	query      *query
+	feed       *feed
+	read       *commit.Read
+	change     *changeRequest
+	onTransfer func(error) // called once with the outcome of eventTransfer
+	peer       wire.NodeID
+	slot       wire.Slot
+	at         int64 // arrival time, in nanotime
+	why        string
+	until      int64 // the block's deadline in nanotime, or 0 for none
 }
 
 // loop is the goroutine that owns a group's Paxos core and batcher. It blocks only on its mailbox, and hands all slow
 // work to the syncer, the applier or the transport. Each iteration handles every queued event, so under load more work
 // shares one iteration, one write and one fdatasync.
 type loop struct {
-	g       *Group
-	node    *Node
-	core    *paxos.Replica
-	batcher *batching.Batcher[Completion]
-	room    batching.Window // limit on slots in flight, adapted to network and disk latency
-	events  []event
-	msg     wire.Message
-	now     int64 // nanotime at the start of the current iteration
+	g          *Group
+	node       *Node
+	core       *paxos.Replica
+	batcher    *batching.Batcher[Completion]
+	autoWindow batching.Window // limit on slots in flight, adapted to network and disk latency
+	events     []event
+	msg        wire.Message
+	now        int64 // nanotime at the start of the current iteration
 
 	// Invariant: inflights holds, in slot order, the batches proposed during the current leadership that are not yet
 	// known to be chosen.
-	flights flightQueue
-	leading bool // this node accepts proposals
+	inflights inflightQueue
+	leading   bool // this node accepts proposals
 
 	voted []voteTime // time of this replica's last vote per slot; a ring longer than the window
 
@@ -78,8 +78,8 @@ type loop struct {
 	ballot wire.Ballot // this node's ballot while it leads
 
 	// held is a batch that the core rejected as busy. It is proposed again before any other batch.
-	held       *wire.Buffer
-	heldFlight *flight
+	held         *wire.Buffer
+	heldInflight *inflight
 
 	// missed is set when peer frames were dropped because of overload and the core has not been informed yet. The
 	// dropped proposals had ballot missedBallot and slots up to missedSlot. Both are zero if only chosen values were
@@ -88,12 +88,12 @@ type loop struct {
 	missedBallot wire.Ballot
 	missedSlot   wire.Slot
 
-	doubts uint64 // how many of Group.lossReports have been passed to the core
-	sure   uint64 // lossReports at the start of the iteration; its messages may predate later reports
+	lossReports        uint64 // how many of Group.lossReports have been passed to the core
+	lossReportsAtStart uint64 // lossReports at the start of the iteration; its messages may predate later reports
 
 	reloads reloads
 
-	chartering bool // a cluster UUID proposal is in flight
+	proposingUUID bool // a cluster UUID proposal is in flight
 
 	feeds     []*feed        // waiting subscriber requests
 	changing  *changeRequest // the membership change in progress, or nil
@@ -110,8 +110,8 @@ type loop struct {
 	ticks  uint64
 	tickAt int64 // nanotime of the last tick
 
-	resting  bool  // the group is idle and gets no ticks until an event arrives (loop_quiesce.go)
-	restedTo int64 // nanotime up to which skipped ticks have been reported to the core
+	quiescent    bool  // the group is idle and gets no ticks until an event arrives (loop_quiesce.go)
+	skippedUntil int64 // nanotime up to which skipped ticks have been reported to the core
 
 	durable   wire.LSN  // last value reported to the core
 	applied   wire.Slot // last value reported to the core
@@ -121,8 +121,8 @@ type loop struct {
 
 func newLoop(g *Group, core *paxos.Replica) *loop {
 	l := &loop{
-		g: g, node: g.node, core: core, batcher: batching.New[Completion](g.node.c.batching()), room: batching.NewWindow(g.node.c.Window),
-		flights: newFlightQueue(g.node.c.Window), reads: make(map[uint64]*readBatch), voted: make([]voteTime, 2*g.node.c.Window),
+		g: g, node: g.node, core: core, batcher: batching.New[Completion](g.node.c.batching()), autoWindow: batching.NewWindow(g.node.c.Window),
+		inflights: newInflightQueue(g.node.c.Window), reads: make(map[uint64]*readBatch), voted: make([]voteTime, 2*g.node.c.Window),
 	}
 	l.late = func(c Completion) {
 		g.count.expired.Inc()
@@ -135,14 +135,14 @@ func newLoop(g *Group, core *paxos.Replica) *loop {
 func (l *loop) run() {
 	ticker := time.NewTicker(l.node.c.Tick)
 	defer ticker.Stop()
-	if l.node.watcher.rests { // the monitor supplies the ticks instead
+	if l.node.monitor.canQuiesce { // the monitor supplies the ticks instead
 		ticker.Stop()
-		l.node.watcher.wake(l.g.id, true)
+		l.node.monitor.wake(l.g.id, true)
 	}
 	delay := time.NewTimer(time.Hour)
 	delay.Stop()
 	defer delay.Stop()
-	l.turn(false) // dispatch the output of startup recovery
+	l.iterate(false) // dispatch the output of startup recovery
 	for {
 		tick := false
 		select {
@@ -157,7 +157,7 @@ func (l *loop) run() {
 			tick = true
 		case <-delay.C:
 		}
-		l.turn(tick)
+		l.iterate(tick)
 		if at, ok := l.deadline(); ok {
 			delay.Reset(time.Duration(max(at-l.node.nanotime(), 0)))
 		}
@@ -167,14 +167,14 @@ func (l *loop) run() {
 // deadline returns the time at which the oldest queued block's batch delay expires. The loop must run then even if no
 // event arrives.
 func (l *loop) deadline() (nanos int64, ok bool) {
-	if !l.leading || l.held != nil || l.flights.len() >= l.window() || l.core.Yielding() || l.g.overloaded() {
+	if !l.leading || l.held != nil || l.inflights.len() >= l.window() || l.core.Yielding() || l.g.overloaded() {
 		return 0, false
 	}
 	return l.batcher.Deadline()
 }
 
 // burstYields bounds the number of times that awaitBurst yields.
-const burstLooks = 64
+const burstYields = 64
 
 // awaitBurst lets a burst of proposals finish arriving before the leader cuts a batch, by yielding as long as the queue
 // keeps growing. Otherwise the first commands of a burst would get a slot to themselves, which costs far more than the
@@ -183,7 +183,7 @@ func (l *loop) awaitBurst() {
 	if !l.leading {
 		return
 	}
-	for n, i := l.g.waiting(), 0; i < burstLooks; i++ {
+	for n, i := l.g.waiting(), 0; i < burstYields; i++ {
 		runtime.Gosched()
 		now := l.g.waiting()
 		if now == n {
@@ -194,16 +194,16 @@ func (l *loop) awaitBurst() {
 }
 
 // iterate runs one loop iteration: it handles all queued events and dispatches the core's output.
-func (l *loop) turn(tick bool) {
+func (l *loop) iterate(tick bool) {
 	l.events = l.g.mailbox.Swap(l.events)
-	l.now, l.sure = l.node.nanotime(), l.doubts
-	if l.resting {
-		l.countRest()
+	l.now, l.lossReportsAtStart = l.node.nanotime(), l.lossReports
+	if l.quiescent {
+		l.reportSkippedTicks()
 	}
 	if l.node.c.Lease > 0 {
 		l.core.Clock(l.node.leaseTime()) // read after the swap, so that it is later than every event's arrival
 	}
-	if l.g.closed.Load() { // checked in every iteration, because a quiescent follower gets no ticks
+	if l.g.uuidConfirmed.Load() { // checked in every iteration, because a quiescent follower gets no ticks
 		l.core.Compare()
 	}
 	for i := range l.events {
@@ -211,7 +211,7 @@ func (l *loop) turn(tick bool) {
 	}
 	// Read tickDue only after handling the nudge. Otherwise a tick set in between would be delayed until the next
 	// nudge.
-	tick = (l.g.tickDue.Swap(false) || tick) && !l.resting
+	tick = (l.g.tickDue.Swap(false) || tick) && !l.quiescent
 	l.notices()
 	if tick {
 		l.noteLate()
@@ -220,10 +220,10 @@ func (l *loop) turn(tick bool) {
 	l.pump()
 	l.askReads()
 	out := l.core.Output()
-	room := len(out.Chosen)+len(out.Moved) > 0
+	freed := len(out.Chosen)+len(out.Moved) > 0
 	l.publishLease()
 	l.dispatch(out)
-	if room && l.waits() && !plant.Is(plant.RoomUnnoticed) {
+	if freed && l.waits() && !plant.Is(plant.RoomUnnoticed) {
 		// This iteration freed space in the window, and no other event may arrive to trigger the next one. The waiting
 		// blocks are not proposed right here, because the clients being answered will send more commands that can share
 		// the batch (see awaitBurst).
@@ -235,19 +235,19 @@ func (l *loop) turn(tick bool) {
 	l.feedAll()
 	l.evict()
 	if tick {
-		l.tock()
+		l.afterTick()
 	}
-	l.rest(tick)
+	l.updateQuiescence(tick)
 }
 
 // afterTick does the periodic work at the end of an iteration that included a tick.
-func (l *loop) tock() {
+func (l *loop) afterTick() {
 	st := l.core.Status()
 	l.g.publish(st)
 	l.g.windowNow.Store(int64(l.window()))
 	l.ticks++
-	l.charter()
-	l.checkRoom()
+	l.proposeUUID()
+	l.checkLogFull()
 	if l.ticks%roundTripTicks == 0 {
 		l.askRoundTrip(st.Leader)
 	}
@@ -290,12 +290,12 @@ func (l *loop) handle(e *event) {
 	case eventChange:
 		l.change(e.change)
 	case eventTransfer:
-		l.transfer(e.peer, e.told)
-	case eventDoubt:
-		l.doubts++
+		l.transfer(e.peer, e.onTransfer)
+	case eventVotesLost:
+		l.lossReports++
 		l.core.Doubt(e.why)
-	case eventChartered:
-		l.chartering = false
+	case eventUUIDProposed:
+		l.proposingUUID = false
 	case eventTrim:
 		l.trim(e.slot)
 	case eventRead:
@@ -312,7 +312,7 @@ func (l *loop) step(f *wire.Buffer) {
 		l.g.count.peerInvalid.Inc()
 		return
 	}
-	if l.adds() && l.g.overloaded() && !l.next() {
+	if l.addsBacklog() && l.g.overloaded() && !l.next() {
 		l.g.count.peerDropped.Inc()
 		l.miss()
 		return
@@ -329,7 +329,7 @@ func (l *loop) step(f *wire.Buffer) {
 // addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
 // messages, except for the one with the next slot's value. Later slots are useless without that value, and it might
 // never get through if it had to compete with the rest of each retransmitted burst.
-func (l *loop) adds() bool {
+func (l *loop) addsBacklog() bool {
 	switch l.msg.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindPrepare, wire.KindHealRequest:
 		return true
@@ -415,7 +415,7 @@ func (l *loop) shutdown() {
 		case eventFeed:
 			l.feeds = append(l.feeds, e.feed)
 		case eventTransfer:
-			e.told(ErrClosed)
+			e.onTransfer(ErrClosed)
 		case eventChange:
 			e.change.done(ErrClosed)
 		case eventRead:

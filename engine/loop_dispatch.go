@@ -46,8 +46,8 @@ func (l *loop) dispatchRecords(out *paxos.Output) {
 		for _, r := range out.Records {
 			w.Bytes += int64(r.Frame.Len())
 		}
-		w.Last, w.Handed = out.LastLSN, l.node.nanotime()
-		l.voteRecorded(out.Records, w.Handed)
+		w.Last, w.Submitted = out.LastLSN, l.node.nanotime()
+		l.voteRecorded(out.Records, w.Submitted)
 	}
 	for _, m := range out.Messages {
 		if m.Gate == 0 {
@@ -59,7 +59,7 @@ func (l *loop) dispatchRecords(out *paxos.Output) {
 		if w == nil {
 			w = l.g.newWork()
 		}
-		w.Gated, w.Doubts = append(w.Gated, commit.Message{To: m.To, Frame: m.Frame}), l.sure
+		w.Gated, w.LossReports = append(w.Gated, commit.Message{To: m.To, Frame: m.Frame}), l.lossReportsAtStart
 		w.Bytes += int64(m.Frame.Len()) // a promise can carry many votes, so messages count too
 	}
 	if w != nil {
@@ -105,17 +105,17 @@ func (l *loop) dispatchChosen(chosen []paxos.Chosen) {
 	for _, c := range chosen {
 		l.learnedAt(c.Slot, now)
 		item := applyItem{kind: applyChosen, chosen: c}
-		for l.flights.len() > 0 && l.flights.first().slot <= c.Slot {
-			f := l.flights.pop()
+		for l.inflights.len() > 0 && l.inflights.first().slot <= c.Slot {
+			f := l.inflights.pop()
 			if f.slot != c.Slot || !l.ours(f, &c) {
 				// A different value was chosen, or ours was chosen at another ballot. This node cannot tell which.
-				l.g.failFlight(f, wire.StatusUnknown)
+				l.g.failInflight(f, wire.StatusUnknown)
 				continue
 			}
 			f.learned = now
 			l.g.stages.quorum.record(now - f.proposed)
-			l.room.Chosen(now-f.proposed, l.node.syncNanos.Load(), f.full)
-			item.flight = f
+			l.autoWindow.Chosen(now-f.proposed, l.node.syncNanos.Load(), f.full)
+			item.inflight = f
 		}
 		l.g.applyBacklog.Add(int64(c.Frame.Len()))
 		l.g.applier.put(item)
@@ -124,7 +124,7 @@ func (l *loop) dispatchChosen(chosen []paxos.Chosen) {
 
 // ours reports whether the chosen value c is the batch f. In multi mode it compares ballots, because a ballot proposes
 // only one value per slot. In the other modes, the core tracks this.
-func (l *loop) ours(f *flight, c *paxos.Chosen) bool {
+func (l *loop) ours(f *inflight, c *paxos.Chosen) bool {
 	if l.node.c.Mode == paxos.ModeMulti {
 		return f.ballot == c.Ballot
 	}
@@ -134,14 +134,14 @@ func (l *loop) ours(f *flight, c *paxos.Chosen) bool {
 // moved updates an in-flight batch that lost its slot and was proposed again in another. If the core gave the batch no
 // new slot, its outcome is unknown.
 func (l *loop) moved(m paxos.Moved) {
-	f := l.flights.remove(m.From)
+	f := l.inflights.remove(m.From)
 	switch {
 	case f == nil: // already failed when this node stopped accepting proposals
 	case m.To == 0:
-		l.g.failFlight(f, wire.StatusUnknown)
+		l.g.failInflight(f, wire.StatusUnknown)
 	default:
 		f.slot = m.To
-		l.flights.push(f)
+		l.inflights.push(f)
 	}
 }
 
@@ -204,45 +204,45 @@ func (l *loop) event(e *paxos.Event) {
 		log.Debug("votes forgotten", "slot", uint64(e.Slot))
 		l.trimLog(e.Slot)
 	default:
-		l.suspicion(e)
+		l.recoveryEvent(e)
 	}
 }
 
 // recoveryEvent handles the core's events about recovery from lost votes and about log divergence.
-func (l *loop) suspicion(e *paxos.Event) {
+func (l *loop) recoveryEvent(e *paxos.Event) {
 	g := l.g
 	switch e.Kind {
 	case paxos.EventSuspect:
-		g.count.suspicions.Inc()
-		if !g.suspect.Swap(true) {
-			g.node.suspects.Inc()
-			g.node.tellSuspect()
+		g.count.recoveriesStarted.Inc()
+		if !g.recovering.Swap(true) {
+			g.node.recoveringGroups.Inc()
+			g.node.publishRecovering()
 		}
 		g.log.Warn("suspect: it serves what is chosen and does not vote until a majority of the others has told it what it may have forgotten",
 			"reason", e.Reason)
 		w := g.newWork()
-		w.Suspect = e.Reason
+		w.RecoveryReason = e.Reason
 		g.node.syncer.Put(w)
 	case paxos.EventDispute:
 		g.log.Warn("another node has learned other values: this one does not vote until a majority has told which are right", "slot", uint64(e.Slot))
 	case paxos.EventAstray:
 		g.log.Error("a node has learned other values than a majority, and stops: "+l.core.Afresh(), "peer", uint32(e.Peer), "slot", uint64(e.Slot))
 	case paxos.EventCannotHeal:
-		wayOut := "bring back other nodes; if that cannot be done, and the ends of logs were torn by a power loss and not damaged," +
+		remedy := "bring back other nodes; if that cannot be done, and the ends of logs were torn by a power loss and not damaged," +
 			" start the nodes of those once with AcceptTornTail (serve --accept-torn-tail); what only damaged or lost logs held is lost"
 		if l.core.Changed() {
-			wayOut = l.core.Afresh()
+			remedy = l.core.Afresh()
 		}
-		g.log.Error("cannot be healed: "+wayOut, "reason", e.Reason)
+		g.log.Error("cannot be healed: "+remedy, "reason", e.Reason)
 	case paxos.EventHealed:
-		g.count.heals.Inc()
-		if g.suspect.Swap(false) {
-			g.node.suspects.Dec()
-			g.node.tellSuspect()
+		g.count.recoveriesDone.Inc()
+		if g.recovering.Swap(false) {
+			g.node.recoveringGroups.Dec()
+			g.node.publishRecovering()
 		}
 		g.log.Info("healed: it votes again", "ballot", e.Ballot.String())
 		w := g.newWork()
-		w.Healed = true
+		w.Recovered = true
 		g.node.syncer.Put(w)
 	}
 }

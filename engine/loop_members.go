@@ -17,12 +17,12 @@ type changeRequest struct {
 
 // change validates a membership change and submits it to the core.
 func (l *loop) change(q *changeRequest) {
-	if other := l.resident(&q.change); other != 0 && l.leading {
+	if other := l.addrOwner(&q.change); other != 0 && l.leading {
 		q.done(&MembersError{fmt.Sprintf("node %d is at %s", other, cmp.Or(q.change.Add.Addr, q.change.Move.Addr))})
 		return
 	}
-	if book := l.node.standing.Load(); book != nil && q.change.ReadReplica && l.leading {
-		if old := book.WithoutReadReplicas(idsOf(l.g.members.Load().configs)); old != 0 {
+	if reg := l.node.registry.Load(); reg != nil && q.change.ReadReplica && l.leading {
+		if old := reg.WithoutReadReplicas(idsOf(l.g.members.Load().configs)); old != 0 {
 			q.done(&MembersError{fmt.Sprintf("node %d does not answer, or runs a build that knows no read replicas: start it with one that does", old)})
 			return
 		}
@@ -45,13 +45,13 @@ func (l *loop) change(q *changeRequest) {
 
 // addrOwner returns the member that already uses the address that ch assigns to another node, or 0 if there is none.
 // Only TCP addresses are compared.
-func (l *loop) resident(ch *paxos.Change) wire.NodeID {
+func (l *loop) addrOwner(ch *paxos.Change) wire.NodeID {
 	n := ch.Add
 	if ch.Move.Node != 0 {
 		n = ch.Move
 	}
 	for _, m := range l.g.members.Load().configs[0].All() {
-		if l.node.tcp != nil && m.Node != n.Node && samePlace(l.g.addr(m.Node), n.Addr) {
+		if l.node.tcp != nil && m.Node != n.Node && sameAddr(l.g.addr(m.Node), n.Addr) {
 			return m.Node
 		}
 	}

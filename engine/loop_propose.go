@@ -14,15 +14,15 @@ func (l *loop) window() int {
 	if n := int(l.g.window.Load()); n > 0 {
 		return n
 	}
-	return l.room.Size()
+	return l.autoWindow.Size()
 }
 
 // waits reports whether commands are ready to be proposed and the window has space for them.
 func (l *loop) waits() bool {
-	if !l.leading || l.flights.len() >= l.window() || l.core.Yielding() {
+	if !l.leading || l.inflights.len() >= l.window() || l.core.Yielding() {
 		return false
 	}
-	return l.gathering || l.held != nil || l.batcher.Ready(l.now, l.flights.len(), l.window())
+	return l.gathering || l.held != nil || l.batcher.Ready(l.now, l.inflights.len(), l.window())
 }
 
 // pump cuts and proposes batches until the window is full or no commands are ready.
@@ -47,15 +47,15 @@ func (l *loop) pump() {
 		return
 	}
 	if l.held != nil {
-		f, accept := l.heldFlight, l.held
-		l.held, l.heldFlight = nil, nil
+		f, accept := l.heldInflight, l.held
+		l.held, l.heldInflight = nil, nil
 		if !l.propose(accept, f) {
 			return
 		}
 	}
-	for ; l.batcher.Ready(l.now, l.flights.len(), l.window()); l.gatherSlot() {
+	for ; l.batcher.Ready(l.now, l.inflights.len(), l.window()); l.gatherSlot() {
 		start := l.node.nanotime()
-		f := getFlight()
+		f := getInflight()
 		var accept *wire.Buffer
 		var oldest int64
 		accept, f.waiters, oldest = l.batcher.Take(f.waiters)
@@ -72,13 +72,13 @@ func (l *loop) pump() {
 
 // gatherSlot moves one slot's worth of Group.Go commands to the batcher, if the window has space.
 func (l *loop) gatherSlot() {
-	if l.gathering && l.flights.len() < l.window() {
+	if l.gathering && l.inflights.len() < l.window() {
 		l.gather(int(l.g.portion.Load()))
 	}
 }
 
 // propose offers a batch to the core. It returns false if the core cannot accept batches right now.
-func (l *loop) propose(accept *wire.Buffer, f *flight) bool {
+func (l *loop) propose(accept *wire.Buffer, f *inflight) bool {
 	slot, outcome := l.core.Propose(accept)
 	switch outcome {
 	case paxos.Taken:
@@ -89,17 +89,17 @@ func (l *loop) propose(accept *wire.Buffer, f *flight) bool {
 			}
 			f.waiters = nil
 		}
-		l.flights.push(f)
+		l.inflights.push(f)
 		return true
 	case paxos.Busy:
-		l.held, l.heldFlight = accept, f
+		l.held, l.heldInflight = accept, f
 		l.g.wantApplied.Store(true) // if the applier is the bottleneck, retry as soon as it advances
 		return false
 	case paxos.NotLeader:
 		// This node lost leadership during this iteration. The corresponding event, which drains the batcher, is still
 		// in the core's output. This batch was never proposed, so it will not be executed.
 		accept.Release()
-		l.g.failFlight(f, wire.StatusNotLeader)
+		l.g.failInflight(f, wire.StatusNotLeader)
 		return false
 	}
 	panic("BUG: engine: outcome of Propose: " + outcome.String())
@@ -109,13 +109,13 @@ func (l *loop) propose(accept *wire.Buffer, f *flight) bool {
 // status proposed. Blocks still queued will never execute and get the status waiting.
 func (l *loop) lost(proposed, waiting wire.Status) {
 	l.leading = false
-	for l.flights.len() > 0 {
-		l.g.failFlight(l.flights.pop(), proposed)
+	for l.inflights.len() > 0 {
+		l.g.failInflight(l.inflights.pop(), proposed)
 	}
 	if l.held != nil {
 		l.held.Release()
-		l.g.failFlight(l.heldFlight, waiting)
-		l.held, l.heldFlight = nil, nil
+		l.g.failInflight(l.heldInflight, waiting)
+		l.held, l.heldInflight = nil, nil
 	}
 	l.batcher.Drain(func(c Completion) { l.g.refuse(c, waiting) })
 }
@@ -126,7 +126,7 @@ const fullTicks = 500
 
 // checkLogFull rejects queued blocks when the log is full, here or on other nodes, and only a snapshot can free space.
 // Clients get an error with the reason instead of waiting indefinitely.
-func (l *loop) checkRoom() {
+func (l *loop) checkLogFull() {
 	if l.full = ""; !l.core.Choked() {
 		l.fullSince = 0
 		l.g.logFull.Store(false)
@@ -146,13 +146,13 @@ func (l *loop) checkRoom() {
 	}
 	if l.held != nil {
 		l.held.Release()
-		for _, c := range l.heldFlight.waiters {
-			l.g.turnAway(c, l.full)
+		for _, c := range l.heldInflight.waiters {
+			l.g.refuseLogFull(c, l.full)
 		}
-		putFlight(l.heldFlight)
-		l.held, l.heldFlight = nil, nil
+		putInflight(l.heldInflight)
+		l.held, l.heldInflight = nil, nil
 	}
-	l.batcher.Drain(func(c Completion) { l.g.turnAway(c, l.full) })
+	l.batcher.Drain(func(c Completion) { l.g.refuseLogFull(c, l.full) })
 	for l.gathering {
 		l.gather(unlimited)
 	}
@@ -168,7 +168,7 @@ func (l *loop) add(e *event) {
 		status = refusal
 	case l.leading && l.full != "":
 		e.frame.Release()
-		l.g.turnAway(e.done, l.full)
+		l.g.refuseLogFull(e.done, l.full)
 		return
 	case l.leading:
 		if plant.Is(plant.ExpiredProposed) && e.until != 0 && l.now >= e.until {

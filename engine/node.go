@@ -36,35 +36,35 @@ type Node struct {
 	driver  *Driver // set only in a simulation
 	limits  Limits
 
-	standing atomic.Pointer[identity.Book] // nil if the transport has no identity handshake
+	registry atomic.Pointer[identity.Registry] // nil if the transport has no identity handshake
 
-	watcher watcher
+	monitor monitor
 	routine slog.Level // log level for leader changes
 
-	waiting       waiting
-	fileFacts     fileFacts
-	writing       aligned.Int64  // nanotime at which the current log write began, or 0
-	syncNanos     aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
-	suspects      atomic.Int32   // number of groups that are recovering
-	snapshotting  atomic.Int32   // snapshots being written
-	invalid       aligned.Uint64 // peer frames that were malformed or misaddressed
-	fewer         atomic.Bool    // the error about a peer with more groups has been logged
-	clientInvalid aligned.Uint64 // malformed frames from clients
+	waiting          waiting
+	fileFacts        fileFacts
+	writing          aligned.Int64  // nanotime at which the current log write began, or 0
+	syncNanos        aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
+	recoveringGroups atomic.Int32   // number of groups that are recovering
+	snapshotting     atomic.Int32   // snapshots being written
+	invalid          aligned.Uint64 // peer frames that were malformed or misaddressed
+	fewer            atomic.Bool    // the error about a peer with more groups has been logged
+	clientInvalid    aligned.Uint64 // malformed frames from clients
 
 	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
-	stopping   chan struct{}
-	stopped    chan struct{}
-	patience   time.Duration  // closeTimeout, except in tests
-	hurry      atomic.Bool    // shutdown is taking long, so appliers drop their queued items
-	background sync.WaitGroup // background goroutines; none is added once noNewWork is set
+	stopping     chan struct{}
+	stopped      chan struct{}
+	closeTimeout time.Duration  // closeTimeout, except in tests
+	dropQueued   atomic.Bool    // shutdown is taking long, so appliers drop their queued items
+	background   sync.WaitGroup // background goroutines; none is added once noNewWork is set
 
-	err  atomic.Error // the fatal error that stopped the node, or nil; set under mu
-	book addressBook
+	err   atomic.Error // the fatal error that stopped the node, or nil; set under mu
+	addrs addressBook
 
-	mu       sync.Mutex
-	isDown   bool  // stopping is closed
-	left     bool  // shutdown has progressed too far to start background goroutines
-	closeErr error // errors during shutdown; valid once stopped is closed
+	mu        sync.Mutex
+	isDown    bool  // stopping is closed
+	noNewWork bool  // shutdown has progressed too far to start background goroutines
+	closeErr  error // errors during shutdown; valid once stopped is closed
 }
 
 // Open starts a node. It loads the snapshots and the log from the data directory, and syncs them to disk before it
@@ -83,9 +83,9 @@ func Open(c Config) (*Node, error) {
 	c.Logger = PatientLogger(c.Logger)
 	n := &Node{
 		c: c, log: c.Logger.With("node", uint32(c.Node)), fsync: newHistogram(), started: time.Now(), limits: c.limits.withDefaults(),
-		stopping: make(chan struct{}), stopped: make(chan struct{}), patience: closePatience,
+		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
 	}
-	n.watcher.start(&c)
+	n.monitor.start(&c)
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
@@ -127,7 +127,7 @@ func (n *Node) listen() error {
 	}
 	c := n.c.tcp()
 	c.PeerGone = n.peerGone
-	c.Standing, c.Admit = n.tell, n.admit
+	c.Standing, c.Admit = n.identityFor, n.admit
 	tcp, err := transport.Listen(c)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (n *Node) peerGone(id wire.NodeID) {
 // abandon releases the resources acquired by a failed Open.
 func (n *Node) abandon() {
 	_ = n.net.Close() // Open returns an earlier error
-	n.standing.Load().Close()
+	n.registry.Load().Close()
 	if n.wal != nil {
 		_ = n.wal.Close()
 	}
@@ -158,7 +158,7 @@ func (n *Node) abandon() {
 
 // start starts the node's goroutines. It begins receiving frames only after the groups are running.
 func (n *Node) start(cores []*core) {
-	n.syncer = commit.New(committer{n}, watchedLog{n.wal, &n.writing})
+	n.syncer = commit.New(committer{n}, timedLog{n.wal, &n.writing})
 	go n.syncer.Run()
 	for i, g := range n.groups {
 		g.loop = newLoop(g, cores[i])
@@ -178,11 +178,11 @@ func (n *Node) start(cores []*core) {
 	if err := n.net.Serve(n.receive); err != nil {
 		n.fail(fmt.Errorf("engine: serve: %w", err))
 	}
-	if n.standing.Load() != nil {
-		n.background.Go(n.usher)
+	if n.registry.Load() != nil {
+		n.background.Go(n.pollIdentities)
 	}
-	if n.watcher.on {
-		n.background.Go(n.watchAll)
+	if n.monitor.on {
+		n.background.Go(n.runMonitor)
 	}
 	go n.supervise()
 }
@@ -190,7 +190,7 @@ func (n *Node) start(cores []*core) {
 // receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
 // and never blocks.
 func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
-	n.watcher.heard(from)
+	n.monitor.heard(from)
 	h, err := wire.ParseHeader(f.Bytes())
 	g := n.Group(h.Group)
 	if err != nil || g == nil || h.From != from {
@@ -287,15 +287,15 @@ func (n *Node) within(limit time.Duration) (context.Context, context.CancelFunc)
 func (n *Node) begin() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.left {
+	if !n.noNewWork {
 		n.background.Add(1)
 	}
-	return !n.left
+	return !n.noNewWork
 }
 
 // closeTimeout is how long shutdown waits for application code to return. After a fifth of this time, appliers drop
 // their queued items.
-const closePatience = 5 * time.Second
+const closeTimeout = 5 * time.Second
 
 // supervise waits for the stop signal and then shuts the node down in dependency order. The loops exit first and fail
 // their clients. The appliers finish their work, and snapshot writes and transfers are aborted. The syncer stops next,
@@ -303,7 +303,7 @@ const closePatience = 5 * time.Second
 func (n *Node) supervise() {
 	<-n.stopping
 	var errs []error
-	if err := n.quiesce(); err != nil {
+	if err := n.awaitGoroutines(); err != nil {
 		errs = append(errs, err)
 	}
 	n.syncer.Close()
@@ -311,7 +311,7 @@ func (n *Node) supervise() {
 	if err := n.net.Close(); err != nil {
 		errs = append(errs, err)
 	}
-	n.standing.Load().Close()
+	n.registry.Load().Close()
 	if err := n.wal.Close(); err != nil && n.Err() == nil {
 		errs = append(errs, err)
 	}
@@ -322,8 +322,8 @@ func (n *Node) supervise() {
 // awaitGoroutines waits until only the syncer and the transport are running, or until the close timeout. A goroutine
 // stuck in application code cannot be killed and is left behind. When the call returns, that goroutine exits without
 // touching the disk or the network.
-func (n *Node) quiesce() error {
-	drain := time.AfterFunc(n.patience/5, func() { n.hurry.Store(true) })
+func (n *Node) awaitGoroutines() error {
+	drain := time.AfterFunc(n.closeTimeout/5, func() { n.dropQueued.Store(true) })
 	defer drain.Stop()
 	quiet := make(chan struct{})
 	go func() {
@@ -333,20 +333,20 @@ func (n *Node) quiesce() error {
 			g.receiver.Close()
 		}
 		n.mu.Lock()
-		n.left = true // clients are still connected and could request background work
+		n.noNewWork = true // clients are still connected and could request background work
 		n.mu.Unlock()
 		n.background.Wait()
 		close(quiet)
 	}()
-	patience := time.NewTimer(n.patience)
-	defer patience.Stop()
+	timeout := time.NewTimer(n.closeTimeout)
+	defer timeout.Stop()
 	select {
 	case <-quiet:
 		return nil
-	case <-patience.C:
+	case <-timeout.C:
 	}
 	n.mu.Lock()
-	n.left = true
+	n.noNewWork = true
 	n.mu.Unlock()
 	what := "Snapshot.WriteTo"
 	for _, g := range n.groups {

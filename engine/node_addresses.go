@@ -26,48 +26,48 @@ import (
 // addressBook holds the addresses from each group's configuration. Writers hold mu; get needs no lock.
 type addressBook struct {
 	mu     sync.Mutex
-	told   sync.Map                  // wire.GroupID -> map[wire.NodeID]string; the inner maps are immutable
-	places map[wire.NodeID][]mention // each node's distinct addresses; guarded by mu
+	logged sync.Map                    // wire.GroupID -> map[wire.NodeID]string; the inner maps are immutable
+	places map[wire.NodeID][]addrCount // each node's distinct addresses; guarded by mu
 }
 
 // addrCount is one of a node's addresses and the number of groups that use it.
-type mention struct {
+type addrCount struct {
 	addr   string
 	groups int
 }
 
 func (b *addressBook) get(g wire.GroupID, n wire.NodeID) string {
-	if told, ok := b.told.Load(g); ok {
-		return told.(map[wire.NodeID]string)[n]
+	if logged, ok := b.logged.Load(g); ok {
+		return logged.(map[wire.NodeID]string)[n]
 	}
 	return ""
 }
 
 func (b *addressBook) set(g wire.GroupID, n wire.NodeID, addr string) {
-	told := map[wire.NodeID]string{}
-	if was, ok := b.told.Load(g); ok {
-		told = maps.Clone(was.(map[wire.NodeID]string))
+	logged := map[wire.NodeID]string{}
+	if was, ok := b.logged.Load(g); ok {
+		logged = maps.Clone(was.(map[wire.NodeID]string))
 	}
-	if told[n] == addr {
+	if logged[n] == addr {
 		return
 	}
 	if b.places == nil {
-		b.places = map[wire.NodeID][]mention{}
+		b.places = map[wire.NodeID][]addrCount{}
 	}
 	all := slices.Clone(b.places[n])
 	count := func(addr string, by int) {
-		i := slices.IndexFunc(all, func(m mention) bool { return m.addr == addr })
+		i := slices.IndexFunc(all, func(m addrCount) bool { return m.addr == addr })
 		if i < 0 && by > 0 {
-			all = append(all, mention{addr, by})
+			all = append(all, addrCount{addr, by})
 		} else if i >= 0 {
 			all[i].groups += by
 		}
 	}
-	count(told[n], -1)
+	count(logged[n], -1)
 	count(addr, 1)
-	b.places[n] = slices.DeleteFunc(all, func(m mention) bool { return m.groups == 0 })
-	told[n] = addr
-	b.told.Store(g, told)
+	b.places[n] = slices.DeleteFunc(all, func(m addrCount) bool { return m.groups == 0 })
+	logged[n] = addr
+	b.logged.Store(g, logged)
 }
 
 // connector is a transport to which peers can be added.
@@ -88,10 +88,10 @@ func (n *Node) contact(g wire.GroupID, id wire.NodeID, addr string, trial bool) 
 	if addr == "" {
 		return
 	}
-	n.book.mu.Lock()
-	defer n.book.mu.Unlock()
+	n.addrs.mu.Lock()
+	defer n.addrs.mu.Unlock()
 	if !trial {
-		n.book.set(g, id, addr)
+		n.addrs.set(g, id, addr)
 	}
 	if id == n.c.Node || n.c.PeerAddrs[id] != "" {
 		return
@@ -116,7 +116,7 @@ func (n *Node) places(id wire.NodeID) (addrs []string) {
 			addrs = append(addrs, addr)
 		}
 	}
-	for _, m := range n.book.places[id] {
+	for _, m := range n.addrs.places[id] {
 		add(m.addr)
 	}
 	add(n.c.Members[id])
@@ -126,14 +126,14 @@ func (n *Node) places(id wire.NodeID) (addrs []string) {
 // addr returns the address at which clients can reach a node, or "" if it is unknown.
 func (g *Group) addr(id wire.NodeID) string {
 	n := g.node
-	told, given := n.book.get(g.id, id), n.c.Members[id]
+	logged, given := n.addrs.get(g.id, id), n.c.Members[id]
 	switch {
-	case told == "":
+	case logged == "":
 		return given
-	case told != given && given != "" && n.tcp != nil && n.c.PeerAddrs[id] == "" && n.tcp.PeerAddr(id) == given:
+	case logged != given && given != "" && n.tcp != nil && n.c.PeerAddrs[id] == "" && n.tcp.PeerAddr(id) == given:
 		return given // the address in the log is stale
 	}
-	return told
+	return logged
 }
 
 // addresses returns the addresses at which clients reach the members.
@@ -153,11 +153,11 @@ func (g *Group) addresses() map[wire.NodeID]string {
 }
 
 // sameAddr reports whether a and b are different spellings of the same address. It does not resolve host names.
-func samePlace(a, b string) bool {
-	return a != "" && spelling(a) == spelling(b)
+func sameAddr(a, b string) bool {
+	return a != "" && canonicalAddr(a) == canonicalAddr(b)
 }
 
-func spelling(addr string) string {
+func canonicalAddr(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr
@@ -173,16 +173,16 @@ func spelling(addr string) string {
 }
 
 // addrCheckTimeout is how long checkNewAddr waits for a node to answer at each address.
-const misplacedMax = time.Second
+const addrCheckTimeout = time.Second
 
 // checkNewAddr returns an error if a node answers at its current address but not at the new one, which suggests a typo.
 // The core would detect this too, but meanwhile it would dial only the new address and lose the node's vote.
-func (n *Node) misplaced(m wire.Member) error {
+func (n *Node) checkNewAddr(m wire.Member) error {
 	if m.Node == n.c.Node {
 		return nil
 	}
 	ask := func(do func(context.Context) (transport.Standing, error)) error {
-		ctx, cancel := n.within(misplacedMax)
+		ctx, cancel := n.within(addrCheckTimeout)
 		defer cancel()
 		_, err := do(ctx)
 		if no := (*transport.DeniedError)(nil); errors.As(err, &no) && no.Reason == transport.RejectVersion {

@@ -36,10 +36,10 @@ func (c *cluster) again(id wire.NodeID, ln net.Listener) {
 // joins starts node 4 with Config.Join and the address of only one existing member.
 func (c *cluster) joins(knows wire.NodeID) (addr string) {
 	c.T.Helper()
-	founders, config := c.Members, c.config
-	defer func() { c.Members, c.config = founders, config }()
+	initialMembers, config := c.Members, c.config
+	defer func() { c.Members, c.config = initialMembers, config }()
 	ln := testcluster.Listen(c.T)
-	c.Members = map[wire.NodeID]string{4: ln.Addr().String(), knows: founders[knows]}
+	c.Members = map[wire.NodeID]string{4: ln.Addr().String(), knows: initialMembers[knows]}
 	c.config = func(cfg *Config) {
 		if config != nil {
 			config(cfg)
@@ -54,7 +54,7 @@ func (c *cluster) joins(knows wire.NodeID) (addr string) {
 
 // TestJoinWithoutLeaderAddress checks that a node can join without knowing the leader's address, that a mistyped
 // address does not break a later attempt, and that another member's address is rejected immediately.
-func TestJoinsWhoeverLeads(t *testing.T) {
+func TestJoinWithoutLeaderAddress(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, nil)
 	c.propose("a")
@@ -131,17 +131,17 @@ func TestMemberMoves(t *testing.T) {
 	}
 
 	// Move an initial member, preferably the leader. The other nodes' Config.Members still has its old address.
-	founder := c.leader().c.Node
-	if founder == 4 {
-		founder = 1
+	initialMember := c.leader().c.Node
+	if initialMember == 4 {
+		initialMember = 1
 	}
 	ln = testcluster.Listen(t)
 	there := ln.Addr().String()
-	c.again(founder, ln)
-	if err := move(founder, there); err != nil {
+	c.again(initialMember, ln)
+	if err := move(initialMember, there); err != nil {
 		t.Fatal(err)
 	}
-	at(founder, there)
+	at(initialMember, there)
 
 	for i := range 40 {
 		c.propose(fmt.Sprint(i, strings.Repeat("y", 400)))
@@ -151,7 +151,7 @@ func TestMemberMoves(t *testing.T) {
 		c.again(1+id, nil)
 	}
 	at(4, here)
-	at(founder, there)
+	at(initialMember, there)
 
 	back, err := net.Listen("tcp", old)
 	if err != nil {
@@ -166,7 +166,7 @@ func TestMemberMoves(t *testing.T) {
 
 // TestInitialMembersMoveByConfig checks that initial members can be moved by restarting every node with new
 // Config.Members, even though the log has their old addresses.
-func TestFoundersMoveByMembers(t *testing.T) {
+func TestInitialMembersMoveByConfig(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	c.propose("a")
 	if err := c.add(4); err != nil { // this change writes the initial members' addresses to the log

@@ -13,8 +13,8 @@ type committer struct{ n *Node }
 
 func (c committer) Now() int64                               { return c.n.nanotime() }
 func (c committer) Send(to wire.NodeID, f *wire.Buffer) bool { return c.n.net.Send(to, f) }
-func (c committer) Suspect() bool                            { return c.n.suspects.Load() > 0 }
-func (c committer) Resumed()                                 { c.n.goesOn() }
+func (c committer) Recovering() bool                         { return c.n.recoveringGroups.Load() > 0 }
+func (c committer) Resumed()                                 { c.n.logResumed() }
 func (c committer) Fail(err error)                           { c.n.fail(err) }
 
 func (c committer) Synced(nanos int64) {
@@ -29,7 +29,7 @@ const waitPause = 20 * time.Millisecond
 // Wait pauses after a transient error such as a full disk. To the replicas this looks like a stalled disk: the node
 // does not vote, and steps down if it is the leader.
 func (c committer) Wait(err error) bool {
-	c.n.waits(err)
+	c.n.logBlocked(err)
 	if c.n.driver != nil {
 		return false
 	}
@@ -46,8 +46,8 @@ func (c committer) Wait(err error) bool {
 // owner implements commit.Owner for a group.
 type owner struct{ g *Group }
 
-func (o owner) Doubts() uint64   { return o.g.doubts.Load() }
-func (o owner) Done(bytes int64) { o.g.syncBacklog.Sub(bytes) }
+func (o owner) LossReports() uint64 { return o.g.lossReports.Load() }
+func (o owner) Done(bytes int64)    { o.g.syncBacklog.Sub(bytes) }
 
 func (o owner) Durable(upTo wire.LSN, nanos int64) {
 	o.g.stages.wal.record(nanos)

@@ -116,7 +116,7 @@ func (m *measurements) histogram(name string, t totals, help string) {
 
 // measureGroups appends the per-group metrics, summed over all groups.
 func (n *Node) measureGroups(m *measurements) {
-	var led, leaderless, suspect, replicas, removed, unsaved, full, inFlight, window, sessions, epoch float64
+	var led, leaderless, recovering, replicas, removed, unsaved, full, inFlight, window, sessions, epoch float64
 	var heard, applied, snapshots, lag wire.Slot
 	var logMemory, snapshotBytes int64
 	var queue, batch, log, quorum, apply, learn totals
@@ -129,7 +129,7 @@ func (n *Node) measureGroups(m *measurements) {
 		}
 		count(&led, s.Role == paxos.Leader.String())
 		count(&leaderless, s.Leader == 0)
-		count(&suspect, s.Suspect != "")
+		count(&recovering, s.Suspect != "")
 		count(&replicas, s.ReadReplica)
 		count(&removed, s.Removed)
 		count(&unsaved, s.SnapshotError != "")
@@ -151,7 +151,7 @@ func (n *Node) measureGroups(m *measurements) {
 	m.gauge("groups", float64(len(n.groups)), "Replicated logs of the node.")
 	m.gauge("groups_led", led, "Groups that this node leads.")
 	m.gauge("groups_without_leader", leaderless, "Groups of which this node knows no leader.")
-	m.gauge("groups_suspect", suspect, "Groups in which this node does not vote, because it may have forgotten votes.")
+	m.gauge("groups_suspect", recovering, "Groups in which this node does not vote, because it may have forgotten votes.")
 	m.gauge("groups_read_replica", replicas, "Groups in which this node is a read replica, and so has no vote.")
 	m.gauge("groups_removed", removed, "Groups of which this node is no member any more.")
 	m.gauge("groups_snapshot_failing", unsaved, "Groups whose last snapshot could not be written.")
@@ -197,8 +197,8 @@ var groupCounters = []struct {
 	{"expired_total", func(g *Group) uint64 { return g.count.expired.Load() }, "Commands and reads refused because the client's time for them was over."},
 	{"elections_won_total", func(g *Group) uint64 { return g.count.elections.Load() }, "Leaderships that this node has won."},
 	{"leads_lost_total", func(g *Group) uint64 { return g.count.losses.Load() }, "Leaderships that this node has lost."},
-	{"suspicions_total", func(g *Group) uint64 { return g.count.suspicions.Load() }, "Times that this node stopped voting because it may have forgotten votes."},
-	{"heals_total", func(g *Group) uint64 { return g.count.heals.Load() }, "Times that the others gave this node its vote back."},
+	{"suspicions_total", func(g *Group) uint64 { return g.count.recoveriesStarted.Load() }, "Times that this node stopped voting because it may have forgotten votes."},
+	{"heals_total", func(g *Group) uint64 { return g.count.recoveriesDone.Load() }, "Times that the others gave this node its vote back."},
 	{"snapshots_total", func(g *Group) uint64 { return g.snapshots.Count.Written.Load() }, "Snapshots written."},
 	{"snapshots_received_total", func(g *Group) uint64 { return g.snapshots.Count.Installed.Load() }, "Snapshots received from another node and installed."},
 	{"snapshots_sent_total", func(g *Group) uint64 { return g.snapshots.Count.Sent.Load() }, "Snapshots sent to another node."},

@@ -19,7 +19,7 @@ import (
 var ErrAlone = errors.New("the data directory is empty, and there is no other node that knows whether this one has run before")
 
 // openLog opens or creates the log.
-func (n *Node) openLog(recs []recovery) (*wal.Log, error) {
+func (n *Node) openLog(recs []loadedGroup) (*wal.Log, error) {
 	if !n.c.Unattended {
 		return n.openAs(recs, n.c.Bootstrap, n.c.Rejoin)
 	}
@@ -32,13 +32,13 @@ func (n *Node) openLog(recs []recovery) (*wal.Log, error) {
 		return nil, fmt.Errorf("engine: %s: %w", n.c.Dir, ErrAlone)
 	}
 	log, err = n.openAs(recs, true, false)
-	if errors.Is(err, wal.ErrHistory) && !n.c.Join && len(n.c.Members) >= rejoinLeast {
+	if errors.Is(err, wal.ErrHistory) && !n.c.Join && len(n.c.Members) >= rejoinMinMembers {
 		return n.openAs(recs, false, true)
 	}
 	return log, err
 }
 
-func (n *Node) openAs(recs []recovery, bootstrap, rejoin bool) (*wal.Log, error) {
+func (n *Node) openAs(recs []loadedGroup, bootstrap, rejoin bool) (*wal.Log, error) {
 	n.c.Bootstrap, n.c.Rejoin = bootstrap, rejoin
 	if err := n.checkGroups(); err != nil {
 		return nil, err

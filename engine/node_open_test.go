@@ -82,7 +82,7 @@ func TestUnattended(t *testing.T) {
 
 // TestPowerLostAtBootstrap simulates a power loss when the first leader has one vote on disk and the other nodes have
 // only promised. The cluster must still come up, although the others see a peer with data and have none themselves.
-func TestPowerLostAtFounding(t *testing.T) {
+func TestPowerLostAtBootstrap(t *testing.T) {
 	c := newCluster(t, 3, true, nil)
 	configs := map[wire.NodeID]Config{}
 	for id, n := range c.Nodes {

@@ -37,9 +37,9 @@ func (e *MissingError) Error() string {
 func (e *MissingError) Unwrap() error { return e.Err }
 
 // loadedGroup holds the state read from disk for one group, from which its core is built.
-type recovery struct {
+type loadedGroup struct {
 	state   *paxos.State
-	members census
+	members memberScan
 	slot    wire.Slot // slot of the loaded snapshot
 	trimmed wire.Slot // the log was trimmed up to this slot
 	refused error     // why newer snapshots were rejected
@@ -49,7 +49,7 @@ type recovery struct {
 // everything that it read, because the node must not act on a vote that exists only in the page cache (docs/faults.md
 // F13).
 func (n *Node) recover() ([]*core, error) {
-	recs := make([]recovery, n.c.Groups)
+	recs := make([]loadedGroup, n.c.Groups)
 	err := n.load(recs)
 	cores := make([]*core, len(recs))
 	for i := range recs {
@@ -73,13 +73,13 @@ func (n *Node) recover() ([]*core, error) {
 }
 
 // load reads each group's newest valid snapshot and then replays the log.
-func (n *Node) load(recs []recovery) error {
+func (n *Node) load(recs []loadedGroup) error {
 	log, err := n.openLog(recs)
 	if err != nil {
 		return err
 	}
 	n.wal = log
-	if err := n.openStanding(); err != nil {
+	if err := n.openIdentity(); err != nil {
 		return err
 	}
 	if n.c.SnapshotFS == nil {
@@ -117,19 +117,19 @@ func (n *Node) load(recs []recovery) error {
 			return err
 		}
 	}
-	if book := n.standing.Load(); book != nil {
-		if why := book.Doubt(); why != "" {
+	if reg := n.registry.Load(); reg != nil {
+		if why := reg.RecoveryReason(); why != "" {
 			if err := log.MarkSuspect(why); err != nil {
 				return err
 			}
 		}
 	}
-	return n.trust(recs)
+	return n.applyRecoveryMark(recs)
 }
 
 // relyOnSnapshots writes trim records for the snapshots' slots into a log that replaces a lost one. Otherwise, if a
 // snapshot were damaged later, the node would not notice the gap and would start without its votes for those slots.
-func relyOnSnapshots(log *wal.Log, recs []recovery) error {
+func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
 	for i := range recs {
 		if r := &recs[i]; r.slot > r.trimmed {
 			if err := log.Trim(wire.GroupID(i+1), r.slot+1); err != nil {
@@ -142,7 +142,7 @@ func relyOnSnapshots(log *wal.Log, recs []recovery) error {
 }
 
 // situation returns the node's Situation according to the snapshots and log records loaded so far.
-func (n *Node) situation(recs []recovery) Situation {
+func (n *Node) situation(recs []loadedGroup) Situation {
 	s := Situation{Node: n.c.Node, Whole: true}
 	for i := range recs {
 		s.addGroup(&recs[i].members, n.paxos(wire.GroupID(i+1)).WithDefaults())
@@ -152,7 +152,7 @@ func (n *Node) situation(recs []recovery) Situation {
 
 // applyRecoveryMark puts every group into recovery if the log is marked as possibly having lost records
 // (docs/faults.md, "Three rules behind this").
-func (n *Node) trust(recs []recovery) error {
+func (n *Node) applyRecoveryMark(recs []loadedGroup) error {
 	why := n.wal.Suspect()
 	switch {
 	case why == "":
@@ -166,10 +166,10 @@ func (n *Node) trust(recs []recovery) error {
 		} else {
 			recs[i].state.Suspect(why)
 		}
-		n.groups[i].suspect.Store(true)
-		n.suspects.Inc()
+		n.groups[i].recovering.Store(true)
+		n.recoveringGroups.Inc()
 	}
-	n.tellSuspect()
+	n.publishRecovering()
 	return nil
 }
 
@@ -212,7 +212,7 @@ func (n *Node) checkFresh() error {
 }
 
 // loadSnapshot creates the group and restores its newest valid snapshot, if there is one.
-func (n *Node) loadSnapshot(id wire.GroupID, r *recovery) error {
+func (n *Node) loadSnapshot(id wire.GroupID, r *loadedGroup) error {
 	g := newGroup(n, id, n.c.NewStateMachine(id))
 	n.groups = append(n.groups, g)
 	pc := n.paxos(id).WithDefaults()
@@ -269,7 +269,7 @@ func otherVersion(f *snapshot.File, err error) error {
 
 // replay loads the log's records into the groups' states. If it returns nil, all those records are durable (see
 // wal.Log.Replay).
-func (n *Node) replay(recs []recovery) error {
+func (n *Node) replay(recs []loadedGroup) error {
 	return n.wal.Replay(func(rec *wire.Record) error {
 		if rec.Kind == wire.KindRecMembers {
 			return nil

@@ -18,7 +18,7 @@ import (
 const rejoinWhy = "it was told to rejoin"
 
 // rejoinMinMembers is the smallest number of initial members with which one of them can recover from the others.
-const rejoinLeast = 3
+const rejoinMinMembers = 3
 
 // rejoin prepares the data directory for Config.Rejoin. If the log is incomplete or corrupt, it moves the log aside.
 func (n *Node) rejoin() error {
@@ -27,7 +27,7 @@ func (n *Node) rejoin() error {
 	if fsys == nil {
 		fsys = vfs.OS()
 	}
-	if err := identity.Check(fsys, filepath.Join(n.c.Dir, standingFile)); errors.Is(err, identity.ErrVersion) {
+	if err := identity.Check(fsys, filepath.Join(n.c.Dir, identityFile)); errors.Is(err, identity.ErrVersion) {
 		return err
 	}
 	for i := range n.c.Groups {
@@ -46,7 +46,7 @@ func (n *Node) rejoin() error {
 		return fmt.Errorf("engine: Rejoin (--rejoin): %w: node %d is replaced by a new one, with an id above all that were used (Group.ChangeMembers, 'paxbench members')",
 			ErrMembersChanged, n.c.Node)
 	}
-	why, err := n.ruined(&wc)
+	why, err := n.unusableLog(&wc)
 	if err != nil || why == "" {
 		return err
 	}
@@ -59,7 +59,7 @@ func (n *Node) rejoin() error {
 
 // unusableLog returns the reason why the node cannot start from its log, or "" if it can. It returns an error for
 // problems that rejoining would not fix.
-func (n *Node) ruined(wc *wal.Config) (why string, err error) {
+func (n *Node) unusableLog(wc *wal.Config) (why string, err error) {
 	fsys := wc.FS
 	if fsys == nil {
 		fsys = vfs.OS()

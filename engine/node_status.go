@@ -41,7 +41,7 @@ type fileFacts struct {
 }
 
 // fileTimeout is how long a status request waits for the file system before it uses the cached values.
-const filePatience = 50 * time.Millisecond
+const fileTimeout = 50 * time.Millisecond
 
 func (f *fileFacts) read(c *Config, s *NodeStatus) {
 	if f.asking.CompareAndSwap(false, true) {
@@ -51,11 +51,11 @@ func (f *fileFacts) read(c *Config, s *NodeStatus) {
 			defer f.asking.Store(false)
 			f.ask(c)
 		}()
-		patience := time.NewTimer(filePatience)
-		defer patience.Stop()
+		timeout := time.NewTimer(fileTimeout)
+		defer timeout.Stop()
 		select {
 		case <-done:
-		case <-patience.C:
+		case <-timeout.C:
 		}
 	}
 	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
@@ -63,7 +63,7 @@ func (f *fileFacts) read(c *Config, s *NodeStatus) {
 }
 
 func (f *fileFacts) ask(c *Config) {
-	if free, size, err := diskRoom(c.Dir); err == nil {
+	if free, size, err := diskSpace(c.Dir); err == nil {
 		f.free.Store(free)
 		f.size.Store(size)
 	}
@@ -104,12 +104,12 @@ func (s Status) of(n NodeStatus) Status {
 }
 
 // timedLog wraps the node's log and records when the current write began.
-type watchedLog struct {
+type timedLog struct {
 	*wal.Log
 	since *aligned.Int64 // in nanotime, or 0 if no write is in progress
 }
 
-func (l watchedLog) Append(recs []wire.Record) (wire.LSN, error) {
+func (l timedLog) Append(recs []wire.Record) (wire.LSN, error) {
 	l.since.Store(nanotime())
 	lsn, err := l.Log.Append(recs)
 	if err != nil {
@@ -118,7 +118,7 @@ func (l watchedLog) Append(recs []wire.Record) (wire.LSN, error) {
 	return lsn, err
 }
 
-func (l watchedLog) Sync() (wire.LSN, error) {
+func (l timedLog) Sync() (wire.LSN, error) {
 	defer l.since.Store(0)
 	return l.Log.Sync()
 }

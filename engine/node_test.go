@@ -372,7 +372,7 @@ func TestConfigFaults(t *testing.T) {
 
 // TestCloseAnswersAllRequests checks that Close completes every pending request exactly once, and leaks neither buffers
 // nor goroutines.
-func TestCloseAnswersEverybody(t *testing.T) {
+func TestCloseAnswersAllRequests(t *testing.T) {
 	running := goleak.IgnoreCurrent()
 	gate := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
@@ -389,7 +389,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 		if err := g.ProposeBlock(encodeBlock(0, 0, 0, "x"), CompletionFunc(func(*Result) { answers[i].Add(1) })); err != nil {
 			t.Fatal(err)
 		}
-		if err := g.GoQuery([]byte("x"), wire.QueryLinearizable, &question{done: make(chan struct{})}); err != nil {
+		if err := g.GoQuery([]byte("x"), wire.QueryLinearizable, &queryCall{done: make(chan struct{})}); err != nil {
 			t.Fatal(err)
 		}
 	}

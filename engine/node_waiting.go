@@ -20,9 +20,9 @@ type waiting struct {
 	times aligned.Uint64
 	nanos aligned.Uint64 // total duration of the completed waits
 
-	mu   sync.Mutex
-	told transient.Cause // the last cause logged, or None once its end has been logged
-	over *time.Timer     // logs the end of the wait
+	mu     sync.Mutex
+	logged transient.Cause // the last cause logged, or None once its end has been logged
+	over   *time.Timer     // logs the end of the wait
 }
 
 // shortage is a transient error that is blocking the log.
@@ -37,7 +37,7 @@ type shortage struct {
 const waitingOver = time.Second
 
 // logBlocked records that a log write failed with the transient error err.
-func (n *Node) waits(err error) {
+func (n *Node) logBlocked(err error) {
 	var full *wal.FullError
 	if errors.As(err, &full) {
 		err = full.Err // the wrapper's text would only repeat the cause
@@ -54,14 +54,14 @@ func (n *Node) waits(err error) {
 	if w.over != nil {
 		w.over.Stop()
 	}
-	if w.told != s.cause {
-		w.told = s.cause
+	if w.logged != s.cause {
+		w.logged = s.cause
 		n.log.Error(s.cause.String()+": nothing is voted or accepted until this has passed", "dir", n.c.walDir(), "err", err, "do", s.cause.Remedy())
 	}
 }
 
 // logResumed records that a log write succeeded, which ends any wait.
-func (n *Node) goesOn() {
+func (n *Node) logResumed() {
 	w := &n.waiting
 	s := w.now.Swap(nil)
 	if s == nil {
@@ -77,8 +77,8 @@ func (n *Node) goesOn() {
 	w.over = time.AfterFunc(waitingOver, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.now.Load() == nil && w.told != transient.None {
-			w.told = transient.None
+		if w.now.Load() == nil && w.logged != transient.None {
+			w.logged = transient.None
 			n.log.Info("the log is written again", "dir", n.c.walDir(), "was", s.cause.String(), "waited", time.Duration(took).Round(time.Millisecond))
 		}
 	})

@@ -33,22 +33,22 @@ func (l *lockedBuffer) lines() []string {
 
 // TestWaitingIsLoggedOnce checks that a full disk is logged only once, even if writes succeed now and then, and that
 // the line names the directory and the remedy.
-func TestWaitingIsToldOnce(t *testing.T) {
+func TestWaitingIsLoggedOnce(t *testing.T) {
 	testcluster.Long(t)
 	var log lockedBuffer
 	n := &Node{c: Config{Dir: "/data/n1"}, log: slog.New(slog.NewTextHandler(&log, nil))}
 	full := fmt.Errorf("begin segment: %w", &fs.PathError{Op: "open", Path: "/data/n1/wal/seg-2", Err: syscall.ENOSPC})
 	for range 3 {
-		n.waits(full)
-		n.waits(full)
-		n.goesOn()
+		n.logBlocked(full)
+		n.logBlocked(full)
+		n.logResumed()
 	}
 	if lines := log.lines(); len(lines) != 1 || !strings.Contains(lines[0], "the disk is full") || !strings.Contains(lines[0], "dir=/data/n1/wal") ||
 		!strings.Contains(lines[0], "seg-2") || !strings.Contains(lines[0], "free space") {
 		t.Fatalf("%q", lines)
 	}
 	eventually(t, "the end is told", func() bool { return len(log.lines()) == 2 })
-	n.waits(full)
+	n.logBlocked(full)
 	if lines := log.lines(); len(lines) != 3 || !strings.Contains(lines[1], "written again") {
 		t.Errorf("%q", lines)
 	}

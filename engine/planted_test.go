@@ -19,7 +19,7 @@ func TestPlanted(t *testing.T) {
 		t.Run(bug.String(), func(t *testing.T) {
 			plant.Choose(bug)
 			defer plant.Choose(plant.None)
-			_, installed := idleRot(t)
+			_, installed := idleWithDamage(t)
 			if bug == plant.None {
 				eventually(t, "a snapshot is installed", installed)
 				return
@@ -51,7 +51,7 @@ func TestPlantedMistakes(t *testing.T) {
 	for bug, test := range map[plant.Bug]string{
 		plant.FoundersAdvised:      "TestSituation",
 		plant.RecordsOfWireVersion: "TestReleasedNextWireVersion",
-		plant.SessionsAlike:        "TestSessionsOfTwoFoundings",
+		plant.SessionsAlike:        "TestSessionsOfTwoClusters",
 	} {
 		for _, planted := range []plant.Bug{bug, plant.None} {
 			t.Run(test+"/"+planted.String(), func(t *testing.T) {

@@ -64,7 +64,7 @@ func (l *port) Closed(error) {
 
 // call tracks a client's block from its arrival until its reply is sent.
 type call struct {
-	link    *port
+	port    *port
 	group   wire.GroupID
 	request uint64
 }
@@ -75,26 +75,26 @@ var callPool = sync.Pool{New: func() any { return new(call) }}
 func (c *call) Complete(r *Result) {
 	r.Request = c.request
 	f := wire.Get(wire.ReplySize + len(r.Results))
-	wire.AppendReply(f, c.link.node.c.Cluster, c.group, c.link.node.c.Node, &r.Reply)
-	c.link.conn.Send(f)
+	wire.AppendReply(f, c.port.node.c.Cluster, c.group, c.port.node.c.Node, &r.Reply)
+	c.port.conn.Send(f)
 	*c = call{}
 	callPool.Put(c)
 }
 
 // propose handles a Propose frame and takes over the reference to f. g is nil if the group does not exist.
 func (l *port) propose(g *Group, group wire.GroupID, f *wire.Buffer) {
-	request, patience, blk, err := wire.DecodePropose(f.Bytes())
+	request, timeout, blk, err := wire.DecodePropose(f.Bytes())
 	if err != nil {
 		l.cut(f)
 		return
 	}
 	c := callPool.Get().(*call)
-	c.link, c.group, c.request = l, group, request
+	c.port, c.group, c.request = l, group, request
 	status := wire.StatusInvalid
 	if l.conn.Role() < certs.Write {
 		status = wire.StatusForbidden
 	} else if number, _ := blk.Founding(); g != nil && number == 0 { // clients may not propose a cluster UUID
-		if status = g.propose(f, blk, patience, c); status == wire.StatusOK {
+		if status = g.propose(f, blk, timeout, c); status == wire.StatusOK {
 			return
 		}
 	}
@@ -107,7 +107,7 @@ func (l *port) propose(g *Group, group wire.GroupID, f *wire.Buffer) {
 // clientQuery is a pending query, or block of queries, from a remote client.
 type clientQuery struct {
 	query
-	link    *port
+	port    *port
 	group   wire.GroupID
 	request uint64
 }
@@ -117,7 +117,7 @@ var clientQueryPool = sync.Pool{New: func() any { return new(clientQuery) }}
 // answered implements answerer.
 func (q *clientQuery) answered(a *wire.Answer, _ string) {
 	a.Request = q.request
-	c := &q.link.node.c
+	c := &q.port.node.c
 	f := wire.Get(wire.AnswersSize + len(a.Body))
 	if q.count == 0 {
 		wire.AppendAnswer(f, c.Cluster, q.group, c.Node, a)
@@ -125,7 +125,7 @@ func (q *clientQuery) answered(a *wire.Answer, _ string) {
 		all := q.answers(a)
 		wire.AppendAnswers(f, c.Cluster, q.group, c.Node, &all)
 	}
-	q.link.conn.Send(f)
+	q.port.conn.Send(f)
 	*q = clientQuery{}
 	clientQueryPool.Put(q)
 }
@@ -153,7 +153,7 @@ func (l *port) queries(g *Group, group wire.GroupID, f *wire.Buffer) {
 // ask submits a client's query to g, which is nil if the group does not exist.
 func (l *port) ask(g *Group, group wire.GroupID, request uint64, mode wire.QueryMode, of query) {
 	q := clientQueryPool.Get().(*clientQuery)
-	q.query, q.link, q.group, q.request = of, l, group, request
+	q.query, q.port, q.group, q.request = of, l, group, request
 	q.to = q
 	if g == nil {
 		q.frame.Release()
@@ -213,7 +213,7 @@ func (l *port) control(g *Group, id wire.GroupID, f *wire.Buffer) {
 				w.Leader = wire.NodeID(g.leader.Load())
 			}
 		}
-		w.Founding, w.Short = l.node.foundingText(), l.node.waiting.short()
+		w.Founding, w.Short = l.node.uuidText(), l.node.waiting.short()
 		answer(wire.KindWelcome, wire.StatusOK, w)
 		return
 	}

@@ -32,10 +32,10 @@ type Backup struct {
 }
 
 // backupTimeout is how long a backup waits for this node to apply the requested slot.
-const backupPatience = 10 * time.Second
+const backupTimeout = 10 * time.Second
 
 // backupPollInterval is how often a backup checks whether its slot is applied and its snapshot is written.
-const backupLook = 5 * time.Millisecond
+const backupPollInterval = 5 * time.Millisecond
 
 // backupRead is a snapshot that a client is downloading.
 type backupRead struct {
@@ -80,8 +80,8 @@ func (b *backupRead) next() ([]byte, error) {
 
 // backup handles "backup SLOT" and "backup next". It responds exactly once, through either reply (JSON) or chunk (raw
 // bytes).
-func (l *port) backup(g *Group, op string, say func(wire.Status, any), piece func([]byte)) {
-	refuse := func(err error) { say(wire.StatusInvalid, map[string]string{"error": err.Error()}) }
+func (l *port) backup(g *Group, op string, reply func(wire.Status, any), chunk func([]byte)) {
+	refuse := func(err error) { reply(wire.StatusInvalid, map[string]string{"error": err.Error()}) }
 	work := func() {
 		if op == "next" {
 			p, err := l.copies.next()
@@ -89,7 +89,7 @@ func (l *port) backup(g *Group, op string, say func(wire.Status, any), piece fun
 				refuse(err)
 				return
 			}
-			piece(p)
+			chunk(p)
 			return
 		}
 		at, err := strconv.ParseUint(op, 10, 64)
@@ -104,13 +104,13 @@ func (l *port) backup(g *Group, op string, say func(wire.Status, any), piece fun
 		}
 		l.copies.open(s)
 		c := &l.node.c
-		say(wire.StatusOK, Backup{
+		reply(wire.StatusOK, Backup{
 			Cluster: c.Cluster, Group: g.id, Groups: c.Groups, Node: c.Node, Mode: c.Mode.String(), Founders: c.nodes(), Slot: s.Slot(), Size: s.Total(),
 			GroupsFixed: c.GroupsFixed,
 		})
 	}
 	if !g.spawn(work) {
-		say(wire.StatusClosed, map[string]string{"error": "the node is stopping"})
+		reply(wire.StatusClosed, map[string]string{"error": "the node is stopping"})
 	}
 }
 
@@ -120,10 +120,10 @@ func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 		return nil, errors.New("this node keeps no state: ask another one")
 	}
 	for begun := time.Now(); wire.Slot(g.applied.Load()) < at; {
-		if time.Since(begun) > backupPatience {
+		if time.Since(begun) > backupTimeout {
 			return nil, fmt.Errorf("this node is at slot %d, and slot %d is asked for: ask another one", g.applied.Load(), at)
 		}
-		if !g.node.rest(backupLook) {
+		if !g.node.sleep(backupPollInterval) {
 			return nil, ErrClosed
 		}
 	}
@@ -135,7 +135,7 @@ func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 			}
 			g.applier.put(applyItem{kind: applySnapshot, asked: true})
 		}
-		if !g.node.rest(backupLook) {
+		if !g.node.sleep(backupPollInterval) {
 			return nil, ErrClosed
 		}
 	}
@@ -147,7 +147,7 @@ func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 }
 
 // sleep waits for d. It returns false if the node stops first.
-func (n *Node) rest(d time.Duration) bool {
+func (n *Node) sleep(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -60,8 +60,8 @@ func TestMembersAdmin(t *testing.T) {
 
 	// The response to an add must show the new configuration in effect.
 	ln := testcluster.Listen(t)
-	founders := c.Members
-	c.Members = map[wire.NodeID]string{1: founders[1], 2: founders[2], 3: founders[3], 4: ln.Addr().String()}
+	initialMembers := c.Members
+	c.Members = map[wire.NodeID]string{1: initialMembers[1], 2: initialMembers[2], 3: initialMembers[3], 4: ln.Addr().String()}
 	c.config = func(cfg *Config) { patient(cfg); cfg.Join = true }
 	if _, err := c.Open(4, true, ln); err != nil {
 		t.Fatal(err)

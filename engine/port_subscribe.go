@@ -111,7 +111,7 @@ func (f *feed) pack(d *Delivered, c paxos.Chosen, bytes, items *int) {
 	out := DeliveredSlot{Slot: c.Slot}
 	skip, whole := d.After, true
 	if !c.Value.IsNoop() {
-		f.handOne(c, func(in *Delivery, _ error) bool {
+		f.deliverOne(c, func(in *Delivery, _ error) bool {
 			i := 0
 			for m := range in.Messages() {
 				if i++; i <= skip {

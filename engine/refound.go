@@ -65,11 +65,11 @@ type RefoundedGroup struct {
 
 // source is one of the old cluster's data directories.
 type source struct {
-	dir    string
-	id     wal.Identity
-	doubt  string // why the node may have lost votes, or empty
-	states map[wire.GroupID]*paxos.State
-	snaps  map[wire.GroupID]*snapshot.File
+	dir            string
+	id             wal.Identity
+	recoveryReason string // why the node may have lost votes, or empty
+	states         map[wire.GroupID]*paxos.State
+	snaps          map[wire.GroupID]*snapshot.File
 }
 
 // PlanRefounding plans the recovery of stopped nodes' data as a new cluster, for use when a majority is permanently
@@ -150,7 +150,7 @@ func (p *Refounding) read(dir string) (*source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("engine: %s cannot be read whole: %w", dir, err)
 	}
-	s.id, s.doubt = rep.Identity, rep.Suspect
+	s.id, s.recoveryReason = rep.Identity, rep.Suspect
 	aux := slices.Contains(p.auxiliaries(s.id), s.id.Node)
 	state := func(g wire.GroupID) (*paxos.State, error) {
 		if st := s.states[g]; st != nil {
@@ -310,7 +310,7 @@ func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 	}
 	var lost []string
 	for _, m := range in.Members {
-		if slices.ContainsFunc(p.dirs, func(s *source) bool { return s.id.Node == m.Node && s.doubt == "" }) {
+		if slices.ContainsFunc(p.dirs, func(s *source) bool { return s.id.Node == m.Node && s.recoveryReason == "" }) {
 			have++
 		} else {
 			lost = append(lost, fmt.Sprint(m.Node))
@@ -342,10 +342,10 @@ func (p *Refounding) snapshot(g wire.GroupID) (newest *snapshot.File) {
 	return newest
 }
 
-func snapshotMembers(f *snapshot.File) (paxos.Memberships, founding, error) {
+func snapshotMembers(f *snapshot.File) (paxos.Memberships, clusterUUID, error) {
 	body, err := f.Open()
 	if err != nil {
-		return nil, founding{}, err
+		return nil, clusterUUID{}, err
 	}
 	defer body.Close()
 	return readMembers(body)

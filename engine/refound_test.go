@@ -99,18 +99,18 @@ func TestRefounding(t *testing.T) {
 func (c *cluster) grow(id wire.NodeID) {
 	c.T.Helper()
 	ln := testcluster.Listen(c.T)
-	founders, config := c.Members, c.config
+	initialMembers, config := c.Members, c.config
 	c.config = func(cfg *Config) {
 		config(cfg)
 		if cfg.Node == id { // the new node knows only one member
-			first := slices.Min(slices.Collect(maps.Keys(founders)))
-			cfg.Join, cfg.Members = true, map[wire.NodeID]string{first: founders[first], id: ln.Addr().String()}
+			first := slices.Min(slices.Collect(maps.Keys(initialMembers)))
+			cfg.Join, cfg.Members = true, map[wire.NodeID]string{first: initialMembers[first], id: ln.Addr().String()}
 		} else if !cfg.Join {
-			cfg.Members = founders
+			cfg.Members = initialMembers
 		}
 	}
 	c.Members = map[wire.NodeID]string{id: ln.Addr().String()}
-	for n, a := range founders {
+	for n, a := range initialMembers {
 		c.Members[n] = a
 	}
 	if _, err := c.Open(id, true, ln); err != nil {
@@ -245,14 +245,14 @@ func TestTwinCountsNowhere(t *testing.T) {
 }
 
 // TestEmptiedMemberRecovers checks that a member with a wiped directory goes through recovery and then votes again.
-func TestEmptiedMemberIsHealed(t *testing.T) {
+func TestEmptiedMemberRecovers(t *testing.T) {
 	c := newCluster(t, 3, true, func(*Config) {})
 	for i := range 20 {
 		c.propose(fmt.Sprint(i))
 	}
 	eventually(t, "every member has met the others", func() bool {
 		for _, n := range c.Nodes {
-			if n.standing.Load().Own().Flags&transport.Closed == 0 {
+			if n.registry.Load().Own().Flags&transport.Closed == 0 {
 				return false
 			}
 		}
@@ -273,13 +273,13 @@ func TestEmptiedMemberIsHealed(t *testing.T) {
 
 // TestSessionsOfTwoClusters checks that a cluster that is bootstrapped again does not reuse session IDs. A client of
 // the old cluster could otherwise get another client's cached replies instead of having its commands executed.
-func TestSessionsOfTwoFoundings(t *testing.T) {
+func TestSessionsOfTwoClusters(t *testing.T) {
 	given := map[wire.SessionID]bool{}
 	for range 2 {
 		c := newCluster(t, 3, true, nil)
 		eventually(t, "the cluster has its founding's number", func() bool {
 			l := c.leader()
-			return l != nil && l.Group(1).closed.Load()
+			return l != nil && l.Group(1).uuidConfirmed.Load()
 		})
 		for range 20 {
 			id := c.openSession()

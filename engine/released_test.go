@@ -93,7 +93,7 @@ type releasedCluster struct {
 	fill   func(*releasedRun) // extra steps to run after the initial writes
 }
 
-func (c *releasedCluster) founders() wire.NodeID {
+func (c *releasedCluster) initialMembers() wire.NodeID {
 	if c.alone {
 		return 1
 	}
@@ -126,7 +126,7 @@ func newReleasedRun(t *testing.T, of releasedCluster, dir string) *releasedRun {
 	c := &releasedRun{t: t, of: of, dir: dir, net: transport.NewLoopback(1), nodes: map[wire.NodeID]*engine.Node{}}
 	if of.tcp {
 		c.listeners = map[wire.NodeID]net.Listener{}
-		for id := range of.founders() {
+		for id := range of.initialMembers() {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
@@ -149,7 +149,7 @@ func (c *releasedRun) open(id wire.NodeID, bootstrap bool) *engine.Node {
 		NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }, Transport: c.net.Node(id),
 		SegmentBytes: 16 << 10, SnapshotBytes: 8 << 10, RetainBytes: 4 << 10, Logger: slog.New(slog.DiscardHandler), Rejoin: id == c.rejoin,
 	}
-	for n := range c.of.founders() {
+	for n := range c.of.initialMembers() {
 		cfg.Members[n+1] = fmt.Sprintf("node-%d", n+1)
 	}
 	if id > 3 {
@@ -257,7 +257,7 @@ func (c *releasedRun) change(ch paxos.Change) {
 
 // make bootstraps and runs the scenario, leaving its data directories and facts.json behind.
 func (c *releasedRun) make() {
-	for id := range c.of.founders() {
+	for id := range c.of.initialMembers() {
 		c.open(id+1, true)
 	}
 	c.write(60)

@@ -94,7 +94,7 @@ func (o *Replies) Append(result []byte) {
 	}
 	o.left--
 	o.blocks[o.next-1].filled += len(result)
-	if len(o.buf)+len(result) > o.limit && !o.room(uvarintLen(len(result))+len(result)) {
+	if len(o.buf)+len(result) > o.limit && !o.reserve(uvarintLen(len(result))+len(result)) {
 		return
 	}
 	if len(result) < 0x80 {
@@ -117,7 +117,7 @@ func (o *Replies) AppendEmpty(n int) {
 		k := min(n, o.left)
 		o.left -= k
 		n -= k
-		if len(o.buf)+k > o.limit && !o.room(k) {
+		if len(o.buf)+k > o.limit && !o.reserve(k) {
 			continue
 		}
 		at := len(o.buf)
@@ -132,7 +132,7 @@ func (o *Replies) AppendEmpty(n int) {
 
 // reserve makes space for n more bytes of the current block's results. If it returns false, those bytes and all later
 // results of the block are dropped.
-func (o *Replies) room(n int) bool {
+func (o *Replies) reserve(n int) bool {
 	m := &o.blocks[o.next-1]
 	if m.cut {
 		return false

@@ -76,7 +76,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	d.n = &Node{
 		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d, limits: dc.Limits.withDefaults(), stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
-	d.n.watcher.start(&c)
+	d.n.monitor.start(&c)
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 		n.fail(fmt.Errorf("engine: serve: %w", err))
 	}
 	for _, g := range n.groups {
-		g.loop.turn(false)
+		g.loop.iterate(false)
 	}
 	return d, nil
 }
@@ -159,7 +159,7 @@ func (d *GroupDriver) Group() *Group { return d.g }
 // Watch runs one tick of the monitor, the failure detector for quiescent groups.
 func (d *Driver) Watch() {
 	if d.Err() == nil {
-		d.n.watch()
+		d.n.monitorTick()
 	}
 }
 
@@ -169,16 +169,16 @@ func (d *GroupDriver) Status() paxos.Status { return d.g.loop.core.Status() }
 // Turn runs one loop iteration. If tick is set, the iteration includes a tick.
 func (d *GroupDriver) Turn(tick bool) {
 	if d.d.Err() == nil {
-		d.g.loop.turn(tick)
+		d.g.loop.iterate(tick)
 	}
 }
 
 // Rests reports whether the group is quiescent and so needs no ticks.
-func (d *GroupDriver) Rests() bool { return d.g.loop.resting }
+func (d *GroupDriver) Rests() bool { return d.g.loop.quiescent }
 
 // HandOver asks the group's leader to transfer leadership to another node. The request may be rejected.
 func (d *GroupDriver) HandOver(to wire.NodeID) {
-	d.g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, told: func(error) {}})
+	d.g.mailbox.PutUrgent(event{kind: eventTransfer, peer: to, onTransfer: func(error) {}})
 }
 
 // Gone reports to the node that a peer's process has exited, as a transport would. The report may be false.
@@ -356,25 +356,25 @@ func (d *GroupDriver) Memberships() paxos.Memberships { return d.g.loop.core.Mem
 // Tell returns the identity that the node presents to a peer (see transport.Config.Standing). It requires a transport
 // with a Life method, which returns the run ID.
 func (d *Driver) Tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
-	return d.n.tell(peer, asker)
+	return d.n.identityFor(peer, asker)
 }
 
 // Asks reports whether the node started on an empty directory and is still waiting for enough peers to confirm that it
 // has never voted.
 func (d *Driver) Asks() bool {
-	book := d.n.standing.Load()
-	return book != nil && book.Asks()
+	reg := d.n.registry.Load()
+	return reg != nil && reg.Unverified()
 }
 
 // Judge returns an error if the node must not exchange frames with the peer. It is the non-blocking form of
 // transport.Config.Admit.
 func (d *Driver) Judge(peer wire.NodeID, s transport.Standing) error {
-	return d.n.standing.Load().Judge(peer, s)
+	return d.n.registry.Load().Check(peer, s)
 }
 
 // Inquire runs one round of the goroutine that polls the peers' identities until the cluster UUID is confirmed.
 func (d *Driver) Inquire(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) {
-	if d.Err() == nil && d.n.standing.Load() != nil {
-		d.n.inquire(round, ask, part)
+	if d.Err() == nil && d.n.registry.Load() != nil {
+		d.n.pollIdentitiesOnce(round, ask, part)
 	}
 }

@@ -19,7 +19,7 @@ const (
 	usedMailboxBytes
 	usedClients
 	usedBatcher
-	usedFlights
+	usedInflights
 	usedReadBatches
 	usedReadsCore
 	usedReadsApplied
@@ -27,8 +27,8 @@ const (
 	usedApply
 	usedLog
 	usedPromises
-	usedPieceItems
-	usedPieceBytes
+	usedChunkItems
+	usedChunkBytes
 	usedTransfers
 	usedJobs
 	usedSessions
@@ -48,13 +48,13 @@ func (d *GroupDriver) Usage() []Usage {
 	g, u := d.g, &d.usage
 	items, bytes := g.mailbox.Len()
 	u[usedMailboxItems].Used, u[usedMailboxBytes].Used = int64(items), int64(bytes)
-	items, bytes = d.snapshots.Pieces()
-	u[usedPieceItems].Used, u[usedPieceBytes].Used = int64(items), int64(bytes)
+	items, bytes = d.snapshots.Chunks()
+	u[usedChunkItems].Used, u[usedChunkBytes].Used = int64(items), int64(bytes)
 	held := g.loop.core.Held()
 	u[usedReadsCore].Used, u[usedLog].Used, u[usedPromises].Used = int64(held.Reads), held.LogBytes, held.PromiseBytes
 	u[usedClients].Used = g.clientBytes.Load()
 	u[usedBatcher].Used = int64(g.loop.batcher.Held())
-	u[usedFlights].Used = int64(g.loop.flights.len())
+	u[usedInflights].Used = int64(g.loop.inflights.len())
 	u[usedReadBatches].Used = int64(len(g.loop.reads))
 	u[usedReadsApplied].Used = int64(len(g.applier.waiting))
 	u[usedSync].Used = g.syncBacklog.Load()
@@ -78,7 +78,7 @@ func (d *GroupDriver) bound() {
 
 	// A backlog can overshoot by one loop iteration. That is a full mailbox of frames, a leader's window of proposals,
 	// and either a burst of promises to each peer or the values that a new leader proposes again.
-	turn := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise, pc.PromiseTotalMax) + 2*frame
+	iteration := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise, pc.PromiseTotalMax) + 2*frame
 	log := pc.LogBytesBound(frame)
 	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }
 	// The mailbox holds peer frames and client requests, plus at most one nudge, one trim and one eventGathered.
@@ -87,17 +87,17 @@ func (d *GroupDriver) bound() {
 	set(usedClients, "clients waiting, bytes", l.ClientBytes)
 	// one frame is always admitted, in a buffer up to 1.5 times its size
 	set(usedBatcher, "batcher, bytes", max(int64(c.QueueBytes), frame+frame/2))
-	set(usedFlights, "flights", int64(c.Window))
+	set(usedInflights, "flights", int64(c.Window))
 	set(usedReadBatches, "read batches", clients)
 	set(usedReadsCore, "reads in the core", clients)
 	set(usedReadsApplied, "reads to be applied", clients)
-	set(usedSync, "waiting for the disk, bytes", l.SyncBacklog+turn)
+	set(usedSync, "waiting for the disk, bytes", l.SyncBacklog+iteration)
 	// A restart, or filling a hole, can queue the entire log for the applier at once.
-	set(usedApply, "waiting to be applied, bytes", max(l.ApplyBacklog+turn, log)+log)
+	set(usedApply, "waiting to be applied, bytes", max(l.ApplyBacklog+iteration, log)+log)
 	set(usedLog, "log in memory, bytes", log)
 	set(usedPromises, "promises, bytes", pc.PromiseTotalMax+peers*paxos.PromiseBurst*2*promise)
-	set(usedPieceItems, "pieces of a snapshot, items", int64(l.ReceiverItems))
-	set(usedPieceBytes, "pieces of a snapshot, bytes", max(int64(l.ReceiverBytes), 2*wire.SnapChunkBytes))
+	set(usedChunkItems, "pieces of a snapshot, items", int64(l.ReceiverItems))
+	set(usedChunkBytes, "pieces of a snapshot, bytes", max(int64(l.ReceiverBytes), 2*wire.SnapChunkBytes))
 	set(usedTransfers, "snapshots being sent", peers-1)
 	set(usedJobs, "snapshots being written", 1)
 	set(usedSessions, "sessions", int64(t.Sessions))

@@ -49,11 +49,11 @@ func Examine(c Config) Situation {
 	if log == nil {
 		log = vfs.OS()
 	}
-	groups := map[wire.GroupID]*census{}
+	groups := map[wire.GroupID]*memberScan{}
 	rep, err := wal.InspectFS(log, c.walDir(), func(e *wal.Entry) error {
 		if g := e.Record.Group; g != 0 {
 			if groups[g] == nil {
-				groups[g] = &census{}
+				groups[g] = &memberScan{}
 			}
 			groups[g].load(&e.Record)
 		}
@@ -70,7 +70,7 @@ func Examine(c Config) Situation {
 	}
 	for id := range snapshotGroups(c.SnapshotFS, c.snapDir()) {
 		if groups[id] == nil {
-			groups[id] = &census{}
+			groups[id] = &memberScan{}
 		}
 	}
 	pc := c.paxos(1).WithDefaults()
@@ -87,7 +87,7 @@ func Examine(c Config) Situation {
 		s.addGroup(g, pc)
 	}
 	if len(groups) == 0 {
-		s.addGroup(&census{known: pc.Founding()}, pc)
+		s.addGroup(&memberScan{known: pc.Founding()}, pc)
 	}
 	return s
 }
@@ -119,7 +119,7 @@ func SnapshotMembers(f *snapshot.File) (paxos.Memberships, error) {
 }
 
 // addGroup merges one group's membership into s.
-func (s *Situation) addGroup(g *census, c paxos.Config) {
+func (s *Situation) addGroup(g *memberScan, c paxos.Config) {
 	known, open := g.members(c.Alpha)
 	if plant.Is(plant.FoundersAdvised) {
 		known, open = c.Founding(), nil
@@ -143,7 +143,7 @@ func (s *Situation) addGroup(g *census, c paxos.Config) {
 
 // memberScan reconstructs a group's membership changes from its log. The log records votes, and only rarely states
 // directly that a value was chosen.
-type census struct {
+type memberScan struct {
 	known  paxos.Memberships // configurations from the snapshot, or the initial one
 	slot   wire.Slot         // the snapshot's slot
 	votes  map[wire.Slot]changeVote
@@ -157,10 +157,10 @@ type changeVote struct {
 	chosen bool
 }
 
-func (c *census) begin(h paxos.Memberships, slot wire.Slot) { c.known, c.slot = h, slot }
+func (c *memberScan) begin(h paxos.Memberships, slot wire.Slot) { c.known, c.slot = h, slot }
 
 // load processes the next log record.
-func (c *census) load(r *wire.Record) {
+func (c *memberScan) load(r *wire.Record) {
 	switch r.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindRecVote:
 		value := wire.TrustedValue(r.Frame)
@@ -191,7 +191,7 @@ func (c *census) load(r *wire.Record) {
 }
 
 // members returns the configurations known to be chosen, and those that were voted for and may have been chosen.
-func (c *census) members(alpha int) (known paxos.Memberships, open []wire.Membership) {
+func (c *memberScan) members(alpha int) (known paxos.Memberships, open []wire.Membership) {
 	known = c.known
 	slots := make([]wire.Slot, 0, len(c.votes))
 	for s := range c.votes {

@@ -18,12 +18,12 @@ import (
 func TestSituation(t *testing.T) {
 	testcluster.Long(t)
 	for _, test := range []struct {
-		name     string
-		founders int
-		change   func(c *cluster)
-		node     wire.NodeID // the node whose log is damaged
-		want     Situation
-		heals    bool
+		name           string
+		initialMembers int
+		change         func(c *cluster)
+		node           wire.NodeID // the node whose log is damaged
+		want           Situation
+		recovers       bool
 	}{
 		{"one", 1, nil, 1, Situation{Node: 1, Members: ids(1)}, false},
 		{"two", 2, nil, 2, Situation{Node: 2, Members: ids(1, 2)}, false},
@@ -35,7 +35,7 @@ func TestSituation(t *testing.T) {
 		{"shrunk", 2, func(c *cluster) { c.must(c.change(paxos.Change{Remove: 2})); c.Stop(2) }, 1, Situation{Node: 1, Members: ids(1), Changed: true}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			c := newCluster(t, test.founders, true, nil)
+			c := newCluster(t, test.initialMembers, true, nil)
 			if test.change != nil {
 				test.change(c)
 			}
@@ -56,15 +56,15 @@ func TestSituation(t *testing.T) {
 					t.Errorf("damaged %v: %+v, want %+v", damaged, s, test.want)
 				}
 			}
-			if test.node > wire.NodeID(test.founders) {
+			if test.node > wire.NodeID(test.initialMembers) {
 				return // the test cluster cannot restart a joined node with its own Config
 			}
 			n, err := c.Open(test.node, false, nil)
 			var torn *wal.TornError
 			switch {
-			case test.heals && (err != nil || n.Group(1).Status().Suspect == ""):
+			case test.recovers && (err != nil || n.Group(1).Status().Suspect == ""):
 				t.Errorf("it does not wait for the others' word: %v", err)
-			case !test.heals && !errors.As(err, &torn):
+			case !test.recovers && !errors.As(err, &torn):
 				t.Errorf("it is not refused: %v", err)
 			}
 		})

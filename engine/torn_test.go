@@ -61,7 +61,7 @@ func (c *cluster) damageTail(id wire.NodeID) {
 func (c *cluster) walDir(id wire.NodeID) string { return filepath.Join(c.Dir, fmt.Sprint(id), "wal") }
 
 // recoveryReason returns the reason in the recovery marker of a node's log, or "" if there is none.
-func (c *cluster) suspect(id wire.NodeID) string {
+func (c *cluster) recoveryReason(id wire.NodeID) string {
 	c.T.Helper()
 	report, err := wal.Inspect(c.walDir(id), nil)
 	if err != nil {
@@ -73,7 +73,7 @@ func (c *cluster) suspect(id wire.NodeID) string {
 // TestDamagedTailIsRecovered damages the vote at the end of one node's log. That node must not vote, even after another
 // restart, until it has recovered from both other nodes. Otherwise it could help to overwrite an acknowledged command.
 // After recovery, it must vote again.
-func TestDamagedTailIsHealed(t *testing.T) {
+func TestDamagedTailIsRecovered(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) { c.Groups = 2 })
 	if got := c.propose("acked"); got != "acked:1" {
 		t.Fatal(got)
@@ -107,7 +107,7 @@ func TestDamagedTailIsHealed(t *testing.T) {
 		if c.Nodes[leader.c.Node].Group(1).Status().Role == "leader" {
 			t.Fatal("one node and one suspect have elected a leader")
 		}
-		if why := c.suspect(victim); why == "" {
+		if why := c.recoveryReason(victim); why == "" {
 			t.Fatal("the log does not say that it is suspect")
 		}
 		c.Stop(victim)
@@ -118,7 +118,7 @@ func TestDamagedTailIsHealed(t *testing.T) {
 		a, b := n.Group(1).Status(), n.Group(2).Status()
 		return a.Suspect == "" && b.Suspect == "" && a.Incarnation > 0 && b.Incarnation > 0
 	})
-	eventually(t, "the log's mark is gone", func() bool { return c.suspect(victim) == "" })
+	eventually(t, "the log's mark is gone", func() bool { return c.recoveryReason(victim) == "" })
 	if m := n.Group(1).Metrics(); m.Suspicions != 1 || m.Heals != 1 {
 		t.Errorf("%d suspicions, %d heals", m.Suspicions, m.Heals)
 	}
@@ -138,7 +138,7 @@ func TestDamagedTailIsHealed(t *testing.T) {
 
 // TestTwoTornLogsNeedAnOperator tears the logs of two of three nodes, so that neither can recover. Starting one with
 // AcceptTornTail must unblock the cluster, and the votes of both must count afterwards.
-func TestTwoSuspectsNeedAnOperator(t *testing.T) {
+func TestTwoTornLogsNeedAnOperator(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("acked")
 	c.equal(1)
@@ -204,7 +204,7 @@ func TestOlderCopyIsNoticed(t *testing.T) {
 				return m.Suspicions > 0 && m.Heals == m.Suspicions
 			})
 			c.equal(1)
-			eventually(t, "the log's mark is gone", func() bool { return c.suspect(victim) == "" })
+			eventually(t, "the log's mark is gone", func() bool { return c.recoveryReason(victim) == "" })
 		})
 	}
 }

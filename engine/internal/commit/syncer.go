@@ -23,20 +23,20 @@ import (
 // Work is the disk work produced by one iteration of a group's loop. Work is processed in the order of the Put calls,
 // except that reads may be delayed.
 type Work struct {
-	Records []wire.Record
-	Last    wire.LSN // the owner's sequence number for the last record, or 0 without records
-	Handed  int64    // Host.Now at submission
+	Records   []wire.Record
+	Last      wire.LSN // the owner's sequence number for the last record, or 0 without records
+	Submitted int64    // Host.Now at submission
 
 	// Gated holds the messages to send once the records are durable. They are dropped instead if Owner.LossReports no
 	// longer equals LossReports, which is its value from when they were built.
-	Gated  []Message
-	Doubts uint64
+	Gated       []Message
+	LossReports uint64
 
-	Trim    wire.Slot // if not 0, trim the group's records up to this slot
-	Suspect string    // if not empty, mark the log as needing recovery for this reason
-	Healed  bool      // the group has finished recovering
-	Read    *Read     // if not nil, the work consists of this read only
-	Bytes   int64     // passed to Owner.Done
+	Trim           wire.Slot // if not 0, trim the group's records up to this slot
+	RecoveryReason string    // if not empty, mark the log as needing recovery for this reason
+	Recovered      bool      // the group has finished recovering
+	Read           *Read     // if not nil, the work consists of this read only
+	Bytes          int64     // passed to Owner.Done
 
 	owner Owner
 	group wire.GroupID
@@ -67,11 +67,11 @@ type Message struct {
 
 // Owner is the group that submitted a Work. Its methods must not block.
 type Owner interface {
-	// Durable is called when the owner's records up to upTo are on disk. nanos is the time since Work.Handed.
+	// Durable is called when the owner's records up to upTo are on disk. nanos is the time since Work.Submitted.
 	Durable(upTo wire.LSN, nanos int64)
 	// LossReports returns how many times the owner has learned that it may have lost votes. Each time invalidates its
 	// earlier messages.
-	Doubts() uint64
+	LossReports() uint64
 	// Done is called with Work.Bytes when the work has been completed or dropped.
 	Done(bytes int64)
 }
@@ -84,7 +84,7 @@ type Host interface {
 	// Synced is called with the duration of each round's write and sync.
 	Synced(nanos int64)
 	// Recovering reports whether any group of the node is recovering.
-	Suspect() bool
+	Recovering() bool
 
 	// Wait is called when a log write failed with the transient error err and no data was lost. It returns true when it
 	// is time to retry, or false to give up.
@@ -257,7 +257,7 @@ func (s *Syncer) finish() error {
 		s.send(w)
 		if w.Last > 0 {
 			// A group's work is processed in order, so the reported number only increases.
-			w.owner.Durable(w.Last, now-w.Handed)
+			w.owner.Durable(w.Last, now-w.Submitted)
 			w.Last = 0
 		}
 		if w.Trim > 0 {
@@ -301,7 +301,7 @@ func (s *Syncer) read() {
 // connection whose handshake reveals that this node has lost votes.
 func (s *Syncer) send(w *Work) {
 	for _, m := range w.Gated {
-		if w.Doubts == w.owner.Doubts() {
+		if w.LossReports == w.owner.LossReports() {
 			s.host.Send(m.To, m.Frame)
 		} else {
 			m.Frame.Release()
@@ -314,14 +314,14 @@ func (s *Syncer) send(w *Work) {
 // mark sets or clears the log's recovery marker. The marker is cleared only if no group is recovering. That must be
 // checked here, because another group may have entered recovery while w was queued.
 func (s *Syncer) mark(w *Work) error {
-	if w.Suspect != "" {
-		if err := s.insist(func() error { return s.log.MarkSuspect(w.Suspect) }); err != nil {
+	if w.RecoveryReason != "" {
+		if err := s.retryWhileFull(func() error { return s.log.MarkSuspect(w.RecoveryReason) }); err != nil {
 			return fmt.Errorf("engine: mark the log as suspect: %w", err)
 		}
-		w.Suspect = ""
+		w.RecoveryReason = ""
 	}
-	if w.Healed && !s.host.Suspect() {
-		if err := s.insist(s.log.ClearSuspect); err != nil {
+	if w.Recovered && !s.host.Recovering() {
+		if err := s.retryWhileFull(s.log.ClearSuspect); err != nil {
 			return fmt.Errorf("engine: clear the log: %w", err)
 		}
 	}
@@ -329,7 +329,7 @@ func (s *Syncer) mark(w *Work) error {
 }
 
 // retryWhileFull runs a step that must be durable before the syncer continues, and retries it while the disk is full.
-func (s *Syncer) insist(step func() error) error {
+func (s *Syncer) retryWhileFull(step func() error) error {
 	for {
 		err := step()
 		if err == nil {

@@ -14,13 +14,13 @@ import (
 
 // journal is a fake Log and Host that records calls in order.
 type journal struct {
-	mu      sync.Mutex
-	lines   []string
-	hold    chan struct{} // Sync blocks until it can receive from this channel
-	failing error         // the error that Sync returns
-	full    []error       // errors for the next calls to Append, MarkSuspect and ClearSuspect
-	failed  chan error
-	suspect bool
+	mu         sync.Mutex
+	lines      []string
+	hold       chan struct{} // Sync blocks until it can receive from this channel
+	failing    error         // the error that Sync returns
+	full       []error       // errors for the next calls to Append, MarkSuspect and ClearSuspect
+	failed     chan error
+	recovering bool
 }
 
 func newJournal() *journal {
@@ -90,34 +90,34 @@ func (j *journal) Send(to wire.NodeID, f *wire.Buffer) bool {
 
 func (j *journal) Now() int64          { return 0 }
 func (j *journal) Synced(int64)        {}
-func (j *journal) Suspect() bool       { return j.suspect }
+func (j *journal) Recovering() bool    { return j.recovering }
 func (j *journal) Wait(err error) bool { j.note("wait: %v", err); return true }
 func (j *journal) Resumed()            {}
 func (j *journal) Fail(err error)      { j.failed <- err }
 
 // group is a fake Owner.
 type group struct {
-	id      wire.GroupID
-	mu      sync.Mutex
-	durable wire.LSN
-	doubts  uint64
-	backlog int64
-	told    chan wire.LSN
+	id          wire.GroupID
+	mu          sync.Mutex
+	durable     wire.LSN
+	lossReports uint64
+	backlog     int64
+	notified    chan wire.LSN
 }
 
-func newGroup(id wire.GroupID) *group { return &group{id: id, told: make(chan wire.LSN, 8)} }
+func newGroup(id wire.GroupID) *group { return &group{id: id, notified: make(chan wire.LSN, 8)} }
 
 func (g *group) Durable(upTo wire.LSN, _ int64) {
 	g.mu.Lock()
 	g.durable = upTo
 	g.mu.Unlock()
-	g.told <- upTo
+	g.notified <- upTo
 }
 
-func (g *group) Doubts() uint64 {
+func (g *group) LossReports() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.doubts
+	return g.lossReports
 }
 
 func (g *group) Done(bytes int64) {
@@ -165,7 +165,7 @@ func TestGroupCommit(t *testing.T) {
 	trim.Trim = 5
 	s.Put(trim)
 	checkLines(t, j, "append 1/1")
-	if len(a.told) > 0 {
+	if len(a.notified) > 0 {
 		t.Fatal("durable before the sync")
 	}
 	j.hold <- struct{}{}
@@ -205,7 +205,7 @@ func TestFailureIsFinal(t *testing.T) {
 
 // TestLossReportDropsGatedMessages checks that messages built before a node learned that it lost votes are dropped
 // after the sync. A peer could otherwise receive, for example, a Prepare that reuses an old ballot.
-func TestDoubtKeepsMessagesBack(t *testing.T) {
+func TestLossReportDropsGatedMessages(t *testing.T) {
 	testcluster.CheckReleased(t)
 	j, g := newJournal(), newGroup(1)
 	s := New(j, j)
@@ -213,11 +213,11 @@ func TestDoubtKeepsMessagesBack(t *testing.T) {
 	s.Put(g.work(1, 1, "as a member"))
 	testcluster.Eventually(t, "the first append", func() bool { return j.count() == 1 })
 	g.mu.Lock()
-	g.doubts++
+	g.lossReports++
 	g.mu.Unlock()
 	j.hold <- struct{}{}
 	after := g.work(2, 2, "as a suspect")
-	after.Doubts = 1
+	after.LossReports = 1
 	s.Put(after)
 	j.hold <- struct{}{}
 	s.Close()
@@ -235,9 +235,9 @@ func TestFullDisk(t *testing.T) {
 	p := s.Steps()
 	s.Put(a.work(1, 1, "a"))
 	s.Put(b.work(2, 1, "b"))
-	healed := a.work(0, 0, "")
-	healed.Suspect, healed.Healed = "a sector is gone", true
-	s.Put(healed)
+	recovered := a.work(0, 0, "")
+	recovered.RecoveryReason, recovered.Recovered = "a sector is gone", true
+	s.Put(recovered)
 	if !p.WriteDue() || p.SyncDue() {
 		t.Error("no write is due")
 	}
@@ -250,10 +250,10 @@ func TestFullDisk(t *testing.T) {
 	}
 	text := "wait: " + full.Error()
 	checkLines(t, j, "append 1/1", "append 2/2", text, "append 2/2", "sync", "send a", "send b", "mark suspect", text, "mark suspect", "clear suspect")
-	j.suspect = true
-	healed = b.work(0, 0, "")
-	healed.Healed = true
-	s.Put(healed)
+	j.recovering = true
+	recovered = b.work(0, 0, "")
+	recovered.Recovered = true
+	s.Put(recovered)
 	if err := errors.Join(p.Write(), p.Sync()); err != nil {
 		t.Fatal(err)
 	}

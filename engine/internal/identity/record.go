@@ -27,17 +27,17 @@ import (
 // The "founding" line holds the cluster UUID, followed by "closed" if it is confirmed. The file is outside the log
 // directory, because builds up to 994317a reject a log directory that contains unknown files.
 type record struct {
-	founding  uint64
-	closed    bool
-	directory uint64
-	starts    uint64
-	cleared   bool // the node may vote even though its log is empty
-	doubt     string
-	met       map[wire.NodeID]meeting
+	uuid           uint64
+	confirmed      bool
+	directory      uint64
+	starts         uint64
+	cleared        bool // the node may vote even though its log is empty
+	recoveryReason string
+	met            map[wire.NodeID]meeting
 }
 
 // meeting records a peer's directory ID, start count and run ID at its last accepted handshake.
-type meeting struct{ directory, starts, life uint64 }
+type meeting struct{ directory, starts, runID uint64 }
 
 const (
 	clearedLine   = "cleared"
@@ -57,19 +57,19 @@ func (r *record) meet(id wire.NodeID, m meeting) {
 func (r *record) encode() []byte {
 	var b strings.Builder
 	state := "open"
-	if r.closed {
+	if r.confirmed {
 		state = "closed"
 	}
-	fmt.Fprintf(&b, "paxbench-standing %d\nfounding %016x %s\ndirectory %016x\nstarts %d\n", recordVersion, r.founding, state, r.directory, r.starts)
+	fmt.Fprintf(&b, "paxbench-standing %d\nfounding %016x %s\ndirectory %016x\nstarts %d\n", recordVersion, r.uuid, state, r.directory, r.starts)
 	if r.cleared {
 		b.WriteString(clearedLine + "\n")
 	}
-	if r.doubt != "" {
-		fmt.Fprintf(&b, "doubt %s\n", strings.Join(strings.Fields(r.doubt), " "))
+	if r.recoveryReason != "" {
+		fmt.Fprintf(&b, "doubt %s\n", strings.Join(strings.Fields(r.recoveryReason), " "))
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.met)) {
 		m := r.met[id]
-		fmt.Fprintf(&b, "met %d %016x %d %016x\n", id, m.directory, m.starts, m.life)
+		fmt.Fprintf(&b, "met %d %016x %d %016x\n", id, m.directory, m.starts, m.runID)
 	}
 	fmt.Fprintf(&b, "crc32c %08x\n", crc32.Checksum([]byte(b.String()), wire.Castagnoli))
 	return []byte(b.String())
@@ -114,8 +114,8 @@ func parse(p []byte) (r record, err error) {
 		switch word {
 		case "founding":
 			var state string
-			fmt.Sscanf(rest, "%x %s", &r.founding, &state)
-			r.closed = state == "closed"
+			fmt.Sscanf(rest, "%x %s", &r.uuid, &state)
+			r.confirmed = state == "closed"
 		case "directory":
 			fmt.Sscanf(rest, "%x", &r.directory)
 		case "starts":
@@ -123,11 +123,11 @@ func parse(p []byte) (r record, err error) {
 		case "cleared":
 			r.cleared = true
 		case "doubt":
-			r.doubt = rest
+			r.recoveryReason = rest
 		case "met":
 			var id wire.NodeID
 			var m meeting
-			fmt.Sscanf(rest, "%d %x %d %x", &id, &m.directory, &m.starts, &m.life)
+			fmt.Sscanf(rest, "%d %x %d %x", &id, &m.directory, &m.starts, &m.runID)
 			r.meet(id, m)
 		}
 	}

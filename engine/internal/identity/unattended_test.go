@@ -8,12 +8,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-func unattended(c *Config) { c.Founders = []wire.NodeID{1, 2, 3} }
+func unattended(c *Config) { c.InitialMembers = []wire.NodeID{1, 2, 3} }
 
 // TestUnattendedBootstrap checks that unattended nodes bootstrap a cluster once all initial members are up, and not
 // before, since a missing member might have data.
-func TestUnattendedFounding(t *testing.T) {
-	w := newTown(t)
+func TestUnattendedBootstrap(t *testing.T) {
+	w := newTestNet(t)
 	a, b := w.start("a", 1, nil, unattended), w.start("b", 2, nil, unattended)
 	w.meet(a, b)
 	w.together(a, b, false)
@@ -24,9 +24,9 @@ func TestUnattendedFounding(t *testing.T) {
 	w.meet(a, b, c)
 	w.together(a, b, true)
 	w.together(b, c, true)
-	w.found(a, b, c)
-	if len(a.doubts)+len(b.doubts)+len(c.doubts) > 0 {
-		t.Error(a.doubts, b.doubts, c.doubts)
+	w.bootstrap(a, b, c)
+	if len(a.recoveries)+len(b.recoveries)+len(c.recoveries) > 0 {
+		t.Error(a.recoveries, b.recoveries, c.recoveries)
 	}
 	b = w.start("b", 2, b.disk, unattended) // restart with the same settings
 	b.Voted()
@@ -35,12 +35,12 @@ func TestUnattendedFounding(t *testing.T) {
 
 // TestUnattendedAfterLoss checks that unattended members that lost their directories never vote as new nodes.
 func TestUnattendedAfterLoss(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b, _ := w.three()
 	c := w.start("c", 3, nil, unattended)
 	w.meet(a, b, c)
-	if len(c.doubts) != 1 {
-		t.Errorf("of one that is lost: doubts %q", c.doubts)
+	if len(c.recoveries) != 1 {
+		t.Errorf("of one that is lost: doubts %q", c.recoveries)
 	}
 	w.together(a, c, true) // the node may connect in order to recover
 
@@ -50,7 +50,7 @@ func TestUnattendedAfterLoss(t *testing.T) {
 	w.together(b, c, false) // otherwise they would bootstrap a cluster without node 1's data
 
 	c = w.start("c", 3, nil, unattended)
-	if err := c.Judge(1, transport.Standing{}); err != nil || len(c.doubts) != 1 || !strings.Contains(c.doubts[0], "does not tell") {
-		t.Errorf("beside an older build: %v, doubts %q", err, c.doubts)
+	if err := c.Check(1, transport.Standing{}); err != nil || len(c.recoveries) != 1 || !strings.Contains(c.recoveries[0], "does not tell") {
+		t.Errorf("beside an older build: %v, doubts %q", err, c.recoveries)
 	}
 }

@@ -56,7 +56,7 @@ func (k *Keeper) retained() int64 {
 // replaceable reports whether a snapshot taken now would replace a damaged one. The new snapshot must be at the damaged
 // one's slot or later, or the damaged one would still be the newest at the next start.
 func (k *Keeper) replaceable(applied wire.Slot) bool {
-	slot := wire.Slot(k.rotten.Load())
+	slot := wire.Slot(k.damaged.Load())
 	return slot > 0 && applied >= slot
 }
 

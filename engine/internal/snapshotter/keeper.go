@@ -37,8 +37,8 @@ type Config struct {
 
 	// ChunkItems and ChunkBytes bound the received chunks waiting to be written. Excess chunks are dropped and
 	// retransmitted.
-	PieceItems int
-	PieceBytes int
+	ChunkItems int
+	ChunkBytes int
 
 	Log *slog.Logger
 }
@@ -71,10 +71,10 @@ type Keeper struct {
 	steps *Steps // set only in a simulation
 	sends sends
 
-	busy   chan struct{} // holds a token while a snapshot is being written or restored
-	newest atomic.Uint64 // slot of the newest snapshot on the disk
-	size   atomic.Int64  // size of the last snapshot written or restored
-	rotten atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
+	busy    chan struct{} // holds a token while a snapshot is being written or restored
+	newest  atomic.Uint64 // slot of the newest snapshot on the disk
+	size    atomic.Int64  // size of the last snapshot written or restored
+	damaged atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
 
 	failed atomic.Bool            // the last snapshot failed and has not been retried
 	fault  atomic.Pointer[string] // error text of the last snapshot, or nil if it succeeded
@@ -117,8 +117,8 @@ func (k *Keeper) Latest() (*snapshot.File, error) {
 		if !errors.As(r, &e) || plant.Is(plant.RottenSnapshotKept) {
 			continue
 		}
-		if _, slot, ok := snapshot.ParseName(filepath.Base(e.File)); ok && uint64(slot) > k.rotten.Load() {
-			k.rotten.Store(uint64(slot))
+		if _, slot, ok := snapshot.ParseName(filepath.Base(e.File)); ok && uint64(slot) > k.damaged.Load() {
+			k.damaged.Store(uint64(slot))
 		}
 	}
 	return f, err
@@ -126,14 +126,14 @@ func (k *Keeper) Latest() (*snapshot.File, error) {
 
 // Recovered records that the group starts from the snapshot at slot s, or from the log alone if s is 0. It removes
 // files left by a crash. Set intact if no snapshot was rejected.
-func (k *Keeper) Recovered(s wire.Slot, whole bool) error {
+func (k *Keeper) Recovered(s wire.Slot, intact bool) error {
 	if err := snapshot.Clean(k.c.FS, k.c.Dir, k.c.Group, s); err != nil {
 		return err
 	}
 	// A crash may have happened between writing the newest snapshot and removing old ones, and an idle group would
 	// never clean them up. If any snapshot is damaged, remove nothing until it is replaced, because an older one may be
 	// the only valid one.
-	if s > 0 && whole {
+	if s > 0 && intact {
 		if err := snapshot.KeepNewest(k.c.FS, k.c.Dir, k.c.Group, Kept); err != nil {
 			return err
 		}

@@ -58,7 +58,7 @@ func newKeeper(t *testing.T) (*Keeper, *host, *Steps) {
 	h := &host{now: 1, stopping: make(chan struct{})}
 	k := New(Config{
 		Dir: t.TempDir(), Cluster: 77, Group: 1, SizeMax: 1 << 30, Every: 1000, EveryMax: 4000, Retain: 1000, PinMax: 4000,
-		PieceItems: 64, PieceBytes: 4 << 20, Log: slog.New(slog.DiscardHandler),
+		ChunkItems: 64, ChunkBytes: 4 << 20, Log: slog.New(slog.DiscardHandler),
 	}, h)
 	p := k.Steps()
 	k.Receiver()

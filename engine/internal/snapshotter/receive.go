@@ -49,7 +49,7 @@ const (
 func (k *Keeper) Receiver() *Receiver {
 	c := &k.c
 	r := &Receiver{
-		k: k, box: batching.NewMailbox[*wire.Buffer](c.PieceItems, c.PieceBytes), done: make(chan struct{}),
+		k: k, box: batching.NewMailbox[*wire.Buffer](c.ChunkItems, c.ChunkBytes), done: make(chan struct{}),
 		parts: snapshot.NewReceiver(snapshot.ReceiverConfig{
 			FS: c.FS, Dir: c.Dir, Cluster: c.Cluster, Group: c.Group, Have: k.Newest(), TotalMax: c.SizeMax,
 		}),
@@ -76,7 +76,7 @@ func (r *Receiver) Run() {
 		frames = r.box.Swap(frames)
 		for _, f := range frames {
 			if !r.k.stopping() { // shutdown may have timed out and released the directory
-				r.piece(f)
+				r.chunk(f)
 			}
 			f.Release()
 		}
@@ -103,7 +103,7 @@ func (r *Receiver) drop() {
 }
 
 // chunk writes and acknowledges one chunk. After the last chunk, it installs the snapshot.
-func (r *Receiver) piece(f *wire.Buffer) {
+func (r *Receiver) chunk(f *wire.Buffer) {
 	k := r.k
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {

@@ -23,7 +23,7 @@ const (
 
 	// restartsMax is how many times a sender restarts from the first byte before it gives up. The next transfer then
 	// picks the newest snapshot that is still valid.
-	anewMax = 10
+	restartsMax = 10
 
 	// grace is how long a finished transfer keeps the log from being trimmed past its snapshot. It gives the receiver
 	// time to restore the snapshot and fetch the following slots.
@@ -48,12 +48,12 @@ type send struct {
 	ended int64 // Host.Now when over was set
 
 	// The remaining fields are owned by the sending goroutine.
-	file  *snapshot.Sender // nil until the file is opened
-	buf   []byte
-	began int64 // Host.Now at the start of the transfer
-	heard int64 // Host.Now at the last acknowledgement
-	quiet bool  // no acknowledgement has arrived since the last retry check
-	anew  int   // number of restarts from the first byte
+	file     *snapshot.Sender // nil until the file is opened
+	buf      []byte
+	began    int64 // Host.Now at the start of the transfer
+	heard    int64 // Host.Now at the last acknowledgement
+	quiet    bool  // no acknowledgement has arrived since the last retry check
+	restarts int   // number of restarts from the first byte
 }
 
 // Ack reports that a peer has received all bytes before Offset.
@@ -201,10 +201,10 @@ func (k *Keeper) retry(x *send) error {
 	if x.quiet {
 		x.file.Retry()
 		if x.file.Acked() == 0 {
-			x.anew++
+			x.restarts++
 		}
 	}
-	if x.anew > anewMax { // the file may have been corrupted since it was verified
+	if x.restarts > restartsMax { // the file may have been corrupted since it was verified
 		return fmt.Errorf("engine: node %d refuses the snapshot again and again", x.peer)
 	}
 	x.quiet = true

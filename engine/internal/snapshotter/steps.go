@@ -15,7 +15,7 @@ func (k *Keeper) Steps() *Steps {
 }
 
 // Chunks returns the number and total size of the chunks waiting to be written.
-func (p *Steps) Pieces() (items, bytes int) { return p.r.box.Len() }
+func (p *Steps) Chunks() (items, bytes int) { return p.r.box.Len() }
 
 // ReceiveDue reports whether a chunk is ready to be handled. It is false while a local snapshot is being written.
 func (p *Steps) ReceiveDue() bool {
@@ -30,7 +30,7 @@ func (p *Steps) Receive() {
 	}
 	for _, f := range p.r.box.Swap(nil) {
 		if !p.k.stopping() && !p.k.Busy() {
-			p.r.piece(f)
+			p.r.chunk(f)
 		}
 		f.Release()
 	}

@@ -11,12 +11,12 @@ import (
 
 // Job is a snapshot being written. A group has at most one at a time.
 type Job struct {
-	k      *Keeper
-	meta   snapshot.Meta
-	body   Body
-	trim   wire.Slot // trim point for the log once the snapshot is durable, or 0
-	rotten uint64    // slot of the damaged snapshot that this one replaces, or 0
-	all    bool      // trim the log all the way to the snapshot's slot
+	k       *Keeper
+	meta    snapshot.Meta
+	body    Body
+	trim    wire.Slot // trim point for the log once the snapshot is durable, or 0
+	damaged uint64    // slot of the damaged snapshot that this one replaces, or 0
+	all     bool      // trim the log all the way to the snapshot's slot
 }
 
 // Body is a point-in-time view of the state. Release is called exactly once, even after an error.
@@ -36,7 +36,7 @@ func (k *Keeper) Begin() *Job {
 	default:
 		return nil // retried after the next slot
 	}
-	j := &Job{k: k, rotten: k.rotten.Swap(0), trim: k.marks.taken(k.retained()), all: k.all}
+	j := &Job{k: k, damaged: k.damaged.Swap(0), trim: k.marks.taken(k.retained()), all: k.all}
 	k.all = false
 	if plant.Is(plant.TrimBeforeSnapshot) && j.trim > 0 {
 		k.host.Trim(j.trim)
@@ -107,8 +107,8 @@ func (j *Job) run() {
 // consecutive failures is logged.
 func (j *Job) fail(err error) {
 	k := j.k
-	if j.rotten > 0 {
-		k.rotten.Store(j.rotten)
+	if j.damaged > 0 {
+		k.damaged.Store(j.damaged)
 	}
 	why := err.Error()
 	if k.fault.Swap(&why) == nil {

@@ -41,7 +41,7 @@ func sizeAfter(t *testing.T, name string, stat func() (fs.FileInfo, error)) int6
 
 // TestFileInUseIsNotTruncated checks that InSteps does not truncate a file that is open elsewhere, has another hard
 // link, or is the target of the removed symlink.
-func TestOthersKeepTheWholeFile(t *testing.T) {
+func TestFileInUseIsNotTruncated(t *testing.T) {
 	name := largeFile(t)
 	f, err := os.Open(name)
 	must(t, err)

@@ -11,24 +11,24 @@ import (
 )
 
 // testNet simulates handshakes between nodes that each have their own in-memory disk.
-type town struct {
-	t      *testing.T
-	lives  uint64
-	people map[string]*person
+type testNet struct {
+	t     *testing.T
+	runs  uint64
+	nodes map[string]*testNode
 }
 
-type person struct {
-	*Book
-	id      wire.NodeID
-	disk    vfs.FS
-	members []wire.NodeID
-	doubts  []string
+type testNode struct {
+	*Registry
+	id         wire.NodeID
+	disk       vfs.FS
+	members    []wire.NodeID
+	recoveries []string
 }
 
-func newTown(t *testing.T) *town { return &town{t: t, people: map[string]*person{}} }
+func newTestNet(t *testing.T) *testNet { return &testNet{t: t, nodes: map[string]*testNode{}} }
 
 // start starts node id on a disk, a new one if disk is nil.
-func (w *town) start(name string, id wire.NodeID, disk vfs.FS, edit func(*Config)) *person {
+func (w *testNet) start(name string, id wire.NodeID, disk vfs.FS, edit func(*Config)) *testNode {
 	w.t.Helper()
 	fresh := disk == nil
 	if fresh {
@@ -37,34 +37,34 @@ func (w *town) start(name string, id wire.NodeID, disk vfs.FS, edit func(*Config
 			w.t.Fatal(err)
 		}
 	}
-	w.lives++
-	p := &person{id: id, disk: disk, members: []wire.NodeID{1, 2, 3}}
+	w.runs++
+	p := &testNode{id: id, disk: disk, members: []wire.NodeID{1, 2, 3}}
 	c := Config{
-		Node: id, Heals: 2, FS: disk, File: "data/standing",
-		Member: func(id wire.NodeID) bool { return id <= 3 },
-		Doubt:  func(why string) { p.doubts = append(p.doubts, why) },
+		Node: id, RecoveryQuorum: 2, FS: disk, File: "data/standing",
+		Member:        func(id wire.NodeID) bool { return id <= 3 },
+		StartRecovery: func(why string) { p.recoveries = append(p.recoveries, why) },
 	}
 	if edit != nil {
 		edit(&c)
 	}
-	b, err := Open(c, w.lives, fresh)
+	b, err := Open(c, w.runs, fresh)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	p.Book = b
-	w.people[name] = p
+	p.Registry = b
+	w.nodes[name] = p
 	return p
 }
 
 // call performs a handshake from a to b and returns each side's decision.
-func (w *town) call(a, b *person) (atA, atB error) {
-	hello := a.Tell(b.id, transport.Standing{})
-	atA = a.Judge(b.id, b.Tell(a.id, hello))
-	return atA, b.Judge(a.id, hello)
+func (w *testNet) call(a, b *testNode) (atA, atB error) {
+	hello := a.IdentityFor(b.id, transport.Standing{})
+	atA = a.Check(b.id, b.IdentityFor(a.id, hello))
+	return atA, b.Check(a.id, hello)
 }
 
 // meet repeats handshakes between all pairs of nodes until the information has spread.
-func (w *town) meet(all ...*person) {
+func (w *testNet) meet(all ...*testNode) {
 	for range 3 {
 		for _, a := range all {
 			for _, b := range all {
@@ -78,9 +78,9 @@ func (w *town) meet(all ...*person) {
 
 // together checks that handshakes between a and b succeed in both directions if want is set, and fail in both
 // otherwise.
-func (w *town) together(a, b *person, want bool) {
+func (w *testNet) together(a, b *testNode, want bool) {
 	w.t.Helper()
-	for _, pair := range [][2]*person{{a, b}, {b, a}} {
+	for _, pair := range [][2]*testNode{{a, b}, {b, a}} {
 		atCaller, atCalled := w.call(pair[0], pair[1])
 		if got := atCaller == nil && atCalled == nil; got != want {
 			w.t.Errorf("node %d calls node %d: %v, and there: %v; want them together: %v", pair[0].id, pair[1].id, atCaller, atCalled, want)
@@ -89,7 +89,7 @@ func (w *town) together(a, b *person, want bool) {
 }
 
 // bootstrap chooses and confirms a cluster UUID, as far as possible, with the first node as the leader.
-func (w *town) found(all ...*person) {
+func (w *testNet) bootstrap(all ...*testNode) {
 	w.t.Helper()
 	for range 2 {
 		w.meet(all...)
@@ -106,9 +106,9 @@ func (w *town) found(all ...*person) {
 }
 
 // three returns a bootstrapped three-node cluster with a confirmed UUID.
-func (w *town) three() (a, b, c *person) {
+func (w *testNet) three() (a, b, c *testNode) {
 	a, b, c = w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
-	w.found(a, b, c)
+	w.bootstrap(a, b, c)
 	if s := a.Own(); s.Founding == 0 || s.Flags&transport.Closed == 0 || b.Own().Founding != s.Founding {
 		w.t.Fatalf("founded: %+v, %+v", s, b.Own())
 	}
@@ -117,7 +117,7 @@ func (w *town) three() (a, b, c *person) {
 
 // TestRestart checks that a normal restart is not mistaken for an outdated copy, which would cost the node its vote.
 func TestRestart(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b, c := w.three()
 	for range 3 {
 		b = w.start("b", 2, b.disk, nil)
@@ -126,17 +126,17 @@ func TestRestart(t *testing.T) {
 		w.together(a, b, true)
 		w.together(b, c, true)
 	}
-	if len(a.doubts)+len(b.doubts)+len(c.doubts) > 0 {
-		t.Error(a.doubts, b.doubts, c.doubts)
+	if len(a.recoveries)+len(b.recoveries)+len(c.recoveries) > 0 {
+		t.Error(a.recoveries, b.recoveries, c.recoveries)
 	}
 }
 
 // TestLateMember checks that an initial member that first starts after the others have data is admitted without
 // recovery.
 func TestLateMember(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
-	w.found(a, b)
+	w.bootstrap(a, b)
 	if a.Own().Founding != 0 {
 		t.Error("a number was chosen before every member was heard of")
 	}
@@ -147,14 +147,14 @@ func TestLateMember(t *testing.T) {
 	w.meet(a, b, c)
 	w.together(a, c, true)
 	w.together(b, c, true)
-	if len(c.doubts) > 0 {
-		t.Error(c.doubts)
+	if len(c.recoveries) > 0 {
+		t.Error(c.recoveries)
 	}
 }
 
 // TestEmptiedDirectory checks that a member with a wiped directory enters recovery instead of voting as a new node.
 func TestEmptiedDirectory(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b, _ := w.three()
 	c := w.start("c", 3, nil, nil)
 	atC, atA := w.call(c, a)
@@ -162,16 +162,16 @@ func TestEmptiedDirectory(t *testing.T) {
 		t.Errorf("taken in at once: %v, %v", atC, atA)
 	}
 	w.meet(a, b, c)
-	if len(c.doubts) != 1 || !strings.Contains(c.doubts[0], "empty") {
-		t.Errorf("doubts %q", c.doubts)
+	if len(c.recoveries) != 1 || !strings.Contains(c.recoveries[0], "empty") {
+		t.Errorf("doubts %q", c.recoveries)
 	}
 	w.together(a, c, true) // a recovering node must be able to reach its peers
 	c = w.start("c", 3, c.disk, nil)
-	if c.Doubt() == "" {
+	if c.RecoveryReason() == "" {
 		t.Error("after a restart it knows of no doubt")
 	}
-	if err := c.SetSuspect(false); err != nil || c.Doubt() != "" {
-		t.Errorf("healed: %v, %q", err, c.Doubt())
+	if err := c.SetRecovering(false); err != nil || c.RecoveryReason() != "" {
+		t.Errorf("healed: %v, %q", err, c.RecoveryReason())
 	}
 	c.Voted()
 	w.meet(a, b, c)
@@ -180,12 +180,12 @@ func TestEmptiedDirectory(t *testing.T) {
 
 // TestBootstrapAgain checks that when a cluster is bootstrapped again, a node that still has its old directory is
 // rejected.
-func TestFoundedAnew(t *testing.T) {
+func TestBootstrapAgain(t *testing.T) {
 	for name, closed := range map[string]bool{"closed": true, "open": false} {
 		t.Run(name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			_, _, c := w.three()
-			c.own.closed = closed
+			c.own.confirmed = closed
 			a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
 			w.meet(a, b, c)
 			w.together(a, b, true)
@@ -198,7 +198,7 @@ func TestFoundedAnew(t *testing.T) {
 			if number == 0 || number == c.Own().Founding {
 				t.Fatalf("number %x, the old one is %x", number, c.Own().Founding)
 			}
-			for _, p := range []*person{a, b} {
+			for _, p := range []*testNode{a, b} {
 				if err := p.Learned(number, false, false); err != nil {
 					t.Fatal(err)
 				}
@@ -207,8 +207,8 @@ func TestFoundedAnew(t *testing.T) {
 			if _, at := w.call(c, a); !strings.Contains(fmt.Sprint(at), "founding number") {
 				t.Errorf("the refusal does not name the cause: %v", at)
 			}
-			if len(a.doubts)+len(b.doubts)+len(c.doubts) > 0 {
-				t.Errorf("the new members are disturbed: %q %q", a.doubts, b.doubts)
+			if len(a.recoveries)+len(b.recoveries)+len(c.recoveries) > 0 {
+				t.Errorf("the new members are disturbed: %q %q", a.recoveries, b.recoveries)
 			}
 		})
 	}
@@ -216,7 +216,7 @@ func TestFoundedAnew(t *testing.T) {
 
 // TestOlderCopy checks that a member restarted on an outdated copy of its directory enters recovery.
 func TestOlderCopy(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b, c := w.three()
 	copied := c.own
 	c = w.start("c", 3, c.disk, nil) // the node restarts after the copy was taken
@@ -227,31 +227,31 @@ func TestOlderCopy(t *testing.T) {
 	old.own.starts++ // account for the start on the copy
 	old.Voted()
 	w.call(old, a)
-	if len(old.doubts) != 1 || !strings.Contains(old.doubts[0], "older copy") {
-		t.Errorf("doubts %q", old.doubts)
+	if len(old.recoveries) != 1 || !strings.Contains(old.recoveries[0], "older copy") {
+		t.Errorf("doubts %q", old.recoveries)
 	}
 }
 
 // TestTwoClusters checks that members of two clusters with the same cluster ID reject each other.
 func TestTwoClusters(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, _, _ := w.three()
 	_, y, _ := w.three()
 	w.together(a, y, false)
-	if len(a.doubts)+len(y.doubts) > 0 {
-		t.Error(a.doubts, y.doubts)
+	if len(a.recoveries)+len(y.recoveries) > 0 {
+		t.Error(a.recoveries, y.recoveries)
 	}
 }
 
 // TestOlderBuilds checks that a build without the identity handshake is accepted until the UUID is confirmed, and that
 // no UUID is proposed while such a build is a member.
 func TestOlderBuilds(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
 	a.Voted()
 	b.Voted()
 	w.meet(a, b)
-	if err := a.Judge(3, transport.Standing{}); err != nil {
+	if err := a.Check(3, transport.Standing{}); err != nil {
 		t.Errorf("an older build is refused: %v", err)
 	}
 	if n, _ := a.Next(a.members); n != 0 {
@@ -259,11 +259,11 @@ func TestOlderBuilds(t *testing.T) {
 	}
 	c := w.start("c", 3, nil, nil) // upgraded: the node has data but had no identity file
 	c.Voted()
-	w.found(a, b, c)
+	w.bootstrap(a, b, c)
 	if a.Own().Flags&transport.Closed == 0 {
 		t.Error("not closed when every member runs the newer build")
 	}
-	if err := a.Judge(3, transport.Standing{}); err == nil {
+	if err := a.Check(3, transport.Standing{}); err == nil {
 		t.Error("the older build is a member after the cluster was closed to it")
 	}
 }
@@ -271,20 +271,20 @@ func TestOlderBuilds(t *testing.T) {
 // TestReadReplicas checks that a build without read replica support is detected, and is rejected once the cluster has
 // read replicas.
 func TestReadReplicas(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	there := false
 	a, b, c := w.start("a", 1, nil, func(c *Config) { c.ReadReplicas = func() bool { return there } }), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
-	w.found(a, b, c)
+	w.bootstrap(a, b, c)
 	if id := a.WithoutReadReplicas(a.members); id != 0 {
 		t.Errorf("node %d is taken for an older build", id)
 	}
-	older := b.Tell(1, transport.Standing{})
+	older := b.IdentityFor(1, transport.Standing{})
 	older.Flags &^= transport.ReadReplicas
-	if err := a.Judge(2, older); err != nil || a.WithoutReadReplicas(a.members) != 2 {
+	if err := a.Check(2, older); err != nil || a.WithoutReadReplicas(a.members) != 2 {
 		t.Errorf("an older build, without read replicas: %v, node %d", err, a.WithoutReadReplicas(a.members))
 	}
 	there = true
-	if err := a.Judge(2, older); err == nil || !strings.Contains(err.Error(), "knows no read replicas") {
+	if err := a.Check(2, older); err == nil || !strings.Contains(err.Error(), "knows no read replicas") {
 		t.Errorf("an older build, with read replicas: %v", err)
 	}
 	w.together(a, c, true)
@@ -293,14 +293,14 @@ func TestReadReplicas(t *testing.T) {
 // TestLearnsNumberFromPeers checks that a member that missed the cluster UUID in the log adopts it from its peers
 // instead of being rejected.
 func TestLearnsNumberFromPeers(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
-	for _, p := range []*person{a, b, c} {
+	for _, p := range []*testNode{a, b, c} {
 		p.Voted()
 	}
 	w.meet(a, b, c)
 	number, _ := a.Next(a.members)
-	for _, p := range []*person{a, b} {
+	for _, p := range []*testNode{a, b} {
 		if err := p.Learned(number, false, false); err != nil {
 			t.Fatal(err)
 		}
@@ -318,7 +318,7 @@ func TestLearnsNumberFromPeers(t *testing.T) {
 // TestEmptiedDirectoryOfJoined checks that a node that joined and became a voter cannot join again under the same ID
 // with an empty directory.
 func TestEmptiedDirectoryOfJoined(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, _, _ := w.three()
 	joins := func(c *Config) { c.Joining = true }
 	d := w.start("d", 4, nil, joins)
@@ -336,7 +336,7 @@ func TestEmptiedDirectoryOfJoined(t *testing.T) {
 
 // TestFile checks that Open rejects an identity file that is corrupt, truncated or from a newer build.
 func TestFile(t *testing.T) {
-	w := newTown(t)
+	w := newTestNet(t)
 	a, _, _ := w.three()
 	p, err := vfs.ReadSmall(a.disk, "data/standing", recordMax)
 	if err != nil {
@@ -358,8 +358,8 @@ func TestFile(t *testing.T) {
 
 // TestRecoveredClusterKeepsNewUUID checks that a cluster created from an old cluster's log keeps its new UUID when it
 // replays the old one after a restart.
-func TestFoundedFromLog(t *testing.T) {
-	w := newTown(t)
+func TestRecoveredClusterKeepsNewUUID(t *testing.T) {
+	w := newTestNet(t)
 	a := w.start("a", 1, nil, nil)
 	const old, now = wire.FoundingMin + 1, wire.FoundingMin + 2
 	for range 2 {
@@ -377,11 +377,11 @@ func TestFoundedFromLog(t *testing.T) {
 
 // TestRecoveredCopyStaysRecovered checks that a node that has recovered on an outdated copy is not sent into recovery
 // again by a peer that was down and remembers a later start. There might then be too few nodes left to recover from.
-func TestHealedCopyStaysHealed(t *testing.T) {
-	w := newTown(t)
+func TestRecoveredCopyStaysRecovered(t *testing.T) {
+	w := newTestNet(t)
 	a, away, c := w.three()
 	copied := c.disk.(*vfs.Mem).Clone()
-	start := func(disk vfs.FS) *person {
+	start := func(disk vfs.FS) *testNode {
 		p := w.start("c", 3, disk, nil)
 		p.Voted()
 		return p
@@ -389,18 +389,18 @@ func TestHealedCopyStaysHealed(t *testing.T) {
 	for range 3 {
 		w.meet(a, away, start(c.disk))
 	}
-	healed := start(copied.Clone())
-	w.meet(a, healed)
-	if err := healed.SetSuspect(false); err != nil {
+	recovered := start(copied.Clone())
+	w.meet(a, recovered)
+	if err := recovered.SetRecovering(false); err != nil {
 		t.Fatal(err)
 	}
-	w.together(healed, away, true)
-	if len(healed.doubts) != 1 {
-		t.Errorf("doubts %q, want only the first", healed.doubts)
+	w.together(recovered, away, true)
+	if len(recovered.recoveries) != 1 {
+		t.Errorf("doubts %q, want only the first", recovered.recoveries)
 	}
-	for _, peer := range []*person{a, away} {
+	for _, peer := range []*testNode{a, away} {
 		again := start(copied.Clone())
-		if w.call(again, peer); len(again.doubts) != 1 {
+		if w.call(again, peer); len(again.recoveries) != 1 {
 			t.Errorf("the copy is put back once more, and node %d does not notice", peer.id)
 		}
 	}

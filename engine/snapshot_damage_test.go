@@ -15,7 +15,7 @@ import (
 
 // damageSnapshots flips a bit in each of a node's newest count snapshots, and returns the slot of the oldest one
 // damaged.
-func (c *cluster) rotSnapshots(id wire.NodeID, count int) (slot wire.Slot) {
+func (c *cluster) damageSnapshots(id wire.NodeID, count int) (slot wire.Slot) {
 	c.T.Helper()
 	dir := filepath.Join(c.Dir, fmt.Sprint(id), "snap")
 	for range count {
@@ -41,16 +41,16 @@ func (c *cluster) rotSnapshots(id wire.NodeID, count int) (slot wire.Slot) {
 
 // TestDamagedSnapshotsAreReplaced checks that an idle group replaces damaged snapshots. No snapshot would otherwise
 // become due, and a follower that needs one would wait forever.
-func TestRottenSnapshotsAreReplaced(t *testing.T) {
+func TestDamagedSnapshotsAreReplaced(t *testing.T) {
 	testcluster.Long(t)
-	c, installed := idleRot(t)
+	c, installed := idleWithDamage(t)
 	c.equal(1)
 	eventually(t, "a snapshot is installed", installed)
 }
 
 // idleWithDamage damages all snapshots of an idle cluster and then starts a follower that needs one. installed reports
 // whether the follower has installed a snapshot.
-func idleRot(t *testing.T) (c *cluster, installed func() bool) {
+func idleWithDamage(t *testing.T) (c *cluster, installed func() bool) {
 	c = newCluster(t, 3, false, smallSnapshots)
 	c.propose("before")
 	leader := c.leader()
@@ -62,7 +62,7 @@ func idleRot(t *testing.T) (c *cluster, installed func() bool) {
 	c.equal(1)
 	for id, n := range c.Nodes {
 		eventually(t, "snapshots rest", func() bool { return !n.Group(1).snapshots.Busy() })
-		c.rotSnapshots(id, snapshotter.Kept)
+		c.damageSnapshots(id, snapshotter.Kept)
 	}
 	n := c.Start(away)
 	return c, func() bool { return n.Group(1).Metrics().SnapInstalls > 0 }
@@ -70,7 +70,7 @@ func idleRot(t *testing.T) (c *cluster, installed func() bool) {
 
 // TestDamagedSnapshotIsReplacedAfterStart checks that a node that had to start from an older snapshot writes a new one,
 // even if it is idle.
-func TestRottenSnapshotIsReplacedAfterStart(t *testing.T) {
+func TestDamagedSnapshotIsReplacedAfterStart(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
@@ -78,11 +78,11 @@ func TestRottenSnapshotIsReplacedAfterStart(t *testing.T) {
 	})
 	c.fill(c.Nodes[1], 6)
 	c.Stop(1)
-	rotten := c.rotSnapshots(1, 1)
+	damagedSlot := c.damageSnapshots(1, 1)
 	c.Start(1)
 	dir := filepath.Join(c.Dir, "1", "snap")
 	eventually(t, "a good snapshot instead", func() bool {
 		f, err := snapshot.Latest(nil, dir, 77, 1)
-		return err == nil && f.Meta.Slot >= rotten && len(f.Refused) == 0
+		return err == nil && f.Meta.Slot >= damagedSlot && len(f.Refused) == 0
 	})
 }

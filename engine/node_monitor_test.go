@@ -10,7 +10,7 @@ import (
 )
 
 // quiescentCluster is a simulated cluster with one group per node, each led by that node. Time advances only in run.
-type restingCluster struct {
+type quiescentCluster struct {
 	t     *testing.T
 	nodes []*Driver // indexed by node ID - 1
 	now   int64
@@ -18,13 +18,13 @@ type restingCluster struct {
 }
 
 // directLink is a transport that delivers frames synchronously.
-type restingLink struct {
+type directLink struct {
 	silent
-	c    *restingCluster
+	c    *quiescentCluster
 	from wire.NodeID
 }
 
-func (l restingLink) Send(to wire.NodeID, f *wire.Buffer) bool {
+func (l directLink) Send(to wire.NodeID, f *wire.Buffer) bool {
 	if int(to) > len(l.c.nodes) || to == l.c.cut || l.from == l.c.cut {
 		return l.silent.Send(to, f)
 	}
@@ -33,14 +33,14 @@ func (l restingLink) Send(to wire.NodeID, f *wire.Buffer) bool {
 }
 
 // newQuiescentCluster returns a four-node cluster in which node 2 leads group 2 and its followers are quiescent.
-func newRestingCluster(t *testing.T, logBytesMax int64) *restingCluster {
-	c := &restingCluster{t: t}
+func newQuiescentCluster(t *testing.T, logBytesMax int64) *quiescentCluster {
+	c := &quiescentCluster{t: t}
 	clock := func() int64 { return c.now }
 	members := map[wire.NodeID]string{1: "node-1", 2: "node-2", 3: "node-3", 4: "node-4"}
 	for id := wire.NodeID(1); int(id) <= len(members); id++ {
 		d, err := NewDriver(Config{
 			Node: id, Cluster: 77, Members: members, Groups: len(members), Dir: t.TempDir(), Bootstrap: true, NewStateMachine: newTally,
-			Transport: restingLink{c: c, from: id}, FS: vfs.NewMem(), SegmentBytes: 1 << 20,
+			Transport: directLink{c: c, from: id}, FS: vfs.NewMem(), SegmentBytes: 1 << 20,
 		}, DriverConfig{
 			Now: clock, Clock: clock, Salt: func() uint64 { return 1 }, Event: func(wire.GroupID, paxos.Event) {},
 			Core:   func(pc *paxos.Config) { pc.Seed, pc.LogBytesMax = uint64(id), logBytesMax },
@@ -64,10 +64,10 @@ func newRestingCluster(t *testing.T, logBytesMax int64) *restingCluster {
 }
 
 // replica returns a node's replica of group 2.
-func (c *restingCluster) replica(id wire.NodeID) *GroupDriver { return c.nodes[id-1].Groups()[1] }
+func (c *quiescentCluster) replica(id wire.NodeID) *GroupDriver { return c.nodes[id-1].Groups()[1] }
 
 // leader returns the node that leads group 2, or 0 if there is none.
-func (c *restingCluster) leader() wire.NodeID {
+func (c *quiescentCluster) leader() wire.NodeID {
 	for _, d := range c.nodes {
 		if id := d.n.c.Node; c.replica(id).Status().Role == paxos.Leader {
 			return id
@@ -78,7 +78,7 @@ func (c *restingCluster) leader() wire.NodeID {
 
 // run advances time by the given number of ticks. After each tick, the nodes do all pending work except writing
 // snapshots.
-func (c *restingCluster) run(ticks int) {
+func (c *quiescentCluster) run(ticks int) {
 	for range ticks {
 		c.now += int64(10 * time.Millisecond)
 		for tick, busy := true, true; busy; tick = false {
@@ -107,7 +107,7 @@ func (c *restingCluster) run(ticks int) {
 }
 
 // remove removes a member of group 2.
-func (c *restingCluster) remove(id wire.NodeID) {
+func (c *quiescentCluster) remove(id wire.NodeID) {
 	outcome := ErrUnknown
 	if err := c.replica(2).ChangeMembers(paxos.Change{Remove: id}, func(err error) { outcome = err }); err != nil {
 		c.t.Fatal(err)
@@ -118,27 +118,27 @@ func (c *restingCluster) remove(id wire.NodeID) {
 }
 
 // deliver gives a message of group 2 to a node.
-func (c *restingCluster) deliver(to wire.NodeID, m wire.Message) {
+func (c *quiescentCluster) deliver(to wire.NodeID, m wire.Message) {
 	m.Group = 2
 	c.nodes[to-1].n.receive(m.From, m.Encode(77))
 }
 
 // trim trims all applied slots from a node's log, as a snapshot would.
-func (c *restingCluster) trim(id wire.NodeID) {
+func (c *quiescentCluster) trim(id wire.NodeID) {
 	r := c.replica(id)
 	r.g.mailbox.PutUrgent(event{kind: eventTrim, slot: r.Digest().Applied})
 }
 
 // TestQuiescentFollowersReplaceLeaderOnLiveNode checks that quiescent followers elect a new leader when the old one
 // steps down but its node stays up. The failure detector cannot notice this case, because it watches only nodes.
-func TestRestingFollowersReplaceLeaderOnLiveNode(t *testing.T) {
-	for name, end := range map[string]func(*restingCluster){
-		"removed": func(c *restingCluster) { c.remove(2) },
-		"suspect": func(c *restingCluster) {
+func TestQuiescentFollowersReplaceLeaderOnLiveNode(t *testing.T) {
+	for name, end := range map[string]func(*quiescentCluster){
+		"removed": func(c *quiescentCluster) { c.remove(2) },
+		"suspect": func(c *quiescentCluster) {
 			c.remove(4) // a membership change makes recovery impossible
-			c.replica(2).g.mailbox.PutUrgent(event{kind: eventDoubt, why: "a test says so"})
+			c.replica(2).g.mailbox.PutUrgent(event{kind: eventVotesLost, why: "a test says so"})
 		},
-		"in a dispute": func(c *restingCluster) {
+		"in a dispute": func(c *quiescentCluster) {
 			for _, id := range []wire.NodeID{1, 3, 4} {
 				// trimming discards the log checksums needed to settle the divergence
 				c.trim(id)
@@ -148,7 +148,7 @@ func TestRestingFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newRestingCluster(t, 0)
+			c := newQuiescentCluster(t, 0)
 			end(c)
 			c.run(300)
 			if id := c.leader(); id == 0 || id == 2 {
@@ -161,8 +161,8 @@ func TestRestingFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 // TestQuiescentFollowerAsksMajorityAboutChecksums checks that a quiescent follower notices that the cluster UUID is
 // confirmed, which enables checksum comparison with a majority. Otherwise one wrong checksum from the leader would make
 // it stop voting.
-func TestRestingFollowerAsksMajorityAboutSums(t *testing.T) {
-	c := newRestingCluster(t, 0)
+func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
+	c := newQuiescentCluster(t, 0)
 	closing := wire.GetCopy(wire.AppendFounding(nil, wire.FoundingMin, wire.FoundingClosed))
 	if err := c.replica(2).Group().ProposeBlock(closing, CompletionFunc(func(*Result) {})); err != nil {
 		t.Fatal(err)
@@ -178,10 +178,10 @@ func TestRestingFollowerAsksMajorityAboutSums(t *testing.T) {
 
 // TestQuiescentReplicaReportsFullLog checks that an idle replica's status shows a full log, and clears it again after a
 // trim.
-func TestRestingReplicaReportsFullLog(t *testing.T) {
+func TestQuiescentReplicaReportsFullLog(t *testing.T) {
 	const room = 4 << 10
-	c := newRestingCluster(t, room)
-	if err := c.replica(2).Group().Go(make([]byte, 2*room), &question{done: make(chan struct{})}); err != nil {
+	c := newQuiescentCluster(t, room)
+	if err := c.replica(2).Group().Go(make([]byte, 2*room), &queryCall{done: make(chan struct{})}); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []int{1, 0} {
@@ -198,10 +198,10 @@ func TestRestingReplicaReportsFullLog(t *testing.T) {
 // TestQuiescentLeaderTransfersToPreferred checks that a leader quiesces while it waits to transfer leadership to the
 // preferred leader, and still makes the transfer. Quiescent time must count as elapsed, or the backoff would grow with
 // every round.
-func TestRestingLeaderHandsOverToFavourite(t *testing.T) {
-	c := newRestingCluster(t, 0)
+func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
+	c := newQuiescentCluster(t, 0)
 	for round := range 4 {
-		c.replica(2).g.mailbox.PutUrgent(event{kind: eventTransfer, peer: 3, told: func(err error) {
+		c.replica(2).g.mailbox.PutUrgent(event{kind: eventTransfer, peer: 3, onTransfer: func(err error) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -218,8 +218,8 @@ func TestRestingLeaderHandsOverToFavourite(t *testing.T) {
 
 // TestQuiescentFollowersReplacePreferredSoon checks that followers that have been quiescent since startup promptly
 // replace a failed preferred leader. Nodes that believe they have just started would leave the election to that leader.
-func TestRestingFollowersReplaceFavouriteSoon(t *testing.T) {
-	c := newRestingCluster(t, 0)
+func TestQuiescentFollowersReplacePreferredSoon(t *testing.T) {
+	c := newQuiescentCluster(t, 0)
 	c.cut = 2
 	c.run(60) // the longest election timeout
 	if leader := c.replica(1).Status().Leader; leader == 0 || leader == 2 {

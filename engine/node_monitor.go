@@ -23,48 +23,48 @@ import (
 //   - It wakes the affected groups when a peer fails or comes back.
 //   - It delivers ticks to the active groups, a limited number at a time. Otherwise thousands of simultaneous elections
 //     would overload the node and none would finish.
-type watcher struct {
-	on    bool // the node has more than one group
-	rests bool // groups may quiesce: needs multi mode, and no leases since they need heartbeats
+type monitor struct {
+	on         bool // the node has more than one group
+	canQuiesce bool // groups may quiesce: needs multi mode, and no leases since they need heartbeats
 
-	mu     sync.Mutex                  // serializes additions to all
-	all    atomic.Pointer[[]*attendee] // every peer that has ever sent a frame
-	up     atomic.Pointer[[]wire.NodeID]
-	beacon atomic.Uint32 // ID of the beacon group, or 0 if this node leads no group
-	closed atomic.Bool   // the cluster UUID is confirmed, and each leader must record that in its group
+	mu            sync.Mutex                      // serializes additions to all
+	all           atomic.Pointer[[]*peerLiveness] // every peer that has ever sent a frame
+	up            atomic.Pointer[[]wire.NodeID]
+	beacon        atomic.Uint32 // ID of the beacon group, or 0 if this node leads no group
+	uuidConfirmed atomic.Bool   // the cluster UUID is confirmed, and each leader must record that in its group
 
 	awake  []atomic.Uint64 // bitmap of the active groups, indexed by ID - 1; written by the loops
 	ticks  uint64
 	cursor int // index of the next group to get a round-robin tick
-	led    [2]lead
+	led    [2]leaderCounts
 }
 
 // peerLiveness is the failure detector's state for one peer.
-type attendee struct {
+type peerLiveness struct {
 	id    wire.NodeID
 	heard atomic.Bool // a frame has arrived since the last tick
 
 	// The remaining fields are owned by the monitor goroutine.
 	away    bool
 	silent  int    // ticks since the last frame
-	signs   int    // number of ticks in which a frame arrived
+	samples int    // number of ticks in which a frame arrived
 	longest [2]int // longest gap between frames, in ticks, in the current and the previous period
 }
 
 // trackedPeersMax bounds the number of peers that the monitor tracks. A group with an untracked member never quiesces.
-const attendeesMax = 4 * wire.NodesMax
+const trackedPeersMax = 4 * wire.NodesMax
 
-func (w *watcher) start(c *Config) {
+func (w *monitor) start(c *Config) {
 	w.on = c.Groups > 1
-	w.rests = w.on && c.Mode == paxos.ModeMulti && c.Lease == 0
+	w.canQuiesce = w.on && c.Mode == paxos.ModeMulti && c.Lease == 0
 	w.awake = make([]atomic.Uint64, (max(c.Groups, 0)+63)/64)
-	w.all.Store(&[]*attendee{})
+	w.all.Store(&[]*peerLiveness{})
 	w.up.Store(&[]wire.NodeID{})
 }
 
 // heard records that a frame has arrived from peer id.
-func (w *watcher) heard(id wire.NodeID) {
-	if !w.rests {
+func (w *monitor) heard(id wire.NodeID) {
+	if !w.canQuiesce {
 		return
 	}
 	for _, a := range *w.all.Load() {
@@ -78,8 +78,8 @@ func (w *watcher) heard(id wire.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := *w.all.Load()
-	if len(all) < attendeesMax && !slices.ContainsFunc(all, func(a *attendee) bool { return a.id == id }) {
-		a := &attendee{id: id, away: true}
+	if len(all) < trackedPeersMax && !slices.ContainsFunc(all, func(a *peerLiveness) bool { return a.id == id }) {
+		a := &peerLiveness{id: id, away: true}
 		a.heard.Store(true)
 		all = append(slices.Clone(all), a)
 		w.all.Store(&all)
@@ -87,14 +87,14 @@ func (w *watcher) heard(id wire.NodeID) {
 }
 
 // runMonitor runs the monitor until the node stops.
-func (n *Node) watchAll() {
+func (n *Node) runMonitor() {
 	ticker := time.NewTicker(n.c.Tick)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			n.watch()
-			if n.watcher.rests {
+			n.monitorTick()
+			if n.monitor.canQuiesce {
 				n.giveTicks()
 			}
 		case <-n.stopping:
@@ -104,8 +104,8 @@ func (n *Node) watchAll() {
 }
 
 // monitorTick does the monitor's work for one tick.
-func (n *Node) watch() {
-	w := &n.watcher
+func (n *Node) monitorTick() {
+	w := &n.monitor
 	if !w.on {
 		return
 	}
@@ -113,10 +113,10 @@ func (n *Node) watch() {
 	if w.ticks%vacateTicks == 0 {
 		n.vacate()
 	}
-	if !w.rests {
+	if !w.canQuiesce {
 		return
 	}
-	back, gone := n.callRoll()
+	back, gone := n.detectFailures()
 	for _, id := range back { // the peer may have missed slots while it was down
 		for _, g := range n.groups {
 			if g.ledHere() {
@@ -129,9 +129,9 @@ func (n *Node) watch() {
 			n.peerGone(id) // leaders need this too, since they may have lost their quorum
 		}
 	}
-	if !w.closed.Load() {
-		if book := n.standing.Load(); book != nil && book.Own().Flags&transport.Closed != 0 {
-			w.closed.Store(true)
+	if !w.uuidConfirmed.Load() {
+		if reg := n.registry.Load(); reg != nil && reg.Own().Flags&transport.Closed != 0 {
+			w.uuidConfirmed.Store(true)
 			for _, g := range n.groups {
 				if g.ledHere() {
 					g.nudge()
@@ -139,27 +139,27 @@ func (n *Node) watch() {
 			}
 		}
 	}
-	n.light()
-	n.remind()
+	n.pickBeacon()
+	n.wakeForBalancing()
 	if w.ticks%snapshotRetryTicks == 0 {
-		now := lead{}
+		now := leaderCounts{}
 		for _, g := range n.groups {
 			g.retrySnapshot(g.logBytes.Load(), wire.Slot(g.applied.Load()))
 			switch wire.NodeID(g.leader.Load()) {
 			case n.c.Node:
 				now.own++
 			case 0:
-				now.nobody++
+				now.leaderless++
 			}
 		}
-		w.tell(n.log, now)
+		w.logLeaders(n.log, now)
 	}
 }
 
 // Every vacateTicks, up to vacateMax groups are asked to release the oldest log segment.
 const (
 	vacateTicks = 5
-	vacateMost  = 16
+	vacateMax   = 16
 )
 
 // vacate asks the groups that still have records in the oldest log segment to take a snapshot. A quiet group would
@@ -168,11 +168,11 @@ func (n *Node) vacate() {
 	asked := 0
 	for _, id := range n.wal.Holders() {
 		g := n.Group(id)
-		if g == nil || n.c.auxiliary() || g.snapshots.Fault() != "" && n.watcher.ticks%snapshotRetryTicks != 0 {
+		if g == nil || n.c.auxiliary() || g.snapshots.Fault() != "" && n.monitor.ticks%snapshotRetryTicks != 0 {
 			continue
 		}
 		if g.vacate() {
-			if asked++; asked == vacateMost {
+			if asked++; asked == vacateMax {
 				return
 			}
 		}
@@ -180,12 +180,12 @@ func (n *Node) vacate() {
 }
 
 // leaderCounts holds the number of groups that this node leads and the number with no known leader.
-type lead struct{ own, nobody int }
+type leaderCounts struct{ own, leaderless int }
 
 // logLeaders logs the leader counts once they have changed and then stayed the same for two checks in a row.
-func (w *watcher) tell(log *slog.Logger, now lead) {
+func (w *monitor) logLeaders(log *slog.Logger, now leaderCounts) {
 	if now == w.led[0] && now != w.led[1] {
-		log.Info("leading", "groups", now.own, "without_leader", now.nobody)
+		log.Info("leading", "groups", now.own, "without_leader", now.leaderless)
 		w.led[1] = now
 	}
 	w.led[0] = now
@@ -194,12 +194,12 @@ func (w *watcher) tell(log *slog.Logger, now lead) {
 // tickedGroupsMax bounds the number of groups ticked at a time. Half of the ticks go to the active groups with the
 // lowest IDs, so that all nodes work on the same groups and their elections finish. The other half is handed out
 // round-robin.
-const ticksMost = 512
+const tickedGroupsMax = 512
 
 // giveTicks delivers a tick to the active groups. Ticks don't accumulate: a group that has not consumed its last tick
 // gets no second one.
 func (n *Node) giveTicks() {
-	w, left := &n.watcher, ticksMost/2
+	w, left := &n.monitor, tickedGroupsMax/2
 	first := 0 // index after the last low-ID group that got a tick
 	give := func(g *Group) {
 		if !g.tickDue.Swap(true) {
@@ -211,7 +211,7 @@ func (n *Node) giveTicks() {
 		give(n.groups[i])
 		first = i + 1
 	}
-	left += ticksMost / 2
+	left += tickedGroupsMax / 2
 	for i := w.next(max(first, w.cursor)); i >= 0 && left > 0; i = w.next(w.cursor) {
 		give(n.groups[i])
 		w.cursor = i + 1
@@ -222,7 +222,7 @@ func (n *Node) giveTicks() {
 }
 
 // next returns the index of the first active group at or after index i, or -1 if there is none.
-func (w *watcher) next(i int) int {
+func (w *monitor) next(i int) int {
 	for word := i / 64; word < len(w.awake); word++ {
 		b := w.awake[word].Load()
 		if word == i/64 {
@@ -236,7 +236,7 @@ func (w *watcher) next(i int) int {
 }
 
 // wake records whether a group needs ticks.
-func (w *watcher) wake(id wire.GroupID, on bool) {
+func (w *monitor) wake(id wire.GroupID, on bool) {
 	word, bit := &w.awake[(id-1)/64], uint64(1)<<((id-1)%64)
 	if on {
 		word.Or(bit)
@@ -246,8 +246,8 @@ func (w *watcher) wake(id wire.GroupID, on bool) {
 }
 
 // detectFailures returns the peers that have come back and those that have timed out since the last tick.
-func (n *Node) callRoll() (back, gone []wire.NodeID) {
-	w := &n.watcher
+func (n *Node) detectFailures() (back, gone []wire.NodeID) {
+	w := &n.monitor
 	var up []wire.NodeID
 	for _, a := range *w.all.Load() {
 		if a.heard.Swap(false) {
@@ -256,7 +256,7 @@ func (n *Node) callRoll() (back, gone []wire.NodeID) {
 			}
 			a.note(a.silent + 1)
 			a.silent = 0
-		} else if a.silent++; !a.away && a.silent >= a.patience(&n.c) {
+		} else if a.silent++; !a.away && a.silent >= a.timeout(&n.c) {
 			gone, a.away = append(gone, a.id), true
 		}
 		if !a.away {
@@ -271,11 +271,11 @@ func (n *Node) callRoll() (back, gone []wire.NodeID) {
 
 // livenessPeriod is the number of samples in one measurement period, about half a minute of heartbeats by default. Gaps
 // are forgotten after two periods.
-const attendancePeriod = 1500
+const livenessPeriod = 1500
 
 // note records a gap of the given number of ticks between two frames.
-func (a *attendee) note(ticks int) {
-	if a.signs++; a.signs%attendancePeriod == 0 {
+func (a *peerLiveness) note(ticks int) {
+	if a.samples++; a.samples%livenessPeriod == 0 {
 		a.longest[0], a.longest[1] = 0, a.longest[0]
 	}
 	a.longest[0] = max(a.longest[0], ticks)
@@ -283,18 +283,18 @@ func (a *attendee) note(ticks int) {
 
 // timeout returns the number of ticks without a frame after which the peer is considered down. Like a follower's
 // election timeout, it adapts to the observed gaps.
-func (a *attendee) patience(c *Config) int {
+func (a *peerLiveness) timeout(c *Config) int {
 	most := c.ElectionTicks + c.ElectionTicks/2
-	if c.silenceTicks == 0 || a.signs < attendancePeriod/10 {
+	if c.minElectionTicks == 0 || a.samples < livenessPeriod/10 {
 		return most
 	}
-	return min(most, max(c.silenceTicks, 4*max(a.longest[0], a.longest[1])))
+	return min(most, max(c.minElectionTicks, 4*max(a.longest[0], a.longest[1])))
 }
 
 // pickBeacon keeps one of the groups that this node leads active, so that its heartbeats show the peers that the node
 // is up.
-func (n *Node) light() {
-	w := &n.watcher
+func (n *Node) pickBeacon() {
+	w := &n.monitor
 	if b := w.beacon.Load(); b != 0 && n.groups[b-1].ledHere() || b == 0 && w.ticks%8 != 0 {
 		return
 	}
@@ -306,13 +306,13 @@ func (n *Node) light() {
 }
 
 // balanceTicks is how often a quiescent leader checks whether to transfer leadership to the preferred leader.
-const remindTicks = 128
+const balanceTicks = 128
 
 // wakeForBalancing wakes the quiescent leaders that are waiting to transfer leadership. Each tick covers 1/balanceTicks
 // of the groups.
-func (n *Node) remind() {
-	for i := int(n.watcher.ticks % remindTicks); i < len(n.groups); i += remindTicks {
-		if g := n.groups[i]; g.awaits.Load() {
+func (n *Node) wakeForBalancing() {
+	for i := int(n.monitor.ticks % balanceTicks); i < len(n.groups); i += balanceTicks {
+		if g := n.groups[i]; g.awaitsPreferred.Load() {
 			g.nudge()
 		}
 	}
@@ -329,7 +329,7 @@ func (g *Group) retrySnapshot(logBytes int64, applied wire.Slot) {
 
 // supportQuiescence reports whether all the given nodes run a build that supports quiescence. Builds that predate read
 // replicas do not, and would start an election when heartbeats stop.
-func (n *Node) restKnown(nodes []wire.NodeID) bool {
-	book := n.standing.Load()
-	return book == nil || book.WithoutReadReplicas(nodes) == 0
+func (n *Node) supportQuiescence(nodes []wire.NodeID) bool {
+	reg := n.registry.Load()
+	return reg == nil || reg.WithoutReadReplicas(nodes) == 0
 }

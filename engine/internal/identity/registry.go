@@ -17,17 +17,17 @@ import (
 type Config struct {
 	Node    wire.NodeID
 	Joining bool // the node is not an initial member
-	// Heals is the number of peers that must respond to guarantee that one of them knows of any vote this node has
+	// RecoveryQuorum is the number of peers that must respond to guarantee that one of them knows of any vote this node has
 	// lost. It is 0 if there are no peers.
-	Heals  int
-	FS     vfs.FS
-	File   string
-	Random func() uint64 // source of random IDs; the default is rand.Uint64
+	RecoveryQuorum int
+	FS             vfs.FS
+	File           string
+	Random         func() uint64 // source of random IDs; the default is rand.Uint64
 
 	// InitialMembers is set only for an unattended start, where the node cannot know whether it has run before. A node
 	// with an empty directory then accepts no frame until all initial members have responded, and does not bootstrap a
 	// cluster if any of them has data.
-	Founders []wire.NodeID
+	InitialMembers []wire.NodeID
 
 	// Member reports whether a node is currently a voting member.
 	Member func(wire.NodeID) bool
@@ -35,22 +35,22 @@ type Config struct {
 	ReadReplicas func() bool
 	// StartRecovery is called when this node may have lost votes. The node must have stopped voting by the time it
 	// returns.
-	Doubt func(why string)
+	StartRecovery func(why string)
 }
 
 // Registry holds a node's own identity and the identities that its peers have presented. It is safe for concurrent use.
-type Book struct {
+type Registry struct {
 	c Config
 
-	mu      sync.Mutex
-	closed  bool
-	own     record
-	life    uint64 // ID of this process run
-	empty   bool   // the node has neither voted nor learned a value
-	older   bool   // the directory was created by a build without identity files
-	suspect bool
-	heard   map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
-	refused map[wire.NodeID]bool               // whether each peer's last handshake was rejected
+	mu         sync.Mutex
+	closed     bool
+	own        record
+	runID      uint64 // ID of this process run
+	empty      bool   // the node has neither voted nor learned a value
+	older      bool   // the directory was created by a build without identity files
+	recovering bool
+	heard      map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
+	refused    map[wire.NodeID]bool               // whether each peer's last handshake was rejected
 
 	learned  record // the UUID and its confirmation as read from the log, until they are saved
 	proposal uint64 // the cluster UUID that this node proposes if it is the leader
@@ -58,12 +58,12 @@ type Book struct {
 
 // Open loads the node's identity, creating one if the directory has none, and increments the start count. runID
 // identifies this process run. Set fresh if the data directory has just been created.
-func Open(c Config, life uint64, fresh bool) (*Book, error) {
+func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	if c.Random == nil {
 		c.Random = rand.Uint64
 	}
-	b := &Book{
-		c: c, life: life, empty: true,
+	b := &Registry{
+		c: c, runID: runID, empty: true,
 		heard: make(map[wire.NodeID]transport.Standing), refused: make(map[wire.NodeID]bool),
 	}
 	var err error
@@ -71,15 +71,15 @@ func Open(c Config, life uint64, fresh bool) (*Book, error) {
 		return nil, err
 	}
 	if fresh || b.own.directory == 0 {
-		b.own, b.older = record{directory: b.draw(), cleared: c.Heals == 0}, !fresh
+		b.own, b.older = record{directory: b.randomID(), cleared: c.RecoveryQuorum == 0}, !fresh
 	}
 	b.own.starts++
-	b.suspect = b.own.doubt != ""
+	b.recovering = b.own.recoveryReason != ""
 	return b, b.save()
 }
 
 // Close prevents further writes, because another node may be started on the directory afterwards.
-func (b *Book) Close() {
+func (b *Registry) Close() {
 	if b == nil {
 		return
 	}
@@ -90,14 +90,14 @@ func (b *Book) Close() {
 
 // RecoveryReason returns the stored reason why this node may have lost votes, or "" if there is none. The reason
 // survives restarts until recovery completes.
-func (b *Book) Doubt() string {
+func (b *Registry) RecoveryReason() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.own.doubt
+	return b.own.recoveryReason
 }
 
 // randomID returns a nonzero random number.
-func (b *Book) draw() uint64 {
+func (b *Registry) randomID() uint64 {
 	for {
 		if n := b.c.Random(); n != 0 {
 			return n
@@ -105,7 +105,7 @@ func (b *Book) draw() uint64 {
 	}
 }
 
-func (b *Book) save() error {
+func (b *Registry) save() error {
 	if b.closed {
 		return errors.New("engine: the node is closed")
 	}
@@ -116,35 +116,35 @@ func (b *Book) save() error {
 }
 
 // Own returns this node's identity.
-func (b *Book) Own() transport.Standing {
+func (b *Registry) Own() transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.tell()
+	return b.identity()
 }
 
-func (b *Book) tell() transport.Standing {
-	s := transport.Standing{Founding: b.own.founding, Directory: b.own.directory, Starts: b.own.starts, Life: b.life, Flags: transport.ReadReplicas}
+func (b *Registry) identity() transport.Standing {
+	s := transport.Standing{Founding: b.own.uuid, Directory: b.own.directory, Starts: b.own.starts, Life: b.runID, Flags: transport.ReadReplicas}
 	set := func(on bool, f transport.Flags) {
 		if on {
 			s.Flags |= f
 		}
 	}
 	set(b.empty, transport.Empty)
-	set(b.suspect, transport.Suspect)
+	set(b.recovering, transport.Suspect)
 	set(b.c.Joining, transport.Joining)
-	set(b.own.closed, transport.Closed)
+	set(b.own.confirmed, transport.Closed)
 	set(b.empty && b.witness(), transport.Witness)
 	return s
 }
 
 // IdentityFor returns the identity to present to a peer. If the peer has already presented its own identity, asker, the
 // result also says whether the peer's directory looks wiped or outdated.
-func (b *Book) Tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
+func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.tell()
+	s := b.identity()
 	if asker.Tells() && !b.foreign(asker) {
-		s.Flags |= transport.Judges | b.remember(peer, asker)
+		s.Flags |= transport.Judges | b.checkHistory(peer, asker)
 	}
 	return s
 }
@@ -152,17 +152,17 @@ func (b *Book) Tell(peer wire.NodeID, asker transport.Standing) transport.Standi
 // agree resolves a conflict between two cluster UUIDs that two leaders chose concurrently, unaware of each other. It
 // applies only if this node has met the peer on the same directory before, which proves that both belong to one
 // cluster. A confirmed UUID wins, and otherwise the higher one.
-func (b *Book) agree(peer wire.NodeID, s transport.Standing) {
-	if !b.foreign(s) || b.own.closed || b.own.met[peer].directory != s.Directory {
+func (b *Registry) agree(peer wire.NodeID, s transport.Standing) {
+	if !b.foreign(s) || b.own.confirmed || b.own.met[peer].directory != s.Directory {
 		return
 	}
-	if s.Flags&transport.Closed != 0 || s.Founding > b.own.founding {
-		b.put(func(r *record) { r.founding = s.Founding }) // on error, the next handshake retries
+	if s.Flags&transport.Closed != 0 || s.Founding > b.own.uuid {
+		b.put(func(r *record) { r.uuid = s.Founding }) // on error, the next handshake retries
 	}
 }
 
 // put applies change to this node's identity and saves it. If saving fails, the identity is left unchanged.
-func (b *Book) put(change func(*record)) error {
+func (b *Registry) put(change func(*record)) error {
 	was := b.own
 	change(&b.own)
 	err := b.save()
@@ -173,13 +173,13 @@ func (b *Book) put(change func(*record)) error {
 }
 
 // foreign reports whether s has a different cluster UUID from this node.
-func (b *Book) foreign(s transport.Standing) bool {
-	return s.Founding != 0 && b.own.founding != 0 && s.Founding != b.own.founding
+func (b *Registry) foreign(s transport.Standing) bool {
+	return s.Founding != 0 && b.own.uuid != 0 && s.Founding != b.own.uuid
 }
 
 // checkHistory compares the directory and start count that a peer presents with the ones on record. It returns
 // Forgotten for a replaced directory, Older for an outdated copy, and 0 otherwise.
-func (b *Book) remember(peer wire.NodeID, s transport.Standing) transport.Flags {
+func (b *Registry) checkHistory(peer wire.NodeID, s transport.Standing) transport.Flags {
 	m, met := b.own.met[peer]
 	switch joins := s.Flags&transport.Joining != 0; {
 	case s.Flags&transport.Suspect != 0 || b.empty:
@@ -192,18 +192,18 @@ func (b *Book) remember(peer wire.NodeID, s transport.Standing) transport.Flags 
 	case !met:
 		return 0
 	case m.directory != s.Directory:
-		if s.Founding != 0 && s.Founding == b.own.founding && s.Flags&transport.Empty == 0 {
+		if s.Founding != 0 && s.Founding == b.own.uuid && s.Flags&transport.Empty == 0 {
 			return 0 // the peer has completed recovery on the new directory
 		}
 		return transport.Forgotten
-	case s.Starts < m.starts || s.Starts == m.starts && s.Life != m.life:
+	case s.Starts < m.starts || s.Starts == m.starts && s.Life != m.runID:
 		return transport.Older
 	}
 	return 0
 }
 
 // Voted records that this node has voted or has learned a value.
-func (b *Book) Voted() {
+func (b *Registry) Voted() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.empty = false
@@ -211,14 +211,14 @@ func (b *Book) Voted() {
 }
 
 // SetRecovering records whether this node is recovering. When recovery completes, it clears the stored recovery reason.
-func (b *Book) SetSuspect(on bool) error {
+func (b *Registry) SetRecovering(on bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.suspect = on
-	if on || b.own.doubt == "" {
+	b.recovering = on
+	if on || b.own.recoveryReason == "" {
 		return nil
 	}
-	return b.put(func(r *record) { r.doubt, r.starts = "", r.starts+startsSkipped })
+	return b.put(func(r *record) { r.recoveryReason, r.starts = "", r.starts+startsSkipped })
 }
 
 // startsSkipped is added to the start count when a node completes recovery. Otherwise a peer that was down in the
@@ -227,23 +227,23 @@ const startsSkipped = 1 << 20
 
 // Learned records a cluster UUID read from the log, and returns once it is durable. If newCluster is set, the UUID
 // replaces the old cluster's. When the old UUID is replayed from earlier in the log after a restart, it is ignored.
-func (b *Book) Learned(founding uint64, closed, anew bool) error {
+func (b *Registry) Learned(uuid uint64, confirmed, newCluster bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.own.founding != 0 && b.own.founding != founding && !anew && (b.own.closed || !closed) {
+	if b.own.uuid != 0 && b.own.uuid != uuid && !newCluster && (b.own.confirmed || !confirmed) {
 		return nil
 	}
-	b.learned = record{founding: founding, closed: closed}
+	b.learned = record{uuid: uuid, confirmed: confirmed}
 	return b.saveLearned()
 }
 
 // saveLearned saves the UUID learned from the log. Peers don't see the UUID until it is saved.
-func (b *Book) saveLearned() error {
+func (b *Registry) saveLearned() error {
 	l := b.learned
-	if l.founding == 0 || b.own.founding == l.founding && (b.own.closed || !l.closed) {
+	if l.uuid == 0 || b.own.uuid == l.uuid && (b.own.confirmed || !l.confirmed) {
 		return nil
 	}
-	err := b.put(func(r *record) { r.founding, r.closed = l.founding, l.closed })
+	err := b.put(func(r *record) { r.uuid, r.confirmed = l.uuid, l.confirmed })
 	if err == nil {
 		b.learned = record{}
 	}
@@ -252,23 +252,23 @@ func (b *Book) saveLearned() error {
 
 // RetrySave retries a save that failed in Learned. It reports whether the cluster UUID is confirmed, after which it
 // never needs to be called again.
-func (b *Book) RetrySave() (closed bool) {
+func (b *Registry) RetrySave() (confirmed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.saveLearned() == nil && b.own.closed
+	return b.saveLearned() == nil && b.own.confirmed
 }
 
 // PeersToPoll returns the members whose identity should be requested again: those that don't have this node's cluster
 // UUID yet, or all of them while this node has no UUID or does not know whether it may vote. Rejected peers are
 // included only if refused is set. Older builds are never included, because they would reject the request and log an
 // error.
-func (b *Book) Unsure(members []wire.NodeID, refused bool) (ids []wire.NodeID) {
+func (b *Registry) PeersToPoll(members []wire.NodeID, refused bool) (ids []wire.NodeID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	unsure := b.own.founding == 0 || b.empty && !b.own.cleared && !b.c.Joining
+	unsure := b.own.uuid == 0 || b.empty && !b.own.cleared && !b.c.Joining
 	for _, id := range members {
 		s, ok := b.heard[id]
-		if ok && id != b.c.Node && (unsure || s.Founding != b.own.founding || b.refused[id]) && (refused || !b.refused[id]) {
+		if ok && id != b.c.Node && (unsure || s.Founding != b.own.uuid || b.refused[id]) && (refused || !b.refused[id]) {
 			ids = append(ids, id)
 		}
 	}
@@ -287,9 +287,9 @@ const (
 
 // Admit is like Check, but on ErrWait it waits briefly for the concurrent handshakes with other peers to supply the
 // missing information.
-func (b *Book) Admit(peer wire.NodeID, s transport.Standing) error {
+func (b *Registry) Admit(peer wire.NodeID, s transport.Standing) error {
 	for end := time.Now().Add(waitMax); ; time.Sleep(waitStep) {
-		err := b.Judge(peer, s)
+		err := b.Check(peer, s)
 		if err != ErrWait {
 			return err
 		}
@@ -297,14 +297,14 @@ func (b *Book) Admit(peer wire.NodeID, s transport.Standing) error {
 			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty: it takes part when nodes %v have said whether they have data", missing)
 		}
 		if time.Now().After(end) {
-			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty, and the cluster has data: %d others have to answer before it votes", b.c.Heals)
+			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty, and the cluster has data: %d others have to answer before it votes", b.c.RecoveryQuorum)
 		}
 	}
 }
 
 // Check decides whether this node may exchange frames with a peer that presented identity s. It returns nil if so, and
 // otherwise the reason.
-func (b *Book) Judge(peer wire.NodeID, s transport.Standing) error {
+func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	err := b.checkPeer(peer, s)
@@ -315,34 +315,34 @@ func (b *Book) Judge(peer wire.NodeID, s transport.Standing) error {
 	return err
 }
 
-func (b *Book) checkPeer(peer wire.NodeID, s transport.Standing) error {
+func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&transport.ReadReplicas == 0 && b.c.ReadReplicas != nil && b.c.ReadReplicas() {
 		return transport.Refuse(transport.RejectVersion, "node %d runs a build that knows no read replicas, and this cluster has some: start it with a newer one", peer)
 	}
 	if !s.Tells() {
 		delete(b.heard, peer)
-		if b.c.Founders != nil && b.asks() {
-			return b.doubt(fmt.Sprintf("its data directory is empty, and the build of node %d does not tell whether it has data", peer))
+		if b.c.InitialMembers != nil && b.unverified() {
+			return b.startRecovery(fmt.Sprintf("its data directory is empty, and the build of node %d does not tell whether it has data", peer))
 		}
-		if b.own.closed {
+		if b.own.confirmed {
 			return transport.Refuse(transport.RejectVersion, "node %d runs a build from before the cluster was closed to older ones: start it with a newer one", peer)
 		}
 		return nil
 	}
-	s = b.hear(peer, s)
+	s = b.recordPeer(peer, s)
 	b.agree(peer, s)
 	if b.foreign(s) {
-		return transport.Refuse(transport.RejectFounding, "node %d has founding number %016x, this cluster %016x: "+fromElsewhere, peer, s.Founding, b.own.founding)
+		return transport.Refuse(transport.RejectFounding, "node %d has founding number %016x, this cluster %016x: "+fromElsewhere, peer, s.Founding, b.own.uuid)
 	}
-	if b.remember(peer, s) != 0 {
+	if b.checkHistory(peer, s) != 0 {
 		return transport.Refuse(transport.RejectForgotten, "node %d may have forgotten votes: its data directory is empty or an older copy, and it has taken part since", peer)
 	}
-	if s.Flags&transport.Older != 0 && !b.suspect {
-		if err := b.doubt(fmt.Sprintf("node %d knows of a later start of this node: its data directory is an older copy", peer)); err != nil {
+	if s.Flags&transport.Older != 0 && !b.recovering {
+		if err := b.startRecovery(fmt.Sprintf("node %d knows of a later start of this node: its data directory is an older copy", peer)); err != nil {
 			return err
 		}
 	}
-	if b.asks() {
+	if b.unverified() {
 		if len(b.missing()) > 0 {
 			return ErrWait
 		}
@@ -353,24 +353,24 @@ func (b *Book) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			return ErrWait
 		}
 	}
-	if err := b.checkNumber(peer, s); err != nil {
+	if err := b.checkUUID(peer, s); err != nil {
 		return err
 	}
 	m := meeting{s.Directory, s.Starts, s.Life}
-	if b.own.met[peer] == m && (b.own.founding != 0 || s.Founding == 0) {
+	if b.own.met[peer] == m && (b.own.uuid != 0 || s.Founding == 0) {
 		return nil
 	}
 	return b.put(func(r *record) {
 		r.meet(peer, m)
-		if r.founding == 0 {
-			r.founding = s.Founding
+		if r.uuid == 0 {
+			r.uuid = s.Founding
 		}
 	})
 }
 
 // recordPeer stores the identity that a peer presented. If s contains no verdict on this node, an earlier verdict from
 // the same process run is kept.
-func (b *Book) hear(peer wire.NodeID, s transport.Standing) transport.Standing {
+func (b *Registry) recordPeer(peer wire.NodeID, s transport.Standing) transport.Standing {
 	const answers = transport.Judges | transport.Forgotten | transport.Older
 	if old := b.heard[peer]; s.Flags&transport.Judges == 0 && old.Life == s.Life {
 		s.Flags |= old.Flags & answers
@@ -381,24 +381,26 @@ func (b *Book) hear(peer wire.NodeID, s transport.Standing) transport.Standing {
 
 // Unverified reports whether this node has an empty directory and still needs its peers to confirm that it has never
 // voted.
-func (b *Book) Asks() bool {
+func (b *Registry) Unverified() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.asks()
+	return b.unverified()
 }
 
-func (b *Book) asks() bool { return b.empty && !b.suspect && !b.own.cleared && !b.c.Joining }
+func (b *Registry) unverified() bool {
+	return b.empty && !b.recovering && !b.own.cleared && !b.c.Joining
+}
 
 // unheard returns the initial members that an unverified node is still waiting for.
-func (b *Book) unheard() []wire.NodeID {
+func (b *Registry) unheard() []wire.NodeID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.missing()
 }
 
-func (b *Book) missing() (ids []wire.NodeID) {
-	for _, id := range b.c.Founders {
-		if _, ok := b.heard[id]; !ok && id != b.c.Node && b.asks() {
+func (b *Registry) missing() (ids []wire.NodeID) {
+	for _, id := range b.c.InitialMembers {
+		if _, ok := b.heard[id]; !ok && id != b.c.Node && b.unverified() {
 			ids = append(ids, id)
 		}
 	}
@@ -407,7 +409,7 @@ func (b *Book) missing() (ids []wire.NodeID) {
 
 // witness reports whether this node, whose directory is empty, can vouch for other empty nodes. It can if some peers
 // have data and all of those have confirmed that they don't remember it on a different directory.
-func (b *Book) witness() (aware bool) {
+func (b *Registry) witness() (aware bool) {
 	for _, s := range b.heard {
 		if hasData(s) {
 			aware = true
@@ -429,13 +431,13 @@ func hasData(s transport.Standing) bool { return s.Flags&transport.Empty == 0 }
 // There is one exception. If the only peers with data remember this node on a different directory, it may still connect
 // to other empty nodes, because the operator is bootstrapping the cluster again. The exception does not apply to an
 // unattended start (Config.InitialMembers), where no operator made that decision.
-func (b *Book) mayBeLate(s transport.Standing) bool {
-	return hasData(s) || b.knowsOfData(b.c.Founders != nil)
+func (b *Registry) mayBeLate(s transport.Standing) bool {
+	return hasData(s) || b.knowsOfData(b.c.InitialMembers != nil)
 }
 
 // knowsOfData reports whether any peer has data. Peers that remember this node on a different directory count only if
 // remembered is set.
-func (b *Book) knowsOfData(remembered bool) bool {
+func (b *Registry) knowsOfData(remembered bool) bool {
 	for _, s := range b.heard {
 		if hasData(s) && (remembered || s.Flags&transport.Forgotten == 0) {
 			return true
@@ -445,34 +447,34 @@ func (b *Book) knowsOfData(remembered bool) bool {
 }
 
 // checkEmpty determines whether a node with an empty directory has ever voted. Any peer that counted one of its votes
-// has met it, so it waits until Config.Heals peers have responded. An empty peer counts while no node has data, and
+// has met it, so it waits until Config.RecoveryQuorum peers have responded. An empty peer counts while no node has data, and
 // after that only if it is a witness, which has not lost data itself.
 //
-// If a peer remembers this node on a different directory, the node enters recovery, but only once Config.Heals peers
+// If a peer remembers this node on a different directory, the node enters recovery, but only once Config.RecoveryQuorum peers
 // with data have responded. With fewer, the cluster may be being bootstrapped again, and that peer would be left over
 // from the old one.
-func (b *Book) checkEmpty(founding uint64) error {
-	told, withData, forgotten := 0, 0, wire.NodeID(0)
+func (b *Registry) checkEmpty(uuid uint64) error {
+	responded, withData, forgotten := 0, 0, wire.NodeID(0)
 	data := b.knowsOfData(true)
 	for id, s := range b.heard {
 		switch {
 		case s.Flags&transport.Judges == 0:
 			continue
-		case hasData(s) && (s.Founding == founding || s.Founding == 0 || founding == 0):
+		case hasData(s) && (s.Founding == uuid || s.Founding == 0 || uuid == 0):
 			withData++
 		case hasData(s), data && s.Flags&transport.Witness == 0:
 			continue
 		}
-		told++
+		responded++
 		if s.Flags&transport.Forgotten != 0 {
 			forgotten = max(forgotten, id)
 		}
 	}
-	if forgotten == 0 && told < b.c.Heals || forgotten != 0 && withData < b.c.Heals {
+	if forgotten == 0 && responded < b.c.RecoveryQuorum || forgotten != 0 && withData < b.c.RecoveryQuorum {
 		return nil
 	}
 	if forgotten != 0 {
-		if err := b.doubt(fmt.Sprintf("its data directory is empty, and node %d has met it on another one", forgotten)); err != nil {
+		if err := b.startRecovery(fmt.Sprintf("its data directory is empty, and node %d has met it on another one", forgotten)); err != nil {
 			return err
 		}
 	}
@@ -483,9 +485,9 @@ const fromElsewhere = "one of the two data directories is from an earlier foundi
 	" start the node on an empty one, else correct the addresses of the members"
 
 // checkUUID handles the case where this node and the peer both have data, but at least one of them has no cluster UUID.
-func (b *Book) checkNumber(peer wire.NodeID, s transport.Standing) error {
+func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
 	const new = transport.Empty | transport.Suspect | transport.Joining
-	if s.Flags&new != 0 || b.empty || b.suspect || b.c.Joining {
+	if s.Flags&new != 0 || b.empty || b.recovering || b.c.Joining {
 		return nil
 	}
 	none := func(who string, of wire.NodeID, number uint64) error {
@@ -494,11 +496,11 @@ func (b *Book) checkNumber(peer wire.NodeID, s transport.Standing) error {
 	switch {
 	case s.Flags&transport.Forgotten != 0:
 		return transport.Refuse(transport.RejectFounding, "node %d remembers this node on another data directory: "+fromElsewhere, peer)
-	case s.Founding == 0 && b.own.closed:
-		return none(fmt.Sprintf("node %d", peer), b.c.Node, b.own.founding)
-	case s.Founding != 0 && b.own.founding == 0 && s.Flags&transport.Closed != 0:
+	case s.Founding == 0 && b.own.confirmed:
+		return none(fmt.Sprintf("node %d", peer), b.c.Node, b.own.uuid)
+	case s.Founding != 0 && b.own.uuid == 0 && s.Flags&transport.Closed != 0:
 		return none("this node", peer, s.Founding)
-	case s.Founding != 0 && b.own.founding == 0 && s.Flags&transport.Judges == 0:
+	case s.Founding != 0 && b.own.uuid == 0 && s.Flags&transport.Judges == 0:
 		return ErrWait // the peer has not yet said whether it remembers this node
 	}
 	return nil
@@ -506,18 +508,18 @@ func (b *Book) checkNumber(peer wire.NodeID, s transport.Standing) error {
 
 // startRecovery puts this node into recovery. It saves the reason before any peer can see the new state, because peers
 // then record the new directory and would not report the loss again.
-func (b *Book) doubt(why string) error {
-	if err := b.put(func(r *record) { r.doubt = why }); err != nil {
+func (b *Registry) startRecovery(why string) error {
+	if err := b.put(func(r *record) { r.recoveryReason = why }); err != nil {
 		return err
 	}
-	b.suspect = true
-	b.c.Doubt(why)
+	b.recovering = true
+	b.c.StartRecovery(why)
 	return nil
 }
 
 // WithoutReadReplicas returns the first of members whose build is not known to support read replicas, or 0 if there is
 // none.
-func (b *Book) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
+func (b *Registry) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, id := range members {
@@ -531,10 +533,10 @@ func (b *Book) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
 // Next returns the cluster UUID step that the leader should propose now. If there is no UUID and every member has
 // presented its identity, that is a new UUID. Once every member has the UUID, it is the confirmation
 // (wire.FoundingClosed). Otherwise the returned UUID is 0.
-func (b *Book) Next(members []wire.NodeID) (founding uint64, step wire.FoundingStep) {
+func (b *Registry) Next(members []wire.NodeID) (uuid uint64, step wire.FoundingStep) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.own.closed {
+	if b.own.confirmed {
 		return 0, 0
 	}
 	all := true // every member has this node's UUID
@@ -546,19 +548,19 @@ func (b *Book) Next(members []wire.NodeID) (founding uint64, step wire.FoundingS
 		if !ok {
 			return 0, 0
 		}
-		if s.Founding != 0 && b.own.founding == 0 && !b.refused[id] {
+		if s.Founding != 0 && b.own.uuid == 0 && !b.refused[id] {
 			return 0, 0 // a UUID already exists, and this node is about to adopt it
 		}
-		all = all && s.Founding == b.own.founding && !b.refused[id]
+		all = all && s.Founding == b.own.uuid && !b.refused[id]
 	}
 	switch {
-	case b.own.founding == 0:
+	case b.own.uuid == 0:
 		if b.proposal == 0 {
-			b.proposal = b.draw() | wire.FoundingMin
+			b.proposal = b.randomID() | wire.FoundingMin
 		}
 		return b.proposal, wire.FoundingOpen
 	case all:
-		return b.own.founding, wire.FoundingClosed
+		return b.own.uuid, wire.FoundingClosed
 	}
 	return 0, 0
 }

@@ -8,17 +8,17 @@ import (
 
 // clusterUUID is the cluster UUID according to a group's log, as of the applied slot. It is part of the replicated
 // state.
-type founding struct {
-	number uint64 // 0 until a UUID is chosen
-	closed bool   // the UUID is confirmed: every member has stored it
+type clusterUUID struct {
+	number    uint64 // 0 until a UUID is chosen
+	confirmed bool   // the UUID is confirmed: every member has stored it
 }
 
 // session returns the ID of the session opened by block i of slot s. Once the cluster UUID is confirmed, it is mixed
 // into the ID, so that a client that outlives its cluster cannot collide with a session in the next one. Before that,
 // older builds may be executing the same slots and must compute the same IDs.
-func (f founding) session(s wire.Slot, i int) wire.SessionID {
+func (f clusterUUID) session(s wire.Slot, i int) wire.SessionID {
 	id := wire.NewSessionID(s, i)
-	if f.closed && !plant.Is(plant.SessionsAlike) {
+	if f.confirmed && !plant.Is(plant.SessionsAlike) {
 		id ^= wire.SessionID(f.number)
 	}
 	return max(id, 1)
@@ -27,20 +27,20 @@ func (f founding) session(s wire.Slot, i int) wire.SessionID {
 // applyUUID applies a cluster UUID read from the log or a snapshot. The first UUID stays in effect unless a different
 // one is confirmed, which means that every member has that one. If newCluster is set, the log continues as a new
 // cluster and all sessions of the old cluster end.
-func (a *applier) found(f founding, anew bool) {
+func (a *applier) applyUUID(f clusterUUID, newCluster bool) {
 	switch {
-	case anew:
+	case newCluster:
 		commands := a.sessions.Commands
 		a.sessions.Release()
 		a.sessions = session.New(a.node.sessionLimits())
 		a.sessions.Commands = commands
-	case a.founding.closed || a.founding.number != 0 && !f.closed:
+	case a.clusterUUID.confirmed || a.clusterUUID.number != 0 && !f.confirmed:
 		return
 	}
-	a.founding = f
-	a.g.closed.Store(f.closed)
-	if book := a.node.standing.Load(); book != nil {
-		if err := book.Learned(f.number, f.closed, anew); err != nil { // pollIdentities retries the write
+	a.clusterUUID = f
+	a.g.uuidConfirmed.Store(f.confirmed)
+	if reg := a.node.registry.Load(); reg != nil {
+		if err := reg.Learned(f.number, f.confirmed, newCluster); err != nil { // pollIdentities retries the write
 			a.g.log.Warn("the founding number is not on the disk yet", "err", err)
 		}
 	}

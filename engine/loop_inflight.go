@@ -9,7 +9,7 @@ import (
 
 // inflight tracks a batch from leaving the batcher until its last reply. The loop owns it until the slot is chosen, and
 // the applier after that.
-type flight struct {
+type inflight struct {
 	slot     wire.Slot
 	ballot   wire.Ballot
 	waiters  []Completion // one per block, in block order
@@ -19,33 +19,33 @@ type flight struct {
 }
 
 // inflightPool recycles inflight values. The loop takes them out and the applier returns them.
-var flightPool = sync.Pool{New: func() any { return new(flight) }}
+var inflightPool = sync.Pool{New: func() any { return new(inflight) }}
 
-func getFlight() *flight { return flightPool.Get().(*flight) }
+func getInflight() *inflight { return inflightPool.Get().(*inflight) }
 
-func putFlight(f *flight) {
+func putInflight(f *inflight) {
 	clear(f.waiters)
-	*f = flight{waiters: f.waiters[:0]}
-	flightPool.Put(f)
+	*f = inflight{waiters: f.waiters[:0]}
+	inflightPool.Put(f)
 }
 
 // inflightQueue is a ring buffer of in-flight batches, sorted by slot.
-type flightQueue struct {
-	ring       []*flight // the length is a power of two
-	head, tail int       // Invariant: 0 <= tail-head <= len(ring)
+type inflightQueue struct {
+	ring       []*inflight // the length is a power of two
+	head, tail int         // Invariant: 0 <= tail-head <= len(ring)
 }
 
-func newFlightQueue(window int) flightQueue {
+func newInflightQueue(window int) inflightQueue {
 	n := 1
 	for n < window {
 		n *= 2
 	}
-	return flightQueue{ring: make([]*flight, n)}
+	return inflightQueue{ring: make([]*inflight, n)}
 }
 
-func (q *flightQueue) len() int { return q.tail - q.head }
+func (q *inflightQueue) len() int { return q.tail - q.head }
 
-func (q *flightQueue) push(f *flight) {
+func (q *inflightQueue) push(f *inflight) {
 	if q.len() == len(q.ring) {
 		panic(fmt.Sprintf("BUG: engine: %d flights exceed the window", q.len()))
 	}
@@ -57,10 +57,10 @@ func (q *flightQueue) push(f *flight) {
 	q.tail++
 }
 
-func (q *flightQueue) at(i int) *flight { return q.ring[i&(len(q.ring)-1)] }
+func (q *inflightQueue) at(i int) *inflight { return q.ring[i&(len(q.ring)-1)] }
 
 // remove removes and returns the batch in slot s, or returns nil if there is none.
-func (q *flightQueue) remove(s wire.Slot) *flight {
+func (q *inflightQueue) remove(s wire.Slot) *inflight {
 	for i := q.head; i < q.tail; i++ {
 		f := q.at(i)
 		if f.slot != s {
@@ -75,9 +75,9 @@ func (q *flightQueue) remove(s wire.Slot) *flight {
 	return nil
 }
 
-func (q *flightQueue) first() *flight { return q.ring[q.head&(len(q.ring)-1)] }
+func (q *inflightQueue) first() *inflight { return q.ring[q.head&(len(q.ring)-1)] }
 
-func (q *flightQueue) pop() *flight {
+func (q *inflightQueue) pop() *inflight {
 	i := q.head & (len(q.ring) - 1)
 	f := q.ring[i]
 	q.ring[i] = nil

@@ -15,10 +15,10 @@ import (
 // and each node polls its peers' identities until all of them have it. Package identity decides which peers to accept.
 
 // identityFile is the name of the file in the data directory that stores the node's identity.
-const standingFile = "standing"
+const identityFile = "standing"
 
 // handshaker is a transport that performs the identity handshake with peers.
-type acquainted interface {
+type handshaker interface {
 	// Life returns the run ID, a random number that identifies this process run. It returns 0 if the handshake is
 	// disabled.
 	Life() uint64
@@ -28,8 +28,8 @@ type acquainted interface {
 
 // openIdentity loads or creates the node's identity. The log must already be open. It does nothing if the transport has
 // no identity handshake.
-func (n *Node) openStanding() error {
-	net, ok := n.net.(acquainted)
+func (n *Node) openIdentity() error {
+	net, ok := n.net.(handshaker)
 	if !ok || net.Life() == 0 {
 		return nil
 	}
@@ -41,19 +41,19 @@ func (n *Node) openStanding() error {
 		return fmt.Errorf("engine: make directory: %w", err)
 	}
 	pc := n.c.paxos(1)
-	var founders []wire.NodeID
+	var initialMembers []wire.NodeID
 	if n.c.Unattended && !n.c.Join {
-		founders = pc.Nodes
+		initialMembers = pc.Nodes
 	}
 	c := identity.Config{
-		Node: n.c.Node, Joining: n.c.Join, Heals: min(pc.HealQuorum(), len(pc.Nodes)-1), FS: fsys, File: filepath.Join(n.c.Dir, standingFile),
-		Founders: founders, Member: n.isMember, ReadReplicas: n.hasReadReplicas, Doubt: n.doubt,
+		Node: n.c.Node, Joining: n.c.Join, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1), FS: fsys, File: filepath.Join(n.c.Dir, identityFile),
+		InitialMembers: initialMembers, Member: n.isMember, ReadReplicas: n.hasReadReplicas, StartRecovery: n.startRecovery,
 	}
 	if n.driver != nil {
 		c.Random = n.driver.c.Salt
 	}
-	book, err := identity.Open(c, net.Life(), n.c.Bootstrap)
-	n.standing.Store(book)
+	reg, err := identity.Open(c, net.Life(), n.c.Bootstrap)
+	n.registry.Store(reg)
 	return err
 }
 
@@ -63,7 +63,7 @@ var ErrStandingDamaged = identity.ErrDamaged
 // CheckStanding verifies the identity file, named "standing", in a data directory. It returns nil if the file is valid
 // or absent. Otherwise a node cannot start on the directory.
 func CheckStanding(dir string) error {
-	return identity.Check(vfs.OS(), filepath.Join(dir, standingFile))
+	return identity.Check(vfs.OS(), filepath.Join(dir, identityFile))
 }
 
 // isMember reports whether a node is known to be a voter in any group. Read replicas don't count, so they may restart
@@ -91,30 +91,30 @@ func (n *Node) anyMembership(is func(*wire.Membership) bool) bool {
 // startRecovery puts every group into recovery before it handles another frame, because this node may have lost votes.
 // It also drops the messages still waiting for a sync or a connection. The peer that detected the loss is about to be
 // connected, and would mistake them for messages from a healthy member.
-func (n *Node) doubt(why string) {
+func (n *Node) startRecovery(why string) {
 	for _, g := range n.groups {
-		g.doubts.Inc()
-		g.mailbox.PutUrgent(event{kind: eventDoubt, why: why})
+		g.lossReports.Inc()
+		g.mailbox.PutUrgent(event{kind: eventVotesLost, why: why})
 	}
-	if net, ok := n.net.(acquainted); ok {
+	if net, ok := n.net.(handshaker); ok {
 		net.Discard()
 	}
 }
 
 // identityFor returns the identity that this node presents to a peer in the handshake.
-func (n *Node) tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
-	return n.standing.Load().Tell(peer, asker)
+func (n *Node) identityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
+	return n.registry.Load().IdentityFor(peer, asker)
 }
 
 // admit returns an error if this node must not exchange frames with the peer.
 func (n *Node) admit(peer wire.NodeID, s transport.Standing) error {
-	return n.standing.Load().Admit(peer, s)
+	return n.registry.Load().Admit(peer, s)
 }
 
 // publishRecovering updates the flag in the node's identity that shows peers whether it is recovering.
-func (n *Node) tellSuspect() {
-	if book := n.standing.Load(); book != nil {
-		if err := book.SetSuspect(n.suspects.Load() > 0); err != nil {
+func (n *Node) publishRecovering() {
+	if reg := n.registry.Load(); reg != nil {
+		if err := reg.SetRecovering(n.recoveringGroups.Load() > 0); err != nil {
 			n.log.Warn("the end of a suspicion is not on the disk: after a restart the node is healed again", "err", err)
 		}
 	}
@@ -131,15 +131,15 @@ func idsOf(configs []wire.Membership) (ids []wire.NodeID) {
 
 // Timing of pollIdentities. Rejected peers are polled less often than the others.
 const (
-	usherPause   = 100 * time.Millisecond
-	usherRefused = 50 // in poll intervals
-	usherLimit   = time.Second
+	identityPollInterval = 100 * time.Millisecond
+	refusedPollEvery     = 50 // in poll intervals
+	identityPollTimeout  = time.Second
 )
 
 // pollIdentities polls the peers' identities until the cluster UUID is confirmed. The leader needs to know when every
 // member has the UUID, and connections made before the UUID was chosen must be checked again.
-func (n *Node) usher() {
-	ticker := time.NewTicker(usherPause)
+func (n *Node) pollIdentities() {
+	ticker := time.NewTicker(identityPollInterval)
 	defer ticker.Stop()
 	for round := 1; ; round++ {
 		select {
@@ -147,7 +147,7 @@ func (n *Node) usher() {
 		case <-n.stopping:
 			return
 		}
-		if n.inquire(round, n.question, n.tcp.Part) {
+		if n.pollIdentitiesOnce(round, n.askIdentity, n.tcp.Part) {
 			return
 		}
 	}
@@ -156,17 +156,17 @@ func (n *Node) usher() {
 // pollIdentitiesOnce runs one round of pollIdentities. It queries the peers whose identity may have changed and
 // disconnects those that are no longer acceptable. It reports whether the cluster UUID is confirmed, in which case
 // polling can stop.
-func (n *Node) inquire(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) (closed bool) {
-	book := n.standing.Load()
-	if book.RetrySave() {
+func (n *Node) pollIdentitiesOnce(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) (closed bool) {
+	reg := n.registry.Load()
+	if reg.RetrySave() {
 		return true
 	}
-	for _, id := range book.Unsure(idsOf(n.Group(1).members.Load().configs), round%usherRefused == 0) {
+	for _, id := range reg.PeersToPoll(idsOf(n.Group(1).members.Load().configs), round%refusedPollEvery == 0) {
 		s, err := ask(id)
 		if err != nil {
 			continue
 		}
-		if err := book.Judge(id, s); err != nil && err != identity.ErrWait {
+		if err := reg.Check(id, s); err != nil && err != identity.ErrWait {
 			part(id)
 		}
 	}
@@ -174,16 +174,16 @@ func (n *Node) inquire(round int, ask func(wire.NodeID) (transport.Standing, err
 }
 
 // askIdentity requests a peer's identity.
-func (n *Node) question(id wire.NodeID) (transport.Standing, error) {
-	ctx, cancel := n.within(usherLimit)
+func (n *Node) askIdentity(id wire.NodeID) (transport.Standing, error) {
+	ctx, cancel := n.within(identityPollTimeout)
 	defer cancel()
 	return n.tcp.Ask(ctx, id)
 }
 
 // uuidText returns the cluster UUID in hexadecimal, or "" if none has been chosen yet.
-func (n *Node) foundingText() string {
-	if book := n.standing.Load(); book != nil {
-		if f := book.Own().Founding; f != 0 {
+func (n *Node) uuidText() string {
+	if reg := n.registry.Load(); reg != nil {
+		if f := reg.Own().Founding; f != 0 {
 			return fmt.Sprintf("%016x", f)
 		}
 	}

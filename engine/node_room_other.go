@@ -1,7 +1,0 @@
-//go:build !linux
-
-package engine
-
-import "errors"
-
-func diskRoom(string) (free, size int64, err error) { return 0, 0, errors.ErrUnsupported }
