@@ -39,7 +39,7 @@ func startChild(ctx context.Context, m *Member, nc NodeConfig) (runner, error) {
 		return nil, err
 	}
 	m.pprof = ready.Pprof
-	m.processes = append(m.processes, p)
+	m.processes = &processList{p, m.processes}
 	return child{p}, nil
 }
 

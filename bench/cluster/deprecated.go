@@ -13,13 +13,20 @@ import (
 	"time"
 )
 
+// processList is a linked list. A slice would make Member incomparable, which is an incompatible change.
+type processList struct {
+	p    *process
+	next *processList
+}
+
 // DeadCPU returns the CPU time, user and system, of the member's processes that have exited.
 //
 // Deprecated: Read CPUNanos in the node's metrics.
 func (m *Member) DeadCPU() (sum time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, p := range m.processes {
+	for l := m.processes; l != nil; l = l.next {
+		p := l.p
 		p.mu.Lock()
 		if p.state != nil {
 			sum += p.state.UserTime() + p.state.SystemTime()

@@ -27,7 +27,7 @@ type Member struct {
 	starts int // the number of successful starts
 	pprof  string
 
-	processes []*process // every process that the member has started, for DeadCPU
+	processes *processList // every process that the member has started, for DeadCPU
 }
 
 // runner controls one run of a node, from its start to its exit.

@@ -75,6 +75,9 @@ func Judge(r *result.Result, p Plan) *Report {
 	plan.Peak = cmp.Or(p.Peak, math.SmallestNonzeroFloat64) // Zero would make the plan measure the peak.
 	out := report(legacy.Evaluate[*experiment.MetastabilityRecord](&plan, r))
 	out.Peak, out.Run = p.Peak, r
+	if p.Peak == 0 && out.Verdict != Violated {
+		out.Verdict, out.Reasons = Invalid, []string{"the plan has no peak rate to compare the phases with"}
+	}
 	return out
 }
 
