@@ -44,6 +44,8 @@ var rooms = map[string]room{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client", "engine/history",
 		"batching", "wire"}},
 
+	"internal/compat":      {imports: []string{"internal/testrelease"}, closed: true},
+	"internal/testrelease": {closed: true},
 	"internal/testlog":     {closed: true},
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
 
