@@ -66,7 +66,7 @@ func readMembers(src io.Reader) (m paxos.Memberships, f clusterUUID, err error) 
 	}
 	version, n := binary.LittleEndian.Uint32(h[:]), binary.LittleEndian.Uint32(h[4:])
 	if version < membersPlain || version > membersReplicas {
-		return nil, f, fmt.Errorf("%w: its layout is %d, this build reads %d to %d: run the build that made it",
+		return nil, f, fmt.Errorf("%w: its layout is %d, this build reads %d to %d: run the build that wrote it",
 			errSnapshotVersion, version, membersPlain, membersReplicas)
 	}
 	if n > membersBytesMax {

@@ -97,7 +97,7 @@ func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 		bound.sessions.Release()
 	}
 	if early == 0 {
-		t.Error("no results had to leave early")
+		t.Error("no results were evicted early, so the test checked nothing")
 	}
 }
 

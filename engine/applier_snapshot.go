@@ -92,7 +92,7 @@ func (a *applier) restore(f *snapshot.File) error {
 	err = a.sm.Restore(src)
 	a.enter(callNone)
 	if err != nil {
-		return fmt.Errorf("engine: the state machine refuses %s: %w", f.Path, err)
+		return fmt.Errorf("engine: the state machine failed to restore %s: %w", f.Path, err)
 	}
 	// The file is verified when its end is read, and the state machine may have stopped reading earlier.
 	if _, err := io.Copy(io.Discard, src); err != nil {

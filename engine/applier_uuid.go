@@ -41,7 +41,7 @@ func (a *applier) applyUUID(f clusterUUID, newCluster bool) {
 	a.g.uuidConfirmed.Store(f.confirmed)
 	if reg := a.node.registry.Load(); reg != nil {
 		if err := reg.Learned(f.number, f.confirmed, newCluster); err != nil { // pollIdentities retries the write
-			a.g.log.Warn("the founding number is not on the disk yet", "err", err)
+			a.g.log.Warn("cannot save the cluster UUID; will retry", "err", err)
 		}
 	}
 }

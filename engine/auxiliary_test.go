@@ -18,7 +18,7 @@ func TestAuxiliary(t *testing.T) {
 		c.propose("a")
 	}
 	aux := c.Nodes[3].Group(1)
-	eventually(t, "all main nodes are there, and the auxiliary node is told what it need not keep", func() bool {
+	eventually(t, "all main nodes are up and the auxiliary node has trimmed its votes", func() bool {
 		c.propose("a") // a new slot lets the auxiliary node discard its votes from startup
 		st := aux.Status()
 		return st.Trimmed >= 20 && st.LogBytes == 0 && !c.leader().Group(1).Status().Engaged
@@ -39,9 +39,9 @@ func TestAuxiliary(t *testing.T) {
 	wrote := aux.Metrics().WALRecords - before
 	switch { // on a busy machine, the leader may briefly consider a main node dead
 	case engaged() != asked:
-		t.Logf("%d records, and it was asked", wrote)
+		t.Logf("%d records, but the auxiliary node was asked to vote", wrote)
 	case wrote > 5: // allow for late trim records
-		t.Errorf("%d records for 100 commands, and nobody asked", wrote)
+		t.Errorf("%d records for 100 commands, although the auxiliary node was not asked to vote", wrote)
 	}
 	if _, err := aux.QueryStale(context.Background(), []byte("a")); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("a stale query: %v", err)

@@ -26,7 +26,10 @@ import (
 // Config configures a node. Node, Cluster, Members, Dir and NewStateMachine are required. For all other fields, the
 // zero value selects the default.
 type Config struct {
-	Node    wire.NodeID
+	// Node is this node's ID. It must be a key of Members.
+	Node wire.NodeID
+
+	// Cluster is the cluster's ID, a nonzero number that is the same on every node and client.
 	Cluster wire.ClusterID
 
 	// Members maps the ID of every node in the cluster, including this one, to the address at which peers and clients
@@ -86,7 +89,10 @@ type Config struct {
 	// With several groups, leadership is balanced by giving each group a preferred leader. Leadership returns to a
 	// preferred leader after it has been back up for about 10 seconds. The transfer takes tens of milliseconds, during
 	// which proposals and queries may fail with *NotLeaderError, but never with ErrUnknown.
-	Groups          int
+	Groups int
+
+	// NewStateMachine returns an empty state machine for a group. Open calls it once per group, and then brings the
+	// state up to date from the newest snapshot and the log.
 	NewStateMachine func(wire.GroupID) StateMachine
 
 	// GroupsFixed prevents Groups from changing. Set it if keys are sharded by the number of groups (kv.GroupOf),
@@ -95,8 +101,12 @@ type Config struct {
 	// having one group. Keep GroupsFixed set for the lifetime of the data directory.
 	GroupsFixed bool
 
-	Listen   string       // Listen is the address to listen on. The default is Members[Node].
-	Listener net.Listener // Listener, if set, is used instead of Listen. Open takes ownership of it.
+	// Listen is the address to listen on. The default is Members[Node].
+	Listen string
+
+	// Listener, if set, is used instead of Listen. Open takes ownership of it.
+	Listener net.Listener
+
 	// Transport, if set, replaces the TCP transport, and the node then serves no remote clients. Open takes ownership
 	// of it.
 	Transport transport.Transport
@@ -159,23 +169,34 @@ type Config struct {
 	// longer of the old and the new lease.
 	Lease, LeaseDrift time.Duration
 
-	Window int // Window is the maximum number of slots in flight. The default is 32.
+	// Window is the maximum number of slots in flight. The default is 32.
+	Window int
+
 	// FixedWindow always allows Window slots in flight. By default the window adapts to the network and disk latency
 	// (see batching.Window).
 	FixedWindow bool
-	BatchBytes  int // BatchBytes is the size at which a batch is full. The default is 1 MiB.
+
+	// BatchBytes is the size at which a batch is full. The default is 1 MiB.
+	BatchBytes int
+
 	// BatchDelay is how long a block may wait for more blocks to join its batch while other slots are in flight. The
 	// default is 0.
 	BatchDelay time.Duration
-	Compress   bool // Compress compresses batches with S2 if that makes them smaller.
+
+	// Compress compresses batches with S2 if that makes them smaller.
+	Compress bool
+
 	// QueueBytes limits the total size of the blocks waiting to be batched. The default is 64 MiB.
 	QueueBytes int
+
 	// SnapshotBytes is how much the log grows between snapshots. The interval stretches up to 4 times if snapshots are
 	// large. The default is 64 MiB.
 	SnapshotBytes int64
+
 	// RetainBytes is how much log is kept before a snapshot, so that lagging peers can catch up from the log. It
 	// stretches along with SnapshotBytes. The default is 64 MiB.
 	RetainBytes int64
+
 	// SnapshotMaxSize is the size in bytes of the largest snapshot accepted from a peer. The default is 1 TiB.
 	SnapshotMaxSize uint64
 
@@ -237,17 +258,18 @@ func (c *Config) validate() error {
 	fault(c.Dir == "", "no data directory")
 	fault(c.NewStateMachine == nil, "no state machine")
 	fault(c.Groups < 1 || c.Groups > GroupsMax, "%d groups: need 1 to %d", c.Groups, GroupsMax)
-	fault(c.Rejoin && c.Bootstrap, "Rejoin is for a node that has run before, Bootstrap for one that has not")
-	fault(c.Rejoin && c.AcceptTornTail, "Rejoin says that the log may have lost something, AcceptTornTail that it has not")
-	fault(c.Unattended && c.Rejoin, "Unattended finds out by itself when Rejoin is needed")
-	fault(c.Unattended && c.Bootstrap && len(c.Members) > 1, "Unattended with Bootstrap is for a cluster of one: in one of %d the others are asked", len(c.Members))
-	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: others are asked over it")
-	fault(c.Rejoin && len(c.Members) < rejoinMinMembers, "Rejoin in a cluster of %d: a majority of the others has to give the vote back, and there is none", len(c.Members))
+	fault(c.Rejoin && c.Bootstrap, "Rejoin and Bootstrap are both set: use Bootstrap for a node's first start, Rejoin after data loss")
+	fault(c.Rejoin && c.AcceptTornTail, "Rejoin and AcceptTornTail are both set: use Rejoin if the log may have lost acknowledged data, "+
+		"AcceptTornTail if it has not")
+	fault(c.Unattended && c.Rejoin, "Unattended and Rejoin are both set: remove Rejoin, Unattended rejoins automatically")
+	fault(c.Unattended && c.Bootstrap && len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
+	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: remove Transport")
+	fault(c.Rejoin && len(c.Members) < rejoinMinMembers, "Rejoin in a cluster of %d: recovery needs at least 3 nodes, so that the others form a majority", len(c.Members))
 	fault(c.Tick < time.Millisecond || c.Tick > time.Minute, "tick of %v: need 1ms to 1m", c.Tick)
 	beat := time.Duration(c.HeartbeatTicks) * c.Tick
-	fault(c.Lease != 0 && c.Mode != paxos.ModeMulti, "leases in mode %v: there is nobody to hold one", c.Mode)
+	fault(c.Lease != 0 && c.Mode != paxos.ModeMulti, "Lease is set in mode %v: leases need mode multi", c.Mode)
 	fault(c.Lease != 0 && c.Lease < 3*beat, "lease of %v: need at least three heartbeats (%v)", c.Lease, 3*beat)
-	fault(c.Prefer != 0 && c.Mode != paxos.ModeMulti, "Prefer in mode %v: nobody leads there for long", c.Mode)
+	fault(c.Prefer != 0 && c.Mode != paxos.ModeMulti, "Prefer is set in mode %v: a preferred leader needs mode multi", c.Mode)
 	fault(c.Prefer != 0 && slices.Contains(c.Auxiliary, c.Prefer), "Prefer names node %d, which is auxiliary and never leads", c.Prefer)
 	fault(c.SnapshotBytes < 0, "SnapshotBytes %d is negative", c.SnapshotBytes)
 	fault(c.RetainBytes < 0, "RetainBytes %d is negative", c.RetainBytes)
@@ -255,9 +277,9 @@ func (c *Config) validate() error {
 		who, err := certs.Own(c.TLS)
 		fault(err != nil, "TLS: %v", err)
 		fault(err == nil && who.Node != c.Node, "TLS: node %d has a certificate %v", c.Node, who)
-		fault(c.Transport != nil, "TLS is of the TCP transport, and another one is given")
+		fault(c.Transport != nil, "TLS and Transport are both set: TLS applies only to the TCP transport")
 	}
-	fault(c.PlainToo && c.TLS == nil, "PlainToo without TLS: every connection is plain")
+	fault(c.PlainToo && c.TLS == nil, "PlainToo is set without TLS: set TLS or remove PlainToo")
 	if c.Transport == nil {
 		for id, addr := range c.Members {
 			_, _, err := net.SplitHostPort(addr)
@@ -266,7 +288,7 @@ func (c *Config) validate() error {
 		for id, addr := range c.PeerAddrs {
 			_, _, err := net.SplitHostPort(addr)
 			fault(err != nil, "peer address %q of node %d: %v", addr, id, err)
-			fault(c.Members[id] == "" && !c.changeable(), "peer address %q of node %d, which is no member", addr, id)
+			fault(c.Members[id] == "" && !c.changeable(), "peer address %q is for node %d, which is not a member", addr, id)
 		}
 	}
 	errs = append(errs, c.paxos(1).Validate(), c.batching().Validate())

@@ -25,8 +25,9 @@
 //	result, err := node.Group(1).Propose(ctx, cmd)
 //
 // Write with [Group.Propose] and read with [Group.Query], or use their asynchronous forms, [Group.Go] and
-// [Group.GoQuery]. Only the leader accepts these calls; other nodes return a [*NotLeaderError]. Package engine/client
-// finds the leader, retries safely and works from other processes. docs/embedding.md is a longer guide.
+// [Group.GoQuery]. Only the leader accepts writes and linearizable reads; other nodes return a [*NotLeaderError].
+// Package engine/client finds the leader, retries safely and works from other processes. docs/embedding.md is a longer
+// guide.
 //
 // # Starting a node
 //

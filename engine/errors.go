@@ -27,7 +27,7 @@ var (
 	ErrTooManyFiles = errors.New("engine: too many files are open")
 
 	// ErrExpired is returned when a request's timeout passed before its block was proposed or its query was run.
-	ErrExpired = errors.New("engine: expired: its patience ran out while it waited")
+	ErrExpired = errors.New("engine: expired: the request timed out in the queue")
 
 	// ErrNotLeader is returned when this node is not the group's leader. The error is a *NotLeaderError, which names
 	// the leader if it is known.
@@ -39,7 +39,7 @@ var (
 	// ErrAbandoned is returned by Node.Close when it gave up waiting for a state machine method or a callback. The
 	// error names the call. The node is closed and has released its address and data directory, but the state machine
 	// may be in use until that call returns.
-	ErrAbandoned = errors.New("engine: closed while a call of the application has not returned")
+	ErrAbandoned = errors.New("engine: closed without waiting for an application call that has not returned")
 
 	// ErrSessionGone is returned when the session was closed, evicted or never opened.
 	ErrSessionGone = errors.New("engine: session gone")
@@ -52,14 +52,14 @@ var (
 	ErrTooLarge = errors.New("engine: too large")
 
 	// ErrAuxiliary is returned by an auxiliary node, which has no state machine (see Config.Auxiliary).
-	ErrAuxiliary = errors.New("engine: an auxiliary node keeps no state: ask another one")
+	ErrAuxiliary = errors.New("engine: an auxiliary node keeps no state: use another node")
 
 	// ErrQueryPanic is returned when StateMachine.Query panicked. The error contains the panic value, and the node logs
 	// the stack trace. Other queries are not affected.
 	ErrQueryPanic = errors.New("engine: the state machine panicked")
 
 	// ErrRemoved is returned when the node has been removed from the group and receives no new slots.
-	ErrRemoved = errors.New("engine: the node was removed from the members: ask another one")
+	ErrRemoved = errors.New("engine: the node was removed from the cluster: use another node")
 
 	// ErrUnknown is returned when the outcome of the commands is unknown: while they were in flight, this node lost
 	// leadership or stopped, or the caller stopped waiting.
@@ -69,7 +69,7 @@ var (
 	// ResultsBytesMax per slot, and to wire.SessionReplyBytesMax per session or per block passed to ProposeBlock. The
 	// engine sizes slots according to recent results, so this happens only when results grow suddenly. It also matches
 	// ErrUnknown.
-	ErrResultLost error = &narrowError{"engine: executed, but the result is lost: there was no room for it", ErrUnknown}
+	ErrResultLost error = &narrowError{"engine: executed, but the result is lost: it exceeded the size limit for results", ErrUnknown}
 )
 
 // narrowError is a special case of a more general error, which it wraps so that callers can test for either.
@@ -93,7 +93,7 @@ func (e *NotLeaderError) Error() string {
 	if e.Leader == 0 {
 		return "engine: not the leader, the leader is not known"
 	}
-	return fmt.Sprintf("engine: not the leader, node %d at %s may be", e.Leader, e.Addr)
+	return fmt.Sprintf("engine: not the leader, try node %d at %s", e.Leader, e.Addr)
 }
 
 // Is makes errors.Is(err, ErrNotLeader) true.

@@ -38,7 +38,7 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 	c.Net.Isolate(id, true)
 	o := proposeBlock(t, leader.Group(1), 0, 0, 0, "into the failure")
 	if o.Status != wire.StatusUnknown {
-		t.Errorf("under way at the failure: %v", o)
+		t.Errorf("command in flight at the failure: %v", o)
 	}
 	if err := leader.Wait(); !errors.Is(err, syscall.EIO) || !strings.Contains(err.Error(), "sync the log") {
 		t.Errorf("Wait: %v", err)
@@ -166,9 +166,9 @@ func TestFullDisk(t *testing.T) {
 		}
 		disks[old.c.Node].SetHook(nil)
 		c.equal(1)
-		eventually(t, "it notices that there is room", func() bool { return old.waiting.String() == "" })
+		eventually(t, "the node notices that the disk has space", func() bool { return old.waiting.String() == "" })
 		if err := old.Err(); err != nil {
-			t.Errorf("with room again: %v", err)
+			t.Errorf("after space was freed: %v", err)
 		}
 	})
 	for errno, want := range map[syscall.Errno]error{
@@ -218,7 +218,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		delete(c.Nodes, 1)
 		if <-acked == nil {
-			t.Error("acknowledged what is nowhere")
+			t.Error("a command was acknowledged although it was never written")
 		}
 	})
 }

@@ -42,7 +42,7 @@ func TestReadReplica(t *testing.T) {
 		t.Errorf("a linearizable read at the read replica: %v", err)
 	}
 	if err := c.leader().Group(1).Transfer(t.Context(), 4); !errors.Is(err, ErrTransfer) || !strings.Contains(err.Error(), "promote") {
-		t.Errorf("the lead was handed to the read replica: %v", err)
+		t.Errorf("leadership transfer to the read replica: %v", err)
 	}
 
 	// A node that restarts from a snapshot must still know the read replica.
@@ -70,7 +70,7 @@ func TestReadReplica(t *testing.T) {
 		}
 		cancel()
 	}
-	eventually(t, "the read replica knows that nobody leads", func() bool { return replica.Status().Leader == 0 })
+	eventually(t, "the read replica knows that there is no leader", func() bool { return replica.Status().Leader == 0 })
 	reads("a")
 	c.Start(gone)
 	c.propose("b")

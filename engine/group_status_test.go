@@ -86,10 +86,10 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 		t.Fatalf("close: %v", err)
 	}
 	if err := <-proposed; !errors.Is(err, ErrUnknown) {
-		t.Errorf("a command under way: %v", err)
+		t.Errorf("a command in flight: %v", err)
 	}
 	if err := <-asked; !errors.Is(err, ErrClosed) {
-		t.Errorf("a query under way: %v", err)
+		t.Errorf("a query in flight: %v", err)
 	}
 	if s := g.Status(); s.Role != "closed" || s.Leader != 0 || g.Metrics().Leads {
 		t.Errorf("a closed node: %+v", s)

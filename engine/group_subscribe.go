@@ -64,7 +64,8 @@ type TrimmedError struct {
 }
 
 func (e *TrimmedError) Error() string {
-	return fmt.Sprintf("engine: slot %d is not held any more, the oldest is %d: read the state machine's state and go on from there, or raise Config.RetainBytes", e.Asked, e.Oldest)
+	return fmt.Sprintf("engine: slot %d has been trimmed, the oldest is %d: "+
+		"read the current state and subscribe from there, or raise Config.RetainBytes", e.Asked, e.Oldest)
 }
 
 // Limits on how much is passed to a subscriber at a time. The first slot is passed regardless of its size.

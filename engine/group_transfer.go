@@ -13,7 +13,7 @@ import (
 
 // ErrTransfer is returned when leadership cannot be transferred to the given node. The error text gives the reason.
 // Nothing has changed.
-var ErrTransfer = errors.New("engine: not handed over")
+var ErrTransfer = errors.New("engine: leadership not transferred")
 
 // Transfer transfers leadership to another member, for example before maintenance, and returns once that member is the
 // leader. It must be called on the leader. In-flight commands complete normally, and new ones are not accepted for some
@@ -84,7 +84,7 @@ func (g *Group) transferAdmin(arg string, answer func(wire.Status, any)) {
 	refuse := func(s wire.Status, err error) { answer(s, map[string]string{"error": err.Error()}) }
 	to, err := strconv.ParseUint(arg, 10, 32)
 	if err != nil || to == 0 {
-		refuse(wire.StatusInvalid, fmt.Errorf("transfer %.20q: need a node id, from 1 on", arg))
+		refuse(wire.StatusInvalid, fmt.Errorf("transfer %.20q: need a node id of 1 or more", arg))
 		return
 	}
 	if !g.spawn(func() {

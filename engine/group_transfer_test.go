@@ -31,7 +31,7 @@ func TestTransfer(t *testing.T) {
 				for _, n := range c.Nodes {
 					_, err := n.Group(1).Propose(ctx, []byte("x"))
 					if errors.Is(err, ErrUnknown) {
-						t.Errorf("a command was under way: %v", err)
+						t.Errorf("an in-flight command has an unknown outcome: %v", err)
 					} else if err == nil {
 						done[w]++
 					}
@@ -81,7 +81,7 @@ func TestTransferGivenUp(t *testing.T) {
 		c.Net.Isolate(leader.c.Node, true)
 		var under sync.WaitGroup
 		under.Go(func() { _, _ = leader.Group(1).Propose(ctx, []byte("under way")) })
-		eventually(t, "a command is under way", func() bool { return leader.Group(1).Status().InFlight > 0 })
+		eventually(t, "a command is in flight", func() bool { return leader.Group(1).Status().InFlight > 0 })
 		time.AfterFunc(60*time.Millisecond, c.Net.Heal)
 		if err := leader.Group(1).Transfer(ctx, to); err != nil && !errors.Is(err, ErrTransfer) && !errors.Is(err, ErrNotLeader) {
 			t.Fatal(err)

@@ -59,7 +59,7 @@ func TestPatientLogger(t *testing.T) {
 		log.Info(fmt.Sprintf("line-%d.", i), "i", i)
 	}
 	close(gate)
-	eventually(t, "what is missing is told", func() bool { return text.with("lines are missing") == 1 })
+	eventually(t, "the dropped lines are reported", func() bool { return text.with("lines are missing") == 1 })
 	log.Info("last")
 	text.mu.Lock()
 	defer text.mu.Unlock()

@@ -184,12 +184,12 @@ func (l *loop) event(e *paxos.Event) {
 		log.Info("not proposing", "reason", e.Reason)
 		l.lost(wire.StatusUnknown, wire.StatusNotLeader)
 	case paxos.EventFinishing:
-		log.Debug("finishing a slot of others", "slot", uint64(e.Slot))
+		log.Debug("completing a slot that another node left open", "slot", uint64(e.Slot))
 	case paxos.EventFollowing:
 		g.epoch.Store(max(g.epoch.Load(), uint64(e.Ballot)))
 		log.Log(context.Background(), g.node.routine, "following", "peer", uint32(e.Peer))
 	case paxos.EventProbing:
-		log.Debug("probing")
+		log.Debug("starting pre-vote")
 	case paxos.EventPreparing:
 		g.count.prepared.Inc()
 		log.Log(context.Background(), g.node.routine, "preparing", "slot", uint64(e.Slot))
@@ -199,9 +199,9 @@ func (l *loop) event(e *paxos.Event) {
 		g.count.engaged.Inc()
 		log.Warn("a main node does not answer: auxiliary nodes are asked to vote", "slot", uint64(e.Slot))
 	case paxos.EventReleased:
-		log.Info("all main nodes are back: auxiliary nodes are not asked any more", "slot", uint64(e.Slot))
+		log.Info("all main nodes are back: auxiliary nodes no longer vote", "slot", uint64(e.Slot))
 	case paxos.EventForgot:
-		log.Debug("votes forgotten", "slot", uint64(e.Slot))
+		log.Debug("discarded votes that are no longer needed", "slot", uint64(e.Slot))
 		l.trimLog(e.Slot)
 	default:
 		l.recoveryEvent(e)
@@ -218,29 +218,32 @@ func (l *loop) recoveryEvent(e *paxos.Event) {
 			g.node.recoveringGroups.Inc()
 			g.node.publishRecovering()
 		}
-		g.log.Warn("suspect: it serves what is chosen and does not vote until a majority of the others has told it what it may have forgotten",
+		g.log.Warn("recovering (role suspect): this node may have lost votes; "+
+			"it serves chosen data but does not vote until it has recovered from a majority of the other nodes",
 			"reason", e.Reason)
 		w := g.newWork()
 		w.RecoveryReason = e.Reason
 		g.node.syncer.Put(w)
 	case paxos.EventDispute:
-		g.log.Warn("another node has learned other values: this one does not vote until a majority has told which are right", "slot", uint64(e.Slot))
+		g.log.Warn("log divergence: another node has different chosen values; "+
+			"this node does not vote until a majority confirms which are right", "slot", uint64(e.Slot))
 	case paxos.EventAstray:
-		g.log.Error("a node has learned other values than a majority, and stops: "+l.core.Afresh(), "peer", uint32(e.Peer), "slot", uint64(e.Slot))
+		g.log.Error("log divergence: a node's chosen values differ from the majority's, so it stops: "+l.core.Afresh(), "peer", uint32(e.Peer), "slot", uint64(e.Slot))
 	case paxos.EventCannotHeal:
-		remedy := "bring back other nodes; if that cannot be done, and the ends of logs were torn by a power loss and not damaged," +
-			" start the nodes of those once with AcceptTornTail (serve --accept-torn-tail); what only damaged or lost logs held is lost"
+		remedy := "bring the other nodes back; if that is impossible and the logs were torn by a power loss, not damaged, " +
+			"start the affected nodes once with AcceptTornTail (serve --accept-torn-tail); " +
+			"data that was only in damaged or lost logs is lost"
 		if l.core.Changed() {
 			remedy = l.core.Afresh()
 		}
-		g.log.Error("cannot be healed: "+remedy, "reason", e.Reason)
+		g.log.Error("this node cannot recover its vote: "+remedy, "reason", e.Reason)
 	case paxos.EventHealed:
 		g.count.recoveriesDone.Inc()
 		if g.recovering.Swap(false) {
 			g.node.recoveringGroups.Dec()
 			g.node.publishRecovering()
 		}
-		g.log.Info("healed: it votes again", "ballot", e.Ballot.String())
+		g.log.Info("recovery complete, the node is healed: it votes again", "ballot", e.Ballot.String())
 		w := g.newWork()
 		w.Recovered = true
 		g.node.syncer.Put(w)

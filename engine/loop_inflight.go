@@ -47,7 +47,7 @@ func (q *inflightQueue) len() int { return q.tail - q.head }
 
 func (q *inflightQueue) push(f *inflight) {
 	if q.len() == len(q.ring) {
-		panic(fmt.Sprintf("BUG: engine: %d flights exceed the window", q.len()))
+		panic(fmt.Sprintf("BUG: engine: %d in-flight batches exceed the window", q.len()))
 	}
 	i := q.tail
 	for ; i > q.head && q.at(i-1).slot > f.slot; i-- { // out of order only if a batch has moved to another slot

@@ -23,7 +23,8 @@ func (l *loop) change(q *changeRequest) {
 	}
 	if reg := l.node.registry.Load(); reg != nil && q.change.ReadReplica && l.leading {
 		if old := reg.WithoutReadReplicas(idsOf(l.g.members.Load().configs)); old != 0 {
-			q.done(&MembersError{fmt.Sprintf("node %d does not answer, or runs a build that knows no read replicas: start it with one that does", old)})
+			q.done(&MembersError{fmt.Sprintf("node %d does not answer, or runs a build that does not support read replicas: "+
+				"start it with a newer build", old)})
 			return
 		}
 	}
@@ -87,7 +88,7 @@ func (l *loop) membersEvent(e *paxos.Event) bool {
 			l.changed(&MembersError{e.Reason})
 		}
 	case paxos.EventRemoved:
-		g.log.Warn("this node is no member any more: it may be stopped", "slot", uint64(e.Slot), "from", uint64(e.To))
+		g.log.Warn("removed from the cluster: this node is no member any more and can be stopped", "slot", uint64(e.Slot), "from", uint64(e.To))
 	default:
 		return false
 	}

@@ -29,6 +29,7 @@ func (l *loop) reportSkippedTicks() {
 	l.core.Rested(uint64(ticks), *l.node.monitor.up.Load())
 }
 
+// idle reports whether the group can quiesce: it has no pending work, and its heartbeats are not needed.
 func (l *loop) idle() bool {
 	w := &l.node.monitor
 	if l.held != nil || l.gathering || l.missed || l.proposingUUID || l.reloadsTick() || l.waits() {

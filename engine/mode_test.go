@@ -50,7 +50,7 @@ func TestEveryNodeProposes(t *testing.T) {
 	}
 	t.Logf("%+v", sum)
 	if sum.Won == 0 || sum.Displaced+sum.Duels == 0 {
-		t.Error("nobody ever met anybody")
+		t.Error("the proposers never competed for a slot")
 	}
 }
 
@@ -242,7 +242,7 @@ func TestFastRounds(t *testing.T) {
 	}
 	t.Logf("%d done, %d unknown, %+v", done, unknown, sum)
 	if sum.Fast == 0 || sum.Collisions == 0 || sum.Recovered == 0 || sum.Displaced == 0 || sum.Won < sum.Fast {
-		t.Error("of 12 clients on three nodes none ever met another, or none ever met nobody")
+		t.Error("want both fast-path successes and collisions with 12 clients on three nodes")
 	}
 }
 

@@ -196,7 +196,8 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 	if err != nil || g == nil || h.From != from {
 		n.invalid.Inc()
 		if err == nil && int64(h.Group) > int64(len(n.groups)) && !n.fewer.Swap(true) {
-			n.log.Error("a peer has more groups than this node, which votes in none of the others: if this node is the one that was founded with a wrong number, replace it",
+			n.log.Error("a peer has more groups than this node, which does not vote in the extra ones: "+
+				"replace whichever node was bootstrapped with the wrong number of groups",
 				"peer", uint32(from), "group", uint32(h.Group), "groups", len(n.groups))
 		}
 		f.Release()

@@ -194,5 +194,5 @@ func (n *Node) checkNewAddr(m wire.Member) error {
 	if err == nil || ask(func(ctx context.Context) (transport.Standing, error) { return n.tcp.Ask(ctx, m.Node) }) != nil {
 		return nil
 	}
-	return &MembersError{fmt.Sprintf("node %d does not answer at %q, and does where it is now: %v", m.Node, m.Addr, err)}
+	return &MembersError{fmt.Sprintf("node %d does not answer at %q, but does at its current address: %v", m.Node, m.Addr, err)}
 }

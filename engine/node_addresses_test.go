@@ -64,7 +64,7 @@ func TestJoinWithoutLeaderAddress(t *testing.T) {
 	nobody.Close()
 	add := func(addr string) error { return c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: addr}}) }
 	if err := add(nobody.Addr().String()); !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "node 4 does not answer at") {
-		t.Fatalf("nobody is there: %v", err)
+		t.Fatalf("with an unreachable address: %v", err)
 	}
 	_, port, _ := net.SplitHostPort(c.Members[2])
 	start := time.Now()
@@ -111,7 +111,7 @@ func TestMemberMoves(t *testing.T) {
 	leader := c.leader()
 	lost := leader.tcp.Stats().Disconnects
 	if err := move(4, nobody.Addr().String()); !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "node 4 does not answer at") {
-		t.Errorf("nobody is there: %v", err)
+		t.Errorf("with an unreachable address: %v", err)
 	}
 	if now := leader.tcp.Stats().Disconnects; now != lost {
 		t.Errorf("the leader has lost %d connections over a mistyped address", now-lost)

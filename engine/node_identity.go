@@ -115,7 +115,7 @@ func (n *Node) admit(peer wire.NodeID, s transport.Standing) error {
 func (n *Node) publishRecovering() {
 	if reg := n.registry.Load(); reg != nil {
 		if err := reg.SetRecovering(n.recoveringGroups.Load() > 0); err != nil {
-			n.log.Warn("the end of a suspicion is not on the disk: after a restart the node is healed again", "err", err)
+			n.log.Warn("cannot save that recovery is complete: the node will recover again after a restart", "err", err)
 		}
 	}
 }

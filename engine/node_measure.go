@@ -150,17 +150,17 @@ func (n *Node) measureGroups(m *measurements) {
 	}
 	m.gauge("groups", float64(len(n.groups)), "Replicated logs of the node.")
 	m.gauge("groups_led", led, "Groups that this node leads.")
-	m.gauge("groups_without_leader", leaderless, "Groups of which this node knows no leader.")
-	m.gauge("groups_suspect", recovering, "Groups in which this node does not vote, because it may have forgotten votes.")
+	m.gauge("groups_without_leader", leaderless, "Groups with no leader known to this node.")
+	m.gauge("groups_suspect", recovering, "Groups in which this node is recovering: it may have lost votes and does not vote.")
 	m.gauge("groups_read_replica", replicas, "Groups in which this node is a read replica, and so has no vote.")
-	m.gauge("groups_removed", removed, "Groups of which this node is no member any more.")
+	m.gauge("groups_removed", removed, "Groups from which this node has been removed.")
 	m.gauge("groups_snapshot_failing", unsaved, "Groups whose last snapshot could not be written.")
-	m.gauge("groups_log_full", full, "Groups that accept no command until a snapshot makes room in the log.")
-	m.gauge("epoch", epoch, "Number of the leadership that the node follows; it grows with each election.")
-	m.gauge("heard_slots", float64(heard), "Slots that are chosen, as far as this node has heard.")
+	m.gauge("groups_log_full", full, "Groups that accept no command until a snapshot frees log space.")
+	m.gauge("epoch", epoch, "Ballot counter of the current leader; it increases with each election.")
+	m.gauge("heard_slots", float64(heard), "Slots that this node knows to be chosen.")
 	m.gauge("applied_slots", float64(applied), "Slots that the state machine has applied.")
-	m.gauge("snapshot_slots", float64(snapshots), "Slots that the newest snapshot on the disk holds.")
-	m.gauge("lag_slots", float64(lag), "Slots that this node has heard of and not applied.")
+	m.gauge("snapshot_slots", float64(snapshots), "Slots covered by the newest snapshot on disk.")
+	m.gauge("lag_slots", float64(lag), "Slots that this node knows to be chosen but has not applied.")
 	m.gauge("in_flight_slots", inFlight, "Slots proposed by this node and not chosen yet.")
 	m.gauge("window_slots", window, "How many slots may be in flight now.")
 	m.gauge("sessions", sessions, "Client sessions whose replies are kept.")
@@ -189,16 +189,16 @@ var groupCounters = []struct {
 }{
 	{"slots_total", func(g *Group) uint64 { return g.count.slots.Load() }, "Slots applied since the start."},
 	{"commands_total", func(g *Group) uint64 { return g.count.commands.Load() }, "Commands executed since the start."},
-	{"repeats_total", func(g *Group) uint64 { return g.count.repeats.Load() }, "Blocks of commands that had been executed before, and were answered again."},
+	{"repeats_total", func(g *Group) uint64 { return g.count.repeats.Load() }, "Duplicate blocks of commands answered from the session table."},
 	{"refused_total", func(g *Group) uint64 { return g.count.refused.Load() }, "Blocks that were chosen and not executed: their session is gone, or they are invalid."},
 	{"queries_total", func(g *Group) uint64 { return g.count.queries.Load() }, "Reads answered."},
 	{"lease_reads_total", func(g *Group) uint64 { return g.count.leaseReads.Load() }, "Reads answered by the leader's lease."},
-	{"busy_total", func(g *Group) uint64 { return g.count.busy.Load() + g.count.busyLoop.Load() }, "Commands and reads turned away because too many wait."},
-	{"expired_total", func(g *Group) uint64 { return g.count.expired.Load() }, "Commands and reads refused because the client's time for them was over."},
-	{"elections_won_total", func(g *Group) uint64 { return g.count.elections.Load() }, "Leaderships that this node has won."},
-	{"leads_lost_total", func(g *Group) uint64 { return g.count.losses.Load() }, "Leaderships that this node has lost."},
-	{"suspicions_total", func(g *Group) uint64 { return g.count.recoveriesStarted.Load() }, "Times that this node stopped voting because it may have forgotten votes."},
-	{"heals_total", func(g *Group) uint64 { return g.count.recoveriesDone.Load() }, "Times that the others gave this node its vote back."},
+	{"busy_total", func(g *Group) uint64 { return g.count.busy.Load() + g.count.busyLoop.Load() }, "Commands and reads rejected because a queue was full."},
+	{"expired_total", func(g *Group) uint64 { return g.count.expired.Load() }, "Commands and reads rejected because their deadline had passed."},
+	{"elections_won_total", func(g *Group) uint64 { return g.count.elections.Load() }, "Elections that this node has won."},
+	{"leads_lost_total", func(g *Group) uint64 { return g.count.losses.Load() }, "Times that this node has lost leadership."},
+	{"suspicions_total", func(g *Group) uint64 { return g.count.recoveriesStarted.Load() }, "Recoveries started because this node may have lost votes."},
+	{"heals_total", func(g *Group) uint64 { return g.count.recoveriesDone.Load() }, "Recoveries completed, after which this node votes again."},
 	{"snapshots_total", func(g *Group) uint64 { return g.snapshots.Count.Written.Load() }, "Snapshots written."},
 	{"snapshots_received_total", func(g *Group) uint64 { return g.snapshots.Count.Installed.Load() }, "Snapshots received from another node and installed."},
 	{"snapshots_sent_total", func(g *Group) uint64 { return g.snapshots.Count.Sent.Load() }, "Snapshots sent to another node."},
@@ -217,23 +217,23 @@ func (n *Node) measureNode(m *measurements) {
 		waits = 1
 	}
 	m.gauge("ready", ready, "1 if the node is ready: Node.Ready.")
-	m.gauge("log_waiting", waits, "1 while the log waits for room on the disk or for file descriptors; the node does not vote then.")
-	m.gauge("log_write_seconds", time.Duration(about.WriteNanos).Seconds(), "How long the present write to the log has been under way; a disk that stands still shows here.")
+	m.gauge("log_waiting", waits, "1 while the log waits for disk space or file descriptors; the node does not vote then.")
+	m.gauge("log_write_seconds", time.Duration(about.WriteNanos).Seconds(), "Duration so far of the current log write; it keeps growing if the disk hangs.")
 	m.gauge("log_disk_bytes", float64(about.LogDiskBytes), "Size of the log's files.")
-	m.gauge("disk_free_bytes", float64(about.DiskFree), "Room that the file system of the data directory has left.")
+	m.gauge("disk_free_bytes", float64(about.DiskFree), "Free space on the file system of the data directory.")
 	m.gauge("disk_size_bytes", float64(about.DiskSize), "Size of the file system of the data directory.")
-	m.gauge("certificate_from_seconds", float64(about.CertificateFrom), "When the node's certificate became valid, since 1970; 0 without TLS.")
-	m.gauge("certificate_until_seconds", float64(about.CertificateUntil), "When the node's certificate expires, since 1970; 0 without TLS.")
+	m.gauge("certificate_from_seconds", float64(about.CertificateFrom), "Unix time at which the node's certificate became valid; 0 without TLS.")
+	m.gauge("certificate_until_seconds", float64(about.CertificateUntil), "Unix time at which the node's certificate expires; 0 without TLS.")
 	m.gauge("peers", float64(net.PeersIn), "Other nodes that are connected to this one.")
 	m.gauge("clients", float64(net.Clients), "Clients that are connected.")
-	m.counter("log_waits_total", n.waiting.times.Load(), "Times that the log had to wait for room or for file descriptors.")
-	m.counter("log_written_bytes_total", files.Bytes, "Records written to the log.")
-	m.counter("sent_bytes_total", net.BytesSent, "Sent to other nodes.")
-	m.counter("received_bytes_total", net.BytesReceived, "Received from other nodes.")
-	m.counter("client_sent_bytes_total", net.ClientBytesSent, "Sent to clients.")
-	m.counter("client_received_bytes_total", net.ClientBytesReceived, "Received from clients.")
+	m.counter("log_waits_total", n.waiting.times.Load(), "Times that the log had to wait for disk space or file descriptors.")
+	m.counter("log_written_bytes_total", files.Bytes, "Bytes of records written to the log.")
+	m.counter("sent_bytes_total", net.BytesSent, "Bytes sent to other nodes.")
+	m.counter("received_bytes_total", net.BytesReceived, "Bytes received from other nodes.")
+	m.counter("client_sent_bytes_total", net.ClientBytesSent, "Bytes sent to clients.")
+	m.counter("client_received_bytes_total", net.ClientBytesReceived, "Bytes received from clients.")
 	m.counter("dial_errors_total", net.DialErrors, "Connections to other nodes that could not be made.")
-	m.counter("malformed_total", n.clientInvalid.Load()+n.invalid.Load(), "Messages that made no sense.")
+	m.counter("malformed_total", n.clientInvalid.Load()+n.invalid.Load(), "Malformed or misaddressed messages.")
 	by := func(name, reason string, v uint64, help string) {
 		*m = append(*m, Measurement{Name: name, Help: help, Kind: Counter, Label: "reason", LabelValue: reason, Value: float64(v)})
 	}
@@ -241,7 +241,7 @@ func (n *Node) measureNode(m *measurements) {
 		by("frames_dropped_total", transport.Drop(i).String(), v, "Messages that were not sent.")
 	}
 	for i, v := range net.Rejected {
-		by("connections_rejected_total", transport.Reject(i).String(), v, "Connections that were refused or cut.")
+		by("connections_rejected_total", transport.Reject(i).String(), v, "Connections that were rejected or closed by this node.")
 	}
-	m.histogram("fsync_seconds", n.fsync.sinceStart(), "The system call that makes the log durable.")
+	m.histogram("fsync_seconds", n.fsync.sinceStart(), "Duration of the system call that makes the log durable.")
 }

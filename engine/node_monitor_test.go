@@ -58,7 +58,7 @@ func newQuiescentCluster(t *testing.T, logBytesMax int64) *quiescentCluster {
 	}
 	c.run(300)
 	if c.leader() != 2 || !c.replica(1).Rests() {
-		t.Fatalf("node %d leads, node 1 rests: %v", c.leader(), c.replica(1).Rests())
+		t.Fatalf("node %d leads, node 1 is quiescent: %v", c.leader(), c.replica(1).Rests())
 	}
 	return c
 }
@@ -207,10 +207,10 @@ func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
 			}
 		}})
 		if c.run(800); c.leader() == 0 || c.leader() == 2 || !c.replica(c.leader()).Rests() {
-			t.Fatalf("round %d: node %d leads; want another one than node 2, at rest", round, c.leader())
+			t.Fatalf("round %d: node %d leads; want a quiescent leader other than node 2", round, c.leader())
 		}
 		if c.run(1200); c.leader() != 2 {
-			t.Fatalf("round %d: node %d leads, and not the favourite", round, c.leader())
+			t.Fatalf("round %d: node %d leads instead of the preferred leader", round, c.leader())
 		}
 		c.run(3000)
 	}

@@ -16,7 +16,7 @@ import (
 
 // ErrAlone is returned by Open when a single-node cluster is started with Config.Unattended on an empty data directory.
 // No peer exists that could tell a new node from one that has lost its data.
-var ErrAlone = errors.New("the data directory is empty, and there is no other node that knows whether this one has run before")
+var ErrAlone = errors.New("the data directory is empty, and a single node cannot tell whether it is new or has lost its data")
 
 // openLog opens or creates the log.
 func (n *Node) openLog(recs []loadedGroup) (*wal.Log, error) {
@@ -68,7 +68,8 @@ type GroupsError struct {
 }
 
 func (e *GroupsError) Error() string {
-	return fmt.Sprintf("engine: %s was founded with %s, and is started with %s: the number never changes, because it says in which group a key is",
+	return fmt.Sprintf("engine: %s was bootstrapped with %s, but is started with %s: "+
+		"the number cannot change, because it determines the group of each key",
 		e.Dir, groupsText(e.Founded), groupsText(e.Wanted))
 }
 

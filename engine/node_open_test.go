@@ -55,9 +55,9 @@ func TestUnattended(t *testing.T) {
 			}
 		}
 		c.Start(id)
-		eventually(t, "it votes, or is to be healed", func() bool { s := c.Nodes[id].Group(1).Status(); return s.Applied > 0 && s.Suspect == "" })
+		eventually(t, "the node has caught up and votes", func() bool { s := c.Nodes[id].Group(1).Status(); return s.Applied > 0 && s.Suspect == "" })
 		if lost != "" && c.Nodes[id].Group(1).Status().Incarnation == 0 {
-			t.Errorf("without %q node %d votes, and was not healed", lost, id)
+			t.Errorf("without %q node %d votes without having recovered", lost, id)
 		}
 		c.propose("after " + lost)
 		c.equal(1)

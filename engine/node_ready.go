@@ -28,7 +28,7 @@ func (n *Node) Ready() error {
 	case n.Err() != nil:
 		return n.Err()
 	case n.down():
-		return errors.New("the node stops")
+		return errors.New("the node is stopping")
 	case n.waiting.now.Load() != nil:
 		return errors.New(n.waiting.String())
 	}
@@ -36,7 +36,7 @@ func (n *Node) Ready() error {
 		s := g.statusNow(nil, "")
 		switch {
 		case s.Removed:
-			return fmt.Errorf("group %d: this node is no member any more", g.id)
+			return fmt.Errorf("group %d: this node has been removed", g.id)
 		case s.Suspect != "":
 			return fmt.Errorf("group %d: this node does not vote: %s", g.id, s.Suspect)
 		case s.Leader == 0:

@@ -58,7 +58,7 @@ func (n *Node) recover() ([]*core, error) {
 		}
 		cores[i] = paxos.New(n.paxos(wire.GroupID(i+1)), recs[i].state)
 		if h := cores[i].Memberships(); h[len(h)-1].Slot > 0 && n.c.Learn != paxos.LearnOne && err == nil {
-			err = fmt.Errorf("engine: group %d: its membership was changed, which needs learners %v: %v is configured", i+1, paxos.LearnOne, n.c.Learn)
+			err = fmt.Errorf("engine: group %d has had a membership change, which needs learners %v, but %v is configured", i+1, paxos.LearnOne, n.c.Learn)
 		}
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
 	for i := range recs {
 		if r := &recs[i]; r.slot > r.trimmed {
 			if err := log.Trim(wire.GroupID(i+1), r.slot+1); err != nil {
-				return fmt.Errorf("engine: group %d: record that the log begins behind the snapshot: %w", i+1, err)
+				return fmt.Errorf("engine: group %d: record that the log starts after the snapshot: %w", i+1, err)
 			}
 			r.trimmed = r.slot
 		}

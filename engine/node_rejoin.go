@@ -43,14 +43,15 @@ func (n *Node) rejoin() error {
 		}
 	}
 	if s := Examine(n.c); s.Changed {
-		return fmt.Errorf("engine: Rejoin (--rejoin): %w: node %d is replaced by a new one, with an id above all that were used (Group.ChangeMembers, 'paxbench members')",
+		return fmt.Errorf("engine: Rejoin (--rejoin): %w: replace node %d with a new node "+
+			"whose id is higher than any used before (Group.ChangeMembers, 'paxbench members')",
 			ErrMembersChanged, n.c.Node)
 	}
 	why, err := n.unusableLog(&wc)
 	if err != nil || why == "" {
 		return err
 	}
-	n.log.Warn("rejoin: the log is put aside", "reason", why)
+	n.log.Warn("rejoin: moving the log aside", "reason", why)
 	if err := wal.Rejoin(wc, "its log was put aside: "+why); err != nil {
 		return err
 	}
@@ -103,12 +104,12 @@ func (n *Node) unusableLog(wc *wal.Config) (why string, err error) {
 
 // ErrMembersChanged is returned by Open when Config.Rejoin is set but the membership has changed since bootstrap. The
 // node cannot recover its vote in that case and must be replaced.
-var ErrMembersChanged = errors.New("the members were changed since the founding")
+var ErrMembersChanged = errors.New("the membership has changed since bootstrap")
 
 // ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside. The
 // empty replacement log has certainly lost data, so the node must recover from its peers.
-var ErrLogLost = errors.New("AcceptTornTail (--accept-torn-tail) says that the log has lost nothing, and it has")
+var ErrLogLost = errors.New("AcceptTornTail (--accept-torn-tail) cannot be used on a log that is known to have lost data")
 
 func errLostAccepted(why string) error {
-	return fmt.Errorf("engine: %w (%s): start the node without it; a majority of the others has to give it its vote back", ErrLogLost, why)
+	return fmt.Errorf("engine: %w (%s): start the node without it, so that it recovers from the other nodes", ErrLogLost, why)
 }

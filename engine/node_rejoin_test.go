@@ -27,7 +27,7 @@ func TestLostLogReliesOnSnapshot(t *testing.T) {
 	rejoin = true
 	n := c.Start(id)
 	rejoin = false
-	eventually(t, "node 2 is healed", func() bool { return n.Group(1).Status().Suspect == "" })
+	eventually(t, "node 2 has recovered", func() bool { return n.Group(1).Status().Suspect == "" })
 	c.Stop(id)
 	snaps := filepath.Join(c.Dir, "2", "snap")
 	files, err := os.ReadDir(snaps)

@@ -47,7 +47,7 @@ func TestWaitingIsLoggedOnce(t *testing.T) {
 		!strings.Contains(lines[0], "seg-2") || !strings.Contains(lines[0], "free space") {
 		t.Fatalf("%q", lines)
 	}
-	eventually(t, "the end is told", func() bool { return len(log.lines()) == 2 })
+	eventually(t, "the end of the wait is logged", func() bool { return len(log.lines()) == 2 })
 	n.logBlocked(full)
 	if lines := log.lines(); len(lines) != 3 || !strings.Contains(lines[1], "written again") {
 		t.Errorf("%q", lines)

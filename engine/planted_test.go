@@ -26,7 +26,7 @@ func TestPlanted(t *testing.T) {
 			}
 			for end := time.Now().Add(2 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 				if installed() {
-					t.Fatal("not found: the rotten snapshot was replaced")
+					t.Fatal("the planted bug had no effect: the damaged snapshot was replaced")
 				}
 			}
 		})

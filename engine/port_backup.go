@@ -71,7 +71,7 @@ func (b *backupRead) next() ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.s == nil {
-		return nil, errors.New("no backup was begun on this connection")
+		return nil, errors.New("no backup has been started on this connection")
 	}
 	buf := make([]byte, min(b.s.Total(), wire.ControlBytesMax))
 	_, n, err := b.s.Next(buf)
@@ -117,11 +117,11 @@ func (l *port) backup(g *Group, op string, reply func(wire.Status, any), chunk f
 // copyOf opens a snapshot that covers at least slot at, writing a new one if necessary.
 func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 	if g.node.c.auxiliary() {
-		return nil, errors.New("this node keeps no state: ask another one")
+		return nil, errors.New("this auxiliary node keeps no state: use another node")
 	}
 	for begun := time.Now(); wire.Slot(g.applied.Load()) < at; {
 		if time.Since(begun) > backupTimeout {
-			return nil, fmt.Errorf("this node is at slot %d, and slot %d is asked for: ask another one", g.applied.Load(), at)
+			return nil, fmt.Errorf("this node is at slot %d, behind the requested slot %d: use another node", g.applied.Load(), at)
 		}
 		if !g.node.sleep(backupPollInterval) {
 			return nil, ErrClosed

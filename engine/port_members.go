@@ -54,7 +54,7 @@ func parseChange(args []string) (ch paxos.Change, err error) {
 	id := func(s string) wire.NodeID {
 		n, e := strconv.ParseUint(s, 10, 32)
 		if e != nil || n == 0 {
-			err = fmt.Errorf("node id %q: need a number from 1 on", s)
+			err = fmt.Errorf("node id %q: need a number of 1 or more", s)
 		}
 		return wire.NodeID(n)
 	}

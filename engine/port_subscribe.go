@@ -68,7 +68,7 @@ func (l *port) deliver(g *Group, args string, answer func(wire.Status, any)) {
 		g.spawn(func() { f.answer(after, answer) })
 	}
 	if !l.feed.CompareAndSwap(nil, f) {
-		answer(wire.StatusBusy, NotHeld{Error: "this connection waits for a delivery already"})
+		answer(wire.StatusBusy, NotHeld{Error: "this connection already has a pending deliver request"})
 		return
 	}
 	if !g.mailbox.PutUrgent(event{kind: eventFeed, feed: f}) {

@@ -96,7 +96,7 @@ func TestDeliverRefuses(t *testing.T) {
 	waits := l.feed.Load()
 	l.undeliver()
 	if l.feed.Load() != nil || waits.state.Load() != feedAbandoned {
-		t.Errorf("the question of a connection that has ended still waits: %d", waits.state.Load())
+		t.Errorf("the request of a closed connection is still pending: %d", waits.state.Load())
 	}
 	f := &feed{next: 3, err: &TrimmedError{Asked: 3, Oldest: 9}}
 	f.answer(0, func(s wire.Status, v any) {

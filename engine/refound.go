@@ -31,7 +31,7 @@ type RefoundConfig struct {
 }
 
 // ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
-var ErrNoData = errors.New("no node's data is here")
+var ErrNoData = errors.New("no node data found")
 
 // Refounding is a plan for recovering old data as a new single-node cluster. It describes what will be kept and what
 // may be missing. Call Write to carry it out, and Close in any case.
@@ -84,7 +84,7 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
 		}
 	}()
 	if len(c.From) == 0 {
-		return p, errors.New("engine: no data directory to make a cluster of: From is empty")
+		return p, errors.New("engine: no data directory to recover from: From is empty")
 	}
 	for _, dir := range c.From {
 		s, err := p.read(dir)
@@ -97,11 +97,11 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
 	p.From = append(p.From, first.Node)
 	for _, s := range p.dirs[1:] {
 		if s.id.Cluster != first.Cluster || !slices.Equal(s.id.Members, first.Members) && !joined(s.id) && !joined(first) {
-			return p, fmt.Errorf("engine: %s and %s are not of one cluster: %x with the founding members %v, %x with %v",
+			return p, fmt.Errorf("engine: %s and %s are from different clusters: %x with initial members %v, %x with %v",
 				p.dirs[0].dir, s.dir, uint64(first.Cluster), first.Members, uint64(s.id.Cluster), s.id.Members)
 		}
 		if slices.Contains(p.From, s.id.Node) {
-			return p, fmt.Errorf("engine: %s is another directory of node %d: name the newer one only", s.dir, s.id.Node)
+			return p, fmt.Errorf("engine: %s is another directory of node %d: pass only the newer one", s.dir, s.id.Node)
 		}
 		p.From = append(p.From, s.id.Node)
 	}
@@ -148,7 +148,7 @@ func (p *Refounding) read(dir string) (*source, error) {
 		return nil, fmt.Errorf("engine: %s: %w", dir, ErrNoData)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("engine: %s cannot be read whole: %w", dir, err)
+		return nil, fmt.Errorf("engine: %s cannot be read completely: %w", dir, err)
 	}
 	s.id, s.recoveryReason = rep.Identity, rep.Suspect
 	aux := slices.Contains(p.auxiliaries(s.id), s.id.Node)
@@ -244,7 +244,7 @@ func (p *Refounding) plan() error {
 	}
 	for g := wire.GroupID(1); len(groups) > 0 || p.Fixed > 1 && int(g) <= p.Fixed; g++ {
 		if !groups[g] && int(g) > p.Fixed {
-			return fmt.Errorf("engine: the directories have nothing of group %d", g)
+			return fmt.Errorf("engine: the directories have no data for group %d", g)
 		}
 		delete(groups, g)
 		r := RefoundedGroup{Group: g}
@@ -306,7 +306,7 @@ func (p *Refounding) MayBeInForce() []wire.Membership { return p.force }
 func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 	n, have := len(in.Members), 0
 	if n == 0 {
-		return "the directories do not say who the members were, so anything may be"
+		return "any write, because the directories do not record who the members were"
 	}
 	var lost []string
 	for _, m := range in.Members {
@@ -319,7 +319,8 @@ func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 	if have > n-c.Quorums.Of(n).Accept {
 		return ""
 	}
-	return fmt.Sprintf("what only nodes %s had voted for: of %d members %d have to vote, and %d are here", strings.Join(lost, ", "), n, c.Quorums.Of(n).Accept, have)
+	return fmt.Sprintf("writes that only nodes %s voted for: the cluster had %d members and a quorum of %d, "+
+		"and the data of only %d is available", strings.Join(lost, ", "), n, c.Quorums.Of(n).Accept, have)
 }
 
 // states returns group g's acceptor state from each directory that has one.

@@ -140,7 +140,7 @@ func TestRefoundingPlan(t *testing.T) {
 	}
 	refused("in use", dir(c, 1))
 	c.Close()
-	refused("not of one cluster", dir(c, 1), dir(other, 1))
+	refused("from different clusters", dir(c, 1), dir(other, 1))
 	copied := filepath.Join(t.TempDir(), "copy")
 	if err := os.CopyFS(copied, os.DirFS(dir(c, 1))); err != nil {
 		t.Fatal(err)
@@ -266,7 +266,7 @@ func TestEmptiedMemberRecovers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is healed", func() bool { return n.Group(1).Metrics().Heals == 1 })
+	eventually(t, "the node has recovered", func() bool { return n.Group(1).Metrics().Heals == 1 })
 	c.Stop(1)
 	c.propose("with its vote")
 }
@@ -277,7 +277,7 @@ func TestSessionsOfTwoClusters(t *testing.T) {
 	given := map[wire.SessionID]bool{}
 	for range 2 {
 		c := newCluster(t, 3, true, nil)
-		eventually(t, "the cluster has its founding's number", func() bool {
+		eventually(t, "the cluster UUID is confirmed", func() bool {
 			l := c.leader()
 			return l != nil && l.Group(1).uuidConfirmed.Load()
 		})

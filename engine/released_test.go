@@ -54,7 +54,7 @@ var releasedClusters = []releasedCluster{
 		c.rejoin = 2
 		n := c.open(2, false)
 		c.rejoin = 0
-		c.until("node 2 is healed", func() bool { return n.Group(1).Status().Suspect == "" })
+		c.until("node 2 has recovered", func() bool { return n.Group(1).Status().Suspect == "" })
 	}},
 	{name: "suspect", fill: func(c *releasedRun) {
 		c.close(2)

@@ -179,7 +179,7 @@ func (o *Replies) Len() int {
 // panics if the block's results have not all been added.
 func (o *Replies) Block(i int) (results []byte, count int) {
 	if i >= o.next || i == o.next-1 && o.left > 0 {
-		panic(fmt.Sprintf("BUG: engine: results of block %d asked, complete are %d with %d results missing", i, o.next, o.left))
+		panic(fmt.Sprintf("BUG: engine: results of block %d requested, but only %d blocks are started and %d results are missing", i, o.next, o.left))
 	}
 	m := &o.blocks[i]
 	end := len(o.buf)

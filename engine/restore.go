@@ -15,7 +15,7 @@ import (
 // commands.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
 	if len(backups) == 0 || len(backups) != len(files) || len(backups) != backups[0].Groups {
-		return nil, fmt.Errorf("engine: a backup of %d groups, and %d files", len(backups), len(files))
+		return nil, fmt.Errorf("engine: got %d backup descriptions and %d files: need one of each for every group", len(backups), len(files))
 	}
 	of := &backups[0]
 	s := &source{
@@ -34,7 +34,8 @@ func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding
 			return nil, err
 		}
 		if f.Meta.Cluster != of.Cluster || f.Meta.Group != b.Group || f.Meta.Slot != b.Slot {
-			return nil, fmt.Errorf("engine: %s is of slot %d of group %d of cluster %d, and the backup of slot %d of group %d of cluster %d",
+			return nil, fmt.Errorf("engine: %s holds slot %d of group %d of cluster %d, "+
+				"but the backup describes slot %d of group %d of cluster %d",
 				files[i], f.Meta.Slot, f.Meta.Group, f.Meta.Cluster, b.Slot, b.Group, of.Cluster)
 		}
 		s.snaps[b.Group], s.states[b.Group] = f, paxos.NewState(b.Slot)

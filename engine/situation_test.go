@@ -63,7 +63,7 @@ func TestSituation(t *testing.T) {
 			var torn *wal.TornError
 			switch {
 			case test.recovers && (err != nil || n.Group(1).Status().Suspect == ""):
-				t.Errorf("it does not wait for the others' word: %v", err)
+				t.Errorf("the node did not enter recovery: %v", err)
 			case !test.recovers && !errors.As(err, &torn):
 				t.Errorf("it is not refused: %v", err)
 			}

@@ -61,7 +61,7 @@ func idleWithDamage(t *testing.T) (c *cluster, installed func() bool) {
 	c.trimmed(at)
 	c.equal(1)
 	for id, n := range c.Nodes {
-		eventually(t, "snapshots rest", func() bool { return !n.Group(1).snapshots.Busy() })
+		eventually(t, "no snapshot is being written", func() bool { return !n.Group(1).snapshots.Busy() })
 		c.damageSnapshots(id, snapshotter.Kept)
 	}
 	n := c.Start(away)

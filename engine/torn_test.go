@@ -105,22 +105,22 @@ func TestDamagedTailIsRecovered(t *testing.T) {
 			time.Sleep(5 * time.Millisecond)
 		}
 		if c.Nodes[leader.c.Node].Group(1).Status().Role == "leader" {
-			t.Fatal("one node and one suspect have elected a leader")
+			t.Fatal("a leader was elected with the vote of a recovering node")
 		}
 		if why := c.recoveryReason(victim); why == "" {
-			t.Fatal("the log does not say that it is suspect")
+			t.Fatal("the log has no recovery marker")
 		}
 		c.Stop(victim)
 	}
 	n := c.Start(victim)
 	c.Start(other)
-	eventually(t, "healed", func() bool {
+	eventually(t, "recovery has completed", func() bool {
 		a, b := n.Group(1).Status(), n.Group(2).Status()
 		return a.Suspect == "" && b.Suspect == "" && a.Incarnation > 0 && b.Incarnation > 0
 	})
 	eventually(t, "the log's mark is gone", func() bool { return c.recoveryReason(victim) == "" })
 	if m := n.Group(1).Metrics(); m.Suspicions != 1 || m.Heals != 1 {
-		t.Errorf("%d suspicions, %d heals", m.Suspicions, m.Heals)
+		t.Errorf("%d recoveries started, %d completed", m.Suspicions, m.Heals)
 	}
 	// The recovered node's vote must count after a restart: it is needed once the other follower stops.
 	c.Stop(victim)
@@ -150,14 +150,14 @@ func TestTwoTornLogsNeedAnOperator(t *testing.T) {
 	for id := range c.Members {
 		c.Start(id)
 	}
-	eventually(t, "node 1 has told both what it knows", func() bool {
+	eventually(t, "node 1 has responded to both recovering nodes", func() bool {
 		return c.Nodes[2].Group(1).Status().Healing == 1 && c.Nodes[3].Group(1).Status().Healing == 1
 	})
 	c.Stop(3)
 	c.config = func(c *Config) { c.AcceptTornTail = true }
 	c.Start(3)
 	c.config = nil
-	eventually(t, "healed", func() bool { return c.Nodes[2].Group(1).Status().Suspect == "" })
+	eventually(t, "recovery has completed", func() bool { return c.Nodes[2].Group(1).Status().Suspect == "" })
 	c.Stop(1)
 	if got := c.propose("acked"); got != "acked:2" {
 		t.Errorf("the second one is %q", got)
@@ -199,7 +199,7 @@ func TestOlderCopyIsNoticed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "noticed and healed", func() bool {
+			eventually(t, "recovery has started and completed", func() bool {
 				m := n.Group(1).Metrics()
 				return m.Suspicions > 0 && m.Heals == m.Suspicions
 			})

@@ -316,13 +316,13 @@ func (s *Syncer) send(w *Work) {
 func (s *Syncer) mark(w *Work) error {
 	if w.RecoveryReason != "" {
 		if err := s.retryWhileFull(func() error { return s.log.MarkSuspect(w.RecoveryReason) }); err != nil {
-			return fmt.Errorf("engine: mark the log as suspect: %w", err)
+			return fmt.Errorf("engine: set the log's recovery marker: %w", err)
 		}
 		w.RecoveryReason = ""
 	}
 	if w.Recovered && !s.host.Recovering() {
 		if err := s.retryWhileFull(s.log.ClearSuspect); err != nil {
-			return fmt.Errorf("engine: clear the log: %w", err)
+			return fmt.Errorf("engine: clear the log's recovery marker: %w", err)
 		}
 	}
 	return nil

@@ -106,7 +106,8 @@ func parse(p []byte) (r record, err error) {
 	text := string(p)
 	version := 0
 	if n, _ := fmt.Sscanf(text, "paxbench-standing %d\n", &version); n == 1 && version > recordVersion {
-		return r, fmt.Errorf("%w: format version %d, this build reads version %d. Nothing is wrong with it: run the build that wrote it", ErrVersion, version, recordVersion)
+		return r, fmt.Errorf("%w: format version %d, this build reads version %d. "+
+			"Nothing is wrong with it: run the build that wrote it", ErrVersion, version, recordVersion)
 	}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
@@ -133,7 +134,7 @@ func parse(p []byte) (r record, err error) {
 	}
 	// The encoding is canonical, so a file that does not re-encode to the same text is corrupt.
 	if string(r.encode()) != text {
-		return record{}, fmt.Errorf("%w: put it back from a copy", ErrDamaged)
+		return record{}, fmt.Errorf("%w: restore it from a copy", ErrDamaged)
 	}
 	return r, nil
 }

@@ -17,8 +17,8 @@ import (
 type Config struct {
 	Node    wire.NodeID
 	Joining bool // the node is not an initial member
-	// RecoveryQuorum is the number of peers that must respond to guarantee that one of them knows of any vote this node has
-	// lost. It is 0 if there are no peers.
+	// RecoveryQuorum is the number of peers that must respond to guarantee that one of them knows of any vote this node
+	// has lost. It is 0 if there are no peers.
 	RecoveryQuorum int
 	FS             vfs.FS
 	File           string
@@ -294,10 +294,10 @@ func (b *Registry) Admit(peer wire.NodeID, s transport.Standing) error {
 			return err
 		}
 		if missing := b.unheard(); len(missing) > 0 && time.Now().After(end) {
-			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty: it takes part when nodes %v have said whether they have data", missing)
+			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty: it is waiting for nodes %v to report whether they have data", missing)
 		}
 		if time.Now().After(end) {
-			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty, and the cluster has data: %d others have to answer before it votes", b.c.RecoveryQuorum)
+			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty, but the cluster has data: %d other nodes must respond before it votes", b.c.RecoveryQuorum)
 		}
 	}
 }
@@ -317,7 +317,7 @@ func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 
 func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&transport.ReadReplicas == 0 && b.c.ReadReplicas != nil && b.c.ReadReplicas() {
-		return transport.Refuse(transport.RejectVersion, "node %d runs a build that knows no read replicas, and this cluster has some: start it with a newer one", peer)
+		return transport.Refuse(transport.RejectVersion, "node %d runs a build that does not support read replicas, which this cluster has: upgrade it", peer)
 	}
 	if !s.Tells() {
 		delete(b.heard, peer)
@@ -325,17 +325,17 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			return b.startRecovery(fmt.Sprintf("its data directory is empty, and the build of node %d does not tell whether it has data", peer))
 		}
 		if b.own.confirmed {
-			return transport.Refuse(transport.RejectVersion, "node %d runs a build from before the cluster was closed to older ones: start it with a newer one", peer)
+			return transport.Refuse(transport.RejectVersion, "node %d runs a build that does not support cluster UUIDs, which this cluster requires: upgrade it", peer)
 		}
 		return nil
 	}
 	s = b.recordPeer(peer, s)
 	b.agree(peer, s)
 	if b.foreign(s) {
-		return transport.Refuse(transport.RejectFounding, "node %d has founding number %016x, this cluster %016x: "+fromElsewhere, peer, s.Founding, b.own.uuid)
+		return transport.Refuse(transport.RejectFounding, "node %d has cluster UUID %016x, but this cluster has %016x: "+fromElsewhere, peer, s.Founding, b.own.uuid)
 	}
 	if b.checkHistory(peer, s) != 0 {
-		return transport.Refuse(transport.RejectForgotten, "node %d may have forgotten votes: its data directory is empty or an older copy, and it has taken part since", peer)
+		return transport.Refuse(transport.RejectForgotten, "node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
 	}
 	if s.Flags&transport.Older != 0 && !b.recovering {
 		if err := b.startRecovery(fmt.Sprintf("node %d knows of a later start of this node: its data directory is an older copy", peer)); err != nil {
@@ -447,12 +447,12 @@ func (b *Registry) knowsOfData(remembered bool) bool {
 }
 
 // checkEmpty determines whether a node with an empty directory has ever voted. Any peer that counted one of its votes
-// has met it, so it waits until Config.RecoveryQuorum peers have responded. An empty peer counts while no node has data, and
-// after that only if it is a witness, which has not lost data itself.
+// has met it, so it waits until Config.RecoveryQuorum peers have responded. An empty peer counts while no node has
+// data, and after that only if it is a witness, which has not lost data itself.
 //
-// If a peer remembers this node on a different directory, the node enters recovery, but only once Config.RecoveryQuorum peers
-// with data have responded. With fewer, the cluster may be being bootstrapped again, and that peer would be left over
-// from the old one.
+// If a peer remembers this node on a different directory, the node enters recovery, but only once Config.RecoveryQuorum
+// peers with data have responded. With fewer, the cluster may be being bootstrapped again, and that peer would be left
+// over from the old one.
 func (b *Registry) checkEmpty(uuid uint64) error {
 	responded, withData, forgotten := 0, 0, wire.NodeID(0)
 	data := b.knowsOfData(true)
@@ -481,8 +481,9 @@ func (b *Registry) checkEmpty(uuid uint64) error {
 	return b.put(func(r *record) { r.cleared = true })
 }
 
-const fromElsewhere = "one of the two data directories is from an earlier founding, or from another cluster with this id; if it is the other node's, move that directory away and" +
-	" start the node on an empty one, else correct the addresses of the members"
+const fromElsewhere = "one of the two data directories is from an earlier bootstrap or from another cluster with this id; " +
+	"if it is the other node's, move that directory away and start the node on an empty one; " +
+	"otherwise correct the members' addresses"
 
 // checkUUID handles the case where this node and the peer both have data, but at least one of them has no cluster UUID.
 func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
@@ -491,7 +492,7 @@ func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
 		return nil
 	}
 	none := func(who string, of wire.NodeID, number uint64) error {
-		return transport.Refuse(transport.RejectFounding, "%s has data and no founding number, and every member of node %d's cluster has %016x: "+fromElsewhere, who, of, number)
+		return transport.Refuse(transport.RejectFounding, "%s has data but no cluster UUID, while every member of node %d's cluster has %016x: "+fromElsewhere, who, of, number)
 	}
 	switch {
 	case s.Flags&transport.Forgotten != 0:

@@ -110,7 +110,7 @@ func (w *testNet) three() (a, b, c *testNode) {
 	a, b, c = w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
 	w.bootstrap(a, b, c)
 	if s := a.Own(); s.Founding == 0 || s.Flags&transport.Closed == 0 || b.Own().Founding != s.Founding {
-		w.t.Fatalf("founded: %+v, %+v", s, b.Own())
+		w.t.Fatalf("after bootstrap: %+v, %+v", s, b.Own())
 	}
 	return a, b, c
 }
@@ -138,11 +138,11 @@ func TestLateMember(t *testing.T) {
 	a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
 	w.bootstrap(a, b)
 	if a.Own().Founding != 0 {
-		t.Error("a number was chosen before every member was heard of")
+		t.Error("a UUID was chosen before every member had presented its identity")
 	}
 	c := w.start("c", 3, nil, nil)
 	if _, at := w.call(a, c); at != ErrWait {
-		t.Errorf("one of two others has told what it remembers, and the late member takes frames: %v", at)
+		t.Errorf("the late member accepts frames after only one of two peers has responded: %v", at)
 	}
 	w.meet(a, b, c)
 	w.together(a, c, true)
@@ -163,15 +163,15 @@ func TestEmptiedDirectory(t *testing.T) {
 	}
 	w.meet(a, b, c)
 	if len(c.recoveries) != 1 || !strings.Contains(c.recoveries[0], "empty") {
-		t.Errorf("doubts %q", c.recoveries)
+		t.Errorf("recoveries %q", c.recoveries)
 	}
 	w.together(a, c, true) // a recovering node must be able to reach its peers
 	c = w.start("c", 3, c.disk, nil)
 	if c.RecoveryReason() == "" {
-		t.Error("after a restart it knows of no doubt")
+		t.Error("the recovery reason was lost in a restart")
 	}
 	if err := c.SetRecovering(false); err != nil || c.RecoveryReason() != "" {
-		t.Errorf("healed: %v, %q", err, c.RecoveryReason())
+		t.Errorf("after recovery: %v, %q", err, c.RecoveryReason())
 	}
 	c.Voted()
 	w.meet(a, b, c)
@@ -204,7 +204,7 @@ func TestBootstrapAgain(t *testing.T) {
 				}
 			}
 			w.together(a, b, true)
-			if _, at := w.call(c, a); !strings.Contains(fmt.Sprint(at), "founding number") {
+			if _, at := w.call(c, a); !strings.Contains(fmt.Sprint(at), "cluster UUID") {
 				t.Errorf("the refusal does not name the cause: %v", at)
 			}
 			if len(a.recoveries)+len(b.recoveries)+len(c.recoveries) > 0 {
@@ -228,7 +228,7 @@ func TestOlderCopy(t *testing.T) {
 	old.Voted()
 	w.call(old, a)
 	if len(old.recoveries) != 1 || !strings.Contains(old.recoveries[0], "older copy") {
-		t.Errorf("doubts %q", old.recoveries)
+		t.Errorf("recoveries %q", old.recoveries)
 	}
 }
 
@@ -284,7 +284,7 @@ func TestReadReplicas(t *testing.T) {
 		t.Errorf("an older build, without read replicas: %v, node %d", err, a.WithoutReadReplicas(a.members))
 	}
 	there = true
-	if err := a.Check(2, older); err == nil || !strings.Contains(err.Error(), "knows no read replicas") {
+	if err := a.Check(2, older); err == nil || !strings.Contains(err.Error(), "does not support read replicas") {
 		t.Errorf("an older build, with read replicas: %v", err)
 	}
 	w.together(a, c, true)
@@ -369,7 +369,7 @@ func TestRecoveredClusterKeepsNewUUID(t *testing.T) {
 			}
 		}
 		if got := a.Own().Founding; got != now {
-			t.Fatalf("founding %x, want %x", got, uint64(now))
+			t.Fatalf("UUID %x, want %x", got, uint64(now))
 		}
 		a = w.start("a", 1, a.disk, nil)
 	}
@@ -396,7 +396,7 @@ func TestRecoveredCopyStaysRecovered(t *testing.T) {
 	}
 	w.together(recovered, away, true)
 	if len(recovered.recoveries) != 1 {
-		t.Errorf("doubts %q, want only the first", recovered.recoveries)
+		t.Errorf("recoveries %q, want only the first", recovered.recoveries)
 	}
 	for _, peer := range []*testNode{a, away} {
 		again := start(copied.Clone())

@@ -40,7 +40,7 @@ func TestUnattendedAfterLoss(t *testing.T) {
 	c := w.start("c", 3, nil, unattended)
 	w.meet(a, b, c)
 	if len(c.recoveries) != 1 {
-		t.Errorf("of one that is lost: doubts %q", c.recoveries)
+		t.Errorf("after one directory was lost: recoveries %q", c.recoveries)
 	}
 	w.together(a, c, true) // the node may connect in order to recover
 
@@ -51,6 +51,6 @@ func TestUnattendedAfterLoss(t *testing.T) {
 
 	c = w.start("c", 3, nil, unattended)
 	if err := c.Check(1, transport.Standing{}); err != nil || len(c.recoveries) != 1 || !strings.Contains(c.recoveries[0], "does not tell") {
-		t.Errorf("beside an older build: %v, doubts %q", err, c.recoveries)
+		t.Errorf("with a peer on an older build: %v, recoveries %q", err, c.recoveries)
 	}
 }

@@ -102,7 +102,7 @@ func TestSendAfterOneGivenUp(t *testing.T) {
 		t.Helper()
 		k.Send(2, 80)
 		if got := p.Sends(); got != want {
-			t.Fatalf("%s: %d under way, want %d", what, got, want)
+			t.Fatalf("%s: %d transfers in progress, want %d", what, got, want)
 		}
 	}
 
@@ -112,7 +112,7 @@ func TestSendAfterOneGivenUp(t *testing.T) {
 		t.Fatal("nothing was sent")
 	}
 	total := h.sent[0].Total
-	ask(1, "again while it is under way")
+	ask(1, "again during the transfer")
 	h.now += int64(giveUp) + 1
 	p.Send(true)
 	ask(0, "just given up")

@@ -85,7 +85,7 @@ func (r *Receiver) Run() {
 		}
 	}
 	if err := r.parts.Close(); err != nil {
-		r.k.c.Log.Warn("snapshot under way not kept", "err", err)
+		r.k.c.Log.Warn("cannot keep the partly received snapshot", "err", err)
 	}
 }
 
@@ -133,7 +133,7 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 	if err != nil {
 		// The old state is intact. The ack tells the sender where to resume, which is the start if the data was
 		// rejected.
-		k.c.Log.Warn("piece of a snapshot refused", "peer", uint32(m.From), "slot", uint64(m.Slot), "err", err)
+		k.c.Log.Warn("snapshot chunk rejected", "peer", uint32(m.From), "slot", uint64(m.Slot), "err", err)
 	}
 	if a.Installed != nil {
 		r.install(a.Installed, m.From)

@@ -196,7 +196,7 @@ func (k *Keeper) acked(x *send, a Ack) error {
 // retry is called once per Retry interval. It retransmits if no acknowledgement has arrived since the previous call.
 func (k *Keeper) retry(x *send) error {
 	if k.host.Now()-x.heard > int64(giveUp) {
-		return fmt.Errorf("engine: node %d acknowledges nothing for %v", x.peer, giveUp)
+		return fmt.Errorf("engine: node %d has acknowledged nothing for %v", x.peer, giveUp)
 	}
 	if x.quiet {
 		x.file.Retry()
@@ -205,7 +205,7 @@ func (k *Keeper) retry(x *send) error {
 		}
 	}
 	if x.restarts > restartsMax { // the file may have been corrupted since it was verified
-		return fmt.Errorf("engine: node %d refuses the snapshot again and again", x.peer)
+		return fmt.Errorf("engine: node %d keeps rejecting the snapshot", x.peer)
 	}
 	x.quiet = true
 	return nil

@@ -112,7 +112,7 @@ func (j *Job) fail(err error) {
 	}
 	why := err.Error()
 	if k.fault.Swap(&why) == nil {
-		k.c.Log.Error("snapshots fail: the log grows, and at its bound no command is accepted any more", "slot", uint64(j.meta.Slot), "err", err)
+		k.c.Log.Error("snapshots fail: the log keeps growing, and commands will be rejected once it is full", "slot", uint64(j.meta.Slot), "err", err)
 	}
 	k.failed.Store(true)
 }

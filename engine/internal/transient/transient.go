@@ -50,9 +50,9 @@ func (c Cause) String() string {
 	case Files:
 		return "too many files are open"
 	case Resources:
-		return "the system has no resources for it at the moment"
+		return "the system is temporarily out of resources"
 	}
-	return "no passing cause"
+	return "not a transient error"
 }
 
 // Remedy returns advice for an operator on how to fix the cause.
@@ -65,7 +65,7 @@ func (c Cause) Remedy() string {
 	case Files:
 		return "raise the limit of open files (ulimit -n, LimitNOFILE= of systemd), or close connections"
 	case Resources:
-		return "look for what uses up the machine's memory"
+		return "find out what is using the machine's memory"
 	}
 	return ""
 }
