@@ -162,7 +162,7 @@ func (l *leader) auxTick() {
 		l.event(Event{Kind: EventReleased, Ballot: l.election.ballot, Slot: l.next})
 	}
 	if upTo := min(a.last, l.learner.chosen); l.held() < upTo {
-		// an idle cluster sends no votes that would show what each node holds, so ask
+		// An idle cluster sends no votes that would show what each node holds, so ask the nodes.
 		behind := nodeSet(0)
 		for i := range l.peers {
 			if i != l.self && !l.aux.nodes.has(i) && l.holds(i) < upTo {

@@ -153,7 +153,7 @@ func (r *basic) finishHoles() {
 			continue
 		}
 		if e.frame == nil && r.learner.full(s) {
-			// the value may have been refused for lack of space; it is resent when its slot is next
+			// We may have refused the value for lack of space. It is resent when its slot is next.
 			continue
 		}
 		r.event(Event{Kind: EventFinishing, Slot: s})

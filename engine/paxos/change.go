@@ -128,7 +128,7 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 	}
 	now := l.members.current()
 	if ch.Move.Node != 0 && now.Slot != 0 && slices.Equal(next.All(), now.All()) {
-		// initial addresses (Slot 0) are only local settings, so they do not count as a match
+		// The log already has this address. (Addresses in the initial configuration are only local settings.)
 		l.event(Event{Kind: EventChanged, Slot: now.Slot, To: now.From})
 		return Taken, nil
 	}
@@ -399,7 +399,7 @@ func (l *leader) abortChange(why string) {
 	if g := &l.change; g.on {
 		l.event(Event{Kind: EventChangeFailed, Slot: g.slot, Reason: why})
 		if g.move >= 0 && l.members.addrs[g.move].slot == g.back.slot {
-			// restore the old address unless the log has set a newer one
+			// Restore the old address, because the log has not set a newer one.
 			l.members.setAddr(g.move, g.back.addr, false)
 		}
 	}

@@ -161,7 +161,7 @@ func measure(t *testing.T, mode Mode, learn Learn, nodes int, at wire.NodeID) (g
 		if delay > 0 {
 			got.messages += c.exchange()
 			if got.delays != 0 && !allLearned() && len(c.net) == 0 && mode == ModeMulti {
-				// the followers learn the result from the next heartbeat
+				// The followers learn the result from the next heartbeat.
 				for len(c.net) == 0 {
 					c.tick(nd)
 				}

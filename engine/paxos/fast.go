@@ -187,7 +187,7 @@ func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
 	b := r.offering
 	wire.SealAcceptIn(accept, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeAny)
 	i, _ := r.find(s)
-	// the offer takes over the reference
+	// The offer takes over the caller's reference to accept.
 	r.offers = slices.Insert(r.offers, i, offer{slot: s, ballot: b, frame: accept, at: r.now})
 	r.markUsed(s)
 	e := r.log.ensure(s)

@@ -107,7 +107,7 @@ func (l *slotLog) float(s wire.Slot) {
 		if need := below + l.count; need > len(l.ring) {
 			l.grow(need)
 		}
-		// the new entries are already zero, because dropTo and grow leave no stale ones
+		// The new entries are already zero, because dropTo and grow leave no stale ones.
 		l.base, l.count = s, below+l.count
 	}
 }

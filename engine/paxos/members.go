@@ -116,7 +116,7 @@ func (m *configuration) chooses(set nodeSet) bool { return (set & m.nodes).size(
 
 // configure computes the node sets and quorum sizes of m, and adds its nodes to the contacts.
 func (ms *membership) configure(m wire.Membership) configuration {
-	// an empty configuration can never reach a quorum
+	// Start with unreachable quorum sizes, so that a configuration without members decides nothing.
 	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1}
 	if n := len(m.Members); n > 0 {
 		q := ms.c.Quorums.of(n)
@@ -331,7 +331,7 @@ func (ms *membership) free() int {
 			return i
 		}
 	}
-	// unreachable: MembersMax leaves spare indexes
+	// This is unreachable, because MembersMax leaves spare indexes.
 	panic(fmt.Sprintf("BUG: paxos: no free node index: all %d are used by members", len(ms.nodes)))
 }
 

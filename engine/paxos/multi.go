@@ -66,10 +66,10 @@ func (r multi) onAccept(m *wire.Message, from int) {
 		r.raise(m.Ballot, "another node leads")
 	}
 	r.follow(m.From, m.Ballot)
-	// before voting, because advancing the prefix frees space for the vote
+	// Advance the chosen prefix before voting, because that frees space for the vote.
 	r.learner.noteChosen(m.Ballot, m.Chosen)
 	if r.acceptor.vote(m) && !r.members.configOf(m.Slot).replicas.has(r.self) {
-		// a read replica stores the value without acknowledging it
+		// A read replica stores the value but does not get here, so it never acknowledges a vote.
 		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
 	}
 }
@@ -77,7 +77,7 @@ func (r multi) onAccept(m *wire.Message, from int) {
 // onAccepted counts a peer's votes. Slots may reach their quorum in any order.
 func (r multi) onAccepted(m *wire.Message, from int) {
 	if !r.incarnations.isCurrent(m, from) || r.members.onlyReads(from) {
-		// a read replica votes only if it does not know its role yet
+		// Ignore votes from an old incarnation, and from a read replica that does not know its role yet.
 		return
 	}
 	p := &r.peers[from]

@@ -204,7 +204,7 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 		return
 	}
 	if m.Trimmed >= answer.need && !p.aux.nodes.has(from) {
-		// the peer has trimmed slots that we need; for auxiliaries, see checkHeld
+		// The peer has trimmed slots that we need. For an auxiliary, checkHeld handles this case.
 		p.stepDown("it lacks slots that a peer has only in a snapshot")
 		p.learner.catchUpWith(m)
 		return

@@ -33,11 +33,11 @@ func (r multi) canQuiesce(up []wire.NodeID) bool {
 		return false
 	}
 	if r.members.removed || len(r.members.current().Members) == 0 && r.election.leader == 0 {
-		// a removed or joining node only waits to be contacted
+		// A removed or joining node only waits to be contacted.
 		return true
 	}
 	if !r.members.current().Has(r.election.leader) {
-		// there is no leader, or it was removed and will step down without notice
+		// There is no leader, or the leader was removed and will step down without notice.
 		return false
 	}
 	from, upTo := r.source()

@@ -181,7 +181,7 @@ func (l *leader) balanceTick() {
 	case h.drainSince == 0:
 		h.drainSince = l.now
 	case l.now-h.drainSince >= uint64(l.c.ElectionTicks)/2:
-		// proposals are still waiting for votes, so postpone the transfer
+		// Some proposals are still waiting for votes, so postpone the transfer.
 		h.drainSince, h.due = 0, now+long
 	}
 }

@@ -33,34 +33,34 @@ import (
 // contains at least one of them, Y. (With 3 nodes, H is both peers and the quorum has 1 of them. With 5 nodes, H is 3
 // of the 4 peers and the quorum has 2 of them.)
 //
-//  1. Suppose that X lost a promise of ballot m that proposer P counts in a phase 1 quorum. Some Y in both that quorum
-//     and H also promised m. (Y may be P, whose promise is durable before it sends Prepare.)
+// Case 1: Suppose that X lost a promise of ballot m that proposer P counts in a phase 1 quorum. Some Y in both that
+// quorum and H also promised m. (Y may be P, whose promise is durable before it sends Prepare.)
 //
-//     - If Y promised before it replied to X, then X adopts a promise >= m and so keeps the promise that it lost.
-//     - If Y promised afterwards, its Promise carries X's new incarnation. P sees that before it counts Y, and drops X's
+//   - If Y promised before it replied to X, then X adopts a promise >= m and so keeps the promise that it lost.
+//   - If Y promised afterwards, its Promise carries X's new incarnation. P sees that before it counts Y, and drops X's
 //     earlier promise (peerForgot). This also works if P is not in H (with 5 nodes: P, X and Y promise, and H is Y and
 //     the other two).
 //
-//  2. Suppose that X lost a vote in slot s at ballot b that leader P counts in a phase 2 quorum. Some Y in both that
-//     quorum and H also voted.
+// Case 2: Suppose that X lost a vote in slot s at ballot b that leader P counts in a phase 2 quorum. Some Y in both
+// that quorum and H also voted.
 //
-//     - If Y voted before it replied to X, then X adopts that vote or one at a higher ballot, which has the same value if
+//   - If Y voted before it replied to X, then X adopts that vote or one at a higher ballot, which has the same value if
 //     the slot was chosen (P2c). Every later phase 1 quorum that includes X sees the vote.
-//     - If Y voted afterwards, its Accepted carries X's new incarnation, and P drops X's earlier vote before it counts
+//   - If Y voted afterwards, its Accepted carries X's new incarnation, and P drops X's earlier vote before it counts
 //     Y's.
 //
-//  3. X's earlier messages may still be in flight. By 1 and 2, they are dropped wherever it matters. If none of the
-//     nodes that P counts has reported a new incarnation of X, counting X's messages is correct.
+// Case 3: X's earlier messages may still be in flight. By 1 and 2, they are dropped wherever it matters. If none of the
+// nodes that P counts has reported a new incarnation of X, counting X's messages is correct.
 //
-//     - HeartbeatAck needs no incarnation. It states that X had promised no higher ballot when it was sent, which was
+//   - HeartbeatAck needs no incarnation. It states that X had promised no higher ballot when it was sent, which was
 //     true. If a leader with a higher ballot had X's promise in its quorum by then, case 1 applies.
-//     - Accept, Prepare and Heartbeat may come from X's earlier leadership at ballot b. A quorum had promised b, so by 1,
+//   - Accept, Prepare and Heartbeat may come from X's earlier leadership at ballot b. A quorum had promised b, so by 1,
 //     X adopts a promise >= b and never proposes at its old ballots again.
 //
-//  4. X never reuses the number of an earlier incarnation, or the counter in the number's high half. A recovery quorum
-//     has recorded that number, and any two recovery quorums share a node. If X asks with the same counter, that node
-//     replies with the recorded number (counterTaken), and X retries with a higher counter. The low half of a number is
-//     random, so X cannot mistake a reply to a forgotten attempt for a reply to a later one.
+// Case 4: X never reuses the number of an earlier incarnation, or the counter in the number's high half. A recovery
+// quorum has recorded that number, and any two recovery quorums share a node. If X asks with the same counter, that
+// node replies with the recorded number (counterTaken), and X retries with a higher counter. The low half of a number
+// is random, so X cannot mistake a reply to a forgotten attempt for a reply to a later one.
 //
 // (The incarnation numbers in messages are the crash vectors of Michael, Ports, Sharma and Szekeres, Recovering Shared
 // Objects Without Stable Storage, DISC 2017. In that paper nothing is durable. Here each node's vector is durable, so
