@@ -189,7 +189,7 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	case ch.Promote != 0 && !now.HasReadReplica(ch.Promote):
 		return refuse("node %d is not a read replica", ch.Promote)
 	case ch.Add.Node != 0 && ch.Add.Node <= now.Last:
-		return refuse("node id %d may have been used before, and ids are never reused; the next free id is %d", ch.Add.Node, now.Last+1)
+		return refuse("node id %d may have been used before, and ids are never used again; the next free id is %d", ch.Add.Node, now.Last+1)
 	case ch.Add.Node != 0 && len(all) >= MembersMax:
 		return refuse("the cluster already has %d members, and the limit is %d", len(all), MembersMax)
 	case ch.Remove != 0 && !known(ch.Remove):
