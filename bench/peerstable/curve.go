@@ -146,7 +146,7 @@ func (c *Curve) Markdown() string {
 	}
 	b.WriteString("\n" + t.Markdown())
 	for _, v := range c.Invalid {
-		fmt.Fprintf(&b, "\n- %s\n", v)
+		fmt.Fprintf(&b, "\n- %s\n", table.Escape(v.String()))
 	}
 	return b.String()
 }

@@ -62,7 +62,7 @@ func (rec *Failover) Markdown() string {
 	}
 	b.WriteString("\n")
 	for _, v := range rec.Invalid {
-		fmt.Fprintf(&b, "- %s\n", v)
+		fmt.Fprintf(&b, "- %s\n", table.Escape(v.String()))
 	}
 	return b.String()
 }

@@ -39,18 +39,18 @@ func (r *Record) Markdown() string {
 	var b strings.Builder
 	fsync := map[bool]string{true: "fsync before every acknowledgement", false: "WITHOUT fsync"}[r.Config.Fsync]
 	fmt.Fprintf(&b, "\n%d replicas, %s, loopback TCP, %s, null state machine, %s, GOGC %d; %d interleaved rounds, medians; cells of %s.\n",
-		r.Config.Replicas, map[bool]string{true: "all in one process", false: "one process each"}[r.Config.Single], fsync, r.Config.API, r.Config.GOGC, r.Config.Rounds, r.Config.Length)
-	fmt.Fprintf(&b, "%s, %s, %s on %s; %s, took %s.\n", machine(&r.Env), r.Env.Kernel, r.Env.Go, r.Env.Disk.Type, r.Started.Format(time.DateOnly), r.Elapsed.Round(time.Second))
+		r.Config.Replicas, map[bool]string{true: "all in one process", false: "one process each"}[r.Config.Single], fsync, table.Escape(r.Config.API), r.Config.GOGC, r.Config.Rounds, r.Config.Length)
+	fmt.Fprintf(&b, "%s, %s, %s on %s; %s, took %s.\n", machine(&r.Env), table.Escape(r.Env.Kernel), table.Escape(r.Env.Go), table.Escape(r.Env.Disk.Type), r.Started.Format(time.DateOnly), r.Elapsed.Round(time.Second))
 	b.WriteString("Ratio: paxbench's rate by this engine's, median of the rounds' ratios. CPU and allocations are of all processes, per million commands and per command. Bytes per command and flushes per thousand commands are the device's, whoever else wrote.\n")
 	if r.Partial {
 		b.WriteString(interrupted)
 	}
 	if best := r.best(); len(best.Rows) > 0 {
-		fmt.Fprintf(&b, "\n**%s by the best peer of each column**, and by the bare replicated pipe\n\n%s", r.ours(), best.Markdown())
+		fmt.Fprintf(&b, "\n**%s by the best peer of each column**, and by the bare replicated pipe\n\n%s", table.Escape(r.ours()), best.Markdown())
 	}
 	for at, cell := range r.Cells {
 		t := r.table(at)
-		fmt.Fprintf(&b, "\n**%s**\n\n%s", cell, t.Markdown())
+		fmt.Fprintf(&b, "\n**%s**\n\n%s", table.Escape(cell.String()), t.Markdown())
 	}
 	b.WriteString("\n")
 	for _, e := range r.Engines {
@@ -58,10 +58,11 @@ func (r *Record) Markdown() string {
 		if e.Procs > 0 {
 			given = fmt.Sprintf(" GOMAXPROCS %d in each process.", e.Procs)
 		}
-		fmt.Fprintf(&b, "- %s: %s %s. %s.%s\n", e.Name, e.Module, e.Version, e.Settings, given)
+		line := fmt.Sprintf("%s: %s %s. %s.%s", e.Name, e.Module, e.Version, e.Settings, given)
+		fmt.Fprintf(&b, "- %s\n", table.Escape(line))
 	}
 	for _, v := range r.Invalid {
-		fmt.Fprintf(&b, "- %s\n", v)
+		fmt.Fprintf(&b, "- %s\n", table.Escape(v.String()))
 	}
 	return b.String()
 }
@@ -74,7 +75,7 @@ func machine(e *env.Info) string {
 	if e.Modified {
 		commit += " and changes"
 	}
-	return fmt.Sprintf("%s, %d cores, commit %s", e.CPU, e.Cores, commit)
+	return table.Escape(fmt.Sprintf("%s, %d cores, commit %s", e.CPU, e.Cores, commit))
 }
 
 // table is that of one cell.

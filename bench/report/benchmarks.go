@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // PlotsDir is where, beside the records, the plots of BENCHMARKS.md are.
@@ -124,7 +125,7 @@ func columnsOf(r *result.Result, columns ...string) []string {
 
 // image shows a plot in a document. where is the path from there to the directory of the records.
 func image(words, where, file string) string {
-	return fmt.Sprintf("![%s](%s/%s/%s)\n", table.Escape(words), where, PlotsDir, file)
+	return "!" + plaintext.Link(words, where+"/"+PlotsDir+"/"+file) + "\n"
 }
 
 // Pages is what is made of records.
@@ -165,7 +166,7 @@ func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where 
 	}
 
 	var b strings.Builder
-	fmt.Fprintf(&b, headline, where)
+	fmt.Fprintf(&b, headline, plaintext.Link(where+"/", where+"/README.md"), plaintext.Path(where))
 	if len(shown) == 0 {
 		b.WriteString(nothing + "\n")
 	}
@@ -285,12 +286,16 @@ func (f *family) table(b *strings.Builder, runs []Run, where string) {
 		r := run.Result
 		measurement := r.Validity.Verdict
 		if measurement == result.Invalid {
-			measurement = "**invalid**: " + strings.Join(r.Validity.Reasons, "; ")
+			measurement = "INVALID: " + strings.Join(r.Validity.Reasons, "; ")
 		}
-		record := fmt.Sprintf("[%s](%s/%[1]s.json)", run.Name, where)
-		t.Add(slices.Concat([]string{f.name(run)}, columnsOf(r, columns...), []string{r.Safety.Short(), measurement, record})...)
+		t.Add(slices.Concat([]string{f.name(run)}, columnsOf(r, columns...), []string{r.Safety.Short(), measurement})...)
 	}
-	b.WriteString(t.Markdown() + "\n")
+	// A table escapes all of its cells, so the links are appended to the rendered rows, below the two header lines.
+	lines := strings.Split(t.Markdown(), "\n")
+	for i, run := range runs {
+		lines[2+i] += " " + plaintext.Link(run.Name, where+"/"+run.Name+".json") + " |"
+	}
+	b.WriteString(strings.Join(lines, "\n") + "\n")
 }
 
 // faults tells what the faults of the runs did.

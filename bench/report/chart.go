@@ -3,10 +3,11 @@ package report
 import (
 	"encoding/json"
 	"fmt"
-	"html"
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // point is a value at a place; a NaN value interrupts the line.
@@ -60,7 +61,7 @@ func (c *chart) py(y float64) float64 {
 // svg writes the chart for embedding in HTML, where the page has the styles and a legend.
 func (c *chart) svg() string {
 	return fmt.Sprintf(`<svg class="chart" viewBox="0 0 %g %g" role="img" aria-label="%s" data-chart="%s">%s<g class="hover"></g></svg>`,
-		chartWidth, chartHeight, html.EscapeString(c.title), html.EscapeString(c.data()), c.body())
+		chartWidth, chartHeight, plaintext.HTML(c.title), plaintext.HTML(c.data()), c.body())
 }
 
 // body draws: what is later lies above.
@@ -85,18 +86,18 @@ func (c *chart) grid(b *strings.Builder) {
 		y := c.py(t.value)
 		fmt.Fprintf(b, `<line class="grid%s" x1="%g" y1="%s" x2="%g" y2="%s"/>`, minor(t), padLeft, num(y), chartWidth-padRight, num(y))
 		if t.label != "" {
-			fmt.Fprintf(b, `<text x="%g" y="%s" text-anchor="end">%s</text>`, padLeft-8, num(y+4), html.EscapeString(t.label))
+			fmt.Fprintf(b, `<text x="%g" y="%s" text-anchor="end">%s</text>`, padLeft-8, num(y+4), plaintext.HTML(t.label))
 		}
 	}
 	for _, t := range c.x.ticks(7) {
 		x := c.px(t.value)
 		fmt.Fprintf(b, `<line class="grid%s" x1="%s" y1="%g" x2="%s" y2="%g"/>`, minor(t), num(x), padTop, num(x), chartHeight-padBottom)
 		if t.label != "" {
-			fmt.Fprintf(b, `<text x="%s" y="%g" text-anchor="middle">%s</text>`, num(x), chartHeight-padBottom+17, html.EscapeString(t.label))
+			fmt.Fprintf(b, `<text x="%s" y="%g" text-anchor="middle">%s</text>`, num(x), chartHeight-padBottom+17, plaintext.HTML(t.label))
 		}
 	}
 	fmt.Fprintf(b, `<text class="label" x="%g" y="%g" text-anchor="middle">%s</text>`,
-		(padLeft+chartWidth-padRight)/2, chartHeight-6, html.EscapeString(c.xLabel))
+		(padLeft+chartWidth-padRight)/2, chartHeight-6, plaintext.HTML(c.xLabel))
 }
 
 func minor(t tick) string {
@@ -130,7 +131,7 @@ func (c *chart) bandLabel(b *strings.Builder, x band) {
 	if at > chartWidth*0.75 {
 		anchor, at = "end", at-8
 	}
-	fmt.Fprintf(b, `<g class="band"><text x="%s" y="%g" text-anchor="%s">%s</text></g>`, num(at), padTop+11, anchor, html.EscapeString(x.label))
+	fmt.Fprintf(b, `<g class="band"><text x="%s" y="%g" text-anchor="%s">%s</text></g>`, num(at), padTop+11, anchor, plaintext.HTML(x.label))
 }
 
 // path draws line i. Where a value is missing the line is interrupted; a value alone becomes a dash.
@@ -202,7 +203,7 @@ func (c *chart) data() string {
 			}
 			fields = append(fields, strconv.FormatFloat(p.x, 'g', 6, 64), y)
 		}
-		out.Lines = append(out.Lines, jsonLine{l.name, l.color % colors, strings.Join(fields, " ")})
+		out.Lines = append(out.Lines, jsonLine{plaintext.Line(l.name), l.color % colors, strings.Join(fields, " ")})
 	}
 	text, err := json.Marshal(out)
 	if err != nil {

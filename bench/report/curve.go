@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/peerstable"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 const curvePrefix = "curve" // of the files' names
@@ -54,7 +55,7 @@ func (p Peers) curveSection(b *strings.Builder, where string, plots map[string]s
 		if d := c.Config.Delay; d > 0 {
 			title += fmt.Sprintf(", round trips of %s", 2*d)
 		}
-		fmt.Fprintf(b, "\n## %s\n\nRecord: [%[2]s](%[3]s/%[2]s).\n\n", title, c.File, where)
+		fmt.Fprintf(b, "\n## %s\n\nRecord: %s.\n\n", title, plaintext.Link(c.File, where+"/"+c.File))
 		c.plot(b, where, plots)
 		b.WriteString(c.Markdown())
 	}

@@ -11,6 +11,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // Run is a result and what it is called among others, such as its file's name.
@@ -21,7 +22,7 @@ type Run struct {
 
 // write hands a finished report over.
 func write(w io.Writer, text string) error {
-	if _, err := io.WriteString(w, text); err != nil {
+	if _, err := io.WriteString(w, plaintext.Lines(text)); err != nil {
 		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil

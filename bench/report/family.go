@@ -41,7 +41,7 @@ func familyTables(runs []Run, _ Peers) (string, error) {
 	familyLoss(&b, all)
 	familyLearn(&b, all)
 	if len(invalid) > 0 {
-		fmt.Fprintf(&b, "Invalid as measurements, for reasons that the records name: %s.\n\n", strings.Join(invalid, ", "))
+		fmt.Fprintf(&b, "Invalid as measurements, for reasons that the records name: %s.\n\n", table.Escape(strings.Join(invalid, ", ")))
 	}
 	return b.String(), nil
 }

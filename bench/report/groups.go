@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // groupsFile is the record of `make groups`.
@@ -40,7 +41,7 @@ func groupsSection(b *strings.Builder, r *experiment.GroupsRecord, where string)
 		return
 	}
 	page := r.Page()
-	fmt.Fprintf(b, "## What do many logs on the same nodes cost?\n\n`serve --groups` shares the keys out among several logs. `make groups` has recorded [this](%s/%s).\n\n%s\n", where, groupsFile, page.Parts[0].Table.Markdown())
+	fmt.Fprintf(b, "## What do many logs on the same nodes cost?\n\n`serve --groups` shares the keys out among several logs. `make groups` has recorded [this](%s/%s).\n\n%s\n", plaintext.Path(where), groupsFile, page.Parts[0].Table.Markdown())
 	for _, l := range page.Setup {
 		fmt.Fprintf(b, "- %s: %s\n", l.Name, table.Escape(l.Text))
 	}

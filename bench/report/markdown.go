@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // Markdown writes the runs for a CI step summary: of several, a table of all comes first and each one's report is
@@ -18,7 +18,7 @@ func Markdown(w io.Writer, runs []Run) error {
 	all := compare(runs)
 	fmt.Fprintf(&b, "## paxbench: %d results\n\n%s\n", len(runs), all.Markdown())
 	for _, run := range runs {
-		fmt.Fprintf(&b, "<details><summary>%s</summary>\n\n", table.Escape(run.Name))
+		fmt.Fprintf(&b, "<details><summary>%s</summary>\n\n", plaintext.HTML(run.Name))
 		if err := run.Result.Page().Markdown(&b); err != nil {
 			return err
 		}

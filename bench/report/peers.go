@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 const (
@@ -91,7 +92,7 @@ func (p Peers) peersSection(b *strings.Builder, where string, plots map[string]s
 			"without an engine: the ratio there is the fraction of it that paxbench reaches.\n")
 	}
 	for i, r := range p.Runs {
-		fmt.Fprintf(b, "\n## %s\n\nRecord: [%[2]s](%[3]s/%[2]s).\n\n", strings.ToUpper(r.Title()[:1])+r.Title()[1:], r.File, where)
+		fmt.Fprintf(b, "\n## %s\n\nRecord: %s.\n\n", strings.ToUpper(r.Title()[:1])+r.Title()[1:], plaintext.Link(r.File, where+"/"+r.File))
 		if i == 0 {
 			r.plot(b, where, plots)
 		}
@@ -102,7 +103,7 @@ func (p Peers) peersSection(b *strings.Builder, where string, plots map[string]s
 		b.WriteString("Nothing is recorded yet: `make peers-failover` does.\n")
 		return
 	}
-	fmt.Fprintf(b, "Record: [%[1]s](%[2]s/%[1]s).\n", p.FailoverFile, where)
+	fmt.Fprintf(b, "Record: %s.\n", plaintext.Link(p.FailoverFile, where+"/"+p.FailoverFile))
 	b.WriteString(p.Failover.Markdown())
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // The pages beside the records that hold what is too long for BENCHMARKS.md, by their names.
@@ -22,8 +23,8 @@ var DetailPages = []string{runsPage, peersPage, windowPage}
 
 const headline = `# Benchmarks
 
-What a reader asks first, answered by the recorded runs in [%[1]s/](%[1]s/README.md). Behind each answer is a page with all columns. ` + "`make report`" + ` makes these pages,
-and no figure is typed by hand. ` + "`make results`" + ` records the runs anew on your machine, each with the flags in [matrix.txt](%[1]s/matrix.txt).
+What a reader asks first, answered by the recorded runs in %s. Behind each answer is a page with all columns. ` + "`make report`" + ` makes these pages,
+and no figure is typed by hand. ` + "`make results`" + ` records the runs anew on your machine, each with the flags in [matrix.txt](%s/matrix.txt).
 
 `
 
@@ -106,7 +107,7 @@ func (q *question) section(b *strings.Builder, all []Run, where string, plots ma
 		}
 		b.WriteString(t.Markdown() + "\n")
 	}
-	fmt.Fprintf(b, "[All columns](%s/%s#%s)\n\n", where, runsPage, strings.ToLower(strings.ReplaceAll(f.title, " ", "-")))
+	fmt.Fprintf(b, "[All columns](%s/%s#%s)\n\n", plaintext.Path(where), runsPage, strings.ToLower(strings.ReplaceAll(f.title, " ", "-")))
 }
 
 func faultTable(b *strings.Builder, runs []Run, where string, plots map[string]string) {
@@ -131,7 +132,7 @@ func (p Peers) headline(b *strings.Builder, where string, plots map[string]strin
 	}
 	r := p.Runs[0]
 	fmt.Fprintf(b, "## How does it compare with other engines?\n\n`make peers` runs the same work, in turns, on one machine (%d cores, %s), with the same fsync policy. [bench/peers](bench/peers/README.md) says how, and what is unfair about it, in both directions.\n\n",
-		r.Env.Cores, r.Env.CPU)
+		r.Env.Cores, table.Escape(r.Env.CPU))
 	for _, api := range []string{"call", "block"} {
 		if file := peersPrefix + "-" + api + ".svg"; plots[file] != "" {
 			b.WriteString(image("Throughput beside other engines, "+api+"s", where, file))
@@ -158,7 +159,7 @@ func (p Peers) headline(b *strings.Builder, where string, plots map[string]strin
 		}
 		b.WriteString("\nWhen the leader's process is killed, writes go on after (medians):\n\n" + t.Markdown())
 	}
-	fmt.Fprintf(b, "\n[All columns](%s/%s)\n\n", where, peersPage)
+	fmt.Fprintf(b, "\n[All columns](%s/%s)\n\n", plaintext.Path(where), peersPage)
 }
 
 // rates compares the main cells with the fastest peer of each.
@@ -189,7 +190,7 @@ func (p Peers) curveHeadline(b *strings.Builder, where string, plots map[string]
 	if len(p.Curves) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "The window is a bound. Below it the leader adapts to the round trip and the disk: [here](%s/%s) it is compared with fixed windows.\n\n", where, windowPage)
+	fmt.Fprintf(b, "The window is a bound. Below it the leader adapts to the round trip and the disk: [here](%s/%s) it is compared with fixed windows.\n\n", plaintext.Path(where), windowPage)
 	if file := "curve-open-p50.svg"; plots[file] != "" {
 		b.WriteString(image("Latency over load, with the adapting window and with fixed ones", where, file) + "\n")
 	}

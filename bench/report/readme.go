@@ -62,12 +62,14 @@ func defaultReport(runs []Run, _ Peers) (string, error) {
 		return "", nil
 	}
 	var b strings.Builder
-	b.WriteString("\n```\n")
 	if err := r.Page().Text(&b, false); err != nil {
 		return "", err
 	}
-	b.WriteString("```\n\n")
-	return b.String(), nil
+	fence := "```"
+	for strings.Contains(b.String(), fence) { // text from the record must not close the code block
+		fence += fence
+	}
+	return "\n" + fence + "\n" + b.String() + fence + "\n\n", nil
 }
 
 // figures is the small table of the README: what a newcomer asks first.

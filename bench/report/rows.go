@@ -2,13 +2,13 @@ package report
 
 import (
 	"fmt"
-	"html"
 	"math"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // row is a line of a rows chart: a bar up to value, or a range from p50 to p99 with whiskers to the maximum.
@@ -71,7 +71,7 @@ func (r *rows) axis() axis {
 // svg writes the chart for embedding in HTML.
 func (r *rows) svg() string {
 	return fmt.Sprintf(`<svg class="chart" viewBox="0 0 %g %s" role="img" aria-label="%s">%s</svg>`,
-		chartWidth, num(r.height()), html.EscapeString(r.title), r.body())
+		chartWidth, num(r.height()), plaintext.HTML(r.title), r.body())
 }
 
 func (r *rows) body() string {
@@ -89,7 +89,7 @@ func (r *rows) body() string {
 		at := num(x(t.value))
 		fmt.Fprintf(&b, `<line class="grid%s" x1="%s" y1="%g" x2="%s" y2="%g"/>`, minor(t), at, rowsTop, at, foot)
 		if t.label != "" {
-			fmt.Fprintf(&b, `<text x="%s" y="%g" text-anchor="middle">%s</text>`, at, foot+17, html.EscapeString(t.label))
+			fmt.Fprintf(&b, `<text x="%s" y="%g" text-anchor="middle">%s</text>`, at, foot+17, plaintext.HTML(t.label))
 		}
 	}
 	y := rowsTop
@@ -102,19 +102,19 @@ func (r *rows) body() string {
 		if w.faint {
 			class += " faint"
 		}
-		fmt.Fprintf(&b, `<g class="%s"><text class="name" x="%s" y="%g" text-anchor="end">%s</text>`, class, num(left-8), y+rowHeight/2+4, html.EscapeString(w.label))
+		fmt.Fprintf(&b, `<g class="%s"><text class="name" x="%s" y="%g" text-anchor="end">%s</text>`, class, num(left-8), y+rowHeight/2+4, plaintext.HTML(w.label))
 		if r.spans {
 			span(&b, w, x, y+rowHeight/2)
 		} else {
 			fmt.Fprintf(&b, `<rect class="bar" x="%s" y="%g" width="%s" height="16" rx="2"/>`, num(left), y+rowHeight/2-8, num(max(x(w.value)-left, 1)))
 		}
-		fmt.Fprintf(&b, `<text class="value" x="%s" y="%g">%s</text></g>`, num(right+10), y+rowHeight/2+4, html.EscapeString(r.words(w)))
+		fmt.Fprintf(&b, `<text class="value" x="%s" y="%g">%s</text></g>`, num(right+10), y+rowHeight/2+4, plaintext.HTML(r.words(w)))
 		y += rowHeight
 	}
 	if r.spans {
 		fmt.Fprintf(&b, `<text class="label" x="%s" y="%g" text-anchor="middle">dot p50, bar to p99, thin bar to p99.9, line to the maximum; right: p50 / p99</text>`, num((left+right)/2), r.height()-5)
 	} else {
-		fmt.Fprintf(&b, `<text class="label" x="%s" y="%g" text-anchor="middle">%s</text>`, num((left+right)/2), r.height()-5, html.EscapeString(r.label))
+		fmt.Fprintf(&b, `<text class="label" x="%s" y="%g" text-anchor="middle">%s</text>`, num((left+right)/2), r.height()-5, plaintext.HTML(r.label))
 	}
 	return b.String()
 }

@@ -2,10 +2,11 @@ package report
 
 import (
 	"fmt"
-	"html"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // colors is how many lines can be told apart; further ones begin again.
@@ -79,7 +80,7 @@ func (c *chart) file() string {
 		}
 		y := chartHeight + legend/2 - 4
 		fmt.Fprintf(&b, `<path class="%s" d="M%s %sh18"/><text class="name" x="%s" y="%s">%s</text>`,
-			class, num(x), num(y), num(x+24), num(y+4), html.EscapeString(l.name))
+			class, num(x), num(y), num(x+24), num(y+4), plaintext.HTML(l.name))
 		x += 24 + textWidth*float64(utf8.RuneCountInString(l.name)) + 16
 	}
 	return svgFile(c.title, chartHeight+legend, b.String())
@@ -90,10 +91,10 @@ func svgFile(title string, height float64, body string) string {
 	const head = 30.0
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %g %s" width="%g" height="%s" role="img" aria-label="%s">`,
-		chartWidth, num(height+head), chartWidth, num(height+head), html.EscapeString(title))
+		chartWidth, num(height+head), chartWidth, num(height+head), plaintext.HTML(title))
 	b.WriteString("\n<style>\n" + palette(":root", false) + "@media (prefers-color-scheme:dark){" + palette(":root", true) + "}\n" + chartStyle() + "</style>\n")
 	fmt.Fprintf(&b, `<rect width="%g" height="%s" rx="6" style="fill:var(--paper)"/>`, chartWidth, num(height+head))
-	fmt.Fprintf(&b, `<text class="title" x="14" y="22">%s</text>`, html.EscapeString(title))
+	fmt.Fprintf(&b, `<text class="title" x="14" y="22">%s</text>`, plaintext.HTML(title))
 	fmt.Fprintf(&b, `<g transform="translate(0 %g)">%s</g></svg>`, head, strings.ReplaceAll(body, "/><", "/>\n<"))
 	b.WriteByte('\n')
 	return b.String()

@@ -6,6 +6,8 @@ import (
 	"io"
 	"strconv"
 	"strings"
+
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // GoBench writes the Go benchmark format (golang.org/design/14313-benchmark-format): settings as configuration lines,
@@ -49,7 +51,7 @@ func (r *Result) GoBench(w io.Writer) error {
 		}
 		b.WriteByte('\n')
 	}
-	if _, err := io.WriteString(w, b.String()); err != nil {
+	if _, err := io.WriteString(w, plaintext.Lines(b.String())); err != nil {
 		return fmt.Errorf("result: write report: %w", err)
 	}
 	return nil

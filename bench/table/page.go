@@ -1,12 +1,14 @@
 package table
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
-	"html"
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // Page is a report: what was done, tables, and what is to be said of it. Text says that at the end, where a
@@ -70,13 +72,14 @@ func (l Line) verdict() (words, rest, mood string) {
 // Text writes the page for people.
 func (p *Page) Text(w io.Writer, color ...bool) error {
 	style := func(code, text string) string {
+		text = plaintext.Line(text)
 		if !slices.Contains(color, true) || text == "" {
 			return text
 		}
 		return code + text + plain
 	}
 	var b strings.Builder
-	b.WriteString(style(bold, p.Name) + strings.TrimPrefix(p.heading(), p.Name) + "\n")
+	b.WriteString(style(bold, p.Name) + plaintext.Line(strings.TrimPrefix(p.heading(), p.Name)) + "\n")
 	setup := Table{Left: map[int]bool{1: true}}
 	for _, l := range p.Setup {
 		setup.Add(l.Name, l.Text)
@@ -88,7 +91,7 @@ func (p *Page) Text(w io.Writer, color ...bool) error {
 			b.WriteString(strings.TrimRight(style(bold, part.Name)+"  "+style(faint, part.Words), " ") + "\n")
 		}
 		for _, line := range part.Text {
-			b.WriteString("  " + line + "\n")
+			b.WriteString("  " + indented(line, 4) + "\n")
 		}
 		b.WriteString(part.Table.Text())
 	}
@@ -97,22 +100,28 @@ func (p *Page) Text(w io.Writer, color ...bool) error {
 	}
 	for _, l := range p.Lines {
 		verdict, rest, mood := l.verdict()
-		fmt.Fprintf(&b, "%s  %s%s\n", style(bold, fmt.Sprintf("%-8s", l.Name)), style(colors[mood], verdict), rest)
+		fmt.Fprintf(&b, "%s  %s%s\n", style(bold, fmt.Sprintf("%-8s", l.Name)), style(colors[mood], verdict), indented(rest, 12))
 	}
 	return p.write(w, b.String())
+}
+
+// indented makes text safe for a terminal and indents every line after the first by n spaces. The indentation keeps a
+// multi-line error from passing for a heading or a verdict of the report.
+func indented(text string, n int) string {
+	return strings.ReplaceAll(plaintext.Lines(text), "\n", "\n"+strings.Repeat(" ", n))
 }
 
 // Markdown writes the page in GitHub's dialect, as for the step summary of a CI job.
 func (p *Page) Markdown(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "## %s\n\n", p.heading())
+	fmt.Fprintf(&b, "## %s\n\n", Escape(p.heading()))
 	for _, l := range slices.Concat(p.Lines, p.Setup) {
-		b.WriteString("- " + Line{l.Name, Escape(l.Text)}.named("**", "**") + "\n")
+		b.WriteString("- " + Line{Escape(l.Name), Escape(l.Text)}.named("**", "**") + "\n")
 	}
 	for _, part := range p.Parts {
 		b.WriteString("\n")
 		if part.Name != "" {
-			fmt.Fprintf(&b, "%s\n\n", Line{part.Name, part.Words}.named("**", "**"))
+			fmt.Fprintf(&b, "%s\n\n", Line{Escape(part.Name), Escape(part.Words)}.named("**", "**"))
 		}
 		for _, line := range part.Text {
 			b.WriteString("- " + Escape(line) + "\n")
@@ -129,7 +138,7 @@ func (p *Page) HTML(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString("<section class=\"page\">\n")
 	if p.heading() != "" {
-		fmt.Fprintf(&b, "<h2>%s</h2>\n", html.EscapeString(p.heading()))
+		fmt.Fprintf(&b, "<h2>%s</h2>\n", plaintext.HTML(p.heading()))
 	}
 	list := func(lines []Line) {
 		if len(lines) == 0 {
@@ -142,17 +151,17 @@ func (p *Page) HTML(w io.Writer) error {
 			} else {
 				b.WriteString("<li>")
 			}
-			fmt.Fprintf(&b, "%s</li>\n", Line{html.EscapeString(l.Name), html.EscapeString(l.Text)}.named("<b>", "</b>"))
+			fmt.Fprintf(&b, "%s</li>\n", Line{plaintext.HTML(l.Name), plaintext.HTML(l.Text)}.named("<b>", "</b>"))
 		}
 		b.WriteString("</ul>\n")
 	}
 	list(slices.Concat(p.Lines, p.Setup))
 	for _, part := range p.Parts {
 		if part.Name != "" {
-			fmt.Fprintf(&b, "<p>%s</p>\n", Line{html.EscapeString(part.Name), html.EscapeString(part.Words)}.named("<b>", "</b>"))
+			fmt.Fprintf(&b, "<p>%s</p>\n", Line{plaintext.HTML(part.Name), plaintext.HTML(part.Words)}.named("<b>", "</b>"))
 		}
 		for _, line := range part.Text {
-			fmt.Fprintf(&b, "<p>%s</p>\n", html.EscapeString(line))
+			fmt.Fprintf(&b, "<p>%s</p>\n", plaintext.HTML(line))
 		}
 		if len(part.Table.Rows) > 0 {
 			b.WriteString(part.Table.HTML())
@@ -189,10 +198,15 @@ func (p *Page) write(w io.Writer, text string) error {
 
 // JSON writes v in the form that reports are recorded in.
 func JSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", " ")
-	if err := e.Encode(v); err != nil {
+	err := e.Encode(v)
+	if err == nil {
+		_, err = w.Write(plaintext.JSON(b.Bytes()))
+	}
+	if err != nil {
 		return fmt.Errorf("write report: %w", err)
 	}
 	return nil

@@ -3,9 +3,10 @@ package table
 
 import (
 	"fmt"
-	"html"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
 // Table is rows of cells. The first column is aligned to the left, the others to the right unless they are in Left.
@@ -31,13 +32,14 @@ func (t *Table) Text() string {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+			widths[i] = max(widths[i], utf8.RuneCountInString(plaintext.Line(cell)))
 		}
 	}
 	var b strings.Builder
 	for _, row := range rows {
 		var line strings.Builder
 		for i, cell := range row {
+			cell = plaintext.Line(cell)
 			pad := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
 			line.WriteString("  ")
 			if i == 0 || t.Left[i] {
@@ -76,9 +78,7 @@ func (t *Table) Markdown() string {
 }
 
 // Escape keeps a text in its cell of a Markdown table: errors hold whatever a peer sent.
-func Escape(s string) string {
-	return strings.NewReplacer("|", `\|`, "\n", " ", "\r", " ", "<", "&lt;", ">", "&gt;").Replace(s)
-}
+func Escape(s string) string { return plaintext.Markdown(s) }
 
 // HTML is the table as HTML. A last column of words is aligned to the left by the class of the table.
 func (t *Table) HTML() string {
@@ -95,7 +95,7 @@ func (t *Table) HTML() string {
 			if i == 0 {
 				tag = "th"
 			}
-			fmt.Fprintf(&b, "<%s>%s</%s>", tag, html.EscapeString(cell), tag)
+			fmt.Fprintf(&b, "<%s>%s</%s>", tag, plaintext.HTML(cell), tag)
 		}
 		b.WriteString("</tr>\n")
 	}

@@ -25,7 +25,7 @@ func newBenchmarks(a *app) *cobra.Command {
 		Hidden: true,
 		Args:   oneArg("the folder of the recorded results"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return a.writeBenchmarks(args[0], file, append(pages, more...))
+			return printable(a.writeBenchmarks(args[0], file, append(pages, more...)))
 		},
 	}
 	cmd.Flags().StringVarP(&file, "output", "o", file, "the document; the plots go into the folder")

@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/bounded"
+	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/spf13/cobra"
 )
 
@@ -52,7 +53,7 @@ and sweep, as text, JSON, Markdown and HTML. For the run inside those of failove
 			}
 			return c.checkCount(len(args))
 		},
-		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, files) },
+		RunE: func(_ *cobra.Command, files []string) error { return printable(a.runReport(c, files)) },
 	}
 	fs := cmd.Flags()
 	fs.Var(&choice{value: &c.format, choices: reportFormats}, "format", "what to make of it")
@@ -60,6 +61,20 @@ and sweep, as text, JSON, Markdown and HTML. For the run inside those of failove
 	fs.Var(&choice{value: &c.series, choices: result.Series}, "series", "which distribution, for hgrm")
 	fs.BoolVar(&c.noColor, "no-color", false, "no colours")
 	return cmd
+}
+
+// printableError is an error whose message is safe for a terminal, although it may quote file names and records.
+type printableError struct{ error }
+
+func (e printableError) Error() string { return plaintext.Lines(e.error.Error()) }
+func (e printableError) Unwrap() error { return e.error }
+
+// printable wraps a non-nil err in a printableError.
+func printable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return printableError{err}
 }
 
 // checkCount returns a usage error if the chosen format cannot hold n results.

@@ -80,6 +80,7 @@ func TestReportFormats(t *testing.T) {
 		{exitUsage, "response, service, lag, reads", []string{"--series", "p99", one}},
 		{exitRuntime, "record it anew", []string{"--format", "hgrm", old}},
 		{exitRuntime, "no distribution of lag", []string{"--format", "hgrm", "--series", "lag", one}},
+		{exitUsage, `a\x1b[2J.json`, []string{filepath.Join(dir, "a\x1b[2J.json")}},
 		{exitRuntime, "not a recorded run", []string{filepath.Join(dir, "out.html")}},
 	} {
 		code, out, errs := call(nil, append([]string{"report"}, c.args...)...)
