@@ -6,29 +6,34 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// admission limits how many blocks are under way, by how long replies take. So an overload waits here, where a late block can be given
-// up before it costs anything, and not at the leader, where it makes everything late.
+// admission limits the number of blocks in flight, based on reply latency. Under overload, blocks then wait in the
+// client, where a late block can be dropped at no cost, instead of at the leader, where they would delay every other
+// request.
 //
-// It works as TCP does: the limit grows by additive increase and falls by multiplicative decrease (Chiu and Jain, 1989). As in TCP Vegas,
-// a slow reply is the sign of congestion: an overloaded leader is slow long before it says Busy.
+// The limit works like a TCP congestion window, with additive increase and multiplicative decrease (Chiu and Jain,
+// 1989). As in TCP Vegas, the congestion signal is a slow reply, because an overloaded leader becomes slow long before
+// it answers Busy.
 //
-// Two details keep a client from filling the leader with work that nobody waits for:
+// Two rules keep the client from filling the leader with work that has already timed out:
 //
-//   - A block that was given up counts as under way until its reply comes (orphan), because the leader is not done with it.
-//   - A block that has less time left than a reply takes is not sent (hopeless).
+//   - A block that timed out still counts as in flight until its reply arrives, because the leader is still working on
+//     it (see orphan).
+//   - A block is not sent if it has less time left than a reply takes (see tooLate).
 //
-// Without them an overload would not end: each block would be sent just before its time is up, and the leader would answer nobody.
+// Without these rules an overload would never end: each block would be sent just before its deadline, and no reply
+// would arrive in time.
 type admission struct {
 	max    float64 // Config.Window
-	target int64   // a reply that takes longer means congestion
+	target int64   // slower replies signal congestion; in nanoseconds
 
-	limit float64 // blocks under way; 1 <= limit <= max
-	reply int64   // smoothed time from sending to reply, in nanoseconds; 0: no reply yet
-	stray int64   // smoothed: how much later than that replies come
+	limit float64 // blocks allowed in flight; 1 <= limit <= max
+	reply int64   // smoothed reply latency in nanoseconds; 0 until the first reply
+	stray int64   // smoothed amount by which latencies exceed reply
 	cutAt int64   // when limit was last lowered
 }
 
-// targetShare: a reply should take at most this share of the timeout, an eighth. The rest is for an election, and for waiting here.
+// targetShare divides Config.Timeout to give the target reply latency. The rest of the timeout is left for an election
+// and for queueing in the client.
 const targetShare = 8
 
 func newAdmission(c *Config) admission {
@@ -41,13 +46,14 @@ func (a *admission) open(underWay int) bool { return float64(underWay+1) <= a.li
 // limited reports whether the limit is below the window.
 func (a *admission) limited() bool { return a.limit < a.max }
 
-// replied records a reply to a block that was sent at the time sent, while underWay blocks were under way.
+// replied updates the latency estimate and the limit for a reply that arrived at time now. sent is when the block was
+// sent, and outstanding is the number of blocks in flight.
 func (a *admission) replied(sent, now int64, underWay int) {
 	took := now - sent
 	if a.reply == 0 {
 		a.reply = took
 	}
-	// As in RFC 6298, but faster on the way down: the estimate must not outlast the backlog.
+	// Smooth as in RFC 6298, but decrease faster, so that the estimate drops as soon as the backlog has cleared.
 	a.stray += (max(took-a.reply, 0) - a.stray) / 4
 	if took < a.reply {
 		a.reply += (took - a.reply) / 4
@@ -57,7 +63,7 @@ func (a *admission) replied(sent, now int64, underWay int) {
 	switch {
 	case took > a.target:
 		a.lower(sent, now, max(0.5, float64(a.target)/float64(took)))
-	case !a.limited() || float64(underWay+2) < a.limit: // the limit holds nothing back
+	case !a.limited() || float64(underWay+2) < a.limit: // an unused limit is not raised
 	case took < a.target/2:
 		a.limit = min(a.limit+1, a.max)
 	default:
@@ -65,9 +71,11 @@ func (a *admission) replied(sent, now int64, underWay int) {
 	}
 }
 
-// silent records a timeout of a block that was sent at the time sent. When every reply is late, timeouts are the only sign of congestion.
-// overtaken says that a later block was answered. If none was, the leader answers nobody, and the limit falls to one block at once:
-// halving it would take several more timeouts.
+// timedOut records that a block sent at time sent has timed out. When every reply is late, timeouts are the only
+// congestion signal.
+//
+// overtaken is true if a later block was answered. If it is false, the leader is answering nothing, and the limit drops
+// straight to one block, because halving it would take several more timeouts.
 func (a *admission) silent(sent, now int64, overtaken bool) {
 	a.reply = max(a.reply, now-sent)
 	factor := 0.5
@@ -77,11 +85,11 @@ func (a *admission) silent(sent, now int64, overtaken bool) {
 	a.lower(sent, now, factor)
 }
 
-// refused records that the leader had no room for a block, or let it wait too long.
+// refused records that the leader refused a block because its queue was full or the block had waited too long.
 func (a *admission) refused(sent, now int64) { a.lower(sent, now, 0.5) }
 
-// lower multiplies the limit by factor, once for each round of replies: a reply to a block that was sent before the last cut says nothing
-// about its effect.
+// lower multiplies the limit by factor, at most once per round trip. It ignores a block that was sent before the
+// previous decrease, because that block does not show the effect of the decrease.
 func (a *admission) lower(sent, now int64, factor float64) {
 	if sent < a.cutAt {
 		return
@@ -89,31 +97,34 @@ func (a *admission) lower(sent, now int64, factor float64) {
 	a.limit, a.cutAt = max(1, a.limit*factor), now
 }
 
-// expected is the time within which almost every reply comes.
+// expected returns the latency within which almost every reply arrives.
 func (a *admission) expected() int64 { return a.reply + 4*a.stray }
 
-// hopeless reports whether a block with left nanoseconds to go would probably be answered too late. Only a reply can correct the estimate.
-// So when nothing is under way the newest block, which has the most time left, is sent all the same. The margin for late replies is
-// at most half of the timeout: one stall must not turn away new blocks.
+// tooLate reports whether a block with left nanoseconds until its deadline would probably be answered too late. behind
+// is the number of blocks queued behind it.
+//
+// Only a reply can correct the latency estimate, so when nothing is in flight the newest block is always sent. The
+// safety margin for slow replies is capped at half of the timeout, so that a single stall does not cause new blocks to
+// be dropped.
 func (a *admission) hopeless(left int64, underWay, behind int) bool {
 	return (underWay > 0 || behind > 0) && left < max(a.reply, min(a.expected(), targetShare/2*a.target))
 }
 
-// orphan is a block that was given up here while the leader still has it. It counts as under way until its reply comes, and that reply
-// still tells how slow the leader is.
+// orphan is a block that has timed out in the client while the leader is still working on it. It counts as in flight
+// until its reply arrives, and that reply still updates the latency estimate.
 type orphan struct {
 	id    uint64
 	sent  int64
-	until int64 // its reply counts as lost then
+	until int64 // when the client stops waiting for the reply
 }
 
-// orphanMax is how long an orphan counts as under way: one more timeout, and no longer than a node may take to answer at all.
+// orphanMax returns how long an orphan counts as in flight: one more Timeout, capped at the longest attempt timeout.
 func (c *Config) orphanMax() int64 { return int64(min(c.Timeout, patienceMax)) }
 
-// underWay is how many blocks the leader has. mu is held.
+// outstanding returns the number of blocks in flight, including orphans. mu must be held.
 func (c *Client) underWay() int { return c.inFlight + len(c.orphans) }
 
-// abandon gives up a block that the leader has. mu is held.
+// abandon records that a block timed out while it was at the leader, and tracks it as an orphan. mu must be held.
 func (c *Client) abandon(b *block, now int64) {
 	c.admission.silent(b.heldSince, now, b.on.answered > b.heldSince)
 	if b.on == c.link && len(c.orphans) < c.c.Window {
@@ -121,7 +132,7 @@ func (c *Client) abandon(b *block, now int64) {
 	}
 }
 
-// orphanReply handles a reply to a block that was given up. mu is held.
+// orphanReply handles the reply to a block that has already timed out. mu must be held.
 func (c *Client) orphanReply(l *link, r *wire.Reply, now int64) {
 	i := slices.IndexFunc(c.orphans, func(o orphan) bool { return o.id == r.Request })
 	if i < 0 || l != c.link {
@@ -135,7 +146,8 @@ func (c *Client) orphanReply(l *link, r *wire.Reply, now int64) {
 	c.flush()
 }
 
-// expireOrphans forgets the orphans whose replies are lost. mu is held.
+// expireOrphans drops the orphans whose replies are overdue, and lowers *next to the earliest remaining expiry. mu must
+// be held.
 func (c *Client) expireOrphans(now int64, next *int64) {
 	c.orphans = slices.DeleteFunc(c.orphans, func(o orphan) bool { return o.until <= now })
 	for _, o := range c.orphans {
@@ -143,6 +155,6 @@ func (c *Client) expireOrphans(now int64, next *int64) {
 	}
 }
 
-// patience is how long a request with left nanoseconds to go may wait at a node before it is proposed or read: three quarters. The rest is
-// for executing it and for the way back.
+// maxWait returns how long a request may be queued at a node, given that it has left nanoseconds until its deadline.
+// The node gets three quarters of that time; the rest is for execution and for the reply.
 func patience(left int64) int64 { return min(max(left-left/4, 1), wire.PatienceMax) }

@@ -13,10 +13,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the limit does not fall when replies are late, falls to nothing, falls for each reply of a round, or
-// does not come back.
+// TestAdmission checks that the limit falls when replies are slow, falls only once per round trip, never falls below
+// one block, and recovers when replies are fast again.
 func TestAdmission(t *testing.T) {
-	c := Config{Timeout: 800 * time.Millisecond}.withDefaults() // a reply should take 100 ms at most
+	c := Config{Timeout: 800 * time.Millisecond}.withDefaults() // the target latency is 100 ms
 	a := newAdmission(&c)
 	ms := func(n int) int64 { return int64(n) * int64(time.Millisecond) }
 	if a.limited() || !a.open(127) || a.open(128) {
@@ -26,12 +26,12 @@ func TestAdmission(t *testing.T) {
 	if a.limited() {
 		t.Errorf("a quick reply lowers the limit: %+v", a)
 	}
-	a.replied(0, ms(125), 128) // a quarter too late
+	a.replied(0, ms(125), 128) // 25% over the target
 	if want := 128 * 0.8; a.limit != want {
 		t.Errorf("limit %v, want %v", a.limit, want)
 	}
 	limit := a.limit
-	a.replied(ms(100), ms(900), 102) // of the same round: sent before the limit fell
+	a.replied(ms(100), ms(900), 102) // sent before the limit fell, so it is ignored
 	a.refused(ms(110), ms(900))
 	if a.limit != limit {
 		t.Errorf("one round lowers the limit twice, to %v", a.limit)
@@ -53,7 +53,7 @@ func TestAdmission(t *testing.T) {
 	if a.limit != 2 {
 		t.Errorf("limit %v, want 2", a.limit)
 	}
-	a.replied(ms(300000), ms(300090), 1) // in time, but not by much: a block more for a round of replies
+	a.replied(ms(300000), ms(300090), 1) // just under the target: the limit grows by one per round trip
 	if a.limit != 2.5 {
 		t.Errorf("limit %v, want 2.5", a.limit)
 	}
@@ -71,8 +71,8 @@ func TestAdmission(t *testing.T) {
 	}
 }
 
-// What can go wrong: a node is not told how long anybody waits, or told too much: then it works for nobody. What is sent again
-// must say less, with the same block.
+// TestMaxWaitIsSent checks that each block carries the time for which the node may queue it, and that a resend carries
+// a shorter time. Otherwise a node would execute requests that have already timed out.
 func TestPatienceIsSent(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
@@ -96,8 +96,8 @@ func TestPatienceIsSent(t *testing.T) {
 	}
 }
 
-// What can go wrong: a block that the leader refuses as late is tried again, which makes the overload worse, or its outcome is
-// told wrong: certainly not done, unless an earlier attempt may have been.
+// TestExpiredIsFinal checks that a block the leader refuses as expired is not retried, which would worsen an overload.
+// The error must say that the block was not executed, unless an earlier attempt may have been.
 func TestExpiredIsFinal(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
@@ -140,11 +140,10 @@ func TestExpiredIsFinal(t *testing.T) {
 	mustDo(t, c, "after")
 }
 
-// slowLog is a leader that executes a block every so often, first come, first served, and refuses what has expired: an engine
-// at its limit.
+// slowLog simulates a saturated leader. It executes blocks in arrival order at a fixed rate and refuses expired blocks.
 type slowLog struct {
-	deep   bool          // it has proposed everything already, and refuses nothing
-	delay  time.Duration // from executing to the reply
+	deep   bool          // never refuse a block, like a leader that has already proposed its entire queue
+	delay  time.Duration // time between execution and the reply
 	mu     sync.Mutex
 	queue  []slowBlock
 	served int
@@ -152,7 +151,7 @@ type slowLog struct {
 
 type slowBlock struct {
 	h       *fakeHandler
-	frame   *wire.Buffer // one reference
+	frame   *wire.Buffer // holds one reference
 	expires time.Time
 }
 
@@ -174,7 +173,7 @@ func (s *slowLog) waiting() int {
 	return len(s.queue)
 }
 
-// run serves a block for every so much time, in bursts.
+// run serves blocks at an average rate of one per interval every. It wakes once per burst and serves all that are due.
 func (s *slowLog) run(every, burst time.Duration, stop chan struct{}) {
 	ticker := time.NewTicker(burst)
 	defer ticker.Stop()
@@ -191,7 +190,7 @@ func (s *slowLog) run(every, burst time.Duration, stop chan struct{}) {
 	}
 }
 
-// serve takes the next block; true: it was late, and the next one may be served instead.
+// serve handles the next block. It reports whether the block had expired, in which case the caller may serve another.
 func (s *slowLog) serve() (late bool) {
 	s.mu.Lock()
 	if len(s.queue) == 0 {
@@ -217,7 +216,9 @@ func (s *slowLog) serve() (late bool) {
 		r = c.execute(request, blk)
 		c.mu.Unlock()
 	}
-	if s.delay == 0 { // in order, as a node answers: timers of one moment run in any order, and a client repeats a block that was overtaken
+	if s.delay == 0 {
+		// Reply in order, as a real node does. Simultaneous timers fire in any order, and the client resends a block
+		// whose reply was overtaken.
 		b.h.send(&r)
 	} else {
 		time.AfterFunc(s.delay, func() { b.h.send(&r) })
@@ -225,8 +226,8 @@ func (s *slowLog) serve() (late bool) {
 	return late
 }
 
-// What can go wrong: what was given up here is forgotten while the leader still has it, and the next block is sent on top; or it is
-// remembered for ever, and nothing is sent any more.
+// TestTimedOutBlockStaysInFlight checks that a block that timed out keeps counting against the admission limit while
+// the leader has it, and that it eventually stops counting if no reply arrives.
 func TestGivenUpIsStillUnderWay(t *testing.T) {
 	testcluster.Long(t)
 	f := newFakeCluster(t, 1)
@@ -237,7 +238,7 @@ func TestGivenUpIsStillUnderWay(t *testing.T) {
 	f.mu.Lock()
 	f.slow = log
 	f.mu.Unlock()
-	t.Cleanup(func() { // before the cluster's own, which wants every buffer back
+	t.Cleanup(func() { // runs before the cluster's cleanup, which checks for leaked buffers
 		for log.waiting() > 0 {
 			log.serve()
 		}
@@ -262,7 +263,7 @@ func TestGivenUpIsStillUnderWay(t *testing.T) {
 		}
 		if round == 0 {
 			for answered := false; !answered; {
-				log.serve() // the first, too late, and whatever is sent from then on
+				log.serve() // answers the timed-out block, then the later ones
 				select {
 				case err := <-next:
 					if answered = true; err != nil {
@@ -278,9 +279,9 @@ func TestGivenUpIsStillUnderWay(t *testing.T) {
 	}
 }
 
-// What can go wrong: a leader works in bursts, as on a machine that is too busy, and a block is sent again to find out. The reply to its first
-// copy comes, and the client takes everything sent before the second copy for forgotten: the whole window comes once more, to a leader
-// that is late already.
+// TestBurstsDoNotCauseResends checks that a leader that answers in bursts, as on a busy machine, causes few resends.
+// During a pause the client resends one block. If it attributed the reply to the second copy, it would consider all
+// blocks sent in between lost and resend its entire window to a leader that is already behind.
 func TestBurstsAreNotAskedTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, log := overloaded(t, 1, &slowLog{})
@@ -305,11 +306,12 @@ func TestBurstsAreNotAskedTwice(t *testing.T) {
 	})
 }
 
-// What can go wrong: an overload leaves behind so much that the cluster works for nobody for good, or the client sends what is
-// late again and again. Twice what the leader can do, for three timeouts; then 0.8 of it. Afterwards everything must be
-// answered, and in the overload what was executed must be what somebody waited for: also when the leader has a window so large
-// that it proposes whatever comes, and everything waits behind that, too late from the first reply on. And also when there are so many
-// clients that one block of each takes longer than a client's next block comes after.
+// TestRecoversFromOverload offers twice the leader's capacity for three timeouts, and then 80% of its capacity. During
+// the overload the leader must mostly execute blocks that have not timed out, and there must be few resends. Afterwards
+// the blocks must succeed again.
+//
+// In the deep cases the leader proposes every block it receives, so even the first reply is too late. In the cases with
+// eight clients, serving one block per client takes longer than the interval between a client's blocks.
 func TestRecoversFromOverload(t *testing.T) {
 	for _, deep := range []bool{false, true} {
 		for _, clients := range []int{1, 8} {
@@ -322,10 +324,10 @@ func TestRecoversFromOverload(t *testing.T) {
 	}
 }
 
-// overloadTimeout is that of the clients of overloaded.
+// overloadTimeout is the Config.Timeout of the clients that overloaded returns.
 const overloadTimeout = 500 * time.Millisecond
 
-// overloaded gives clients of a leader that does what log says, in virtual time.
+// overloaded returns clients connected to a fake leader that serves blocks through log. It runs in virtual time.
 func overloaded(t *testing.T, clients int, log *slowLog) ([]*Client, *slowLog) {
 	t.Cleanup(virtual())
 	p := newPipes()
@@ -339,7 +341,7 @@ func overloaded(t *testing.T, clients int, log *slowLog) ([]*Client, *slowLog) {
 	f.mu.Lock()
 	f.slow = log
 	f.mu.Unlock()
-	t.Cleanup(func() { // before the cluster's own, which wants every buffer back
+	t.Cleanup(func() { // runs before the cluster's cleanup, which checks for leaked buffers
 		for log.waiting() > 0 {
 			log.serve()
 		}
@@ -353,7 +355,7 @@ func recoverFromOverload(t *testing.T, deep bool, clients int) {
 	stop := make(chan struct{})
 	t.Cleanup(func() { close(stop) })
 	go func() {
-		if deep { // it stalls once, so that everything in the window is late before the first reply
+		if deep { // stall once, so that the entire window times out before the first reply
 			time.Sleep(overloadTimeout * 6 / 5)
 		}
 		log.run(every, every, stop)
@@ -398,17 +400,17 @@ func recoverFromOverload(t *testing.T, deep bool, clients int) {
 	for _, c := range all {
 		resent += c.Stats().Resends
 	}
-	if resent > uint64(log.count()/10+5*(clients-1)) { // each asks again, a few times, after the block that is first
+	if resent > uint64(log.count()/10+5*(clients-1)) { // each client may resend its oldest block a few times
 		t.Errorf("%d resends of %d", resent, during)
 	}
-	offer(every*5/4, overloadTimeout) // what is left works itself off
+	offer(every*5/4, overloadTimeout) // let the backlog drain
 	wait.Wait()
 	done.Store(0)
 	unknown.Store(0)
 	refused.Store(0)
 	offer(every*5/4, 2*overloadTimeout)
 	wait.Wait()
-	// A cluster that has not recovered answers nothing at all here; a machine that is busy now and then, almost everything.
+	// The bound is loose because a cluster that has not recovered answers nothing at all here.
 	if bad := unknown.Load() + refused.Load(); bad > done.Load() {
 		t.Errorf("after the overload: %d done, %d not", done.Load(), bad)
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a command, a block or a query allocates, and at millions a second the garbage collector takes the
-// processor. The whole way is measured, connection and echoing node
-// included. The race detector empties pools at random, so this test is left out under it.
+// TestSteadyStateDoesNotAllocate checks that commands, blocks and queries do not allocate. At millions of operations
+// per second, garbage collection would dominate the CPU time. The count includes the connection and the echo node. The
+// test is excluded under the race detector, which empties pools at random.
 func TestSteadyStateDoesNotAllocate(t *testing.T) {
 	c := dial(t, echoServer(t))
 	l := newLoop(c, 16)

@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// echo is a node that answers every block at once with empty results and keeps nothing: what a client reaches against
-// it is the client's own cost, and the network's.
+// echo is a stateless node that answers every block immediately with empty results. A benchmark against it measures
+// only the client and the network.
 type echo struct{ conn *transport.ClientConn }
 
 func (e *echo) Closed(error) {}
@@ -62,7 +62,7 @@ func echoServer(t testing.TB) Config {
 	return Config{Cluster: testCluster, Addrs: []string{l.Addr().String()}}
 }
 
-// loop keeps a number of commands under way: each completion proposes the next.
+// loop keeps a fixed number of commands in flight by proposing a new one whenever one completes.
 type loop struct {
 	c    *Client
 	cmd  []byte
@@ -108,7 +108,7 @@ func newLoop(c *Client, size int) *loop {
 	return &loop{c: c, cmd: make([]byte, size), idle: make(chan struct{}, 1)}
 }
 
-// blockLoop does the same with blocks.
+// blockLoop is like loop, but submits blocks.
 type blockLoop struct {
 	c    *Client
 	cmd  []byte
@@ -185,7 +185,7 @@ func BenchmarkSubmit(b *testing.B) {
 	}
 }
 
-// BenchmarkCoalesce is the client's work for one command without the network: from Go to the callback.
+// BenchmarkCoalesce measures the client's cost per command, from Go to the callback, without a network.
 func BenchmarkCoalesce(b *testing.B) {
 	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}, Timeout: time.Hour}.withDefaults())
 	cmd := make([]byte, 16)

@@ -6,13 +6,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Block is a list of commands that the caller puts together for Submit. Not safe for concurrent use.
+// Block is a list of commands that the caller builds for Submit. It is not safe for concurrent use.
 type Block struct {
 	c *Client
 	b *block
 }
 
-// NewBlock returns an empty block. It goes back to the client with Submit or Release.
+// NewBlock returns an empty block. The caller must pass it to Submit or call Release.
 func (c *Client) NewBlock() *Block {
 	c.mu.Lock()
 	b := c.getBlock()
@@ -20,16 +20,16 @@ func (c *Client) NewBlock() *Block {
 	return &b.user
 }
 
-// Add appends a copy of cmd. It returns false, and changes nothing, if the block is full or cmd exceeds wire.CommandBytesMax. An empty
-// block has room for any command within that limit.
+// Add appends a copy of cmd to the block. It returns false, leaving the block unchanged, if the block is full or cmd
+// exceeds wire.CommandBytesMax. An empty block accepts any command within that limit.
 func (u *Block) Add(cmd []byte) bool { return u.block().add(&u.c.c, cmd) }
 
-// Count is the number of commands.
+// Count returns the number of commands in the block.
 func (u *Block) Count() int { return u.block().count }
 
-// Release returns a block that will not be submitted.
+// Release frees a block that will not be submitted.
 func (u *Block) Release() {
-	b, c := u.block(), u.c // giveBlock clears u
+	b, c := u.block(), u.c // putBlock clears u
 	c.mu.Lock()
 	c.giveBlock(b)
 	c.mu.Unlock()
@@ -42,42 +42,43 @@ func (u *Block) block() *block {
 	return u.b
 }
 
-// block is a block from its first command to its reply. Blocks are used again and again.
+// block holds the state of a block from its first command until its reply. Blocks are reused through Client.free.
 type block struct {
-	user  Block        // the caller's handle; user.b is nil unless the caller has it
-	frame *wire.Buffer // Propose frame, one reference: room for its head, then the commands
+	user  Block        // the caller's handle; user.b is nil unless the caller owns the block
+	frame *wire.Buffer // the Propose frame (header space, then commands); holds one reference
 	count int
 
-	dones []Done    // one for each command, or
-	whole BlockDone // one for all
+	dones []Done    // one callback per command, for Go and Do
+	whole BlockDone // one callback for the entire block, for Submit
 
-	deadline int64 // when to give up; 0: no command yet
-	sealed   bool  // the frame was given to a connection, which may still hold it
+	deadline int64 // when the block times out; 0 until it is handed to the client
+	sealed   bool  // the frame was passed to a connection, which may still be using it
 
-	// From the first send on.
-	id       uint64 // request; consecutive in the order of first sends
+	// The following fields are set once the block has been sent.
+	id       uint64 // request ID, consecutive in the order of first sends
 	session  wire.SessionID
 	first    wire.Seq
-	sent     int64 // first time
+	sent     int64 // time of the first send
 	lastSent int64
-	// heldSince is when the oldest attempt was sent that this connection still owes an answer: the next reply answers that one, not the last.
+	// heldSince is the send time of the oldest unanswered attempt on this connection. The next reply belongs to that
+	// attempt, not to the latest one.
 	heldSince int64
-	on        *link // of the last attempt
-	awaited   bool  // the last attempt has no answer yet, and its connection is the present one
-	maybe     bool  // an earlier attempt ended without an answer: the block may be executed
-	refused   bool  // turned away at least once
-	short     error // what the node was short of that turned it away last; nil: nothing
-	again     bool  // to be sent again when the pause is over
+	on        *link // the connection of the latest attempt
+	awaited   bool  // the client is still waiting for a reply to the latest attempt
+	maybe     bool  // an earlier attempt got no answer, so the block may have been executed
+	refused   bool  // a node refused the block at least once
+	short     error // the resource shortage behind the latest refusal, or nil
+	again     bool  // the block must be resent after the current pause
 }
 
-// blockBytesFirst is the buffer that a block begins with. It grows by powers of two, from pool to pool, so that small
-// blocks stay in small memory and nothing is allocated once the pools are warm.
+// blockBytesFirst is the initial size of a block's buffer. The buffer doubles as needed, using pooled buffers, so small
+// blocks use little memory and nothing is allocated once the pools are warm.
 const blockBytesFirst = 2 << 10
 
-// headBytes is what precedes the commands in a block's frame.
+// headBytes is the number of bytes before the commands in a block's frame.
 const headBytes = wire.ProposeHeadroom + wire.BlockHeaderSize
 
-// add appends a command; false: no room.
+// add appends a command and reports whether it fit.
 func (b *block) add(c *Config, cmd []byte) bool {
 	n := len(cmd) + uvarintLen(len(cmd))
 	size := b.frame.Len() + n
@@ -103,15 +104,15 @@ func uvarintLen(n int) int {
 	return w
 }
 
-// place gives the block its place in the session. From here on its bytes do not change; those of the frame in front of it
-// may.
+// place assigns the block its request ID, session and sequence numbers. After that, the block's bytes never change;
+// only the frame header in front of them may.
 func (b *block) place(id uint64, session wire.SessionID, first, acked wire.Seq) {
 	b.id, b.session, b.first = id, session, first
 	p := b.frame.Bytes()
 	wire.PutBlockHeader(p[wire.ProposeHeadroom:], session, first, acked, b.count, len(p)-headBytes)
 }
 
-// seal makes the frame of one attempt, which may be proposed within patience nanoseconds.
+// seal finishes the frame for one send attempt. The node may queue the block for up to maxWait nanoseconds.
 func (b *block) seal(c *Config, patience int64) {
 	if b.sealed {
 		b.copyFrame()
@@ -120,7 +121,7 @@ func (b *block) seal(c *Config, patience int64) {
 	wire.SealPropose(b.frame, c.Cluster, c.Group, b.id, uint64(patience))
 }
 
-// copyFrame leaves the old frame to the connection that may hold it.
+// copyFrame replaces the frame with a copy, because a connection may still be using the original.
 func (b *block) copyFrame() {
 	next := wire.Get(b.frame.Len())
 	next.Append(b.frame.Bytes())
@@ -128,14 +129,14 @@ func (b *block) copyFrame() {
 	b.frame = next
 }
 
-// unseal makes a block that was certainly not executed one that was never sent.
+// unseal resets the block to its unsent state. The block must be known not to have been executed.
 func (b *block) unseal() {
 	b.copyFrame()
 	b.sealed = false
 	b.id, b.session, b.first, b.on, b.awaited, b.again = 0, 0, 0, nil, false, false
 }
 
-// getBlock returns an empty block in the caller's hands. mu is held.
+// getBlock returns an empty block whose user handle is valid. mu must be held.
 func (c *Client) getBlock() *block {
 	var b *block
 	if n := len(c.free); n > 0 {
@@ -149,7 +150,7 @@ func (c *Client) getBlock() *block {
 	return b
 }
 
-// giveBlock takes a block back that nobody has a use for any more. mu is held.
+// putBlock recycles a block that is no longer in use. mu must be held.
 func (c *Client) giveBlock(b *block) {
 	b.frame.Release()
 	clear(b.dones)
@@ -159,12 +160,12 @@ func (c *Client) giveBlock(b *block) {
 	}
 }
 
-// blockRing is a queue of blocks that grows as needed. With ids that are consecutive it finds a block by its id.
+// blockRing is a growable queue of blocks. If the blocks have consecutive IDs, it can also look them up by ID.
 type blockRing struct {
-	slots []*block // length a power of two
+	slots []*block // the length is a power of two
 	head  int
 	count int
-	base  uint64 // id of the first, where that means something
+	base  uint64 // ID of the first block, if the IDs are consecutive
 }
 
 func (r *blockRing) at(i int) *block { return r.slots[(r.head+i)&(len(r.slots)-1)] }
@@ -190,7 +191,7 @@ func (r *blockRing) pop() *block {
 	return b
 }
 
-// find returns the block with this id, nil if it is not here any more.
+// find returns the block with the given ID, or nil if it is not in the ring.
 func (r *blockRing) find(id uint64) *block {
 	if id-r.base >= uint64(r.count) {
 		return nil
@@ -198,7 +199,7 @@ func (r *blockRing) find(id uint64) *block {
 	return r.at(int(id - r.base))
 }
 
-// remove takes the block with this id out, and with it whatever is settled at the head.
+// remove removes the block with the given ID, and advances the head past all removed blocks.
 func (r *blockRing) remove(id uint64) {
 	if r.find(id) == nil {
 		panic(fmt.Sprintf("BUG: client: block %d settled twice, ring holds %d from %d", id, r.count, r.base))

@@ -11,93 +11,98 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Client is a session with one group of a cluster. All methods may be called from any goroutine.
+// Client is a session with one group of a cluster. It is safe for concurrent use.
 //
-// It has a manager goroutine (seek.go), which dials, watches the time and looks for leaders, and two for each connection.
+// A Client runs two goroutines per connection, and a manager goroutine that dials, enforces timeouts and finds the
+// leader.
 type Client struct {
 	c Config
 
-	// mu guards all state below. No callback runs under it, and nothing that waits.
+	// mu guards all fields below. It is never held while calling a callback or blocking.
 
 	mu     sync.Mutex
 	closed bool
-	anew   bool // the cluster is another one than at Dial: nothing is sent any more
+	anew   bool // the cluster UUID has changed since Dial, so nothing more is sent
 
-	founding string // number of the cluster's founding; empty: no node has told it yet
+	founding string // empty until a node reports it
 
-	// The session. 0: not open, nothing can be sent.
+	// session is 0 while no session is open. Commands cannot be sent then.
 	session  wire.SessionID
-	nextSeq  wire.Seq // of the next block that is sent for the first time
+	nextSeq  wire.Seq // first sequence number of the next new block
 	opened   chan struct{}
-	reader   bool   // under mu: the certificate lets it read only
-	openID   uint64 // request that opens the session, 0: none
-	openSent int64  // awaited since, 0: not
-	openings uint64 // counts requests that open
+	reader   bool   // the certificate allows only queries
+	openID   uint64 // ID of the pending request to open a session, or 0
+	openSent int64  // when that request was sent, or 0 if it is not in flight
+	openings uint64 // number of open requests created so far
 
-	// Blocks. A block is in exactly one place: in the caller's hands, open, queue, flight, or free.
-	open   *block    // takes the commands of Go and Do; nil: none yet. Invariant: not empty
-	queue  blockRing // full, never sent
-	flight blockRing // sent at least once; by id, with gaps (nil) where blocks were settled out of order
+	// Every block is in exactly one place: with the caller, or in open, queue, window, late or free.
+	open   *block    // collects commands from Go and Do; nil or non-empty
+	queue  blockRing // complete blocks waiting for their first send
+	flight blockRing // sent blocks by ID; nil where a block completed out of order
 	free   []*block
 	nextID uint64
 
-	// Invariant: inFlight = blocks in flight that are not nil; flight.count <= Window.
+	// inFlight is the number of non-nil blocks in window. Invariant: window.count <= Config.Window.
 	inFlight int
-	commands int // in them
+	commands int // number of commands in those blocks
 	portion  batching.Portion
-	// dispatching counts goroutines that run callbacks: what callbacks add is held until they are through, so that
-	// it leaves in one block.
+	// dispatching is the number of goroutines running callbacks. Commands that callbacks add are held back until it is
+	// zero, so that they are sent in one block.
 	dispatching int
 
-	// Blocks of queries. Invariant: each of queries is in asks, or awaited; asked is how many are.
+	// queries holds the unfinished query blocks by request ID. Each one is either in asks or awaiting an answer; asked
+	// counts the latter.
 	queries     map[uint64]*query
-	asks        []*query  // to be sent, in order
-	openQueries [4]*query // in asks: they take the queries of GoQuery, one for each mode; nil: none yet
+	asks        []*query  // query blocks waiting to be sent, in order
+	openQueries [4]*query // per mode, the block in asks that GoQuery appends to, or nil
 	asked       int
-	queried     int  // queries of GoQuery, and lists of Ask; at most Config.QueriesMax
-	asksMany    bool // the last leader took Queries frames
+	queried     int  // pending GoQuery and Ask calls; at most Config.QueriesMax
+	asksMany    bool // the most recent leader accepts Queries frames
 	freeQuery   []*query
 	nextQuery   uint64
 
-	// link leads to the node taken for the leader; nil: unknown. hint is who may be it then.
+	// link is the connection to the presumed leader. It is nil if the leader is unknown, and then hint may name the
+	// likely leader.
 	link    *link
-	links   map[*link]struct{} // all that live
+	links   map[*link]struct{} // all open connections
 	hint    wire.NodeID
-	byNode  map[wire.NodeID]string // addresses: configured ones as nodes name themselves, others as nodes name them
-	lastErr error                  // why there is no link; for people
+	byNode  map[wire.NodeID]string // node addresses; configured ones override advertised ones
+	lastErr error                  // why link is nil, for error messages
 	short   shortages
 
 	admission admission
-	orphans   []orphan // given up, and still at the node of link; at most Window
-	crowded   bool     // something is to be sent again and finds no room
-	late      []*block // taken from the queue as hopeless; the manager ends them
+	orphans   []orphan // timed-out blocks still pending on link; at most Window
+	crowded   bool     // a resend is waiting for the admission limit
+	late      []*block // blocks too late to send, which the manager will fail
 
-	// paused: a queue at the leader is full. Nothing is sent until pauseEnd.
+	// paused is set when the leader or the connection has a full queue. Nothing is sent until pauseEnd.
 	paused    bool
 	pauseEnd  int64
 	pauseStep time.Duration
 
 	stats   Stats
-	wakeAt  int64         // when the manager wakes by itself
-	wake    chan struct{} // capacity 1: wakes it earlier
-	room    chan struct{} // closed when the queue has room again; nil: nobody waits
+	wakeAt  int64         // when the manager's timer fires next
+	wake    chan struct{} // wakes the manager early; capacity 1
+	room    chan struct{} // closed when queue has space again; nil if no caller is waiting
 	quit    chan struct{} // closed by Close
-	refused chan struct{} // closed when every address refuses this client for good
+	refused chan struct{} // closed when every address has permanently rejected this client
 	ctx     context.Context
 	cancel  context.CancelFunc
-	running sync.WaitGroup // manager and dialers
+	running sync.WaitGroup // the manager and its dialing goroutines
 }
 
-// never is a time that does not come.
+// never is a time later than any deadline.
 const never = math.MaxInt64
 
-// started anchors Now.
+// started is the origin of the clock that Now reads.
 var started = time.Now()
 
-// Now returns the time as BlockResult has it: nanoseconds since the start of the process, monotonic.
+// Now returns the monotonic time in nanoseconds since the process started. The timestamps in BlockResult use this
+// clock.
 func Now() int64 { return int64(time.Since(started)) }
 
-// Dial finds the leader and opens a session. When ctx ends, or after Config.Timeout, it returns why there was no leader.
+// Dial finds the leader and opens a session. If ctx ends or Config.Timeout passes first, the error explains why no
+// session could be opened.
 func Dial(ctx context.Context, c Config) (*Client, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -165,35 +170,37 @@ func newClient(c Config) *Client {
 	return cl
 }
 
-// Stats are counters since Dial.
+// Stats holds a client's counters. They start at zero at Dial.
 type Stats struct {
-	Blocks   uint64 // sent for the first time
-	Commands uint64 // in them
-	Resends  uint64 // of blocks: after a redirect, a lost connection, Busy, or silence
-	Busy     uint64 // times a request was turned away because a queue was full
-	Expired  uint64 // blocks and queries given up by the leader, or here before they were sent, as too late for their timeout
-	Sessions uint64 // opened
-	Searches uint64 // for a leader, begun
-	Attaches uint64 // connections to a node that said it leads
+	Blocks   uint64 // blocks sent, excluding resends
+	Commands uint64 // commands in those blocks
+	Resends  uint64 // blocks resent after a redirect, a lost connection, Busy or a missing reply
+	Busy     uint64 // requests refused because a queue was full
+	Expired  uint64 // blocks and queries dropped by the leader or the client as too late for their timeout
+	Sessions uint64 // sessions opened
+	Searches uint64 // leader searches started
+	Attaches uint64 // times the client switched to a connection to a leader
 }
 
-// Stats returns the counters.
+// Stats returns the client's counters.
 func (c *Client) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stats
 }
 
-// Session returns the present session, or 0 while a new one is being opened.
+// Session returns the current session ID, or 0 while a new session is being opened.
 func (c *Client) Session() wire.SessionID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.session
 }
 
-// Close ends the client. Commands that were never sent end with ErrClosed, those without an answer with ErrUnknown. When Close returns,
-// every callback has returned and the connections are closed. The cluster has been told that the session is over, if it could be
-// reached. A second Close waits for the first. Don't call it from a callback.
+// Close shuts down the client. Commands that were never sent fail with ErrClosed, and unanswered commands fail with
+// ErrUnknown. When Close returns, every callback has returned, the connections are closed, and the cluster, if
+// reachable, has been asked to close the session.
+//
+// A second call to Close waits for the first. Close must not be called from a callback.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	first := !c.closed
@@ -220,14 +227,15 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// endSession tells the cluster that the session is over; if that gets lost, the session is evicted in time. mu is held.
+// endSession asks the cluster to close the session. If the request is lost, the cluster eventually evicts the session.
+// mu must be held.
 func (c *Client) endSession() {
 	if c.session != 0 && c.link != nil {
 		c.sendControlBlock(c.link, closeID, c.session, 0)
 	}
 }
 
-// over is why the client takes nothing any more; nil: it does. mu is held.
+// closedErr returns the reason why the client no longer accepts requests, or nil if it still does. mu must be held.
 func (c *Client) over() error {
 	switch {
 	case c.closed:
@@ -238,7 +246,7 @@ func (c *Client) over() error {
 	return nil
 }
 
-// overOrReader is why no command is taken. mu is held.
+// writeErr is like closedErr, but also returns ErrForbidden if the client is read-only. mu must be held.
 func (c *Client) overOrReader() error {
 	if err := c.over(); err != nil || !c.reader {
 		return err
@@ -246,7 +254,8 @@ func (c *Client) overOrReader() error {
 	return ErrForbidden
 }
 
-// endAnew ends everything because the cluster is another one: its sessions are not this client's, whatever their ids.
+// failClusterChanged fails all pending and future requests because the cluster UUID has changed. In the new cluster,
+// this client's session ID may belong to another client.
 func (c *Client) endAnew() {
 	var lost lostBlocks
 	c.mu.Lock()
@@ -259,7 +268,8 @@ func (c *Client) endAnew() {
 	lost.finish(c)
 }
 
-// failAll takes everything that waits, and ends it with cause, or with sent if it may have been executed. mu is held.
+// failAll moves every pending request to lost. A request gets the error sent if it may have been executed, and cause
+// otherwise. mu must be held.
 func (c *Client) failAll(lost *lostBlocks, cause, sent error) {
 	for i := range c.flight.count {
 		if b := c.flight.at(i); b != nil {
@@ -281,7 +291,7 @@ func (c *Client) failAll(lost *lostBlocks, cause, sent error) {
 	c.loseQueries(never, lost, cause)
 }
 
-// arm makes the manager look after things at time t, if it would not earlier. mu is held.
+// arm makes sure that the manager wakes up no later than time t. mu must be held.
 func (c *Client) arm(t int64) {
 	if t < c.wakeAt {
 		c.wakeAt = t
@@ -297,7 +307,7 @@ func (c *Client) poke() {
 	}
 }
 
-// signalRoom wakes those who wait for room. mu is held.
+// signalSpace wakes the calls to Do that are waiting for space in the queue. mu must be held.
 func (c *Client) signalRoom() {
 	if c.room != nil {
 		close(c.room)

@@ -17,15 +17,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestMain demands that no test leaves a goroutine behind, except for those of fastrpc, which have no end.
+// TestMain fails if a test leaks a goroutine. It ignores fastrpc's goroutines, which never exit.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/valyala/fastrpc.init.0.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fastrpc.(*Client).worker"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fastrpc.(*Client).init.func1"))
 }
 
-// What can go wrong: results are given to the wrong commands, sequence numbers have gaps, or concurrent callers disturb
-// each other.
+// TestConcurrentCommandsGetTheirOwnResults checks that, with concurrent callers, every command is executed once and
+// receives its own result.
 func TestConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	c := dial(t, testConfig(f))
@@ -52,7 +52,8 @@ func TestConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 	}
 }
 
-// What can go wrong: a block is cut, or its results, slot, session or sequence number are not its own.
+// TestSubmitKeepsBlocksIntact checks that a submitted block is not split, and that it reports its own results, slot,
+// session and sequence number.
 func TestSubmitKeepsBlocksWhole(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
@@ -89,7 +90,8 @@ func TestSubmitKeepsBlocksWhole(t *testing.T) {
 	}
 }
 
-// What can go wrong: a block takes more than its limit, refuses the largest command, or changes when it is full.
+// TestBlockLimits checks that a block enforces its limits, is unchanged by a failed Add, and accepts the largest
+// allowed command.
 func TestBlockLimits(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
@@ -117,7 +119,8 @@ func TestBlockLimits(t *testing.T) {
 	}
 }
 
-// What can go wrong: a client that knows only a follower does not find the leader, or does not follow it when it moves.
+// TestLeaderIsFoundAndFollowed checks that a client configured with only a follower's address finds the leader and
+// follows leader changes.
 func TestLeaderIsFoundAndFollowed(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	cfg := testConfig(f)
@@ -137,8 +140,8 @@ func TestLeaderIsFoundAndFollowed(t *testing.T) {
 	}
 }
 
-// What can go wrong: a lost connection loses blocks, doubles them, or changes their bytes. The connection is cut before
-// and after execution, again and again, under load.
+// TestCutConnections repeatedly cuts the connection under load, before and after execution. No block may be lost,
+// executed twice or resent with different bytes.
 func TestCutConnections(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	c := dial(t, testConfig(f))
@@ -168,7 +171,7 @@ func TestCutConnections(t *testing.T) {
 	}
 }
 
-// What can go wrong: a query is not redirected, not retried, or its refusal is lost.
+// TestQueries checks that queries are redirected and retried, and that a query's error reaches the caller.
 func TestQueries(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	f.lead(2)
@@ -201,7 +204,8 @@ func TestQueries(t *testing.T) {
 	}
 }
 
-// What can go wrong: Dial hangs, or says nothing useful, when there is nobody, no leader, or another cluster.
+// TestDialSaysWhy checks that Dial fails with a specific error, instead of hanging, when there is no leader, the
+// cluster ID is wrong, a certificate is missing, no node is running or the Config is invalid.
 func TestDialSaysWhy(t *testing.T) {
 	f := newFakeCluster(t, 2)
 	f.lead(0)
@@ -241,7 +245,7 @@ func TestDialSaysWhy(t *testing.T) {
 	}
 }
 
-// tlsNode is a node that takes nobody without a certificate. It returns its address.
+// tlsNode starts a node that requires a client certificate, and returns its address.
 func tlsNode(t *testing.T) string {
 	dir := t.TempDir()
 	ca, err := certs.OpenAuthority(dir, time.Hour)

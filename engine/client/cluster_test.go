@@ -18,11 +18,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// cluster has helpers for clients' tests.
+// cluster is a cluster of real nodes, with helper methods for client tests.
 type cluster struct {
 	*testcluster.Cluster[*engine.Node]
 	null   bool
-	config func(*engine.Config) // nil: changes nothing
+	config func(*engine.Config) // optional hook to adjust each node's Config
 }
 
 const clusterID = 0xC0FFEE
@@ -79,7 +79,7 @@ func (c *cluster) leader() wire.NodeID {
 	return 0
 }
 
-// digest asks one replica for its digest.
+// digest returns the state digest of one replica.
 func (c *cluster) digest(id wire.NodeID) kv.Digest {
 	c.T.Helper()
 	n, err := client.DialNode(context.Background(), c.Members[id], clusterID, 1)
@@ -98,7 +98,7 @@ func (c *cluster) digest(id wire.NodeID) kv.Digest {
 	return d
 }
 
-// equal waits until all replicas have the same digest.
+// equal waits until all replicas have the same digest, and returns it.
 func (c *cluster) equal() kv.Digest {
 	c.T.Helper()
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
@@ -118,8 +118,8 @@ func (c *cluster) equal() kv.Digest {
 	}
 }
 
-// What can go wrong: against real nodes, with leaders that stop and come back and snapshots in between, an increment
-// is lost or executed twice, or a read misses an acknowledged one.
+// TestCountersSurviveLeaderChanges increments counters on real nodes while leaders restart and snapshots are taken. No
+// increment may be lost or executed twice, and reads must see every acknowledged increment.
 func TestCountersSurviveLeaderChanges(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, false)
@@ -193,8 +193,8 @@ func readCounter(t *testing.T, cl *client.Client, key []byte) int64 {
 	return int64(binary.LittleEndian.Uint64(a.Value))
 }
 
-// What can go wrong: blocks submitted asynchronously are lost or doubled while leaders change. Null's counts and sums
-// of sequence numbers must be exactly the acknowledged ones.
+// TestBlocksSurviveLeaderChanges checks that asynchronously submitted blocks are neither lost nor duplicated when the
+// leader changes. The count and the sum of sequence numbers that kv.Null records must match the acknowledged commands.
 func TestBlocksSurviveLeaderChanges(t *testing.T) {
 	c := newCluster(t, 3, true)
 	cl := c.dial()

@@ -11,60 +11,66 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Config says which cluster, and how. The zero value of a field means its default.
+// Config configures a Client. A field left at its zero value takes its default.
 type Config struct {
-	// Cluster is the cluster's id. Required.
+	// Cluster is the cluster ID. It is required.
 	Cluster wire.ClusterID
-	// Group is the replicated log to use. Default 1.
+	// Group is the replicated log to use. The default is 1.
 	Group wire.GroupID
-	// Addrs are addresses of nodes, as host:port. One is enough: the client learns the others. An address given here overrides the one that
-	// the nodes name.
+	// Addrs lists node addresses as host:port. One address is enough, because the client discovers the others. An
+	// address given here overrides the address that the cluster advertises for the same node.
 	Addrs []string
 
-	// BlockBytes and BlockCommands say when a block is full. Default 64 KiB and 4096; at most wire's limits.
+	// BlockBytes and BlockCommands limit the size of a block. The defaults are 64 KiB and 4096, and the maximums are
+	// wire.BlockBytesMax and wire.BlockCommandsMax.
 	BlockBytes    int
 	BlockCommands int
-	// Pipeline is how many blocks may be under way before commands of Go and Do wait in the next block.
-	// Default 4.
+	// Pipeline is the number of blocks in flight at which Go and Do start to collect commands in the next block instead
+	// of sending them immediately. The default is 4.
 	Pipeline int
-	// Window is how many blocks may be under way in all, those of Submit included, counted from the oldest without
-	// a reply. Default and maximum 128: half of what a session may keep on the replicas (wire.SessionBlocksMax).
+	// Window is the maximum number of blocks in flight, including blocks from Submit. It counts every block sent since
+	// the oldest unanswered one. The default and maximum is 128, half of the replies that the cluster keeps per session
+	// (wire.SessionBlocksMax).
 	Window int
-	// QueueBlocks is how many full blocks may wait to be sent. Beyond that Go and Submit return ErrBusy, and Do waits.
-	// Default 64.
+	// QueueBlocks is the number of full blocks that may wait to be sent. When the queue is full, Go and Submit return
+	// ErrBusy and Do blocks. The default is 64.
 	QueueBlocks int
-	// QueriesMax is how many queries may be under way. Default 1024.
+	// QueriesMax is the maximum number of pending queries. A list passed to Ask counts as one. The default is 1024.
 	QueriesMax int
 
-	// Timeout is how long a command or query is tried, from the start of its block. Default 10 s. With a shorter timeout fewer blocks are
-	// under way at a slow leader: see Overload in the package comment.
+	// Timeout is how long the client keeps trying a command or query, measured from the start of its block. The default
+	// is 10 s. A shorter timeout also keeps fewer blocks in flight to a slow leader; see Overload in the package
+	// comment.
 	Timeout time.Duration
-	// AttemptTimeout is how long a node may be silent with requests under way before the client asks the others who leads. It doubles, up to
-	// 2 s, while the silent node confirms that it leads. Default 250 ms, and down to 100 ms where replies are fast.
+	// AttemptTimeout is how long the client waits for any reply from a node before it asks the other nodes who the
+	// leader is. It doubles, up to 2 s, each time the slow node confirms that it is still the leader. By default it is
+	// 250 ms, and adapts down to 100 ms if replies are fast.
 	AttemptTimeout time.Duration
-	// DialTimeout bounds one attempt to connect. Default 500 ms.
+	// DialTimeout limits each connection attempt. The default is 500 ms.
 	DialTimeout time.Duration
-	// RetryMin and RetryMax bound the pause before the client asks a busy or leaderless cluster again. It doubles from one to the other,
-	// with jitter. Default 2 ms and 100 ms.
+	// RetryMin and RetryMax bound the backoff before the client retries a busy or leaderless cluster. The backoff
+	// doubles from RetryMin to RetryMax, with jitter. The defaults are 2 ms and 100 ms.
 	RetryMin time.Duration
 	RetryMax time.Duration
 
-	// TLS encrypts the connections, and shows the nodes a certificate that says what this client may do (package certs: certs.Files reads one).
-	// Default nil: plain connections, which a cluster with TLS refuses.
+	// TLS, if set, encrypts the connections and presents a certificate that determines what this client may do. Use
+	// certs.Files to load one. If TLS is nil, connections are plain TCP, which a cluster that uses TLS rejects.
 	TLS *tls.Config
 
-	// Connections, if set, are shared with the other clients that have the same. A program that has a client for each of many groups then
-	// reaches a node over few connections. Such clients differ in Group alone. Default nil: connections of its own.
+	// Connections, if set, lets this client share connections with the other clients that use the same Connections. A
+	// program with one client per group then needs only a few connections per node. The Configs of these clients must
+	// differ only in Group. If Connections is nil, the client has its own connections.
 	Connections *Connections
 
-	eager  bool             // AttemptTimeout may follow the replies
-	dialer transport.Dialer // tests in virtual time have no sockets
+	eager  bool             // AttemptTimeout adapts to the reply latency
+	dialer transport.Dialer // replaces sockets in tests that run in virtual time
 }
 
-// windowMax leaves half of the session's window for blocks whose acknowledgement is still on its way.
+// windowMax is the largest Config.Window. It leaves half of the session's reply cache for blocks whose acknowledgement
+// has not reached the cluster yet.
 const windowMax = wire.SessionBlocksMax / 2
 
-// validate returns all faults of c, joined.
+// validate returns an error that lists every invalid field of c.
 func (c *Config) validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("client: "+format, args...)) }
@@ -127,16 +133,16 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// patienceMin is the least time for which a client waits for a silent node by default.
+// attemptTimeoutMin is the lower bound of the adaptive attempt timeout.
 const patienceMin = 100 * time.Millisecond
 
-// patienceFactor is by how much the silence must be longer than almost every reply takes.
+// attemptTimeoutFactor is the ratio of the adaptive attempt timeout to the expected reply latency.
 const patienceFactor = 8
 
-// patienceMax bounds how long a node that affirms to be the leader may be silent before it is asked again.
+// attemptTimeoutMax caps the attempt timeout as it doubles for a slow node that confirms it is the leader.
 const patienceMax = 2 * time.Second
 
-// resendAfter is when a request without an answer is sent again on the same connection. A node answers every request
-// while the connection lives, so this is for the case that it does not: when nothing came for so long, or when
-// what was sent later has been answered. A slow node is not asked again, which would make it slower.
+// resendAfter returns how long the client waits before it resends an unanswered request on the same connection. This is
+// only a safeguard, because a node answers every request as long as the connection is up. See Client.resendDue, which
+// avoids resending to a node that is merely slow.
 func (c *Config) resendAfter() int64 { return int64(min(3*time.Second, c.Timeout/4)) }

@@ -7,26 +7,26 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 )
 
-// crowd is a node that serves as many clients as it may. It is not called again at once: the clients that are turned away would call it all
-// the time, each with a connection that it has no place for.
+// dialBackoff delays redialing a node that has reached its connection limit. Without the delay, rejected clients would
+// flood the node with connections that it cannot accept.
 type crowd struct {
 	until int64
 	pause time.Duration
 }
 
-// The pause before a node that has turned this client away is called again: it doubles from the one to the other.
+// The delay before redialing a node that is at capacity doubles from dialBackoffMin to dialBackoffMax.
 const (
 	crowdPauseMin = 100 * time.Millisecond
 	crowdPauseMax = 2 * time.Second
 )
 
-// turnedAway reports whether err is that of a node that has no place for this client.
+// atCapacity reports whether err means that a node rejected the connection because it cannot serve more clients.
 func turnedAway(err error) bool {
 	var d *transport.DeniedError
 	return errors.As(err, &d) && (d.Reason == transport.RejectTotal || d.Reason == transport.RejectAddress || d.Reason == transport.RejectFiles)
 }
 
-// noteCrowded takes the end of a connection to addr.
+// noteAtCapacity extends the backoff for addr if err, which ended a connection, means that the node is at capacity.
 func (s *seeker) noteCrowded(addr string, err error) {
 	if !turnedAway(err) {
 		return
@@ -37,7 +37,8 @@ func (s *seeker) noteCrowded(addr string, err error) {
 	s.crowded[addr] = c
 }
 
-// noteErr keeps why there is no link. That this client was turned away says more than what became of the other nodes. mu is held.
+// noteErr records why there is no connection to the leader. An at-capacity rejection is the most informative reason, so
+// other errors do not overwrite it. mu must be held.
 func (c *Client) noteErr(err error) {
 	if turnedAway(err) || !turnedAway(c.lastErr) {
 		c.lastErr = err

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 )
 
-// What can go wrong: a node that has no place for more clients is called by those that it turns away without a pause, each call takes
-// a connection that it does not have, and they read "no leader found" in the end. When there is a place again, one gets it.
+// TestNodeAtCapacity checks that a client rejected by a node at its connection limit backs off, reports the rejection
+// instead of "no leader found", and connects once another client has left.
 func TestTurnedAway(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	f.nodes[0].stop()

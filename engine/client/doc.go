@@ -1,57 +1,65 @@
-// Package client sends commands and queries to a cluster. It finds the leader, gathers concurrent commands into blocks, and sends a
-// command again until there is an answer. The cluster executes it once all the same.
+// Package client sends commands and queries to a cluster. It finds the leader, batches concurrent commands into blocks,
+// and retries each command until it gets an answer. The cluster executes a command at most once, however often it is
+// sent.
 //
 // # Errors
 //
-// An error says what happened to the command:
+// An error tells you what happened to the command:
 //
-//   - errors.Is(err, ErrUnknown): it may have been executed, or may yet be. MayBeDone reports the same.
-//   - Any other error: it was certainly not executed, and never will be.
+//   - If errors.Is(err, ErrUnknown), the command may have been executed, or may still be executed later. MayBeDone
+//     checks for this.
+//   - After any other error, the command was not executed and never will be.
 //
 // # Exactly once
 //
-// Dial opens a session through the log. Each command has a number in it. The cluster executes a number once, and keeps the reply until the
-// client says that it has it. So a block can be sent again, byte for byte the same, after a redirect, a lost connection, a full queue
-// or a silent leader.
+// Dial opens a session through the log, and each command gets a sequence number in that session. The cluster executes
+// each sequence number once, and keeps the reply until the client acknowledges it. The client can therefore safely
+// resend an identical block after a redirect, a lost connection, a full queue or an unresponsive leader.
 //
-// A session ends when the cluster evicts it, because too many others were used since. Blocks that certainly were not executed move to a
-// new session. Those that may have been end with ErrUnknown and ErrSessionGone, and are never executed again.
+// The cluster evicts the least recently used session when there are too many. Blocks that were certainly not executed
+// then move to a new session. Blocks that may have been executed fail with ErrUnknown and ErrSessionGone, and are not
+// sent again.
 //
 // # Blocks
 //
-// Go and Do append commands to an open block. It is sent when fewer than Config.Pipeline blocks are under way, or when it is full. While
-// the pipeline is busy the next block grows. So blocks are as large as the load makes them, and nobody waits for a timer. Callers that have
-// their commands together use NewBlock and Submit.
+// Go and Do append commands to an open block. The client sends that block when it is full, or when fewer than
+// Config.Pipeline blocks are in flight. While the pipeline is full the open block grows, so the block size follows the
+// load and no batching timer is needed. Callers that already have a batch of commands can use NewBlock and Submit.
 //
-// The commands of a block are executed in order. Blocks that are under way together may be executed in any order, because one may be
-// refused and sent again. If you need an order, wait for the reply.
+// The commands of a block are executed in order. Blocks that are in flight at the same time may be executed in any
+// order, because one of them may be refused and resent. To order two blocks, wait for the reply to the first.
 //
-// The results of a block may take wire.SessionReplyBytesMax, because the cluster keeps them for as long as the client may ask again. The
-// client makes blocks smaller when results are large. A result that does not fit is lost (ErrResultLost).
+// The results of a block are limited to wire.SessionReplyBytesMax, because the cluster keeps them for retries. The
+// client sends smaller blocks when results are large. A result that does not fit is lost (ErrResultLost).
 //
 // # Queries
 //
-// Query and GoQuery work in the same way: with 16 blocks of queries under way, the next ones wait in a block of their own. NewQueries and Ask
-// are for callers that have their queries together. All queries of a block are read from one state, unless their answers are so large that
-// they come in parts. A node of an older build gets them one by one.
+// Query and GoQuery batch in the same way: once 16 blocks of queries are in flight, further queries are collected in
+// the next block. Callers that already have a batch of queries can use NewQueries and Ask. All queries of a block read
+// the same state, unless their answers are so large that they arrive in several parts. A node that runs an older build
+// receives the queries one at a time.
 //
 // # Overload
 //
-// Each request says how long it may wait at the leader: three quarters of the time that it has left. The leader refuses it afterwards
-// (ErrTimeout: certainly not done), and so never works for somebody who has gone.
+// Each request carries the time for which the leader may queue it, which is three quarters of its remaining timeout.
+// After that time the leader refuses the request (ErrTimeout, not executed), so it does no work for a caller that has
+// given up.
 //
-// The client also limits how many blocks are under way. A reply should take at most an eighth of Config.Timeout. When replies take longer,
-// fewer blocks are sent and the others wait here, where a block that would be answered too late is given up (admission.go).
+// The client also limits the number of blocks in flight, aiming for a reply latency of at most an eighth of
+// Config.Timeout. When replies are slower, it sends fewer blocks and queues the others. It drops a queued block that
+// would be answered too late.
 //
 // # Finding the leader
 //
-// A client keeps one connection, to the node that it believes to lead. It looks for another when the connection ends, when the node says
-// that another one leads, and when the node is silent for Config.AttemptTimeout while requests are under way. Then it asks all nodes who leads,
-// the silent one included. A node that is only slow answers that question, and keeps its client.
+// A client keeps one connection, to the node that it believes is the leader. It searches for the leader again when the
+// connection ends, when the node redirects it, or when the node sends nothing for Config.AttemptTimeout while requests
+// are in flight. In the last case the client asks all nodes, including the unresponsive one, who the leader is. A
+// leader that is merely slow answers that question, and the client stays with it.
 //
 // # Callbacks
 //
-// Done, BlockDone and the functions behind them run on the client's goroutines, and no other reply is read meanwhile. They must not block
-// and must not call Close. They may call Go, Submit, GoQuery and Ask. What a result points to is valid until the callback returns. Each
-// callback is called exactly once, unless the call that it was given to returned an error.
+// Done and BlockDone callbacks run on the client's goroutines, and no other reply is read while one runs. They must not
+// block and must not call Close. They may call Go, Submit, GoQuery and Ask. A result and the memory it points to are
+// valid only until the callback returns. Each callback is called exactly once, unless the method it was passed to
+// returned an error.
 package client

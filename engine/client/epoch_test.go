@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// watch sends one command or query after the other, and holds the epoch of each answer against those that anybody had before it
-// was sent.
+// epochChecker checks that the epoch of each answer is at least the highest epoch that any client had seen before the
+// request was sent.
 type watch struct {
 	mu     sync.Mutex
 	latest wire.Ballot
@@ -22,7 +22,7 @@ type watch struct {
 	faults []string
 }
 
-// epochs is in how many epochs answers came.
+// epochs returns the number of distinct epochs seen in answers.
 func (w *watch) epochs() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -39,7 +39,7 @@ func (w *watch) ask(what string, send func(client.Done) error) {
 		defer w.mu.Unlock()
 		defer close(done)
 		switch {
-		case r.Err != nil: // it promises nothing
+		case r.Err != nil: // a failed request has no meaningful epoch
 		case r.Epoch == 0:
 			w.faults = append(w.faults, what+" is answered in no epoch")
 		case r.Epoch < before:
@@ -57,9 +57,9 @@ func (w *watch) ask(what string, send func(client.Done) error) {
 	<-done
 }
 
-// What can go wrong: a reply names the epoch of the node that happens to answer and not of the leadership that holds, so that a client
-// sees it fall, or takes two leaderships for one. Three clients write and read, by quorum and by lease, while leaders stop and come
-// back: no answer is of an earlier epoch than one that was there before the question; each leadership has its own.
+// TestEpochs checks that the epoch in replies never decreases and that each new leader has a new epoch. Three clients
+// write, and read by quorum and by lease, while leaders restart. The test would catch a node that reports its own
+// ballot instead of the current leader's.
 func TestEpochs(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	w := &watch{seen: map[wire.Ballot]int{}, modes: map[string]int{}}

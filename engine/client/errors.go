@@ -8,68 +8,76 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Errors of commands and queries. Unless errors.Is(err, ErrUnknown) holds, the command was certainly not executed, and never will be.
+// Errors of commands and queries. Unless errors.Is(err, ErrUnknown) is true, the command was not executed and never
+// will be.
 var (
-	// ErrUnknown: the command may have been executed, or may yet be: it was sent, and there was no answer in time.
+	// ErrUnknown means that the command was sent but not answered in time. It may have been executed, or may still be
+	// executed later.
 	ErrUnknown = errors.New("client: outcome unknown")
 
-	// ErrResultLost: the command was executed, but its result is lost. The results of its block exceed wire.SessionReplyBytesMax, or the client had
-	// to ask again after the cluster had dropped them. The client sizes blocks by the last results, so this happens only when many large
-	// results come at once, or to blocks of Submit, which the caller sizes. errors.Is(err, ErrUnknown) holds as well.
+	// ErrResultLost means that the command was executed but its result is lost. Either the results of its block
+	// exceeded wire.SessionReplyBytesMax, or the client retried after the cluster had dropped them. The client sizes
+	// blocks according to recent results, so this happens only when results suddenly become large, or with Submit,
+	// where the caller chooses the size. The error also matches ErrUnknown.
 	ErrResultLost error = resultLost{}
 
-	// ErrBusy: too much waits in this client already. Try again when something has completed.
+	// ErrBusy means that the client's queue is full. Try again after some requests have completed.
 	ErrBusy = errors.New("client: busy")
 
-	// ErrClosed: the client was closed.
+	// ErrClosed means that the client has been closed.
 	ErrClosed = errors.New("client: closed")
 
-	// ErrFoundedAnew: the cluster was founded anew while this client lived, or another cluster answers at its addresses. Commands that were
-	// acknowledged before may be missing there. Dial connects to the new cluster.
+	// ErrFoundedAnew means that the cluster UUID has changed since Dial: the cluster was recovered as a new cluster, or
+	// a different cluster now uses its addresses. The new cluster may lack commands that were acknowledged earlier.
+	// Call Dial again to connect to it.
 	ErrFoundedAnew = errors.New("client: the cluster is not the one that was dialled: it was founded anew, or another one has its addresses")
 
-	// ErrTimeout: no leader was found within the timeout, or each one refused the request.
+	// ErrTimeout means that, within the timeout, the client found no leader or every leader refused the request.
 	ErrTimeout = errors.New("client: timeout")
 
-	// ErrNoLeader: nobody leads, mostly because a majority of the nodes cannot reach each other. It comes with ErrTimeout: the client looked for
-	// a leader until then.
+	// ErrNoLeader means that the client found no leader, usually because no majority of the nodes can communicate. It
+	// is returned together with ErrTimeout, because the client searches until the timeout.
 	ErrNoLeader = errors.New("client: no leader found")
 
-	// ErrWrongCluster: the nodes at the addresses belong to a cluster with another id.
+	// ErrWrongCluster means that the nodes at the configured addresses have a different cluster ID.
 	ErrWrongCluster = errors.New("client: another cluster is at this address")
 
-	// ErrVersion: the nodes speak another version of the protocol.
+	// ErrVersion means that the nodes use a different protocol version.
 	ErrVersion = errors.New("client: the cluster runs builds of another version")
 
-	// ErrCertificate: the nodes accept nobody without a certificate, or not with this one; the text says what is wrong with it.
+	// ErrCertificate means that the nodes require a certificate, and the client's is missing or was rejected. The error
+	// text gives the reason.
 	ErrCertificate = errors.New("client: the cluster does not accept this client's certificate")
 
-	// ErrDiskFull: no node that could lead has room on its disk, or under its quota.
+	// ErrDiskFull means that the cluster cannot make progress because nodes are out of disk space or over their quota.
 	ErrDiskFull = errors.New("client: the cluster's disks are full")
 
-	// ErrTooManyFiles: no node that could lead can open the files that it needs.
+	// ErrTooManyFiles means that the cluster cannot make progress because nodes are out of file descriptors.
 	ErrTooManyFiles = errors.New("client: the cluster's nodes have too many files open")
 
-	// ErrLogFull: the cluster's log has reached its bound, because snapshots fail or are slow. The text says why. It comes with ErrTimeout,
-	// because the client tried again until then.
+	// ErrLogFull means that the cluster's log has reached its size limit because snapshots are failing or slow. The
+	// error text gives the reason. It is returned together with ErrTimeout, because the client retries until the
+	// timeout.
 	ErrLogFull = errors.New("client: the cluster's log is full")
 
-	// ErrSessionGone: the cluster no longer knows the session.
+	// ErrSessionGone means that the session no longer exists in the cluster.
 	ErrSessionGone = errors.New("client: session gone")
 
-	// ErrInvalid: the request makes no sense to the cluster.
+	// ErrInvalid means that the request was rejected as invalid.
 	ErrInvalid = errors.New("client: invalid request")
 
-	// ErrForbidden: the client's certificate does not allow it.
+	// ErrForbidden means that the client's certificate does not allow the request.
 	ErrForbidden = errors.New("client: the certificate does not allow this")
 
-	// ErrTooLarge: the request, or a query's answer, exceeds a limit of package wire.
+	// ErrTooLarge means that the request, or the answer to a query, exceeds a limit defined in package wire.
 	ErrTooLarge = errors.New("client: too large")
 
-	// ErrRemoved: the node is no longer a member of the group, and learns nothing new. Only Node.Subscribe returns it.
+	// ErrRemoved means that the node is no longer a member of the group and receives no new slots. Only Node.Subscribe
+	// returns it.
 	ErrRemoved = errors.New("client: the node was removed from the members")
 
-	// ErrNotLeader: the node does not lead the group. Only Node returns it: a Client looks for the leader.
+	// ErrNotLeader means that the node is not the group's leader. Only the methods of Node return it, because a Client
+	// searches for the leader instead.
 	ErrNotLeader = errors.New("client: not the leader")
 )
 
@@ -79,35 +87,35 @@ func (resultLost) Error() string {
 	return "client: executed, but the result is lost: there was no room for it"
 }
 
-// Is makes errors.Is(err, ErrUnknown) true: who asks for it must not repeat the command.
+// Is makes the error match ErrUnknown, so that callers that check for ErrUnknown do not repeat the command.
 func (resultLost) Is(target error) bool { return target == ErrUnknown }
 
-// QueryError is the state machine's error to a query, as text, because an error value does not travel between processes.
-// errors.Is(err, ErrInvalid) holds. errors.Is(err, target) also holds for any error with the same text, so a service and its clients can
-// share an error value.
+// QueryError is an error that the state machine returned for a query. Only the error's text crosses the network. A
+// QueryError matches ErrInvalid in errors.Is. It also matches any error with the same text, so a service and its
+// clients can share sentinel errors.
 type QueryError struct {
 	Text string // at most 4 KiB
 }
 
-// queryErrorBytes bounds QueryError.Text.
+// queryErrorBytes is the maximum length of QueryError.Text.
 const queryErrorBytes = 4 << 10
 
 func newQueryError(text []byte) error {
 	if len(text) == 0 {
-		return ErrInvalid // the node's own refusal: there is no such group
+		return ErrInvalid // the node itself refused the query because the group does not exist
 	}
 	return &QueryError{string(text[:min(len(text), queryErrorBytes)])}
 }
 
 func (e *QueryError) Error() string { return fmt.Sprintf("%v: %.200s", ErrInvalid, e.Text) }
 
-// Is implements the rule of errors.Is.
+// Is reports whether target is ErrInvalid or has the same text as the state machine's error.
 func (e *QueryError) Is(target error) bool { return target == ErrInvalid || target.Error() == e.Text }
 
 // MayBeDone reports whether a command that ended with err may have been executed.
 func MayBeDone(err error) bool { return err == nil || errors.Is(err, ErrUnknown) }
 
-// statusError is the error of a refusal. StatusOK is nil.
+// statusError returns the error for a reply status, or nil for StatusOK.
 func statusError(s wire.Status) error {
 	switch s {
 	case wire.StatusOK:
@@ -134,7 +142,7 @@ func statusError(s wire.Status) error {
 	return ErrUnknown
 }
 
-// The errors of what was under way, made once: they are given to every command of a block.
+// These errors are created once, because every command of a failed block receives one.
 var (
 	errLateUnsent    = fmt.Errorf("%w: not sent in time", ErrTimeout)
 	errLateNoLeader  = fmt.Errorf("%w: not sent in time: %w", ErrTimeout, ErrNoLeader)
@@ -154,7 +162,7 @@ var (
 	errBlockTooLarge = fmt.Errorf("%w: more than %d bytes", ErrTooLarge, wire.CommandBytesMax)
 )
 
-// denial says of a node's refusal to connect which kind it is; nil: it is none of these.
+// denial maps a node's permanent rejection of a connection to an exported error. It returns nil for any other err.
 func denial(err error) error {
 	var d *transport.DeniedError
 	if errors.As(err, &d) {

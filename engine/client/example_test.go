@@ -10,7 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A client of a cluster whose nodes run the key-value store: one write through the log, then a linearizable read.
+// This example connects to a cluster that runs the key-value store, writes a key, and reads it back with a linearizable
+// query.
 func Example() {
 	ctx := context.Background()
 	c, err := client.Dial(ctx, client.Config{Cluster: 1, Addrs: []string{"127.0.0.1:7001", "127.0.0.1:7002"}})

@@ -19,28 +19,28 @@ import (
 
 const testCluster = 0x7E57
 
-// fakeCluster plays a replicated log to clients: real connections, but the "log" is a slice under a lock. It executes
-// a block by echoing its commands, keeps replies per session as the engine does, and checks what a client must never
-// do: change the bytes of a block, claim replies it cannot have, exceed the window.
+// fakeCluster simulates a cluster. It uses real connections, but all nodes share one state under a lock. It executes a
+// block by echoing the commands, and caches replies per session as the engine does. It fails the test if a client
+// changes a block between sends, acknowledges a reply it cannot have received, or exceeds the session's window.
 type fakeCluster struct {
 	t     testing.TB
 	nodes []*fakeNode
-	pipes *pipes // instead of TCP
+	pipes *pipes // replaces TCP if set
 
 	mu       sync.Mutex
 	leader   wire.NodeID
-	short    map[wire.NodeID]string // Welcome.Short
+	short    map[wire.NodeID]string // each node's Welcome.Short
 	founding string
 	slot     wire.Slot
 	sessions map[wire.SessionID]*fakeSession
-	executed map[string]int // by command
+	executed map[string]int // number of executions of each command
 	opens    int
-	// script decides what to do with a frame at the node that thinks it leads; nil: execute and reply.
+	// script chooses how a node handles each request. If it is nil, every request is served.
 	script func(n *fakeNode, kind wire.Kind, blk wire.Block) action
-	held   []func() // replies held back
-	slow   *slowLog // takes the blocks, if it is there
+	held   []func() // replies delayed by the hold action
+	slow   *slowLog // if set, handles all blocks of commands
 	hellos int
-	// patience is that of the blocks that came to the leader, in order.
+	// maxWait records the allowed queueing time of each block that reached the leader, in order.
 	patience []uint64
 }
 
@@ -54,26 +54,26 @@ type fakeBlock struct {
 	reply wire.Reply
 }
 
-// action is what the fake does with a request.
+// action tells the fake how to handle a request.
 type action int
 
 const (
 	serve       action = iota
-	busy               // refuse
-	full               // refuse for want of room
-	choked             // refuse for want of room in the log, and say why
+	busy               // refuse with the status of that name
+	full               // refuse because the disk is full
+	choked             // refuse because the log is full, and give a reason
 	swallow            // neither execute nor answer
 	executeOnly        // execute, never answer
-	hold               // execute, answer when released
+	hold               // execute, and answer when release is called
 	twice              // answer twice
-	cutBefore          // close the connection, not executed
+	cutBefore          // close the connection without executing
 	cutAfter           // execute, then close the connection without an answer
 	unknown            // execute, answer Unknown
-	notLeader          // refuse, naming nobody
-	gone               // forget the session, then answer so
-	invalid            // refuse
+	notLeader          // refuse without naming a leader
+	gone               // drop the session and answer SessionGone
+	invalid            // refuse with the status of that name
 	lost               // execute, answer that the results are lost
-	expired            // refuse as too late
+	expired            // refuse as expired
 )
 
 type fakeNode struct {
@@ -82,12 +82,12 @@ type fakeNode struct {
 	tcp  *transport.TCP
 	addr string
 
-	clientsMax int // of the transport
+	clientsMax int // transport.Config.ClientsMax
 
 	mu     sync.Mutex
 	conns  map[*transport.ClientConn]bool
 	dials  int
-	frozen bool // answers nothing at all, like a stopped process
+	frozen bool // the node ignores all frames, like a stopped process
 }
 
 func newFakeCluster(t testing.TB, n int) *fakeCluster { return startFakeCluster(t, n, nil) }
@@ -117,7 +117,7 @@ func (n *fakeNode) start(addr string) {
 			n.c.t.Fatal(err)
 		}
 	}
-	if n.addr == "" { // a restart keeps it, and the other nodes read it meanwhile
+	if n.addr == "" { // don't write addr on a restart, because other nodes read it concurrently
 		n.addr = l.Addr().String()
 	}
 	tcp, err := transport.Listen(transport.Config{
@@ -179,7 +179,7 @@ func (c *fakeCluster) setScript(f func(n *fakeNode, kind wire.Kind, blk wire.Blo
 	c.script = f
 }
 
-// release sends the held replies, last first if reversed.
+// release sends the held replies, in reverse order if reversed is set.
 func (c *fakeCluster) release(reversed bool) {
 	c.mu.Lock()
 	held := c.held
@@ -292,7 +292,7 @@ func (h *fakeHandler) query(f *wire.Buffer) {
 	h.conn.Send(b)
 }
 
-// decide asks the script. mu is held.
+// decide returns the action that the script chooses for a request. mu must be held.
 func (c *fakeCluster) decide(n *fakeNode, kind wire.Kind, blk wire.Block) action {
 	if c.script == nil {
 		return serve
@@ -373,7 +373,7 @@ func (h *fakeHandler) send(r *wire.Reply) {
 	h.conn.Send(f)
 }
 
-// execute is the log and the session table. mu is held.
+// execute applies a block to the session table and returns the reply. mu must be held.
 func (c *fakeCluster) execute(request uint64, blk wire.Block) wire.Reply {
 	c.slot++
 	r := wire.Reply{Request: request, Slot: c.slot, Session: blk.Session(), First: blk.First(), Count: uint32(blk.Count())}
@@ -403,7 +403,7 @@ func (c *fakeCluster) execute(request uint64, blk wire.Block) wire.Reply {
 	if blk.Acked() > blk.First() {
 		c.t.Errorf("block %d of session %d acknowledges %d", blk.First(), blk.Session(), blk.Acked())
 	}
-	if blk.First() < s.acked { // a late repeat, out of a connection that the client has left
+	if blk.First() < s.acked { // a stale duplicate from a connection that the client has abandoned
 		r.Status, r.Slot = wire.StatusInvalid, 0
 		return r
 	}
@@ -428,7 +428,7 @@ func (c *fakeCluster) execute(request uint64, blk wire.Block) wire.Reply {
 	return r
 }
 
-// executions is how often cmd was executed.
+// executions returns the number of times that cmd was executed.
 func (c *fakeCluster) executions(cmd string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -460,7 +460,7 @@ func mustDo(t testing.TB, c *Client, cmd string) {
 	}
 }
 
-// eventually waits for cond; it fails the test after ten seconds.
+// eventually waits until cond is true, and fails the test after ten seconds.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	for end := time.Now().Add(10 * time.Second); !cond(); {
@@ -471,7 +471,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// collector counts outcomes of Go.
+// collector records the outcomes of calls to Go.
 type collector struct {
 	mu   sync.Mutex
 	errs map[string]error
@@ -480,7 +480,7 @@ type collector struct {
 
 func newCollector() *collector { return &collector{errs: map[string]error{}} }
 
-// propose gives cmd to Go and checks that its own result comes back, once.
+// propose passes cmd to Go, and checks that the callback runs once and receives this command's result.
 func (x *collector) propose(t testing.TB, c *Client, cmd string) {
 	x.wg.Add(1)
 	err := c.Go([]byte(cmd), DoneFunc(func(r *Result) {
@@ -501,8 +501,8 @@ func (x *collector) propose(t testing.TB, c *Client, cmd string) {
 	}
 }
 
-// check compares outcomes with what the cluster executed: success is one execution, a certain failure none, and an
-// unknown outcome at most one.
+// check waits for all outcomes and compares them with what the cluster executed. A successful command must have run
+// exactly once, a failed one never, and one with an unknown outcome at most once.
 func (x *collector) check(t testing.TB, f *fakeCluster) (ok, failed, unknown int) {
 	t.Helper()
 	x.wg.Wait()

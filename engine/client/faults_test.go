@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a node dies and comes back, or another takes over, and the client waits for long or for ever.
+// TestNodeRestart checks that the client reconnects promptly after a failover and after a node restart.
 func TestNodeRestart(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	c := dial(t, testConfig(f))
@@ -33,7 +33,7 @@ func TestNodeRestart(t *testing.T) {
 	mustDo(t, c, "after restart")
 }
 
-// What can go wrong: duplicate or overtaken replies confuse the matching.
+// TestRepeatedAndReorderedReplies checks that duplicated and reordered replies are matched to the right blocks.
 func TestRepeatedAndReorderedReplies(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
@@ -61,7 +61,7 @@ func TestRepeatedAndReorderedReplies(t *testing.T) {
 	}
 }
 
-// What can go wrong: a busy cluster makes commands fail, is hammered without a pause, or loses those that wait.
+// TestBusyIsRetried checks that commands refused with Busy are retried until they succeed.
 func TestBusyIsRetried(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
@@ -84,9 +84,9 @@ func TestBusyIsRetried(t *testing.T) {
 	}
 }
 
-// What can go wrong: a connection is reset as soon as it was made, the manager hears of its end before it hears of it, and
-// takes it for one to the node: the address is neither asked nor dialled again until the search ends, which it never
-// does if it is the leader's.
+// TestConnectionEndsBeforeItIsReported covers a connection that is reset right after the dial, so that the manager
+// receives the close event before the dial event. The manager must redial the address. If it kept the dead connection
+// and the address were the leader's, the search would never end.
 func TestConnectionEndsBeforeItIsReported(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := newClient(testConfig(f).withDefaults())
@@ -118,8 +118,8 @@ func TestConnectionEndsBeforeItIsReported(t *testing.T) {
 	c.running.Wait()
 }
 
-// What can go wrong: a leader that stands still (SIGSTOP: its kernel accepts and acknowledges, the process answers
-// nothing) holds its clients until their timeout, although another node leads by now.
+// TestUnresponsiveLeaderIsLeft checks that the client moves to a new leader well before its timeout when the old leader
+// hangs. This simulates SIGSTOP, where the kernel keeps the connection alive but the process never answers.
 func TestSilentLeaderIsLeft(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	c := dial(t, testConfig(f))
@@ -139,13 +139,14 @@ func TestSilentLeaderIsLeft(t *testing.T) {
 	if ok, _, _ := x.check(t, f); ok != 20 {
 		t.Fatalf("%d of 20 done", ok)
 	}
-	f.nodes[1].freeze(true) // and back to the first, which wakes up
+	f.nodes[1].freeze(true) // fail back to the first node
 	f.nodes[0].freeze(false)
 	f.lead(1)
 	mustDo(t, c, "back")
 }
 
-// What can go wrong: a leader that is merely slow is left and everything sent again, which makes it slower still.
+// TestSlowLeaderIsKept checks that the client neither reconnects nor resends when the leader is merely slow, which
+// would slow the leader down further.
 func TestSlowLeaderIsKept(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	cfg := testConfig(f)
@@ -167,8 +168,8 @@ func TestSlowLeaderIsKept(t *testing.T) {
 	}
 }
 
-// What can go wrong: leadership is lost with blocks under way (Unknown), and the client reports that instead of asking
-// again with the same numbers.
+// TestUnknownIsRetriedUntilKnown checks that when a node loses leadership and answers Unknown, the client resends the
+// blocks with the same sequence numbers instead of reporting an error.
 func TestUnknownIsRetriedUntilKnown(t *testing.T) {
 	f := newFakeCluster(t, 2)
 	c := dial(t, testConfig(f))
@@ -197,7 +198,8 @@ func TestUnknownIsRetriedUntilKnown(t *testing.T) {
 	}
 }
 
-// What can go wrong: results that the cluster could not keep are asked for until the timeout.
+// TestLostResultsAreFinal checks that a command whose result the cluster could not keep is executed once and reported
+// as possibly done.
 func TestLostResultsAreFinal(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
@@ -208,15 +210,15 @@ func TestLostResultsAreFinal(t *testing.T) {
 	}
 }
 
-// What can go wrong: a command whose session is gone is executed again although it may have been, or fails although it
-// certainly was not.
+// TestSessionGone checks what happens to a command when its session is evicted. If the command was certainly not
+// executed, it must move to a new session. If it may have been executed, it must fail with ErrUnknown.
 func TestSessionGone(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	mustDo(t, c, "first")
 	old := c.Session()
 	f.mu.Lock()
-	clear(f.sessions) // evicted
+	clear(f.sessions) // evict the session
 	f.mu.Unlock()
 	mustDo(t, c, "certainly not executed: moves to a new session")
 	if c.Session() == old || c.Session() == 0 {
@@ -226,7 +228,7 @@ func TestSessionGone(t *testing.T) {
 	f.setScript(func(_ *fakeNode, _ wire.Kind, blk wire.Block) action {
 		switch n++; n {
 		case 1:
-			return cutAfter // executed, and nobody heard of it
+			return cutAfter // executed, but the reply is lost
 		case 2:
 			return gone
 		}
@@ -239,7 +241,8 @@ func TestSessionGone(t *testing.T) {
 	mustDo(t, c, "goes on")
 }
 
-// What can go wrong: an error says "certainly not done" of something that was sent, or "unknown" of what never was.
+// TestTimeoutsTellSentFromUnsent checks that a timeout reports ErrUnknown for a command that was sent and not answered,
+// and ErrTimeout for a command that was refused or never sent.
 func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 	f := newFakeCluster(t, 2)
 	cfg := testConfig(f)
@@ -250,7 +253,7 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 		t.Fatalf("sent without an answer: %v", err)
 	}
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return busy })
-	for i := 0; ; i++ { // the deadline may hit while an attempt is under way: unknown, but not every time
+	for i := 0; ; i++ { // repeat, because a deadline that expires during an attempt gives ErrUnknown
 		_, err := c.Do(context.Background(), []byte("refused"))
 		if errors.Is(err, ErrTimeout) && !MayBeDone(err) {
 			break
@@ -310,7 +313,8 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 	}
 }
 
-// What can go wrong: Invalid for a block is retried, or is certain although an earlier attempt may have been executed.
+// TestInvalidIsFinal checks that a block refused as invalid is not retried, and that its outcome is unknown if an
+// earlier attempt may have been executed.
 func TestInvalidIsFinal(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
@@ -331,8 +335,8 @@ func TestInvalidIsFinal(t *testing.T) {
 	}
 }
 
-// What can go wrong: Close forgets a callback, calls one twice, calls something certain that is not, or returns before
-// its goroutines ended (TestMain).
+// TestCloseSettlesEverything checks that Close calls every pending callback exactly once, with an accurate error, and
+// closes the session. TestMain checks that Close leaks no goroutine.
 func TestCloseSettlesEverything(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
@@ -372,8 +376,8 @@ func TestCloseSettlesEverything(t *testing.T) {
 	})
 }
 
-// What can go wrong: one block without a reply and many behind it exceed what a session may keep (checked by the fake),
-// or waiting blocks grow without bound.
+// TestWindowAndQueueAreBounded holds back the reply to one block and checks that the client accepts only Window plus
+// QueueBlocks blocks. The fake checks that the session's window is not exceeded.
 func TestWindowAndQueueAreBounded(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
@@ -412,7 +416,7 @@ func TestWindowAndQueueAreBounded(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
-	for i := range 2 { // one opens a block, the other finds no room
+	for i := range 2 { // the first call opens a block, and the second finds the queue full
 		if _, err := c.Do(ctx, []byte(name(1000+i))); !errors.Is(err, context.DeadlineExceeded) || MayBeDone(err) != (i == 0) {
 			t.Errorf("Do %d with a full queue: %v", i, err)
 		}
@@ -424,8 +428,8 @@ func TestWindowAndQueueAreBounded(t *testing.T) {
 	mustDo(t, c, "room again")
 }
 
-// What can go wrong: anything, when everything happens at once. Random faults and leaders for a while; then every
-// outcome must agree with what was executed.
+// TestChaos injects random faults and leader changes, and then checks that every reported outcome agrees with what was
+// executed.
 func TestChaos(t *testing.T) {
 	testcluster.Long(t)
 	for seed := range uint64(6) {
@@ -446,7 +450,7 @@ func TestChaos(t *testing.T) {
 			return actions[rng.IntN(len(actions))]
 		})
 		stop := make(chan struct{})
-		go func() { // a cluster without a leader elects one
+		go func() { // elect a leader whenever there is none
 			for {
 				select {
 				case <-stop:

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// flush sends what may be sent: full blocks up to the window, the open one when the pipeline has room and nobody is
-// about to add to it. mu is held.
+// flush sends pending queries and as many queued blocks as the window and the admission limit allow. It also sends the
+// open block if the pipeline has space and no running callback could still add to it. mu must be held.
 func (c *Client) flush() {
 	c.ask()
 	if c.link == nil || c.session == 0 || c.paused || c.over() != nil {
@@ -45,10 +45,10 @@ func (c *Client) flush() {
 	}
 }
 
-// launch sends a block for the first time. mu is held.
+// sendNew sends a block for the first time. mu must be held.
 //
-// The window counts from the oldest block without a reply, replied ones behind it included, because that is what the
-// replicas must keep: every block from `acked` on.
+// The window starts at the oldest unanswered block and includes the answered blocks after it, because the replicas must
+// keep the replies to all blocks from acked onward.
 func (c *Client) launch(b *block) {
 	acked := c.nextSeq
 	for i := range c.flight.count {
@@ -67,11 +67,11 @@ func (c *Client) launch(b *block) {
 	b.sent = now
 	c.stats.Blocks++
 	c.stats.Commands += uint64(b.count)
-	c.stats.Resends-- // send counts it
+	c.stats.Resends-- // offsets the increment in send
 	c.send(b, now)
 }
 
-// send sends a block over the present connection. mu is held.
+// send sends a block over the current connection. mu must be held.
 func (c *Client) send(b *block, now int64) {
 	if b.on != c.link || !b.awaited {
 		b.heldSince = now
@@ -80,7 +80,7 @@ func (c *Client) send(b *block, now int64) {
 	c.stats.Resends++
 	b.seal(&c.c, patience(b.deadline-now))
 	if !c.link.conn.Send(b.frame.Retain()) {
-		b.again = true // its queue is full, or it is about to report its end
+		b.again = true // the connection's queue is full, or the connection is closing
 		c.pause(now)
 		return
 	}
@@ -88,7 +88,7 @@ func (c *Client) send(b *block, now int64) {
 	c.arm(now + c.link.patience)
 }
 
-// pause holds everything back for a while, longer each time in a row. mu is held.
+// pause suspends all sending for a backoff period, which doubles with each consecutive pause. mu must be held.
 func (c *Client) pause(now int64) {
 	if c.paused {
 		return
@@ -99,10 +99,10 @@ func (c *Client) pause(now int64) {
 	c.arm(c.pauseEnd)
 }
 
-// jitter is d, give or take a half, so that clients turned away together do not come back together.
+// jitter returns a random duration between d/2 and 3d/2, so that clients refused together do not retry together.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d+1) }
 
-// resume ends a pause. mu is held.
+// resume ends a pause and sends what was held back. mu must be held.
 func (c *Client) resume(now int64) {
 	c.paused = false
 	if c.link == nil {
@@ -115,7 +115,7 @@ func (c *Client) resume(now int64) {
 	c.flush()
 }
 
-// sendAgain sends what has to be sent again, oldest first, as far as there is room. mu is held.
+// sendAgain resends the blocks that are marked for it, oldest first, up to the admission limit. mu must be held.
 func (c *Client) sendAgain(now int64) {
 	underWay := len(c.orphans)
 	for i := range c.flight.count {
@@ -137,7 +137,7 @@ func (c *Client) sendAgain(now int64) {
 	}
 }
 
-// reply takes a Reply frame from l. It runs on l's reader.
+// reply handles a Reply frame from l. It runs on l's reader goroutine.
 func (c *Client) reply(l *link, f *wire.Buffer) {
 	var r wire.Reply
 	if err := wire.DecodeReply(f.Bytes(), &r); err != nil {
@@ -153,7 +153,7 @@ func (c *Client) reply(l *link, f *wire.Buffer) {
 		c.openReply(l, &r, now)
 	default:
 		if b := c.flight.find(r.Request); b != nil {
-			c.blockReply(l, b, &r, now) // releases and takes mu
+			c.blockReply(l, b, &r, now) // releases mu temporarily
 		} else {
 			c.orphanReply(l, &r, now)
 		}
@@ -161,9 +161,9 @@ func (c *Client) reply(l *link, f *wire.Buffer) {
 	c.mu.Unlock()
 }
 
-// blockReply takes the reply to a block under way. mu is held, and released while callbacks run.
+// blockReply handles the reply to an in-flight block. mu must be held; it is released while callbacks run.
 func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
-	last := b.on == l && b.awaited // it answers the last attempt
+	last := b.on == l && b.awaited // the reply belongs to the latest attempt
 	switch r.Status {
 	case wire.StatusOK:
 		if r.Session != b.session || r.First != b.first || int(r.Count) != b.count {
@@ -187,14 +187,14 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 		}
 	}
 	if !last {
-		return // an earlier attempt's, of which the fate was settled otherwise
+		return // ignore a late refusal of an earlier attempt
 	}
 	if r.Status == wire.StatusUnknown {
 		b.awaited, b.maybe = false, true
 		c.detach(l, 0)
 		return
 	}
-	b.awaited, b.refused = false, true // this attempt certainly was not executed
+	b.awaited, b.refused = false, true // this attempt was not executed
 	l.answered = max(l.answered, b.heldSince)
 	switch r.Status {
 	case wire.StatusNotLeader:
@@ -226,7 +226,8 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 	}
 }
 
-// outcome chooses a block's error by what is known of it: never sent, always turned away, or possibly executed.
+// outcome picks the error for a failed block: sent if the block may have been executed, refused if every attempt was
+// refused, and unsent if it was never sent.
 func (b *block) outcome(unsent, refused, sent error) error {
 	switch {
 	case b.maybe || b.awaited:
@@ -239,8 +240,8 @@ func (b *block) outcome(unsent, refused, sent error) error {
 	return unsent
 }
 
-// conclude ends a block with its outcome. mu is held, and released while callbacks run: first what waited for this
-// reply is sent, then callbacks add commands, then those are sent.
+// complete finishes a block and runs its callbacks. It first sends the blocks that were waiting for this reply, and
+// afterwards the commands that the callbacks added. mu must be held; it is released while callbacks run.
 func (c *Client) conclude(l *link, b *block, r *wire.Reply, err error, now int64) {
 	c.landed(b)
 	c.flush()
@@ -253,14 +254,14 @@ func (c *Client) conclude(l *link, b *block, r *wire.Reply, err error, now int64
 	c.flush()
 }
 
-// results is one goroutine's scratch for what callbacks get.
+// results holds the values passed to callbacks. Each goroutine reuses its own, to avoid allocating.
 type results struct {
 	one   Result
 	all   BlockResult
 	asked QueriesResult
 }
 
-// block calls the callbacks of a block. r is nil unless there was a reply.
+// block calls the callbacks of a block. r is nil if there was no reply.
 func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 	var none wire.Reply
 	if r == nil {
@@ -291,7 +292,8 @@ func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 	}
 }
 
-// lostBlocks collects what ends without a reply under mu, to call its callbacks after.
+// failures collects, under mu, the requests that failed without a reply, so that their callbacks can run after mu is
+// released.
 type lostBlocks struct {
 	blocks  []*block
 	errs    []error
@@ -307,7 +309,7 @@ func (x *lostBlocks) addQuery(q *query, err error) {
 	x.queries, x.qerrs = append(x.queries, q), append(x.qerrs, err)
 }
 
-// finish calls the callbacks. mu is not held.
+// finish calls the callbacks and recycles the requests. mu must not be held.
 func (x *lostBlocks) finish(c *Client) {
 	if len(x.blocks) == 0 && len(x.queries) == 0 {
 		return

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the cluster is founded anew while a client lives on. Its session's id belongs to somebody else there, and its commands are
-// answered with that client's results, or the client waits for ever.
+// TestClusterUUIDChanges checks that a client fails with ErrFoundedAnew when the cluster UUID changes. Its session ID
+// may belong to another client in the new cluster, so it could otherwise receive that client's results or wait forever.
 func TestClusterFoundedAnew(t *testing.T) {
 	c := newFakeCluster(t, 1)
 	c.founding = "a"

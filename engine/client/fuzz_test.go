@@ -7,16 +7,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fuzzClient is a client without a network, with a link that leads nowhere.
+// fuzzClient returns a client and a link that has no connection.
 func fuzzClient() (*Client, *link) {
 	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}, Timeout: time.Hour}.withDefaults())
 	l := &link{c: c, seeker: newSeeker(c)}
-	close(c.quit) // nobody takes events
+	close(c.quit) // no manager is running to receive events
 	return c, l
 }
 
-// FuzzFrames gives a client arbitrary replies, answers and welcomes (as they come from the transport: whole frames with
-// a sound CRC) while a block and a query wait: never a panic, and each callback at most once.
+// FuzzFrames feeds arbitrary replies, answers and welcomes to a client that has a block and a query pending. The client
+// must not panic, and must call each callback at most once.
 func FuzzFrames(f *testing.F) {
 	ok := wire.Reply{Request: 1, Session: 5, First: 1, Count: 2, Slot: 9, Results: []byte{1, 'a', 1, 'b'}}
 	for _, r := range []wire.Reply{ok, {Request: 1, Status: wire.StatusInvalid}, {Request: 1, Status: wire.StatusTooLarge},
@@ -61,8 +61,8 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// deliver gives a frame to the handlers that do not need a connection. A violation closes the link, which there is
-// none of here, so only what decodes is passed on.
+// deliver passes a frame to the client's handlers. It skips frames that would be protocol violations, because a
+// violation closes the connection and this link has none.
 func deliver(c *Client, l *link, p []byte) {
 	var r wire.Reply
 	if wire.DecodeReply(p, &r) == nil {

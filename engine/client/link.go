@@ -11,22 +11,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Welcome is a node's answer to Hello.
+// Welcome is a node's answer to a Hello request. It describes the node and its view of the cluster.
 type Welcome struct {
 	Node    wire.NodeID            `json:"node"`
 	Cluster wire.ClusterID         `json:"cluster"`
-	Leader  wire.NodeID            `json:"leader"` // who leads, as the node knows it; 0: not known
+	Leader  wire.NodeID            `json:"leader"` // the leader according to this node, or 0 if unknown
 	Members map[wire.NodeID]string `json:"members"`
 	Groups  int                    `json:"groups"`
 
-	// Short is what the node is short of, so that it votes for nothing: "room" on its disk, or "files", of which too many are open.
-	// Empty: nothing, or the node's build is older.
+	// Short names the resource shortage that keeps the node from voting: "room" for disk space, or "files" for file
+	// descriptors. It is empty if there is no shortage or the node runs an older build.
 	Short string `json:"short,omitempty"`
 
-	// Founding is the number of the cluster's founding; empty: none was chosen yet, or the node's build is older.
+	// Founding is the cluster UUID, which is chosen at bootstrap. It is empty if none has been chosen yet or the node
+	// runs an older build.
 	Founding string `json:"founding,omitempty"`
 
-	// Queries says that the node accepts many queries in one frame. Older builds don't.
+	// Queries reports whether the node accepts several queries in one frame. Older builds don't.
 	Queries bool `json:"queries,omitempty"`
 }
 
@@ -52,31 +53,31 @@ func parseWelcomeText(status wire.Status, text []byte) (Welcome, error) {
 	return w, nil
 }
 
-// link is a connection to a node: to the one taken for the leader, or to one that is asked who leads.
+// link is a connection to the presumed leader, or to a node that the client is asking who the leader is.
 type link struct {
 	c       *Client
 	seeker  *seeker
 	addr    string
 	conn    connection
-	results results // the reader's
-	fault   error   // the reader's: why it closes the connection
+	results results // used only by the reader goroutine
+	fault   error   // the protocol violation that made the reader close the connection
 
-	// Under Client.mu.
-	heardAt  int64 // last frame
-	answered int64 // when the last request was sent of those that have an answer
-	probedAt int64 // when something was last sent again on this connection for want of an answer
-	patience int64 // how long the node may be silent with requests under way
+	// The following fields are guarded by Client.mu.
+	heardAt  int64 // when the last frame arrived
+	answered int64 // send time of the newest request that has been answered
+	probedAt int64 // when a request was last resent on this connection for lack of an answer
+	patience int64 // how long requests may be in flight without any frame arriving
 	node     wire.NodeID
 	asksMany bool // Welcome.Queries
 }
 
-// heard notes that the node is alive and answers requests. mu is held.
+// heard records that a reply has arrived, and resets the link's attempt timeout. mu must be held.
 func (l *link) heard(c *Client, now int64) {
 	l.heardAt = now
 	l.patience = c.patience()
 }
 
-// patience is how long a node may be silent before the others are asked. mu is held.
+// attemptTimeout returns how long the client waits for a reply before it searches for another leader. mu must be held.
 func (c *Client) patience() int64 {
 	most := int64(c.c.AttemptTimeout)
 	if !c.c.eager || c.admission.reply == 0 {
@@ -85,17 +86,17 @@ func (c *Client) patience() int64 {
 	return min(most, max(int64(patienceMin), patienceFactor*c.admission.expected()))
 }
 
-// hello asks the node who leads.
+// hello asks the node who the leader is.
 func (l *link) hello() {
 	f := wire.Get(wire.HeaderSize + 16)
 	wire.AppendControl(f, l.c.c.Cluster, l.c.c.Group, 0, &wire.Control{Kind: wire.KindHello})
 	l.conn.Send(f)
 }
 
-// close ends the connection. Blocks awaited on it are settled when that is reported.
-func (l *link) close() { _ = l.conn.Close() } // always nil
+// close starts closing the connection. Closed later deals with the blocks that were awaiting replies on it.
+func (l *link) close() { _ = l.conn.Close() } // Close never fails
 
-// violation ends a connection whose other side does not speak the protocol. The reader only.
+// violation closes the connection because the node violated the protocol. Only the reader goroutine may call it.
 func (l *link) violation(err error) {
 	if l.fault == nil {
 		l.fault = err
@@ -141,12 +142,13 @@ func (l *link) Closed(err error) {
 	if !errors.Is(err, transport.ErrClosed) {
 		c.noteErr(fmt.Errorf("client: %s: %w", l.addr, err))
 	}
-	c.detach(l, l.node) // it may be only the connection
+	c.detach(l, l.node) // the node may still be the leader, so try it first
 	c.mu.Unlock()
 	l.seeker.tell(event{kind: eventClosed, link: l, addr: l.addr, err: err})
 }
 
-// abandonAttempts gives up waiting for answers on l: what was sent may have been executed. mu is held.
+// abandonAttempts stops waiting for replies on l. It marks the affected blocks as possibly executed and requeues the
+// affected queries. mu must be held.
 func (c *Client) abandonAttempts(l *link) {
 	for i := range c.flight.count {
 		if b := c.flight.at(i); b != nil && b.on == l && b.awaited {
@@ -156,8 +158,8 @@ func (c *Client) abandonAttempts(l *link) {
 	c.askAllAgain(l)
 }
 
-// detach stops sending to l: the leader is to be looked for, hint first. What is under way on l may still be answered
-// until another connection is taken. mu is held.
+// detach stops sending on l and wakes the manager to search for the leader, starting with the node hint. Requests in
+// flight on l can still be answered until another connection is attached. mu must be held.
 func (c *Client) detach(l *link, hint wire.NodeID) {
 	if c.link != l {
 		return
@@ -167,12 +169,11 @@ func (c *Client) detach(l *link, hint wire.NodeID) {
 	c.poke()
 }
 
-// attach makes l the connection, and sends everything again that has no reply, in the order of sequence numbers.
-// mu is held.
+// attach makes l the current connection and resends all unanswered requests in order. mu must be held.
 func (c *Client) attach(l *link, now int64) {
 	c.link, c.hint, c.lastErr, c.short = l, 0, nil, shortages{}
 	c.stats.Attaches++
-	c.orphans = c.orphans[:0] // they are no load of this node; if they are, it has no connection to answer them on
+	c.orphans = c.orphans[:0] // their replies cannot arrive on the new connection
 	c.paused, c.pauseStep = false, c.c.RetryMin
 	l.heardAt, l.patience = now, c.patience()
 	c.openSent = 0

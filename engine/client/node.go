@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Node talks to one node, whoever leads: for administration, and for reading one replica's state in an audit. Nothing
-// is retried. All methods may be called from any goroutine.
+// Node is a connection to one specific node, which need not be the leader. It is used for administration and for
+// auditing a replica's state. It never retries a request. It is safe for concurrent use.
 type Node struct {
 	cluster wire.ClusterID
 	group   wire.GroupID
@@ -24,7 +24,7 @@ type Node struct {
 	err     error // why the connection ended
 }
 
-// nodeReply is an answer, copied.
+// nodeReply is a decoded reply that owns its memory.
 type nodeReply struct {
 	kind   wire.Kind
 	status wire.Status
@@ -32,17 +32,17 @@ type nodeReply struct {
 	body   []byte
 }
 
-// DialNode connects to the node at addr. group 0 is 1.
+// DialNode connects to the node at addr. A group of 0 means group 1.
 func DialNode(ctx context.Context, addr string, cluster wire.ClusterID, group wire.GroupID) (*Node, error) {
 	return NodeConfig{Addr: addr, Cluster: cluster, Group: group}.Dial(ctx)
 }
 
-// NodeConfig says which node a Node talks to, and how.
+// NodeConfig configures a Node.
 type NodeConfig struct {
 	Addr    string
 	Cluster wire.ClusterID
-	Group   wire.GroupID // default 1
-	TLS     *tls.Config  // as Config.TLS
+	Group   wire.GroupID // the default is 1
+	TLS     *tls.Config  // see Config.TLS
 }
 
 // Dial connects to the node.
@@ -60,14 +60,15 @@ func (c NodeConfig) Dial(ctx context.Context) (*Node, error) {
 	return n, nil
 }
 
-// Admin connects to the node at addr, asks for one administrative operation of group 1 ("status", "metrics",
-// "metrics?reset=1", "members", "members add N=ADDR", "members remove N", "members move N=ADDR") and returns its JSON. When the node refuses, the
-// error says of which kind that is, ErrInvalid mostly, and what it says is returned as well.
+// Admin connects to the node at addr, runs one administrative operation on group 1, and returns the JSON response. The
+// operations include "status", "metrics", "metrics?reset=1", "members", "members add N=ADDR", "members remove N" and
+// "members move N=ADDR". If the node refuses, Admin returns the node's response together with an error, usually
+// ErrInvalid.
 func Admin(ctx context.Context, addr string, cluster wire.ClusterID, op string) ([]byte, error) {
 	return AdminGroup(ctx, addr, cluster, 1, op)
 }
 
-// AdminGroup is Admin for any group.
+// AdminGroup is like Admin, but for the given group.
 func AdminGroup(ctx context.Context, addr string, cluster wire.ClusterID, group wire.GroupID, op string) ([]byte, error) {
 	n, err := DialNode(ctx, addr, cluster, group)
 	if err != nil {
@@ -77,12 +78,12 @@ func AdminGroup(ctx context.Context, addr string, cluster wire.ClusterID, group 
 	return n.Admin(ctx, op)
 }
 
-// Admin asks for one administrative operation and returns its JSON.
+// Admin runs one administrative operation and returns the JSON response.
 func (n *Node) Admin(ctx context.Context, op string) ([]byte, error) {
 	return n.AdminOf(ctx, n.group, op)
 }
 
-// AdminOf is Admin of another group, over the same connection.
+// AdminOf is like Admin, but for the given group. It uses the same connection.
 func (n *Node) AdminOf(ctx context.Context, group wire.GroupID, op string) ([]byte, error) {
 	if len(op) > wire.AdminBytesMax {
 		return nil, fmt.Errorf("%w: operation of %d bytes", ErrTooLarge, len(op))
@@ -96,7 +97,7 @@ func (n *Node) AdminOf(ctx context.Context, group wire.GroupID, op string) ([]by
 	return r.body, err
 }
 
-// Welcome asks the node who it is, and who leads as far as it knows.
+// Welcome asks the node for its identity and its view of the cluster, including the leader.
 func (n *Node) Welcome(ctx context.Context) (Welcome, error) {
 	r, err := n.ask(ctx, wire.KindWelcome, func(f *wire.Buffer, id uint64) {
 		wire.AppendControl(f, n.cluster, n.group, 0, &wire.Control{Kind: wire.KindHello, Request: id})
@@ -107,13 +108,13 @@ func (n *Node) Welcome(ctx context.Context) (Welcome, error) {
 	return parseWelcomeText(r.status, r.body)
 }
 
-// Query asks this node's state machine. The answer reflects every slot up to the one returned. Only the leader answers a linearizable
-// query; others return ErrNotLeader.
+// Query queries this node's state machine. The answer reflects every slot up to the returned one. Only the leader
+// answers a linearizable query; other nodes return ErrNotLeader.
 func (n *Node) Query(ctx context.Context, req []byte, mode wire.QueryMode) (answer []byte, slot wire.Slot, err error) {
 	return n.QueryOf(ctx, n.group, req, mode)
 }
 
-// QueryOf is Query of another group, over the same connection.
+// QueryOf is like Query, but for the given group. It uses the same connection.
 func (n *Node) QueryOf(ctx context.Context, group wire.GroupID, req []byte, mode wire.QueryMode) (answer []byte, slot wire.Slot, err error) {
 	if len(req) > wire.QueryBytesMax {
 		return nil, 0, fmt.Errorf("%w: query of %d bytes", ErrTooLarge, len(req))
@@ -131,14 +132,14 @@ func (n *Node) QueryOf(ctx context.Context, group wire.GroupID, req []byte, mode
 	return r.body, r.slot, err
 }
 
-// Close ends the connection. Calls under way return an error.
+// Close closes the connection. Pending calls return an error.
 func (n *Node) Close() error {
-	_ = n.conn.Close() // always nil
+	_ = n.conn.Close() // Close never fails
 	<-n.conn.Done()
 	return nil
 }
 
-// ask sends what write appends and waits for the answer.
+// ask sends the request that write encodes, and waits for a reply of the given kind.
 func (n *Node) ask(ctx context.Context, kind wire.Kind, write func(f *wire.Buffer, id uint64)) (nodeReply, error) {
 	ch := make(chan nodeReply, 1)
 	n.mu.Lock()
@@ -157,7 +158,7 @@ func (n *Node) ask(ctx context.Context, kind wire.Kind, write func(f *wire.Buffe
 	}()
 	f := wire.Get(256)
 	write(f, id)
-	n.conn.Send(f) // false: the connection is about to report its end
+	n.conn.Send(f) // if Send fails, the connection is closing, which the select detects
 	select {
 	case r := <-ch:
 		if r.kind != kind {
@@ -181,7 +182,7 @@ func (h *nodeHandler) Frame(f *wire.Buffer) {
 	defer f.Release()
 	id, r, err := decodeNodeReply(f.Bytes())
 	if err != nil {
-		_ = h.conn.Close() // always nil
+		_ = h.conn.Close() // Close never fails
 		return
 	}
 	h.mu.Lock()
@@ -199,7 +200,7 @@ func (h *nodeHandler) Closed(err error) {
 	h.err = fmt.Errorf("client: %s: %w", h.addr, err)
 }
 
-// decodeNodeReply decodes and copies an answer to one of a Node's requests.
+// decodeNodeReply decodes the reply to a Node's request and copies its body.
 func decodeNodeReply(frame []byte) (id uint64, r nodeReply, err error) {
 	head, err := wire.ParseHeader(frame)
 	if err != nil {

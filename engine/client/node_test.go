@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: an administrative call hangs or loses the node's words, or a replica's state cannot be read
-// because the node does not lead.
+// TestNode checks that a Node returns administrative responses and refusals, reads a follower's state, and fails
+// instead of hanging when the node is frozen or down.
 func TestNode(t *testing.T) {
 	f := newFakeCluster(t, 2)
 	ctx := context.Background()

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// What can go wrong: a client asks for another leader while it only has to wait, or waits for longer than its user said.
+// TestAttemptTimeoutFollowsReplies checks that the default attempt timeout adapts to the reply latency within its
+// bounds, and that an explicit AttemptTimeout is used unchanged.
 func TestPatienceFollowsReplies(t *testing.T) {
 	for _, x := range []struct {
 		set, reply, want time.Duration

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// virtual has Now follow the virtual clock, until the function that it returns is called.
+// virtual makes Now follow the synctest clock. The returned function restores the real clock.
 func virtual() (real func()) {
 	was := started
 	started = time.Now().Add(-time.Hour)
 	return func() { started = was }
 }
 
-// pipes is a network of one node in memory. With it a test runs in virtual time (testing/synctest): how busy the machine is, or that it
-// stands still for a while, changes nothing of what the test sees.
+// pipes is an in-memory network with a single node. It lets a test run in virtual time (testing/synctest), so that the
+// result does not depend on the machine's load.
 type pipes struct {
 	calls chan net.Conn
 	ended chan struct{}

@@ -7,19 +7,19 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// How much is asked for at once, so that the results arrive. The replicas keep a session's results for retries up to
-// wire.SessionReplyBytesMax, and a node cuts off a client for whom more than twice that waits. So the results of all blocks
-// under way should take no more than the first, and those of one block a part of it: then no result is lost, not even with the
-// connection or the leader.
+// This file sizes blocks so that their results are not lost. The replicas keep up to wire.SessionReplyBytesMax of a
+// session's results for retries, and a node disconnects a client that has more than twice that amount waiting to be
+// sent. The client therefore keeps the expected results of all in-flight blocks within wire.SessionReplyBytesMax, and
+// the results of one block within a fraction of it. Results then survive even a lost connection or a leader change.
 
-// blockResultBytes is what the results of a block of single commands should take.
+// blockResultBytes is the target size for the results of a block built by Go and Do.
 const blockResultBytes = wire.SessionReplyBytesMax / 4
 
-// loneResultBytes is the size of results from which each command has a block of its own. Sharing one saves nothing beside so many bytes, and
-// two results that are larger still might not fit it together.
+// loneResultBytes is the result size from which each command is sent in its own block. Batching saves nothing at that
+// size, and two even larger results might not fit in one reply.
 const loneResultBytes = 256 << 10
 
-// together is how many single commands should share a block. mu is held.
+// commandsPerBlock returns how many commands from Go and Do should share a block. mu must be held.
 func (c *Client) together() int {
 	if c.portion.Expect(1) >= loneResultBytes {
 		return 1
@@ -27,7 +27,8 @@ func (c *Client) together() int {
 	return c.portion.Commands()
 }
 
-// digestible reports whether the results of b, or of the part of it that would be sent, are likely to have room. mu is held.
+// resultsFit reports whether the expected results of b, or of the part of b that would be sent, fit in the session's
+// reply cache together with the results of the in-flight blocks. mu must be held.
 func (c *Client) digestible(b *block) bool {
 	count := b.count
 	if b.whole == nil {
@@ -36,17 +37,17 @@ func (c *Client) digestible(b *block) bool {
 	return c.inFlight == 0 || c.portion.Expect(c.commands+count) <= wire.SessionReplyBytesMax
 }
 
-// learn takes the size of a block's results. mu is held.
+// observeResults updates the estimate of the result size from a reply. mu must be held.
 func (c *Client) learn(b *block, r *wire.Reply) {
 	size := len(r.Results)
-	if r.Status != wire.StatusOK { // they were too large to keep
+	if r.Status != wire.StatusOK { // the results were too large to keep
 		size = 2 * wire.SessionReplyBytesMax
 	}
 	c.portion.Learn(b.count, size)
 }
 
-// part takes out of b, which waits and is not sent yet, the commands that should be sent now; b itself if it is all of them.
-// mu is held.
+// splitOff removes the commands that should be sent now from the unsent block b, and returns them as a new block. It
+// returns b itself if all of b should be sent. mu must be held.
 func (c *Client) part(b *block) *block {
 	n := c.together()
 	if b.whole != nil || b.count <= n {
@@ -71,7 +72,7 @@ func (c *Client) part(b *block) *block {
 	return p
 }
 
-// landed takes a block out that is under way no more. mu is held.
+// removeFromWindow removes a block that is no longer in flight. mu must be held.
 func (c *Client) landed(b *block) {
 	c.flight.remove(b.id)
 	c.inFlight--

@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// pager gives each command as many bytes as the command says.
+// pager is a state machine whose result for each command has the size that the command specifies.
 type pager struct{}
 
 func (pager) Apply(_ wire.Slot, b wire.Batch, out *engine.Replies) {
@@ -38,8 +38,8 @@ func (pager) Restore(io.Reader) error             { return nil }
 
 func page(size int) []byte { return binary.LittleEndian.AppendUint32(nil, uint32(size)) }
 
-// Commands are gathered into blocks, and the results of a block can only take so much: all must arrive all the same. Not only from the
-// first command on, but also when the results before were small, so that blocks have become large.
+// TestLargeResultsArrive checks that large results are not lost, although the results of a block are limited in size.
+// It includes large results that follow small ones, when the client has been building large blocks.
 func TestLargeResultsArrive(t *testing.T) {
 	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }
@@ -68,7 +68,8 @@ func TestLargeResultsArrive(t *testing.T) {
 	}
 }
 
-// A result that no reply can hold is lost for good: whoever waits must be told that the command was executed, at once and not after a timeout.
+// TestResultTooLargeForAReply checks that a command whose result cannot fit in any reply fails with ErrResultLost
+// instead of timing out.
 func TestResultTooLargeForAReply(t *testing.T) {
 	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }

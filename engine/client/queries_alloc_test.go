@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// reader asks for the same keys again and again.
+// reader repeatedly queries the same list of keys.
 type reader struct {
 	t    *testing.T
 	cl   *client.Client
@@ -51,8 +51,9 @@ func (r *reader) read() {
 	<-r.done
 }
 
-// A read allocates nothing, at the client or at the nodes, and a list of reads shares a frame each way and a question to a quorum. Otherwise
-// the collector and the kernel take the time that reads should have. What happens at each tick makes it a little more.
+// TestReadsDoNotAllocate checks that reads allocate nothing in the client or the nodes, and that a list of reads shares
+// its frames and its quorum round. Otherwise garbage collection and system calls would dominate the cost of a read. The
+// limits leave a little slack for periodic ticks.
 func TestReadsDoNotAllocate(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	cl := c.dial()
@@ -62,7 +63,7 @@ func TestReadsDoNotAllocate(t *testing.T) {
 	for _, mode := range []wire.QueryMode{wire.QueryLinearizable, wire.QueryLease, wire.QueryStale} {
 		r := &reader{t: t, cl: cl, mode: mode, done: make(chan struct{}, 1)}
 		for i := range keys {
-			r.reqs = append(r.reqs, kv.AppendQueryGet(nil, queryKey(i%20))) // half of them are not there
+			r.reqs = append(r.reqs, kv.AppendQueryGet(nil, queryKey(i%20))) // half of the keys do not exist
 		}
 		r.read()
 		allocated, sent := uint64(1<<63), uint64(1<<63)

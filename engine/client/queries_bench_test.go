@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// BenchmarkReads has the processor time of all three nodes and the client for a read of a key, in lists of some size.
+// BenchmarkReads measures the CPU time per read, summed over three nodes and the client, for several list sizes.
 func BenchmarkReads(b *testing.B) {
 	c := newClusterWith(b, 3, false, func(cfg *engine.Config) {
 		cfg.Lease = 100 * time.Millisecond

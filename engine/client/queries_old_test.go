@@ -8,8 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a node of an earlier build, which knows no Queries frames, is sent one and cuts the connection, for ever; or an answer to
-// an earlier attempt is taken for that to another query. The fake cluster is such a build, and loses every third connection.
+// TestQueriesOfAnOldNode checks that a list of queries is sent one at a time to a node that does not support Queries
+// frames, and that answers are matched correctly across retries. The fake cluster acts as such a node, and cuts the
+// connection on every third query.
 func TestQueriesOfAnOldNode(t *testing.T) {
 	fc := newFakeCluster(t, 1)
 	asked := 0

@@ -17,7 +17,7 @@ import (
 
 func queryKey(i int) []byte { return fmt.Appendf(nil, "key-%d", i) }
 
-// put writes count keys. The value of key i is the key, size bytes long.
+// put writes count keys. Each value is the key padded with zeros to size bytes.
 func put(t *testing.T, cl *client.Client, count, size int) {
 	t.Helper()
 	for i := range count {
@@ -28,14 +28,14 @@ func put(t *testing.T, cl *client.Client, count, size int) {
 	}
 }
 
-// answersKey reports whether r is the answer to the query for key i that put has written.
+// answersKey reports whether r holds the value that put wrote for key i.
 func answersKey(r *client.Result, i int) bool {
 	a, err := kv.DecodeGetAnswer(r.Reply)
 	return r.Err == nil && err == nil && a.Status == kv.StatusOK && bytes.HasPrefix(a.Value, append(queryKey(i), 0))
 }
 
-// What can go wrong: of many queries in one frame one gets another's answer, or none; one that fails takes the others along; or answers too
-// large for one frame are lost.
+// TestManyQueries checks that queries that share a frame each get their own answer, that one failing query does not
+// affect the others, and that answers too large for one frame still arrive.
 func TestManyQueries(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	cl := c.dial()
@@ -44,7 +44,7 @@ func TestManyQueries(t *testing.T) {
 	for _, size := range []int{16, 100 << 10} {
 		n := count
 		if size > 1<<10 {
-			n = 10 // of which a frame holds three
+			n = 10 // only a few of these answers fit in one frame
 		}
 		put(t, cl, n, size)
 		for _, mode := range modes {
@@ -78,7 +78,7 @@ func TestManyQueries(t *testing.T) {
 			}
 			<-done
 		}
-		// Single ones share frames by themselves.
+		// GoQuery batches single queries into frames automatically.
 		results := make(chan error, n*len(modes))
 		for i := range n {
 			for _, mode := range modes {
@@ -105,8 +105,9 @@ func TestManyQueries(t *testing.T) {
 	}
 }
 
-// What can go wrong: the text of a state machine's error, which may repeat a large query, makes the frame with the answers too large. That
-// ended the node, and the client asked the next one.
+// TestLongErrorAmongQueries checks that a very long state machine error, such as one that quotes a large query, is
+// reported as ErrTooLarge. An oversized answer frame would crash the node, and the client would then retry the query on
+// the next node.
 func TestLongErrorAmongQueries(t *testing.T) {
 	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine {

@@ -9,12 +9,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Query asks the state machine and waits for the answer, which the caller owns. Linearizable: the answer reflects
-// every command that was answered before the call. Lease: the same, cheaper while the leader holds a lease. Stale: it is the present
-// node's state as it is.
+// Query queries the state machine and waits for the answer, which the caller then owns. With wire.QueryLinearizable,
+// the answer reflects every command that was acknowledged before the call. wire.QueryLease gives the same guarantee,
+// and is cheaper while the leader holds a lease. wire.QueryStale reads the connected node's current state.
 //
-// A query changes nothing, so it is simply asked again when there is no answer. Errors: ErrTimeout, ErrBusy,
-// ErrClosed, ErrInvalid (of the state machine: *QueryError), ErrTooLarge, and ctx's.
+// Queries have no side effects, so the client simply retries an unanswered one. The possible errors are ErrTimeout,
+// ErrBusy, ErrClosed, ErrInvalid (a *QueryError if it came from the state machine), ErrTooLarge and ctx.Err().
 func (c *Client) Query(ctx context.Context, req []byte, mode wire.QueryMode) ([]byte, error) {
 	w := waiters.Get().(*waiter)
 	if err := c.GoQuery(req, mode, w); err != nil {
@@ -24,7 +24,8 @@ func (c *Client) Query(ctx context.Context, req []byte, mode wire.QueryMode) ([]
 	return w.wait(ctx, false)
 }
 
-// GoQuery is Query without waiting: done is called later unless there is an error. req is the caller's again.
+// GoQuery is the asynchronous form of Query. Unless it returns an error, done is called later. The caller may reuse req
+// as soon as GoQuery returns.
 func (c *Client) GoQuery(req []byte, mode wire.QueryMode, done Done) error {
 	if len(req) > wire.QueryBytesMax {
 		return fmt.Errorf("%w: query of %d bytes", ErrTooLarge, len(req))
@@ -48,13 +49,13 @@ func (c *Client) GoQuery(req []byte, mode wire.QueryMode, done Done) error {
 	return nil
 }
 
-// Queries is a list of queries that the caller puts together for Ask. Not safe for concurrent use.
+// Queries is a list of queries that the caller builds for Ask. It is not safe for concurrent use.
 type Queries struct {
 	c *Client
 	q *query
 }
 
-// NewQueries returns an empty list. It goes back to the client with Ask or Release.
+// NewQueries returns an empty list. The caller must pass it to Ask or call Release.
 func (c *Client) NewQueries(mode wire.QueryMode) *Queries {
 	c.mu.Lock()
 	q := c.getQuery(mode)
@@ -63,16 +64,17 @@ func (c *Client) NewQueries(mode wire.QueryMode) *Queries {
 	return &q.user
 }
 
-// Add appends a copy of req. It returns false, and changes nothing, if the list is full (Config.BlockBytes, Config.BlockCommands) or req
-// exceeds wire.QueryBytesMax. An empty list has room for any query within that limit.
+// Add appends a copy of req to the list. It returns false, leaving the list unchanged, if the list is full (see
+// Config.BlockBytes and Config.BlockCommands) or req exceeds wire.QueryBytesMax. An empty list accepts any query within
+// that limit.
 func (u *Queries) Add(req []byte) bool { return u.query().add(&u.c.c, req) }
 
-// Count is the number of queries.
+// Count returns the number of queries in the list.
 func (u *Queries) Count() int { return u.query().count }
 
-// Release returns a list that will not be asked.
+// Release frees a list that will not be passed to Ask.
 func (u *Queries) Release() {
-	q, c := u.query(), u.c // giveQuery clears u
+	q, c := u.query(), u.c // putQuery clears u
 	c.mu.Lock()
 	c.giveQuery(q)
 	c.mu.Unlock()
@@ -85,20 +87,21 @@ func (u *Queries) query() *query {
 	return u.q
 }
 
-// QueriesResult is the outcome of Ask. It and what it points to die when the callback returns.
+// QueriesResult is the outcome of Ask. It and the memory it points to are valid only until the callback returns.
 type QueriesResult struct {
-	Err       error // nil: Next tells the outcome of each query
-	Count     int   // queries
-	SentNanos int64 // when they were first sent, by Now; 0: never
-	DoneNanos int64 // when the last answer was here
+	Err       error // if nil, Next returns the outcome of each query
+	Count     int   // number of queries
+	SentNanos int64 // when the list was first sent (see Now), or 0 if it never was
+	DoneNanos int64 // when the last answer arrived
 
 	answers wire.AnswerIter
-	had     []Result // if they came in several answers
+	had     []Result // used instead of answers if the answers arrived in several frames
 	one     Result
 }
 
-// Next returns the outcome of the next query, in their order, valid until the call after it. ok is false at the end, and if Err is set. All
-// have the same Slot, unless their answers were too large to be given at once, or the node is of an older build.
+// Next returns the outcome of the next query in the list. The result is valid until the next call. ok is false at the
+// end of the list, or if Err is set. All results have the same Slot, unless the answers were too large for one frame or
+// the node runs an older build.
 func (r *QueriesResult) Next() (one *Result, ok bool) {
 	if len(r.had) > 0 {
 		r.one, r.had = r.had[0], r.had[1:]
@@ -107,7 +110,7 @@ func (r *QueriesResult) Next() (one *Result, ok bool) {
 	return &r.one, r.one.next(&r.answers)
 }
 
-// next sets the outcome to that of the next query of an Answers frame.
+// next fills in r from the next answer of an Answers frame, and reports whether there was one.
 func (r *Result) next(answers *wire.AnswerIter) bool {
 	s, body, ok := answers.Next()
 	if r.Reply, r.Err = body, nil; s != wire.StatusOK {
@@ -116,7 +119,7 @@ func (r *Result) next(answers *wire.AnswerIter) bool {
 	return ok
 }
 
-// answerError is the error of a query that was refused for good.
+// answerError returns the error for a query that failed permanently.
 func answerError(s wire.Status, text []byte) error {
 	if s == wire.StatusInvalid {
 		return newQueryError(text)
@@ -124,19 +127,20 @@ func answerError(s wire.Status, text []byte) error {
 	return statusError(s)
 }
 
-// QueriesDone receives the outcome of Ask, as Done does of a command.
+// QueriesDone receives the outcome of Ask. The rules for Done apply to it too.
 type QueriesDone interface {
 	QueriesDone(r *QueriesResult)
 }
 
-// QueriesDoneFunc makes a QueriesDone of a function.
+// QueriesDoneFunc adapts a function to the QueriesDone interface.
 type QueriesDoneFunc func(r *QueriesResult)
 
 // QueriesDone calls f.
 func (f QueriesDoneFunc) QueriesDone(r *QueriesResult) { f(r) }
 
-// Ask asks all queries of a list, each as Query does, and returns at once; done is called later, unless there is an error, and then the list
-// is still the caller's. Errors: ErrBusy, ErrClosed, ErrInvalid (no queries).
+// Ask sends all queries of a list, with the guarantees of Query, and returns immediately. done is called later. If Ask
+// returns an error, done is not called and the caller still owns the list. The possible errors are ErrBusy, ErrClosed
+// and, for an empty list, ErrInvalid.
 func (c *Client) Ask(u *Queries, done QueriesDone) error {
 	q := u.query()
 	if q.count == 0 {
@@ -155,34 +159,35 @@ func (c *Client) Ask(u *Queries, done QueriesDone) error {
 	return nil
 }
 
-// query is a block of queries, from the first of them to the last answer.
+// query holds the state of a block of queries until its last answer arrives.
 type query struct {
-	user  Queries // the caller's handle; user.q is nil unless the caller has it
-	id    uint64  // request. Invariant: what is asked under an id never changes
+	user  Queries // the caller's handle; user.q is nil unless the caller owns the block
+	id    uint64  // request ID; the queries sent under one ID never change
 	mode  wire.QueryMode
-	body  []byte // what has no answer yet, as wire.AppendCommand encodes it
+	body  []byte // the unanswered queries, encoded by wire.AppendCommand
 	count int
 
-	dones []Done      // one for each, or
-	whole QueriesDone // one for all
-	had   []Result    // whole: the answers that have come, copied
-	piece bool        // of a list that was scattered, which counts for it
+	dones []Done      // one callback per query, for GoQuery and Query
+	whole QueriesDone // one callback for the entire list, for Ask
+	had   []Result    // copies of the answers received so far, for doneAll
+	piece bool        // this is one query of a list that scatter split up
 
 	deadline int64
-	sent     int64 // first time
+	sent     int64 // time of the first send
 	lastSent int64
 	on       *link
-	awaited  bool // sent over on, and not answered
+	awaited  bool // the block was sent and has not been answered
 }
 
-// queriesMany is how many blocks of queries may be under way before those of GoQuery and Query wait in the next one. So few callers never
-// wait for one another, and many share frames. Their answers have room in what a node queues for a client.
+// queryPipeline is the number of query blocks in flight at which GoQuery and Query start to collect queries in the next
+// block. A few concurrent callers thus never wait for each other, while many callers share frames. The answers to this
+// many blocks fit in the node's send queue for a client.
 const queriesMany = 16
 
-// queryBytesKept bounds the memory that a block keeps for its next use.
+// queryBytesKept is the largest buffer that a recycled query block keeps.
 const queryBytesKept = 64 << 10
 
-// add appends a query; false: no room.
+// add appends a query and reports whether it fit.
 func (q *query) add(c *Config, req []byte) bool {
 	if q.count > 0 && (q.count >= c.BlockCommands || len(q.body)+len(req)+uvarintLen(len(req)) > c.BlockBytes) || len(req) > wire.QueryBytesMax {
 		return false
@@ -192,7 +197,7 @@ func (q *query) add(c *Config, req []byte) bool {
 	return true
 }
 
-// mayAsk is why no query is taken. mu is held.
+// queryErr returns the reason why the client cannot accept a query now, or nil if it can. mu must be held.
 func (c *Client) mayAsk() error {
 	if err := c.over(); err != nil {
 		return err
@@ -203,7 +208,7 @@ func (c *Client) mayAsk() error {
 	return nil
 }
 
-// enter puts a block among those to be sent. mu is held.
+// enqueueQuery starts the timeout of a query block and queues it for sending. mu must be held.
 func (c *Client) enter(q *query) {
 	q.deadline = Now() + int64(c.c.Timeout)
 	c.arm(q.deadline)
@@ -211,14 +216,14 @@ func (c *Client) enter(q *query) {
 	c.asks = append(c.asks, q)
 }
 
-// number gives a block an id of its own. mu is held.
+// assignID gives a query block a new request ID and registers it in c.queries. mu must be held.
 func (c *Client) number(q *query) {
 	c.nextQuery++
 	q.id = queryBit | c.nextQuery
 	c.queries[q.id] = q
 }
 
-// ask sends what may be sent. mu is held.
+// ask sends as many queued query blocks as the limits allow. mu must be held.
 func (c *Client) ask() {
 	if c.link == nil || len(c.asks) == 0 {
 		return
@@ -231,7 +236,7 @@ func (c *Client) ask() {
 	for ; n < len(c.asks) && !c.paused && c.asked < most; n++ {
 		q := c.asks[n]
 		if c.dispatching > 0 && c.openQueries[q.mode%wire.QueryMode(len(c.openQueries))] == q {
-			break // callbacks are about to add to it
+			break // running callbacks may still add to this block
 		}
 		if q.count > 1 && !c.link.asksMany {
 			c.scatter(q)
@@ -242,7 +247,7 @@ func (c *Client) ask() {
 	c.asks = slices.Delete(c.asks, 0, n)
 }
 
-// sendQuery sends a block over the present connection. mu is held.
+// sendQuery sends a query block over the current connection. mu must be held.
 func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 	c.closeQuery(q)
 	left := uint64(patience(q.deadline - now))
@@ -270,14 +275,14 @@ func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 	return true
 }
 
-// closeQuery has GoQuery add nothing more to a block. mu is held.
+// closeQuery stops GoQuery from adding to q. mu must be held.
 func (c *Client) closeQuery(q *query) {
 	if open := &c.openQueries[q.mode%wire.QueryMode(len(c.openQueries))]; *open == q {
 		*open = nil
 	}
 }
 
-// askAgain puts a block that was sent, and gets no answer, among those to be sent. mu is held.
+// askAgain requeues q if it is awaiting an answer. mu must be held.
 func (c *Client) askAgain(q *query) {
 	if q.awaited {
 		q.awaited = false
@@ -286,7 +291,7 @@ func (c *Client) askAgain(q *query) {
 	}
 }
 
-// askAllAgain does so for everything that was sent over l; nil: over any connection. mu is held.
+// askAllAgain requeues the unanswered query blocks that were sent on l, or all of them if l is nil. mu must be held.
 func (c *Client) askAllAgain(l *link) {
 	for _, q := range c.queries {
 		if l == nil || q.on == l {
@@ -295,7 +300,7 @@ func (c *Client) askAllAgain(l *link) {
 	}
 }
 
-// loseQueries ends the blocks whose time is over. mu is held.
+// expireQueries moves the query blocks whose deadline has passed to lost, with the error err. mu must be held.
 func (c *Client) loseQueries(now int64, lost *lostBlocks, err error) {
 	for _, q := range c.queries {
 		if q.deadline <= now {
@@ -306,7 +311,7 @@ func (c *Client) loseQueries(now int64, lost *lostBlocks, err error) {
 	}
 }
 
-// unlist takes a block out of all lists. mu is held.
+// unlist removes q from all of the client's bookkeeping. mu must be held.
 func (c *Client) unlist(q *query) {
 	delete(c.queries, q.id)
 	c.closeQuery(q)
@@ -318,7 +323,7 @@ func (c *Client) unlist(q *query) {
 	c.asks = slices.DeleteFunc(c.asks, func(other *query) bool { return other == q })
 }
 
-// callers is what the block counts of Config.QueriesMax.
+// callers returns how much q counts toward Config.QueriesMax.
 func (q *query) callers() int {
 	switch {
 	case q.piece:
@@ -329,7 +334,7 @@ func (q *query) callers() int {
 	return len(q.dones)
 }
 
-// getQuery returns an empty block. mu is held.
+// getQuery returns an empty query block. mu must be held.
 func (c *Client) getQuery(mode wire.QueryMode) *query {
 	var q *query
 	if n := len(c.freeQuery); n > 0 {
@@ -341,7 +346,7 @@ func (c *Client) getQuery(mode wire.QueryMode) *query {
 	return q
 }
 
-// giveQuery takes a block back that is not in the map any more. mu is held.
+// putQuery recycles a query block that is no longer in c.queries. mu must be held.
 func (c *Client) giveQuery(q *query) {
 	clear(q.dones)
 	*q = query{body: q.body[:0], dones: q.dones[:0]}
@@ -353,7 +358,7 @@ func (c *Client) giveQuery(q *query) {
 	}
 }
 
-// answer takes an Answer frame from l. It runs on l's reader.
+// answer handles an Answer frame from l. It runs on l's reader goroutine.
 func (c *Client) answer(l *link, f *wire.Buffer) {
 	var a wire.Answer
 	if err := wire.DecodeAnswer(f.Bytes(), &a); err != nil {
@@ -362,7 +367,7 @@ func (c *Client) answer(l *link, f *wire.Buffer) {
 	}
 	all := wire.Answers{Answer: a}
 	switch a.Status {
-	case wire.StatusOK, wire.StatusInvalid, wire.StatusTooLarge: // about this one query: what an Answers frame says of it
+	case wire.StatusOK, wire.StatusInvalid, wire.StatusTooLarge: // convert to an Answers frame with one answer
 		b := wire.Get(len(a.Body) + 8)
 		defer b.Release()
 		b.SetBytes(wire.AppendAnswered(b.Bytes(), a.Status, a.Body))
@@ -371,7 +376,7 @@ func (c *Client) answer(l *link, f *wire.Buffer) {
 	c.answered(l, &all)
 }
 
-// answers takes an Answers frame from l. It runs on l's reader.
+// answers handles an Answers frame from l. It runs on l's reader goroutine.
 func (c *Client) answers(l *link, f *wire.Buffer) {
 	var a wire.Answers
 	if err := wire.DecodeAnswers(f.Bytes(), &a); err != nil {
@@ -381,7 +386,7 @@ func (c *Client) answers(l *link, f *wire.Buffer) {
 	c.answered(l, &a)
 }
 
-// answered takes answers to the first queries of a block, or a refusal of all of them.
+// answered handles either the answers to the first a.Count queries of a block, or a refusal of the entire block.
 func (c *Client) answered(l *link, a *wire.Answers) {
 	now := Now()
 	c.mu.Lock()
@@ -405,7 +410,7 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 		err = errLateQueued
 	default:
 		if q.on != l || !q.awaited {
-			return // a new attempt is under way
+			return // ignore a late refusal of an earlier attempt
 		}
 		c.askAgain(q)
 		switch a.Status {
@@ -436,7 +441,8 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 	c.flush()
 }
 
-// partly handles answers to a part of a block. The others are asked again. It returns a block that is done, or nil. mu is held.
+// partialAnswer handles answers that cover only part of a block, and requeues the remaining queries. It returns a block
+// whose callbacks can run now, or nil if there is none. mu must be held.
 func (c *Client) partly(q *query, a *wire.Answers) *query {
 	done := q
 	if q.whole != nil {
@@ -464,12 +470,12 @@ func (c *Client) partly(q *query, a *wire.Answers) *query {
 	}
 	q.body = slices.Delete(q.body, 0, size)
 	q.count -= a.Count
-	c.number(q) // an answer to what it was is late from now on
+	c.number(q) // the content has changed, so answers to the old ID must be ignored
 	c.asks = append(c.asks, q)
 	return done
 }
 
-// queries calls the callbacks of a block of queries. a is nil unless there was an answer.
+// queries calls the callbacks of a query block. a is nil if there was no answer.
 func (s *results) queries(q *query, a *wire.Answers, err error, now int64) {
 	var none wire.Answers
 	if a == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// picky is a store whose queries fail in ways of their own.
+// failingKV is a store whose queries return a custom error or panic.
 type picky struct {
 	*kv.KV
 	asked func()
@@ -28,8 +28,9 @@ func (p picky) Query(dst, req []byte) ([]byte, error) {
 	return append(dst, req[99]), nil
 }
 
-// A query that makes the state machine panic must not be taken from node to node until none is left. Whoever asked gets the state
-// machine's error: the value itself cannot cross a connection, so it is found by its text.
+// TestQueryFaults checks that a query that panics in the state machine is neither retried nor fatal to a node. It also
+// checks that the caller can match the state machine's error with errors.Is, although only the error's text crosses the
+// network.
 func TestQueryFaults(t *testing.T) {
 	asked := make(chan struct{}, 1000)
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) {

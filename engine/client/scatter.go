@@ -7,12 +7,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// scattered is a list of queries that are asked one by one, because the node does not know Queries frames.
+// scattered tracks a list of queries that are sent one at a time, because the node does not support Queries frames.
 type scattered struct {
 	c      *Client
-	q      query // what the list was
+	q      query // a copy of the original list
 	pieces []piece
-	left   atomic.Int64 // pieces without an outcome
+	left   atomic.Int64 // number of unfinished pieces
 }
 
 // piece is one query of the list.
@@ -21,7 +21,7 @@ type piece struct {
 	result Result
 }
 
-// scatter replaces a block of queries by one for each. The caller takes it off asks. mu is held.
+// scatter replaces a query block with one block per query. The caller must remove q from c.asks. mu must be held.
 func (c *Client) scatter(q *query) {
 	c.closeQuery(q)
 	delete(c.queries, q.id)
@@ -50,7 +50,7 @@ func (c *Client) scatter(q *query) {
 	c.giveQuery(q)
 }
 
-// Done implements Done. The last piece ends the list.
+// Done implements Done. The last piece to finish calls the list's callback.
 func (p *piece) Done(r *Result) {
 	s := p.of
 	p.result = *r
@@ -65,7 +65,7 @@ func (p *piece) Done(r *Result) {
 	for i := range s.pieces {
 		one := &s.pieces[i].result
 		if one.Err != nil && !errors.Is(one.Err, ErrInvalid) && !errors.Is(one.Err, ErrTooLarge) {
-			out.Err = one.Err // not an outcome of this query, but of the attempt to ask
+			out.Err = one.Err // a failure to reach the cluster fails the entire list
 		}
 		out.had = append(out.had, *one)
 	}

@@ -9,33 +9,35 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// seeker is the client's manager: the goroutine that looks for the leader while there is none, and after what has a
-// time.
+// manager is the client's background goroutine. It enforces timeouts and searches for the leader.
 //
-// A search goes in rounds. The first asks the likely node: the one a follower named, or else the next address. Every
-// further round asks all nodes at once, over connections that are kept until the search ends, so that a round costs a
-// small frame for each node; a node is asked once a round, so that two nodes that name each other cannot make it spin.
-// A node is taken when it says that it leads itself: what others say of it may be old news.
+// A search proceeds in rounds. The first round asks the most likely node, which is the one that a follower named, or
+// else the next configured address. Each later round asks all nodes. Connections stay open until the search ends, so a
+// round costs one small frame per node. Each node is asked at most once per round, so two nodes that name each other as
+// leader cannot cause a busy loop. The client accepts a node as leader only when the node itself says so, because the
+// other nodes may be out of date.
 type seeker struct {
 	c      *Client
 	events chan event
 
-	active  bool
-	present bool // the node of before says that it leads still; the others have until the end of the round to say what they are short of
+	active bool
+	// confirmed is set when the current node has confirmed that it is still the leader. The search then continues to
+	// the end of the round, so that the other nodes can report resource shortages.
+	present bool
 	since   int64
 	round   int
-	roundAt int64 // when the next begins
+	roundAt int64 // when the next round starts
 	pause   time.Duration
-	probes  map[string]*probe // by address
-	next    int               // of c.Addrs, to begin with
-	denied  map[string]bool   // addresses that refuse our cluster
-	crowded map[string]crowd  // addresses that have turned us away
+	probes  map[string]*probe // keyed by address
+	next    int               // index in Config.Addrs of the address that the next search tries first
+	denied  map[string]bool   // addresses that have permanently rejected this client
+	crowded map[string]crowd  // addresses of nodes that are at capacity
 }
 
-// probe is an address being asked.
+// contact is the state of one address during a search.
 type probe struct {
-	link  *link // nil: being dialled
-	asked int   // round
+	link  *link // nil while dialing
+	asked int   // the last round in which the node was asked
 }
 
 type eventKind uint8
@@ -46,7 +48,7 @@ const (
 	eventClosed
 )
 
-// event is what happens on connections.
+// event notifies the manager of a finished dial, a Welcome or a closed connection.
 type event struct {
 	kind    eventKind
 	addr    string
@@ -59,7 +61,7 @@ func newSeeker(c *Client) *seeker {
 	return &seeker{c: c, events: make(chan event), probes: make(map[string]*probe), denied: make(map[string]bool), crowded: make(map[string]crowd)}
 }
 
-// tell hands the manager an event, unless the client is closed.
+// post sends an event to the manager. It drops the event if the client is closed.
 func (s *seeker) tell(e event) {
 	select {
 	case s.events <- e:
@@ -67,7 +69,7 @@ func (s *seeker) tell(e event) {
 	}
 }
 
-// run is the goroutine.
+// run is the manager's main loop.
 func (s *seeker) run() {
 	defer s.c.running.Done()
 	defer s.setActive(false)
@@ -86,7 +88,7 @@ func (s *seeker) run() {
 	}
 }
 
-// tend does what is due and returns when to do it again.
+// step handles the expired timeouts, advances the search, and returns the time at which it must run again.
 func (s *seeker) tend() (again int64) {
 	c := s.c
 	now := Now()
@@ -97,7 +99,7 @@ func (s *seeker) tend() (again int64) {
 		s.setActive(false)
 		return never
 	}
-	c.wakeAt = never // whoever arms from here on is seen below
+	c.wakeAt = never // the end of step picks up any later call to arm
 	again = c.expire(now, &lost)
 	if had := len(c.orphans); had > 0 {
 		if c.expireOrphans(now, &again); len(c.orphans) < had {
@@ -134,8 +136,8 @@ func (s *seeker) tend() (again int64) {
 	return again
 }
 
-// expire gives up what is beyond its deadline, sends again what was forgotten, and returns when to look again.
-// mu is held.
+// expire moves the requests whose deadline has passed to lost, and resends the requests that appear to have been
+// dropped. It returns the time of the next deadline or resend. mu must be held.
 func (c *Client) expire(now int64, lost *lostBlocks) (next int64) {
 	next = never
 	shortage := c.short.cause()
@@ -187,7 +189,7 @@ func (c *Client) expire(now int64, lost *lostBlocks) (next int64) {
 	return next
 }
 
-// expireFlight is expire for the blocks under way. mu is held.
+// expireWindow is the part of expire that handles in-flight blocks. mu must be held.
 func (c *Client) expireFlight(now int64, lost *lostBlocks, next *int64, refused, sent error) {
 	first := true
 	for i := range c.flight.count {
@@ -216,10 +218,12 @@ func (c *Client) expireFlight(now int64, lost *lostBlocks, next *int64, refused,
 	}
 }
 
-// forgotten reports whether a request that was sent on l at that time is to be sent again on the same connection, and
-// lowers next to when it will be. One that has been overtaken by answers to later ones is; as long as it has not, its turn
-// may not have come, and of all that wait only the first is sent again, and only when nothing was heard: to a node that is
-// slow the whole window once more would be as much work again. mu is held.
+// resendDue reports whether a request that was sent on l at time sent should now be resent on the same connection. If
+// the resend is due later, it lowers *next to that time. mu must be held.
+//
+// A request becomes eligible once a later request has been answered. Until then it may simply be queued at the node, so
+// only the first pending request is resent, and only if the node has sent nothing for a while. Resending the entire
+// window would double the work of a node that is already slow.
 func (c *Client) forgotten(l *link, sent, now int64, first bool, next *int64) bool {
 	if l == nil || l != c.link || c.paused {
 		return false
@@ -238,8 +242,8 @@ func (c *Client) forgotten(l *link, sent, now int64, first bool, next *int64) bo
 	return true
 }
 
-// silence reports whether the present node has been silent for too long with requests under way, and lowers next to when
-// that may be. mu is held.
+// attemptTimedOut reports whether the current node has sent nothing for the attempt timeout while requests were in
+// flight. If not, it lowers *next to the time when that timeout would expire. mu must be held.
 func (c *Client) silence(now int64, next *int64) bool {
 	if c.link == nil {
 		return false
@@ -269,7 +273,7 @@ func (c *Client) silence(now int64, next *int64) bool {
 	return false
 }
 
-// setActive records whether a search is on, also for the clients that share its connections.
+// setActive records whether a search is running, and updates the count of searches in the shared Connections.
 func (s *seeker) setActive(on bool) {
 	switch shared := s.c.c.Connections; {
 	case shared == nil || on == s.active:
@@ -288,7 +292,8 @@ func (s *seeker) begin(now int64, hint wire.NodeID) {
 	s.since, s.round, s.pause, s.present = now, 0, c.c.RetryMin, false
 	c.mu.Lock()
 	present := c.link
-	if present == nil || present.answered > before { // else nothing has changed since they said it
+	if present == nil || present.answered > before {
+		// without progress since the last search, the known shortages still apply
 		c.short = shortages{}
 	}
 	for l := range c.links {
@@ -299,7 +304,7 @@ func (s *seeker) begin(now int64, hint wire.NodeID) {
 	likely := c.byNode[hint]
 	c.stats.Searches++
 	c.mu.Unlock()
-	if present != nil { // silent: ask it and all others
+	if present != nil { // the current node is unresponsive, so ask all nodes
 		s.ask(now)
 		return
 	}
@@ -311,22 +316,22 @@ func (s *seeker) begin(now int64, hint wire.NodeID) {
 	s.askOne(likely)
 }
 
-// schedule begins a round and says when the next one begins.
+// schedule starts a round and sets the time of the next one.
 func (s *seeker) schedule(now int64) {
 	s.round++
-	shared := min(s.c.c.Connections.seekPause(), s.c.c.Timeout/4) // no command times out between two rounds
+	shared := min(s.c.c.Connections.seekPause(), s.c.c.Timeout/4) // a command must not time out between two rounds
 	s.roundAt = now + int64(jitter(max(s.pause, seekPauseMin, shared)))
 	s.pause = min(2*s.pause, s.c.c.RetryMax, seekPauseMax)
 }
 
-// Bounds of the pause between two rounds: the one leaves a node nearby time to answer, the other is about what a client
-// adds to the time without a leader.
+// These constants bound the pause between two rounds. The minimum gives a nearby node time to answer. The maximum is
+// roughly the delay that the client adds to a failover.
 const (
 	seekPauseMin = 5 * time.Millisecond
 	seekPauseMax = 25 * time.Millisecond
 )
 
-// ask begins a round that asks everybody.
+// ask starts a round that asks all nodes.
 func (s *seeker) ask(now int64) {
 	s.schedule(now)
 	for _, a := range s.addresses() {
@@ -334,7 +339,7 @@ func (s *seeker) ask(now int64) {
 	}
 }
 
-// addresses are all that are known: the configured ones, and those of members that none of them is known to be.
+// addresses returns all known node addresses, both configured and discovered.
 func (s *seeker) addresses() []string {
 	c := s.c
 	all := slices.Clone(c.c.Addrs)
@@ -348,7 +353,7 @@ func (s *seeker) addresses() []string {
 	return all
 }
 
-// askOne asks a node who leads, once a round.
+// askOne asks the node at addr who the leader is, unless it has already been asked in this round.
 func (s *seeker) askOne(addr string) {
 	p := s.probes[addr]
 	if p == nil {
@@ -369,7 +374,7 @@ func (s *seeker) askOne(addr string) {
 	}
 }
 
-// dial connects to addr and tells the manager.
+// dial connects to addr and posts the result to the manager.
 func (s *seeker) dial(addr string) {
 	c := s.c
 	defer c.running.Done()
@@ -382,14 +387,14 @@ func (s *seeker) dial(addr string) {
 		return l
 	})
 	if err == nil && c.ctx.Err() != nil {
-		_ = conn.Close() // always nil
+		_ = conn.Close() // Close never fails
 		<-conn.Done()
 		return
 	}
 	s.tell(event{kind: eventDialed, addr: addr, link: l, err: err})
 }
 
-// handle does what an event asks for.
+// handle processes one event.
 func (s *seeker) handle(e event) {
 	switch e.kind {
 	case eventDialed:
@@ -414,7 +419,7 @@ func (s *seeker) dialed(e event) {
 		s.c.mu.Lock()
 		s.c.noteErr(e.err)
 		s.c.mu.Unlock()
-		// A refused connection is an answer: do not wait out the round of a single address.
+		// The only address of the first round has failed, so start the next round immediately.
 		if s.active && s.round == 1 {
 			s.roundAt = min(s.roundAt, Now())
 		}
@@ -428,8 +433,8 @@ func (s *seeker) dialed(e event) {
 	_, alive := s.c.links[e.link]
 	s.c.mu.Unlock()
 	if !alive {
-		// Reset as soon as it was made, and its end was reported first. Kept, it would never be asked nor dialled again: a
-		// search ends only when a leader answers, and this may be the leader's address.
+		// The connection was reset right after the dial, and its close event arrived first. Drop it so that the address
+		// is redialed. Otherwise, if this is the leader's address, the search would never end.
 		delete(s.probes, e.addr)
 		return
 	}
@@ -438,7 +443,7 @@ func (s *seeker) dialed(e event) {
 	e.link.hello()
 }
 
-// welcome takes a node's word on who leads.
+// welcome handles a node's report of who the leader is.
 func (s *seeker) welcome(l *link, w *Welcome) {
 	c := s.c
 	c.mu.Lock()
@@ -470,11 +475,11 @@ func (s *seeker) welcome(l *link, w *Welcome) {
 	now := Now()
 	present := c.link == l && w.Leader == w.Node
 	if present {
-		if s.active && !s.present { // the others may have to be dialled first
+		if s.active && !s.present { // leave time to dial the other nodes
 			s.roundAt = max(s.roundAt, now+l.patience/2)
 		}
 		s.present = true
-		// Slow, not gone.
+		// The leader is slow but alive, so wait longer next time.
 		l.heardAt = now
 		l.patience = min(2*l.patience, int64(patienceMax))
 	}
@@ -490,7 +495,7 @@ func (s *seeker) welcome(l *link, w *Welcome) {
 	}
 }
 
-// end ends the search: l is the connection from now on.
+// end ends the search, makes l the current connection and closes all others.
 func (s *seeker) end(l *link) {
 	c := s.c
 	s.setActive(false)
@@ -502,14 +507,15 @@ func (s *seeker) end(l *link) {
 	clear(s.probes)
 	for other := range c.links {
 		if other != l {
-			other.close() // only starts the end: its report needs mu
+			other.close() // safe under mu, because close does not wait for Closed
 		}
 	}
 	c.mu.Unlock()
 }
 
-// noteDenied gives up opening when every configured address says that it is of another cluster or version, or does not take the certificate: trying
-// again would not help. Only Dial listens: once a session was open the client keeps trying.
+// noteDenied records a permanent rejection by addr (wrong cluster, version or certificate). When all configured
+// addresses have rejected the client, it makes Dial fail, because retrying would not help. After Dial has returned, the
+// client keeps retrying.
 func (s *seeker) noteDenied(addr string, err error) {
 	if denial(err) == nil {
 		return

@@ -4,16 +4,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Request ids: blocks count from 1; requests that open a session and queries have a bit of their own.
+// Request IDs of blocks count up from 1. Session-open requests and queries are marked by these bits.
 const (
 	openBit  = 1 << 63
 	queryBit = 1 << 62
 
-	// closeID is the request that closes a session; its reply is of no interest.
+	// closeID is the ID of the request that closes a session. Its reply is ignored.
 	closeID = queryBit - 1
 )
 
-// sendControlBlock sends a block without commands: it opens or closes a session. false: not sent. mu is held.
+// sendControlBlock sends a block without commands, which opens or closes a session. It reports whether the connection
+// accepted the frame. mu must be held.
 func (c *Client) sendControlBlock(l *link, request uint64, session wire.SessionID, nonce wire.Seq) bool {
 	f := wire.NewPropose(wire.BlockHeaderSize)
 	f.SetBytes(wire.AppendBlockHeader(f.Bytes(), session, nonce, 0, 0, 0))
@@ -21,7 +22,7 @@ func (c *Client) sendControlBlock(l *link, request uint64, session wire.SessionI
 	return l.conn.Send(f)
 }
 
-// openSession asks for a session unless there is one. mu is held.
+// openSession requests a session if the client needs one. mu must be held.
 func (c *Client) openSession(now int64) {
 	if c.session != 0 || c.reader || c.over() != nil {
 		return
@@ -35,8 +36,8 @@ func (c *Client) openSession(now int64) {
 	}
 }
 
-// sendOpen sends the request that opens the session. Sent twice it may open two, of which one is closed again.
-// mu is held.
+// sendOpen sends the request that opens the session. A resend may open a second session, which openReply then closes.
+// mu must be held.
 func (c *Client) sendOpen(now int64) {
 	c.openSent = 0
 	if !c.sendControlBlock(c.link, c.openID, 0, wire.Seq(now)) {
@@ -47,11 +48,11 @@ func (c *Client) sendOpen(now int64) {
 	c.arm(now + c.link.patience)
 }
 
-// openReply takes the reply to a request that opens a session. mu is held.
+// openReply handles the reply to a session-open request. mu must be held.
 func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 	if r.Status == wire.StatusOK && r.Session != 0 {
 		if r.Request != c.openID {
-			c.sendControlBlock(l, closeID, r.Session, 0) // opened twice: this one is not used
+			c.sendControlBlock(l, closeID, r.Session, 0) // close the duplicate session
 			return
 		}
 		c.session, c.nextSeq, c.openID, c.openSent = r.Session, 1, 0, 0
@@ -67,7 +68,7 @@ func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 	c.openSent = 0
 	switch r.Status {
 	case wire.StatusForbidden:
-		c.reader, c.openID = true, 0 // its certificate lets it read, for which it needs no session
+		c.reader, c.openID = true, 0 // a read-only client needs no session
 		c.ready()
 	case wire.StatusNotLeader:
 		c.detach(l, r.Leader)
@@ -84,7 +85,7 @@ func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 	}
 }
 
-// ready ends the wait of Dial. mu is held.
+// ready lets Dial return. mu must be held.
 func (c *Client) ready() {
 	select {
 	case <-c.opened:
@@ -93,11 +94,11 @@ func (c *Client) ready() {
 	}
 }
 
-// sessionGone takes the news that the session of b does not exist any more. mu is held.
+// sessionGone handles a reply saying that the session of b no longer exists. mu must be held.
 //
-// b's last attempt was not executed. If an earlier one may have been, nobody can tell any more, and executing b under
-// a new session could do it twice: its outcome is unknown. If none was, b moves to the new session as if it had never
-// been sent. Blocks still under way in the old session get the same news one by one.
+// The latest attempt to send b was not executed. If an earlier attempt may have been, the outcome is unknown, because
+// resending b in a new session could execute it twice. Otherwise b moves to the new session as if it had never been
+// sent. The other in-flight blocks of the old session each get their own such reply.
 func (c *Client) sessionGone(l *link, b *block, r *wire.Reply, now int64) {
 	if c.session == b.session {
 		c.session = 0

@@ -11,26 +11,28 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// connection is what a link needs of a *transport.ClientConn.
+// connection is the subset of *transport.ClientConn that a link uses.
 type connection interface {
 	Send(f *wire.Buffer) bool
 	Close() error
 	Done() <-chan struct{}
 }
 
-// Connections lets the clients of different groups share connections (Config.Connections). The zero value is ready for use.
+// Connections lets the clients of different groups share connections; see Config.Connections. The zero value is ready
+// to use.
 type Connections struct {
 	mu    sync.Mutex
-	wires map[string][]*sharedConn // by address
+	wires map[string][]*sharedConn // keyed by address
 
-	seeking atomic.Int64 // clients that look for their leaders
+	seeking atomic.Int64 // number of clients that are searching for their leader
 }
 
-// seekShare is what each client that looks for its leader adds to the pause between two rounds of all others. Together they ask a node a thousand
-// times a second. Otherwise the clients of thousands of groups would keep the nodes from electing the leaders that they ask for.
+// searchPausePerClient is how much each searching client adds to the pause between search rounds. It limits all clients
+// together to a thousand requests per second and node. Otherwise the clients of thousands of groups would keep the
+// nodes too busy to elect leaders.
 const seekShare = time.Millisecond
 
-// seekPause is the pause between two rounds that the present searches call for. c may be nil.
+// searchPause returns the minimum pause between search rounds, given the number of running searches. c may be nil.
 func (c *Connections) seekPause() time.Duration {
 	if c == nil {
 		return 0
@@ -38,20 +40,22 @@ func (c *Connections) seekPause() time.Duration {
 	return time.Duration(c.seeking.Load()) * seekShare
 }
 
-// sharedGroupsMax bounds the groups on a connection: a node lets 8192 answers wait for one, and each client has up to 128 blocks under way.
+// sharedGroupsMax is the maximum number of groups per connection. A node queues up to 8192 replies per connection, and
+// each client has up to 128 blocks in flight.
 const sharedGroupsMax = 64
 
-// sharedConn is one connection, with a branch for each client that uses it.
+// sharedConn is a connection shared by several clients. Each client uses it through a branch.
 type sharedConn struct {
 	of    *Connections
 	addr  string
-	ready chan struct{} // closed when it was dialled; conn and err are valid then
+	ready chan struct{} // closed when the dial has finished and conn and err are set
 	conn  *transport.ClientConn
 	err   error
 
-	// Under Connections.mu. A group that has left does not come back: it might get the answers to what it asked before.
+	// groups lists every group that has used this connection. A group may not rejoin, because it could receive the
+	// replies to its earlier requests. groups and joined are guarded by Connections.mu.
 	groups []wire.GroupID
-	joined int // of them, those that have not left
+	joined int // number of groups that have not left yet
 
 	mu       sync.Mutex
 	branches map[wire.GroupID]*branch
@@ -59,14 +63,14 @@ type sharedConn struct {
 	why      error
 }
 
-// dial makes a client's connection, of its own or on one that others of its Connections use.
+// dial returns a connection to addr. It is a branch of a shared connection if c.Connections is set.
 func (c *Config) dial(ctx context.Context, addr string, serve func(connection) transport.ClientHandler) (connection, error) {
 	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: c.DialTimeout, TLS: c.TLS, Dialer: c.dialer}
 	if c.Connections == nil {
 		return transport.DialClient(ctx, addr, cc, func(conn *transport.ClientConn) transport.ClientHandler { return serve(conn) })
 	}
 	s, first := c.Connections.join(addr, c.Group)
-	if first { // others may wait for it by now, whatever becomes of this client
+	if first { // other clients may wait for this dial, so ctx must not cancel it
 		go s.dial(context.WithoutCancel(ctx), cc)
 	}
 	select {
@@ -85,7 +89,7 @@ func (c *Config) dial(ctx context.Context, addr string, serve func(connection) t
 	return s.branch(c.Group, serve), nil
 }
 
-// join gives a connection to addr that the group has not used, and reports whether the caller has to dial it.
+// join returns a connection to addr that group g has not used before, and reports whether the caller must dial it.
 func (c *Connections) join(addr string, g wire.GroupID) (s *sharedConn, first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +108,7 @@ func (c *Connections) join(addr string, g wire.GroupID) (s *sharedConn, first bo
 	return s, true
 }
 
-// forget has nobody join the connection any more. Connections.mu is held.
+// forget prevents further groups from joining the connection. Connections.mu must be held.
 func (s *sharedConn) forget() {
 	all := s.of.wires[s.addr]
 	if i := slices.Index(all, s); i >= 0 {
@@ -112,7 +116,8 @@ func (s *sharedConn) forget() {
 	}
 }
 
-// leave takes a group off, when the connection was dialled. The last one ends it.
+// leave removes one group from the connection, and closes the connection if that was the last group. It must be called
+// after the dial has finished.
 func (s *sharedConn) leave() (last bool) {
 	s.of.mu.Lock()
 	defer s.of.mu.Unlock()
@@ -120,7 +125,7 @@ func (s *sharedConn) leave() (last bool) {
 		return false
 	}
 	s.forget()
-	_ = s.conn.Close() // always nil
+	_ = s.conn.Close() // Close never fails
 	return true
 }
 
@@ -134,7 +139,8 @@ func (s *sharedConn) dial(ctx context.Context, cc transport.ClientConfig) {
 	close(s.ready)
 }
 
-// branch makes the group's branch. If the connection has ended meanwhile, the handler is told as of one of its own.
+// branch creates the branch for group g. If the connection has already ended, the handler's Closed method is called
+// asynchronously.
 func (s *sharedConn) branch(g wire.GroupID, serve func(connection) transport.ClientHandler) *branch {
 	b := &branch{on: s, group: g, done: make(chan struct{})}
 	b.handler = serve(b)
@@ -148,7 +154,8 @@ func (s *sharedConn) branch(g wire.GroupID, serve func(connection) transport.Cli
 	return b
 }
 
-// Frame implements transport.ClientHandler. It passes the frame on to the client that it is for, if that is still there.
+// Frame implements transport.ClientHandler. It passes the frame to the client of the frame's group, or drops it if that
+// client has left.
 func (s *sharedConn) Frame(f *wire.Buffer) {
 	h, err := wire.ParseHeader(f.Bytes())
 	if err != nil {
@@ -177,7 +184,7 @@ func (s *sharedConn) Closed(err error) {
 	}
 }
 
-// branch is a connection as one of the clients sees it that share it.
+// branch is one client's view of a shared connection.
 type branch struct {
 	on    *sharedConn
 	group wire.GroupID
@@ -194,7 +201,8 @@ func (b *branch) Send(f *wire.Buffer) bool { return b.on.conn.Send(f) }
 // Done implements connection.
 func (b *branch) Done() <-chan struct{} { return b.done }
 
-// Close implements connection. Like that of a connection it only begins the end: the caller may hold a lock that the handler needs.
+// Close implements connection. Like ClientConn.Close it does not wait, because the caller may hold a lock that the
+// handler needs.
 func (b *branch) Close() error {
 	s := b.on
 	s.mu.Lock()
@@ -209,7 +217,7 @@ func (b *branch) Close() error {
 	return nil
 }
 
-// frame gives the handler a frame; false: it has been told that the connection is closed.
+// frame passes f to the handler. It returns false, without doing so, if the branch has ended.
 func (b *branch) frame(f *wire.Buffer) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -220,8 +228,9 @@ func (b *branch) frame(f *wire.Buffer) bool {
 	return true
 }
 
-// end tells the handler. Whoever takes the branch out of the connection's calls it. closed: its client has closed it, and if it was the last one,
-// what waits is written first.
+// end notifies the handler that the branch has ended. It is called once, by the code that removes the branch from
+// sharedConn.branches. closed is true if the client closed the branch; if that was the last branch, end also waits
+// until the connection has flushed and closed.
 func (b *branch) end(err error, closed bool) {
 	b.mu.Lock()
 	b.over = true

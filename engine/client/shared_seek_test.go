@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// What can go wrong: the clients of many groups ask so often who leads that the nodes have no time to elect anybody. In virtual time, the
-// questions are counted.
+// TestSharedSearchesArePaced checks that many clients that share connections send about a thousand Hello requests per
+// second in total. Without pacing they would keep the nodes too busy to elect a leader. The test runs in virtual time.
 func TestSharedSearchesArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(virtual())

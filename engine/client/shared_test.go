@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// clientsAt counts the clients' connections at each node.
+// clientsAt returns the number of client connections at each node.
 func (c *cluster) clientsAt() (all []int) {
 	for _, n := range c.Nodes {
 		for _, m := range n.Measurements() {
@@ -24,7 +24,8 @@ func (c *cluster) clientsAt() (all []int) {
 	return all
 }
 
-// What can go wrong: clients that share connections get each other's answers, or none after one of them or a node has gone. Or they don't share.
+// TestClientsOfGroupsShareConnections checks that the clients of different groups share connections, that each gets its
+// own replies, and that they keep working after another client closes or a node stops.
 func TestClientsOfGroupsShareConnections(t *testing.T) {
 	testcluster.Long(t)
 	const groups = 8
@@ -60,7 +61,7 @@ func TestClientsOfGroupsShareConnections(t *testing.T) {
 	}
 	count(1)
 	for _, n := range c.clientsAt() {
-		if n > 3 { // one, and those of searches that have just ended
+		if n > 3 { // one shared connection, plus leftovers from recent searches
 			t.Errorf("%d connections of %d clients at a node", n, groups)
 		}
 	}

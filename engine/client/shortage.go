@@ -6,19 +6,20 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What Welcome.Short says.
+// The values of Welcome.Short.
 const (
 	shortOfRoom  = "room"
 	shortOfFiles = "files"
 )
 
-// shortages is what nodes are short of that vote for nothing because of it, as they have said during the present search for a leader.
+// shortages records the nodes that reported, during the current leader search, that a resource shortage keeps them from
+// voting.
 type shortages struct {
 	by      map[wire.NodeID]string
 	members int
 }
 
-// note takes a node's word.
+// note records or clears the shortage that a node reports in its Welcome.
 func (s *shortages) note(w *Welcome) {
 	if s.by == nil {
 		s.by = make(map[wire.NodeID]string)
@@ -32,7 +33,8 @@ func (s *shortages) note(w *Welcome) {
 	}
 }
 
-// cause is why there is no leader, if it is that: the nodes without a shortage are no majority. nil: it is not, or not known to be.
+// cause returns ErrDiskFull or ErrTooManyFiles if the known shortages leave no majority that can vote. Otherwise it
+// returns nil.
 func (s *shortages) cause() error {
 	if len(s.by) == 0 || 2*(s.members-len(s.by)) > s.members {
 		return nil
@@ -45,7 +47,7 @@ func (s *shortages) cause() error {
 	return ErrTooManyFiles
 }
 
-// refusal is what a node says of it that turns something away.
+// refusal returns the error for a refused request, including the resource shortage if the reply names one.
 func refusal(r *wire.Reply) error {
 	if r.Status == wire.StatusDiskFull && r.Index == wire.MissingFiles {
 		return ErrTooManyFiles
@@ -56,8 +58,8 @@ func refusal(r *wire.Reply) error {
 	return statusError(r.Status)
 }
 
-// lateSent is the error of what may have been executed, and has no answer because of a shortage, if there is one. That is for people
-// only: errors.Is(err, ErrDiskFull) would say that it was not executed.
+// lateSent returns the timeout error for a command that may have been executed. The error mentions the shortage, if
+// any, in its text but does not wrap it, because matching ErrDiskFull would imply that the command was not executed.
 func lateSent(shortage error) error {
 	switch shortage {
 	case nil:
@@ -70,7 +72,8 @@ func lateSent(shortage error) error {
 	return fmt.Errorf("%w: %v", errLateSent, shortage)
 }
 
-// late is the error of what was not executed in time because of a shortage; nil: there was none, and otherwise holds.
+// late returns the timeout error for a request that was not executed because of shortage. If shortage is nil, it
+// returns otherwise.
 func late(shortage, otherwise error) error {
 	switch shortage {
 	case nil:
@@ -80,5 +83,5 @@ func late(shortage, otherwise error) error {
 	case ErrDiskFull:
 		return errLateFull
 	}
-	return fmt.Errorf("%w: %w", errLateRefused, shortage) // the log is full, and it says why
+	return fmt.Errorf("%w: %w", errLateRefused, shortage) // ErrLogFull, with the node's explanation
 }

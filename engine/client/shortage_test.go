@@ -11,14 +11,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the disks of a cluster are full, so that nobody can lead, and its clients are told that there is no leader:
-// whoever reads that looks at the network. A single node without room is not the reason, as the others could elect a leader.
+// TestShortageExplainsMissingLeader checks that clients report full disks, or too many open files, when that is why no
+// leader can be elected. A bare "no leader" would point the operator at the network. A shortage on a minority must not
+// be blamed, because the other nodes could elect a leader.
 func TestNobodyLeadsForWantOfRoom(t *testing.T) {
 	testcluster.Long(t)
 	for _, x := range []struct {
 		name  string
 		short map[wire.NodeID]string
-		want  error // nil: no shortage is named
+		want  error // nil if the error must not name a shortage
 	}{
 		{"all are full", map[wire.NodeID]string{1: "room", 2: "room", 3: "room"}, ErrDiskFull},
 		{"a majority is full", map[wire.NodeID]string{1: "room", 3: "room"}, ErrDiskFull},
@@ -58,13 +59,13 @@ func TestNobodyLeadsForWantOfRoom(t *testing.T) {
 	}
 }
 
-// What can go wrong: the leader has room, and the others, without whom nothing is chosen, have none. Its clients wait for it in vain, and
-// must read why. Whether the command was executed stays unknown.
+// TestOnlyLeaderHasDiskSpace covers a leader that cannot commit because its followers' disks are full. The error text
+// must give that reason, and the command's outcome must remain unknown.
 func TestLeaderAloneHasRoom(t *testing.T) {
 	testcluster.Long(t)
 	f := newFakeCluster(t, 3)
 	cfg := testConfig(f)
-	cfg.Timeout = 3 * time.Second // the others are asked only when the leader has been silent for a while
+	cfg.Timeout = 3 * time.Second // the client asks the followers only after the attempt timeout
 	c := dial(t, cfg)
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return swallow })
 	f.mu.Lock()

@@ -9,56 +9,58 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Result is the outcome of one command or query. It and what it points to die when the callback returns.
+// Result is the outcome of one command or query. It and the memory it points to are valid only until the callback
+// returns.
 type Result struct {
-	Err     error          // nil: done
+	Err     error          // nil on success
 	Reply   []byte         // the state machine's result or answer
-	Slot    wire.Slot      // where the command was chosen; of a query: every slot up to here was applied
-	Index   uint32         // its block's index in that slot's batch
-	Epoch   wire.Ballot    // of the leadership that answered; see wire.Reply
-	Session wire.SessionID // with Seq also after an error, if the command was ever sent
+	Slot    wire.Slot      // the command's slot; for a query, the last slot applied
+	Index   uint32         // index of the command's block in that slot's batch
+	Epoch   wire.Ballot    // ballot of the leader that answered; see wire.Reply
+	Session wire.SessionID // Session and Seq are set even after an error, if the command was sent
 	Seq     wire.Seq
 }
 
-// Done receives the outcome of a command or query: exactly once, on a goroutine of the client. It must not block and
-// must not call Close.
+// Done receives the outcome of a command or query. It is called exactly once, on one of the client's goroutines. It
+// must not block and must not call Close.
 type Done interface {
 	Done(r *Result)
 }
 
-// DoneFunc makes a Done of a function.
+// DoneFunc adapts a function to the Done interface.
 type DoneFunc func(r *Result)
 
 // Done calls f.
 func (f DoneFunc) Done(r *Result) { f(r) }
 
-// BlockResult is the outcome of a block. It and what it points to die when the callback returns.
+// BlockResult is the outcome of a block. It and the memory it points to are valid only until the callback returns.
 type BlockResult struct {
-	Err       error            // nil: done
-	Slot      wire.Slot        // where the block was chosen
-	Index     uint32           // its index in that slot's batch: (Slot, Index) orders all blocks of a group
-	Epoch     wire.Ballot      // of the leadership that answered; see wire.Reply
-	Session   wire.SessionID   // with First also after an error, if the block was ever sent
+	Err       error            // nil on success
+	Slot      wire.Slot        // the slot in which the block was chosen
+	Index     uint32           // index in that slot's batch; (Slot, Index) orders a group's blocks
+	Epoch     wire.Ballot      // ballot of the leader that answered; see wire.Reply
+	Session   wire.SessionID   // Session and First are set even after an error, if the block was sent
 	First     wire.Seq         // sequence number of the first command
-	Count     int              // commands
-	Results   wire.CommandIter // the state machine's results, in order; only without an error
-	SentNanos int64            // when it was first sent, by Now; 0: never
-	DoneNanos int64            // when its outcome was known here
+	Count     int              // number of commands
+	Results   wire.CommandIter // the state machine's results, in order; empty if Err is set
+	SentNanos int64            // when the block was first sent (see Now), or 0 if it never was
+	DoneNanos int64            // when the client learned the outcome
 }
 
-// BlockDone receives the outcome of a block, as Done does of a command.
+// BlockDone receives the outcome of a block. The rules for Done apply to it too.
 type BlockDone interface {
 	BlockDone(r *BlockResult)
 }
 
-// BlockDoneFunc makes a BlockDone of a function.
+// BlockDoneFunc adapts a function to the BlockDone interface.
 type BlockDoneFunc func(r *BlockResult)
 
 // BlockDone calls f.
 func (f BlockDoneFunc) BlockDone(r *BlockResult) { f(r) }
 
-// Go proposes cmd and returns at once; done is called later, unless there is an error. cmd is the caller's again.
-// Errors: ErrBusy, ErrClosed, ErrTooLarge. Nothing is allocated once the client has had its most under way.
+// Go proposes cmd and returns immediately. Unless it returns an error, done is called later. The caller may reuse cmd
+// as soon as Go returns. The possible errors are ErrBusy, ErrClosed and ErrTooLarge. Go does not allocate once the
+// client has reached its peak concurrency.
 func (c *Client) Go(cmd []byte, done Done) error {
 	if len(cmd) > wire.CommandBytesMax {
 		return errBlockTooLarge
@@ -68,7 +70,7 @@ func (c *Client) Go(cmd []byte, done Done) error {
 	return c.enqueue(cmd, done)
 }
 
-// enqueue appends a command to the open block. mu is held.
+// enqueue appends a command to the open block. mu must be held.
 func (c *Client) enqueue(cmd []byte, done Done) error {
 	if err := c.overOrReader(); err != nil {
 		return err
@@ -95,8 +97,8 @@ func (c *Client) enqueue(cmd []byte, done Done) error {
 	return nil
 }
 
-// Submit proposes a block and returns at once; done is called later, unless there is an error, and then the block is
-// still the caller's. Errors: ErrBusy, ErrClosed, ErrInvalid (no commands).
+// Submit proposes a block and returns immediately. done is called later. If Submit returns an error, done is not called
+// and the caller still owns the block. The possible errors are ErrBusy, ErrClosed and, for an empty block, ErrInvalid.
 func (c *Client) Submit(u *Block, done BlockDone) error {
 	b := u.block()
 	if b.count == 0 {
@@ -119,8 +121,9 @@ func (c *Client) Submit(u *Block, done BlockDone) error {
 	return nil
 }
 
-// Do sends cmd and waits for its result, which the caller owns. If ctx ends first, the error is ErrUnknown and that of ctx, because the
-// command may still be executed. If the client had not accepted the command yet, it is that of ctx alone.
+// Do proposes cmd and waits for its result, which the caller then owns. If ctx ends first, the error wraps both
+// ErrUnknown and ctx.Err(), because the command may still be executed. If ctx ends while Do is still waiting for space
+// in the queue, the error is just ctx.Err().
 func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	if len(cmd) > wire.CommandBytesMax {
 		return nil, errBlockTooLarge
@@ -152,7 +155,7 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	}
 }
 
-// waiter is a blocking call under way.
+// waiter passes a result to a blocked call of Do or Query.
 type waiter struct {
 	state atomic.Uint32
 	done  chan struct{} // capacity 1
@@ -164,7 +167,7 @@ type waiter struct {
 const (
 	waiting uint32 = iota
 	answered
-	abandoned // nobody waits any more
+	abandoned // the caller's context has ended
 )
 
 var waiters = sync.Pool{New: func() any { return &waiter{done: make(chan struct{}, 1)} }}
@@ -178,7 +181,7 @@ func (w *waiter) Done(r *Result) {
 		w.done <- struct{}{}
 		return
 	}
-	w.recycle() // abandoned
+	w.recycle() // the caller has stopped waiting
 }
 
 func (w *waiter) recycle() {
@@ -187,7 +190,8 @@ func (w *waiter) recycle() {
 	waiters.Put(w)
 }
 
-// wait waits for the outcome. command: an end before it leaves the outcome unknown.
+// wait waits for the outcome or for the end of ctx. If ctx ends first and command is true, the error also wraps
+// ErrUnknown.
 func (w *waiter) wait(ctx context.Context, command bool) ([]byte, error) {
 	select {
 	case <-w.done:

@@ -10,34 +10,36 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Delivery is messages of one slot, in order: all of them, or a part of a large slot, the rest of which follows.
+// Delivery holds the messages of one slot, in order. A large slot is split over several consecutive deliveries.
 type Delivery struct {
 	Slot     wire.Slot `json:"slot"`
 	Messages []Message `json:"messages"`
 }
 
-// Message is one command of the log as it was executed. Session and Seq are 0 if it was proposed outside of a session.
+// Message is one executed command of the log. Session and Seq are 0 if the command was proposed outside a session.
 type Message struct {
 	Session wire.SessionID `json:"session"`
 	Seq     wire.Seq       `json:"seq"`
 	Command []byte         `json:"command"`
 }
 
-// TrimmedError ends a subscription whose next slot the node does not hold any more: it is only in a snapshot.
+// TrimmedError ends a subscription when the next slot has been removed from the node's log and is covered only by a
+// snapshot.
 type TrimmedError struct {
 	Asked, Oldest wire.Slot
-	Text          string // what the node says
+	Text          string // the node's explanation
 }
 
 func (e *TrimmedError) Error() string { return "client: " + e.Text }
 
-// Subscribe delivers the group's messages in the log's order, from slot from on (0 and 1: the first), as this node applies them, leader or
-// not. Every node delivers the same. It asks for more when the loop over it comes round: nothing is queued for a slow
-// subscriber, and one that falls behind what the node holds gets a *TrimmedError. To go on after a restart, here or at another node,
-// subscribe from the last slot that was delivered whole + 1.
+// Subscribe yields the group's messages in log order as this node applies them, starting at slot from (0 means 1). The
+// node need not be the leader, and every node yields the same sequence. Subscribe fetches more messages only when the
+// loop is ready for them, so nothing is queued for a slow subscriber. A subscriber that falls behind the start of the
+// node's log gets a *TrimmedError. To resume after a restart, on any node, subscribe from the slot after the last one
+// that was delivered completely.
 //
-// It ends with an error: ctx's, *TrimmedError, ErrRemoved, after which another node goes on, or that of the connection. Breaking off the loop ends it too. A Node can have one
-// subscription at a time.
+// The sequence ends when the caller breaks out of the loop, or with an error: ctx.Err(), a *TrimmedError, ErrRemoved
+// (continue on another node) or a connection error. A Node supports one subscription at a time.
 func (n *Node) Subscribe(ctx context.Context, from wire.Slot) iter.Seq2[*Delivery, error] {
 	return func(yield func(*Delivery, error) bool) {
 		var page struct {
@@ -71,7 +73,7 @@ func (n *Node) Subscribe(ctx context.Context, from wire.Slot) iter.Seq2[*Deliver
 	}
 }
 
-// notHeld recognises the refusal of slots that are gone, or will never come.
+// notHeld converts the node's refusal to a *TrimmedError or ErrRemoved where one applies. Otherwise it returns err.
 func (n *Node) notHeld(err error, text []byte, asked wire.Slot) error {
 	var refusal struct {
 		Error   string    `json:"error"`
