@@ -8,31 +8,32 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// A command waits for memory twice: for its key's entry, and then for the record. So commands pass through three steps, and the memory
-// for the next step arrives while other commands are executed:
+// A command causes two cache misses, one for its key's index entry and one for its record. To hide them, commands pass
+// through a three-stage pipeline, in which the memory for a command's next stage loads while other commands execute:
 //
-//	hash, ask for the entry  ->  ask for the record  ->  execute
+//	hash, prefetch the entry  ->  prefetch the record  ->  execute
 //
-// Asking changes nothing. If a command in between makes or moves the record, only the guess is lost.
+// Prefetching has no effect on the state. If an earlier command creates or moves the record in the meantime, the
+// prefetch is merely wasted.
 const (
-	aheadStep = 12 // commands between two steps
-	aheadMax  = 32 // room for the commands of all steps
+	aheadStep = 12 // number of commands between two stages
+	aheadMax  = 32 // capacity for the commands in all stages
 )
 
-// prepared is a command on its way through the steps.
+// prepared is a command in the prefetch pipeline.
 type prepared struct {
 	cmd   []byte
 	key   []byte // empty if the command has none
-	hash  uint32 // of key
-	grown uint32 // index.grown when guess was made
-	guess *entry // the first entry with this hash, or a free one
+	hash  uint32 // hash of key
+	grown uint32 // value of index.grown when guess was set
+	guess *entry // the first entry that has this hash or is free
 }
 
-// applyBlock takes the commands of a block through the steps.
+// applyBlock runs the commands of a block through the pipeline.
 func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
 	var ring [aheadMax]prepared
 	cmds, n, viewed := blk.Commands(), uint(blk.Count()), m.records.viewed()
-	for i := range n + 2*aheadStep { // i is unsigned: before its first command, a step's number is above n
+	for i := range n + 2*aheadStep { // i is unsigned, so a stage that has not started gets an index above n
 		if i < n {
 			c := &ring[i%aheadMax]
 			c.cmd, _ = cmds.Next()
@@ -44,7 +45,7 @@ func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
 			c := &ring[at%aheadMax]
 			c.guess, c.grown = m.index.first(c.hash), m.index.grown
 			m.fetchRecord(c.guess, viewed)
-			if c.guess.at == 0 { // a new key takes room in its part
+			if c.guess.at == 0 { // inserting a new key will update the part
 				prefetch(m.index.door(c.hash).part)
 			}
 		}
@@ -54,7 +55,8 @@ func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
 	}
 }
 
-// fetchRecord asks for the record of an entry. moves: a write would move the record, and so needs its row too.
+// fetchRecord prefetches the record of an entry. If moves is true, a write would move the record, so its row is
+// prefetched too.
 func (m *KV) fetchRecord(e *entry, moves bool) {
 	if e.at == 0 {
 		return
@@ -65,7 +67,7 @@ func (m *KV) fetchRecord(e *entry, moves bool) {
 	}
 }
 
-// execute is the last step. The result is valid until the next call.
+// execute is the pipeline's last stage. The result is valid until the next call.
 func (m *KV) execute(s wire.Slot, c *prepared) []byte {
 	e := c.guess
 	if c.grown != m.index.grown || e.at == 0 || string(m.records.record(e.at).key()) != string(c.key) {
@@ -101,5 +103,5 @@ func (m *KV) Foresee(reqs [][]byte) {
 	}
 }
 
-// prefetch asks the processor for the cache line at p. Unlike a load, it does not hold up the instructions behind it.
+// prefetch asks the CPU to load the cache line at p. Unlike a normal load, it does not stall later instructions.
 func prefetch[T any](p *T) { prefetchLine(unsafe.Pointer(p)) }

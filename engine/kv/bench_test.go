@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// overwrites is a run of n puts to keys 0..keys-1 with values of size bytes.
+// overwrites returns a batch of n puts to random keys in [0, keys), with values of size bytes.
 func overwrites(t testing.TB, seed uint64, n, keys, size int) wire.Batch {
 	rng := rand.New(rand.NewPCG(1, seed))
 	cmds := make([][]byte, n)
@@ -23,7 +23,7 @@ func overwrites(t testing.TB, seed uint64, n, keys, size int) wire.Batch {
 	return batch(t, block(1, 1, cmds...))
 }
 
-// What can go wrong: the hot path allocates per command or per block, and the garbage collector takes the processor.
+// TestApplyDoesNotAllocate checks that overwriting existing keys allocates nothing, so that Apply creates no garbage.
 func TestApplyDoesNotAllocate(t *testing.T) {
 	for name, m := range map[string]engine.StateMachine{"kv": New(), "null": NewNull()} {
 		b := overwrites(t, 2, 1000, 100, 16)
@@ -41,7 +41,7 @@ func TestApplyDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// What can go wrong: after a view is released, every overwrite goes on copying.
+// TestReleaseMakesWritesCheapAgain checks that overwrites stop copying records once all snapshots are released.
 func TestReleaseMakesWritesCheapAgain(t *testing.T) {
 	m := New()
 	b := overwrites(t, 2, 1000, 100, 16)
@@ -59,7 +59,7 @@ func TestReleaseMakesWritesCheapAgain(t *testing.T) {
 	}
 }
 
-// What can go wrong: Snapshot stops Apply for a time that grows with the state.
+// TestSnapshotIsCheap checks that Snapshot of a large state returns quickly, because it blocks Apply.
 func TestSnapshotIsCheap(t *testing.T) {
 	m := filled(t, 1<<18)
 	best := time.Hour
@@ -77,8 +77,8 @@ func TestSnapshotIsCheap(t *testing.T) {
 	}
 }
 
-// What can go wrong: something grows all at once with the number of keys, and Apply stands still meanwhile. What is copied has to
-// be allocated first, and unlike time that doesn't depend on the machine.
+// TestStateGrowsInSteps checks that no data structure is resized all at once, which would stall Apply. It measures
+// allocated bytes instead of time, so that the result does not depend on the machine.
 func TestStateGrowsInSteps(t *testing.T) {
 	const limit = 2 << 20
 	m := New()
@@ -96,7 +96,8 @@ func TestStateGrowsInSteps(t *testing.T) {
 	}
 }
 
-// What can go wrong: memory that a view held is lost when the view is released, or that of records which changed their size.
+// TestMemoryIsUsedAgain checks that record memory is reused after a snapshot is released and after a record changes
+// size.
 func TestMemoryIsUsedAgain(t *testing.T) {
 	const keys = 1 << 8
 	m := filled(t, keys)
@@ -111,7 +112,7 @@ func TestMemoryIsUsedAgain(t *testing.T) {
 		}
 		v.Release()
 	}
-	// Of each size there are at most as many records as keys, and as many that the view held.
+	// Each size class holds at most one live record per key, plus one per key for the snapshot.
 	small := 0
 	for _, c := range m.records.chunks {
 		small += len(c)
@@ -121,7 +122,7 @@ func TestMemoryIsUsedAgain(t *testing.T) {
 	}
 }
 
-// puts writes the keys from..to-1 once.
+// puts returns a batch that writes each key in [from, to) once.
 func puts(t testing.TB, from, to int) wire.Batch {
 	cmds := make([][]byte, to-from)
 	for i := range cmds {
@@ -141,8 +142,8 @@ func filled(t testing.TB, keys int) *KV {
 	return m
 }
 
-// BenchmarkFill writes every key once: what a young store does. The longest Apply, of 1024 commands, shows whether something
-// grows all at once.
+// BenchmarkFill writes every key once, as in a new store. It also reports the slowest Apply of 1024 commands, which
+// reveals any resize that happens all at once.
 func BenchmarkFill(b *testing.B) {
 	for _, keys := range []int{100_000, 1_000_000, 10_000_000} {
 		b.Run(fmt.Sprintf("keys=%d", keys), func(b *testing.B) {
@@ -170,7 +171,7 @@ func BenchmarkApply(b *testing.B) {
 	for name, m := range map[string]engine.StateMachine{"kv": New(), "null": NewNull()} {
 		for _, keys := range []int{1000, 100_000} {
 			b.Run(fmt.Sprintf("%s/keys=%d", name, keys), func(b *testing.B) {
-				// Enough runs that they, and the keys, are not in the caches when their turn comes again.
+				// Use enough batches that the batches and their keys have left the CPU caches before they are reused.
 				runs := make([]wire.Batch, 100)
 				for i := range runs {
 					runs[i] = overwrites(b, uint64(i), 1024, keys, 16)
@@ -190,8 +191,8 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkApplyUnderView is the worst case of copy-on-write: a view is taken anew before each run, so that nearly
-// every write copies its page.
+// BenchmarkApplyUnderView measures the worst case of copy-on-write. It takes a new snapshot before each batch, so
+// nearly every write copies a page.
 func BenchmarkApplyUnderView(b *testing.B) {
 	m := filled(b, 1<<17)
 	run := overwrites(b, 2, 1024, 1<<17, 16)

@@ -8,13 +8,13 @@ import (
 
 var le = binary.LittleEndian
 
-// KeyBytesMax bounds a key. A command's size bounds the value.
+// KeyBytesMax is the maximum length of a key. Values are limited only by the maximum size of a command.
 const KeyBytesMax = 4096
 
-// Op is what a command does.
+// Op identifies the operation of a command.
 type Op uint8
 
-// Operations. Logs hold these numbers, so they never change.
+// The operations. These numbers are stored in logs, so they must never change.
 const (
 	OpGet Op = 1 + iota
 	OpPut
@@ -24,17 +24,17 @@ const (
 	OpMulti
 )
 
-// Status is the outcome of a command of KV: the first byte of its result.
+// Status is the outcome of a KV command. It is the first byte of the result.
 type Status uint8
 
 const (
 	StatusOK        Status = iota
-	StatusNotFound         // get, delete: there is no value
-	StatusMismatch         // cas: the present value is another
-	StatusBadValue         // incr: the value is not of 8 bytes
-	StatusMalformed        // not a command
-	StatusTooLarge         // the results of this block exceed what a reply can carry: this value is left out; multi: not executed
-	StatusGuard            // multi: a guard did not hold, so the second list was executed
+	StatusNotFound         // a get or delete found no value
+	StatusMismatch         // a cas found a different value than expected
+	StatusBadValue         // an incr found a value that is not 8 bytes long
+	StatusMalformed        // the command could not be decoded
+	StatusTooLarge         // the block's reply is full: the value is omitted, or the multi is not executed
+	StatusGuard            // a guard of a multi failed, so its second list was executed
 	statusEnd
 )
 
@@ -47,18 +47,18 @@ func (s Status) String() string {
 	return fmt.Sprintf("Status(%d)", uint8(s))
 }
 
-// ErrMalformed: bytes are not what a decoder of this package expects.
+// ErrMalformed is returned when a result, an answer or a snapshot cannot be decoded.
 var ErrMalformed = errors.New("kv: malformed")
 
-// Command is a decoded command. Key, Old and Value are views.
+// Command is a decoded command. Its byte slices alias the encoded command.
 type Command struct {
 	Op     Op
 	Key    []byte
-	Value  []byte // put; cas: the new value
-	Old    []byte // cas
-	Expect bool   // cas: Old is expected; false: no value is expected
-	Delta  int64  // incr
-	Multi  []byte // multi: what follows the op; it has no Key
+	Value  []byte // the new value, for put and cas
+	Old    []byte // the expected value, for cas
+	Expect bool   // for cas: true if Old is expected, false if the key must have no value
+	Delta  int64  // the increment, for incr
+	Multi  []byte // the encoded guards and lists of a multi, which has no Key
 }
 
 // AppendGet appends the command that reads key through the log.
@@ -72,7 +72,8 @@ func AppendPut(dst, key, value []byte) []byte {
 // AppendDelete appends the command that removes key's value.
 func AppendDelete(dst, key []byte) []byte { return appendKey(dst, OpDelete, key) }
 
-// AppendCAS appends the command that sets key to value if its present value is old. With old nil it does so if there is no value.
+// AppendCAS appends the command that sets key to value if its current value is old. If old is nil, the command succeeds
+// only if the key has no value.
 func AppendCAS(dst, key, old, value []byte) []byte {
 	dst = appendKey(dst, OpCAS, key)
 	if old == nil {
@@ -102,7 +103,7 @@ func DecodeCommand(p []byte) (c Command, ok bool) {
 	return c, ok
 }
 
-// decode is DecodeCommand in place.
+// decode is like DecodeCommand, but decodes into c.
 func (c *Command) decode(p []byte) (ok bool) {
 	*c = Command{}
 	if len(p) < 2 {
@@ -141,7 +142,8 @@ func (c *Command) decode(p []byte) (ok bool) {
 	return false
 }
 
-// keyOf returns the key of a command without checking the rest. What it returns for a multi or a malformed command means nothing.
+// keyOf returns the key of a command without validating the rest. The result is meaningless for a multi or a malformed
+// command.
 func keyOf(cmd []byte) []byte {
 	if len(cmd) < 2 {
 		return nil
@@ -153,7 +155,8 @@ func keyOf(cmd []byte) []byte {
 	return key
 }
 
-// shortPut returns the value of the most common command: a put whose key has less than 128 bytes. It spares that command decode.
+// shortPut is a fast path that avoids decode for the most common command, a put whose key is shorter than 128 bytes. It
+// returns the value of such a command.
 func shortPut(cmd []byte) (value []byte, ok bool) {
 	if len(cmd) < 2 || Op(cmd[0]) != OpPut || cmd[1] >= 0x80 || 2+int(cmd[1]) > len(cmd) {
 		return nil, false
@@ -161,7 +164,7 @@ func shortPut(cmd []byte) (value []byte, ok bool) {
 	return cmd[2+int(cmd[1]):], true
 }
 
-// cutBytes splits a uvarint length and as many bytes off p.
+// cutBytes splits a uvarint-prefixed byte string off the front of p.
 func cutBytes(p []byte) (b, rest []byte, ok bool) {
 	n, w := cutUvarint(p)
 	if w <= 0 || n > uint64(len(p)-w) {
@@ -171,7 +174,7 @@ func cutBytes(p []byte) (b, rest []byte, ok bool) {
 	return p[w:end:end], p[end:], true
 }
 
-// cutUvarint is binary.Uvarint with the one-byte case in line.
+// cutUvarint is binary.Uvarint with a fast path for one-byte values.
 func cutUvarint(p []byte) (uint64, int) {
 	if len(p) > 0 && p[0] < 0x80 {
 		return uint64(p[0]), 1
@@ -179,14 +182,14 @@ func cutUvarint(p []byte) (uint64, int) {
 	return binary.Uvarint(p)
 }
 
-// Result is a decoded result of KV. Value is a view.
+// Result is the decoded result of a KV command. Value aliases the encoded result.
 type Result struct {
 	Status  Status
-	Version uint64 // of the key after the command
-	Value   []byte // get: the value; cas mismatch: the present one; incr: the new one, 8 bytes
+	Version uint64 // the key's version after the command
+	Value   []byte // the key's value, for get, incr and a cas that mismatched
 }
 
-// appendResult appends the result's head; the value follows.
+// appendResult appends a result's status and version. The caller appends the value, if any.
 func appendResult(dst []byte, s Status, version uint64) []byte {
 	dst = append(dst, byte(s))
 	return binary.AppendUvarint(dst, version)
@@ -204,7 +207,7 @@ func DecodeResult(p []byte) (Result, error) {
 	return Result{Status: Status(p[0]), Version: v, Value: p[1+w:]}, nil
 }
 
-// Int is the value of an incr result, or of a key that incr wrote; ok is false if it is not of 8 bytes.
+// Int decodes Value as a counter written by incr. ok is false if the value is not 8 bytes long.
 func (r Result) Int() (v int64, ok bool) {
 	if len(r.Value) != 8 {
 		return 0, false

@@ -8,7 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// FuzzApply applies arbitrary command bytes twice: no panic, one result each that decodes, the same on both replicas.
+// FuzzApply applies arbitrary commands to two replicas. Neither may panic, every result must decode, and the results
+// and states must be identical.
 func FuzzApply(f *testing.F) {
 	for _, c := range [][]byte{AppendGet(nil, key(1)), AppendPut(nil, key(1), key(2)), AppendDelete(nil, key(1)),
 		AppendCAS(nil, key(1), nil, key(2)), AppendCAS(nil, key(1), key(2), key(3)), AppendIncr(nil, key(1), -1),
@@ -36,7 +37,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// FuzzQuery asks both state machines arbitrary things.
+// FuzzQuery checks that arbitrary queries cause neither a panic nor an oversized answer in either state machine.
 func FuzzQuery(f *testing.F) {
 	f.Add(AppendQueryGet(nil, key(1)))
 	f.Add(AppendQueryScan(nil, 1, 2, true))
@@ -52,7 +53,7 @@ func FuzzQuery(f *testing.F) {
 	})
 }
 
-// FuzzDecoders gives every decoder of results and answers arbitrary bytes.
+// FuzzDecoders checks that the result and answer decoders neither panic nor loop on arbitrary bytes.
 func FuzzDecoders(f *testing.F) {
 	f.Add([]byte{0, 1, 2, 3})
 	f.Add(appendDigest(nil, Digest{1, 2, 3, 4}))
@@ -75,7 +76,8 @@ func FuzzDecoders(f *testing.F) {
 	})
 }
 
-// FuzzRestore restores arbitrary bytes: refused, or a state whose snapshot is those bytes' meaning again.
+// FuzzRestore checks that Restore either rejects arbitrary bytes or produces a state that survives another snapshot and
+// restore unchanged.
 func FuzzRestore(f *testing.F) {
 	m, n := New(), NewNull()
 	f.Add(freeze(f, m))

@@ -2,9 +2,11 @@ package kv
 
 import "github.com/paxbench/paxbench/wire"
 
-// GroupOf is the group that holds key in a cluster with this many groups: 1 + FNV-1a(key) % groups, with the hash of 64 bits.
+// GroupOf returns the group that holds key in a cluster with the given number of groups. It computes 1 + FNV-1a(key) %
+// groups, using the 64-bit hash.
 //
-// Data lies where this function says, so it never changes. A multi finds only keys of its own group.
+// This mapping determines where existing data is stored, so it will never change. A multi can access only the keys of
+// its own group.
 func GroupOf(key []byte, groups int) wire.GroupID {
 	if groups <= 1 {
 		return 1

@@ -8,7 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the function changes, and data that is there is looked for in another group.
+// TestGroupOfNeverChanges pins the mapping from keys to groups. If it changed, clients would look for existing data in
+// the wrong group.
 func TestGroupOfNeverChanges(t *testing.T) {
 	for _, groups := range []int{1, 2, 16, 4096} {
 		for i := range 1000 {

@@ -7,11 +7,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// chain is the hash over everything applied: chain(n) depends on chain(n-1), the slot, the blocks and their results.
+// chain is a running hash of everything applied. Each value depends on the previous value, the slot, the blocks and
+// their results.
 //
-// Two CRCs of different polynomials, mixed: both run in hardware at about 10 GB/s, so hashing 16-byte commands costs
-// a few nanoseconds each. It finds replicas that went apart by error; it does not stand against somebody who wants a
-// collision.
+// It mixes two CRCs with different polynomials. Both run in hardware at about 10 GB/s, so hashing a 16-byte command
+// takes a few nanoseconds. The hash detects accidental divergence between replicas, but does not resist deliberate
+// collisions.
 type chain uint64
 
 func (c *chain) add(s wire.Slot, p []byte) {
@@ -20,7 +21,7 @@ func (c *chain) add(s wire.Slot, p []byte) {
 	*c = chain(mix(x + uint64(s)*0x9E3779B97F4A7C15 + uint64(len(p))))
 }
 
-// addRun adds a run and its results.
+// addRun hashes a batch and its results into c.
 func (c *chain) addRun(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	c.add(s, b.Payload())
 	for i := range b.BlockCount() {
@@ -29,7 +30,8 @@ func (c *chain) addRun(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	}
 }
 
-// mix is the finalizer of SplitMix64 (Steele, Lea, Flood 2014): a bijection in which every bit depends on every bit.
+// mix is the SplitMix64 finalizer (Steele, Lea and Flood, 2014), a bijection in which every output bit depends on every
+// input bit.
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xBF58476D1CE4E5B9
 	x = (x ^ x>>27) * 0x94D049BB133111EB

@@ -18,7 +18,7 @@ func block(session wire.SessionID, first wire.Seq, cmds ...[]byte) []byte {
 	return append(wire.AppendBlockHeader(nil, session, first, 0, len(cmds), len(body)), body...)
 }
 
-// batch makes a run of blocks.
+// batch joins encoded blocks into a batch.
 func batch(t testing.TB, blocks ...[]byte) wire.Batch {
 	t.Helper()
 	commands := 0
@@ -32,7 +32,7 @@ func batch(t testing.TB, blocks ...[]byte) wire.Batch {
 	return wire.Run(bytes.Join(blocks, nil), len(blocks), commands)
 }
 
-// apply applies one run and returns the results, decoded out of the reply's encoding.
+// apply applies one batch and returns the result of each command.
 func apply(t testing.TB, m engine.StateMachine, s wire.Slot, b wire.Batch) [][]byte {
 	t.Helper()
 	var out engine.Replies
@@ -75,7 +75,7 @@ func expect(t testing.TB, got Result, s Status, version uint64, value string) {
 	}
 }
 
-// freeze writes a view of m out.
+// freeze returns the bytes of a snapshot of m.
 func freeze(t testing.TB, m engine.StateMachine) []byte {
 	t.Helper()
 	v, err := m.Snapshot()

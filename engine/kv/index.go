@@ -7,33 +7,35 @@ import (
 	"github.com/paxbench/paxbench/internal/huge"
 )
 
-// index finds the record of a key. It has no keys of its own, so a lookup waits for memory twice: for the entry and for the
-// record. Go's map also grows in steps, but nobody can fetch the memory of its next lookups ahead of them, which with millions
-// of keys doubles the time of a command.
+// index is a hash table from keys to records. It does not store the keys, so a lookup causes two cache misses, one for
+// the entry and one for the record. A Go map would also grow incrementally, but its lookups cannot be prefetched, which
+// doubles the time per command with millions of keys.
 //
-// The index grows by one part at a time: extendible hashing (Fagin and others, 1979). The upper bits of a hash choose the part,
-// the lower ones the place in it, with linear probing. Entries are never removed.
+// The index grows one part at a time, using extendible hashing (Fagin et al., 1979). The upper bits of a hash select
+// the part, and the lower bits select the position within the part, with linear probing. Entries are never removed.
 type index struct {
-	parts []door       // by the upper bits of a hash; a part with fewer bits than others stands here several times in a row
-	shift uint8        // 32 less the number of these bits
-	grown uint32       // how often entries have moved
-	old   []entry      // what grow reads while it splits a part
-	seed  maphash.Seed // of the process: nothing visible depends on the order of entries
+	// parts is the directory, indexed by the upper bits of a hash. A part that uses fewer bits than the directory fills
+	// several consecutive elements.
+	parts []door
+	shift uint8        // 32 minus the number of bits that index parts
+	grown uint32       // incremented whenever entries move
+	old   []entry      // scratch copy of the part that grow is splitting
+	seed  maphash.Seed // random, which is safe because no result depends on the order of entries
 }
 
-// door leads to a part. It repeats the part's entries, so that a lookup does not wait for the part's memory too.
+// partRef is an element of the directory. It duplicates the part's entries slice to save lookups a cache miss.
 type door struct {
 	entries []entry
 	part    *part
 }
 
 type part struct {
-	entries []entry // a power of two
-	room    int     // how many more it takes before it grows
-	bits    uint8   // how many upper bits the hashes in here have in common
+	entries []entry // the length is a power of two
+	room    int     // number of entries that can be added before the part must grow
+	bits    uint8   // number of upper bits shared by all hashes in this part
 }
 
-// entry is a key's. Without a record it is free.
+// entry maps a key's hash to its record. The entry is free if at is 0.
 type entry struct {
 	hash uint32
 	row  uint32
@@ -41,12 +43,17 @@ type entry struct {
 }
 
 const (
-	// rowsMax is how many rows there can be. It is part of the replicated state's meaning.
+	// rowsMax is the maximum number of keys. It affects the results of commands, so it must be the same on all
+	// replicas.
 	rowsMax = 1<<32 - 2
 
-	partMin = 16      // entries of the first part
-	partMax = 1 << 13 // a part of so many is split: 128 KiB, copied in some tens of microseconds
-	bitsMax = 18      // a part with so many bits is doubled instead, so that equal hashes can't grow the index for ever
+	partMin = 16 // initial number of entries
+	// partMax is the number of entries at which a part is split instead of doubled. Copying these 128 KiB takes some
+	// tens of microseconds.
+	partMax = 1 << 13
+	// bitsMax is the number of bits at which a part is doubled instead of split, so that equal hashes cannot grow the
+	// directory forever.
+	bitsMax = 18
 )
 
 func newIndex() index {
@@ -58,13 +65,13 @@ func (x *index) hash(key []byte) uint32 { return uint32(maphash.Bytes(x.seed, ke
 
 func (x *index) door(hash uint32) *door { return &x.parts[uint64(hash)>>(x.shift&63)] }
 
-// home is where the entry of a hash is looked for first.
+// home returns the entry at which probing for hash starts.
 func (x *index) home(hash uint32) *entry {
 	entries := x.door(hash).entries
 	return &entries[int(hash)&(len(entries)-1)]
 }
 
-// first is the first entry that has this hash or is free.
+// first returns the first entry in probe order that has this hash or is free.
 func (x *index) first(hash uint32) *entry {
 	entries := x.door(hash).entries
 	for at := int(hash); ; at++ {
@@ -74,7 +81,7 @@ func (x *index) first(hash uint32) *entry {
 	}
 }
 
-// find is the entry of a key, or nil. It is valid until the index grows.
+// find returns the entry of key, or nil if there is none. The pointer is valid until the index grows.
 func (x *index) find(m *records, key []byte, hash uint32) *entry {
 	entries := x.door(hash).entries
 	for at := int(hash); ; at++ {
@@ -88,7 +95,7 @@ func (x *index) find(m *records, key []byte, hash uint32) *entry {
 	}
 }
 
-// add adds an entry. The caller knows that its key is not there.
+// add inserts an entry whose key is not in the index yet.
 func (x *index) add(e entry) {
 	p := x.door(e.hash).part
 	for p.room <= 0 {
@@ -107,7 +114,7 @@ func (p *part) put(e entry) {
 	p.room--
 }
 
-// grow makes room in the part p of a hash: it doubles a small part and splits a large one.
+// grow makes space in p, the part that holds hash. It doubles a small part and splits a large one.
 func (x *index) grow(p *part, hash uint32) {
 	x.grown++
 	if len(p.entries) < partMax || p.bits == bitsMax {
@@ -119,7 +126,7 @@ func (x *index) grow(p *part, hash uint32) {
 				p.put(e)
 			}
 		}
-		x.door(hash).entries = p.entries // its only door: it is the first part, or has all bits
+		x.door(hash).entries = p.entries // a part that is doubled appears only once in the directory
 		return
 	}
 	if 32-p.bits == x.shift {
@@ -130,7 +137,7 @@ func (x *index) grow(p *part, hash uint32) {
 		x.parts = twice
 		x.shift--
 	}
-	n := 1 << (32 - p.bits - x.shift) // times that p stands among the parts
+	n := 1 << (32 - p.bits - x.shift) // number of directory elements that refer to p
 	first := int(hash>>x.shift) &^ (n - 1)
 	p.bits++
 	halves := [2]*part{p, {entries: huge.Make[entry](len(p.entries)), bits: p.bits}}
@@ -140,7 +147,8 @@ func (x *index) grow(p *part, hash uint32) {
 	x.old = append(x.old[:0], p.entries...)
 	clear(p.entries)
 	for i, half := range halves {
-		// Hashes are spread evenly. With one limit for all, every part would be full at the same time.
+		// Vary the fill limit. Hashes are evenly distributed, so with a common limit all parts would split at the same
+		// time.
 		half.room = len(p.entries)/2 + int(hash>>(11*i))%(len(p.entries)/4)
 	}
 	for _, e := range x.old {

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/engine"
 )
 
-// What can go wrong: a key is lost when the table grows, or found under another key's entry (equal hashes, or the same place),
-// also the empty key and keys that are prefixes of others; a row is looked at that a command of the same run is about to make.
+// TestIndexAgainstMap compares the index with a map while the index grows. It covers the empty key, keys that are
+// prefixes of others, and keys that are created earlier in the same batch.
 func TestIndexAgainstMap(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	m, model := New(), map[string]uint64{}
@@ -53,8 +53,8 @@ func TestIndexAgainstMap(t *testing.T) {
 	}
 }
 
-// What can go wrong: keys with equal hashes share a record, or so many of them that no split parts them make the index grow for
-// ever.
+// TestIndexEqualHashes checks that keys with equal hashes get separate records, and that the index does not split
+// forever when splitting cannot separate them.
 func TestIndexEqualHashes(t *testing.T) {
 	x, m := newIndex(), newRecords()
 	for n := range partMax {
@@ -70,8 +70,9 @@ func TestIndexEqualHashes(t *testing.T) {
 	}
 }
 
-// What can go wrong: a command uses the entry that was guessed before the index grew. That entry is a stale copy, so a record that moves
-// is lost. Here new keys grow the index while longer and longer values move an old key's record.
+// TestGuessOfAGrownIndex checks that a command does not use an entry that was prefetched before the index grew. Such an
+// entry is a stale copy, so updating it would lose a moved record. New keys grow the index while ever longer values
+// move an old key's record.
 func TestGuessOfAGrownIndex(t *testing.T) {
 	for keys := 1; keys < 60; keys++ {
 		m := New()
@@ -88,7 +89,8 @@ func TestGuessOfAGrownIndex(t *testing.T) {
 	}
 }
 
-// What can go wrong: the short ways to a command's key and value disagree with the decoder, at the lengths where they end.
+// TestFastPathsAgreeWithDecode checks that keyOf and shortPut agree with DecodeCommand at boundary key lengths and for
+// truncated commands.
 func TestShortWaysAgreeWithDecode(t *testing.T) {
 	for _, n := range []int{0, 1, 127, 128, 129, KeyBytesMax, KeyBytesMax + 1} {
 		k := bytes.Repeat([]byte{'k'}, n)

@@ -9,21 +9,21 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// KV is the key-value state machine. It implements engine.StateMachine and engine.Hasher and, like every state
-// machine, is used by one goroutine; a Snapshot of it by one other.
+// KV is the key-value state machine. It implements engine.StateMachine and engine.Hasher. Like every state machine it
+// is used by one goroutine, while another goroutine may write out a snapshot.
 type KV struct {
-	// index finds the record of a key. Records are never removed, so a view needs no index of its own: it knows how many
-	// there were.
+	// index maps keys to records. Records are never removed, so a snapshot needs only the number of records and no copy
+	// of the index.
 	index   index
 	records records
 
-	slot     wire.Slot // of the last run applied
-	commands uint64    // applied since slot 1, malformed ones included
+	slot     wire.Slot // slot of the last batch applied
+	commands uint64    // number of commands applied since slot 1, including malformed ones
 	hash     chain
 
-	result []byte // of the command being applied
-	part   []byte // of one command of a multi
-	left   int    // bytes that the results of the block being applied may still take
+	result []byte // buffer for the current command's result
+	part   []byte // buffer for the result of one command within a multi
+	left   int    // bytes still available for the current block's results
 }
 
 var (
@@ -56,7 +56,7 @@ func (m *KV) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	m.hash.addRun(s, b, out)
 }
 
-// varies is for planted bugs: results that are not a function of the command and the state.
+// plantNondeterminism implements the planted bugs that make a result depend on more than the command and the state.
 func varies(result []byte) []byte {
 	if plant.Is(plant.RandomInApply) && plant.OneIn(100) {
 		return append(result, 0)
@@ -75,15 +75,17 @@ func varies(result []byte) []byte {
 	return result
 }
 
-// Bounds on the values returned to one block and to one run, in bytes. Without them many short gets of one long value
-// would make a replica build a reply of gigabytes; beyond them a value is left out (StatusTooLarge). A block's reply,
-// heads included, is one that the engine keeps for retries. Part of the replicated state's meaning.
+// These constants limit the bytes of values returned for one block and for one batch. A value beyond the limit is
+// omitted (StatusTooLarge). Without the limits, many gets of one long value could make a replica build a reply of
+// gigabytes. blockResultsMax keeps a block's reply, including the result headers, small enough for the engine to keep
+// for retries. The limits affect results, so they must be the same on all replicas.
 const (
 	blockResultsMax = wire.SessionReplyBytesMax - wire.BlockCommandsMax*16
 	runResultsMax   = 4 * wire.SessionReplyBytesMax
 )
 
-// apply executes one command and appends its result. hash and e are those of keyOf(cmd); e is nil if the key never existed.
+// apply executes one command and appends its result to dst. hash and e are the hash and the index entry of keyOf(cmd);
+// e is nil if the key has never existed.
 func (m *KV) apply(dst []byte, s wire.Slot, cmd []byte, hash uint32, e *entry) []byte {
 	var c Command
 	if !c.decode(cmd) {
@@ -105,7 +107,7 @@ func (m *KV) apply(dst []byte, s wire.Slot, cmd []byte, hash uint32, e *entry) [
 	}
 }
 
-// put sets the value of a key, whose entry is e, or nil.
+// put sets the value of key. e is the key's index entry, or nil if the key is new.
 func (m *KV) put(dst []byte, s wire.Slot, e *entry, key []byte, hash uint32, value []byte) []byte {
 	if e == nil {
 		return m.create(dst, s, key, hash, value)
@@ -119,7 +121,7 @@ func (m *KV) put(dst []byte, s wire.Slot, e *entry, key []byte, hash uint32, val
 	return appendResult(dst, StatusOK, version)
 }
 
-// lookup is the record of a key, for reading.
+// lookup returns the record of key for reading, or neverWritten.
 func (m *KV) lookup(key []byte) record {
 	if e := m.index.find(&m.records, key, m.index.hash(key)); e != nil {
 		return m.records.record(e.at)
@@ -127,7 +129,7 @@ func (m *KV) lookup(key []byte) record {
 	return neverWritten
 }
 
-// create makes the record of a key that never existed.
+// create creates the record of a new key and appends the result.
 func (m *KV) create(dst []byte, s wire.Slot, key []byte, hash uint32, value []byte) []byte {
 	if uint64(m.records.len()) >= rowsMax {
 		return appendResult(dst, StatusTooLarge, 0)
@@ -136,7 +138,7 @@ func (m *KV) create(dst []byte, s wire.Slot, key []byte, hash uint32, value []by
 	return appendResult(dst, StatusOK, 1)
 }
 
-// add adds a key, which is not there, and returns its record with room for a value.
+// add inserts a new key and returns its record, which has space for a value of valueLen bytes.
 func (m *KV) add(key []byte, hash uint32, valueLen int) record {
 	row, at, r := m.records.grow(key, valueLen)
 	m.index.add(entry{hash, uint32(row), at})
@@ -154,7 +156,8 @@ func (m *KV) get(dst []byte, e *entry) []byte {
 	return m.returning(dst, StatusOK, r)
 }
 
-// returning appends a result that carries the record's value, as long as the block's reply has room.
+// returning appends a result that includes the record's value. If the block's reply has no space for the value, it
+// appends StatusTooLarge instead.
 func (m *KV) returning(dst []byte, status Status, r record) []byte {
 	if len(r.value()) > m.left {
 		return appendResult(dst, StatusTooLarge, r.version())

@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: an operation does something else than its doc says, or a version misses a write, counts one that
-// did not happen, or is reset by a deletion, so that the audit cannot see losses.
+// TestOperationsAndVersions checks the documented behavior of each operation. A key's version must count exactly its
+// writes and survive a deletion, because the audit relies on versions to detect lost writes.
 func TestOperationsAndVersions(t *testing.T) {
 	m, k := New(), []byte("k")
 	expect(t, do(t, m, 1, AppendGet(nil, k)), StatusNotFound, 0, "")
@@ -52,8 +52,8 @@ func lookup(t testing.TB, m *KV, k []byte) GetAnswer {
 	return a
 }
 
-// What can go wrong: a malformed command panics, changes the state, shifts the results of its neighbours, or is treated
-// differently on two replicas.
+// TestMalformedCommandsGetAResult checks that a malformed command gets StatusMalformed, and affects neither the state
+// nor the results of the commands around it.
 func TestMalformedCommandsGetAResult(t *testing.T) {
 	long := bytes.Repeat([]byte("x"), KeyBytesMax+1)
 	bad := [][]byte{
@@ -77,7 +77,7 @@ func TestMalformedCommandsGetAResult(t *testing.T) {
 			expect(t, r, StatusMalformed, 0, "")
 		}
 	}
-	// A block whose bytes end before its commands do: wire hands out nil commands for the rest.
+	// If a block is truncated, wire returns nil for the missing commands.
 	broken := block(1, 50, []byte("xx"), []byte("yy"))
 	copy(broken[wire.BlockHeaderSize:], []byte{9, 9, 9, 9})
 	for _, p := range apply(t, m, 3, batch(t, broken)) {
@@ -87,8 +87,8 @@ func TestMalformedCommandsGetAResult(t *testing.T) {
 	}
 }
 
-// What can go wrong: many short gets of a long value make a reply of gigabytes. Beyond the bound the value is left out,
-// other results of the block are unharmed, and the next block has room again.
+// TestResultsOfABlockAreBounded checks that many gets of a long value cannot produce a huge reply. Values beyond the
+// limit are omitted, the limit is reset for each block, and the batch has a limit too.
 func TestResultsOfABlockAreBounded(t *testing.T) {
 	m := New()
 	do(t, m, 1, AppendPut(nil, []byte("long"), make([]byte, 1<<20)))
@@ -126,8 +126,8 @@ func TestResultsOfABlockAreBounded(t *testing.T) {
 	}
 }
 
-// What can go wrong: a build gives another result, hash or snapshot than the builds before it for the same log, so that the
-// replicas of a cluster that is being upgraded differ. The numbers are those of 994317a.
+// TestSameStateAsEarlierBuilds pins the state hash and the snapshot for a fixed log. If they changed, replicas would
+// diverge during a rolling upgrade. The expected values come from release 994317a.
 func TestSameStateAsEarlierBuilds(t *testing.T) {
 	m := New()
 	x := uint64(0)
@@ -164,9 +164,9 @@ func TestSameStateAsEarlierBuilds(t *testing.T) {
 	}
 }
 
-// What can go wrong: replicas that apply the same slots end up with different hashes or snapshots; replicas that did
-// not, with equal ones; a snapshot plus the rest of the log differs from the whole log. Random commands, cut at a
-// random slot.
+// TestSnapshotThenApplyIsReplay checks that restoring a snapshot at a random slot and applying the rest of a random log
+// gives the same results, hash and state as applying the entire log. It also checks that one more slot changes the
+// hash.
 func TestSnapshotThenApplyIsReplay(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 7))
@@ -228,14 +228,14 @@ func randomCommand(rng *rand.Rand) []byte {
 	case 3:
 		return AppendIncr(nil, k, rng.Int64())
 	case 4:
-		return v // mostly malformed
+		return v // almost always a malformed command
 	default:
 		return AppendPut(nil, k, v)
 	}
 }
 
-// What can go wrong: a view sees a write that came after it (pages, directories or value memory are shared), misses
-// one that came before, or two views disturb each other. Every kind of write follows while views are alive.
+// TestViewsAreFrozen checks that overlapping snapshots each keep the state of the moment they were taken, while writes
+// of every kind continue.
 func TestViewsAreFrozen(t *testing.T) {
 	for seed := range uint64(10) {
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -282,8 +282,8 @@ func TestViewsAreFrozen(t *testing.T) {
 	}
 }
 
-// What can go wrong: writing a view out races with Apply (run with -race), or Restore disturbs a view of the state it
-// replaces.
+// TestViewIsWrittenWhileApplyGoesOn checks that a snapshot can be written concurrently with Apply and Restore. It is
+// most useful under the race detector.
 func TestViewIsWrittenWhileApplyGoesOn(t *testing.T) {
 	m := New()
 	for i := range 5000 {
@@ -314,8 +314,8 @@ func TestViewIsWrittenWhileApplyGoesOn(t *testing.T) {
 	}
 }
 
-// What can go wrong: a scan misses a key or shows one twice, also when writes come between its pages; a page exceeds
-// the limit of an answer; its hashes are not those of the values.
+// TestScanShowsEveryKeyOnce checks that a scan returns every key exactly once, with the right value and hash, even when
+// writes happen between its pages.
 func TestScanShowsEveryKeyOnce(t *testing.T) {
 	m := New()
 	const n = 1000
@@ -372,7 +372,7 @@ func checkRow(t *testing.T, m *KV, r Row, values bool) {
 	}
 }
 
-// What can go wrong: a page with long values does not fit an answer.
+// TestScanPagesFitAnAnswer checks that a page of long values stays within the size limit of an answer.
 func TestScanPagesFitAnAnswer(t *testing.T) {
 	m := New()
 	for i := range 12 {
@@ -400,7 +400,7 @@ func TestScanPagesFitAnAnswer(t *testing.T) {
 	}
 }
 
-// What can go wrong: a digest does not tell two states apart, or a senseless query panics instead of failing.
+// TestDigestAndBadQueries checks the contents of the digest, and that malformed queries return an error.
 func TestDigestAndBadQueries(t *testing.T) {
 	m := New()
 	do(t, m, 3, AppendPut(nil, key(1), nil))

@@ -8,35 +8,36 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A multi is a guarded operation on several keys at once (Paxos Made Live, section 5.6, MultiOp): if all its guards hold,
-// the commands of its first list are executed, else those of its second, in either case as one step of the log, between
-// which and its guards nothing else happens.
+// A multi is a guarded operation on several keys (MultiOp in "Paxos Made Live", section 5.6). If all of its guards
+// hold, it executes its first list of commands, and otherwise its second. The guards and the commands are evaluated
+// atomically.
 
-// MultiMax bounds the guards of a multi, and the commands in each of its lists.
+// MultiMax is the maximum number of guards in a multi, and of commands in each of its lists.
 const MultiMax = 64
 
-// GuardKind is the condition that a guard sets for its key.
+// GuardKind identifies the condition that a guard checks.
 type GuardKind uint8
 
-// Kinds of guards. Logs hold these numbers, so they never change.
+// The kinds of guards. These numbers are stored in logs, so they must never change.
 const (
-	GuardPresent GuardKind = iota // there is a value
-	GuardAbsent                   // there is none
-	GuardEquals                   // there is a value, equal to Value
-	GuardVersion                  // the key's version is Version; 0: it was never written
+	GuardPresent GuardKind = iota // the key has a value
+	GuardAbsent                   // the key has no value
+	GuardEquals                   // the key's value equals Value
+	GuardVersion                  // the key's version equals Version, which is 0 if it was never written
 	guardEnd
 )
 
-// Guard is one condition of a multi. Key and Value are views.
+// Guard is one condition of a multi. In a decoded guard, Key and Value alias the encoded command.
 type Guard struct {
 	Kind    GuardKind
 	Key     []byte
-	Value   []byte // GuardEquals
-	Version uint64 // GuardVersion
+	Value   []byte // used by GuardEquals
+	Version uint64 // used by GuardVersion
 }
 
-// AppendMulti appends the command that executes the commands in then if all guards hold, and else those in otherwise. Both lists hold
-// encoded commands, but no multis. A multi with more than MultiMax guards, or commands in a list, is malformed.
+// AppendMulti appends a command that executes the list then if all guards hold, and the list otherwise if they don't.
+// Both lists contain encoded commands, which must not be multis. A multi is malformed if it has more than MultiMax
+// guards, or more than MultiMax commands in a list.
 func AppendMulti(dst []byte, guards []Guard, then, otherwise [][]byte) []byte {
 	dst = append(dst, byte(OpMulti))
 	dst = binary.AppendUvarint(dst, uint64(len(guards)))
@@ -61,11 +62,12 @@ func AppendMulti(dst []byte, guards []Guard, then, otherwise [][]byte) []byte {
 
 // MultiResult is the decoded result of a multi.
 type MultiResult struct {
-	Held    bool     // all guards held: Results are of the first list
-	Results [][]byte // one for each command executed, for DecodeResult; views
+	Held    bool     // all guards held, so Results belong to the first list
+	Results [][]byte // one encoded result per executed command; these alias the input
 }
 
-// DecodeMultiResult decodes the result of a multi that has StatusOK or StatusGuard (DecodeResult says which it has).
+// DecodeMultiResult decodes the result of an executed multi, whose status is StatusOK or StatusGuard. Use DecodeResult
+// to read any other status.
 func DecodeMultiResult(p []byte) (MultiResult, error) {
 	r, err := DecodeResult(p)
 	if err != nil || r.Status != StatusOK && r.Status != StatusGuard {
@@ -122,7 +124,7 @@ func cutCount(p []byte) (n int, rest []byte, ok bool) {
 	return int(v), p[w:], true
 }
 
-// cutList splits a list of commands off p. Each of them is well formed and none is a multi.
+// cutList splits a list of commands off p. It fails if a command is malformed or is a multi.
 func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 	if list.n, p, ok = cutCount(p); !ok {
 		return list, nil, false
@@ -141,7 +143,7 @@ func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 	return list, rest, true
 }
 
-// multiList is a list of commands that was checked.
+// multiList is a validated list of n encoded commands.
 type multiList struct {
 	n int
 	p []byte
@@ -161,11 +163,11 @@ func checkMulti(p []byte) bool {
 	return ok && len(p) == 0
 }
 
-// multiResultMax is how many bytes the result of one command of a multi takes beside its value.
+// multiResultMax is the maximum size of the result of one command in a multi, excluding its value.
 const multiResultMax = 32
 
-// multi executes a multi, which is well formed: p is what follows the op. Without room in the block's reply for what it
-// may have to say nothing is executed.
+// multi executes a well-formed multi; p holds the bytes after the op. It executes nothing if the block's reply has no
+// space for the results.
 func (m *KV) multi(dst []byte, s wire.Slot, p []byte) []byte {
 	n, p, _ := cutCount(p)
 	held := true

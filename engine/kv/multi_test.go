@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// doMulti applies a multi and decodes what it did.
+// doMulti applies a multi and decodes its results.
 func doMulti(t *testing.T, m *KV, guards []Guard, then, otherwise [][]byte) (held bool, results []Result) {
 	t.Helper()
 	p := apply(t, m, m.slot+1, batch(t, block(1, 1, AppendMulti(nil, guards, then, otherwise))))[0]
@@ -23,8 +23,7 @@ func doMulti(t *testing.T, m *KV, guards []Guard, then, otherwise [][]byte) (hel
 	return mr.Held, results
 }
 
-// What can go wrong: a guard holds when it should not or the other way round, or both lists or parts of them are
-// executed.
+// TestMultiGuards checks each kind of guard, and that exactly one of the two lists is executed.
 func TestMultiGuards(t *testing.T) {
 	k, gone, never := []byte("k"), []byte("gone"), []byte("never")
 	base := func() *KV {
@@ -73,7 +72,7 @@ func TestMultiGuards(t *testing.T) {
 	}
 }
 
-// What can go wrong: commands of a list do not see what earlier ones of it wrote, as a transfer between accounts needs.
+// TestMultiIsSequentialInside checks that each command in a list sees the writes of the commands before it.
 func TestMultiIsSequentialInside(t *testing.T) {
 	m := New()
 	_, rs := doMulti(t, m, nil, [][]byte{AppendPut(nil, []byte("a"), []byte("1")), AppendGet(nil, []byte("a")), AppendDelete(nil, []byte("a"))}, nil)
@@ -82,7 +81,8 @@ func TestMultiIsSequentialInside(t *testing.T) {
 	}
 }
 
-// What can go wrong: a multi that is malformed anywhere, also in the list that would not be executed, changes something.
+// TestMalformedMultiChangesNothing checks that a malformed multi has no effect, even if the defect is in the list that
+// would not be executed.
 func TestMalformedMultiChangesNothing(t *testing.T) {
 	put := AppendPut(nil, []byte("a"), []byte("x"))
 	good := AppendMulti(nil, []Guard{{Kind: GuardEquals, Key: []byte("a"), Value: []byte("b")}}, [][]byte{put}, [][]byte{put})
@@ -121,8 +121,8 @@ func repeat(c []byte, n int) [][]byte {
 	return all
 }
 
-// What can go wrong: a multi for whose results the block's reply has no room is executed, in whole or in part, and its
-// caller cannot be told.
+// TestMultiWithoutSpaceIsNotExecuted checks that no part of a multi is executed when the block's reply has no space for
+// its results, because the client could not learn what happened.
 func TestMultiWithoutRoomIsNotExecuted(t *testing.T) {
 	m := New()
 	do(t, m, 1, AppendPut(nil, []byte("long"), make([]byte, 1<<20)))

@@ -7,9 +7,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Null is a state machine that executes nothing: every command gets an empty result. For each session it keeps the number of commands and
-// the sum of their sequence numbers, which is enough for an audit. Its work is constant for each block, whatever the number of
-// commands. It implements engine.StateMachine and engine.Hasher.
+// Null is a state machine that executes nothing and returns an empty result for every command. For each session it
+// records the number of commands and the sum of their sequence numbers, which is enough for an audit. This bookkeeping
+// takes constant time per block. Null implements engine.StateMachine and engine.Hasher.
 type Null struct {
 	index map[wire.SessionID]uint32
 	rows  *table[SessionRow]
@@ -24,7 +24,7 @@ var (
 	_ engine.Hasher       = (*Null)(nil)
 )
 
-// NewNull returns a Null that has counted nothing.
+// NewNull returns an empty Null.
 func NewNull() *Null {
 	return &Null{index: make(map[wire.SessionID]uint32), rows: &table[SessionRow]{}}
 }
@@ -47,7 +47,7 @@ func (m *Null) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	m.hash.add(s, b.Payload())
 }
 
-// count adds n commands with consecutive sequence numbers from first on.
+// count records n commands with consecutive sequence numbers, starting at first.
 func (m *Null) count(s wire.Slot, id wire.SessionID, first wire.Seq, n uint64) {
 	if n == 0 {
 		return
@@ -66,13 +66,13 @@ func (m *Null) count(s wire.Slot, id wire.SessionID, first wire.Seq, n uint64) {
 	r.Slot = s
 }
 
-// SeqSum returns first + (first+1) + ..., n terms, modulo 2^64.
+// SeqSum returns the sum, modulo 2^64, of the n consecutive sequence numbers that start at first.
 func SeqSum(first wire.Seq, n uint64) uint64 {
-	half := n * (n - 1) / 2 // n is at most a block's commands: no overflow before the division
+	half := n * (n - 1) / 2 // cannot overflow, because n is limited by the size of a block
 	return uint64(first)*n + half
 }
 
-// Query implements engine.StateMachine: scan and digest. Its error is ErrQuery.
+// Query implements engine.StateMachine. It supports scan and digest queries, and returns ErrQuery for anything else.
 func (m *Null) Query(dst, req []byte) ([]byte, error) {
 	if len(req) == 0 {
 		return dst, ErrQuery

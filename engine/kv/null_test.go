@@ -36,8 +36,8 @@ func nullScan(t *testing.T, m *Null, limit int) []SessionRow {
 	}
 }
 
-// What can go wrong: the closed form of a block's sum differs from adding its sequence numbers up, so that the audit
-// sees losses that were none. Checked against the sum, one by one, over random blocks.
+// TestNullSumsAreTheSumsOfSequenceNumbers compares Null's closed-form sums with a simple loop, over random blocks. A
+// difference would make the audit report losses that never happened.
 func TestNullSumsAreTheSumsOfSequenceNumbers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	m := NewNull()
@@ -76,7 +76,8 @@ func TestNullSumsAreTheSumsOfSequenceNumbers(t *testing.T) {
 	}
 }
 
-// What can go wrong: as for KV, snapshot then apply is not replay.
+// TestNullSnapshotThenApplyIsReplay checks that snapshots and restores in the middle of a log do not change Null's
+// final state.
 func TestNullSnapshotThenApplyIsReplay(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 1))
 	whole, cut := NewNull(), NewNull()
@@ -100,7 +101,8 @@ func TestNullSnapshotThenApplyIsReplay(t *testing.T) {
 	}
 }
 
-// What can go wrong: a cut or foreign snapshot is restored, or spoils the state it should have replaced.
+// TestRestoreRefusesDamagedSnapshots checks that Restore rejects a truncated snapshot, trailing bytes and the other
+// state machine's snapshot, and leaves the state unchanged.
 func TestRestoreRefusesWhatIsNotWhole(t *testing.T) {
 	m, n := New(), NewNull()
 	for i := range 20 {

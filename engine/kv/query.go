@@ -15,21 +15,24 @@ const (
 	queryDigest
 )
 
-// ErrQuery: this state machine has no such query.
+// ErrQuery is returned for a malformed or unsupported query.
 var ErrQuery = errors.New("kv: not a query")
 
-// scanBytesMax ends a page of a scan; one more row fits on top.
+// scanBytesMax is the size at which a scan page ends. It leaves space in the answer for one more row of maximum size.
 const scanBytesMax = wire.QueryBytesMax - wire.CommandBytesMax - KeyBytesMax - 64
 
-// ScanRowsMax bounds the rows of one page of a scan.
+// ScanRowsMax is the maximum number of rows in one page of a scan.
 const ScanRowsMax = 1 << 16
 
-// AppendQueryGet appends the query for the value of key (KV).
+// AppendQueryGet appends a query for the value of key. Only KV supports it.
 func AppendQueryGet(dst, key []byte) []byte { return append(append(dst, queryGet), key...) }
 
-// AppendQueryScan appends the query for a page of up to limit rows (at most ScanRowsMax; 0: that many) from row from
-// on, 0 being the first. A page may be shorter than limit: go on at ScanPage.NextRow. KV: values says whether values are
-// wanted or only their hashes. Null: the rows are sessions.
+// AppendQueryScan appends a query for one page of up to limit rows, starting at row number from (the first row is 0). A
+// limit of 0, or above ScanRowsMax, means ScanRowsMax. A page may have fewer rows than limit; continue at
+// ScanPage.NextRow.
+//
+// For KV, the rows are keys, and they include the values if values is true and only their hashes otherwise. For Null,
+// the rows are sessions.
 func AppendQueryScan(dst []byte, from uint64, limit int, values bool) []byte {
 	dst = append(dst, queryScan)
 	dst = binary.AppendUvarint(dst, from)
@@ -40,14 +43,14 @@ func AppendQueryScan(dst []byte, from uint64, limit int, values bool) []byte {
 	return append(dst, 0)
 }
 
-// AppendQueryDigest appends the query for the digest of the state (KV and Null).
+// AppendQueryDigest appends a query for the digest of the state. Both KV and Null support it.
 func AppendQueryDigest(dst []byte) []byte { return append(dst, queryDigest) }
 
-// GetAnswer is the answer to a get query. Value is a view.
+// GetAnswer is the answer to a get query. Value aliases the encoded answer.
 type GetAnswer struct {
 	Status  Status    // StatusOK or StatusNotFound
-	Version uint64    // 0: never written
-	Slot    wire.Slot // of the last write
+	Version uint64    // 0 if the key was never written
+	Slot    wire.Slot // slot of the last write
 	Value   []byte
 }
 
@@ -64,10 +67,10 @@ func DecodeGetAnswer(p []byte) (GetAnswer, error) {
 
 // Digest is a summary of a state.
 type Digest struct {
-	Hash     uint64    // StateHash: equal on replicas that applied the same
-	Slot     wire.Slot // last one with a fresh command
-	Rows     uint64    // KV: keys, deleted ones included; Null: sessions
-	Commands uint64    // applied since slot 1
+	Hash     uint64    // the StateHash, equal on replicas that applied the same log
+	Slot     wire.Slot // the last slot that contained a new (non-duplicate) command
+	Rows     uint64    // number of keys (including deleted ones) for KV, or sessions for Null
+	Commands uint64    // number of commands applied since slot 1
 }
 
 func appendDigest(dst []byte, d Digest) []byte {
@@ -84,33 +87,33 @@ func DecodeDigest(p []byte) (Digest, error) {
 	return g, d.end()
 }
 
-// ScanPage is a page of a scan, walked by Next:
+// ScanPage is one page of a scan. Iterate over its rows with Next or NextSession. The encoding is:
 //
-//	uvarint next row, 0: this was the last | uvarint rows in all | rows
-//	row of KV    uvarint key length | key | flags u8 (1 present, 2 value follows) | uvarint version, slot |
-//	             value hash u64, or uvarint length | value
-//	row of Null  session u64 | uvarint count | sum u64 | uvarint slot
+//	page      uvarint next row (0 on the last page) | uvarint total rows | rows
+//	KV row    uvarint key length | key | flags u8 (1 present, 2 value follows) | uvarint version, slot |
+//	          value hash u64, or uvarint length | value
+//	Null row  session u64 | uvarint count | sum u64 | uvarint slot
 type ScanPage struct {
-	NextRow uint64 // where the next page begins; 0: there is none
-	Rows    uint64 // in all, now
+	NextRow uint64 // first row of the next page, or 0 if this is the last page
+	Rows    uint64 // total number of rows in the state when the page was read
 	d       decoder
 }
 
-// DecodeScanPage decodes the head of a page. The page is a view of p.
+// DecodeScanPage decodes the header of a page. The returned page aliases p.
 func DecodeScanPage(p []byte) (ScanPage, error) {
 	s := ScanPage{d: decoder{p: p}}
 	s.NextRow, s.Rows = s.d.uvarint(), s.d.uvarint()
 	return s, s.d.err
 }
 
-// Row is a key in a scan. Key and Value are views.
+// Row is one key in a scan. Key and Value alias the encoded page.
 type Row struct {
 	Key     []byte
-	Present bool // false: deleted
+	Present bool // false if the key was deleted
 	Version uint64
-	Slot    wire.Slot // of the last write
+	Slot    wire.Slot // slot of the last write
 	Hash    uint64    // ValueHash of the value
-	Value   []byte    // nil if only the hash was asked for, or deleted
+	Value   []byte    // nil if the key was deleted or the scan asked only for hashes
 }
 
 const (
@@ -118,14 +121,14 @@ const (
 	rowValue   = 2
 )
 
-// ValueHash is the hash of a value in a scan.
+// ValueHash returns the hash that a scan reports for value.
 func ValueHash(value []byte) uint64 {
 	var c chain
 	c.add(0, value)
 	return uint64(c)
 }
 
-// Next decodes the next row of a page of KV; ok is false at the end and on an error, which Err returns.
+// Next decodes the next row of a KV page. ok is false at the end of the page or after an error; see Err.
 func (s *ScanPage) Next() (r Row, ok bool) {
 	if len(s.d.p) == 0 || s.d.err != nil {
 		return r, false
@@ -145,13 +148,13 @@ func (s *ScanPage) Next() (r Row, ok bool) {
 
 // SessionRow is a session in a scan of Null.
 type SessionRow struct {
-	Session wire.SessionID // 0: anonymous blocks
-	Count   uint64         // commands
-	Sum     uint64         // of their sequence numbers, modulo 2^64
-	Slot    wire.Slot      // of the last one
+	Session wire.SessionID // 0 for blocks proposed outside a session
+	Count   uint64         // number of commands
+	Sum     uint64         // sum of their sequence numbers, modulo 2^64
+	Slot    wire.Slot      // slot of the last command
 }
 
-// NextSession decodes the next row of a page of Null; ok is false at the end and on an error, which Err returns.
+// NextSession decodes the next row of a Null page. ok is false at the end of the page or after an error; see Err.
 func (s *ScanPage) NextSession() (r SessionRow, ok bool) {
 	if len(s.d.p) == 0 || s.d.err != nil {
 		return r, false
@@ -160,10 +163,10 @@ func (s *ScanPage) NextSession() (r SessionRow, ok bool) {
 	return r, s.d.err == nil
 }
 
-// Err returns the error that ended Next or NextSession, or nil at the regular end.
+// Err returns the error that stopped Next or NextSession, or nil if there was none.
 func (s *ScanPage) Err() error { return s.d.err }
 
-// Query implements engine.StateMachine. Its error is ErrQuery.
+// Query implements engine.StateMachine. It returns ErrQuery for a malformed query.
 func (m *KV) Query(dst, req []byte) ([]byte, error) {
 	if len(req) == 0 {
 		return dst, ErrQuery
@@ -197,7 +200,7 @@ func (m *KV) queryGet(dst, key []byte) []byte {
 	return append(dst, r.value()...)
 }
 
-// parseScan decodes a scan request and cuts it to the rows there are.
+// parseScan decodes a scan request and clamps its range to the existing rows.
 func parseScan(p []byte, rows int) (from, limit int, values bool, err error) {
 	d := decoder{p: p}
 	f, l, v := d.uvarint(), d.uvarint(), d.byte()
@@ -211,7 +214,7 @@ func parseScan(p []byte, rows int) (from, limit int, values bool, err error) {
 	return from, int(min(l, ScanRowsMax, uint64(rows-from))), v == 1, nil
 }
 
-// appendScanHead appends the head of a page; next is filled in by endScan.
+// appendScanHead appends a page header with a placeholder for the next row, which endScan fills in.
 func appendScanHead(dst []byte, rows int) []byte {
 	var next [binary.MaxVarintLen64]byte
 	padUvarint(next[:], 0)
@@ -219,7 +222,7 @@ func appendScanHead(dst []byte, rows int) []byte {
 	return binary.AppendUvarint(dst, uint64(rows))
 }
 
-// endScan writes where the next page begins into the head at offset start.
+// endScan stores the first row of the next page in the header at offset start, unless this is the last page.
 func endScan(dst []byte, start, next, rows int) []byte {
 	if next < rows {
 		padUvarint(dst[start:start+binary.MaxVarintLen64], uint64(next))
@@ -227,8 +230,7 @@ func endScan(dst []byte, start, next, rows int) []byte {
 	return dst
 }
 
-// padUvarint writes x as a uvarint that takes all of p: padded with continuation bytes, so that it can be filled in
-// later.
+// padUvarint encodes x as a uvarint padded to fill all of p. The fixed width allows the value to be overwritten later.
 func padUvarint(p []byte, x uint64) {
 	for i := range p[:len(p)-1] {
 		p[i] = byte(x) | 0x80
@@ -266,7 +268,7 @@ func appendRow(dst []byte, r record, values bool) []byte {
 	return append(dst, r.value()...)
 }
 
-// decoder takes fields off p. The first error sticks; after it fields are zero.
+// decoder reads fields from p. It keeps the first error, and returns zero values after it.
 type decoder struct {
 	p   []byte
 	err error
@@ -319,7 +321,7 @@ func (d *decoder) bytes() []byte {
 	return b
 }
 
-// end is the error, also when something is left over.
+// end returns the first decoding error, or an error if unread bytes remain.
 func (d *decoder) end() error {
 	if d.err == nil && len(d.p) != 0 {
 		d.err = fmt.Errorf("%w: %d bytes too many", ErrMalformed, len(d.p))

@@ -2,21 +2,23 @@ package kv
 
 import "github.com/paxbench/paxbench/wire"
 
-// record is a key with its value and its history, in one piece of memory of 64 bytes or a multiple:
+// record holds a key, its value and its metadata in one contiguous buffer, whose size is a multiple of 64 bytes:
 //
 //	version u64 | slot u64 | epoch u64 | value length u32 | key length u16 | present u8 | 0 | key | value
 //
-// The epoch is that of the table of rows when the memory was taken. Views read everything but the epoch, so it may change under
-// them. Invariant: present, or the value is empty; version counts the writes, so it is at least 1.
+// epoch is the row table's epoch at the time the record was allocated. Snapshots never read it, so it may change while
+// they are open.
+//
+// Invariants: the value is empty unless present is set, and version, which counts the writes, is at least 1.
 type record []byte
 
 const recordHeadBytes = 32
 
-// neverWritten stands for the record of a key that has none.
+// neverWritten is the placeholder record for a key that does not exist.
 var neverWritten = make(record, recordHeadBytes)
 
 func (r record) version() uint64 { return le.Uint64(r) }
-func (r record) slot() wire.Slot { return wire.Slot(le.Uint64(r[8:])) } // of the last write
+func (r record) slot() wire.Slot { return wire.Slot(le.Uint64(r[8:])) } // slot of the last write
 func (r record) epoch() uint64   { return le.Uint64(r[16:]) }
 func (r record) keyLen() int     { return int(le.Uint16(r[28:])) }
 func (r record) present() bool   { return r[30] != 0 }
@@ -26,7 +28,7 @@ func (r record) key() []byte {
 	return r[recordHeadBytes:end:end]
 }
 
-// value is empty if there is none.
+// value returns the value, which is empty if the key was deleted.
 func (r record) value() []byte {
 	start := recordHeadBytes + r.keyLen()
 	end := start + int(le.Uint32(r[24:]))
@@ -35,13 +37,13 @@ func (r record) value() []byte {
 
 func (r record) setEpoch(epoch uint64) { le.PutUint64(r[16:], epoch) }
 
-// setKey is for a record without a value.
+// setKey stores the key. The record must not have a value yet.
 func (r record) setKey(key []byte) {
 	le.PutUint16(r[28:], uint16(len(key)))
 	copy(r[recordHeadBytes:], key)
 }
 
-// set replaces the value, for which there is room (see records.edit), and records its write.
+// set stores a value with its version and slot. The record must have space for it; see records.edit.
 func (r record) set(version uint64, s wire.Slot, present bool, value []byte) {
 	le.PutUint64(r, version)
 	le.PutUint64(r[8:], uint64(s))

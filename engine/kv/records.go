@@ -6,48 +6,49 @@ import (
 	"github.com/paxbench/paxbench/internal/huge"
 )
 
-// records holds the records of a store by row number, with cheap frozen views. One goroutine owns it; views are read and
-// released by others.
+// records stores a KV's records by row number, and supports cheap read-only views for snapshots. One goroutine owns it.
+// Other goroutines may read and release views.
 //
-// Small records lie in chunks without pointers, because the garbage collector takes longer for millions of small objects than
-// the store takes for the commands. Their memory is given out and taken back here. A chunk more moves nothing that exists. Long
-// records are objects of their own, which the collector frees.
+// Small records are allocated manually from pointer-free chunks, because garbage collection of millions of small
+// objects would cost more than the commands themselves. Adding a chunk never moves existing records. Long records are
+// ordinary heap objects.
 type records struct {
 	rows *table[ref]
 	long *table[record]
-	live *atomic.Int32 // views that are alive; a pointer: those of a replaced state still count in theirs
+	live *atomic.Int32 // number of open views; a pointer, so that views outlive a Restore
 
 	chunks [][]byte
-	used   int                    // bytes given out of the last chunk
-	spare  [smallUnits + 1]spares // by size in units
-	unused []uint32               // rows of long without a record
+	used   int                    // bytes allocated from the last chunk
+	spare  [smallUnits + 1]spares // free lists, indexed by size in units
+	unused []uint32               // free rows of long
 }
 
-// ref says where a record is; 0: nowhere. Its lower 6 bits are the record's size in units. The others are its chunk (32 bits)
-// and its place there, or, if the record is long, its row in long.
+// ref is the location of a record, or 0 for none. For a small record, the low 6 bits are its size in units, the rest of
+// the low 32 bits are its offset in the chunk, and the high 32 bits are the chunk number. For a long record, the low 6
+// bits are longUnits and the high 32 bits are its row in records.long.
 type ref uint64
 
 func (r ref) long() bool  { return r%unitBytes == longUnits }
 func (r ref) number() int { return int(r >> 32) }
 
-// in is the record of r, which isn't long.
+// in returns the small record that r refers to.
 func (r ref) in(chunks [][]byte) record {
 	start := uint32(r) &^ (unitBytes - 1)
 	end := start + uint32(r)%unitBytes*unitBytes
 	return record(chunks[r.number()][start:end:end])
 }
 
-// spares is memory of one size that was given back. The epoch of a record in a list is the ref of the next one.
+// spares holds the free lists for one record size. The lists are linked through the records' epoch fields.
 type spares struct {
-	free ref // may be written
-	held ref // may be visible in a view: free when no view is alive
-	last ref // of held
+	free ref // records that can be reused now
+	held ref // records that a view may still read; reusable once no view is open
+	last ref // the tail of the held list
 }
 
 const (
-	unitBytes  = 64            // a line of the processor's caches
-	smallUnits = 4             // size of the largest record that isn't long
-	longUnits  = unitBytes - 1 // in the ref of a long record
+	unitBytes  = 64            // the size of a CPU cache line
+	smallUnits = 4             // size of the largest small record, in units
+	longUnits  = unitBytes - 1 // marks the ref of a long record
 
 	chunkBytesMin = 1 << 10
 	chunkBytesMax = 1 << 20
@@ -57,10 +58,10 @@ func newRecords() records {
 	return records{rows: &table[ref]{}, long: &table[record]{}, live: new(atomic.Int32)}
 }
 
-// len is how many records there are.
+// len returns the number of records.
 func (m *records) len() int { return m.rows.rows }
 
-// at is record i, for reading. It is valid until the next grow or edit.
+// at returns record i for reading. The record is valid until the next grow or edit.
 func (m *records) at(i int) record { return m.record(*m.rows.at(i)) }
 
 func (m *records) record(r ref) record {
@@ -70,13 +71,13 @@ func (m *records) record(r ref) record {
 	return r.in(m.chunks)
 }
 
-// viewed reports whether a view is alive.
+// viewed reports whether any view is open.
 func (m *records) viewed() bool { return m.live.Load() != 0 }
 
-// shared reports whether a view may see a record. Then it isn't written any more, and its memory is held.
+// shared reports whether an open view may read r. Such a record must not be modified or reused.
 func (m *records) shared(r record) bool { return m.viewed() && r.epoch() < m.rows.epoch }
 
-// grow adds the record of a key, with room for a value. It was never written.
+// grow appends a record for a new key, with space for a value of valueLen bytes. The record's version is 0.
 func (m *records) grow(key []byte, valueLen int) (row int, at ref, r record) {
 	row, place := m.rows.grow()
 	at, r = m.alloc(recordHeadBytes + len(key) + valueLen)
@@ -85,8 +86,8 @@ func (m *records) grow(key []byte, valueLen int) (row int, at ref, r record) {
 	return row, at, r
 }
 
-// edit is the record of an entry, for writing, with room for a value. It stays where it is unless a view may see it, or the
-// room is too small, or much too large.
+// edit returns the record of e for writing, with space for a value of valueLen bytes. It moves the record if a view may
+// read it, or if its buffer is too small or much too large.
 func (m *records) edit(e *entry, valueLen int) record {
 	r := m.record(e.at)
 	n := recordHeadBytes + r.keyLen() + valueLen
@@ -101,7 +102,7 @@ func (m *records) edit(e *entry, valueLen int) record {
 	return moved
 }
 
-// alloc gives out memory for a record of n bytes. Its key is empty and it has no value.
+// alloc allocates a record of at least n bytes, with an empty key and no value.
 func (m *records) alloc(n int) (at ref, r record) {
 	units := (n + unitBytes - 1) / unitBytes
 	if units > smallUnits {
@@ -149,7 +150,7 @@ func (m *records) allocLong(n int) (ref, record) {
 	return ref(i)<<32 | longUnits, r
 }
 
-// give takes back the memory of a record that has moved.
+// recycle frees the memory of a record that has moved.
 func (m *records) give(at ref, r record) {
 	if at.long() {
 		*m.long.edit(at.number()) = nil
@@ -169,7 +170,7 @@ func (m *records) give(at ref, r record) {
 	s.held = at
 }
 
-// reclaim makes use of what views have held, once none is alive.
+// reclaim moves the held records to the free list if no view is open.
 func (m *records) reclaim(s *spares) {
 	if s.held != 0 && !m.viewed() {
 		m.record(s.last).setEpoch(uint64(s.free))
@@ -177,19 +178,20 @@ func (m *records) reclaim(s *spares) {
 	}
 }
 
-// roundUp makes long records of similar size share a capacity, so that overwriting one by another allocates nothing.
+// roundUp returns the buffer size for a long record. It adds slack so that overwriting the value with one of similar
+// size does not allocate.
 func roundUp(n int) int { return (n + n/8 + unitBytes - 1) &^ (unitBytes - 1) }
 
-// recordsView is a frozen view of records.
+// recordsView is a read-only, point-in-time view of records.
 type recordsView struct {
 	rows   view[ref]
-	refs   []ref // of all rows, once they are copied
+	refs   []ref // the refs of all rows, set by copyRefs
 	long   view[record]
 	chunks [][]byte
 	live   *atomic.Int32
 }
 
-// freeze returns the records as they are now. Its cost is a pointer for each 4096 of them.
+// freeze returns a view of the current records. It copies one pointer per 4096 records.
 func (m *records) freeze() recordsView {
 	for i := range m.spare {
 		m.reclaim(&m.spare[i])
@@ -198,8 +200,8 @@ func (m *records) freeze() recordsView {
 	return recordsView{rows: m.rows.freeze(), long: m.long.freeze(), chunks: m.chunks, live: m.live}
 }
 
-// copyRefs lets the owner write into the pages of refs again, which it otherwise copies, one for nearly every write. The
-// records themselves stay as they are until release.
+// copyRefs copies the view's refs and releases its view of the row table. This lets the owner update that table in
+// place again, instead of copying a page for nearly every write. The records themselves stay frozen until release.
 func (v *recordsView) copyRefs() {
 	if v.refs == nil {
 		v.refs = v.rows.copy()
@@ -207,7 +209,8 @@ func (v *recordsView) copyRefs() {
 	}
 }
 
-// at is record i, after copyRefs. Rows are read in order, but their records are spread over the memory.
+// at returns record i; copyRefs must have been called. It prefetches a later record, because rows are read in order but
+// their records are scattered in memory.
 func (v *recordsView) at(i int) record {
 	if i+aheadStep < len(v.refs) {
 		prefetch(&v.record(v.refs[i+aheadStep])[0])
@@ -222,7 +225,7 @@ func (v *recordsView) record(r ref) record {
 	return r.in(v.chunks)
 }
 
-// release ends the view, once.
+// release closes the view. It must be called exactly once.
 func (v *recordsView) release() {
 	if v.refs == nil {
 		v.rows.release()

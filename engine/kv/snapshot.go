@@ -13,13 +13,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A snapshot is
+// A snapshot consists of a header followed by all rows in order, with no trailer:
 //
-//	magic 8 bytes | hash u64 | slot u64 | commands u64 | rows u64
-//	row of KV    uvarint key length | key | present u8 | uvarint version, slot | uvarint length | value
-//	row of Null  session u64 | count u64 | sum u64 | slot u64
-//
-// in row order, with nothing behind the last row.
+//	header    magic 8 bytes | hash u64 | slot u64 | commands u64 | rows u64
+//	KV row    uvarint key length | key | present u8 | uvarint version, slot | uvarint length | value
+//	Null row  session u64 | count u64 | sum u64 | slot u64
 const (
 	kvMagic   = "PAXKV001"
 	nullMagic = "PAXNUL01"
@@ -28,7 +26,7 @@ const (
 	sessionRowBytes = 32
 )
 
-// snapHead is the decoded head.
+// snapHead is a decoded snapshot header.
 type snapHead struct {
 	hash     chain
 	slot     wire.Slot
@@ -55,7 +53,7 @@ func readHead(r io.Reader, magic string) (snapHead, error) {
 	return snapHead{chain(le.Uint64(p[8:])), wire.Slot(le.Uint64(p[16:])), le.Uint64(p[24:]), le.Uint64(p[32:])}, nil
 }
 
-// Snapshot implements engine.StateMachine. Its cost is a pointer for each 4096 keys.
+// Snapshot implements engine.StateMachine. It copies only one pointer per 4096 keys.
 func (m *KV) Snapshot() (engine.Snapshot, error) {
 	v := m.records.freeze()
 	return &frozen{
@@ -79,21 +77,21 @@ func (m *Null) Snapshot() (engine.Snapshot, error) {
 	}, nil
 }
 
-// frozen is a view of a state machine.
+// frozen implements engine.Snapshot for both state machines.
 type frozen struct {
 	head    snapHead
 	magic   string
-	begin   func()                         // called before append
-	append  func(dst []byte, i int) []byte // row i
+	begin   func()                         // called before the first append
+	append  func(dst []byte, i int) []byte // appends the encoding of row i
 	release func()
 }
 
-// flushBytes is how much of a snapshot is collected before it is written.
+// flushBytes is the buffer size for reading and writing snapshots.
 const flushBytes = 64 << 10
 
 // WriteTo implements engine.Snapshot.
 func (f *frozen) WriteTo(w io.Writer) (n int64, err error) {
-	const rowBytes = 64 // about
+	const rowBytes = 64 // an estimate, used to size the buffer
 	f.begin()
 	rows := int(f.head.rows)
 	buf := f.head.append(make([]byte, 0, min(snapHeadSize+rowBytes*rows, flushBytes+4096)), f.magic)
@@ -138,8 +136,8 @@ func appendSnapSession(dst []byte, r *SessionRow) []byte {
 	return le.AppendUint64(dst, uint64(r.Slot))
 }
 
-// Restore implements engine.StateMachine. It reads src to its end, and replaces the state only if all of it makes sense. Snapshots of the
-// old state stay valid.
+// Restore implements engine.StateMachine. It reads src to the end, and replaces the state only if the entire snapshot
+// is valid. Open snapshots of the old state remain valid.
 func (m *KV) Restore(src io.Reader) error {
 	in := bufio.NewReaderSize(src, flushBytes)
 	head, err := readHead(in, kvMagic)
@@ -160,11 +158,11 @@ func (m *KV) Restore(src io.Reader) error {
 	return nil
 }
 
-// rowBuffers is the memory that all rows are read into.
+// rowBuffers holds the buffers that restoreRow reuses for every row.
 type rowBuffers struct{ key, value []byte }
 
-// restoreRow reads one row. What it allocates is bounded by the limits of a key and of a command, whatever the
-// lengths in the snapshot claim.
+// restoreRow reads one row. It checks the lengths against the key and command limits first, so a corrupt length cannot
+// cause a huge allocation.
 func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot, row *rowBuffers) error {
 	key, err := readBytes(in, &row.key, KeyBytesMax)
 	if err != nil {
@@ -194,7 +192,7 @@ func (m *KV) restoreRow(in *bufio.Reader, last wire.Slot, row *rowBuffers) error
 	return nil
 }
 
-// readBytes reads a uvarint length of at most limit and as many bytes, into buf.
+// readBytes reads a uvarint-prefixed byte string of at most limit bytes into *buf.
 func readBytes(in *bufio.Reader, buf *[]byte, limit uint64) ([]byte, error) {
 	n, err := binary.ReadUvarint(in)
 	if err != nil {
@@ -208,7 +206,7 @@ func readBytes(in *bufio.Reader, buf *[]byte, limit uint64) ([]byte, error) {
 	return *buf, noEOF(err)
 }
 
-// noEOF turns an end in the middle into what it is.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
@@ -216,7 +214,8 @@ func noEOF(err error) error {
 	return err
 }
 
-// atEnd reads the end of the source: with a verified snapshot file, it is only there that the last checksum speaks.
+// atEnd checks that in has no more bytes. Reading to the end also makes a snapshot file's reader verify its last
+// checksum.
 func atEnd(in *bufio.Reader) error {
 	switch _, err := in.ReadByte(); {
 	case err == nil:
@@ -228,7 +227,7 @@ func atEnd(in *bufio.Reader) error {
 	}
 }
 
-// Restore implements engine.StateMachine, as KV's does.
+// Restore implements engine.StateMachine, with the same guarantees as KV.Restore.
 func (m *Null) Restore(src io.Reader) error {
 	in := bufio.NewReaderSize(src, flushBytes)
 	head, err := readHead(in, nullMagic)

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Sizes of the table's two levels. A page is what one write copies while a view is alive: small enough that copying
-// costs about as much as the write itself. A directory is what a view holds by one pointer.
+// The sizes of the table's two levels. While a view is open, a write copies a page, so pages are small enough that the
+// copy costs about as much as the write. Taking a view copies one pointer per directory.
 const (
 	pageBits = 4
 	dirBits  = 8
@@ -16,17 +16,16 @@ const (
 	dirRows  = pageRows * dirPages
 )
 
-// table is a growing array of rows with cheap frozen views. One goroutine owns it; views are read, and released, by
-// others.
+// table is a growable copy-on-write array of rows with cheap read-only views. One goroutine owns it. Other goroutines
+// may read and release views.
 //
-// What a view can reach is never changed while it is alive: a page, a directory, or whatever a row points to is
-// shared if it was made before the last freeze and a view is still alive, and then it is copied before it is written.
-// When no view is alive, everything may be written in place again. The flag is an atomic so that a release happens
-// before the write that relies on it.
+// Memory that an open view can reach is never modified. A page, a directory or a row's data is shared if it was created
+// before the last freeze and any view is still open, and the owner copies it before writing. When no view is open,
+// writes happen in place. live is atomic so that a view's release happens before the in-place writes that follow it.
 type table[T any] struct {
 	dirs  []*directory[T]
 	rows  int
-	epoch uint64 // number of freezes so far; what is made now is marked with it
+	epoch uint64 // number of freezes so far; new pages and directories are stamped with it
 	live  atomic.Int32
 }
 
@@ -40,16 +39,16 @@ type page[T any] struct {
 	rows  [pageRows]T
 }
 
-// shared reports whether something made in the given epoch may be visible in a view. It is in line, and without a view asks for
-// nothing of what it is asked about: no wait for a page's epoch.
+// shared reports whether memory created in the given epoch may be visible in a view. It checks live first, so that the
+// inlined call avoids a cache miss on the page's epoch when no view is open.
 func (t *table[T]) shared(epoch uint64) bool { return t.live.Load() != 0 && epoch < t.epoch }
 
-// at is row i, for reading. It is valid until the next edit or grow.
+// at returns row i for reading. The pointer is valid until the next edit or grow.
 func (t *table[T]) at(i int) *T {
 	return &t.dirs[i>>(pageBits+dirBits)].pages[i>>pageBits&(dirPages-1)].rows[i&(pageRows-1)]
 }
 
-// edit is row i, for writing.
+// edit returns row i for writing.
 func (t *table[T]) edit(i int) *T {
 	d := t.dirs[i>>(pageBits+dirBits)]
 	p := d.pages[i>>pageBits&(dirPages-1)]
@@ -74,7 +73,7 @@ func (t *table[T]) own(i int) *page[T] {
 	return &c
 }
 
-// grow adds a zero row and returns it for writing, with its number.
+// grow appends a zero row, and returns its number and a writable pointer to it.
 func (t *table[T]) grow() (int, *T) {
 	i := t.rows
 	t.rows++
@@ -96,26 +95,26 @@ func (t *table[T]) grow() (int, *T) {
 	return i, &p.rows[0]
 }
 
-// view is a frozen table.
+// view is a read-only, point-in-time view of a table.
 type view[T any] struct {
 	dirs []*directory[T]
 	rows int
 	of   *table[T]
 }
 
-// freeze returns the table as it is now. Its cost is a pointer for each 4096 rows.
+// freeze returns a view of the current table. It copies one pointer per 4096 rows.
 func (t *table[T]) freeze() view[T] {
 	t.epoch++
 	t.live.Add(1)
 	return view[T]{dirs: slices.Clone(t.dirs), rows: t.rows, of: t}
 }
 
-// at is row i of the view.
+// at returns row i of the view.
 func (v *view[T]) at(i int) *T {
 	return &v.dirs[i>>(pageBits+dirBits)].pages[i>>pageBits&(dirPages-1)].rows[i&(pageRows-1)]
 }
 
-// copy returns all rows.
+// copy returns a copy of all rows.
 func (v *view[T]) copy() []T {
 	rows := make([]T, 0, v.rows)
 	for len(rows) < v.rows {
@@ -125,7 +124,7 @@ func (v *view[T]) copy() []T {
 	return rows
 }
 
-// release ends the view, once.
+// release closes the view. It must be called exactly once.
 func (v *view[T]) release() {
 	if v.of == nil {
 		panic("BUG: kv: view released twice")

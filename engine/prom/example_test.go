@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// A program that embeds a node serves its metrics beside its own, and says whether the node is ready.
+// This example serves an embedded node's metrics together with the program's own, and adds a readiness endpoint.
 func ExampleNew() {
-	var node *engine.Node // of engine.Open
+	var node *engine.Node // returned by engine.Open
 	prometheus.MustRegister(prom.New(node))
 	http.Handle("/metrics", promhttp.Handler())
 	http.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {

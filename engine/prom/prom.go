@@ -1,5 +1,5 @@
-// Package prom registers what a node measures with Prometheus's client library. Package engine itself does not need that library: a program
-// with another one does the same with engine.Node.Measurements.
+// Package prom exports a node's metrics through the Prometheus client library. It is separate so that package engine
+// does not depend on that library. To use a different metrics library, read engine.Node.Measurements directly.
 package prom
 
 import (
@@ -7,10 +7,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Prefix begins the name of every metric.
+// Prefix is the prefix of every metric name.
 const Prefix = "paxbench_"
 
-// New returns a collector of node's measurements. A process with several nodes gives each a label:
+// New returns a collector for the metrics of node. A process that runs several nodes must give each one a label:
 //
 //	prometheus.WrapRegistererWith(prometheus.Labels{"node": "1"}, registry).MustRegister(prom.New(node))
 func New(node *engine.Node) prometheus.Collector { return collector{node} }

@@ -18,12 +18,12 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// What can go wrong: a name or a label that Prometheus refuses, which fails every scrape; a value that falls when somebody resets the
-// quantiles, which Prometheus takes for a restart; or buckets that do not add up.
+// TestCollector checks that Prometheus accepts all metric names and labels, that histogram buckets are consistent, and
+// that ResetMetrics does not reset the counters, which Prometheus would interpret as a restart.
 func TestCollector(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	var nodes []*engine.Node
-	for id := range wire.NodeID(2) { // two clusters of one, in one process
+	for id := range wire.NodeID(2) { // two single-node clusters in one process
 		id++
 		n, err := engine.Open(engine.Config{
 			Node: id, Cluster: 7, Members: map[wire.NodeID]string{id: "here:1"}, Dir: t.TempDir(), Bootstrap: true, Version: "v1.2.3",

@@ -9,11 +9,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The race detector empties pools at random, so these tests are left out under it.
+// These tests are excluded under the race detector, which empties pools at random.
 
-// A frame that crosses the network must cost no allocation, on the sending side or on the receiving one: at a million
-// commands a second whatever is allocated per frame ends up in the garbage collector's share of the CPU. Both ends
-// run in this process, so one count covers both.
+// TestPeerFramesDoNotAllocate checks that sending and receiving a peer frame allocates nothing. At a million commands
+// per second, per-frame garbage would cost significant CPU time. Both ends run in this process, so one count covers
+// both.
 func TestPeerFramesDoNotAllocate(t *testing.T) {
 	for name, size := range map[string]int{"small": 64, "large": 100_000} {
 		t.Run(name, func(t *testing.T) {
@@ -38,8 +38,8 @@ func TestPeerFramesDoNotAllocate(t *testing.T) {
 					<-arrived
 				}
 			})
-			// Buffers come from sync.Pools, which every garbage collection halves: rarely, one is made anew. What
-			// is per frame would count burst at least.
+			// AllocsPerRun rounds down, so a rare refill of a sync.Pool after a garbage collection does not count. An
+			// allocation per frame would give at least burst.
 			if allocs >= 1 {
 				t.Errorf("%v allocations for %d frames", allocs, burst)
 			}
@@ -47,7 +47,7 @@ func TestPeerFramesDoNotAllocate(t *testing.T) {
 	}
 }
 
-// The same for a client's request and its answer.
+// TestClientFramesDoNotAllocate checks that a client's request and its answer allocate nothing at either end.
 func TestClientFramesDoNotAllocate(t *testing.T) {
 	n := open(t, Config{Self: 1, Addr: "127.0.0.1:0"})
 	n.ServeClients(func(c *ClientConn) ClientHandler { return &echo{conn: c} })
@@ -81,7 +81,7 @@ func TestClientFramesDoNotAllocate(t *testing.T) {
 	}
 }
 
-// And for the loopback, which carries clusters within a process.
+// TestLoopbackDoesNotAllocate checks that sending a frame over a Loopback allocates nothing.
 func TestLoopbackDoesNotAllocate(t *testing.T) {
 	l := NewLoopback(1)
 	defer l.Close()

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// benchPair is two connected nodes whose handlers are the given ones.
+// benchPair returns two connected nodes that use the given handlers.
 func benchPair(b *testing.B, hA, hB func(wire.NodeID, *wire.Buffer)) (*TCP, *TCP) {
 	lns, addrs := bind(b, 2)
 	x := open(b, Config{Self: 1, Listener: lns[0], Peers: addrs})
@@ -23,8 +23,8 @@ func benchPair(b *testing.B, hA, hB func(wire.NodeID, *wire.Buffer)) (*TCP, *TCP
 	return x, y
 }
 
-// BenchmarkOneWay: node 1 sends the same frame over and over, as many in flight as the receiver confirms, node 2
-// counts. Both ends run in this process, so the CPU of both is in the number.
+// BenchmarkOneWay measures the throughput from node 1 to node 2, with a bounded number of frames in flight. Both ends
+// run in this process, so the result includes the CPU time of both.
 func BenchmarkOneWay(b *testing.B) {
 	for _, size := range []int{64, 1 << 10, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
@@ -64,7 +64,7 @@ func BenchmarkOneWay(b *testing.B) {
 	}
 }
 
-// BenchmarkPingPong is the time from a Send to the answer's handler, one frame at a time.
+// BenchmarkPingPong measures the round-trip time between two peers, one frame at a time.
 func BenchmarkPingPong(b *testing.B) {
 	back := make(chan struct{}, 1)
 	var y *TCP
@@ -91,8 +91,7 @@ func BenchmarkPingPong(b *testing.B) {
 	}
 }
 
-// BenchmarkClient: a client sends queries of 64 bytes, up to 256 in flight, and the node sends an answer of the same
-// size for each.
+// BenchmarkClient measures a client that sends 64-byte queries to an echoing node, with 1 or 256 in flight.
 func BenchmarkClient(b *testing.B) {
 	for _, window := range []int{1, 256} {
 		b.Run(fmt.Sprintf("inflight=%d", window), func(b *testing.B) {
@@ -127,7 +126,7 @@ func BenchmarkClient(b *testing.B) {
 	}
 }
 
-// BenchmarkLoopback: one way, without faults.
+// BenchmarkLoopback measures one-way sends over a Loopback without faults.
 func BenchmarkLoopback(b *testing.B) {
 	l := NewLoopback(1)
 	defer l.Close()

@@ -16,56 +16,56 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ClientHandler is told what happens on a ClientConn.
+// ClientHandler receives the frames of a ClientConn and is notified when it closes.
 type ClientHandler interface {
-	// Frame gets one whole frame whose CRC, cluster and direction have been checked, with one reference. It is
-	// called on the connection's reader goroutine, one frame at a time; while it runs nothing more is read, which
-	// is the back-pressure to the other side.
+	// Frame receives one complete frame and owns one reference to it. The frame's CRC, cluster and kind have been
+	// checked. Frame is called on the connection's reader goroutine, and nothing more is read until it returns, which
+	// applies backpressure to the sender.
 	Frame(f *wire.Buffer)
-	// Closed is called once, after the last Frame. err is ErrClosed after a Close on this side, io.EOF when the
-	// other side closed between two frames.
+	// Closed is called once, after the last Frame. err is ErrClosed if this side called Close, and io.EOF if the other
+	// side closed the connection between two frames.
 	Closed(err error)
 }
 
-// ClientConn is a connection between a client and a node: frames both ways, many of them in one write. Both ends use
-// this type. Two goroutines, a reader and a writer, belong to it. Its methods may be called from any goroutine.
+// ClientConn is either end of a connection between a client and a node. It carries frames in both directions and
+// batches them into few writes. It runs a reader and a writer goroutine, and is safe for concurrent use.
 type ClientConn struct {
 	raw     net.Conn
 	in      input
 	out     output
 	cluster wire.ClusterID
-	limit   int  // size of a frame that comes in
+	limit   int  // maximum size of an incoming frame
 	server  bool // this is the node's end
 	role    certs.Role
 	count   *counters
-	book    func(Reject, string, error) // counts and logs a fault of the other side; nil at a client's end
+	book    func(Reject, string, error) // counts and logs a rejection; nil at the client's end
 
 	queue    *batching.Mailbox[*wire.Buffer]
-	total    *atomic.Int64 // bytes that wait in all connections that share it
+	total    *atomic.Int64 // queued bytes; shared by all client connections of a node
 	totalMax int64
 
 	handler ClientHandler
 	closing atomic.Bool
-	close1  chan struct{} // Close was called: write what waits, then stop
+	close1  chan struct{} // closed by Close, to make the writer flush and stop
 	failing sync.Once
-	err     error         // why; set once, before stop is closed
-	stop    chan struct{} // the connection is closed
-	done    chan struct{} // Closed has been called
+	err     error         // why the connection ended; set once, before stop is closed
+	stop    chan struct{} // closed when the connection has ended
+	done    chan struct{} // closed after the handler's Closed has returned
 }
 
-// closeTimeout is how long Close lets what waits be written.
+// closeTimeout is how long Close allows for flushing queued frames.
 const closeTimeout = 250 * time.Millisecond
 
-// Send queues f: one whole frame, or several back to back. It takes one reference whatever happens and never blocks.
-// false: it was certainly not sent, because the connection is closed or its queue full. At a node's end a full queue
-// closes the connection, because its client does not read.
+// Send queues f, which holds one or more complete frames. It always consumes one reference to f and never blocks. It
+// returns false if f was dropped because the connection is closed or its queue is full. At the node's end a full queue
+// also closes the connection, because it means that the client is not reading.
 func (c *ClientConn) Send(f *wire.Buffer) bool {
 	size := f.Len()
 	if c.closing.Load() {
 		return c.drop(f, DropClosed)
 	}
 	if c.total.Load()+int64(size) <= c.totalMax {
-		c.total.Add(int64(size)) // several senders may pass the test at once: the bound is exceeded by a frame for each
+		c.total.Add(int64(size)) // concurrent senders may each exceed totalMax by one frame
 		if c.queue.Put(f, size) {
 			return true
 		}
@@ -86,17 +86,17 @@ func (c *ClientConn) drop(f *wire.Buffer, d Drop) bool {
 	return false
 }
 
-// Queued is what waits to be written.
+// Queued returns the number of buffers and bytes that are waiting to be written.
 func (c *ClientConn) Queued() (items, bytes int) { return c.queue.Len() }
 
-// RemoteAddr is the address of the other side.
+// RemoteAddr returns the address of the other side.
 func (c *ClientConn) RemoteAddr() net.Addr { return c.raw.RemoteAddr() }
 
-// Done is closed after the handler's Closed has returned and both goroutines are about to end.
+// Done returns a channel that is closed after the handler's Closed has returned.
 func (c *ClientConn) Done() <-chan struct{} { return c.done }
 
-// Close ends the connection: what waits is written if that takes no longer than 250 ms, later Sends fail. It does not
-// wait; see Done. It may be called from the handler, and more than once.
+// Close starts closing the connection. Queued frames get up to 250 ms to be written, and later calls to Send fail.
+// Close does not wait; use Done for that. It may be called from the handler, and more than once.
 func (c *ClientConn) Close() error {
 	if c.closing.CompareAndSwap(false, true) {
 		close(c.close1)
@@ -105,8 +105,8 @@ func (c *ClientConn) Close() error {
 	return nil
 }
 
-// fail closes the connection; the first reason stays. After Close that is the reason, whatever the other side did
-// about it in the meantime.
+// fail closes the connection and records err, unless it has already failed. After Close has been called, the recorded
+// error is always ErrClosed.
 func (c *ClientConn) fail(err error) {
 	c.failing.Do(func() {
 		select {
@@ -121,7 +121,7 @@ func (c *ClientConn) fail(err error) {
 	})
 }
 
-// start runs the connection. gone is called after everything else.
+// start starts the reader and the writer. gone is called after the handler's Closed.
 func (c *ClientConn) start(serve func(*ClientConn) ClientHandler, gone func()) {
 	c.handler = serve(c)
 	written := make(chan struct{})
@@ -143,7 +143,8 @@ func (c *ClientConn) start(serve func(*ClientConn) ClientHandler, gone func()) {
 	}()
 }
 
-// reason is what Closed is told. What the other side is to blame for is counted here, once.
+// reason returns the error to pass to the handler's Closed. If the other side was at fault, it also counts and logs the
+// rejection.
 func (c *ClientConn) reason() error {
 	var r *rejection
 	switch {
@@ -157,7 +158,7 @@ func (c *ClientConn) reason() error {
 	return c.err
 }
 
-// read hands frames to the handler until the connection ends, and returns why.
+// read passes frames to the handler until the connection ends, and returns the reason.
 func (c *ClientConn) read() error {
 	br := bufio.NewReaderSize(&c.in, readBuffer)
 	for first := true; ; first = false {
@@ -185,7 +186,7 @@ func (c *ClientConn) read() error {
 	}
 }
 
-// check verifies that this end may get such a frame.
+// check verifies that a frame with header h is allowed at this end of the connection.
 func (c *ClientConn) check(h wire.Header) *rejection {
 	switch {
 	case !h.Kind.IsClient():
@@ -198,15 +199,16 @@ func (c *ClientConn) check(h wire.Header) *rejection {
 	return nil
 }
 
-// refuse tells the client why, in place of the answer to its first frame. Nothing waits to be written then, unless
-// the handler sends without being asked; such a client sees a broken frame, which is as good.
+// refuse answers the client's first frame with a denial. It bypasses the send queue, which is empty at that point
+// unless the handler has sent something unprompted. In that case the client may see a corrupt frame, which also ends
+// the connection.
 func (c *ClientConn) refuse(why Reject) {
 	c.closing.Store(true)
 	deny(c.raw, why)
 }
 
-// write writes what is queued until the connection ends. Runs of small buffers are copied once, into flat, to make one
-// write; larger runs are written by one vectored write without a copy.
+// write writes queued frames until the connection ends. A small batch is copied into one buffer and written at once. A
+// larger batch is written with a vectored write, without copying.
 func (c *ClientConn) write() {
 	var frames []*wire.Buffer
 	flat := make([]byte, 0, writeBuffer)
@@ -246,12 +248,12 @@ func (c *ClientConn) write() {
 		}
 	}
 	if half, ok := c.raw.(interface{ CloseWrite() error }); ok {
-		half.CloseWrite() // what was written arrives even if the other side has more to say
+		half.CloseWrite() // send FIN, so that our data arrives even if the other side is still sending
 	}
 	c.fail(ErrClosed)
 }
 
-// written releases frames that were written, or not.
+// written releases frames after a write, and counts them as sent or dropped.
 func (c *ClientConn) written(frames []*wire.Buffer, size int, err error) {
 	for _, f := range frames {
 		f.Release()
@@ -270,7 +272,7 @@ func isTimeout(err error) bool {
 	return errors.As(err, &t) && t.Timeout()
 }
 
-// newClientConn makes the parts that both ends share.
+// newClientConn initializes the fields that are common to both ends.
 func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int, frameTimeout, writeTimeout time.Duration) *ClientConn {
 	return &ClientConn{
 		raw:     raw,
@@ -284,10 +286,10 @@ func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int,
 	}
 }
 
-// Role is what the client at the other side of a node's end may do.
+// Role returns the client's level of access. It is meaningful only at the node's end.
 func (c *ClientConn) Role() certs.Role { return c.role }
 
-// newServerConn makes a node's end.
+// newServerConn returns the node's end of a client connection.
 func (t *TCP) newServerConn(raw net.Conn, role certs.Role) *ClientConn {
 	c := newClientConn(raw, t.c.Cluster, t.c.ClientQueueItemsMax, t.c.ClientQueueBytesMax, t.c.FrameTimeout, t.c.WriteTimeout)
 	c.server, c.limit, c.role = true, clientFrameMax, role
@@ -298,32 +300,32 @@ func (t *TCP) newServerConn(raw net.Conn, role certs.Role) *ClientConn {
 	return c
 }
 
-// ClientConfig is what DialClient needs. The zero value of a field means its default.
+// ClientConfig configures DialClient. A field left at its zero value takes its default.
 type ClientConfig struct {
-	// Cluster is the cluster that the node must be of. Required.
+	// Cluster is the ID of the cluster that the node must belong to. It is required.
 	Cluster wire.ClusterID
-	// QueueItemsMax and QueueBytesMax bound what waits to be sent. Default 8192 and 64 MiB.
+	// QueueItemsMax and QueueBytesMax limit the send queue. The defaults are 8192 and 64 MiB.
 	QueueItemsMax int
 	QueueBytesMax int
-	// DialTimeout bounds the attempt to connect, as the context does. Default 1 s.
+	// DialTimeout limits the connection attempt, in addition to the context. The default is 1 s.
 	DialTimeout time.Duration
-	// FrameTimeout is how long a frame may take from its header to its last byte. Default 30 s.
+	// FrameTimeout limits the time from a frame's header to its last byte. The default is 30 s.
 	FrameTimeout time.Duration
-	// WriteTimeout is how long a write may go on without any progress. Default 10 s.
+	// WriteTimeout is how long a write may go without progress. The default is 10 s.
 	WriteTimeout time.Duration
-	// TLS encrypts the connection, and shows the node a certificate that says what this client may do (package certs). The node has to show one
-	// of the same authority.
+	// TLS, if set, encrypts the connection and presents a certificate that determines what this client may do (see
+	// package certs). The node must present a node certificate from a trusted authority.
 	TLS *tls.Config
-	// Dialer makes the connection, and resolves the name. Default: TCP.
+	// Dialer, if set, resolves the address and opens the connection. The default is a TCP connection.
 	Dialer Dialer
 }
 
-// Dialer is what net.Dialer does.
+// Dialer opens connections. *net.Dialer implements it.
 type Dialer interface {
 	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// dialClient makes a client's connection, to the first of the name's addresses that answers.
+// dialClient connects to addr. If the host name has several IP addresses, it tries them in order.
 func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw net.Conn, err error) {
 	if own != nil {
 		return own.DialContext(ctx, "tcp", addr)
@@ -338,9 +340,9 @@ func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw ne
 	return raw, err
 }
 
-// DialClient connects to the node at addr and returns the client's end of the connection. The handler that serve
-// returns gets the node's frames; serve is called before DialClient returns. A node that refuses the connection makes
-// Closed get a *DeniedError.
+// DialClient connects to the node at addr and returns the client's end of the connection. It calls serve before it
+// returns, to get the handler for the node's frames. If the node rejects the connection, the handler's Closed receives
+// a *DeniedError.
 func DialClient(ctx context.Context, addr string, cfg ClientConfig, serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
 	return cfg.dial(ctx, addr, systemLookup, serve)
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// echo answers every frame with itself.
+// echo is a handler that sends every frame back.
 type echo struct{ conn *ClientConn }
 
 func (e *echo) Frame(f *wire.Buffer) { e.conn.Send(f) }
 func (e *echo) Closed(error)         {}
 
-// frameFunc is a handler that does not care about the end.
+// frameFunc adapts a function to ClientHandler, and ignores Closed.
 type frameFunc func(f *wire.Buffer)
 
 func (fn frameFunc) Frame(f *wire.Buffer) { fn(f) }
 func (fn frameFunc) Closed(error)         {}
 
-// box is a handler that keeps all that it has room for.
+// box is a handler that collects frames in a channel, and drops them when the channel is full.
 type box struct {
 	conn   *ClientConn
 	frames chan *wire.Buffer
@@ -45,7 +45,7 @@ func (b *box) Frame(f *wire.Buffer) {
 
 func (b *box) Closed(err error) { b.closed <- err }
 
-// next is the next frame's request id; the frame is released.
+// next waits for a frame, releases it and returns its request ID.
 func (b *box) next(tb testing.TB) uint64 {
 	tb.Helper()
 	select {
@@ -69,7 +69,7 @@ func (b *box) end(tb testing.TB) error {
 	}
 }
 
-// clientNode is a node that serves clients only. Its ends of the connections come out of the channel.
+// clientNode starts a node without peers. The channel receives the node's end of each client connection.
 func clientNode(tb testing.TB, c Config) (*TCP, chan *box) {
 	tb.Helper()
 	c.Self, c.Addr = 1, "127.0.0.1:0"
@@ -103,8 +103,8 @@ func dialBox(tb testing.TB, addr string, c ClientConfig) *box {
 	return b
 }
 
-// Frames must go both ways, whole and in order, small runs through the flat buffer and large ones around it; several
-// frames in one buffer must come out as several.
+// TestClientFramesBothWays checks that frames of all sizes arrive intact and in order, through both the copying and the
+// vectored write path, and that two frames sent in one buffer arrive separately.
 func TestClientFramesBothWays(t *testing.T) {
 	mark := wire.Outstanding()
 	n, boxes := clientNode(t, Config{})
@@ -146,7 +146,8 @@ func TestClientFramesBothWays(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// What was sent before Close must arrive: a node that stops answers its clients first.
+// TestCloseFlushesQueue checks that frames sent before Close still arrive, so that a stopping node can answer its
+// clients.
 func TestCloseWritesWhatWaits(t *testing.T) {
 	n, boxes := clientNode(t, Config{})
 	client := dialBox(t, n.Addr().String(), ClientConfig{})
@@ -175,8 +176,8 @@ func isReset(err error) bool {
 	return errors.As(err, &op)
 }
 
-// A client that never reads must be cut when its queue overflows, and the queue must stay within its bounds, one by
-// one and all together.
+// TestClientThatNeverReads checks that a client that never reads is disconnected when its own queue limit, or the limit
+// for all clients, is reached.
 func TestClientThatNeverReads(t *testing.T) {
 	for name, c := range map[string]Config{
 		"own bound":    {ClientQueueBytesMax: 1 << 20},
@@ -206,8 +207,8 @@ func TestClientThatNeverReads(t *testing.T) {
 	}
 }
 
-// The same when little waits, but does so for ever: no progress within the write timeout ends the connection. One
-// that reads slowly goes on.
+// TestClientThatStopsReading checks that a client is disconnected when writes to it make no progress for the write
+// timeout, even though its queue is not full. A client that keeps reading must stay connected.
 func TestClientThatStopsReading(t *testing.T) {
 	n, boxes := clientNode(t, Config{WriteTimeout: 300 * time.Millisecond})
 	raw := dialRaw(t, n, wire.ClientPreamble)
@@ -232,19 +233,20 @@ func TestClientThatStopsReading(t *testing.T) {
 	}
 }
 
-// A client's own queue that is full must only refuse: the client library decides what to do.
+// TestClientSideQueueRefuses checks that a full queue at the client's end makes Send fail without closing the
+// connection, which leaves the decision to the client library.
 func TestClientSideQueueRefuses(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ln.Close() // never accepts: the kernel takes the connection and some bytes
+	defer ln.Close() // never accepts, but the kernel completes the connection and buffers some bytes
 	mark := wire.Outstanding()
 	client := dialBox(t, ln.Addr().String(), ClientConfig{QueueBytesMax: 1 << 20})
 	eventually(t, "full", func() bool {
 		for client.conn.Send(query(testCluster, 1, 1<<19)) {
 		}
-		items, _ := client.conn.Queued() // 0 when the writer has just taken the queue
+		items, _ := client.conn.Queued() // 0 if the writer has just emptied the queue
 		return items > 0
 	})
 	select {
@@ -263,7 +265,8 @@ func TestClientSideQueueRefuses(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// Whoever is refused must be told why: of another cluster, one too many, or at a node that serves no clients.
+// TestClientIsToldWhy checks that a rejected client learns the reason: a wrong cluster, too many clients, or a node
+// that serves no clients.
 func TestClientIsToldWhy(t *testing.T) {
 	n, _ := clientNode(t, Config{ClientsMax: 3, ClientsPerAddrMax: 2})
 	want := func(c *box, why Reject) {
@@ -292,8 +295,8 @@ func TestClientIsToldWhy(t *testing.T) {
 	want(dialBox(t, deaf.Addr().String(), ClientConfig{}), RejectNoServer)
 }
 
-// Send and Close from many goroutines at once must neither leak a buffer nor release one twice, and Closed must come
-// exactly once.
+// TestClientSendRacesClose checks that concurrent calls to Send and Close neither leak nor double-release a buffer, and
+// that Closed is called exactly once.
 func TestClientSendRacesClose(t *testing.T) {
 	mark := wire.Outstanding()
 	n, boxes := clientNode(t, Config{})
@@ -310,7 +313,7 @@ func TestClientSendRacesClose(t *testing.T) {
 				}
 			})
 		}
-		select { // the node ends the connection itself if its queue overflows
+		select { // the node may close the connection first if its queue overflows
 		case f := <-node.frames:
 			f.Release()
 		case err := <-node.closed:
@@ -335,7 +338,7 @@ func TestClientSendRacesClose(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// An address where nobody listens must be an error at once.
+// TestDialClientErrors checks that DialClient fails for a closed port and for a missing cluster ID.
 func TestDialClientErrors(t *testing.T) {
 	lns, addrs := bind(t, 1)
 	lns[0].Close()
@@ -347,7 +350,7 @@ func TestDialClientErrors(t *testing.T) {
 	}
 }
 
-// dialRaw opens a plain connection and sends first.
+// dialRaw opens a plain TCP connection to n and writes the string first.
 func dialRaw(tb testing.TB, n *TCP, first string) net.Conn {
 	tb.Helper()
 	c, err := net.Dial("tcp", n.Addr().String())

@@ -11,83 +11,95 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Config is what a node needs to talk to its peers and clients over TCP. The zero value of a field means its default.
+// Config configures a node's TCP transport. A field left at its zero value takes its default.
 type Config struct {
-	// Self is this node. Required.
+	// Self is this node's ID. It is required.
 	Self wire.NodeID
-	// Cluster is the cluster of this node; frames and connections of another one are refused. Required.
+	// Cluster is this node's cluster ID. Connections and frames from other clusters are rejected. It is required.
 	Cluster wire.ClusterID
-	// Addr is the address to listen on, for peers and clients alike, as for net.Listen("tcp", Addr).
+	// Addr is the address on which to listen for both peers and clients, in the form that net.Listen accepts.
 	Addr string
-	// Listener, if set, is listened on instead of Addr. It belongs to the transport from then on, also if Listen
-	// fails.
+	// Listener, if set, is used instead of Addr. The transport takes ownership of it, even if Listen fails.
 	Listener net.Listener
 	// Peers holds the address of every other node. An entry for Self is ignored.
 	Peers map[wire.NodeID]string
-	// Strangers lets nodes of the cluster connect that are not among Peers: they may have become members while this node was away.
-	// What they send is passed on; Connect makes them peers. At most wire.NodesMax nodes are connected in all.
+	// Strangers allows connections from nodes of this cluster that are not in Peers, because they may have become
+	// members while this node was down. Their frames are delivered, and Connect turns them into peers. At most
+	// wire.NodesMax nodes can be connected in total.
 	Strangers bool
-	// PeerGone, if set, is told when a peer's process ended, as far as can be seen: its connection broke, and its port
-	// refuses the next one. It may be called late, twice, or for a peer that is back already; it must not block.
+	// PeerGone, if set, is called when a peer's process appears to have exited, meaning that its connection broke and
+	// its port refuses a new one. It may be called late, twice, or after the peer has already restarted. It must not
+	// block.
 	PeerGone func(wire.NodeID)
-	// Standing tells what this node says of itself to a peer; asker is what that peer has said, if it has said anything. Life is
-	// filled in by the transport. Without Standing peers are told nothing, and nothing is asked of them.
+	// Standing returns the node identity to send to a peer in the identity handshake. asker is the identity that the
+	// peer sent, or zero if it has not sent one yet. The transport fills in Life. If Standing is nil, there is no
+	// identity handshake.
 	Standing func(peer wire.NodeID, asker Standing) Standing
-	// Admit decides on a peer by its standing, before any frame is taken from it or sent to it. An error that Refuse made
-	// names the reason. A peer that does not tell its standing has none. It may be called by several goroutines at once.
+	// Admit accepts or rejects a peer based on its node identity, before any frame is exchanged with it. Use Refuse to
+	// create an error with a specific reason. s is zero if the peer's build has no identity handshake. Admit may be
+	// called concurrently.
 	Admit func(peer wire.NodeID, s Standing) error
-	// TLS encrypts every connection, and has each side show a certificate of the cluster's authority (package certs says whom it names). Its
-	// Certificates, RootCAs and ClientCAs are used; GetConfigForClient, if set, gives them anew for each connection, also for those to peers.
+	// TLS, if set, encrypts every connection and requires both sides to present a certificate from the cluster's
+	// authority (see package certs). Its Certificates, RootCAs and ClientCAs are used. If its GetConfigForClient is
+	// set, it is called for every connection, including outgoing ones.
 	TLS *tls.Config
-	// Plain takes connections without TLS as well, and connects to peers that do not use it: while a running cluster moves to TLS.
+	// Plain also allows connections without TLS, in both directions. It is meant for migrating a running cluster to
+	// TLS.
 	Plain bool
-	// Gather says that many goroutines send to each peer. Their frames then share writes, which costs a single frame the wake-up of a goroutine.
+	// Gather optimizes for many goroutines sending to each peer. Their frames are combined into fewer writes, at the
+	// cost of a goroutine wake-up for a single frame.
 	Gather bool
-	// Logger gets transitions, and at most one line a second about rejected connections. Default slog.Default().
+	// Logger receives connection state changes, and at most one line per second about rejected connections. The default
+	// is slog.Default().
 	Logger *slog.Logger
 
-	// QueueItemsMax and QueueBytesMax bound the frames that wait for one peer; what exceeds them is dropped. While
-	// one such queue is written a second one may fill, so up to twice as much is held. Default 8192 and 32 MiB.
+	// QueueItemsMax and QueueBytesMax limit the send queue of each peer. Frames beyond the limits are dropped. The
+	// queue can refill while its previous contents are being written, so up to twice as much memory may be in use. The
+	// defaults are 8192 and 32 MiB.
 	QueueItemsMax int
 	QueueBytesMax int
-	// ClientQueueItemsMax and ClientQueueBytesMax bound what waits for one client; a client that lets it overflow is
-	// disconnected. Default 8192 and 16 MiB.
+	// ClientQueueItemsMax and ClientQueueBytesMax limit the send queue of each client. A client whose queue overflows
+	// is disconnected. The defaults are 8192 and 16 MiB.
 	ClientQueueItemsMax int
 	ClientQueueBytesMax int
-	// ClientsQueueBytesMax bounds what waits for all clients together, in bytes. Default 256 MiB.
+	// ClientsQueueBytesMax limits the total bytes queued for all clients. The default is 256 MiB.
 	ClientsQueueBytesMax int
 
-	// ClientsMax bounds the connections of clients, ClientsPerAddrMax those from one IP address. Peers have a
-	// budget of their own: one connection for each peer, the newest. Defaults 4096 and 1024.
+	// ClientsMax limits the number of client connections, and ClientsPerAddrMax the number from one IP address. Peers
+	// do not count toward these limits; only the newest connection from each peer is kept. The defaults are 4096 and
+	// 1024.
 	ClientsMax        int
 	ClientsPerAddrMax int
-	// UndecidedMax bounds the connections that have not said yet whether they are a peer's or a client's. When a
-	// new one exceeds it the oldest is closed, so that silent connections cannot keep a peer out. Default 256.
+	// UndecidedMax limits the number of connections that have not yet identified themselves as a peer or a client. At
+	// the limit, a new connection evicts the oldest, so idle connections cannot lock a peer out. The default is 256.
 	UndecidedMax int
 
-	// FilesKept is how many file descriptors the program needs beside those of its connections. They, and those of the peers, are kept
-	// from clients: the last ones under the process's limit (RLIMIT_NOFILE, which is raised as far as it may be).
+	// FilesKept is the number of file descriptors that the program needs for purposes other than connections. The
+	// transport reserves that many, plus those for its peers, below RLIMIT_NOFILE, and never gives them to clients. It
+	// also raises the soft limit to the hard limit.
 	FilesKept int
 
-	// DialTimeout bounds one attempt to connect to a peer, handshake included. The lookup of its name is not: it may take 30 s. Default 1 s.
+	// DialTimeout limits one attempt to connect to a peer, including the handshake. Name resolution has a separate
+	// limit of 30 s. The default is 1 s.
 	DialTimeout time.Duration
-	// RetryMin and RetryMax bound the pause between two attempts: it doubles from the one to the other, with
-	// jitter. Default 1 ms and 200 ms.
+	// RetryMin and RetryMax bound the backoff between connection attempts, which doubles from RetryMin to RetryMax,
+	// with jitter. The defaults are 1 ms and 200 ms.
 	RetryMin time.Duration
 	RetryMax time.Duration
-	// FirstBytesTimeout is how long a connection may take to say what it is. Default 3 s.
+	// FirstBytesTimeout is how long a new connection may take to identify itself as a peer or a client. The default is
+	// 3 s.
 	FirstBytesTimeout time.Duration
-	// FirstFrameTimeout is how long a client may take to send its first whole frame. Default 10 s.
+	// FirstFrameTimeout is how long a client may take to send its first complete frame. The default is 10 s.
 	FirstFrameTimeout time.Duration
-	// FrameTimeout is how long a frame may take from its header to its last byte. Default 30 s.
+	// FrameTimeout limits the time from a frame's header to its last byte. The default is 30 s.
 	FrameTimeout time.Duration
-	// WriteTimeout is how long a write may go on without any progress. Default 10 s.
+	// WriteTimeout is how long a write may go without progress. The default is 10 s.
 	WriteTimeout time.Duration
 
-	lookup lookup // of a peer's name; default the machine's
+	lookup lookup // resolves host names; the default is the system resolver
 }
 
-// validate returns all faults of c, joined.
+// validate returns an error that lists every invalid field of c.
 func (c *Config) validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("transport: "+format, args...)) }
@@ -160,18 +172,20 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// What a connection's bytes are read into and gathered in.
+// Buffer sizes and limits of a connection.
 const (
-	// readBuffer is the bufio.Reader of a connection. What a read finds of a frame in it is copied once more; the
-	// rest of a larger frame is read in place. So a larger buffer would copy more, a smaller one read more often.
+	// readBuffer is the size of a connection's bufio.Reader. Bytes that pass through it are copied once more, whereas
+	// the rest of a large frame is read directly into the frame's buffer. A larger size would thus copy more, and a
+	// smaller one would need more reads.
 	readBuffer = 16 << 10
-	// writeBuffer is where runs of small frames are put together: up to so many bytes are copied to make one write
-	// of them, larger runs are written by one vectored write without a copy.
+	// writeBuffer is the largest batch of frames that is copied into one buffer for writing. Larger batches use a
+	// vectored write, without copying.
 	writeBuffer = 16 << 10
-	// peerStep and clientStep are the bytes allocated for a frame before any of its body has come. Beyond, at most
-	// twice what has come is allocated. There is one connection from each peer, so peers get the size of a large batch.
+	// peerStep and clientStep are the most bytes allocated for a frame before its body arrives. After that, the buffer
+	// grows to at most twice the bytes received. Each peer has only one connection, so peerStep can be as large as a
+	// big batch.
 	peerStep   = 1 << 20
 	clientStep = 64 << 10
-	// clientFrameMax bounds a frame from a client: the largest query or block, with headers.
+	// clientFrameMax is the maximum size of a frame from a client. It fits the largest query or block, plus headers.
 	clientFrameMax = wire.QueryBytesMax + 1<<10
 )

@@ -7,11 +7,11 @@ import (
 	"syscall"
 )
 
-// connect dials end, of which the port may be that of a node on this machine which is down.
+// connect dials the address end, and reports a connection to itself as refused.
 //
-// The kernel may give the connection the same port on this side. If nobody listens there, the connection is then one with itself
-// (simultaneous open, RFC 9293, section 3.5): it seems to be up, and the node cannot have its port back. net.Dialer dials again, but
-// twice only.
+// When the target is a stopped node on this machine, the kernel may pick the target port as the source port. The socket
+// then connects to itself (simultaneous open, RFC 9293, section 3.5), appears to be up, and keeps the node from binding
+// its port again. net.Dialer retries in this case, but only twice.
 func connect(ctx context.Context, d *net.Dialer, end string) (net.Conn, error) {
 	raw, err := d.DialContext(ctx, "tcp", end)
 	if err != nil {
@@ -21,7 +21,7 @@ func connect(ctx context.Context, d *net.Dialer, end string) (net.Conn, error) {
 		return raw, nil
 	}
 	if tcp, ok := raw.(*net.TCPConn); ok {
-		tcp.SetLinger(0) // a reset: no state of it stays behind
+		tcp.SetLinger(0) // close with a reset, to leave no TIME_WAIT state
 	}
 	raw.Close()
 	return nil, fmt.Errorf("dial tcp %s: nobody listens there: %w", end, syscall.ECONNREFUSED)

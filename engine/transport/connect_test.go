@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// A client that looks for a node on its own machine which is down must not take the connection with itself for the node.
+// TestConnectRefusesItself checks that connect rejects a socket that has connected to itself, and frees the port.
 func TestConnectRefusesItself(t *testing.T) {
 	ln := listen(t)
 	addr := ln.Addr().(*net.TCPAddr)
 	ln.Close()
-	// As the kernel may choose it: the port of the other side.
+	// Force the source port to equal the target port, as the kernel may do by chance.
 	d := net.Dialer{LocalAddr: addr, Control: controlSocket(time.Second)}
 	if c, err := connect(context.Background(), &d, addr.String()); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Fatalf("connected: %v, %v", c, err)
@@ -26,8 +26,9 @@ func TestConnectRefusesItself(t *testing.T) {
 	again.Close()
 }
 
-// A connection to one node gets a port from the kernel, which may be that of another node that is down. That node must be able to start
-// while the connection lives, and after.
+// TestConnectionsHoldNoPort checks that a node can listen on a port that is, or just was, the source port of an
+// outgoing connection. The kernel may pick the port of a stopped node as a source port, and that node must still be
+// able to restart.
 func TestConnectionsHoldNoPort(t *testing.T) {
 	ln := listen(t)
 	defer ln.Close()

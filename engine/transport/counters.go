@@ -2,7 +2,7 @@ package transport
 
 import "sync/atomic"
 
-// counters is the live form of Stats. Hot paths add once for a run of frames, not for each.
+// counters holds the atomic counters behind Stats. Hot paths update them once per batch of frames.
 type counters struct {
 	framesSent, bytesSent         atomic.Uint64
 	framesReceived, bytesReceived atomic.Uint64

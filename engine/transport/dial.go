@@ -12,21 +12,22 @@ import (
 	"time"
 )
 
-// route is where a peer is looked for. It is replaced as a whole, which ends whatever still goes by the old one.
+// route is the list of addresses at which a link dials its peer. To change the list, the link replaces the route and
+// cancels the old route's context.
 type route struct {
-	addrs []string // host:port, the likeliest first
-	turn  int      // the worker's: which is tried next. It stays at the one that worked
+	addrs []string // host:port, most likely first
+	turn  int      // index of the address to try next; advances only on failure; used only by the worker
 	ctx   context.Context
 	stop  context.CancelFunc
 
 	mu    sync.Mutex
-	names map[string]name // of addrs
+	names map[string]name // cached lookups, keyed by address
 }
 
-// name is what the last lookup of one gave.
+// name is the cached result of resolving one address.
 type name struct {
-	ends  []string // ip:port
-	until int64    // monotonic
+	ends  []string // the resolved addresses, as ip:port
+	until int64    // expiry time on the monotonic clock
 }
 
 func newRoute(link context.Context, addrs []string) *route {
@@ -37,8 +38,8 @@ func newRoute(link context.Context, addrs []string) *route {
 
 func (r *route) String() string { return strings.Join(r.addrs, " ") }
 
-// reroute has the link go by other addresses from now on. A connection to an address that is not among them ends before it
-// returns, so that nothing sent afterwards takes the old way.
+// reroute replaces the peer's addresses. If the current connection goes to an address that is no longer listed, reroute
+// closes it before returning, so that no later frame goes to the old address.
 func (l *link) reroute(addrs []string) {
 	l.slot.mu.Lock()
 	old := l.route.Load()
@@ -55,11 +56,12 @@ func (l *link) reroute(addrs []string) {
 	}
 }
 
-// lookupMax bounds the lookup of a name. A name server that does not answer takes 5 s, by default, before the next one is asked, and the name may
-// be tried with several domains.
+// lookupMax is the timeout for resolving a host name. It is long because the resolver waits 5 s by default for each
+// unresponsive name server, and may try several search domains.
 const lookupMax = 30 * time.Second
 
-// dialOnce connects to the address whose turn it is, and does the handshake. If the name stands for several machines each is tried.
+// dialOnce connects to the route's current address and runs the handshake. It tries each IP address of the host. If all
+// fail, it advances the route to its next address.
 func (l *link) dialOnce(r *route) (*peerOut, error) {
 	addr := r.addrs[r.turn%len(r.addrs)]
 	ends, err := l.resolve(r, addr)
@@ -68,7 +70,7 @@ func (l *link) dialOnce(r *route) (*peerOut, error) {
 		if failed == nil {
 			return c, nil
 		}
-		if err == nil { // the first says more than those that follow
+		if err == nil { // the first error is the most informative
 			err = failed
 		}
 	}
@@ -76,7 +78,8 @@ func (l *link) dialOnce(r *route) (*peerOut, error) {
 	return nil, err
 }
 
-// resolve gives the addresses that addr stands for now. While a lookup takes longer than a connection may, the link counts as down.
+// resolve returns the ip:port addresses for addr. If the lookup takes longer than DialTimeout, it marks the link as
+// down while it keeps waiting.
 func (l *link) resolve(r *route, addr string) (ends []string, err error) {
 	done := make(chan struct{})
 	go func() {
@@ -94,8 +97,9 @@ func (l *link) resolve(r *route, addr string) (ends []string, err error) {
 	return ends, err
 }
 
-// resolve is resolve for one of the route's addresses. What a lookup has found is good for as long as it took: a quick one is made for each
-// connection, and a slow one does not delay every attempt. old: what was found last will do, however old.
+// resolve resolves one of the route's addresses, using a cache. A result is cached for as long as its lookup took, so a
+// fast lookup is repeated for each connection but a slow one does not delay every attempt. If old is true, an expired
+// result is acceptable.
 func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old bool) ([]string, error) {
 	begin := monotonic()
 	r.mu.Lock()
@@ -114,8 +118,8 @@ func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old boo
 	return ends, err
 }
 
-// resolve gives the addresses that addr, host:port, stands for now. The lookup has a limit of its own: that of a connection is for a machine
-// that does not answer, and would end every lookup whose first name server is down.
+// resolve returns the ip:port addresses for addr, which is a host:port. It uses lookupMax instead of the dial timeout,
+// which is too short to get past an unresponsive first name server.
 func resolve(ctx context.Context, lookup lookup, addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -140,15 +144,15 @@ func resolve(ctx context.Context, lookup lookup, addr string) ([]string, error) 
 	return ends, nil
 }
 
-// lookup gives a name's addresses.
+// lookup returns the IP addresses of a host.
 type lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 
 func systemLookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
-// dialEnd connects to one machine, end, that addr stands for, and does the handshake. A peer that refuses the version of the introduction is
-// called again in the older one.
+// dialEnd connects to end, which is one resolved ip:port of addr, and runs the handshake. If the peer rejects the
+// handshake's version, dialEnd redials with the older version.
 func (l *link) dialEnd(r *route, addr, end string) (*peerOut, error) {
 	c, err := l.dialAs(r, addr, end, false)
 	var refusal *DeniedError
@@ -160,7 +164,7 @@ func (l *link) dialEnd(r *route, addr, end string) (*peerOut, error) {
 	return c, err
 }
 
-// dialAs connects and does the handshake; older: as builds do that tell no standing.
+// dialAs connects and runs the handshake. If legacy is true, it uses version 2, which has no identity handshake.
 func (l *link) dialAs(r *route, addr, end string, older bool) (*peerOut, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, l.t.c.DialTimeout)
 	defer cancel()
@@ -169,7 +173,7 @@ func (l *link) dialAs(r *route, addr, end string, older bool) (*peerOut, error) 
 	if err != nil {
 		return nil, err
 	}
-	// From here the end of ctx, by time, by another route or by close, closes the connection under the reads and writes.
+	// Interrupt the handshake by closing the connection when ctx ends, whether by timeout, reroute or close.
 	unwatch := context.AfterFunc(ctx, func() { raw.Close() })
 	defer unwatch()
 	c := &peerOut{link: l, addr: addr, raw: raw}

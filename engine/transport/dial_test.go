@@ -12,14 +12,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a peer that was first called at a wrong address, or that has moved, is called there for ever; or what is sent after the
-// address was changed still goes to whoever is at the old one.
+// TestPeerMoves checks that Reach corrects a wrong address and follows a peer that has moved, and that no frame sent
+// after the change goes to the old address.
 func TestPeerMoves(t *testing.T) {
 	lns, addrs := bind(t, 4)
 	peers := map[wire.NodeID]string{1: addrs[1]}
 	a := open(t, Config{Self: 1, Listener: lns[0], Peers: map[wire.NodeID]string{2: addrs[2]}})
 	serve(t, a)
-	wrong := fakePeer(t, lns[3], func(net.Conn) {}) // takes a call and says nothing
+	wrong := fakePeer(t, lns[3], func(net.Conn) {}) // accepts connections but never answers
 	a.Connect(3, addrs[4])
 	eventually(t, "node 3 is called at the wrong address", func() bool { return wrong.Load() > 0 })
 	c := open(t, Config{Self: 3, Listener: lns[2], Peers: peers})
@@ -55,7 +55,8 @@ func TestPeerMoves(t *testing.T) {
 	}
 }
 
-// What can go wrong: of several addresses the first is somebody else's, or a dead one's, and the others are never tried.
+// TestPeerAtOneOfSeveral checks that a peer is found at its third address when the first is dead and the second belongs
+// to another node.
 func TestPeerAtOneOfSeveral(t *testing.T) {
 	lns, addrs := bind(t, 4)
 	lns[3].Close()
@@ -68,8 +69,8 @@ func TestPeerAtOneOfSeveral(t *testing.T) {
 	eventually(t, "node 2 is found", func() bool { return a.link(2).state.Load() == linkUp })
 }
 
-// What can go wrong: a name server that does not answer takes more time than a connection may, so that no node ever reaches another and
-// the cluster does not come back; or a name's address is remembered although the name has moved.
+// TestNameIsLookedUp checks that peers and clients can connect when name resolution takes longer than DialTimeout, and
+// that a peer is found again after its name resolves to a new IP address.
 func TestNameIsLookedUp(t *testing.T) {
 	lns, addrs := bind(t, 2)
 	_, port, _ := strings.Cut(addrs[2], ":")
@@ -90,7 +91,7 @@ func TestNameIsLookedUp(t *testing.T) {
 			}
 			asked.Add(1)
 			select {
-			case <-time.After(3 * limit): // the first name server
+			case <-time.After(3 * limit): // simulate an unresponsive first name server
 				return []netip.Addr{*at.Load()}, nil
 			case <-ctx.Done():
 				return nil, ctx.Err()
@@ -117,7 +118,7 @@ func TestNameIsLookedUp(t *testing.T) {
 	eventually(t, "node 2 is reached where its name leads now", func() bool { return second.Stats().PeersIn == 1 })
 }
 
-// idle is a client that only gives frames back.
+// idle is a handler that discards all frames.
 type idle struct{}
 
 func (idle) Frame(f *wire.Buffer) { f.Release() }

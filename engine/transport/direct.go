@@ -7,27 +7,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// direct is a connection's way around fastrpc's worker: what waits, if it is little, is written by the goroutine that calls
-// Send, with one write that never blocks. Through the worker every frame costs a wake-up of another goroutine, mostly of
-// another thread as well: at both ends of a round trip that is a third of what a command costs beside the disk.
+// direct is a connection's state for direct writes, which bypass fastrpc's worker. When little data is queued, the
+// goroutine that calls Send writes it with one non-blocking write. Going through the worker would wake another
+// goroutine, and usually another thread, for every frame. Over a round trip, those wake-ups are a third of a command's
+// cost, excluding the disk.
 //
-// What the kernel does not take at once is kept in rest, and the token is armed to write it before anything else.
+// Bytes that the kernel does not accept are saved in remainder, and the slot's token is armed to write them before
+// anything else.
 //
-// Invariant: bytes are written to the connection by whoever holds the link's writing, whole messages at a time. fastrpc
-// itself writes none: its handshake is swallowed (peerOut.Write), and a request id waits in its buffered writer until
+// Invariant: only the holder of link.writing writes to the connection, and messages are never interleaved. fastrpc
+// itself writes nothing: peerOut.Write discards its handshake, and its request ID stays in its buffered writer until
 // link.write flushes it.
 type direct struct {
-	flat   []byte      // the message
-	rest   []byte      // of flat, under writing
-	behind atomic.Bool // rest is not empty
+	flat   []byte      // buffer for the encoded message
+	rest   []byte      // unwritten tail of flat; guarded by link.writing
+	behind atomic.Bool // true while remainder is not empty
 }
 
-// flatMax is the most memory that a connection keeps for a message, or for its rest.
+// flatMax is the largest buffer that a connection keeps for flat or remainder.
 const flatMax = 4 * writeBuffer
 
-// writeDirect writes what waits, or makes sure that somebody else does; false: the caller arms the token.
+// writeDirect tries to write the queued frames on the calling goroutine. If it returns false, data remains to be
+// written and the caller must arm the token.
 func (l *link) writeDirect() bool {
-	c := l.slot.conn.Load() // another link's, if this one was closed meanwhile
+	c := l.slot.conn.Load() // may belong to another link if l has been closed
 	if c == nil || c.link != l || c.out.socket == nil || c.direct.behind.Load() {
 		return false
 	}
@@ -42,7 +45,7 @@ func (l *link) writeDirect() bool {
 	frames := l.queue.Swap(l.spare)
 	l.spare = frames
 	if len(frames) == 0 {
-		return true // whoever took them writes them
+		return true // another goroutine has already taken the frames
 	}
 	d.flat = binary.LittleEndian.AppendUint32(append(d.flat[:0], 0, 0, 0, 0), uint32(len(frames)))
 	for _, f := range frames {
@@ -50,23 +53,24 @@ func (l *link) writeDirect() bool {
 	}
 	wrote, err := c.out.socket.tryWrite(d.flat)
 	if err != nil {
-		c.raw.Close() // which fastrpc's reader notices; it ends the connection
+		c.raw.Close() // fastrpc's reader notices this and cleans up
 		l.dropQueued(frames, DropDisconnected)
 		return true
 	}
 	l.wrote(frames, len(d.flat))
 	if wrote < len(d.flat) {
 		d.rest = append(d.rest[:0], d.flat[wrote:]...)
-		// Before the token is armed: it may be at its end, where released looks for what is left.
+		// Set the flag before the caller arms the token. If the token is already armed and about to be released,
+		// slot.released sees the flag and rearms it.
 		d.behind.Store(true)
 	}
-	if cap(d.flat) > flatMax { // others have put more into the queue meanwhile
+	if cap(d.flat) > flatMax { // other senders added frames after the size check
 		d.flat = make([]byte, 0, writeBuffer)
 	}
 	return !d.behind.Load()
 }
 
-// writeRest writes what a direct write has left. The caller holds writing.
+// writeRemainder writes the bytes left over from a partial direct write. The caller must hold link.writing.
 func (c *peerOut) writeRest() error {
 	d := &c.direct
 	if !d.behind.Load() {
@@ -80,7 +84,7 @@ func (c *peerOut) writeRest() error {
 	return err
 }
 
-// wrote counts frames that are on their way, and releases them.
+// wrote counts frames as sent and releases them.
 func (l *link) wrote(frames []*wire.Buffer, bytes int) {
 	for _, f := range frames {
 		f.Release()

@@ -8,7 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the way around fastrpc's worker is never taken, and nobody notices but whoever measures.
+// TestSmallFramesAreWrittenBySend checks that Send writes small frames directly, without fastrpc's worker. Otherwise
+// only a benchmark would reveal that the fast path is unused.
 func TestLittleIsWrittenBySend(t *testing.T) {
 	if !canTryWrite {
 		t.Skip("not on this system")
@@ -29,7 +30,7 @@ func TestLittleIsWrittenBySend(t *testing.T) {
 			t.Fatalf("got frame %d, want %d", got, n)
 		}
 	}
-	if !a.Send(2, newFrame(1, writeBuffer, 7)) { // too large for it
+	if !a.Send(2, newFrame(1, writeBuffer, 7)) { // too large for a direct write
 		t.Fatal("dropped")
 	}
 	if got, _ := inB.next(t); got != 7 {
@@ -37,9 +38,8 @@ func TestLittleIsWrittenBySend(t *testing.T) {
 	}
 }
 
-// What can go wrong when the socket takes a part of a message only: the rest is lost, or written behind what came later, or
-// in the middle of it, or it waits for the next frame, which may never come; or Send waits for the peer. A peer that does not read
-// for a while makes the socket full; then it reads, and everything that was not refused must come, whole and in order.
+// TestPartialDirectWrite fills the socket until a direct write is only partly accepted, and then lets the peer read.
+// Send must never block, and every accepted frame must arrive intact and in order, even if nothing more is sent.
 func TestSocketTakesAPart(t *testing.T) {
 	if !canTryWrite {
 		t.Skip("not on this system")
@@ -79,7 +79,7 @@ func testSocketTakesAPart(t *testing.T, more int) {
 			t.Fatal("150 MB are under way and the socket takes more")
 		}
 	}
-	for range more { // behind the rest
+	for range more { // these queue up behind the remainder
 		send(300)
 	}
 	eventually(t, "the worker has the token", func() bool { return l.slot.armed.Load() })
@@ -89,14 +89,14 @@ func testSocketTakesAPart(t *testing.T, more int) {
 			t.Fatalf("frame %d came, want %d", n, want)
 		}
 	}
-	eventually(t, "no rest is left", func() bool { return !behind() }) // its writer notes it after the frames have come
+	eventually(t, "no rest is left", func() bool { return !behind() }) // the flag is cleared after the write
 	a.Close()
 	b.Close()
 	noneOutstanding(t, mark)
 }
 
-// What can go wrong with many senders: two write to the socket at once, or each leaves it to another. A damaged frame cuts the
-// connection, a frame that nobody writes never comes.
+// TestManySendersDirect checks that concurrent senders neither interleave their writes, which would corrupt a frame and
+// end the connection, nor leave a frame unwritten.
 func TestManySendersDirect(t *testing.T) {
 	mark := wire.Outstanding()
 	lns, addrs := bind(t, 2)
@@ -107,7 +107,7 @@ func TestManySendersDirect(t *testing.T) {
 	n := 0
 	b.Serve(func(from wire.NodeID, f *wire.Buffer) {
 		if n++; n%1000 == 0 {
-			time.Sleep(5 * time.Millisecond) // so that the socket is full now and then
+			time.Sleep(5 * time.Millisecond) // let the socket fill up now and then
 		}
 		got.handle(from, f)
 	})
@@ -144,8 +144,8 @@ func TestManySendersDirect(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// What can go wrong: a Send that is late, whose link was closed while another one has taken the slot over, takes the other's connection
-// for its own, and sets its deadline beside whoever writes to it.
+// TestLateSendLeavesTheNextLinkAlone covers a Send on a closed link whose slot has been reused by another link. It must
+// not touch the new link's connection, not even its deadline.
 func TestLateSendLeavesTheNextLinkAlone(t *testing.T) {
 	if !canTryWrite {
 		t.Skip("not on this system")

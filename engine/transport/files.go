@@ -7,23 +7,24 @@ import (
 	"time"
 )
 
-// How clients are kept from taking the file descriptors that the node's log, its snapshots and its peers need.
+// This file keeps clients from using up the file descriptors that the node needs for its log, its snapshots and its
+// peers.
 //
-// The kernel gives out the lowest number that is free. So a connection whose number is above a line says that all below are taken, by
-// whatever part of the process. A client above the line is turned away, and what is above it stays for the others. Counting clients
-// would need to know what else the process opens.
+// The kernel always assigns the lowest free descriptor. If a new connection's descriptor is above a threshold, all
+// descriptors below the threshold must be in use. A client with such a descriptor is rejected, which reserves the
+// descriptors above the threshold. Unlike counting clients, this works without knowing what else the process has open.
 
 const (
-	peerFiles      = 3 // of each peer: both connections while they are made anew, and one to ask who calls
-	undecidedFiles = 8 // of connections that have not said yet whether they are a peer's or a client's
-	clientsLeast   = 4 // so many clients are served however low the limit is
-	nodeFiles      = 5 // of what a node opens behind its listener and keeps: the log's lock, its last segment, twice, and some room
+	peerFiles      = 3 // per peer: two connections being replaced, and one for an identity check
+	undecidedFiles = 8 // for connections that have not identified themselves yet
+	clientsLeast   = 4 // number of clients that are served however low the limit is
+	nodeFiles      = 5 // for what a node keeps open: the log's lock, its last segment (twice), and spares
 
-	// decideTime is how long a connection has at least to say what it is.
+	// decideTime is the minimum time that a connection gets to identify itself before it can be evicted.
 	decideTime = 50 * time.Millisecond
 )
 
-// fileNumber is the file descriptor of a connection or a listener; 0: it has none.
+// fileNumber returns the file descriptor of a connection or listener, or 0 if it has none.
 func fileNumber(raw any) (number int) {
 	c, ok := raw.(syscall.Conn)
 	if !ok {
@@ -33,23 +34,24 @@ func fileNumber(raw any) (number int) {
 	if err != nil {
 		return 0
 	}
-	_ = s.Control(func(fd uintptr) { number = int(fd) }) // closed: it is refused in any case
+	_ = s.Control(func(fd uintptr) { number = int(fd) }) // fails only on a closed connection, which is dropped anyway
 	return number
 }
 
-// clientLine is the lowest descriptor that clients do not get.
+// clientFileLimit returns the lowest descriptor that a client connection may not have.
 func (t *TCP) clientLine() int {
 	kept, least := t.filesKept()
 	return max(t.fileLimit()-kept, least)
 }
 
-// filesKept is how many descriptors clients do not get. They get those below least in any case.
+// filesKept returns the number of reserved descriptors. Clients may use the descriptors below least regardless of that
+// reservation.
 func (t *TCP) filesKept() (kept, least int) {
 	peers := len(*t.links.Load())
 	return t.c.FilesKept + peerFiles*peers + undecidedFiles, fileNumber(t.listener) + nodeFiles + 2*peers + clientsLeast
 }
 
-// warnOfFiles tells an operator whose limit is too low for a node.
+// warnLowFileLimit logs a warning if the process's open-file limit is too low for a node.
 func (t *TCP) warnOfFiles() {
 	kept, least := t.filesKept()
 	if limit := t.fileLimit(); limit < kept+least {
@@ -58,9 +60,9 @@ func (t *TCP) warnOfFiles() {
 	}
 }
 
-// undecidedMax is how many connections may be undecided when raw has come: fewer if raw has one of the descriptors that are kept. If
-// they are as many it waits for the oldest, as long as that has had no time to say what it is: of a crowd of clients that come all at
-// once none is silent.
+// undecidedMax returns the limit on unidentified connections that applies when raw is accepted. The limit is lower if
+// raw uses a reserved descriptor. If the limit has been reached, undecidedMax waits until the oldest connection has had
+// decideTime to identify itself, so that a burst of well-behaved clients does not cause evictions.
 func (t *TCP) undecidedMax(raw net.Conn) int {
 	most := t.c.UndecidedMax
 	if fileNumber(raw) >= t.clientLine()+undecidedFiles {
@@ -78,17 +80,18 @@ func (t *TCP) undecidedMax(raw net.Conn) int {
 	return most
 }
 
-// turnedAway tells that clients are refused: once when it begins, and once when it is over. Who dials decides how many they are.
+// refusalLog logs a period in which clients are refused with just two lines, one at its start and one at its end. A
+// line per client would let clients flood the log.
 type turnedAway struct {
 	mu    sync.Mutex
-	count int         // since it began; 0: none are refused
-	over  *time.Timer // says so
+	count int         // refusals in the current period, or 0 outside a period
+	over  *time.Timer // logs the end of the period
 }
 
-// turnedAwayOver is how long no client must have been refused before that is said.
+// refusalPeriodEnd is the time without refusals after which a period is logged as over.
 const turnedAwayOver = 10 * time.Second
 
-// turnAway refuses a client for one of the bounds.
+// refuseClient rejects a client connection because a limit has been reached.
 func (t *TCP) turnAway(why Reject, raw net.Conn) {
 	t.count.reject(why)
 	a := &t.away[why]

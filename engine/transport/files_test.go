@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// syncBuffer is a log that several goroutines write.
+// syncBuffer is a log buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -30,8 +30,8 @@ func (s *syncBuffer) count(what string) int {
 	return strings.Count(s.b.String(), what)
 }
 
-// What can go wrong: clients take the process's last file descriptors, and the node can neither begin the next segment of its log nor connect
-// to its peers. Whoever is turned away must learn why, and the operator from one line, however many they are.
+// TestClientsLeaveFilesForOthers checks that clients cannot use up the descriptors that the node needs for its log and
+// its peers. Each rejected client must learn the reason, and the log must get only one line for all of them.
 func TestClientsLeaveFilesForOthers(t *testing.T) {
 	var log syncBuffer
 	lns, addrs := bind(t, 2)
@@ -42,7 +42,8 @@ func TestClientsLeaveFilesForOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer probe.Close()
-	// Both ends of the clients' connections are in this process: of 60 descriptors that are left, some 20 pairs are below the line.
+	// Each client uses two descriptors, because both ends are in this process. About 20 clients fit in the 60
+	// descriptors before the reserved range starts.
 	limit := fileNumber(probe) + 60
 	n.fileLimit = func() int { return limit }
 	in := serve(t, n)
@@ -86,7 +87,8 @@ func TestClientsLeaveFilesForOthers(t *testing.T) {
 	}
 }
 
-// What can go wrong: a client of an earlier build does not understand the refusal and takes it for a damaged connection.
+// TestRefusalForFilesIsKnownToEarlierBuilds checks that RejectFiles is encoded so that older clients read it as
+// RejectTotal instead of as a corrupt frame.
 func TestRefusalForFilesIsKnownToEarlierBuilds(t *testing.T) {
 	ours, theirs := net.Pipe()
 	go deny(ours, RejectFiles)

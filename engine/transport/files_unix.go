@@ -8,17 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// raiseFileLimit lets the process open as many files as it may. Go does so for programs that import os, but not for whoever lowered the limit
-// since.
+// raiseFileLimit raises the soft open-file limit to the hard limit. The Go runtime does so at startup, but the limit
+// may have been lowered since.
 func raiseFileLimit() {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &l) == nil && l.Cur < l.Max {
 		l.Cur = l.Max
-		_ = unix.Setrlimit(unix.RLIMIT_NOFILE, &l) // what there is has to do
+		_ = unix.Setrlimit(unix.RLIMIT_NOFILE, &l) // on failure, keep the current limit
 	}
 }
 
-// fileLimit is how many files the process may have open. It may change while the process runs.
+// fileLimit returns the process's current open-file limit, which may change at run time.
 func fileLimit() int {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil || uint64(l.Cur) > math.MaxInt32 {

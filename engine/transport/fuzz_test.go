@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// deadConn is a connection whose bytes come from a reader and whose deadlines never fire.
+// deadConn is a connection that reads from r and ignores read deadlines.
 type deadConn struct {
 	net.Conn
 	r io.Reader
@@ -21,7 +21,8 @@ type deadConn struct {
 func (c deadConn) Read(p []byte) (int, error)      { return c.r.Read(p) }
 func (c deadConn) SetReadDeadline(time.Time) error { return nil }
 
-// FuzzOpening: no first bytes may panic, make a peer of a stranger, or be read beyond the introduction.
+// FuzzOpening checks that readOpening never panics, never accepts an unknown node as a peer, and never reads past the
+// introduction.
 func FuzzOpening(f *testing.F) {
 	good := appendIntroduction(nil, testCluster, 2, 1)
 	f.Add(good)
@@ -50,8 +51,8 @@ func FuzzOpening(f *testing.F) {
 	})
 }
 
-// FuzzFrames: no bytes may panic, leak a buffer, come out as a frame that they are not, or make the reader allocate
-// more than a constant and twice what came. One byte at a time must give the same as all at once.
+// FuzzFrames checks that the frame reader never panics, leaks a buffer or returns bytes that were not sent. Reading one
+// byte at a time must give the same result as reading everything at once.
 func FuzzFrames(f *testing.F) {
 	accept := copyOf(newFrame(2, 300, 1))
 	f.Add(accept)
@@ -72,7 +73,8 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// readAll reads frames from r, which gives p, until it fails, and returns how many bytes they took.
+// readAll reads frames from r until it fails, checks them against p, which holds the bytes that r yields, and returns
+// their total size.
 func readAll(t *testing.T, r io.Reader, p []byte) (used int) {
 	const step = 256
 	in := input{raw: deadConn{r: r}, timeout: time.Hour}
@@ -95,7 +97,7 @@ func readAll(t *testing.T, r io.Reader, p []byte) (used int) {
 	}
 }
 
-// oneByte is a reader that gives one byte at a time.
+// oneByte is a reader that returns one byte per call.
 type oneByte struct{ rest []byte }
 
 func (o *oneByte) Read(p []byte) (int, error) {
@@ -107,7 +109,8 @@ func (o *oneByte) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// The buffer of a frame must grow with what has come, by at most doubling: this is what keeps a lying length cheap.
+// TestFrameBufferGrowsGradually checks that a frame's buffer at most doubles as bytes arrive, so that a false length in
+// a header costs little memory.
 func TestFrameGrowsWithWhatCame(t *testing.T) {
 	for _, size := range []int{100, 5000, 200_000, 3 << 20} {
 		want := copyOf(newFrame(2, size, 1))
@@ -118,7 +121,8 @@ func TestFrameGrowsWithWhatCame(t *testing.T) {
 				t.Fatalf("size %d, step %d: %v", size, step, err)
 			}
 			f.Release()
-			// bufio passes large reads through, so each asks for what the buffer has room for.
+			// bufio passes large reads straight through, so each read's size reveals the free space in the frame's
+			// buffer.
 			for i, asked := range meter.asked {
 				if limit := max(step, meter.given[i]) * 3 / 2; asked > limit+128 {
 					t.Errorf("size %d, step %d: asked for %d bytes after %d", size, step, asked, meter.given[i])
@@ -128,7 +132,7 @@ func TestFrameGrowsWithWhatCame(t *testing.T) {
 	}
 }
 
-// growth notes how much room each read had, and how much had been given before.
+// growth is a reader that records the size of each read, and how many bytes it had returned before that read.
 type growth struct {
 	rest         []byte
 	total        int

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the end of a peer's process is not reported, and its followers wait out a timeout; or a peer that was
-// never there, at the start of a cluster, is reported, and elections begin for nothing.
+// TestPeerGone checks that PeerGone reports a peer that exits, which spares its followers the election timeout. It must
+// not report a peer that has never started, which would cause needless elections.
 func TestPeerGone(t *testing.T) {
 	lns, addrs := bind(t, 3)
 	lns[2].Close() // node 3 never starts
@@ -35,8 +35,8 @@ func TestPeerGone(t *testing.T) {
 	}
 }
 
-// What can go wrong: a killed process loses its connections before its port; the port takes another connection and resets it, and when it is
-// closed at last nobody is told, so that the others wait out the dead leader's silence.
+// TestPeerGoneAfterReset checks that PeerGone is called even if the first reconnect is reset instead of refused. This
+// happens when a killed process loses its connections shortly before its listening port.
 func TestPeerGoneAfterReset(t *testing.T) {
 	lns, addrs := bind(t, 2)
 	gone := make(chan wire.NodeID, 100)
@@ -47,7 +47,7 @@ func TestPeerGoneAfterReset(t *testing.T) {
 	b.Serve(discard)
 	eventually(t, "connected", func() bool { return a.link(2).slot.conn.Load() != nil })
 	port.dying.Store(true)
-	a.link(2).slot.conn.Load().raw.Close() // the connection breaks; the next one is taken and reset
+	a.link(2).slot.conn.Load().raw.Close() // break the connection; the next one is accepted and then closed
 	eventually(t, "another connection was reset", func() bool { return a.count.dialErrors.Load() > 0 })
 	if len(gone) > 0 {
 		t.Fatalf("node %d is reported while its port is open", <-gone)
@@ -58,7 +58,7 @@ func TestPeerGoneAfterReset(t *testing.T) {
 	}
 }
 
-// dyingPort is a listener that takes connections only to end them once it is dying.
+// dyingPort is a listener that, once dying is set, closes each connection right after accepting it.
 type dyingPort struct {
 	net.Listener
 	dying atomic.Bool

@@ -15,8 +15,8 @@ import (
 
 const testCluster wire.ClusterID = 0xc1
 
-// TestMain demands that nothing is left running by any test, except what fastrpc cannot end: its clock, and the two
-// goroutines of each client, which wait in a slot for the next link.
+// TestMain fails if a test leaks a goroutine. It ignores the goroutines that fastrpc cannot stop, which are its clock
+// and the two of each Client.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreAnyFunction("github.com/valyala/fastrpc.init.0.func1"),
@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
-// newFrame is an Accept frame from node from for slot number, with size bytes (16 or more) in place of a batch: the
-// transport does not look there.
+// newFrame returns an Accept frame for the given slot number. Its payload is size bytes (at least 16) of filler,
+// because the transport does not inspect payloads.
 func newFrame(from wire.NodeID, size int, number uint64) *wire.Buffer {
 	f := wire.NewAccept(size)
 	p := f.Extend(size)
@@ -39,12 +39,12 @@ func newFrame(from wire.NodeID, size int, number uint64) *wire.Buffer {
 	return f
 }
 
-// numberOf is the slot that newFrame put into its frame.
+// numberOf returns the slot number of a frame made by newFrame.
 func numberOf(f *wire.Buffer) uint64 {
 	return binary.LittleEndian.Uint64(f.Bytes()[wire.HeaderSize+8:])
 }
 
-// query is a client frame with size bytes of body.
+// query returns a client frame with a body of size bytes.
 func query(c wire.ClusterID, request uint64, size int) *wire.Buffer {
 	f := wire.Get(wire.HeaderSize + 16 + size)
 	wire.AppendQuery(f, c, 1, &wire.Query{Request: request, Body: make([]byte, size)})
@@ -55,7 +55,7 @@ func requestOf(f *wire.Buffer) uint64 {
 	return binary.LittleEndian.Uint64(f.Bytes()[wire.HeaderSize:])
 }
 
-// bind returns n listeners on free ports and their addresses by node, from 1.
+// bind returns n listeners on free ports, and their addresses keyed by node IDs 1 to n.
 func bind(tb testing.TB, n int) ([]net.Listener, map[wire.NodeID]string) {
 	tb.Helper()
 	lns, addrs := make([]net.Listener, n), make(map[wire.NodeID]string)
@@ -69,7 +69,7 @@ func bind(tb testing.TB, n int) ([]net.Listener, map[wire.NodeID]string) {
 	return lns, addrs
 }
 
-// open starts a node and closes it with the test.
+// open creates a transport that is closed when the test ends.
 func open(tb testing.TB, c Config) *TCP {
 	tb.Helper()
 	if c.Cluster == 0 {
@@ -86,7 +86,7 @@ func open(tb testing.TB, c Config) *TCP {
 	return t
 }
 
-// inbox collects what a node receives.
+// inbox collects the frames that a node receives.
 type inbox chan arrival
 
 type arrival struct {
@@ -96,7 +96,7 @@ type arrival struct {
 
 func (in inbox) handle(from wire.NodeID, f *wire.Buffer) { in <- arrival{from, f} }
 
-// next is the next frame's number and sender; the frame is released.
+// next waits for a frame, releases it, and returns its number and sender.
 func (in inbox) next(tb testing.TB) (number uint64, from wire.NodeID) {
 	tb.Helper()
 	select {
@@ -118,10 +118,10 @@ func serve(tb testing.TB, t Transport) inbox {
 	return in
 }
 
-// discard is a handler that only gives its frames back.
+// discard is a handler that releases every frame.
 func discard(_ wire.NodeID, f *wire.Buffer) { f.Release() }
 
-// eventually waits until cond holds. It polls, because counters do not signal.
+// eventually polls until cond is true, and fails the test after ten seconds.
 func eventually(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()
 	for limit := time.Now().Add(10 * time.Second); !cond(); time.Sleep(time.Millisecond) {
@@ -131,13 +131,14 @@ func eventually(tb testing.TB, what string, cond func() bool) {
 	}
 }
 
-// noneOutstanding checks that every buffer taken since the mark was given back.
+// noneOutstanding waits until the number of outstanding buffers is back at mark, and fails the test if a buffer has
+// leaked.
 func noneOutstanding(tb testing.TB, mark int64) {
 	tb.Helper()
 	eventually(tb, "all buffers released", func() bool { return wire.Outstanding() == mark })
 }
 
-// pair is two connected nodes.
+// pair returns two connected nodes and their inboxes.
 func pair(tb testing.TB, adjust func(*Config)) (a, b *TCP, inA, inB inbox) {
 	tb.Helper()
 	lns, addrs := bind(tb, 2)

@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// hostileNode is a node with one peer that never comes, so that tests can play it.
+// hostileNode starts node 1. Its peers 2 and 3 never start, so that tests can impersonate them.
 func hostileNode(tb testing.TB, c Config) (*TCP, inbox) {
 	tb.Helper()
 	c.Self, c.Addr = 1, "127.0.0.1:0"
@@ -26,7 +26,7 @@ func hostileNode(tb testing.TB, c Config) (*TCP, inbox) {
 	return n, serve(tb, n)
 }
 
-// ended checks that the node closes the connection, and gives what it said before.
+// ended waits until the node closes the connection, and returns the bytes that the node sent.
 func ended(tb testing.TB, c net.Conn) []byte {
 	tb.Helper()
 	c.SetReadDeadline(time.Now().Add(10 * time.Second))
@@ -37,8 +37,8 @@ func ended(tb testing.TB, c net.Conn) []byte {
 	return said
 }
 
-// Whatever is not a peer or a client - another protocol, noise, silence, half an introduction - must be counted,
-// closed, and change nothing.
+// TestGarbageOnThePort checks that a connection from anything but a valid peer or client is counted under the right
+// reason and closed, and has no other effect.
 func TestGarbageOnThePort(t *testing.T) {
 	damaged := appendIntroduction(nil, testCluster, 2, 1)
 	damaged[20] ^= 1
@@ -78,10 +78,10 @@ func TestGarbageOnThePort(t *testing.T) {
 	}
 }
 
-// peerStream plays peer 2: introduction, then one message with the given frames.
+// peerStream returns the bytes that peer 2 would send: its introduction, and one message with the given frames.
 func peerStream(frames ...[]byte) []byte {
 	p := appendIntroduction(nil, testCluster, 2, 1)
-	p = append(p, 0, 0, 0, 0) // fastrpc's request id: no response
+	p = append(p, 0, 0, 0, 0) // fastrpc's request ID; 0 means that no response is expected
 	p = binary.LittleEndian.AppendUint32(p, uint32(len(frames)))
 	return append(p, bytes.Join(frames, nil)...)
 }
@@ -97,8 +97,8 @@ func edited(p []byte, at int, b ...byte) []byte {
 	return p
 }
 
-// Bad frames, from a peer or from a client, must close their connection with the right reason and never reach the
-// handler; the good ones in front of them do.
+// TestBadFrames checks that a bad frame from a peer or a client closes the connection with the right reason and never
+// reaches the handler. Valid frames before it must be delivered.
 func TestBadFrames(t *testing.T) {
 	accept := copyOf(newFrame(2, 1000, 1))
 	ask := copyOf(query(testCluster, 1, 1000))
@@ -127,7 +127,7 @@ func TestBadFrames(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			mark := Config{FrameTimeout: 200 * time.Millisecond, FirstFrameTimeout: 5 * time.Second}
-			if c.want == 255 { // a header that never ends is like silence: no memory waits for it
+			if c.want == 255 { // an incomplete header holds no memory, so it has no timeout
 				n, in := hostileNode(t, mark)
 				raw := dialRaw(t, n, string(peerStream(copyOf(newFrame(2, 16, 6)), c.peer)))
 				in.next(t)
@@ -164,14 +164,14 @@ func TestBadFrames(t *testing.T) {
 	}
 }
 
-// A header that claims a large frame must not make the node allocate it: what is allocated follows what has come.
+// TestLyingLength checks that a header that claims a large frame does not make the node allocate that much memory.
 func TestLyingLength(t *testing.T) {
 	if grown, limit := lyingLengths(t); grown > limit {
 		t.Errorf("%d bytes allocated, limit %d", grown, limit)
 	}
 }
 
-// lyingLengths is how many bytes are allocated for such headers, and how many may be.
+// lyingLengths sends headers that claim large frames, and returns the bytes allocated and the allowed maximum.
 func lyingLengths(t *testing.T) (grown, limit int64) {
 	n, _ := hostileNode(t, Config{})
 	head := edited(copyOf(newFrame(2, 16, 1)), 24, 0, 0, 0xb0, 0) // 11 MiB
@@ -186,7 +186,7 @@ func lyingLengths(t *testing.T) (grown, limit int64) {
 	}
 	eventually(t, "all connected", func() bool { s := n.Stats(); return s.PeersIn == 1 && s.Clients == clients })
 	for _, c := range conns {
-		c.Write(make([]byte, 1000)) // and a little of the body, so that the node is inside the frame
+		c.Write(make([]byte, 1000)) // send part of the body, so that the node is in the middle of the frame
 	}
 	runtime.ReadMemStats(&after)
 	grown = int64(after.TotalAlloc - before.TotalAlloc)
@@ -194,8 +194,8 @@ func lyingLengths(t *testing.T) (grown, limit int64) {
 	return grown, int64(peerStep + clients*(clientStep+3*readBuffer) + 2<<20)
 }
 
-// A frame that claims more than it brings must be given up in time, and so must a client that never completes its
-// first one; a connection that is merely idle must not.
+// TestSlowloris checks that the node disconnects a peer that trickles a frame and a client that never completes its
+// first frame, but keeps connections that are merely idle.
 func TestSlowloris(t *testing.T) {
 	n, in := hostileNode(t, Config{FrameTimeout: 200 * time.Millisecond, FirstFrameTimeout: 300 * time.Millisecond})
 	drip := func(c net.Conn, rest []byte) {
@@ -237,8 +237,8 @@ func TestSlowloris(t *testing.T) {
 	}
 }
 
-// A flood of connections that say nothing, and as many clients as there may be, must not keep a peer out; nor may
-// what the flood holds grow beyond the caps.
+// TestIdleFloodDoesNotHurtPeers checks that a flood of idle connections and clients stays within the limits and cannot
+// keep a peer from connecting.
 func TestIdleFloodDoesNotHurtPeers(t *testing.T) {
 	n, in := hostileNode(t, Config{UndecidedMax: 20, ClientsMax: 30, ClientsPerAddrMax: 25, FirstBytesTimeout: time.Minute})
 	for range 200 {
@@ -255,7 +255,7 @@ func TestIdleFloodDoesNotHurtPeers(t *testing.T) {
 		return s.Rejected[RejectEvicted] >= 150 && s.Clients > 0
 	})
 	for i := range 20 {
-		dialRaw(t, n, "") // the flood goes on
+		dialRaw(t, n, "") // keep flooding
 		dialRaw(t, n, string(peerStream(copyOf(newFrame(2, 16, uint64(i+1))))))
 		if number, _ := in.next(t); number != uint64(i+1) {
 			t.Fatalf("frame %d in place of %d", number, i+1)
@@ -267,8 +267,8 @@ func TestIdleFloodDoesNotHurtPeers(t *testing.T) {
 	}
 }
 
-// A peer that asks for a response, which fastrpc would write, breaks the rule that nothing is ever written to peers;
-// its connection must end and Close must still be exact.
+// TestPeerThatAsksForAResponse checks that a peer that requests a fastrpc response is disconnected, because incoming
+// peer connections are one-way, and that Close still returns afterwards.
 func TestPeerThatAsksForAResponse(t *testing.T) {
 	n, in := hostileNode(t, Config{})
 	stream := peerStream(copyOf(newFrame(2, 16, 4)))
@@ -280,8 +280,8 @@ func TestPeerThatAsksForAResponse(t *testing.T) {
 	n.Close()
 }
 
-// fastrpc's server forgets to close what exceeds its Concurrency. It must never get there: reconnects in a storm are
-// served one at a time or refused, and none stays open unserved.
+// TestReconnectStorm checks that no connection is leaked when a peer reconnects rapidly. fastrpc's server does not
+// close connections beyond its Concurrency, so the transport must stay below that limit.
 func TestReconnectStorm(t *testing.T) {
 	n, _ := hostileNode(t, Config{})
 	var wait sync.WaitGroup
@@ -306,7 +306,7 @@ func TestReconnectStorm(t *testing.T) {
 	})
 }
 
-// A peer that refuses us, as one of another cluster does, must be told to the operator and not be called in a loop.
+// TestRefusedByAPeer checks that a node that is rejected by a peer of another cluster logs the rejection and backs off.
 func TestRefusedByAPeer(t *testing.T) {
 	lns, addrs := bind(t, 2)
 	var log lockedBuffer
@@ -327,8 +327,8 @@ func TestRefusedByAPeer(t *testing.T) {
 	}
 }
 
-// However many connections are rejected, the log gets a line a second: whoever can reach the port must not be able to
-// fill the disk with it.
+// TestRejectionsAreLoggedSparingly checks that rejected connections produce at most one log line per second, so that
+// they cannot fill the disk.
 func TestRejectionsAreLoggedSparingly(t *testing.T) {
 	var log lockedBuffer
 	n, _ := hostileNode(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -338,7 +338,7 @@ func TestRejectionsAreLoggedSparingly(t *testing.T) {
 	}
 	eventually(t, "counted", func() bool { return n.Stats().Rejected[RejectGarbage] == 100 })
 	n.Close()
-	allowed := 2 + int(time.Since(start)/time.Second) + 2 // and the two peers that cannot be reached
+	allowed := 2 + int(time.Since(start)/time.Second) + 2 // plus one line for each unreachable peer
 	if lines := log.lines(); lines == 0 || lines > allowed {
 		t.Errorf("%d lines, at most %d allowed:\n%s", lines, allowed, log.b.String())
 	}

@@ -11,26 +11,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The first bytes of a connection say what it is. A client sends the preamble and then frames:
+// The first bytes of a connection identify its type. In the layouts below, each field is preceded by its byte offset,
+// and integers are little endian. A client sends a preamble, followed by frames:
 //
 //	0 "PAXCLNT1"
 //
-// A peer sends the preamble, which is also fastrpc's sniff header, the rest of fastrpc's handshake, and then who it is
-// and whom it means, so that a connection of another cluster, of a stranger, or to an address that now belongs to
-// another node is refused before fastrpc sees it. Little endian:
+// A peer sends an introduction, which names the cluster, the sender and the intended receiver. This lets the receiver
+// reject a wrong cluster, an unknown node or an outdated address before fastrpc sees the connection. In version 2, the
+// introduction starts with fastrpc's handshake:
 //
-//	0 "PAXPEER1" | 8 version u8 = 2 | 9 compression u8 = 1 (none) | 10 TLS u8 = 0                   (fastrpc)
-//	11 cluster u64 | 19 from u32 | 23 to u32 | 27 zero u32 | 31 CRC32C u32 over bytes 0 to 30         (ours)
+//	0 "PAXPEER1" | 8 version u8 = 2 | 9 compression u8 = 1 (none) | 10 TLS u8 = 0             (fastrpc)
+//	11 cluster u64 | 19 from u32 | 23 to u32 | 27 zero u32 | 31 CRC32C u32 over bytes 0 to 30  (ours)
 //
-// The answer to it is the first 11 bytes again, by fastrpc, and then nothing for ever; or a refusal (deny).
+// The receiver answers either with a denial (see deny), or with the same first 11 bytes, written by fastrpc. It sends
+// nothing after that.
 //
-// Since version 3 both sides also tell their Standing. The introduction, and the answer, which comes at once:
+// In version 3, the two sides also exchange their node identities (Standing). The introduction and the immediate answer
+// have the same layout:
 //
 //	0 "PAXPEER1" | 8 version u8 = 3 | 9 purpose u8 | 10 zero u8 | 11 cluster u64 | 19 from u32 | 23 to u32
-//	27 flags u32 | 31 founding u64 | 39 directory u64 | 47 starts u64 | 55 life u64 | 63 CRC32C u32 over bytes 0 to 62
+//	27 flags u32 | 31 cluster UUID u64 | 39 directory u64 | 47 starts u64 | 55 run ID u64 |
+//	63 CRC32C u32 over bytes 0 to 62
 //
-// Behind the answer comes what follows an introduction of version 2: fastrpc's 11 bytes, or a refusal. A node of version 2 refuses an
-// introduction of version 3 by its version, and is then called again in its own.
+// As in version 2, fastrpc's 11 bytes or a denial follow the answer. A node that knows only version 2 rejects version
+// 3, and the sender then redials with version 2.
 const (
 	handshakeSize    = 11
 	introductionSize = 35
@@ -40,39 +44,41 @@ const (
 	newIntroduction = 3
 )
 
-// What an introduction of version 3 is for.
+// The values of the purpose field in version 3.
 const (
-	toConnect byte = 1 + iota // frames follow
-	toAsk                     // nothing follows: its sender wants the answer
-	toAnswer                  // it is the answer
+	toConnect byte = 1 + iota // the sender wants to send frames
+	toAsk                     // the sender only wants the receiver's identity
+	toAnswer                  // this is the receiver's answer
 )
 
-// Standing is what a node tells its peers of itself when one of them connects. What it means for the cluster is for the engine to say
-// (engine/internal/identity); to this package only Life matters.
+// Standing is the node identity that two peers exchange when they connect. The engine interprets it (see
+// engine/internal/identity); this package uses only Life.
 type Standing struct {
-	Founding  uint64 // number of the cluster's founding; 0: not known yet
-	Directory uint64 // drawn when the data directory was made
-	Starts    uint64 // how often a node was started on the directory
-	Life      uint64 // drawn at each start; 0: the peer's build does not tell its standing
+	Founding  uint64 // the cluster UUID, or 0 if it is not known yet
+	Directory uint64 // random ID chosen when the data directory was created
+	Starts    uint64 // number of times a node has started on this directory
+	Life      uint64 // run ID, random for each process; 0 if the peer's build sends no identity
 	Flags     Flags
 }
 
-// Flags of a Standing.
+// Flags describe the state of the node that sends a Standing. Judges, Forgotten and Older appear only in answers.
 type Flags uint32
 
 const (
-	Empty        Flags = 1 << iota // it has voted for nothing and learned nothing
-	Suspect                        // it does not vote: it may have forgotten votes, and waits to be healed
-	Joining                        // it was not among the founding members
-	Closed                         // every member is known to have the founding's number: whoever has none is no member
-	Witness                        // it is empty, knows that others have data, and none of them remembers another directory of it
-	Judges                         // in an answer: its sender has compared the asker's standing with what it remembers
-	Forgotten                      // in an answer: the node that asks has taken part before, on another directory
-	Older                          // in an answer: the node that asks was started later than its directory says
-	ReadReplicas                   // its build knows configurations with read replicas
+	Empty   Flags = 1 << iota // the node has neither voted nor learned a value
+	Suspect                   // the node may have lost votes, and does not vote until it has recovered
+	Joining                   // the node is not an initial member of the cluster
+	// every member is known to have the cluster UUID, so a node without it is not a member
+	Closed
+	// the node is empty, knows that others have data, and none of them remembers it with another directory
+	Witness
+	Judges       // the answering node has compared the asker's identity with its records
+	Forgotten    // the asker has taken part before, with another data directory
+	Older        // the asker has been started more often than its data directory records
+	ReadReplicas // the node's build supports configurations with read replicas
 )
 
-// Tells reports whether the peer's build tells its standing.
+// Tells reports whether the peer sent an identity. Older builds don't.
 func (s Standing) Tells() bool { return s.Life != 0 }
 
 func handshakeBytes() (h [handshakeSize]byte) {
@@ -81,7 +87,7 @@ func handshakeBytes() (h [handshakeSize]byte) {
 	return h
 }
 
-// appendIntroduction appends what a peer sends first, in version 2.
+// appendIntroduction appends a version 2 introduction.
 func appendIntroduction(dst []byte, c wire.ClusterID, from, to wire.NodeID) []byte {
 	start := len(dst)
 	h := handshakeBytes()
@@ -97,7 +103,7 @@ func appendNames(dst []byte, c wire.ClusterID, from, to wire.NodeID) []byte {
 	return binary.LittleEndian.AppendUint32(dst, uint32(to))
 }
 
-// appendStanding appends an introduction of version 3, or the answer to one.
+// appendIdentity appends a version 3 introduction or answer.
 func appendStanding(dst []byte, purpose byte, c wire.ClusterID, from, to wire.NodeID, s Standing) []byte {
 	start := len(dst)
 	dst = append(append(dst, wire.PeerPreamble...), newIntroduction, purpose, 0)
@@ -109,18 +115,18 @@ func appendStanding(dst []byte, purpose byte, c wire.ClusterID, from, to wire.No
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], wire.Castagnoli))
 }
 
-// opening is what the first bytes said.
+// opening is the decoded start of a connection. For a client, all fields are zero.
 type opening struct {
 	peer     bool
-	purpose  byte        // of a peer
-	from     wire.NodeID // of a peer
-	to       wire.NodeID // of a peer
+	purpose  byte
+	from     wire.NodeID
+	to       wire.NodeID
 	cluster  wire.ClusterID
 	standing Standing
 }
 
-// readOpening reads the first bytes from r and decides. Errors are *rejection, except for io.EOF before any byte.
-// known reports whether a node may be a peer here.
+// readOpening reads and validates the first bytes of a connection. known reports whether a node may connect as a peer.
+// Errors are of type *rejection, unless reading fails before the first byte.
 func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wire.NodeID) bool) (opening, error) {
 	var p [standingSize]byte
 	if n, err := io.ReadFull(r, p[:8]); err != nil {
@@ -152,7 +158,7 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 	return o, nil
 }
 
-// readPeer reads the rest of an introduction, of either version, of which the first have bytes are in p.
+// readPeer reads and decodes an introduction of either version. The caller has already read p[:have].
 func readPeer(r io.Reader, p *[standingSize]byte, have int) (o opening, err error) {
 	damaged := &rejection{RejectGarbage, errors.New("damaged introduction")}
 	if have < introductionSize {
@@ -190,7 +196,7 @@ func readPeer(r io.Reader, p *[standingSize]byte, have int) (o opening, err erro
 	return o, nil
 }
 
-// readAnswer reads the answer of node from to an introduction of version 3.
+// readAnswer reads the answer to a version 3 introduction, and checks that it comes from the expected node.
 func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (Standing, error) {
 	var p [standingSize]byte
 	if _, err := io.ReadFull(r, p[:handshakeSize]); err != nil {

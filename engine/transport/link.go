@@ -19,7 +19,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// link is the way to one peer: a bounded queue, and a fastrpc client that keeps one connection.
+// link sends frames to one peer. It consists of a bounded queue and a fastrpc client that maintains one connection.
 type link struct {
 	t     *TCP
 	to    wire.NodeID
@@ -27,28 +27,28 @@ type link struct {
 	slot  *slot
 	queue *batching.Mailbox[*wire.Buffer]
 	state atomic.Int32
-	life  atomic.Uint64 // of the process that answered last at addr (Standing); 0: none has
+	life  atomic.Uint64 // run ID of the process that last answered at the peer's address, or 0
 
-	ctx  context.Context // ends with close
+	ctx  context.Context // canceled by close
 	stop context.CancelFunc
-	kick chan struct{} // the peer was heard of: try again now
+	kick chan struct{} // signals that the peer has connected to us, so a redial should not wait
 
-	// The next six belong to the worker (slot.dial).
-	via     *route        // what the others are about
-	pause   time.Duration // before the next attempt; 0 after a connection that lasted
-	since   int64         // when the last connection came up, monotonic; 0: none, or attempts failed since
-	told    bool          // that the peer cannot be reached
-	failing int64         // since when no attempt has succeeded, monotonic; 0: the last one did
-	there   bool          // the peer was, and nobody was told that its process ended
+	// The next six fields are used only by fastrpc's worker goroutine (see slot.dial).
+	via     *route        // the route to which the other five fields apply
+	pause   time.Duration // backoff before the next attempt; 0 after a stable connection
+	since   int64         // when the last connection came up; reset to 0 by a failed attempt
+	told    bool          // the peer has been logged as unreachable
+	failing int64         // when the current series of failed attempts began, or 0
+	there   bool          // the peer has been connected, and PeerGone has not been called since
 
-	flapping atomic.Bool // connections are made and soon lost again
+	flapping atomic.Bool // connections keep breaking soon after they come up
 
-	writing sync.Mutex // held by whoever writes to the connection; close waits for it
+	writing sync.Mutex // held while writing to the connection; close waits for it
 	spare   []*wire.Buffer
 }
 
-// States of a link. Frames are queued while it is trying, for as long as one attempt to connect takes; when that
-// fails they are dropped and the link is down, and frames to it are dropped at once until it is up again.
+// The states of a link. In linkTrying, frames are queued during one connection attempt. If the attempt fails, they are
+// dropped and the link becomes linkDown. It then drops frames immediately until it is up again.
 const (
 	linkDown int32 = iota
 	linkTrying
@@ -56,11 +56,12 @@ const (
 	linkClosed
 )
 
-// lasting is how long a connection must have been up for the next one to be tried without a pause. Without it a peer
-// that takes connections only to close them would be called in a tight loop.
+// stableAfter is how long a connection must have been up for the link to redial without a backoff. This prevents a
+// tight loop when a peer accepts connections and closes them right away.
 const lasting = time.Second
 
-// unreachableAfter is how long a peer must not have been reached before that is worth a line: nodes are started one after the other.
+// unreachableAfter is how long a peer must be unreachable before a warning is logged. The delay avoids warnings while
+// the nodes of a cluster start one by one.
 const unreachableAfter = 5 * time.Second
 
 func newLink(t *TCP, to wire.NodeID, addrs []string) *link {
@@ -75,14 +76,14 @@ func newLink(t *TCP, to wire.NodeID, addrs []string) *link {
 	return l
 }
 
-// start connects. Before it, frames are dropped.
+// start starts connecting to the peer. Frames sent before start are dropped.
 func (l *link) start() {
 	if l.state.CompareAndSwap(linkDown, linkTrying) {
 		l.slot.attach(l)
 	}
 }
 
-// send queues f, whose reference it takes.
+// send queues f and consumes the caller's reference.
 func (l *link) send(f *wire.Buffer) bool {
 	if l.state.Load() == linkDown {
 		return l.drop(f, DropDown)
@@ -105,7 +106,7 @@ func (l *link) drop(f *wire.Buffer, d Drop) bool {
 	return false
 }
 
-// dropQueued releases what waits.
+// dropQueued releases frames and counts them as dropped.
 func (l *link) dropQueued(frames []*wire.Buffer, d Drop) {
 	for _, f := range frames {
 		f.Release()
@@ -113,7 +114,8 @@ func (l *link) dropQueued(frames []*wire.Buffer, d Drop) {
 	l.t.count.drop(d, len(frames))
 }
 
-// wake makes the worker try again at once: the peer has just connected to us, so it is back.
+// wake ends the worker's backoff early. It is called when the peer connects to this node, which shows that the peer is
+// up.
 func (l *link) wake() {
 	select {
 	case l.kick <- struct{}{}:
@@ -121,15 +123,15 @@ func (l *link) wake() {
 	}
 }
 
-// write is the token's turn: it writes what a direct write has left, and what waits as one message,
+// write is called when fastrpc processes the token. It writes the remainder of a direct write, if any, and then all
+// queued frames as one message:
 //
-//	request id u32 = 0 (by fastrpc) | count u32 | count frames
+//	request id u32 = 0 (written by fastrpc) | count u32 | count frames
 //
-// Copies in user space: runs of up to writeBuffer bytes once, into bw, for one write; larger ones not at all, see
-// peerOut.Write.
+// A batch of up to writeBuffer bytes is copied into bw. A larger batch is written without copying; see peerOut.Write.
 func (l *link) write(bw *bufio.Writer, c *peerOut) error {
 	if l.t.c.Gather {
-		runtime.Gosched() // the other senders that are ready come first
+		runtime.Gosched() // let other runnable senders queue their frames first
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -165,13 +167,13 @@ func (l *link) write(bw *bufio.Writer, c *peerOut) error {
 	return nil
 }
 
-// down has frames dropped until there is a connection.
+// down drops the queued frames, and makes send drop new ones until the link is connected again.
 func (l *link) down() {
 	l.state.CompareAndSwap(linkTrying, linkDown)
 	l.dropQueued(l.queue.Swap(nil), DropDisconnected)
 }
 
-// connect tries until there is a connection, or the link is closed (nil).
+// connect dials until it has a connection. It returns nil if the link is closed first.
 func (l *link) connect() *peerOut {
 	short := l.since != 0 && monotonic()-l.since < int64(lasting)
 	l.flapping.Store(short)
@@ -180,7 +182,7 @@ func (l *link) connect() *peerOut {
 	}
 	for {
 		r := l.route.Load()
-		if l.via != r { // what happened on another one says nothing of this one
+		if l.via != r { // the addresses have changed, so reset the retry state
 			l.via, l.pause, l.since, l.failing, l.told, l.there = r, 0, 0, 0, false, false
 			l.flapping.Store(false)
 		}
@@ -199,8 +201,8 @@ func (l *link) connect() *peerOut {
 		if l.route.Load() != r {
 			continue
 		}
-		// Not at the first attempt only: a process that is killed may lose its connections before its port, which then takes one
-		// more connection and resets it.
+		// Check this on every attempt, not only the first. A killed process may lose its connections before its
+		// listening port, so the first attempt can be reset instead of refused.
 		if l.there && errors.Is(err, syscall.ECONNREFUSED) && l.t.c.PeerGone != nil {
 			l.there = false
 			l.t.c.PeerGone(l.to)
@@ -224,8 +226,9 @@ func (l *link) connect() *peerOut {
 	}
 }
 
-// rest waits for the pause, half of which is chance so that peers do not retry in step. A sign of life from the peer
-// ends it, except when connections to it do not last: two nodes that cut each other's would wake each other for ever.
+// backoff sleeps for a random time between half of l.pause and all of it, so that peers do not retry in lockstep. A
+// call to wake ends the sleep, unless the last connection was short-lived. Otherwise two nodes that keep closing each
+// other's connections would wake each other forever.
 func (l *link) rest() {
 	kick := l.kick
 	if l.since != 0 {
@@ -238,11 +241,11 @@ func (l *link) rest() {
 	case <-timer.C:
 	case <-kick:
 		l.pause = 0
-	case <-l.via.ctx.Done(): // by another route, or by close
+	case <-l.via.ctx.Done(): // the link was rerouted or closed
 	}
 }
 
-// up makes c the link's connection, unless the link was closed meanwhile, or leads elsewhere.
+// up makes c the link's connection. It closes c and returns false if the link was closed or rerouted during the dial.
 func (l *link) up(c *peerOut) bool {
 	l.slot.mu.Lock()
 	open := l.slot.link == l && l.via == l.route.Load()
@@ -268,7 +271,7 @@ func (l *link) up(c *peerOut) bool {
 	return true
 }
 
-// close ends the link. After it nothing of the transport runs for it any more, and nothing is held.
+// close shuts the link down, releases its queued frames and returns its slot for reuse.
 func (l *link) close() {
 	l.state.Store(linkClosed)
 	l.stop()
@@ -277,35 +280,36 @@ func (l *link) close() {
 		c.Close()
 	}
 	l.dropQueued(l.queue.Close(), DropClosed)
-	l.writing.Lock() // waits for a write, which the closed connection ends
+	l.writing.Lock() // wait for a running write, which fails on the closed connection
 	l.spare = nil
 	l.writing.Unlock()
 	putSlot(l.slot)
 }
 
-// peerOut is a connection to a peer, as fastrpc's client sees it. The handshake is over before fastrpc gets it; its
-// own, which is part of ours, is played back to it. Deadlines are this package's: fastrpc's run on a clock of whole
-// seconds, and an error of setting one would cost the sleep of 1 s.
+// peerOut is the net.Conn that fastrpc's client uses for a connection to a peer. Our handshake, which includes
+// fastrpc's, is complete before fastrpc gets the connection, so peerOut replays fastrpc's part of it. peerOut ignores
+// fastrpc's deadlines and sets its own, because fastrpc's have a resolution of one second, and an error in setting one
+// would make fastrpc sleep for 1 s.
 type peerOut struct {
 	link *link
-	addr string // as the route has it
+	addr string // the route's address, before name resolution
 	raw  net.Conn
 	out  output
-	head [4]byte        // scratch of write
-	tail []*wire.Buffer // what goes out together with the next Write, uncopied
+	head [4]byte        // buffer for a message's frame count
+	tail []*wire.Buffer // frames that the next Write sends along, without copying
 
-	answer  [handshakeSize]byte // fastrpc's handshake from the peer
-	toRead  int                 // of answer, not read by fastrpc yet
-	toWrite int                 // of fastrpc's handshake, not written by it yet
+	answer  [handshakeSize]byte // the peer's fastrpc handshake
+	toRead  int                 // bytes of answer that fastrpc has not read yet
+	toWrite int                 // bytes of its own handshake that fastrpc has not written yet
 	closed  atomic.Bool
 	direct  direct
 }
 
-// handshake introduces this node and checks the peer's answer (mux.go draws the bytes).
+// handshake introduces this node and checks the peer's answer. See introduction.go for the format.
 func (c *peerOut) handshake(older bool) error {
 	if c.raw.LocalAddr().String() == c.raw.RemoteAddr().String() {
-		// Dialling a free port of this machine's dynamic range may connect the socket to itself. Everything
-		// would look right, and the restarted peer would find its port in use.
+		// Dialing an unused ephemeral port on this machine can connect the socket to itself. The handshake could then
+		// appear to succeed, and the restarted peer would find its port in use.
 		return errors.New("transport: connected to itself")
 	}
 	if err := c.introduce(older); err != nil {
@@ -334,8 +338,8 @@ func (c *peerOut) Read(p []byte) (int, error) {
 	return c.raw.Read(p)
 }
 
-// Write implements net.Conn: it writes p and then the frames in tail, in one vectored write. So a run of large frames
-// follows the header that waits in fastrpc's buffered writer without going through that buffer.
+// Write implements net.Conn. It writes p and then the frames in c.tail with one vectored write, so that large frames
+// bypass fastrpc's buffered writer.
 func (c *peerOut) Write(p []byte) (int, error) {
 	if c.toWrite > 0 {
 		n := min(len(p), c.toWrite)
@@ -358,7 +362,7 @@ func (c *peerOut) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Close implements net.Conn. It makes the link connect again, unless that was closed.
+// Close implements net.Conn. The link reconnects afterwards, unless it has been closed too.
 func (c *peerOut) Close() error {
 	if !c.closed.CompareAndSwap(false, true) {
 		return nil

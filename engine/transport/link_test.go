@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fakePeer listens at node 2's address and does with each connection what treat says. Everything ends with the test.
+// fakePeer accepts connections on ln until the test ends, and passes each one to treat. It returns a counter of the
+// accepted connections.
 func fakePeer(t *testing.T, ln net.Listener, treat func(net.Conn)) *atomic.Int64 {
 	t.Helper()
 	calls := new(atomic.Int64)
@@ -33,8 +34,8 @@ func fakePeer(t *testing.T, ln net.Listener, treat func(net.Conn)) *atomic.Int64
 	return calls
 }
 
-// A peer that is stopped (the kernel takes connections, the process answers nothing) must count as down after the dial
-// timeout, and a transport that waits for its answer must still close at once.
+// TestPeerThatDoesNotAnswer covers a stopped peer, whose kernel accepts connections while the process never answers.
+// The link must go down after the dial timeout, and Close must return promptly.
 func TestPeerThatDoesNotAnswer(t *testing.T) {
 	lns, addrs := bind(t, 2)
 	fakePeer(t, lns[1], func(net.Conn) {})
@@ -52,8 +53,8 @@ func TestPeerThatDoesNotAnswer(t *testing.T) {
 	}
 }
 
-// A peer that takes connections only to end them - because it refuses us in a way we do not understand, or dies at
-// once - must not be called in a tight loop.
+// TestPeerThatHangsUp checks that a link backs off when its peer accepts connections and then immediately closes them
+// or sends garbage.
 func TestPeerThatHangsUp(t *testing.T) {
 	for name, treat := range map[string]func(net.Conn){
 		"at once": func(c net.Conn) { c.Close() },
@@ -82,7 +83,7 @@ func TestPeerThatHangsUp(t *testing.T) {
 				a.Send(2, newFrame(1, 16, 1))
 				return time.Since(start) > 500*time.Millisecond
 			})
-			// After five calls the pause is at least 16 ms, half of it certain.
+			// After five attempts the backoff is at least 16 ms, or 8 ms with jitter.
 			if n := calls.Load() - before; n > 40 {
 				t.Errorf("%d calls in half a second", n)
 			}
@@ -90,8 +91,8 @@ func TestPeerThatHangsUp(t *testing.T) {
 	}
 }
 
-// A connection that lasted must be replaced at once when it breaks, and frames sent in between must not be lost to
-// the pause of an old failure.
+// TestBrokenConnectionIsReplaced checks that a link reconnects each time its connection breaks, and then delivers
+// frames again.
 func TestBrokenConnectionIsReplaced(t *testing.T) {
 	a, b, _, inB := pair(t, nil)
 	for round := range uint64(3) {
@@ -111,7 +112,8 @@ func TestBrokenConnectionIsReplaced(t *testing.T) {
 	}
 }
 
-// Two processes that use one node id must not share its connections silently: the newest has them, and it is counted.
+// TestTwoNodesWithOneID checks that when two processes use the same node ID, only the newest connection is kept and the
+// replacement is counted.
 func TestTwoNodesWithOneID(t *testing.T) {
 	lns, addrs := bind(t, 3)
 	n := open(t, Config{Self: 1, Listener: lns[0], Peers: map[wire.NodeID]string{2: addrs[2]}})

@@ -8,24 +8,24 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Loopback is a network inside one process, for tests and for clusters in one process. Frames are shared by
-// reference, never copied. Without faults each link delivers in order, at once, on a goroutine of its own; faults are
-// injected per link (see loopback_faults.go).
+// Loopback is an in-process network for tests and single-process clusters. It passes frames by reference, without
+// copying. Each link has its own goroutine and, unless faults are injected (see Fault), delivers frames immediately and
+// in order.
 type Loopback struct {
 	seed uint64
 
 	mu      sync.RWMutex
 	nodes   map[wire.NodeID]*loopNode
-	starts  map[wire.NodeID]uint64 // how often Node was called for an id: a restart draws other faults
+	starts  map[wire.NodeID]uint64 // calls to Node per ID; seeds the faults, so they differ after a restart
 	rules   map[linkKey]linkRule
-	general linkRule // of links that rules does not name
+	general linkRule // applies to links that have no entry in rules
 	filter  func(from, to wire.NodeID, f *wire.Buffer) bool
 }
 
 type linkKey struct{ from, to wire.NodeID }
 
-// NewLoopback returns a network without nodes and without faults. The same seed and the same sends on a link give
-// the same decisions on that link; when a delayed frame arrives is up to the clock and the scheduler.
+// NewLoopback returns a network without nodes or faults. With the same seed and the same sends, a link makes the same
+// fault decisions. The arrival time of a delayed frame still depends on the clock and the scheduler.
 func NewLoopback(seed uint64) *Loopback {
 	return &Loopback{
 		seed:   seed,
@@ -35,7 +35,8 @@ func NewLoopback(seed uint64) *Loopback {
 	}
 }
 
-// Node returns the transport of node id, ready for Serve. After its Close, Node(id) gives a new one: a restart.
+// Node returns the transport of node id, ready for Serve. After that transport is closed, calling Node again simulates
+// a restart.
 func (l *Loopback) Node(id wire.NodeID) Transport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,14 +76,15 @@ type loopNode struct {
 	start uint64
 	count counters
 
-	// handling is held shared during a handler's call and exclusively by Close, so that no call outlives Close.
+	// handling is read-locked during each call to the handler and write-locked by Close, so that no call outlives
+	// Close.
 	handling sync.RWMutex
 	handler  func(from wire.NodeID, f *wire.Buffer)
-	deaf     bool // closed; under handling
+	deaf     bool // set by Close; guarded by handling
 
 	mu     sync.RWMutex
 	links  map[wire.NodeID]*loopLink
-	closed bool // under mu
+	closed bool // guarded by mu
 }
 
 // Send implements Transport.
@@ -96,7 +98,7 @@ func (n *loopNode) Send(to wire.NodeID, f *wire.Buffer) bool {
 	return l.send(f)
 }
 
-// link finds or starts the link to a node that exists or existed.
+// link returns the link to a node, and creates it if necessary. It returns nil if the node has never existed.
 func (n *loopNode) link(to wire.NodeID) *loopLink {
 	n.mu.RLock()
 	l := n.links[to]
@@ -105,7 +107,7 @@ func (n *loopNode) link(to wire.NodeID) *loopLink {
 	if l != nil || closed || to == n.id {
 		return l
 	}
-	n.net.mu.RLock() // held to the end, so that no change of rules passes a new link by
+	n.net.mu.RLock() // held until the link is registered, so that it misses no rule change
 	defer n.net.mu.RUnlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -160,7 +162,8 @@ func (n *loopNode) Close() error {
 // Stats implements Transport.
 func (n *loopNode) Stats() Stats { return n.count.stats() }
 
-// deliver hands f to the handler, or says that there is none. It passes the reference on only if true.
+// deliver passes f and its reference to the handler. If the node is not serving, it returns false and the caller keeps
+// the reference.
 func (n *loopNode) deliver(from wire.NodeID, f *wire.Buffer) bool {
 	n.handling.RLock()
 	defer n.handling.RUnlock()
@@ -173,28 +176,28 @@ func (n *loopNode) deliver(from wire.NodeID, f *wire.Buffer) bool {
 	return true
 }
 
-// loopLink is one direction between two nodes, with the goroutine that delivers.
+// loopLink carries frames in one direction between two nodes.
 type loopLink struct {
-	node     *loopNode // sender
+	node     *loopNode // the sender
 	to       wire.NodeID
 	queue    *batching.Mailbox[parcel]
 	done     chan struct{}
 	finished chan struct{}
 
-	mu   sync.Mutex // the decisions, in the order of sends
+	mu   sync.Mutex // guards decider, and keeps its decisions in the order of the sends
 	dice dice
 
-	held []parcel // heap by (due, order); the goroutine's own
+	held []parcel // delayed frames, a heap ordered by (due, order); used only by run
 }
 
-// parcel is a frame under way.
+// packet is a frame in flight.
 type parcel struct {
 	f     *wire.Buffer
-	due   int64  // nanoseconds of the monotonic clock; 0: at once
-	order uint64 // breaks ties
+	due   int64  // delivery time on the monotonic clock, or 0 for immediately
+	order uint64 // breaks ties between equal due times
 }
 
-// Bounds of what waits on a loopback link.
+// The limits of a loopback link's queue.
 const (
 	loopItemsMax = 1 << 16
 	loopBytesMax = 256 << 20
@@ -212,7 +215,7 @@ func newLoopLink(n *loopNode, to wire.NodeID, r linkRule) *loopLink {
 	return l
 }
 
-// send decides the fate of f and queues it. It takes the reference.
+// send applies the link's faults to f and queues it. It consumes the caller's reference.
 func (l *loopLink) send(f *wire.Buffer) bool {
 	size := f.Len()
 	l.node.net.mu.RLock()
@@ -238,7 +241,7 @@ func (l *loopLink) send(f *wire.Buffer) bool {
 	return true
 }
 
-// full says why the queue took nothing.
+// full returns the reason why the queue rejected a frame.
 func (l *loopLink) full() Drop {
 	if l.queue.Closed() {
 		return DropClosed
@@ -252,7 +255,7 @@ func (l *loopLink) drop(f *wire.Buffer, d Drop) bool {
 	return false
 }
 
-// run delivers until the sender closes.
+// run delivers frames until the sending node closes.
 func (l *loopLink) run() {
 	defer close(l.finished)
 	var batch []parcel
@@ -289,7 +292,7 @@ func (l *loopLink) run() {
 	}
 }
 
-// deliver hands p over unless the link was cut since, or nobody serves at its end.
+// deliver delivers p, or drops it if the link has been cut or the receiver is not serving.
 func (l *loopLink) deliver(p parcel) {
 	l.mu.Lock()
 	cut := l.dice.rule.cut
@@ -303,8 +306,8 @@ func (l *loopLink) deliver(p parcel) {
 	}
 }
 
-// started anchors monotonic.
+// started is the origin of the monotonic clock.
 var started = time.Now()
 
-// monotonic is a clock in nanoseconds that no one sets back. It is never 0.
+// monotonic returns the monotonic time in nanoseconds. It never returns 0, so 0 can mean "unset".
 func monotonic() int64 { return int64(time.Since(started)) + 1 }

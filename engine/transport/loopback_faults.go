@@ -7,26 +7,27 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Fault is what a link of a Loopback does to frames. The zero value delivers all of them in order and at once.
+// Fault describes how a Loopback link mistreats frames. With the zero value, all frames are delivered immediately and
+// in order.
 type Fault struct {
 	Drop      float64 // probability, 0..1, that a frame is lost
 	Duplicate float64 // probability that a frame arrives twice
-	Reorder   float64 // probability that a frame is held back by up to ReorderBy, so that later ones overtake it
+	Reorder   float64 // probability that a frame is delayed by up to ReorderBy, so that later ones overtake it
 	ReorderBy time.Duration
-	DelayMin  time.Duration // every frame takes from DelayMin to DelayMax, uniformly; order is kept
+	DelayMin  time.Duration // each frame gets a uniform delay from DelayMin to DelayMax, preserving order
 	DelayMax  time.Duration
 }
 
-// reorderByDefault is what ReorderBy = 0 means.
+// reorderByDefault is used when Fault.ReorderBy is 0.
 const reorderByDefault = 5 * time.Millisecond
 
-// linkRule is the state of one direction of a link.
+// linkRule holds the faults of one direction of a link.
 type linkRule struct {
 	fault Fault
-	cut   bool // nothing passes, also not what is already under way
+	cut   bool // drop all frames, including those in flight
 }
 
-// ruleOf is called with mu held.
+// ruleOf returns the rule for link k. mu must be held.
 func (l *Loopback) ruleOf(k linkKey) linkRule {
 	if r, ok := l.rules[k]; ok {
 		return r
@@ -34,7 +35,7 @@ func (l *Loopback) ruleOf(k linkKey) linkRule {
 	return l.general
 }
 
-// SetFault sets the fault of every link, including those that have one of their own. Cuts stay.
+// SetFault sets the fault of every link, overriding SetLink. It does not affect cuts.
 func (l *Loopback) SetFault(f Fault) {
 	l.change(func() {
 		l.general.fault = f
@@ -54,7 +55,7 @@ func (l *Loopback) SetLink(from, to wire.NodeID, f Fault) {
 	})
 }
 
-// Cut cuts, or with cut = false mends, the direction from -> to.
+// Cut cuts the direction from -> to, or restores it if cut is false.
 func (l *Loopback) Cut(from, to wire.NodeID, cut bool) {
 	l.change(func() { l.cut(from, to, cut) })
 }
@@ -65,7 +66,7 @@ func (l *Loopback) cut(from, to wire.NodeID, cut bool) {
 	l.rules[linkKey{from, to}] = r
 }
 
-// Isolate cuts, or mends, both directions between id and every other node known so far.
+// Isolate cuts both directions between id and every other node known so far, or restores them if cut is false.
 func (l *Loopback) Isolate(id wire.NodeID, cut bool) {
 	l.change(func() {
 		for other := range l.starts {
@@ -77,9 +78,9 @@ func (l *Loopback) Isolate(id wire.NodeID, cut bool) {
 	})
 }
 
-// Partition cuts the network into sides: nodes talk if and only if some side names both. It replaces every earlier
-// cut. A node may stand on two sides, which gives the chained partitions of docs/faults.md F4; one that is on no side is
-// alone.
+// Partition splits the network into sides, replacing all earlier cuts. Two nodes can communicate only if some side
+// contains both. A node may be on two sides, which produces the chained partitions of docs/faults.md F4. A node that is
+// on no side is isolated.
 func (l *Loopback) Partition(sides ...[]wire.NodeID) {
 	l.change(func() {
 		for from := range l.starts {
@@ -115,13 +116,13 @@ func (l *Loopback) Heal() {
 	})
 }
 
-// Filter installs a function that sees every frame at Send and says whether it may pass; nil removes it. It may look
-// at the frame but takes no reference, and it is called by several goroutines at once.
+// Filter installs a function that Send calls for every frame, and that returns false to drop the frame. A nil function
+// removes the filter. The function must not release or keep the frame, and may be called concurrently.
 func (l *Loopback) Filter(pass func(from, to wire.NodeID, f *wire.Buffer) bool) {
 	l.change(func() { l.filter = pass })
 }
 
-// change runs fn under the lock and tells every link its rule.
+// change runs fn under the lock, and then updates the rule of every link.
 func (l *Loopback) change(fn func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,19 +138,19 @@ func (l *Loopback) change(fn func()) {
 	}
 }
 
-// dice makes one link's decisions.
+// faultDecider makes the random fault decisions for one link.
 type dice struct {
 	rule    linkRule
 	rng     *rand.Rand
 	order   uint64
-	lastDue int64 // order is kept by never being due earlier than the frame before
+	lastDue int64 // due time of the previous in-order frame; later frames are not due earlier
 }
 
 func (d *dice) seed(seed uint64, k linkKey, start uint64) {
 	d.rng = rand.New(rand.NewPCG(seed, uint64(k.from)<<40|uint64(k.to)<<16|start&0xffff))
 }
 
-// roll decides about the next frame: how many copies arrive (0, 1 or 2) and when each is due.
+// next decides how many copies of the next frame arrive (0, 1 or 2), and when each is due.
 func (d *dice) roll() (copies int, dues [2]int64, order uint64) {
 	order = d.order
 	d.order += 2
@@ -159,7 +160,7 @@ func (d *dice) roll() (copies int, dues [2]int64, order uint64) {
 	}
 	if *f == (Fault{}) {
 		if d.lastDue != 0 {
-			// Frames sent under an earlier fault may still be held; stay behind them.
+			// Frames delayed by an earlier fault may still be in flight, so don't overtake them.
 			dues[0] = d.lastDue
 			if d.lastDue < monotonic() {
 				d.lastDue = 0
@@ -167,7 +168,8 @@ func (d *dice) roll() (copies int, dues [2]int64, order uint64) {
 		}
 		return 1, dues, order
 	}
-	// Always the same number of draws, so that one probability does not shift the other decisions.
+	// Always consume the same amount of randomness, so that changing one probability does not shift the other
+	// decisions.
 	lost, twice, late := d.rng.Float64(), d.rng.Float64(), d.rng.Float64()
 	spread, hold, second := d.rng.Float64(), d.rng.Float64(), d.rng.Float64()
 	if lost < f.Drop {
@@ -193,7 +195,7 @@ func (d *dice) roll() (copies int, dues [2]int64, order uint64) {
 	return copies, dues, order
 }
 
-// pushParcel and popParcel keep h a binary heap by (due, order).
+// pushPacket adds p to h, a binary min-heap ordered by (due, order).
 func pushParcel(h []parcel, p parcel) []parcel {
 	h = append(h, p)
 	for i := len(h) - 1; i > 0; {

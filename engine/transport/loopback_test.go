@@ -17,7 +17,8 @@ func loopPair(t *testing.T, seed uint64) (*Loopback, Transport, Transport, inbox
 	return l, a, b, serve(t, a), serve(t, b)
 }
 
-// Without faults a loopback must deliver everything, in order, by reference: a copy would hide a use after release.
+// TestLoopbackDelivers checks that a Loopback without faults delivers every frame in order and by reference. Copying
+// would hide use-after-release bugs.
 func TestLoopbackDelivers(t *testing.T) {
 	mark := wire.Outstanding()
 	l, a, b, inA, inB := loopPair(t, 1)
@@ -55,7 +56,8 @@ func TestLoopbackDelivers(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// The same seed must give the same decisions, another seed others: this is what makes a failure repeatable.
+// TestLoopbackDecisionsFollowTheSeed checks that the same seed gives the same faults, which makes failures
+// reproducible, and that another seed gives different ones.
 func TestLoopbackDecisionsFollowTheSeed(t *testing.T) {
 	run := func(seed uint64) (arrived []int) {
 		l, a, _, _, inB := loopPair(t, seed)
@@ -88,7 +90,7 @@ func TestLoopbackDecisionsFollowTheSeed(t *testing.T) {
 	}
 }
 
-// Delays must keep the order unless reordering is asked for, and reordering must reorder and lose nothing.
+// TestLoopbackDelaysAndReorders checks that delays preserve order, and that Reorder reorders frames without losing any.
 func TestLoopbackDelaysAndReorders(t *testing.T) {
 	l, a, _, _, inB := loopPair(t, 7)
 	l.SetLink(1, 2, Fault{DelayMin: time.Millisecond, DelayMax: 3 * time.Millisecond})
@@ -121,8 +123,8 @@ func TestLoopbackDelaysAndReorders(t *testing.T) {
 	}
 }
 
-// Partitions must cut exactly what they name, in each direction by itself, including what is under way; and healing
-// must mend it.
+// TestLoopbackPartitions checks that cuts affect exactly the specified directions, including frames already in flight,
+// and that Heal removes them.
 func TestLoopbackPartitions(t *testing.T) {
 	mark := wire.Outstanding()
 	l := NewLoopback(3)
@@ -185,8 +187,8 @@ func TestLoopbackPartitions(t *testing.T) {
 	})
 }
 
-// A node that closes and comes back under its id must be reached by links that existed before, and hear nothing from
-// before its return once it is gone.
+// TestLoopbackRestart checks that existing links reach a restarted node, and that frames sent while it was down are
+// dropped.
 func TestLoopbackRestart(t *testing.T) {
 	mark := wire.Outstanding()
 	l, a, b, _, inB := loopPair(t, 1)

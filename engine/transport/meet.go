@@ -10,32 +10,32 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// How two nodes find out that they mean each other.
+// This file implements the identity handshake, in which two nodes verify that each is talking to the right process.
 //
-// A node's id and cluster are typed by people, and a data directory can be copied: so what a connection says of itself proves little. A
-// node therefore takes frames of peer X only from the process that it reaches itself at the address it knows for X. It asks there
-// (Ask) whenever a process that it does not know yet says that it is X. Of two processes with one identity only the one at the
-// known address counts, and of two clusters whose addresses are mixed up each keeps its own members. A restarted node answers at
-// its address like any other, so a restart is never taken for a copy.
+// Node and cluster IDs are typed in by operators, and a data directory can be copied, so the IDs that a connection
+// claims prove little. A node therefore accepts frames from peer X only if they come from the process that answers at
+// its configured address for X. Processes are distinguished by their run ID (Standing.Life), a random number chosen at
+// startup. Whenever an unknown run ID claims to be X, the node queries X's address (Ask) and compares the run IDs.
 //
-// The process that answers is told from others by its life, a number that it draws at its start.
+// As a result, only one of two processes with the same node ID is accepted, and two clusters with mixed-up addresses
+// keep their own members. A restarted node answers at its usual address, so it is never mistaken for a copy.
 
-// Refuse makes an error that ends a connection for a reason that the other side is told.
+// Refuse returns an error that rejects a connection. The other side is sent the reason why.
 func Refuse(why Reject, format string, args ...any) error {
 	return &rejection{why, fmt.Errorf(format, args...)}
 }
 
-// olderLife stands for the life of a process whose build does not tell it.
+// legacyRunID is the placeholder run ID of a peer whose build has no identity handshake.
 const olderLife = ^uint64(0)
 
-// standing is what this node says of itself to a peer.
+// identity returns the identity that this node sends to a peer.
 func (t *TCP) standing(peer wire.NodeID, asker Standing) Standing {
 	s := t.c.Standing(peer, asker)
 	s.Life = t.life
 	return s
 }
 
-// meet decides on an accepted connection of a peer, once its introduction has been read.
+// checkPeer answers a peer's introduction and decides whether to accept the connection.
 func (t *TCP) meet(raw net.Conn, o *opening) error {
 	if t.c.Standing == nil {
 		if o.standing.Tells() {
@@ -57,15 +57,15 @@ func (t *TCP) meet(raw net.Conn, o *opening) error {
 			return err
 		}
 	}
-	// First who it is: what a copy says of itself must not be remembered of the node.
+	// Verify the process before calling Admit, so that the engine never records the identity of a copy.
 	if err := t.recognise(o.from, o.standing); err != nil {
 		return err
 	}
 	return t.c.Admit(o.from, o.standing)
 }
 
-// recognise refuses a process that says it is peer id and is not the one that answers at that peer's address. What strangers say
-// decides nothing, so they are taken at their word.
+// verifyRunID rejects a process that claims to be peer id but is not the process that answers at that peer's address.
+// Nodes that are not peers are accepted unchecked, because their messages decide nothing.
 func (t *TCP) recognise(id wire.NodeID, s Standing) error {
 	l := t.link(id)
 	life := s.Life
@@ -92,7 +92,8 @@ func (t *TCP) recognise(id wire.NodeID, s Standing) error {
 	return nil
 }
 
-// Ask asks the process at peer id's address for its standing. A *DeniedError with RejectVersion comes from a build that does not tell it.
+// Ask fetches the identity of the process at peer id's address. It returns a *DeniedError with RejectVersion if that
+// build has no identity handshake.
 func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 	l := t.link(id)
 	if l == nil || t.c.Standing == nil {
@@ -115,7 +116,7 @@ func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 	return Standing{}, err
 }
 
-// AskAt is Ask at another address than the peer's. Nothing changes for the connection with it.
+// AskAt is like Ask, but uses the given address. It does not affect the connection to the peer.
 func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing, error) {
 	ends, err := resolve(ctx, t.c.lookup, addr)
 	if err != nil {
@@ -124,13 +125,13 @@ func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing,
 	return t.askEach(ctx, id, ends)
 }
 
-// older reports whether Ask has found a build that does not tell its standing.
+// legacy reports whether an error from Ask means that the peer's build has no identity handshake.
 func older(err error) bool {
 	var refusal *DeniedError
 	return errors.As(err, &refusal) && refusal.Reason == RejectVersion
 }
 
-// askEach asks the machines that a name stands for, until one answers as the peer.
+// askEach tries the resolved addresses in order until one answers as peer id.
 func (t *TCP) askEach(ctx context.Context, id wire.NodeID, ends []string) (s Standing, err error) {
 	for _, end := range ends {
 		if s, err = t.askAt(ctx, id, end); err == nil || older(err) {
@@ -140,7 +141,7 @@ func (t *TCP) askEach(ctx context.Context, id wire.NodeID, ends []string) (s Sta
 	return s, err
 }
 
-// askAt asks the process at one address.
+// askAt fetches the identity of the process at one resolved address.
 func (t *TCP) askAt(ctx context.Context, id wire.NodeID, end string) (Standing, error) {
 	d := net.Dialer{Control: controlSocket(peerUserTimeout)}
 	raw, err := t.call(ctx, &d, end, id)
@@ -159,7 +160,7 @@ func (t *TCP) askAt(ctx context.Context, id wire.NodeID, end string) (Standing, 
 	return s, err
 }
 
-// Part ends the connections with a peer, which are then made anew.
+// Part closes both connections with a peer. They are then reestablished, with a new handshake.
 func (t *TCP) Part(id wire.NodeID) {
 	if l := t.link(id); l != nil {
 		if c := l.slot.conn.Load(); c != nil && c.link == l {
@@ -174,7 +175,7 @@ func (t *TCP) Part(id wire.NodeID) {
 	}
 }
 
-// introduce tells the peer who calls and, if its build does, hears its standing.
+// introduce sends this node's introduction, reads the peer's identity unless legacy is set, and calls Config.Admit.
 func (c *peerOut) introduce(older bool) error {
 	l, t := c.link, c.link.t
 	if t.c.Standing == nil || older {

@@ -11,16 +11,16 @@ import (
 	"github.com/paxbench/paxbench/engine/transport/certs"
 )
 
-// undecided is an accepted connection that has not said what it is.
+// undecided is an accepted connection that has not yet identified itself as a peer or a client.
 type undecided struct {
 	raw     net.Conn
-	conn    net.Conn       // what is spoken on: raw, or TLS on it. Its goroutine's
-	who     certs.Identity // with TLS
-	since   int64          // monotonic
-	evicted bool           // under TCP.mu
+	conn    net.Conn       // raw, or the TLS connection on top of it; used only by decide's goroutine
+	who     certs.Identity // the identity in the certificate; without TLS, the role is Admin
+	since   int64          // accept time on the monotonic clock
+	evicted bool           // guarded by TCP.mu
 }
 
-// accept takes connections until the listener closes.
+// accept accepts connections until the listener is closed.
 func (t *TCP) accept() {
 	defer t.running.Done()
 	pause := time.Duration(0)
@@ -34,7 +34,7 @@ func (t *TCP) accept() {
 		if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return
 		}
-		// Out of descriptors or memory, most likely: other connections will end, so trying again is right.
+		// The process is probably out of descriptors or memory. Retry, because other connections will eventually end.
 		t.reject(RejectAccept, "", err)
 		pause = min(max(2*pause, time.Millisecond), 100*time.Millisecond)
 		select {
@@ -45,8 +45,8 @@ func (t *TCP) accept() {
 	}
 }
 
-// admit starts to find out what a connection is. When too many are at that stage the oldest goes: a peer says what it
-// is at once, so whoever has been silent longest is the least likely to be one.
+// admit starts a goroutine that identifies a new connection. If there are too many unidentified connections, it evicts
+// the oldest. Peers identify themselves immediately, so the oldest is the least likely to be a peer.
 func (t *TCP) admit(raw net.Conn) {
 	u := &undecided{raw: raw, conn: raw, since: monotonic()}
 	var oldest *undecided
@@ -72,7 +72,7 @@ func (t *TCP) admit(raw net.Conn) {
 	go t.decide(u)
 }
 
-// decide reads the first bytes and passes the connection on.
+// decide reads the first bytes of a connection, and then serves it as a peer or a client, or rejects it.
 func (t *TCP) decide(u *undecided) {
 	defer t.running.Done()
 	tuneSocket(u.raw, clientUserTimeout(t.c.WriteTimeout))
@@ -99,13 +99,13 @@ func (t *TCP) decide(u *undecided) {
 		hangUp(u.conn)
 	case o.peer && t.markDecided(u):
 		t.servePeer(u.conn, o.from)
-	case o.peer: // evicted, and closed, while it spoke
+	case o.peer: // evicted and closed during the handshake
 	default:
 		t.serveClient(u)
 	}
 }
 
-// markDecided takes u from the undecided. false: it had been evicted.
+// markDecided removes u from the unidentified connections. It returns false if u had already been evicted.
 func (t *TCP) markDecided(u *undecided) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,8 +118,8 @@ func (t *TCP) markDecided(u *undecided) bool {
 	return !u.evicted
 }
 
-// refuse ends a connection whose first bytes are not good. Who speaks our protocol is told why; it counts as undecided
-// while it listens.
+// refuse closes a connection that failed its handshake. If the other side speaks our protocol, it is sent the reason,
+// and the connection counts as undecided until that is done.
 func (t *TCP) refuse(u *undecided, err error) {
 	addr := addrOf(u.raw)
 	r, blame := err.(*rejection)
@@ -130,10 +130,11 @@ func (t *TCP) refuse(u *undecided, err error) {
 		deny(u.conn, r.reason)
 		t.markDecided(u)
 		return
-	case !t.markDecided(u) || t.ctx.Err() != nil: // we closed it
+	case !t.markDecided(u) || t.ctx.Err() != nil: // this side closed the connection
 	case blame:
 		t.reject(r.reason, addr, err)
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET): // somebody has looked whether the port is open: a health check, say
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+		// a port check, such as a health check, is not worth logging
 		t.count.reject(RejectSilent)
 	default:
 		t.reject(RejectSilent, addr, err)
@@ -141,7 +142,7 @@ func (t *TCP) refuse(u *undecided, err error) {
 	u.raw.Close()
 }
 
-// serveClient makes a ClientConn of u, if the caps allow.
+// serveClient starts a ClientConn for u, or rejects u if a limit has been reached.
 func (t *TCP) serveClient(u *undecided) {
 	ip := ipOf(u.raw)
 	t.mu.Lock()
@@ -176,7 +177,7 @@ func (t *TCP) serveClient(u *undecided) {
 	t.markDecided(u)
 }
 
-// clientGone takes c out of the books.
+// clientGone unregisters a client connection that has ended.
 func (t *TCP) clientGone(c *ClientConn, ip netip.Addr) {
 	t.mu.Lock()
 	delete(t.clients, c)
@@ -194,7 +195,7 @@ func addrOf(c net.Conn) string {
 	return ""
 }
 
-// ipOf is the address that the cap per address counts by.
+// ipOf returns the remote IP address, to which ClientsPerAddrMax applies.
 func ipOf(c net.Conn) netip.Addr {
 	if a, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		return a.AddrPort().Addr().Unmap()

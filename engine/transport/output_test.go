@@ -12,7 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: over TLS a slow link loses its connection with each large frame, because a write that took too long cannot go on.
+// TestSlowLinkWithTLS checks that a large frame gets through a slow TLS connection, even though it takes longer than
+// the write timeout. A TLS write cannot be resumed after a timeout, so the frame must be written in pieces.
 func TestSlowLinkWithTLS(t *testing.T) {
 	dir := t.TempDir()
 	a, err := certs.OpenAuthority(dir, time.Hour)
@@ -56,7 +57,7 @@ func TestSlowLinkWithTLS(t *testing.T) {
 	}
 }
 
-// slowly reads about 3 MB/s.
+// slowly is a reader that is throttled to about 3 MB/s.
 type slowly struct{ r *tls.Conn }
 
 func (s slowly) Read(p []byte) (int, error) {

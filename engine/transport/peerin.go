@@ -17,28 +17,28 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Bounds of what fastrpc's server serves at a time. Beyond its Concurrency it forgets to close connections, so this
-// package must never let it come to that: servedMax bounds the connections that were handed over and not given back,
-// and the rest is room for goroutines of fastrpc between giving one back and counting it.
+// fastrpc's server leaks connections that exceed its Concurrency, so this package must never reach that limit.
+// servedMax limits the connections that fastrpc holds. serverConcurrency is higher, because fastrpc still counts a
+// connection briefly after closing it.
 const (
 	servedMax         = 2 * wire.NodesMax
 	serverConcurrency = 4 * wire.NodesMax
 )
 
-// peerIn is a connection from a peer, as fastrpc's server sees it. The peer's introduction has been read and checked;
-// fastrpc's handshake, which is its first part, is played back. Deadlines are this package's.
+// peerIn is the net.Conn that fastrpc's server uses for a connection from a peer. The peer's introduction has already
+// been read and checked, so peerIn replays the fastrpc handshake. It ignores fastrpc's deadlines and sets its own.
 type peerIn struct {
 	t      *TCP
 	from   wire.NodeID
 	in     input
 	replay [handshakeSize]byte
-	toRead int // of replay
+	toRead int // bytes of replay that fastrpc has not read yet
 
-	reading sync.Mutex // held while a run of frames is read and handed over
-	ended   bool       // under reading: Close was called
+	reading sync.Mutex // held while a batch of frames is read and delivered
+	ended   bool       // set by Close; guarded by reading
 }
 
-// servePeer hands a connection to fastrpc. The newest connection of a peer is the only one: an older one is either
+// servePeer hands a peer's connection to fastrpc. It closes any older connection from the same peer, which is either
 // half-open or about to end.
 func (t *TCP) servePeer(raw net.Conn, from wire.NodeID) {
 	c := &peerIn{t: t, from: from, replay: handshakeBytes(), toRead: handshakeSize}
@@ -62,7 +62,8 @@ func (t *TCP) servePeer(raw net.Conn, from wire.NodeID) {
 	t.running.Add(1)
 	t.mu.Unlock()
 	if old != nil {
-		// Nothing is wrong: the peer has given the older one up. One that starts calls again while this node recovers its log.
+		// This is normal, so don't warn. For example, a peer times out and redials while this node is still replaying
+		// its log.
 		t.count.reject(RejectReplaced)
 		t.c.Logger.Debug("peer has connected again", "node", t.c.Self, "peer", from, "remote", addrOf(old.in.raw))
 		old.in.raw.Close()
@@ -90,12 +91,12 @@ func (c *peerIn) Read(p []byte) (int, error) {
 // Write implements net.Conn. Only the answer to the handshake is ever written.
 func (c *peerIn) Write(p []byte) (int, error) { return c.in.raw.Write(p) }
 
-// Close implements net.Conn. Only fastrpc calls it, when it is done with the connection, or servePeer when fastrpc
-// never saw it. When it returns the handler runs no more for this connection; so when every connection's Close has
-// returned it runs no more at all, which is what TCP.Close waits for.
+// Close implements net.Conn. It is called by fastrpc, or by servePeer if fastrpc never got the connection. After it
+// returns, the handler is not called for this connection again. TCP.Close relies on this when it waits for all
+// connections to close.
 func (c *peerIn) Close() error {
 	err := c.in.raw.Close()
-	c.reading.Lock() // waits for a run, which the closed connection ends
+	c.reading.Lock() // wait for a running read, which fails on the closed connection
 	again := c.ended
 	c.ended = true
 	c.reading.Unlock()
@@ -118,8 +119,8 @@ func (c *peerIn) SetDeadline(time.Time) error      { return nil }
 func (c *peerIn) SetReadDeadline(time.Time) error  { return nil }
 func (c *peerIn) SetWriteDeadline(time.Time) error { return nil }
 
-// inbound is fastrpc's context of one message from a peer: a run of frames (link.write draws it). The frames go to
-// the handler as they are read.
+// inbound is fastrpc's context for one message from a peer. A message is a batch of frames (see link.write), and each
+// frame goes to the handler as soon as it has been read.
 type inbound struct{ conn *peerIn }
 
 // Init implements fastrpc.HandlerCtx.
@@ -128,7 +129,7 @@ func (x *inbound) Init(conn net.Conn, _ fasthttp.Logger) { x.conn = conn.(*peerI
 // ReadRequest implements fastrpc.HandlerCtx. An error ends the connection.
 func (x *inbound) ReadRequest(br *bufio.Reader) error {
 	c := x.conn
-	x.conn = nil // the context goes to a pool and must not keep the transport alive
+	x.conn = nil // fastrpc pools the context, which must not keep the transport alive
 	c.reading.Lock()
 	defer c.reading.Unlock()
 	if c.ended {
@@ -146,7 +147,7 @@ func (x *inbound) ReadRequest(br *bufio.Reader) error {
 	return nil
 }
 
-// readRun reads count frames and gives them to the handler.
+// readRun reads count frames and passes them to the handler.
 func (c *peerIn) readRun(br *bufio.Reader, count uint32) (err error) {
 	frames, bytes := 0, 8
 	for range count {
@@ -157,7 +158,7 @@ func (c *peerIn) readRun(br *bufio.Reader, count uint32) (err error) {
 		frames++
 		bytes += f.Len()
 		c.t.handler(c.from, f)
-		if frames == 64 { // a run may be long, and its end far off
+		if frames == 64 { // keep the counters current during a long batch
 			c.t.count.framesReceived.Add(uint64(frames))
 			c.t.count.bytesReceived.Add(uint64(bytes))
 			frames, bytes = 0, 0
@@ -181,7 +182,7 @@ func (c *peerIn) readFrame(br *bufio.Reader) (*wire.Buffer, error) {
 	return f, nil
 }
 
-// check verifies that this peer may send such a frame.
+// check verifies that this peer may send a frame with header h.
 func (c *peerIn) check(h wire.Header) error {
 	switch {
 	case !h.Kind.IsPeer():
@@ -194,8 +195,8 @@ func (c *peerIn) check(h wire.Header) error {
 	return nil
 }
 
-// blame counts and logs the end of the connection if the peer is to blame. A connection that this side closed, or that
-// ended between frames, is nobody's fault.
+// blame counts and logs err if the peer caused it, and returns err. A connection that this side closed, or that ended
+// between frames, is not counted.
 func (c *peerIn) blame(err error) error {
 	var r *rejection
 	if errors.As(err, &r) && !errors.Is(err, net.ErrClosed) {
@@ -204,23 +205,23 @@ func (c *peerIn) blame(err error) error {
 	return err
 }
 
-// ConcurrencyLimitError and WriteResponse implement fastrpc.HandlerCtx. Messages are sent with SendNowait, which has
-// no response; a peer that asks for one gets its connection closed.
+// ConcurrencyLimitError and WriteResponse implement fastrpc.HandlerCtx. Peers send with SendNowait and expect no
+// response, so a peer that asks for one is disconnected.
 func (x *inbound) ConcurrencyLimitError(int) {}
 
 func (x *inbound) WriteResponse(*bufio.Writer) error {
 	return errors.New("transport: a peer asks for a response")
 }
 
-// newServer returns the fastrpc server of peers' connections.
+// newServer returns the fastrpc server for incoming peer connections.
 func newServer(log *slog.Logger) *fastrpc.Server {
 	return &fastrpc.Server{
 		SniffHeader:      wire.PeerPreamble,
 		ProtocolVersion:  oldIntroduction,
-		CompressType:     fastrpc.CompressNone, // the zero value is flate
+		CompressType:     fastrpc.CompressNone, // the default would be flate
 		NewHandlerCtx:    func() fastrpc.HandlerCtx { return &inbound{} },
 		Handler:          func(x fastrpc.HandlerCtx) fastrpc.HandlerCtx { return x },
-		PipelineRequests: true, // one connection's messages one after the other, on its reader's goroutine
+		PipelineRequests: true, // handle a connection's messages sequentially, on its reader goroutine
 		Concurrency:      serverConcurrency,
 		ReadBufferSize:   readBuffer,
 		WriteBufferSize:  64,
@@ -228,14 +229,14 @@ func newServer(log *slog.Logger) *fastrpc.Server {
 	}
 }
 
-// quietLogger takes fastrpc's messages, which repeat what this package has counted and logged.
+// quietLogger logs fastrpc's messages at debug level, because they repeat errors that this package already reports.
 type quietLogger struct{ log *slog.Logger }
 
 func (q quietLogger) Printf(format string, args ...any) {
 	q.log.Debug("fastrpc", "msg", fmt.Sprintf(format, args...))
 }
 
-// handoverListener is the listener that fastrpc's server accepts peers' connections from.
+// handoverListener is a net.Listener through which servePeer passes connections to fastrpc's server.
 type handoverListener struct{ t *TCP }
 
 func (l handoverListener) Accept() (net.Conn, error) {
@@ -243,7 +244,7 @@ func (l handoverListener) Accept() (net.Conn, error) {
 	case c := <-l.t.handover:
 		return c, nil
 	case <-l.t.ctx.Done():
-		return nil, io.EOF // which fastrpc takes as the end, without a word
+		return nil, io.EOF // makes fastrpc stop without logging an error
 	}
 }
 

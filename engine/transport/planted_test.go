@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// What can go wrong: the test of lying lengths stops seeing that memory is given for what a header says.
+// TestPlanted checks that the measurement behind TestLyingLength detects the planted bug that trusts a header's length.
 func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{plant.LengthBelieved, plant.None} {
 		t.Run(bug.String(), func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// RoundTrip returns how long a message to a peer and its answer take at least; false: that is not known.
+// RoundTrip returns the minimum recent round-trip time to a peer, and reports whether it is known.
 func (t *TCP) RoundTrip(to wire.NodeID) (time.Duration, bool) {
 	l := t.link(to)
 	if l == nil {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// What can go wrong: the round trip that timeouts follow is not measured.
+// TestRoundTrip checks that the round-trip time, which the engine's timeouts adapt to, is known for a connected peer
+// and unknown for any other node.
 func TestRoundTrip(t *testing.T) {
 	a, _, _, _ := pair(t, nil)
 	if _, ok := a.RoundTrip(9); ok {

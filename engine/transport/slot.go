@@ -12,37 +12,35 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A slot is a fastrpc.Client that one link at a time uses. fastrpc's client cannot be closed: its two goroutines (the
-// worker, and the one that sweeps stale requests) live as long as the process. So slots are never thrown away: a link
-// that closes leaves its slot to the next one, and a process has as many as it ever had links open at once.
+// A slot is a reusable fastrpc.Client, used by one link at a time. It has nothing to do with log slots. A
+// fastrpc.Client cannot be closed, and its two goroutines (the worker and the sweeper of stale requests) live as long
+// as the process. A closed link therefore returns its slot to a free list, so the number of slots is the peak number of
+// open links.
 //
-// What goes through fastrpc's own queue is not frames but a token: the slot itself, at most one at a time. When the
-// worker comes to it, the token writes all frames that wait in the link's queue as one message. fastrpc's queue is not made
-// for frames: it has no bound in bytes, it keeps what waits for a peer that is gone for 10 s and then delivers or drops it,
-// it does not keep the order (the worker and the sweeper rotate it), and each entry costs a channel operation and a clock
-// reading.
+// Frames do not go through fastrpc's queue. That queue has no byte limit, keeps requests for a dead peer for 10 s,
+// reorders them, and costs a channel operation and a clock read per entry. Instead, the slot enqueues itself as a
+// token, at most once at a time; this is called arming. When the worker reaches the token, the token writes all frames
+// in the link's queue as one message. Send can also write a small batch itself, without arming (see direct).
 //
-// When little waits and nobody writes, Send writes it itself and arms nothing (direct).
+// Invariant: whenever an attached link has work to do (no connection, queued frames, or the remainder of a direct
+// write), the token is armed, or the worker is in dial, or a Send is about to write or arm. Three rules maintain this:
 //
-// Invariant: while a link is attached and either has no connection or has frames waiting, or a rest of a direct write, a token
-// is armed, the worker is inside dial, or a Send is about to see to it. It is restored wherever it could break:
-//
-//  1. attach, and the end of a connection, arm;
-//  2. a Send arms after its frame is in the queue, unless it has written the queue itself, and whole;
-//  3. fastrpc is done with a token (written, failed, or swept): released looks again and arms if need be. A frame that
-//     came after the token took the queue but before released found the token still armed; this look finds the frame.
+//   - attach and peerOut.Close arm the token.
+//   - Send arms the token after queueing its frame, unless it has written the entire queue itself.
+//   - When fastrpc is done with the token (written, failed or swept), released checks for work and rearms it. This
+//     catches a frame that was queued after the token emptied the queue, while the token was still armed.
 type slot struct {
 	client fastrpc.Client
-	done   func(fastrpc.RequestWriter) // released, as one value: a method value allocates at each use
-	armed  atomic.Bool                 // the token is with fastrpc
-	conn   atomic.Pointer[peerOut]     // the connection that is up, or nil
+	done   func(fastrpc.RequestWriter) // s.released, stored because a method value allocates at each use
+	armed  atomic.Bool                 // fastrpc holds the token
+	conn   atomic.Pointer[peerOut]     // the current connection, or nil
 
 	mu       sync.Mutex
 	attached sync.Cond
-	link     *link // nil: nobody uses the slot
+	link     *link // nil while the slot is unused
 }
 
-// slots holds those that no link uses.
+// slots is the free list of unused slots.
 var slots struct {
 	sync.Mutex
 	free []*slot
@@ -61,12 +59,12 @@ func getSlot() *slot {
 	s.done = s.released
 	s.client.SniffHeader = wire.PeerPreamble
 	s.client.ProtocolVersion = oldIntroduction
-	s.client.CompressType = fastrpc.CompressNone // the zero value is flate
+	s.client.CompressType = fastrpc.CompressNone // the default would be flate
 	s.client.NewResponse = func() fastrpc.ResponseReader { return noResponse{} }
 	s.client.Dial = s.dial
 	s.client.WriteBufferSize = writeBuffer
-	s.client.ReadBufferSize = 64    // nothing comes back
-	s.client.MaxPendingRequests = 8 // one token, and room for the moments in which the sweeper or worker re-queues it
+	s.client.ReadBufferSize = 64    // peers send no responses
+	s.client.MaxPendingRequests = 8 // one token, plus slack for when the sweeper or the worker requeues it
 	return s
 }
 
@@ -76,7 +74,7 @@ func putSlot(s *slot) {
 	slots.Unlock()
 }
 
-// attach gives the slot to l, which makes the worker connect.
+// attach assigns the slot to l and makes the worker connect.
 func (s *slot) attach(l *link) {
 	s.mu.Lock()
 	if s.link != nil {
@@ -88,21 +86,21 @@ func (s *slot) attach(l *link) {
 	s.arm()
 }
 
-// detach takes the slot from its link. The worker, wherever it is, comes to rest by itself.
+// detach removes the slot's link. The worker becomes idle on its own.
 func (s *slot) detach() {
 	s.mu.Lock()
 	s.link = nil
 	s.mu.Unlock()
 }
 
-// user is the link that uses the slot, or nil.
+// user returns the link that uses the slot, or nil.
 func (s *slot) user() *link {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.link
 }
 
-// arm hands the token to fastrpc unless it is there already.
+// arm enqueues the token with fastrpc, unless it is already armed.
 func (s *slot) arm() {
 	if s.armed.Load() || !s.armed.CompareAndSwap(false, true) {
 		return
@@ -112,7 +110,8 @@ func (s *slot) arm() {
 	}
 }
 
-// released is called by fastrpc, once for each token, when it is done with it in whatever way.
+// released is called by fastrpc when it is done with the token, whatever the outcome. It rearms the token if work
+// remains.
 func (s *slot) released(fastrpc.RequestWriter) {
 	s.armed.Store(false)
 	l := s.user()
@@ -127,18 +126,18 @@ func (s *slot) released(fastrpc.RequestWriter) {
 
 var errLinkDown = errors.New("transport: the connection is gone")
 
-// WriteRequest implements fastrpc.RequestWriter: it writes everything that waits.
+// WriteRequest implements fastrpc.RequestWriter. It writes all queued frames.
 func (s *slot) WriteRequest(bw *bufio.Writer) error {
 	c := s.conn.Load()
 	if c == nil {
-		return errLinkDown // the writer of a connection that has just ended; returning ends it too
+		return errLinkDown // the connection has just ended; the error stops its writer
 	}
 	return c.link.write(bw, c)
 }
 
-// dial is fastrpc's Dial. It returns only with a connection whose handshake is over, because fastrpc answers an error,
-// of dialling or of the handshake, with a sleep of 1 s. It is called by the worker, for one connection at a time and
-// never while the last one's reader or writer runs.
+// dial is fastrpc's Dial function. It never returns an error, because fastrpc would then sleep for 1 s. Instead it
+// blocks until it has a connection whose handshake is complete. Only the worker calls it, and only after the previous
+// connection's reader and writer have stopped.
 func (s *slot) dial(string) (net.Conn, error) {
 	for {
 		s.mu.Lock()
@@ -153,7 +152,7 @@ func (s *slot) dial(string) (net.Conn, error) {
 	}
 }
 
-// noResponse is what a peer answers: nothing, ever.
+// noResponse is a fastrpc.ResponseReader that always fails, because peers never send responses.
 type noResponse struct{}
 
 func (noResponse) ReadResponse(*bufio.Reader) error {

@@ -7,26 +7,27 @@ import (
 	"syscall"
 )
 
-// socket is one direction of a TCP connection, for small reads and writes. It makes the system calls itself (see sysRead), and leaves
-// waiting and deadlines to package net. One goroutine uses it at a time.
+// socket performs small reads or writes on a TCP connection with direct system calls (see sysRead). It leaves waiting
+// and deadlines to package net. Each socket serves one direction, and only one goroutine may use it at a time.
 type socket struct {
 	conn net.Conn
 	sys  syscall.RawConn
 
-	// The call under way. The functions are kept because a closure allocates at each use.
+	// These fields hold the argument and the results of the current call. The callbacks are stored because creating a
+	// closure for each call would allocate.
 	p           []byte
 	n           int
 	err         error
 	read, write func(fd uintptr) bool
 
-	oneWay bool // nothing is sent back, which could carry the acknowledgements
+	oneWay bool // this side sends no data on which ACKs could piggyback
 	reads  uint
 }
 
-// delayEvery is how many reads share one call of delayAcks.
+// delayEvery is the number of reads between calls to delayAcks.
 const delayEvery = 16
 
-// socketOf returns nil if c is not a plain TCP connection, or the system is not supported.
+// socketOf returns a socket for c, or nil if c is not a plain TCP connection or the platform is not supported.
 func socketOf(c net.Conn) *socket {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok || !canTryWrite {
@@ -34,7 +35,7 @@ func socketOf(c net.Conn) *socket {
 	}
 	sys, err := tcp.SyscallConn()
 	if err != nil {
-		return nil // the connection is dead, as its next use will find
+		return nil // the connection is dead, and its next use will fail
 	}
 	s := &socket{conn: c, sys: sys}
 	s.read = func(fd uintptr) bool {
@@ -45,7 +46,7 @@ func socketOf(c net.Conn) *socket {
 	}
 	s.write = func(fd uintptr) bool {
 		s.call(sysWrite, fd)
-		return true // otherwise package net waits until the socket has room
+		return true // returning false would make package net wait until the socket is writable
 	}
 	return s
 }
@@ -66,7 +67,7 @@ func (s *socket) call(do func(fd uintptr, p []byte) (int, error), fd uintptr) bo
 	}
 }
 
-// Read implements io.Reader. p is not empty.
+// Read implements io.Reader. p must not be empty.
 func (s *socket) Read(p []byte) (int, error) {
 	s.p = p
 	n, err := s.outcome("read", s.sys.Read(s.read))
@@ -76,13 +77,13 @@ func (s *socket) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// tryWrite writes as much of p as the kernel takes at once.
+// tryWrite writes as much of p as the kernel accepts without blocking.
 func (s *socket) tryWrite(p []byte) (int, error) {
 	s.p = p
 	return s.outcome("write", s.sys.Write(s.write))
 }
 
-// outcome ends a call. Its errors are those that the connection itself would return.
+// outcome returns the result of the current call, with errors in the form that package net would use.
 func (s *socket) outcome(op string, err error) (int, error) {
 	s.p = nil
 	if e, ok := err.(*net.OpError); ok {

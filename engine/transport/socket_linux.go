@@ -10,9 +10,11 @@ import (
 
 const canTryWrite = true
 
-// sysRead and sysWrite never block, so Go's scheduler is not told of them. Telling it wakes its monitor thread if the process was idle,
-// and a node is idle before most small messages. While the monitor sleeps, no goroutine is preempted. A node's next tick wakes it. A client
-// has no ticks, so it reads through package net.
+// sysRead and sysWrite never block, so they use raw system calls that bypass the Go scheduler. A normal system call
+// wakes the runtime's monitor thread (sysmon) in an idle process, and a node is idle before most small messages.
+//
+// The drawback is that no goroutine is preempted while sysmon sleeps. On a node, the next tick wakes it. A client has
+// no ticks, so it reads through package net instead.
 func sysRead(fd uintptr, p []byte) (int, error)  { return rawCall(unix.SYS_READ, fd, p) }
 func sysWrite(fd uintptr, p []byte) (int, error) { return rawCall(unix.SYS_WRITE, fd, p) }
 

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// What can go wrong: a socket reports the end of a connection otherwise than package net, and the wrong side is blamed, or nobody notices it.
+// TestSocketEndsLikeItsConnection checks that socket.Read returns the same errors as package net for EOF, a reset, a
+// local close and a timeout. The transport uses these errors to decide which side was at fault.
 func TestSocketEndsLikeItsConnection(t *testing.T) {
 	if !canTryWrite {
 		t.Skip("not on this system")

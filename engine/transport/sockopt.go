@@ -5,20 +5,22 @@ import (
 	"time"
 )
 
-// keepAlive finds a connection whose other end is gone while nothing is sent: after 5 s of silence, a probe every 2 s,
-// and the third without an answer ends it. Peers that fall silent are found much earlier, by the protocol; this frees
-// what a half-open connection holds.
+// keepAlive detects an idle connection whose other end is gone. It starts probing after 5 s, probes every 2 s, and
+// gives up after three unanswered probes. The protocol detects dead peers much sooner, so this only frees the resources
+// of half-open connections.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}
 
-// peerUserTimeout is how long bytes sent to a peer may stay unacknowledged. Peers are called again at once, so it can be
-// short.
+// peerUserTimeout is how long bytes sent to a peer may stay unacknowledged. It can be short, because a link redials
+// immediately.
 const peerUserTimeout = 5 * time.Second
 
-// clientUserTimeout is the same for clients. The kernel also counts bytes for which the other side makes no room; for
-// these the write deadline, which hits after one to two times d, should be first, because it knows the reason.
+// clientUserTimeout returns how long bytes on a client connection may stay unacknowledged, given the write timeout d.
+// The kernel applies this timeout also when the receiver stops reading. In that case the write deadline, which fires
+// after d to 2d, should come first, because it gives a more precise error.
 func clientUserTimeout(d time.Duration) time.Duration { return 3 * d }
 
-// tuneSocket sets the options of an accepted connection. Errors mean that the connection is dead or not TCP.
+// tuneSocket sets the socket options of an accepted connection. It ignores errors, which mean that the connection is
+// already dead.
 func tuneSocket(c net.Conn, userTimeout time.Duration) {
 	t, ok := c.(*net.TCPConn)
 	if !ok {

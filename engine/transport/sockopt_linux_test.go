@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Without keep-alive and a user timeout a half-open connection stays for a quarter of an hour, and with it a peer that
-// cannot be reached. A real one needs a firewall to be made; this checks that the kernel was told, on every socket.
+// TestSocketsFindDeadPeers checks that every kind of socket has keep-alive, a user timeout and TCP_NODELAY set. Without
+// the first two, a half-open connection would make a peer unreachable for about 15 minutes. The test only reads the
+// options, because creating a real half-open connection requires a firewall.
 func TestSocketsFindDeadPeers(t *testing.T) {
 	a, b, _, _ := pair(t, nil)
 	n, boxes := clientNode(t, Config{WriteTimeout: time.Second})

@@ -7,16 +7,17 @@ import (
 	"time"
 )
 
-// controlSocket does nothing here: TCP_USER_TIMEOUT is Linux's. The write deadline and keep-alive remain.
+// controlSocket sets no options, because TCP_USER_TIMEOUT is specific to Linux. The write deadline and keep-alive still
+// apply.
 func controlSocket(time.Duration) func(network, address string, c syscall.RawConn) error {
 	return func(string, string, syscall.RawConn) error { return nil }
 }
 
-// roundTrip is not known here.
+// roundTrip is not supported on this platform.
 func roundTrip(syscall.RawConn) (time.Duration, bool) { return 0, false }
 
-// reusePort does nothing here.
+// reusePort does nothing on this platform.
 func reusePort(string, string, syscall.RawConn) error { return nil }
 
-// delayAcks does nothing here.
+// delayAcks does nothing on this platform.
 func delayAcks(uintptr) {}

@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// What can go wrong: a healthy cluster greets its operator with warnings, who then looks for a fault that is none. Nodes start one after the
-// other, call again while a peer recovers its log, and are looked at by health checks.
+// TestHealthyStartWarnsOfNothing checks that normal events at startup log no warnings, which would send an operator
+// looking for a fault. It covers nodes that start one by one, a peer that redials, and a health check.
 func TestHealthyStartWarnsOfNothing(t *testing.T) {
 	var log syncBuffer
 	logger := slog.New(slog.NewTextHandler(&log, nil))
 	lns, addrs := bind(t, 2)
 	defer lns[1].Close()
-	go func() { // a port whose process is not there yet
+	go func() { // simulate a peer that is not ready yet
 		for {
 			raw, err := lns[1].Accept()
 			if err != nil {
@@ -25,7 +25,7 @@ func TestHealthyStartWarnsOfNothing(t *testing.T) {
 	first := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, Logger: logger})
 	in := serve(t, first)
 	eventually(t, "the first node has called several times", func() bool { return first.Stats().DialErrors > 3 })
-	for range 2 { // the second call replaces the first
+	for range 2 { // the second connection replaces the first
 		raw, err := net.Dial("tcp", first.Addr().String())
 		if err != nil {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// rejection is the end of a connection through the other side's fault.
+// rejection is an error that ends a connection and is the other side's fault.
 type rejection struct {
 	reason Reject
 	err    error
@@ -25,20 +25,17 @@ type rejection struct {
 func (r *rejection) Error() string { return "transport: " + r.reason.String() + ": " + r.err.Error() }
 func (r *rejection) Unwrap() error { return r.err }
 
-// input is the receiving half of a connection: whole, checked frames out of bytes.
+// input is the receiving half of a connection. It reads and validates frames, and is used by one goroutine.
 //
-// A frame that has begun must be complete within a bound; between frames a connection may be silent for as long as
-// the kernel's keep-alive finds its other end. Setting a deadline for each frame and clearing it after would cost two
-// timer updates for each; instead the deadline is left standing and pushed on when a quarter of it is used up, and a
-// timeout that hits between frames is not one (Read).
-//
-// It belongs to one goroutine.
+// Once a frame has started, it must be complete within timeout. Between frames, a connection may be idle indefinitely.
+// Setting and clearing the deadline for every frame would cost two timer updates, so input leaves the deadline set and
+// extends it when a quarter of it has passed. Read ignores a timeout that fires between frames.
 type input struct {
 	raw      net.Conn
-	socket   *socket // of raw, or nil
+	socket   *socket // fast path for raw, or nil
 	timeout  time.Duration
-	deadline int64 // when raw's read deadline is, on the monotonic clock; 0: not set
-	strict   bool  // a timeout is one also between frames: the first frame is awaited
+	deadline int64 // raw's read deadline on the monotonic clock, or 0 if unset
+	strict   bool  // timeouts also apply between frames; set until the first frame arrives
 	inFrame  bool
 }
 
@@ -60,7 +57,7 @@ func (in *input) Read(p []byte) (int, error) {
 	}
 }
 
-// begin starts the clock of a frame.
+// begin starts the timeout for a frame.
 func (in *input) begin() {
 	in.inFrame = true
 	if in.strict {
@@ -69,18 +66,17 @@ func (in *input) begin() {
 	now := monotonic()
 	if in.deadline-now < int64(in.timeout)*3/4 {
 		in.deadline = now + int64(in.timeout)
-		in.raw.SetReadDeadline(time.Now().Add(in.timeout)) // fails on a closed connection, as the read after it does
+		in.raw.SetReadDeadline(time.Now().Add(in.timeout)) // if this fails, the next read fails too
 	}
 }
 
-// frame reads one frame of at most limit bytes into a new buffer with one reference. It checks everything about it
-// but cluster, kind and sender. io.EOF and the connection's own errors come between frames; what the other side is to
-// blame for is a *rejection.
+// frame reads one frame of at most limit bytes into a new buffer with one reference. It validates everything except the
+// cluster, kind and sender. Between frames it returns io.EOF and connection errors unchanged. Errors that are the other
+// side's fault are of type *rejection.
 //
-// Bytes allocated for it: up to step before its body came, then at most twice what came. A length is never trusted.
-//
-// Copies: what one read of the socket brought together with the frame's header, at most readBuffer bytes, is copied
-// from br; all the rest is read from the kernel in place.
+// The length in the header is not trusted: frame allocates at most step bytes before the body arrives, and then at most
+// twice the bytes received. It copies only the bytes that br has already buffered (at most readBuffer), and reads the
+// rest directly into the frame's buffer.
 func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.Header, error) {
 	p, err := br.Peek(wire.HeaderSize)
 	if err != nil {
@@ -121,7 +117,7 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 	return f, h, nil
 }
 
-// readWhole reads size bytes, growing its buffer with what has come.
+// readFull reads size bytes into a buffer that starts at step bytes and doubles as data arrives.
 func readWhole(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 	if plant.Is(plant.LengthBelieved) {
 		step = size
@@ -143,7 +139,7 @@ func readWhole(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 	}
 }
 
-// cut names the reason why a frame ended early.
+// incomplete wraps an error that occurred in the middle of a frame in a rejection.
 func cut(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return &rejection{RejectSlow, err}
@@ -151,7 +147,7 @@ func cut(err error) error {
 	return &rejection{RejectCut, err}
 }
 
-// reasonOf maps wire's errors to reasons.
+// reasonOf maps a decoding error of package wire to a rejection reason.
 func reasonOf(err error) Reject {
 	switch {
 	case errors.Is(err, wire.ErrVersion):
@@ -164,17 +160,17 @@ func reasonOf(err error) Reject {
 	return RejectHeader
 }
 
-// output is the sending half of a connection: many frames in one write. It belongs to one goroutine.
+// output is the sending half of a connection. It writes many frames at once, and is used by one goroutine at a time.
 type output struct {
 	raw      net.Conn
-	socket   *socket // of raw, or nil
+	socket   *socket // fast path for raw, or nil
 	timeout  time.Duration
-	deadline int64       // when raw's write deadline is, on the monotonic clock
-	vectors  net.Buffers // backing array of what is written by one vectored write
-	rest     net.Buffers // its part not yet written
+	deadline int64       // raw's write deadline on the monotonic clock
+	vectors  net.Buffers // the buffers of the current vectored write
+	rest     net.Buffers // the part of vectors that has not been written yet
 }
 
-// arm pushes the write deadline on when a quarter of it is used up.
+// arm extends the write deadline if a quarter of it has passed, or if again is true.
 func (o *output) arm(again bool) error {
 	now := monotonic()
 	if !again && o.deadline-now >= int64(o.timeout)*3/4 {
@@ -184,9 +180,9 @@ func (o *output) arm(again bool) error {
 	return o.raw.SetWriteDeadline(time.Now().Add(o.timeout))
 }
 
-// write writes head and then the frames, without copying them in user space: one vectored write unless there are more
-// than 1024 or the socket's buffer is full. A write that goes on slowly is let go on; one that makes no progress for
-// the timeout fails.
+// write writes head and then the frames, without copying them. This takes one vectored write, unless there are more
+// than 1024 buffers or the socket's buffer is full. A slow write may take any amount of time, but fails if it makes no
+// progress for the timeout.
 func (o *output) write(head []byte, frames []*wire.Buffer) error {
 	o.vectors = o.vectors[:0]
 	if len(head) > 0 {
@@ -199,7 +195,7 @@ func (o *output) write(head []byte, frames []*wire.Buffer) error {
 	if _, sealed := o.raw.(*tls.Conn); sealed {
 		return o.writePieces()
 	}
-	o.rest = o.vectors // consumed by WriteTo, entry by entry
+	o.rest = o.vectors // WriteTo consumes the slice
 	for again := false; ; again = true {
 		if err := o.arm(again); err != nil {
 			return err
@@ -211,8 +207,8 @@ func (o *output) write(head []byte, frames []*wire.Buffer) error {
 	}
 }
 
-// writePieces writes the vectors over TLS, which cannot go on after a write that took too long. Small ones are sent within the timeout also
-// where the whole would not be.
+// writePieces writes the vectors over TLS in small pieces. A TLS write cannot be resumed after a timeout, so each piece
+// must be small enough to finish in time even on a slow link.
 func (o *output) writePieces() error {
 	for _, v := range o.vectors {
 		for p := range slices.Chunk(v, writeBuffer) {
@@ -224,7 +220,7 @@ func (o *output) writePieces() error {
 	return nil
 }
 
-// writeFlat writes p, with the same deadline.
+// writeFlat writes p, with the same timeout rule as write.
 func (o *output) writeFlat(p []byte) error {
 	for again := false; ; again = true {
 		if err := o.arm(again); err != nil {
@@ -245,7 +241,7 @@ func (o *output) writeFlat(p []byte) error {
 	}
 }
 
-// DeniedError is what a node answers to a connection it does not take.
+// DeniedError means that the node at the other end rejected the connection.
 type DeniedError struct{ Reason Reject }
 
 func (e *DeniedError) Error() string {
@@ -256,16 +252,18 @@ func (e *DeniedError) Error() string {
 	return s
 }
 
-// denial opens a refusal: 8 bytes, then the reason, then zeros up to the size that the other side reads.
+// denial is the start of the message that rejects a connection. It is followed by the reason byte, and by padding up to
+// the size of a frame header.
 const denial = "PAXDENY1"
 
-// What stands behind a reason that earlier builds know, for one that they do not.
+// Older builds don't know RejectFiles and RejectPlain. These reasons are therefore sent as an older reason, followed by
+// a marker byte.
 const (
-	filesDenied = 1 // behind RejectTotal: RejectFiles
-	plainDenied = 1 // behind RejectNoServer: RejectPlain
+	filesDenied = 1 // after RejectTotal, means RejectFiles
+	plainDenied = 1 // after RejectNoServer, means RejectPlain
 )
 
-// denied is the refusal in p, or nil.
+// denied returns a *DeniedError if p starts with a denial message, and nil otherwise.
 func denied(p []byte) error {
 	if len(p) <= len(denial) || !bytes.HasPrefix(p, []byte(denial)) || Reject(p[len(denial)]) >= rejects {
 		return nil
@@ -279,8 +277,8 @@ func denied(p []byte) error {
 	return &DeniedError{why}
 }
 
-// deny tells the other side why and closes. It takes at most 200 ms: the other side's bytes are read and forgotten
-// for that long, because closing with unread bytes makes the kernel reset the connection and may lose the answer.
+// deny sends the rejection reason and closes the connection. The write and the close (see hangUp) each take at most 200
+// ms.
 func deny(raw net.Conn, why Reject) {
 	var answer [wire.HeaderSize]byte
 	copy(answer[:], denial)
@@ -300,7 +298,8 @@ func deny(raw net.Conn, why Reject) {
 	hangUp(raw)
 }
 
-// hangUp closes a connection so that what was written to it arrives.
+// hangUp closes a connection without losing the data written to it. It first discards incoming bytes for up to 200 ms,
+// because closing a socket with unread data makes the kernel reset the connection.
 func hangUp(raw net.Conn) {
 	defer raw.Close()
 	raw.SetDeadline(time.Now().Add(200 * time.Millisecond))

@@ -16,24 +16,25 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TCP is the transport between processes: fastrpc both ways between peers, a stream of frames for clients, on one
-// port. Its methods may be called from any goroutine, but not Close from a handler.
+// TCP is the Transport between processes. On a single port, it speaks fastrpc with peers and a plain stream of frames
+// with clients. It is safe for concurrent use, but Close must not be called from a handler.
 type TCP struct {
 	c        Config
 	listener net.Listener
-	life     uint64 // of this process, as others are told (Standing)
+	life     uint64 // random ID of this process run, sent as Standing.Life
 	count    counters
 	notice   notice
-	links    atomic.Pointer[map[wire.NodeID]*link] // one for each peer; the map never changes, Connect puts another in its place
+	links    atomic.Pointer[map[wire.NodeID]*link] // one per peer; copy-on-write
 	handler  func(from wire.NodeID, f *wire.Buffer)
 
-	ctx      context.Context // ends with Close
+	ctx      context.Context // canceled by Close
 	stop     context.CancelFunc
-	handover chan net.Conn // to fastrpc's server
+	handover chan net.Conn // passes peer connections to fastrpc's server
 
-	clientsQueued atomic.Int64 // bytes that wait for clients
+	clientsQueued atomic.Int64 // bytes queued for all clients
 
-	// running counts goroutines and connections that Close waits for. Added to only under mu while not closed.
+	// running counts the goroutines and connections that Close waits for. It is incremented only under mu, and only
+	// before Close.
 	running sync.WaitGroup
 
 	mu           sync.Mutex
@@ -42,18 +43,18 @@ type TCP struct {
 	clientServer func(*ClientConn) ClientHandler
 	undecided    []*undecided // oldest first; at most UndecidedMax
 	peersIn      map[wire.NodeID]*peerIn
-	served       int // connections that fastrpc's server has; at most servedMax
+	served       int // connections held by fastrpc's server; at most servedMax
 	clients      map[*ClientConn]struct{}
-	perAddr      map[netip.Addr]int // clients; no zero entries
+	perAddr      map[netip.Addr]int // client connections per IP address; no zero entries
 
-	fileLimit func() int // of the process, for files of all kinds
+	fileLimit func() int // returns the process's open-file limit; replaced in tests
 	away      [rejects]turnedAway
 }
 
 var _ Transport = (*TCP)(nil)
 
-// Listen binds the node's address. Nothing is accepted or sent before Serve. Errors: all faults of c, joined, or what
-// net.Listen says, as for an address in use.
+// Listen binds the node's address. Nothing is accepted or sent until Serve is called. The error lists every invalid
+// field of c, or wraps the error from net.Listen.
 func Listen(c Config) (*TCP, error) {
 	if err := c.validate(); err != nil {
 		if c.Listener != nil {
@@ -91,7 +92,7 @@ func Listen(c Config) (*TCP, error) {
 	return t, nil
 }
 
-// link is the way to a peer; nil: it is none.
+// link returns the link to a peer, or nil if id is not a peer.
 func (t *TCP) link(id wire.NodeID) *link { return (*t.links.Load())[id] }
 
 // known reports whether a node may connect as a peer.
@@ -104,14 +105,15 @@ func (t *TCP) known(id wire.NodeID) bool {
 	return t.c.Strangers && id != 0 && id != t.c.Self && (t.peersIn[id] != nil || len(t.peersIn) < wire.NodesMax)
 }
 
-// Connect makes a node a peer. Nothing happens if it is one, or too many are.
+// Connect adds a node as a peer. It does nothing if the node is already a peer or there are too many peers.
 func (t *TCP) Connect(id wire.NodeID, addr string) { t.reach(id, []string{addr}, false) }
 
-// Reach says where a node is called from now on: at the first of these addresses that answers as this node. It makes the node a peer, unless too many
-// are. A connection to an address that is not named any more ends.
+// Reach sets the addresses of a node, and adds it as a peer unless there are too many. The transport uses the first
+// address at which that node answers. It closes an existing connection to an address that is no longer listed.
 func (t *TCP) Reach(id wire.NodeID, addrs ...string) { t.reach(id, slices.Clone(addrs), true) }
 
-// PeerAddr is the address at which a peer is connected, as Reach was given it; empty: it is not connected.
+// PeerAddr returns the address at which a peer is connected, in the form given to Reach, or "" if the peer is not
+// connected.
 func (t *TCP) PeerAddr(id wire.NodeID) string {
 	if l := t.link(id); l != nil {
 		if c := l.slot.conn.Load(); c != nil && c.link == l {
@@ -145,10 +147,12 @@ func (t *TCP) reach(id wire.NodeID, addrs []string, anew bool) {
 	}
 }
 
-// linksMax bounds the peers, those that are members no more included: as long as the process lives they are told so.
+// linksMax is the maximum number of peers. It includes former members, whose links are kept for the lifetime of the
+// process so that they can learn of their removal.
 const linksMax = 4 * wire.NodesMax
 
-// Life is a number that tells this process apart from others, on the same data directory too (Standing). 0: peers are told nothing.
+// Life returns the run ID, which distinguishes this process from all others, including those that use the same data
+// directory. It returns 0 if the identity handshake is disabled.
 func (t *TCP) Life() uint64 {
 	if t.c.Standing == nil {
 		return 0
@@ -156,18 +160,18 @@ func (t *TCP) Life() uint64 {
 	return t.life
 }
 
-// Addr is the address that is listened on.
+// Addr returns the address on which the transport listens.
 func (t *TCP) Addr() net.Addr { return t.listener.Addr() }
 
-// ServeClients says what to do with connections of clients: serve is called for each and returns its handler; it must
-// not block. Without it clients are refused. It should be called before Serve.
+// ServeClients sets the function that creates a handler for each client connection. serve must not block. Clients are
+// rejected until ServeClients is called, so call it before Serve.
 func (t *TCP) ServeClients(serve func(*ClientConn) ClientHandler) {
 	t.mu.Lock()
 	t.clientServer = serve
 	t.mu.Unlock()
 }
 
-// Serve implements Transport: it connects to the peers and starts to accept.
+// Serve implements Transport. It starts connecting to the peers and accepting connections.
 func (t *TCP) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -205,16 +209,16 @@ func (t *TCP) Send(to wire.NodeID, f *wire.Buffer) bool {
 	return l.send(f)
 }
 
-// Discard drops the frames that wait to be sent to peers.
+// Discard drops all frames that are queued for peers.
 func (t *TCP) Discard() {
 	for _, l := range *t.links.Load() {
 		l.dropQueued(l.queue.Swap(nil), DropDisconnected)
 	}
 }
 
-// Close implements Transport. It gives clients' replies that wait 250 ms to leave. After it the port is free, no
-// handler is called, no buffer is held. Of the goroutines only those of fastrpc's clients stay, two for each peer, and
-// wait for the next transport of this process (see slot).
+// Close implements Transport. It allows 250 ms for flushing queued replies to clients. When it returns, the port is
+// free, no handler is running and all buffers have been released. Only fastrpc's two goroutines per peer remain, to be
+// reused by the next transport in this process (see slot).
 func (t *TCP) Close() error {
 	t.mu.Lock()
 	if t.closed {
@@ -261,29 +265,30 @@ func (t *TCP) Stats() Stats {
 	return s
 }
 
-// reject counts a connection that was refused or cut, and says so at most once a second.
+// reject counts a rejected connection, and logs it subject to the rate limit.
 func (t *TCP) reject(why Reject, addr string, err error) {
 	t.count.reject(why)
 	t.notice.warn("connection rejected", "node", t.c.Self, "reason", why.String(), "remote", addr, "err", err)
 }
 
-// notice logs at most one line a second, because whoever can reach the port decides how many there would be.
+// rateLogger logs at most one line per second, so that remote hosts cannot flood the log.
 type notice struct {
 	log   *slog.Logger
-	next  atomic.Int64 // monotonic
+	next  atomic.Int64 // earliest time of the next line, on the monotonic clock
 	muted atomic.Uint64
 
 	mu   sync.Mutex
-	told map[string]int64 // when warnOnce said what, monotonic
+	told map[string]int64 // when warnOnce last logged each key, on the monotonic clock
 }
 
-// How often warnOnce says the same thing, and how many things it remembers.
+// warnOnce repeats a message after againAfter, and remembers up to loggedMax keys.
 const (
 	againAfter = int64(time.Minute)
 	toldMax    = 256
 )
 
-// warnOnce is warn for what goes on until somebody mends it: the same what is said once a minute.
+// warnOnce is like warn, but logs at most once per minute for each key what. It is for problems that persist until an
+// operator fixes them.
 func (n *notice) warnOnce(what, msg string, args ...any) {
 	now := monotonic()
 	n.mu.Lock()

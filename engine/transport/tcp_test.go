@@ -12,9 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Frames of every size must arrive whole and unchanged, small ones through the buffered writer and large ones around
-// it. A slip in either path shows as a bad CRC, a cut connection or another frame's number. Order is not promised, so
-// it is not asserted.
+// TestFramesArrive checks that frames of all sizes arrive intact and exactly once, through both the buffered and the
+// vectored write path. It does not check their order, which Transport does not guarantee.
 func TestFramesArrive(t *testing.T) {
 	mark := wire.Outstanding()
 	a, b, inA, inB := pair(t, nil)
@@ -55,8 +54,8 @@ func TestFramesArrive(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// Many small frames sent at once must all arrive: the token that stands for them in fastrpc's queue could be lost
-// between a Send and the writer taking the queue, and then the last frames would wait for ever.
+// TestNoWakeUpIsLost sends bursts of small frames and checks that all arrive. If a wake-up were lost between Send and
+// the writer, the last frames of a burst would stay queued forever.
 func TestNoWakeUpIsLost(t *testing.T) {
 	a, _, _, inB := pair(t, nil)
 	const rounds, burst = 300, 7
@@ -75,8 +74,8 @@ func TestNoWakeUpIsLost(t *testing.T) {
 	}
 }
 
-// A restarted peer must be reached within milliseconds. With fastrpc's own handling, a refused connection costs 1 s of
-// sleep, and frames queued meanwhile arrive stale and all at once.
+// TestRestartOfAPeer checks that a restarted peer is reached quickly and receives no stale frames. fastrpc on its own
+// would sleep for 1 s after a refused connection, and then deliver the frames queued in the meantime.
 func TestRestartOfAPeer(t *testing.T) {
 	lns, addrs := bind(t, 2)
 	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs})
@@ -90,10 +89,10 @@ func TestRestartOfAPeer(t *testing.T) {
 		eventually(t, "found down", func() bool { return a.link(2).state.Load() == linkDown })
 		for range 100 {
 			if a.Send(2, newFrame(1, 1000, 1)) {
-				break // an attempt to connect may be under way, for a moment
+				break // Send queues frames while a connection attempt is in progress
 			}
 		}
-		time.Sleep(time.Duration(round) * 100 * time.Millisecond) // how long it is away; lets the pauses grow
+		time.Sleep(time.Duration(round) * 100 * time.Millisecond) // a longer downtime lets the backoff grow
 
 		b = open(t, Config{Self: 2, Addr: addrs[2], Peers: addrs})
 		in := make(inbox, 1<<16)
@@ -124,14 +123,15 @@ func TestRestartOfAPeer(t *testing.T) {
 	}
 }
 
-// The same without a hint: the restarted peer does not connect to us, so only our own attempts find it. The pause
-// between them must stay bounded.
+// TestRestartFoundByRetries checks that the backoff is capped. The restarted peer never connects to this node, so only
+// this node's retries can find it.
 func TestRestartFoundByRetries(t *testing.T) {
 	lns, addrs := bind(t, 2)
 	lns[1].Close()
 	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs})
 	serve(t, a)
-	eventually(t, "several attempts", func() bool { return a.Stats().DialErrors > 11 }) // doubled each time, the next pause would be a second or more
+	// an uncapped backoff would now exceed one second
+	eventually(t, "several attempts", func() bool { return a.Stats().DialErrors > 11 })
 	b := open(t, Config{Self: 2, Addr: addrs[2], Peers: map[wire.NodeID]string{1: "127.0.0.1:1"}})
 	start := time.Now()
 	in := serve(t, b)
@@ -145,8 +145,8 @@ func TestRestartFoundByRetries(t *testing.T) {
 	}
 }
 
-// Frames for a peer that does not answer must be dropped, not kept; and the first frame after its return must not be
-// an old one.
+// TestNothingIsKeptForADownPeer checks that frames for a peer that is down, or for an unknown node, are dropped and
+// released instead of queued.
 func TestNothingIsKeptForADownPeer(t *testing.T) {
 	mark := wire.Outstanding()
 	lns, addrs := bind(t, 2)
@@ -167,8 +167,8 @@ func TestNothingIsKeptForADownPeer(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// A peer that takes connections but reads nothing must not block Send, hold more than the bound, or hold the writer
-// for ever: the queue fills, frames are dropped and counted, and after the write timeout the connection is cut.
+// TestPeerThatNeverReads checks that a peer that stops reading cannot block Send or exhaust memory. Frames beyond the
+// queue limit must be dropped and counted, and the write timeout must close the connection.
 func TestPeerThatNeverReads(t *testing.T) {
 	mark := wire.Outstanding()
 	lns, addrs := bind(t, 2)
@@ -214,7 +214,7 @@ func TestPeerThatNeverReads(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// Close must free the port and every buffer, whatever the connections are doing, and Send after it must not leak.
+// TestClose checks that Close under load frees the port and all buffers, and that a later Send leaks nothing.
 func TestClose(t *testing.T) {
 	mark := wire.Outstanding()
 	lns, addrs := bind(t, 3)
@@ -267,8 +267,8 @@ func TestClose(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// fastrpc's clients cannot be ended, so links must use them again. If they did not, every restart within a process
-// would leave two goroutines behind.
+// TestSlotsAreReused checks that links reuse fastrpc clients, which cannot be stopped. Otherwise every in-process
+// restart would leak two goroutines per peer.
 func TestSlotsAreReused(t *testing.T) {
 	clients := func() int {
 		buf := make([]byte, 1<<22)
@@ -290,7 +290,7 @@ func TestSlotsAreReused(t *testing.T) {
 	}
 }
 
-// A port in use, or a configuration that cannot work, must be a clear error and not a node that hears nothing.
+// TestListenErrors checks that a port in use, an invalid Config and a second Serve each give a clear error.
 func TestListenErrors(t *testing.T) {
 	lns, _ := bind(t, 1)
 	defer lns[0].Close()

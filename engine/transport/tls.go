@@ -14,14 +14,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Where connections are encrypted, and the two sides find out who the other one is. Below, everything else of this package: the first byte
-// says whether it is TLS, and what follows is the same inside and outside of it.
+// This file adds TLS and certificate checks underneath the rest of the protocol. A connection's first byte shows
+// whether it uses TLS. The protocol is the same with and without it.
 
-// hello is the first byte of a TLS connection. None of our own preambles begins with it.
+// tlsFirstByte is the first byte of a TLS connection. None of our preambles starts with it.
 const hello = 22
 
-// secure finds out whether an accepted connection uses TLS, and does its handshake. The first bytes of the protocol are then read from what
-// it returns.
+// secure detects whether an accepted connection uses TLS and, if so, runs the TLS handshake. It returns the reader from
+// which to read the preamble.
 func (t *TCP) secure(u *undecided) (io.Reader, error) {
 	var b [1]byte
 	if n, err := u.raw.Read(b[:]); n == 0 {
@@ -35,7 +35,7 @@ func (t *TCP) secure(u *undecided) (io.Reader, error) {
 		u.who.Role = certs.Admin
 		return first, nil
 	case t.c.TLS == nil:
-		_, _ = u.raw.Write([]byte(denial)) // not TLS: that tells the other side. It may be gone
+		_, _ = u.raw.Write([]byte(denial)) // best effort: a non-TLS answer tells the other side that TLS is off
 		return nil, &rejection{RejectGarbage, errors.New("a connection with TLS, which this node was not given a certificate for")}
 	}
 	conn, who, err := certs.Server(t.ctx, &replayed{u.raw, first}, t.c.TLS)
@@ -49,7 +49,7 @@ func (t *TCP) secure(u *undecided) (io.Reader, error) {
 	return conn, nil
 }
 
-// replayed is a connection of which the first byte has been read.
+// replayed is a connection that replays the first byte, which secure has already read.
 type replayed struct {
 	net.Conn
 	first io.Reader
@@ -69,10 +69,11 @@ func reasonOfCert(err error) Reject {
 	return RejectIdentity
 }
 
-// mayBe refuses who is not whom the certificate names: a node speaks for itself alone, and a client does not speak the nodes' protocol.
+// authorize checks that the certificate matches the connection's claim. A peer needs the certificate of the node that
+// it claims to be, and a client needs a certificate with a role.
 func (u *undecided) mayBe(o *opening) error {
 	switch {
-	case u.conn == u.raw: // without TLS everybody is who he says
+	case u.conn == u.raw: // without TLS there is nothing to check
 	case o.peer && u.who.Node != o.from:
 		return Refuse(RejectIdentity, "the certificate %s speaks as node %d", u.who, o.from)
 	case !o.peer && u.who.Role == certs.None:
@@ -81,7 +82,8 @@ func (u *undecided) mayBe(o *opening) error {
 	return nil
 }
 
-// call connects to the machine where a peer should be and, with TLS, finds out that it is that peer.
+// dialPeer connects to the address end and, if TLS is on, verifies that the certificate there belongs to node id. With
+// Config.Plain, it falls back to plain TCP if the peer does not use TLS.
 func (t *TCP) call(ctx context.Context, d *net.Dialer, end string, id wire.NodeID) (net.Conn, error) {
 	raw, err := connect(ctx, d, end)
 	if err != nil || t.c.TLS == nil {
@@ -101,10 +103,10 @@ func (t *TCP) call(ctx context.Context, d *net.Dialer, end string, id wire.NodeI
 	return nil, fmt.Errorf("transport: TLS: %w", err)
 }
 
-// ErrNoTLS: a client has a certificate, and the node uses none.
+// ErrNoTLS means that the client is configured for TLS but the node is not.
 var ErrNoTLS = errors.New("does not use TLS: leave the certificate out (--tls), or give the node one")
 
-// clientTLS does the handshake of a client's connection. Whoever answers has to be a node of the cluster's authority.
+// clientTLS runs the TLS handshake for a client connection, and verifies that the other side has a node certificate.
 func clientTLS(ctx context.Context, raw net.Conn, c *tls.Config, patience time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -6,46 +6,47 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Transport carries frames between the nodes of a cluster. It may drop, delay, repeat and reorder them, and it never
-// blocks its caller: the protocol above repeats what matters. All methods may be called from any goroutine.
+// Transport carries frames between the nodes of a cluster. It may drop, delay, duplicate and reorder them, and it never
+// blocks its caller. The protocol above it retransmits as needed. A Transport is safe for concurrent use.
 type Transport interface {
-	// Send hands one frame to node to. It takes one reference to f whatever happens and never blocks. false: the
-	// frame was certainly dropped (counted by reason in Stats); true promises nothing.
+	// Send sends one frame to a node. It always consumes one reference to f and never blocks. It returns false if it
+	// dropped the frame, and Stats counts the reason. A result of true does not guarantee delivery.
 	Send(to wire.NodeID, f *wire.Buffer) bool
 
-	// Serve installs the handler of frames that arrive and starts to deliver; it returns at once. It may be called
-	// once. h gets one reference to f with each call, must not block, and is called by several goroutines at once,
-	// but for one sender never by two at a time. The frame's CRC, cluster and sender have been checked. No call
-	// begins after Close has returned.
+	// Serve sets the handler for incoming frames, starts delivering them, and returns immediately. It may be called
+	// only once.
+	//
+	// h owns one reference to f and must not block. It is called concurrently for different senders, but sequentially
+	// for each sender. The frame's CRC, cluster and sender have been checked. No call starts after Close has returned.
 	Serve(h func(from wire.NodeID, f *wire.Buffer)) error
 
-	// Close stops everything and releases what waits. A second Close returns nil.
+	// Close stops the transport and releases all queued frames. A second Close returns nil.
 	Close() error
 
-	// Stats is a reading of the counters since the start.
+	// Stats returns the current values of the counters.
 	Stats() Stats
 }
 
-// Errors of this package, apart from those that the network gives.
+// Errors of this package. Network errors are passed through.
 var (
-	// ErrClosed: the transport or connection was closed on this side.
+	// ErrClosed means that the transport or connection was closed on this side.
 	ErrClosed = errors.New("transport: closed")
-	// ErrServing: Serve was called twice.
+	// ErrServing means that Serve was called twice.
 	ErrServing = errors.New("transport: already serving")
-	// ErrOverflow: the connection was closed because the other side does not read what it asked for.
+	// ErrOverflow means that the connection was closed because the other side was not reading.
 	ErrOverflow = errors.New("transport: reader too slow, send queue overflowed")
 )
 
-// Drop says why a frame was not sent.
+// Drop is the reason why a frame was not sent.
 type Drop uint8
 
 const (
-	DropUnknown      Drop = iota // no such peer
-	DropDown                     // the peer does not answer; frames are not kept for it
+	DropUnknown      Drop = iota // the destination is not a peer
+	DropDown                     // the peer is unreachable, so frames are not queued for it
 	DropFull                     // the queue to the peer or client is full
-	DropDisconnected             // the connection ended, or could not be made, while the frame waited or was written
+	DropDisconnected             // the connection failed while the frame was queued or being written
 	DropClosed                   // this side was closed
-	DropFault                    // a fault injected into a loopback network
+	DropFault                    // a Loopback injected a fault
 	drops
 )
 
@@ -53,37 +54,37 @@ var dropNames = [drops]string{"unknown_peer", "peer_down", "queue_full", "discon
 
 func (d Drop) String() string { return dropNames[d] }
 
-// Reject says why a connection was refused or cut.
+// Reject is the reason why a connection was refused or closed.
 type Reject uint8
 
 const (
-	RejectGarbage   Reject = iota // the first bytes are neither a peer's nor a client's
-	RejectSilent                  // the first bytes did not come in time
-	RejectEvicted                 // too many connections have not said what they are; the oldest went
-	RejectTotal                   // too many clients in all
-	RejectAddress                 // too many clients from one address
-	RejectNoServer                // a client where none are served
-	RejectCluster                 // of another cluster
-	RejectNode                    // a peer that is not of this cluster, or that wants another node
-	RejectVersion                 // speaks another version
-	RejectReplaced                // a newer connection of the same peer came
-	RejectHeader                  // a frame header that is none, or of the wrong kind here
-	RejectLength                  // a frame longer than the limit, or longer than it may be here
-	RejectCRC                     // a damaged frame
-	RejectFrom                    // a frame that names another sender than its connection
-	RejectSlow                    // a frame that did not become complete in time
-	RejectCut                     // the stream ended inside a frame
-	RejectOverflow                // the other side does not read
-	RejectAccept                  // the system could not accept a connection (descriptors, memory)
-	RejectFounding                // a peer of another founding of the cluster
-	RejectTwin                    // a peer that is not the process which answers at that peer's address
-	RejectForgotten               // a peer that may have forgotten votes, and does not know
-	RejectFiles                   // a client for which there is no file descriptor
-	RejectPlain                   // without TLS, where it is needed
-	RejectNoCert                  // TLS without a certificate
-	RejectExpired                 // a certificate that is not valid at this time
-	RejectAuthority               // a certificate of another authority
-	RejectIdentity                // a certificate that names somebody else, or nobody
+	RejectGarbage   Reject = iota // the first bytes are not a valid peer or client preamble
+	RejectSilent                  // the first bytes did not arrive in time
+	RejectEvicted                 // it was the oldest of too many unidentified connections
+	RejectTotal                   // there are too many clients in total
+	RejectAddress                 // there are too many clients from one IP address
+	RejectNoServer                // the node does not serve clients
+	RejectCluster                 // the cluster ID differs
+	RejectNode                    // the peer is unknown, or meant to reach a different node
+	RejectVersion                 // the protocol version is not supported
+	RejectReplaced                // the same peer opened a newer connection
+	RejectHeader                  // a frame header is invalid, or its kind is not allowed on this connection
+	RejectLength                  // a frame exceeds the size limit
+	RejectCRC                     // a frame has a bad checksum
+	RejectFrom                    // a frame's sender differs from the connection's
+	RejectSlow                    // a frame was not completed in time
+	RejectCut                     // the connection ended in the middle of a frame
+	RejectOverflow                // the other side is not reading
+	RejectAccept                  // accept failed, usually for lack of descriptors or memory
+	RejectFounding                // the peer has a different cluster UUID
+	RejectTwin                    // the peer is not the process that answers at that node's address
+	RejectForgotten               // the peer may have lost votes without knowing it
+	RejectFiles                   // no file descriptor is available for a client
+	RejectPlain                   // the node requires TLS
+	RejectNoCert                  // the other side presented no certificate
+	RejectExpired                 // the certificate has expired or is not valid yet
+	RejectAuthority               // the certificate is from another authority
+	RejectIdentity                // the certificate has the wrong identity, or none
 	rejects
 )
 
@@ -96,7 +97,7 @@ var rejectNames = [rejects]string{
 
 func (r Reject) String() string { return rejectNames[r] }
 
-// hint tells the refused side's operator what the reason means and what to do.
+// hint explains the reason, and its remedy, to the operator of the rejected side.
 func (r Reject) hint() string {
 	switch r {
 	case RejectTotal:
@@ -129,30 +130,30 @@ func (r Reject) hint() string {
 	return ""
 }
 
-// Stats are counters since the start of a transport.
+// Stats holds a transport's counters. They start at zero when the transport is created.
 type Stats struct {
-	FramesSent     uint64 // to peers, written to a connection
-	BytesSent      uint64 // of these frames; 8 bytes are added for each run of frames written together
-	FramesReceived uint64 // from peers, handed to the handler
+	FramesSent     uint64 // frames written to peer connections
+	BytesSent      uint64 // their size, plus 8 bytes of header per batch
+	FramesReceived uint64 // frames from peers that were passed to the handler
 	BytesReceived  uint64
 
-	ClientFramesSent     uint64 // buffers written to clients: one or more frames each
+	ClientFramesSent     uint64 // buffers written to clients, each with one or more frames
 	ClientBytesSent      uint64
 	ClientFramesReceived uint64
 	ClientBytesReceived  uint64
 
-	Connects    uint64 // connections to peers that were established
-	Disconnects uint64 // of these, ended
+	Connects    uint64 // connections established to peers
+	Disconnects uint64 // connections to peers that have ended
 	DialErrors  uint64
-	PeersIn     int // connections from peers now
-	Clients     int // connections from clients now
-	Undecided   int // connections that have not said yet what they are
+	PeersIn     int // current connections from peers
+	Clients     int // current connections from clients
+	Undecided   int // current connections that have not identified themselves yet
 
-	Dropped  [drops]uint64   // frames, by Drop
-	Rejected [rejects]uint64 // connections, by Reject
+	Dropped  [drops]uint64   // dropped frames, indexed by Drop
+	Rejected [rejects]uint64 // rejected connections, indexed by Reject
 }
 
-// DroppedTotal is the number of frames dropped for any reason.
+// DroppedTotal returns the number of frames dropped for any reason.
 func (s *Stats) DroppedTotal() (n uint64) {
 	for _, v := range s.Dropped {
 		n += v
@@ -160,7 +161,7 @@ func (s *Stats) DroppedTotal() (n uint64) {
 	return n
 }
 
-// RejectedTotal is the number of connections rejected for any reason.
+// RejectedTotal returns the number of connections rejected for any reason.
 func (s *Stats) RejectedTotal() (n uint64) {
 	for _, v := range s.Rejected {
 		n += v
@@ -168,7 +169,7 @@ func (s *Stats) RejectedTotal() (n uint64) {
 	return n
 }
 
-// Each calls fn with every counter and its name, for reports; those of drops and rejections only if not zero.
+// Each calls fn with the name and value of every counter. It skips drop and rejection counters that are zero.
 func (s *Stats) Each(fn func(name string, v uint64)) {
 	fn("frames_sent", s.FramesSent)
 	fn("bytes_sent", s.BytesSent)

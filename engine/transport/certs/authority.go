@@ -16,14 +16,16 @@ import (
 	"time"
 )
 
-// Authority signs certificates. It is for tests and small clusters: whoever reads its key file can be any node and any client.
+// Authority is a minimal certificate authority for tests and small clusters. Protect its key file, because that key can
+// issue a certificate for any node or client.
 type Authority struct {
 	dir  string
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// OpenAuthority reads the authority in dir (ca.crt and ca.key), or makes one that is valid for so long.
+// OpenAuthority loads the authority from ca.crt and ca.key in dir. If ca.crt does not exist, it creates a new authority
+// that expires after the duration valid.
 func OpenAuthority(dir string, valid time.Duration) (*Authority, error) {
 	a := &Authority{dir: dir}
 	cert, err := readPEM(filepath.Join(dir, "ca.crt"))
@@ -64,7 +66,7 @@ func (a *Authority) found(valid time.Duration) (err error) {
 	if err != nil {
 		return err
 	}
-	t.Subject.CommonName += fmt.Sprintf(" %08x", t.SerialNumber.Uint64()>>32) // two of them are not taken for one
+	t.Subject.CommonName += fmt.Sprintf(" %08x", t.SerialNumber.Uint64()>>32) // give each authority a distinct name
 	t.IsCA, t.KeyUsage, t.BasicConstraintsValid = true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign, true
 	der, err := x509.CreateCertificate(rand.Reader, t, t, &a.key.PublicKey, a.key)
 	if err != nil {
@@ -76,7 +78,8 @@ func (a *Authority) found(valid time.Duration) (err error) {
 	return a.write("ca", der, a.key)
 }
 
-// Issue makes a certificate and its key: NAME.crt and NAME.key in the authority's directory. Those that are there are replaced.
+// Issue creates a certificate for the identity who, and writes it and its key to NAME.crt and NAME.key in the
+// authority's directory. It replaces existing files.
 func (a *Authority) Issue(name string, who Identity, valid time.Duration) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -98,7 +101,7 @@ func (a *Authority) Issue(name string, who Identity, valid time.Duration) error 
 func template(name string, valid time.Duration) (*x509.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	now := time.Now()
-	// From an hour ago on: the other machines' clocks may be behind.
+	// Backdate the certificate by an hour, because other machines' clocks may be behind.
 	return &x509.Certificate{SerialNumber: serial, Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(valid)}, err
 }
 
@@ -113,13 +116,13 @@ func (a *Authority) write(name string, cert []byte, key *ecdsa.PrivateKey) error
 	return replace(filepath.Join(a.dir, name+".crt"), "CERTIFICATE", cert, 0o644)
 }
 
-// replace writes a file whole, or not at all: a node may be reading it.
+// replace writes a PEM file atomically, because a node may be reading it.
 func replace(name, kind string, data []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
 	if err != nil {
 		return fmt.Errorf("certs: %w", err)
 	}
-	defer os.Remove(f.Name()) // gone after the rename
+	defer os.Remove(f.Name()) // does nothing after a successful rename
 	err = errors.Join(f.Chmod(mode), pem.Encode(f, &pem.Block{Type: kind, Bytes: data}), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), name)

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// What can go wrong: a certificate that names nobody, or two nodes, or a role that there is not, is taken for somebody's.
+// TestIdentityOf checks the parsing of identity URIs. A certificate must be rejected if it has no identity, two node
+// IDs or an unknown role.
 func TestIdentityOf(t *testing.T) {
 	for names, want := range map[string]Identity{
 		"paxbench:node:3":                              {Node: 3},
@@ -38,7 +39,8 @@ func TestIdentityOf(t *testing.T) {
 	}
 }
 
-// What can go wrong: the authority is made anew, and the certificates that it has signed are worth nothing; or its key is readable by all.
+// TestAuthorityStays checks that reopening an authority keeps its key, so that earlier certificates stay valid, and
+// that issued keys are readable only by their owner.
 func TestAuthorityStays(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	for name, who := range map[string]Identity{"node-1": {Node: 1}, "admin": {Role: Admin}} {

@@ -10,8 +10,10 @@ import (
 	"syscall"
 )
 
-// use is the configuration of one connection: what the caller has set, and what must hold here. The certificate of the other side is checked by
-// Verify when the handshake is over, so that a refusal can be told in the protocol's own words.
+// connConfig returns the TLS configuration for one connection, and the authorities to trust. It starts from the
+// caller's configuration and overrides the settings that this package depends on. It disables crypto/tls's own
+// certificate check, because Verify runs after the handshake instead, which lets the transport tell the other side why
+// it was rejected.
 func use(c *tls.Config, server bool) (*tls.Config, *x509.CertPool) {
 	if c.GetConfigForClient != nil {
 		if now, err := c.GetConfigForClient(&tls.ClientHelloInfo{}); err == nil && now != nil {
@@ -27,21 +29,24 @@ func use(c *tls.Config, server bool) (*tls.Config, *x509.CertPool) {
 	}
 	c = c.Clone()
 	c.GetConfigForClient = nil
-	c.ClientCAs = nil // a client that reads their names keeps back a certificate of another authority, and could not be told so
+	// Don't advertise the trusted authorities. A client would then withhold a certificate from any other authority, and
+	// would get a misleading "no certificate" error.
+	c.ClientCAs = nil
 	c.MinVersion = tls.VersionTLS13
 	c.ClientAuth, c.InsecureSkipVerify = tls.RequestClientCert, true
-	c.SessionTicketsDisabled = true // who comes back shows its certificate again
+	c.SessionTicketsDisabled = true // every new connection must present its certificate
 	return c, authority
 }
 
-// Server does the handshake of a connection that was accepted. An error that is not of the connection says why the certificate is not taken; the
-// connection may be used to say so.
+// Server runs the server side of the TLS handshake on raw and verifies the other side's certificate. If the handshake
+// succeeds but the certificate is rejected, Server returns both the connection and the error, so that the caller can
+// send the reason.
 func Server(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identity, error) {
 	c, authority := use(c, true)
 	return handshake(ctx, tls.Server(raw, c), authority)
 }
 
-// Client does the handshake of a connection that was made.
+// Client is like Server, but runs the client side of the handshake.
 func Client(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identity, error) {
 	c, authority := use(c, false)
 	return handshake(ctx, tls.Client(raw, c), authority)
@@ -56,13 +61,14 @@ func handshake(ctx context.Context, conn *tls.Conn, authority *x509.CertPool) (*
 	return conn, who, err
 }
 
-// IsPlain reports whether a handshake failed because the other side does not use TLS, and answered in its own words.
+// IsPlain reports whether a handshake failed because the other side answered with something other than TLS.
 func IsPlain(err error) bool {
 	var other tls.RecordHeaderError
 	return errors.As(err, &other)
 }
 
-// MayBePlain reports whether it may have: builds without TLS hang up.
+// MayBePlain is like IsPlain, but is also true if the other side closed the connection, as builds without TLS support
+// do.
 func MayBePlain(err error) bool {
 	return IsPlain(err) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }

@@ -12,22 +12,23 @@ import (
 	"time"
 )
 
-// Files are where a node or client has its certificate, its key and the authority's certificate, in PEM.
+// Files holds the paths of the PEM files of a node or client: its certificate, its key and the authority's certificate.
 type Files struct{ Cert, Key, Authority string }
 
-// Beside returns the files that belong to a prefix: PREFIX.crt, PREFIX.key, and ca.crt in the same directory.
+// Beside returns the conventional paths for a prefix: PREFIX.crt, PREFIX.key, and ca.crt in the same directory.
 func Beside(prefix string) Files {
 	return Files{prefix + ".crt", prefix + ".key", filepath.Join(filepath.Dir(prefix), "ca.crt")}
 }
 
-// look is how often the files are looked at.
+// reloadInterval is the minimum time between two checks for changed files.
 const look = time.Second
 
-// Load reads the files. They are read again when they have changed, so that a certificate is renewed without a restart: write the key
-// first, or replace both at once. Files that cannot be used leave the last good ones in use.
+// Load reads the files and returns a TLS configuration. The configuration reloads the files when they change, so a
+// certificate can be renewed without a restart. To renew, write the key first or replace both files at once. While the
+// files are invalid, the last valid ones stay in use.
 func (f Files) Load() (*tls.Config, error) {
 	s := &source{files: f}
-	s.stamp, s.looked = s.stamps(), time.Now() // before they are read: what changes meanwhile is read again
+	s.stamp, s.looked = s.stamps(), time.Now() // stat before reading, so that a concurrent change triggers a reload
 	c, err := s.read()
 	if err != nil {
 		return nil, err
@@ -43,7 +44,7 @@ type source struct {
 
 	mu     sync.Mutex
 	now    *tls.Config
-	stamp  [3]stamp // of the files that now was read from
+	stamp  [3]stamp // sizes and modification times of the files as last loaded
 	looked time.Time
 }
 
@@ -69,7 +70,7 @@ func (s *source) current() *tls.Config {
 	}
 	s.looked = time.Now()
 	if stamp := s.stamps(); stamp != s.stamp {
-		if c, err := s.read(); err == nil { // else one of them is still to come
+		if c, err := s.read(); err == nil { // on an error, a renewal may be half done, so try again later
 			s.now, s.stamp = c, stamp
 		}
 	}
@@ -95,7 +96,8 @@ func (s *source) read() (*tls.Config, error) {
 	return &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: pool, ClientCAs: pool}, nil
 }
 
-// Own is whom the first certificate of a configuration names. It is checked before a node or client starts with it.
+// Own returns the identity in the first certificate of c. Nodes and clients use it to check their own certificate at
+// startup.
 func Own(c *tls.Config) (Identity, error) {
 	leaf, err := first(c)
 	if err != nil {
@@ -104,7 +106,7 @@ func Own(c *tls.Config) (Identity, error) {
 	return IdentityOf(leaf)
 }
 
-// Current returns the certificate that a new connection would show. After a renewal that is the new one.
+// Current returns the certificate that a new connection would present, taking renewals into account.
 func Current(c *tls.Config) (*x509.Certificate, error) {
 	c, _ = use(c, true)
 	return first(c)

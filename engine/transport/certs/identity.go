@@ -1,13 +1,13 @@
-// Package certs says who is at the other end of a connection, by X.509 certificates.
+// Package certs authenticates nodes and clients with X.509 certificates.
 //
-// A cluster has an authority of its own, and trusts nobody else. A certificate that it has signed names its holder in a URI:
+// Each cluster has its own certificate authority and trusts no other. A certificate identifies its holder with a URI:
 //
-//	paxbench:node:3          node 3, for the other nodes and for clients
-//	paxbench:client:read     a client that may read: queries, status, subscriptions
-//	paxbench:client:write    one that may also write
-//	paxbench:client:admin    one that may also change the members
+//	paxbench:node:3        node 3, as seen by other nodes and by clients
+//	paxbench:client:read   a client that may read (queries, status, subscriptions)
+//	paxbench:client:write  a client that may also write
+//	paxbench:client:admin  a client that may also change the membership
 //
-// Host names in a certificate are not looked at: nodes move, and a member is who the authority says, not who answers at an address.
+// Host names in a certificate are ignored, because a node keeps its identity when it moves to another address.
 package certs
 
 import (
@@ -23,21 +23,21 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Role is what a client may do. Each one may do what those before it may.
+// Role is a client's level of access. Each role includes the permissions of the roles before it.
 type Role uint8
 
 const (
 	None  Role = iota
-	Read       // queries, status, subscriptions
-	Write      // commands
-	Admin      // changes of the members
+	Read       // may run queries, read the status and subscribe
+	Write      // may also propose commands
+	Admin      // may also change the membership
 )
 
 var roleNames = [...]string{"none", "read", "write", "admin"}
 
 func (r Role) String() string { return roleNames[r] }
 
-// ParseRole is the inverse of String, without None.
+// ParseRole parses "read", "write" or "admin".
 func ParseRole(s string) (Role, error) {
 	for r := Read; r <= Admin; r++ {
 		if s == r.String() {
@@ -47,10 +47,10 @@ func ParseRole(s string) (Role, error) {
 	return None, fmt.Errorf("role %q: need read, write or admin", s)
 }
 
-// Identity is whom a certificate names. It may name a node and a client at once.
+// Identity is the holder of a certificate. One certificate may identify both a node and a client.
 type Identity struct {
-	Node wire.NodeID // 0: no node's
-	Role Role        // None: no client's
+	Node wire.NodeID // 0 if the holder is not a node
+	Role Role        // None if the holder is not a client
 }
 
 const scheme = "paxbench"
@@ -69,7 +69,7 @@ func (i Identity) String() string {
 	return strings.Join(names, " and ")
 }
 
-// URIs are how a certificate names the identity.
+// URIs returns the URIs that represent the identity in a certificate.
 func (i Identity) URIs() (uris []*url.URL) {
 	if i.Node != 0 {
 		uris = append(uris, &url.URL{Scheme: scheme, Opaque: fmt.Sprintf("node:%d", i.Node)})
@@ -80,7 +80,7 @@ func (i Identity) URIs() (uris []*url.URL) {
 	return uris
 }
 
-// IdentityOf reads whom a certificate names.
+// IdentityOf returns the identity that a certificate's URIs specify. It does not verify the certificate.
 func IdentityOf(c *x509.Certificate) (i Identity, err error) {
 	for _, u := range c.URIs {
 		if u.Scheme != scheme {
@@ -110,14 +110,14 @@ func IdentityOf(c *x509.Certificate) (i Identity, err error) {
 	return i, nil
 }
 
-// Why a certificate is not taken.
+// Errors that Verify returns for a rejected certificate.
 var (
 	ErrMissing   = errors.New("certs: no certificate")
 	ErrExpired   = errors.New("certs: the certificate is not valid at this time")
 	ErrAuthority = errors.New("certs: the certificate is of another authority")
 )
 
-// Verify checks the other side's certificate, and returns whom it names.
+// Verify checks the other side's certificate against authority, and returns its identity.
 func Verify(s *tls.ConnectionState, authority *x509.CertPool) (Identity, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Identity{}, ErrMissing
@@ -125,7 +125,7 @@ func Verify(s *tls.ConnectionState, authority *x509.CertPool) (Identity, error) 
 	leaf := s.PeerCertificates[0]
 	o := x509.VerifyOptions{Roots: authority, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	if authority == nil {
-		o.Roots = x509.NewCertPool() // not the machine's
+		o.Roots = x509.NewCertPool() // never fall back to the system roots
 	}
 	for _, c := range s.PeerCertificates[1:] {
 		o.Intermediates.AddCert(c)
