@@ -26,10 +26,10 @@ type admission struct {
 	max    float64 // Config.Window
 	target int64   // slower replies signal congestion; in nanoseconds
 
-	limit float64 // blocks allowed in flight; 1 <= limit <= max
-	reply int64   // smoothed reply latency in nanoseconds; 0 until the first reply
-	stray int64   // smoothed amount by which latencies exceed reply
-	cutAt int64   // when limit was last lowered
+	limit     float64 // blocks allowed in flight; 1 <= limit <= max
+	reply     int64   // smoothed reply latency in nanoseconds; 0 until the first reply
+	deviation int64   // smoothed amount by which latencies exceed reply
+	cutAt     int64   // when limit was last lowered
 }
 
 // targetShare divides Config.Timeout to give the target reply latency. The rest of the timeout is left for an election
@@ -41,20 +41,20 @@ func newAdmission(c *Config) admission {
 }
 
 // open reports whether one more block may be sent.
-func (a *admission) open(underWay int) bool { return float64(underWay+1) <= a.limit }
+func (a *admission) open(outstanding int) bool { return float64(outstanding+1) <= a.limit }
 
 // limited reports whether the limit is below the window.
 func (a *admission) limited() bool { return a.limit < a.max }
 
 // replied updates the latency estimate and the limit for a reply that arrived at time now. sent is when the block was
 // sent, and outstanding is the number of blocks in flight.
-func (a *admission) replied(sent, now int64, underWay int) {
+func (a *admission) replied(sent, now int64, outstanding int) {
 	took := now - sent
 	if a.reply == 0 {
 		a.reply = took
 	}
 	// Smooth as in RFC 6298, but decrease faster, so that the estimate drops as soon as the backlog has cleared.
-	a.stray += (max(took-a.reply, 0) - a.stray) / 4
+	a.deviation += (max(took-a.reply, 0) - a.deviation) / 4
 	if took < a.reply {
 		a.reply += (took - a.reply) / 4
 	} else {
@@ -63,7 +63,7 @@ func (a *admission) replied(sent, now int64, underWay int) {
 	switch {
 	case took > a.target:
 		a.lower(sent, now, max(0.5, float64(a.target)/float64(took)))
-	case !a.limited() || float64(underWay+2) < a.limit: // an unused limit is not raised
+	case !a.limited() || float64(outstanding+2) < a.limit: // an unused limit is not raised
 	case took < a.target/2:
 		a.limit = min(a.limit+1, a.max)
 	default:
@@ -76,7 +76,7 @@ func (a *admission) replied(sent, now int64, underWay int) {
 //
 // overtaken is true if a later block was answered. If it is false, the leader is answering nothing, and the limit drops
 // straight to one block, because halving it would take several more timeouts.
-func (a *admission) silent(sent, now int64, overtaken bool) {
+func (a *admission) timedOut(sent, now int64, overtaken bool) {
 	a.reply = max(a.reply, now-sent)
 	factor := 0.5
 	if !overtaken {
@@ -98,7 +98,7 @@ func (a *admission) lower(sent, now int64, factor float64) {
 }
 
 // expected returns the latency within which almost every reply arrives.
-func (a *admission) expected() int64 { return a.reply + 4*a.stray }
+func (a *admission) expected() int64 { return a.reply + 4*a.deviation }
 
 // tooLate reports whether a block with left nanoseconds until its deadline would probably be answered too late. behind
 // is the number of blocks queued behind it.
@@ -106,8 +106,8 @@ func (a *admission) expected() int64 { return a.reply + 4*a.stray }
 // Only a reply can correct the latency estimate, so when nothing is in flight the newest block is always sent. The
 // safety margin for slow replies is capped at half of the timeout, so that a single stall does not cause new blocks to
 // be dropped.
-func (a *admission) hopeless(left int64, underWay, behind int) bool {
-	return (underWay > 0 || behind > 0) && left < max(a.reply, min(a.expected(), targetShare/2*a.target))
+func (a *admission) tooLate(left int64, outstanding, behind int) bool {
+	return (outstanding > 0 || behind > 0) && left < max(a.reply, min(a.expected(), targetShare/2*a.target))
 }
 
 // orphan is a block that has timed out in the client while the leader is still working on it. It counts as in flight
@@ -119,14 +119,14 @@ type orphan struct {
 }
 
 // orphanMax returns how long an orphan counts as in flight: one more Timeout, capped at the longest attempt timeout.
-func (c *Config) orphanMax() int64 { return int64(min(c.Timeout, patienceMax)) }
+func (c *Config) orphanMax() int64 { return int64(min(c.Timeout, attemptTimeoutMax)) }
 
 // outstanding returns the number of blocks in flight, including orphans. mu must be held.
-func (c *Client) underWay() int { return c.inFlight + len(c.orphans) }
+func (c *Client) outstanding() int { return c.inFlight + len(c.orphans) }
 
 // abandon records that a block timed out while it was at the leader, and tracks it as an orphan. mu must be held.
 func (c *Client) abandon(b *block, now int64) {
-	c.admission.silent(b.heldSince, now, b.on.answered > b.heldSince)
+	c.admission.timedOut(b.heldSince, now, b.on.answered > b.heldSince)
 	if b.on == c.link && len(c.orphans) < c.c.Window {
 		c.orphans = append(c.orphans, orphan{b.id, b.heldSince, now + c.c.orphanMax()})
 	}
@@ -140,7 +140,7 @@ func (c *Client) orphanReply(l *link, r *wire.Reply, now int64) {
 	}
 	o := c.orphans[i]
 	if r.Status == wire.StatusOK {
-		c.admission.replied(o.sent, now, c.underWay())
+		c.admission.replied(o.sent, now, c.outstanding())
 	}
 	c.orphans = slices.Delete(c.orphans, i, i+1)
 	c.flush()
@@ -157,4 +157,4 @@ func (c *Client) expireOrphans(now int64, next *int64) {
 
 // maxWait returns how long a request may be queued at a node, given that it has left nanoseconds until its deadline.
 // The node gets three quarters of that time; the rest is for execution and for the reply.
-func patience(left int64) int64 { return min(max(left-left/4, 1), wire.PatienceMax) }
+func maxWait(left int64) int64 { return min(max(left-left/4, 1), wire.PatienceMax) }

@@ -46,7 +46,7 @@ func TestAdmission(t *testing.T) {
 	if a.limit != 1 || a.open(1) || !a.open(0) {
 		t.Errorf("limit %v, want one block", a.limit)
 	}
-	if !a.hopeless(ms(1000), 1, 0) || !a.hopeless(ms(1000), 0, 1) || a.hopeless(ms(1000), 0, 0) || a.hopeless(ms(3000), 1, 1) {
+	if !a.tooLate(ms(1000), 1, 0) || !a.tooLate(ms(1000), 0, 1) || a.tooLate(ms(1000), 0, 0) || a.tooLate(ms(3000), 1, 1) {
 		t.Errorf("replies take %v: who has 1 s left is late, and is sent only if nothing is under way and nobody has more; who has 3 s is not", time.Duration(a.reply))
 	}
 	a.replied(ms(300000), ms(300010), 0)
@@ -73,7 +73,7 @@ func TestAdmission(t *testing.T) {
 
 // TestMaxWaitIsSent checks that each block carries the time for which the node may queue it, and that a resend carries
 // a shorter time. Otherwise a node would execute requests that have already timed out.
-func TestPatienceIsSent(t *testing.T) {
+func TestMaxWaitIsSent(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	again := true
@@ -87,7 +87,7 @@ func TestPatienceIsSent(t *testing.T) {
 	mustDo(t, c, "a")
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	sent := f.patience[len(f.patience)-2:]
+	sent := f.maxWait[len(f.maxWait)-2:]
 	if most := uint64(7500 * time.Millisecond); sent[0] > most || sent[0] < most/2 || sent[1] >= sent[0] || sent[1] == 0 {
 		t.Errorf("patience %v of a timeout of 10 s; three quarters of what is left are due", sent)
 	}
@@ -155,10 +155,10 @@ type slowBlock struct {
 	expires time.Time
 }
 
-func (s *slowLog) put(h *fakeHandler, frame *wire.Buffer, patience uint64) {
+func (s *slowLog) put(h *fakeHandler, frame *wire.Buffer, maxWait uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queue = append(s.queue, slowBlock{h, frame.Retain(), time.Now().Add(time.Duration(patience))})
+	s.queue = append(s.queue, slowBlock{h, frame.Retain(), time.Now().Add(time.Duration(maxWait))})
 }
 
 func (s *slowLog) count() int {
@@ -228,7 +228,7 @@ func (s *slowLog) serve() (late bool) {
 
 // TestTimedOutBlockStaysInFlight checks that a block that timed out keeps counting against the admission limit while
 // the leader has it, and that it eventually stops counting if no reply arrives.
-func TestGivenUpIsStillUnderWay(t *testing.T) {
+func TestTimedOutBlockStaysInFlight(t *testing.T) {
 	testcluster.Long(t)
 	f := newFakeCluster(t, 1)
 	cfg := testConfig(f)
@@ -282,7 +282,7 @@ func TestGivenUpIsStillUnderWay(t *testing.T) {
 // TestBurstsDoNotCauseResends checks that a leader that answers in bursts, as on a busy machine, causes few resends.
 // During a pause the client resends one block. If it attributed the reply to the second copy, it would consider all
 // blocks sent in between lost and resend its entire window to a leader that is already behind.
-func TestBurstsAreNotAskedTwice(t *testing.T) {
+func TestBurstsDoNotCauseResends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, log := overloaded(t, 1, &slowLog{})
 		stop := make(chan struct{})

@@ -201,7 +201,7 @@ func BenchmarkCoalesce(b *testing.B) {
 			blk.place(1, 1, 1, 1)
 			blk.seal(&c.c, 1)
 			s.block(blk, &wire.Reply{Empty: true, Count: 1000}, nil, 0)
-			c.giveBlock(blk)
+			c.putBlock(blk)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (u *Block) Count() int { return u.block().count }
 func (u *Block) Release() {
 	b, c := u.block(), u.c // putBlock clears u
 	c.mu.Lock()
-	c.giveBlock(b)
+	c.putBlock(b)
 	c.mu.Unlock()
 }
 
@@ -48,8 +48,8 @@ type block struct {
 	frame *wire.Buffer // the Propose frame (header space, then commands); holds one reference
 	count int
 
-	dones []Done    // one callback per command, for Go and Do
-	whole BlockDone // one callback for the entire block, for Submit
+	dones   []Done    // one callback per command, for Go and Do
+	doneAll BlockDone // one callback for the entire block, for Submit
 
 	deadline int64 // when the block times out; 0 until it is handed to the client
 	sealed   bool  // the frame was passed to a connection, which may still be using it
@@ -113,12 +113,12 @@ func (b *block) place(id uint64, session wire.SessionID, first, acked wire.Seq) 
 }
 
 // seal finishes the frame for one send attempt. The node may queue the block for up to maxWait nanoseconds.
-func (b *block) seal(c *Config, patience int64) {
+func (b *block) seal(c *Config, maxWait int64) {
 	if b.sealed {
 		b.copyFrame()
 	}
 	b.sealed = true
-	wire.SealPropose(b.frame, c.Cluster, c.Group, b.id, uint64(patience))
+	wire.SealPropose(b.frame, c.Cluster, c.Group, b.id, uint64(maxWait))
 }
 
 // copyFrame replaces the frame with a copy, because a connection may still be using the original.
@@ -151,7 +151,7 @@ func (c *Client) getBlock() *block {
 }
 
 // putBlock recycles a block that is no longer in use. mu must be held.
-func (c *Client) giveBlock(b *block) {
+func (c *Client) putBlock(b *block) {
 	b.frame.Release()
 	clear(b.dones)
 	*b = block{dones: b.dones[:0]}

@@ -20,17 +20,17 @@ type Client struct {
 
 	// mu guards all fields below. It is never held while calling a callback or blocking.
 
-	mu     sync.Mutex
-	closed bool
-	anew   bool // the cluster UUID has changed since Dial, so nothing more is sent
+	mu             sync.Mutex
+	closed         bool
+	clusterChanged bool // the cluster UUID has changed since Dial, so nothing more is sent
 
-	founding string // empty until a node reports it
+	clusterUUID string // empty until a node reports it
 
 	// session is 0 while no session is open. Commands cannot be sent then.
 	session  wire.SessionID
 	nextSeq  wire.Seq // first sequence number of the next new block
 	opened   chan struct{}
-	reader   bool   // the certificate allows only queries
+	readOnly bool   // the certificate allows only queries
 	openID   uint64 // ID of the pending request to open a session, or 0
 	openSent int64  // when that request was sent, or 0 if it is not in flight
 	openings uint64 // number of open requests created so far
@@ -38,7 +38,7 @@ type Client struct {
 	// Every block is in exactly one place: with the caller, or in open, queue, window, late or free.
 	open   *block    // collects commands from Go and Do; nil or non-empty
 	queue  blockRing // complete blocks waiting for their first send
-	flight blockRing // sent blocks by ID; nil where a block completed out of order
+	window blockRing // sent blocks by ID; nil where a block completed out of order
 	free   []*block
 	nextID uint64
 
@@ -57,7 +57,7 @@ type Client struct {
 	openQueries [4]*query // per mode, the block in asks that GoQuery appends to, or nil
 	asked       int
 	queried     int  // pending GoQuery and Ask calls; at most Config.QueriesMax
-	asksMany    bool // the most recent leader accepts Queries frames
+	multiQuery  bool // the most recent leader accepts Queries frames
 	freeQuery   []*query
 	nextQuery   uint64
 
@@ -70,10 +70,10 @@ type Client struct {
 	lastErr error                  // why link is nil, for error messages
 	short   shortages
 
-	admission admission
-	orphans   []orphan // timed-out blocks still pending on link; at most Window
-	crowded   bool     // a resend is waiting for the admission limit
-	late      []*block // blocks too late to send, which the manager will fail
+	admission     admission
+	orphans       []orphan // timed-out blocks still pending on link; at most Window
+	resendBlocked bool     // a resend is waiting for the admission limit
+	late          []*block // blocks too late to send, which the manager will fail
 
 	// paused is set when the leader or the connection has a full queue. Nothing is sent until pauseEnd.
 	paused    bool
@@ -83,7 +83,7 @@ type Client struct {
 	stats   Stats
 	wakeAt  int64         // when the manager's timer fires next
 	wake    chan struct{} // wakes the manager early; capacity 1
-	room    chan struct{} // closed when queue has space again; nil if no caller is waiting
+	space   chan struct{} // closed when queue has space again; nil if no caller is waiting
 	quit    chan struct{} // closed by Close
 	refused chan struct{} // closed when every address has permanently rejected this client
 	ctx     context.Context
@@ -109,7 +109,7 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 	}
 	cl := newClient(c.withDefaults())
 	cl.running.Add(1)
-	go newSeeker(cl).run()
+	go newManager(cl).run()
 	timeout := time.NewTimer(cl.c.Timeout)
 	defer timeout.Stop()
 	var err error
@@ -130,7 +130,7 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 	if short != nil {
 		return nil, fmt.Errorf("%w: %w", err, short)
 	}
-	if turnedAway(last) {
+	if atCapacity(last) {
 		return nil, fmt.Errorf("%w: %w", err, last)
 	}
 	if leader != nil {
@@ -154,7 +154,7 @@ func newClient(c Config) *Client {
 		c:         c,
 		opened:    make(chan struct{}),
 		nextID:    1,
-		flight:    blockRing{base: 1},
+		window:    blockRing{base: 1},
 		queries:   make(map[uint64]*query),
 		links:     make(map[*link]struct{}),
 		byNode:    make(map[wire.NodeID]string),
@@ -205,13 +205,13 @@ func (c *Client) Close() error {
 	c.mu.Lock()
 	first := !c.closed
 	c.closed = true
-	var lost lostBlocks
+	var lost failures
 	if first {
 		c.endSession()
 		c.failAll(&lost, ErrClosed, errClosedSent)
 		close(c.quit)
 		c.cancel()
-		c.signalRoom()
+		c.signalSpace()
 	}
 	links := make([]*link, 0, len(c.links))
 	for l := range c.links {
@@ -236,19 +236,19 @@ func (c *Client) endSession() {
 }
 
 // closedErr returns the reason why the client no longer accepts requests, or nil if it still does. mu must be held.
-func (c *Client) over() error {
+func (c *Client) closedErr() error {
 	switch {
 	case c.closed:
 		return ErrClosed
-	case c.anew:
+	case c.clusterChanged:
 		return ErrFoundedAnew
 	}
 	return nil
 }
 
 // writeErr is like closedErr, but also returns ErrForbidden if the client is read-only. mu must be held.
-func (c *Client) overOrReader() error {
-	if err := c.over(); err != nil || !c.reader {
+func (c *Client) writeErr() error {
+	if err := c.closedErr(); err != nil || !c.readOnly {
 		return err
 	}
 	return ErrForbidden
@@ -256,13 +256,13 @@ func (c *Client) overOrReader() error {
 
 // failClusterChanged fails all pending and future requests because the cluster UUID has changed. In the new cluster,
 // this client's session ID may belong to another client.
-func (c *Client) endAnew() {
-	var lost lostBlocks
+func (c *Client) failClusterChanged() {
+	var lost failures
 	c.mu.Lock()
-	if c.over() == nil {
-		c.anew, c.session, c.link = true, 0, nil
-		c.failAll(&lost, ErrFoundedAnew, errAnewSent)
-		c.signalRoom()
+	if c.closedErr() == nil {
+		c.clusterChanged, c.session, c.link = true, 0, nil
+		c.failAll(&lost, ErrFoundedAnew, errClusterChangedSent)
+		c.signalSpace()
 	}
 	c.mu.Unlock()
 	lost.finish(c)
@@ -270,13 +270,13 @@ func (c *Client) endAnew() {
 
 // failAll moves every pending request to lost. A request gets the error sent if it may have been executed, and cause
 // otherwise. mu must be held.
-func (c *Client) failAll(lost *lostBlocks, cause, sent error) {
-	for i := range c.flight.count {
-		if b := c.flight.at(i); b != nil {
+func (c *Client) failAll(lost *failures, cause, sent error) {
+	for i := range c.window.count {
+		if b := c.window.at(i); b != nil {
 			lost.add(b, b.outcome(cause, cause, sent))
 		}
 	}
-	c.flight, c.inFlight, c.commands = blockRing{}, 0, 0
+	c.window, c.inFlight, c.commands = blockRing{}, 0, 0
 	for c.queue.count > 0 {
 		lost.add(c.queue.pop(), cause)
 	}
@@ -288,7 +288,7 @@ func (c *Client) failAll(lost *lostBlocks, cause, sent error) {
 		lost.add(c.open, cause)
 		c.open = nil
 	}
-	c.loseQueries(never, lost, cause)
+	c.expireQueries(never, lost, cause)
 }
 
 // arm makes sure that the manager wakes up no later than time t. mu must be held.
@@ -308,9 +308,9 @@ func (c *Client) poke() {
 }
 
 // signalSpace wakes the calls to Do that are waiting for space in the queue. mu must be held.
-func (c *Client) signalRoom() {
-	if c.room != nil {
-		close(c.room)
-		c.room = nil
+func (c *Client) signalSpace() {
+	if c.space != nil {
+		close(c.space)
+		c.space = nil
 	}
 }

@@ -54,7 +54,7 @@ func TestConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 
 // TestSubmitKeepsBlocksIntact checks that a submitted block is not split, and that it reports its own results, slot,
 // session and sequence number.
-func TestSubmitKeepsBlocksWhole(t *testing.T) {
+func TestSubmitKeepsBlocksIntact(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := dial(t, testConfig(f))
 	next := wire.Seq(1)

@@ -62,8 +62,8 @@ type Config struct {
 	// differ only in Group. If Connections is nil, the client has its own connections.
 	Connections *Connections
 
-	eager  bool             // AttemptTimeout adapts to the reply latency
-	dialer transport.Dialer // replaces sockets in tests that run in virtual time
+	adaptiveTimeout bool             // AttemptTimeout adapts to the reply latency
+	dialer          transport.Dialer // replaces sockets in tests that run in virtual time
 }
 
 // windowMax is the largest Config.Window. It leaves half of the session's reply cache for blocks whose acknowledgement
@@ -123,7 +123,7 @@ func (c Config) withDefaults() Config {
 	orInt(&c.QueueBlocks, 64)
 	orInt(&c.QueriesMax, 1024)
 	orTime(&c.Timeout, 10*time.Second)
-	c.eager = c.eager || c.AttemptTimeout == 0
+	c.adaptiveTimeout = c.adaptiveTimeout || c.AttemptTimeout == 0
 	orTime(&c.AttemptTimeout, 250*time.Millisecond)
 	orTime(&c.DialTimeout, 500*time.Millisecond)
 	orTime(&c.RetryMin, 2*time.Millisecond)
@@ -134,13 +134,13 @@ func (c Config) withDefaults() Config {
 }
 
 // attemptTimeoutMin is the lower bound of the adaptive attempt timeout.
-const patienceMin = 100 * time.Millisecond
+const attemptTimeoutMin = 100 * time.Millisecond
 
 // attemptTimeoutFactor is the ratio of the adaptive attempt timeout to the expected reply latency.
-const patienceFactor = 8
+const attemptTimeoutFactor = 8
 
 // attemptTimeoutMax caps the attempt timeout as it doubles for a slow node that confirms it is the leader.
-const patienceMax = 2 * time.Second
+const attemptTimeoutMax = 2 * time.Second
 
 // resendAfter returns how long the client waits before it resends an unanswered request on the same connection. This is
 // only a safeguard, because a node answers every request as long as the connection is up. See Client.resendDue, which

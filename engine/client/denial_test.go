@@ -10,7 +10,7 @@ import (
 
 // TestDenialsAreDistinguished checks that a version mismatch, a wrong cluster and a bad certificate map to different
 // errors. TestDialSaysWhy checks that Dial returns these errors.
-func TestDenialsAreToldApart(t *testing.T) {
+func TestDenialsAreDistinguished(t *testing.T) {
 	for reason, want := range map[transport.Reject]error{
 		transport.RejectVersion:   ErrVersion,
 		transport.RejectCluster:   ErrWrongCluster,

@@ -14,7 +14,7 @@ import (
 
 // epochChecker checks that the epoch of each answer is at least the highest epoch that any client had seen before the
 // request was sent.
-type watch struct {
+type epochChecker struct {
 	mu     sync.Mutex
 	latest wire.Ballot
 	seen   map[wire.Ballot]int
@@ -23,13 +23,13 @@ type watch struct {
 }
 
 // epochs returns the number of distinct epochs seen in answers.
-func (w *watch) epochs() int {
+func (w *epochChecker) epochs() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.seen)
 }
 
-func (w *watch) ask(what string, send func(client.Done) error) {
+func (w *epochChecker) ask(what string, send func(client.Done) error) {
 	w.mu.Lock()
 	before := w.latest
 	w.mu.Unlock()
@@ -62,7 +62,7 @@ func (w *watch) ask(what string, send func(client.Done) error) {
 // ballot instead of the current leader's.
 func TestEpochs(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
-	w := &watch{seen: map[wire.Ballot]int{}, modes: map[string]int{}}
+	w := &epochChecker{seen: map[wire.Ballot]int{}, modes: map[string]int{}}
 	var all sync.WaitGroup
 	stop := make(chan struct{})
 	for i := range 3 {

@@ -27,21 +27,21 @@ type fakeCluster struct {
 	nodes []*fakeNode
 	pipes *pipes // replaces TCP if set
 
-	mu       sync.Mutex
-	leader   wire.NodeID
-	short    map[wire.NodeID]string // each node's Welcome.Short
-	founding string
-	slot     wire.Slot
-	sessions map[wire.SessionID]*fakeSession
-	executed map[string]int // number of executions of each command
-	opens    int
+	mu          sync.Mutex
+	leader      wire.NodeID
+	short       map[wire.NodeID]string // each node's Welcome.Short
+	clusterUUID string
+	slot        wire.Slot
+	sessions    map[wire.SessionID]*fakeSession
+	executed    map[string]int // number of executions of each command
+	opens       int
 	// script chooses how a node handles each request. If it is nil, every request is served.
 	script func(n *fakeNode, kind wire.Kind, blk wire.Block) action
 	held   []func() // replies delayed by the hold action
 	slow   *slowLog // if set, handles all blocks of commands
 	hellos int
 	// maxWait records the allowed queueing time of each block that reached the leader, in order.
-	patience []uint64
+	maxWait []uint64
 }
 
 type fakeSession struct {
@@ -60,8 +60,8 @@ type action int
 const (
 	serve       action = iota
 	busy               // refuse with the status of that name
-	full               // refuse because the disk is full
-	choked             // refuse because the log is full, and give a reason
+	diskFull           // refuse because the disk is full
+	logFull            // refuse because the log is full, and give a reason
 	swallow            // neither execute nor answer
 	executeOnly        // execute, never answer
 	hold               // execute, and answer when release is called
@@ -244,7 +244,7 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 	if m.Kind == wire.KindHello {
 		c.mu.Lock()
 		c.hellos++
-		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 1, Short: c.short[h.n.id], Founding: c.founding}
+		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 1, Short: c.short[h.n.id], Founding: c.clusterUUID}
 		c.mu.Unlock()
 		for _, n := range c.nodes {
 			w.Members[n.id] = n.addr
@@ -301,7 +301,7 @@ func (c *fakeCluster) decide(n *fakeNode, kind wire.Kind, blk wire.Block) action
 }
 
 func (h *fakeHandler) propose(f *wire.Buffer) {
-	request, patience, blk, err := wire.DecodePropose(f.Bytes())
+	request, maxWait, blk, err := wire.DecodePropose(f.Bytes())
 	if err == nil {
 		err = blk.CheckCommands()
 	}
@@ -319,19 +319,19 @@ func (h *fakeHandler) propose(f *wire.Buffer) {
 		return
 	}
 	if c.slow != nil && blk.Count() > 0 {
-		c.slow.put(h, f, patience)
+		c.slow.put(h, f, maxWait)
 		return
 	}
-	c.patience = append(c.patience, patience)
+	c.maxWait = append(c.maxWait, maxWait)
 	act := c.decide(h.n, wire.KindPropose, blk)
 	switch act {
 	case expired:
 		r.Status = wire.StatusExpired
 	case busy:
 		r.Status = wire.StatusBusy
-	case full:
+	case diskFull:
 		r.Status = wire.StatusDiskFull
-	case choked:
+	case logFull:
 		r.Status, r.Count, r.Results = wire.StatusBusy, 1, []byte("snapshots fail: no quota")
 	case notLeader:
 		r.Status, r.Leader = wire.StatusNotLeader, 0

@@ -90,7 +90,7 @@ func TestBusyIsRetried(t *testing.T) {
 func TestConnectionEndsBeforeItIsReported(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	c := newClient(testConfig(f).withDefaults())
-	s := newSeeker(c)
+	s := newManager(c)
 	next := func(want eventKind) event {
 		t.Helper()
 		select {
@@ -120,7 +120,7 @@ func TestConnectionEndsBeforeItIsReported(t *testing.T) {
 
 // TestUnresponsiveLeaderIsLeft checks that the client moves to a new leader well before its timeout when the old leader
 // hangs. This simulates SIGSTOP, where the kernel keeps the connection alive but the process never answers.
-func TestSilentLeaderIsLeft(t *testing.T) {
+func TestUnresponsiveLeaderIsLeft(t *testing.T) {
 	f := newFakeCluster(t, 3)
 	c := dial(t, testConfig(f))
 	mustDo(t, c, "before")
@@ -262,7 +262,7 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 			t.Fatalf("always busy: %v", err)
 		}
 	}
-	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return full })
+	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return diskFull })
 	for i := 0; ; i++ {
 		_, err := c.Do(context.Background(), []byte("refused"))
 		if errors.Is(err, ErrTimeout) && errors.Is(err, ErrDiskFull) && !MayBeDone(err) {
@@ -272,7 +272,7 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 			t.Fatalf("a full disk: %v", err)
 		}
 	}
-	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return choked })
+	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return logFull })
 	for i := 0; ; i++ {
 		_, err := c.Do(context.Background(), []byte("refused"))
 		if errors.Is(err, ErrTimeout) && errors.Is(err, ErrLogFull) && strings.Contains(err.Error(), "no quota") && !MayBeDone(err) {
@@ -392,7 +392,7 @@ func TestWindowAndQueueAreBounded(t *testing.T) {
 		return serve
 	})
 	x := newCollector()
-	full := 0
+	rejected := 0
 	for i := range 100 {
 		x.wg.Add(1)
 		b := c.NewBlock()
@@ -406,13 +406,13 @@ func TestWindowAndQueueAreBounded(t *testing.T) {
 		if errors.Is(err, ErrBusy) {
 			b.Release()
 			x.wg.Done()
-			full++
+			rejected++
 		} else if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if full != 100-16-8 {
-		t.Errorf("%d blocks turned away, want all beyond window and queue", full)
+	if rejected != 100-16-8 {
+		t.Errorf("%d blocks turned away, want all beyond window and queue", rejected)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()

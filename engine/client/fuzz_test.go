@@ -10,7 +10,7 @@ import (
 // fuzzClient returns a client and a link that has no connection.
 func fuzzClient() (*Client, *link) {
 	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}, Timeout: time.Hour}.withDefaults())
-	l := &link{c: c, seeker: newSeeker(c)}
+	l := &link{c: c, manager: newManager(c)}
 	close(c.quit) // no manager is running to receive events
 	return c, l
 }
@@ -42,7 +42,7 @@ func FuzzFrames(f *testing.F) {
 		blk.place(c.nextID, 5, 1, 1)
 		blk.seal(&c.c, 1)
 		c.nextID++
-		c.flight.push(blk)
+		c.window.push(blk)
 		c.inFlight++
 		c.mu.Unlock()
 		if err := c.GoQuery(nil, wire.QueryStale, DoneFunc(func(*Result) { calls += 10 })); err != nil {
@@ -67,7 +67,7 @@ func deliver(c *Client, l *link, p []byte) {
 	var r wire.Reply
 	if wire.DecodeReply(p, &r) == nil {
 		c.mu.Lock()
-		b := c.flight.find(r.Request)
+		b := c.window.find(r.Request)
 		matches := b != nil && r.Session == b.session && r.First == b.first && int(r.Count) == b.count
 		c.mu.Unlock()
 		if r.Status != wire.StatusOK || matches {

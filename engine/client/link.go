@@ -56,34 +56,34 @@ func parseWelcomeText(status wire.Status, text []byte) (Welcome, error) {
 // link is a connection to the presumed leader, or to a node that the client is asking who the leader is.
 type link struct {
 	c       *Client
-	seeker  *seeker
+	manager *manager
 	addr    string
 	conn    connection
 	results results // used only by the reader goroutine
 	fault   error   // the protocol violation that made the reader close the connection
 
 	// The following fields are guarded by Client.mu.
-	heardAt  int64 // when the last frame arrived
-	answered int64 // send time of the newest request that has been answered
-	probedAt int64 // when a request was last resent on this connection for lack of an answer
-	patience int64 // how long requests may be in flight without any frame arriving
-	node     wire.NodeID
-	asksMany bool // Welcome.Queries
+	heardAt        int64 // when the last frame arrived
+	answered       int64 // send time of the newest request that has been answered
+	resentAt       int64 // when a request was last resent on this connection for lack of an answer
+	attemptTimeout int64 // how long requests may be in flight without any frame arriving
+	node           wire.NodeID
+	multiQuery     bool // Welcome.Queries
 }
 
 // heard records that a reply has arrived, and resets the link's attempt timeout. mu must be held.
 func (l *link) heard(c *Client, now int64) {
 	l.heardAt = now
-	l.patience = c.patience()
+	l.attemptTimeout = c.attemptTimeout()
 }
 
 // attemptTimeout returns how long the client waits for a reply before it searches for another leader. mu must be held.
-func (c *Client) patience() int64 {
+func (c *Client) attemptTimeout() int64 {
 	most := int64(c.c.AttemptTimeout)
-	if !c.c.eager || c.admission.reply == 0 {
+	if !c.c.adaptiveTimeout || c.admission.reply == 0 {
 		return most
 	}
-	return min(most, max(int64(patienceMin), patienceFactor*c.admission.expected()))
+	return min(most, max(int64(attemptTimeoutMin), attemptTimeoutFactor*c.admission.expected()))
 }
 
 // hello asks the node who the leader is.
@@ -124,7 +124,7 @@ func (l *link) Frame(f *wire.Buffer) {
 			l.violation(err)
 			return
 		}
-		l.seeker.tell(event{kind: eventWelcome, link: l, welcome: w})
+		l.manager.post(event{kind: eventWelcome, link: l, welcome: w})
 	default:
 		l.violation(fmt.Errorf("client: %v from a node", h.Kind))
 	}
@@ -144,14 +144,14 @@ func (l *link) Closed(err error) {
 	}
 	c.detach(l, l.node) // the node may still be the leader, so try it first
 	c.mu.Unlock()
-	l.seeker.tell(event{kind: eventClosed, link: l, addr: l.addr, err: err})
+	l.manager.post(event{kind: eventClosed, link: l, addr: l.addr, err: err})
 }
 
 // abandonAttempts stops waiting for replies on l. It marks the affected blocks as possibly executed and requeues the
 // affected queries. mu must be held.
 func (c *Client) abandonAttempts(l *link) {
-	for i := range c.flight.count {
-		if b := c.flight.at(i); b != nil && b.on == l && b.awaited {
+	for i := range c.window.count {
+		if b := c.window.at(i); b != nil && b.on == l && b.awaited {
 			b.awaited, b.maybe = false, true
 		}
 	}
@@ -175,11 +175,11 @@ func (c *Client) attach(l *link, now int64) {
 	c.stats.Attaches++
 	c.orphans = c.orphans[:0] // their replies cannot arrive on the new connection
 	c.paused, c.pauseStep = false, c.c.RetryMin
-	l.heardAt, l.patience = now, c.patience()
+	l.heardAt, l.attemptTimeout = now, c.attemptTimeout()
 	c.openSent = 0
 	c.openSession(now)
-	for i := range c.flight.count {
-		b := c.flight.at(i)
+	for i := range c.window.count {
+		b := c.window.at(i)
 		if b == nil {
 			continue
 		}
@@ -188,7 +188,7 @@ func (c *Client) attach(l *link, now int64) {
 	}
 	c.sendAgain(now)
 	c.askAllAgain(nil)
-	c.asksMany = l.asksMany
+	c.multiQuery = l.multiQuery
 	slices.SortFunc(c.asks, func(a, b *query) int { return cmp.Compare(a.id, b.id) })
 	c.flush()
 }

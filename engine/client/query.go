@@ -32,15 +32,15 @@ func (c *Client) GoQuery(req []byte, mode wire.QueryMode, done Done) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.mayAsk(); err != nil {
+	if err := c.queryErr(); err != nil {
 		return err
 	}
 	open := &c.openQueries[mode%wire.QueryMode(len(c.openQueries))]
 	q := *open
-	if q == nil || q.mode != mode || !c.asksMany || !q.add(&c.c, req) {
+	if q == nil || q.mode != mode || !c.multiQuery || !q.add(&c.c, req) {
 		q = c.getQuery(mode)
 		q.add(&c.c, req)
-		c.enter(q)
+		c.enqueueQuery(q)
 		*open = q
 	}
 	q.dones = append(q.dones, done)
@@ -76,7 +76,7 @@ func (u *Queries) Count() int { return u.query().count }
 func (u *Queries) Release() {
 	q, c := u.query(), u.c // putQuery clears u
 	c.mu.Lock()
-	c.giveQuery(q)
+	c.putQuery(q)
 	c.mu.Unlock()
 }
 
@@ -148,13 +148,13 @@ func (c *Client) Ask(u *Queries, done QueriesDone) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.mayAsk(); err != nil {
+	if err := c.queryErr(); err != nil {
 		return err
 	}
 	u.q = nil
-	q.whole = done
+	q.doneAll = done
 	c.queried++
-	c.enter(q)
+	c.enqueueQuery(q)
 	c.ask()
 	return nil
 }
@@ -167,10 +167,10 @@ type query struct {
 	body  []byte // the unanswered queries, encoded by wire.AppendCommand
 	count int
 
-	dones []Done      // one callback per query, for GoQuery and Query
-	whole QueriesDone // one callback for the entire list, for Ask
-	had   []Result    // copies of the answers received so far, for doneAll
-	piece bool        // this is one query of a list that scatter split up
+	dones   []Done      // one callback per query, for GoQuery and Query
+	doneAll QueriesDone // one callback for the entire list, for Ask
+	had     []Result    // copies of the answers received so far, for doneAll
+	piece   bool        // this is one query of a list that scatter split up
 
 	deadline int64
 	sent     int64 // time of the first send
@@ -182,7 +182,7 @@ type query struct {
 // queryPipeline is the number of query blocks in flight at which GoQuery and Query start to collect queries in the next
 // block. A few concurrent callers thus never wait for each other, while many callers share frames. The answers to this
 // many blocks fit in the node's send queue for a client.
-const queriesMany = 16
+const queryPipeline = 16
 
 // queryBytesKept is the largest buffer that a recycled query block keeps.
 const queryBytesKept = 64 << 10
@@ -198,8 +198,8 @@ func (q *query) add(c *Config, req []byte) bool {
 }
 
 // queryErr returns the reason why the client cannot accept a query now, or nil if it can. mu must be held.
-func (c *Client) mayAsk() error {
-	if err := c.over(); err != nil {
+func (c *Client) queryErr() error {
+	if err := c.closedErr(); err != nil {
 		return err
 	}
 	if c.queried >= c.c.QueriesMax {
@@ -209,15 +209,15 @@ func (c *Client) mayAsk() error {
 }
 
 // enqueueQuery starts the timeout of a query block and queues it for sending. mu must be held.
-func (c *Client) enter(q *query) {
+func (c *Client) enqueueQuery(q *query) {
 	q.deadline = Now() + int64(c.c.Timeout)
 	c.arm(q.deadline)
-	c.number(q)
+	c.assignID(q)
 	c.asks = append(c.asks, q)
 }
 
 // assignID gives a query block a new request ID and registers it in c.queries. mu must be held.
-func (c *Client) number(q *query) {
+func (c *Client) assignID(q *query) {
 	c.nextQuery++
 	q.id = queryBit | c.nextQuery
 	c.queries[q.id] = q
@@ -228,8 +228,8 @@ func (c *Client) ask() {
 	if c.link == nil || len(c.asks) == 0 {
 		return
 	}
-	most := queriesMany
-	if !c.link.asksMany {
+	most := queryPipeline
+	if !c.link.multiQuery {
 		most = c.c.QueriesMax
 	}
 	now, n := Now(), 0
@@ -238,7 +238,7 @@ func (c *Client) ask() {
 		if c.dispatching > 0 && c.openQueries[q.mode%wire.QueryMode(len(c.openQueries))] == q {
 			break // running callbacks may still add to this block
 		}
-		if q.count > 1 && !c.link.asksMany {
+		if q.count > 1 && !c.link.multiQuery {
 			c.scatter(q)
 		} else if !c.sendQuery(q, now) {
 			break
@@ -250,7 +250,7 @@ func (c *Client) ask() {
 // sendQuery sends a query block over the current connection. mu must be held.
 func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 	c.closeQuery(q)
-	left := uint64(patience(q.deadline - now))
+	left := uint64(maxWait(q.deadline - now))
 	f := wire.Get(wire.AnswersSize + len(q.body))
 	if q.count > 1 {
 		wire.AppendQueries(f, c.c.Cluster, c.c.Group, &wire.Queries{Request: q.id, Mode: q.mode, Patience: left, Count: q.count, Body: q.body})
@@ -271,7 +271,7 @@ func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 		c.asked++
 	}
 	q.on, q.lastSent = c.link, now
-	c.arm(now + c.link.patience)
+	c.arm(now + c.link.attemptTimeout)
 	return true
 }
 
@@ -301,7 +301,7 @@ func (c *Client) askAllAgain(l *link) {
 }
 
 // expireQueries moves the query blocks whose deadline has passed to lost, with the error err. mu must be held.
-func (c *Client) loseQueries(now int64, lost *lostBlocks, err error) {
+func (c *Client) expireQueries(now int64, lost *failures, err error) {
 	for _, q := range c.queries {
 		if q.deadline <= now {
 			c.unlist(q)
@@ -328,7 +328,7 @@ func (q *query) callers() int {
 	switch {
 	case q.piece:
 		return 0
-	case q.whole != nil:
+	case q.doneAll != nil:
 		return 1
 	}
 	return len(q.dones)
@@ -347,7 +347,7 @@ func (c *Client) getQuery(mode wire.QueryMode) *query {
 }
 
 // putQuery recycles a query block that is no longer in c.queries. mu must be held.
-func (c *Client) giveQuery(q *query) {
+func (c *Client) putQuery(q *query) {
 	clear(q.dones)
 	*q = query{body: q.body[:0], dones: q.dones[:0]}
 	if cap(q.body) > queryBytesKept {
@@ -393,7 +393,7 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 	defer c.mu.Unlock()
 	l.heard(c, now)
 	q := c.queries[a.Request]
-	if q == nil || c.over() != nil {
+	if q == nil || c.closedErr() != nil {
 		return
 	}
 	var err error
@@ -426,7 +426,7 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 	}
 	c.unlist(q)
 	if err == nil && (a.Count < q.count || len(q.had) > 0) {
-		if q = c.partly(q, a); q == nil {
+		if q = c.partialAnswer(q, a); q == nil {
 			c.ask()
 			return
 		}
@@ -437,15 +437,15 @@ func (c *Client) answered(l *link, a *wire.Answers) {
 	l.results.queries(q, a, err, now)
 	c.mu.Lock()
 	c.dispatching--
-	c.giveQuery(q)
+	c.putQuery(q)
 	c.flush()
 }
 
 // partialAnswer handles answers that cover only part of a block, and requeues the remaining queries. It returns a block
 // whose callbacks can run now, or nil if there is none. mu must be held.
-func (c *Client) partly(q *query, a *wire.Answers) *query {
+func (c *Client) partialAnswer(q *query, a *wire.Answers) *query {
 	done := q
-	if q.whole != nil {
+	if q.doneAll != nil {
 		one, kept := Result{Slot: a.Slot, Epoch: a.Epoch}, *a
 		kept.Body = bytes.Clone(a.Body)
 		q.had = slices.Grow(q.had, q.count)
@@ -470,7 +470,7 @@ func (c *Client) partly(q *query, a *wire.Answers) *query {
 	}
 	q.body = slices.Delete(q.body, 0, size)
 	q.count -= a.Count
-	c.number(q) // the content has changed, so answers to the old ID must be ignored
+	c.assignID(q) // the content has changed, so answers to the old ID must be ignored
 	c.asks = append(c.asks, q)
 	return done
 }
@@ -481,14 +481,14 @@ func (s *results) queries(q *query, a *wire.Answers, err error, now int64) {
 	if a == nil {
 		a = &none
 	}
-	if q.whole != nil {
+	if q.doneAll != nil {
 		s.asked = QueriesResult{Err: err, Count: len(q.had) + q.count, SentNanos: q.sent, DoneNanos: now}
 		if s.asked.one = (Result{Slot: a.Slot, Epoch: a.Epoch}); err == nil && len(q.had) > 0 {
 			s.asked.had = q.had
 		} else if err == nil {
 			s.asked.answers = a.Iter()
 		}
-		q.whole.QueriesDone(&s.asked)
+		q.doneAll.QueriesDone(&s.asked)
 		return
 	}
 	s.one = Result{Err: err, Slot: a.Slot, Epoch: a.Epoch}

@@ -13,17 +13,17 @@ import (
 )
 
 // failingKV is a store whose queries return a custom error or panic.
-type picky struct {
+type failingKV struct {
 	*kv.KV
 	asked func()
 }
 
-var errPicky = errors.New("shop: closed on sundays")
+var errCustom = errors.New("shop: closed on sundays")
 
-func (p picky) Query(dst, req []byte) ([]byte, error) {
+func (p failingKV) Query(dst, req []byte) ([]byte, error) {
 	p.asked()
 	if string(req) == "sunday" {
-		return nil, errPicky
+		return nil, errCustom
 	}
 	return append(dst, req[99]), nil
 }
@@ -35,7 +35,7 @@ func TestQueryFaults(t *testing.T) {
 	asked := make(chan struct{}, 1000)
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine {
-			return picky{kv.New(), func() { asked <- struct{}{} }}
+			return failingKV{kv.New(), func() { asked <- struct{}{} }}
 		}
 	})
 	cl, ctx := c.dial(), context.Background()
@@ -46,7 +46,7 @@ func TestQueryFaults(t *testing.T) {
 	if n := len(asked); n != 1 {
 		t.Errorf("it was asked %d times", n)
 	}
-	if _, err := cl.Query(ctx, []byte("sunday"), wire.QueryLinearizable); !errors.Is(err, errPicky) || !errors.Is(err, client.ErrInvalid) {
+	if _, err := cl.Query(ctx, []byte("sunday"), wire.QueryLinearizable); !errors.Is(err, errCustom) || !errors.Is(err, client.ErrInvalid) {
 		t.Errorf("a query that fails: %v", err)
 	}
 	for id, n := range c.Nodes {

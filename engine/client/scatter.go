@@ -26,7 +26,7 @@ func (c *Client) scatter(q *query) {
 	c.closeQuery(q)
 	delete(c.queries, q.id)
 	var s *scattered
-	if q.whole != nil {
+	if q.doneAll != nil {
 		s = &scattered{c: c, q: *q, pieces: make([]piece, q.count)}
 		s.left.Store(int64(q.count))
 		if s.q.sent == 0 {
@@ -44,10 +44,10 @@ func (c *Client) scatter(q *query) {
 		} else {
 			one.dones = append(one.dones, q.dones[i])
 		}
-		c.number(one)
+		c.assignID(one)
 		c.asks = append(c.asks, one)
 	}
-	c.giveQuery(q)
+	c.putQuery(q)
 }
 
 // Done implements Done. The last piece to finish calls the list's callback.
@@ -72,5 +72,5 @@ func (p *piece) Done(r *Result) {
 	if out.Err != nil {
 		out.had = nil
 	}
-	s.q.whole.QueriesDone(&out)
+	s.q.doneAll.QueriesDone(&out)
 }

@@ -24,7 +24,7 @@ func (c *Client) sendControlBlock(l *link, request uint64, session wire.SessionI
 
 // openSession requests a session if the client needs one. mu must be held.
 func (c *Client) openSession(now int64) {
-	if c.session != 0 || c.reader || c.over() != nil {
+	if c.session != 0 || c.readOnly || c.closedErr() != nil {
 		return
 	}
 	if c.openID == 0 {
@@ -45,7 +45,7 @@ func (c *Client) sendOpen(now int64) {
 		return
 	}
 	c.openSent = max(now, 1)
-	c.arm(now + c.link.patience)
+	c.arm(now + c.link.attemptTimeout)
 }
 
 // openReply handles the reply to a session-open request. mu must be held.
@@ -68,7 +68,7 @@ func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 	c.openSent = 0
 	switch r.Status {
 	case wire.StatusForbidden:
-		c.reader, c.openID = true, 0 // a read-only client needs no session
+		c.readOnly, c.openID = true, 0 // a read-only client needs no session
 		c.ready()
 	case wire.StatusNotLeader:
 		c.detach(l, r.Leader)
@@ -105,10 +105,10 @@ func (c *Client) sessionGone(l *link, b *block, r *wire.Reply, now int64) {
 		c.openSession(now)
 	}
 	if b.maybe {
-		c.conclude(l, b, r, errGoneSent, now)
+		c.complete(l, b, r, errGoneSent, now)
 		return
 	}
-	c.landed(b)
+	c.removeFromWindow(b)
 	b.unseal()
 	c.queue.push(b)
 	c.flush()

@@ -22,22 +22,22 @@ type connection interface {
 // to use.
 type Connections struct {
 	mu    sync.Mutex
-	wires map[string][]*sharedConn // keyed by address
+	conns map[string][]*sharedConn // keyed by address
 
-	seeking atomic.Int64 // number of clients that are searching for their leader
+	searching atomic.Int64 // number of clients that are searching for their leader
 }
 
 // searchPausePerClient is how much each searching client adds to the pause between search rounds. It limits all clients
 // together to a thousand requests per second and node. Otherwise the clients of thousands of groups would keep the
 // nodes too busy to elect leaders.
-const seekShare = time.Millisecond
+const searchPausePerClient = time.Millisecond
 
 // searchPause returns the minimum pause between search rounds, given the number of running searches. c may be nil.
-func (c *Connections) seekPause() time.Duration {
+func (c *Connections) searchPause() time.Duration {
 	if c == nil {
 		return 0
 	}
-	return time.Duration(c.seeking.Load()) * seekShare
+	return time.Duration(c.searching.Load()) * searchPausePerClient
 }
 
 // sharedGroupsMax is the maximum number of groups per connection. A node queues up to 8192 replies per connection, and
@@ -59,7 +59,7 @@ type sharedConn struct {
 
 	mu       sync.Mutex
 	branches map[wire.GroupID]*branch
-	over     bool // the connection has ended
+	ended    bool // the connection has ended
 	why      error
 }
 
@@ -93,7 +93,7 @@ func (c *Config) dial(ctx context.Context, addr string, serve func(connection) t
 func (c *Connections) join(addr string, g wire.GroupID) (s *sharedConn, first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, s = range c.wires[addr] {
+	for _, s = range c.conns[addr] {
 		if len(s.groups) < sharedGroupsMax && !slices.Contains(s.groups, g) {
 			s.groups = append(s.groups, g)
 			s.joined++
@@ -101,18 +101,18 @@ func (c *Connections) join(addr string, g wire.GroupID) (s *sharedConn, first bo
 		}
 	}
 	s = &sharedConn{of: c, addr: addr, ready: make(chan struct{}), groups: []wire.GroupID{g}, joined: 1, branches: map[wire.GroupID]*branch{}}
-	if c.wires == nil {
-		c.wires = map[string][]*sharedConn{}
+	if c.conns == nil {
+		c.conns = map[string][]*sharedConn{}
 	}
-	c.wires[addr] = append(c.wires[addr], s)
+	c.conns[addr] = append(c.conns[addr], s)
 	return s, true
 }
 
 // forget prevents further groups from joining the connection. Connections.mu must be held.
 func (s *sharedConn) forget() {
-	all := s.of.wires[s.addr]
+	all := s.of.conns[s.addr]
 	if i := slices.Index(all, s); i >= 0 {
-		s.of.wires[s.addr] = slices.Delete(all, i, i+1)
+		s.of.conns[s.addr] = slices.Delete(all, i, i+1)
 	}
 }
 
@@ -146,7 +146,7 @@ func (s *sharedConn) branch(g wire.GroupID, serve func(connection) transport.Cli
 	b.handler = serve(b)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over {
+	if s.ended {
 		go b.end(s.why, false)
 	} else {
 		s.branches[g] = b
@@ -175,7 +175,7 @@ func (s *sharedConn) Closed(err error) {
 	s.forget()
 	s.of.mu.Unlock()
 	s.mu.Lock()
-	s.over, s.why = true, err
+	s.ended, s.why = true, err
 	all := s.branches
 	s.branches = nil
 	s.mu.Unlock()
@@ -192,7 +192,7 @@ type branch struct {
 
 	mu      sync.Mutex // held while the handler runs
 	handler transport.ClientHandler
-	over    bool
+	ended   bool
 }
 
 // Send implements connection.
@@ -221,7 +221,7 @@ func (b *branch) Close() error {
 func (b *branch) frame(f *wire.Buffer) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.over {
+	if b.ended {
 		return false
 	}
 	b.handler.Frame(f)
@@ -233,7 +233,7 @@ func (b *branch) frame(f *wire.Buffer) bool {
 // until the connection has flushed and closed.
 func (b *branch) end(err error, closed bool) {
 	b.mu.Lock()
-	b.over = true
+	b.ended = true
 	b.mu.Unlock()
 	b.handler.Closed(err)
 	if b.on.leave() && closed {

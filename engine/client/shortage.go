@@ -8,7 +8,7 @@ import (
 
 // The values of Welcome.Short.
 const (
-	shortOfRoom  = "room"
+	shortOfSpace = "room"
 	shortOfFiles = "files"
 )
 

@@ -14,7 +14,7 @@ import (
 // TestShortageExplainsMissingLeader checks that clients report full disks, or too many open files, when that is why no
 // leader can be elected. A bare "no leader" would point the operator at the network. A shortage on a minority must not
 // be blamed, because the other nodes could elect a leader.
-func TestNobodyLeadsForWantOfRoom(t *testing.T) {
+func TestShortageExplainsMissingLeader(t *testing.T) {
 	testcluster.Long(t)
 	for _, x := range []struct {
 		name  string
@@ -61,7 +61,7 @@ func TestNobodyLeadsForWantOfRoom(t *testing.T) {
 
 // TestOnlyLeaderHasDiskSpace covers a leader that cannot commit because its followers' disks are full. The error text
 // must give that reason, and the command's outcome must remain unknown.
-func TestLeaderAloneHasRoom(t *testing.T) {
+func TestOnlyLeaderHasDiskSpace(t *testing.T) {
 	testcluster.Long(t)
 	f := newFakeCluster(t, 3)
 	cfg := testConfig(f)

@@ -72,7 +72,7 @@ func (c *Client) Go(cmd []byte, done Done) error {
 
 // enqueue appends a command to the open block. mu must be held.
 func (c *Client) enqueue(cmd []byte, done Done) error {
-	if err := c.overOrReader(); err != nil {
+	if err := c.writeErr(); err != nil {
 		return err
 	}
 	b := c.open
@@ -106,14 +106,14 @@ func (c *Client) Submit(u *Block, done BlockDone) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.overOrReader(); err != nil {
+	if err := c.writeErr(); err != nil {
 		return err
 	}
 	if c.queue.count >= c.c.QueueBlocks {
 		return ErrBusy
 	}
 	u.b = nil
-	b.whole = done
+	b.doneAll = done
 	b.deadline = Now() + int64(c.c.Timeout)
 	c.arm(b.deadline)
 	c.queue.push(b)
@@ -141,13 +141,13 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 			waiters.Put(w)
 			return nil, err
 		}
-		if c.room == nil {
-			c.room = make(chan struct{})
+		if c.space == nil {
+			c.space = make(chan struct{})
 		}
-		room := c.room
+		space := c.space
 		c.mu.Unlock()
 		select {
-		case <-room:
+		case <-space:
 		case <-ctx.Done():
 			waiters.Put(w)
 			return nil, ctx.Err()

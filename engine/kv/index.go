@@ -16,7 +16,7 @@ import (
 type index struct {
 	// parts is the directory, indexed by the upper bits of a hash. A part that uses fewer bits than the directory fills
 	// several consecutive elements.
-	parts []door
+	parts []partRef
 	shift uint8        // 32 minus the number of bits that index parts
 	grown uint32       // incremented whenever entries move
 	old   []entry      // scratch copy of the part that grow is splitting
@@ -24,14 +24,14 @@ type index struct {
 }
 
 // partRef is an element of the directory. It duplicates the part's entries slice to save lookups a cache miss.
-type door struct {
+type partRef struct {
 	entries []entry
 	part    *part
 }
 
 type part struct {
 	entries []entry // the length is a power of two
-	room    int     // number of entries that can be added before the part must grow
+	space   int     // number of entries that can be added before the part must grow
 	bits    uint8   // number of upper bits shared by all hashes in this part
 }
 
@@ -57,23 +57,23 @@ const (
 )
 
 func newIndex() index {
-	first := &part{entries: make([]entry, partMin), room: partMin * 3 / 4}
-	return index{parts: []door{{first.entries, first}}, shift: 32, seed: maphash.MakeSeed()}
+	first := &part{entries: make([]entry, partMin), space: partMin * 3 / 4}
+	return index{parts: []partRef{{first.entries, first}}, shift: 32, seed: maphash.MakeSeed()}
 }
 
 func (x *index) hash(key []byte) uint32 { return uint32(maphash.Bytes(x.seed, key) >> 32) }
 
-func (x *index) door(hash uint32) *door { return &x.parts[uint64(hash)>>(x.shift&63)] }
+func (x *index) partOf(hash uint32) *partRef { return &x.parts[uint64(hash)>>(x.shift&63)] }
 
 // home returns the entry at which probing for hash starts.
 func (x *index) home(hash uint32) *entry {
-	entries := x.door(hash).entries
+	entries := x.partOf(hash).entries
 	return &entries[int(hash)&(len(entries)-1)]
 }
 
 // first returns the first entry in probe order that has this hash or is free.
 func (x *index) first(hash uint32) *entry {
-	entries := x.door(hash).entries
+	entries := x.partOf(hash).entries
 	for at := int(hash); ; at++ {
 		if e := &entries[at&(len(entries)-1)]; e.hash == hash || e.at == 0 {
 			return e
@@ -83,7 +83,7 @@ func (x *index) first(hash uint32) *entry {
 
 // find returns the entry of key, or nil if there is none. The pointer is valid until the index grows.
 func (x *index) find(m *records, key []byte, hash uint32) *entry {
-	entries := x.door(hash).entries
+	entries := x.partOf(hash).entries
 	for at := int(hash); ; at++ {
 		e := &entries[at&(len(entries)-1)]
 		if e.at == 0 {
@@ -97,10 +97,10 @@ func (x *index) find(m *records, key []byte, hash uint32) *entry {
 
 // add inserts an entry whose key is not in the index yet.
 func (x *index) add(e entry) {
-	p := x.door(e.hash).part
-	for p.room <= 0 {
+	p := x.partOf(e.hash).part
+	for p.space <= 0 {
 		x.grow(p, e.hash)
-		p = x.door(e.hash).part
+		p = x.partOf(e.hash).part
 	}
 	p.put(e)
 }
@@ -111,7 +111,7 @@ func (p *part) put(e entry) {
 		at++
 	}
 	p.entries[at&(len(p.entries)-1)] = e
-	p.room--
+	p.space--
 }
 
 // grow makes space in p, the part that holds hash. It doubles a small part and splits a large one.
@@ -120,17 +120,17 @@ func (x *index) grow(p *part, hash uint32) {
 	if len(p.entries) < partMax || p.bits == bitsMax {
 		old := p.entries
 		p.entries = make([]entry, 2*len(old))
-		p.room = len(p.entries) * 3 / 4
+		p.space = len(p.entries) * 3 / 4
 		for _, e := range old {
 			if e.at != 0 {
 				p.put(e)
 			}
 		}
-		x.door(hash).entries = p.entries // a part that is doubled appears only once in the directory
+		x.partOf(hash).entries = p.entries // a part that is doubled appears only once in the directory
 		return
 	}
 	if 32-p.bits == x.shift {
-		twice := make([]door, 0, 2*len(x.parts))
+		twice := make([]partRef, 0, 2*len(x.parts))
 		for _, q := range x.parts {
 			twice = append(twice, q, q)
 		}
@@ -142,14 +142,14 @@ func (x *index) grow(p *part, hash uint32) {
 	p.bits++
 	halves := [2]*part{p, {entries: huge.Make[entry](len(p.entries)), bits: p.bits}}
 	for i := range n / 2 {
-		x.parts[first+n/2+i] = door{halves[1].entries, halves[1]}
+		x.parts[first+n/2+i] = partRef{halves[1].entries, halves[1]}
 	}
 	x.old = append(x.old[:0], p.entries...)
 	clear(p.entries)
 	for i, half := range halves {
 		// Vary the fill limit. Hashes are evenly distributed, so with a common limit all parts would split at the same
 		// time.
-		half.room = len(p.entries)/2 + int(hash>>(11*i))%(len(p.entries)/4)
+		half.space = len(p.entries)/2 + int(hash>>(11*i))%(len(p.entries)/4)
 	}
 	for _, e := range x.old {
 		if e.at != 0 {

@@ -91,7 +91,7 @@ func TestGuessOfAGrownIndex(t *testing.T) {
 
 // TestFastPathsAgreeWithDecode checks that keyOf and shortPut agree with DecodeCommand at boundary key lengths and for
 // truncated commands.
-func TestShortWaysAgreeWithDecode(t *testing.T) {
+func TestFastPathsAgreeWithDecode(t *testing.T) {
 	for _, n := range []int{0, 1, 127, 128, 129, KeyBytesMax, KeyBytesMax + 1} {
 		k := bytes.Repeat([]byte{'k'}, n)
 		for _, whole := range [][]byte{AppendPut(nil, k, []byte("value")), AppendGet(nil, k), AppendIncr(nil, k, 1)} {

@@ -57,7 +57,7 @@ func (m *KV) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 }
 
 // plantNondeterminism implements the planted bugs that make a result depend on more than the command and the state.
-func varies(result []byte) []byte {
+func plantNondeterminism(result []byte) []byte {
 	if plant.Is(plant.RandomInApply) && plant.OneIn(100) {
 		return append(result, 0)
 	}

@@ -131,15 +131,15 @@ func TestResultsOfABlockAreBounded(t *testing.T) {
 func TestSameStateAsEarlierBuilds(t *testing.T) {
 	m := New()
 	x := uint64(0)
-	draw := func(n int) int {
+	pick := func(n int) int {
 		x++
 		return int(mix(x) % uint64(n))
 	}
 	for slot := range wire.Slot(500) {
 		cmds := make([][]byte, 20)
 		for i := range cmds {
-			k, v := key(draw(1000)), bytes.Repeat([]byte{byte(draw(256))}, draw(10)*draw(60))
-			switch draw(8) {
+			k, v := key(pick(1000)), bytes.Repeat([]byte{byte(pick(256))}, pick(10)*pick(60))
+			switch pick(8) {
 			case 0:
 				cmds[i] = AppendGet(nil, k)
 			case 1:
@@ -147,9 +147,9 @@ func TestSameStateAsEarlierBuilds(t *testing.T) {
 			case 2:
 				cmds[i] = AppendCAS(nil, k, nil, v)
 			case 3:
-				cmds[i] = AppendIncr(nil, k, int64(draw(100)))
+				cmds[i] = AppendIncr(nil, k, int64(pick(100)))
 			case 4:
-				cmds[i] = AppendMulti(nil, []Guard{{Kind: GuardPresent, Key: k}}, [][]byte{AppendPut(nil, key(draw(1000)), v)}, [][]byte{AppendGet(nil, k)})
+				cmds[i] = AppendMulti(nil, []Guard{{Kind: GuardPresent, Key: k}}, [][]byte{AppendPut(nil, key(pick(1000)), v)}, [][]byte{AppendGet(nil, k)})
 			default:
 				cmds[i] = AppendPut(nil, k, v)
 			}

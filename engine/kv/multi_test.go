@@ -123,7 +123,7 @@ func repeat(c []byte, n int) [][]byte {
 
 // TestMultiWithoutSpaceIsNotExecuted checks that no part of a multi is executed when the block's reply has no space for
 // its results, because the client could not learn what happened.
-func TestMultiWithoutRoomIsNotExecuted(t *testing.T) {
+func TestMultiWithoutSpaceIsNotExecuted(t *testing.T) {
 	m := New()
 	do(t, m, 1, AppendPut(nil, []byte("long"), make([]byte, 1<<20)))
 	do(t, m, 2, AppendPut(nil, []byte("short"), make([]byte, 1000)))

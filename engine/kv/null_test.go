@@ -103,7 +103,7 @@ func TestNullSnapshotThenApplyIsReplay(t *testing.T) {
 
 // TestRestoreRefusesDamagedSnapshots checks that Restore rejects a truncated snapshot, trailing bytes and the other
 // state machine's snapshot, and leaves the state unchanged.
-func TestRestoreRefusesWhatIsNotWhole(t *testing.T) {
+func TestRestoreRefusesDamagedSnapshots(t *testing.T) {
 	m, n := New(), NewNull()
 	for i := range 20 {
 		do(t, m, wire.Slot(i+1), AppendPut(nil, key(i), []byte("v")))

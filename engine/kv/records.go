@@ -97,7 +97,7 @@ func (m *records) edit(e *entry, valueLen int) record {
 	at, moved := m.alloc(n)
 	moved.setKey(r.key())
 	moved.set(r.version(), r.slot(), false, nil)
-	m.give(e.at, r)
+	m.recycle(e.at, r)
 	e.at, *m.rows.edit(int(e.row)) = at, at
 	return moved
 }
@@ -151,7 +151,7 @@ func (m *records) allocLong(n int) (ref, record) {
 }
 
 // recycle frees the memory of a record that has moved.
-func (m *records) give(at ref, r record) {
+func (m *records) recycle(at ref, r record) {
 	if at.long() {
 		*m.long.edit(at.number()) = nil
 		m.unused = append(m.unused, uint32(at.number()))
@@ -212,8 +212,8 @@ func (v *recordsView) copyRefs() {
 // at returns record i; copyRefs must have been called. It prefetches a later record, because rows are read in order but
 // their records are scattered in memory.
 func (v *recordsView) at(i int) record {
-	if i+aheadStep < len(v.refs) {
-		prefetch(&v.record(v.refs[i+aheadStep])[0])
+	if i+prefetchDistance < len(v.refs) {
+		prefetch(&v.record(v.refs[i+prefetchDistance])[0])
 	}
 	return v.record(v.refs[i])
 }

@@ -30,12 +30,12 @@ func BenchmarkOneWay(b *testing.B) {
 		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
 			window := int64(max(16, min(1024, 8<<20/size)))
 			var received atomic.Int64
-			room := make(chan struct{}, 1)
+			space := make(chan struct{}, 1)
 			x, _ := benchPair(b, discard, func(_ wire.NodeID, f *wire.Buffer) {
 				f.Release()
 				if received.Add(1)%(window/4) == 0 {
 					select {
-					case room <- struct{}{}:
+					case space <- struct{}{}:
 					default:
 					}
 				}
@@ -47,7 +47,7 @@ func BenchmarkOneWay(b *testing.B) {
 			b.ResetTimer()
 			for i := range int64(b.N) {
 				for i-received.Load() >= window {
-					<-room
+					<-space
 				}
 				if !x.Send(2, f.Retain()) {
 					b.Fatal("dropped")
@@ -55,7 +55,7 @@ func BenchmarkOneWay(b *testing.B) {
 			}
 			for received.Load() < int64(b.N) {
 				select {
-				case <-room:
+				case <-space:
 				default:
 				}
 			}
@@ -100,11 +100,11 @@ func BenchmarkClient(b *testing.B) {
 			if err := n.Serve(discard); err != nil {
 				b.Fatal(err)
 			}
-			room := make(chan struct{}, window)
+			space := make(chan struct{}, window)
 			c, err := DialClient(context.Background(), n.Addr().String(), ClientConfig{Cluster: testCluster}, func(*ClientConn) ClientHandler {
 				return frameFunc(func(f *wire.Buffer) {
 					f.Release()
-					<-room
+					<-space
 				})
 			})
 			if err != nil {
@@ -116,11 +116,11 @@ func BenchmarkClient(b *testing.B) {
 			b.ReportAllocs()
 			b.ResetTimer()
 			for range b.N {
-				room <- struct{}{}
+				space <- struct{}{}
 				c.Send(f.Retain())
 			}
 			for range window {
-				room <- struct{}{}
+				space <- struct{}{}
 			}
 		})
 	}

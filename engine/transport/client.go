@@ -38,7 +38,7 @@ type ClientConn struct {
 	server  bool // this is the node's end
 	role    certs.Role
 	count   *counters
-	book    func(Reject, string, error) // counts and logs a rejection; nil at the client's end
+	report  func(Reject, string, error) // counts and logs a rejection; nil at the client's end
 
 	queue    *batching.Mailbox[*wire.Buffer]
 	total    *atomic.Int64 // queued bytes; shared by all client connections of a node
@@ -149,8 +149,8 @@ func (c *ClientConn) reason() error {
 	var r *rejection
 	switch {
 	case errors.As(c.err, &r):
-		if c.book != nil {
-			c.book(r.reason, addrOf(c.raw), c.err)
+		if c.report != nil {
+			c.report(r.reason, addrOf(c.raw), c.err)
 		}
 	case errors.Is(c.err, net.ErrClosed):
 		return ErrClosed
@@ -293,7 +293,7 @@ func (c *ClientConn) Role() certs.Role { return c.role }
 func (t *TCP) newServerConn(raw net.Conn, role certs.Role) *ClientConn {
 	c := newClientConn(raw, t.c.Cluster, t.c.ClientQueueItemsMax, t.c.ClientQueueBytesMax, t.c.FrameTimeout, t.c.WriteTimeout)
 	c.server, c.limit, c.role = true, clientFrameMax, role
-	c.count, c.book = &t.count, t.reject
+	c.count, c.report = &t.count, t.reject
 	c.total, c.totalMax = &t.clientsQueued, int64(t.c.ClientsQueueBytesMax)
 	c.in.strict, c.in.socket = true, socketOf(raw)
 	raw.SetReadDeadline(time.Now().Add(t.c.FirstFrameTimeout))

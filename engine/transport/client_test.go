@@ -148,7 +148,7 @@ func TestClientFramesBothWays(t *testing.T) {
 
 // TestCloseFlushesQueue checks that frames sent before Close still arrive, so that a stopping node can answer its
 // clients.
-func TestCloseWritesWhatWaits(t *testing.T) {
+func TestCloseFlushesQueue(t *testing.T) {
 	n, boxes := clientNode(t, Config{})
 	client := dialBox(t, n.Addr().String(), ClientConfig{})
 	client.conn.Send(query(testCluster, 1, 0))

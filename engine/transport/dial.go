@@ -158,18 +158,18 @@ func (l *link) dialEnd(r *route, addr, end string) (*peerOut, error) {
 	var refusal *DeniedError
 	if errors.As(err, &refusal) && refusal.Reason == RejectVersion && l.t.c.Standing != nil {
 		if c, err = l.dialAs(r, addr, end, true); err == nil {
-			l.life.Store(olderLife)
+			l.runID.Store(legacyRunID)
 		}
 	}
 	return c, err
 }
 
 // dialAs connects and runs the handshake. If legacy is true, it uses version 2, which has no identity handshake.
-func (l *link) dialAs(r *route, addr, end string, older bool) (*peerOut, error) {
+func (l *link) dialAs(r *route, addr, end string, legacy bool) (*peerOut, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, l.t.c.DialTimeout)
 	defer cancel()
 	d := net.Dialer{Control: controlSocket(peerUserTimeout), KeepAliveConfig: keepAlive}
-	raw, err := l.t.call(ctx, &d, end, l.to)
+	raw, err := l.t.dialPeer(ctx, &d, end, l.to)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (l *link) dialAs(r *route, addr, end string, older bool) (*peerOut, error) 
 	defer unwatch()
 	c := &peerOut{link: l, addr: addr, raw: raw}
 	c.out = output{raw: raw, socket: socketOf(raw), timeout: l.t.c.WriteTimeout}
-	if err := c.handshake(older); err != nil {
+	if err := c.handshake(legacy); err != nil {
 		raw.Close()
 		if ctx.Err() != nil {
 			err = fmt.Errorf("transport: handshake: no answer: %w", ctx.Err())

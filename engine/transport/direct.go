@@ -19,9 +19,9 @@ import (
 // itself writes nothing: peerOut.Write discards its handshake, and its request ID stays in its buffered writer until
 // link.write flushes it.
 type direct struct {
-	flat   []byte      // buffer for the encoded message
-	rest   []byte      // unwritten tail of flat; guarded by link.writing
-	behind atomic.Bool // true while remainder is not empty
+	flat      []byte      // buffer for the encoded message
+	remainder []byte      // unwritten tail of flat; guarded by link.writing
+	behind    atomic.Bool // true while remainder is not empty
 }
 
 // flatMax is the largest buffer that a connection keeps for flat or remainder.
@@ -59,7 +59,7 @@ func (l *link) writeDirect() bool {
 	}
 	l.wrote(frames, len(d.flat))
 	if wrote < len(d.flat) {
-		d.rest = append(d.rest[:0], d.flat[wrote:]...)
+		d.remainder = append(d.remainder[:0], d.flat[wrote:]...)
 		// Set the flag before the caller arms the token. If the token is already armed and about to be released,
 		// slot.released sees the flag and rearms it.
 		d.behind.Store(true)
@@ -71,14 +71,14 @@ func (l *link) writeDirect() bool {
 }
 
 // writeRemainder writes the bytes left over from a partial direct write. The caller must hold link.writing.
-func (c *peerOut) writeRest() error {
+func (c *peerOut) writeRemainder() error {
 	d := &c.direct
 	if !d.behind.Load() {
 		return nil
 	}
-	err := c.out.writeFlat(d.rest)
-	if d.rest = d.rest[:0]; cap(d.rest) > flatMax {
-		d.rest = nil
+	err := c.out.writeFlat(d.remainder)
+	if d.remainder = d.remainder[:0]; cap(d.remainder) > flatMax {
+		d.remainder = nil
 	}
 	d.behind.Store(false)
 	return err

@@ -10,7 +10,7 @@ import (
 
 // TestSmallFramesAreWrittenBySend checks that Send writes small frames directly, without fastrpc's worker. Otherwise
 // only a benchmark would reveal that the fast path is unused.
-func TestLittleIsWrittenBySend(t *testing.T) {
+func TestSmallFramesAreWrittenBySend(t *testing.T) {
 	if !canTryWrite {
 		t.Skip("not on this system")
 	}
@@ -40,15 +40,15 @@ func TestLittleIsWrittenBySend(t *testing.T) {
 
 // TestPartialDirectWrite fills the socket until a direct write is only partly accepted, and then lets the peer read.
 // Send must never block, and every accepted frame must arrive intact and in order, even if nothing more is sent.
-func TestSocketTakesAPart(t *testing.T) {
+func TestPartialDirectWrite(t *testing.T) {
 	if !canTryWrite {
 		t.Skip("not on this system")
 	}
-	t.Run("and nothing more is sent", func(t *testing.T) { testSocketTakesAPart(t, 0) })
-	t.Run("and more is sent", func(t *testing.T) { testSocketTakesAPart(t, 20) })
+	t.Run("and nothing more is sent", func(t *testing.T) { testPartialDirectWrite(t, 0) })
+	t.Run("and more is sent", func(t *testing.T) { testPartialDirectWrite(t, 20) })
 }
 
-func testSocketTakesAPart(t *testing.T, more int) {
+func testPartialDirectWrite(t *testing.T, more int) {
 	mark := wire.Outstanding()
 	lns, addrs := bind(t, 2)
 	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs})

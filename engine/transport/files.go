@@ -39,7 +39,7 @@ func fileNumber(raw any) (number int) {
 }
 
 // clientFileLimit returns the lowest descriptor that a client connection may not have.
-func (t *TCP) clientLine() int {
+func (t *TCP) clientFileLimit() int {
 	kept, least := t.filesKept()
 	return max(t.fileLimit()-kept, least)
 }
@@ -52,7 +52,7 @@ func (t *TCP) filesKept() (kept, least int) {
 }
 
 // warnLowFileLimit logs a warning if the process's open-file limit is too low for a node.
-func (t *TCP) warnOfFiles() {
+func (t *TCP) warnLowFileLimit() {
 	kept, least := t.filesKept()
 	if limit := t.fileLimit(); limit < kept+least {
 		t.c.Logger.Warn("this process may open so few files that its log may have to wait for one: raise the limit (ulimit -n, LimitNOFILE= of systemd)",
@@ -65,7 +65,7 @@ func (t *TCP) warnOfFiles() {
 // decideTime to identify itself, so that a burst of well-behaved clients does not cause evictions.
 func (t *TCP) undecidedMax(raw net.Conn) int {
 	most := t.c.UndecidedMax
-	if fileNumber(raw) >= t.clientLine()+undecidedFiles {
+	if fileNumber(raw) >= t.clientFileLimit()+undecidedFiles {
 		most = min(most, undecidedFiles)
 	}
 	for t.ctx.Err() == nil {
@@ -82,32 +82,32 @@ func (t *TCP) undecidedMax(raw net.Conn) int {
 
 // refusalLog logs a period in which clients are refused with just two lines, one at its start and one at its end. A
 // line per client would let clients flood the log.
-type turnedAway struct {
+type refusalLog struct {
 	mu    sync.Mutex
 	count int         // refusals in the current period, or 0 outside a period
 	over  *time.Timer // logs the end of the period
 }
 
 // refusalPeriodEnd is the time without refusals after which a period is logged as over.
-const turnedAwayOver = 10 * time.Second
+const refusalPeriodEnd = 10 * time.Second
 
 // refuseClient rejects a client connection because a limit has been reached.
-func (t *TCP) turnAway(why Reject, raw net.Conn) {
+func (t *TCP) refuseClient(why Reject, raw net.Conn) {
 	t.count.reject(why)
-	a := &t.away[why]
+	a := &t.refusals[why]
 	a.mu.Lock()
 	if a.count++; a.count == 1 {
 		t.c.Logger.Warn("clients are turned away", "node", t.c.Self, "reason", why.String(), "open_files_max", t.fileLimit(), "remote", addrOf(raw), "why", why.hint())
-		a.over = time.AfterFunc(turnedAwayOver, func() { t.endTurningAway(why) })
+		a.over = time.AfterFunc(refusalPeriodEnd, func() { t.endRefusalPeriod(why) })
 	} else {
-		a.over.Reset(turnedAwayOver)
+		a.over.Reset(refusalPeriodEnd)
 	}
 	a.mu.Unlock()
 	deny(raw, why)
 }
 
-func (t *TCP) endTurningAway(why Reject) {
-	a := &t.away[why]
+func (t *TCP) endRefusalPeriod(why Reject) {
+	a := &t.refusals[why]
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if t.ctx.Err() == nil {

@@ -37,14 +37,14 @@ func TestClientsLeaveFilesForOthers(t *testing.T) {
 	lns, addrs := bind(t, 2)
 	n := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, FilesKept: 10, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	n.ServeClients(func(c *ClientConn) ClientHandler { return &echo{c} })
-	probe, err := net.Listen("tcp", "127.0.0.1:0")
+	marker, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer probe.Close()
+	defer marker.Close()
 	// Each client uses two descriptors, because both ends are in this process. About 20 clients fit in the 60
 	// descriptors before the reserved range starts.
-	limit := fileNumber(probe) + 60
+	limit := fileNumber(marker) + 60
 	n.fileLimit = func() int { return limit }
 	in := serve(t, n)
 	served, refused := 0, 0

@@ -111,12 +111,12 @@ func (o *oneByte) Read(p []byte) (int, error) {
 
 // TestFrameBufferGrowsGradually checks that a frame's buffer at most doubles as bytes arrive, so that a false length in
 // a header costs little memory.
-func TestFrameGrowsWithWhatCame(t *testing.T) {
+func TestFrameBufferGrowsGradually(t *testing.T) {
 	for _, size := range []int{100, 5000, 200_000, 3 << 20} {
 		want := copyOf(newFrame(2, size, 1))
 		for _, step := range []int{128, 4096, peerStep} {
 			meter := &growth{rest: want}
-			f, err := readWhole(bufio.NewReaderSize(meter, 16), len(want), step)
+			f, err := readFull(bufio.NewReaderSize(meter, 16), len(want), step)
 			if err != nil || !bytes.Equal(f.Bytes(), want) {
 				t.Fatalf("size %d, step %d: %v", size, step, err)
 			}

@@ -38,7 +38,7 @@ import (
 const (
 	handshakeSize    = 11
 	introductionSize = 35
-	standingSize     = 67
+	identitySize     = 67
 
 	oldIntroduction = 2
 	newIntroduction = 3
@@ -46,9 +46,9 @@ const (
 
 // The values of the purpose field in version 3.
 const (
-	toConnect byte = 1 + iota // the sender wants to send frames
-	toAsk                     // the sender only wants the receiver's identity
-	toAnswer                  // this is the receiver's answer
+	purposeConnect byte = 1 + iota // the sender wants to send frames
+	purposeAsk                     // the sender only wants the receiver's identity
+	purposeAnswer                  // this is the receiver's answer
 )
 
 // Standing is the node identity that two peers exchange when they connect. The engine interprets it (see
@@ -104,7 +104,7 @@ func appendNames(dst []byte, c wire.ClusterID, from, to wire.NodeID) []byte {
 }
 
 // appendIdentity appends a version 3 introduction or answer.
-func appendStanding(dst []byte, purpose byte, c wire.ClusterID, from, to wire.NodeID, s Standing) []byte {
+func appendIdentity(dst []byte, purpose byte, c wire.ClusterID, from, to wire.NodeID, s Standing) []byte {
 	start := len(dst)
 	dst = append(append(dst, wire.PeerPreamble...), newIntroduction, purpose, 0)
 	dst = appendNames(dst, c, from, to)
@@ -122,13 +122,13 @@ type opening struct {
 	from     wire.NodeID
 	to       wire.NodeID
 	cluster  wire.ClusterID
-	standing Standing
+	identity Standing
 }
 
 // readOpening reads and validates the first bytes of a connection. known reports whether a node may connect as a peer.
 // Errors are of type *rejection, unless reading fails before the first byte.
 func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wire.NodeID) bool) (opening, error) {
-	var p [standingSize]byte
+	var p [identitySize]byte
 	if n, err := io.ReadFull(r, p[:8]); err != nil {
 		if n == 0 {
 			return opening{}, err
@@ -151,7 +151,7 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 		return opening{}, &rejection{RejectCluster, fmt.Errorf("peer of cluster %d, this is %d", uint64(o.cluster), uint64(c))}
 	case o.to != self:
 		return opening{}, &rejection{RejectNode, fmt.Errorf("peer %d looks for node %d, this is %d", o.from, o.to, self)}
-	case o.purpose == toAsk:
+	case o.purpose == purposeAsk:
 	case !known(o.from):
 		return opening{}, &rejection{RejectNode, fmt.Errorf("node %d is not a peer", o.from)}
 	}
@@ -159,7 +159,7 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 }
 
 // readPeer reads and decodes an introduction of either version. The caller has already read p[:have].
-func readPeer(r io.Reader, p *[standingSize]byte, have int) (o opening, err error) {
+func readPeer(r io.Reader, p *[identitySize]byte, have int) (o opening, err error) {
 	damaged := &rejection{RejectGarbage, errors.New("damaged introduction")}
 	if have < introductionSize {
 		if _, err := io.ReadFull(r, p[have:introductionSize]); err != nil {
@@ -167,7 +167,7 @@ func readPeer(r io.Reader, p *[standingSize]byte, have int) (o opening, err erro
 		}
 	}
 	o = opening{
-		peer: true, purpose: toConnect, cluster: wire.ClusterID(binary.LittleEndian.Uint64(p[11:])),
+		peer: true, purpose: purposeConnect, cluster: wire.ClusterID(binary.LittleEndian.Uint64(p[11:])),
 		from: wire.NodeID(binary.LittleEndian.Uint32(p[19:])), to: wire.NodeID(binary.LittleEndian.Uint32(p[23:])),
 	}
 	switch p[8] {
@@ -179,15 +179,15 @@ func readPeer(r io.Reader, p *[standingSize]byte, have int) (o opening, err erro
 		if _, err := io.ReadFull(r, p[introductionSize:]); err != nil {
 			return o, &rejection{RejectGarbage, fmt.Errorf("introduction cut short: %w", err)}
 		}
-		if binary.LittleEndian.Uint32(p[63:]) != crc32.Checksum(p[:63], wire.Castagnoli) || p[9] < toConnect || p[9] > toAnswer || p[10] != 0 {
+		if binary.LittleEndian.Uint32(p[63:]) != crc32.Checksum(p[:63], wire.Castagnoli) || p[9] < purposeConnect || p[9] > purposeAnswer || p[10] != 0 {
 			return o, damaged
 		}
 		o.purpose = p[9]
-		o.standing = Standing{
+		o.identity = Standing{
 			Flags: Flags(binary.LittleEndian.Uint32(p[27:])), Founding: binary.LittleEndian.Uint64(p[31:]), Directory: binary.LittleEndian.Uint64(p[39:]),
 			Starts: binary.LittleEndian.Uint64(p[47:]), Life: binary.LittleEndian.Uint64(p[55:]),
 		}
-		if o.standing.Life == 0 {
+		if o.identity.Life == 0 {
 			return o, damaged
 		}
 	default:
@@ -198,7 +198,7 @@ func readPeer(r io.Reader, p *[standingSize]byte, have int) (o opening, err erro
 
 // readAnswer reads the answer to a version 3 introduction, and checks that it comes from the expected node.
 func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (Standing, error) {
-	var p [standingSize]byte
+	var p [identitySize]byte
 	if _, err := io.ReadFull(r, p[:handshakeSize]); err != nil {
 		return Standing{}, fmt.Errorf("transport: handshake: %w", err)
 	}
@@ -212,8 +212,8 @@ func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (Standing
 	switch {
 	case err != nil:
 		return Standing{}, fmt.Errorf("transport: handshake: %w", err)
-	case o.purpose != toAnswer || o.cluster != c || o.from != from || o.to != self:
+	case o.purpose != purposeAnswer || o.cluster != c || o.from != from || o.to != self:
 		return Standing{}, fmt.Errorf("transport: handshake: node %d of cluster %d answers to node %d", o.from, uint64(o.cluster), o.to)
 	}
-	return o.standing, nil
+	return o.identity, nil
 }

@@ -27,7 +27,7 @@ type link struct {
 	slot  *slot
 	queue *batching.Mailbox[*wire.Buffer]
 	state atomic.Int32
-	life  atomic.Uint64 // run ID of the process that last answered at the peer's address, or 0
+	runID atomic.Uint64 // run ID of the process that last answered at the peer's address, or 0
 
 	ctx  context.Context // canceled by close
 	stop context.CancelFunc
@@ -37,9 +37,9 @@ type link struct {
 	via     *route        // the route to which the other five fields apply
 	pause   time.Duration // backoff before the next attempt; 0 after a stable connection
 	since   int64         // when the last connection came up; reset to 0 by a failed attempt
-	told    bool          // the peer has been logged as unreachable
+	warned  bool          // the peer has been logged as unreachable
 	failing int64         // when the current series of failed attempts began, or 0
-	there   bool          // the peer has been connected, and PeerGone has not been called since
+	wasUp   bool          // the peer has been connected, and PeerGone has not been called since
 
 	flapping atomic.Bool // connections keep breaking soon after they come up
 
@@ -58,7 +58,7 @@ const (
 
 // stableAfter is how long a connection must have been up for the link to redial without a backoff. This prevents a
 // tight loop when a peer accepts connections and closes them right away.
-const lasting = time.Second
+const stableAfter = time.Second
 
 // unreachableAfter is how long a peer must be unreachable before a warning is logged. The delay avoids warnings while
 // the nodes of a cluster start one by one.
@@ -135,7 +135,7 @@ func (l *link) write(bw *bufio.Writer, c *peerOut) error {
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := c.writeRest(); err != nil {
+	if err := c.writeRemainder(); err != nil {
 		return err
 	}
 	frames := l.queue.Swap(l.spare)
@@ -175,7 +175,7 @@ func (l *link) down() {
 
 // connect dials until it has a connection. It returns nil if the link is closed first.
 func (l *link) connect() *peerOut {
-	short := l.since != 0 && monotonic()-l.since < int64(lasting)
+	short := l.since != 0 && monotonic()-l.since < int64(stableAfter)
 	l.flapping.Store(short)
 	if !short {
 		l.pause = 0
@@ -183,12 +183,12 @@ func (l *link) connect() *peerOut {
 	for {
 		r := l.route.Load()
 		if l.via != r { // the addresses have changed, so reset the retry state
-			l.via, l.pause, l.since, l.failing, l.told, l.there = r, 0, 0, 0, false, false
+			l.via, l.pause, l.since, l.failing, l.warned, l.wasUp = r, 0, 0, 0, false, false
 			l.flapping.Store(false)
 		}
 		if l.pause > 0 {
 			l.down()
-			l.rest()
+			l.backoff()
 		}
 		l.pause = min(max(2*l.pause, l.t.c.RetryMin), l.t.c.RetryMax)
 		c, err := l.dialOnce(r)
@@ -203,25 +203,25 @@ func (l *link) connect() *peerOut {
 		}
 		// Check this on every attempt, not only the first. A killed process may lose its connections before its
 		// listening port, so the first attempt can be reset instead of refused.
-		if l.there && errors.Is(err, syscall.ECONNREFUSED) && l.t.c.PeerGone != nil {
-			l.there = false
+		if l.wasUp && errors.Is(err, syscall.ECONNREFUSED) && l.t.c.PeerGone != nil {
+			l.wasUp = false
 			l.t.c.PeerGone(l.to)
 		}
 		l.since = 0
 		l.t.count.dialErrors.Add(1)
 		if now := monotonic(); l.failing == 0 {
 			l.failing = now
-		} else if !l.told && now-l.failing > int64(unreachableAfter) {
-			l.told = true
+		} else if !l.warned && now-l.failing > int64(unreachableAfter) {
+			l.warned = true
 			l.t.c.Logger.Warn("peer unreachable", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "for", unreachableAfter, "err", err)
 		}
 		var refusal *DeniedError
 		if errors.As(err, &refusal) {
-			l.t.notice.warnOnce("by"+r.String()+refusal.Reason.String(), "refused by a peer", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "reason", refusal.Reason.String(), "err", refusal.Reason.hint())
+			l.t.rateLogger.warnOnce("by"+r.String()+refusal.Reason.String(), "refused by a peer", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "reason", refusal.Reason.String(), "err", refusal.Reason.hint())
 		}
 		var refused *rejection
 		if errors.As(err, &refused) {
-			l.t.notice.warnOnce("of"+r.String()+refused.err.Error(), "peer refused", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "reason", refused.reason.String(), "err", refused.err)
+			l.t.rateLogger.warnOnce("of"+r.String()+refused.err.Error(), "peer refused", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "reason", refused.reason.String(), "err", refused.err)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (l *link) connect() *peerOut {
 // backoff sleeps for a random time between half of l.pause and all of it, so that peers do not retry in lockstep. A
 // call to wake ends the sleep, unless the last connection was short-lived. Otherwise two nodes that keep closing each
 // other's connections would wake each other forever.
-func (l *link) rest() {
+func (l *link) backoff() {
 	kick := l.kick
 	if l.since != 0 {
 		kick = nil
@@ -260,7 +260,7 @@ func (l *link) up(c *peerOut) bool {
 		c.raw.Close()
 		return false
 	}
-	l.failing, l.told, l.there = 0, false, true
+	l.failing, l.warned, l.wasUp = 0, false, true
 	l.t.count.connects.Add(1)
 	if first := l.via.addrs[0]; c.addr != first {
 		l.t.c.Logger.Warn("peer is not where it should be, but at another of its addresses", "node", l.t.c.Self, "peer", l.to, "should", first, "addr", c.addr)
@@ -306,13 +306,13 @@ type peerOut struct {
 }
 
 // handshake introduces this node and checks the peer's answer. See introduction.go for the format.
-func (c *peerOut) handshake(older bool) error {
+func (c *peerOut) handshake(legacy bool) error {
 	if c.raw.LocalAddr().String() == c.raw.RemoteAddr().String() {
 		// Dialing an unused ephemeral port on this machine can connect the socket to itself. The handshake could then
 		// appear to succeed, and the restarted peer would find its port in use.
 		return errors.New("transport: connected to itself")
 	}
-	if err := c.introduce(older); err != nil {
+	if err := c.introduce(legacy); err != nil {
 		return fmt.Errorf("transport: handshake: %w", err)
 	}
 	if _, err := io.ReadFull(c.raw, c.answer[:]); err != nil {

@@ -80,7 +80,7 @@ type loopNode struct {
 	// Close.
 	handling sync.RWMutex
 	handler  func(from wire.NodeID, f *wire.Buffer)
-	deaf     bool // set by Close; guarded by handling
+	stopped  bool // set by Close; guarded by handling
 
 	mu     sync.RWMutex
 	links  map[wire.NodeID]*loopLink
@@ -125,7 +125,7 @@ func (n *loopNode) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 	n.handling.Lock()
 	defer n.handling.Unlock()
 	switch {
-	case n.deaf:
+	case n.stopped:
 		return ErrClosed
 	case n.handler != nil:
 		return ErrServing
@@ -137,7 +137,7 @@ func (n *loopNode) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 // Close implements Transport. It must not be called from a handler.
 func (n *loopNode) Close() error {
 	n.handling.Lock()
-	n.deaf = true
+	n.stopped = true
 	n.handling.Unlock()
 
 	n.mu.Lock()
@@ -167,7 +167,7 @@ func (n *loopNode) Stats() Stats { return n.count.stats() }
 func (n *loopNode) deliver(from wire.NodeID, f *wire.Buffer) bool {
 	n.handling.RLock()
 	defer n.handling.RUnlock()
-	if n.deaf || n.handler == nil {
+	if n.stopped || n.handler == nil {
 		return false
 	}
 	n.count.framesReceived.Add(1)
@@ -180,18 +180,18 @@ func (n *loopNode) deliver(from wire.NodeID, f *wire.Buffer) bool {
 type loopLink struct {
 	node     *loopNode // the sender
 	to       wire.NodeID
-	queue    *batching.Mailbox[parcel]
+	queue    *batching.Mailbox[packet]
 	done     chan struct{}
 	finished chan struct{}
 
-	mu   sync.Mutex // guards decider, and keeps its decisions in the order of the sends
-	dice dice
+	mu      sync.Mutex // guards decider, and keeps its decisions in the order of the sends
+	decider faultDecider
 
-	held []parcel // delayed frames, a heap ordered by (due, order); used only by run
+	held []packet // delayed frames, a heap ordered by (due, order); used only by run
 }
 
 // packet is a frame in flight.
-type parcel struct {
+type packet struct {
 	f     *wire.Buffer
 	due   int64  // delivery time on the monotonic clock, or 0 for immediately
 	order uint64 // breaks ties between equal due times
@@ -206,12 +206,12 @@ const (
 func newLoopLink(n *loopNode, to wire.NodeID, r linkRule) *loopLink {
 	l := &loopLink{
 		node: n, to: to,
-		queue:    batching.NewMailbox[parcel](loopItemsMax, loopBytesMax),
+		queue:    batching.NewMailbox[packet](loopItemsMax, loopBytesMax),
 		done:     make(chan struct{}),
 		finished: make(chan struct{}),
 	}
-	l.dice.seed(n.net.seed, linkKey{n.id, to}, n.start)
-	l.dice.rule = r
+	l.decider.seed(n.net.seed, linkKey{n.id, to}, n.start)
+	l.decider.rule = r
 	return l
 }
 
@@ -226,14 +226,14 @@ func (l *loopLink) send(f *wire.Buffer) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	copies, dues, order := l.dice.roll()
+	copies, dues, order := l.decider.next()
 	if copies == 0 {
 		return l.drop(f, DropFault)
 	}
-	if copies == 2 && !l.queue.Put(parcel{f.Retain(), dues[1], order + 1}, size) {
+	if copies == 2 && !l.queue.Put(packet{f.Retain(), dues[1], order + 1}, size) {
 		l.drop(f, l.full())
 	}
-	if !l.queue.Put(parcel{f, dues[0], order}, size) {
+	if !l.queue.Put(packet{f, dues[0], order}, size) {
 		return l.drop(f, l.full())
 	}
 	l.node.count.framesSent.Add(uint64(copies))
@@ -258,7 +258,7 @@ func (l *loopLink) drop(f *wire.Buffer, d Drop) bool {
 // run delivers frames until the sending node closes.
 func (l *loopLink) run() {
 	defer close(l.finished)
-	var batch []parcel
+	var batch []packet
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -281,21 +281,21 @@ func (l *loopLink) run() {
 			if p.due == 0 && len(l.held) == 0 {
 				l.deliver(p)
 			} else {
-				l.held = pushParcel(l.held, p)
+				l.held = pushPacket(l.held, p)
 			}
 		}
 		for now := monotonic(); len(l.held) > 0 && l.held[0].due <= now; {
-			var p parcel
-			p, l.held = popParcel(l.held)
+			var p packet
+			p, l.held = popPacket(l.held)
 			l.deliver(p)
 		}
 	}
 }
 
 // deliver delivers p, or drops it if the link has been cut or the receiver is not serving.
-func (l *loopLink) deliver(p parcel) {
+func (l *loopLink) deliver(p packet) {
 	l.mu.Lock()
-	cut := l.dice.rule.cut
+	cut := l.decider.rule.cut
 	l.mu.Unlock()
 	if cut {
 		l.drop(p.f, DropFault)

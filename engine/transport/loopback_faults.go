@@ -131,7 +131,7 @@ func (l *Loopback) change(fn func()) {
 		n.mu.RLock()
 		for to, link := range n.links {
 			link.mu.Lock()
-			link.dice.rule = l.ruleOf(linkKey{n.id, to})
+			link.decider.rule = l.ruleOf(linkKey{n.id, to})
 			link.mu.Unlock()
 		}
 		n.mu.RUnlock()
@@ -139,19 +139,19 @@ func (l *Loopback) change(fn func()) {
 }
 
 // faultDecider makes the random fault decisions for one link.
-type dice struct {
+type faultDecider struct {
 	rule    linkRule
 	rng     *rand.Rand
 	order   uint64
 	lastDue int64 // due time of the previous in-order frame; later frames are not due earlier
 }
 
-func (d *dice) seed(seed uint64, k linkKey, start uint64) {
+func (d *faultDecider) seed(seed uint64, k linkKey, start uint64) {
 	d.rng = rand.New(rand.NewPCG(seed, uint64(k.from)<<40|uint64(k.to)<<16|start&0xffff))
 }
 
 // next decides how many copies of the next frame arrive (0, 1 or 2), and when each is due.
-func (d *dice) roll() (copies int, dues [2]int64, order uint64) {
+func (d *faultDecider) next() (copies int, dues [2]int64, order uint64) {
 	order = d.order
 	d.order += 2
 	f := &d.rule.fault
@@ -196,7 +196,7 @@ func (d *dice) roll() (copies int, dues [2]int64, order uint64) {
 }
 
 // pushPacket adds p to h, a binary min-heap ordered by (due, order).
-func pushParcel(h []parcel, p parcel) []parcel {
+func pushPacket(h []packet, p packet) []packet {
 	h = append(h, p)
 	for i := len(h) - 1; i > 0; {
 		up := (i - 1) / 2
@@ -209,9 +209,9 @@ func pushParcel(h []parcel, p parcel) []parcel {
 	return h
 }
 
-func popParcel(h []parcel) (parcel, []parcel) {
+func popPacket(h []packet) (packet, []packet) {
 	top, last := h[0], len(h)-1
-	h[0], h[last] = h[last], parcel{}
+	h[0], h[last] = h[last], packet{}
 	h = h[:last]
 	for i := 0; ; {
 		least := i
@@ -228,6 +228,6 @@ func popParcel(h []parcel) (parcel, []parcel) {
 	}
 }
 
-func (p parcel) before(q parcel) bool {
+func (p packet) before(q packet) bool {
 	return p.due < q.due || p.due == q.due && p.order < q.order
 }

@@ -83,10 +83,10 @@ func (t *TCP) decide(u *undecided) {
 		o, err = readOpening(first, t.c.Cluster, t.c.Self, t.known)
 	}
 	if err == nil {
-		err = u.mayBe(&o)
+		err = u.authorize(&o)
 	}
 	if err == nil && o.peer {
-		err = t.meet(u.conn, &o)
+		err = t.checkPeer(u.conn, &o)
 	}
 	if err == nil {
 		err = u.raw.SetReadDeadline(time.Time{})
@@ -94,7 +94,7 @@ func (t *TCP) decide(u *undecided) {
 	switch {
 	case err != nil:
 		t.refuse(u, err)
-	case o.purpose == toAsk:
+	case o.purpose == purposeAsk:
 		t.markDecided(u)
 		hangUp(u.conn)
 	case o.peer && t.markDecided(u):
@@ -126,7 +126,7 @@ func (t *TCP) refuse(u *undecided, err error) {
 	switch {
 	case blame && r.reason != RejectGarbage:
 		t.count.reject(r.reason)
-		t.notice.warnOnce(r.reason.String()+ipOf(u.raw).String()+r.err.Error(), "peer refused", "node", t.c.Self, "reason", r.reason.String(), "remote", addr, "err", r.err)
+		t.rateLogger.warnOnce(r.reason.String()+ipOf(u.raw).String()+r.err.Error(), "peer refused", "node", t.c.Self, "reason", r.reason.String(), "remote", addr, "err", r.err)
 		deny(u.conn, r.reason)
 		t.markDecided(u)
 		return
@@ -156,7 +156,7 @@ func (t *TCP) serveClient(u *undecided) {
 		return
 	case serve == nil:
 		why = RejectNoServer
-	case fileNumber(u.raw) >= t.clientLine():
+	case fileNumber(u.raw) >= t.clientFileLimit():
 		why = RejectFiles
 	case len(t.clients) >= t.c.ClientsMax:
 		why = RejectTotal
@@ -173,7 +173,7 @@ func (t *TCP) serveClient(u *undecided) {
 		return
 	}
 	t.mu.Unlock()
-	t.turnAway(why, u.conn)
+	t.refuseClient(why, u.conn)
 	t.markDecided(u)
 }
 

@@ -137,7 +137,7 @@ func (x *inbound) ReadRequest(br *bufio.Reader) error {
 	}
 	p, err := br.Peek(4)
 	if err != nil {
-		return c.blame(cut(err))
+		return c.blame(incomplete(err))
 	}
 	count := binary.LittleEndian.Uint32(p)
 	br.Discard(4)

@@ -86,7 +86,7 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 		if d := denied(p); d != nil {
 			return nil, wire.Header{}, d
 		}
-		return nil, wire.Header{}, cut(err)
+		return nil, wire.Header{}, incomplete(err)
 	}
 	h, err := wire.ParseHeader(p)
 	if err != nil {
@@ -102,13 +102,13 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 	if br.Buffered() < size {
 		in.begin()
 	}
-	f, err := readWhole(br, size, step)
+	f, err := readFull(br, size, step)
 	in.inFrame = false
 	if err != nil {
 		if errors.Is(err, net.ErrClosed) {
 			return nil, wire.Header{}, err
 		}
-		return nil, wire.Header{}, cut(err)
+		return nil, wire.Header{}, incomplete(err)
 	}
 	if _, err := wire.CheckFrame(f.Bytes()); err != nil {
 		f.Release()
@@ -118,7 +118,7 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 }
 
 // readFull reads size bytes into a buffer that starts at step bytes and doubles as data arrives.
-func readWhole(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
+func readFull(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 	if plant.Is(plant.LengthBelieved) {
 		step = size
 	}
@@ -140,7 +140,7 @@ func readWhole(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 }
 
 // incomplete wraps an error that occurred in the middle of a frame in a rejection.
-func cut(err error) error {
+func incomplete(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return &rejection{RejectSlow, err}
 	}

@@ -19,13 +19,13 @@ import (
 // TCP is the Transport between processes. On a single port, it speaks fastrpc with peers and a plain stream of frames
 // with clients. It is safe for concurrent use, but Close must not be called from a handler.
 type TCP struct {
-	c        Config
-	listener net.Listener
-	life     uint64 // random ID of this process run, sent as Standing.Life
-	count    counters
-	notice   notice
-	links    atomic.Pointer[map[wire.NodeID]*link] // one per peer; copy-on-write
-	handler  func(from wire.NodeID, f *wire.Buffer)
+	c          Config
+	listener   net.Listener
+	runID      uint64 // random ID of this process run, sent as Standing.Life
+	count      counters
+	rateLogger rateLogger
+	links      atomic.Pointer[map[wire.NodeID]*link] // one per peer; copy-on-write
+	handler    func(from wire.NodeID, f *wire.Buffer)
 
 	ctx      context.Context // canceled by Close
 	stop     context.CancelFunc
@@ -48,7 +48,7 @@ type TCP struct {
 	perAddr      map[netip.Addr]int // client connections per IP address; no zero entries
 
 	fileLimit func() int // returns the process's open-file limit; replaced in tests
-	away      [rejects]turnedAway
+	refusals  [rejects]refusalLog
 }
 
 var _ Transport = (*TCP)(nil)
@@ -71,12 +71,12 @@ func Listen(c Config) (*TCP, error) {
 		}
 	}
 	t := &TCP{
-		c: c, listener: ln, life: 1 + rand.Uint64N(olderLife-1),
-		notice:   notice{log: c.Logger},
-		handover: make(chan net.Conn),
-		peersIn:  make(map[wire.NodeID]*peerIn),
-		clients:  make(map[*ClientConn]struct{}),
-		perAddr:  make(map[netip.Addr]int),
+		c: c, listener: ln, runID: 1 + rand.Uint64N(legacyRunID-1),
+		rateLogger: rateLogger{log: c.Logger},
+		handover:   make(chan net.Conn),
+		peersIn:    make(map[wire.NodeID]*peerIn),
+		clients:    make(map[*ClientConn]struct{}),
+		perAddr:    make(map[netip.Addr]int),
 
 		fileLimit: fileLimit,
 	}
@@ -123,7 +123,7 @@ func (t *TCP) PeerAddr(id wire.NodeID) string {
 	return ""
 }
 
-func (t *TCP) reach(id wire.NodeID, addrs []string, anew bool) {
+func (t *TCP) reach(id wire.NodeID, addrs []string, replace bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	links := *t.links.Load()
@@ -131,7 +131,7 @@ func (t *TCP) reach(id wire.NodeID, addrs []string, anew bool) {
 	case t.closed || id == t.c.Self || len(addrs) == 0:
 		return
 	case l != nil:
-		if anew {
+		if replace {
 			l.reroute(addrs)
 		}
 		return
@@ -157,7 +157,7 @@ func (t *TCP) Life() uint64 {
 	if t.c.Standing == nil {
 		return 0
 	}
-	return t.life
+	return t.runID
 }
 
 // Addr returns the address on which the transport listens.
@@ -188,7 +188,7 @@ func (t *TCP) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 	for _, l := range *t.links.Load() {
 		l.start()
 	}
-	t.warnOfFiles()
+	t.warnLowFileLimit()
 	t.running.Add(2)
 	go func() {
 		defer t.running.Done()
@@ -268,36 +268,36 @@ func (t *TCP) Stats() Stats {
 // reject counts a rejected connection, and logs it subject to the rate limit.
 func (t *TCP) reject(why Reject, addr string, err error) {
 	t.count.reject(why)
-	t.notice.warn("connection rejected", "node", t.c.Self, "reason", why.String(), "remote", addr, "err", err)
+	t.rateLogger.warn("connection rejected", "node", t.c.Self, "reason", why.String(), "remote", addr, "err", err)
 }
 
 // rateLogger logs at most one line per second, so that remote hosts cannot flood the log.
-type notice struct {
+type rateLogger struct {
 	log   *slog.Logger
 	next  atomic.Int64 // earliest time of the next line, on the monotonic clock
 	muted atomic.Uint64
 
-	mu   sync.Mutex
-	told map[string]int64 // when warnOnce last logged each key, on the monotonic clock
+	mu     sync.Mutex
+	logged map[string]int64 // when warnOnce last logged each key, on the monotonic clock
 }
 
 // warnOnce repeats a message after againAfter, and remembers up to loggedMax keys.
 const (
 	againAfter = int64(time.Minute)
-	toldMax    = 256
+	loggedMax  = 256
 )
 
 // warnOnce is like warn, but logs at most once per minute for each key what. It is for problems that persist until an
 // operator fixes them.
-func (n *notice) warnOnce(what, msg string, args ...any) {
+func (n *rateLogger) warnOnce(what, msg string, args ...any) {
 	now := monotonic()
 	n.mu.Lock()
-	at, again := n.told[what]
+	at, again := n.logged[what]
 	if again = again && now < at+againAfter; !again {
-		if n.told == nil || len(n.told) >= toldMax {
-			n.told = make(map[string]int64)
+		if n.logged == nil || len(n.logged) >= loggedMax {
+			n.logged = make(map[string]int64)
 		}
-		n.told[what] = now
+		n.logged[what] = now
 	}
 	n.mu.Unlock()
 	if !again {
@@ -305,7 +305,7 @@ func (n *notice) warnOnce(what, msg string, args ...any) {
 	}
 }
 
-func (n *notice) warn(msg string, args ...any) {
+func (n *rateLogger) warn(msg string, args ...any) {
 	now, next := monotonic(), n.next.Load()
 	if now < next || !n.next.CompareAndSwap(next, now+int64(time.Second)) {
 		n.muted.Add(1)

@@ -18,7 +18,7 @@ import (
 // whether it uses TLS. The protocol is the same with and without it.
 
 // tlsFirstByte is the first byte of a TLS connection. None of our preambles starts with it.
-const hello = 22
+const tlsFirstByte = 22
 
 // secure detects whether an accepted connection uses TLS and, if so, runs the TLS handshake. It returns the reader from
 // which to read the preamble.
@@ -29,9 +29,9 @@ func (t *TCP) secure(u *undecided) (io.Reader, error) {
 	}
 	first := io.MultiReader(bytes.NewReader(b[:]), u.raw)
 	switch {
-	case b[0] != hello && t.c.TLS != nil && !t.c.Plain:
+	case b[0] != tlsFirstByte && t.c.TLS != nil && !t.c.Plain:
 		return nil, Refuse(RejectPlain, "a connection without TLS")
-	case b[0] != hello:
+	case b[0] != tlsFirstByte:
 		u.who.Role = certs.Admin
 		return first, nil
 	case t.c.TLS == nil:
@@ -71,7 +71,7 @@ func reasonOfCert(err error) Reject {
 
 // authorize checks that the certificate matches the connection's claim. A peer needs the certificate of the node that
 // it claims to be, and a client needs a certificate with a role.
-func (u *undecided) mayBe(o *opening) error {
+func (u *undecided) authorize(o *opening) error {
 	switch {
 	case u.conn == u.raw: // without TLS there is nothing to check
 	case o.peer && u.who.Node != o.from:
@@ -84,7 +84,7 @@ func (u *undecided) mayBe(o *opening) error {
 
 // dialPeer connects to the address end and, if TLS is on, verifies that the certificate there belongs to node id. With
 // Config.Plain, it falls back to plain TCP if the peer does not use TLS.
-func (t *TCP) call(ctx context.Context, d *net.Dialer, end string, id wire.NodeID) (net.Conn, error) {
+func (t *TCP) dialPeer(ctx context.Context, d *net.Dialer, end string, id wire.NodeID) (net.Conn, error) {
 	raw, err := connect(ctx, d, end)
 	if err != nil || t.c.TLS == nil {
 		return raw, err
@@ -107,8 +107,8 @@ func (t *TCP) call(ctx context.Context, d *net.Dialer, end string, id wire.NodeI
 var ErrNoTLS = errors.New("does not use TLS: leave the certificate out (--tls), or give the node one")
 
 // clientTLS runs the TLS handshake for a client connection, and verifies that the other side has a node certificate.
-func clientTLS(ctx context.Context, raw net.Conn, c *tls.Config, patience time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func clientTLS(ctx context.Context, raw net.Conn, c *tls.Config, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, who, err := certs.Client(ctx, raw, c)
 	switch {

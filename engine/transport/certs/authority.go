@@ -30,7 +30,7 @@ func OpenAuthority(dir string, valid time.Duration) (*Authority, error) {
 	a := &Authority{dir: dir}
 	cert, err := readPEM(filepath.Join(dir, "ca.crt"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return a, a.found(valid)
+		return a, a.create(valid)
 	}
 	if err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func OpenAuthority(dir string, valid time.Duration) (*Authority, error) {
 	return a, nil
 }
 
-func (a *Authority) found(valid time.Duration) (err error) {
+func (a *Authority) create(valid time.Duration) (err error) {
 	if err = os.MkdirAll(a.dir, 0o700); err != nil {
 		return fmt.Errorf("certs: %w", err)
 	}

@@ -14,7 +14,7 @@ import (
 // caller's configuration and overrides the settings that this package depends on. It disables crypto/tls's own
 // certificate check, because Verify runs after the handshake instead, which lets the transport tell the other side why
 // it was rejected.
-func use(c *tls.Config, server bool) (*tls.Config, *x509.CertPool) {
+func connConfig(c *tls.Config, server bool) (*tls.Config, *x509.CertPool) {
 	if c.GetConfigForClient != nil {
 		if now, err := c.GetConfigForClient(&tls.ClientHelloInfo{}); err == nil && now != nil {
 			c = now
@@ -42,13 +42,13 @@ func use(c *tls.Config, server bool) (*tls.Config, *x509.CertPool) {
 // succeeds but the certificate is rejected, Server returns both the connection and the error, so that the caller can
 // send the reason.
 func Server(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identity, error) {
-	c, authority := use(c, true)
+	c, authority := connConfig(c, true)
 	return handshake(ctx, tls.Server(raw, c), authority)
 }
 
 // Client is like Server, but runs the client side of the handshake.
 func Client(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identity, error) {
-	c, authority := use(c, false)
+	c, authority := connConfig(c, false)
 	return handshake(ctx, tls.Client(raw, c), authority)
 }
 

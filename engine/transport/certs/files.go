@@ -21,7 +21,7 @@ func Beside(prefix string) Files {
 }
 
 // reloadInterval is the minimum time between two checks for changed files.
-const look = time.Second
+const reloadInterval = time.Second
 
 // Load reads the files and returns a TLS configuration. The configuration reloads the files when they change, so a
 // certificate can be renewed without a restart. To renew, write the key first or replace both files at once. While the
@@ -65,7 +65,7 @@ func (s *source) stamps() (all [3]stamp) {
 func (s *source) current() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.looked) < look {
+	if time.Since(s.looked) < reloadInterval {
 		return s.now
 	}
 	s.looked = time.Now()
@@ -108,7 +108,7 @@ func Own(c *tls.Config) (Identity, error) {
 
 // Current returns the certificate that a new connection would present, taking renewals into account.
 func Current(c *tls.Config) (*x509.Certificate, error) {
-	c, _ = use(c, true)
+	c, _ = connConfig(c, true)
 	return first(c)
 }
 

@@ -26,69 +26,69 @@ func Refuse(why Reject, format string, args ...any) error {
 }
 
 // legacyRunID is the placeholder run ID of a peer whose build has no identity handshake.
-const olderLife = ^uint64(0)
+const legacyRunID = ^uint64(0)
 
 // identity returns the identity that this node sends to a peer.
-func (t *TCP) standing(peer wire.NodeID, asker Standing) Standing {
+func (t *TCP) identity(peer wire.NodeID, asker Standing) Standing {
 	s := t.c.Standing(peer, asker)
-	s.Life = t.life
+	s.Life = t.runID
 	return s
 }
 
 // checkPeer answers a peer's introduction and decides whether to accept the connection.
-func (t *TCP) meet(raw net.Conn, o *opening) error {
+func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
 	if t.c.Standing == nil {
-		if o.standing.Tells() {
+		if o.identity.Tells() {
 			return Refuse(RejectVersion, "peer speaks version %d, this node %d", newIntroduction, oldIntroduction)
 		}
 		return nil
 	}
-	if o.purpose == toAnswer {
+	if o.purpose == purposeAnswer {
 		return Refuse(RejectGarbage, "an answer to nothing")
 	}
-	if o.standing.Tells() {
-		answer := appendStanding(nil, toAnswer, t.c.Cluster, t.c.Self, o.from, t.standing(o.from, o.standing))
+	if o.identity.Tells() {
+		answer := appendIdentity(nil, purposeAnswer, t.c.Cluster, t.c.Self, o.from, t.identity(o.from, o.identity))
 		raw.SetWriteDeadline(time.Now().Add(t.c.FirstBytesTimeout))
 		_, err := raw.Write(answer)
 		if err == nil {
 			err = raw.SetWriteDeadline(time.Time{})
 		}
-		if err != nil || o.purpose == toAsk {
+		if err != nil || o.purpose == purposeAsk {
 			return err
 		}
 	}
 	// Verify the process before calling Admit, so that the engine never records the identity of a copy.
-	if err := t.recognise(o.from, o.standing); err != nil {
+	if err := t.verifyRunID(o.from, o.identity); err != nil {
 		return err
 	}
-	return t.c.Admit(o.from, o.standing)
+	return t.c.Admit(o.from, o.identity)
 }
 
 // verifyRunID rejects a process that claims to be peer id but is not the process that answers at that peer's address.
 // Nodes that are not peers are accepted unchecked, because their messages decide nothing.
-func (t *TCP) recognise(id wire.NodeID, s Standing) error {
+func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	l := t.link(id)
-	life := s.Life
+	runID := s.Life
 	if !s.Tells() {
-		life = olderLife
+		runID = legacyRunID
 	}
-	if l == nil || l.life.Load() == life {
+	if l == nil || l.runID.Load() == runID {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.c.DialTimeout/2)
 	defer cancel()
 	there, err := t.Ask(ctx, id)
 	switch {
-	case older(err):
-		there.Life = olderLife
+	case legacy(err):
+		there.Life = legacyRunID
 	case err != nil:
 		return Refuse(RejectTwin, "a process says that it is node %d, which cannot be asked at its address %s: if it has moved, tell the cluster (paxbench members move %[1]d=host:port): %[3]w", id, l.route.Load(), err)
 	}
-	if there.Life != life {
+	if there.Life != runID {
 		return Refuse(RejectTwin, "a process says that it is node %d, but another one answers at %s, the address of that node: if one runs on a copy of the other's data directory, stop it;"+
 			" if one belongs to another cluster, correct the addresses of the members there", id, l.route.Load())
 	}
-	l.life.Store(life)
+	l.runID.Store(runID)
 	return nil
 }
 
@@ -109,7 +109,7 @@ func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 		if ends, err = r.resolve(ctx, t.c.lookup, addr, true); err != nil {
 			continue
 		}
-		if s, err = t.askEach(ctx, id, ends); err == nil || older(err) {
+		if s, err = t.askEach(ctx, id, ends); err == nil || legacy(err) {
 			return s, err
 		}
 	}
@@ -126,7 +126,7 @@ func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing,
 }
 
 // legacy reports whether an error from Ask means that the peer's build has no identity handshake.
-func older(err error) bool {
+func legacy(err error) bool {
 	var refusal *DeniedError
 	return errors.As(err, &refusal) && refusal.Reason == RejectVersion
 }
@@ -134,7 +134,7 @@ func older(err error) bool {
 // askEach tries the resolved addresses in order until one answers as peer id.
 func (t *TCP) askEach(ctx context.Context, id wire.NodeID, ends []string) (s Standing, err error) {
 	for _, end := range ends {
-		if s, err = t.askAt(ctx, id, end); err == nil || older(err) {
+		if s, err = t.askAt(ctx, id, end); err == nil || legacy(err) {
 			break
 		}
 	}
@@ -144,13 +144,13 @@ func (t *TCP) askEach(ctx context.Context, id wire.NodeID, ends []string) (s Sta
 // askAt fetches the identity of the process at one resolved address.
 func (t *TCP) askAt(ctx context.Context, id wire.NodeID, end string) (Standing, error) {
 	d := net.Dialer{Control: controlSocket(peerUserTimeout)}
-	raw, err := t.call(ctx, &d, end, id)
+	raw, err := t.dialPeer(ctx, &d, end, id)
 	if err != nil {
 		return Standing{}, err
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	if _, err := raw.Write(appendStanding(nil, toAsk, t.c.Cluster, t.c.Self, id, t.standing(id, Standing{}))); err != nil {
+	if _, err := raw.Write(appendIdentity(nil, purposeAsk, t.c.Cluster, t.c.Self, id, t.identity(id, Standing{}))); err != nil {
 		return Standing{}, err
 	}
 	s, err := readAnswer(raw, t.c.Cluster, id, t.c.Self)
@@ -176,9 +176,9 @@ func (t *TCP) Part(id wire.NodeID) {
 }
 
 // introduce sends this node's introduction, reads the peer's identity unless legacy is set, and calls Config.Admit.
-func (c *peerOut) introduce(older bool) error {
+func (c *peerOut) introduce(legacy bool) error {
 	l, t := c.link, c.link.t
-	if t.c.Standing == nil || older {
+	if t.c.Standing == nil || legacy {
 		if t.c.Admit != nil {
 			if err := t.c.Admit(l.to, Standing{}); err != nil {
 				return err
@@ -186,13 +186,13 @@ func (c *peerOut) introduce(older bool) error {
 		}
 		return c.out.writeFlat(appendIntroduction(nil, t.c.Cluster, t.c.Self, l.to))
 	}
-	if err := c.out.writeFlat(appendStanding(nil, toConnect, t.c.Cluster, t.c.Self, l.to, t.standing(l.to, Standing{}))); err != nil {
+	if err := c.out.writeFlat(appendIdentity(nil, purposeConnect, t.c.Cluster, t.c.Self, l.to, t.identity(l.to, Standing{}))); err != nil {
 		return err
 	}
 	s, err := readAnswer(c.raw, t.c.Cluster, l.to, t.c.Self)
 	if err != nil {
 		return err
 	}
-	l.life.Store(s.Life)
+	l.runID.Store(s.Life)
 	return t.c.Admit(l.to, s)
 }

@@ -9,38 +9,38 @@ import (
 
 // dialBackoff delays redialing a node that has reached its connection limit. Without the delay, rejected clients would
 // flood the node with connections that it cannot accept.
-type crowd struct {
+type dialBackoff struct {
 	until int64
 	pause time.Duration
 }
 
 // The delay before redialing a node that is at capacity doubles from dialBackoffMin to dialBackoffMax.
 const (
-	crowdPauseMin = 100 * time.Millisecond
-	crowdPauseMax = 2 * time.Second
+	dialBackoffMin = 100 * time.Millisecond
+	dialBackoffMax = 2 * time.Second
 )
 
 // atCapacity reports whether err means that a node rejected the connection because it cannot serve more clients.
-func turnedAway(err error) bool {
+func atCapacity(err error) bool {
 	var d *transport.DeniedError
 	return errors.As(err, &d) && (d.Reason == transport.RejectTotal || d.Reason == transport.RejectAddress || d.Reason == transport.RejectFiles)
 }
 
 // noteAtCapacity extends the backoff for addr if err, which ended a connection, means that the node is at capacity.
-func (s *seeker) noteCrowded(addr string, err error) {
-	if !turnedAway(err) {
+func (s *manager) noteAtCapacity(addr string, err error) {
+	if !atCapacity(err) {
 		return
 	}
-	c := s.crowded[addr]
-	c.pause = min(max(2*c.pause, crowdPauseMin), crowdPauseMax)
+	c := s.backoffs[addr]
+	c.pause = min(max(2*c.pause, dialBackoffMin), dialBackoffMax)
 	c.until = Now() + int64(jitter(c.pause))
-	s.crowded[addr] = c
+	s.backoffs[addr] = c
 }
 
 // noteErr records why there is no connection to the leader. An at-capacity rejection is the most informative reason, so
 // other errors do not overwrite it. mu must be held.
 func (c *Client) noteErr(err error) {
-	if turnedAway(err) || !turnedAway(c.lastErr) {
+	if atCapacity(err) || !atCapacity(c.lastErr) {
 		c.lastErr = err
 	}
 }

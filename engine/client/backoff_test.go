@@ -11,7 +11,7 @@ import (
 
 // TestNodeAtCapacity checks that a client rejected by a node at its connection limit backs off, reports the rejection
 // instead of "no leader found", and connects once another client has left.
-func TestTurnedAway(t *testing.T) {
+func TestNodeAtCapacity(t *testing.T) {
 	f := newFakeCluster(t, 1)
 	f.nodes[0].stop()
 	f.nodes[0].clientsMax = 1

@@ -16,26 +16,26 @@ import (
 // round costs one small frame per node. Each node is asked at most once per round, so two nodes that name each other as
 // leader cannot cause a busy loop. The client accepts a node as leader only when the node itself says so, because the
 // other nodes may be out of date.
-type seeker struct {
+type manager struct {
 	c      *Client
 	events chan event
 
 	active bool
 	// confirmed is set when the current node has confirmed that it is still the leader. The search then continues to
 	// the end of the round, so that the other nodes can report resource shortages.
-	present bool
-	since   int64
-	round   int
-	roundAt int64 // when the next round starts
-	pause   time.Duration
-	probes  map[string]*probe // keyed by address
-	next    int               // index in Config.Addrs of the address that the next search tries first
-	denied  map[string]bool   // addresses that have permanently rejected this client
-	crowded map[string]crowd  // addresses of nodes that are at capacity
+	confirmed bool
+	since     int64
+	round     int
+	roundAt   int64 // when the next round starts
+	pause     time.Duration
+	contacts  map[string]*contact    // keyed by address
+	next      int                    // index in Config.Addrs of the address that the next search tries first
+	denied    map[string]bool        // addresses that have permanently rejected this client
+	backoffs  map[string]dialBackoff // addresses of nodes that are at capacity
 }
 
 // contact is the state of one address during a search.
-type probe struct {
+type contact struct {
 	link  *link // nil while dialing
 	asked int   // the last round in which the node was asked
 }
@@ -57,12 +57,12 @@ type event struct {
 	err     error
 }
 
-func newSeeker(c *Client) *seeker {
-	return &seeker{c: c, events: make(chan event), probes: make(map[string]*probe), denied: make(map[string]bool), crowded: make(map[string]crowd)}
+func newManager(c *Client) *manager {
+	return &manager{c: c, events: make(chan event), contacts: make(map[string]*contact), denied: make(map[string]bool), backoffs: make(map[string]dialBackoff)}
 }
 
 // post sends an event to the manager. It drops the event if the client is closed.
-func (s *seeker) tell(e event) {
+func (s *manager) post(e event) {
 	select {
 	case s.events <- e:
 	case <-s.c.quit:
@@ -70,7 +70,7 @@ func (s *seeker) tell(e event) {
 }
 
 // run is the manager's main loop.
-func (s *seeker) run() {
+func (s *manager) run() {
 	defer s.c.running.Done()
 	defer s.setActive(false)
 	timer := time.NewTimer(0)
@@ -84,17 +84,17 @@ func (s *seeker) run() {
 		case e := <-s.events:
 			s.handle(e)
 		}
-		timer.Reset(time.Duration(s.tend() - Now()))
+		timer.Reset(time.Duration(s.step() - Now()))
 	}
 }
 
 // step handles the expired timeouts, advances the search, and returns the time at which it must run again.
-func (s *seeker) tend() (again int64) {
+func (s *manager) step() (again int64) {
 	c := s.c
 	now := Now()
-	var lost lostBlocks
+	var lost failures
 	c.mu.Lock()
-	if c.over() != nil {
+	if c.closedErr() != nil {
 		c.mu.Unlock()
 		s.setActive(false)
 		return never
@@ -112,17 +112,17 @@ func (s *seeker) tend() (again int64) {
 	if c.paused {
 		again = min(again, c.pauseEnd)
 	}
-	suspect := c.silence(now, &again)
-	present, hint := c.link, c.hint
-	heard := present != nil && present.heardAt > s.since
+	unresponsive := c.attemptTimedOut(now, &again)
+	current, hint := c.link, c.hint
+	heard := current != nil && current.heardAt > s.since
 	c.mu.Unlock()
 	lost.finish(c)
 
 	switch {
-	case !s.active && (present == nil || suspect), s.present && present == nil:
+	case !s.active && (current == nil || unresponsive), s.confirmed && current == nil:
 		s.begin(now, hint)
-	case s.active && heard && (now >= s.roundAt || !s.present):
-		s.end(present)
+	case s.active && heard && (now >= s.roundAt || !s.confirmed):
+		s.end(current)
 	case s.active && now >= s.roundAt:
 		s.ask(now)
 	}
@@ -138,7 +138,7 @@ func (s *seeker) tend() (again int64) {
 
 // expire moves the requests whose deadline has passed to lost, and resends the requests that appear to have been
 // dropped. It returns the time of the next deadline or resend. mu must be held.
-func (c *Client) expire(now int64, lost *lostBlocks) (next int64) {
+func (c *Client) expire(now int64, lost *failures) (next int64) {
 	next = never
 	shortage := c.short.cause()
 	unsent := errLateUnsent
@@ -146,7 +146,7 @@ func (c *Client) expire(now int64, lost *lostBlocks) (next int64) {
 		unsent = errLateNoLeader
 	}
 	unsent, refused, sent := late(shortage, unsent), late(shortage, errLateRefused), lateSent(shortage)
-	c.expireFlight(now, lost, &next, refused, sent)
+	c.expireWindow(now, lost, &next, refused, sent)
 	for i, b := range c.late {
 		lost.add(b, b.outcome(unsent, refused, sent))
 		c.late[i] = nil
@@ -169,31 +169,31 @@ func (c *Client) expire(now int64, lost *lostBlocks) (next int64) {
 			next = min(next, b.deadline)
 		}
 	}
-	if c.openSent != 0 && c.forgotten(c.link, c.openSent, now, true, &next) {
+	if c.openSent != 0 && c.resendDue(c.link, c.openSent, now, true, &next) {
 		c.sendOpen(now)
 	}
 	first := true
-	c.loseQueries(now, lost, unsent)
+	c.expireQueries(now, lost, unsent)
 	for _, q := range c.queries {
 		next = min(next, q.deadline)
 		if q.awaited {
-			if c.forgotten(q.on, q.lastSent, now, first, &next) {
+			if c.resendDue(q.on, q.lastSent, now, first, &next) {
 				c.sendQuery(q, now)
 			}
 			first = false
 		}
 	}
 	if len(lost.blocks) > 0 {
-		c.signalRoom()
+		c.signalSpace()
 	}
 	return next
 }
 
 // expireWindow is the part of expire that handles in-flight blocks. mu must be held.
-func (c *Client) expireFlight(now int64, lost *lostBlocks, next *int64, refused, sent error) {
+func (c *Client) expireWindow(now int64, lost *failures, next *int64, refused, sent error) {
 	first := true
-	for i := range c.flight.count {
-		b := c.flight.at(i)
+	for i := range c.window.count {
+		b := c.window.at(i)
 		if b == nil {
 			continue
 		}
@@ -206,7 +206,7 @@ func (c *Client) expireFlight(now int64, lost *lostBlocks, next *int64, refused,
 		}
 		*next = min(*next, b.deadline)
 		if b.awaited {
-			if c.forgotten(b.on, b.lastSent, now, first, next) {
+			if c.resendDue(b.on, b.lastSent, now, first, next) {
 				b.maybe = true
 				c.send(b, now)
 			}
@@ -214,7 +214,7 @@ func (c *Client) expireFlight(now int64, lost *lostBlocks, next *int64, refused,
 		}
 	}
 	for _, b := range lost.blocks {
-		c.landed(b)
+		c.removeFromWindow(b)
 	}
 }
 
@@ -224,7 +224,7 @@ func (c *Client) expireFlight(now int64, lost *lostBlocks, next *int64, refused,
 // A request becomes eligible once a later request has been answered. Until then it may simply be queued at the node, so
 // only the first pending request is resent, and only if the node has sent nothing for a while. Resending the entire
 // window would double the work of a node that is already slow.
-func (c *Client) forgotten(l *link, sent, now int64, first bool, next *int64) bool {
+func (c *Client) resendDue(l *link, sent, now int64, first bool, next *int64) bool {
 	if l == nil || l != c.link || c.paused {
 		return false
 	}
@@ -232,25 +232,25 @@ func (c *Client) forgotten(l *link, sent, now int64, first bool, next *int64) bo
 		if !first {
 			return false
 		}
-		sent = max(sent, l.heardAt, l.probedAt)
+		sent = max(sent, l.heardAt, l.resentAt)
 	}
 	if due := sent + max(c.c.resendAfter(), c.admission.expected()); due > now {
 		*next = min(*next, due)
 		return false
 	}
-	l.probedAt = now
+	l.resentAt = now
 	return true
 }
 
 // attemptTimedOut reports whether the current node has sent nothing for the attempt timeout while requests were in
 // flight. If not, it lowers *next to the time when that timeout would expire. mu must be held.
-func (c *Client) silence(now int64, next *int64) bool {
+func (c *Client) attemptTimedOut(now int64, next *int64) bool {
 	if c.link == nil {
 		return false
 	}
 	oldest := int64(never)
-	for i := range c.flight.count {
-		if b := c.flight.at(i); b != nil && b.awaited && b.on == c.link {
+	for i := range c.window.count {
+		if b := c.window.at(i); b != nil && b.awaited && b.on == c.link {
 			oldest = min(oldest, b.lastSent)
 		}
 	}
@@ -265,7 +265,7 @@ func (c *Client) silence(now int64, next *int64) bool {
 	if oldest == never {
 		return false
 	}
-	due := max(oldest, c.link.heardAt) + c.link.patience
+	due := max(oldest, c.link.heardAt) + c.link.attemptTimeout
 	if due <= now {
 		return true
 	}
@@ -274,37 +274,37 @@ func (c *Client) silence(now int64, next *int64) bool {
 }
 
 // setActive records whether a search is running, and updates the count of searches in the shared Connections.
-func (s *seeker) setActive(on bool) {
+func (s *manager) setActive(on bool) {
 	switch shared := s.c.c.Connections; {
 	case shared == nil || on == s.active:
 	case on:
-		shared.seeking.Add(1)
+		shared.searching.Add(1)
 	default:
-		shared.seeking.Add(-1)
+		shared.searching.Add(-1)
 	}
 	s.active = on
 }
 
 // begin starts a search.
-func (s *seeker) begin(now int64, hint wire.NodeID) {
+func (s *manager) begin(now int64, hint wire.NodeID) {
 	c, before := s.c, s.since
 	s.setActive(true)
-	s.since, s.round, s.pause, s.present = now, 0, c.c.RetryMin, false
+	s.since, s.round, s.pause, s.confirmed = now, 0, c.c.RetryMin, false
 	c.mu.Lock()
-	present := c.link
-	if present == nil || present.answered > before {
+	current := c.link
+	if current == nil || current.answered > before {
 		// without progress since the last search, the known shortages still apply
 		c.short = shortages{}
 	}
 	for l := range c.links {
-		if s.probes[l.addr] == nil || l == present {
-			s.probes[l.addr] = &probe{link: l}
+		if s.contacts[l.addr] == nil || l == current {
+			s.contacts[l.addr] = &contact{link: l}
 		}
 	}
 	likely := c.byNode[hint]
 	c.stats.Searches++
 	c.mu.Unlock()
-	if present != nil { // the current node is unresponsive, so ask all nodes
+	if current != nil { // the current node is unresponsive, so ask all nodes
 		s.ask(now)
 		return
 	}
@@ -317,22 +317,22 @@ func (s *seeker) begin(now int64, hint wire.NodeID) {
 }
 
 // schedule starts a round and sets the time of the next one.
-func (s *seeker) schedule(now int64) {
+func (s *manager) schedule(now int64) {
 	s.round++
-	shared := min(s.c.c.Connections.seekPause(), s.c.c.Timeout/4) // a command must not time out between two rounds
-	s.roundAt = now + int64(jitter(max(s.pause, seekPauseMin, shared)))
-	s.pause = min(2*s.pause, s.c.c.RetryMax, seekPauseMax)
+	shared := min(s.c.c.Connections.searchPause(), s.c.c.Timeout/4) // a command must not time out between two rounds
+	s.roundAt = now + int64(jitter(max(s.pause, roundPauseMin, shared)))
+	s.pause = min(2*s.pause, s.c.c.RetryMax, roundPauseMax)
 }
 
 // These constants bound the pause between two rounds. The minimum gives a nearby node time to answer. The maximum is
 // roughly the delay that the client adds to a failover.
 const (
-	seekPauseMin = 5 * time.Millisecond
-	seekPauseMax = 25 * time.Millisecond
+	roundPauseMin = 5 * time.Millisecond
+	roundPauseMax = 25 * time.Millisecond
 )
 
 // ask starts a round that asks all nodes.
-func (s *seeker) ask(now int64) {
+func (s *manager) ask(now int64) {
 	s.schedule(now)
 	for _, a := range s.addresses() {
 		s.askOne(a)
@@ -340,7 +340,7 @@ func (s *seeker) ask(now int64) {
 }
 
 // addresses returns all known node addresses, both configured and discovered.
-func (s *seeker) addresses() []string {
+func (s *manager) addresses() []string {
 	c := s.c
 	all := slices.Clone(c.c.Addrs)
 	c.mu.Lock()
@@ -354,14 +354,14 @@ func (s *seeker) addresses() []string {
 }
 
 // askOne asks the node at addr who the leader is, unless it has already been asked in this round.
-func (s *seeker) askOne(addr string) {
-	p := s.probes[addr]
+func (s *manager) askOne(addr string) {
+	p := s.contacts[addr]
 	if p == nil {
-		if Now() < s.crowded[addr].until {
+		if Now() < s.backoffs[addr].until {
 			return
 		}
-		p = &probe{}
-		s.probes[addr] = p
+		p = &contact{}
+		s.contacts[addr] = p
 		s.c.running.Add(1)
 		go s.dial(addr)
 	}
@@ -375,10 +375,10 @@ func (s *seeker) askOne(addr string) {
 }
 
 // dial connects to addr and posts the result to the manager.
-func (s *seeker) dial(addr string) {
+func (s *manager) dial(addr string) {
 	c := s.c
 	defer c.running.Done()
-	l := &link{c: c, seeker: s, addr: addr}
+	l := &link{c: c, manager: s, addr: addr}
 	conn, err := c.c.dial(c.ctx, addr, func(conn connection) transport.ClientHandler {
 		l.conn = conn
 		c.mu.Lock()
@@ -391,30 +391,30 @@ func (s *seeker) dial(addr string) {
 		<-conn.Done()
 		return
 	}
-	s.tell(event{kind: eventDialed, addr: addr, link: l, err: err})
+	s.post(event{kind: eventDialed, addr: addr, link: l, err: err})
 }
 
 // handle processes one event.
-func (s *seeker) handle(e event) {
+func (s *manager) handle(e event) {
 	switch e.kind {
 	case eventDialed:
 		s.dialed(e)
 	case eventWelcome:
 		s.welcome(e.link, &e.welcome)
 	case eventClosed:
-		if p := s.probes[e.addr]; p != nil && p.link == e.link {
-			delete(s.probes, e.addr)
+		if p := s.contacts[e.addr]; p != nil && p.link == e.link {
+			delete(s.contacts, e.addr)
 		}
 		s.noteDenied(e.addr, e.err)
-		s.noteCrowded(e.addr, e.err)
+		s.noteAtCapacity(e.addr, e.err)
 	}
 }
 
-func (s *seeker) dialed(e event) {
-	p := s.probes[e.addr]
+func (s *manager) dialed(e event) {
+	p := s.contacts[e.addr]
 	if e.err != nil {
 		if p != nil && p.link == nil {
-			delete(s.probes, e.addr)
+			delete(s.contacts, e.addr)
 		}
 		s.c.mu.Lock()
 		s.c.noteErr(e.err)
@@ -435,7 +435,7 @@ func (s *seeker) dialed(e event) {
 	if !alive {
 		// The connection was reset right after the dial, and its close event arrived first. Drop it so that the address
 		// is redialed. Otherwise, if this is the leader's address, the search would never end.
-		delete(s.probes, e.addr)
+		delete(s.contacts, e.addr)
 		return
 	}
 	p.link = e.link
@@ -444,16 +444,16 @@ func (s *seeker) dialed(e event) {
 }
 
 // welcome handles a node's report of who the leader is.
-func (s *seeker) welcome(l *link, w *Welcome) {
+func (s *manager) welcome(l *link, w *Welcome) {
 	c := s.c
 	c.mu.Lock()
-	if w.Founding != "" && c.founding != "" && w.Founding != c.founding {
+	if w.Founding != "" && c.clusterUUID != "" && w.Founding != c.clusterUUID {
 		c.mu.Unlock()
-		c.endAnew()
+		c.failClusterChanged()
 		return
 	}
 	if w.Founding != "" {
-		c.founding = w.Founding
+		c.clusterUUID = w.Founding
 	}
 	for id, a := range w.Members {
 		if c.byNode[id] == "" && a != "" {
@@ -467,27 +467,27 @@ func (s *seeker) welcome(l *link, w *Welcome) {
 		c.short.note(w)
 	}
 	_, alive := c.links[l]
-	l.node, l.asksMany = w.Node, w.Queries
+	l.node, l.multiQuery = w.Node, w.Queries
 	leader := c.byNode[w.Leader]
 	if w.Groups > 0 && uint64(c.c.Group) > uint64(w.Groups) {
 		c.lastErr = fmt.Errorf("client: %s has groups 1 to %d, not %d", l.addr, w.Groups, c.c.Group)
 	}
 	now := Now()
-	present := c.link == l && w.Leader == w.Node
-	if present {
-		if s.active && !s.present { // leave time to dial the other nodes
-			s.roundAt = max(s.roundAt, now+l.patience/2)
+	current := c.link == l && w.Leader == w.Node
+	if current {
+		if s.active && !s.confirmed { // leave time to dial the other nodes
+			s.roundAt = max(s.roundAt, now+l.attemptTimeout/2)
 		}
-		s.present = true
+		s.confirmed = true
 		// The leader is slow but alive, so wait longer next time.
 		l.heardAt = now
-		l.patience = min(2*l.patience, int64(patienceMax))
+		l.attemptTimeout = min(2*l.attemptTimeout, int64(attemptTimeoutMax))
 	}
 	c.mu.Unlock()
 	delete(s.denied, l.addr)
-	delete(s.crowded, l.addr)
+	delete(s.backoffs, l.addr)
 	switch {
-	case !s.active || !alive || present:
+	case !s.active || !alive || current:
 	case w.Leader == w.Node:
 		s.end(l)
 	case w.Leader != 0 && leader != "":
@@ -496,15 +496,15 @@ func (s *seeker) welcome(l *link, w *Welcome) {
 }
 
 // end ends the search, makes l the current connection and closes all others.
-func (s *seeker) end(l *link) {
+func (s *manager) end(l *link) {
 	c := s.c
 	s.setActive(false)
 	now := Now()
 	c.mu.Lock()
-	if _, alive := c.links[l]; alive && c.link != l && c.over() == nil {
+	if _, alive := c.links[l]; alive && c.link != l && c.closedErr() == nil {
 		c.attach(l, now)
 	}
-	clear(s.probes)
+	clear(s.contacts)
 	for other := range c.links {
 		if other != l {
 			other.close() // safe under mu, because close does not wait for Closed
@@ -516,7 +516,7 @@ func (s *seeker) end(l *link) {
 // noteDenied records a permanent rejection by addr (wrong cluster, version or certificate). When all configured
 // addresses have rejected the client, it makes Dial fail, because retrying would not help. After Dial has returned, the
 // client keeps retrying.
-func (s *seeker) noteDenied(addr string, err error) {
+func (s *manager) noteDenied(addr string, err error) {
 	if denial(err) == nil {
 		return
 	}

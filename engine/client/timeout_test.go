@@ -7,12 +7,12 @@ import (
 
 // TestAttemptTimeoutFollowsReplies checks that the default attempt timeout adapts to the reply latency within its
 // bounds, and that an explicit AttemptTimeout is used unchanged.
-func TestPatienceFollowsReplies(t *testing.T) {
+func TestAttemptTimeoutFollowsReplies(t *testing.T) {
 	for _, x := range []struct {
 		set, reply, want time.Duration
 	}{
 		{0, 0, 250 * time.Millisecond}, // no reply yet
-		{0, time.Millisecond, patienceMin},
+		{0, time.Millisecond, attemptTimeoutMin},
 		{0, 20 * time.Millisecond, 160 * time.Millisecond},
 		{0, time.Second, 250 * time.Millisecond},
 		{2 * time.Second, time.Millisecond, 2 * time.Second},
@@ -20,7 +20,7 @@ func TestPatienceFollowsReplies(t *testing.T) {
 	} {
 		c := &Client{c: Config{AttemptTimeout: x.set}.withDefaults()}
 		c.admission.reply = int64(x.reply)
-		if got := time.Duration(c.patience()); got != x.want {
+		if got := time.Duration(c.attemptTimeout()); got != x.want {
 			t.Errorf("attempts of %v, replies after %v: waits for %v, want %v", x.set, x.reply, got, x.want)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 // Prefetching has no effect on the state. If an earlier command creates or moves the record in the meantime, the
 // prefetch is merely wasted.
 const (
-	aheadStep = 12 // number of commands between two stages
-	aheadMax  = 32 // capacity for the commands in all stages
+	prefetchDistance = 12 // number of commands between two stages
+	pipelineMax      = 32 // capacity for the commands in all stages
 )
 
 // prepared is a command in the prefetch pipeline.
@@ -31,26 +31,26 @@ type prepared struct {
 
 // applyBlock runs the commands of a block through the pipeline.
 func (m *KV) applyBlock(s wire.Slot, blk wire.Block, out *engine.Replies) {
-	var ring [aheadMax]prepared
+	var ring [pipelineMax]prepared
 	cmds, n, viewed := blk.Commands(), uint(blk.Count()), m.records.viewed()
-	for i := range n + 2*aheadStep { // i is unsigned, so a stage that has not started gets an index above n
+	for i := range n + 2*prefetchDistance { // i is unsigned, so a stage that has not started gets an index above n
 		if i < n {
-			c := &ring[i%aheadMax]
+			c := &ring[i%pipelineMax]
 			c.cmd, _ = cmds.Next()
 			c.key = keyOf(c.cmd)
 			c.hash = m.index.hash(c.key)
 			prefetch(m.index.home(c.hash))
 		}
-		if at := i - aheadStep; at < n {
-			c := &ring[at%aheadMax]
+		if at := i - prefetchDistance; at < n {
+			c := &ring[at%pipelineMax]
 			c.guess, c.grown = m.index.first(c.hash), m.index.grown
 			m.fetchRecord(c.guess, viewed)
 			if c.guess.at == 0 { // inserting a new key will update the part
-				prefetch(m.index.door(c.hash).part)
+				prefetch(m.index.partOf(c.hash).part)
 			}
 		}
-		if at := i - 2*aheadStep; at < n {
-			out.Append(m.execute(s, &ring[at%aheadMax]))
+		if at := i - 2*prefetchDistance; at < n {
+			out.Append(m.execute(s, &ring[at%pipelineMax]))
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (m *KV) execute(s wire.Slot, c *prepared) []byte {
 		m.result = m.apply(m.result[:0], s, c.cmd, c.hash, e)
 	}
 	if plant.Enabled {
-		m.result = varies(m.result)
+		m.result = plantNondeterminism(m.result)
 	}
 	return m.result
 }
@@ -87,9 +87,9 @@ func (m *KV) execute(s wire.Slot, c *prepared) []byte {
 // Foresee implements engine.Foreseer.
 func (m *KV) Foresee(reqs [][]byte) {
 	for len(reqs) > 0 {
-		var hashes [aheadMax]uint32
+		var hashes [pipelineMax]uint32
 		n := 0
-		for _, req := range reqs[:min(len(reqs), aheadMax)] {
+		for _, req := range reqs[:min(len(reqs), pipelineMax)] {
 			if len(req) > 0 && req[0] == queryGet {
 				hashes[n] = m.index.hash(req[1:])
 				prefetch(m.index.home(hashes[n]))
@@ -99,7 +99,7 @@ func (m *KV) Foresee(reqs [][]byte) {
 		for _, hash := range hashes[:n] {
 			m.fetchRecord(m.index.first(hash), false)
 		}
-		reqs = reqs[min(len(reqs), aheadMax):]
+		reqs = reqs[min(len(reqs), pipelineMax):]
 	}
 }
 

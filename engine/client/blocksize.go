@@ -20,7 +20,7 @@ const blockResultBytes = wire.SessionReplyBytesMax / 4
 const loneResultBytes = 256 << 10
 
 // commandsPerBlock returns how many commands from Go and Do should share a block. mu must be held.
-func (c *Client) together() int {
+func (c *Client) commandsPerBlock() int {
 	if c.portion.Expect(1) >= loneResultBytes {
 		return 1
 	}
@@ -29,16 +29,16 @@ func (c *Client) together() int {
 
 // resultsFit reports whether the expected results of b, or of the part of b that would be sent, fit in the session's
 // reply cache together with the results of the in-flight blocks. mu must be held.
-func (c *Client) digestible(b *block) bool {
+func (c *Client) resultsFit(b *block) bool {
 	count := b.count
-	if b.whole == nil {
-		count = min(count, c.together())
+	if b.doneAll == nil {
+		count = min(count, c.commandsPerBlock())
 	}
 	return c.inFlight == 0 || c.portion.Expect(c.commands+count) <= wire.SessionReplyBytesMax
 }
 
 // observeResults updates the estimate of the result size from a reply. mu must be held.
-func (c *Client) learn(b *block, r *wire.Reply) {
+func (c *Client) observeResults(b *block, r *wire.Reply) {
 	size := len(r.Results)
 	if r.Status != wire.StatusOK { // the results were too large to keep
 		size = 2 * wire.SessionReplyBytesMax
@@ -48,9 +48,9 @@ func (c *Client) learn(b *block, r *wire.Reply) {
 
 // splitOff removes the commands that should be sent now from the unsent block b, and returns them as a new block. It
 // returns b itself if all of b should be sent. mu must be held.
-func (c *Client) part(b *block) *block {
-	n := c.together()
-	if b.whole != nil || b.count <= n {
+func (c *Client) splitOff(b *block) *block {
+	n := c.commandsPerBlock()
+	if b.doneAll != nil || b.count <= n {
 		return b
 	}
 	all, end := b.frame.Bytes(), headBytes
@@ -73,8 +73,8 @@ func (c *Client) part(b *block) *block {
 }
 
 // removeFromWindow removes a block that is no longer in flight. mu must be held.
-func (c *Client) landed(b *block) {
-	c.flight.remove(b.id)
+func (c *Client) removeFromWindow(b *block) {
+	c.window.remove(b.id)
 	c.inFlight--
 	c.commands -= b.count
 	b.awaited = false

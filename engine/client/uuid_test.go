@@ -10,16 +10,16 @@ import (
 
 // TestClusterUUIDChanges checks that a client fails with ErrFoundedAnew when the cluster UUID changes. Its session ID
 // may belong to another client in the new cluster, so it could otherwise receive that client's results or wait forever.
-func TestClusterFoundedAnew(t *testing.T) {
+func TestClusterUUIDChanges(t *testing.T) {
 	c := newFakeCluster(t, 1)
-	c.founding = "a"
+	c.clusterUUID = "a"
 	cl := dial(t, testConfig(c))
 	ctx := context.Background()
 	if _, err := cl.Do(ctx, []byte("one")); err != nil {
 		t.Fatal(err)
 	}
 	c.mu.Lock()
-	c.founding = "b"
+	c.clusterUUID = "b"
 	c.script = func(n *fakeNode, kind wire.Kind, blk wire.Block) action { return cutBefore }
 	c.mu.Unlock()
 	if _, err := cl.Do(ctx, []byte("two")); !errors.Is(err, ErrFoundedAnew) || !errors.Is(err, ErrUnknown) {

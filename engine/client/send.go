@@ -12,36 +12,36 @@ import (
 // open block if the pipeline has space and no running callback could still add to it. mu must be held.
 func (c *Client) flush() {
 	c.ask()
-	if c.link == nil || c.session == 0 || c.paused || c.over() != nil {
+	if c.link == nil || c.session == 0 || c.paused || c.closedErr() != nil {
 		return
 	}
-	if c.crowded {
+	if c.resendBlocked {
 		c.sendAgain(Now())
 	}
 	had := c.queue.count
-	for c.queue.count > 0 && c.flight.count < c.c.Window && c.admission.open(c.underWay()) && !c.paused && c.digestible(c.queue.at(0)) {
-		b := c.part(c.queue.at(0))
+	for c.queue.count > 0 && c.window.count < c.c.Window && c.admission.open(c.outstanding()) && !c.paused && c.resultsFit(c.queue.at(0)) {
+		b := c.splitOff(c.queue.at(0))
 		if b == c.queue.at(0) {
 			c.queue.pop()
 		}
-		if now := Now(); c.admission.hopeless(b.deadline-now, c.underWay(), c.queue.count) {
+		if now := Now(); c.admission.tooLate(b.deadline-now, c.outstanding(), c.queue.count) {
 			c.late = append(c.late, b)
 			c.stats.Expired++
 			c.arm(now)
 			continue
 		}
-		c.launch(b)
+		c.sendNew(b)
 	}
 	if c.queue.count < had {
-		c.signalRoom()
+		c.signalSpace()
 	}
-	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.inFlight < c.c.Pipeline && c.flight.count < c.c.Window &&
-		c.admission.open(c.underWay()) && c.digestible(c.open) {
-		b := c.part(c.open)
+	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.inFlight < c.c.Pipeline && c.window.count < c.c.Window &&
+		c.admission.open(c.outstanding()) && c.resultsFit(c.open) {
+		b := c.splitOff(c.open)
 		if b == c.open {
 			c.open = nil
 		}
-		c.launch(b)
+		c.sendNew(b)
 	}
 }
 
@@ -49,10 +49,10 @@ func (c *Client) flush() {
 //
 // The window starts at the oldest unanswered block and includes the answered blocks after it, because the replicas must
 // keep the replies to all blocks from acked onward.
-func (c *Client) launch(b *block) {
+func (c *Client) sendNew(b *block) {
 	acked := c.nextSeq
-	for i := range c.flight.count {
-		if x := c.flight.at(i); x != nil && x.session == c.session {
+	for i := range c.window.count {
+		if x := c.window.at(i); x != nil && x.session == c.session {
 			acked = x.first
 			break
 		}
@@ -60,7 +60,7 @@ func (c *Client) launch(b *block) {
 	b.place(c.nextID, c.session, c.nextSeq, acked)
 	c.nextID++
 	c.nextSeq += wire.Seq(b.count)
-	c.flight.push(b)
+	c.window.push(b)
 	c.inFlight++
 	c.commands += b.count
 	now := Now()
@@ -78,14 +78,14 @@ func (c *Client) send(b *block, now int64) {
 	}
 	b.on, b.lastSent, b.again = c.link, now, false
 	c.stats.Resends++
-	b.seal(&c.c, patience(b.deadline-now))
+	b.seal(&c.c, maxWait(b.deadline-now))
 	if !c.link.conn.Send(b.frame.Retain()) {
 		b.again = true // the connection's queue is full, or the connection is closing
 		c.pause(now)
 		return
 	}
 	b.awaited = true
-	c.arm(now + c.link.patience)
+	c.arm(now + c.link.attemptTimeout)
 }
 
 // pause suspends all sending for a backoff period, which doubles with each consecutive pause. mu must be held.
@@ -117,22 +117,22 @@ func (c *Client) resume(now int64) {
 
 // sendAgain resends the blocks that are marked for it, oldest first, up to the admission limit. mu must be held.
 func (c *Client) sendAgain(now int64) {
-	underWay := len(c.orphans)
-	for i := range c.flight.count {
-		if b := c.flight.at(i); b != nil && b.awaited {
-			underWay++
+	outstanding := len(c.orphans)
+	for i := range c.window.count {
+		if b := c.window.at(i); b != nil && b.awaited {
+			outstanding++
 		}
 	}
-	c.crowded = false
-	for i := 0; i < c.flight.count && !c.paused && !c.crowded; i++ {
-		b := c.flight.at(i)
+	c.resendBlocked = false
+	for i := 0; i < c.window.count && !c.paused && !c.resendBlocked; i++ {
+		b := c.window.at(i)
 		switch {
 		case b == nil || !b.again:
-		case c.admission.open(underWay):
+		case c.admission.open(outstanding):
 			c.send(b, now)
-			underWay++
+			outstanding++
 		default:
-			c.crowded = true
+			c.resendBlocked = true
 		}
 	}
 }
@@ -152,7 +152,7 @@ func (c *Client) reply(l *link, f *wire.Buffer) {
 	case r.Request&openBit != 0:
 		c.openReply(l, &r, now)
 	default:
-		if b := c.flight.find(r.Request); b != nil {
+		if b := c.window.find(r.Request); b != nil {
 			c.blockReply(l, b, &r, now) // releases mu temporarily
 		} else {
 			c.orphanReply(l, &r, now)
@@ -174,15 +174,15 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 		c.pauseStep = c.c.RetryMin
 		if last {
 			l.answered = max(l.answered, b.heldSince)
-			c.admission.replied(b.heldSince, now, c.underWay())
+			c.admission.replied(b.heldSince, now, c.outstanding())
 		}
-		c.learn(b, r)
-		c.conclude(l, b, r, nil, now)
+		c.observeResults(b, r)
+		c.complete(l, b, r, nil, now)
 		return
 	case wire.StatusUnknown:
 		if r.Slot != 0 { // executed, but the results were too large to keep
-			c.learn(b, r)
-			c.conclude(l, b, r, ErrResultLost, now)
+			c.observeResults(b, r)
+			c.complete(l, b, r, ErrResultLost, now)
 			return
 		}
 	}
@@ -214,15 +214,15 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 	case wire.StatusExpired:
 		c.stats.Expired++
 		c.admission.refused(b.heldSince, now)
-		c.conclude(l, b, r, b.outcome(errLateQueued, errLateQueued, errLateSent), now)
+		c.complete(l, b, r, b.outcome(errLateQueued, errLateQueued, errLateSent), now)
 	case wire.StatusSessionGone:
 		c.sessionGone(l, b, r, now)
 	case wire.StatusForbidden:
-		c.conclude(l, b, r, b.outcome(ErrForbidden, ErrForbidden, errLateSent), now)
+		c.complete(l, b, r, b.outcome(ErrForbidden, ErrForbidden, errLateSent), now)
 	case wire.StatusTooLarge:
-		c.conclude(l, b, r, b.outcome(ErrTooLarge, ErrTooLarge, errTooLargeSent), now)
+		c.complete(l, b, r, b.outcome(ErrTooLarge, ErrTooLarge, errTooLargeSent), now)
 	default:
-		c.conclude(l, b, r, b.outcome(ErrInvalid, ErrInvalid, errInvalidSent), now)
+		c.complete(l, b, r, b.outcome(ErrInvalid, ErrInvalid, errInvalidSent), now)
 	}
 }
 
@@ -242,15 +242,15 @@ func (b *block) outcome(unsent, refused, sent error) error {
 
 // complete finishes a block and runs its callbacks. It first sends the blocks that were waiting for this reply, and
 // afterwards the commands that the callbacks added. mu must be held; it is released while callbacks run.
-func (c *Client) conclude(l *link, b *block, r *wire.Reply, err error, now int64) {
-	c.landed(b)
+func (c *Client) complete(l *link, b *block, r *wire.Reply, err error, now int64) {
+	c.removeFromWindow(b)
 	c.flush()
 	c.dispatching++
 	c.mu.Unlock()
 	l.results.block(b, r, err, now)
 	c.mu.Lock()
 	c.dispatching--
-	c.giveBlock(b)
+	c.putBlock(b)
 	c.flush()
 }
 
@@ -267,7 +267,7 @@ func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 	if r == nil {
 		r = &none
 	}
-	if b.whole != nil {
+	if b.doneAll != nil {
 		s.all = BlockResult{
 			Err: err, Slot: r.Slot, Index: r.Index, Epoch: r.Epoch, Session: b.session, First: b.first, Count: b.count,
 			SentNanos: b.sent, DoneNanos: now,
@@ -275,7 +275,7 @@ func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 		if err == nil {
 			s.all.Results = r.Iter()
 		}
-		b.whole.BlockDone(&s.all)
+		b.doneAll.BlockDone(&s.all)
 		return
 	}
 	s.one = Result{Err: err, Slot: r.Slot, Index: r.Index, Epoch: r.Epoch, Session: b.session}
@@ -294,23 +294,23 @@ func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 
 // failures collects, under mu, the requests that failed without a reply, so that their callbacks can run after mu is
 // released.
-type lostBlocks struct {
+type failures struct {
 	blocks  []*block
 	errs    []error
 	queries []*query
 	qerrs   []error
 }
 
-func (x *lostBlocks) add(b *block, err error) {
+func (x *failures) add(b *block, err error) {
 	x.blocks, x.errs = append(x.blocks, b), append(x.errs, err)
 }
 
-func (x *lostBlocks) addQuery(q *query, err error) {
+func (x *failures) addQuery(q *query, err error) {
 	x.queries, x.qerrs = append(x.queries, q), append(x.qerrs, err)
 }
 
 // finish calls the callbacks and recycles the requests. mu must not be held.
-func (x *lostBlocks) finish(c *Client) {
+func (x *failures) finish(c *Client) {
 	if len(x.blocks) == 0 && len(x.queries) == 0 {
 		return
 	}
@@ -324,10 +324,10 @@ func (x *lostBlocks) finish(c *Client) {
 	}
 	c.mu.Lock()
 	for _, b := range x.blocks {
-		c.giveBlock(b)
+		c.putBlock(b)
 	}
 	for _, q := range x.queries {
-		c.giveQuery(q)
+		c.putQuery(q)
 	}
 	c.flush()
 	c.mu.Unlock()

@@ -34,7 +34,7 @@ func TestSharedSearchesArePaced(t *testing.T) {
 		if want := int(length / time.Millisecond); f.hellos < want/2 || f.hellos > 2*want {
 			t.Errorf("%d clients asked %d times in %v, want about %d", clients, f.hellos, length, want)
 		}
-		if pause := cfg.Connections.seekPause(); pause != 0 {
+		if pause := cfg.Connections.searchPause(); pause != 0 {
 			t.Errorf("pause of %v after all searches have ended", pause)
 		}
 	})
