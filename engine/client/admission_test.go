@@ -47,7 +47,8 @@ func TestAdmission(t *testing.T) {
 		t.Errorf("limit %v, want one block", a.limit)
 	}
 	if !a.tooLate(ms(1000), 1, 0) || !a.tooLate(ms(1000), 0, 1) || a.tooLate(ms(1000), 0, 0) || a.tooLate(ms(3000), 1, 1) {
-		t.Errorf("replies take %v: who has 1 s left is late, and is sent only if nothing is under way and nobody has more; who has 3 s is not", time.Duration(a.reply))
+		t.Errorf("replies take %v: want a block with 1 s left to be too late unless it is the only one, "+
+			"and a block with 3 s left to be sent", time.Duration(a.reply))
 	}
 	a.replied(ms(300000), ms(300010), 0)
 	if a.limit != 2 {
@@ -61,13 +62,13 @@ func TestAdmission(t *testing.T) {
 		a.replied(ms(300000), ms(300010), int(a.limit)-1)
 	}
 	if a.limited() {
-		t.Errorf("it does not come back: limit %v", a.limit)
+		t.Errorf("the limit did not recover: %v", a.limit)
 	}
 	a.refused(ms(400000), ms(400000))
 	limit = a.limit
 	a.replied(ms(400000), ms(400010), 3)
 	if a.limit != limit {
-		t.Errorf("the limit rises to %v though nothing is held back by it", a.limit)
+		t.Errorf("an unused limit rose to %v", a.limit)
 	}
 }
 
@@ -89,7 +90,7 @@ func TestMaxWaitIsSent(t *testing.T) {
 	defer f.mu.Unlock()
 	sent := f.maxWait[len(f.maxWait)-2:]
 	if most := uint64(7500 * time.Millisecond); sent[0] > most || sent[0] < most/2 || sent[1] >= sent[0] || sent[1] == 0 {
-		t.Errorf("patience %v of a timeout of 10 s; three quarters of what is left are due", sent)
+		t.Errorf("allowed queueing times are %v with a 10 s timeout, want 3/4 of the remaining time", sent)
 	}
 	if f.executed["a"] != 1 {
 		t.Errorf("executed %d times", f.executed["a"])
@@ -259,7 +260,7 @@ func TestTimedOutBlockStaysInFlight(t *testing.T) {
 		sent := c.Stats().Blocks
 		next := submit()
 		if n := c.Stats().Blocks; n != sent {
-			t.Errorf("round %d: a block is sent beside one that the leader still has", round)
+			t.Errorf("round %d: a block was sent while the leader still had a timed-out one", round)
 		}
 		if round == 0 {
 			for answered := false; !answered; {
@@ -275,7 +276,7 @@ func TestTimedOutBlockStaysInFlight(t *testing.T) {
 			continue
 		}
 		<-next
-		eventually(t, "an answer that never comes is waited for no longer", func() bool { <-submit(); return c.Stats().Blocks > sent })
+		eventually(t, "the client stops waiting for the lost reply", func() bool { <-submit(); return c.Stats().Blocks > sent })
 	}
 }
 

@@ -22,12 +22,12 @@ func TestNodeAtCapacity(t *testing.T) {
 	_, err := Dial(context.Background(), cfg)
 	var denied *transport.DeniedError
 	if !errors.Is(err, ErrTimeout) || !errors.As(err, &denied) || denied.Reason != transport.RejectTotal {
-		t.Errorf("without a place: %v", err)
+		t.Errorf("Dial to a node at capacity: %v", err)
 	}
 	calls := func() uint64 { s := f.nodes[0].tcp.Stats(); return s.Rejected[transport.RejectTotal] }
 	before := calls()
 	if before > 12 {
-		t.Errorf("called %d times in a second", before)
+		t.Errorf("dialed %d times in a second", before)
 	}
 	cfg.Timeout = 20 * time.Second
 	second := make(chan error)
@@ -43,6 +43,6 @@ func TestNodeAtCapacity(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-second; err != nil {
-		t.Errorf("with a place: %v", err)
+		t.Errorf("Dial after the first client left: %v", err)
 	}
 }

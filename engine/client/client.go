@@ -135,9 +135,9 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 	}
 	if leader != nil {
 		if last == nil {
-			return nil, fmt.Errorf("%w: the leader at %s opens no session", err, leader.addr)
+			return nil, fmt.Errorf("%w: the leader at %s did not open a session", err, leader.addr)
 		}
-		return nil, fmt.Errorf("%w: the leader at %s opens no session: %w", err, leader.addr, last)
+		return nil, fmt.Errorf("%w: the leader at %s did not open a session: %w", err, leader.addr, last)
 	}
 	if last == nil {
 		return nil, fmt.Errorf("%w: %w", err, ErrNoLeader)

@@ -237,11 +237,11 @@ func TestDialSaysWhy(t *testing.T) {
 	}
 	cfg.Cluster, cfg.Timeout = testCluster, 100*time.Millisecond
 	if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrTimeout) || !strings.Contains(err.Error(), "refused") {
-		t.Fatalf("nobody: %v", err)
+		t.Fatalf("no node running: %v", err)
 	}
 	bad := Config{Addrs: []string{"nonsense"}, Pipeline: -1, Timeout: -1}
 	if _, err := Dial(context.Background(), bad); err == nil || strings.Count(err.Error(), "\n") != 3 {
-		t.Fatalf("four faults: %v", err)
+		t.Fatalf("want four Config errors, got: %v", err)
 	}
 }
 

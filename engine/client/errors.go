@@ -30,7 +30,8 @@ var (
 	// ErrFoundedAnew means that the cluster UUID has changed since Dial: the cluster was recovered as a new cluster, or
 	// a different cluster now uses its addresses. The new cluster may lack commands that were acknowledged earlier.
 	// Call Dial again to connect to it.
-	ErrFoundedAnew = errors.New("client: the cluster is not the one that was dialled: it was founded anew, or another one has its addresses")
+	ErrFoundedAnew = errors.New("client: the cluster UUID has changed since Dial: " +
+		"the cluster was recovered as a new cluster, or a different cluster uses its addresses; dial again")
 
 	// ErrTimeout means that, within the timeout, the client found no leader or every leader refused the request.
 	ErrTimeout = errors.New("client: timeout")
@@ -43,7 +44,7 @@ var (
 	ErrWrongCluster = errors.New("client: another cluster is at this address")
 
 	// ErrVersion means that the nodes use a different protocol version.
-	ErrVersion = errors.New("client: the cluster runs builds of another version")
+	ErrVersion = errors.New("client: the cluster uses a different protocol version")
 
 	// ErrCertificate means that the nodes require a certificate, and the client's is missing or was rejected. The error
 	// text gives the reason.
@@ -84,7 +85,7 @@ var (
 type resultLost struct{}
 
 func (resultLost) Error() string {
-	return "client: executed, but the result is lost: there was no room for it"
+	return "client: the command was executed, but its result did not fit in the session's reply cache and is lost"
 }
 
 // Is makes the error match ErrUnknown, so that callers that check for ErrUnknown do not repeat the command.
@@ -146,15 +147,15 @@ func statusError(s wire.Status) error {
 var (
 	errLateUnsent         = fmt.Errorf("%w: not sent in time", ErrTimeout)
 	errLateNoLeader       = fmt.Errorf("%w: not sent in time: %w", ErrTimeout, ErrNoLeader)
-	errLateQueued         = fmt.Errorf("%w: the leader did not come to it in time", ErrTimeout)
-	errLateRefused        = fmt.Errorf("%w: turned away until then", ErrTimeout)
-	errLateFull           = fmt.Errorf("%w: turned away until then: %w", ErrTimeout, ErrDiskFull)
-	errLateFiles          = fmt.Errorf("%w: turned away until then: %w", ErrTimeout, ErrTooManyFiles)
+	errLateQueued         = fmt.Errorf("%w: the request expired in the leader's queue", ErrTimeout)
+	errLateRefused        = fmt.Errorf("%w: refused on every attempt", ErrTimeout)
+	errLateFull           = fmt.Errorf("%w: not executed: %w", ErrTimeout, ErrDiskFull)
+	errLateFiles          = fmt.Errorf("%w: not executed: %w", ErrTimeout, ErrTooManyFiles)
 	errLateSent           = fmt.Errorf("%w: sent, no answer in time", ErrUnknown)
 	errLateSentFull       = fmt.Errorf("%w: sent, no answer in time: %v", ErrUnknown, ErrDiskFull)
 	errLateSentFiles      = fmt.Errorf("%w: sent, no answer in time: %v", ErrUnknown, ErrTooManyFiles)
-	errClosedSent         = fmt.Errorf("%w: client closed with it under way: %w", ErrUnknown, ErrClosed)
-	errClusterChangedSent = fmt.Errorf("%w: sent to the cluster of before: %w", ErrUnknown, ErrFoundedAnew)
+	errClosedSent         = fmt.Errorf("%w: the request was in flight: %w", ErrUnknown, ErrClosed)
+	errClusterChangedSent = fmt.Errorf("%w: sent to the previous cluster: %w", ErrUnknown, ErrFoundedAnew)
 	errGoneSent           = fmt.Errorf("%w: sent, and the session is gone: %w", ErrUnknown, ErrSessionGone)
 	errInvalidSent        = fmt.Errorf("%w: sent before, and refused as invalid: %w", ErrUnknown, ErrInvalid)
 	errTooLargeSent       = fmt.Errorf("%w: sent before, and refused as too large: %w", ErrUnknown, ErrTooLarge)

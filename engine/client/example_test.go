@@ -25,7 +25,7 @@ func Example() {
 		r, _ := kv.DecodeResult(result)
 		fmt.Println(r.Status, "version", r.Version)
 	case client.MayBeDone(err):
-		fmt.Println("nobody knows yet:", err)
+		fmt.Println("outcome unknown:", err)
 	default:
 		fmt.Println("certainly not done:", err)
 	}

@@ -51,7 +51,7 @@ func TestRepeatedAndReorderedReplies(t *testing.T) {
 		for i := range 20 {
 			x.propose(t, c, name(1000+round*100+i))
 		}
-		eventually(t, "six blocks under way", func() bool { return f.heldCount() >= 6 })
+		eventually(t, "six blocks in flight", func() bool { return f.heldCount() >= 6 })
 		f.release(true)
 	}
 	f.setScript(nil)
@@ -425,7 +425,7 @@ func TestWindowAndQueueAreBounded(t *testing.T) {
 	if ok, _, _ := x.check(t, f); ok != 24 {
 		t.Fatalf("%d of 24 done", ok)
 	}
-	mustDo(t, c, "room again")
+	mustDo(t, c, "queue has space again")
 }
 
 // TestChaos injects random faults and leader changes, and then checks that every reported outcome agrees with what was

@@ -42,13 +42,13 @@ func parseWelcome(frame []byte) (Welcome, error) {
 func parseWelcomeText(status wire.Status, text []byte) (Welcome, error) {
 	var w Welcome
 	if status != wire.StatusOK {
-		return w, fmt.Errorf("client: node answers Hello: %w", statusError(status))
+		return w, fmt.Errorf("client: the node refused Hello: %w", statusError(status))
 	}
 	if err := json.Unmarshal(text, &w); err != nil {
 		return w, fmt.Errorf("client: welcome: %w", err)
 	}
 	if w.Node == 0 || len(w.Members) > wire.NodesMax {
-		return w, errors.New("client: senseless welcome")
+		return w, errors.New("client: invalid welcome: no node ID, or too many members")
 	}
 	return w, nil
 }
@@ -126,7 +126,7 @@ func (l *link) Frame(f *wire.Buffer) {
 		}
 		l.manager.post(event{kind: eventWelcome, link: l, welcome: w})
 	default:
-		l.violation(fmt.Errorf("client: %v from a node", h.Kind))
+		l.violation(fmt.Errorf("client: unexpected %v frame from a node", h.Kind))
 	}
 }
 

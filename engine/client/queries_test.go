@@ -51,7 +51,7 @@ func TestManyQueries(t *testing.T) {
 			list := cl.NewQueries(mode)
 			for i := range n {
 				if !list.Add(kv.AppendQueryGet(nil, queryKey(i))) {
-					t.Fatal("no room")
+					t.Fatal("the list is full")
 				}
 			}
 			list.Add([]byte("nonsense"))

@@ -167,7 +167,7 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 	switch r.Status {
 	case wire.StatusOK:
 		if r.Session != b.session || r.First != b.first || int(r.Count) != b.count {
-			l.violation(fmt.Errorf("client: reply to %d commands from %d.%d on, block has %d from %d.%d on",
+			l.violation(fmt.Errorf("client: the reply covers %d commands starting at %d.%d, but the block has %d starting at %d.%d",
 				r.Count, r.Session, r.First, b.count, b.session, b.first))
 			return
 		}

@@ -26,7 +26,7 @@ func TestShortageExplainsMissingLeader(t *testing.T) {
 		{"one is full", map[wire.NodeID]string{2: "room"}, nil},
 		{"room and files", map[wire.NodeID]string{1: "files", 2: "room"}, ErrDiskFull},
 		{"files", map[wire.NodeID]string{1: "files", 2: "files"}, ErrTooManyFiles},
-		{"a word of a later build", map[wire.NodeID]string{1: "patience", 2: "patience"}, ErrDiskFull},
+		{"unknown shortage", map[wire.NodeID]string{1: "memory", 2: "memory"}, ErrDiskFull},
 		{"nothing", nil, nil},
 	} {
 		t.Run(x.name, func(t *testing.T) {

@@ -61,7 +61,9 @@ func (n *Node) Subscribe(ctx context.Context, from wire.Slot) iter.Seq2[*Deliver
 				return
 			}
 			if page.Next < asked || page.Next == asked && page.After <= after {
-				yield(nil, fmt.Errorf("client: %s: delivery from slot %d, message %d goes on at slot %d, message %d", n.addr, asked, after, page.Next, page.After))
+				yield(nil, fmt.Errorf("client: %s: subscription made no progress: "+
+					"asked for slot %d, message %d, and was told to continue at slot %d, message %d",
+					n.addr, asked, after, page.Next, page.After))
 				return
 			}
 			for _, d := range page.Slots {
@@ -85,7 +87,7 @@ func (n *Node) notHeld(err error, text []byte, asked wire.Slot) error {
 	case errors.Is(err, ErrInvalid) && refusal.Oldest > 0:
 		return &TrimmedError{asked, refusal.Oldest, refusal.Error}
 	case refusal.Removed:
-		return fmt.Errorf("%w: %s has slots up to %d: go on at another node from there", ErrRemoved, n.addr, asked-1)
+		return fmt.Errorf("%w: %s has slots up to %d: continue the subscription on another node", ErrRemoved, n.addr, asked-1)
 	}
 	return err
 }

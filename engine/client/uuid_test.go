@@ -23,7 +23,7 @@ func TestClusterUUIDChanges(t *testing.T) {
 	c.script = func(n *fakeNode, kind wire.Kind, blk wire.Block) action { return cutBefore }
 	c.mu.Unlock()
 	if _, err := cl.Do(ctx, []byte("two")); !errors.Is(err, ErrFoundedAnew) || !errors.Is(err, ErrUnknown) {
-		t.Errorf("a command that was under way: %v", err)
+		t.Errorf("a command that was in flight: %v", err)
 	}
 	if _, err := cl.Do(ctx, []byte("three")); !errors.Is(err, ErrFoundedAnew) || MayBeDone(err) {
 		t.Errorf("the next command: %v", err)

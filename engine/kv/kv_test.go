@@ -309,7 +309,7 @@ func TestViewIsWrittenWhileApplyGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(<-got, want) {
-			t.Fatalf("round %d: the view is not the state of its moment", round)
+			t.Fatalf("round %d: the snapshot changed after it was taken", round)
 		}
 	}
 }

@@ -133,10 +133,10 @@ func TestMultiWithoutSpaceIsNotExecuted(t *testing.T) {
 	cmds = append(cmds, multi, AppendIncr(nil, []byte("n"), 1))
 	results := apply(t, m, 3, batch(t, block(1, 1, cmds...)))
 	if s := Status(results[0][0]); s != StatusOK {
-		t.Errorf("with room: %v", s)
+		t.Errorf("with space in the reply: %v", s)
 	}
 	if s := Status(results[len(results)-2][0]); s != StatusTooLarge {
-		t.Errorf("without room: %v", s)
+		t.Errorf("without space in the reply: %v", s)
 	}
 	if v, _ := (Result{Value: lookup(t, m, []byte("n")).Value}).Int(); v != MultiMax+1 {
 		t.Errorf("the counter is at %d, want %d", v, MultiMax+1)

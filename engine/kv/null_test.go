@@ -124,7 +124,7 @@ func TestRestoreRefusesDamagedSnapshots(t *testing.T) {
 		t.Fatal("a snapshot of the other state machine is restored")
 	}
 	if m.Restore(bytes.NewReader(append(bytes.Clone(kvSnap), 0))) == nil || n.Restore(bytes.NewReader(append(bytes.Clone(nullSnap), 0))) == nil {
-		t.Fatal("a snapshot with something behind it is restored")
+		t.Fatal("a snapshot with trailing bytes was restored")
 	}
 	if !bytes.Equal(freeze(t, m), kvSnap) || !bytes.Equal(freeze(t, n), nullSnap) {
 		t.Fatal("a refused snapshot changed the state")

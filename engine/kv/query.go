@@ -276,7 +276,7 @@ type decoder struct {
 
 func (d *decoder) fail() {
 	if d.err == nil {
-		d.err = fmt.Errorf("%w: cut short", ErrMalformed)
+		d.err = fmt.Errorf("%w: truncated", ErrMalformed)
 	}
 	d.p = nil
 }

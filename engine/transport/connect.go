@@ -24,5 +24,5 @@ func connect(ctx context.Context, d *net.Dialer, end string) (net.Conn, error) {
 		tcp.SetLinger(0) // close with a reset, to leave no TIME_WAIT state
 	}
 	raw.Close()
-	return nil, fmt.Errorf("dial tcp %s: nobody listens there: %w", end, syscall.ECONNREFUSED)
+	return nil, fmt.Errorf("dial tcp %s: nothing is listening on this port: %w", end, syscall.ECONNREFUSED)
 }

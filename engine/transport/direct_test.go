@@ -18,7 +18,7 @@ func TestSmallFramesAreWrittenBySend(t *testing.T) {
 	l := a.link(2)
 	a.Send(2, newFrame(1, 16, 1))
 	inB.next(t)
-	eventually(t, "the token of the connection's begin is back", func() bool { return !l.slot.armed.Load() })
+	eventually(t, "the initial token is released", func() bool { return !l.slot.armed.Load() })
 	for n := range uint64(100) {
 		if !a.Send(2, newFrame(1, 200, n)) {
 			t.Fatal("dropped")
@@ -76,7 +76,7 @@ func testPartialDirectWrite(t *testing.T, more int) {
 	behind := func() bool { return l.slot.conn.Load().direct.behind.Load() }
 	for !behind() {
 		if send(5000 + int(sent)%1000); sent == 1<<15 {
-			t.Fatal("150 MB are under way and the socket takes more")
+			t.Fatal("the socket is still not full after 150 MB")
 		}
 	}
 	for range more { // these queue up behind the remainder
@@ -89,7 +89,7 @@ func testPartialDirectWrite(t *testing.T, more int) {
 			t.Fatalf("frame %d came, want %d", n, want)
 		}
 	}
-	eventually(t, "no rest is left", func() bool { return !behind() }) // the flag is cleared after the write
+	eventually(t, "the remainder is written", func() bool { return !behind() }) // the flag is cleared after the write
 	a.Close()
 	b.Close()
 	noneOutstanding(t, mark)
@@ -173,6 +173,6 @@ func TestLateSendLeavesTheNextLinkAlone(t *testing.T) {
 	c := l.slot.conn.Load()
 	c.out.deadline = 0
 	if late.writeDirect() || c.out.deadline != 0 {
-		t.Error("it wrote to a connection that is not its own")
+		t.Error("the closed link used the new link's connection")
 	}
 }

@@ -55,7 +55,8 @@ func (t *TCP) filesKept() (kept, least int) {
 func (t *TCP) warnLowFileLimit() {
 	kept, least := t.filesKept()
 	if limit := t.fileLimit(); limit < kept+least {
-		t.c.Logger.Warn("this process may open so few files that its log may have to wait for one: raise the limit (ulimit -n, LimitNOFILE= of systemd)",
+		t.c.Logger.Warn("the limit of open files is so low that writes to the log may stall: "+
+			"raise it (ulimit -n, or LimitNOFILE= in systemd)",
 			"node", t.c.Self, "open_files_max", limit, "needed", kept+least)
 	}
 }
@@ -111,7 +112,7 @@ func (t *TCP) endRefusalPeriod(why Reject) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if t.ctx.Err() == nil {
-		t.c.Logger.Info("no client was turned away lately", "node", t.c.Self, "reason", why.String(), "turned_away", a.count)
+		t.c.Logger.Info("clients are no longer turned away", "node", t.c.Self, "reason", why.String(), "turned_away", a.count)
 	}
 	a.count = 0
 }

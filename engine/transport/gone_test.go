@@ -21,7 +21,7 @@ func TestPeerGone(t *testing.T) {
 	eventually(t, "connected", func() bool { return a.link(2).state.Load() == linkUp })
 	eventually(t, "refused", func() bool { return a.count.dialErrors.Load() > 0 })
 	if len(gone) > 0 {
-		t.Fatalf("node %d is reported although all that were there are there", <-gone)
+		t.Fatalf("node %d was reported gone, but no node has exited", <-gone)
 	}
 	b.Close()
 	if id := <-gone; id != 2 {

@@ -126,7 +126,7 @@ func eventually(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()
 	for limit := time.Now().Add(10 * time.Second); !cond(); time.Sleep(time.Millisecond) {
 		if time.Now().After(limit) {
-			tb.Fatalf("never: %s", what)
+			tb.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

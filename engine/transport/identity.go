@@ -44,7 +44,7 @@ func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
 		return nil
 	}
 	if o.purpose == purposeAnswer {
-		return Refuse(RejectGarbage, "an answer to nothing")
+		return Refuse(RejectGarbage, "the connection started with an answer instead of an introduction")
 	}
 	if o.identity.Tells() {
 		answer := appendIdentity(nil, purposeAnswer, t.c.Cluster, t.c.Self, o.from, t.identity(o.from, o.identity))
@@ -82,10 +82,13 @@ func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	case legacy(err):
 		there.Life = legacyRunID
 	case err != nil:
-		return Refuse(RejectTwin, "a process says that it is node %d, which cannot be asked at its address %s: if it has moved, tell the cluster (paxbench members move %[1]d=host:port): %[3]w", id, l.route.Load(), err)
+		return Refuse(RejectTwin, "a process claims to be node %d, but that node does not answer at its address %s: "+
+			"if it has moved, tell the cluster (paxbench members move %[1]d=host:port): %[3]w",
+			id, l.route.Load(), err)
 	}
 	if there.Life != runID {
-		return Refuse(RejectTwin, "a process says that it is node %d, but another one answers at %s, the address of that node: if one runs on a copy of the other's data directory, stop it;"+
+		return Refuse(RejectTwin, "a process claims to be node %d, but another one answers at that node's address %s: "+
+			"if one runs on a copy of the other's data directory, stop it;"+
 			" if one belongs to another cluster, correct the addresses of the members there", id, l.route.Load())
 	}
 	l.runID.Store(runID)
@@ -97,7 +100,7 @@ func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 	l := t.link(id)
 	if l == nil || t.c.Standing == nil {
-		return Standing{}, fmt.Errorf("transport: node %d is not a peer that can be asked", id)
+		return Standing{}, fmt.Errorf("transport: node %d is not a peer, or the identity handshake is disabled", id)
 	}
 	r := l.route.Load()
 	addrs := r.addrs

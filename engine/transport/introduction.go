@@ -133,14 +133,14 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 		if n == 0 {
 			return opening{}, err
 		}
-		return opening{}, &rejection{RejectGarbage, fmt.Errorf("%q and no more: %w", p[:n], err)}
+		return opening{}, &rejection{RejectGarbage, fmt.Errorf("incomplete preamble %q: %w", p[:n], err)}
 	}
 	switch string(p[:8]) {
 	case wire.ClientPreamble:
 		return opening{}, nil
 	case wire.PeerPreamble:
 	default:
-		return opening{}, &rejection{RejectGarbage, fmt.Errorf("first bytes %q", p[:8])}
+		return opening{}, &rejection{RejectGarbage, fmt.Errorf("unknown preamble %q", p[:8])}
 	}
 	o, err := readPeer(r, &p, 8)
 	if err != nil {
@@ -150,7 +150,7 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 	case o.cluster != c:
 		return opening{}, &rejection{RejectCluster, fmt.Errorf("peer of cluster %d, this is %d", uint64(o.cluster), uint64(c))}
 	case o.to != self:
-		return opening{}, &rejection{RejectNode, fmt.Errorf("peer %d looks for node %d, this is %d", o.from, o.to, self)}
+		return opening{}, &rejection{RejectNode, fmt.Errorf("peer %d meant to reach node %d, but this is node %d", o.from, o.to, self)}
 	case o.purpose == purposeAsk:
 	case !known(o.from):
 		return opening{}, &rejection{RejectNode, fmt.Errorf("node %d is not a peer", o.from)}
@@ -213,7 +213,8 @@ func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (Standing
 	case err != nil:
 		return Standing{}, fmt.Errorf("transport: handshake: %w", err)
 	case o.purpose != purposeAnswer || o.cluster != c || o.from != from || o.to != self:
-		return Standing{}, fmt.Errorf("transport: handshake: node %d of cluster %d answers to node %d", o.from, uint64(o.cluster), o.to)
+		return Standing{}, fmt.Errorf("transport: handshake: unexpected answer from node %d of cluster %d, addressed to node %d",
+			o.from, uint64(o.cluster), o.to)
 	}
 	return o.identity, nil
 }

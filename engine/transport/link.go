@@ -263,7 +263,7 @@ func (l *link) up(c *peerOut) bool {
 	l.failing, l.warned, l.wasUp = 0, false, true
 	l.t.count.connects.Add(1)
 	if first := l.via.addrs[0]; c.addr != first {
-		l.t.c.Logger.Warn("peer is not where it should be, but at another of its addresses", "node", l.t.c.Self, "peer", l.to, "should", first, "addr", c.addr)
+		l.t.c.Logger.Warn("peer connected at a fallback address instead of its expected one", "node", l.t.c.Self, "peer", l.to, "should", first, "addr", c.addr)
 	}
 	if !l.flapping.Load() {
 		l.t.c.Logger.Info("peer connected", "node", l.t.c.Self, "peer", l.to, "addr", c.addr)

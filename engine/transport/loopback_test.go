@@ -41,7 +41,7 @@ func TestLoopbackDelivers(t *testing.T) {
 	b.Send(1, newFrame(2, 16, 5))
 	inA.next(t)
 	if a.Send(9, newFrame(1, 16, 1)) || a.Send(1, newFrame(1, 16, 1)) {
-		t.Error("frame to nobody was taken")
+		t.Error("a frame to an unknown node was accepted")
 	}
 	if s := a.Stats(); s.FramesSent != 1001 || s.FramesReceived != 1 || s.Dropped[DropUnknown] != 2 {
 		t.Errorf("stats: %+v", s)
@@ -166,7 +166,7 @@ func TestLoopbackPartitions(t *testing.T) {
 	l.Partition([]wire.NodeID{1, 2}, []wire.NodeID{2, 3})
 	expect("chain, 4 alone", both([2]wire.NodeID{1, 2}, [2]wire.NodeID{2, 3}))
 	l.Heal()
-	expect("healed", all)
+	expect("after Heal", all)
 	l.Isolate(1, true)
 	expect("1 isolated", both([2]wire.NodeID{2, 3}, [2]wire.NodeID{2, 4}, [2]wire.NodeID{3, 4}))
 	l.Isolate(1, false)
@@ -182,7 +182,7 @@ func TestLoopbackPartitions(t *testing.T) {
 	l.SetLink(1, 2, Fault{DelayMin: 50 * time.Millisecond, DelayMax: 50 * time.Millisecond})
 	nodes[1].Send(2, newFrame(1, 16, 1))
 	l.Cut(1, 2, true)
-	eventually(t, "the frame under way is lost", func() bool {
+	eventually(t, "the in-flight frame is dropped", func() bool {
 		return nodes[1].Stats().Dropped[DropFault] > 0 && wire.Outstanding() == mark
 	})
 }

@@ -66,7 +66,7 @@ func (t *TCP) admit(raw net.Conn) {
 	t.running.Add(1)
 	t.mu.Unlock()
 	if oldest != nil {
-		t.reject(RejectEvicted, addrOf(oldest.raw), errors.New("too many connections that say nothing"))
+		t.reject(RejectEvicted, addrOf(oldest.raw), errors.New("too many connections have not identified themselves"))
 		oldest.raw.Close()
 	}
 	go t.decide(u)

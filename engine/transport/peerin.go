@@ -51,7 +51,7 @@ func (t *TCP) servePeer(raw net.Conn, from wire.NodeID) {
 		busy := !t.closed
 		t.mu.Unlock()
 		if busy {
-			t.reject(RejectTotal, addrOf(raw), errors.New("connections from peers come faster than they end"))
+			t.reject(RejectTotal, addrOf(raw), errors.New("peers are reconnecting faster than their old connections close"))
 		}
 		raw.Close()
 		return

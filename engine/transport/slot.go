@@ -106,7 +106,7 @@ func (s *slot) arm() {
 		return
 	}
 	if !s.client.SendNowait(s, s.done) {
-		panic("BUG: transport: fastrpc's queue is full of one token")
+		panic("BUG: transport: fastrpc's queue is full although it holds at most one token")
 	}
 }
 
@@ -156,5 +156,5 @@ func (s *slot) dial(string) (net.Conn, error) {
 type noResponse struct{}
 
 func (noResponse) ReadResponse(*bufio.Reader) error {
-	return errors.New("transport: a peer sent bytes where it has nothing to say")
+	return errors.New("transport: a peer sent unexpected bytes on a one-way connection")
 }

@@ -48,7 +48,7 @@ func TestSocketsFindDeadPeers(t *testing.T) {
 				t.Errorf("%s: keep-alive is not as configured", name)
 			}
 			if get(unix.IPPROTO_TCP, unix.TCP_NODELAY) != 1 {
-				t.Errorf("%s: small frames wait for company", name)
+				t.Errorf("%s: TCP_NODELAY is not set", name)
 			}
 		})
 	}

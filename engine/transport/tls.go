@@ -30,13 +30,13 @@ func (t *TCP) secure(u *undecided) (io.Reader, error) {
 	first := io.MultiReader(bytes.NewReader(b[:]), u.raw)
 	switch {
 	case b[0] != tlsFirstByte && t.c.TLS != nil && !t.c.Plain:
-		return nil, Refuse(RejectPlain, "a connection without TLS")
+		return nil, Refuse(RejectPlain, "the connection does not use TLS, which this node requires")
 	case b[0] != tlsFirstByte:
 		u.who.Role = certs.Admin
 		return first, nil
 	case t.c.TLS == nil:
 		_, _ = u.raw.Write([]byte(denial)) // best effort: a non-TLS answer tells the other side that TLS is off
-		return nil, &rejection{RejectGarbage, errors.New("a connection with TLS, which this node was not given a certificate for")}
+		return nil, &rejection{RejectGarbage, errors.New("the connection uses TLS, but this node has no certificate")}
 	}
 	conn, who, err := certs.Server(t.ctx, &replayed{u.raw, first}, t.c.TLS)
 	if conn == nil {
@@ -75,9 +75,9 @@ func (u *undecided) authorize(o *opening) error {
 	switch {
 	case u.conn == u.raw: // without TLS there is nothing to check
 	case o.peer && u.who.Node != o.from:
-		return Refuse(RejectIdentity, "the certificate %s speaks as node %d", u.who, o.from)
+		return Refuse(RejectIdentity, "the certificate %s cannot be used to connect as node %d", u.who, o.from)
 	case !o.peer && u.who.Role == certs.None:
-		return Refuse(RejectIdentity, "the certificate %s speaks as a client", u.who)
+		return Refuse(RejectIdentity, "the certificate %s cannot be used to connect as a client", u.who)
 	}
 	return nil
 }

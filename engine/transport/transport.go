@@ -101,31 +101,34 @@ func (r Reject) String() string { return rejectNames[r] }
 func (r Reject) hint() string {
 	switch r {
 	case RejectTotal:
-		return "it serves as many clients as it may: connect to another node, or connect fewer"
+		return "it has reached its limit of clients: connect to another node, or use fewer connections"
 	case RejectAddress:
-		return "it serves as many clients from one address as it may: connect fewer from there"
+		return "it has reached its limit of clients from one IP address: use fewer connections from this host"
 	case RejectFiles:
-		return "it may open no more files for clients: raise its limit of open files (ulimit -n, LimitNOFILE= of systemd), or connect fewer"
+		return "it may open no more files for clients: " +
+			"raise its limit of open files (ulimit -n, or LimitNOFILE= in systemd), or use fewer connections"
 	case RejectCluster:
 		return "it belongs to another cluster: check the address, and the cluster ids"
 	case RejectNode:
-		return "another node has this address, or does not know this node: check the addresses of the members on both"
+		return "it is not the expected node, or it does not know this node: check the member addresses on both"
 	case RejectFounding:
-		return "the cluster was founded anew, or has the same id as another one: this node's data directory, or the address, belongs to the other"
+		return "its cluster UUID differs, because the cluster was recovered as a new cluster or two clusters share an id: " +
+			"check this node's data directory and the peer's address"
 	case RejectTwin:
-		return "it reaches another process, or none, at the address that it knows for this node: stop the other one, or, if this node has moved, tell the cluster: paxbench members move"
+		return "it finds another process, or none, at this node's address: " +
+			"stop the other process or, if this node has moved, run paxbench members move"
 	case RejectForgotten:
 		return "this node has taken part before, and its data directory is empty or an older copy"
 	case RejectPlain:
-		return "it accepts encrypted connections only: name a certificate (--tls)"
+		return "it accepts encrypted connections only: provide a certificate (--tls)"
 	case RejectNoCert:
-		return "it asks for a certificate: name one (--tls)"
+		return "it requires a certificate: provide one (--tls)"
 	case RejectExpired:
 		return "the certificate is not valid at this time: renew it, and check the clocks"
 	case RejectAuthority:
 		return "the certificate was signed by another authority than the cluster's"
 	case RejectIdentity:
-		return "the certificate names another node, or is a client's where a node's is needed, or a node's where a client's is needed"
+		return "the certificate has the wrong identity: a node needs its own certificate, and a client needs one with a role"
 	}
 	return ""
 }

@@ -64,7 +64,7 @@ func (i Identity) String() string {
 		names = append(names, fmt.Sprintf("of a client that may %s", map[Role]string{Read: "read", Write: "write", Admin: "administer"}[i.Role]))
 	}
 	if names == nil {
-		return "of nobody"
+		return "of an unidentified holder"
 	}
 	return strings.Join(names, " and ")
 }
@@ -114,7 +114,7 @@ func IdentityOf(c *x509.Certificate) (i Identity, err error) {
 var (
 	ErrMissing   = errors.New("certs: no certificate")
 	ErrExpired   = errors.New("certs: the certificate is not valid at this time")
-	ErrAuthority = errors.New("certs: the certificate is of another authority")
+	ErrAuthority = errors.New("certs: the certificate was signed by another authority")
 )
 
 // Verify checks the other side's certificate against authority, and returns its identity.
