@@ -3,13 +3,14 @@
 package client_test
 
 import (
-	"runtime"
+	"math"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/testalloc"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -52,8 +53,8 @@ func (r *reader) read() {
 }
 
 // TestReadsDoNotAllocate checks that reads allocate nothing in the client or the nodes, and that a list of reads shares
-// its frames and its quorum round. Otherwise garbage collection and system calls would dominate the cost of a read. The
-// limits leave a little slack for periodic ticks.
+// its frames and its quorum round. Otherwise garbage collection and system calls would dominate the cost of a read.
+// Allocations by ticks are not counted.
 func TestReadsDoNotAllocate(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	cl := c.dial()
@@ -65,18 +66,17 @@ func TestReadsDoNotAllocate(t *testing.T) {
 		for i := range keys {
 			r.reqs = append(r.reqs, kv.AppendQueryGet(nil, queryKey(i%20))) // half of the keys do not exist
 		}
-		r.read()
-		allocated, sent := uint64(1<<63), uint64(1<<63)
-		for range 8 {
-			var before, after runtime.MemStats
-			messages := leader.Group(1).Metrics().MessagesSent
-			runtime.ReadMemStats(&before)
+		readAll := func() {
 			for range rounds {
 				r.read()
 			}
-			runtime.ReadMemStats(&after)
-			allocated = min(allocated, after.Mallocs-before.Mallocs)
+		}
+		allocated, sent := int64(math.MaxInt64), uint64(math.MaxUint64)
+		for range 8 {
+			messages := leader.Group(1).Metrics().MessagesSent
+			readAll() // also warms the pools for Count
 			sent = min(sent, leader.Group(1).Metrics().MessagesSent-messages)
+			allocated = min(allocated, testalloc.Count(readAll))
 		}
 		t.Logf("mode %d: %d allocations and %d messages for %d lists of %d reads", mode, allocated, sent, rounds, keys)
 		if allocated > rounds*keys/1000 || sent > rounds*keys/100 {

@@ -1,0 +1,80 @@
+// Package testalloc counts the heap allocations of an in-process cluster, excluding its periodic work.
+//
+// A node allocates a little on every tick, so a count for the entire process grows with the elapsed time, and a test
+// that relies on it fails on a slow machine. This package attributes allocations to their call stacks instead.
+package testalloc
+
+import (
+	"runtime"
+	"runtime/metrics"
+	"strings"
+)
+
+// background lists the functions whose allocations do not depend on the number of operations. An allocation is
+// ignored if the name of any function on its stack contains one of these strings.
+var background = []string{
+	"engine.(*loop).afterTick",
+	"engine.(*Node).pollIdentities",
+	"transport.(*TCP).accept", // incoming identity polls
+	"transport.(*TCP).decide",
+	"sync.(*Pool).pinSlow", // a pool rebuilds its own lists after the collections that Count forces
+	"sync.(*poolChain).pushHead",
+	"testalloc.read",
+}
+
+// Count returns the number of heap allocations that all goroutines make while fn runs, except for the background work
+// of nodes. The caller should warm up pools just before. Count must not run concurrently with other tests.
+func Count(fn func()) int64 {
+	defer func(rate int) { runtime.MemProfileRate = rate }(runtime.MemProfileRate)
+	runtime.MemProfileRate = 1
+	before := read()
+	fn()
+	after := read()
+	n := after.tiny - before.tiny
+	for stack, objects := range after.byStack {
+		if grown := objects - before.byStack[stack]; grown > 0 && !isBackground(stack) {
+			n += grown
+		}
+	}
+	return n
+}
+
+// reading holds the cumulative allocation counts of the process.
+type reading struct {
+	byStack map[[32]uintptr]int64
+
+	// tiny counts the small objects that the runtime packed into an existing block. The profile misses these, so they
+	// cannot be attributed and all of them are counted.
+	tiny int64
+}
+
+func read() reading {
+	runtime.GC() // the profile is complete only up to the last collection
+	tiny := []metrics.Sample{{Name: "/gc/heap/tiny/allocs:objects"}}
+	metrics.Read(tiny)
+	var records []runtime.MemProfileRecord
+	n, ok := runtime.MemProfile(nil, true)
+	for !ok {
+		records = make([]runtime.MemProfileRecord, n+64)
+		n, ok = runtime.MemProfile(records, true)
+	}
+	r := reading{byStack: make(map[[32]uintptr]int64, n), tiny: int64(tiny[0].Value.Uint64())}
+	for _, record := range records[:n] {
+		r.byStack[record.Stack0] += record.AllocObjects
+	}
+	return r
+}
+
+func isBackground(stack [32]uintptr) bool {
+	frames := runtime.CallersFrames((&runtime.MemProfileRecord{Stack0: stack}).Stack())
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		for _, name := range background {
+			if strings.Contains(frame.Function, name) {
+				return true
+			}
+		}
+	}
+	return false
+}
