@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A file from another system must be read as what its writer sees, or refused: a word that was read wrong becomes the name of a
-// directory, or a setting that nobody knows.
+// TestText checks that a file in another encoding is either converted correctly or rejected. Misread text could become
+// a wrong directory name or an unknown setting.
 func TestText(t *testing.T) {
 	const want = "data-dir: é\n"
 	for name, raw := range map[string]string{

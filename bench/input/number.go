@@ -2,9 +2,9 @@ package input
 
 import "regexp"
 
-// zerosAhead finds the zeros ahead of a decimal number. Those of 0x1f, 0b11 and 0o17 say what follows, and stay.
+// leadingZeros matches the leading zeros of a decimal number. It does not match the prefixes 0x, 0b and 0o.
 var zerosAhead = regexp.MustCompile(`^([+-]?)0(_?0)*_?([0-9])`)
 
-// Decimal is a typed whole number without the zeros ahead of it. The flag packages read 010 as the octal 8, as a programmer would;
-// whoever types it, or has seq -w or printf write it, means ten.
+// Decimal removes the leading zeros from an integer that a user typed. The flag packages would parse 010 as octal 8,
+// but a user who types it, or generates it with seq -w or printf, means ten.
 func Decimal(text string) string { return zerosAhead.ReplaceAllString(text, "$1$3") }

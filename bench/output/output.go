@@ -1,7 +1,7 @@
-// Package output writes results to where a user wants them.
+// Package output is plumbing for the benchmark: it writes results to the path that the user chose.
 //
-// A regular file is replaced whole or not at all, and keeps its owner and its permissions. Links are followed. What is no
-// regular file, such as a pipe or /dev/null, is written to and stays what it is.
+// A regular file is replaced atomically where possible, and keeps its owner and permissions. Symbolic links are
+// followed. Other files, such as a pipe or /dev/null, are written to and never replaced.
 package output
 
 import (
@@ -18,13 +18,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readerLimit is how long a named pipe may be without a reader.
+// readerLimit is how long a write waits for a named pipe to get a reader.
 const readerLimit = 10 * time.Second
 
 // Write writes data to path.
 func Write(path string, data []byte) error { return Copy(path, bytes.NewReader(data), 0o644) }
 
-// Copy writes all of src to path. A new file gets the permissions mode, less the umask.
+// Copy writes all of src to path. If it creates the file, the permissions are mode before the umask.
 func Copy(path string, src io.Reader, mode fs.FileMode) error {
 	p, err := find(path)
 	p.mode = mode
@@ -59,7 +59,7 @@ func (p *place) write(src io.Reader) error {
 	return p.replace(src)
 }
 
-// fill writes all of src to f and closes it.
+// copyAndClose writes all of src to f and closes f.
 func fill(f *os.File, src io.Reader) error {
 	_, err := io.Copy(f, src)
 	if closed := f.Close(); err == nil {
@@ -68,8 +68,8 @@ func fill(f *os.File, src io.Reader) error {
 	return err
 }
 
-// replace puts a new file in the place of the old one, if there is one. Where the directory or the file does not allow that,
-// the old one is written over.
+// replace writes a temporary file and renames it to p.path. If permissions or a mount prevent that, it overwrites the
+// existing file in place.
 func (p *place) replace(src io.Reader) error {
 	f, err := beside(p.path, p.mode)
 	if err == nil && p.info != nil {
@@ -85,11 +85,11 @@ func (p *place) replace(src io.Reader) error {
 	}
 	_, err = io.Copy(f, src)
 	if err == nil {
-		err = f.Sync() // else a power loss can leave the new name with nothing in it
+		err = f.Sync() // otherwise a power loss could leave an empty file under the new name
 	}
 	if err == nil {
 		err = os.Rename(f.Name(), p.path)
-		if err != nil && p.info != nil { // a container's mount of this one file, for one
+		if err != nil && p.info != nil { // for example, the file is bind-mounted into a container
 			if _, err = f.Seek(0, io.SeekStart); err == nil {
 				err = p.overwrite(f)
 			}
@@ -99,7 +99,7 @@ func (p *place) replace(src io.Reader) error {
 	return err
 }
 
-// inherit gives f the owner and the permissions of the file that it replaces.
+// inherit gives f the owner and permissions of the file that f will replace.
 func (p *place) inherit(f *os.File) error {
 	own, err := f.Stat()
 	if err != nil {
@@ -114,7 +114,8 @@ func (p *place) inherit(f *os.File) error {
 	return f.Chmod(p.info.Mode())
 }
 
-// bound reports whether a new file could not take the place of this one: it has other names, or a list of who may read it.
+// mustOverwrite reports whether the file has other hard links or an access control list. Replacing the file would lose
+// both.
 func (p *place) bound() bool {
 	list, err := unix.Getxattr(p.path, "system.posix_acl_access", nil)
 	return p.info.Sys().(*syscall.Stat_t).Nlink > 1 || err == nil && list > 0
@@ -128,7 +129,8 @@ func (p *place) overwrite(src io.Reader) error {
 	return fill(f, src)
 }
 
-// beside makes an empty file in the directory of path. Unlike os.CreateTemp it leaves the permissions to the umask.
+// createTemp creates an empty file in the directory of path. Unlike os.CreateTemp, it uses the given mode and the
+// umask.
 func beside(path string, mode fs.FileMode) (*os.File, error) {
 	for {
 		name := filepath.Join(filepath.Dir(path), fmt.Sprintf(".paxbench-%08x.tmp", rand.Uint32()))
@@ -139,13 +141,13 @@ func beside(path string, mode fs.FileMode) (*os.File, error) {
 	}
 }
 
-// drop closes a file of beside, and removes it unless it has been renamed.
+// discardTemp closes a file made by createTemp and removes it, unless it has been renamed.
 func drop(f *os.File) {
 	_ = f.Close()
 	_ = os.Remove(f.Name())
 }
 
-// open opens a pipe or a device for writing. A pipe must have a reader within limit.
+// open opens a pipe or a device for writing. It fails if a pipe gets no reader within limit.
 func (p *place) open(limit time.Duration) (*os.File, error) {
 	if p.info.Mode()&fs.ModeNamedPipe == 0 {
 		return os.OpenFile(p.path, os.O_WRONLY|unix.O_NOCTTY, 0)

@@ -28,7 +28,7 @@ func want(t *testing.T, path, text string) {
 	}
 }
 
-// only demands that nothing but these files is left in a directory.
+// wantFiles checks that dir contains exactly the named files.
 func only(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -41,8 +41,8 @@ func only(t *testing.T, dir string, names ...string) {
 	}
 }
 
-// A record that replaces what its user named would cut a link, open a private file to others, take it from its owner, or
-// leave its other names with the old content.
+// TestWriteKeepsWhatIsThere checks that writing to an existing path preserves symbolic links, permissions, the owner
+// and hard links. A plain rename over the path would lose all of them.
 func TestWriteKeepsWhatIsThere(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -98,8 +98,8 @@ func TestWriteKeepsWhatIsThere(t *testing.T) {
 	only(t, dir, "a", "below", "early", "link", "own", "twin")
 }
 
-// A pipe or a device that is replaced by a file is lost to everybody else who uses it: -o /dev/null as root would end
-// /dev/null for the whole machine.
+// TestWriteToPipesAndDevices checks that a pipe or device is written to, not replaced by a regular file. Otherwise
+// running -o /dev/null as root would break /dev/null for the entire machine.
 func TestWriteToPipesAndDevices(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -154,7 +154,8 @@ func isStill(t *testing.T, path string, kind fs.FileMode) {
 	}
 }
 
-// A descriptor that is opened anew begins at the start of its file: what was written there before would be lost.
+// TestWriteToDescriptors checks that writing to /dev/fd/N continues at the descriptor's offset. Reopening the file
+// would overwrite earlier output.
 func TestWriteToDescriptors(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "x")
@@ -184,8 +185,8 @@ func TestWriteToDescriptors(t *testing.T) {
 	}
 }
 
-// What Check lets pass and Write cannot write is found after the run, when it is too late. /proc is a directory in which not
-// even root can make a file.
+// TestCheck checks that Check rejects the paths that Write would fail on, so that the user finds out before the run
+// instead of after it. It uses /proc as a directory in which not even root can create a file.
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -220,7 +221,8 @@ func TestCheck(t *testing.T) {
 	only(t, at("dir"))
 }
 
-// Two outputs in one file: the second replaces the first, and nothing says so.
+// TestSame checks that Same recognizes different names for one file. Otherwise one output would silently replace
+// another.
 func TestSame(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -11,18 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// linksMax is as many links as the kernel follows.
+// linksMax is the number of symbolic links that Linux follows in one path.
 const linksMax = 40
 
-// place is where an output goes.
+// destination describes the file that an output path refers to.
 type place struct {
-	path string      // behind all links
-	fd   int         // the descriptor that path names, as /dev/stdout does; -1: none
-	info fs.FileInfo // nil: nothing is there yet
-	mode fs.FileMode // of a new file
+	path string      // with all symbolic links resolved
+	fd   int         // the open descriptor that path names (as /dev/stdout does), or -1
+	info fs.FileInfo // nil if the file does not exist yet
+	mode fs.FileMode // permissions to create the file with
 }
 
-// find follows the links of path. An error says why nothing can be written there.
+// resolve follows the symbolic links in path. It returns an error if the destination cannot take output.
 func find(path string) (place, error) {
 	p := place{fd: -1}
 	var err error
@@ -48,8 +48,9 @@ func find(path string) (place, error) {
 	return p, nil
 }
 
-// follow gives what path names in the end, which need not exist. A link to a descriptor of ours, such as /dev/stdout, is not
-// followed further: opened anew, its file would be written from its beginning.
+// follow returns the path that remains after resolving all symbolic links. That path need not exist. If a link leads to
+// one of this process's descriptors, as /dev/stdout does, follow stops there and also returns the descriptor, because
+// reopening the file would overwrite it from the start.
 func follow(path string) (string, int, error) {
 	own := fmt.Sprintf("/proc/%d/fd", os.Getpid())
 	if !filepath.IsAbs(path) {
@@ -57,7 +58,7 @@ func follow(path string) (string, int, error) {
 		if err != nil {
 			return "", -1, err
 		}
-		path = here + "/" + path // not joined: that would take x/.. for nothing, also where x is a link
+		path = here + "/" + path // filepath.Join would remove "x/..", which is wrong if x is a symbolic link.
 	}
 	for range linksMax {
 		dir, name := filepath.Split(path)
@@ -75,7 +76,7 @@ func follow(path string) (string, int, error) {
 			return path, fd, nil
 		}
 		to, err := os.Readlink(path)
-		if err != nil { // no link
+		if err != nil { // path is not a symbolic link
 			return path, -1, nil
 		}
 		if !filepath.IsAbs(to) {
@@ -86,7 +87,7 @@ func follow(path string) (string, int, error) {
 	return "", -1, errors.New("too many links")
 }
 
-// Check reports why path cannot be written to. It changes nothing there.
+// Check returns an error if path cannot be written to. It does not change the file.
 func Check(path string) error {
 	p, err := find(path)
 	if err != nil {
@@ -101,7 +102,7 @@ func Check(path string) error {
 		return err
 	case p.info == nil:
 		return checkNew(p.path)
-	case p.info.Mode()&fs.ModeNamedPipe != 0: // whose reader may come later
+	case p.info.Mode()&fs.ModeNamedPipe != 0: // don't open a pipe, because its reader may start later
 		return unix.Access(p.path, unix.W_OK)
 	}
 	f, err := os.OpenFile(p.path, os.O_WRONLY|unix.O_NOCTTY|unix.O_NONBLOCK, 0)
@@ -111,7 +112,8 @@ func Check(path string) error {
 	return f.Close()
 }
 
-// checkNew tries to make a file beside path. Only that tells: the permissions allow root everything.
+// checkNew tries to create a file in the directory of path. Checking permissions is not enough, because root passes
+// that check even in directories such as /proc.
 func checkNew(path string) error {
 	f, err := beside(path, 0o600)
 	if err != nil {
@@ -121,7 +123,7 @@ func checkNew(path string) error {
 	return nil
 }
 
-// CheckDir reports why no files could be written into the directory path, which need not exist.
+// CheckDir returns an error if files cannot be written into the directory path. The directory need not exist yet.
 func CheckDir(path string) error {
 	path, err := filepath.Abs(path)
 	for err == nil {
@@ -141,8 +143,8 @@ func CheckDir(path string) error {
 	return err
 }
 
-// Same reports whether two outputs are one file, by whatever names, so that one would replace the other or be mixed with it.
-// Terminals and the like are no such files.
+// Same reports whether the paths a and b name the same file, so that one output would replace or corrupt the other. It
+// returns false for terminals and other character devices.
 func Same(a, b string) bool {
 	p, errA := find(a)
 	q, errB := find(b)
@@ -155,7 +157,7 @@ func Same(a, b string) bool {
 	return sameFile(p.info, q.info)
 }
 
-// IsFile reports whether path names the open file f. Terminals and the like are left out, as by Same.
+// IsFile reports whether path names the open file f. Like Same, it returns false for character devices.
 func IsFile(path string, f *os.File) bool {
 	p, err := find(path)
 	if err != nil || p.info == nil {
@@ -167,5 +169,5 @@ func IsFile(path string, f *os.File) bool {
 
 func sameFile(a, b fs.FileInfo) bool { return a.Mode()&fs.ModeCharDevice == 0 && os.SameFile(a, b) }
 
-// isNoReader reports whether a pipe could not be opened because nobody reads it.
+// isNoReader reports whether err means that a named pipe could not be opened because it has no reader.
 func isNoReader(err error) bool { return errors.Is(err, unix.ENXIO) }

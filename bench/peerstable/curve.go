@@ -12,34 +12,34 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// KindCurve is the kind of a Curve.
+// KindCurve is the value of Head.Kind in a Curve.
 const KindCurve = "curve"
 
-// Curve is the engine over loads, with the window that it chooses and with fixed ones.
+// Curve records how the engine performs across a range of loads, both with its adaptive window and with fixed windows.
 type Curve struct {
 	Head
 	Config  CurveConfig   `json:"config"`
 	Env     env.Info      `json:"env"`
-	Cells   []Cell        `json:"cells"`   // the loads
-	Windows []int         `json:"windows"` // slots; 0: adapting
+	Cells   []Cell        `json:"cells"`   // the loads that were measured
+	Windows []int         `json:"windows"` // window sizes in slots; 0 is the adaptive window
 	Samples []CurveSample `json:"samples"`
-	Invalid []Invalid     `json:"invalid"` // sessions without samples, and why
+	Invalid []Invalid     `json:"invalid"` // sessions that produced no samples, with the reason
 }
 
-// CurveConfig is how a curve was made.
+// CurveConfig holds the settings that a Curve was measured with.
 type CurveConfig struct {
-	Sessions int           `json:"sessions"` // clusters, one after the other
-	Rounds   int           `json:"rounds"`   // in each, of all loads with all windows
+	Sessions int           `json:"sessions"` // number of clusters, started one after the other
+	Rounds   int           `json:"rounds"`   // rounds per session; a round runs every load with every window
 	Replicas int           `json:"replicas"`
-	Fixed    int           `json:"default_fixed"` // the window that is the engine's bound, and was its default before it adapted
+	Fixed    int           `json:"default_fixed"` // the engine's default limit on the adaptive window
 	GOGC     int           `json:"gogc"`
-	Procs    int           `json:"procs,omitempty"` // as in Engine
+	Procs    int           `json:"procs,omitempty"` // see Engine.Procs
 	Warmup   time.Duration `json:"warmup_ns"`
 	Length   time.Duration `json:"length_ns"`
-	Delay    time.Duration `json:"delay_ns,omitempty"` // of what a replica sends to another
+	Delay    time.Duration `json:"delay_ns,omitempty"` // delay added to each message between replicas
 }
 
-// CurveSample is one load with one window in one round.
+// CurveSample is the measurement of one load with one window in one round.
 type CurveSample struct {
 	Round     int     `json:"round"`
 	Cell      int     `json:"cell"`
@@ -48,7 +48,7 @@ type CurveSample struct {
 	Latency   Times   `json:"latency_ns"`
 }
 
-// DecodeCurve reads a record; where names it in errors.
+// DecodeCurve decodes a Curve. Error messages start with where, which is usually the file name.
 func DecodeCurve(b []byte, where string) (*Curve, error) {
 	c, err := decode[Curve](b, where, KindCurve)
 	if err != nil {
@@ -62,7 +62,7 @@ func DecodeCurve(b []byte, where string) (*Curve, error) {
 	return c, nil
 }
 
-// Of is the median of a value over the rounds; 0: there is none.
+// Of returns the median of what(sample) over all rounds for a cell and window. It returns 0 if there are no samples.
 func (c *Curve) Of(cell, window int, what func(CurveSample) float64) float64 {
 	var v []float64
 	for _, s := range c.Samples {
@@ -73,11 +73,11 @@ func (c *Curve) Of(cell, window int, what func(CurveSample) float64) float64 {
 	return median(v)
 }
 
-// Open reports whether the loads are open loops, at a rate each. Otherwise they are closed ones.
+// Open reports whether the loads are open loops at fixed rates, as opposed to closed loops.
 func (c *Curve) Open() bool { return len(c.Cells) > 0 && c.Cells[0].PerSecond > 0 }
 
-// worth is what a window is judged by, the more the better: the rate that a closed loop reaches; of an open one, which has its rate,
-// the inverse of the p50.
+// score returns the number that windows are ranked by; higher is better. For a closed loop it is the throughput. An
+// open loop has a fixed rate, so its score is the inverse of the p50 latency.
 func (c *Curve) worth(s CurveSample) float64 {
 	if c.Open() {
 		return 1e9 / float64(max(s.Latency.P50, 1))
@@ -85,7 +85,7 @@ func (c *Curve) worth(s CurveSample) float64 {
 	return s.PerSecond
 }
 
-// shown is that as a reader knows it.
+// shown formats the median score of a window as a throughput or a p50 latency.
 func (c *Curve) shown(cell, window int) string {
 	v := c.Of(cell, window, c.worth)
 	if c.Open() {
@@ -94,8 +94,8 @@ func (c *Curve) shown(cell, window int) string {
 	return result.Count(v)
 }
 
-// ratio is the worth of the adapting window by that of a fixed one: the median over the rounds' ratios, and the interval for it that order
-// statistics give, with a chance of about 19 in 20.
+// ratio formats the score of the adaptive window divided by the score of a fixed window. It gives the median of the
+// per-round ratios, with an approximate 95% confidence interval from order statistics.
 func (c *Curve) ratio(cell, window int) string {
 	var v []float64
 	for _, a := range c.Samples {
@@ -114,7 +114,7 @@ func (c *Curve) ratio(cell, window int) string {
 	return fmt.Sprintf("%.2f (%.2f - %.2f)", median(v), v[k], v[len(v)-1-k])
 }
 
-// Markdown is the table: a row for each load.
+// Markdown returns the record as a Markdown table with one row per load.
 func (c *Curve) Markdown() string {
 	var b strings.Builder
 	loop, compared := "closed loop", "the adapting window's rate by that"
@@ -155,7 +155,8 @@ func (c *Curve) fixed() []int {
 	return slices.DeleteFunc(slices.Clone(c.Windows), func(w int) bool { return w == 0 })
 }
 
-// Best is the fixed window with the highest median worth at a load.
+// Best returns the fixed window that performed best at a load: the one with the highest median throughput in a closed
+// loop, or the lowest median p50 in an open loop.
 func (c *Curve) Best(cell int) (window int) {
 	most := 0.0
 	for _, w := range c.fixed() {

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// Failover is all that a run of failover measured.
+// Failover is the record of the failover comparison, in which each engine's leader is killed repeatedly.
 type Failover struct {
 	Head
 	Config  FailoverConfig `json:"config"`
@@ -20,29 +20,33 @@ type Failover struct {
 	Invalid []Invalid      `json:"invalid"`
 }
 
+// FailoverConfig holds the settings of a failover comparison.
 type FailoverConfig struct {
-	Trials   int     `json:"trials"` // per engine and kind of timeouts
+	Trials   int     `json:"trials"` // trials per engine and per set of timeouts
 	Replicas int     `json:"replicas"`
 	Rate     float64 `json:"commands_per_s"`
 	GOGC     int     `json:"gogc"`
 }
 
+// Trial is the measurement of one failover of one engine.
 type Trial struct {
-	Round       int    `json:"round"`
-	Engine      string `json:"engine"`
-	Fast        bool   `json:"fast"`           // equal fast timeouts; otherwise the engine's settings of the throughput runs
-	Unavailable int64  `json:"unavailable_ns"` // from the kill to the first command acknowledged by the next leader
-	Acked       uint64 `json:"acked"`          // all of them applied by the survivors
+	Round  int    `json:"round"`
+	Engine string `json:"engine"`
+	// Fast is true if all engines used the same short timeouts, and false if each used its settings from the throughput
+	// runs.
+	Fast        bool   `json:"fast"`
+	Unavailable int64  `json:"unavailable_ns"` // time from the kill until the new leader acknowledges a command
+	Acked       uint64 `json:"acked"`          // acknowledged commands; the surviving replicas applied them all
 }
 
-// The timeouts that a trial with Fast asks of every engine.
+// These are the timeouts that every engine uses when Trial.Fast is set.
 const (
 	FastTick      = 5 * time.Millisecond
 	FastElection  = 30 * FastTick
 	FastHeartbeat = 3 * FastTick
 )
 
-// Markdown is the table of both kinds of timeouts.
+// Markdown returns the record as Markdown, with one table for each set of timeouts.
 func (rec *Failover) Markdown() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%d replicas, one process each; the leader's process is killed under %g commands/s; unavailable: from the kill to the first command that the next leader acknowledges. %d trials each, engines taking turns. %s; %s.\n",
@@ -67,14 +71,14 @@ func (rec *Failover) Markdown() string {
 	return b.String()
 }
 
-// Median is how long an engine took to acknowledge again, as the median of its trials in nanoseconds: with equal timeouts of all engines
-// (fast), or with the settings of the throughput runs.
+// Median returns an engine's median failover time in nanoseconds, and the number of trials. It considers only the
+// trials whose Fast field equals fast.
 func (rec *Failover) Median(engine string, fast bool) (unavailable int64, trials int) {
 	v := rec.of(engine, fast)
 	return int64(median(v)), len(v)
 }
 
-// of are an engine's times without a leader.
+// times returns an engine's failover times in nanoseconds.
 func (rec *Failover) of(engine string, fast bool) (v []float64) {
 	for _, t := range rec.Trials {
 		if t.Engine == engine && t.Fast == fast {

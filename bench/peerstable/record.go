@@ -1,5 +1,8 @@
-// Package peerstable holds what bench/peers records - this repository's engine and others under the same work - and makes
-// Markdown tables of it. bench/peers is a module of its own, for its dependencies' sake; the records are of both.
+// Package peerstable is plumbing for the benchmark: it defines the records that bench/peers writes when it compares
+// this engine with others, and renders them as Markdown tables.
+//
+// The records are defined here because the main module reads them too. bench/peers is a separate module, which keeps
+// the other engines out of the main module's dependencies.
 package peerstable
 
 import (
@@ -15,16 +18,17 @@ import (
 	"github.com/paxbench/paxbench/internal/bounded"
 )
 
-// SchemaVersion is that of both kinds of records.
+// SchemaVersion is the schema version of all records in this package.
 const SchemaVersion = 1
 
-// The kinds of records.
+// These are values of Head.Kind.
 const (
 	KindRun      = "peers"
 	KindFailover = "peers-failover"
 )
 
-// Head begins every record. Fields are only ever added to records, and times are nanoseconds.
+// Head holds the fields that every record starts with. Later versions may add fields to a record but never remove one.
+// Times are in nanoseconds.
 type Head struct {
 	SchemaVersion int           `json:"schema_version"`
 	Kind          string        `json:"kind"`
@@ -33,12 +37,12 @@ type Head struct {
 	Elapsed       time.Duration `json:"elapsed_ns"`
 }
 
-// Begin is the head of a record that begins now.
+// Begin returns the Head of a record that starts now.
 func Begin(kind string) Head {
 	return Head{SchemaVersion: SchemaVersion, Kind: kind, Started: time.Now().UTC()}
 }
 
-// Record is all that a run measured.
+// Record holds everything that one comparison run measured.
 type Record struct {
 	Head
 	Config  Config    `json:"config"`
@@ -46,44 +50,53 @@ type Record struct {
 	Engines []Engine  `json:"engines"`
 	Cells   []Cell    `json:"cells"`
 	Samples []Sample  `json:"samples"`
-	Invalid []Invalid `json:"invalid"` // sessions without samples, and why
+	Invalid []Invalid `json:"invalid"` // sessions that produced no samples, with the reason
 }
 
-// Config is how a run was made.
+// Config holds the settings of a comparison run.
 type Config struct {
 	Rounds   int           `json:"rounds"`
 	Replicas int           `json:"replicas"`
 	Single   bool          `json:"one_process"`
 	Fsync    bool          `json:"fsync"`
-	Fresh    bool          `json:"fresh,omitempty"` // a new cluster for each cell
+	Fresh    bool          `json:"fresh,omitempty"` // start a new cluster for each cell
 	GOGC     int           `json:"gogc"`
 	Matrix   string        `json:"cells"`
-	Fill     time.Duration `json:"fill_ns"`   // before the first cell of a session
-	Warmup   time.Duration `json:"warmup_ns"` // before each cell
-	Length   time.Duration `json:"length_ns"` // of each cell
-	API      string        `json:"generator"` // where the load is made
+	Fill     time.Duration `json:"fill_ns"`   // load applied before the first cell of a session
+	Warmup   time.Duration `json:"warmup_ns"` // warm-up before each cell
+	Length   time.Duration `json:"length_ns"` // measured time of each cell
+	API      string        `json:"generator"` // describes where the load generator runs
 }
 
-// Engine is a side of the comparison.
+// Engine describes one of the engines being compared.
 type Engine struct {
 	Name     string `json:"name"`
 	Module   string `json:"module"`
 	Version  string `json:"version"`
 	Settings string `json:"settings"`
-	Procs    int    `json:"procs,omitempty"` // processor threads (GOMAXPROCS) given to each process; 0: the runtime's choice, or not recorded
+	// Procs is the GOMAXPROCS of each process. It is 0 if the Go runtime chose the value or if it was not recorded.
+	Procs int `json:"procs,omitempty"`
 }
 
-// Ours reports whether an engine is this repository's: ratios are between ours and the others.
+// Ours reports whether name is this repository's engine. The tables give ratios between that engine and the others.
 func Ours(name string) bool { return strings.HasPrefix(name, "paxbench") }
 
-// Cell is one piece of work. All engines do it in the same shape.
+// Cell is one workload of the comparison. Every engine runs it in the same way.
 type Cell struct {
-	API         string `json:"api"`         // "call": one call and one completion per command; "block": per block of commands; "open": calls, at half the rate that the closed loop reached; "rate": calls, at PerSecond; "read": linearizable reads; "mix": nine reads for each call
+	// API selects how commands are submitted:
+	//
+	//   - "call": one call and one completion per command
+	//   - "block": one call and one completion per block of commands
+	//   - "open": calls in an open loop, at half the rate that the closed loop reached
+	//   - "rate": calls in an open loop, at PerSecond
+	//   - "read": linearizable reads
+	//   - "mix": nine reads for each write
+	API         string `json:"api"`
 	Size        int    `json:"size"`        // bytes per command
-	Outstanding int    `json:"outstanding"` // commands
+	Outstanding int    `json:"outstanding"` // commands in flight
 	Block       int    `json:"block"`       // commands per block; 1 for calls
 
-	PerSecond float64 `json:"commands_per_s,omitempty"` // of "rate"; 0: closed loop, or "open"
+	PerSecond float64 `json:"commands_per_s,omitempty"` // the offered rate if API is "rate", otherwise 0
 }
 
 func (c Cell) String() string {
@@ -99,12 +112,14 @@ func (c Cell) String() string {
 	return fmt.Sprintf("%s %dB x %d (%d x %d)", c.API, c.Size, c.Outstanding, c.Block, c.Outstanding/c.Block)
 }
 
-// Reference is the cell whose rate an open loop halves.
+// Reference returns the closed-loop cell that sets the rate of an "open" cell. The open loop runs at half of that
+// cell's throughput.
 func (c Cell) Reference() Cell {
 	return Cell{API: "call", Size: c.Size, Outstanding: c.Outstanding, Block: 1}
 }
 
-// Times sums up the latencies of a load, in nanoseconds from the call of Propose to the completion.
+// Times summarizes the latencies of a load. Each latency runs from the call to Propose until completion, in
+// nanoseconds.
 type Times struct {
 	P50  int64 `json:"p50"`
 	P99  int64 `json:"p99"`
@@ -112,7 +127,8 @@ type Times struct {
 	Max  int64 `json:"max"`
 }
 
-// Sample is one cell of one engine in one round, from a session that was verified.
+// Sample is the measurement of one engine on one cell in one round. Only sessions that passed verification yield
+// samples.
 type Sample struct {
 	Round     int     `json:"round"`
 	Engine    string  `json:"engine"`
@@ -120,27 +136,28 @@ type Sample struct {
 	PerSecond float64 `json:"commands_per_s"`
 	Latency   Times   `json:"latency_ns"`
 	Commands  uint64  `json:"commands"`
-	// All processes together, the generator included; Disk and Flushes of the whole device, whoever wrote.
+	// CPUSeconds and Allocs cover all processes, including the load generator. DiskBytes and Flushes cover the entire
+	// device, including writes by other programs.
 	CPUSeconds float64 `json:"cpu_s_per_million"`
 	Allocs     float64 `json:"allocs_per_command"`
 	DiskBytes  float64 `json:"disk_bytes_per_command"`
-	Flushes    float64 `json:"flushes_per_thousand"` // of the device's cache
+	Flushes    float64 `json:"flushes_per_thousand"` // flushes of the device's write cache
 }
 
-// Invalid is a session or trial that does not count.
+// Invalid describes a session or trial that is excluded from the results.
 type Invalid struct {
 	Round  int    `json:"round"`
 	Engine string `json:"engine"`
 	Why    string `json:"why"`
 }
 
-// String is one line: the record has the rest, which may be the end of a process's log.
+// String returns a one-line description. It omits the later lines of Why, which may hold the end of a process's log.
 func (v Invalid) String() string {
 	why, _, _ := strings.Cut(v.Why, "\n")
 	return fmt.Sprintf("INVALID, not counted: %s in round %d: %s", v.Engine, v.Round+1, why)
 }
 
-// Decode reads a record of a run; where names it in errors.
+// Decode decodes a Record. Error messages start with where, which is usually the file name.
 func Decode(b []byte, where string) (*Record, error) {
 	r, err := decode[Record](b, where, KindRun)
 	if err != nil {
@@ -154,12 +171,12 @@ func Decode(b []byte, where string) (*Record, error) {
 	return r, nil
 }
 
-// DecodeFailover reads a record of failovers; where names it in errors.
+// DecodeFailover decodes a Failover. Error messages start with where, which is usually the file name.
 func DecodeFailover(b []byte, where string) (*Failover, error) {
 	return decode[Failover](b, where, KindFailover)
 }
 
-// decode reads a record of a kind.
+// decode decodes a record, and checks its schema version and that it is of the given kind.
 func decode[T any](b []byte, where, kind string) (*T, error) {
 	var head struct {
 		Kind          string `json:"kind"`

@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// column is a value of a cell's table.
+// column describes one column in the table of a cell.
 type column struct {
 	name string
 	of   func(Sample) float64
@@ -34,7 +34,8 @@ func cpu(s Sample) float64  { return s.CPUSeconds }
 
 func nanos(v float64) string { return result.Duration(int64(v)) }
 
-// Markdown is the tables of a run: all cells against the best peer of each, and one for each cell.
+// Markdown returns the record as Markdown: a summary that compares each cell with the best other engine, followed by
+// one table per cell.
 func (r *Record) Markdown() string {
 	var b strings.Builder
 	fsync := map[bool]string{true: "fsync before every acknowledgement", false: "WITHOUT fsync"}[r.Config.Fsync]
@@ -69,7 +70,7 @@ func (r *Record) Markdown() string {
 
 const interrupted = "\n**Partial: the run was interrupted.**\n"
 
-// machine is where a record was made, and of which build.
+// machine describes the machine and the commit that a record was made with. The result is escaped for Markdown.
 func machine(e *env.Info) string {
 	commit := cmp.Or(e.Commit[:min(len(e.Commit), 12)], "unknown")
 	if e.Modified {
@@ -78,7 +79,7 @@ func machine(e *env.Info) string {
 	return table.Escape(fmt.Sprintf("%s, %d cores, commit %s", e.CPU, e.Cores, commit))
 }
 
-// table is that of one cell.
+// table returns the table for the cell with index at.
 func (r *Record) table(at int) table.Table {
 	t := table.Table{Head: []string{"engine"}}
 	for _, c := range columns {
@@ -100,7 +101,8 @@ func (r *Record) table(at int) table.Table {
 	return t
 }
 
-// best compares our engine with the best peer of each value. The cells of open loops have rates of their own, which are not compared.
+// best returns a table that compares our engine with the best other engine on each metric. It omits the throughput
+// ratio for "open" cells, because there each engine is offered a different rate.
 func (r *Record) best() table.Table {
 	t := table.Table{Head: []string{"work", "rate", "best peer", "p50", "p99.9", "CPU", "rate by the pipe's", "p50 by the pipe's"}, Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {
@@ -117,7 +119,7 @@ func (r *Record) best() table.Table {
 	return t
 }
 
-// ratio is a cell; empty: there is nothing to compare.
+// ratio formats v for a table. NaN means that there is nothing to compare, and yields the empty string.
 func ratio(v float64) string {
 	if math.IsNaN(v) {
 		return ""
@@ -125,7 +127,7 @@ func ratio(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
-// Title is how a run was made, in a few words.
+// Title returns a short description of how the run was set up.
 func (r *Record) Title() string {
 	title := "a process for each replica"
 	if r.Config.Single {
@@ -143,7 +145,7 @@ func (r *Record) Title() string {
 	return title
 }
 
-// ours is the first engine of this repository; "": there is none.
+// ours returns the name of the first engine that belongs to this repository, or "" if there is none.
 func (r *Record) ours() string {
 	if i := slices.IndexFunc(r.Engines, func(e Engine) bool { return Ours(e.Name) }); i >= 0 {
 		return r.Engines[i].Name
@@ -151,18 +153,20 @@ func (r *Record) ours() string {
 	return ""
 }
 
-// Best is how many times the rate of the best peer our engine reaches in a cell, and which peer that is. ok is false
-// if there is nothing to compare.
+// Best returns our engine's throughput in a cell divided by the throughput of the fastest other engine, and that
+// engine's name. ok is false if there is nothing to compare.
 func (r *Record) Best(at int) (ratio float64, peer string, ok bool) {
 	ratio, peer = r.against(at, true, rate)
 	return ratio, peer, peer != "" && r.Cells[at].API != "open"
 }
 
-// Rate is the median rate of an engine in a cell, P50 its median latency in nanoseconds; 0: it was not measured.
+// Rate returns an engine's median throughput in a cell, or 0 if it was not measured.
 func (r *Record) Rate(engine string, at int) float64 { return median(r.values(engine, at, rate)) }
-func (r *Record) P50(engine string, at int) int64    { return int64(median(r.values(engine, at, p50))) }
 
-// values are those of an engine in a cell.
+// P50 returns an engine's median p50 latency in a cell, in nanoseconds, or 0 if it was not measured.
+func (r *Record) P50(engine string, at int) int64 { return int64(median(r.values(engine, at, p50))) }
+
+// values returns what(sample) for each of an engine's samples in a cell.
 func (r *Record) values(engine string, at int, what func(Sample) float64) (all []float64) {
 	for _, s := range r.Samples {
 		if s.Engine == engine && s.Cell == at {
@@ -172,7 +176,7 @@ func (r *Record) values(engine string, at int, what func(Sample) float64) (all [
 	return all
 }
 
-// median is 0 without values.
+// median returns the median of values, or 0 if there are none.
 func median(values []float64) float64 {
 	if len(values) == 0 {
 		return 0
@@ -180,10 +184,12 @@ func median(values []float64) float64 {
 	return stats.Median(slices.Sorted(slices.Values(values)))
 }
 
-// bare is the replicated pipe, which is a limit and no peer.
+// bare is the name of the bare pipe, which replicates without a protocol. It is a baseline, so it never counts as the
+// best other engine.
 const bare = "pipe"
 
-// against is the ratio to the peer that has the most of a value, or the least: the one which gives ours the worst ratio.
+// against returns our engine's ratio to the best other engine on a metric, and that engine's name. The best engine has
+// the highest value if most is true, and the lowest otherwise.
 func (r *Record) against(at int, most bool, what func(Sample) float64) (ratio float64, peer string) {
 	ratio = math.NaN()
 	for _, e := range r.Engines {
@@ -198,7 +204,8 @@ func (r *Record) against(at int, most bool, what func(Sample) float64) (ratio fl
 	return ratio, peer
 }
 
-// byRound is the median over the rounds of a value of one engine by that of another; NaN: no round has both.
+// byRound divides a metric of engine by the same metric of other within each round, and returns the median ratio. It
+// returns NaN if no round measured both engines.
 func (r *Record) byRound(engine, other string, at int, what func(Sample) float64) float64 {
 	var ratios []float64
 	for _, a := range r.Samples {

@@ -20,8 +20,8 @@ func testRecord() *Record {
 	return r
 }
 
-// A table that takes the ratio of medians, the mean, a side's cell from another's column, or a round that only one side has would
-// publish a wrong number: the rates here are such that each of these would show.
+// TestTable checks that the tables show medians and per-round ratios. It would catch a mix-up of engines or cells, and
+// a ratio from a round that only one engine ran.
 func TestTable(t *testing.T) {
 	r := testRecord()
 	r.Samples = append(r.Samples, Sample{Round: 7, Engine: "etcd-raft", Cell: 1, PerSecond: 1e9})
@@ -39,7 +39,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// The failovers of one kind of timeouts must not be counted with those of the other, nor one engine's with another's.
+// TestFailoverTable checks that trials are grouped by engine and by set of timeouts.
 func TestFailoverTable(t *testing.T) {
 	r := &Failover{Engines: []Engine{{Name: "paxbench"}, {Name: "etcd-raft"}}, Invalid: []Invalid{{0, "etcd-raft", "no leader"}}}
 	for i := range int64(3) {
@@ -58,7 +58,8 @@ func TestFailoverTable(t *testing.T) {
 	}
 }
 
-// A file of another kind, or samples of cells that are not there, must not become a table.
+// TestDecodeRefuses checks that Decode rejects a record of the wrong kind or version, and samples that refer to missing
+// cells.
 func TestDecodeRefuses(t *testing.T) {
 	for text, want := range map[string]string{
 		`{`: "x.json", `{"schema_version":1,"kind":"peers-failover"}`: "peers-failover", `{"schema_version":2,"kind":"peers"}`: "version 2",
@@ -73,10 +74,11 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// The curve could pair rounds that did not happen together, or hold the adapting window against a fixed one that is not the best.
+// TestCurve checks that the ratios pair samples from the same round, and that the adaptive window is compared with the
+// best fixed window.
 func TestCurve(t *testing.T) {
 	c := &Curve{Config: CurveConfig{Fixed: 8}, Windows: []int{0, 2, 8}, Cells: []Cell{{API: "call", Size: 16, Outstanding: 4, Block: 1}}}
-	for round, machine := range []float64{1, 10, 2, 5, 1} { // whose speed changes from round to round
+	for round, machine := range []float64{1, 10, 2, 5, 1} { // the machine's speed varies between rounds
 		for window, rate := range map[int]float64{0: 90, 2: 100, 8: 50} {
 			c.Samples = append(c.Samples, CurveSample{Round: round, Window: window, PerSecond: machine * rate})
 		}

@@ -8,11 +8,11 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// unit is what the numbers of an axis are.
+// unit is the unit of the values on an axis.
 type unit string
 
 const (
-	nanos      unit = "ns"  // durations
+	nanos      unit = "ns"  // a duration
 	clock      unit = "s"   // nanoseconds since the end of warm-up, shown as seconds
 	perSecond  unit = "ops" // operations per second
 	percentile unit = "pct" // 1/(1-q), shown as the percentile q
@@ -20,14 +20,14 @@ const (
 	count      unit = "n"
 )
 
-// axis maps values to 0..1. Invariant: min < max, and 0 < min if log.
+// axis maps values to the range 0 to 1. Invariant: min < max, and min > 0 if log is set.
 type axis struct {
 	unit     unit
 	log      bool
 	min, max float64
 }
 
-// fit makes an axis that holds the values from low to high. A linear one starts at 0.
+// fit returns an axis that covers the values from low to high. A linear axis always starts at 0.
 func fit(u unit, log bool, low, high float64) axis {
 	a := axis{unit: u, log: log, min: low, max: high}
 	switch {
@@ -54,7 +54,7 @@ func fit(u unit, log bool, low, high float64) axis {
 	return a
 }
 
-// step125 is the next of 1, 2, 5, 10, ... below or above v.
+// step125 rounds v up or down to the nearest number in the sequence 1, 2, 5, 10, 20, 50 and so on.
 func step125(v float64, up bool) float64 {
 	decade := math.Pow(10, math.Floor(math.Log10(v)+1e-12))
 	steps := []float64{1, 2, 5, 10}
@@ -73,7 +73,7 @@ func step125(v float64, up bool) float64 {
 	return decade
 }
 
-// at is where v lies: 0 at min, 1 at max; what lies outside is put to the edge.
+// at returns the position of v on the axis, from 0 at min to 1 at max. Values outside that range are clamped.
 func (a axis) at(v float64) float64 {
 	f := (v - a.min) / (a.max - a.min)
 	if a.log {
@@ -82,7 +82,7 @@ func (a axis) at(v float64) float64 {
 	return min(max(f, 0), 1)
 }
 
-// step is the distance of about n round ticks of a linear axis.
+// step returns a round distance between ticks that gives a linear axis about n ticks.
 func (a axis) step(n int) float64 {
 	raw := (a.max - a.min) / float64(n)
 	if a.unit == octets {
@@ -99,10 +99,10 @@ func (a axis) step(n int) float64 {
 
 type tick struct {
 	value float64
-	label string // "": a line only
+	label string // empty for a grid line without a label
 }
 
-// ticks are about n round values with their labels.
+// ticks returns about n ticks at round values.
 func (a axis) ticks(n int) []tick {
 	var all []tick
 	if a.unit == percentile {
@@ -113,7 +113,7 @@ func (a axis) ticks(n int) []tick {
 		for x, nines := 10.0, 1; x <= a.max*(1+1e-9); x, nines = x*10, nines+1 {
 			t := tick{x, percent(1 - 1/x)}
 			if a.max > 1e6 && nines%2 == 1 {
-				t.label = "" // they would run into each other
+				t.label = "" // skip every other label, or they would overlap
 			}
 			all = append(all, t)
 		}
@@ -122,7 +122,7 @@ func (a axis) ticks(n int) []tick {
 	if !a.log {
 		s := a.step(n)
 		for i := math.Ceil(a.min/s-1e-9) + 0; i*s <= a.max*(1+1e-9); i++ {
-			v := i*s + 0 // not -0
+			v := i*s + 0 // adding 0 turns -0 into 0
 			all = append(all, tick{v, a.unit.short(v)})
 		}
 		return all
@@ -145,12 +145,12 @@ func (a axis) ticks(n int) []tick {
 	return all
 }
 
-// percent writes a share as a percentile: 99.9%.
+// percent formats a fraction as a percentage, such as "99.9%".
 func percent(q float64) string {
 	return strconv.FormatFloat(math.Round(q*1e10)/1e8, 'f', -1, 64) + "%"
 }
 
-// short writes a value for an axis: without digits that say nothing.
+// short formats v as an axis label, without trailing zeros.
 func (u unit) short(v float64) string {
 	switch u {
 	case nanos:
@@ -171,7 +171,7 @@ func (u unit) short(v float64) string {
 	return three(v)
 }
 
-// three writes three significant digits without zeros at the end.
+// threeDigits formats v with three significant digits and no trailing zeros.
 func three(v float64) string {
 	if v == 0 {
 		return "0"
@@ -184,7 +184,7 @@ func three(v float64) string {
 	return s
 }
 
-// trim takes the zeros from behind the point of a number with a unit: 1.00 ms.
+// trim removes trailing zeros from a number with a unit, so that "1.00 ms" becomes "1 ms".
 func trim(s string) string {
 	number, unit, ok := strings.Cut(s, " ")
 	if !ok {

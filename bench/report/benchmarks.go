@@ -17,17 +17,17 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// PlotsDir is where, beside the records, the plots of BENCHMARKS.md are.
+// PlotsDir is the subdirectory of the records' directory that holds the plots for BENCHMARKS.md.
 const PlotsDir = "plots"
 
-// family is a series of records in which one setting varies. A record belongs to it by its file's name: nodes-3.json
-// is of the family nodes.
+// family is a series of records that differ in one setting. The file name decides which family a record belongs to:
+// nodes-3.json is in the family "nodes".
 type family struct {
 	prefix string
 	title  string
 	note   string
-	label  func(c *result.Config) string  // of a record
-	order  func(c *result.Config) float64 // of the records
+	label  func(c *result.Config) string  // returns a record's row label
+	order  func(c *result.Config) float64 // returns a record's sort key
 }
 
 var families = []family{
@@ -73,7 +73,7 @@ var families = []family{
 	{"", "Other runs", "", nil, nil},
 }
 
-// records gives the records of a directory whose names begin with prefix, in the order of their names.
+// records calls read for each JSON file in dir whose name starts with prefix, in name order.
 func records(dir fs.FS, prefix string, read func(name string, text []byte) error) error {
 	names, err := fs.Glob(dir, prefix+"*.json")
 	for _, name := range names {
@@ -88,7 +88,7 @@ func records(dir fs.FS, prefix string, read func(name string, text []byte) error
 	return err
 }
 
-// ReadRuns reads the records of runs in a directory, in the order of their names.
+// ReadRuns reads the records of single runs in dir, in name order. It skips the other kinds of records.
 func ReadRuns(dir fs.FS) (runs []Run, err error) {
 	err = records(dir, "", func(name string, text []byte) error {
 		if strings.HasPrefix(name, peersPrefix) || strings.HasPrefix(name, curvePrefix) || name == groupsFile {
@@ -107,7 +107,7 @@ func ReadRuns(dir fs.FS) (runs []Run, err error) {
 	return runs, err
 }
 
-// columnsOf gives the cells of a run for columns of a table. One that violated safety has none.
+// columnsOf returns a run's table cells for the named columns. If the run violated safety, every cell is "-".
 func columnsOf(r *result.Result, columns ...string) []string {
 	l, c := &r.Latency.Response, &r.Cost
 	all := map[string]string{
@@ -123,24 +123,25 @@ func columnsOf(r *result.Result, columns ...string) []string {
 	return cells
 }
 
-// image shows a plot in a document. where is the path from there to the directory of the records.
+// image returns the Markdown that embeds a plot. where is the path from the document to the records' directory.
 func image(words, where, file string) string {
 	return "!" + plaintext.Link(words, where+"/"+PlotsDir+"/"+file) + "\n"
 }
 
-// Pages is what is made of records.
+// Pages holds the files that Benchmarks generates.
 type Pages struct {
-	Document string            // BENCHMARKS.md: the answers to a reader's questions
-	Details  map[string]string // pages beside the records, with all columns, by their names; see DetailPages
-	Plots    map[string]string // by their names in PlotsDir
+	Document string            // the contents of BENCHMARKS.md
+	Details  map[string]string // pages with the full tables, by file name; see DetailPages
+	Plots    map[string]string // SVG plots, by file name within PlotsDir
 }
 
-// Benchmarks makes BENCHMARKS.md of records, and what it leads to. groups is nil if there is no such record. where is the path from the document to the directory of the records.
+// Benchmarks generates BENCHMARKS.md, its detail pages and its plots from records. groups may be nil. where is the path
+// from the document to the records' directory.
 func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where string) Pages {
 	p := Pages{Details: map[string]string{}, Plots: map[string]string{}}
 	shown := make([]Run, 0, len(runs))
 	for _, run := range runs {
-		if !strings.HasPrefix(run.Name, familyPrefix) { // their tables are in docs/protocol.md
+		if !strings.HasPrefix(run.Name, familyPrefix) { // these runs are shown in docs/protocol.md instead
 			shown = append(shown, Run{run.Name, run.Result.Shown()})
 		}
 	}
@@ -184,7 +185,7 @@ func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where 
 	return p
 }
 
-// machines says where the runs were made; numbers of different machines do not compare.
+// machines writes the section that lists the machines used, because figures from different machines are not comparable.
 func machines(b *strings.Builder, runs []Run) {
 	var names []string
 	count := map[string]int{}
@@ -213,7 +214,7 @@ func machines(b *strings.Builder, runs []Run) {
 	b.WriteString("\n")
 }
 
-// members are the records of a family, in its order.
+// members returns the runs that belong to the family, sorted by f.order.
 func (f *family) members(runs []Run) (members []Run) {
 	for _, run := range runs {
 		prefix, _, _ := strings.Cut(run.Name, "-")
@@ -298,7 +299,7 @@ func (f *family) table(b *strings.Builder, runs []Run, where string) {
 	b.WriteString(strings.Join(lines, "\n") + "\n")
 }
 
-// faults tells what the faults of the runs did.
+// faults writes a table of the faults injected during the runs and their effects.
 func (f *family) faults(b *strings.Builder, runs []Run) {
 	t := table.Table{Left: map[int]bool{1: true}}
 	for _, run := range runs {

@@ -20,7 +20,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// A number in BENCHMARKS.md that no record holds was typed or is out of date. `make report` sets it right.
+// TestBenchmarksAreGenerated checks that the published pages and plots match the records in results/, which catches
+// hand-typed and outdated numbers. Run `make report` to fix a failure.
 func TestBenchmarksAreGenerated(t *testing.T) {
 	root := filepath.Join("..", "..")
 	runs, err := ReadRuns(os.DirFS(filepath.Join(root, "results")))
@@ -75,7 +76,8 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 	}
 }
 
-// Families, order, links and plots: a run in the wrong section, or a plot that the document does not show, is lost.
+// TestBenchmarks checks that each run appears once, in the right section and order, and that every plot is valid XML
+// and is embedded in a page.
 func TestBenchmarks(t *testing.T) {
 	with := func(name string, change func(*result.Result)) Run {
 		r := closed()
@@ -122,7 +124,8 @@ func TestBenchmarks(t *testing.T) {
 	golden(t, "nodes-latency.svg", []byte(plots["nodes-latency.svg"]))
 }
 
-// The newest comparison must be what is shown, each kind by itself, and none be taken for a run of paxbench.
+// TestPeers checks that only the newest record of each kind is shown, and that ReadRuns does not mistake these records
+// for paxbench runs.
 func TestPeers(t *testing.T) {
 	const engines = `"engines":[{"name":"paxbench"},{"name":"pipe"}]`
 	record := func(day string, rate int) *fstest.MapFile {
@@ -157,7 +160,7 @@ func TestPeers(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, document)
 		}
 	}
-	// What the comparison is about stands first, and the plots are of it.
+	// The main comparison (one process per replica, with fsync) comes first and supplies the plots.
 	if at := strings.Index(document, "## A process for each replica\n"); at < 0 || at > strings.Index(document, "## A process for each replica, without fsync") || !strings.Contains(plots["peers-call.svg"], "400") {
 		t.Errorf("the order of the records in\n%s", document)
 	}
@@ -170,7 +173,7 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-// What can go wrong: a record of 'paxbench groups' is taken for a run, or what it says is missing in the document.
+// TestGroupsSection checks that a record of 'paxbench groups' appears in the document and is not mistaken for a run.
 func TestGroupsSection(t *testing.T) {
 	r := &experiment.GroupsRecord{
 		Head: experiment.Head{SchemaVersion: 1, Kind: experiment.KindGroups}, Others: 0.5,

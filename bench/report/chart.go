@@ -10,40 +10,40 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// point is a value at a place; a NaN value interrupts the line.
+// point is a point on a line. If y is NaN, the line has a gap there.
 type point struct{ x, y float64 }
 
-// line is one line of a chart.
+// line is one data series of a chart.
 type line struct {
 	name   string
 	color  int
 	dash   bool
 	thin   bool
-	step   bool // each value holds from the place before up to its own
+	step   bool // draw as steps: each y applies from the previous x to its own x
 	points []point
 }
 
-// band is a stretch of time in which something was wrong.
+// band is a shaded time span during which a fault was active.
 type band struct {
 	from, to float64
-	open     bool // it did not end
+	open     bool // the fault lasted until the end of the run
 	label    string
-	color    int // of the run, if there are several; otherwise bandColor
+	color    int // the run's color if the chart shows several runs, otherwise bandColor
 }
 
-// bandColor marks what was broken on purpose.
+// bandColor is a special color index that selects the color for injected faults.
 const bandColor = 100
 
-// chart is lines over a common place: an SVG of its own, without anything from outside.
+// chart is a line chart. It renders as self-contained SVG.
 type chart struct {
-	title  string // for those who cannot see it, and of a file of its own
+	title  string // the accessible label, and the heading of a standalone SVG file
 	xLabel string
 	x, y   axis
 	lines  []line
 	bands  []band
 }
 
-// The geometry of all charts, in units of the view box.
+// These dimensions apply to all charts. They are in SVG viewBox units.
 const (
 	chartWidth, chartHeight = 560.0, 280.0
 	padLeft, padRight       = 62.0, 20.0
@@ -58,13 +58,13 @@ func (c *chart) py(y float64) float64 {
 	return chartHeight - padBottom - c.y.at(y)*(chartHeight-padTop-padBottom)
 }
 
-// svg writes the chart for embedding in HTML, where the page has the styles and a legend.
+// svg returns the chart for embedding in the HTML page, which supplies the styles and the legend.
 func (c *chart) svg() string {
 	return fmt.Sprintf(`<svg class="chart" viewBox="0 0 %g %g" role="img" aria-label="%s" data-chart="%s">%s<g class="hover"></g></svg>`,
 		chartWidth, chartHeight, plaintext.HTML(c.title), plaintext.HTML(c.data()), c.body())
 }
 
-// body draws: what is later lies above.
+// body returns the chart's SVG elements. Later elements are drawn on top of earlier ones.
 func (c *chart) body() string {
 	var b strings.Builder
 	c.grid(&b)
@@ -107,7 +107,7 @@ func minor(t tick) string {
 	return ""
 }
 
-// band draws a fault: shaded from the cut to the heal, with a line at each.
+// band shades the time during which a fault was active, and draws a vertical line at each end.
 func (c *chart) band(b *strings.Builder, x band) {
 	from, to := c.px(x.from), c.px(x.to)
 	class := "band"
@@ -122,7 +122,7 @@ func (c *chart) band(b *strings.Builder, x band) {
 	b.WriteString("</g>")
 }
 
-// bandLabel names a fault, above the lines.
+// bandLabel draws the name of a fault. It is called last so that the name appears on top of the lines.
 func (c *chart) bandLabel(b *strings.Builder, x band) {
 	if x.label == "" {
 		return
@@ -134,7 +134,7 @@ func (c *chart) bandLabel(b *strings.Builder, x band) {
 	fmt.Fprintf(b, `<g class="band"><text x="%s" y="%g" text-anchor="%s">%s</text></g>`, num(at), padTop+11, anchor, plaintext.HTML(x.label))
 }
 
-// path draws line i. Where a value is missing the line is interrupted; a value alone becomes a dash.
+// path draws line i. It leaves a gap where a value is missing, and draws an isolated value as a short dash.
 func (c *chart) path(b *strings.Builder, i int) {
 	l := &c.lines[i]
 	class := "line s" + strconv.Itoa(l.color%colors)
@@ -156,7 +156,7 @@ func (c *chart) path(b *strings.Builder, i int) {
 		case !down:
 			fmt.Fprintf(&d, "M%s %s", num(x), num(y))
 			if k+1 == len(l.points) || math.IsNaN(l.points[k+1].y) {
-				d.WriteString("m-1.5 0h3") // else it could not be seen
+				d.WriteString("m-1.5 0h3") // a single point would be invisible
 			}
 		case l.step:
 			fmt.Fprintf(&d, "V%sH%s", num(y), num(x))
@@ -170,15 +170,15 @@ func (c *chart) path(b *strings.Builder, i int) {
 	fmt.Fprintf(b, `<path class="%s" data-line="%d" d="%s"/>`, class, i, d.String())
 }
 
-// num writes a coordinate to a tenth of a unit.
+// num formats a coordinate with at most one decimal place.
 func num(v float64) string { return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) }
 
-// data is what the page's script needs to say what is under the pointer.
+// data returns the JSON that the page's script uses to show the values under the mouse pointer.
 func (c *chart) data() string {
 	type jsonLine struct {
 		Name   string `json:"n"`
 		Color  int    `json:"c"`
-		Points string `json:"p"` // x y x y ...; "-" for none
+		Points string `json:"p"` // "x y x y ...", with "-" for a missing y
 	}
 	out := struct {
 		Box    [4]float64 `json:"box"` // left, right, top, bottom

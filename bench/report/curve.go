@@ -12,9 +12,10 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-const curvePrefix = "curve" // of the files' names
+const curvePrefix = "curve" // file name prefix of curve records
 
-// curvesInOrder puts closed loops first, and then short delays. Of equal ones the newest is kept.
+// curvesInOrder sorts closed loops before open loops, and then by increasing delay. If two curves compare equal,
+// readCurves keeps only the newer one.
 func curvesInOrder(a, b CurveFile) int {
 	if a.Open() != b.Open() {
 		if a.Open() {
@@ -43,7 +44,7 @@ func (p *Peers) readCurves(dir fs.FS) error {
 	})
 }
 
-// curveSection is the window over loads.
+// curveSection writes the page that compares the adaptive window with fixed windows.
 func (p Peers) curveSection(b *strings.Builder, where string, plots map[string]string) {
 	b.WriteString("# The window over loads\n\n")
 	b.WriteString("How many slots are in flight follows the round trip and the disk (`batching.Window`). These tables compare it with fixed windows.\n")
@@ -61,7 +62,7 @@ func (p Peers) curveSection(b *strings.Builder, where string, plots map[string]s
 	}
 }
 
-// plot adds a curve's plots, named after its file.
+// plot adds the curve's plots to plots and embeds them in b. The plots are named after the curve's file.
 func (c CurveFile) plot(b *strings.Builder, where string, plots map[string]string) {
 	for _, of := range []struct {
 		name, title string
@@ -75,7 +76,7 @@ func (c CurveFile) plot(b *strings.Builder, where string, plots map[string]strin
 		drawn := &chart{title: of.title, xLabel: "commands outstanding"}
 		if c.Open() {
 			if drawn.xLabel = "commands per second"; of.name == "throughput" {
-				continue // it is the load itself
+				continue // in an open loop, throughput equals the offered load
 			}
 		}
 		for i, w := range c.Windows {

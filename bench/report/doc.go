@@ -1,9 +1,10 @@
-// Package report writes recorded results in the forms that other programs and browsers open: one offline HTML file with
-// plots, .hgrm and .hlog for the HdrHistogram tools, JUnit XML for objectives, and BENCHMARKS.md with its SVG plots.
+// Package report is plumbing for the benchmark: it renders recorded results for browsers and other programs. It writes
+// a self-contained HTML page with plots, .hgrm and .hlog files for the HdrHistogram tools, JUnit XML for CI, and
+// BENCHMARKS.md with its SVG plots.
 //
-// Everything is a function of the records alone: the same records give the same bytes. As in package result, a run that
-// violated safety has no performance numbers in any of them, and an invalid one says first why its numbers must not be
-// used.
+// The output is deterministic: the same records always produce the same bytes. As in package result, a run that
+// violated safety shows no performance numbers, and an invalid run is marked with the reasons why its numbers must not
+// be used.
 package report
 
 import (
@@ -14,13 +15,13 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// Run is a result and what it is called among others, such as its file's name.
+// Run is a result together with the name that identifies it in a report, usually its file name.
 type Run struct {
 	Name   string
 	Result *result.Result
 }
 
-// write hands a finished report over.
+// write writes a finished report to w. It escapes any control characters that came from the records.
 func write(w io.Writer, text string) error {
 	if _, err := io.WriteString(w, plaintext.Lines(text)); err != nil {
 		return fmt.Errorf("report: write: %w", err)

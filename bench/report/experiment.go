@@ -9,13 +9,14 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// Experiment is the record of an experiment, and what it is called among others.
+// Experiment is an experiment's record together with the name that identifies it in a report.
 type Experiment struct {
 	Name   string
 	Record experiment.Record
 }
 
-// ExperimentsHTML is HTML of experiments: their pages and curves, and the runs that they are about.
+// ExperimentsHTML is like HTML, but for experiments. It shows each experiment's report and latency curve, and the
+// underlying run if the record holds exactly one.
 func ExperimentsHTML(w io.Writer, all []Experiment) error {
 	var p page
 	var names []string
@@ -52,7 +53,7 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 	return p.write(w)
 }
 
-// curveChart is latency over throughput.
+// curveChart returns a chart of latency against throughput, or nil if there is nothing to draw.
 func curveChart(points []*experiment.SearchPoint) *chart {
 	c := &chart{title: "Latency at a rate", xLabel: "acknowledged operations per second"}
 	low, high := 0.0, 0.0

@@ -11,16 +11,16 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// The tables of docs/protocol.md: the modes side by side, made of the records whose names begin with family-:
+// familyPrefix starts the names of the records behind the tables in docs/protocol.md, which compare the Paxos modes:
 //
-//	family-one-MODE-NODES-CONFLICT   one command at a time of each node: exact costs, latency
-//	family-load-MODE-NODES-CONFLICT  many: throughput
-//	family-delay-MODE-NODES          one node's, over links that take so long that nothing else counts: message delays
-//	family-loss-MODE-NODES           an open loop through the loss of the leader
-//	family-learn-MODE-STRATEGY       learning strategies, one command at a time
+//	family-one-MODE-NODES-CONFLICT   one command in flight per node, for exact costs and latency
+//	family-load-MODE-NODES-CONFLICT  many commands in flight, for throughput
+//	family-delay-MODE-NODES          one proposer over very slow links, for counting message delays
+//	family-loss-MODE-NODES           an open loop during which the leader is killed
+//	family-learn-MODE-STRATEGY       one command in flight, for comparing learning strategies
 const familyPrefix = "family-"
 
-// familyTables is the tables of the modes. Without records there is a line that says so.
+// familyTables returns the tables that compare the modes. If there are no records, it returns a note that says so.
 func familyTables(runs []Run, _ Peers) (string, error) {
 	all := map[string]*result.Result{}
 	var invalid []string
@@ -48,7 +48,8 @@ func familyTables(runs []Run, _ Peers) (string, error) {
 
 var familyOrder = []string{"basic", "multi", "fast"}
 
-// named are the records of a kind, as the parts of their names behind it, in the order of nodes, mode, conflict.
+// nameParts finds the records whose names consist of kind and the given number of further parts, separated by dashes.
+// It returns those parts, sorted by node count, mode and conflict rate.
 func named(all map[string]*result.Result, kind string, parts int) (names [][]string) {
 	for name := range all {
 		if rest, ok := strings.CutPrefix(name, kind+"-"); ok && strings.Count(rest, "-") == parts-1 {
@@ -56,7 +57,7 @@ func named(all map[string]*result.Result, kind string, parts int) (names [][]str
 		}
 	}
 	number := func(s string) (n int) {
-		fmt.Sscan(s, &n) // 0 if it is none
+		fmt.Sscan(s, &n) // n stays 0 if s is not a number
 		return n
 	}
 	slices.SortFunc(names, func(a, b []string) int {
@@ -67,7 +68,7 @@ func named(all map[string]*result.Result, kind string, parts int) (names [][]str
 	return names
 }
 
-// familyModes is the modes side by side.
+// familyModes writes the table that compares the cost, latency and throughput of the modes.
 func familyModes(b *strings.Builder, all map[string]*result.Result) {
 	names := named(all, "one", 3)
 	if len(names) == 0 {
@@ -128,7 +129,8 @@ func perCommand(r *result.Result, n uint64) string {
 	return three(float64(n) / float64(r.Throughput.Ops))
 }
 
-// messageDelays is the median response while links were slow, in their latency.
+// messageDelays returns the number of message delays per command: the median response time while the links were slow,
+// divided by the link latency.
 func messageDelays(r *result.Result) string {
 	if r == nil || r.Voided {
 		return "-"
@@ -155,7 +157,7 @@ func messageDelays(r *result.Result) string {
 	return "-"
 }
 
-// familyVerdict says in words what the numbers say of multi against the others, whichever way it is.
+// familyVerdict writes sentences that compare Multi-Paxos with the other modes, based on the recorded numbers.
 func familyVerdict(b *strings.Builder, all map[string]*result.Result) {
 	for _, nodes := range []string{"3", "5"} {
 		one := func(mode, conflict string) *result.Result {
@@ -189,7 +191,8 @@ func share(a, b float64) string {
 	return fmt.Sprintf("%.0f%%", 100*a/b)
 }
 
-// familyLoss is what the loss of a leader does to each mode. In basic there is none: a node that proposes is killed.
+// familyLoss writes the table that shows how each mode copes with losing its leader. Basic Paxos has no leader, so a
+// proposing node is killed instead.
 func familyLoss(b *strings.Builder, all map[string]*result.Result) {
 	names := named(all, "loss", 2)
 	if len(names) == 0 {
@@ -221,7 +224,7 @@ func familyLoss(b *strings.Builder, all map[string]*result.Result) {
 	b.WriteString(t.Markdown() + "\n")
 }
 
-// familyLearn is the learning strategies side by side.
+// familyLearn writes the table that compares the learning strategies.
 func familyLearn(b *strings.Builder, all map[string]*result.Result) {
 	names := named(all, "learn", 2)
 	if len(names) == 0 {

@@ -10,8 +10,9 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// What can go wrong: a row of the family's tables shows another record's numbers, an order that nobody finds anything in, or numbers of a
-// run that lost something; the message delays are those of the time without slow links.
+// TestFamilyTables checks that each row shows the numbers of its own record, that rows are sorted, and that a run that
+// violated safety shows no numbers. It also checks that message delays count only the time during which the links were
+// slow.
 func TestFamilyTables(t *testing.T) {
 	var runs []Run
 	add := func(name string, change func(r *result.Result)) {
@@ -90,7 +91,8 @@ func TestFamilyTables(t *testing.T) {
 	}
 }
 
-// What can go wrong: the matrix lacks a record that the tables want, and nobody sees that a cell is empty.
+// TestFamilyMatrix checks that results/matrix.txt defines every run that the tables need. A missing run would silently
+// leave a cell empty.
 func TestFamilyMatrix(t *testing.T) {
 	text, err := os.ReadFile("../../results/matrix.txt")
 	if err != nil {

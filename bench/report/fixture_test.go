@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// recorded reads a run of testdata.
+// recorded reads a run from testdata.
 func recorded(name string) *result.Result {
 	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
 	if err != nil {
@@ -25,10 +25,11 @@ func recorded(name string) *result.Result {
 	return r
 }
 
-// closed is a valid closed-loop run.
+// closed returns a valid closed-loop run.
 func closed() *result.Result { return recorded("closed") }
 
-// faulty is an invalid open-loop run with faults, one of which did not heal, an outage, and objectives.
+// faulty returns an invalid open-loop run with objectives, an outage and several faults, one of which was never
+// repaired.
 func faulty() *result.Result { return recorded("faulty") }
 
 func objectivesOf(texts ...string) (slos []result.SLO) {
@@ -42,7 +43,7 @@ func objectivesOf(texts ...string) (slos []result.SLO) {
 	return slos
 }
 
-// violated is a run that lost a write.
+// violated returns a run that lost a write.
 func violated() *result.Result {
 	r := faulty()
 	r.Safety = result.Safety{
@@ -52,7 +53,7 @@ func violated() *result.Result {
 	return r
 }
 
-// slow is a valid run with objectives, one of them missed.
+// slow returns a valid run that missed one of its objectives.
 func slow() *result.Result {
 	r := closed()
 	r.Config.Nodes, r.Config.Window = 5, 1

@@ -12,10 +12,10 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// groupsFile is the record of `make groups`.
+// groupsFile is the name of the record that `make groups` writes.
 const groupsFile = "groups.json"
 
-// ReadGroups reads it in a directory of records; nil: it is not there.
+// ReadGroups reads groups.json from a directory of records. It returns nil if the file does not exist.
 func ReadGroups(dir fs.FS) (*experiment.GroupsRecord, error) {
 	text, err := bounded.ReadFS(dir, groupsFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -35,7 +35,7 @@ func ReadGroups(dir fs.FS) (*experiment.GroupsRecord, error) {
 	return groups, nil
 }
 
-// groupsSection answers what many groups cost.
+// groupsSection writes the section of BENCHMARKS.md on the cost of running many groups.
 func groupsSection(b *strings.Builder, r *experiment.GroupsRecord, where string) {
 	if r == nil || len(r.Rows) == 0 {
 		return

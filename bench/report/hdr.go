@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// NoHistogramError: a record has no full distribution.
+// NoHistogramError is returned when a record has no histogram for the requested series.
 type NoHistogramError struct{ Series string }
 
 func (e *NoHistogramError) Error() string {
@@ -19,11 +19,12 @@ func (e *NoHistogramError) Error() string {
 		"record it anew with 'paxbench run --output FILE', or look at --format text", e.Series)
 }
 
-// hgrmTicks is the points per halving of the distance to 100%, as HdrHistogram's own tools have it.
+// hgrmTicks is the number of points printed each time the distance to 100% halves. HdrHistogram's own tools use the
+// same value.
 const hgrmTicks = 5
 
-// Hgrm writes one distribution (a name of result.Series) in the percentile format of the HdrHistogram plotter, in
-// milliseconds, as the plotter takes them. What it is stands behind it as comments.
+// Hgrm writes one distribution in the percentile format of the HdrHistogram plotter, in milliseconds. series must be
+// one of result.Series. Comments at the end of the file describe the run.
 func Hgrm(w io.Writer, r *result.Result, series string) error {
 	h, err := r.Distribution(series)
 	if err != nil {
@@ -41,7 +42,7 @@ func Hgrm(w io.Writer, r *result.Result, series string) error {
 	return write(w, b.String())
 }
 
-// comments tells what a file of numbers is about, and what is wrong with them.
+// comments writes comment lines that describe the run and warn of any problem with its numbers.
 func comments(b *strings.Builder, r *result.Result) {
 	line := func(s string) { fmt.Fprintf(b, "#[%s]\n", strings.Join(strings.Fields(s), " ")) }
 	line("paxbench: " + r.Title())
@@ -56,10 +57,11 @@ func comments(b *strings.Builder, r *result.Result) {
 	}
 }
 
-// Hlog writes an HdrHistogram log (format 1.3, histograms V2) with absolute time stamps: lines without a tag are the
-// response times of what was acknowledged in the successive stretches of the run, and add up to all acknowledgements
-// of its intervals; lines with the tag of a series (result.Series) are its whole distribution, of the operations that
-// were due in the measuring window.
+// Hlog writes an HdrHistogram log (format 1.3, V2 histograms) with absolute timestamps.
+//
+// Each untagged line holds the response times of the operations acknowledged in one period of the run. Together these
+// lines cover every acknowledgement in Result.Intervals. A line tagged with a name from result.Series holds the full
+// distribution of that series, for the operations that were due in the measurement window.
 func Hlog(w io.Writer, r *result.Result) error {
 	r = r.Shown()
 	if r.Histograms == nil {
@@ -67,7 +69,8 @@ func Hlog(w io.Writer, r *result.Result) error {
 	}
 	var b strings.Builder
 	log := hdrhistogram.NewHistogramLogWriter(&b)
-	// The library writes whole seconds: the time of start is for people, and the stamps of the lines are absolute.
+	// The library writes the start time in whole seconds, which is too coarse to serve as a base. Each line therefore
+	// carries an absolute timestamp instead of an offset.
 	start := r.Started.UnixMilli()
 	if err := errors.Join(log.OutputComment("[Logged with paxbench]"), log.OutputLogFormatVersion(), log.OutputStartTime(start)); err != nil {
 		return fmt.Errorf("report: hlog: %w", err)
@@ -89,7 +92,8 @@ func Hlog(w io.Writer, r *result.Result) error {
 	for _, s := range r.Histograms.Stretches {
 		h, err := s.Response.Decode()
 		if err == nil && h == nil {
-			h, err = hdrhistogram.New(1, int64(time.Hour), 3), nil // nothing was acknowledged: that is worth a line
+			// A period without acknowledgements still gets a line.
+			h, err = hdrhistogram.New(1, int64(time.Hour), 3), nil
 		}
 		if err == nil {
 			err = logHistogram(log, h, start+s.Start/1e6, start+(s.Start+s.Length)/1e6)

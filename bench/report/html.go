@@ -25,29 +25,29 @@ var pageScript string
 
 var pageTemplate = template.Must(template.New("page").Parse(pageText))
 
-// page is what the template shows.
+// page is the data for the HTML template.
 type page struct {
 	Title, Subtitle string
 	Style           template.CSS
 	Script          template.JS
-	Sections        []template.HTML // above the plots: verdicts, and what differs
-	Figures         []figure        // of a report on one run
+	Sections        []template.HTML // verdicts and differing settings, shown above the plots
+	Figures         []figure        // set only if the report shows a single run
 	Plots           []plot
 	Details         []details
 }
 
-// details are a run's tables, and its settings, folded away.
+// details holds one run's tables and its collapsible list of settings.
 type details struct {
 	Tables   []template.HTML
 	Settings template.HTML
 }
 
-// figure is a number in large print.
+// figure is a headline number, shown in large print.
 type figure struct{ Name, Value, Unit, Note string }
 
 type plot struct {
 	Title, Note string
-	Wide        bool // alone in its row
+	Wide        bool // the plot takes up a full row
 	SVG         template.HTML
 	Legend      []legendEntry
 }
@@ -59,8 +59,8 @@ type legendEntry struct {
 	Dash  bool
 }
 
-// HTML writes one file that shows the runs in a browser, overlaid if there are several. It needs nothing else: styles,
-// script and plots are in it, and its content security policy forbids whatever would come over a network.
+// HTML writes a self-contained page that shows the runs, overlaid if there are several. The styles, script and plots
+// are inline, and the page's content security policy forbids all network access.
 func HTML(w io.Writer, runs []Run) error {
 	if len(runs) == 0 {
 		return fmt.Errorf("report: no results")
@@ -72,7 +72,7 @@ func HTML(w io.Writer, runs []Run) error {
 	return p.write(w)
 }
 
-// add shows runs: the verdicts, what differs, the plots, and then the tables of each.
+// add adds runs to the page: their verdicts, the settings that differ, the plots and each run's tables.
 func (p *page) add(runs []Run) error {
 	if len(runs) == 0 {
 		return nil
@@ -120,7 +120,7 @@ func (p *page) add(runs []Run) error {
 	return nil
 }
 
-// section adds a report to those of a document.
+// section renders p as HTML and appends it to *to.
 func section(to *[]template.HTML, p *table.Page) error {
 	var b strings.Builder
 	err := p.HTML(&b)
@@ -138,13 +138,14 @@ func (p *page) write(w io.Writer) error {
 	return write(w, b.String())
 }
 
-// styles is the page's style sheet: light or dark as the reader's system is, or as the button says; light on paper.
+// styles returns the page's style sheet. The theme follows the reader's system unless the theme button overrides it.
+// Printed pages always use the light theme.
 func styles() string {
 	return palette(":root", false) + "@media screen and (prefers-color-scheme:dark){" + palette(":root", true) + "}\n" +
 		`@media screen{` + palette(`:root[data-theme="dark"]`, true) + palette(`:root[data-theme="light"]`, false) + "}\n" + chartStyle() + pageStyle
 }
 
-// keyFigures are what is looked for first; nil: the run has no numbers.
+// keyFigures returns the headline numbers of a run, or nil if the run violated safety.
 func keyFigures(r *result.Result) []figure {
 	if r.Voided {
 		return nil
@@ -167,7 +168,7 @@ func duration(name string, d int64) figure {
 	return figure{name, value, unit, "response"}
 }
 
-// plot is the chart with its legend.
+// plot returns the chart with its legend, for use in the template.
 func (c *chart) plot(note string) plot {
 	p := plot{Title: c.title, Note: note, SVG: template.HTML(c.svg())} //nolint:gosec // escaped by svg
 	for i, l := range c.lines {
@@ -176,7 +177,7 @@ func (c *chart) plot(note string) plot {
 	return p
 }
 
-// plots are the charts that the runs have data for.
+// plots returns every chart for which the runs have data.
 func plots(runs []Run) (all []plot) {
 	for _, c := range []struct {
 		*chart
@@ -195,7 +196,8 @@ func plots(runs []Run) (all []plot) {
 	}
 	if s := stages(runs); s != nil {
 		p := plot{Title: "Stages", Note: "inside the cluster, per batch; they overlap", SVG: template.HTML(s.svg())} //nolint:gosec // escaped by svg
-		if len(runs) > few {                                                                                         // too high to stand beside another
+		if len(runs) > few {
+			// the chart is too tall to share a row
 			p.Wide = true
 			all = append(all, p)
 		} else {
@@ -210,7 +212,7 @@ func plots(runs []Run) (all []plot) {
 	return all
 }
 
-// compare is a row per run.
+// compare returns a summary table with one row per run.
 func compare(runs []Run) table.Table {
 	columns := []string{"ops/s", "p50", "p90", "p99", "p99.9", "max", "cpu/op", "fsyncs/op", "messages/op"}
 	t := table.Table{Head: slices.Concat([]string{"run"}, columns, []string{"safety", "measurement", "objectives"}), Left: map[int]bool{10: true, 11: true, 12: true}}

@@ -37,8 +37,8 @@ var pages = sync.OnceValue(func() map[string]string {
 	}
 })
 
-// A page with a tag left open, a text not escaped or a template that stumbled looks right in one browser and not in
-// the next. The page is written so that an XML parser reads it too.
+// TestHTMLWellFormed parses each page as XML, which the template is written to allow. It catches unclosed tags,
+// unescaped text and template errors, which some browsers would hide.
 func TestHTMLWellFormed(t *testing.T) {
 	for name, text := range pages() {
 		d := xml.NewDecoder(strings.NewReader(strings.Replace(text, "<!doctype html>", "", 1)))
@@ -84,7 +84,8 @@ func TestHTMLWellFormed(t *testing.T) {
 	}
 }
 
-// The page must work on a plane and tell nobody that it was opened.
+// TestHTMLOffline checks that the page refers to nothing on the network, so that it works offline and opening it cannot
+// be tracked.
 func TestHTMLOffline(t *testing.T) {
 	const namespace = "http://www.w3.org/2000/svg"
 	for name, text := range pages() {
@@ -102,7 +103,8 @@ func TestHTMLOffline(t *testing.T) {
 	}
 }
 
-// A plot without its faults, or numbers of a run that lost a write, would be believed.
+// TestHTMLContent checks that the page shows the verdicts and marks faults in the plots, and that it shows no numbers
+// for a run that lost a write.
 func TestHTMLContent(t *testing.T) {
 	all := pages()
 	for name, wants := range map[string][]string{

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// The forms of JUnit's XML that CI systems read.
+// junitSuites and the types below model the subset of JUnit XML that CI systems read.
 type junitSuites struct {
 	XMLName  xml.Name     `xml:"testsuites"`
 	Name     string       `xml:"name,attr"`
@@ -53,9 +53,12 @@ type junitWords struct {
 	Text    string `xml:",chardata"`
 }
 
-// JUnit writes test results for CI: a suite per run with a case for safety, one for validity and one per objective. A
-// missed objective and violated safety are failures, an invalid measurement is an error, and safety that was not
-// checked is skipped; so is a case for each replica that was not read back. An objective of an invalid or violated run is skipped: nobody knows whether it is met.
+// JUnit writes the runs as test results for CI. Each run is a suite with one case for safety, one for validity and one
+// per objective.
+//
+// A missed objective or a safety violation is a failure, and an invalid measurement is an error. The safety case is
+// skipped if safety was not checked, and each replica that was not read back adds another skipped case. The objectives
+// of an invalid or violated run are skipped, because it is unknown whether they were met.
 func JUnit(w io.Writer, runs []Run) error {
 	all := junitSuites{Name: "paxbench"}
 	for _, run := range runs {
@@ -115,7 +118,8 @@ func suite(run Run) junitSuite {
 	return s
 }
 
-// objectives are the cases of a run's objectives; those of a voided run are only asked for in the recorded settings.
+// objectives returns one test case per objective. Result.Shown removes the objectives of a run that violated safety, so
+// they are then taken from the recorded result.
 func objectives(shown, recorded *result.Result) (cases []junitCase) {
 	if shown.Voided {
 		texts := recorded.Config.SLOs

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// Markdown writes the runs for a CI step summary: of several, a table of all comes first and each one's report is
-// folded away.
+// Markdown writes the runs as a CI step summary. If there are several, it writes a summary table followed by a
+// collapsed report for each run.
 func Markdown(w io.Writer, runs []Run) error {
 	if len(runs) == 1 {
 		return runs[0].Result.Page().Markdown(w)

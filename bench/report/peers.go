@@ -14,31 +14,31 @@ import (
 )
 
 const (
-	peersPrefix    = "peers" // of the files' names
+	peersPrefix    = "peers" // file name prefix of the records from bench/peers
 	failoverPrefix = "peers-failover"
 )
 
-// Peers is the newest of each kind of record that bench/peers makes, and the files they are in.
+// Peers holds the newest record of each kind that bench/peers writes, along with their file names.
 type Peers struct {
-	Runs         []PeersRun // the newest of each Title, in the order of the files' names
+	Runs         []PeersRun // the newest run for each Title, sorted by sortKey
 	Failover     *peerstable.Failover
 	FailoverFile string
-	Curves       []CurveFile // see curvesInOrder
+	Curves       []CurveFile // sorted by curvesInOrder
 }
 
-// CurveFile is a curve and the file that it is in.
+// CurveFile is a curve record together with its file name.
 type CurveFile struct {
 	*peerstable.Curve
 	File string
 }
 
-// PeersRun is a comparison and the file that it is in.
+// PeersRun is the record of a comparison together with its file name.
 type PeersRun struct {
 	*peerstable.Record
 	File string
 }
 
-// ReadPeers reads the records of bench/peers in a directory and keeps the newest of each kind.
+// ReadPeers reads the records of bench/peers from dir and keeps the newest of each kind.
 func ReadPeers(dir fs.FS) (p Peers, err error) {
 	err = records(dir, peersPrefix, func(name string, text []byte) error {
 		if !strings.HasPrefix(name, failoverPrefix) {
@@ -61,7 +61,8 @@ func ReadPeers(dir fs.FS) (p Peers, err error) {
 	return p, p.readCurves(dir)
 }
 
-// remote is how far a run is from what the comparison is about, a process for each replica and fsync: those stand first.
+// sortKey measures how far a run's setup is from the main comparison, which uses one process per replica and fsync. The
+// main comparison has key 0 and is listed first.
 func (r PeersRun) remote() (n int) {
 	for i, other := range []bool{r.Config.Fresh, r.Config.Length > time.Second, r.Config.Single, !r.Config.Fsync} {
 		if other {
@@ -71,7 +72,7 @@ func (r PeersRun) remote() (n int) {
 	return n
 }
 
-// keep replaces an older run of the same kind.
+// keep adds r to p.Runs. If a run with the same title is already there, only the newer of the two is kept.
 func (p *Peers) keep(r PeersRun) {
 	i := slices.IndexFunc(p.Runs, func(o PeersRun) bool { return o.Title() == r.Title() })
 	switch {
@@ -82,7 +83,7 @@ func (p *Peers) keep(r PeersRun) {
 	}
 }
 
-// peersSection is the page of all columns.
+// peersSection writes the detail page for the comparison with other engines.
 func (p Peers) peersSection(b *strings.Builder, where string, plots map[string]string) {
 	b.WriteString("# Comparison with other engines\n\n")
 	if len(p.Runs) == 0 {
@@ -107,7 +108,8 @@ func (p Peers) peersSection(b *strings.Builder, where string, plots map[string]s
 	b.WriteString(p.Failover.Markdown())
 }
 
-// plot shows, of each way of proposing, the cell with the smallest commands and the most of them outstanding.
+// plot adds one throughput plot for the "call" API and one for the "block" API. Each shows the cell with the smallest
+// commands and, among those, the most commands in flight.
 func (r PeersRun) plot(b *strings.Builder, where string, plots map[string]string) {
 	for _, api := range []string{"call", "block"} {
 		best := -1

@@ -8,19 +8,20 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// curveTicks is how finely percentile curves are drawn: points per halving of the distance to 100%.
+// curveTicks is the resolution of percentile curves: the number of points each time the distance to 100% halves.
 const curveTicks = 10
 
-// few is how many runs a chart shows in all detail.
+// detailedRuns is the largest number of runs that a chart shows in full detail.
 const few = 3
 
-// curve is the points of a distribution over 1/(1-q). The last one is the maximum, at one in as many as there are.
+// curve returns the percentile curve of h, with x = 1/(1-q) for quantile q. The last point is the maximum, and its x is
+// the number of samples.
 func curve(h *hdrhistogram.Histogram) []point {
 	n := float64(h.TotalCount())
 	var out []point
 	for _, b := range h.CumulativeDistributionWithTicks(curveTicks) {
 		x := 1 / (1 - b.Quantile/100)
-		if x > n { // beyond what so many samples can tell, and 100% itself
+		if x > n { // too few samples to resolve this percentile; also excludes 100%
 			break
 		}
 		out = append(out, point{x, float64(b.ValueAt)})
@@ -28,7 +29,8 @@ func curve(h *hdrhistogram.Histogram) []point {
 	return append(out, point{max(n, 1), float64(h.Max())})
 }
 
-// curveOf is the curve of a series; of an old record, the few points that it has.
+// curveOf returns the percentile curve of a series. For an old record without histograms, it uses the few percentiles
+// in the summary.
 func curveOf(r *result.Result, series string) []point {
 	if h, err := r.Distribution(series); err == nil && h != nil {
 		return curve(h)
@@ -46,7 +48,7 @@ func curveOf(r *result.Result, series string) []point {
 	return out
 }
 
-// extent is the range of all values of some lines; only those above 0 if positive.
+// extent returns the largest x and the range of y over all lines. If positive is set, it ignores y values of 0 or less.
 func extent(lines []line, positive bool) (xMax, low, high float64) {
 	low = math.Inf(1)
 	for _, l := range lines {
@@ -61,7 +63,8 @@ func extent(lines []line, positive bool) (xMax, low, high float64) {
 	return xMax, low, high
 }
 
-// percentiles is latency by percentile: of one run all its series, of several their response times.
+// percentiles returns the chart of latency by percentile. It shows every series for a single run, and only the response
+// times for several runs.
 func percentiles(runs []Run) *chart {
 	c := &chart{title: "Latency by percentile", xLabel: "percentile of operations"}
 	for i, run := range runs {
@@ -71,7 +74,7 @@ func percentiles(runs []Run) *chart {
 		}
 		for k, series := range result.Series {
 			if series == "service" && run.Result.Config.Rate == 0 {
-				continue // the same as response
+				continue // in a closed loop, service time equals response time
 			}
 			c.addLine(line{name: series, color: k, dash: series != "response", points: curveOf(run.Result, series)})
 		}
@@ -87,7 +90,7 @@ func (c *chart) addLine(l line) {
 	}
 }
 
-// orNil is nil if there is nothing to draw.
+// orNil returns c, or nil if c has no lines to draw.
 func (c *chart) orNil() *chart {
 	if len(c.lines) == 0 {
 		return nil
@@ -95,7 +98,7 @@ func (c *chart) orNil() *chart {
 	return c
 }
 
-// throughput is acknowledged operations over time.
+// throughput returns the chart of acknowledged operations per second over time.
 func throughput(runs []Run) *chart {
 	c := &chart{title: "Throughput over time", xLabel: "time since the end of warm-up"}
 	for i, run := range runs {
@@ -104,8 +107,9 @@ func throughput(runs []Run) *chart {
 	return c.overTime(runs, perSecond, false)
 }
 
-// rates are those of the intervals in full; a short one at the end would make the rate look like noise. One that was closed
-// late is long.
+// rates returns the throughput of each interval. It drops the last interval if that is less than half as long as the
+// shortest earlier one, because its rate would be mostly noise. The shortest is used because an interval that was
+// closed late is longer than usual.
 func rates(r *result.Result) (points []point) {
 	usual := int64(math.MaxInt64)
 	for k, v := range r.Intervals {
@@ -122,7 +126,7 @@ func rates(r *result.Result) (points []point) {
 	return points
 }
 
-// nameOf names the line of a run: of one run by what it shows, of several by the run as well.
+// nameOf returns the legend label for a line. The label includes the run's name only if the chart shows several runs.
 func nameOf(runs []Run, i int, what string) string {
 	switch {
 	case len(runs) == 1:
@@ -133,7 +137,7 @@ func nameOf(runs []Run, i int, what string) string {
 	return runs[i].Name + " " + what
 }
 
-// latencies is response times over time.
+// latencies returns the chart of response times over time.
 func latencies(runs []Run) *chart {
 	c := &chart{title: "Response time over time", xLabel: "time since the end of warm-up"}
 	for i, run := range runs {
@@ -165,7 +169,7 @@ func latencies(runs []Run) *chart {
 	return c.overTime(runs, nanos, true)
 }
 
-// overTime finishes a chart over time: axes, and the faults.
+// overTime completes a chart whose x axis is time, by fitting the axes and adding a band for each fault.
 func (c *chart) overTime(runs []Run, u unit, log bool) *chart {
 	xMax, low, high := extent(c.lines, log)
 	for _, run := range runs {
@@ -191,7 +195,8 @@ func (c *chart) overTime(runs []Run, u unit, log bool) *chart {
 	return c.orNil()
 }
 
-// backlog is what of one open-loop run was under way, or due and not sent, at the end of each interval.
+// backlog returns the chart of operations that were in flight, or due but not yet sent, at the end of each interval. It
+// returns nil unless runs is a single open-loop run.
 func backlog(runs []Run) *chart {
 	if len(runs) != 1 || runs[0].Result.Config.Rate == 0 {
 		return nil
@@ -208,7 +213,7 @@ func backlog(runs []Run) *chart {
 	return c.overTime(runs, count, false)
 }
 
-// memory is what the nodes of one run held over time.
+// memory returns the chart of each node's heap size over time. It returns nil unless runs is a single run.
 func memory(runs []Run) *chart {
 	if len(runs) != 1 {
 		return nil
@@ -219,7 +224,7 @@ func memory(runs []Run) *chart {
 		for _, s := range n.Samples {
 			p := point{float64(s.At), float64(s.HeapBytes)}
 			if s.HeapBytes == 0 {
-				p.y = math.NaN() // down, or paused
+				p.y = math.NaN() // the node was down or paused
 			}
 			l.points = append(l.points, p)
 		}
@@ -233,7 +238,7 @@ func memory(runs []Run) *chart {
 	return c.overTime(runs, octets, false)
 }
 
-// stages is where the time goes inside the cluster.
+// stages returns the chart of the time that batches spend in each stage inside the cluster.
 func stages(runs []Run) *rows {
 	out := &rows{title: "Stages inside the cluster", unit: nanos, log: true, spans: true}
 	for k := range (&result.Stages{}).Each() {

@@ -11,14 +11,15 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// The pages beside the records that hold what is too long for BENCHMARKS.md, by their names.
+// These are the file names of the detail pages, which hold the tables that are too long for BENCHMARKS.md. They are
+// written to the records' directory.
 const (
 	runsPage   = "runs.md"
 	peersPage  = "peers.md"
 	windowPage = "window.md"
 )
 
-// DetailPages are the names of all such pages, so that one without records can be removed.
+// DetailPages lists the names of all detail pages, so that the caller can remove a page whose records are gone.
 var DetailPages = []string{runsPage, peersPage, windowPage}
 
 const headline = `# Benchmarks
@@ -46,11 +47,11 @@ so beyond that add [groups](docs/operating.md#several-logs). [What bounds the fi
 
 `
 
-// question is what a reader wants to know, and the family of records that answers it.
+// question is a section of BENCHMARKS.md: a reader's question, answered by one family of records.
 type question struct {
 	title, note string
-	prefix      string // of the records
-	column      string // heading of what varies; "": the plot is enough
+	prefix      string // selects the family
+	column      string // heading of the table's first column; empty for a section without a table
 }
 
 var questions = []question{
@@ -65,7 +66,7 @@ var questions = []question{
 	{"", "", "batch", ""},
 }
 
-// faultWords say what a fault does to a cluster.
+// faultDescriptions describes each kind of fault in plain words.
 var faultWords = map[string]string{
 	"asym": "the other nodes no longer hear the leader", "clients": "clients no longer reach the leader", "disk-full": "the leader's disk is full",
 	"fail-fsync": "the leader's disk fails", "kill": "the leader's process is killed", "overload": "clients send several times the usual rate",
@@ -125,7 +126,7 @@ func faultTable(b *strings.Builder, runs []Run, where string, plots map[string]s
 	fmt.Fprintf(b, "%s\nAcknowledged writes lost in all these runs: %d.\n\n", t.Markdown(), lost)
 }
 
-// headline is the answer to how the engine compares with others.
+// headline writes the section of BENCHMARKS.md that compares this engine with others.
 func (p Peers) headline(b *strings.Builder, where string, plots map[string]string) {
 	if len(p.Runs) == 0 {
 		return
@@ -162,7 +163,7 @@ func (p Peers) headline(b *strings.Builder, where string, plots map[string]strin
 	fmt.Fprintf(b, "\n[All columns](%s/%s)\n\n", plaintext.Path(where), peersPage)
 }
 
-// rates compares the main cells with the fastest peer of each.
+// rates returns a table that compares our throughput with the fastest other engine, for the main cells only.
 func (r PeersRun) rates() *table.Table {
 	t := &table.Table{Head: []string{"Work", "per second", "fastest other engine", "times its rate"}, Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {
@@ -185,7 +186,7 @@ func (r PeersRun) rates() *table.Table {
 	return t
 }
 
-// curveHeadline says that the window adapts, and shows how that compares with fixed windows.
+// curveHeadline writes the paragraph and plot of BENCHMARKS.md that compare the adaptive window with fixed windows.
 func (p Peers) curveHeadline(b *strings.Builder, where string, plots map[string]string) {
 	if len(p.Curves) == 0 {
 		return

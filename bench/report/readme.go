@@ -9,10 +9,11 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// DefaultRun is the name of the record of a run without any argument, or nearly so.
+// DefaultRun is the name of the record that shows a run with essentially the default settings.
 const DefaultRun = "default"
 
-// parts are what `make report` writes into documents, each between its two marks.
+// parts lists the blocks that `make report` generates inside hand-written documents. Each block sits between two marker
+// lines.
 var parts = []struct {
 	name string
 	text func(runs []Run, peers Peers) (string, error)
@@ -22,12 +23,12 @@ var parts = []struct {
 	{"family", familyTables},
 }
 
-// marks are the lines around a part of a document.
+// marks returns the marker lines that enclose the named block.
 func marks(name string) (begin, end string) {
 	return "<!-- " + name + ":begin (made by make report) -->\n", "<!-- " + name + ":end -->\n"
 }
 
-// Fill writes anew what a document has between its marks. It is an error if there are none.
+// Fill regenerates the blocks between the marker lines in document. It returns an error if the document has no markers.
 func Fill(document string, runs []Run, peers Peers) (string, error) {
 	var names []string
 	found := false
@@ -55,7 +56,7 @@ func Fill(document string, runs []Run, peers Peers) (string, error) {
 	return document, nil
 }
 
-// defaultReport is the text report of the default run; nothing if it is not recorded.
+// defaultReport returns the text report of the default run as a code block, or "" if that run is not recorded.
 func defaultReport(runs []Run, _ Peers) (string, error) {
 	r := find(runs, DefaultRun)
 	if r == nil {
@@ -72,7 +73,7 @@ func defaultReport(runs []Run, _ Peers) (string, error) {
 	return "\n" + fence + "\n" + b.String() + fence + "\n\n", nil
 }
 
-// figures is the small table of the README: what a newcomer asks first.
+// figures returns the README's table of headline figures.
 func figures(runs []Run, peers Peers) (string, error) {
 	t := table.Table{Head: []string{"What", "Figure"}, Left: map[int]bool{1: true}}
 	row := func(what, format string, args ...any) { t.Add(what, fmt.Sprintf(format, args...)) }
@@ -108,7 +109,7 @@ func figures(runs []Run, peers Peers) (string, error) {
 // ours is the name of this engine in the records of bench/peers.
 const ours = "paxbench"
 
-// find is the record of that name, as it is shown; nil: there is none.
+// find returns the named run after applying Result.Shown, or nil if there is no such run.
 func find(runs []Run, name string) *result.Result {
 	for _, run := range runs {
 		if run.Name == name {

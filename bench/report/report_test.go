@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// Other programs read these forms; a change that nobody meant would show here first.
+// TestGolden catches unintended changes to the formats that other programs read.
 func TestGolden(t *testing.T) {
 	for name, r := range map[string]*result.Result{"closed": closed(), "faulty": faulty()} {
 		var hgrm, hlog bytes.Buffer
@@ -25,7 +25,7 @@ func TestGolden(t *testing.T) {
 			t.Fatal(err)
 		}
 		golden(t, name+".hgrm", hgrm.Bytes())
-		// How well a histogram is compressed is the library's; TestHlogReadBack holds the content against the record.
+		// The compressed bytes depend on the library's version, so mask them. TestHlogReadBack checks their content.
 		golden(t, name+".hlog", regexp.MustCompile(`HIST\S+`).ReplaceAll(hlog.Bytes(), []byte("HIST...")))
 	}
 	var junit bytes.Buffer
@@ -42,7 +42,8 @@ func TestGolden(t *testing.T) {
 	golden(t, "latency.svg", []byte(latencies([]Run{{"faulty", faulty()}}).file()))
 }
 
-// A log that loses samples or puts them at the wrong time says something else than the run did.
+// TestHlogReadBack parses the log with the HdrHistogram library, and checks that no sample is lost or has the wrong
+// timestamp.
 func TestHlogReadBack(t *testing.T) {
 	for name, r := range map[string]*result.Result{"closed": closed(), "faulty": faulty()} {
 		var b bytes.Buffer
@@ -92,7 +93,8 @@ func TestHlogReadBack(t *testing.T) {
 	}
 }
 
-// An old record, or one whose numbers are withheld, must be told apart from an empty distribution.
+// TestNoHistogram checks that an old record or a violated run yields a NoHistogramError instead of an empty
+// distribution.
 func TestNoHistogram(t *testing.T) {
 	old := closed()
 	old.Histograms = nil
@@ -113,7 +115,8 @@ func TestNoHistogram(t *testing.T) {
 	}
 }
 
-// CI systems count what the suites say: a count that is not that of the cases hides a failure.
+// TestJUnitCounts checks that the totals match the test cases. CI systems trust the totals, so a wrong one would hide a
+// failure.
 func TestJUnitCounts(t *testing.T) {
 	var b bytes.Buffer
 	if err := JUnit(&b, []Run{{"a<b", closed()}, {"slow", slow()}, {"faulty", faulty()}, {"violated", violated()}}); err != nil {
@@ -131,7 +134,8 @@ func TestJUnitCounts(t *testing.T) {
 	}
 }
 
-// Axes decide what a reader sees: a value outside its axis, labels that go backwards or none at all mislead.
+// TestAxes checks, for many ranges, that an axis covers its values and has a readable number of labels in ascending
+// order.
 func TestAxes(t *testing.T) {
 	for _, u := range []unit{nanos, clock, perSecond, percentile, octets, count} {
 		for _, log := range []bool{false, true} {
@@ -167,7 +171,8 @@ func TestAxes(t *testing.T) {
 	}
 }
 
-// A replica that nobody read may hold anything. A report that leaves it out says "ok" of a cluster of which a part was looked at.
+// TestNotReadBack checks that every format mentions a replica that was not read back. Otherwise a report would say "ok"
+// for a cluster that was only partly checked.
 func TestNotReadBack(t *testing.T) {
 	r := closed()
 	r.Safety.Replicas, r.Safety.Unread = 2, []result.Unread{{Node: 3, Addr: "10.0.0.3:7001", Reason: "connection refused"}}

@@ -11,21 +11,22 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// row is a line of a rows chart: a bar up to value, or a range from p50 to p99 with whiskers to the maximum.
+// row is one row of a rows chart. It is drawn either as a bar up to value, or as a range from p50 to p99 with a whisker
+// to the maximum.
 type row struct {
 	label string
 	color int
-	group bool // a little space before it
-	faint bool // must not be used as it is: an invalid run
+	group bool // the row starts a group and has a gap above it
+	faint bool // the row is dimmed because its run is invalid
 	value float64
 	span  result.Latency
-	text  string // at the right; "": what is drawn, in words
+	text  string // shown at the right; if empty, the row's values are shown
 }
 
-// rows is a chart of horizontal bars (spans false) or ranges, one below the other.
+// rows is a chart of horizontal rows. The rows are latency ranges if spans is set, and bars otherwise.
 type rows struct {
 	title string
-	label string // of the axis of bars
+	label string // axis label, used only for bars
 	unit  unit
 	log   bool
 	spans bool
@@ -33,16 +34,16 @@ type rows struct {
 }
 
 const (
-	rowGap    = 10.0 // before a group
+	rowGap    = 10.0 // space above a group of rows
 	rowsTop   = 8.0
 	rowsFoot  = 40.0
-	textWidth = 7.1 // of a character, about
+	textWidth = 7.1 // approximate width of one character
 )
 
-// rowHeight is that of a row: few rows are given more room.
+// rowHeight returns the height of one row. Rows are taller in a chart that has only a few.
 func (r *rows) rowHeight() float64 { return min(max(200/float64(max(len(r.rows), 1)), 24), 38) }
 
-// height is that of the view box.
+// height returns the height of the chart's viewBox.
 func (r *rows) height() float64 {
 	h := rowsTop + rowsFoot
 	for i := range r.rows {
@@ -68,7 +69,7 @@ func (r *rows) axis() axis {
 	return fit(r.unit, r.log, low, high)
 }
 
-// svg writes the chart for embedding in HTML.
+// svg returns the chart for embedding in the HTML page.
 func (r *rows) svg() string {
 	return fmt.Sprintf(`<svg class="chart" viewBox="0 0 %g %s" role="img" aria-label="%s">%s</svg>`,
 		chartWidth, num(r.height()), plaintext.HTML(r.title), r.body())
@@ -119,7 +120,7 @@ func (r *rows) body() string {
 	return b.String()
 }
 
-// words is what stands at the right of a row.
+// valueText returns the text shown at the right of a row.
 func (r *rows) words(w *row) string {
 	switch {
 	case w.text != "":

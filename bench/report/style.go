@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// colors is how many lines can be told apart; further ones begin again.
+// colors is the number of distinct line colors. Further lines reuse them.
 const colors = 8
 
 var (
@@ -17,7 +17,7 @@ var (
 	darkColors  = [colors]string{"#6ea8ff", "#ff8a4c", "#45c997", "#d58cf0", "#e0b93b", "#4cc9dc", "#ff7ba5", "#a9b4be"}
 )
 
-// palette is the variables that all colours come from, for a selector.
+// palette returns a CSS rule for selector that defines all color variables.
 func palette(selector string, dark bool) string {
 	c, rest := lightColors, "--ink:#1c2128;--soft:#5a6572;--grid:#e4e8ed;--paper:#ffffff;--card:#f7f9fb;--edge:#d5dbe2;--bad:#c92a2a;--good:#1b7f4b;--fault:#c92a2a"
 	if dark {
@@ -32,7 +32,7 @@ func palette(selector string, dark bool) string {
 	return b.String()
 }
 
-// chartStyle is how charts look; the colours come from palette.
+// chartStyle returns the CSS for charts. It uses the color variables that palette defines.
 func chartStyle() string {
 	var b strings.Builder
 	for i := range colors {
@@ -64,10 +64,10 @@ svg text.title{font-size:15px;font-weight:600}
 	return b.String()
 }
 
-// file makes an SVG file of its own.
+// file returns the chart as a standalone SVG file.
 func (r *rows) file() string { return svgFile(r.title, r.height(), r.body()) }
 
-// file makes an SVG file of its own, with a legend.
+// file returns the chart and its legend as a standalone SVG file.
 func (c *chart) file() string {
 	const legend = 24.0
 	var b strings.Builder
@@ -86,7 +86,8 @@ func (c *chart) file() string {
 	return svgFile(c.title, chartHeight+legend, b.String())
 }
 
-// svgFile makes an SVG file with title and colours, light or dark as the reader's system is.
+// svgFile wraps body in a standalone SVG file with a title and styles. The colors follow the reader's light or dark
+// theme.
 func svgFile(title string, height float64, body string) string {
 	const head = 30.0
 	var b strings.Builder

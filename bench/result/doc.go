@@ -1,6 +1,7 @@
-// Package result is a recorded run: its JSON form (the contract of `paxbench --format json`, schema_version 1), and the
-// reports made of it - text for people, Markdown for a CI summary, and the Go benchmark format for benchstat.
+// Package result is plumbing for the benchmark: it defines the record of a run. The record's JSON form is the contract
+// of `paxbench --format json` (schema_version 1). The package also renders a record as text, as Markdown for a CI
+// summary, and in the Go benchmark format for benchstat.
 //
-// All writers keep two rules. A run that violated safety has no performance numbers: they are replaced by what was
-// found. An invalid run shows its numbers, and says before them why they must not be used.
+// Every format follows two rules. A run that violated safety shows the violations instead of performance numbers. An
+// invalid run shows its numbers, preceded by the reasons why they must not be used.
 package result

@@ -11,15 +11,16 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 )
 
-// Field is a setting or a fact as a record has it. A list has several values.
+// Field is one setting or fact from a record. It has several values if the record holds a list.
 type Field struct {
-	Name   string // of its parts too, as in disk.type; a time is without its _ns
+	Name   string // dotted JSON path such as "disk.type", without any "_ns" suffix
 	Values []string
 }
 
 func (f *Field) String() string { return strings.Join(f.Values, ", ") }
 
-// Fields lists what v, a part of a record, says in JSON, in the order of the names. Flags can read the values.
+// Fields flattens the JSON form of v, which is a part of a record, into fields sorted by name. The values are formatted
+// so that the corresponding flags accept them.
 func Fields(v any) (all []Field) {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -50,7 +51,8 @@ func Fields(v any) (all []Field) {
 	return []Field{{Values: []string{word}}}
 }
 
-// Differing lists the fields in which parts of several records are not alike: the name, and the value in each, "-" where there is none.
+// Differing returns one row for each field that differs among parts. A row holds the field's name followed by its value
+// in each part, or "-" if that part lacks the field.
 func Differing[T any](parts ...T) (rows [][]string) {
 	values := map[string][]string{}
 	for i, v := range parts {
@@ -69,10 +71,11 @@ func Differing[T any](parts ...T) (rows [][]string) {
 	return rows
 }
 
-// notCompared are facts that differ between all runs.
+// notCompared lists the fields that Differences ignores, because they change with every run.
 var notCompared = []string{"seed", "env.disk.free_bytes", "env.disk.path", "env.steal", "env.others", "env.throttled"}
 
-// Differences lists the settings, and what of the machine and the program matters, in which the runs are not alike, as Differing does.
+// Differences returns the settings and the properties of the machine and build that differ among the runs. The rows
+// have the same form as in Differing.
 func Differences(runs ...*Result) [][]string {
 	all := make([]any, len(runs))
 	for i, r := range runs {
@@ -81,7 +84,7 @@ func Differences(runs ...*Result) [][]string {
 	return slices.DeleteFunc(Differing(all...), func(row []string) bool { return slices.Contains(notCompared, row[0]) })
 }
 
-// Circumstances are what was asked for and where it ran, for Fields.
+// Circumstances returns the run's settings, environment and seed as one value, to be passed to Fields.
 func (r *Result) Circumstances() any {
 	return struct {
 		*Config

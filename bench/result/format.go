@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Duration writes nanoseconds with three significant digits and a unit: 987 ns, 12.3 µs, 1.20 ms, 2.00 s. Durations
-// of 10 minutes and more are written in minutes, and Never as a word.
+// Duration formats nanoseconds with three significant digits and a unit, as in "987 ns", "12.3 µs" or "2.00 s". It uses
+// minutes from 10 minutes up, and formats Never as "never".
 func Duration(nanos int64) string {
 	v := math.Abs(float64(nanos))
 	switch {
@@ -27,7 +27,7 @@ func Duration(nanos int64) string {
 	return significant(float64(nanos)/60e9) + " min"
 }
 
-// significant writes three significant digits, and all digits before the point.
+// significant formats v with three significant digits, but keeps all digits before the decimal point.
 func significant(v float64) string {
 	switch a := math.Abs(v); {
 	case a >= 99.95:
@@ -40,7 +40,7 @@ func significant(v float64) string {
 	return strconv.FormatFloat(v, 'g', 3, 64)
 }
 
-// Count writes a number, rounded to a whole one from 100 on, with commas between thousands.
+// Count formats v with commas between thousands. Values of 100 or more are rounded to an integer.
 func Count(v float64) string {
 	if math.Abs(v) < 99.95 && v != math.Trunc(v) {
 		return significant(v)
@@ -59,7 +59,7 @@ func Count(v float64) string {
 	return b.String()
 }
 
-// Bytes writes a number of bytes with three significant digits and a binary unit.
+// Bytes formats a number of bytes with three significant digits and a binary unit.
 func Bytes(v float64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	i := 0
@@ -73,7 +73,7 @@ func Bytes(v float64) string {
 	return significant(v) + " " + units[i]
 }
 
-// plural writes a count and its noun.
+// plural formats a count followed by noun, adding an "s" unless n is 1.
 func plural(n uint64, noun string) string {
 	if n == 1 {
 		return "1 " + noun

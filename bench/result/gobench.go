@@ -10,18 +10,19 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// GoBench writes the Go benchmark format (golang.org/design/14313-benchmark-format): settings as configuration lines,
-// then one result line with all units. benchstat and golang.org/x/perf read it. Concatenated runs are samples of the
-// same benchmark where their names are equal.
+// GoBench writes the run in the Go benchmark format (golang.org/design/14313-benchmark-format), which benchstat reads.
+// The output consists of configuration lines and one result line with all metrics. When outputs are concatenated, runs
+// with the same name are samples of the same benchmark.
 //
-// A configuration line is in force until another one replaces it, so every run states all keys. One without a value clears what
-// the run before it in the same file had there.
+// A configuration line stays in effect until another line replaces it, so every run writes every key. A key without a
+// value clears the value set by an earlier run in the same file.
 //
-// Settings and machine are configuration, by which benchstat parts its tables: only like runs are compared, or those that differ in the
-// setting that `benchstat -col` names. What differs from run to run by itself, or is what is compared (seed, commit), is a comment.
+// The settings and the machine are written as configuration, because benchstat starts a new table for each
+// configuration. It thus compares only runs that are alike, or that differ in the setting named by `benchstat -col`.
+// The seed and the commit are written as comments, so that they do not split tables.
 //
-// A run that violated safety gives a comment and no result line; an invalid one carries "validity: invalid", so that
-// it can be filtered.
+// A run that violated safety produces a comment instead of a result line. An invalid run is marked "validity: invalid",
+// so that it can be filtered out.
 func (r *Result) GoBench(w io.Writer) error {
 	r = r.Shown()
 	var b strings.Builder
@@ -59,15 +60,16 @@ func (r *Result) GoBench(w io.Writer) error {
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
-// comparedSettings are the settings by which benchstat parts its tables.
+// comparedSettings lists the settings written as configuration lines. benchstat puts runs that differ in one of them
+// into separate tables.
 var comparedSettings = []string{
 	"cluster", "nodes", "mode", "fsync", "sm", "batch-bytes", "batch-delay-ns", "window", "compress", "clients", "inflight", "rate", "arrival", "value-size",
 	"value-ratio", "keys", "dist", "reads", "read-mode", "api", "procs", "generators", "snapshot-bytes", "retain-bytes", "faults", "groups",
-	// These are in Config.Extra.
+	// The following settings come from Config.Extra.
 	"segment-bytes", "quorum", "auxiliary", "conflict", "lease", "backoff", "learn", "one-node", "targets",
 }
 
-// benchConfig is the machine and the settings: keys in lower case, as the format demands.
+// benchConfig returns the configuration lines for the machine and the settings. The format requires lower-case keys.
 func (r *Result) benchConfig() [][2]string {
 	e := &r.Env
 	all := [][2]string{
@@ -87,7 +89,8 @@ func (r *Result) benchConfig() [][2]string {
 	return append(all, [][2]string{{"validity", r.Validity.Verdict}, {"safety", r.Safety.Verdict}}...)
 }
 
-// benchName is the benchmark's name: what distinguishes runs that must not be averaged.
+// benchName returns the benchmark's name. It includes the main settings, so that runs that differ in them are not
+// averaged.
 func (r *Result) benchName() string {
 	c := &r.Config
 	name := cmp.Or(r.Name, "run")
@@ -110,8 +113,8 @@ type benchValue struct {
 	unit  string
 }
 
-// benchValues are the metrics. Units are those that x/perf's benchunit knows: ns is scaled to seconds, and smaller is
-// better but where a Unit line says otherwise.
+// benchValues returns the metrics of the result line. The units follow x/perf's benchunit, which scales ns to seconds
+// and assumes that smaller is better unless a Unit line says otherwise.
 func (r *Result) benchValues() []benchValue {
 	p := &r.Throughput
 	var out []benchValue

@@ -10,31 +10,31 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// Histogram is a full distribution of nanoseconds as HdrHistogram tools exchange them: V2, compressed, base64. Empty:
-// nothing was recorded.
+// Histogram is a full distribution of nanoseconds in HdrHistogram's exchange format (V2, compressed, base64). It is
+// empty if nothing was recorded.
 type Histogram string
 
-// Histograms are the full distributions that Latencies sum up. Service is left out where it equals Response: in a
-// closed loop.
+// Histograms holds the full distributions that Latencies summarizes. Service is omitted when it equals Response, as it
+// does in a closed loop.
 type Histograms struct {
 	Response Histogram `json:"response,omitempty"`
 	Service  Histogram `json:"service,omitempty"`
 	Lag      Histogram `json:"lag,omitempty"`
 	Reads    Histogram `json:"reads,omitempty"`
 
-	// Stretches hold the response times of what was acknowledged in successive parts of the run, whenever it was due:
-	// merged, they are all acknowledgements of Intervals.
+	// Stretches splits the run into consecutive periods. Each holds the response times of the operations acknowledged
+	// in that period, regardless of when they were due. Together they cover every acknowledgement in Result.Intervals.
 	Stretches []Stretch `json:"stretches,omitempty"`
 }
 
-// Stretch is the distribution of a part of the run.
+// Stretch is the distribution of response times in one period of the run.
 type Stretch struct {
 	Start    int64     `json:"start_ns"`
 	Length   int64     `json:"length_ns"`
 	Response Histogram `json:"response"`
 }
 
-// NewHistogram encodes a distribution; nil and empty ones become "".
+// NewHistogram encodes h. It returns "" if h is nil or empty.
 func NewHistogram(h *hdrhistogram.Histogram) Histogram {
 	if h == nil || h.TotalCount() == 0 {
 		return ""
@@ -46,14 +46,14 @@ func NewHistogram(h *hdrhistogram.Histogram) Histogram {
 	return Histogram(b)
 }
 
-// Limits of what Decode takes, so that a file from elsewhere cannot ask for gigabytes.
+// These limits keep a damaged or foreign record from using gigabytes of memory or minutes of CPU time.
 const (
 	histogramBytesMax = 4 << 20
 	digitsMax         = 3
 	stretchesMax      = 1024 // a run records at most 64
 )
 
-// Decode gives the distribution; nil of an empty Histogram.
+// Decode returns the distribution, or nil if h is empty.
 func (h Histogram) Decode() (*hdrhistogram.Histogram, error) {
 	if h == "" {
 		return nil, nil
@@ -71,7 +71,7 @@ func (h Histogram) Decode() (*hdrhistogram.Histogram, error) {
 	return d, nil
 }
 
-// histogramsOf encodes what a load recorded.
+// histogramsOf encodes the distributions in l. It returns nil if l has no response times.
 func histogramsOf(l *load.Result) *Histograms {
 	h := &Histograms{
 		Response: NewHistogram(l.Response), Service: NewHistogram(l.Service), Lag: NewHistogram(l.Lag), Reads: NewHistogram(l.Reads),
@@ -88,10 +88,10 @@ func histogramsOf(l *load.Result) *Histograms {
 	return h
 }
 
-// Series names the distributions of a run.
+// Series lists the names of a run's latency distributions.
 var Series = []string{"response", "service", "lag", "reads"}
 
-// series gives the summaries and the distributions by their names.
+// series returns the run's latency summaries and histograms, keyed by series name.
 func (r *Result) series() (map[string]*Latency, map[string]Histogram) {
 	l := &r.Latency
 	summaries := map[string]*Latency{"response": &l.Response, "service": &l.Service, "lag": &l.Lag, "reads": l.Reads}
@@ -102,7 +102,8 @@ func (r *Result) series() (map[string]*Latency, map[string]Histogram) {
 	return summaries, map[string]Histogram{"response": h.Response, "service": cmp.Or(h.Service, h.Response), "lag": h.Lag, "reads": h.Reads}
 }
 
-// Distribution gives a recorded distribution by its name in Series; nil: it was not recorded.
+// Distribution returns the distribution with the given name, which must be in Series. It returns nil if that
+// distribution was not recorded.
 func (r *Result) Distribution(name string) (*hdrhistogram.Histogram, error) {
 	if !slices.Contains(Series, name) {
 		return nil, fmt.Errorf("result: no series %q; there are %s", name, strings.Join(Series, ", "))
@@ -111,7 +112,7 @@ func (r *Result) Distribution(name string) (*hdrhistogram.Histogram, error) {
 	return all[name].Decode()
 }
 
-// LatencyOf gives the summary of a series.
+// LatencyOf returns the latency summary of the named series.
 func (r *Result) LatencyOf(name string) Latency {
 	all, _ := r.Shown().series()
 	if l := all[name]; l != nil {
@@ -120,7 +121,7 @@ func (r *Result) LatencyOf(name string) Latency {
 	return Latency{}
 }
 
-// checkHistograms reports distributions that cannot be read, or are not those that the summaries were made of.
+// checkHistograms calls bad if a histogram cannot be decoded or does not match its summary.
 func (r *Result) checkHistograms(bad func(format string, args ...any)) {
 	if r.Histograms == nil || r.Voided {
 		return

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// recorded is a measured load with distributions; open loop if rate is not 0.
+// recorded returns a load result with histograms. It is an open loop unless rate is 0.
 func recorded(rate float64) *load.Result {
 	l := &load.Result{
 		Config: load.Config{Rate: rate, Clients: 1, Inflight: 1, Values: load.Values{Sizes: load.FixedSize(16)}}, Window: time.Second,
@@ -31,8 +31,8 @@ func recorded(rate float64) *load.Result {
 	return l
 }
 
-// A distribution that comes back from the file otherwise than it went in makes curves and percentiles that contradict
-// each other.
+// TestHistograms checks that histograms survive a round trip through JSON. Otherwise the plots would contradict the
+// percentiles.
 func TestHistograms(t *testing.T) {
 	for _, rate := range []float64{0, 10_000} {
 		l := recorded(rate)
@@ -66,7 +66,7 @@ func TestHistograms(t *testing.T) {
 	}
 }
 
-// A file that was cut or edited must not become a report, nor a panic.
+// TestHistogramsRefused checks that Validate rejects truncated, edited and oversized histograms without panicking.
 func TestHistogramsRefused(t *testing.T) {
 	coarse := hdrhistogram.New(1, 1e9, 2)
 	_ = coarse.RecordValue(5)

@@ -13,13 +13,13 @@ import (
 	"github.com/paxbench/paxbench/internal/bounded"
 )
 
-// MarshalJSON gives the JSON form, wherever a run stands in a report: of one that violated safety zeros for the performance
-// numbers, and "voided": true.
+// MarshalJSON implements json.Marshaler. If the run violated safety, it writes zeros for the performance numbers and
+// sets "voided", even when the run is embedded in another record.
 func (r *Result) MarshalJSON() ([]byte, error) {
 	type plain Result
 	out := plain(*r.Shown())
 	out.SchemaVersion = cmp.Or(out.SchemaVersion, SchemaVersion)
-	// The contract has lists, not null, where a run has none.
+	// The JSON contract requires empty lists here, not null.
 	out.Validity.Reasons = orEmpty(out.Validity.Reasons)
 	out.Faults = orEmpty(out.Faults)
 	out.Intervals = orEmpty(out.Intervals)
@@ -32,7 +32,7 @@ func (r *Result) MarshalJSON() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// Encode writes the JSON form, indented, with a newline at the end.
+// Encode writes the result as indented JSON, followed by a newline.
 func (r *Result) Encode(w io.Writer) error { return table.JSON(w, r) }
 
 func orEmpty[T any](s []T) []T {
@@ -42,8 +42,8 @@ func orEmpty[T any](s []T) []T {
 	return s
 }
 
-// Decode reads the JSON form of one result and validates it. Fields that it does not know are ignored: they come from
-// a later version of the same schema.
+// Decode reads one result as JSON and validates it. It ignores unknown fields, which a later version may have added to
+// the schema. It rejects input that is larger than 64 MiB or nested more than 32 levels deep.
 func Decode(src io.Reader) (*Result, error) {
 	text, err := input.Read(src)
 	if err != nil {
@@ -52,7 +52,7 @@ func Decode(src io.Reader) (*Result, error) {
 	if err := bounded.CheckJSON(text); err != nil {
 		return nil, notRecorded(err)
 	}
-	// The version first: a field of another schema may have another type.
+	// Check the version first, because a field may have a different type in a later schema.
 	var head struct {
 		SchemaVersion int `json:"schema_version"`
 	}
@@ -69,7 +69,7 @@ func Decode(src io.Reader) (*Result, error) {
 	return &r, nil
 }
 
-// notRecorded explains the error of a JSON decoder.
+// notRecorded turns an error from the JSON decoder into a message for the user.
 func notRecorded(err error) error {
 	if err == io.EOF {
 		err = errors.New("it is empty")
@@ -77,7 +77,8 @@ func notRecorded(err error) error {
 	return fmt.Errorf("not a recorded run: %w; 'paxbench run --output FILE' records one", err)
 }
 
-// DecodeAll reads results that stand one after the other, to the end of src. There is at least one.
+// DecodeAll reads consecutive results until the end of src, with the same limits as Decode. It returns an error if
+// there are none.
 func DecodeAll(src io.Reader) (all []*Result, err error) {
 	text, err := input.Read(src)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// FromHistogram sums up a histogram of nanoseconds; nil is an empty one.
+// FromHistogram summarizes a histogram of nanoseconds. It treats nil as an empty histogram.
 func FromHistogram(h *hdrhistogram.Histogram) Latency {
 	if h == nil || h.TotalCount() == 0 {
 		return Latency{}
@@ -20,7 +20,7 @@ func FromHistogram(h *hdrhistogram.Histogram) Latency {
 	}
 }
 
-// ConfigOf is the part of a Config that describes the load.
+// ConfigOf returns a Config in which only the fields that describe the load are set.
 func ConfigOf(c *load.Config) Config {
 	return Config{
 		Clients: c.Clients, Inflight: c.Inflight, Rate: c.Rate, Arrival: c.Arrival.String(),
@@ -30,9 +30,9 @@ func ConfigOf(c *load.Config) Config {
 	}
 }
 
-// New is a result with what a load measured and what load.Result.Judge says of it: seed, validity, throughput,
-// latencies, intervals, errors, and the part of Config that describes the load. Safety is unchecked; the rest is the
-// caller's to fill in.
+// New returns a Result that holds the measurements in l: the seed, throughput, latencies, intervals, errors and load
+// settings. The validity comes from l.Judge, and the safety verdict is Unchecked. The caller fills in the remaining
+// fields.
 func New(l *load.Result, limits load.Limits) *Result {
 	c := &l.Config
 	r := &Result{
@@ -70,9 +70,9 @@ func New(l *load.Result, limits load.Limits) *Result {
 	return r
 }
 
-// MeasureFaults fills in what each fault did, from the load's timeline: of Kind, Target, Nodes, At and Healed the
-// caller tells. Faults are in the order in which they struck; what happens before the next one is laid at a fault's
-// door.
+// MeasureFaults fills in the effects of each fault from the load's timeline. The caller must have set Kind, Target,
+// Nodes, At and Healed, and faults must be in the order of injection. Everything that happens between one fault and the
+// next is attributed to the earlier one.
 func MeasureFaults(faults []Fault, l *load.Result) {
 	for i := range faults {
 		f := &faults[i]
@@ -94,10 +94,10 @@ func MeasureFaults(faults []Fault, l *load.Result) {
 	}
 }
 
-// count fills in what operations became of, and how much longer they took: from At to until.
+// count fills in Failed, Unknown and ExtraLatency from the intervals between f.At and until.
 func (f *Fault) count(all []load.Interval, until int64) {
 	var before []load.Interval
-	var during float64 // response times
+	var during float64 // sum of the response times during the fault
 	var ops uint64
 	areaEnd := until
 	if f.Healed != Never {
@@ -107,7 +107,7 @@ func (f *Fault) count(all []load.Interval, until int64) {
 		switch end := i.Start + i.Length; {
 		case i.Start >= f.At-AreaBefore && i.Start >= 0 && end <= f.At:
 			before = append(before, i)
-		case end > f.At && i.Start < until: // the interval in which it strikes is in
+		case end > f.At && i.Start < until: // includes the interval in which the fault was injected
 			f.Failed, f.Unknown = f.Failed+i.Failed, f.Unknown+i.Unknown
 			if i.Start < areaEnd {
 				during, ops = during+float64(i.Ops)*float64(i.Mean), ops+i.Ops
@@ -119,8 +119,8 @@ func (f *Fault) count(all []load.Interval, until int64) {
 	}
 }
 
-// usualMean is the median of the intervals' mean response times, each counted as often as it has operations: what the
-// fault before left behind does not move it.
+// usualMean returns the median of the intervals' mean response times, weighted by their number of operations. Using the
+// median keeps the after-effects of an earlier fault from shifting the baseline.
 func usualMean(all []load.Interval) (int64, bool) {
 	slices.SortFunc(all, func(a, b load.Interval) int { return cmp.Compare(a.Mean, b.Mean) })
 	var ops, below uint64
@@ -135,8 +135,10 @@ func usualMean(all []load.Interval) (int64, bool) {
 	return 0, false
 }
 
-// SetSafety enters the audit of every replica against the ledger, one entry each; nil: it has none. Without any, safety stays
-// unchecked. diverged: replicas or their logs contradict each other; the caller adds to Safety.Details how.
+// SetSafety sets the safety verdict from the audits that checked each replica against the ledger of acknowledged
+// writes. audits has one entry per replica, which is nil if that replica was not audited. diverged means that replicas
+// or their logs contradict each other; the caller must describe how in Safety.Details. If there is no audit and
+// diverged is false, SetSafety does nothing.
 func (r *Result) SetSafety(audits []*load.Findings, diverged bool) {
 	if !diverged && !slices.ContainsFunc(audits, func(f *load.Findings) bool { return f != nil }) {
 		return
@@ -150,7 +152,7 @@ func (r *Result) SetSafety(audits []*load.Findings, diverged bool) {
 		}
 		s.Replicas++
 		s.Acked, s.Unknown = f.Acked, f.Unknown
-		// A write that two replicas lack is one lost write.
+		// A write that is missing on several replicas counts as one lost write.
 		s.Lost, s.Duplicated, s.Wrong = max(s.Lost, f.Lost), max(s.Duplicated, f.Duplicated), max(s.Wrong, f.Wrong)
 		complete = complete && f.Complete
 		name := fmt.Sprintf("replica %d", i+1)

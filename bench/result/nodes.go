@@ -1,36 +1,38 @@
 package result
 
-// Node is what one node of the cluster used and held while the load was measured, over all of its processes if it was
-// restarted. In an in-process cluster the processor time, heap and collections are those of the whole process.
+// Node records one node's resource usage during the measurement, across all of its restarts. In an in-process cluster,
+// the CPU time, heap size and GC count are for the entire process.
 type Node struct {
-	Node         int    `json:"node"`
-	Auxiliary    bool   `json:"auxiliary,omitempty"` // an acceptor only, which executes nothing
-	CPU          int64  `json:"cpu_ns"`
-	Restarts     uint64 `json:"restarts,omitempty"` // processes that it had, beyond one: each applies again what its log holds
-	Commands     uint64 `json:"commands"`           // executed
-	Slots        uint64 `json:"slots,omitempty"`    // applied, no-ops included
-	Fsyncs       uint64 `json:"fsyncs"`
-	WALBytes     uint64 `json:"wal_bytes"`
-	Elections    uint64 `json:"elections"`     // leaderships won
-	Snapshots    uint64 `json:"snapshots"`     // written
-	SnapInstalls uint64 `json:"snap_installs"` // received from another node: it lagged too far for the log
+	Node      int    `json:"node"`
+	Auxiliary bool   `json:"auxiliary,omitempty"` // the node is only an acceptor and executes no commands
+	CPU       int64  `json:"cpu_ns"`
+	Restarts  uint64 `json:"restarts,omitempty"` // number of restarts; after each, the node replays its log
+	Commands  uint64 `json:"commands"`           // commands executed
+	Slots     uint64 `json:"slots,omitempty"`    // slots applied, including no-ops
+	Fsyncs    uint64 `json:"fsyncs"`
+	WALBytes  uint64 `json:"wal_bytes"`
+	Elections uint64 `json:"elections"` // elections won
+	Snapshots uint64 `json:"snapshots"` // snapshots written
+	// SnapInstalls counts the snapshots that the node received because it was too far behind to catch up from the log.
+	SnapInstalls uint64 `json:"snap_installs"`
 	GCCount      uint64 `json:"gc_count"`
-	HeapBytesMax uint64 `json:"heap_bytes_max"` // objects, garbage included
-	DiskBytesMax int64  `json:"disk_bytes_max"` // of the data directory, preallocation included
+	HeapBytesMax uint64 `json:"heap_bytes_max"` // peak size of heap objects, including garbage
+	DiskBytesMax int64  `json:"disk_bytes_max"` // peak size of the data directory, including preallocation
 
-	// Learn is from a vote to learning the slot, over the last of the node's processes.
+	// Learn is the time from the node's vote until it learned that the slot was chosen. It covers only the time since
+	// the node's last restart.
 	Learn Latency `json:"learn_ns"`
 
-	// Samples show whether what must stay bounded does.
+	// Samples holds periodic readings, which show whether memory and disk use stay bounded.
 	Samples []NodeSample `json:"samples,omitempty"`
 }
 
-// NodeSample is a reading of one node; without heap and collections, the node did not answer.
+// NodeSample is one reading of a node. If HeapBytes and GCCount are zero, the node did not answer.
 type NodeSample struct {
 	At        int64  `json:"at_ns"`
 	HeapBytes uint64 `json:"heap_bytes"`
-	GCCount   uint64 `json:"gc_count"` // since the node's process started
+	GCCount   uint64 `json:"gc_count"` // garbage collections since the node's process started
 	DiskBytes int64  `json:"disk_bytes"`
-	Slots     uint64 `json:"slots,omitempty"` // applied since the node's process started
-	Leads     bool   `json:"leads,omitempty"` // it took itself for the leader
+	Slots     uint64 `json:"slots,omitempty"` // slots applied since the node's process started
+	Leads     bool   `json:"leads,omitempty"` // the node believed that it was the leader
 }

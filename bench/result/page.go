@@ -8,12 +8,13 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// Facts are the circumstances of the run: name, words.
+// Facts describes the run's load, data, engine settings, duration and machine. Each entry is a pair of a name and its
+// text.
 func (r *Result) Facts() [][]string {
 	return [][]string{{"load", r.load()}, {"data", r.data()}, {"engine", r.engine()}, {"measured", r.span()}, {"machine", r.machine()}}
 }
 
-// Page is the report for people.
+// Page returns the human-readable report of the run.
 func (r *Result) Page() *table.Page {
 	r = r.Shown()
 	p := &table.Page{Name: strings.TrimSpace("paxbench " + r.Name), Title: r.Title()}
@@ -33,12 +34,13 @@ func (r *Result) Page() *table.Page {
 	return p
 }
 
-// Violates reports whether the run violated safety, so that no number of it may be shown.
+// Violates reports whether the run violated safety. If it did, its performance numbers must not be shown.
 func (r *Result) Violates() bool {
 	return r.Safety.Verdict == Violated || r.Safety.Linearizable == Violated
 }
 
-// Outcome is the gravest verdict on the run: OK, Missed, Invalid or Violated.
+// Outcome returns the run's most severe verdict. In increasing order of severity, the verdicts are OK, Missed, Invalid
+// and Violated.
 func (r *Result) Outcome() string {
 	switch {
 	case r.Violates():
@@ -51,10 +53,10 @@ func (r *Result) Outcome() string {
 	return OK
 }
 
-// Met reports whether all objectives that were checked are met.
+// Met reports whether every objective that was checked is met.
 func (r *Result) Met() bool { return !slices.ContainsFunc(r.SLOs, func(s SLO) bool { return !s.Met }) }
 
-// Say adds the verdicts on the run to a page.
+// Say adds the run's objective, safety and validity verdicts to a page.
 //
 // The argument must be a *table.Page. As a deprecated alternative, it may be a function with the signature of
 // [table.Page.Say]. Any other type panics.
@@ -82,7 +84,7 @@ func (r *Result) Say(to any) {
 	}
 }
 
-// Parts are the numbers of the run. Those that it does not have are left out.
+// Parts returns the sections of the report that hold the run's numbers. It omits sections for which there is no data.
 func (r *Result) Parts() []table.Part {
 	var p table.Page
 	if r = r.Shown(); r.Voided {
@@ -111,7 +113,7 @@ func (r *Result) throughput() []string {
 	if t.Unsent > 0 {
 		lines[0] += fmt.Sprintf(", %s due but never sent", Count(float64(t.Unsent)))
 	}
-	if t.LongestGap > 0 { // else not recorded, or less than what is told apart
+	if t.LongestGap > 0 { // 0 means not recorded, or too short to measure
 		lines = append(lines, fmt.Sprintf("longest time without an acknowledgement: %s, from %s on", Duration(t.LongestGap), Duration(t.GapAt)))
 	}
 	for _, e := range r.Errors {
@@ -120,7 +122,7 @@ func (r *Result) throughput() []string {
 	return lines
 }
 
-// Outcomes says what became of the operations.
+// Outcomes describes how many operations were acknowledged, failed or had an unknown outcome.
 func (t *Throughput) Outcomes() string {
 	return fmt.Sprintf("%s acknowledged, %s failed, %s of unknown outcome", Count(float64(t.Ops)), Count(float64(t.Failed)), Count(float64(t.Unknown)))
 }
@@ -153,8 +155,8 @@ func (r *Result) stages(p *table.Page) {
 	p.Add("STAGES", note, t)
 }
 
-// faults tells what each fault did. There are no lost writes among its costs: they are looked for at the end, and if there are any,
-// they may be any fault's.
+// faults adds the tables that show the effects of each fault. Lost writes cannot be attributed to one fault, because
+// the audit runs only at the end. The "lost" column is therefore 0 if the audit passed and "-" otherwise.
 func (r *Result) faults(p *table.Page) {
 	did := table.Table{Head: append([]string{""}, faultHead...)}
 	cost := table.Table{Head: []string{"", "95% of rate after heal", "failed", "unknown", "lost", "extra latency"}}

@@ -11,16 +11,16 @@ import (
 	"github.com/paxbench/paxbench/engine"
 )
 
-// SchemaVersion is the version of the JSON form. Fields are only ever added to it.
+// SchemaVersion is the version of the JSON form. Within a version, fields may be added but are never removed.
 const SchemaVersion = 1
 
-// Result is one recorded run. Its JSON form is the contract of `paxbench --format json`: durations are integers in
-// nanoseconds, times count from the end of warm-up.
+// Result is the record of one run. Its JSON form is the contract of `paxbench --format json`. Durations are integer
+// nanoseconds, and points in time are measured from the end of warm-up.
 type Result struct {
 	SchemaVersion int       `json:"schema_version"`
-	Partial       bool      `json:"partial"` // interrupted: what was measured until then
+	Partial       bool      `json:"partial"` // the run was interrupted; the numbers cover the time until then
 	Voided        bool      `json:"voided,omitempty"`
-	Name          string    `json:"name,omitempty"` // the subcommand
+	Name          string    `json:"name,omitempty"` // the subcommand that made the run
 	Started       time.Time `json:"started,omitzero"`
 	Config        Config    `json:"config"`
 	Env           env.Info  `json:"env"`
@@ -33,24 +33,24 @@ type Result struct {
 	Stages     Stages     `json:"stages_ns"`
 	Cost       Cost       `json:"cost_per_op"`
 	Nodes      []Node     `json:"nodes,omitempty"`
-	Instances  *Instances `json:"instances,omitempty"` // nil with a leader
-	Takeovers  *Takeovers `json:"takeovers,omitempty"` // nil without one
-	Stale      uint64     `json:"stale,omitempty"`     // messages refused because of a higher promise
+	Instances  *Instances `json:"instances,omitempty"` // nil in modes that have a leader
+	Takeovers  *Takeovers `json:"takeovers,omitempty"` // nil in modes without a leader
+	Stale      uint64     `json:"stale,omitempty"`     // messages rejected because of a promise to a higher ballot
 	Faults     []Fault    `json:"faults"`
 	Limits     Limits     `json:"limits"`
 	SLOs       []SLO      `json:"slos,omitempty"`
 	Errors     []Error    `json:"errors,omitempty"`
 	Intervals  []Interval `json:"intervals"`
 
-	// Histograms are the full distributions; nil: recorded before there were any, or withheld.
+	// Histograms holds the full distributions. It is nil in old records and if the run violated safety.
 	Histograms *Histograms `json:"histograms,omitempty"`
 }
 
-// Config is what was asked for, in the words of the flags. It is enough to run the same again.
+// Config holds the settings of a run, named and formatted like the flags. They are enough to repeat the run.
 type Config struct {
-	Cluster       string   `json:"cluster"` // process or inproc; remote: somebody else's
+	Cluster       string   `json:"cluster"` // "process", "inproc", or "remote" for a cluster that was already running
 	Nodes         int      `json:"nodes"`
-	Procs         int      `json:"procs,omitempty"` // processor threads (GOMAXPROCS) of each node that is a process; 0: not recorded
+	Procs         int      `json:"procs,omitempty"` // GOMAXPROCS of each node process; 0 if not recorded
 	Mode          string   `json:"mode"`
 	Fsync         string   `json:"fsync"`
 	BatchBytes    int      `json:"batch_bytes"`
@@ -60,14 +60,14 @@ type Config struct {
 	SnapshotBytes int64    `json:"snapshot_bytes,omitempty"`
 	RetainBytes   int64    `json:"retain_bytes,omitempty"`
 	Clients       int      `json:"clients"`
-	Inflight      int      `json:"inflight"` // per client
+	Inflight      int      `json:"inflight"` // operations in flight per client
 	Generators    int      `json:"generators,omitempty"`
-	Groups        int      `json:"groups,omitempty"` // among which the keys were shared out; 0: one
-	Rate          float64  `json:"rate"`             // operations per second; 0: closed loop
+	Groups        int      `json:"groups,omitempty"` // number of groups that the keys were sharded over; 0 means 1
+	Rate          float64  `json:"rate"`             // operations per second; 0 means a closed loop
 	Arrival       string   `json:"arrival"`
 	Duration      int64    `json:"duration_ns"`
 	Warmup        int64    `json:"warmup_ns"`
-	Settle        int64    `json:"settle_ns,omitempty"` // by how much the warm-up could be longer
+	Settle        int64    `json:"settle_ns,omitempty"` // maximum extension of the warm-up
 	Ops           uint64   `json:"ops"`
 	ValueSize     string   `json:"value_size"`
 	ValueRatio    float64  `json:"value_ratio"`
@@ -81,96 +81,100 @@ type Config struct {
 	Faults        []string `json:"faults,omitempty"`
 	SLOs          []string `json:"slos,omitempty"`
 
-	// Extra holds settings that have no field here.
+	// Extra holds the settings that have no field of their own.
 	Extra map[string]string `json:"extra,omitempty"`
 }
 
-// Verdicts.
+// These are the verdicts on a run's validity, objectives and safety.
 const (
 	Valid   = "valid"
 	Invalid = "invalid"
-	Missed  = "missed" // an objective
+	Missed  = "missed" // an objective was missed
 
 	OK        = "ok"
 	Violated  = "violated"
 	Unchecked = "unchecked"
-	Unknown   = "unknown" // checked, without a conclusion
-	Stale     = "stale"   // what promises to be linearizable is; stale reads do not, and show states of the past
+	Unknown   = "unknown" // the check ran but was inconclusive
+	Stale     = "stale"   // linearizable except for stale reads, which correctly returned earlier states
 )
 
-// Validity reports whether the numbers mean what they seem to.
+// Validity records whether the run's numbers can be trusted as a measurement.
 type Validity struct {
 	Verdict string   `json:"verdict"` // Valid or Invalid
 	Reasons []string `json:"reasons"`
-	Notes   []string `json:"notes,omitempty"` // worth knowing, no reason for doubt
+	Notes   []string `json:"notes,omitempty"` // remarks that do not make the run invalid
 
-	// Busy says that others used the machine: an invalid run may be a good one when it is repeated.
+	// Busy is true if other programs were using the machine. An invalid run may then be valid when repeated.
 	Busy bool `json:"busy,omitempty"`
 }
 
-// Safety reports whether acknowledged writes are where they belong.
+// Safety records whether the cluster kept every acknowledged write and behaved linearizably.
 type Safety struct {
 	Verdict      string `json:"verdict"` // OK, Violated or Unchecked
-	Acked        uint64 `json:"acked"`   // acknowledged writes that were looked for
+	Acked        uint64 `json:"acked"`   // acknowledged writes that the audit checked
 	Lost         uint64 `json:"lost"`
 	Duplicated   uint64 `json:"duplicated"`
 	Linearizable string `json:"linearizable"` // OK, Violated, Unknown, Stale or Unchecked
 
-	Wrong    uint64   `json:"wrong,omitempty"`    // keys or sessions whose state contradicts the acknowledgements otherwise
-	Unknown  uint64   `json:"unknown,omitempty"`  // writes that may be there or not
-	Replicas int      `json:"replicas,omitempty"` // that were read back
+	// keys or sessions that contradict the acknowledgements in another way
+	Wrong    uint64   `json:"wrong,omitempty"`
+	Unknown  uint64   `json:"unknown,omitempty"`  // writes with an unknown outcome, which may or may not be present
+	Replicas int      `json:"replicas,omitempty"` // number of replicas that were read back
 	Diverged bool     `json:"diverged,omitempty"` // replicas or their logs contradict each other
-	Details  []string `json:"details,omitempty"`  // findings, in words
+	Details  []string `json:"details,omitempty"`  // a description of each violation
 
-	// Unread are the members of the cluster that were not read back: what they hold is not known.
+	// Unread lists the members that could not be read back, so their state is unknown.
 	Unread []Unread `json:"not_read_back,omitempty"`
 
-	// Apart says why the replicas of the run's own cluster did not come to the same state. Their logs were not compared then. Empty: they did.
+	// Apart explains why the replicas that the run started did not converge on the same state, in which case their logs
+	// were not compared. It is empty if they converged.
 	Apart string `json:"apart,omitempty"`
 
-	History *History `json:"history,omitempty"` // what Linearizable stands on
+	History *History `json:"history,omitempty"` // the evidence for the Linearizable verdict
 }
 
-// Unread is a member of the cluster that was not read back.
+// Unread describes a member of the cluster that could not be read back.
 type Unread struct {
 	Node   int    `json:"node"`
 	Addr   string `json:"addr,omitempty"`
 	Reason string `json:"reason"`
 }
 
-// History is what was recorded and judged of a run's operations.
+// History describes how much of a run's operation history was recorded and checked.
 type History struct {
-	File string `json:"file,omitempty"` // where it was kept
+	File string `json:"file,omitempty"` // path of the history file, if it was kept
 
-	Calls     int `json:"calls"`               // blocks and queries whose order in the log agrees with real time
-	Ops       int `json:"ops"`                 // operations on sampled keys, executed again in the order of the log
-	Keys      int `json:"keys"`                // sampled keys that porcupine has decided
-	Undecided int `json:"undecided,omitempty"` // sampled keys for which there was not enough time
-	Stale     int `json:"stale,omitempty"`     // stale reads; each showed the state of the slot that it named
-	Behind    int `json:"behind,omitempty"`    // of these, those that missed what was acknowledged before they were sent
+	Calls     int `json:"calls"`               // blocks and queries whose log order was checked against real time
+	Ops       int `json:"ops"`                 // operations on sampled keys that were replayed in log order
+	Keys      int `json:"keys"`                // sampled keys that the porcupine checker reached a verdict on
+	Undecided int `json:"undecided,omitempty"` // sampled keys that porcupine did not finish in time
+	Stale     int `json:"stale,omitempty"`     // stale reads; each matched the state at the slot that it reported
+	Behind    int `json:"behind,omitempty"`    // stale reads that missed a write acknowledged before they were sent
 
-	Dropped uint64 `json:"dropped,omitempty"` // calls that are not in the record
-	Cut     *int64 `json:"cut_ns,omitempty"`  // operations on sampled keys sent later are not judged: there were too many
+	Dropped uint64 `json:"dropped,omitempty"` // calls that are missing from the history
+	// Cut is set if the history filled up. Operations on sampled keys that were sent after this time were not checked.
+	Cut *int64 `json:"cut_ns,omitempty"`
 }
 
-// Throughput counts operations. Ops were acknowledged within the window; Failed, Unknown and Unsent were due in it.
+// Throughput counts operations. Ops counts the operations acknowledged within the measurement window. Failed, Unknown
+// and Unsent count operations that were due within it.
 type Throughput struct {
 	Ops       uint64  `json:"ops"`
 	OpsPerSec float64 `json:"ops_per_s"`
-	Failed    uint64  `json:"failed"`  // certainly not done
-	Unknown   uint64  `json:"unknown"` // may be done
+	Failed    uint64  `json:"failed"`  // operations that were certainly not executed
+	Unknown   uint64  `json:"unknown"` // operations that may have been executed
 	Unsent    uint64  `json:"unsent,omitempty"`
-	Expired   uint64  `json:"expired,omitempty"` // given up in the generator
-	Resent    uint64  `json:"resent,omitempty"`  // blocks that the client libraries sent again, warm-up included
-	Busy      uint64  `json:"busy,omitempty"`    // times that they were turned away because a queue was full
+	Expired   uint64  `json:"expired,omitempty"` // operations that the generator dropped before sending
+	Resent    uint64  `json:"resent,omitempty"`  // blocks that the clients sent again, including during warm-up
+	Busy      uint64  `json:"busy,omitempty"`    // times a client was rejected because a queue was full
 	Window    int64   `json:"window_ns"`
 
-	// LongestGap is the longest time within the window without any acknowledgement; 0: not recorded.
+	// LongestGap is the longest time within the window without any acknowledgement. It is 0 if it was not recorded.
 	LongestGap int64 `json:"longest_gap_ns,omitempty"`
 	GapAt      int64 `json:"longest_gap_at_ns,omitempty"`
 }
 
-// Latency sums up a distribution of durations in nanoseconds.
+// Latency summarizes a distribution of durations in nanoseconds.
 type Latency struct {
 	P50   int64 `json:"p50"`
 	P90   int64 `json:"p90"`
@@ -181,17 +185,17 @@ type Latency struct {
 	Count int64 `json:"count"`
 }
 
-// Latencies are those of acknowledged operations that were due in the window. Response = acknowledged - due,
-// service = acknowledged - sent, lag = sent - due. In a closed loop an operation is due when it is sent, and lag is
-// empty.
+// Latencies summarizes the acknowledged operations that were due in the measurement window. Response is the time from
+// due to acknowledged, Service from sent to acknowledged, and Lag from due to sent. In a closed loop an operation is
+// due when it is sent, so Lag is empty.
 type Latencies struct {
 	Response Latency  `json:"response"`
 	Service  Latency  `json:"service"`
 	Lag      Latency  `json:"lag"`
-	Reads    *Latency `json:"reads,omitempty"` // response times of reads; also within Response
+	Reads    *Latency `json:"reads,omitempty"` // response times of reads, which Response also includes
 }
 
-// Stages are where the time goes inside the cluster.
+// Stages holds the time that batches spend in each stage inside the cluster.
 type Stages struct {
 	Queue  Latency `json:"queue"`
 	Batch  Latency `json:"batch"`
@@ -200,9 +204,9 @@ type Stages struct {
 	Apply  Latency `json:"apply"`
 }
 
-// Cost is what an operation costs, over all nodes of the cluster.
+// Cost is the cost of one operation, summed over all nodes of the cluster.
 type Cost struct {
-	CPU      float64 `json:"cpu_ns"` // a whole number in a run's record
+	CPU      float64 `json:"cpu_ns"` // rounded to an integer in the record of a run
 	WALBytes float64 `json:"wal_bytes"`
 	NetBytes float64 `json:"net_bytes"`
 	Fsyncs   float64 `json:"fsyncs"`
@@ -210,87 +214,96 @@ type Cost struct {
 	Allocs   float64 `json:"allocs"`
 }
 
-// Instances and Takeovers count what became of slots that every node might propose in, and of those that a leader left open.
+// Instances counts the outcomes of slots in which any node may propose. Takeovers counts the outcomes of slots that a
+// previous leader left unfinished.
 type (
 	Instances = engine.Instances
 	Takeovers = engine.Takeovers
 )
 
-// Never stands in a Fault for what did not happen within the run.
+// Never is the value of a time in a Fault if the event did not happen during the run.
 const Never = -1
 
-// Fault is an injected fault and what it did. Durations are nanoseconds. What happens before the next fault, or the end
-// of measuring, is laid at a fault's door.
+// Fault describes an injected fault and its effects. Durations are in nanoseconds. Everything that happens until the
+// next fault, or until the end of the measurement, is attributed to this fault.
 type Fault struct {
 	Kind   string `json:"kind"`
 	Target string `json:"target"`
-	Params string `json:"params,omitempty"` // as they were given
-	Nodes  []int  `json:"nodes,omitempty"`  // that were hit
+	Params string `json:"params,omitempty"` // the fault's parameters, as the user typed them
+	Nodes  []int  `json:"nodes,omitempty"`  // the affected nodes
 	At     int64  `json:"at_ns"`
-	Healed int64  `json:"healed_ns"` // Never: not within the run
+	Healed int64  `json:"healed_ns"` // when the fault was repaired, or Never
 
-	// LeaderBefore led when it struck, LeaderAfter when it was healed; 0: not known.
+	// LeaderBefore is the leader when the fault was injected, and LeaderAfter is the leader when it was repaired. Each
+	// is 0 if unknown.
 	LeaderBefore int `json:"leader_before,omitempty"`
 	LeaderAfter  int `json:"leader_after,omitempty"`
 
-	// CaughtUp is when the nodes hit had applied everything that was learned when they were healed; 0: nobody looked; Never: they had
-	// not when the run ended.
+	// CaughtUp is when the affected nodes had applied everything that the cluster had learned by the time of the
+	// repair. It is 0 if that was not measured, and Never if they had not caught up by the end of the run.
 	CaughtUp int64 `json:"caught_up_ns,omitempty"`
 
-	// Unavailable is from At to the first acknowledgement of an operation that was due after At; UnavailableAfterHeal
-	// the same from Healed. Recovered is from At until the rate is back to 95% of what it was; 0: it never fell.
+	// Unavailable is the time from At to the first acknowledgement of an operation that was due after At.
+	// UnavailableAfterHeal is measured in the same way from Healed. Recovered is the time from At until throughput is
+	// back to 95% of its earlier level, or 0 if it never fell below that.
 	Unavailable          int64 `json:"unavailable_ns"`
 	Recovered            int64 `json:"recovered_95pct_ns"`
 	UnavailableAfterHeal int64 `json:"unavailable_after_heal_ns"`
 
-	LongestGap int64   `json:"longest_gap_ns"` // without any acknowledgement
+	LongestGap int64   `json:"longest_gap_ns"` // longest time without any acknowledgement
 	GapAt      int64   `json:"longest_gap_at_ns"`
 	RateBefore float64 `json:"rate_before_ops_per_s"`
 
-	*FaultCost // nil: recorded before there was any, or withheld
+	*FaultCost // nil in old records and if the run violated safety
 
-	Notes []string `json:"notes,omitempty"` // what else is known of its effect
+	Notes []string `json:"notes,omitempty"` // other observed effects of the fault
 }
 
-// FaultCost is what a fault did to operations.
+// FaultCost describes how a fault affected operations.
 type FaultCost struct {
-	// RecoveredAfterHeal is from Healed until the rate is back to 95%; 0 also if it was back before.
+	// RecoveredAfterHeal is the time from Healed until throughput is back to 95%. It is 0 if throughput recovered
+	// before the repair.
 	RecoveredAfterHeal int64 `json:"recovered_95pct_after_heal_ns"`
 
-	// Failed and Unknown are operations that ended so meanwhile. Lost ones are acknowledged writes that the audit did not
-	// find; it looks at the whole run and cannot lay them at one fault's door: Safety.Lost counts them.
+	// Failed and Unknown count the operations that ended with those outcomes during the fault. Lost writes are counted
+	// only in Safety.Lost, because the audit covers the entire run and cannot attribute them to one fault.
 	Failed  uint64 `json:"failed"`
 	Unknown uint64 `json:"unknown"`
 
-	// ExtraLatency is the area under the latency curve that the fault added: the sum over all operations acknowledged
-	// meanwhile, but no later than AreaAfterHeal after the heal, of their response time, less as many times the usual one
-	// before the fault (the median of the intervals' means, AreaBefore back at most); in nanoseconds, never below 0.
-	// An operation that is waited for 2 s adds 2 s; two of them, 4 s. In an open loop that is what users felt; a closed
-	// loop asks less while it waits, and shows less.
+	// ExtraLatency is the total waiting time that the fault added, in nanoseconds. For example, two operations that are
+	// each delayed by 2 s add 4 s. It is never negative.
+	//
+	// It sums the response time above the baseline over all operations acknowledged from the start of the fault until
+	// at most AreaAfterHeal after its repair. The baseline is the median of the intervals' mean response times, within
+	// AreaBefore before the fault.
+	//
+	// In an open loop this is the delay that users would experience. A closed loop sends less while it waits, so it
+	// understates the delay.
 	ExtraLatency int64 `json:"extra_latency_ns"`
 }
 
-// How far FaultCost.ExtraLatency looks back for what was usual, and beyond the heal for what was not.
+// AreaBefore is the period before a fault that sets the baseline for FaultCost.ExtraLatency. AreaAfterHeal is how long
+// after the repair extra latency is still counted.
 const (
 	AreaBefore    = int64(5 * time.Second)
 	AreaAfterHeal = int64(5 * time.Second)
 )
 
-// Limits are what the machine can do, measured by probes next to the run; 0: not measured.
+// Limits holds baseline measurements of the machine, taken alongside the run. A field is 0 if it was not measured.
 type Limits struct {
 	FsyncP50       int64   `json:"fsync_p50_ns"`
 	FsyncP99       int64   `json:"fsync_p99_ns"`
 	LoopbackRTTP50 int64   `json:"loopback_rtt_p50_ns"`
-	PipeOpsPerSec  float64 `json:"pipe_ops_per_s"` // replication without a protocol
+	PipeOpsPerSec  float64 `json:"pipe_ops_per_s"` // throughput of replication without a protocol
 }
 
-// Error is how many operations ended with an error.
+// Error counts the operations that ended with one error message.
 type Error struct {
 	Text  string `json:"text"`
 	Count uint64 `json:"count"`
 }
 
-// Interval is what completed in a stretch of time, whenever it was due.
+// Interval summarizes the operations that completed in one period of the run, regardless of when they were due.
 type Interval struct {
 	Start       int64  `json:"start_ns"`
 	Length      int64  `json:"length_ns"`
@@ -302,16 +315,17 @@ type Interval struct {
 	Failed      uint64 `json:"failed,omitempty"`
 	Unknown     uint64 `json:"unknown,omitempty"`
 	Outstanding int    `json:"outstanding"`
-	Waiting     uint64 `json:"waiting,omitempty"` // due and not sent
+	Waiting     uint64 `json:"waiting,omitempty"` // operations that were due but not yet sent
 }
 
-// Invalidate adds a reason why the result cannot be trusted.
+// Invalidate marks the result as invalid and adds the reason.
 func (r *Result) Invalidate(format string, args ...any) {
 	r.Validity.Verdict = Invalid
 	r.Validity.Reasons = append(r.Validity.Reasons, fmt.Sprintf(format, args...))
 }
 
-// Shown returns the result as it may be shown: a run that violated safety is Voided, and has no performance numbers.
+// Shown returns the result in the form that reports may show. If the run violated safety, that is a copy with Voided
+// set and the performance numbers removed. Otherwise it is r itself.
 func (r *Result) Shown() *Result {
 	if !r.Violates() {
 		return r
@@ -330,8 +344,8 @@ func (r *Result) Shown() *Result {
 	return &v
 }
 
-// Validate reports everything in a result that cannot be: a decoder's guard against files that were cut, edited or
-// made by something else.
+// Validate returns an error that lists the inconsistencies in the result. Decode uses it to reject files that were
+// truncated, edited or written by another program.
 func (r *Result) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("result: "+format, args...)) }

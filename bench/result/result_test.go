@@ -20,7 +20,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// fixture reads a run of testdata: its files are the contract of `--format json`.
+// fixture reads a run from testdata. Those files define the contract of `--format json`.
 func fixture(name string) *Result {
 	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
 	if err != nil {
@@ -33,13 +33,13 @@ func fixture(name string) *Result {
 	return r
 }
 
-// closed is a saturated closed-loop run, valid and safe.
+// closed returns a saturated closed-loop run that is valid and safe.
 func closed() *Result { return fixture("closed") }
 
-// faulty is an open-loop run with faults, an objective that was missed, and doubts.
+// faulty returns an invalid open-loop run with faults and a missed objective.
 func faulty() *Result { return fixture("faulty") }
 
-// violated is a run that lost a write.
+// violated returns a run that lost a write.
 func violated() *Result {
 	r := faulty()
 	r.Config.Nodes = 1
@@ -67,8 +67,8 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// What each format shows is read by people and programs; an unintended change would show here first. Changes are
-// reviewed in the golden files (go test ./bench/result -update).
+// TestGolden catches unintended changes to any output format. After an intended change, run go test ./bench/result
+// -update and review the golden files.
 func TestGolden(t *testing.T) {
 	for name, r := range map[string]*Result{"closed": closed(), "faulty": faulty(), "violated": violated()} {
 		for format, write := range map[string]func(*bytes.Buffer) error{
@@ -87,7 +87,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// A file that was cut, edited or made by a later schema is refused with what is wrong with it.
+// TestDecodeRefuses checks that Decode rejects a truncated or edited file, or one with a later schema, and says what is
+// wrong with it.
 func TestDecodeRefuses(t *testing.T) {
 	for want, damage := range map[string]func(*Result){
 		"schema_version 2":     func(r *Result) { r.SchemaVersion = 2 },
@@ -120,7 +121,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// A violated run has no performance numbers, in no format.
+// TestViolatedShowsNoNumbers checks that no format shows performance numbers for a run that violated safety.
 func TestViolatedShowsNoNumbers(t *testing.T) {
 	var text, md, gob, js bytes.Buffer
 	r := violated()
@@ -151,7 +152,8 @@ func TestViolatedShowsNoNumbers(t *testing.T) {
 	}
 }
 
-// benchstat must read what GoBench writes, scale the units, and know which way is better.
+// TestGoBenchIsReadable checks that benchstat can parse the output of GoBench, scale its units, and tell that more
+// ops/s is better.
 func TestGoBenchIsReadable(t *testing.T) {
 	var b bytes.Buffer
 	if err := closed().GoBench(&b); err != nil {
@@ -187,8 +189,9 @@ func TestGoBenchIsReadable(t *testing.T) {
 	}
 }
 
-// Runs are read from one file after the other, and a line of settings is in force until the next of its name: a run without a
-// fault, a quota or a quorum of its own could be compared as one with those of the run before it.
+// TestGoBenchInheritsNothing checks that a run's configuration is the same whether or not another run precedes it in
+// the file. A configuration line stays in effect until it is replaced, so a run could otherwise inherit a fault or a
+// CPU quota.
 func TestGoBenchInheritsNothing(t *testing.T) {
 	rich, plain := faulty(), closed()
 	rich.Config.Procs, rich.Config.Generators, rich.Config.Faults, rich.Env.CPUQuota, rich.Env.Governor = 1, 4, []string{"kill:leader@1s+1s"}, 1.5, "performance"
@@ -218,7 +221,7 @@ func TestGoBenchInheritsNothing(t *testing.T) {
 	}
 }
 
-// A verdict on a part of the run must not pass for one on all of it.
+// TestHistoryCoverage checks that a linearizability verdict that covers only part of the run says so.
 func TestHistoryCoverage(t *testing.T) {
 	cut, early, late := int64(25e8), int64(-1), int64(11e9)
 	for _, c := range []struct {
@@ -228,7 +231,8 @@ func TestHistoryCoverage(t *testing.T) {
 		{History{Calls: 9, Ops: 7, Keys: 5, Undecided: 1}, "(9 calls in order; 7 operations of the whole run, on 6 of 100,000 keys, executed again, 5 keys by porcupine)"},
 		{History{Calls: 9, Ops: 7, Keys: 100_000, Cut: &cut}, "of the first 2.50 s of 10.0 s, on 100,000 keys"},
 		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &early}, "of the warm-up only"},
-		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &late}, "of the whole run"}, // what came later was sent after the measurement
+		// the cut lies after the end of the measurement
+		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &late}, "of the whole run"},
 		{History{Calls: 9, Dropped: 3}, "(9 calls in order, 3 more not recorded)"},
 	} {
 		r := closed()
@@ -239,9 +243,10 @@ func TestHistoryCoverage(t *testing.T) {
 	}
 }
 
-// What can go wrong: benchstat puts each run into a table of its own, and compares nothing.
+// TestGoBenchIsComparable checks that runs that differ only in commit and seed share a benchstat table, and that runs
+// with different settings do not.
 func TestGoBenchIsComparable(t *testing.T) {
-	tables, err := new(benchproc.ProjectionParser).Parse(".config", nil) // benchstat's -table
+	tables, err := new(benchproc.ProjectionParser).Parse(".config", nil) // the default of benchstat's -table flag
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -319,7 +324,8 @@ func TestSLO(t *testing.T) {
 	}
 }
 
-// New takes everything over from a load's result, and MeasureFaults reads the timeline.
+// TestNewFromLoad checks that New copies the load's measurements, and that MeasureFaults derives outages from the
+// timeline.
 func TestNewFromLoad(t *testing.T) {
 	const ms = int64(time.Millisecond)
 	l := &load.Result{
@@ -371,7 +377,8 @@ func TestNewFromLoad(t *testing.T) {
 	}
 }
 
-// One lost write is one, on however many replicas it is missing; any violation anywhere is the verdict.
+// TestSetSafety checks that a write missing on several replicas counts once, and that a violation on any replica makes
+// the verdict Violated.
 func TestSetSafety(t *testing.T) {
 	r := closed()
 	r.SetSafety(nil, false)
@@ -396,8 +403,8 @@ func TestSetSafety(t *testing.T) {
 	}
 }
 
-// Extra latency that counts what was slow before, what the fault before left behind, or operations long after the heal, is
-// not this fault's.
+// TestFaultCost checks that a fault's extra latency ignores slow operations during warm-up, after an earlier fault, and
+// long after the repair.
 func TestFaultCost(t *testing.T) {
 	const second = int64(time.Second)
 	var all []load.Interval
@@ -406,18 +413,19 @@ func TestFaultCost(t *testing.T) {
 		switch {
 		case i < 2: // warm-up
 			iv.Mean = 1000
-		case i == 4: // left behind by another
+		case i == 4: // the after-effect of an earlier fault
 			iv.Mean = 1e9
 		case i >= 10 && i < 13:
 			iv.Mean, iv.Failed, iv.Unknown = 105, 1, 2
-		case i >= 30: // long after
+		case i >= 30: // long after the repair
 			iv.Mean = 1e6
 		}
 		all = append(all, iv)
 	}
 	f := Fault{At: 8*second + second/2, Healed: 11 * second, FaultCost: &FaultCost{}}
 	f.count(all, 27*second)
-	// 8.5 s lies in the interval from 8 s, which is counted; so three of them, 10 operations each, 100 ns more.
+	// The fault starts within the interval that begins at 8 s, so that interval counts. That gives three intervals of
+	// 10 operations, each 100 ns slower than usual.
 	if want := (FaultCost{Failed: 3, Unknown: 6, ExtraLatency: 3000}); *f.FaultCost != want {
 		t.Errorf("%+v, want %+v", *f.FaultCost, want)
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// SLO is an objective and, after Check, whether it was met.
+// SLO is a service-level objective. Result.Check fills in the measured value and whether the objective was met.
 type SLO struct {
-	Text  string  `json:"slo"`   // as given
-	Value float64 `json:"value"` // measured: nanoseconds, operations per second, or a count
+	Text  string  `json:"slo"`   // the objective as the user typed it
+	Value float64 `json:"value"` // the measured value: nanoseconds, operations per second or a count
 	Met   bool    `json:"met"`
 
 	metric *metric
@@ -20,10 +20,10 @@ type SLO struct {
 	bound  float64
 }
 
-// metric is what an objective can be about.
+// metric is a quantity that an objective can set a bound on.
 type metric struct {
 	name  string
-	nanos bool // its bound is a duration
+	nanos bool // the metric is a duration
 	value func(*Result) float64
 }
 
@@ -41,7 +41,7 @@ var metrics = []metric{
 	{"recovered", true, func(r *Result) float64 { return worst(r, func(f *Fault) int64 { return f.Recovered }) }},
 }
 
-// worst is the longest of a duration over all faults; what never ended is longer than any bound.
+// worst returns the maximum of a duration over all faults. It treats Never as longer than any bound.
 func worst(r *Result, of func(*Fault) int64) (most float64) {
 	for i := range r.Faults {
 		v := of(&r.Faults[i])
@@ -53,8 +53,8 @@ func worst(r *Result, of func(*Fault) int64) (most float64) {
 	return most
 }
 
-// ParseSLO reads the value of --slo: a metric, one of < <= > >=, and a bound, as in p99<5ms. Latencies are response
-// times.
+// ParseSLO parses the value of --slo: a metric, one of < <= > >=, and a bound, as in p99<5ms. Latency metrics refer to
+// response times.
 func ParseSLO(text string) (SLO, error) {
 	fail := func(want string) (SLO, error) {
 		return SLO{}, &load.SpecError{Flag: "slo", Given: text, Want: want}
@@ -95,8 +95,8 @@ func ParseSLO(text string) (SLO, error) {
 	return s, nil
 }
 
-// Check holds the objectives against the result, records them in it, and says whether all were met. An objective
-// about latencies is not met when nothing was acknowledged.
+// Check evaluates the objectives against the result, stores them in r.SLOs, and reports whether all were met. No
+// objective is met if no operation was acknowledged.
 func (r *Result) Check(slos []SLO) (met bool) {
 	met = true
 	r.SLOs = nil
@@ -121,7 +121,8 @@ func (r *Result) Check(slos []SLO) (met bool) {
 	return met
 }
 
-// Shown is the measured value with its unit. A recorded objective is parsed again: only its text was recorded.
+// Shown formats the measured value with its unit. For an objective that was decoded from a record, it parses Text to
+// find the unit.
 func (s SLO) Shown() string {
 	m := s.metric
 	if m == nil {

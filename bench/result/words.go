@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// The parts of a report that are sentences.
+// This file builds the sentences and table rows of a run's report.
 
-// Title says what ran, in a line.
+// Title returns a one-line description of the cluster that was measured.
 func (r *Result) Title() string {
 	c := &r.Config
 	where := map[string][2]string{
@@ -32,7 +32,7 @@ func (r *Result) Title() string {
 	return strings.Join(parts, ", ")
 }
 
-// load says how operations were issued.
+// load describes how operations were issued.
 func (r *Result) load() string {
 	c := &r.Config
 	api := "one completion per block"
@@ -47,7 +47,7 @@ func (r *Result) load() string {
 		Count(c.Rate), c.Arrival, clients, Count(float64(c.Inflight)), api)
 }
 
-// data says what the operations were.
+// data describes the values, keys and share of reads.
 func (r *Result) data() string {
 	c := &r.Config
 	what := "values"
@@ -72,7 +72,7 @@ func (r *Result) data() string {
 	return strings.Join(parts, ", ")
 }
 
-// engine says how the cluster was set up.
+// engine describes the engine's settings.
 func (r *Result) engine() string {
 	c := &r.Config
 	var parts []string
@@ -93,7 +93,7 @@ func (r *Result) engine() string {
 	return strings.Join(parts, ", ")
 }
 
-// span says how long was measured.
+// span describes the length of the measurement and its seed.
 func (r *Result) span() string {
 	s := Duration(r.Throughput.Window)
 	if r.Config.Warmup > 0 {
@@ -105,7 +105,7 @@ func (r *Result) span() string {
 	return s + fmt.Sprintf(", seed %d", r.Seed)
 }
 
-// machine says where it ran.
+// machine describes the machine and the build.
 func (r *Result) machine() string {
 	e := &r.Env
 	cores := plural(uint64(e.Cores), "core")
@@ -141,7 +141,7 @@ func (r *Result) machine() string {
 	return strings.Join(parts, ", ")
 }
 
-// historyCoverage says how much of the run the verdict on its history rests on.
+// historyCoverage describes how much of the run the linearizability verdict covers.
 func (r *Result) historyCoverage() string {
 	h := r.Safety.History
 	words := plural(uint64(h.Calls), "call") + " in order"
@@ -169,7 +169,8 @@ func (r *Result) historyCoverage() string {
 	return words
 }
 
-// SafetyWords says what became of the acknowledged writes.
+// SafetyWords describes the outcome of the safety checks: what happened to the acknowledged writes, and whether the
+// history is linearizable.
 func (r *Result) SafetyWords() string {
 	s := &r.Safety
 	lin := map[string]string{
@@ -215,7 +216,7 @@ func (r *Result) SafetyWords() string {
 	return fmt.Sprintf("of %s acknowledged writes, read back%s: %s%s", Count(float64(s.Acked)), where, strings.Join(found, ", "), lin)
 }
 
-// unread names the members that were not read back.
+// unread returns a clause that lists the members that were not read back, or "" if there are none.
 func (s *Safety) unread() string {
 	if len(s.Unread) == 0 {
 		return ""
@@ -227,7 +228,7 @@ func (s *Safety) unread() string {
 	return "; NOT READ BACK: " + strings.Join(names, "; ")
 }
 
-// String says which member it is, and why it was not read back.
+// String names the member and the reason why it was not read back.
 func (u *Unread) String() string {
 	name := fmt.Sprintf("node %d", u.Node)
 	if u.Addr != "" {
@@ -236,12 +237,13 @@ func (u *Unread) String() string {
 	return name + ": " + u.Reason
 }
 
-// share says how many of the replicas were read back.
+// share describes how many of the replicas were read back, as in "2 of 3 replicas".
 func (s *Safety) share() string {
 	return fmt.Sprintf("%d of %s", s.Replicas, plural(uint64(s.Replicas+len(s.Unread)), "replica"))
 }
 
-// Short is the verdict for a cell of a table. It says so if not all replicas were read back.
+// Short returns the verdict for use in a table cell. An OK verdict also gives the number of replicas read back, if some
+// were not.
 func (s *Safety) Short() string {
 	if len(s.Unread) == 0 || s.Verdict != OK {
 		return s.Verdict
@@ -249,13 +251,13 @@ func (s *Safety) Short() string {
 	return s.Verdict + ", " + s.share()
 }
 
-// Stage is where a batch spends time.
+// Stage is one step that a batch goes through, with its description and latency.
 type Stage struct {
 	Name, Words string
 	Latency     Latency
 }
 
-// Each lists the stages in their order.
+// Each returns the stages in the order in which a batch goes through them.
 func (s *Stages) Each() []Stage {
 	return []Stage{
 		{"queue", "waiting at the leader for a batch", s.Queue}, {"batch", "building the batch", s.Batch}, {"wal", "to the disk: write and fsync", s.WAL},
@@ -263,7 +265,7 @@ func (s *Stages) Each() []Stage {
 	}
 }
 
-// latencyRow is the cells of a latency.
+// latencyRow returns the table row for a latency summary.
 func latencyRow(name string, l Latency) []string {
 	if l.Count == 0 {
 		return []string{name, "-", "-", "-", "-", "-", "-", "0"}
@@ -273,7 +275,7 @@ func latencyRow(name string, l Latency) []string {
 
 var latencyHead = []string{"", "p50", "p90", "p99", "p99.9", "max", "mean", "count"}
 
-// faultRow is the cells of a fault.
+// faultRow returns the table row for a fault.
 func faultRow(f *Fault) []string {
 	name := strings.TrimSpace(f.Kind + " " + f.Target)
 	if f.Params != "" {
@@ -295,7 +297,7 @@ func faultRow(f *Fault) []string {
 
 var faultHead = []string{"struck at", "healed at", "unavailable", "longest gap", "95% of rate after", "unavailable after heal"}
 
-// faultNotes are sentences on what else the faults did.
+// faultNotes returns one line for each fault that has notes or a known leader before and after.
 func (r *Result) faultNotes() (lines []string) {
 	for i := range r.Faults {
 		f := &r.Faults[i]
@@ -314,7 +316,7 @@ func (r *Result) faultNotes() (lines []string) {
 	return lines
 }
 
-// cells is the cost table's names and values; nil: the cost is not known.
+// cells returns the column names and values of the cost table. Both are nil if the cost is unknown.
 func (c *Cost) cells() (names, values []string) {
 	if *c == (Cost{}) {
 		return nil, nil
@@ -323,7 +325,7 @@ func (c *Cost) cells() (names, values []string) {
 		[]string{Duration(int64(c.CPU + 0.5)), Bytes(c.WALBytes), Bytes(c.NetBytes), share(c.Fsyncs), share(c.Messages), share(c.Allocs)}
 }
 
-// share writes a number per operation; a small one as one per so many.
+// share formats a count per operation. It formats a value below 0.1 as a frequency, such as "1 in 50".
 func share(v float64) string {
 	if v > 0 && v < 0.1 {
 		return "1 in " + Count(1/v)

@@ -1,5 +1,5 @@
-// Package stats has the intervals that scenarios report: of paired and unpaired differences, without assuming a
-// distribution. All functions are pure.
+// Package stats is plumbing for the benchmark: it computes nonparametric confidence intervals for paired and unpaired
+// differences. All functions are pure.
 package stats
 
 import (
@@ -7,25 +7,26 @@ import (
 	"slices"
 )
 
-// Estimate is a location and its confidence interval. With too few values for the confidence that was asked, Lo and
-// Hi are infinite.
+// Estimate is a point estimate with its confidence interval. Lo and Hi are infinite if there were too few values to
+// reach the requested confidence.
 type Estimate struct {
 	Center, Lo, Hi float64
-	Confidence     float64 // that the interval has, at least what was asked; 0 if it is infinite
-	N              int     // values, or pairs of values
+	Confidence     float64 // the actual confidence, at least as high as requested; 0 for an infinite interval
+	N              int     // number of values, or of pairs
 }
 
-// Finite reports whether there were enough values.
+// Finite reports whether the interval is finite, which requires enough values.
 func (e Estimate) Finite() bool { return !math.IsInf(e.Lo, 0) && !math.IsInf(e.Hi, 0) }
 
 func infinite(center float64, n int) Estimate {
 	return Estimate{Center: center, Lo: math.Inf(-1), Hi: math.Inf(1), N: n}
 }
 
-// Paired estimates the location of differences: the Hodges-Lehmann estimator, which is the median of all averages of
-// two, and the interval that inverts Wilcoxon's signed-rank test, with its exact distribution. It assumes that the
-// differences are symmetric about their location, which holds exactly where both of a pair come from one
-// distribution, whatever that is. Six pairs give a finite interval at 95%, eight at 99%.
+// Paired estimates the center of paired differences with the Hodges-Lehmann estimator, the median of all pairwise
+// averages. The interval comes from inverting the exact Wilcoxon signed-rank test.
+//
+// The test assumes that the differences are symmetric about their center. That always holds if both values of a pair
+// come from the same distribution. A finite interval needs six pairs at 95% confidence and eight at 99%.
 func Paired(differences []float64, confidence float64) Estimate {
 	n := len(differences)
 	if n == 0 {
@@ -41,8 +42,8 @@ func Paired(differences []float64, confidence float64) Estimate {
 	return cut(walsh, signedRank(n), confidence, n)
 }
 
-// Unpaired estimates by how much b is above a: the median of all differences, and the interval that inverts the
-// Mann-Whitney test. Four values a side give a finite interval at 95%.
+// Unpaired estimates how much larger b is than a, as the median of all pairwise differences. The interval comes from
+// inverting the Mann-Whitney test. A finite interval needs four values on each side at 95% confidence.
 func Unpaired(a, b []float64, confidence float64) Estimate {
 	n := min(len(a), len(b))
 	if n == 0 {
@@ -58,8 +59,8 @@ func Unpaired(a, b []float64, confidence float64) Estimate {
 	return cut(shifts, rankSum(len(a), len(b)), confidence, n)
 }
 
-// cut leaves out as many of the sorted values at either end as the statistic's distribution allows: the interval from
-// value k+1 to the last but k misses the location with probability 2 P(statistic <= k).
+// cut builds the interval by dropping k values from each end of sorted. Such an interval misses the true value with
+// probability 2*P(statistic <= k), so cut picks the largest k that still reaches the requested confidence.
 func cut(sorted, distribution []float64, confidence float64, n int) Estimate {
 	k, below := -1, 0.0
 	for k+1 < len(sorted)/2 && 2*(below+distribution[k+1]) <= 1-confidence+1e-12 {
@@ -73,20 +74,20 @@ func cut(sorted, distribution []float64, confidence float64, n int) Estimate {
 	return Estimate{Center: center, Lo: sorted[k], Hi: sorted[len(sorted)-1-k], Confidence: 1 - 2*below, N: n}
 }
 
-// PairedConfidence is the highest confidence at which n pairs have a finite interval.
+// PairedConfidence returns the highest confidence at which n pairs give a finite interval.
 func PairedConfidence(n int) float64 { return 1 - 2*math.Pow(0.5, float64(n)) }
 
-// UnpairedConfidence is the highest confidence at which na and nb values have a finite interval.
+// UnpairedConfidence returns the highest confidence at which samples of na and nb values give a finite interval.
 func UnpairedConfidence(na, nb int) float64 {
-	ways := 1.0 // of choosing na of na+nb
+	ways := 1.0 // the binomial coefficient C(na+nb, na)
 	for i := 1; i <= na; i++ {
 		ways *= float64(nb+i) / float64(i)
 	}
 	return 1 - 2/ways
 }
 
-// signedRank is the distribution of Wilcoxon's statistic over n values: the probability of each sum of a random
-// subset of 1..n.
+// signedRank returns the distribution of Wilcoxon's statistic for n values. Element s is the probability that a random
+// subset of 1..n sums to s.
 func signedRank(n int) []float64 {
 	p := make([]float64, n*(n+1)/2+1)
 	p[0] = 1
@@ -103,10 +104,12 @@ func signedRank(n int) []float64 {
 	return p
 }
 
-// rankSum is the distribution of Mann and Whitney's statistic: P(u; m, n) = m/(m+n) P(u-n; m-1, n) + n/(m+n)
-// P(u; m, n-1), by whether the largest of all values is one of the m or one of the n.
+// rankSum returns the distribution of the Mann-Whitney statistic for samples of m and n values. It uses the following
+// recurrence, which has one term for each sample that could hold the largest value:
+//
+//	P(u; m, n) = m/(m+n) P(u-n; m-1, n) + n/(m+n) P(u; m, n-1)
 func rankSum(m, n int) []float64 {
-	row := make([][]float64, n+1) // for the current m
+	row := make([][]float64, n+1) // row[j] is the distribution for samples of i-1 and j values
 	for j := range row {
 		row[j] = make([]float64, m*n+1)
 		row[j][0] = 1
@@ -132,7 +135,7 @@ func rankSum(m, n int) []float64 {
 	return row[n]
 }
 
-// Median of sorted values; NaN of none.
+// Median returns the median of sorted values, or NaN if there are none.
 func Median(sorted []float64) float64 {
 	n := len(sorted)
 	if n == 0 {
@@ -144,7 +147,8 @@ func Median(sorted []float64) float64 {
 	return sorted[n/2]
 }
 
-// Quantile of sorted values, 0 <= q <= 1: the smallest value that at least the share q does not exceed. NaN of none.
+// Quantile returns the q-quantile of sorted values by the nearest-rank method, for 0 <= q <= 1. It returns NaN if there
+// are no values.
 func Quantile(sorted []float64, q float64) float64 {
 	if len(sorted) == 0 {
 		return math.NaN()
@@ -153,15 +157,15 @@ func Quantile(sorted []float64, q float64) float64 {
 	return sorted[min(max(at, 0), len(sorted)-1)]
 }
 
-// Normal is the quantile of the standard normal distribution.
+// Normal returns the p-quantile of the standard normal distribution.
 func Normal(p float64) float64 { return math.Sqrt2 * math.Erfinv(2*p-1) }
 
-// power of the minimum detectable effect.
+// power is the statistical power that Detectable assumes.
 const power = 0.8
 
-// Detectable is the smallest true location that an estimate like e would, four times in five, find to lie wholly
-// above the threshold: the threshold, half the interval, and what 80% of the estimates stay above, both taken from
-// the interval's width as if the estimator were normal. It is an approximation.
+// Detectable returns the minimum detectable effect: the smallest true value for which an interval as wide as e's would
+// lie entirely above threshold with 80% probability. It is an approximation that treats the estimator as normally
+// distributed.
 func (e Estimate) Detectable(threshold float64) float64 {
 	if !e.Finite() {
 		return math.Inf(1)

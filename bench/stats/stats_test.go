@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// An interval cut at the wrong order statistic is too narrow, and would be believed. The expected ranks are those of
-// the tables of Hollander and Wolfe, and the distributions must be counted right for them to come out.
+// TestPaired checks the interval's bounds against the tables of Hollander and Wolfe. An interval cut at the wrong order
+// statistic would be too narrow.
 func TestPaired(t *testing.T) {
 	for n, finite := range map[int]bool{1: false, 5: false, 6: true, 7: true} {
 		d := make([]float64, n)
@@ -22,12 +22,12 @@ func TestPaired(t *testing.T) {
 			t.Errorf("n=%d: center %v", n, e.Center)
 		}
 	}
-	// n=6 at 95%: all Walsh averages, 1 - 2/64.
+	// With n=6 at 95%, the interval spans all Walsh averages, and its confidence is 1 - 2/64.
 	e := Paired([]float64{1, 2, 3, 4, 5, 6}, 0.95)
 	if e.Lo != 1 || e.Hi != 6 || e.Confidence != 1-2.0/64 {
 		t.Errorf("%+v", e)
 	}
-	// n=10: P(T <= 8) = 25/1024 <= 0.025, so 9 averages are left out at either end, of 55.
+	// With n=10, P(T <= 8) = 25/1024 <= 0.025, so 8 of the 55 averages are dropped from each end.
 	d := []float64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512}
 	e = Paired(d, 0.95)
 	if want := 1 - 2*25.0/1024; math.Abs(e.Confidence-want) > 1e-12 {
@@ -38,7 +38,7 @@ func TestPaired(t *testing.T) {
 	}
 }
 
-// The same for two sets.
+// TestUnpaired checks the bounds and confidence of the interval for two independent samples.
 func TestUnpaired(t *testing.T) {
 	e := Unpaired([]float64{1, 2, 3, 4}, []float64{11, 12, 13, 14}, 0.95)
 	if e.Center != 10 || e.Lo != 7 || e.Hi != 13 || math.Abs(e.Confidence-(1-2.0/70)) > 1e-12 {
@@ -50,7 +50,7 @@ func TestUnpaired(t *testing.T) {
 	if c := UnpairedConfidence(4, 4); math.Abs(c-(1-2.0/70)) > 1e-12 {
 		t.Errorf("four a side: %v", c)
 	}
-	// U of 3 and 2: of 10 arrangements 1 1 2 2 2 1 1.
+	// Samples of 3 and 2 values have 10 arrangements. These are the counts for U = 0 to 6.
 	for u, want := range []float64{1, 1, 2, 2, 2, 1, 1} {
 		if got := rankSum(3, 2)[u]; math.Abs(got-want/10) > 1e-12 {
 			t.Errorf("P(U=%d) = %v, want %v", u, got, want/10)
@@ -58,7 +58,8 @@ func TestUnpaired(t *testing.T) {
 	}
 }
 
-// An interval that covers less often than it says makes regressions out of nothing. Skewed values are what times are.
+// TestCoverage checks that 95% intervals contain the true value about 95% of the time, on data that is skewed like real
+// timings. Lower coverage would produce false regressions.
 func TestCoverage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it draws many samples")
@@ -87,7 +88,7 @@ func TestCoverage(t *testing.T) {
 	}
 }
 
-// A quantile that is off by one is wrong most where samples are few.
+// TestQuantiles checks for off-by-one errors, which matter most in small samples.
 func TestQuantiles(t *testing.T) {
 	v := []float64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
 	for q, want := range map[float64]float64{0: 1, 0.1: 1, 0.5: 5, 0.9: 9, 0.91: 10, 1: 10} {
@@ -100,7 +101,7 @@ func TestQuantiles(t *testing.T) {
 	}
 }
 
-// The minimum detectable effect must be one that is in fact detected about four times in five.
+// TestDetectable checks that the minimum detectable effect is in fact detected about 80% of the time.
 func TestDetectable(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	draw := func(shift float64) Estimate {

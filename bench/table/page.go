@@ -11,39 +11,41 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// Page is a report: what was done, tables, and what is to be said of it. Text says that at the end, where a
-// terminal's prompt is; Markdown and HTML at the top, where the eye is.
+// Page is a report that consists of a description of the setup, tables and verdicts. The text format puts the verdicts
+// last, next to the terminal's prompt. Markdown and HTML put them first, where a reader starts.
+//
+// All strings in a Page are plain text. Each format escapes them, so they may come from untrusted records.
 type Page struct {
-	Name  string // "paxbench sweep"
+	Name  string // the command, such as "paxbench sweep"
 	Title string
-	Setup []Line // what was measured, in a few words each
+	Setup []Line // short descriptions of what was measured
 	Parts []Part
-	Lines []Line // the verdict first
+	Lines []Line // verdicts and notes, most important first
 }
 
-// Line is a sentence with a name in capitals; without a name, it belongs to the one before.
+// Line is a sentence with an upper-case label. A Line without a Name continues the previous one.
 type Line struct{ Name, Text string }
 
-// Part is sentences and a table with an optional heading.
+// Part is a section of a Page: an optional heading, lines of text and a table.
 type Part struct {
 	Name, Words string
 	Text        []string
 	Table       Table
 }
 
-// Say adds a line.
+// Say appends a formatted line to p.Lines.
 func (p *Page) Say(name, format string, args ...any) {
 	p.Lines = append(p.Lines, Line{name, fmt.Sprintf(format, args...)})
 }
 
-// Add adds a table, unless it is empty.
+// Add appends a section that holds t, unless t has no rows.
 func (p *Page) Add(name, words string, t Table) {
 	if len(t.Rows) > 0 {
 		p.Parts = append(p.Parts, Part{Name: name, Words: words, Table: t})
 	}
 }
 
-// How a terminal shows a text, and how the page's style sheet calls it.
+// These are ANSI codes for the terminal, and the CSS classes for good and bad verdicts.
 const (
 	bold  = "\x1b[1m"
 	faint = "\x1b[2m"
@@ -54,13 +56,14 @@ const (
 
 var colors = map[string]string{good: "\x1b[32m", bad: "\x1b[1;31m"}
 
-// moods are the words that begin the sentence of a verdict.
+// verdictClasses maps the words that can start a verdict to the class that determines their color.
 var moods = map[string]string{
 	"ok": good, "met": good, "valid": good, "recovered": good, "shown": good,
 	"MISSED": bad, "INVALID": bad, "invalid": bad, "VIOLATED": bad, "SAFETY VIOLATED": bad, "REGRESSION": bad, "NOT RECOVERED": bad, "not shown": bad,
 }
 
-// verdict parts a line into the words of a verdict that it begins with, and the rest.
+// verdict splits the line into a leading verdict and the rest, and returns the verdict's class. If the line does not
+// start with a verdict, words and class are empty.
 func (l Line) verdict() (words, rest, mood string) {
 	at := strings.IndexAny(l.Text+":", ":,")
 	if mood = moods[l.Text[:at]]; mood == "" || l.Name == "" {
@@ -69,7 +72,7 @@ func (l Line) verdict() (words, rest, mood string) {
 	return l.Text[:at], l.Text[at:], mood
 }
 
-// Text writes the page for people.
+// Text writes the page for a terminal, with ANSI colors if color is set.
 func (p *Page) Text(w io.Writer, color ...bool) error {
 	style := func(code, text string) string {
 		text = plaintext.Line(text)
@@ -111,7 +114,7 @@ func indented(text string, n int) string {
 	return strings.ReplaceAll(plaintext.Lines(text), "\n", "\n"+strings.Repeat(" ", n))
 }
 
-// Markdown writes the page in GitHub's dialect, as for the step summary of a CI job.
+// Markdown writes the page as GitHub Flavored Markdown, for example for the step summary of a CI job.
 func (p *Page) Markdown(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "## %s\n\n", Escape(p.heading()))
@@ -133,7 +136,7 @@ func (p *Page) Markdown(w io.Writer) error {
 	return p.write(w, b.String())
 }
 
-// HTML writes the page as a section of a document.
+// HTML writes the page as an HTML section element.
 func (p *Page) HTML(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString("<section class=\"page\">\n")
@@ -178,7 +181,7 @@ func (p *Page) heading() string {
 	return p.Name + ": " + p.Title
 }
 
-// named is the line with its name, which stands between two marks.
+// named returns the line's text preceded by its lower-case name. The name is wrapped in before and after.
 func (l Line) named(before, after string) string {
 	switch {
 	case l.Name == "":
@@ -196,7 +199,7 @@ func (p *Page) write(w io.Writer, text string) error {
 	return nil
 }
 
-// JSON writes v in the form that reports are recorded in.
+// JSON writes v as indented JSON, in the layout that all records use.
 func JSON(w io.Writer, v any) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

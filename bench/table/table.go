@@ -1,4 +1,4 @@
-// Package table lays out reports: tables, and pages of them, as text, Markdown and HTML.
+// Package table is plumbing for the benchmark: it lays out tables and report pages as text, Markdown and HTML.
 package table
 
 import (
@@ -9,18 +9,19 @@ import (
 	"github.com/paxbench/paxbench/internal/plaintext"
 )
 
-// Table is rows of cells. The first column is aligned to the left, the others to the right unless they are in Left.
+// Table holds rows of plain-text cells. The first column and the columns in Left are left-aligned, and the others are
+// right-aligned.
 type Table struct {
 	Head []string
 	Rows [][]string
 	Left map[int]bool
 }
 
-// Add adds a row.
+// Add appends a row.
 func (t *Table) Add(cells ...string) { t.Rows = append(t.Rows, cells) }
 
-// Text is the table with two spaces of indentation and between columns, a newline after each row, and no spaces at
-// line ends.
+// Text returns the table for a terminal. Rows are indented by two spaces and have no trailing spaces, and columns are
+// two spaces apart. Control characters in cells are escaped.
 func (t *Table) Text() string {
 	rows := t.Rows
 	if strings.Join(t.Head, "") != "" {
@@ -53,7 +54,7 @@ func (t *Table) Text() string {
 	return b.String()
 }
 
-// Markdown is the table in GitHub's dialect.
+// Markdown returns the table as GitHub Flavored Markdown.
 func (t *Table) Markdown() string {
 	var b strings.Builder
 	row := func(cells []string) {
@@ -77,10 +78,12 @@ func (t *Table) Markdown() string {
 	return b.String()
 }
 
-// Escape keeps a text in its cell of a Markdown table: errors hold whatever a peer sent.
+// Escape returns s as one line of literal Markdown text, in which links, HTML, table pipes and control characters have
+// no effect.
 func Escape(s string) string { return plaintext.Markdown(s) }
 
-// HTML is the table as HTML. A last column of words is aligned to the left by the class of the table.
+// HTML returns the table as HTML. If the last column is in Left, the table gets the CSS class "words", which
+// left-aligns that column.
 func (t *Table) HTML() string {
 	var b strings.Builder
 	class := ""

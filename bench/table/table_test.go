@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A cell with a bar or a letter of several bytes would shift all columns after it.
+// TestTable checks that a "|" or a multi-byte character in a cell does not shift the following columns.
 func TestTable(t *testing.T) {
 	x := Table{Head: []string{"", "p50", "verdict"}, Left: map[int]bool{2: true}}
 	x.Add("a", "12 µs", "ok")
@@ -20,7 +20,8 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// The three forms are made of one page: one could leave out a line, or break the document that it is put into.
+// TestPage checks that the text, Markdown and HTML formats each show every line of a page and escape its special
+// characters.
 func TestPage(t *testing.T) {
 	p := Page{Name: "paxbench x", Title: "a < b", Setup: []Line{{"A", "old"}}}
 	p.Add("TIMES", "in ns", Table{Head: []string{"", "p50"}, Rows: [][]string{{"a|b", "<1>"}}})

@@ -15,7 +15,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newBenchmarks is what `make report` calls; it is of use only to those who keep a folder of records.
+// newBenchmarks returns the hidden command behind `make report`. It is useful only for maintaining a directory of
+// records.
 func newBenchmarks(a *app) *cobra.Command {
 	file := "BENCHMARKS.md"
 	var pages, more []string
@@ -35,7 +36,8 @@ func newBenchmarks(a *app) *cobra.Command {
 	return cmd
 }
 
-// writeBenchmarks makes the document and replaces the plots: what an earlier one showed and this does not is removed.
+// writeBenchmarks generates the document, its detail pages and its plots, and updates the generated blocks in pages. It
+// removes plots and detail pages that the records no longer produce.
 func (a *app) writeBenchmarks(dir, file string, pages []string) error {
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 		return usagef("%s is not a directory", dir)

@@ -18,10 +18,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// reportFormats are those of a run and those that are files for other programs.
+// reportFormats lists the formats of report: the formats of run, plus the file formats for other programs.
 var reportFormats = append(slices.Clone(formats), "html", "hgrm", "hlog", "junit")
 
-// reportConfig are the flags of report.
+// reportConfig holds the flags of the report command.
 type reportConfig struct {
 	format  string
 	file    string
@@ -140,8 +140,8 @@ func (a *app) runReport(c *reportConfig, files []string) error {
 	return writeTo(c.file, func(w io.Writer) error { return a.writeRecords(w, c, records) })
 }
 
-// writeRecords writes runs, or experiments. The forms that other programs read are those of runs: of an experiment, they
-// are made of the run that it is about.
+// writeRecords writes either runs or experiments. The formats for other programs, such as junit, can describe only
+// runs, so for an experiment they use the run embedded in its record.
 func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) error {
 	var runs []report.Run
 	var experiments []report.Experiment
@@ -175,11 +175,11 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 	return nil
 }
 
-// sweepMark is what sweep puts behind its settings, so that no two files of a directory have one name.
+// sweepSuffix matches the hash that sweep appends to a file name to make it unique.
 var sweepMark = regexp.MustCompile(`_[0-9a-f]{8}$`)
 
-// recordName is what a file's run is called: the file's name, without the mark of a sweep, or with its directory where that is
-// needed to tell it from another.
+// recordName returns the name under which files[i] appears in the report. That is the base name without the extension
+// and sweep's hash. The hash, or the entire path, is kept if it is needed to tell two files apart.
 func recordName(files []string, i int) string {
 	short := func(file string) string { return strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)) }
 	plain := func(file string) string { return sweepMark.ReplaceAllString(short(file), "") }

@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// recordFile writes a small valid record and gives its name.
+// recordFile writes a small valid record and returns its path.
 func recordFile(t *testing.T, name string, histograms bool) string {
 	t.Helper()
 	h := load.NewHistogram()
@@ -45,7 +45,8 @@ func recordFile(t *testing.T, name string, histograms bool) string {
 	return name
 }
 
-// Each format must come out whole at the place that was asked for, and a format that cannot be made must say why.
+// TestReportFormats checks that each format produces the same output on stdout and with -o, and that an impossible
+// request fails with a clear message.
 func TestReportFormats(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -90,7 +91,8 @@ func TestReportFormats(t *testing.T) {
 	}
 }
 
-// The document must be of the records that there are now: a plot of a record that was removed must go.
+// TestBenchmarksCommand checks that the document follows the current records. Removing a record must also remove its
+// plots and pages.
 func TestBenchmarksCommand(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -138,7 +140,7 @@ func TestBenchmarksCommand(t *testing.T) {
 	}
 }
 
-// What can go wrong: a report that is redirected to a file has colours.
+// TestUseColor checks that a report redirected to a file has no colors.
 func TestUseColor(t *testing.T) {
 	f, err := os.CreateTemp(t.TempDir(), "")
 	if err != nil {
