@@ -26,7 +26,7 @@ func Write(path string, data []byte) error { return Copy(path, bytes.NewReader(d
 
 // Copy writes all of src to path. If it creates the file, the permissions are mode before the umask.
 func Copy(path string, src io.Reader, mode fs.FileMode) error {
-	p, err := find(path)
+	p, err := resolve(path)
 	p.mode = mode
 	if err == nil {
 		err = p.write(src)
@@ -37,14 +37,14 @@ func Copy(path string, src io.Reader, mode fs.FileMode) error {
 	return nil
 }
 
-func (p *place) write(src io.Reader) error {
+func (p *destination) write(src io.Reader) error {
 	switch {
 	case p.fd >= 0:
 		own, err := unix.FcntlInt(uintptr(p.fd), unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
 			return err
 		}
-		return fill(os.NewFile(uintptr(own), p.path), src)
+		return copyAndClose(os.NewFile(uintptr(own), p.path), src)
 	case p.info == nil:
 		return p.replace(src)
 	case !p.info.Mode().IsRegular():
@@ -52,15 +52,15 @@ func (p *place) write(src io.Reader) error {
 		if err != nil {
 			return err
 		}
-		return fill(f, src)
-	case p.bound():
+		return copyAndClose(f, src)
+	case p.mustOverwrite():
 		return p.overwrite(src)
 	}
 	return p.replace(src)
 }
 
 // copyAndClose writes all of src to f and closes f.
-func fill(f *os.File, src io.Reader) error {
+func copyAndClose(f *os.File, src io.Reader) error {
 	_, err := io.Copy(f, src)
 	if closed := f.Close(); err == nil {
 		err = closed
@@ -70,11 +70,11 @@ func fill(f *os.File, src io.Reader) error {
 
 // replace writes a temporary file and renames it to p.path. If permissions or a mount prevent that, it overwrites the
 // existing file in place.
-func (p *place) replace(src io.Reader) error {
-	f, err := beside(p.path, p.mode)
+func (p *destination) replace(src io.Reader) error {
+	f, err := createTemp(p.path, p.mode)
 	if err == nil && p.info != nil {
 		if err = p.inherit(f); err != nil {
-			drop(f)
+			discardTemp(f)
 		}
 	}
 	if err != nil {
@@ -95,12 +95,12 @@ func (p *place) replace(src io.Reader) error {
 			}
 		}
 	}
-	drop(f)
+	discardTemp(f)
 	return err
 }
 
 // inherit gives f the owner and permissions of the file that f will replace.
-func (p *place) inherit(f *os.File) error {
+func (p *destination) inherit(f *os.File) error {
 	own, err := f.Stat()
 	if err != nil {
 		return err
@@ -116,22 +116,22 @@ func (p *place) inherit(f *os.File) error {
 
 // mustOverwrite reports whether the file has other hard links or an access control list. Replacing the file would lose
 // both.
-func (p *place) bound() bool {
+func (p *destination) mustOverwrite() bool {
 	list, err := unix.Getxattr(p.path, "system.posix_acl_access", nil)
 	return p.info.Sys().(*syscall.Stat_t).Nlink > 1 || err == nil && list > 0
 }
 
-func (p *place) overwrite(src io.Reader) error {
+func (p *destination) overwrite(src io.Reader) error {
 	f, err := os.OpenFile(p.path, os.O_WRONLY|os.O_TRUNC, 0)
 	if err != nil {
 		return err
 	}
-	return fill(f, src)
+	return copyAndClose(f, src)
 }
 
 // createTemp creates an empty file in the directory of path. Unlike os.CreateTemp, it uses the given mode and the
 // umask.
-func beside(path string, mode fs.FileMode) (*os.File, error) {
+func createTemp(path string, mode fs.FileMode) (*os.File, error) {
 	for {
 		name := filepath.Join(filepath.Dir(path), fmt.Sprintf(".paxbench-%08x.tmp", rand.Uint32()))
 		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
@@ -142,13 +142,13 @@ func beside(path string, mode fs.FileMode) (*os.File, error) {
 }
 
 // discardTemp closes a file made by createTemp and removes it, unless it has been renamed.
-func drop(f *os.File) {
+func discardTemp(f *os.File) {
 	_ = f.Close()
 	_ = os.Remove(f.Name())
 }
 
 // open opens a pipe or a device for writing. It fails if a pipe gets no reader within limit.
-func (p *place) open(limit time.Duration) (*os.File, error) {
+func (p *destination) open(limit time.Duration) (*os.File, error) {
 	if p.info.Mode()&fs.ModeNamedPipe == 0 {
 		return os.OpenFile(p.path, os.O_WRONLY|unix.O_NOCTTY, 0)
 	}

@@ -29,7 +29,7 @@ func want(t *testing.T, path, text string) {
 }
 
 // wantFiles checks that dir contains exactly the named files.
-func only(t *testing.T, dir string, names ...string) {
+func wantFiles(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	var got []string
@@ -41,9 +41,9 @@ func only(t *testing.T, dir string, names ...string) {
 	}
 }
 
-// TestWriteKeepsWhatIsThere checks that writing to an existing path preserves symbolic links, permissions, the owner
+// TestWritePreservesAttributes checks that writing to an existing path preserves symbolic links, permissions, the owner
 // and hard links. A plain rename over the path would lose all of them.
-func TestWriteKeepsWhatIsThere(t *testing.T) {
+func TestWritePreservesAttributes(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -95,7 +95,7 @@ func TestWriteKeepsWhatIsThere(t *testing.T) {
 	if info, err := os.Stat(at("own")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("a private file: %v, %v", info.Mode(), err)
 	}
-	only(t, dir, "a", "below", "early", "link", "own", "twin")
+	wantFiles(t, dir, "a", "below", "early", "link", "own", "twin")
 }
 
 // TestWriteToPipesAndDevices checks that a pipe or device is written to, not replaced by a regular file. Otherwise
@@ -123,7 +123,7 @@ func TestWriteToPipesAndDevices(t *testing.T) {
 		t.Errorf("the reader got %d bytes of %d", len(text), len(long))
 	}
 	isStill(t, pipe, fs.ModeNamedPipe)
-	p, err := find(pipe)
+	p, err := resolve(pipe)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestWriteToPipesAndDevices(t *testing.T) {
 	}
 	isStill(t, device, fs.ModeCharDevice)
 	isStill(t, full, fs.ModeCharDevice)
-	only(t, dir, "full", "null", "pipe")
+	wantFiles(t, dir, "full", "null", "pipe")
 }
 
 func isStill(t *testing.T, path string, kind fs.FileMode) {
@@ -217,8 +217,8 @@ func TestCheck(t *testing.T) {
 		t.Error(err)
 	}
 	want(t, at("file"), "kept")
-	only(t, dir, "dir", "file", "loop", "proc")
-	only(t, at("dir"))
+	wantFiles(t, dir, "dir", "file", "loop", "proc")
+	wantFiles(t, at("dir"))
 }
 
 // TestSame checks that Same recognizes different names for one file. Otherwise one output would silently replace

@@ -78,7 +78,7 @@ func (c *Curve) Open() bool { return len(c.Cells) > 0 && c.Cells[0].PerSecond > 
 
 // score returns the number that windows are ranked by; higher is better. For a closed loop it is the throughput. An
 // open loop has a fixed rate, so its score is the inverse of the p50 latency.
-func (c *Curve) worth(s CurveSample) float64 {
+func (c *Curve) score(s CurveSample) float64 {
 	if c.Open() {
 		return 1e9 / float64(max(s.Latency.P50, 1))
 	}
@@ -87,7 +87,7 @@ func (c *Curve) worth(s CurveSample) float64 {
 
 // shown formats the median score of a window as a throughput or a p50 latency.
 func (c *Curve) shown(cell, window int) string {
-	v := c.Of(cell, window, c.worth)
+	v := c.Of(cell, window, c.score)
 	if c.Open() {
 		return nanos(1e9 / v)
 	}
@@ -101,7 +101,7 @@ func (c *Curve) ratio(cell, window int) string {
 	for _, a := range c.Samples {
 		for _, b := range c.Samples {
 			if a.Cell == cell && b.Cell == cell && a.Window == 0 && b.Window == window && a.Round == b.Round && b.PerSecond > 0 {
-				v = append(v, c.worth(a)/c.worth(b))
+				v = append(v, c.score(a)/c.score(b))
 			}
 		}
 	}
@@ -160,7 +160,7 @@ func (c *Curve) fixed() []int {
 func (c *Curve) Best(cell int) (window int) {
 	most := 0.0
 	for _, w := range c.fixed() {
-		if v := c.Of(cell, w, c.worth); v > most {
+		if v := c.Of(cell, w, c.score); v > most {
 			most, window = v, w
 		}
 	}

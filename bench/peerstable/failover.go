@@ -58,7 +58,7 @@ func (rec *Failover) Markdown() string {
 		}
 		t := table.Table{Head: []string{"engine", "trials", "lowest", "median", "90%", "highest"}}
 		for _, e := range rec.Engines {
-			if v := slices.Sorted(slices.Values(rec.of(e.Name, fast))); len(v) > 0 {
+			if v := slices.Sorted(slices.Values(rec.times(e.Name, fast))); len(v) > 0 {
 				t.Add(e.Name, fmt.Sprint(len(v)), nanos(v[0]), nanos(median(v)), nanos(v[len(v)*9/10]), nanos(v[len(v)-1]))
 			}
 		}
@@ -74,12 +74,12 @@ func (rec *Failover) Markdown() string {
 // Median returns an engine's median failover time in nanoseconds, and the number of trials. It considers only the
 // trials whose Fast field equals fast.
 func (rec *Failover) Median(engine string, fast bool) (unavailable int64, trials int) {
-	v := rec.of(engine, fast)
+	v := rec.times(engine, fast)
 	return int64(median(v)), len(v)
 }
 
 // times returns an engine's failover times in nanoseconds.
-func (rec *Failover) of(engine string, fast bool) (v []float64) {
+func (rec *Failover) times(engine string, fast bool) (v []float64) {
 	for _, t := range rec.Trials {
 		if t.Engine == engine && t.Fast == fast {
 			v = append(v, float64(t.Unavailable))

@@ -16,7 +16,7 @@ const (
 	clock      unit = "s"   // nanoseconds since the end of warm-up, shown as seconds
 	perSecond  unit = "ops" // operations per second
 	percentile unit = "pct" // 1/(1-q), shown as the percentile q
-	octets     unit = "B"
+	byteSize   unit = "B"
 	count      unit = "n"
 )
 
@@ -85,7 +85,7 @@ func (a axis) at(v float64) float64 {
 // step returns a round distance between ticks that gives a linear axis about n ticks.
 func (a axis) step(n int) float64 {
 	raw := (a.max - a.min) / float64(n)
-	if a.unit == octets {
+	if a.unit == byteSize {
 		return math.Exp2(math.Ceil(math.Log2(raw)))
 	}
 	decade := math.Pow(10, math.Floor(math.Log10(raw)))
@@ -157,22 +157,22 @@ func (u unit) short(v float64) string {
 		return trim(result.Duration(int64(math.Round(v))))
 	case clock:
 		return strconv.FormatFloat(math.Round(v/1e6)/1e3, 'f', -1, 64) + " s"
-	case octets:
+	case byteSize:
 		return trim(result.Bytes(v))
 	case percentile:
 		return percent(1 - 1/max(v, 1))
 	}
 	switch {
 	case v >= 999.5e3:
-		return three(v/1e6) + "M"
+		return threeDigits(v/1e6) + "M"
 	case v >= 999.5:
-		return three(v/1e3) + "k"
+		return threeDigits(v/1e3) + "k"
 	}
-	return three(v)
+	return threeDigits(v)
 }
 
 // threeDigits formats v with three significant digits and no trailing zeros.
-func three(v float64) string {
+func threeDigits(v float64) string {
 	if v == 0 {
 		return "0"
 	}

@@ -111,7 +111,7 @@ func ReadRuns(dir fs.FS) (runs []Run, err error) {
 func columnsOf(r *result.Result, columns ...string) []string {
 	l, c := &r.Latency.Response, &r.Cost
 	all := map[string]string{
-		"ops/s": result.Count(r.Throughput.OpsPerSec), "cpu/op": result.Duration(int64(c.CPU + 0.5)), "fsyncs/op": three(c.Fsyncs), "messages/op": three(c.Messages),
+		"ops/s": result.Count(r.Throughput.OpsPerSec), "cpu/op": result.Duration(int64(c.CPU + 0.5)), "fsyncs/op": threeDigits(c.Fsyncs), "messages/op": threeDigits(c.Messages),
 		"p50": result.Duration(l.P50), "p90": result.Duration(l.P90), "p99": result.Duration(l.P99), "p99.9": result.Duration(l.P999), "max": result.Duration(l.Max),
 	}
 	cells := make([]string, len(columns))
@@ -169,7 +169,7 @@ func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where 
 	var b strings.Builder
 	fmt.Fprintf(&b, headline, plaintext.Link(where+"/", where+"/README.md"), plaintext.Path(where))
 	if len(shown) == 0 {
-		b.WriteString(nothing + "\n")
+		b.WriteString(noRecordsText + "\n")
 	}
 	for i := range questions {
 		questions[i].section(&b, shown, where, p.Plots)
@@ -178,7 +178,7 @@ func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where 
 	peers.curveHeadline(&b, where, p.Plots)
 	peers.headline(&b, where, p.Plots)
 	if len(shown) > 0 {
-		b.WriteString(moreCores)
+		b.WriteString(largerMachineSection)
 		machines(&b, shown)
 	}
 	p.Document = strings.TrimRight(b.String(), "\n") + "\n"

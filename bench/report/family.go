@@ -50,7 +50,7 @@ var familyOrder = []string{"basic", "multi", "fast"}
 
 // nameParts finds the records whose names consist of kind and the given number of further parts, separated by dashes.
 // It returns those parts, sorted by node count, mode and conflict rate.
-func named(all map[string]*result.Result, kind string, parts int) (names [][]string) {
+func nameParts(all map[string]*result.Result, kind string, parts int) (names [][]string) {
 	for name := range all {
 		if rest, ok := strings.CutPrefix(name, kind+"-"); ok && strings.Count(rest, "-") == parts-1 {
 			names = append(names, strings.Split(rest, "-"))
@@ -70,7 +70,7 @@ func named(all map[string]*result.Result, kind string, parts int) (names [][]str
 
 // familyModes writes the table that compares the cost, latency and throughput of the modes.
 func familyModes(b *strings.Builder, all map[string]*result.Result) {
-	names := named(all, "one", 3)
+	names := nameParts(all, "one", 3)
 	if len(names) == 0 {
 		return
 	}
@@ -91,7 +91,7 @@ func familyModes(b *strings.Builder, all map[string]*result.Result) {
 		if r.Voided {
 			cells = append(cells, "safety violated", "", "", "", "", "")
 		} else {
-			cells = append(cells, three(r.Cost.Messages), three(r.Cost.Fsyncs), perCommand(r, ballots(r)), perCommand(r, collisions(r)),
+			cells = append(cells, threeDigits(r.Cost.Messages), threeDigits(r.Cost.Fsyncs), perCommand(r, ballots(r)), perCommand(r, collisions(r)),
 				result.Duration(r.Latency.Response.P50), result.Duration(r.Latency.Response.P99))
 		}
 		if l := all["load-"+strings.Join(n, "-")]; l != nil && !l.Voided {
@@ -126,7 +126,7 @@ func perCommand(r *result.Result, n uint64) string {
 	if r.Throughput.Ops == 0 {
 		return "-"
 	}
-	return three(float64(n) / float64(r.Throughput.Ops))
+	return threeDigits(float64(n) / float64(r.Throughput.Ops))
 }
 
 // messageDelays returns the number of message delays per command: the median response time while the links were slow,
@@ -194,7 +194,7 @@ func share(a, b float64) string {
 // familyLoss writes the table that shows how each mode copes with losing its leader. Basic Paxos has no leader, so a
 // proposing node is killed instead.
 func familyLoss(b *strings.Builder, all map[string]*result.Result) {
-	names := named(all, "loss", 2)
+	names := nameParts(all, "loss", 2)
 	if len(names) == 0 {
 		return
 	}
@@ -226,7 +226,7 @@ func familyLoss(b *strings.Builder, all map[string]*result.Result) {
 
 // familyLearn writes the table that compares the learning strategies.
 func familyLearn(b *strings.Builder, all map[string]*result.Result) {
-	names := named(all, "learn", 2)
+	names := nameParts(all, "learn", 2)
 	if len(names) == 0 {
 		return
 	}
@@ -244,7 +244,7 @@ func familyLearn(b *strings.Builder, all map[string]*result.Result) {
 				last = max(last, p)
 			}
 		}
-		t.Add(n[0], fmt.Sprint(r.Config.Nodes), n[1], three(r.Cost.Messages), result.Duration(first), result.Duration(last), result.Duration(r.Latency.Response.P50))
+		t.Add(n[0], fmt.Sprint(r.Config.Nodes), n[1], threeDigits(r.Cost.Messages), result.Duration(first), result.Duration(last), result.Duration(r.Latency.Response.P50))
 	}
 	b.WriteString(t.Markdown() + "\n")
 }

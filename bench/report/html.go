@@ -196,7 +196,7 @@ func plots(runs []Run) (all []plot) {
 	}
 	if s := stages(runs); s != nil {
 		p := plot{Title: "Stages", Note: "inside the cluster, per batch; they overlap", SVG: template.HTML(s.svg())} //nolint:gosec // escaped by svg
-		if len(runs) > few {
+		if len(runs) > detailedRuns {
 			// the chart is too tall to share a row
 			p.Wide = true
 			all = append(all, p)

@@ -40,15 +40,15 @@ type junitValue struct {
 }
 
 type junitCase struct {
-	Class   string      `xml:"classname,attr"`
-	Name    string      `xml:"name,attr"`
-	Time    string      `xml:"time,attr"`
-	Failure *junitWords `xml:"failure,omitempty"`
-	Error   *junitWords `xml:"error,omitempty"`
-	Skipped *junitWords `xml:"skipped,omitempty"`
+	Class   string        `xml:"classname,attr"`
+	Name    string        `xml:"name,attr"`
+	Time    string        `xml:"time,attr"`
+	Failure *junitMessage `xml:"failure,omitempty"`
+	Error   *junitMessage `xml:"error,omitempty"`
+	Skipped *junitMessage `xml:"skipped,omitempty"`
 }
 
-type junitWords struct {
+type junitMessage struct {
 	Message string `xml:"message,attr"`
 	Text    string `xml:",chardata"`
 }
@@ -87,18 +87,18 @@ func suite(run Run) junitSuite {
 	safety := junitCase{Class: run.Name, Name: "safety", Time: "0"}
 	switch {
 	case r.Voided:
-		safety.Failure = &junitWords{"safety violated: " + r.SafetyWords(), strings.Join(r.Safety.Details, "\n")}
+		safety.Failure = &junitMessage{"safety violated: " + r.SafetyWords(), strings.Join(r.Safety.Details, "\n")}
 	case r.Safety.Verdict == result.Unchecked:
-		safety.Skipped = &junitWords{Message: "not checked"}
+		safety.Skipped = &junitMessage{Message: "not checked"}
 	}
 	validity := junitCase{Class: run.Name, Name: "validity", Time: "0"}
 	if r.Validity.Verdict == result.Invalid {
-		validity.Error = &junitWords{"the measurement is invalid", strings.Join(r.Validity.Reasons, "\n")}
+		validity.Error = &junitMessage{"the measurement is invalid", strings.Join(r.Validity.Reasons, "\n")}
 	}
 	s.Cases = append(s.Cases, safety, validity)
 	for i := range r.Safety.Unread {
 		u := &r.Safety.Unread[i]
-		s.Cases = append(s.Cases, junitCase{Class: run.Name, Name: fmt.Sprintf("safety of node %d", u.Node), Time: "0", Skipped: &junitWords{Message: "not read back: " + u.String()}})
+		s.Cases = append(s.Cases, junitCase{Class: run.Name, Name: fmt.Sprintf("safety of node %d", u.Node), Time: "0", Skipped: &junitMessage{Message: "not read back: " + u.String()}})
 	}
 	for _, c := range objectives(r, run.Result) {
 		c.Class, c.Time = run.Name, seconds
@@ -129,7 +129,7 @@ func objectives(shown, recorded *result.Result) (cases []junitCase) {
 			}
 		}
 		for _, text := range texts {
-			cases = append(cases, junitCase{Name: text, Skipped: &junitWords{Message: "safety was violated"}})
+			cases = append(cases, junitCase{Name: text, Skipped: &junitMessage{Message: "safety was violated"}})
 		}
 		return cases
 	}
@@ -137,9 +137,9 @@ func objectives(shown, recorded *result.Result) (cases []junitCase) {
 		c := junitCase{Name: o.Text}
 		switch {
 		case shown.Validity.Verdict == result.Invalid:
-			c.Skipped = &junitWords{Message: "the measurement is invalid"}
+			c.Skipped = &junitMessage{Message: "the measurement is invalid"}
 		case !o.Met:
-			c.Failure = &junitWords{Message: "missed: measured " + o.Shown()}
+			c.Failure = &junitMessage{Message: "missed: measured " + o.Shown()}
 		}
 		cases = append(cases, c)
 	}

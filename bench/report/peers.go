@@ -57,13 +57,13 @@ func ReadPeers(dir fs.FS) (p Peers, err error) {
 	if err != nil {
 		return p, err
 	}
-	slices.SortStableFunc(p.Runs, func(a, b PeersRun) int { return cmp.Compare(a.remote(), b.remote()) })
+	slices.SortStableFunc(p.Runs, func(a, b PeersRun) int { return cmp.Compare(a.sortKey(), b.sortKey()) })
 	return p, p.readCurves(dir)
 }
 
 // sortKey measures how far a run's setup is from the main comparison, which uses one process per replica and fsync. The
 // main comparison has key 0 and is listed first.
-func (r PeersRun) remote() (n int) {
+func (r PeersRun) sortKey() (n int) {
 	for i, other := range []bool{r.Config.Fresh, r.Config.Length > time.Second, r.Config.Single, !r.Config.Fsync} {
 		if other {
 			n += 1 << i

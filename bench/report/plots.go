@@ -12,7 +12,7 @@ import (
 const curveTicks = 10
 
 // detailedRuns is the largest number of runs that a chart shows in full detail.
-const few = 3
+const detailedRuns = 3
 
 // curve returns the percentile curve of h, with x = 1/(1-q) for quantile q. The last point is the maximum, and its x is
 // the number of samples.
@@ -148,7 +148,7 @@ func latencies(runs []Run) *chart {
 			{"p50", func(v *result.Interval) int64 { return v.P50 }}, {"p99", func(v *result.Interval) int64 { return v.P99 }},
 			{"max", func(v *result.Interval) int64 { return v.Max }},
 		} {
-			if len(runs) > 1 && q.name == "max" || len(runs) > few && q.name == "p50" {
+			if len(runs) > 1 && q.name == "max" || len(runs) > detailedRuns && q.name == "p50" {
 				continue
 			}
 			l := line{name: nameOf(runs, i, q.name), color: i, dash: q.name == "p50", thin: q.name == "p50"}
@@ -202,13 +202,13 @@ func backlog(runs []Run) *chart {
 		return nil
 	}
 	c := &chart{title: "Operations under way and waiting", xLabel: "time since the end of warm-up"}
-	under, waiting := line{name: "under way"}, line{name: "due, not sent", color: 1}
+	inflight, waiting := line{name: "under way"}, line{name: "due, not sent", color: 1}
 	for _, v := range runs[0].Result.Intervals {
 		at := float64(v.Start + v.Length)
-		under.points = append(under.points, point{at, float64(v.Outstanding)})
+		inflight.points = append(inflight.points, point{at, float64(v.Outstanding)})
 		waiting.points = append(waiting.points, point{at, float64(v.Waiting)})
 	}
-	c.addLine(under)
+	c.addLine(inflight)
 	c.addLine(waiting)
 	return c.overTime(runs, count, false)
 }
@@ -235,7 +235,7 @@ func memory(runs []Run) *chart {
 			return nil
 		}
 	}
-	return c.overTime(runs, octets, false)
+	return c.overTime(runs, byteSize, false)
 }
 
 // stages returns the chart of the time that batches spend in each stage inside the cluster.

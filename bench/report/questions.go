@@ -29,7 +29,7 @@ and no figure is typed by hand. ` + "`make results`" + ` records the runs anew o
 
 `
 
-const nothing = `Nothing is recorded yet. Measure on your own machine:
+const noRecordsText = `Nothing is recorded yet. Measure on your own machine:
 
     go run ./cmd/paxbench run
     go run ./cmd/paxbench probe
@@ -39,7 +39,7 @@ The first prints the throughput and latencies of a cluster of three durable proc
 The second prints only the latter. The third runs the Go benchmarks of the library's parts.
 `
 
-const moreCores = `## What should I expect of a larger machine?
+const largerMachineSection = `## What should I expect of a larger machine?
 
 The engine was tuned and measured on two cores, which all nodes and the load share. Nothing was measured on more. ` + "`paxbench run`" + ` uses all cores that it finds.
 One group can keep several cores of a node busy: its loop, its state machine, the log and each connection have goroutines of their own. The state machine uses one core,
@@ -67,7 +67,7 @@ var questions = []question{
 }
 
 // faultDescriptions describes each kind of fault in plain words.
-var faultWords = map[string]string{
+var faultDescriptions = map[string]string{
 	"asym": "the other nodes no longer hear the leader", "clients": "clients no longer reach the leader", "disk-full": "the leader's disk is full",
 	"fail-fsync": "the leader's disk fails", "kill": "the leader's process is killed", "overload": "clients send several times the usual rate",
 	"partition": "the leader is cut off from the others", "pause": "the leader's process stands still", "power": "all processes are killed at once",
@@ -120,7 +120,7 @@ func faultTable(b *strings.Builder, runs []Run, where string, plots map[string]s
 	for _, run := range runs {
 		lost += run.Result.Safety.Lost
 		for _, f := range run.Result.Faults {
-			t.Add(cmp.Or(faultWords[f.Kind], f.Kind+" "+f.Target), result.Duration(f.LongestGap), result.Duration(f.Recovered))
+			t.Add(cmp.Or(faultDescriptions[f.Kind], f.Kind+" "+f.Target), result.Duration(f.LongestGap), result.Duration(f.Recovered))
 		}
 	}
 	fmt.Fprintf(b, "%s\nAcknowledged writes lost in all these runs: %d.\n\n", t.Markdown(), lost)

@@ -137,7 +137,7 @@ func TestJUnitCounts(t *testing.T) {
 // TestAxes checks, for many ranges, that an axis covers its values and has a readable number of labels in ascending
 // order.
 func TestAxes(t *testing.T) {
-	for _, u := range []unit{nanos, clock, perSecond, percentile, octets, count} {
+	for _, u := range []unit{nanos, clock, perSecond, percentile, byteSize, count} {
 		for _, log := range []bool{false, true} {
 			if u == percentile && !log {
 				continue

@@ -79,7 +79,7 @@ func (r *rows) body() string {
 	labels, texts := 0, 0
 	for i := range r.rows {
 		labels = max(labels, utf8.RuneCountInString(r.rows[i].label))
-		texts = max(texts, utf8.RuneCountInString(r.words(&r.rows[i])))
+		texts = max(texts, utf8.RuneCountInString(r.valueText(&r.rows[i])))
 	}
 	a := r.axis()
 	left, right := min(float64(labels)*textWidth+14, chartWidth/2), chartWidth-float64(texts)*textWidth-14
@@ -109,7 +109,7 @@ func (r *rows) body() string {
 		} else {
 			fmt.Fprintf(&b, `<rect class="bar" x="%s" y="%g" width="%s" height="16" rx="2"/>`, num(left), y+rowHeight/2-8, num(max(x(w.value)-left, 1)))
 		}
-		fmt.Fprintf(&b, `<text class="value" x="%s" y="%g">%s</text></g>`, num(right+10), y+rowHeight/2+4, plaintext.HTML(r.words(w)))
+		fmt.Fprintf(&b, `<text class="value" x="%s" y="%g">%s</text></g>`, num(right+10), y+rowHeight/2+4, plaintext.HTML(r.valueText(w)))
 		y += rowHeight
 	}
 	if r.spans {
@@ -121,7 +121,7 @@ func (r *rows) body() string {
 }
 
 // valueText returns the text shown at the right of a row.
-func (r *rows) words(w *row) string {
+func (r *rows) valueText(w *row) string {
 	switch {
 	case w.text != "":
 		return w.text

@@ -57,19 +57,19 @@ const (
 var colors = map[string]string{good: "\x1b[32m", bad: "\x1b[1;31m"}
 
 // verdictClasses maps the words that can start a verdict to the class that determines their color.
-var moods = map[string]string{
+var verdictClasses = map[string]string{
 	"ok": good, "met": good, "valid": good, "recovered": good, "shown": good,
 	"MISSED": bad, "INVALID": bad, "invalid": bad, "VIOLATED": bad, "SAFETY VIOLATED": bad, "REGRESSION": bad, "NOT RECOVERED": bad, "not shown": bad,
 }
 
 // verdict splits the line into a leading verdict and the rest, and returns the verdict's class. If the line does not
 // start with a verdict, words and class are empty.
-func (l Line) verdict() (words, rest, mood string) {
+func (l Line) verdict() (words, rest, class string) {
 	at := strings.IndexAny(l.Text+":", ":,")
-	if mood = moods[l.Text[:at]]; mood == "" || l.Name == "" {
+	if class = verdictClasses[l.Text[:at]]; class == "" || l.Name == "" {
 		return "", l.Text, ""
 	}
-	return l.Text[:at], l.Text[at:], mood
+	return l.Text[:at], l.Text[at:], class
 }
 
 // Text writes the page for a terminal, with ANSI colors if color is set.
@@ -102,8 +102,8 @@ func (p *Page) Text(w io.Writer, color ...bool) error {
 		b.WriteString("\n")
 	}
 	for _, l := range p.Lines {
-		verdict, rest, mood := l.verdict()
-		fmt.Fprintf(&b, "%s  %s%s\n", style(bold, fmt.Sprintf("%-8s", l.Name)), style(colors[mood], verdict), indented(rest, 12))
+		verdict, rest, class := l.verdict()
+		fmt.Fprintf(&b, "%s  %s%s\n", style(bold, fmt.Sprintf("%-8s", l.Name)), style(colors[class], verdict), indented(rest, 12))
 	}
 	return p.write(w, b.String())
 }
@@ -149,8 +149,8 @@ func (p *Page) HTML(w io.Writer) error {
 		}
 		b.WriteString("<ul>\n")
 		for _, l := range lines {
-			if _, _, mood := l.verdict(); mood != "" {
-				fmt.Fprintf(&b, "<li class=\"%s\">", mood)
+			if _, _, class := l.verdict(); class != "" {
+				fmt.Fprintf(&b, "<li class=\"%s\">", class)
 			} else {
 				b.WriteString("<li>")
 			}

@@ -176,13 +176,13 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 }
 
 // sweepSuffix matches the hash that sweep appends to a file name to make it unique.
-var sweepMark = regexp.MustCompile(`_[0-9a-f]{8}$`)
+var sweepSuffix = regexp.MustCompile(`_[0-9a-f]{8}$`)
 
 // recordName returns the name under which files[i] appears in the report. That is the base name without the extension
 // and sweep's hash. The hash, or the entire path, is kept if it is needed to tell two files apart.
 func recordName(files []string, i int) string {
 	short := func(file string) string { return strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)) }
-	plain := func(file string) string { return sweepMark.ReplaceAllString(short(file), "") }
+	plain := func(file string) string { return sweepSuffix.ReplaceAllString(short(file), "") }
 	name := short(files[i])
 	if alone := !slices.ContainsFunc(slices.Delete(slices.Clone(files), i, i+1), func(f string) bool { return plain(f) == plain(files[i]) }); alone {
 		return plain(files[i])

@@ -15,7 +15,7 @@ import (
 const linksMax = 40
 
 // destination describes the file that an output path refers to.
-type place struct {
+type destination struct {
 	path string      // with all symbolic links resolved
 	fd   int         // the open descriptor that path names (as /dev/stdout does), or -1
 	info fs.FileInfo // nil if the file does not exist yet
@@ -23,8 +23,8 @@ type place struct {
 }
 
 // resolve follows the symbolic links in path. It returns an error if the destination cannot take output.
-func find(path string) (place, error) {
-	p := place{fd: -1}
+func resolve(path string) (destination, error) {
+	p := destination{fd: -1}
 	var err error
 	if p.path, p.fd, err = follow(path); err != nil {
 		return p, err
@@ -89,7 +89,7 @@ func follow(path string) (string, int, error) {
 
 // Check returns an error if path cannot be written to. It does not change the file.
 func Check(path string) error {
-	p, err := find(path)
+	p, err := resolve(path)
 	if err != nil {
 		return err
 	}
@@ -115,11 +115,11 @@ func Check(path string) error {
 // checkNew tries to create a file in the directory of path. Checking permissions is not enough, because root passes
 // that check even in directories such as /proc.
 func checkNew(path string) error {
-	f, err := beside(path, 0o600)
+	f, err := createTemp(path, 0o600)
 	if err != nil {
 		return fmt.Errorf("no file can be made in %s: %w", filepath.Dir(path), errors.Unwrap(err))
 	}
-	drop(f)
+	discardTemp(f)
 	return nil
 }
 
@@ -146,8 +146,8 @@ func CheckDir(path string) error {
 // Same reports whether the paths a and b name the same file, so that one output would replace or corrupt the other. It
 // returns false for terminals and other character devices.
 func Same(a, b string) bool {
-	p, errA := find(a)
-	q, errB := find(b)
+	p, errA := resolve(a)
+	q, errB := resolve(b)
 	if errA != nil || errB != nil {
 		return false
 	}
@@ -159,7 +159,7 @@ func Same(a, b string) bool {
 
 // IsFile reports whether path names the open file f. Like Same, it returns false for character devices.
 func IsFile(path string, f *os.File) bool {
-	p, err := find(path)
+	p, err := resolve(path)
 	if err != nil || p.info == nil {
 		return false
 	}
