@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/bounded"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -52,17 +53,18 @@ func newBackup(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
 		Short: "Take a consistent copy of a running cluster",
-		Long: `backup copies the state of a running cluster into one file, or to standard output, while clients go on. Everything that was acknowledged before it
-began is in the copy. It comes from a read replica or another node that does not lead, if there is one that is up to date, and is checked on its way.
+		Long: `backup copies the state of a running cluster to a file or to standard output, without interrupting
+clients. The backup contains every write that was acknowledged before it started. It is taken from an up-to-date read
+replica or follower if there is one, and its checksums are verified during the transfer.
 
-'paxbench restore' makes a new cluster of it.`,
+Use 'paxbench restore' to create a new cluster from the backup.`,
 		Example: `  paxbench backup --targets 127.0.0.1:7001 --cluster-id 7 -o monday.backup
   paxbench backup --targets 127.0.0.1:7001 --cluster-id 7 | ssh store 'cat > monday.backup'`,
 		Args: noArgs,
 	}
 	fs := cmd.Flags()
 	clusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.StringVarP(&c.output, "output", "o", "", "file for the copy (default: standard output)")
+	fs.StringVarP(&c.output, "output", "o", "", "file to write the backup to (default: standard output)")
 	configFlags(cmd, a, func() error {
 		if c.output == "" && isTerminal(a.out) {
 			return usagef("a copy is no text for a terminal: name a file with --output, or use a pipe")
@@ -257,10 +259,11 @@ func newRestore(a *app) *cobra.Command {
 	c := &restoreConfig{}
 	cmd := &cobra.Command{
 		Use:   "restore FILE --to NEWDIR",
-		Short: "Make a new cluster out of a backup",
-		Long: `restore makes the data directory of a new cluster, with one node, out of what 'paxbench backup' has written. The cluster has a founding of its own:
-it never counts nodes of the old one, which may go on, and clients of the old one are told that this is another. It is then grown with
-'paxbench members add'.`,
+		Short: "Create a new cluster from a backup",
+		Long: `restore creates the data directory of a new single-node cluster from a file written by 'paxbench
+backup'. The new cluster gets its own cluster UUID, so the old cluster may keep running: their nodes never form a
+quorum together, and clients of the old cluster get an error from the new one. Add more nodes with 'paxbench members
+add'.`,
 		Example: `  paxbench restore monday.backup --to data/new
   paxbench restore - --to data/new < monday.backup`,
 		Args: oneArg("one file that 'paxbench backup' has written"),
@@ -273,9 +276,10 @@ it never counts nodes of the old one, which may go on, and clients of the old on
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&c.to, "to", "", "data directory of the new node; empty or absent")
-	fs.Uint32Var(&c.node, "node", 0, "id of the new node (default: that of the node which gave the backup)")
-	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id", "id of the new cluster (default: as before)")
+	fs.StringVar(&c.to, "to", "", "data directory for the new node; must be empty or not exist")
+	fs.Uint32Var(&c.node, "node", 0, "ID of the new node (default: the node that the backup came from)")
+	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id",
+		"ID of the new cluster (default: the old cluster's ID)")
 	return cmd
 }
 
@@ -318,9 +322,30 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		return err
 	}
 	for _, b := range backups {
-		fmt.Fprintf(a.out, "group %d: everything up to slot %d, and all that was acknowledged before %s\n", b.Group, b.Slot, end.Time.Format(time.RFC3339))
+		fmt.Fprintf(a.stdout(), "group %d: everything up to slot %d, and all that was acknowledged before %s\n", b.Group, b.Slot, end.Time.Format(time.RFC3339))
 	}
 	a.printNextSteps(p, c.to)
+	return nil
+}
+
+// backupJSONMax limits the size of a JSON entry in a backup. A real entry has a few hundred bytes.
+const backupJSONMax = 1 << 20
+
+// readJSON decodes the archive entry with header h into v.
+func readJSON(r io.Reader, h *tar.Header, v any) error {
+	if h.Size > backupJSONMax {
+		return fmt.Errorf("entry %q is larger than the limit of %d MiB", h.Name, backupJSONMax>>20)
+	}
+	text, err := io.ReadAll(r)
+	if err == nil {
+		err = bounded.CheckJSON(text)
+	}
+	if err == nil {
+		err = json.Unmarshal(text, v)
+	}
+	if err != nil {
+		return fmt.Errorf("entry %q: %w", h.Name, err)
+	}
 	return nil
 }
 
@@ -338,7 +363,7 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 		}
 		switch base := filepath.Base(h.Name); {
 		case h.Name == backupEndEntry:
-			if err := json.NewDecoder(r).Decode(&end); err != nil {
+			if err := readJSON(r, h, &end); err != nil {
 				return nil, nil, end, err
 			}
 			if end.SchemaVersion != backupVersion {
@@ -347,10 +372,12 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 			complete = true
 		case base == backupDescription:
 			var b engine.Backup
-			if err := json.NewDecoder(r).Decode(&b); err != nil {
+			if err := readJSON(r, h, &b); err != nil {
 				return nil, nil, end, err
 			}
-			backups = append(backups, b)
+			if backups = append(backups, b); len(backups) > engine.GroupsMax {
+				return nil, nil, end, fmt.Errorf("the backup has more than the limit of %d groups", engine.GroupsMax)
+			}
 		default:
 			if _, _, ok := snapshot.ParseName(base); !ok {
 				return nil, nil, end, fmt.Errorf("an entry %q, which no backup has", h.Name)

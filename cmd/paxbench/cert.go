@@ -25,23 +25,28 @@ func newCert(a *app) *cobra.Command {
 	c := &certConfig{nodes: 3, roles: []certs.Role{certs.Read, certs.Write, certs.Admin}}
 	cmd := &cobra.Command{
 		Use:   "cert",
-		Short: "Make the certificates of a cluster with TLS",
-		Long: `cert makes certificates for the nodes and clients of a cluster. The first call makes the cluster's authority (ca.crt and ca.key);
-later ones use it, and replace the certificates that they name. A running node uses a new certificate by itself.
+		Short: "Create the TLS certificates for a cluster",
+		Long: `cert creates certificates for the nodes and clients of a cluster. The first call also creates the
+cluster's certificate authority (ca.crt and ca.key). Later calls reuse it and replace the certificates that you ask
+for. A running node picks up a new certificate without a restart.
 
-A certificate says in a URI whom it is for, and any tool may make it: paxbench:node:3 for node 3, paxbench:client:read, paxbench:client:write or
-paxbench:client:admin for clients. Whoever reads ca.key can pretend to be anybody: keep it away from the nodes.`,
+You can also create the certificates with any other tool. A URI in the certificate identifies its holder:
+paxbench:node:3 for node 3, and paxbench:client:read, paxbench:client:write or paxbench:client:admin for clients.
+Anyone who can read ca.key can impersonate any node or client, so do not store it on the nodes.`,
 		Example: `  paxbench cert --dir certs --nodes 3
-  paxbench serve --tls certs/node-1 --node 1 --cluster-id 7 --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001 --data-dir data --start auto
+  paxbench serve --tls certs/node-1 --node 1 --cluster-id 7 --data-dir data --start auto \
+    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
   paxbench members --tls certs/client-admin --targets 10.0.0.1:7001 --cluster-id 7`,
 		Args: noArgs,
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&c.dir, "dir", "certs", "directory of the authority and of what it signs")
-	fs.Uint32Var(&c.nodes, "nodes", c.nodes, "make certificates for nodes 1 to this one: node-1.crt, ...")
-	fs.Uint32Var(&c.node, "node", 0, "make that of this node alone, and of no client")
-	fs.Var(&parsed[[]certs.Role]{kind: "roles", value: &c.roles, parse: parseRoles}, "clients", "make certificates for clients with these roles: read, write, admin; none for none")
-	fs.DurationVar(&c.valid, "valid", 365*24*time.Hour, "how long they are valid; the authority ten times as long")
+	fs.StringVar(&c.dir, "dir", "certs", "directory for the authority and the certificates")
+	fs.Uint32Var(&c.nodes, "nodes", c.nodes, "create certificates for nodes 1 to this number")
+	fs.Uint32Var(&c.node, "node", 0, "create only this node's certificate, and none for clients")
+	fs.Var(&parsed[[]certs.Role]{kind: "roles", value: &c.roles, parse: parseRoles}, "clients",
+		"client roles to create certificates for; any of read, write and admin (default: all three), or none")
+	fs.DurationVar(&c.valid, "valid", 365*24*time.Hour,
+		"lifetime of the certificates; a new authority is valid ten times as long")
 	configFlags(cmd, a, func() error {
 		if c.valid <= 0 {
 			return usagef("--valid %s: it must be above 0s", c.valid)
@@ -81,7 +86,7 @@ func (a *app) certify(c *certConfig) error {
 	issue := func(name string, who certs.Identity) {
 		if err == nil {
 			if err = ca.Issue(name, who, c.valid); err == nil {
-				fmt.Fprintf(a.out, "%s  %v\n", filepath.Join(c.dir, name), who)
+				fmt.Fprintf(a.stdout(), "%s  %v\n", filepath.Join(c.dir, name), who)
 			}
 		}
 	}

@@ -57,30 +57,36 @@ const (
 func newCompare(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare [flags] [FILE_A FILE_B]",
-		Short: "Compare two settings, builds or recorded sets: a verdict and an exit code",
-		Long: `compare measures two sides in turns, on one machine. That takes about two minutes. Or it compares two recorded results, or two
-folders of them (*.json of one configuration). A file may hold several records.
+		Short: "Compare two settings, builds or sets of records, and detect regressions",
+		Long: `compare measures two sides, A and B, alternately on one machine, which takes about two minutes.
+Alternatively it compares two record files, or two directories of them (all *.json files, which must share one
+configuration). A file may hold several records.
 
-A pair is two clusters that run at the same time. One is driven while the other rests: A B, B A, A B ..., for --slice each time, and
---slices times a side. So whatever else the machine does hits both sides alike. The median of the neighbours' ratios is the
-pair's result. With --slices 0, or with --fault, a pair is two whole runs, one after the other, and the first pair is dropped.
+Measurements come in pairs. For each pair, both clusters run at the same time, and the load alternates between them in
+the order A B, B A, A B, and so on. Each side gets --slices slices of length --slice, so background noise affects both
+sides equally. The pair's result is the median ratio of adjacent slices. With --slices 0 or --fault, a pair is two
+full runs, one after the other, and the first pair is discarded as a warm-up.
 
-After --rounds pairs, compare adds more until a change of --detect would show. It stops at --rounds-max pairs, or after --limit.
-^C ends it after the present slices, and reports what was measured.
+After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
+or --limit. Ctrl-C stops it after the current slices and reports what was measured.
 
-Counts come first: fsyncs, messages, log and network bytes, allocations per command, and commands per batch, in lockstep
-runs with one command in flight, where next to nothing depends on timing. A count is exact if all runs of a side lie
-within its tolerance (log bytes 1%, occupancy 2%, messages and network bytes 3%, fsyncs and allocations 10%); it is worse if the
-best run of B is worse than the worst of A by more than the tolerance. Counts under load gate too where they are exact.
+Counts are compared first: fsyncs, messages, log bytes, network bytes and allocations per command, and commands per
+batch. They come from lockstep runs with one command in flight, where almost nothing depends on timing. A count is
+exact if all runs of a side agree within its tolerance: 1% for log bytes, 2% for occupancy, 3% for messages and
+network bytes, and 10% for fsyncs and allocations. It is a regression if B's best run is worse than A's worst run by
+more than the tolerance. Counts measured under load can also fail the comparison if they are exact.
 
-Times are compared by the ratios B/A of the pairs: the Hodges-Lehmann estimate and the interval of Wilcoxon's signed-rank
-test, at a confidence at which all gates together hold at 95%, if there are pairs enough. Worse is only what lies wholly
-beyond the threshold. Recorded sets have no pairs; there it is the interval of the Mann-Whitney test. 'detects' is the
-minimum detectable effect. Fewer than 6 usable runs a side are inconclusive. Recorded sets may come from several hosts,
-such as containers, if these are of one type: the same system, processor, cores, memory and kind of disk.
+Timings are compared by the ratio B/A of each pair, using the Hodges-Lehmann estimate and the confidence interval of
+the Wilcoxon signed-rank test. Given enough pairs, the intervals of all gates hold jointly at 95%. A timing is a
+regression only if its whole interval lies beyond --threshold. The 'detects' column is the minimum detectable effect.
+With fewer than 6 usable runs per side, the result is inconclusive.
 
-Flags that are not --a or --b hold for both sides. Exit codes: 0 no regression shown, 4 regression, 5 safety violated,
-6 inconclusive, 130 interrupted.`,
+Recorded sets are not paired, so they use the interval of the Mann-Whitney test. They may come from several hosts or
+containers of one type: the same system, CPU, number of cores, memory and kind of disk.
+
+All run flags apply to both sides, unless --a or --b overrides them.
+
+Exit codes: 0 no regression detected, 4 regression, 5 safety violated, 6 inconclusive, 130 interrupted.`,
 		Example: `  paxbench compare --a '--window 8' --b '--window 32' --rounds 10
   paxbench compare --binary-a ./paxbench.base --binary-b ./paxbench --threshold 5% --format markdown
   paxbench compare --rate 2000 --gate p50,p99 --a '--fsync always' --b '--fsync interval=10ms'
@@ -90,23 +96,30 @@ Flags that are not --a or --b hold for both sides. Exit codes: 0 no regression s
 	c := &compareConfig{experimentConfig: newExperiment(cmd, ""), options: compare.DefaultOptions(), detect: 0.07}
 	c.many, c.Load.Duration, c.Load.Warmup = true, compareDuration, compareWarmup
 	fs := c.fs
-	fs.StringVar(&c.flags[0], "a", "", "flags of run for side A, in quotes")
-	fs.StringVar(&c.flags[1], "b", "", "flags of run for side B, in quotes")
-	fs.StringVar(&c.binaries[0], "binary-a", "", "program of side A (default this one)")
-	fs.StringVar(&c.binaries[1], "binary-b", "", "program of side B (default this one)")
-	fs.StringVar(&c.names[0], "name-a", "", "what side A is called in the report (default its program and flags)")
-	fs.StringVar(&c.names[1], "name-b", "", "what side B is called in the report")
-	fs.IntVar(&c.rounds, "rounds", compareRounds, "pairs to measure, at least; 6 are needed for a verdict")
-	fs.IntVar(&c.roundsMax, "rounds-max", compareMost, "pairs to measure, at most, until --detect is reached")
-	fs.DurationVar(&c.limit, "limit", compareLimit, "how long pairs are added to --rounds until --detect is reached; 0s: without end")
-	fs.Var(&parsed[float64]{text: "7%", kind: "share", value: &c.detect, parse: parseShare}, "detect", "change for the worse that is to be detected, four times in five")
-	fs.IntVar(&c.slices, "slices", compareSlices, "slices a side and pair; 0: a pair is two whole runs")
-	fs.DurationVar(&c.slice, "slice", compareSlice, "length of a slice")
-	fs.IntVar(&c.lockstep, "lockstep", lockstepRuns, "lockstep runs a side, for the exact counts; 0: none")
-	fs.Var(&parsed[float64]{text: "3%", kind: "share", value: &c.options.Threshold, parse: parseShare}, "threshold", "change that matters")
+	fs.StringVar(&c.flags[0], "a", "", "run flags for side A, as one quoted string")
+	fs.StringVar(&c.flags[1], "b", "", "run flags for side B, as one quoted string")
+	fs.StringVar(&c.binaries[0], "binary-a", "", "paxbench executable for side A (default: this one)")
+	fs.StringVar(&c.binaries[1], "binary-b", "", "paxbench executable for side B (default: this one)")
+	fs.StringVar(&c.names[0], "name-a", "", "label of side A in the report (default: its executable and flags)")
+	fs.StringVar(&c.names[1], "name-b", "", "label of side B in the report (default: its executable and flags)")
+	fs.IntVar(&c.rounds, "rounds", compareRounds, "minimum number of pairs to measure; a verdict needs 6")
+	fs.IntVar(&c.roundsMax, "rounds-max", compareMost,
+		"maximum number of pairs to measure while trying to reach --detect")
+	fs.DurationVar(&c.limit, "limit", compareLimit,
+		"time after which no more pairs are added to reach --detect; 0s for no limit")
+	fs.Var(&parsed[float64]{text: "7%", kind: "share", value: &c.detect, parse: parseShare}, "detect",
+		"smallest regression to detect, with 80% power")
+	fs.IntVar(&c.slices, "slices", compareSlices,
+		"slices per side in each pair; 0 means that a pair is two full runs")
+	fs.DurationVar(&c.slice, "slice", compareSlice, "duration of one slice")
+	fs.IntVar(&c.lockstep, "lockstep", lockstepRuns,
+		"lockstep runs per side, which provide the exact counts; 0 for none")
+	fs.Var(&parsed[float64]{text: "3%", kind: "share", value: &c.options.Threshold, parse: parseShare}, "threshold",
+		"smallest change that counts as a regression")
 	fs.Var(&parsed[[]string]{kind: "names", value: &c.options.Gates, parse: parseGates}, "gate",
-		"times that can fail it: "+strings.Join(compare.TimeNames(), ",")+" (default throughput,p99,cpu; with --rate p50,p99,cpu)")
-	fs.BoolVar(&c.force, "force", false, "compare recorded sets of unlike machines")
+		"timings that can fail the comparison; any of "+strings.Join(compare.TimeNames(), ",")+
+			" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)")
+	fs.BoolVar(&c.force, "force", false, "compare records even if they come from different types of machine")
 	settingFlags(fs, &c.Config)
 	pageFlags(fs, &c.output, "write the comparison to this file, as JSON")
 	configFlags(cmd, a, func() error {
@@ -121,11 +134,7 @@ Flags that are not --a or --b hold for both sides. Exit codes: 0 no regression s
 
 // parseShare parses a fraction below 1, written as 3% or 0.03.
 func parseShare(text string) (float64, error) {
-	number, percent := strings.CutSuffix(text, "%")
-	v, err := strconv.ParseFloat(number, 64)
-	if percent {
-		v /= 100
-	}
+	v, err := strconv.ParseFloat(fromPercent(strings.TrimSpace(text)), 64)
 	if err != nil || math.IsNaN(v) || v < 0 || v >= 1 {
 		return 0, fmt.Errorf("it must be a share below 100%%, as in 3%%")
 	}
@@ -134,7 +143,9 @@ func parseShare(text string) (float64, error) {
 
 func parseGates(text string) ([]string, error) {
 	gates := strings.Split(text, ",")
-	for _, g := range gates {
+	for i := range gates {
+		g := strings.TrimSpace(gates[i])
+		gates[i] = g
 		if !slices.Contains(compare.TimeNames(), g) {
 			return nil, fmt.Errorf("there is no time %q; there are %s%s", g, strings.Join(compare.TimeNames(), ", "), didYouMean(g, compare.TimeNames()))
 		}

@@ -1,19 +1,25 @@
 package main
 
 import (
-	"cmp"
-
 	"github.com/spf13/cobra"
 )
 
 // configFlags adds --config and --print-config to cmd. It sets cmd.RunE to a function that applies the settings from
 // the environment and the configuration file, checks them, and then calls run.
 func configFlags(cmd *cobra.Command, a *app, run func() error) {
-	file := cmd.Flags().String("config", "", "YAML file of settings, one 'flag-name: value' per line")
-	printOnly := cmd.Flags().Bool("print-config", false, "print the effective settings as a --config file and end")
+	file := cmd.Flags().String("config", "",
+		"read settings from a YAML file; one 'flag-name: value' per line (see 'paxbench help settings')")
+	printOnly := cmd.Flags().Bool("print-config", false,
+		"print the effective settings as a --config file, and exit")
 	cmd.Flags().SortFlags = false
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		from, err := resolve(cmd.Flags(), a.environ, cmp.Or(*file, a.getenv(envName("config"))))
+		if name := envName("config"); *file == "" {
+			var err error
+			if *file, err = expandHome(a.getenv(name)); err != nil {
+				return usagef("environment variable %s: %v", name, err)
+			}
+		}
+		from, err := resolve(cmd.Flags(), a.environ, *file)
 		if err != nil {
 			return err
 		}
@@ -22,7 +28,7 @@ func configFlags(cmd *cobra.Command, a *app, run func() error) {
 		}
 		if *printOnly {
 			a.begin()
-			return printConfig(a.out, cmd.Flags(), from)
+			return printConfig(a.stdout(), cmd.Flags(), from)
 		}
 		return run()
 	}

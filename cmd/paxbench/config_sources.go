@@ -11,9 +11,7 @@ import (
 	"unicode"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/spf13/pflag"
 )
 
@@ -62,8 +60,8 @@ func fromEnv(flags *pflag.FlagSet, environ []string, from sources) error {
 			return
 		}
 		set := []string{value}
-		if _, list := f.Value.(pflag.SliceValue); list {
-			set = strings.Split(value, ",")
+		if list, ok := f.Value.(interface{ split(string) []string }); ok {
+			set = list.split(value)
 		}
 		if err := setAll(f, set); err != nil {
 			failed = usagef("environment variable %s: %v", envName(f.Name), err)
@@ -119,18 +117,20 @@ func isServiceVariable(name, value string) bool {
 
 // fromFile applies the settings in a YAML file. An unknown key is an error that names its line.
 func fromFile(flags *pflag.FlagSet, path string, from sources) error {
-	text, err := input.ReadFile(path)
+	text, err := readConfig(path)
 	if err != nil {
 		return usagef("configuration file: %v", err)
 	}
-	lines := strings.Split(string(text), "\n")
-	file, err := parser.ParseBytes(text, 0)
+	lines := strings.Split(text, "\n")
+	file, err := parseYAML(text)
 	if err != nil {
 		if at := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, "\u00a0") }); at >= 0 {
-			return usagef("configuration file %s: line %d has a no-break space, as text from a web page may have; type a blank there\n%v", path, at+1, err)
+			return usagef("configuration file %s: line %d has a no-break space, perhaps pasted from a web page; "+
+				"replace it with an ordinary space\n%v", path, at+1, err)
 		}
 		return usagef("configuration file %s: %v", path, err)
 	}
+	run := newRun(&app{}).Flags()
 	for _, doc := range file.Docs {
 		pairs, err := pairsOf(doc.Body)
 		if err != nil {
@@ -138,7 +138,9 @@ func fromFile(flags *pflag.FlagSet, path string, from sources) error {
 		}
 		for _, pair := range pairs {
 			number := pair.Key.GetToken().Position.Line
-			if isDefault(flags, pair, lines[min(number, len(lines))-1], from) {
+			key, line := pair.Key.GetToken().Value, lines[min(number, len(lines))-1]
+			if from[key] == "" && (isDefault(flags, key, line) || isDefault(run, key, line)) {
+				from[key] = "default"
 				continue
 			}
 			if err := fromPair(flags, pair, from); err != nil {
@@ -152,13 +154,12 @@ func fromFile(flags *pflag.FlagSet, path string, from sources) error {
 // isDefault reports whether line is one that printConfig wrote for a setting left at its default. Such a setting must
 // not count as given, because commands choose better values for unset settings and reject some explicit ones. If this
 // build has a different default, the line does count as given.
-func isDefault(flags *pflag.FlagSet, pair *ast.MappingValueNode, line string, from sources) bool {
-	f := flags.Lookup(pair.Key.GetToken().Value)
-	if f == nil || from[f.Name] != "" || !strings.HasPrefix(line, configLine(f, "default")) {
-		return false
-	}
-	from[f.Name] = "default"
-	return true
+//
+// fromFile also applies this test with the flags of the run command, so that sweep and the other experiments can read
+// the output of "run --print-config" although their flags and defaults differ.
+func isDefault(flags *pflag.FlagSet, key, line string) bool {
+	f := flags.Lookup(key)
+	return f != nil && !f.Changed && strings.HasPrefix(line, configLine(f, "default"))
 }
 
 func pairsOf(body ast.Node) ([]*ast.MappingValueNode, error) {
@@ -173,15 +174,22 @@ func pairsOf(body ast.Node) ([]*ast.MappingValueNode, error) {
 	return nil, fmt.Errorf("it must be a mapping of settings, as in 'nodes: 3'")
 }
 
+// commaListTypes are the types of the flags whose value is a comma-separated list. A file may give such a value as a
+// YAML list.
+var commaListTypes = []string{"addresses", "peers", "ids", "names", "numbers", "roles"}
+
 func fromPair(flags *pflag.FlagSet, pair *ast.MappingValueNode, from sources) error {
 	key := pair.Key.GetToken().Value
 	f := flags.Lookup(key)
 	if f == nil || notSettings[key] {
-		return fmt.Errorf("unknown setting %q%s", key, didYouMean(key, settingNames(flags)))
+		return fmt.Errorf("unknown setting %.80q%s", key, didYouMean(key, settingNames(flags)))
 	}
 	values, err := valuesOf(pair.Value)
 	if err != nil {
 		return fmt.Errorf("%s: %v", key, err)
+	}
+	if slices.Contains(commaListTypes, f.Value.Type()) && len(values) > 1 {
+		values = []string{strings.Join(values, ",")}
 	}
 	if _, list := f.Value.(pflag.SliceValue); !list && len(values) != 1 {
 		return fmt.Errorf("%s: it must be one value", key)
@@ -217,7 +225,7 @@ func valuesOf(node ast.Node) ([]string, error) {
 			values = append(values, one...)
 		}
 		return values, nil
-	case *ast.MappingNode, *ast.MappingValueNode, *ast.AliasNode, *ast.AnchorNode, *ast.TagNode:
+	case *ast.MappingNode, *ast.MappingValueNode:
 		return nil, fmt.Errorf("it must be a value or a list of values")
 	case *ast.LiteralNode:
 		return []string{strings.TrimSpace(n.Value.Value)}, nil

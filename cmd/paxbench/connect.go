@@ -12,14 +12,17 @@ import (
 
 // clusterFlags adds the flags that identify a running cluster.
 func clusterFlags(fs *pflag.FlagSet, targets *[]string, id *uint64, tls *string) {
-	fs.Var(&parsed[[]string]{kind: "addresses", value: targets, parse: parseTargets}, "targets", "nodes of the cluster, one that answers is enough: host:port,host:port,...")
-	fs.Var(&parsed[uint64]{kind: "id", value: id, parse: parseClusterID}, "cluster-id", "the cluster's id")
+	fs.Var(&parsed[[]string]{kind: "addresses", value: targets, parse: parseTargets}, "targets",
+		"nodes to contact: host:port,host:port,...; one reachable node is enough")
+	fs.Var(&parsed[uint64]{kind: "id", value: id, parse: parseClusterID}, "cluster-id", "ID of the cluster")
 	tlsFlag(fs, tls)
 }
 
 // tlsFlag adds the flag that names a client's certificate.
 func tlsFlag(fs *pflag.FlagSet, prefix *string) {
-	fs.StringVar(prefix, "tls", "", "the client's certificate, for a cluster with TLS: `PREFIX` stands for PREFIX.crt, PREFIX.key and ca.crt beside them")
+	fs.StringVar(prefix, "tls", "",
+		"client certificate for a cluster with TLS; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same "+
+			"directory")
 }
 
 // targetNodes validates the values of clusterFlags and returns the nodes that they identify.

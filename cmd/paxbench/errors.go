@@ -54,7 +54,8 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	hint := ""
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		// in "--watch 5s" the 5s becomes an argument, because the flag's value is optional
-		if f.NoOptDefVal != "" && f.Value.Type() != "bool" {
+		_, isBool := boolWords[strings.ToLower(args[0])]
+		if f.NoOptDefVal != "" && isBool == (f.Value.Type() == "bool") {
 			hint = fmt.Sprintf("; to give it to --%s write --%[1]s=%s", f.Name, args[0])
 		}
 	})
@@ -89,6 +90,9 @@ func exitCode(err error, ran bool) int {
 // didYouMean returns a "; did you mean ...?" suffix that suggests up to three known words that start with typed or are
 // spelled similarly. It returns "" if no word is close.
 func didYouMean(typed string, known []string) string {
+	if len(typed) > 64 { // too long to be a typo, and the search below takes quadratic time
+		return ""
+	}
 	all := &cobra.Command{}
 	for _, word := range known {
 		all.AddCommand(&cobra.Command{Use: word, Run: func(*cobra.Command, []string) {}})

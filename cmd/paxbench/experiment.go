@@ -111,7 +111,7 @@ func pageFlags(fs *pflag.FlagSet, o *outputConfig, file string) {
 	if file != "" {
 		fs.StringVarP(&o.file, "output", "o", "", file)
 	}
-	fs.Var(&choice{value: &o.format, choices: pageFormats}, "format", "of the report: text, json or markdown")
+	fs.Var(&choice{value: &o.format, choices: pageFormats}, "format", "report format")
 	progressFlags(fs, o)
 }
 

@@ -16,7 +16,7 @@ func (a *app) explore(c *simConfig) error {
 			if s.Long {
 				long = " (minutes and more)"
 			}
-			fmt.Fprintf(a.out, "%-12s %s%s\n%12s %v\n", s.Name, s.About, long, "", &s)
+			fmt.Fprintf(a.stdout(), "%-12s %s%s\n%12s %v\n", s.Name, s.About, long, "", &s)
 		}
 		return nil
 	}
@@ -36,18 +36,18 @@ func (a *app) explore(c *simConfig) error {
 		}
 	}
 	o.Progress = func(r *explore.Report) {
-		fmt.Fprintf(a.err, "%d states, depth %d, %.0f states/s, %d MiB, %d states of single nodes, 0 violations\n", r.States, r.Depth, r.Rate(), r.Bytes>>20, r.NodeStates)
+		fmt.Fprintf(a.stderr(), "%d states, depth %d, %.0f states/s, %d MiB, %d states of single nodes, 0 violations\n", r.States, r.Depth, r.Rate(), r.Bytes>>20, r.NodeStates)
 	}
 	r := explore.Run(o)
-	fmt.Fprint(a.out, r)
+	fmt.Fprint(a.stdout(), r)
 	if r.Violation != nil {
 		for _, line := range r.Trace {
-			fmt.Fprintln(a.out, line)
+			fmt.Fprintln(a.stdout(), line)
 		}
-		fmt.Fprintf(a.out, "VIOLATED %v\nafter %d steps, the fewest there are\n", r.Violation, r.Steps)
+		fmt.Fprintf(a.stdout(), "VIOLATED %v\nafter %d steps, the fewest there are\n", r.Violation, r.Steps)
 		return &codeError{exitViolated, nil}
 	}
-	fmt.Fprintln(a.out, "0 violations")
+	fmt.Fprintln(a.stdout(), "0 violations")
 	if !r.Exhausted {
 		return &codeError{exitInterrupted, nil}
 	}

@@ -19,13 +19,13 @@ func newFailover(a *app) *cobra.Command {
 	p := &experiment.Failover{Fault: "kill:leader", Kills: experiment.LossesMin, Down: 2 * time.Second, Gap: 2 * time.Second}
 	cmd := &cobra.Command{
 		Use:   "failover",
-		Short: "Lose the leader many times, and report how long writes were away",
-		Long: `failover drives an open loop and takes the leader away again and again. Each loss is healed before the next one. It reports how
-long nothing was acknowledged, after the loss and after the heal, as distributions with an interval of the median. All
-acknowledged writes are read back at the end.
+		Short: "Fail the leader repeatedly, and measure how long writes are unavailable",
+		Long: `failover runs an open-loop load and injects a leader failure many times, repairing each one before the
+next. It measures how long no write is acknowledged after each failure and after each repair, and reports the
+distributions with a confidence interval for the median. At the end it reads back all acknowledged writes.
 
-The seed decides when losses strike, besides keys and values. 20 losses take about two minutes. --fault may be any that
-'paxbench help faults' explains, without a time.`,
+--seed determines the timing of the failures as well as the keys and values. 20 failures take about two minutes.
+--fault accepts any fault from 'paxbench help faults', written without a time.`,
 		Example: `  paxbench failover
   paxbench failover --nodes 5 --kills 30 --fault pause:leader --down 3s
   paxbench failover --fault partition:leader:clients=yes
@@ -34,9 +34,9 @@ The seed decides when losses strike, besides keys and values. 20 losses take abo
 	c := newExperiment(cmd, "failover")
 	c.Load.Rate, c.Load.Warmup = failoverRate, failoverWarmup
 	fs := c.fs
-	fs.IntVar(&p.Kills, "kills", p.Kills, "losses")
-	fs.DurationVar(&p.Down, "down", p.Down, "from a loss to its heal")
-	fs.DurationVar(&p.Gap, "gap", p.Gap, "from a heal to the next loss, and up to a quarter more")
+	fs.IntVar(&p.Kills, "kills", p.Kills, "number of failures to inject")
+	fs.DurationVar(&p.Down, "down", p.Down, "time from each failure to its repair")
+	fs.DurationVar(&p.Gap, "gap", p.Gap, "time from a repair to the next failure; up to 25% is added at random")
 	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
 		switch {
 		case fs.Changed("duration"), fs.Changed("ops"):
@@ -48,9 +48,9 @@ The seed decides when losses strike, besides keys and values. 20 losses take abo
 		return p, nil
 	})
 	f := fs.Lookup("fault")
-	f.Value, f.DefValue = &parsed[string]{text: p.Fault, kind: "kind[:target][:name=value,...]", value: &p.Fault, parse: parseLoss}, p.Fault
-	f.Usage = "what is done each time, as in kill:leader, partition:leader or stall-fsync:leader (see paxbench help faults)"
-	fs.Lookup("rate").Usage = "operations per second over all clients, open loop"
+	f.Value, f.DefValue = &parsed[string]{text: p.Fault, kind: "fault", value: &p.Fault, parse: parseLoss}, p.Fault
+	f.Usage = "fault to inject each time; written without a time, as in partition:leader (see 'paxbench help faults')"
+	fs.Lookup("rate").Usage = "total operations per second (open loop)"
 	hideFlags(fs, "duration", "ops")
 	return cmd
 }

@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"strconv"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/input"
@@ -14,58 +16,113 @@ import (
 // defaults.
 func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 	fs.Var(&choice{value: &s.Mode, choices: cluster.Protocols}, "mode",
-		"protocol: multi (prepare once, a stable leader), basic (every slot runs both phases, every node proposes) or fast (prepare once, every node sends values straight to the acceptors)")
+		"protocol variant; multi has a stable leader that prepares once, basic lets every node propose and runs "+
+			"both phases for every slot, and fast prepares once and lets every node send values directly to the "+
+			"acceptors")
 	fs.Var(&choice{value: &s.Backoff, choices: cluster.Backoffs}, "backoff",
-		"basic: what ends duels: random pauses, none (nothing does), or a distinguished proposer")
+		"how basic mode resolves duelling proposers; random pauses, none, or a single distinguished proposer")
 	fs.Var(&parsed[string]{text: s.Learn, kind: "learners", value: &s.Learn, parse: cluster.ParseLearn}, "learn",
-		"who counts votes: one (the proposer, which tells the others), all, or set:N")
+		"which nodes count the votes; one (the proposer, which informs the others), all, or set:N")
 	fs.Var(&parsed[string]{text: s.Quorums, kind: "sizes", value: &s.Quorums, parse: cluster.ParseQuorums}, "quorum",
-		"how many nodes must promise (p1) and vote (p2): majority, or p1=4,p2=2; any two such sets must share a node; in mode fast also p1=3,p2=3,fast=4: any two fast sets and one that promises must share a node")
+		"quorum sizes for promises (p1) and votes (p2); majority, or sizes as in p1=4,p2=2. Every p1 quorum must "+
+			"intersect every p2 quorum. Fast mode adds a third size, as in p1=3,p2=3,fast=4, and any two fast quorums "+
+			"and one p1 quorum must share a node")
 	fs.Var(&parsed[string]{text: s.Auxiliary, kind: "ids", value: &s.Auxiliary, parse: cluster.ParseAuxiliary}, "auxiliary",
-		"multi: ids of nodes that only vote, and only while another node is down, as in 3 of three or 4,5 of five; none: all nodes keep the state")
+		"IDs of auxiliary nodes, which keep no state machine and vote only while another node is down; for "+
+			"example 3 of three nodes or 4,5 of five, or none (multi mode only)")
 	fs.Var(&choice{value: &s.StateMachine, choices: []string{"kv", "null"}}, "sm",
-		"state machine: kv, or null, which counts commands and looks at none")
+		"state machine; kv is a key-value store, and null only counts commands")
 	fs.Var(&parsed[string]{text: s.Fsync, kind: "policy", value: &s.Fsync, parse: cluster.ParseFsync}, "fsync",
-		"always: acknowledged = on a majority's disks; interval=10ms; never")
-	fs.Var(size[int]{&s.BatchBytes}, "batch-bytes", "a batch, the value of one slot, is closed at this size")
-	fs.DurationVar(&s.BatchDelay, "batch-delay", s.BatchDelay, "how long a batch waits for more commands while others are in flight; an idle pipeline sends at once")
-	fs.IntVar(&s.Window, "window", s.Window, "slots in flight, at most")
-	fs.Var(&choice{value: &s.Compress, choices: []string{"none", "s2"}}, "compress", "compression of batches that become smaller: none or s2")
-	fs.Var(size[int64]{&s.SnapshotBytes}, "snapshot-bytes", "log bytes after which a snapshot is written, up to 4 times as many if snapshots are large; several groups share them")
-	fs.Var(size[int64]{&s.RetainBytes}, "retain-bytes", "log bytes kept behind a snapshot for replicas that lag, up to 4 times as many if snapshots are large; several groups share them")
-	fs.DurationVar(&s.Lease, "lease", s.Lease, "multi: how long the leader may answer reads alone after the others have heard from it; they elect nobody else for as long, even if it is dead; 0s: no leases (run with --read-mode lease: "+cluster.LeaseDefault.String()+")")
-	fs.IntVar(&s.Groups, "groups", 1, "logs, among which the keys are shared out, each with a leader of its own; the same on all nodes, and for ever")
-	fs.Var(size[int64]{&s.SegmentBytes}, "segment-bytes", "size of a log segment, which is allocated as a whole; the first ones of a new log are smaller")
+		"when the log is synced: always, interval=10ms or never; with always, an acknowledged write is on the "+
+			"disks of a majority")
+	fs.Var(size[int]{&s.BatchBytes}, "batch-bytes",
+		"size at which a batch is closed; a batch is the value of one slot")
+	fs.DurationVar(&s.BatchDelay, "batch-delay", s.BatchDelay,
+		"how long a batch waits for more commands while other batches are in flight; an idle pipeline sends "+
+			"immediately")
+	fs.IntVar(&s.Window, "window", s.Window, "maximum number of slots in flight")
+	fs.Var(&choice{value: &s.Compress, choices: []string{"none", "s2"}}, "compress",
+		"compression for batches; a batch that does not shrink is left uncompressed")
+	fs.Var(size[int64]{&s.SnapshotBytes}, "snapshot-bytes",
+		"log growth that triggers a snapshot; up to 4 times as much if snapshots are large, and shared among all "+
+			"groups")
+	fs.Var(size[int64]{&s.RetainBytes}, "retain-bytes",
+		"amount of log kept behind a snapshot for lagging replicas; up to 4 times as much if snapshots are large, "+
+			"and shared among all groups")
+	fs.DurationVar(&s.Lease, "lease", s.Lease,
+		"leader lease for local reads (multi mode only); followers elect no other leader for this long after "+
+			"hearing from the leader, even if it has died; 0s for no leases (a run with --read-mode lease defaults to "+
+			cluster.LeaseDefault.String()+")")
+	fs.IntVar(&s.Groups, "groups", 1,
+		"number of independent logs; keys are sharded over them, and each has its own leader. It must be the same "+
+			"on all nodes and cannot be changed later")
+	fs.Var(size[int64]{&s.SegmentBytes}, "segment-bytes",
+		"size of a preallocated log segment; the first segments of a new log are smaller")
 }
 
 // loadFlags adds the flags that describe the load. The current values in c are the defaults.
 func loadFlags(fs *pflag.FlagSet, c *load.Config) {
-	fs.IntVar(&c.Clients, "clients", c.Clients, "client sessions, each with a connection of its own")
-	fs.BoolVar(&c.OneNode, "one-node", c.OneNode, "all clients start at the same node; otherwise they are spread over the nodes, which matters where every node proposes")
+	fs.IntVar(&c.Clients, "clients", c.Clients, "number of client sessions, each with its own connection")
+	fs.BoolVar(&c.OneNode, "one-node", c.OneNode,
+		"connect all clients to the same node at first; by default they are spread over the nodes, which matters "+
+			"in modes where every node proposes")
 	fs.Var(spec(&c.Conflict, "off|P%", load.ParseConflict), "conflict",
-		"off, or the share of operations that two nodes propose at the same time, as in 10%: clients work in pairs, one at the first node and one at the others in turn; "+
-			"for this share both submit a block of the same size at once, and the first client does the rest alone (closed loop; an even number of --clients)")
-	fs.IntVar(&c.Inflight, "inflight", c.Inflight, "operations outstanding per client (closed loop: exactly so many, open loop: at most)")
-	fs.Float64Var(&c.Rate, "rate", c.Rate, "operations per second over all clients, open loop; 0: closed loop")
-	fs.Var(spec(&c.Arrival, "uniform|poisson", load.ParseArrival), "arrival", "spacing of an open loop")
+		"share of operations that two nodes propose simultaneously; off, or a percentage as in 10%. Clients work "+
+			"in pairs, one on the first node and one on another node. For this share both submit a block of the same "+
+			"size at once, and the first client sends the rest alone. Requires a closed loop and an even number of "+
+			"--clients")
+	fs.IntVar(&c.Inflight, "inflight", c.Inflight,
+		"operations in flight per client; exact in a closed loop, and a maximum in an open loop")
+	fs.Float64Var(&c.Rate, "rate", c.Rate,
+		"total operations per second (open loop); 0 for a closed loop, which runs as fast as the cluster answers")
+	fs.Var(enum(&c.Arrival, load.ParseArrival), "arrival",
+		"spacing of the operations in an open loop")
 	fs.DurationVar(&c.Duration, "duration", c.Duration, "how long to measure")
-	fs.DurationVar(&c.Warmup, "warmup", c.Warmup, "load before measuring starts")
-	fs.DurationVar(&c.Settle, "settle", c.Settle, "by how much the warm-up may be extended until the rate is steady")
-	fs.Uint64Var(&c.Ops, "ops", c.Ops, "end after so many measured operations; 0: --duration decides")
-	fs.Var(spec(&c.Values.Sizes, "sizes", load.ParseSizes), "value-size", "bytes per value: 16, uniform:1..1024 or list:16,64,1KiB")
-	fs.Float64Var(&c.Values.Ratio, "value-ratio", 1, "share of a value that does not compress, above 0 to 1")
-	fs.IntVar(&c.Keys, "keys", c.Keys, "number of keys (kv)")
-	fs.Var(spec(&c.Dist, "dist", load.ParseDist), "dist", "how keys are drawn: uniform, zipf:0.99 or hotspot:0.2:0.8")
-	fs.Float64Var(&c.Reads, "reads", c.Reads, "share of operations that are reads, 0 to 1 (kv)")
-	fs.Var(spec(&c.ReadMode, "mode", load.ParseReadMode), "read-mode", "quorum: linearizable, a majority confirms the leader; log: through the log; lease: linearizable, by the leader's lease; stale: what one replica has applied")
-	fs.Var(spec(&c.API, "block|call", load.ParseAPI), "api", "client interface: block (a completion per block) or call (one per command)")
-	fs.IntVar(&c.HistoryKeys, "history-keys", c.HistoryKeys, "keys whose operations are all recorded and checked for linearizability (kv); at least --keys: all")
-	fs.Uint64Var(&c.Seed, "seed", c.Seed, "fixes keys, values, arrivals and which follower a fault hits, but not the timing; 0: drawn and reported")
+	fs.DurationVar(&c.Warmup, "warmup", c.Warmup, "how long to run the load before measuring")
+	fs.DurationVar(&c.Settle, "settle", c.Settle, "maximum extra warm-up while waiting for a steady rate")
+	fs.Uint64Var(&c.Ops, "ops", c.Ops, "stop after this many measured operations; 0 means that --duration decides")
+	fs.Var(spec(&c.Values.Sizes, "sizes", load.ParseSizes), "value-size",
+		"bytes per value: 16, uniform:1..1024 or list:16,64,1KiB")
+	fs.Float64Var(&c.Values.Ratio, "value-ratio", 1,
+		"incompressible share of each value; above 0 and at most 1, as in 0.25 or 25%")
+	fs.IntVar(&c.Keys, "keys", c.Keys, "number of distinct keys; only used with --sm kv")
+	fs.Var(spec(&c.Dist, "dist", load.ParseDist), "dist", "key distribution: uniform, zipf:0.99 or hotspot:0.2:0.8")
+	fs.Float64Var(&c.Reads, "reads", c.Reads,
+		"share of operations that are reads, as in 0.95 or 95%; needs --sm kv")
+	fs.Var(enum(&c.ReadMode, load.ParseReadMode), "read-mode",
+		"how reads are served; quorum is linearizable and has a majority confirm the leader, log goes through the "+
+			"log, lease is linearizable and relies on the leader's lease, and stale reads the state of one replica")
+	fs.Var(enum(&c.API, load.ParseAPI), "api",
+		"client API to use; block has one completion per block of commands, and call has one per command")
+	fs.IntVar(&c.HistoryKeys, "history-keys", c.HistoryKeys,
+		"number of keys whose operations are recorded and checked for linearizability; a value of at least --keys "+
+			"checks all keys. Only used with --sm kv")
+	fs.Uint64Var(&c.Seed, "seed", c.Seed,
+		"seed for keys, values, arrival times and the choice of fault targets; 0 for a random seed, which is "+
+			"reported. Timing still differs between runs")
 }
 
 // spec returns a flag value for a type that is parsed by parse and printed by its String method.
 func spec[T fmt.Stringer](value *T, kind string, parse func(string) (T, error)) *parsed[T] {
 	return &parsed[T]{text: (*value).String(), kind: kind, value: value, parse: parse}
+}
+
+// enum is like spec for a type whose values are numbered from 0. It finds the valid names by asking parse, so that the
+// help and the shell completion cannot disagree with the parser.
+func enum[T interface {
+	~uint8
+	fmt.Stringer
+}](value *T, parse func(string) (T, error)) *parsed[T] {
+	var names []string
+	for v := T(0); v < math.MaxUint8; v++ {
+		if _, err := parse(v.String()); err != nil {
+			break
+		}
+		names = append(names, v.String())
+	}
+	p := spec(value, strings.Join(names, "|"), parse)
+	p.names = names
+	return p
 }
 
 // parseClusterID parses a cluster ID, which is a positive integer. It rejects leading zeros, because an earlier release

@@ -17,24 +17,27 @@ func newGroups(a *app) *cobra.Command {
 	p := &experiment.Groups{Counts: []int{1, 16, 256, 4096}, Slices: 3, Rest: 5 * time.Second, Calm: experiment.CalmDefault}
 	cmd := &cobra.Command{
 		Use:   "groups",
-		Short: "Measure what many logs on the same nodes cost",
-		Long: `groups starts a cluster for each number of groups (see 'serve --groups'), and measures
+		Short: "Measure the cost of running many groups (logs) on the same nodes",
+		Long: `groups starts one cluster for each number of groups in --counts (see 'paxbench serve --help'), and
+measures:
 
-  at rest     the memory of a node, and the processor time of all nodes when nobody asks for anything
-  under load  the throughput, in turns with a cluster of one group, so that both see the same machine
-  a loss      how long it takes until all groups have leaders again, when a node's process is killed, and when a node falls silent
+  idle        the memory of one node, and the CPU time of all nodes, without any load
+  under load  the throughput, alternating with a single-group cluster so that both see the same machine conditions
+  failover    the time until every group has a leader again, after a node is killed and after a node stops responding
 
-All acknowledged writes are read back at the end. The defaults take about seven minutes on a machine that has nothing else to do.`,
+At the end it reads back all acknowledged writes. The defaults take about seven minutes on an otherwise idle machine.`,
 		Example: `  paxbench groups
   paxbench groups --counts 1,64 --slices 20 -o groups.json`,
 	}
 	c := newExperiment(cmd, "groups")
 	c.Load.Duration = 4 * time.Second // with thousands of groups, a single write can take a second
 	fs := c.fs
-	fs.Var(&parsed[[]int]{text: "1,16,256,4096", kind: "numbers", value: &p.Counts, parse: parseCounts}, "counts", "how many groups the clusters have, one after the other, as in 1,16")
-	fs.IntVar(&p.Slices, "slices", p.Slices, "slices of load on each cluster, each --duration long")
-	fs.DurationVar(&p.Rest, "rest", p.Rest, "how long the nodes are watched at rest")
-	fs.DurationVar(&p.Calm, "calm", p.Calm, "how long they are left alone before that and between two losses, until each leads its share")
+	fs.Var(&parsed[[]int]{text: "1,16,256,4096", kind: "numbers", value: &p.Counts, parse: parseCounts}, "counts",
+		"numbers of groups to measure, as in 1,16")
+	fs.IntVar(&p.Slices, "slices", p.Slices, "slices of load per cluster, each --duration long")
+	fs.DurationVar(&p.Rest, "rest", p.Rest, "how long to measure the idle nodes")
+	fs.DurationVar(&p.Calm, "calm", p.Calm,
+		"time for leaders to rebalance before the idle measurement and between failures")
 	follow := []string{"groups", "warmup", "settle", "ops", "fault", "slo", "generators"}
 	a.experiment(cmd, c, "write the record to this file, as JSON", func() (experiment.Plan, error) {
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
@@ -44,7 +47,7 @@ All acknowledged writes are read back at the end. The defaults take about seven 
 		return p, nil
 	})
 	hideFlags(fs, follow...)
-	fs.Lookup("duration").Usage = "length of a slice"
+	fs.Lookup("duration").Usage = "duration of one slice"
 	return cmd
 }
 

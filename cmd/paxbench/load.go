@@ -14,28 +14,33 @@ func newLoad(a *app) *cobra.Command {
 	c.Name, c.Cluster = "load", bench.Remote
 	cmd := &cobra.Command{
 		Use:   "load",
-		Short: "Put load on a running cluster, and check it",
-		Long: `load drives a cluster that runs already, and reads every acknowledged write back from its replicas. One node that answers is
-enough in --targets, because it names the others. Add addresses of the others if this machine cannot reach those that it names.
+		Short: "Generate load on a running cluster, and check that no write is lost",
+		Long: `load generates load on a cluster that is already running, and then reads every acknowledged write back
+from its replicas. One reachable node in --targets is enough, because it reports the addresses of the others. If this
+machine cannot reach those addresses, add ones that it can reach to --targets.
 
-Nodes may be down, hang, die during the load, or come back. load says which ones do not answer, measures as long as there is a
-leader, and reads back the replicas that it reaches. The report names the others.
+Nodes may be down, hang, crash or come back during the load. load reports the nodes that do not answer, keeps
+measuring as long as there is a leader, and reads back from the replicas that it can reach. The report lists the
+replicas that it could not check.
 
-Nobody else should write the load's keys (k00000000, k00000001, ...) meanwhile: the audit would count such writes as repeated.`,
+No other client should write the load's keys (k00000000, k00000001, ...) during the run, because the audit would count
+those writes as duplicates.`,
 		Example: `  paxbench load --targets 127.0.0.1:7001 --cluster-id 7
-  paxbench load --targets 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --cluster-id 7 --duration 1m -o load.json`,
+  paxbench load --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7 --duration 1m -o load.json`,
 		Args: noArgs,
 	}
 	fs := cmd.Flags()
 	clusterFlags(fs, &c.Targets, &c.ClusterID, &c.TLS)
-	fs.Var(&choice{value: &c.Engine.StateMachine, choices: []string{"kv", "null"}}, "sm", "the state machine that the nodes were started with")
+	fs.Var(&choice{value: &c.Engine.StateMachine, choices: []string{"kv", "null"}}, "sm",
+		"state machine that the nodes were started with")
 	loadFlags(fs, &c.Load)
-	fs.IntVar(&c.Load.Groups, "groups", 0, "refuse a cluster that has another number of groups; otherwise the load goes to all that there are")
+	fs.IntVar(&c.Load.Groups, "groups", 0,
+		"fail unless the cluster has this many groups; by default the load uses all groups that it finds")
 	generatorsFlag(fs, &c.Config)
 	sloFlag(fs, &c.Config)
 	historyFlag(fs, &c.Config)
 	outputFlags(fs, &c.output)
-	fs.StringVar(&c.ProfileDir, "profile", "", "write a processor profile of the generator into this directory")
+	fs.StringVar(&c.ProfileDir, "profile", "", "write a CPU profile of the load generator to this directory")
 	configFlags(cmd, a, func() error {
 		deriveSettings(fs, &c.Config)
 		if c.Nodes = len(c.Targets); c.Nodes == 0 {

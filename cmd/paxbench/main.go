@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -31,6 +32,8 @@ type app struct {
 	ran     bool   // the command line was accepted and the command started its work
 	begun   func() // optional hook that begin calls; tests use it to stop a command before it does any work
 
+	fullHelp bool // help was requested with --help rather than -h
+
 	incomplete atomic.Bool // an output file could not be written; the user has been warned
 }
 
@@ -44,8 +47,9 @@ func (a *app) getenv(name string) string {
 	return ""
 }
 
+// warnf prints a message on standard error.
 func (a *app) warnf(format string, args ...any) {
-	fmt.Fprintf(a.err, "paxbench: "+format+"\n", args...)
+	fmt.Fprintf(a.stderr(), "paxbench: "+format+"\n", args...)
 }
 
 // packageNames matches the package prefixes in error messages, such as "wal: ". They help a programmer but mean nothing
@@ -56,8 +60,10 @@ var packageNames = regexp.MustCompile(`(^|: )(?:(?:bench|certs|client|engine|sna
 func execute(a *app, args []string) int {
 	root := newRoot(a)
 	root.SetArgs(args)
-	root.SetOut(a.out)
-	root.SetErr(a.err)
+	a.fullHelp = slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--help") })
+	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
+		registerCompletions(root) // only on demand, because cobra keeps them in a global map forever
+	}
 	cmd, err := root.ExecuteC()
 	code := exitCode(err, a.ran)
 	if code == exitOK && a.incomplete.Load() {
@@ -68,12 +74,12 @@ func execute(a *app, args []string) int {
 		return code
 	}
 	text := packageNames.ReplaceAllString(strings.TrimLeft(strings.TrimPrefix(err.Error(), "paxbench"), ": "), "$1")
-	fmt.Fprintf(a.err, "paxbench: %s\n", text)
+	fmt.Fprintf(a.stderr(), "paxbench: %s\n", text)
 	if code == exitUsage {
 		if cmd.HasParent() && cmd.Name() != "help" {
-			fmt.Fprintf(a.err, "'%s --help' explains it.\n", cmd.CommandPath())
+			fmt.Fprintf(a.stderr(), "'%s --help' explains it.\n", cmd.CommandPath())
 		} else {
-			fmt.Fprintf(a.err, "'paxbench help' lists the commands.\n")
+			fmt.Fprintf(a.stderr(), "'paxbench help' lists the commands.\n")
 		}
 	}
 	return code
@@ -83,13 +89,13 @@ func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "paxbench",
 		Short: "Benchmark of a batched, pipelined Multi-Paxos engine",
-		Long: `paxbench starts clusters of real processes, drives load, injects faults, checks that no acknowledged write was lost or
-done twice, and reports throughput and latency.
+		Long: `paxbench starts clusters of real processes, generates load, injects faults, checks that no acknowledged
+write was lost or executed twice, and reports throughput and latency.
 
-  paxbench run        is the main job; it needs no argument and takes less than a minute.
+Start with 'paxbench run'. It needs no arguments and takes less than a minute.
 
-Exit codes: 0 ok, 1 runtime error, 2 usage, 3 SLO missed, 4 regression, 5 safety violated, 6 invalid measurement, 7 something needs attention,
-8 the cluster accepts no writes, 130 interrupted.`,
+Exit codes: 0 ok, 1 runtime error, 2 usage error, 3 SLO missed, 4 regression, 5 safety violated, 6 invalid
+measurement, 7 something needs attention, 8 the cluster accepts no writes, 130 interrupted.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          noSuchCommand,
@@ -104,7 +110,9 @@ Exit codes: 0 ok, 1 runtime error, 2 usage, 3 SLO missed, 4 regression, 5 safety
 			}
 		},
 	}
-	root.CompletionOptions.HiddenDefaultCmd = true
+	root.SetOut(a.out)
+	root.SetErr(a.err)
+	root.SetHelpFunc(a.help)
 	root.Flags().Bool("version", false, "print the version, the commit and the Go release")
 	root.Version = versionLine(env.Version())
 	root.SetVersionTemplate("{{.Version}}\n")
@@ -116,16 +124,19 @@ Exit codes: 0 ok, 1 runtime error, 2 usage, 3 SLO missed, 4 regression, 5 safety
 		}
 		root.AddCommand(cmds...)
 	}
-	group("Measure:", newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a), newFailover(a), newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newVerify(a))
-	group("Operate a cluster:", newServe(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a), newCert(a), newBackup(a), newRestore(a), newRefound(a), newWAL(a))
-	root.AddCommand(newSim(a), newVersion(a), newFaultHelp())
+	group("Measure:", newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a), newFailover(a),
+		newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newVerify(a))
+	group("Operate a cluster:", newServe(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a), newCert(a),
+		newBackup(a), newRestore(a), newRefound(a), newWAL(a))
+	root.AddCommand(newSim(a), newVersion(a), newFaultHelp(), newSettingsHelp())
+	addCompletionCommand(root)
 	// hidden commands
 	root.AddCommand(newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate), newChild(a, bench.PipePeerCommand, bench.PipePeer))
 	rejectUnknownHelpTopics(root)
 	for _, cmd := range commands(root) {
-		decimal(cmd.Flags())
+		cmd.InitDefaultHelpFlag()
+		adaptFlags(cmd.Flags())
 	}
-	fitHelp(root, helpWidth(a.out))
 	return root
 }
 
@@ -146,12 +157,12 @@ func rejectUnknownHelpTopics(root *cobra.Command) {
 		if help.Name() != "help" {
 			continue
 		}
+		help.Short, help.Long = "Show the full help for a command or topic", ""
 		help.Run, help.RunE = nil, func(_ *cobra.Command, args []string) error {
 			cmd, rest, err := root.Find(args)
 			if err != nil || len(rest) > 0 {
 				return noSuchCommand(cmd, rest)
 			}
-			cmd.InitDefaultHelpFlag()
 			return cmd.Help()
 		}
 	}
@@ -191,19 +202,8 @@ func explainFlagError(err error) error {
 		return err
 	}
 	f := invalid.GetFlag()
-	cause := invalid.Unwrap()
-	switch f.Value.Type() {
-	case "int", "int64", "uint", "uint32", "uint64":
-		cause = fmt.Errorf("it must be a whole number")
-	case "float64":
-		cause = fmt.Errorf("it must be a number")
-	case "duration":
-		cause = fmt.Errorf("it must be a duration with a unit, as in 10ms or 2s")
-	case "bool":
-		cause = fmt.Errorf("it must be true or false")
-	}
 	// Some parsers start their errors with the flag and the value. Don't print those twice.
-	text := strings.TrimPrefix(cause.Error(), "--")
+	text := strings.TrimPrefix(invalid.Unwrap().Error(), "--")
 	text = strings.TrimPrefix(text, fmt.Sprintf("%s %q: ", f.Name, invalid.GetValue()))
 	return fmt.Errorf("--%s %s: %s", f.Name, invalid.GetValue(), text)
 }

@@ -71,36 +71,48 @@ type membersAnswer struct {
 // retryInterval is the pause between attempts to reach a leader.
 const retryInterval = 50 * time.Millisecond
 
+var memberOperations = []string{"list", "add", "promote", "remove", "move"}
+
 func newMembers(a *app) *cobra.Command {
 	c := &membersConfig{format: "text", timeout: time.Minute}
 	cmd := &cobra.Command{
-		Use:   "members [list] | add N=HOST:PORT [--replica] | promote N | remove N | move N=HOST:PORT",
+		Use:   "members [list | add N=HOST:PORT | promote N | remove N | move N=HOST:PORT]",
 		Short: "Show or change the members of a running cluster",
-		Long: `members prints the members of a cluster, and which of them answer. It also adds a node, removes one, or changes the address of one, while the
-cluster works. A change is done when it is in force and a quorum of the new members has everything that was decided before.
+		Long: `members lists the members of a cluster and shows which of them answer. It can also add, remove or move a
+node while the cluster is running. A change is done once it is in effect and a quorum of the new members has
+everything that was chosen before it.
 
-  add      First start the node with an empty directory and an id above all that were ever used: 'paxbench serve --join --bootstrap'. Then
-           add it, with the address where members and clients reach it. It gets the log from the others, and votes when it has caught up.
-           With --replica it is a read replica: it follows and answers reads of its own state, but never votes or leads, and its loss costs the
-           others nothing.
-  promote  Give a read replica a vote.
-  remove   Remove the node, which may lead, and then stop its process. To replace a dead node, add a new one first.
-  move     First start the node at the new address, with its own entry of --peers changed. The leader calls it there, and changes nothing if
-           it does not answer. Afterwards all members use the new address, whatever their --peers say.
+  add      First start the new node with 'paxbench serve --join --bootstrap', an empty data directory, and an ID
+           higher than any used before. Then add it with the address at which members and clients reach it. It copies
+           the log from the others and votes once it has caught up. With --replica it becomes a read replica, which
+           follows the log and serves reads from its own state, but never votes or leads. Losing a read replica does
+           not affect the others.
+  promote  Turn a read replica into a voting member.
+  remove   Remove a node, even the leader, and then stop its process. To replace a dead node, add the new one first.
+  move     First start the node at its new address, with its own entry in --peers updated. The leader contacts it
+           there, and changes nothing if it does not answer. Afterwards all members use the new address, regardless of
+           their --peers.
 
-Name any node in --targets: the command finds the leader. It tries again until --timeout while there is no leader, or while another change is under
-way. If a change fails, the message says whether it is certainly not done or may be done. Then 'members list' shows whether it is. Only mode multi with --learn one
-can change its members.
+--targets may name any node, because the command finds the leader. While there is no leader or another change is in
+progress, it retries until --timeout. If a change fails, the message says whether it is certainly not done or may be
+done; in the second case, check with 'paxbench members list'. Membership changes require --mode multi with --learn
+one.
 
-With several groups (serve --groups) each has members of its own, and a change is made in all of them. If it is interrupted, run the same command again: it goes
-on where it stopped. --group looks at one group, or changes that one alone.
+In a cluster with several groups (serve --groups), each group has its own membership, and a change applies to all of
+them. If it is interrupted, run the same command again to continue. Use --group to list or change a single group.
 
-Exit codes: 0 done, 1 not done or not known, 2 usage, 130 interrupted.`,
+Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupted.`,
 		Example: `  paxbench members --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7
   paxbench members add 4=127.0.0.1:7004 --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7
   paxbench members add 5=127.0.0.1:7005 --replica --targets 127.0.0.1:7001 --cluster-id 7
   paxbench members remove 3 --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7
   paxbench members move 4=127.0.0.1:7014 --targets 127.0.0.1:7001 --cluster-id 7`,
+		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return memberOperations, cobra.ShellCompDirectiveNoFileComp
+		},
 		Args: func(_ *cobra.Command, args []string) (err error) {
 			c.change, err = parseMembersArgs(args)
 			return err
@@ -108,10 +120,11 @@ Exit codes: 0 done, 1 not done or not known, 2 usage, 130 interrupted.`,
 	}
 	fs := cmd.Flags()
 	clusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.Uint32Var(&c.group, "group", 0, "one group alone; 0: all")
-	fs.BoolVar(&c.replica, "replica", false, "with add: the node becomes a read replica, without a vote")
-	fs.DurationVar(&c.timeout, "timeout", c.timeout, "how long to look for a leader and to wait for a change to be in force, in each group")
-	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "text or json")
+	fs.Uint32Var(&c.group, "group", 0, "list or change only this group; 0 for all groups")
+	fs.BoolVar(&c.replica, "replica", false, "with add: make the node a read replica, which does not vote")
+	fs.DurationVar(&c.timeout, "timeout", c.timeout,
+		"time limit for finding the leader and making the change; applies to each group")
+	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "output format")
 	configFlags(cmd, a, func() (err error) {
 		switch {
 		case c.timeout <= 0:
@@ -157,7 +170,7 @@ func parseMembersArgs(args []string) (string, error) {
 	case args[0] == "remove", args[0] == "promote":
 		return "", usagef("members %s needs one node id", args[0])
 	}
-	return "", usagef("members: unknown operation %q%s; there are list, add, promote, remove and move", args[0], didYouMean(args[0], []string{"list", "add", "promote", "remove", "move"}))
+	return "", usagef("members: unknown operation %q%s; there are list, add, promote, remove and move", args[0], didYouMean(args[0], memberOperations))
 }
 
 func (a *app) members(c *membersConfig) error {
@@ -186,7 +199,7 @@ func (a *app) members(c *membersConfig) error {
 			return err
 		}
 	} else if err == nil {
-		if err := answer.text(a.out); err != nil {
+		if err := answer.text(a.stdout()); err != nil {
 			return err
 		}
 	}

@@ -4,27 +4,8 @@ import (
 	"regexp"
 
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/spf13/pflag"
 )
-
-// wholeNumber wraps an integer flag so that it reads 010 as ten, not as octal.
-type wholeNumber struct{ pflag.Value }
-
-func (n wholeNumber) Set(text string) error { return n.Value.Set(input.Decimal(text)) }
-
-// decimal wraps every integer flag of flags in a wholeNumber. It must be called for every flag set.
-func decimal(flags *pflag.FlagSet) {
-	flags.VisitAll(func(f *pflag.Flag) {
-		if _, done := f.Value.(wholeNumber); done {
-			return
-		}
-		switch f.Value.Type() {
-		case "int", "int64", "uint", "uint32", "uint64":
-			f.Value = wholeNumber{f.Value}
-		}
-	})
-}
 
 // zerosWithin matches the leading zeros of any number in a value, as in 010ms or uniform:01..08. It does not match
 // zeros after a decimal point.

@@ -27,15 +27,16 @@ func newProbe(a *app) *cobra.Command {
 	format, quick, quiet := "text", false, false
 	cmd := &cobra.Command{
 		Use:   "probe",
-		Short: "Measure what this machine can do: disk, loopback, memory, and replication without a protocol",
-		Long: `probe measures what this machine can do at best. Its pipe is replication without a protocol: frames to two other processes
-over the engine's transport, three logs with fdatasync, and acknowledgements back. It takes about 12 seconds.`,
+		Short: "Measure this machine's disk, loopback network, memory and raw replication",
+		Long: `probe measures the raw performance of this machine, which takes about 12 seconds. The "bare pipe" figure
+is replication without a consensus protocol: frames go to two other processes over the engine's transport, all three
+write them to a log with fdatasync, and acknowledgements come back.`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			a.begin()
 			c.Full = !quick
 			if !quiet {
-				c.Log = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }
+				c.Log = func(format string, args ...any) { fmt.Fprintf(a.stderr(), format+"\n", args...) }
 			}
 			out, err := a.probe(c)
 			if err != nil {
@@ -44,14 +45,14 @@ over the engine's transport, three logs with fdatasync, and acknowledgements bac
 			if format == "json" {
 				return table.JSON(a.out, out)
 			}
-			return out.text(a.out)
+			return out.text(a.stdout())
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&c.Dir, "data-dir", c.Dir, "a directory on the disk to probe")
-	fs.BoolVar(&quick, "quick", false, "the short form that run uses, less than 2 seconds")
-	fs.Var(&choice{value: &format, choices: []string{"text", "json"}}, "format", "text or json")
-	fs.BoolVarP(&quiet, "quiet", "q", false, "no progress")
+	fs.StringVar(&c.Dir, "data-dir", c.Dir, "directory on the disk to measure")
+	fs.BoolVar(&quick, "quick", false, "take the short probe that 'paxbench run' uses (under 2 seconds)")
+	fs.Var(&choice{value: &format, choices: []string{"text", "json"}}, "format", "output format")
+	fs.BoolVarP(&quiet, "quiet", "q", false, "do not show progress")
 	return cmd
 }
 

@@ -51,7 +51,7 @@ func (p *progress) log(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.clear()
-	fmt.Fprintf(p.w, format+"\n", args...)
+	fmt.Fprintf(textWriter{p.w}, format+"\n", args...)
 }
 
 func (p *progress) debug(format string, args ...any) {

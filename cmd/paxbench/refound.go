@@ -35,32 +35,38 @@ func newRefound(a *app) *cobra.Command {
 	c := &refoundConfig{}
 	cmd := &cobra.Command{
 		Use:   "refound --from DIR [--from DIR]... --to NEWDIR",
-		Short: "Make a new cluster out of the data directories of another one",
-		Long: `refound makes the data directory of a new cluster, with one node, out of data directories of another cluster. The new cluster has
-everything that these directories know or have voted for. It is a cluster of its own: it refuses nodes of the old one, and clients of the
-old one get an error. Let it grow with 'paxbench members add'.
+		Short: "Recover a new cluster from another cluster's data directories",
+		Long: `refound creates the data directory of a new single-node cluster from the data directories of another
+cluster. The new cluster contains every value that those directories have learned or voted for. It is a separate
+cluster: it rejects the old cluster's nodes, and the old cluster's clients get an error. Add more nodes with 'paxbench
+members add'.
 
-  with --copy      for staging, or to restore copies. The old cluster may go on, and is not called.
-  without --copy   when a majority of the members is lost for good. Give the directories of all that are left. refound refuses while a
-                   majority answers: use 'serve --rejoin' or 'members add' then.
+  with --copy     For staging, or to restore copied directories. The old cluster may keep running and is not
+                  contacted.
+  without --copy  For when a majority of the members is permanently lost. Give the directories of all surviving
+                  members. refound refuses if a majority still answers; in that case use 'serve --rejoin' or 'members
+                  add'.
 
-The directories must belong to nodes that do not run. refound only reads them. It prints what may be missing, and writes nothing before
-you say yes.`,
+The nodes that own the directories must be stopped. refound only reads the directories. It prints what may be missing,
+and asks for confirmation before it writes anything.`,
 		Example: `  paxbench refound --copy --from backup/node1 --to staging/1
-  paxbench refound --from data/2 --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001 --to data/new
+  paxbench refound --from data/2 --to data/new \
+    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
   paxbench serve --node 2 --cluster-id 7 --peers 2=10.0.0.2:7001 --data-dir data/new`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.refound(cmd.Context(), c) },
 	}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&c.From, "from", nil, "data directory of a node that does not run, or a copy; repeat it for each")
-	fs.StringVar(&c.Dir, "to", "", "data directory of the new node; empty or absent")
-	fs.Uint32Var(&c.node, "node", 0, "id of the new node (default: that of the first directory)")
-	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id", "id of the new cluster (default: as before)")
+	fs.StringArrayVar(&c.From, "from", nil, "data directory of a stopped node, or a copy (repeatable)")
+	fs.StringVar(&c.Dir, "to", "", "data directory for the new node; must be empty or not exist")
+	fs.Uint32Var(&c.node, "node", 0, "ID of the new node (default: the ID in the first directory)")
+	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id",
+		"ID of the new cluster (default: the old cluster's ID)")
 	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: cluster.ParsePeers}, "peers",
-		"addresses of old members that the directories do not know, in the form of serve --peers")
-	fs.BoolVar(&c.copied, "copy", false, "the directories are copies: the old cluster may go on, and is not called")
-	fs.BoolVar(&c.yes, "yes", false, "do not ask")
+		"addresses of old members that the directories lack; same format as serve --peers")
+	fs.BoolVar(&c.copied, "copy", false,
+		"the directories are copies; the old cluster may keep running and is not contacted")
+	fs.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -83,7 +89,7 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 			return err
 		}
 	}
-	c.print(a.out, p)
+	c.print(a.stdout(), p)
 	if !c.yes {
 		if err := confirm(a.in, a.out); err != nil {
 			return err
@@ -105,9 +111,9 @@ func (a *app) printNextSteps(p *engine.Refounding, dir string) {
 	if p.Fixed > 1 {
 		mode += fmt.Sprintf(" --groups %d", p.Fixed)
 	}
-	fmt.Fprintf(a.out, "done. Start the new cluster, and then add members ('paxbench members --help'):\n  paxbench serve --node %d --cluster-id %d --peers %d=HOST:PORT --data-dir %s%s\n",
-		p.Node, p.Cluster, p.Node, dir, mode)
-	fmt.Fprintf(a.out, "A data directory does not remember TLS: add --tls with a certificate of node %d, or anybody may connect.\n", p.Node)
+	fmt.Fprintf(a.stdout(), "done. Start the new cluster, and then add members ('paxbench members --help'):\n  paxbench serve --node %d --cluster-id %d --peers %d=HOST:PORT --data-dir %s%s\n",
+		p.Node, p.Cluster, p.Node, quoted([]string{dir}), mode)
+	fmt.Fprintf(a.stdout(), "A data directory does not remember TLS: add --tls with a certificate of node %d, or anybody may connect.\n", p.Node)
 }
 
 // print lists what the new cluster will contain and what may be missing from it.

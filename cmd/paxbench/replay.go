@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -17,24 +18,25 @@ func newReplay(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay RECORD",
 		Short: "Repeat a recorded run, with the same workload and faults",
-		Long: `replay repeats a run that 'paxbench run --output RECORD' has recorded, with its settings and its seed, and compares the two.
+		Long: `replay repeats a run recorded by 'paxbench run --output RECORD' with the same settings and seed, and
+compares the two runs.
 
-These are the same: the settings, each client's commands and their order, when they are due in an open loop, when the faults
-strike, and whom they hit if that is random. What depends on timing differs: which node leads, how commands are grouped into
-blocks, how many a closed loop issues, and every measured figure.
+The following are identical: the settings, each client's commands and their order, the schedule of an open loop, the
+times of the faults, and any randomly chosen fault targets. Everything that depends on timing differs: which node
+leads, how commands are grouped into blocks, how many commands a closed loop sends, and all measured figures.
 
-Exit codes are those of run.`,
+The exit codes are the same as for run.`,
 		Example: `  paxbench run --rate 5000 --fault kill:leader@5s+2s -o run.json
   paxbench replay run.json`,
 		Args: oneArg("one file that 'paxbench run --output FILE' has written"),
 		RunE: func(_ *cobra.Command, args []string) error { return a.replay(args[0], c, printOnly) },
 	}
 	fs := cmd.Flags()
-	pageFlags(fs, &c.output, "write all that was recorded of the new run to this file, as JSON")
+	pageFlags(fs, &c.output, "write the full record of the new run to this file, as JSON")
 	c.DataDir = bench.DefaultDataDir
 	machineFlags(fs, &c.Config)
 	historyFlag(fs, &c.Config)
-	fs.BoolVar(&printOnly, "print-command", false, "print the command line that makes the run again, and end")
+	fs.BoolVar(&printOnly, "print-command", false, "print the equivalent run command, and exit")
 	return cmd
 }
 
@@ -55,7 +57,7 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	}
 	if printOnly {
 		a.begin()
-		_, err := fmt.Fprintln(a.out, "paxbench run "+quoted(args))
+		_, err := fmt.Fprintln(a.stdout(), "paxbench run "+quoted(args))
 		return err
 	}
 	_, recorded, err := parseSettings(args)
@@ -101,11 +103,14 @@ func replayArgs(r *result.Result) (args, left []string, err error) {
 	return settingArgs(flags), left, err
 }
 
+// shellWord matches an argument in which a shell would not expand or split anything.
+var shellWord = regexp.MustCompile(`^[\pL\pN_@%+=:,./-]+$`)
+
 // quoted joins args into a command line, quoting them for a shell where necessary.
 func quoted(args []string) string {
 	out := make([]string, len(args))
 	for i, arg := range args {
-		if out[i] = arg; strings.ContainsAny(arg, " <>'\"*$&|;()") {
+		if out[i] = arg; !shellWord.MatchString(arg) {
 			out[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
@@ -35,21 +36,21 @@ func newRun(a *app) *cobra.Command {
 	c.Name = "run"
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Start a cluster, load it, break things, check safety, and report (the main job; needs no argument)",
-		Long: `run starts a cluster of real processes on this machine, drives load, optionally breaks nodes, reads every acknowledged
-write back from every replica, and reports.
+		Short: "Start a cluster, run a load, check safety and report (start here)",
+		Long: `run starts a cluster of real processes on this machine, generates load, optionally injects faults, reads
+every acknowledged write back from every replica, and prints a report.
 
-A fault is kind[:target][:name=value,...]@at+duration, as in kill:leader@5s+3s. 'paxbench help faults' lists the kinds: crashes,
-pauses, partitions, slow links, disks that are slow, stuck, broken or full, and overload. Times count from the end of the
-warm-up. Faults may not overlap. Links go through proxies only if a fault of the network is asked for, and files through
-another layer only if a fault of the disk is.
+A fault is written as kind[:target][:name=value,...]@at+duration, as in kill:leader@5s+3s. 'paxbench help faults'
+lists the kinds: crashes, pauses, partitions, slow links, overload, and disks that are slow, hung, failing or full.
+Times count from the end of the warm-up, and faults may not overlap. Connections go through proxies only if there is a
+network fault, and files go through a fault layer only if there is a disk fault.
 
-Settings come from flags, else from the environment (--batch-bytes is PAXBENCH_BATCH_BYTES), else from --config, else from
-the defaults.
+Every flag can also be set in the environment (--batch-bytes is PAXBENCH_BATCH_BYTES) or in a --config file. See
+'paxbench help settings'.
 
-The first ^C, SIGTERM or SIGHUP ends the load, checks what was written, and reports. That takes 30 seconds at most, and the
-report says what is unchecked. The second ^C or SIGTERM ends everything at once. If a run was killed, the next one names the
-data that it left in --data-dir, and offers to remove it.`,
+The first Ctrl-C, SIGTERM or SIGHUP stops the load, checks the writes and prints the report. This takes at most 30
+seconds, and the report lists anything left unchecked. A second Ctrl-C or SIGTERM exits immediately. If a run is
+killed, the next run reports the data that it left in --data-dir and offers to remove it.`,
 		Example: `  paxbench run
   paxbench run --nodes 5 --rate 2000 --duration 20s --fault kill:leader@5s+5s --format json
   paxbench run --rate 2000 --fault partition:leader@3s+3s --fault stall-fsync:leader@9s+3s
@@ -71,32 +72,43 @@ data that it left in --data-dir, and offers to remove it.`,
 func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 	fs.Var(&choice{value: &c.Cluster, choices: []string{bench.Process, bench.InProc}, unsupported: map[string]string{
 		"sim": "use process (real processes) or inproc (all nodes in this process)",
-	}}, "cluster", "process: a real process per node; inproc: all nodes in this process")
-	fs.IntVar(&c.Nodes, "nodes", c.Nodes, "replicas")
+	}}, "cluster", "how nodes run; process starts one process per node, and inproc runs all nodes in this process")
+	fs.IntVar(&c.Nodes, "nodes", c.Nodes, "number of nodes")
 	fs.IntVar(&c.Procs, "procs", c.Procs,
-		"threads (GOMAXPROCS) of each node; 0: GOMAXPROCS of the environment, else all cores. Where nodes share the cores, 1 saves processor time, and costs some throughput under full load")
+		"GOMAXPROCS of each node; 0 means the GOMAXPROCS environment variable, or else all cores. When nodes "+
+			"share cores, 1 saves CPU time but costs some peak throughput")
 	engineFlags(fs, &c.Engine)
 	loadFlags(fs, &c.Load)
 	generatorsFlag(fs, c)
-	fs.Var(&repeated[cluster.Fault]{kind: "fault", value: &c.Faults, parse: cluster.ParseFault}, "fault", "kind[:target][:name=value,...]@at+duration, as in kill:leader@10s+5s (repeatable; see paxbench help faults)")
+	fs.Var(&repeated[cluster.Fault]{kind: "fault", value: &c.Faults, parse: cluster.ParseFault, continues: faultContinues}, "fault",
+		"fault to inject, as in kill:leader@10s+5s (repeatable); the form is "+
+			"kind[:target][:name=value,...]@at+duration (see 'paxbench help faults')")
 	sloFlag(fs, c)
 	machineFlags(fs, c)
-	fs.BoolVar(&c.Encrypt, "encrypt", false, "use TLS for all connections, with certificates made for this run")
-	fs.StringVar(&c.ProfileDir, "profile", "", "write processor profiles of nodes and generator into this directory")
-	decimal(fs)
+	fs.BoolVar(&c.Encrypt, "encrypt", false, "use TLS for all connections, with certificates created for this run")
+	fs.StringVar(&c.ProfileDir, "profile", "",
+		"write CPU profiles of the nodes and the load generator to this directory")
+	adaptFlags(fs)
 }
+
+// faultContinues implements repeated.continues for --fault. A fault ends with its time, so a comma before the "@"
+// separates parameters.
+func faultContinues(before, _ string) bool { return !strings.Contains(before, "@") }
 
 // machineFlags adds the flags that control how a run uses the local machine. Records do not store these settings, so
 // replay accepts the flags too.
 func machineFlags(fs *pflag.FlagSet, c *bench.Config) {
-	fs.StringVar(&c.DataDir, "data-dir", c.DataDir, "each run gets a fresh directory in here")
-	fs.BoolVar(&c.KeepData, "keep-data", false, "leave the data there after the run (a run that failed always does)")
-	fs.BoolVar(&c.AllowMemory, "allow-tmpfs", false, "accept a file system on which fsync keeps nothing, such as one in memory")
-	fs.BoolVar(&c.NoProbe, "no-probe", false, "leave out the probes of the machine's limits")
+	fs.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory in which each run creates its own subdirectory")
+	fs.BoolVar(&c.KeepData, "keep-data", false, "keep the data after the run; a failed run always keeps it")
+	fs.BoolVar(&c.AllowMemory, "allow-tmpfs", false,
+		"allow a file system on which fsync is not durable, such as tmpfs")
+	fs.BoolVar(&c.NoProbe, "no-probe", false, "skip measuring the machine's disk and network before the run")
 }
 
 func historyFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.StringVar(&c.History, "history", "", "keep the history of operations in this file, for paxbench verify (a run that violates safety always keeps it)")
+	fs.StringVar(&c.History, "history", "",
+		"save the operation history to this file, for 'paxbench verify'; a run that violates safety always saves "+
+			"it")
 }
 
 // deriveSettings updates the settings that depend on other settings.
@@ -108,24 +120,29 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 }
 
 func generatorsFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.IntVar(&c.Generators, "generators", 1, "processes that make the load, each with a share of the clients; their measurements are merged without loss")
+	fs.IntVar(&c.Generators, "generators", 1,
+		"number of load generator processes; they split the clients, and their measurements are merged without "+
+			"loss")
 }
 
 func sloFlag(fs *pflag.FlagSet, c *bench.Config) {
-	fs.Var(&repeated[result.SLO]{kind: "slo", value: &c.SLOs, parse: result.ParseSLO}, "slo", "objective, as in 'p99<5ms' or 'ops_per_s>100000' (repeatable); exit 3 if missed")
+	fs.Var(&repeated[result.SLO]{kind: "slo", value: &c.SLOs, parse: result.ParseSLO}, "slo",
+		"objective to check, as in 'p99<5ms' (repeatable); another example is 'ops_per_s>100000'. A missed "+
+			"objective exits with code 3")
 }
 
 func outputFlags(fs *pflag.FlagSet, o *outputConfig) {
 	o.format = "text"
 	fs.StringVarP(&o.file, "output", "o", "", "write the full record to this file, as JSON")
-	fs.Var(&choice{value: &o.format, choices: formats}, "format", "of the report: text, json, markdown, or go (for benchstat)")
+	fs.Var(&choice{value: &o.format, choices: formats}, "format",
+		"report format; go is the input format of benchstat")
 	progressFlags(fs, o)
 }
 
 func progressFlags(fs *pflag.FlagSet, o *outputConfig) {
-	fs.BoolVarP(&o.quiet, "quiet", "q", false, "no progress")
-	fs.BoolVarP(&o.verbose, "verbose", "v", false, "more progress")
-	fs.BoolVar(&o.noColor, "no-color", false, "no colours; NO_COLOR and TERM=dumb are honoured too")
+	fs.BoolVarP(&o.quiet, "quiet", "q", false, "do not show progress")
+	fs.BoolVarP(&o.verbose, "verbose", "v", false, "show detailed progress")
+	fs.BoolVar(&o.noColor, "no-color", false, "disable colours; NO_COLOR and TERM=dumb do the same")
 }
 
 // measure runs the benchmark and writes its result.

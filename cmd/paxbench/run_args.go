@@ -12,12 +12,17 @@ import (
 // This file converts between run settings and command-line arguments, for commands such as compare and sweep that start
 // runs with varying settings.
 
+// runSettings returns a new flag set with the settings of a run at their defaults.
+func runSettings() *pflag.FlagSet {
+	fs, defaults := pflag.NewFlagSet("", pflag.ContinueOnError), bench.DefaultConfig()
+	settingFlags(fs, &defaults)
+	return fs
+}
+
 // settingArgs returns the run settings that were set in fs, from any source, as command-line arguments. It omits the
 // flags named in leave.
 func settingArgs(fs *pflag.FlagSet, leave ...string) []string {
-	known := pflag.NewFlagSet("", pflag.ContinueOnError)
-	defaults := bench.DefaultConfig()
-	settingFlags(known, &defaults)
+	known := runSettings()
 	var args []string
 	fs.VisitAll(func(f *pflag.Flag) {
 		if !f.Changed || known.Lookup(f.Name) == nil || slices.Contains(leave, f.Name) {

@@ -11,15 +11,18 @@ import (
 func newScenario(a *app) *cobra.Command {
 	p := &experiment.Scenario{}
 	var long strings.Builder
-	long.WriteString("scenario shows what Paxos is known for, on real processes, in both ways of Multi-Paxos: independent instances (--mode basic) and prepare\nonly once (--mode multi). Without --mode both are run.\n")
+	long.WriteString(`scenario demonstrates well-known Paxos situations on real processes. By default it runs two variants
+of Multi-Paxos: independent instances (--mode basic), and a leader that prepares only once (--mode multi).
+`)
 	for _, name := range experiment.Scenarios {
 		long.WriteString("\n  " + name + "\n    " + experiment.ScenarioWords[name] + ".\n")
 	}
-	long.WriteString("\nThe scenario chooses faults and load. Your flags override its settings. All acknowledged writes are read back in every run.\n\n" +
-		"Exit codes: 0 shown, 5 safety violated, 6 not shown.")
+	long.WriteString("\nEach scenario chooses its own faults and load, and your flags override its other settings. " +
+		"Every run reads back all acknowledged writes.\n\n" +
+		"Exit codes: 0 the behaviour was observed, 5 safety violated, 6 it was not observed.")
 	cmd := &cobra.Command{
 		Use:   "scenario split-brain|holes|duel",
-		Short: "Show split brain, holes and duels of proposers on real processes",
+		Short: "Demonstrate split brain, log holes and duelling proposers",
 		Long:  long.String(),
 		Example: `  paxbench scenario duel
   paxbench scenario split-brain --nodes 5
@@ -29,7 +32,7 @@ func newScenario(a *app) *cobra.Command {
 	}
 	c := newExperiment(cmd, "scenario")
 	fs := c.fs
-	fs.IntVar(&p.Rounds, "rounds", 0, "losses or cuts, one after the other; 0: as many as the scenario needs")
+	fs.IntVar(&p.Rounds, "rounds", 0, "number of faults to inject in a row; 0 for the scenario's default")
 	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
 		p.Name, p.Chosen, p.Modes = fs.Arg(0), func(to *bench.Config) { copySettings(fs, to) }, []string{"multi", "basic"}
 		if fs.Changed("mode") {
@@ -45,7 +48,8 @@ func newScenario(a *app) *cobra.Command {
 	})
 	mode := fs.Lookup("mode")
 	mode.Value, mode.DefValue = &choice{value: &c.Engine.Mode, choices: []string{"multi", "basic"}}, ""
-	mode.Usage = "protocol: multi (prepare once, a stable leader) or basic (every slot runs both phases, every node proposes); without it both are run"
+	mode.Usage = "protocol variant (default: run both); multi has a stable leader that prepares once, and basic " +
+		"lets every node propose and runs both phases for every slot"
 	hideFlags(fs, "fault")
 	return cmd
 }

@@ -59,64 +59,91 @@ func newServe(a *app) *cobra.Command {
 	c := &serveConfig{ready: "text", logFormat: "text"}
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Run one replica of a cluster",
-		Long: `serve runs one replica until it is told to end (SIGTERM, SIGINT). Once it listens it prints one line on standard
-output; its log goes to standard error.
+		Short: "Run one node of a cluster",
+		Long: `serve runs one node until it receives SIGTERM or SIGINT. It prints one line to standard output once it
+is listening, and logs to standard error.
 
-THE FIRST START. --bootstrap gives an empty data directory its identity. Later starts leave it out, because a node that has lost its
-directory has forgotten its votes. If the first start was cut short, the same command works again.
+FIRST START. --bootstrap initializes an empty data directory. Omit it on later starts: a node that has lost its
+directory has lost its votes, and must not start as if it were new. If the first start is interrupted, run the same
+command again.
 
-THE SAME COMMAND EACH TIME, for a supervisor: --start auto. A node with data goes on. A node with an empty directory is new if all
-members are new, so start them together. Otherwise it comes back as with --rejoin. If it had joined, replace it. A cluster of one
-has nobody to ask: --start alone says that an empty directory is a new cluster's.
+UNDER A SUPERVISOR. --start auto lets you use the same command for every start. A node that has data continues with
+it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
+with --rejoin. A node that was added with --join must be replaced instead. A single-node cluster has no peers to ask,
+so it uses --start alone, which always bootstraps an empty directory.
 
-A TORN LOG. If the end of the log is not whole, the node may have forgotten a vote. It is then suspect: it serves what is chosen, and
-votes again when a majority of the others has told it what it may have forgotten. That needs at least three founders, and members
-that never changed. Elsewhere the node refuses to start, and says what to do. --accept-torn-tail cuts the end off. Use it only after a
-power loss, when nobody can have been told of the last write, and never for a damaged disk.
+TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
+shows it as "suspect"). It serves chosen values, but only votes again once a majority of the other nodes has sent it
+their state. Recovery requires at least three initial members and a membership that has never changed. Otherwise the
+node refuses to start and explains what to do. --accept-torn-tail truncates the incomplete write. Use it only after a
+power loss, when that write cannot have been acknowledged, and never for a damaged disk.
 
-A LOST LOG, or one that is refused or known to be an older copy: --rejoin, once. The node keeps the old log aside (*.lost) if it cannot start
-from it, and does not vote until a majority of the others has healed it. Do this with one node at a time. It has the same conditions.
+LOST LOG. If the log is lost, is rejected as corrupt, or was restored from an older copy, start the node once with
+--rejoin. If it cannot use the old log, it keeps it as *.lost. It does not vote until it has recovered from a majority
+of the other nodes. The requirements are the same as for a torn log. Recover one node at a time.
 
-A NODE THAT JOINS runs with --join for all its life, and the first time with --bootstrap as well. Its id is above all that were ever used, and
-its --peers are itself and at least one member. 'paxbench members add' makes it a member. If a node comes back at another address, change
-its own entry in --peers, and tell the others with 'paxbench members move'.`,
-		Example: `  paxbench serve --node 1 --cluster-id 7 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003 \
-    --data-dir data/1 --bootstrap
-  paxbench serve --node 1 --cluster-id 7 --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001 --data-dir /var/lib/paxbench --start auto
-  paxbench serve --node 4 --cluster-id 7 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,4=127.0.0.1:7004 \
-    --data-dir data/4 --join --bootstrap`,
+ADDING A NODE. A new node runs with --join on every start, and also with --bootstrap on the first. Its ID must be
+higher than any used before, and its --peers must list itself and at least one member. 'paxbench members add' then
+makes it a member.
+
+MOVING A NODE. If a node comes back at a new address, update its own entry in --peers, and inform the others with
+'paxbench members move'.`,
+		Example: `  paxbench serve --node 1 --cluster-id 7 --data-dir data/1 --bootstrap \
+    --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+  paxbench serve --node 1 --cluster-id 7 --data-dir /var/lib/paxbench --start auto \
+    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
+  paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --join --bootstrap \
+    --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,4=127.0.0.1:7004`,
 		Args: noArgs,
 	}
 	fs := cmd.Flags()
-	fs.Uint32Var(&c.node, "node", 0, "this node's id, from 1")
-	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id", "the cluster's id, the same on all nodes")
-	fs.StringVar(&c.listen, "listen", "", "address to listen on, as 0.0.0.0:7001 (default: this node's in --peers)")
+	fs.Uint32Var(&c.node, "node", 0, "ID of this node, starting at 1")
+	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id",
+		"ID of the cluster, the same on all nodes")
+	fs.StringVar(&c.listen, "listen", "",
+		"address to listen on, as in 0.0.0.0:7001; defaults to this node's address in --peers")
 	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: cluster.ParsePeers}, "peers",
-		"the founding nodes of the cluster, this one included: 1=host:port,2=host:port,...; with --join, see above")
+		"initial members: 1=host:port,2=host:port,...; includes this node. With --join, list this node and at "+
+			"least one member")
 	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peerAddrs, parse: cluster.ParsePeers}, "peer-addrs",
-		"where this node reaches other nodes, if not where clients do, in the form of --peers; overrides 'members move'")
-	fs.StringVar(&c.dir, "data-dir", "", "this node's directory: its log, snapshots and identity")
-	fs.BoolVar(&c.acceptTorn, "accept-torn-tail", false, "cut off the end of the log if it is not whole, and vote: only after a power loss, never for a damaged disk")
-	fs.BoolVar(&c.rejoin, "rejoin", false, "the log is lost, refused or an older copy: start without a vote, until a majority of the others has healed this node")
-	fs.BoolVar(&c.bootstrap, "bootstrap", false, "first start of this node: give the empty data directory its identity")
+		"addresses at which this node reaches other nodes, if they differ from those that clients use; same "+
+			"format as --peers, and overrides 'members move'")
+	fs.StringVar(&c.dir, "data-dir", "", "directory for this node's log, snapshots and identity")
+	fs.BoolVar(&c.acceptTorn, "accept-torn-tail", false,
+		"truncate an incomplete write at the end of the log, and vote; use only after a power loss, never for a "+
+			"damaged disk")
+	fs.BoolVar(&c.rejoin, "rejoin", false,
+		"recover from a lost, corrupt or outdated log; the node does not vote until it has recovered from a "+
+			"majority of the others")
+	fs.BoolVar(&c.bootstrap, "bootstrap", false, "initialize an empty data directory (first start only)")
 	fs.Var(&choice{value: &c.start, choices: []string{startAuto, startAlone}}, "start",
-		"the same command for each start. auto: an empty directory is a new node's if all members are new; alone: for a cluster of one")
-	fs.BoolVar(&c.join, "join", false, "this node is not a founder: 'paxbench members add' makes it a member or a read replica. Needed at every start")
-	fs.Uint32Var(&c.prefer, "prefer", 0, "the node that should lead whenever it is up, the same on all nodes; 0: whoever wins the election")
-	fs.StringVar(&c.tls, "tls", "", "encrypt all connections, and accept only the cluster's certificates: `PREFIX` stands for PREFIX.crt, PREFIX.key and ca.crt beside them ('paxbench cert' makes them)")
-	fs.BoolVar(&c.plainToo, "plain-too", false, "with --tls: accept connections without it as well, while a running cluster moves to it")
+		"detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all members "+
+			"are new, and alone is for a single-node cluster")
+	fs.BoolVar(&c.join, "join", false,
+		"join an existing cluster; required on every start. 'paxbench members add' makes the node a member or a "+
+			"read replica")
+	fs.Uint32Var(&c.prefer, "prefer", 0, "ID of the preferred leader, the same on all nodes; 0 for no preference")
+	fs.StringVar(&c.tls, "tls", "",
+		"require TLS, using this certificate; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same directory "+
+			"('paxbench cert' creates them). Only the cluster's own certificates are accepted")
+	fs.BoolVar(&c.plainToo, "plain-too", false,
+		"with --tls, also accept unencrypted connections; for migrating a running cluster to TLS")
 	fs.IntVar(&c.procs, "procs", 0,
-		"threads (GOMAXPROCS) of this node; 0: GOMAXPROCS of the environment, else all cores")
+		"GOMAXPROCS of this node; 0 means the GOMAXPROCS environment variable, or else all cores")
 	c.settings = cluster.DefaultSettings()
 	engineFlags(fs, &c.settings)
-	fs.Var(&choice{value: &c.ready, choices: []string{"text", "json"}}, "ready", "form of the line printed once the node listens")
-	fs.Var(&choice{value: &c.logFormat, choices: []string{"text", "json"}}, "log-format", "form of the log")
-	fs.StringVar(&c.http, "http", "", "serve /metrics for Prometheus, /healthz and /readyz over HTTP at this address, as in 0.0.0.0:7002; anybody who reaches it may read them")
-	fs.StringVar(&c.pprof, "pprof", "", "serve profiles over HTTP at this address (keep it on loopback)")
-	fs.BoolVar(&c.withParent, "with-parent", false, "end when standard input is closed")
+	fs.Var(&choice{value: &c.ready, choices: []string{"text", "json"}}, "ready",
+		"format of the line printed once the node is listening")
+	fs.Var(&choice{value: &c.logFormat, choices: []string{"text", "json"}}, "log-format",
+		"format of the log on standard error")
+	fs.StringVar(&c.http, "http", "",
+		"address for /metrics, /healthz and /readyz; as in 0.0.0.0:7002. Metrics are in Prometheus format, and "+
+			"there is no authentication")
+	fs.StringVar(&c.pprof, "pprof", "", "address for pprof profiles over HTTP; keep it on loopback")
+	fs.BoolVar(&c.withParent, "with-parent", false, "exit when standard input is closed")
 	fs.MarkHidden("with-parent")
-	fs.BoolVar(&c.withDisk, "with-disk-control", false, "take orders for what is wrong with the disk on standard input, and answer on standard output")
+	fs.BoolVar(&c.withDisk, "with-disk-control", false,
+		"read disk fault commands from standard input, and reply on standard output")
 	fs.MarkHidden("with-disk-control")
 	configFlags(cmd, a, func() error { return serve(a, c) })
 	return cmd
@@ -274,7 +301,7 @@ func (c *serveConfig) watchParent(a *app, d *disk.Disk, logger *slog.Logger) <-c
 
 func newLogger(w io.Writer, format string) *slog.Logger {
 	if format == "json" {
-		return slog.New(slog.NewJSONHandler(w, nil))
+		return slog.New(slog.NewJSONHandler(jsonWriter{w}, nil))
 	}
 	return slog.New(slog.NewTextHandler(w, nil))
 }

@@ -34,19 +34,21 @@ func newSim(a *app) *cobra.Command {
 	var c simConfig
 	cmd := &cobra.Command{
 		Use:   "sim",
-		Short: "Simulate clusters with crashes, losses and partitions, and check that nothing is lost",
-		Long: `sim plays whole clusters on a virtual clock, network and disk, one schedule for each seed: the engine's own code, step by
-step, with random faults. After every event it checks that nothing acknowledged is lost, done twice or contradicted. At the end of
-each schedule it checks that a quorum without faults makes progress.
+		Short: "Simulate clusters under crashes and partitions, and check safety",
+		Long: `sim runs the engine's own code on a virtual clock, network and disk, with random faults. Each seed
+produces one schedule of events. After every event, sim checks that no acknowledged write was lost, executed twice or
+contradicted. At the end of each schedule, it checks that a fault-free quorum makes progress.
 
-With --beyond each schedule ends with more losses than the protocol promises to survive: all logs torn, a quorum's logs damaged,
-emptied or exchanged, or the same slot damaged on every node. Then nothing may be chosen any more, and nothing that was chosen may be
-contradicted. Every node that has lost something must say so: it refuses to start, and names the damage or the way out, or it is suspect.
+With --beyond, each schedule ends with more data loss than the protocol can survive: all logs are torn, a quorum's
+logs are corrupted, emptied or swapped, or the same slot is corrupted on every node. After that, no new value may be
+chosen and no chosen value may be contradicted. Every node that lost data must notice: it either enters recovery, or
+refuses to start and names the damage or a remedy.
 
-A seed gives the same schedule each time, for one version of the program. --fresh plays seeds that no run before has played.
+A given version of paxbench always produces the same schedule from the same seed. --fresh uses seeds that no earlier
+run has used.
 
-Exit code 5: a property was violated; what is printed names it, with the events before it and the command that plays the
-schedule again.`,
+Exit code 5 means that a property was violated. The output names the property, and shows the preceding events and the
+command that reproduces the schedule.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c.one = cmd.Flags().Changed("seed") && !cmd.Flags().Changed("seeds")
@@ -86,18 +88,24 @@ schedule again.`,
 		},
 	}
 	f := cmd.Flags()
-	f.Uint64Var(&c.seeds, "seeds", 1000, "how many schedules")
-	f.Uint64Var(&c.seed, "seed", 1, "seed of the first schedule; without --seeds only this one is played")
-	f.BoolVar(&c.fresh, "fresh", false, "play seeds that no run before has played")
-	f.IntVar(&c.nodes, "nodes", 0, "nodes of each cluster; 0: drawn from the seed")
-	f.IntVar(&c.workers, "workers", runtime.GOMAXPROCS(0), "schedules played at a time")
-	f.IntVar(&c.maxViolations, "findings", 1, "end after so many violated schedules")
-	f.StringVar(&c.explore, "explore", "", "instead of schedules from seeds, visit every state of the core in this scope; \"list\" lists the scopes")
-	f.StringVar(&c.exploreOnly, "explore-only", "", "with --explore: check these properties only, as in S1,S7")
-	f.IntVar(&c.exploreMiB, "explore-memory", 4096, "with --explore: MiB for the states; when they are full it ends without having visited all")
-	f.IntVar(&c.exploreEnds, "explore-ends", 0, "with --explore: how many final states to check for progress; 0: all, -1: none")
-	f.BoolVar(&c.beyond, "beyond", false, "end each schedule with losses beyond what can be survived: the cluster must halt, and contradict nothing")
-	f.BoolVar(&c.trace, "trace", false, "print every event (with --seed alone)")
+	f.Uint64Var(&c.seeds, "seeds", 1000, "number of schedules to run")
+	f.Uint64Var(&c.seed, "seed", 1, "seed of the first schedule; without --seeds, run only this one")
+	f.BoolVar(&c.fresh, "fresh", false, "use seeds that no earlier run has used")
+	f.IntVar(&c.nodes, "nodes", 0, "nodes per cluster; 0 means that the seed decides")
+	f.IntVar(&c.workers, "workers", runtime.GOMAXPROCS(0), "number of schedules to run in parallel")
+	f.IntVar(&c.maxViolations, "findings", 1, "stop after this many schedules with a violation")
+	f.StringVar(&c.explore, "explore", "",
+		"visit every state of the core in this `scope`; replaces the random schedules. Use 'list' to see the "+
+			"scopes")
+	f.StringVar(&c.exploreOnly, "explore-only", "", "check only these `properties`, as in S1,S7")
+	f.IntVar(&c.exploreMiB, "explore-memory", 4096,
+		"memory for visited states, in MiB; the search stops early when it is full")
+	f.IntVar(&c.exploreEnds, "explore-ends", 0,
+		"number of final states to check for progress; 0 for all, -1 for none")
+	f.BoolVar(&c.beyond, "beyond", false,
+		"end each schedule with unsurvivable data loss; the cluster must halt without contradicting a chosen "+
+			"value")
+	f.BoolVar(&c.trace, "trace", false, "print every event; needs --seed without --seeds")
 	return cmd
 }
 
@@ -105,10 +113,10 @@ schedule again.`,
 func (a *app) simOne(c *simConfig) error {
 	o := sim.Options{Seed: c.seed, Nodes: c.nodes, Beyond: c.beyond}
 	if c.trace {
-		o.Trace = func(line string) { fmt.Fprintln(a.out, line) }
+		o.Trace = func(line string) { fmt.Fprintln(a.stdout(), line) }
 	}
 	r := sim.Run(o)
-	fmt.Fprintf(a.out, "seed %d: %v\n%d events, %v simulated, trace %016x\n%v\n", r.Seed, r.Knobs, r.Events, r.SimTime.Round(time.Millisecond), r.Hash, r.Counts)
+	fmt.Fprintf(a.stdout(), "seed %d: %v\n%d events, %v simulated, trace %016x\n%v\n", r.Seed, r.Knobs, r.Events, r.SimTime.Round(time.Millisecond), r.Hash, r.Counts)
 	return a.simVerdict(c, r.Violation, !c.trace)
 }
 
@@ -122,37 +130,37 @@ func (a *app) simMany(c *simConfig) error {
 	defer release()
 	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
-	fmt.Fprintf(a.err, "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
+	fmt.Fprintf(a.stderr(), "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
 	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers, Most: c.maxViolations, Stop: stop}
 	reported := map[uint64]bool{}
 	b.Progress = func(s *sim.Summary) {
 		for _, v := range s.Found {
 			if !reported[v.Seed] {
 				reported[v.Seed] = true
-				fmt.Fprintf(a.err, "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
+				fmt.Fprintf(a.stderr(), "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
 			}
 		}
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		fmt.Fprintf(a.err, "%d of %d schedules, %.0f/s, %v simulated, %d violations, heap %d MiB\n",
+		fmt.Fprintf(a.stderr(), "%d of %d schedules, %.0f/s, %v simulated, %d violations, heap %d MiB\n",
 			s.Schedules, c.seeds, s.Rate(), s.SimTime.Round(time.Second), len(s.Found), m.HeapAlloc>>20)
 		if s.Since > simSlow {
-			fmt.Fprintf(a.err, "seed %d has been played for %v\n", s.Slowest, s.Since.Round(time.Second))
+			fmt.Fprintf(a.stderr(), "seed %d has been played for %v\n", s.Slowest, s.Since.Round(time.Second))
 		}
 	}
 	s := b.Run()
-	fmt.Fprintf(a.out, "%d schedules, %d events, %v simulated in %v: %.0f schedules/s on %d workers\n%v\n",
+	fmt.Fprintf(a.stdout(), "%d schedules, %d events, %v simulated in %v: %.0f schedules/s on %d workers\n%v\n",
 		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers, s.Counts)
 	if len(s.Found) > 1 {
 		for _, v := range s.Found[1:] {
-			fmt.Fprintf(a.out, "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
+			fmt.Fprintf(a.stdout(), "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
 		}
 	}
 	if err := a.simVerdict(c, s.Violation, true); err != nil {
 		return err
 	}
 	if s.Schedules < c.seeds && len(s.Missing) == 0 {
-		fmt.Fprintf(a.out, "go on: %s sim --seed %d --seeds %d\n", invocation(), s.Next, c.seed+c.seeds-s.Next)
+		fmt.Fprintf(a.stdout(), "go on: %s sim --seed %d --seeds %d\n", invocation(), s.Next, c.seed+c.seeds-s.Next)
 	}
 	if len(s.Missing) > 0 && s.Schedules >= 1000 {
 		return &codeError{exitInvalid, fmt.Errorf("the harness is broken: in %d schedules there was not one of %q", s.Schedules, s.Missing)}
@@ -166,15 +174,15 @@ func (a *app) simMany(c *simConfig) error {
 // simVerdict prints the violation v, if there is one, and the command that reproduces it.
 func (a *app) simVerdict(c *simConfig, v *sim.Violation, trace bool) error {
 	if v == nil {
-		fmt.Fprintln(a.out, "0 violations")
+		fmt.Fprintln(a.stdout(), "0 violations")
 		return nil
 	}
 	if trace {
 		for _, line := range v.Trace {
-			fmt.Fprintln(a.out, line)
+			fmt.Fprintln(a.stdout(), line)
 		}
 	}
-	fmt.Fprintf(a.out, "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
+	fmt.Fprintf(a.stdout(), "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
 	return &codeError{exitViolated, nil}
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -85,15 +85,17 @@ func newStatus(a *app) *cobra.Command {
 	c := &statusConfig{format: "text"}
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "A running cluster at a glance, and what needs attention",
-		Long: `status shows who leads, and of each member its role, its build, what it has applied, how far it lags, its snapshot, and the room on its disk. Below
-stands what needs attention, each with what to do about it. Nodes may be down: the address of one that answers is enough.
+		Short: "Show the state of a running cluster and what needs attention",
+		Long: `status shows the leader and, for each member, its role, build, applied slot, lag, snapshot and free disk
+space. It then lists every problem that needs attention, with a remedy. Nodes may be down; one reachable address is
+enough.
 
-LAG counts chosen slots that a node has not applied. With several groups it is the worst one's, LEADS says how many groups a node leads, and the columns
-before and behind them are of group 1. SNAPSHOT is the newest one's slot and size, LOG the size of the log's files.
+LAG is the number of chosen slots that a node has not applied. SNAPSHOT is the slot and size of the newest snapshot,
+and LOG is the size of the log files. With several groups, LAG is the maximum over all groups, LEADS is the number of
+groups that the node leads, and the other columns describe group 1.
 
-Exit codes: 0 nothing needs attention, 7 the cluster works and something needs attention, 8 it accepts no writes, or some of its groups do not, 1 no node answers, 2 usage,
-130 interrupted.`,
+Exit codes: 0 nothing needs attention, 7 the cluster works but something needs attention, 8 the cluster or some of its
+groups accept no writes, 1 no node answers, 2 usage error, 130 interrupted.`,
 		Example: `  paxbench status --targets 127.0.0.1:7001 --cluster-id 7
   paxbench status --targets 127.0.0.1:7001 --cluster-id 7 --watch
   paxbench status --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7 --format json`,
@@ -101,9 +103,11 @@ Exit codes: 0 nothing needs attention, 7 the cluster works and something needs a
 	}
 	fs := cmd.Flags()
 	clusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.DurationVar(&c.watch, "watch", 0, "look again and again, with this pause, until interrupted; --watch alone: every 2s; 0s: look once")
+	fs.DurationVar(&c.watch, "watch", 0,
+		"refresh at this interval until interrupted; --watch alone means 2s, and 0s means once")
 	fs.Lookup("watch").NoOptDefVal = "2s"
-	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "text or json; with --watch an object each time")
+	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format",
+		"output format; with --watch, json prints one object per refresh")
 	configFlags(cmd, a, func() (err error) {
 		if c.watch < 0 {
 			return usagef("--watch %s: it must be above 0s", c.watch)
@@ -149,19 +153,19 @@ func (a *app) status(c *statusConfig) error {
 func (c *statusConfig) show(w io.Writer, answer *statusAnswer, failed error) error {
 	if c.format == "json" {
 		if failed != nil {
-			return json.NewEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(), "cluster": c.clusterID, "error": failed.Error()})
+			return jsonEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(), "cluster": c.clusterID, "error": failed.Error()})
 		}
-		e := json.NewEncoder(w)
+		e := jsonEncoder(w)
 		if c.watch == 0 {
 			e.SetIndent("", " ")
 		}
 		return e.Encode(answer)
 	}
-	text := ""
+	text, clearScreen := "", ""
 	if c.watch != 0 {
 		text = time.Now().Format(time.DateTime) + "\n"
 		if isTerminal(w) {
-			text = "\x1b[H\x1b[2J" + text
+			clearScreen = "\x1b[H\x1b[2J"
 		}
 	}
 	if failed != nil {
@@ -172,7 +176,7 @@ func (c *statusConfig) show(w io.Writer, answer *statusAnswer, failed error) err
 	if c.watch != 0 && !isTerminal(w) {
 		text += "\n"
 	}
-	_, err := io.WriteString(w, text)
+	_, err := io.WriteString(w, clearScreen+plaintext.Lines(text))
 	return err
 }
 

@@ -110,7 +110,7 @@ func (s *statusAnswer) targetFlags() string {
 	}
 	targetFlags := fmt.Sprintf("--targets %s --cluster-id %d", strings.Join(addrs, ","), s.Cluster)
 	if s.tls != "" {
-		targetFlags += " --tls " + s.tls
+		targetFlags += " --tls " + quoted([]string{s.tls})
 	}
 	return targetFlags
 }

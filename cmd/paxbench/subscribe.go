@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/signal"
@@ -35,24 +34,27 @@ func newSubscribe(a *app) *cobra.Command {
 	c := &subscribeConfig{format: "text"}
 	cmd := &cobra.Command{
 		Use:   "subscribe",
-		Short: "Print the commands of the log, in the one order that all nodes have",
-		Long: `subscribe prints the commands of a group's log as one node applies them, from any slot that it still holds. Every node prints the same, also
-when the leader changes. A slow reader sets the pace: the node is asked for more when everything was written.
+		Short: "Print the commands in the log, in the order that all nodes agree on",
+		Long: `subscribe prints the commands in a group's log as one node applies them, starting from any slot that the
+node still has. Every node gives the same output, even across leader changes. A slow reader sets the pace, because
+more commands are only requested once the previous ones are written.
 
-A line has the slot, the session, the sequence number and the quoted command, or the same as JSON. To continue later, start with --from the
-last slot that you have, because more of its lines may follow, and skip those that you have by session and sequence number.`,
+Each line has the slot, the session, the sequence number and the quoted command, as text or JSON. To resume later,
+pass the last slot that you received as --from, because that slot may have more commands. Use the session and sequence
+number to skip the commands that you already have.`,
 		Example: `  paxbench subscribe --node 127.0.0.1:7002 --cluster-id 7
   paxbench subscribe --node 127.0.0.1:7003 --cluster-id 7 --from 4711 --count 100 --format json`,
 		Args: noArgs,
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&c.node, "node", "", "the node to listen to, host:port")
-	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id", "the cluster's id")
+	fs.StringVar(&c.node, "node", "", "node to read from, as `host:port`")
+	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id",
+		"ID of the cluster")
 	tlsFlag(fs, &c.tls)
-	fs.Uint32Var(&c.group, "group", 1, "the group")
-	fs.Uint64Var(&c.from, "from", 0, "slot to begin with; 0: the oldest that the node still holds")
-	fs.Uint64Var(&c.count, "count", 0, "end after so many messages; 0: never")
-	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "of a line")
+	fs.Uint32Var(&c.group, "group", 1, "group whose log to print")
+	fs.Uint64Var(&c.from, "from", 0, "first slot to print; 0 for the oldest that the node still has")
+	fs.Uint64Var(&c.count, "count", 0, "exit after this many commands; 0 for no limit")
+	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "output format")
 	configFlags(cmd, a, func() error {
 		if c.node == "" || c.clusterID == 0 {
 			return usagef("subscribe needs --node host:port and --cluster-id")
@@ -201,7 +203,7 @@ func (c *subscribeConfig) identify(ctx context.Context, n *client.Node) error {
 
 func (c *subscribeConfig) line(w *bufio.Writer, s wire.Slot, m *client.Message) error {
 	if c.format == "json" {
-		return json.NewEncoder(w).Encode(struct {
+		return jsonEncoder(w).Encode(struct {
 			Slot wire.Slot `json:"slot"`
 			*client.Message
 		}{s, m})

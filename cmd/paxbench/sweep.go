@@ -22,12 +22,13 @@ func newSweep(a *app) *cobra.Command {
 	p := &experiment.Sweep{Dir: "results"}
 	cmd := &cobra.Command{
 		Use:   "sweep --vary SETTING=V1,V2 ...",
-		Short: "Run all combinations of some settings, and make a table",
-		Long: `sweep runs all combinations of the settings that --vary names, and records each as JSON. --vary names any flag of run;
-separate values that contain commas by semicolons, as in 'value-size=16;list:16,64'.
+		Short: "Run every combination of several settings, and print a table",
+		Long: `sweep runs every combination of the settings given with --vary, and saves each run as a JSON record.
+--vary accepts any setting of run. If the values contain commas, separate them with semicolons, as in
+'value-size=16;list:16,64'.
 
-A sweep that was stopped continues: combinations that are recorded with the same settings are skipped, unless --again is
-given. If one combination fails, the others still run.`,
+An interrupted sweep resumes where it stopped: it skips the combinations that already have a record with the same
+settings, unless you give --again. If one combination fails, the others still run.`,
 		Example: `  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
   paxbench sweep --vary fsync=always,never --repeats 5 --duration 5s -o results/fsync
   paxbench sweep --rate 1000 --vary value-size=16,1KiB,16KiB --format markdown`,
@@ -35,10 +36,16 @@ given. If one combination fails, the others still run.`,
 	c := &sweepConfig{experimentConfig: newExperiment(cmd, ""), repeats: 1}
 	c.many = true
 	fs := c.fs
-	fs.Var(&repeated[experiment.Axis]{kind: "setting=values", value: &c.axes, parse: experiment.ParseAxis}, "vary", "a setting and its values (repeatable)")
-	fs.IntVar(&c.repeats, "repeats", c.repeats, "runs of each combination")
-	fs.StringVarP(&p.Dir, "output", "o", p.Dir, "directory of the recorded runs")
-	fs.BoolVar(&p.Again, "again", false, "measure also what is recorded")
+	vary := &repeated[experiment.Axis]{
+		kind: "setting=values", value: &c.axes, parse: experiment.ParseAxis, continues: axisContinues,
+	}
+	fs.Var(vary, "vary",
+		"setting to vary, as in nodes=1,3,5 (repeatable)")
+	fs.IntVar(&c.repeats, "repeats", c.repeats, "number of runs per combination")
+	fs.StringVarP(&p.Dir, "output", "o", p.Dir, "directory for the records")
+	fs.BoolVar(&p.Again, "again", false, "also rerun the combinations that already have a record")
+	dir := fs.Lookup("output")
+	dir.Value = pathValue{dir.Value, "dir"} // in other commands --output is a file
 	return a.experiment(cmd, c.experimentConfig, "", func() (_ experiment.Plan, err error) {
 		if p.Points, err = c.points(); err != nil {
 			return nil, err
@@ -50,9 +57,18 @@ given. If one combination fails, the others still run.`,
 	})
 }
 
+// axisContinues implements repeated.continues for --vary. A new axis starts with the name of a setting and "=".
+func axisContinues(_, after string) bool {
+	name, _, assigns := strings.Cut(after, "=")
+	return !assigns || runSettings().Lookup(name) == nil
+}
+
 // notVaried lists the flags that are not part of a point's identity. A recorded point is reused even if these flags
 // differ.
 var notVaried = []string{"seed", "data-dir", "keep-data", "allow-tmpfs", "no-probe", "profile"}
+
+// canVary reports whether --vary accepts the run setting with the given name.
+func canVary(name string) bool { return name == "seed" || !slices.Contains(notVaried, name) }
 
 // points returns every combination of the varied settings. It returns an error if any combination is invalid.
 func (c *sweepConfig) points() ([]experiment.Point, error) {
@@ -61,7 +77,7 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	}
 	known, _, _ := parseSettings(nil)
 	for i, axis := range c.axes {
-		if known.Lookup(axis.Name) == nil || slices.Contains(notVaried, axis.Name) && axis.Name != "seed" {
+		if known.Lookup(axis.Name) == nil || !canVary(axis.Name) {
 			return nil, usagef("--vary %s: not a setting of a run%s", axis.Name, didYouMean(axis.Name, settingNames(known)))
 		}
 		if err := normalizeAxis(known, &c.axes[i]); err != nil {

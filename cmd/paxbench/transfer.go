@@ -16,17 +16,18 @@ func newTransfer(a *app) *cobra.Command {
 	to := uint32(0)
 	cmd := &cobra.Command{
 		Use:   "transfer --to N",
-		Short: "Hand the lead over to another node",
-		Long: `transfer has the leader hand over to the node that you name, as before maintenance of its machine. No command is lost, and for some tens of
-milliseconds none is accepted. A node that is ended with SIGTERM needs no transfer: the others elect another leader at once.`,
+		Short: "Transfer leadership to another node",
+		Long: `transfer asks the leader to transfer leadership to the given node, for example before maintenance on the
+leader's machine. No command is lost, but none is accepted for some tens of milliseconds. You do not need a transfer
+before stopping a node with SIGTERM, because the others then elect a new leader immediately.`,
 		Example: `  paxbench transfer --to 2 --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7`,
 		Args:    noArgs,
 	}
 	fs := cmd.Flags()
-	fs.Uint32Var(&to, "to", 0, "the node that is to lead")
+	fs.Uint32Var(&to, "to", 0, "ID of the node that should become the leader")
 	clusterFlags(fs, &c.targets, &c.clusterID, &c.tls)
-	fs.Uint32Var(&c.group, "group", 1, "the group")
-	fs.DurationVar(&c.timeout, "timeout", c.timeout, "how long to try")
+	fs.Uint32Var(&c.group, "group", 1, "group whose leadership to transfer")
+	fs.DurationVar(&c.timeout, "timeout", c.timeout, "how long to keep trying")
 	configFlags(cmd, a, func() (err error) {
 		if to == 0 {
 			return usagef("transfer needs --to: the node that is to lead")
@@ -42,7 +43,7 @@ milliseconds none is accepted. A node that is ended with SIGTERM needs no transf
 		if err := c.transfer(ctx, wire.NodeID(to)); err != nil {
 			return interrupted(signals, fmt.Errorf("transfer: %w", err))
 		}
-		fmt.Fprintf(a.out, "node %d leads\n", to)
+		fmt.Fprintf(a.stdout(), "node %d leads\n", to)
 		return nil
 	})
 	return cmd

@@ -17,8 +17,9 @@ type choice struct {
 	unsupported map[string]string
 }
 
-func (c *choice) String() string { return *c.value }
-func (c *choice) Type() string   { return strings.Join(c.choices, "|") }
+func (c *choice) values() []string { return c.choices }
+func (c *choice) String() string   { return *c.value }
+func (c *choice) Type() string     { return strings.Join(c.choices, "|") }
 func (c *choice) Set(s string) error {
 	if why, ok := c.unsupported[s]; ok {
 		return fmt.Errorf("%q is not in this build; %s", s, why)
@@ -53,10 +54,12 @@ type parsed[T any] struct {
 	kind  string
 	value *T
 	parse func(string) (T, error)
+	names []string // all valid values, or nil if they cannot be listed
 }
 
-func (p *parsed[T]) String() string { return p.text }
-func (p *parsed[T]) Type() string   { return p.kind }
+func (p *parsed[T]) values() []string { return p.names }
+func (p *parsed[T]) String() string   { return p.text }
+func (p *parsed[T]) Type() string     { return p.kind }
 func (p *parsed[T]) Set(text string) error {
 	v, err := p.parse(text)
 	if err == nil {
@@ -71,6 +74,23 @@ type repeated[T any] struct {
 	kind  string
 	value *[]T
 	parse func(string) (T, error)
+
+	// continues reports whether the comma between two pieces of text belongs to an element instead of separating two
+	// elements. It is nil if elements contain no commas.
+	continues func(before, after string) bool
+}
+
+// split splits the value of an environment variable into elements.
+func (r *repeated[T]) split(text string) (elements []string) {
+	for piece := range strings.SplitSeq(text, ",") {
+		piece = strings.TrimSpace(piece)
+		if last := len(elements) - 1; last >= 0 && r.continues != nil && r.continues(elements[last], piece) {
+			elements[last] += "," + piece
+		} else if piece != "" {
+			elements = append(elements, piece)
+		}
+	}
+	return elements
 }
 
 func (r *repeated[T]) String() string        { return strings.Join(r.texts, ",") }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -23,18 +22,19 @@ func newVerify(a *app) *cobra.Command {
 	c := &verifyConfig{limit: time.Minute, format: "text"}
 	cmd := &cobra.Command{
 		Use:   "verify FILE...",
-		Short: "Check recorded histories for linearizability again",
-		Long: `verify reads what 'paxbench run --history FILE' has recorded, and checks it again in two ways.
+		Short: "Check recorded histories for linearizability",
+		Long: `verify reads a history recorded by 'paxbench run --history FILE' and checks it in two independent ways:
 
-  by slot    every acknowledged call's place in the log must agree with real time, none may be there twice, and the
-             operations on the recorded keys, executed again in the order of the log, must give the recorded results
-  by key     porcupine looks for any order of a key's operations that agrees with real time and with the results; it is
-             told no slots
+  by slot  The log position of every acknowledged call must agree with real-time order, and no call may appear twice.
+           Re-executing the operations on the recorded keys in log order must give the recorded results.
+  by key   The Porcupine checker searches for any order of each key's operations that agrees with real time and with
+           the results. It does not use the slots.
 
-Each violation is printed with its operations: who sent them, when they were sent and acknowledged (from the end of the
-warm-up), and where they are in the log.
+Each violation is printed with its operations: the client, the send and acknowledgement times (counted from the end of
+the warm-up), and the log position.
 
-Exit codes: 0 linearizable, 1 a damaged file (the message names the offset), 2 usage, 5 violated, 6 not decided in time.`,
+Exit codes: 0 linearizable, 1 damaged file (the message gives the offset), 2 usage error, 5 violation, 6 undecided
+within --limit.`,
 		Example: `  paxbench run --history run.history --history-keys 1000
   paxbench verify run.history`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -46,8 +46,9 @@ Exit codes: 0 linearizable, 1 a damaged file (the message names the offset), 2 u
 		RunE: func(_ *cobra.Command, files []string) error { return a.verifyHistories(c, files) },
 	}
 	fs := cmd.Flags()
-	fs.DurationVar(&c.limit, "limit", c.limit, "how long porcupine may take for a file")
-	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format", "text, or json (one object a file)")
+	fs.DurationVar(&c.limit, "limit", c.limit, "time limit for the Porcupine check of each file")
+	fs.Var(&choice{value: &c.format, choices: []string{"text", "json"}}, "format",
+		"output format; json prints one object per file")
 	return cmd
 }
 
@@ -99,31 +100,31 @@ func verifyFile(file string, limit time.Duration) (*bench.Judged, error) {
 
 func (a *app) printVerdict(file string, j *bench.Judged, format string) error {
 	if format == "json" {
-		return json.NewEncoder(a.out).Encode(map[string]any{
+		return jsonEncoder(a.out).Encode(map[string]any{
 			"file": file, "verdict": j.Verdict(), "head": j.Head, "tail": j.Tail, "by_slot": j.Slots, "by_key": j.Keys, "took_ns": j.Took,
 		})
 	}
 	s, k := j.Slots, j.Keys
-	fmt.Fprintf(a.out, "%s: %s\n", file, j.Verdict())
-	fmt.Fprintf(a.out, "  recorded  %s, seed %d, %s: %d calls; in full the operations on %d of %d keys\n",
+	fmt.Fprintf(a.stdout(), "%s: %s\n", file, j.Verdict())
+	fmt.Fprintf(a.stdout(), "  recorded  %s, seed %d, %s: %d calls; in full the operations on %d of %d keys\n",
 		j.Head.Started.Format(time.DateTime), j.Head.Seed, j.Head.SM, j.Tail.Calls, j.Head.Sampled, j.Head.Keys)
-	fmt.Fprintf(a.out, "  by slot   %d calls in order, %d operations on %d keys executed again: %d violations\n", s.Calls, s.Ops, s.Keys, s.Violations)
-	fmt.Fprintf(a.out, "  by key    %d operations, %d keys decided by porcupine, %d not in time: %d violations\n", k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
+	fmt.Fprintf(a.stdout(), "  by slot   %d calls in order, %d operations on %d keys executed again: %d violations\n", s.Calls, s.Ops, s.Keys, s.Violations)
+	fmt.Fprintf(a.stdout(), "  by key    %d operations, %d keys decided by porcupine, %d not in time: %d violations\n", k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
 	if s.Stale > 0 {
-		fmt.Fprintf(a.out, "  stale     %d stale reads, each checked against the slot that it names; %d did not see all that was acknowledged before\n", s.Stale, s.Behind)
+		fmt.Fprintf(a.stdout(), "  stale     %d stale reads, each checked against the slot that it names; %d did not see all that was acknowledged before\n", s.Stale, s.Behind)
 	}
 	if j.Tail.Cut != history.Never {
-		fmt.Fprintf(a.out, "  note      operations sent after %v are not checked: there were more than the recording holds\n", time.Duration(j.Tail.Cut))
+		fmt.Fprintf(a.stdout(), "  note      operations sent after %v are not checked: there were more than the recording holds\n", time.Duration(j.Tail.Cut))
 	}
 	if n := j.Tail.Dropped + uint64(j.Skipped); n > 0 {
-		fmt.Fprintf(a.out, "  note      %d calls are not in it\n", n)
+		fmt.Fprintf(a.stdout(), "  note      %d calls are not in it\n", n)
 	}
 	for _, finding := range j.Findings() {
-		fmt.Fprintf(a.out, "  VIOLATION %s\n", finding)
+		fmt.Fprintf(a.stdout(), "  VIOLATION %s\n", finding)
 	}
 	if shown, all := len(j.Findings()), s.Violations+k.Violations; shown < all {
-		fmt.Fprintf(a.out, "  and %d more\n", all-shown)
+		fmt.Fprintf(a.stdout(), "  and %d more\n", all-shown)
 	}
-	_, err := fmt.Fprintf(a.out, "  took      %v\n", j.Took.Round(time.Millisecond))
+	_, err := fmt.Fprintf(a.stdout(), "  took      %v\n", j.Took.Round(time.Millisecond))
 	return err
 }

@@ -18,7 +18,7 @@ func newVersion(a *app) *cobra.Command {
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			a.begin()
-			_, err := fmt.Fprintln(a.out, versionLine(env.Version()))
+			_, err := fmt.Fprintln(a.stdout(), versionLine(env.Version()))
 			return err
 		},
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,8 +22,8 @@ func newWAL(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wal",
 		Short: "Inspect, verify or repair a node's data directory",
-		Long: "wal examines a node's data directory: its log and its snapshots. inspect and verify change nothing, and work while the node runs." +
-			" repair mends the damaged log of a stopped node.",
+		Long: `wal examines the log and the snapshots in a node's data directory. inspect and verify are read-only and
+work while the node is running. repair fixes the corrupt log of a stopped node.`,
 		Args: noSuchCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -36,7 +35,7 @@ func newWALInspect(a *app) *cobra.Command {
 	records, format := false, "text"
 	cmd := &cobra.Command{
 		Use:   "inspect DIR",
-		Short: "Print what is in a log, segment by segment or record by record",
+		Short: "Print the segments or records of a log",
 		Args:  needDirs,
 		RunE: func(_ *cobra.Command, dirs []string) error {
 			a.begin()
@@ -49,16 +48,20 @@ func newWALInspect(a *app) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&records, "records", false, "print every record")
-	cmd.Flags().Var(&choice{value: &format, choices: []string{"text", "json"}}, "format", "text, or json (one object a line)")
+	cmd.Flags().Var(&choice{value: &format, choices: []string{"text", "json"}}, "format",
+		"output format; json prints one object per line")
 	return cmd
 }
 
 func newWALVerify(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR...",
-		Short: "Check every byte of logs and snapshots; the exit code says whether a node may run on them",
-		Long: "verify reads logs and snapshots and changes nothing. If there is damage, it names file and offset, and the exit code is not 0." +
-			" A torn tail is reported, but is no damage: a crash leaves it, and nobody was told of what it held, unless the last write was damaged later.",
+		Short: "Check logs and snapshots for corruption; exit 0 if a node can run on them",
+		Long: `verify reads logs and snapshots without changing them. If it finds corruption, it prints the file and
+offset and exits with a non-zero code.
+
+A torn tail is reported but does not count as corruption. It is the normal result of a crash, and its contents were
+never acknowledged, unless the last write was complete and was damaged later.`,
 		Args: needDirs,
 		RunE: func(_ *cobra.Command, dirs []string) error {
 			a.begin()
@@ -104,13 +107,13 @@ func (a *app) inspect(dir string, records bool, format string) error {
 		return err
 	}
 	if format == "json" {
-		if failed := json.NewEncoder(a.out).Encode(report); failed != nil {
+		if failed := jsonEncoder(a.out).Encode(report); failed != nil {
 			return failed
 		}
 		return err
 	}
-	fmt.Fprintf(a.out, "%s: log of node %d of cluster %d, members %v\n", report.Dir, report.Identity.Node, report.Identity.Cluster, report.Identity.Members)
-	table := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(a.stdout(), "%s: log of node %d of cluster %d, members %v\n", report.Dir, report.Identity.Node, report.Identity.Cluster, report.Identity.Members)
+	table := tabwriter.NewWriter(a.stdout(), 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "segment\tused\tof\tLSN\tgroups\trecords\tslots\tkinds")
 	for _, s := range report.Segments {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%d..%d\t%d\t%d\t%s\t%s\n", filepath.Base(s.File), load.FormatBytes(s.Used), load.FormatBytes(s.Size),
@@ -119,9 +122,9 @@ func (a *app) inspect(dir string, records bool, format string) error {
 	if failed := table.Flush(); failed != nil {
 		return failed
 	}
-	fmt.Fprintf(a.out, "%d spare segments, %d not needed any more\n", report.Spares, report.GivenUp)
+	fmt.Fprintf(a.stdout(), "%d spare segments, %d not needed any more\n", report.Spares, report.GivenUp)
 	if err == nil {
-		fmt.Fprintf(a.out, "ends: %s\n", report.Verdict)
+		fmt.Fprintf(a.stdout(), "ends: %s\n", report.Verdict)
 	}
 	a.printRecovery(dir, report)
 	return err
@@ -135,17 +138,17 @@ func (a *app) printRecovery(dir string, report wal.Report) {
 	s := situationIn(dir)
 	switch {
 	case report.Suspect != "":
-		fmt.Fprintf(a.out, "suspect: %s\n", report.Suspect)
+		fmt.Fprintf(a.stdout(), "suspect: %s\n", report.Suspect)
 	case !s.CanRejoin():
-		fmt.Fprintln(a.out, "with --fsync always the node will not start: "+tornTailRemedy(s, dir))
+		fmt.Fprintln(a.stdout(), "with --fsync always the node will not start: "+tornTailRemedy(s, dir))
 		return
 	default:
-		fmt.Fprintln(a.out, "suspect: what was cut may have been acknowledged (fsync policies other than always promise less, and do not mind)")
+		fmt.Fprintln(a.stdout(), "suspect: what was cut may have been acknowledged (fsync policies other than always promise less, and do not mind)")
 	}
 	if s.CanRejoin() {
-		fmt.Fprintln(a.out, "the node will serve what is chosen and not vote until a majority of the cluster's other nodes has told it what it may have forgotten")
+		fmt.Fprintln(a.stdout(), "the node will serve what is chosen and not vote until a majority of the cluster's other nodes has told it what it may have forgotten")
 	} else {
-		fmt.Fprintln(a.out, "the node will serve what is chosen and not vote, for the others cannot tell it what it may have forgotten: "+lostDataRemedy(s))
+		fmt.Fprintln(a.stdout(), "the node will serve what is chosen and not vote, for the others cannot tell it what it may have forgotten: "+lostDataRemedy(s))
 	}
 }
 
@@ -165,12 +168,12 @@ func dataDir(dir string) string {
 func (a *app) printRecord(e *wal.Entry, format string) error {
 	r := &e.Record
 	if format == "json" {
-		return json.NewEncoder(a.out).Encode(map[string]any{
+		return jsonEncoder(a.out).Encode(map[string]any{
 			"file": e.File, "offset": e.Offset, "lsn": e.LSN, "kind": r.Kind.String(), "group": r.Group,
 			"ballot": r.Ballot, "slot": r.Slot, "chosen": r.Chosen, "bytes": r.Frame.Len(),
 		})
 	}
-	_, err := fmt.Fprintf(a.out, "%s+%d lsn %d %s group %d slot %d ballot %s chosen %d, %d bytes\n",
+	_, err := fmt.Fprintf(a.stdout(), "%s+%d lsn %d %s group %d slot %d ballot %s chosen %d, %d bytes\n",
 		filepath.Base(e.File), e.Offset, e.LSN, r.Kind, r.Group, r.Slot, r.Ballot, r.Chosen, r.Frame.Len())
 	return err
 }
@@ -201,10 +204,10 @@ func (a *app) verify(dir string) error {
 		for _, s := range report.Segments {
 			records += s.Records
 		}
-		_, err = fmt.Fprintf(a.out, "%s: node %d, %d segments, %d records, ends: %s\n",
+		_, err = fmt.Fprintf(a.stdout(), "%s: node %d, %d segments, %d records, ends: %s\n",
 			report.Dir, report.Identity.Node, len(report.Segments), records, report.Verdict)
 		if err == nil && report.Verdict.Torn {
-			_, err = fmt.Fprintln(a.out, "a crash in the middle of a write leaves such an end, and so does damage to what was written last: this disk alone"+
+			_, err = fmt.Fprintln(a.stdout(), "a crash in the middle of a write leaves such an end, and so does damage to what was written last: this disk alone"+
 				" cannot tell which. Nothing was changed")
 		}
 		a.printRecovery(dir, report)
@@ -214,7 +217,7 @@ func (a *app) verify(dir string) error {
 		err = fmt.Errorf("%w\n  %s", err, corruptLogRemedy(situationIn(dir), dir))
 	}
 	return errors.Join(err, engine.CheckStanding(dataDir(dir)), checkSnapshots(dataDir(dir), func(f *snapshot.File) {
-		fmt.Fprintf(a.out, "%s: intact, group %d, slots up to %d\n", f.Path, f.Meta.Group, f.Meta.Slot)
+		fmt.Fprintf(a.stdout(), "%s: intact, group %d, slots up to %d\n", f.Path, f.Meta.Group, f.Meta.Slot)
 	}))
 }
 

@@ -16,12 +16,15 @@ func newWALRepair(a *app) *cobra.Command {
 	dryRun := false
 	cmd := &cobra.Command{
 		Use:   "repair DIR --from DIR [--from DIR]...",
-		Short: "Make a damaged log whole again with the records that other nodes' logs hold",
-		Long: "repair mends the damaged log of a stopped node with records from other nodes' data directories, or from copies of them." +
-			" These may be in use, and damaged in other places. repair writes only what checksums of the damaged log prove. The log is then" +
-			" what it was, and the node starts and votes as before. If something cannot be proved, repair changes nothing, names file and offset," +
-			" and says what else can be done.\n\n" +
-			"It keeps the replaced files under the same names with .lost. It does not repair snapshots.",
+		Short: "Repair a corrupt log with records from other nodes' logs",
+		Long: `repair fixes the corrupt log of a stopped node, using records from other nodes' data directories or from
+copies of them. Those directories may be in use, and may be corrupt in other places.
+
+repair only writes data that matches the checksums in the corrupt log. The result is identical to the original log, so
+the node starts and votes as before. If some part cannot be verified, repair changes nothing, prints the file and
+offset, and suggests other remedies.
+
+The replaced files are kept with the suffix .lost. Snapshots are not repaired.`,
 		Args: needDirs,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
 			a.begin()
@@ -34,8 +37,8 @@ func newWALRepair(a *app) *cobra.Command {
 			return explainDir(a.repair(dirs[0], from, dryRun))
 		},
 	}
-	cmd.Flags().StringArrayVar(&from, "from", nil, "another node's data directory, or a copy; repeat it for each")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "say what would be done, and write nothing")
+	cmd.Flags().StringArrayVar(&from, "from", nil, "another node's data directory, or a copy (repeatable)")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be repaired, without writing anything")
 	return cmd
 }
 
@@ -58,7 +61,7 @@ func (a *app) repair(dir string, from []string, dryRun bool) error {
 		if p.LSN == 0 {
 			what = "the segment's header"
 		}
-		fmt.Fprintf(a.out, "%s: offset %d, %d bytes: %s\n", p.File, p.Offset, p.Bytes, what)
+		fmt.Fprintf(a.stdout(), "%s: offset %d, %d bytes: %s\n", p.File, p.Offset, p.Bytes, what)
 	}
 	var stays *wal.UnrepairableError
 	if errors.As(err, &stays) {
@@ -67,18 +70,18 @@ func (a *app) repair(dir string, from []string, dryRun bool) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "%s: log of node %d, ends: %s\n", report.Dir, report.Identity.Node, report.Verdict)
+	fmt.Fprintf(a.stdout(), "%s: log of node %d, ends: %s\n", report.Dir, report.Identity.Node, report.Verdict)
 	if report.Verdict.Torn {
-		fmt.Fprintln(a.out, "no log here proves what belongs at its end: "+unrepairedTailRemedy(situationIn(dir)))
+		fmt.Fprintln(a.stdout(), "no log here proves what belongs at its end: "+unrepairedTailRemedy(situationIn(dir)))
 	}
 	switch {
 	case len(report.Places) == 0 && len(report.Files) == 0:
-		fmt.Fprintln(a.out, "nothing to repair")
+		fmt.Fprintln(a.stdout(), "nothing to repair")
 	case dryRun:
-		fmt.Fprintln(a.out, "proved by the log's own checksums; nothing was written (--dry-run)")
+		fmt.Fprintln(a.stdout(), "proved by the log's own checksums; nothing was written (--dry-run)")
 	default:
 		for _, f := range report.Files {
-			fmt.Fprintf(a.out, "%s was replaced; what it held is in %s.lost\n", f, filepath.Base(f))
+			fmt.Fprintf(a.stdout(), "%s was replaced; what it held is in %s.lost\n", f, filepath.Base(f))
 		}
 	}
 	return nil

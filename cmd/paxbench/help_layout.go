@@ -1,0 +1,128 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// A helpLayout arranges the help of a command that has many flags or subcommands. A command without a layout lists all
+// of them under one heading.
+type helpLayout struct {
+	common   []string    // the flags that -h shows
+	commands []string    // the subcommands that -h describes; it only names the others
+	groups   []flagGroup // the sections of --help, in order
+}
+
+// A flagGroup is a section of the help. It lists its most commonly used flags first. Commands share groups, so a group
+// may name flags that a command does not have. A flag that is named by two groups appears in the first.
+type flagGroup struct {
+	title string
+	flags []string
+}
+
+func section(title, flags string) flagGroup { return flagGroup{title, strings.Fields(flags)} }
+
+var (
+	loadSection = section("Load", `rate duration clients inflight value-size reads keys dist read-mode warmup settle ops
+		arrival value-ratio seed generators api one-node conflict`)
+	clusterSection  = section("Cluster", "nodes mode fsync groups sm encrypt cluster procs")
+	faultsSection   = section("Faults and checks", "fault slo history history-keys")
+	outputSection   = section("Output", "output format quiet verbose no-color profile")
+	machineSection  = section("This machine", "data-dir keep-data allow-tmpfs no-probe")
+	protocolSection = section("Protocol options", "quorum lease auxiliary learn backoff")
+	tuningSection   = section("Engine tuning",
+		"window batch-bytes batch-delay compress snapshot-bytes retain-bytes segment-bytes")
+	generalSection = section("General", "config print-config help")
+)
+
+// runLayout returns the layout of a command that makes runs. The command's own groups come before the shared ones.
+func runLayout(common string, own ...flagGroup) helpLayout {
+	return helpLayout{common: strings.Fields(common), groups: append(own,
+		loadSection, clusterSection, faultsSection, outputSection, machineSection, protocolSection, tuningSection,
+		generalSection)}
+}
+
+// helpLayouts maps the path of a command to its layout.
+var helpLayouts = map[string]helpLayout{
+	"paxbench": {commands: strings.Fields("run load compare sweep report serve status members")},
+
+	"paxbench run": runLayout("nodes rate duration clients value-size reads fsync fault slo output format config"),
+	"paxbench load": runLayout("targets cluster-id tls rate duration clients value-size reads slo output format",
+		section("Cluster", "targets cluster-id tls sm groups")),
+	"paxbench replay": runLayout("output format print-command data-dir", section("Replay", "print-command")),
+	"paxbench compare": runLayout("a b binary-a binary-b rounds threshold gate nodes rate output format",
+		section("Sides", "a b binary-a binary-b name-a name-b"),
+		section("Verdict", "threshold gate detect force"),
+		section("Measurement", "rounds rounds-max limit slices slice lockstep")),
+	"paxbench sweep": runLayout("vary repeats again nodes rate duration output format config",
+		section("Sweep", "vary repeats again")),
+	"paxbench search": runLayout("slo from to precision repeats nodes value-size output format",
+		section("Search", "slo from to precision repeats")),
+	"paxbench failover": runLayout("fault kills down gap nodes rate slo output format",
+		section("Failover", "fault kills down gap")),
+	"paxbench metastability": runLayout("peak usual overload for after patience nodes output format",
+		section("Overload", "peak usual overload before for after patience")),
+	"paxbench scenario": runLayout("mode rounds nodes output format", section("Scenario", "mode rounds")),
+	"paxbench groups": runLayout("counts slices duration rest nodes output format",
+		section("Measurement", "counts slices duration rest calm")),
+	"paxbench slices": runLayout("duration"),
+
+	"paxbench serve": {
+		common: strings.Fields("node cluster-id peers data-dir start bootstrap join listen tls http config"),
+		groups: []flagGroup{
+			section("Node", "node cluster-id peers data-dir listen peer-addrs procs"),
+			section("Starting and recovery", "start bootstrap join rejoin accept-torn-tail"),
+			section("Security", "tls plain-too"),
+			section("Monitoring", "http log-format ready pprof"),
+			section("Cluster", "mode fsync groups sm prefer"),
+			protocolSection, tuningSection, generalSection,
+		},
+	},
+	"paxbench sim": {
+		common: strings.Fields("seeds seed fresh nodes trace beyond explore"),
+		groups: []flagGroup{
+			section("Random schedules", "seeds seed fresh nodes trace beyond findings workers"),
+			section("Exhaustive search", "explore explore-only explore-memory explore-ends"),
+			generalSection,
+		},
+	},
+}
+
+func layoutOf(cmd *cobra.Command) helpLayout { return helpLayouts[cmd.CommandPath()] }
+
+// visibleFlags returns the names of the flags of cmd that are not hidden, in the order of their definition.
+func visibleFlags(cmd *cobra.Command) (names []string) {
+	cmd.Flags().SortFlags = false
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	return names
+}
+
+// ungroupedTitle is the heading for the flags that are in no group.
+const ungroupedTitle = "Flags"
+
+// groupFlags sorts the visible flags of cmd into its groups, and omits the groups that stay empty.
+func groupFlags(cmd *cobra.Command) (groups []flagGroup) {
+	left := visibleFlags(cmd)
+	for _, g := range layoutOf(cmd).groups {
+		var names []string
+		for _, name := range g.flags {
+			if i := slices.Index(left, name); i >= 0 {
+				names, left = append(names, name), slices.Delete(left, i, i+1)
+			}
+		}
+		if names != nil {
+			groups = append(groups, flagGroup{g.title, names})
+		}
+	}
+	if len(left) > 0 {
+		groups = append(groups, flagGroup{ungroupedTitle, left})
+	}
+	return groups
+}
