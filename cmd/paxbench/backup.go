@@ -67,7 +67,7 @@ Use 'paxbench restore' to create a new cluster from the backup.`,
 	fs.StringVarP(&c.output, "output", "o", "", "file to write the backup to (default: standard output)")
 	configFlags(cmd, a, func() error {
 		if c.output == "" && isTerminal(a.out) {
-			return usagef("a copy is no text for a terminal: name a file with --output, or use a pipe")
+			return usagef("a backup is binary data and cannot go to a terminal: name a file with --output, or use a pipe")
 		}
 		return a.backup(c)
 	})
@@ -118,7 +118,7 @@ func (a *app) copyCluster(ctx context.Context, nodes cluster.Nodes, out io.Write
 	if err := errors.Join(writeJSON(w, backupEndEntry, end.Time, end), w.Close()); err != nil {
 		return err
 	}
-	a.warnf("the copy has all that was acknowledged before %s", end.Time.Format(time.RFC3339))
+	a.warnf("the backup contains every write acknowledged before %s", end.Time.Format(time.RFC3339))
 	return nil
 }
 
@@ -133,7 +133,8 @@ func writeJSON(w *tar.Writer, name string, at time.Time, v any) error {
 	return err
 }
 
-var errNoLeader = errors.New("no leader answers, so nobody knows what was acknowledged last; use 'paxbench refound' on copies of the data directories")
+var errNoLeader = errors.New("no leader answers, so the latest acknowledged write is unknown; use 'paxbench refound' " +
+	"on copies of the data directories")
 
 // electionWait is how long a multi-group backup waits for a leaderless group to elect a leader.
 const electionWait = 10 * time.Second
@@ -322,7 +323,7 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		return err
 	}
 	for _, b := range backups {
-		fmt.Fprintf(a.stdout(), "group %d: everything up to slot %d, and all that was acknowledged before %s\n", b.Group, b.Slot, end.Time.Format(time.RFC3339))
+		fmt.Fprintf(a.stdout(), "group %d: restored up to slot %d, including every write acknowledged before %s\n", b.Group, b.Slot, end.Time.Format(time.RFC3339))
 	}
 	a.printNextSteps(p, c.to)
 	return nil
@@ -359,7 +360,7 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 			break
 		}
 		if err != nil {
-			return nil, nil, end, fmt.Errorf("not what 'paxbench backup' has written, or cut short: %w", err)
+			return nil, nil, end, fmt.Errorf("not a backup, or cut short: %w", err)
 		}
 		switch base := filepath.Base(h.Name); {
 		case h.Name == backupEndEntry:
@@ -367,7 +368,8 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 				return nil, nil, end, err
 			}
 			if end.SchemaVersion != backupVersion {
-				return nil, nil, end, fmt.Errorf("a backup of version %d, and this build reads version %d: use the build that made it", end.SchemaVersion, backupVersion)
+				return nil, nil, end, fmt.Errorf("the backup has format version %d, but this build reads version %d: "+
+					"use the build that created it", end.SchemaVersion, backupVersion)
 			}
 			complete = true
 		case base == backupDescription:
@@ -380,7 +382,7 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 			}
 		default:
 			if _, _, ok := snapshot.ParseName(base); !ok {
-				return nil, nil, end, fmt.Errorf("an entry %q, which no backup has", h.Name)
+				return nil, nil, end, fmt.Errorf("not a backup: unexpected entry %q", h.Name)
 			}
 			file := filepath.Join(dir, base)
 			f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -395,7 +397,7 @@ func unpackBackup(in io.Reader, dir string) (backups []engine.Backup, files []st
 		}
 	}
 	if !complete {
-		return nil, nil, end, errors.New("not what 'paxbench backup' has written, or cut short: the last entry is missing")
+		return nil, nil, end, errors.New("not a backup, or cut short: the last entry is missing")
 	}
 	return backups, files, end, nil
 }

@@ -52,7 +52,7 @@ Anyone who can read ca.key can impersonate any node or client, so do not store i
 			return usagef("--valid %s: it must be above 0s", c.valid)
 		}
 		if c.nodes > wire.NodesMax {
-			return usagef("--nodes %d: there can be %d", c.nodes, wire.NodesMax)
+			return usagef("--nodes %d: the maximum is %d", c.nodes, wire.NodesMax)
 		}
 		a.begin()
 		return a.certify(c)

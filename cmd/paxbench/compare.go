@@ -147,7 +147,7 @@ func parseGates(text string) ([]string, error) {
 		g := strings.TrimSpace(gates[i])
 		gates[i] = g
 		if !slices.Contains(compare.TimeNames(), g) {
-			return nil, fmt.Errorf("there is no time %q; there are %s%s", g, strings.Join(compare.TimeNames(), ", "), didYouMean(g, compare.TimeNames()))
+			return nil, fmt.Errorf("unknown timing %q; choose from %s%s", g, strings.Join(compare.TimeNames(), ", "), didYouMean(g, compare.TimeNames()))
 		}
 	}
 	return gates, nil
@@ -155,7 +155,7 @@ func parseGates(text string) ([]string, error) {
 
 func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 	if len(paths) != 2 {
-		return usagef("compare needs two recorded files or folders; there are %d", len(paths))
+		return usagef("compare needs two recorded files or folders, got %d", len(paths))
 	}
 	if err := a.checkOutputs(&c.output, &bench.Config{Cluster: bench.Remote}); err != nil {
 		// Remote skips the check of the data directory, which is not needed here
@@ -163,7 +163,7 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 	}
 	for _, name := range []string{"a", "b", "binary-a", "binary-b", "rounds"} {
 		if c.fs.Changed(name) {
-			return usagef("compare: --%s is for runs; recorded sets are given", name)
+			return usagef("compare: --%s cannot be used when comparing recorded files", name)
 		}
 	}
 	if err := checkRendered(c.output.file, "", paths); err != nil {
@@ -203,7 +203,8 @@ type side struct {
 
 func (a *app) compareRuns(c *compareConfig) error {
 	if c.flags[0] == c.flags[1] && c.binaries[0] == c.binaries[1] && !(c.fs.Changed("a") && c.fs.Changed("b")) {
-		return usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two recorded files or folders")
+		return usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two recorded " +
+			"files or folders")
 	}
 	if c.fs.Changed("rounds") && !c.fs.Changed("rounds-max") {
 		c.roundsMax = c.rounds // --rounds alone asks for exactly that many pairs
@@ -262,7 +263,7 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 			return compare.Open(s.binary, args, p.env)
 		}
 		if a.profiles+b.profiles != "" {
-			p.warnf("--profile: there are no profiles of slices; use --slices 0")
+			p.warnf("--profile: sliced runs cannot be profiled; use --slices 0")
 		}
 	}
 	l.Log("this takes up to about %s", p.estimate(plan.Live != nil))
@@ -326,7 +327,7 @@ func (s *side) sliceable(env []string, log func(string, ...any)) bool {
 	ask := exec.Command(s.binary, "slices", "--help")
 	ask.Env = env
 	if err := ask.Run(); err != nil {
-		log("%s cannot be driven in slices; pairs are whole runs", s.program)
+		log("%s does not support slices, so each pair is two full runs", s.program)
 		return false
 	}
 	return true

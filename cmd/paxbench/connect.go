@@ -29,7 +29,7 @@ func tlsFlag(fs *pflag.FlagSet, prefix *string) {
 func targetNodes(command string, targets []string, id uint64, tls string) (nodes cluster.Nodes, err error) {
 	switch {
 	case len(targets) == 0:
-		return nodes, usagef("%s needs --targets: a node of the cluster, host:port", command)
+		return nodes, usagef("%s needs --targets: the address of a node, as host:port", command)
 	case id == 0:
 		return nodes, usagef("%s needs --cluster-id: the number that all nodes of the cluster share", command)
 	}

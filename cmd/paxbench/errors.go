@@ -56,7 +56,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 		// in "--watch 5s" the 5s becomes an argument, because the flag's value is optional
 		_, isBool := boolWords[strings.ToLower(args[0])]
 		if f.NoOptDefVal != "" && isBool == (f.Value.Type() == "bool") {
-			hint = fmt.Sprintf("; to give it to --%s write --%[1]s=%s", f.Name, args[0])
+			hint = fmt.Sprintf("; to pass it to --%s, write --%[1]s=%s", f.Name, args[0])
 		}
 	})
 	return usagef("%s takes no argument, got %q%s", cmd.CommandPath(), args[0], hint)
@@ -66,7 +66,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 func oneArg(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != 1 {
-			return usagef("%s needs %s; there are %d", cmd.Name(), what, len(args))
+			return usagef("%s needs %s, got %d arguments", cmd.Name(), what, len(args))
 		}
 		return nil
 	}

@@ -14,7 +14,7 @@ func (a *app) explore(c *simConfig) error {
 		for _, s := range explore.Scopes() {
 			long := ""
 			if s.Long {
-				long = " (minutes and more)"
+				long = " (takes minutes or longer)"
 			}
 			fmt.Fprintf(a.stdout(), "%-12s %s%s\n%12s %v\n", s.Name, s.About, long, "", &s)
 		}
@@ -31,12 +31,12 @@ func (a *app) explore(c *simConfig) error {
 		o.Only = strings.Split(c.exploreOnly, ",")
 		for _, p := range o.Only {
 			if !slices.Contains(explore.Properties(), p) {
-				return usagef("sim: --explore-only %s: there are %s", p, strings.Join(explore.Properties(), ", "))
+				return usagef("sim: --explore-only %s: choose from %s", p, strings.Join(explore.Properties(), ", "))
 			}
 		}
 	}
 	o.Progress = func(r *explore.Report) {
-		fmt.Fprintf(a.stderr(), "%d states, depth %d, %.0f states/s, %d MiB, %d states of single nodes, 0 violations\n", r.States, r.Depth, r.Rate(), r.Bytes>>20, r.NodeStates)
+		fmt.Fprintf(a.stderr(), "%d states, depth %d, %.0f states/s, %d MiB, %d per-node states, 0 violations\n", r.States, r.Depth, r.Rate(), r.Bytes>>20, r.NodeStates)
 	}
 	r := explore.Run(o)
 	fmt.Fprint(a.stdout(), r)
@@ -44,7 +44,7 @@ func (a *app) explore(c *simConfig) error {
 		for _, line := range r.Trace {
 			fmt.Fprintln(a.stdout(), line)
 		}
-		fmt.Fprintf(a.stdout(), "VIOLATED %v\nafter %d steps, the fewest there are\n", r.Violation, r.Steps)
+		fmt.Fprintf(a.stdout(), "VIOLATED %v\nafter %d steps, the shortest possible trace\n", r.Violation, r.Steps)
 		return &codeError{exitViolated, nil}
 	}
 	fmt.Fprintln(a.stdout(), "0 violations")

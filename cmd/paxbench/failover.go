@@ -40,9 +40,10 @@ distributions with a confidence interval for the median. At the end it reads bac
 	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
 		switch {
 		case fs.Changed("duration"), fs.Changed("ops"):
-			return nil, usagef("failover: the number of losses decides how long it takes; use --kills, --down and --gap")
+			return nil, usagef("failover: the number of failures determines the duration; use --kills, --down and --gap")
 		case c.Load.Rate == 0:
-			return nil, usagef("failover: --rate must be above 0: a closed loop stops asking while the cluster is away")
+			return nil, usagef("failover: --rate must be above 0, because a closed loop stops sending while the " +
+				"cluster is unavailable")
 		}
 		c.seed()
 		return p, nil
@@ -57,7 +58,7 @@ distributions with a confidence interval for the median. At the end it reads bac
 
 func parseLoss(text string) (string, error) {
 	if strings.Contains(text, "@") {
-		return "", fmt.Errorf("give the fault without a time, as in kill:leader: --down and --gap say when")
+		return "", fmt.Errorf("give the fault without a time, as in kill:leader: --down and --gap set the timing")
 	}
 	f, err := cluster.ParseFault(text + "@1s+1s")
 	return f.What(), err

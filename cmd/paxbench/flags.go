@@ -129,11 +129,12 @@ func enum[T interface {
 // read them as octal.
 func parseClusterID(text string) (uint64, error) {
 	if input.Decimal(text) != text {
-		return 0, fmt.Errorf("write it without the zeros ahead; a cluster that was started with them under commit 994317a has the octal number, as in 8 for 010")
+		return 0, fmt.Errorf("write it without the zeros in front; commit 994317a read such an ID as octal, so a " +
+			"cluster that it started with 010 has ID 8")
 	}
 	id, err := strconv.ParseUint(text, 0, 64)
 	if err != nil || id == 0 {
-		return 0, fmt.Errorf("a cluster id is a whole number other than 0, as in 7 or 0x1f")
+		return 0, fmt.Errorf("a cluster ID is a whole number other than 0, as in 7 or 0x1f")
 	}
 	return id, nil
 }

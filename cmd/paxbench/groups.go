@@ -41,7 +41,7 @@ At the end it reads back all acknowledged writes. The defaults take about seven 
 	follow := []string{"groups", "warmup", "settle", "ops", "fault", "slo", "generators"}
 	a.experiment(cmd, c, "write the record to this file, as JSON", func() (experiment.Plan, error) {
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
-			return nil, usagef("groups: --%s does not go with it; use --counts, --slices and --duration", follow[i])
+			return nil, usagef("groups: --%s cannot be used with this command; use --counts, --slices and --duration", follow[i])
 		}
 		c.seed()
 		return p, nil
@@ -55,10 +55,10 @@ func parseCounts(text string) (counts []int, err error) {
 	for word := range strings.SplitSeq(text, ",") {
 		n, err := strconv.Atoi(input.Decimal(strings.TrimSpace(word)))
 		if err != nil || n < 1 || n > engine.GroupsMax {
-			return nil, fmt.Errorf("%q: each is 1 to %d groups, as in 1,16", word, engine.GroupsMax)
+			return nil, fmt.Errorf("%q: each count must be 1 to %d groups, as in 1,16", word, engine.GroupsMax)
 		}
 		if slices.Contains(counts, n) {
-			return nil, fmt.Errorf("%d stands twice", n)
+			return nil, fmt.Errorf("%d is listed twice", n)
 		}
 		counts = append(counts, n)
 	}

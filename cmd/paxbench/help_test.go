@@ -28,7 +28,7 @@ func accept(args ...string) (mistake string) {
 		}
 	}()
 	execute(a, args)
-	return "it ended before it began: " + errs.String()
+	return "the command exited before starting its work: " + errs.String()
 }
 
 // examples returns the example command lines in a command's help, without the program name and without pipes or
@@ -83,7 +83,7 @@ func TestHelpIsTrue(t *testing.T) {
 	t.Chdir(dir)
 	certificates(t)
 	// Descriptions give special values in the form "0 means ..." or "-1 for ...".
-	special := regexp.MustCompile(`(?:^|[;:,] )(0s?|-1): `)
+	special := regexp.MustCompile(`(?:^|[;:,] |and )(0s?|-1) (?:means|for) `)
 	asIn := regexp.MustCompile(`as in (?:'([^']+)'|(\S+?)[;:,.)]?(?: |$))`)
 	tried := 0
 	for _, cmd := range commands(newRoot(&app{err: &bytes.Buffer{}})) {
@@ -206,9 +206,9 @@ func TestPrintedDefaults(t *testing.T) {
 func TestHelpFits(t *testing.T) {
 	t.Parallel()
 	for _, cmd := range commands(newRoot(&app{err: &bytes.Buffer{}})) {
-		narrow := fill(cmd.Long, helpNarrow)
-		if !slices.Equal(strings.Fields(narrow), strings.Fields(cmd.Long)) || fill(narrow, helpWide) != cmd.Long {
-			t.Errorf("%s: other words, or another list:\n%s\nand in narrow lines:\n%s", cmd.CommandPath(), cmd.Long, narrow)
+		narrow, wide := fill(cmd.Long, helpNarrow), fill(cmd.Long, helpWide)
+		if !slices.Equal(strings.Fields(narrow), strings.Fields(cmd.Long)) || fill(narrow, helpWide) != wide {
+			t.Errorf("%s: wrapping changed the words or the lists:\n%s\nwrapped:\n%s", cmd.CommandPath(), cmd.Long, narrow)
 		}
 		for line := range strings.Lines(narrow) {
 			if len(line) > helpNarrow+1 && len(strings.Fields(line)) > 1 {

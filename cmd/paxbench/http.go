@@ -74,7 +74,7 @@ func (m *monitor) ready() error {
 	if n := m.node.Load(); n != nil {
 		return n.Ready()
 	}
-	return errors.New("the node starts: it reads its log")
+	return errors.New("the node is starting: it is reading its log")
 }
 
 // servePprof serves runtime profiles on addr. It uses its own mux; net/http/pprof also registers on the default mux,

@@ -33,14 +33,14 @@ func (a *app) leftovers(dataDir string) {
 		return
 	}
 	a.warnf("killed runs have left %s:\n  %s", result.Bytes(float64(bytes)), strings.Join(dirs, "\n  "))
-	fmt.Fprintf(a.stderr(), "Remove it? y: yes, n: no, and do not ask again (in %s the run begins) ", promptTimeout)
+	fmt.Fprintf(a.stderr(), "Remove it? y = yes, n = no and do not ask again (the run starts in %s) ", promptTimeout)
 	do := (*bench.Leftover).Remove
 	switch answer := a.readAnswer(promptTimeout); strings.ToLower(answer) {
 	case "y", "yes":
 	case "n", "no":
 		do = (*bench.Leftover).Keep
 	default:
-		fmt.Fprintf(a.stderr(), "\nIt stays. To remove it: %s\n", remove)
+		fmt.Fprintf(a.stderr(), "\nThe data was kept. To remove it: %s\n", remove)
 		return
 	}
 	for _, l := range all {

@@ -36,7 +36,8 @@ func (c *serveConfig) warnOfLoopback(at net.Addr, logger *slog.Logger) {
 		elsewhere = elsewhere || host != own && !isLoopback(host)
 	}
 	if elsewhere {
-		logger.Warn(fmt.Sprintf("other machines do not reach this node: %q leads to %v here; start it with %s, or correct /etc/hosts", own, tcp.IP, c.wildcardListenFlag()),
+		logger.Warn(fmt.Sprintf("other machines cannot reach this node: %q resolves to %v here; start it with %s, or "+
+			"correct /etc/hosts", own, tcp.IP, c.wildcardListenFlag()),
 			"node", c.node, "addr", at.String())
 	}
 }
@@ -59,7 +60,7 @@ func (c *serveConfig) explainListen(err error) string {
 	what := ""
 	switch {
 	case errors.As(err, &name):
-		what = fmt.Sprintf("%q leads nowhere on this machine, or not yet", name.Name)
+		what = fmt.Sprintf("%q does not resolve on this machine, or not yet", name.Name)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		what = fmt.Sprintf("no interface of this machine has the address of %s", c.listen)
 	default:
@@ -68,5 +69,5 @@ func (c *serveConfig) explainListen(err error) string {
 	if !c.listenByPeers {
 		return what + ": correct --listen"
 	}
-	return fmt.Sprintf("%s: name the address to listen on apart from --peers: %s", what, c.wildcardListenFlag())
+	return fmt.Sprintf("%s: set the listen address separately from --peers: %s", what, c.wildcardListenFlag())
 }

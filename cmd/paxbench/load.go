@@ -57,13 +57,13 @@ func parseTargets(text string) ([]string, error) {
 	for i, addr := range targets {
 		targets[i] = strings.TrimSpace(addr)
 		if _, place, named := strings.Cut(addr, "="); named {
-			return nil, fmt.Errorf("leave out the node's id, as in %s", place)
+			return nil, fmt.Errorf("leave out the node's ID, as in %s", place)
 		}
 		if err := cluster.CheckAddr(targets[i]); err != nil {
 			return nil, err
 		}
 		if seen[targets[i]] {
-			return nil, fmt.Errorf("%s stands twice", targets[i])
+			return nil, fmt.Errorf("%s is listed twice", targets[i])
 		}
 		seen[targets[i]] = true
 	}

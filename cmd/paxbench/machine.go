@@ -17,7 +17,8 @@ const syncProbeTime = 10 * time.Millisecond
 // does not make writes durable, and a CPU quota that throttles the node.
 func warnOfMachine(c *serveConfig, logger *slog.Logger) {
 	if c.tls == "" || c.plainToo {
-		logger.Warn("whoever reaches this node's port may read, write and change the members: connections without TLS are accepted", "node", c.node)
+		logger.Warn("connections without TLS are accepted: anyone who can reach this node's port can read, write and "+
+			"change the members", "node", c.node)
 	}
 	if policy, err := wal.ParsePolicy(c.settings.Fsync); err == nil && policy.Mode != wal.Never {
 		disk, _ := env.DiskOf(c.dir)
@@ -30,6 +31,6 @@ func warnOfMachine(c *serveConfig, logger *slog.Logger) {
 		}
 	}
 	if quota := env.ReadQuota().Cores; quota > 0 && quota < float64(runtime.NumCPU()) {
-		logger.Warn("a CPU quota holds this node back when it needs more", "node", c.node, "quota", quota, "cores", runtime.NumCPU())
+		logger.Warn("a CPU quota may throttle this node under load", "node", c.node, "quota", quota, "cores", runtime.NumCPU())
 	}
 }

@@ -77,7 +77,7 @@ func execute(a *app, args []string) int {
 	fmt.Fprintf(a.stderr(), "paxbench: %s\n", text)
 	if code == exitUsage {
 		if cmd.HasParent() && cmd.Name() != "help" {
-			fmt.Fprintf(a.stderr(), "'%s --help' explains it.\n", cmd.CommandPath())
+			fmt.Fprintf(a.stderr(), "See '%s --help' for usage.\n", cmd.CommandPath())
 		} else {
 			fmt.Fprintf(a.stderr(), "'paxbench help' lists the commands.\n")
 		}

@@ -130,7 +130,8 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
 		case c.timeout <= 0:
 			return usagef("--timeout %s: it must be above 0s", c.timeout)
 		case c.replica && !strings.HasPrefix(c.change, "add "):
-			return usagef("--replica is for members add: a member that votes cannot become a read replica; remove it, and add a new node")
+			return usagef("--replica only applies to members add: a voting member cannot become a read replica; " +
+				"remove it and add a new node")
 		case c.replica:
 			c.change += replicaSuffix
 		}
@@ -149,7 +150,7 @@ func parseMembersArgs(args []string) (string, error) {
 	}
 	switch {
 	case args[0] == "list":
-		return "", usagef("members list has no further argument, got %q", args[1])
+		return "", usagef("members list takes no further argument, got %q", args[1])
 	case (args[0] == "add" || args[0] == "move") && len(args) == 2:
 		peers, err := cluster.ParsePeers(args[1])
 		if err != nil {
@@ -162,15 +163,15 @@ func parseMembersArgs(args []string) (string, error) {
 	case (args[0] == "remove" || args[0] == "promote") && len(args) == 2:
 		n, err := strconv.ParseUint(args[1], 10, 32)
 		if err != nil || n == 0 {
-			return "", usagef("members %s %s: node ids are whole numbers from 1", args[0], args[1])
+			return "", usagef("members %s %s: node IDs are whole numbers from 1", args[0], args[1])
 		}
 		return args[0] + " " + strconv.FormatUint(n, 10), nil
 	case args[0] == "add" || args[0] == "move":
 		return "", usagef("members %s needs one node, N=HOST:PORT", args[0])
 	case args[0] == "remove", args[0] == "promote":
-		return "", usagef("members %s needs one node id", args[0])
+		return "", usagef("members %s needs one node ID", args[0])
 	}
-	return "", usagef("members: unknown operation %q%s; there are list, add, promote, remove and move", args[0], didYouMean(args[0], memberOperations))
+	return "", usagef("members: unknown operation %q%s; choose from list, add, promote, remove and move", args[0], didYouMean(args[0], memberOperations))
 }
 
 func (a *app) members(c *membersConfig) error {
@@ -220,7 +221,7 @@ func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
 			return answer, c.explain(answer, err)
 		}
 		if !retry(ctx, err, &why) {
-			return answer, c.explain(answer, fmt.Errorf("given up: %w", why))
+			return answer, c.explain(answer, fmt.Errorf("gave up: %w", why))
 		}
 	}
 }
@@ -260,7 +261,7 @@ func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, aga
 		return answer, false, c.explainOlderLeader(refusal(body, err))
 	case err == nil:
 		if err = json.Unmarshal(body, answer); err != nil {
-			err = fmt.Errorf("node %d answers %.100q: %w", w.Node, body, err)
+			err = fmt.Errorf("node %d sent the invalid response %.100q: %w", w.Node, body, err)
 		}
 	default:
 		err = refusal(body, err)
@@ -290,7 +291,8 @@ func (c *membersConfig) explain(answer *membersAnswer, err error) error {
 	case "":
 		return fmt.Errorf("members: %w", err)
 	case outcomeUnknown:
-		return fmt.Errorf("members %s: it MAY BE DONE, or may yet be: %w\n  'paxbench members list' shows whether it is", c.change, err)
+		return fmt.Errorf("members %s: the change MAY BE DONE, or may still happen: %w\n  check with 'paxbench "+
+			"members list'", c.change, err)
 	}
 	return fmt.Errorf("members %s: certainly not done: %w", c.change, err)
 }
@@ -316,21 +318,21 @@ func (m *membersAnswer) text(w io.Writer) error {
 		fmt.Fprintf(t, "%d groups; this is group 1\n", m.Groups)
 	}
 	if len(m.Unfinished) > 0 {
-		fmt.Fprintf(t, "%s with other members: run the change again that was interrupted\n", groupList(m.Unfinished))
+		fmt.Fprintf(t, "%s configured with different members: repeat the interrupted change\n", groupList(m.Unfinished))
 	}
 	if m.Node != m.Leader {
-		fmt.Fprintf(t, "no leader was found; this is what node %d knows\n", m.Node)
+		fmt.Fprintf(t, "no leader was found; this is node %d's view\n", m.Node)
 	}
 	for i, c := range m.Configurations {
-		state := "in force"
+		state := "in effect"
 		if i > 0 {
-			state = "chosen, not in force yet"
+			state = "chosen, not in effect yet"
 		}
 		if len(c.Members) == 0 {
-			fmt.Fprintln(t, "it joins, and does not know the members yet")
+			fmt.Fprintln(t, "the node is joining and does not know the members yet")
 			continue
 		}
-		from := "since the founding"
+		from := "since bootstrap"
 		if c.Slot != 0 {
 			from = fmt.Sprintf("for slots from %d on, chosen in slot %d", c.From, c.Slot)
 		}

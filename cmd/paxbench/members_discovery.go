@@ -157,7 +157,7 @@ func (c *membersConfig) explainOlderLeader(err error) error {
 	case strings.HasPrefix(c.change, "move "):
 		return fmt.Errorf("%w: the leader's build cannot change addresses: upgrade it first", err)
 	case strings.HasPrefix(c.change, "promote "), strings.HasSuffix(c.change, replicaSuffix):
-		return fmt.Errorf("%w: the leader's build knows no read replicas: upgrade it first", err)
+		return fmt.Errorf("%w: the leader's build does not support read replicas: upgrade it first", err)
 	}
 	return err
 }

@@ -124,7 +124,7 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) error {
 				if len(now) == 1 {
 					return nil
 				}
-				err = errors.New("the change is chosen, and not in force yet")
+				err = errors.New("the change is chosen but not in effect yet")
 			case refused != nil: // the leader rejected the change, and no earlier request had made it
 				return refused
 			default:
@@ -141,7 +141,7 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) error {
 			}
 		}
 		if !retry(ctx, err, &why) {
-			return fmt.Errorf("given up: %w", why)
+			return fmt.Errorf("gave up: %w", why)
 		}
 	}
 }
@@ -288,5 +288,5 @@ func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report fun
 		return answer, c.explain(answer, err)
 	}
 	answer.Outcome, answer.Error = outcomePartly, err.Error()
-	return answer, fmt.Errorf("members %s: done in %d of %d groups: %w\n  run the same command again: it goes on where this one stopped", c.change, done, groups, err)
+	return answer, fmt.Errorf("members %s: done in %d of %d groups: %w\n  run the same command again to continue", c.change, done, groups, err)
 }

@@ -56,7 +56,7 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 			c.Load.Inflight = min(overloadInflight, max(overloadBytes/c.Load.Values.Sizes.Max(), 64))
 		}
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
-			return nil, usagef("metastability: --%s follows from the phases; use --peak, --before, --for and --after", follow[i])
+			return nil, usagef("metastability: --%s is determined by the phases; use --peak, --before, --for and --after", follow[i])
 		}
 		c.seed()
 		return &p, nil

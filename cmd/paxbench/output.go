@@ -51,12 +51,13 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 		}
 		for _, other := range seen {
 			if output.Same(d.path, other.path) {
-				return usagef("--%s %s and --%s %s are one file; give each a file of its own", other.flag, other.path, d.flag, d.path)
+				return usagef("--%s %s and --%s %s are the same file; use a separate file for each", other.flag, other.path, d.flag, d.path)
 			}
 		}
 		if d.flag == "output" && goesTo(d.path, a.out) {
 			if o.format != "json" {
-				return usagef("--output %s: the report goes there, too; to have the record there instead, use --format json without --output", d.path)
+				return usagef("--output %s: the report is also written there; to get the record instead, use --format "+
+					"json without --output", d.path)
 			}
 			o.file = "" // the JSON report on standard output already is the record
 			continue
@@ -66,7 +67,7 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 			w    io.Writer
 		}{{"report", a.out}, {"progress", a.err}} {
 			if goesTo(d.path, other.w) {
-				return usagef("--%s %s: the %s goes there, too; give it a file of its own", d.flag, d.path, other.what)
+				return usagef("--%s %s: the %s is also written there; use a separate file", d.flag, d.path, other.what)
 			}
 		}
 		seen = append(seen, d)
@@ -112,7 +113,7 @@ func checkRendered(file, format string, records []string) error {
 // outputFailed warns that an output file could not be written, and makes the command exit with an error. The command
 // still prints its report, so the measurement is not lost.
 func (a *app) outputFailed(err error) {
-	a.warnf("%v; the report follows all the same", err)
+	a.warnf("%v; the report is still printed", err)
 	a.incomplete.Store(true)
 }
 

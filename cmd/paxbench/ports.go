@@ -19,7 +19,8 @@ func portTaken(addr string) string {
 	if err != nil || listened(uint16(number)) {
 		return "another process listens there: stop it"
 	}
-	return fmt.Sprintf("nobody listens there, but a connection has port %s as its own end ('ss -tanp sport = :%s' shows it): wait for its end%s", port, port, outgoingPorts())
+	return fmt.Sprintf("no process listens there, but a connection uses %s as its local port ('ss -tanp sport = :%s' "+
+		"shows it): wait for it to close%s", port, port, outgoingPorts())
 }
 
 // listened reports whether any process listens on port, on any address. It reads the socket table of the current
@@ -45,7 +46,7 @@ func listened(port uint16) bool {
 func outgoingPorts() string {
 	text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if f := strings.Fields(string(text)); err == nil && len(f) == 2 {
-		return fmt.Sprintf("; the kernel gives connections ports %s to %s, so others are safe", f[0], f[1])
+		return fmt.Sprintf("; the kernel picks local ports from %s to %s, so ports outside that range are safe", f[0], f[1])
 	}
 	return ""
 }

@@ -85,7 +85,7 @@ func (p *probeResult) text(w io.Writer) error {
 	row := func(name, format string, args ...any) { fmt.Fprintf(t, name+"\t"+format+"\n", args...) }
 	row("machine", "%s, %d cores, %s, Linux %s, %s", e.CPU, e.Cores, result.Bytes(float64(e.MemoryBytes)), e.Kernel, e.Go)
 	if share := p.span.Share(p.span.Others); share > busyThreshold {
-		row("", "it was busy: other processes used %.0f%% of the processor time meanwhile, and these figures are too low", 100*share)
+		row("", "the machine was busy: other processes used %.0f%% of the CPU time, so these figures are too low", 100*share)
 	}
 	if e.CPUQuota > 0 && e.CPUQuota < float64(e.Cores) {
 		row("", "a CPU quota allows %.3g of the %d cores", e.CPUQuota, e.Cores)

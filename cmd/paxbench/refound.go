@@ -73,7 +73,7 @@ and asks for confirmation before it writes anything.`,
 func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	switch {
 	case len(c.From) == 0:
-		return usagef("refound needs --from: the data directory of a node that does not run; repeat it for each that is left")
+		return usagef("refound needs --from: the data directory of a stopped node; repeat it for each surviving node")
 	case c.Dir == "":
 		return usagef("refound needs --to: a new data directory")
 	}
@@ -111,9 +111,11 @@ func (a *app) printNextSteps(p *engine.Refounding, dir string) {
 	if p.Fixed > 1 {
 		mode += fmt.Sprintf(" --groups %d", p.Fixed)
 	}
-	fmt.Fprintf(a.stdout(), "done. Start the new cluster, and then add members ('paxbench members --help'):\n  paxbench serve --node %d --cluster-id %d --peers %d=HOST:PORT --data-dir %s%s\n",
+	fmt.Fprintf(a.stdout(), "done. Start the new cluster, and then add members ('paxbench members --help'):\n  "+
+		"paxbench serve --node %d --cluster-id %d --peers %d=HOST:PORT --data-dir %s%s\n",
 		p.Node, p.Cluster, p.Node, quoted([]string{dir}), mode)
-	fmt.Fprintf(a.stdout(), "A data directory does not remember TLS: add --tls with a certificate of node %d, or anybody may connect.\n", p.Node)
+	fmt.Fprintf(a.stdout(), "TLS is not stored in the data directory: add --tls with a certificate for node %d, or "+
+		"anyone can connect.\n", p.Node)
 }
 
 // print lists what the new cluster will contain and what may be missing from it.
@@ -124,15 +126,17 @@ func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 	}
 	fmt.Fprintf(w, "read the directories of nodes %v; the members of cluster %d were %v\n", p.From, p.OldCluster(), members)
 	for _, g := range p.Groups {
-		fmt.Fprintf(w, "group %d: slots up to %d are kept; up to %d they are known to be chosen, the others were voted for\n", g.Group, g.Last, g.Chosen)
+		fmt.Fprintf(w, "group %d: slots up to %d are kept; slots up to %d are known to be chosen, and the rest only "+
+			"have votes\n", g.Group, g.Last, g.Chosen)
 		if n := len(g.Holes); n > 0 {
-			fmt.Fprintf(w, "group %d: none of the directories has a vote in %d slots between, the first is %d: they stay empty\n", g.Group, n, g.Holes[0])
+			fmt.Fprintf(w, "group %d: %d of these slots, starting at %d, have no vote in any directory and stay empty\n", g.Group, n, g.Holes[0])
 		}
 	}
 	if p.Missing != "" {
 		fmt.Fprintf(w, "MAY BE MISSING: %s\n", p.Missing)
 	} else {
-		fmt.Fprintln(w, "nothing that was acknowledged is missing, if these are the members' last directories; older copies lack what came after them")
+		fmt.Fprintln(w, "nothing that was acknowledged is missing, provided that these directories are current; an "+
+			"older copy lacks the later writes")
 	}
 	fmt.Fprintf(w, "the new cluster has one member, node %d, in %s\n", p.Node, c.Dir)
 }
@@ -141,16 +145,17 @@ func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 func confirm(in io.Reader, out io.Writer) error {
 	if f, ok := in.(*os.File); ok {
 		if st, err := f.Stat(); err == nil && st.Mode()&os.ModeCharDevice == 0 {
-			return usagef("nothing was written: standard input is no terminal, so nobody can be asked; confirm with --yes")
+			return usagef("nothing was written: standard input is not a terminal, so refound cannot prompt; confirm " +
+				"with --yes")
 		}
 	}
-	fmt.Fprint(out, "Type yes to go on: ")
+	fmt.Fprint(out, "Type yes to continue: ")
 	line, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	if strings.TrimSpace(line) != "yes" {
-		return errors.New("nothing was written: only the answer yes goes on")
+		return errors.New("nothing was written: the answer was not yes")
 	}
 	return nil
 }
@@ -163,7 +168,8 @@ func (c *refoundConfig) checkMajorityLost(ctx context.Context, p *engine.Refound
 	addrs := map[wire.NodeID]string{} // the members whose directories were not given
 	for _, in := range p.MayBeInForce() {
 		if len(in.Members) == 0 {
-			return usagef("nothing was written: the directories do not say who the members were, so it is not known whether a majority is alive; add --copy to make another cluster out of a copy")
+			return usagef("nothing was written: the directories do not list the members, so a majority may still be " +
+				"alive; to create a separate cluster from a copy, add --copy")
 		}
 		for _, m := range in.Members {
 			if !slices.Contains(p.From, m.Node) {
@@ -196,10 +202,14 @@ func (c *refoundConfig) checkMajorityLost(ctx context.Context, p *engine.Refound
 		majority := len(in.Members)/2 + 1
 		switch {
 		case len(answer) >= majority:
-			return fmt.Errorf("nothing was written: nodes %v answer, a majority of the %d members, and have everything that was acknowledged: bring the others back with 'serve --rejoin', or replace them ('members add')."+
-				" To make another cluster out of a copy, add --copy", answer, len(in.Members))
+			return fmt.Errorf("nothing was written: nodes %v answer; they are a majority of the %d members and have "+
+				"every acknowledged write. Bring the others back with 'serve --rejoin', or replace them ('members "+
+				"add')."+
+				" To create a separate cluster from a copy, add --copy", answer, len(in.Members))
 		case len(answer)+len(unknown) >= majority:
-			return usagef("nothing was written: the directories have no addresses of nodes %v, so it is not known whether a majority is alive: give them with --peers; or add --copy to make another cluster out of a copy", unknown)
+			return usagef("nothing was written: the directories have no addresses for nodes %v, so a majority may "+
+				"still be alive: give the addresses with --peers, or add --copy to create a separate cluster from a "+
+				"copy", unknown)
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 func explainDir(err error) error {
 	switch {
 	case errors.Is(err, wal.ErrInUse):
-		return fmt.Errorf("%w\n  end that process first", err)
+		return fmt.Errorf("%w\n  stop that process first", err)
 	case errors.Is(err, wal.ErrNotBootstrapped), errors.Is(err, engine.ErrNoData):
 		return fmt.Errorf("%w\n  name the --data-dir of one node", err)
 	}
@@ -25,7 +25,8 @@ func explainDir(err error) error {
 
 // corruptLogRemedy returns advice for a corrupt log.
 func corruptLogRemedy(s engine.Situation, dir string) string {
-	return fmt.Sprintf("mend it from the other nodes' logs, or from a copy ('paxbench wal repair %s --from DIR --from DIR'), or %s", dir, lostDataRemedy(s))
+	return fmt.Sprintf("repair it from the other nodes' logs or from a copy ('paxbench wal repair %s --from DIR "+
+		"--from DIR'), or %s", dir, lostDataRemedy(s))
 }
 
 // tornTailRemedy returns advice for a log with a torn tail, for a node that cannot recover its lost votes from the
@@ -34,42 +35,47 @@ func tornTailRemedy(s engine.Situation, dir string) string {
 	if s.Alone() || s.Removed || s.ReadReplica {
 		return unrepairedTailRemedy(s)
 	}
-	return fmt.Sprintf("what is missing may have been acknowledged: 'paxbench wal repair %s --from DIR --from DIR' looks for it in the other nodes' logs. If that finds nothing: %s", dir, unrepairedTailRemedy(s))
+	return fmt.Sprintf("the missing write may have been acknowledged: 'paxbench wal repair %s --from DIR --from DIR' "+
+		"looks for it in the other nodes' logs. If that finds nothing: %s", dir, unrepairedTailRemedy(s))
 }
 
 // unrepairedTailRemedy returns advice for a torn tail that cannot be repaired from another log.
 func unrepairedTailRemedy(s engine.Situation) string {
 	switch {
 	case s.Alone():
-		return "after a power loss nobody was told of that write: start once with --accept-torn-tail. Else it may have been acknowledged: " + lostDataRemedy(s)
+		return "if the cause was a power loss, that write was never acknowledged: start once with --accept-torn-tail. " +
+			"Otherwise it may have been acknowledged: " + lostDataRemedy(s)
 	case s.CanRejoin():
-		return "start the node as it is: the others tell it what it may have forgotten before it votes"
+		return "start the node as it is: it recovers any lost votes from the other nodes before it votes again"
 	case s.Removed, s.ReadReplica:
 		return lostDataRemedy(s)
 	case s.CanBeReplaced():
-		return "while a majority of all nodes runs, " + replaceRemedy(s.Node)
+		return "while a majority of all nodes is running, " + replaceRemedy(s.Node)
 	}
-	return "after a power loss nobody was told of it, and --accept-torn-tail cuts it"
+	return "if the cause was a power loss, that write was never acknowledged, and --accept-torn-tail truncates it"
 }
 
 // lostDataRemedy returns advice for a node whose log or snapshot cannot be restored.
 func lostDataRemedy(s engine.Situation) string {
-	remedy := "bring back a copy of the whole directory: without this node too few are left to heal or to replace it. If there is no copy," +
-		" 'paxbench refound' makes a new cluster out of what is left"
+	remedy := "restore a copy of the whole directory: too few other nodes remain to recover or replace this one. If " +
+		"there is no copy," +
+		" 'paxbench refound' creates a new cluster from the remaining data"
 	switch {
 	case s.Removed:
-		return "leave it as it is: it is no member, and the cluster needs nothing of it. A new node has an empty directory, and an id above all that were used"
+		return "leave it as it is: it is no longer a member, and the cluster does not need its data. A new node needs " +
+			"an empty directory and an ID higher than any used before"
 	case s.ReadReplica:
-		return "move the directory away and start the node as for the first time, with --join --bootstrap: a read replica has no votes to forget, and gets the data from the others"
+		return "move the directory away and start the node like a new one, with --join --bootstrap: a read replica " +
+			"has no votes to lose, and gets the data from the others"
 	case s.Alone():
-		return "bring back a copy of the whole directory: no other member has its data"
+		return "restore a copy of the whole directory: no other member has its data"
 	case s.Changed && s.CanBeReplaced():
-		return "while a majority of all nodes runs, " + replaceRemedy(s.Node)
+		return "while a majority of all nodes is running, " + replaceRemedy(s.Node)
 	case s.CanRejoin():
-		remedy = "start it once with --rejoin: one node at a time, while a majority of all nodes runs"
+		remedy = "start it once with --rejoin: one node at a time, while a majority of all nodes is running"
 	}
 	if !s.Whole {
-		remedy += "\n  If members were added or removed since the founding ('paxbench members list'), " + replaceRemedy(s.Node)
+		remedy += "\n  If members were added or removed since bootstrap ('paxbench members list'), " + replaceRemedy(s.Node)
 	}
 	return remedy
 }
@@ -79,7 +85,7 @@ func lostDataRemedy(s engine.Situation) string {
 func standingFileRemedy(s engine.Situation) string {
 	switch {
 	case s.Alone():
-		return "if there is no copy, remove the file: the node is alone in its cluster"
+		return "if there is no copy, remove the file: the node is the only member of its cluster"
 	case s.CanRejoin():
 		return "if there is no copy, remove the file, and " + lostDataRemedy(s)
 	}
@@ -89,5 +95,6 @@ func standingFileRemedy(s engine.Situation) string {
 // replaceRemedy returns advice to replace a node. This is the remedy for a node that has lost its votes in a cluster
 // whose membership has changed.
 func replaceRemedy(node wire.NodeID) string {
-	return fmt.Sprintf("remove it ('paxbench members remove %d') and add a new node, with an empty directory and an id above all that were used", node)
+	return fmt.Sprintf("remove it ('paxbench members remove %d') and add a new node with an empty directory and an ID "+
+		"higher than any used before", node)
 }

@@ -49,7 +49,8 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 		return err
 	}
 	if rec.run == nil || rec.experiment != nil {
-		return usagef("%s is the report of many runs; replay needs the record of one, as 'paxbench run --output FILE' writes it", file)
+		return usagef("%s is the report of many runs; replay needs the record of one, as 'paxbench run --output FILE' "+
+			"writes it", file)
 	}
 	args, left, err := replayArgs(rec.run)
 	if err != nil {
@@ -62,7 +63,7 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	}
 	_, recorded, err := parseSettings(args)
 	if err != nil {
-		return usagef("%s: this build refuses its settings: %v", file, err)
+		return usagef("%s: this build rejects the recorded settings: %v", file, err)
 	}
 	own := c.Config
 	c.Config = *recorded
@@ -81,7 +82,8 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 // which this build has no flag.
 func replayArgs(r *result.Result) (args, left []string, err error) {
 	if r.Config.Cluster == bench.Remote {
-		return nil, nil, fmt.Errorf("the run used a cluster that ran already; start one like it and use: paxbench load --targets ... --cluster-id ... --seed %d", r.Seed)
+		return nil, nil, fmt.Errorf("the recorded run used an existing cluster; start a similar one and use: paxbench "+
+			"load --targets ... --cluster-id ... --seed %d", r.Seed)
 	}
 	flags, _, _ := parseSettings([]string{"--seed=" + strconv.FormatUint(r.Seed, 10)})
 	for _, f := range result.Fields(&r.Config) {

@@ -61,7 +61,7 @@ func parseSettings(args []string) (*pflag.FlagSet, *bench.Config, error) {
 		return nil, nil, explainFlagError(err)
 	}
 	if fs.NArg() > 0 {
-		return nil, nil, fmt.Errorf("%q is not a flag; a side is flags as run has them, as in '--window 8'", fs.Arg(0))
+		return nil, nil, fmt.Errorf("%q is not a flag; give flags of the run command, as in '--window 8'", fs.Arg(0))
 	}
 	deriveSettings(fs, &c)
 	return fs, &c, c.Validate()

@@ -42,7 +42,7 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 			p.Rounds = experiment.DefaultRounds(p.Name)
 		}
 		if fs.Changed("fault") || fs.Changed("duration") && p.Name != experiment.Duel {
-			return nil, usagef("scenario %s: the scenario decides about faults, and so about the time; use --rounds", p.Name)
+			return nil, usagef("scenario %s: the scenario determines the faults and the duration; use --rounds", p.Name)
 		}
 		return p, nil
 	})

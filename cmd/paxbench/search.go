@@ -42,7 +42,8 @@ machine was busy.`,
 		"stop when the passing and failing rates are this close")
 	a.experiment(cmd, c, "write the search to this file, as JSON", func() (experiment.Plan, error) {
 		if fs.Changed("rate") {
-			return nil, usagef("search: it finds the rate itself; use --from and --to as bounds")
+			return nil, usagef("search: --rate cannot be set, because search finds the rate itself; use --from and " +
+				"--to as bounds")
 		}
 		c.seed()
 		return p, nil

@@ -152,7 +152,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 func (c *serveConfig) check() error {
 	switch {
 	case c.node == 0:
-		return usagef("serve needs --node: this node's id, from 1")
+		return usagef("serve needs --node: this node's ID, starting at 1")
 	case c.clusterID == 0:
 		return usagef("serve needs --cluster-id: a number that all nodes of the cluster share")
 	case len(c.peers) == 0:
@@ -160,13 +160,16 @@ func (c *serveConfig) check() error {
 	case c.peers[wire.NodeID(c.node)] == "":
 		return usagef("--node %d is not among --peers %s", c.node, cluster.FormatPeers(c.peers))
 	case c.rejoin && (c.bootstrap || c.acceptTorn):
-		return usagef("--rejoin says that the log is lost: leave out --bootstrap, which is for a first start, and --accept-torn-tail, which says that nothing is lost")
+		return usagef("--rejoin recovers a lost log: leave out --bootstrap, which is for a first start, and " +
+			"--accept-torn-tail, which asserts that no vote was lost")
 	case c.start != "" && (c.bootstrap || c.rejoin):
-		return usagef("--start %s finds out by itself whether this is a first start: leave out --bootstrap and --rejoin", c.start)
+		return usagef("--start %s detects a first start automatically: leave out --bootstrap and --rejoin", c.start)
 	case c.start == startAlone && (len(c.peers) > 1 || c.join):
-		return usagef("--start alone is for a cluster of one, and there are %d nodes in --peers: use --start auto, which asks the others", len(c.peers))
+		return usagef("--start alone is for a single-node cluster, but --peers lists %d nodes: use --start auto, "+
+			"which asks the other nodes", len(c.peers))
 	case c.rejoin && len(c.peers) < 3:
-		return usagef("--rejoin needs three founders at least: a majority of the others has to give the vote back. If the cluster has grown to three or more, %s", replaceRemedy(wire.NodeID(c.node)))
+		return usagef("--rejoin needs at least three initial members, because the node recovers from a majority of "+
+			"the others. If the cluster has since grown to three or more, %s", replaceRemedy(wire.NodeID(c.node)))
 	case c.join:
 		if err := c.checkJoin(); err != nil {
 			return err
@@ -174,11 +177,11 @@ func (c *serveConfig) check() error {
 	}
 	switch {
 	case c.plainToo && c.tls == "":
-		return usagef("--plain-too goes with --tls: without it every connection is plain")
+		return usagef("--plain-too requires --tls: without it, all connections are unencrypted")
 	case c.withDisk && !c.withParent:
-		return usagef("--with-disk-control goes with --with-parent")
+		return usagef("--with-disk-control requires --with-parent")
 	case c.dir == "":
-		return usagef("serve needs --data-dir: a directory for this node alone")
+		return usagef("serve needs --data-dir: a directory that only this node uses")
 	}
 	if c.listen == "" {
 		c.listen, c.listenByPeers = c.peers[wire.NodeID(c.node)], true
@@ -196,15 +199,18 @@ func (c *serveConfig) checkJoin() error {
 	last := slices.Max(slices.Collect(maps.Keys(c.peers)))
 	switch {
 	case c.rejoin:
-		return usagef("--rejoin gives founders their vote back; a node with --join is replaced: %s", replaceRemedy(wire.NodeID(c.node)))
+		return usagef("--rejoin only recovers initial members; a node with --join must be replaced: %s", replaceRemedy(wire.NodeID(c.node)))
 	case c.settings.Mode != "multi" || c.settings.Learn != "one":
-		return usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with --mode multi --learn one", c.settings.Mode, c.settings.Learn)
+		return usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with --mode "+
+			"multi --learn one", c.settings.Mode, c.settings.Learn)
 	case len(c.peers) < 2:
-		return usagef("--join needs in --peers, beside this node, a member at least from which it hears: 1=host:port,%d=host:port", c.node)
+		return usagef("--join needs at least one existing member in --peers besides this node: "+
+			"1=host:port,%d=host:port", c.node)
 	case len(c.settings.AuxiliaryNodes()) > 0:
 		return usagef("--join: in a cluster with --auxiliary nodes the members are fixed")
 	case (c.bootstrap || c.start != "") && wire.NodeID(c.node) != last:
-		return usagef("--join: node %d is not above node %d of --peers; ids are never used again, so a new node has one above all that were used", c.node, last)
+		return usagef("--join: node %d is not above node %d of --peers; IDs are never reused, so a new node needs an "+
+			"ID higher than any used before", c.node, last)
 	}
 	return nil
 }
@@ -291,7 +297,7 @@ func (c *serveConfig) watchParent(a *app, d *disk.Disk, logger *slog.Logger) <-c
 		defer close(orphaned)
 		if d != nil {
 			if err := d.Serve(a.in, a.out); err != nil {
-				logger.Error("orders for the disk", "node", c.node, "err", err)
+				logger.Error("reading disk fault commands failed", "node", c.node, "err", err)
 			}
 		}
 		io.Copy(io.Discard, a.in)
@@ -328,9 +334,10 @@ func explainOpen(err error, c *serveConfig) error {
 	switch {
 	case hint != "":
 	case errors.Is(err, engine.ErrAlone):
-		hint = "if it has never run, or may begin anew, start it with --start alone; if it has data elsewhere, check --data-dir"
+		hint = "if this node has never run, or may start over without its data, start it with --start alone; if it " +
+			"has data elsewhere, check --data-dir"
 	case errors.Is(err, syscall.EADDRINUSE) && c.http == c.listen:
-		hint = "--http is this address as well: give it another port"
+		hint = "--http uses the same address: give it another port"
 	case errors.Is(err, syscall.EADDRINUSE):
 		hint = portTaken(c.listen) + "; or give this node another address in --peers on every node"
 	case errors.Is(err, wal.ErrInUse):
@@ -343,26 +350,27 @@ func explainOpen(err error, c *serveConfig) error {
 			start = "alone"
 		}
 		hint = "if this node has never run, start it with --start " + start + " each time, or once with --bootstrap\n" +
-			"  if it has, its data is gone, and --bootstrap would found another cluster: " + lostDataRemedy(situation())
+			"  if it has, its data is gone, and --bootstrap would create a different cluster: " + lostDataRemedy(situation())
 	case errors.Is(err, wal.ErrHistory):
 		hint = "leave out --bootstrap: the node has run before"
 	case errors.As(err, &identity) && identity.Lost():
-		hint = "bring back the file 'identity' in " + identity.Dir + ", or " + lostDataRemedy(situation())
+		hint = "restore the file 'identity' in " + identity.Dir + ", or " + lostDataRemedy(situation())
 	case errors.As(err, &identity):
 		hint = "check --node, --cluster-id, --peers, --mode, --quorum, --auxiliary, --join and --data-dir"
-		hint += "\n  --peers keeps the ids of this node's first start, also after the members have changed"
+		hint += "\n  --peers must keep the IDs from this node's first start, even after the members have changed"
 	case errors.As(err, &groups):
-		hint = fmt.Sprintf("start it with --groups %d; for another number found a new cluster, and write the data there", groups.Founded)
+		hint = fmt.Sprintf("start it with --groups %d; to change the number, bootstrap a new cluster and copy the "+
+			"data into it", groups.Founded)
 	case errors.As(err, &torn):
 		hint = tornTailRemedy(situation(), c.dir)
 	case errors.As(err, &corrupt):
-		hint = fmt.Sprintf("'paxbench wal verify %s' shows what is damaged; the node must not run on it: %s", c.dir, corruptLogRemedy(situation(), c.dir))
+		hint = fmt.Sprintf("'paxbench wal verify %s' shows the damage; the node must not run on this log: %s", c.dir, corruptLogRemedy(situation(), c.dir))
 	case errors.Is(err, engine.ErrStandingDamaged):
 		hint = standingFileRemedy(situation())
 	case errors.Is(err, syscall.ENOTDIR):
-		hint = "check --data-dir: it names a file, or leads through one"
+		hint = "check --data-dir: the path or one of its parents is a file"
 	case errors.As(err, &missing):
-		hint = "bring the snapshot back, or " + lostDataRemedy(situation())
+		hint = "restore the snapshot, or " + lostDataRemedy(situation())
 	default:
 		return err
 	}

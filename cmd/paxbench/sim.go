@@ -56,7 +56,7 @@ command that reproduces the schedule.`,
 				return usagef("sim: --nodes %d: it must be 1 to 9, or 0 for a mixture", c.nodes)
 			}
 			if c.beyond && (c.explore != "" || c.nodes == 1 || c.nodes == 2) {
-				return usagef("sim: --beyond needs three nodes at least, and goes without --explore")
+				return usagef("sim: --beyond needs at least three nodes and cannot be used with --explore")
 			}
 			if c.workers < 1 {
 				return usagef("sim: --workers %d: it must be 1 or more", c.workers)
@@ -66,7 +66,7 @@ command that reproduces the schedule.`,
 			}
 			if c.fresh {
 				if c.explore != "" || cmd.Flags().Changed("seed") {
-					return usagef("sim: --fresh chooses the seeds: it goes without --seed and --explore")
+					return usagef("sim: --fresh chooses the seeds, so it cannot be used with --seed or --explore")
 				}
 				// earlier runs cannot have got this far: they use fewer than 1000 seeds per second
 				c.seed = uint64(time.Now().UnixMilli())
@@ -75,7 +75,7 @@ command that reproduces the schedule.`,
 				a.warnf("--trace is ignored: it prints one schedule, as in --seed 7 --trace")
 			}
 			if c.exploreOnly != "" && c.explore == "" {
-				a.warnf("--explore-only is ignored: it goes with --explore")
+				a.warnf("--explore-only is ignored: it requires --explore")
 			}
 			a.begin()
 			if c.explore != "" {
@@ -145,7 +145,7 @@ func (a *app) simMany(c *simConfig) error {
 		fmt.Fprintf(a.stderr(), "%d of %d schedules, %.0f/s, %v simulated, %d violations, heap %d MiB\n",
 			s.Schedules, c.seeds, s.Rate(), s.SimTime.Round(time.Second), len(s.Found), m.HeapAlloc>>20)
 		if s.Since > simSlow {
-			fmt.Fprintf(a.stderr(), "seed %d has been played for %v\n", s.Slowest, s.Since.Round(time.Second))
+			fmt.Fprintf(a.stderr(), "seed %d has been running for %v\n", s.Slowest, s.Since.Round(time.Second))
 		}
 	}
 	s := b.Run()
@@ -160,10 +160,10 @@ func (a *app) simMany(c *simConfig) error {
 		return err
 	}
 	if s.Schedules < c.seeds && len(s.Missing) == 0 {
-		fmt.Fprintf(a.stdout(), "go on: %s sim --seed %d --seeds %d\n", invocation(), s.Next, c.seed+c.seeds-s.Next)
+		fmt.Fprintf(a.stdout(), "to continue: %s sim --seed %d --seeds %d\n", invocation(), s.Next, c.seed+c.seeds-s.Next)
 	}
 	if len(s.Missing) > 0 && s.Schedules >= 1000 {
-		return &codeError{exitInvalid, fmt.Errorf("the harness is broken: in %d schedules there was not one of %q", s.Schedules, s.Missing)}
+		return &codeError{exitInvalid, fmt.Errorf("the harness is broken: %d schedules produced no event of these kinds: %q", s.Schedules, s.Missing)}
 	}
 	if s.Schedules < c.seeds {
 		return &codeError{exitInterrupted, nil}

@@ -30,8 +30,8 @@ func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 	if s.Leader == 0 {
 		all = append(all, s.leaderless())
 	} else if !leaderAnswers {
-		all = append(all, finding{s.Leader, fmt.Sprintf("node %d leads, as the others say, and does not answer here", s.Leader),
-			"check the way from this machine to it; clients here need it as well"})
+		all = append(all, finding{s.Leader, fmt.Sprintf("node %d is the leader according to the others, but does not answer this machine", s.Leader),
+			"check the network path from this machine to the node; clients on this machine need it too"})
 	}
 	all = append(all, s.groupFindings()...)
 	for i, m := range s.all() {
@@ -40,9 +40,9 @@ func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 		} else if m.Node != s.Leader {
 			do := "start it again"
 			if m.refuses {
-				do = "it runs, and refuses this connection"
+				do = "the node is running but refuses this connection"
 			} else if i >= len(s.Members) {
-				do += ". A read replica whose data is lost is started as for the first time, with --join --bootstrap"
+				do += ". If this read replica has lost its data, start it like a new one, with --join --bootstrap"
 			} else if s.Leader != 0 { // replacing a member requires a leader
 				do += ". " + s.lostMemberRemedy(m.Node)
 			}
@@ -68,15 +68,18 @@ func (s *statusAnswer) leaderless() finding {
 	}
 	if voters < needed {
 		return finding{What: fmt.Sprintf("no leader, and no writes: %d of %d members can vote, and %d are needed", voters, len(s.Members), needed),
-			Do: "mend what is listed below. If a majority is lost for good: paxbench refound --from DIR, with the directory of every survivor"}
+			Do: "fix the problems listed below. If a majority is permanently lost: paxbench refound --from DIR, with " +
+				"the directory of every survivor"}
 	}
-	return finding{What: "no leader, and no writes: an election is under way", Do: "look again in a second. If there is still none, check the connections between the members: their logs name the peers that they miss"}
+	return finding{What: "no leader, and no writes: an election is in progress", Do: "check again in a second. If there is still no leader, check the connections between the members: " +
+		"their logs name the peers that they cannot reach"}
 }
 
 // lostMemberRemedy returns advice for the case that member id is permanently lost.
 func (s *statusAnswer) lostMemberRemedy(id wire.NodeID) string {
 	if !s.changeable() {
-		return "If its directory is lost, --start auto brings it back, or --rejoin, once, while the others run"
+		return "If its directory is lost, start it with --start auto, or once with --rejoin, while the others are " +
+			"running"
 	}
 	next, others := id+1, wire.NodeID(0)
 	for _, m := range s.all() {
@@ -88,7 +91,8 @@ func (s *statusAnswer) lostMemberRemedy(id wire.NodeID) string {
 		}
 	}
 	next += others
-	return fmt.Sprintf("If it is lost for good: start a new node with 'paxbench serve --join --start auto', then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
+	return fmt.Sprintf("If it is permanently lost: start a new node with 'paxbench serve --join --start auto', "+
+		"then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
 		next, s.targetFlags(), id, s.targetFlags())
 }
 
@@ -123,28 +127,30 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 			all = append(all, finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
 		}
 	}
-	add(st.Waiting != "", "make room on the disk of its --data-dir, or mend what is named; the node goes on by itself", "does not vote: %s", st.Waiting)
-	add(st.Waiting == "" && st.WriteNanos > int64(writeSlow), "check its disk, and the kernel's log; the others go on without it",
+	add(st.Waiting != "", "free space on the disk of its --data-dir, or fix the reported error; the node resumes "+
+		"automatically", "does not vote: %s", st.Waiting)
+	add(st.Waiting == "" && st.WriteNanos > int64(writeSlow), "check its disk and the kernel log; the other nodes continue without it",
 		"does not vote: its disk has not finished a write for %s", result.Duration(st.WriteNanos))
-	add(st.Suspect != "", "leave it running, and start the members that do not answer: they give it its vote back",
-		"does not vote until others have told it what they know: %s; %d of %d have", st.Suspect, st.Healing, st.HealQuorum)
-	add(st.LogFull, "mend the snapshots of the nodes below; the cluster goes on by itself", "accepts no command: the log has reached its bound, and waits for a snapshot")
-	add(st.SnapshotError != "", "make room on the disk of its --data-dir, or mend what is named; the node tries again by itself", "cannot write a snapshot: %s", st.SnapshotError)
-	add(st.Busy != "", "see what it does: its profiles are at the address of serve --pprof", "has not returned from %s for a second or more", st.Busy)
+	add(st.Suspect != "", "leave it running, and start the members that do not answer: it needs them to recover",
+		"does not vote until it has recovered: %s; %d of %d required nodes have responded", st.Suspect, st.Healing, st.HealQuorum)
+	add(st.LogFull, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands: the log has reached its size limit and is waiting for a snapshot")
+	add(st.SnapshotError != "", "free space on the disk of its --data-dir, or fix the reported error; the node "+
+		"retries automatically", "cannot write a snapshot: %s", st.SnapshotError)
+	add(st.Busy != "", "find out where it is stuck: it serves profiles at the address of serve --pprof", "has not returned from %s for a second or more", st.Busy)
 	until := st.CertificateUntil // warn during the last tenth of the certificate's lifetime
 	add(until != 0 && until-time.Now().Unix() < (until-st.CertificateFrom)/10, "replace the files that its --tls names; it needs no restart",
 		"has a certificate that expires on %s", time.Unix(until, 0).UTC().Format("2006-01-02 at 15:04 UTC"))
-	add(st.Removed, "stop its process", "is no member any more")
+	add(st.Removed, "stop its process", "is no longer a member")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
-	add(!follows && st.Mode == "multi", "check the connections between it and the leader: its log names the peers that it misses", "does not follow the leader")
-	add(follows && m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)), "look again: it should shrink. If it grows, its disk or its network is too slow", "lags by %s slots", result.Count(float64(m.Lag)))
+	add(!follows && st.Mode == "multi", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
+	add(follows && m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)), "check again: the lag should shrink. If it grows, the node's disk or network is too slow", "lags by %s slots", result.Count(float64(m.Lag)))
 	if g := m.groups; g != nil {
 		some := fmt.Sprintf("of %d groups", len(g.Leaders))
-		add(st.Suspect == "" && g.Suspect > 0, "leave it running, and start the members that do not answer: they give it its vote back", "does not vote in %d %s, because it may have forgotten votes", g.Suspect, some)
-		add(!st.LogFull && g.LogFull > 0, "mend the snapshots of the nodes below; the cluster goes on by itself", "takes no command in %d %s: their log has reached its bound", g.LogFull, some)
-		add(st.SnapshotError == "" && g.SnapshotFailing > 0, "make room on the disk of its --data-dir, or see its log; the node tries again by itself", "cannot write the snapshots of %d %s", g.SnapshotFailing, some)
+		add(st.Suspect == "" && g.Suspect > 0, "leave it running, and start the members that do not answer: it needs them to recover", "does not vote in %d %s, because it may have lost votes", g.Suspect, some)
+		add(!st.LogFull && g.LogFull > 0, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands in %d %s: their logs have reached the size limit", g.LogFull, some)
+		add(st.SnapshotError == "" && g.SnapshotFailing > 0, "free space on the disk of its --data-dir, or see its log; the node retries automatically", "cannot write the snapshots of %d %s", g.SnapshotFailing, some)
 	}
-	add(st.DiskSize > 0 && st.DiskFree < diskNeeded(st), "make room on the disk of its --data-dir, or enlarge it", "has %s left on its disk", result.Bytes(float64(st.DiskFree)))
+	add(st.DiskSize > 0 && st.DiskFree < diskNeeded(st), "free space on the disk of its --data-dir, or enlarge the disk", "has %s left on its disk", result.Bytes(float64(st.DiskFree)))
 	return all
 }
 
@@ -163,7 +169,7 @@ func (s *statusAnswer) builds() []string {
 	by := map[string][]string{}
 	for _, m := range s.all() {
 		if m.Answers {
-			v := cmp.Or(m.Status.Version, "one without a name")
+			v := cmp.Or(m.Status.Version, "an unnamed build")
 			by[v] = append(by[v], fmt.Sprint(m.Node))
 		}
 	}

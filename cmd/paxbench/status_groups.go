@@ -85,7 +85,7 @@ func unfinished(all []engine.GroupsMembers) (groups []wire.GroupID) {
 func (g *statusGroups) text() string {
 	switch n := len(g.Leaderless); {
 	case n == g.Count:
-		return fmt.Sprintf("%d groups, nobody leads", g.Count)
+		return fmt.Sprintf("%d groups, none has a leader", g.Count)
 	case n > 0:
 		return fmt.Sprintf("%d of %d groups have no leader", n, g.Count)
 	}
@@ -99,16 +99,18 @@ func (s *statusAnswer) groupFindings() (all []finding) {
 		return nil
 	}
 	if n := len(g.Leaderless); n > 0 && s.Leader != 0 {
-		all = append(all, finding{What: fmt.Sprintf("%s without a leader: their keys take no writes", groupList(g.Leaderless)),
-			Do: "look again in a second: an election may be under way. If there is still none, mend what is listed below"})
+		all = append(all, finding{What: fmt.Sprintf("%s without a leader: their keys cannot be written", groupList(g.Leaderless)),
+			Do: "check again in a second: an election may be in progress. If there is still no leader, fix the " +
+				"problems listed below"})
 	}
 	for _, id := range g.Fewer {
-		all = append(all, finding{Node: id, What: fmt.Sprintf("node %d was founded with fewer groups than the others, and does not vote in the rest", id),
-			Do: fmt.Sprintf("replace it by a new node with --groups %d: 'paxbench members add', then 'remove'", g.Count)})
+		all = append(all, finding{Node: id, What: fmt.Sprintf("node %d was bootstrapped with fewer groups than the others, and does not vote in the rest", id),
+			Do: fmt.Sprintf("replace it with a new node with --groups %d: 'paxbench members add', then 'remove'", g.Count)})
 	}
 	if len(g.Unfinished) > 0 {
-		all = append(all, finding{What: fmt.Sprintf("%s with other members than the rest: a change of the members has not reached all groups", groupList(g.Unfinished)),
-			Do: "run the same 'paxbench members add', 'remove' or 'move' again: it goes on where it stopped"})
+		all = append(all, finding{What: fmt.Sprintf("%s configured with different members than the rest: a membership "+
+			"change has not reached all groups", groupList(g.Unfinished)),
+			Do: "run the same 'paxbench members add', 'remove' or 'move' again to continue it"})
 	}
 	return all
 }

@@ -31,13 +31,13 @@ func (s *statusAnswer) text() string {
 	case s.Groups != nil:
 		leads = s.Groups.text()
 	case s.Leader == 0:
-		leads = "nobody leads"
+		leads = "no leader"
 	case propose == 1: // only basic mode has the "proposer" role
 		leads = fmt.Sprintf("node %d proposes", s.Leader)
 	case propose > 1:
 		leads = fmt.Sprintf("%d nodes propose", propose)
 	}
-	state := map[string]string{stateOK: "nothing needs attention", stateAttention: "it works, and something needs attention", stateNoWrites: "IT TAKES NO WRITES"}[s.State]
+	state := map[string]string{stateOK: "nothing needs attention", stateAttention: "it works, but something needs attention", stateNoWrites: "IT ACCEPTS NO WRITES"}[s.State]
 	fmt.Fprintf(&b, "cluster %d: %s; %d of %d members answer; %s\n\n", s.Cluster, leads, answer, len(s.Members), state)
 	t := table.Table{
 		Head: []string{"NODE", "ADDRESS", "ROLE", "BUILD", "UP", "APPLIED", "LAG", "SNAPSHOT", "LOG", "DISK FREE"},

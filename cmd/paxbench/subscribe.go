@@ -107,10 +107,11 @@ func (a *app) subscribe(c *subscribeConfig) error {
 			return runError(err)
 		case c.from == 0 && trimmed.Asked == max(from, 1) && trimmed.Oldest > from:
 			// nothing has been printed yet, so skipping ahead leaves no gap
-			a.warnf("slots before %d are in the node's snapshot only; beginning there", trimmed.Oldest)
+			a.warnf("slots before %d are only in the node's snapshot; starting at that slot", trimmed.Oldest)
 			from = trimmed.Oldest
 		default:
-			return fmt.Errorf("%s does not hold slot %d any more, the oldest is %d: go on with --from %d, without what was between; nodes hold more with serve --retain-bytes",
+			return fmt.Errorf("%s no longer has slot %d, the oldest is %d: continue with --from %d, which skips the "+
+				"slots in between; raise serve --retain-bytes to keep more",
 				c.node, trimmed.Asked, trimmed.Oldest, trimmed.Oldest)
 		}
 	}
@@ -143,7 +144,7 @@ func (c *subscribeConfig) watch(ctx context.Context, node client.NodeConfig, war
 			return
 		case err != nil:
 			if missed++; missed == subscribeMissedPings {
-				warnf("%s does not answer any more: %s. What it delivers is shown when it comes back", c.node, cluster.Why(err))
+				warnf("%s has stopped answering: %s. Output resumes when it is back", c.node, cluster.Why(err))
 			}
 		default:
 			if missed >= subscribeMissedPings {

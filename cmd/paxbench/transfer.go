@@ -73,7 +73,8 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
 			case w.Leader != w.Node && !errors.Is(err, client.ErrInvalid):
 				err = errors.New("no leader answers, so nobody can hand over; 'paxbench status' shows why")
 			case errors.Is(err, context.DeadlineExceeded):
-				err = fmt.Errorf("node %d has not taken the lead within --timeout %s, and may yet; 'paxbench status' shows who leads", to, c.timeout)
+				err = fmt.Errorf("node %d has not taken the lead within --timeout %s, and may yet; 'paxbench status' "+
+					"shows who leads", to, c.timeout)
 			default:
 				err = refusal(body, err)
 			}

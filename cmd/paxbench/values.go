@@ -25,7 +25,7 @@ func (c *choice) Set(s string) error {
 		return fmt.Errorf("%q is not in this build; %s", s, why)
 	}
 	if !slices.Contains(c.choices, s) {
-		return fmt.Errorf("there are %s%s", strings.Join(c.choices, ", "), didYouMean(s, c.choices))
+		return fmt.Errorf("choose from %s%s", strings.Join(c.choices, ", "), didYouMean(s, c.choices))
 	}
 	*c.value = s
 	return nil

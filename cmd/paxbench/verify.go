@@ -106,18 +106,19 @@ func (a *app) printVerdict(file string, j *bench.Judged, format string) error {
 	}
 	s, k := j.Slots, j.Keys
 	fmt.Fprintf(a.stdout(), "%s: %s\n", file, j.Verdict())
-	fmt.Fprintf(a.stdout(), "  recorded  %s, seed %d, %s: %d calls; in full the operations on %d of %d keys\n",
+	fmt.Fprintf(a.stdout(), "  recorded  %s, seed %d, %s: %d calls, with full operations for %d of %d keys\n",
 		j.Head.Started.Format(time.DateTime), j.Head.Seed, j.Head.SM, j.Tail.Calls, j.Head.Sampled, j.Head.Keys)
-	fmt.Fprintf(a.stdout(), "  by slot   %d calls in order, %d operations on %d keys executed again: %d violations\n", s.Calls, s.Ops, s.Keys, s.Violations)
-	fmt.Fprintf(a.stdout(), "  by key    %d operations, %d keys decided by porcupine, %d not in time: %d violations\n", k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
+	fmt.Fprintf(a.stdout(), "  by slot   %d calls in order, %d operations on %d keys re-executed: %d violations\n", s.Calls, s.Ops, s.Keys, s.Violations)
+	fmt.Fprintf(a.stdout(), "  by key    %d operations, %d keys decided by porcupine, %d undecided: %d violations\n", k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
 	if s.Stale > 0 {
-		fmt.Fprintf(a.stdout(), "  stale     %d stale reads, each checked against the slot that it names; %d did not see all that was acknowledged before\n", s.Stale, s.Behind)
+		fmt.Fprintf(a.stdout(), "  stale     %d stale reads, each checked against the slot that it names; %d missed "+
+			"an earlier acknowledged write\n", s.Stale, s.Behind)
 	}
 	if j.Tail.Cut != history.Never {
-		fmt.Fprintf(a.stdout(), "  note      operations sent after %v are not checked: there were more than the recording holds\n", time.Duration(j.Tail.Cut))
+		fmt.Fprintf(a.stdout(), "  note      operations sent after %v are not checked: the recording was full\n", time.Duration(j.Tail.Cut))
 	}
 	if n := j.Tail.Dropped + uint64(j.Skipped); n > 0 {
-		fmt.Fprintf(a.stdout(), "  note      %d calls are not in it\n", n)
+		fmt.Fprintf(a.stdout(), "  note      %d calls are missing from the history\n", n)
 	}
 	for _, finding := range j.Findings() {
 		fmt.Fprintf(a.stdout(), "  VIOLATION %s\n", finding)

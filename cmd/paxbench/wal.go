@@ -122,7 +122,7 @@ func (a *app) inspect(dir string, records bool, format string) error {
 	if failed := table.Flush(); failed != nil {
 		return failed
 	}
-	fmt.Fprintf(a.stdout(), "%d spare segments, %d not needed any more\n", report.Spares, report.GivenUp)
+	fmt.Fprintf(a.stdout(), "%d spare segments, %d no longer needed\n", report.Spares, report.GivenUp)
 	if err == nil {
 		fmt.Fprintf(a.stdout(), "ends: %s\n", report.Verdict)
 	}
@@ -143,12 +143,15 @@ func (a *app) printRecovery(dir string, report wal.Report) {
 		fmt.Fprintln(a.stdout(), "with --fsync always the node will not start: "+tornTailRemedy(s, dir))
 		return
 	default:
-		fmt.Fprintln(a.stdout(), "suspect: what was cut may have been acknowledged (fsync policies other than always promise less, and do not mind)")
+		fmt.Fprintln(a.stdout(), "suspect: the torn write may have been acknowledged (only --fsync always treats this "+
+			"as a lost vote)")
 	}
 	if s.CanRejoin() {
-		fmt.Fprintln(a.stdout(), "the node will serve what is chosen and not vote until a majority of the cluster's other nodes has told it what it may have forgotten")
+		fmt.Fprintln(a.stdout(), "the node will serve chosen values, but will not vote until it has recovered from a "+
+			"majority of the other nodes")
 	} else {
-		fmt.Fprintln(a.stdout(), "the node will serve what is chosen and not vote, for the others cannot tell it what it may have forgotten: "+lostDataRemedy(s))
+		fmt.Fprintln(a.stdout(), "the node will serve chosen values, but will not vote, because it cannot recover "+
+			"from the other nodes: "+lostDataRemedy(s))
 	}
 }
 
@@ -207,8 +210,9 @@ func (a *app) verify(dir string) error {
 		_, err = fmt.Fprintf(a.stdout(), "%s: node %d, %d segments, %d records, ends: %s\n",
 			report.Dir, report.Identity.Node, len(report.Segments), records, report.Verdict)
 		if err == nil && report.Verdict.Torn {
-			_, err = fmt.Fprintln(a.stdout(), "a crash in the middle of a write leaves such an end, and so does damage to what was written last: this disk alone"+
-				" cannot tell which. Nothing was changed")
+			_, err = fmt.Fprintln(a.stdout(), "a torn tail comes from a crash during a write, or from later damage to "+
+				"the last write; this log alone"+
+				" cannot show which. Nothing was changed")
 		}
 		a.printRecovery(dir, report)
 	}

@@ -72,16 +72,16 @@ func (a *app) repair(dir string, from []string, dryRun bool) error {
 	}
 	fmt.Fprintf(a.stdout(), "%s: log of node %d, ends: %s\n", report.Dir, report.Identity.Node, report.Verdict)
 	if report.Verdict.Torn {
-		fmt.Fprintln(a.stdout(), "no log here proves what belongs at its end: "+unrepairedTailRemedy(situationIn(dir)))
+		fmt.Fprintln(a.stdout(), "none of the given logs can restore the torn tail: "+unrepairedTailRemedy(situationIn(dir)))
 	}
 	switch {
 	case len(report.Places) == 0 && len(report.Files) == 0:
 		fmt.Fprintln(a.stdout(), "nothing to repair")
 	case dryRun:
-		fmt.Fprintln(a.stdout(), "proved by the log's own checksums; nothing was written (--dry-run)")
+		fmt.Fprintln(a.stdout(), "the repair matches the log's own checksums; nothing was written (--dry-run)")
 	default:
 		for _, f := range report.Files {
-			fmt.Fprintf(a.stdout(), "%s was replaced; what it held is in %s.lost\n", f, filepath.Base(f))
+			fmt.Fprintf(a.stdout(), "%s was replaced; the old file is kept as %s.lost\n", f, filepath.Base(f))
 		}
 	}
 	return nil
