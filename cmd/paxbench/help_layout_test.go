@@ -1,0 +1,153 @@
+package main
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func allCommands() []*cobra.Command { return commands(newRoot(&app{err: &bytes.Buffer{}})) }
+
+// commandLine returns the arguments that select cmd, followed by more.
+func commandLine(cmd *cobra.Command, more ...string) []string {
+	return append(strings.Fields(cmd.CommandPath())[1:], more...)
+}
+
+// TestEveryFlagHasAGroup fails if a flag is added to a large command but not to helpLayouts, or if a layout names a flag
+// that no longer exists.
+func TestEveryFlagHasAGroup(t *testing.T) {
+	t.Parallel()
+	const ungroupedMax = 10
+	unused := map[string]bool{}
+	for _, layout := range helpLayouts {
+		for _, g := range layout.groups {
+			for _, name := range g.flags {
+				unused[name] = true
+			}
+		}
+	}
+	for _, cmd := range allCommands() {
+		flags := visibleFlags(cmd)
+		for _, g := range groupFlags(cmd) {
+			if g.title == ungroupedTitle && len(flags) > ungroupedMax {
+				t.Errorf("%s: flags %v have no group; add them to helpLayouts", cmd.CommandPath(), g.flags)
+			}
+			for _, name := range g.flags {
+				delete(unused, name)
+			}
+		}
+		for _, name := range layoutOf(cmd).common {
+			if !slices.Contains(flags, name) {
+				t.Errorf("%s has no flag --%s, but its layout lists it as common", cmd.CommandPath(), name)
+			}
+		}
+	}
+	if len(unused) > 0 {
+		t.Errorf("helpLayouts names flags that no command has: %v", unused)
+	}
+}
+
+// TestTwoLevelsOfHelp checks for every command that -h fits a screen of 30 lines and 100 columns, and that --help and
+// the help command show every flag and subcommand exactly once.
+func TestTwoLevelsOfHelp(t *testing.T) {
+	t.Parallel()
+	for _, cmd := range allCommands() {
+		path := cmd.CommandPath()
+		code, brief, errs := call(nil, commandLine(cmd, "-h")...)
+		if lines := strings.Count(brief, "\n"); code != exitOK || lines > 30 || !strings.Contains(brief, path+" --help") {
+			t.Errorf("%s -h: exit %d, %d lines:\n%s%s", path, code, lines, brief, errs)
+		}
+		for line := range strings.SplitSeq(brief, "\n") {
+			if len(line) > helpBrief {
+				t.Errorf("%s -h: line has %d columns: %s", path, len(line), line)
+			}
+		}
+		_, full, _ := call(nil, commandLine(cmd, "--help")...)
+		if _, same, _ := call(nil, append([]string{"help"}, commandLine(cmd)...)...); same != full {
+			t.Errorf("%s: --help and the help command differ:\n%s\n%s", path, full, same)
+		}
+		if !cmd.Runnable() {
+			continue
+		}
+		_, lists, _ := strings.Cut(full, "\nUsage: ")
+		lists = strings.NewReplacer("[=", " ", "\n", " \n").Replace(lists)
+		for _, name := range visibleFlags(cmd) {
+			label := "\n      --" + name + " "
+			if short := cmd.Flags().Lookup(name).Shorthand; short != "" {
+				label = "\n  -" + short + ", --" + name + " "
+			}
+			if n := strings.Count(lists, label); n != 1 {
+				t.Errorf("%s --help lists --%s %d times", path, name, n)
+			}
+		}
+		for _, sub := range cmd.Commands() {
+			if listed := strings.Count(lists, "\n  "+sub.Name()+" ") == 1; listed == sub.Hidden {
+				t.Errorf("%s --help: subcommand %s: listed %t, hidden %t", path, sub.Name(), listed, sub.Hidden)
+			}
+		}
+	}
+}
+
+// completions returns the candidates that a shell would get for the last argument.
+func completions(args ...string) []string {
+	_, out, _ := call(nil, append([]string{cobra.ShellCompNoDescRequestCmd}, args...)...)
+	lines := strings.Fields(out)
+	return lines[:len(lines)-1] // the last line is the directive
+}
+
+// TestCompletion checks that a flag with a fixed set of values completes to exactly those, and that every other
+// suggested value is accepted by its flag.
+func TestCompletion(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"run --mode ":             "multi basic fast",
+		"scenario duel --mode ":   "multi basic",
+		"run --format j":          "json",
+		"run --read-mode ":        "quorum log lease stale",
+		"run --fault p":           "power pause partition",
+		"run --fault kill:fol":    "kill:follower kill:followers",
+		"run --fault restart:l":   "restart:leader",
+		"run --fault power:":      "",
+		"failover --fault slow-":  "slow-link slow-fsync",
+		"compare --gate p99,thr":  "p99,throughput",
+		"cert --clients read,a":   "read,admin",
+		"sweep --vary win":        "window=",
+		"sim --explore li":        "list",
+		"members pro":             "promote",
+		"scenario d":              "duel",
+		"wal inspect --format te": "text",
+		"comp":                    "compare completion",
+	} {
+		if got := strings.Join(completions(strings.Split(line, " ")...), " "); got != want {
+			t.Errorf("%q completes to %q, want %q", line, got, want)
+		}
+	}
+	if _, err := parseLoss("no-such-kind"); !strings.Contains(err.Error(), strings.Join(completeFault(""), ", ")+" (") {
+		t.Errorf("completion offers the fault kinds %v, but the parser says: %v", completeFault(""), err)
+	}
+	for _, cmd := range allCommands() {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			values, _ := completeFlag(f, "")
+			if kind := f.Value.Type(); strings.Contains(kind, "|") && f.Name != "conflict" && kind != strings.Join(values, "|") {
+				t.Errorf("%s --%s %s completes to %v", cmd.CommandPath(), f.Name, kind, values)
+			}
+			for _, v := range values {
+				if err := f.Value.Set(v); err != nil && f.Name != "fault" && f.Name != "vary" { // those two are prefixes
+					t.Errorf("%s --%s completes to %q, which it rejects: %v", cmd.CommandPath(), f.Name, v, err)
+				}
+			}
+		})
+	}
+	for _, shell := range []string{"bash", "zsh", "fish"} {
+		if code, out, errs := call(nil, "completion", shell); code != exitOK || !strings.Contains(out, "__complete") {
+			t.Errorf("completion %s: exit %d: %s", shell, code, errs)
+		}
+	}
+	if code, _, errs := call(nil, "completion", "bsh"); code != exitUsage || !strings.Contains(errs, `"bash"`) {
+		t.Errorf("completion bsh: exit %d: %s", code, errs)
+	}
+}

@@ -1,0 +1,192 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+// tempConfig writes text to a file named settings.yaml and returns its path.
+func tempConfig(t *testing.T, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "settings.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// TestSpellings checks that flags, the environment and configuration files all accept the same common spellings, and
+// reject the ambiguous ones.
+func TestSpellings(t *testing.T) {
+	t.Setenv("HOME", "/home/me")
+	const rejected = ""
+	for _, c := range []struct{ flag, typed, want string }{
+		{"no-probe", "yes", "true"}, {"no-probe", "On", "true"}, {"no-probe", "no", "false"}, {"no-probe", "maybe", rejected},
+		{"reads", "95%", "0.95"}, {"reads", "0.7 %", "0.007"}, {"reads", "0,95", rejected}, {"rate", "95%", rejected},
+		{"keys", "1e6", "1000000"}, {"keys", "2.5E3", "2500"}, {"keys", "3.0", "3"}, {"keys", "1.5", rejected},
+		{"keys", "1.000", rejected}, {"keys", "1e30", rejected}, {"seed", "9.007199254740993e15", "9007199254740993"},
+		{"duration", "10 s", "10s"}, {"duration", "1d", "24h0m0s"}, {"duration", "1 0s", rejected},
+		{"data-dir", "~/bench", "/home/me/bench"}, {"output", "~/r.json", "/home/me/r.json"}, {"profile", "a/~", "'a/~'"},
+		{"data-dir", "~you/bench", rejected},
+		{"fault", "slow-link:all:latency=5ms,jitter=2ms@1s+1s", "['slow-link:all:latency=5ms,jitter=2ms@1s+1s']"},
+	} {
+		for source, given := range map[string]struct{ env, args []string }{
+			"flag":        {args: []string{"--" + c.flag + "=" + c.typed}},
+			"environment": {env: []string{envName(c.flag) + "=" + c.typed}},
+			"file":        {args: []string{"--config", tempConfig(t, c.flag+": "+c.typed+"\n")}},
+		} {
+			code, out, errs := call(given.env, append([]string{"run", "--print-config"}, given.args...)...)
+			want := c.flag + ": " + c.want + " # " + source
+			if c.want == rejected && code != exitUsage || c.want != rejected && !strings.Contains(out, want) {
+				t.Errorf("%s %q from %s: exit %d, want %q: %s", c.flag, c.typed, source, code, c.want, errs)
+			}
+		}
+	}
+}
+
+// TestListSpellings checks that lists in the environment are split only between elements, and that a file may write a
+// comma-separated value as a YAML list.
+func TestListSpellings(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ command, env, file, want string }{
+		{"run", "PAXBENCH_FAULT=slow-link:latency=5ms,jitter=2ms@1s+1s, kill@3s+1s", "",
+			"fault: ['slow-link:latency=5ms,jitter=2ms@1s+1s', 'kill@3s+1s']"},
+		{"run", "PAXBENCH_FAULT=", "", "fault: [] # environment"},
+		{"run", "PAXBENCH_SLO=p50<1ms,p99<5ms", "", "slo: ['p50<1ms', 'p99<5ms']"},
+		{"sweep", "PAXBENCH_VARY=fsync=never,interval=1ms,nodes=1,3", "", "vary: ['fsync=never,interval=1ms', 'nodes=1,3']"},
+		{"status", "", "targets:\n  - 127.0.0.1:1\n  - 127.0.0.1:2\n", "targets: '127.0.0.1:1,127.0.0.1:2'"},
+		{"compare", "", "gate: [p50, p99]\n", "gate: 'p50,p99'"},
+	} {
+		_, out, errs := call([]string{c.env}, c.command, "--print-config", "--config", tempConfig(t, c.file))
+		if !strings.Contains(out, c.want) {
+			t.Errorf("%s with %q%q: want %q in:\n%s%s", c.command, c.env, c.file, c.want, out, errs)
+		}
+	}
+}
+
+// TestNoRawParserErrors feeds invalid values to every flag of every command, and checks that no error message of Go's
+// own parsers reaches the user. It also fails if a new string flag is not classified as a path or as plain text.
+func TestNoRawParserErrors(t *testing.T) {
+	t.Parallel()
+	raw := regexp.MustCompile(`strconv|Parse[A-Z]|Atoi|invalid syntax|value out of range|time: |invalid argument`)
+	notPaths := strings.Fields("a b name-a name-b listen http pprof node explore explore-only")
+	const huge = "99999999999999999999999"
+	junk := []string{
+		"", "x", "-1", "1.5", huge, "1e999", "%", "x%", "1,x", "x=1", "x=a:1", "1=a:x", "p1=x,p2=" + huge, "set:x",
+		"set:" + huge, "interval=x", "zipf:x", "list:x", "uniform:x..y", "p99<x", "failed<x", "kill:nodex@1s+1s",
+		"kill@x+1s", "kill@1s+x", "overload:x=y@1s+1s", "slow-link:latency=x@1s+1s", "slow-link:bandwidth=x@1s+1s",
+		"slow-link:latency=x", "partition:clients=x@1s+1s",
+	}
+	for _, cmd := range allCommands() {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			_, isPath := f.Value.(pathValue)
+			if strings.HasPrefix(f.Value.Type(), "string") && !isPath && !slices.Contains(notPaths, f.Name) {
+				t.Errorf("%s --%s: add it to pathFlags, or to this test if it is not a path", cmd.CommandPath(), f.Name)
+			}
+			for _, value := range junk {
+				if err := cmd.Flags().Set(f.Name, value); err != nil && raw.MatchString(explainFlagError(err).Error()) {
+					t.Errorf("%s: %v", cmd.CommandPath(), explainFlagError(err))
+				}
+			}
+		})
+	}
+}
+
+// TestConfigLimits checks that a huge, deeply nested or self-expanding configuration file is rejected with a short
+// message that names the file and the reason.
+func TestConfigLimits(t *testing.T) {
+	t.Parallel()
+	var indented strings.Builder
+	for i := range 100 {
+		indented.WriteString(strings.Repeat(" ", i) + "a:\n")
+	}
+	for name, c := range map[string]struct{ text, want string }{
+		"large":       {strings.Repeat("# comment\n", 30_000), "limit of 256 KiB"},
+		"brackets":    {"slo: " + strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), "limit of 8 levels"},
+		"braces":      {"slo: " + strings.Repeat("{a: ", 1000), "limit of 8 levels"},
+		"dashes":      {"slo:\n" + strings.Repeat("- ", 1000) + "x\n", "limit of 8 levels"},
+		"indentation": {indented.String(), "limit of 8 levels"},
+		"documents":   {strings.Repeat("---\n", 20_000), "limit of 10000 YAML tokens"},
+		"aliases":     {"fault: &a [x, x]\nslo: [*a, *a]\n", "aliases"},
+		"long key":    {strings.Repeat("k", 10_000) + ": 1\n", "unknown setting"},
+	} {
+		code, _, errs := call(nil, "run", "--print-config", "--config", tempConfig(t, c.text))
+		if code != exitUsage || !strings.Contains(errs, c.want) || !strings.Contains(errs, "settings.yaml") || len(errs) > 500 {
+			t.Errorf("%s: exit %d, want %q in: %.600s", name, code, c.want, errs)
+		}
+	}
+}
+
+// TestBackupEntryLimit checks that restore does not read an oversized JSON entry into memory.
+func TestBackupEntryLimit(t *testing.T) {
+	t.Parallel()
+	var archive bytes.Buffer
+	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: backupEndEntry, Size: 1 << 32}); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, _, err := unpackBackup(&archive, t.TempDir()); err == nil || !strings.Contains(err.Error(), "limit of 1 MiB") {
+		t.Errorf("got error %v, want the size limit", err)
+	}
+}
+
+// TestExperimentsReadRunConfig checks that the output of "run --print-config" has the same effect on an experiment as
+// passing the same flags directly, although the commands differ in their flags and defaults.
+func TestExperimentsReadRunConfig(t *testing.T) {
+	t.Parallel()
+	_, printed, _ := call(nil, "run", "--nodes", "5", "--print-config")
+	file := tempConfig(t, printed)
+	for _, command := range []string{"sweep", "search", "compare", "failover", "metastability", "groups"} {
+		_, want, _ := call(nil, command, "--nodes", "5", "--print-config")
+		_, got, errs := call(nil, command, "--config", file, "--print-config")
+		if got != strings.Replace(want, "# flag", "# file", 1) {
+			t.Errorf("%s: got\n%s%s\nwant\n%s", command, got, errs, want)
+		}
+	}
+}
+
+// TestNoTerminalEscapes checks that control characters from file names, files, the environment and remote nodes are
+// printed as visible text.
+func TestNoTerminalEscapes(t *testing.T) {
+	t.Parallel()
+	const escapes = "\x1b[2J\u009b"
+	check := func(what, text string) {
+		t.Helper()
+		if strings.ContainsAny(text, "\x1b\u009b") || !strings.Contains(text, "[2J") {
+			t.Errorf("%s printed %q", what, text)
+		}
+	}
+	for _, args := range [][]string{
+		{"run", "--config", escapes}, {"verify", escapes}, {"wal", "verify", escapes},
+		{"run", "--config", tempConfig(t, `output: "\e[2J/missing/run.json"`)},
+		{"run", "--print-config", "--data-dir", escapes},
+	} {
+		_, out, errs := call(nil, args...)
+		check(args[0], out+errs)
+	}
+	_, _, errs := call([]string{envPrefix + escapes + "=1"}, "version")
+	check("the warning about an unknown variable", errs)
+	for _, format := range []string{"text", "json"} {
+		var out strings.Builder
+		answer := &statusAnswer{Attention: []finding{{What: escapes}}, Notes: []string{escapes}}
+		if err := (&statusConfig{format: format}).show(&out, answer, nil); err != nil {
+			t.Fatal(err)
+		}
+		check("status --format "+format, out.String())
+	}
+}
+
+// TestQuotedPatterns checks that a suggested command such as "rm -r DIR" quotes names that a shell would expand.
+func TestQuotedPatterns(t *testing.T) {
+	t.Parallel()
+	if got, want := quoted([]string{"a[1]/b", "c?", "~d", "--rate=1"}), "'a[1]/b' 'c?' '~d' --rate=1"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
