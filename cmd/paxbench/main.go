@@ -19,6 +19,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// The help lists commands in the order in which newRoot adds them, with the most important first.
+func init() { cobra.EnableCommandSorting = false }
+
 func main() {
 	os.Exit(execute(&app{in: os.Stdin, out: os.Stdout, err: os.Stderr, environ: os.Environ()}, os.Args[1:]))
 }

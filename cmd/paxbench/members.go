@@ -107,12 +107,7 @@ Exit codes: 0 done, 1 not done or outcome unknown, 2 usage error, 130 interrupte
   paxbench members add 5=127.0.0.1:7005 --replica --targets 127.0.0.1:7001 --cluster-id 7
   paxbench members remove 3 --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7
   paxbench members move 4=127.0.0.1:7014 --targets 127.0.0.1:7001 --cluster-id 7`,
-		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-			if len(args) > 0 {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			return memberOperations, cobra.ShellCompDirectiveNoFileComp
-		},
+		ValidArgs: memberOperations,
 		Args: func(_ *cobra.Command, args []string) (err error) {
 			c.change, err = parseMembersArgs(args)
 			return err
