@@ -214,7 +214,7 @@ func valuesOf(node ast.Node) ([]string, error) {
 		if n.GetToken().Type != token.ImplicitNullType && n.GetToken().Value != "~" {
 			return []string{n.GetToken().Value}, nil
 		}
-		return nil, fmt.Errorf("it must be a value or a list of values")
+		return nil, fmt.Errorf("the value is missing; give one, or remove the line")
 	case *ast.SequenceNode:
 		values := []string{}
 		for _, item := range n.Values {

@@ -30,7 +30,7 @@ before stopping a node with SIGTERM, because the others then elect a new leader 
 	fs.DurationVar(&c.timeout, "timeout", c.timeout, "how long to keep trying")
 	configFlags(cmd, a, func() (err error) {
 		if to == 0 {
-			return usagef("transfer needs --to: the node that is to lead")
+			return usagef("transfer needs --to: the ID of the new leader")
 		}
 		if c.nodes, err = targetNodes("transfer", c.targets, c.clusterID, c.tls); err != nil {
 			return err
@@ -71,9 +71,9 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
 			}
 			switch {
 			case w.Leader != w.Node && !errors.Is(err, client.ErrInvalid):
-				err = errors.New("no leader answers, so nobody can hand over; 'paxbench status' shows why")
+				err = errors.New("no leader answers, so leadership cannot be transferred; 'paxbench status' shows why")
 			case errors.Is(err, context.DeadlineExceeded):
-				err = fmt.Errorf("node %d has not taken the lead within --timeout %s, and may yet; 'paxbench status' "+
+				err = fmt.Errorf("node %d has not become the leader within --timeout %s, but still may; 'paxbench status' "+
 					"shows who leads", to, c.timeout)
 			default:
 				err = refusal(body, err)
