@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/input"
@@ -75,7 +74,7 @@ func loadFlags(fs *pflag.FlagSet, c *load.Config) {
 		"operations in flight per client; exact in a closed loop, and a maximum in an open loop")
 	fs.Float64Var(&c.Rate, "rate", c.Rate,
 		"total operations per second (open loop); 0 for a closed loop, which runs as fast as the cluster answers")
-	fs.Var(enum(&c.Arrival, load.ParseArrival), "arrival",
+	fs.Var(enum(&c.Arrival, "uniform|poisson", load.ParseArrival), "arrival",
 		"spacing of the operations in an open loop")
 	fs.DurationVar(&c.Duration, "duration", c.Duration, "how long to measure")
 	fs.DurationVar(&c.Warmup, "warmup", c.Warmup, "how long to run the load before measuring")
@@ -89,10 +88,10 @@ func loadFlags(fs *pflag.FlagSet, c *load.Config) {
 	fs.Var(spec(&c.Dist, "dist", load.ParseDist), "dist", "key distribution: uniform, zipf:0.99 or hotspot:0.2:0.8")
 	fs.Float64Var(&c.Reads, "reads", c.Reads,
 		"share of operations that are reads, as in 0.95 or 95%; needs --sm kv")
-	fs.Var(enum(&c.ReadMode, load.ParseReadMode), "read-mode",
+	fs.Var(enum(&c.ReadMode, "mode", load.ParseReadMode), "read-mode",
 		"how reads are served; quorum is linearizable and has a majority confirm the leader, log goes through the "+
 			"log, lease is linearizable and relies on the leader's lease, and stale reads the state of one replica")
-	fs.Var(enum(&c.API, load.ParseAPI), "api",
+	fs.Var(enum(&c.API, "block|call", load.ParseAPI), "api",
 		"client API to use; block has one completion per block of commands, and call has one per command")
 	fs.IntVar(&c.HistoryKeys, "history-keys", c.HistoryKeys,
 		"number of keys whose operations are recorded and checked for linearizability; a value of at least --keys "+
@@ -107,12 +106,12 @@ func spec[T fmt.Stringer](value *T, kind string, parse func(string) (T, error)) 
 	return &parsed[T]{text: (*value).String(), kind: kind, value: value, parse: parse}
 }
 
-// enum is like spec for a type whose values are numbered from 0. It finds the valid names by asking parse, so that the
-// help and the shell completion cannot disagree with the parser.
+// enum is like spec for a type whose values are numbered from 0. It finds the valid names by asking parse, so that
+// shell completion cannot disagree with the parser.
 func enum[T interface {
 	~uint8
 	fmt.Stringer
-}](value *T, parse func(string) (T, error)) *parsed[T] {
+}](value *T, kind string, parse func(string) (T, error)) *parsed[T] {
 	var names []string
 	for v := T(0); v < math.MaxUint8; v++ {
 		if _, err := parse(v.String()); err != nil {
@@ -120,7 +119,7 @@ func enum[T interface {
 		}
 		names = append(names, v.String())
 	}
-	p := spec(value, strings.Join(names, "|"), parse)
+	p := spec(value, kind, parse)
 	p.names = names
 	return p
 }
