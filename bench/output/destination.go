@@ -43,7 +43,7 @@ func resolve(path string) (destination, error) {
 	case mode&fs.ModeSocket != 0:
 		return p, errors.New("it is a socket; name a file")
 	case mode&fs.ModeDevice != 0 && mode&fs.ModeCharDevice == 0:
-		return p, errors.New("it is a disk; name a file")
+		return p, errors.New("it is a block device; name a file")
 	}
 	return p, nil
 }
@@ -84,7 +84,7 @@ func follow(path string) (string, int, error) {
 		}
 		path = to
 	}
-	return "", -1, errors.New("too many links")
+	return "", -1, errors.New("too many levels of symbolic links")
 }
 
 // Check returns an error if path cannot be written to. It does not change the file.
@@ -130,12 +130,12 @@ func CheckDir(path string) error {
 		var info fs.FileInfo
 		switch info, err = os.Stat(path); {
 		case err == nil && !info.IsDir():
-			return fmt.Errorf("%s is no directory", path)
+			return fmt.Errorf("%s is not a directory", path)
 		case err == nil:
 			return checkNew(filepath.Join(path, "x"))
 		case errors.Is(err, fs.ErrNotExist):
 			if _, link := os.Lstat(path); link == nil {
-				return fmt.Errorf("%s is a link to nothing", path)
+				return fmt.Errorf("%s is a broken symbolic link", path)
 			}
 			path, err = filepath.Dir(path), nil
 		}

@@ -158,7 +158,7 @@ func (p *destination) open(limit time.Duration) (*os.File, error) {
 			return f, err
 		}
 		if time.Since(begin) >= limit {
-			return nil, fmt.Errorf("nobody reads this pipe")
+			return nil, fmt.Errorf("the named pipe has no reader after %v; start the reading program first", limit)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func TestWritePreservesAttributes(t *testing.T) {
 		t.Errorf("%s of %d:%d has become %s of %d:%d", before.Mode(), was.Uid, was.Gid, after.Mode(), is.Uid, is.Gid)
 	}
 	if os.SameFile(before, after) {
-		t.Error("the old file was written over: a reader can see a part of the new one")
+		t.Error("the file was overwritten in place, so a reader could see partial contents")
 	}
 	if to, err := os.Readlink(at("link")); err != nil || to != "below/../a" {
 		t.Errorf("the link has become %q, %v", to, err)
@@ -108,7 +108,7 @@ func TestWriteToPipesAndDevices(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Check(pipe); err != nil {
-		t.Errorf("a pipe whose reader comes later: %v", err)
+		t.Errorf("Check rejected a pipe that has no reader yet: %v", err)
 	}
 	got := make(chan string, 1)
 	go func() {
@@ -127,7 +127,7 @@ func TestWriteToPipesAndDevices(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f, err := p.open(0); err == nil || !strings.Contains(err.Error(), "nobody reads") {
+	if f, err := p.open(0); err == nil || !strings.Contains(err.Error(), "has no reader") {
 		t.Errorf("a pipe without a reader: %v, %v", f, err)
 	}
 	if err := errors.Join(unix.Mknod(device, unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))), unix.Mknod(full, unix.S_IFCHR|0o666, int(unix.Mkdev(1, 7)))); err != nil {
@@ -181,7 +181,7 @@ func TestWriteToDescriptors(t *testing.T) {
 	}
 	defer r.Close()
 	if err := Check(fmt.Sprintf("/proc/self/fd/%d", r.Fd())); err == nil {
-		t.Error("a descriptor that is only read passes")
+		t.Error("Check accepted a read-only descriptor")
 	}
 }
 
@@ -203,7 +203,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v; want %q", path, err, why)
 		}
 	}
-	for path, why := range map[string]string{"/proc/a/b": "no file can be made in /proc", at("file"): "no directory", at("file/x"): "not a directory", at("proc"): "link"} {
+	for path, why := range map[string]string{"/proc/a/b": "no file can be made in /proc", at("file"): "is not a directory", at("file/x"): "not a directory", at("proc"): "link"} {
 		if err := CheckDir(path); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("directory %s: %v; want %q", path, err, why)
 		}

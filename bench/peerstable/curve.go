@@ -56,7 +56,7 @@ func DecodeCurve(b []byte, where string) (*Curve, error) {
 	}
 	for i, s := range c.Samples {
 		if s.Cell < 0 || s.Cell >= len(c.Cells) || !slices.Contains(c.Windows, s.Window) {
-			return nil, fmt.Errorf("%s: sample %d is of load %d and window %d, which are not among those of the record", where, i, s.Cell, s.Window)
+			return nil, fmt.Errorf("%s: sample %d refers to load %d and window %d, but the record does not list both", where, i, s.Cell, s.Window)
 		}
 	}
 	return c, nil
@@ -117,24 +117,29 @@ func (c *Curve) ratio(cell, window int) string {
 // Markdown returns the record as a Markdown table with one row per load.
 func (c *Curve) Markdown() string {
 	var b strings.Builder
-	loop, compared := "closed loop", "the adapting window's rate by that"
+	loop, compared := "closed loop", "the adaptive window's throughput divided by the fixed window's"
 	if c.Open() {
-		loop, compared = "open loop", "the p50, which stands in the columns, by the adapting window's: above 1 the adapting one is the faster. That"
+		loop, compared = "open loop", "the fixed window's p50 divided by the adaptive window's (the window columns show the p50)"
 	}
 	if d := c.Config.Delay; d > 0 {
-		loop += fmt.Sprintf("; what a replica sends to another arrives %s later, through a proxy, which takes processor time of its own", d)
+		loop += fmt.Sprintf("; a proxy, which uses CPU time too, delays each message between replicas by %s", d)
 	}
-	fmt.Fprintf(&b, "\n%d replicas, one process each, fsync before every acknowledgement, null state machine, %s; %d sessions of %d rounds, in each of which all windows take turns at each load for %s on the same cluster; medians. %s; %s, took %s.\n",
+	fmt.Fprintf(&b, "\n%d replicas, one process each, fsync before every acknowledgement, null state machine, %s. "+
+		"There were %d sessions of %d rounds. In each round, every window ran every load for %s on the same cluster. "+
+		"The figures are medians. Machine: %s. Recorded on %s in %s.\n",
 		c.Config.Replicas, loop, c.Config.Sessions, c.Config.Rounds, c.Config.Length, machine(&c.Env), c.Started.Format(time.DateOnly), c.Elapsed.Round(time.Second))
-	fmt.Fprintf(&b, "Ratio: %s of the best fixed window, and of that of %d slots, the bound; the median of the rounds' ratios, and its interval of 95%%. That the best of several windows is partly luck counts against the adapting one.\n", compared, c.Config.Fixed)
+	fmt.Fprintf(&b, "\nEach ratio is %s, so above 1 the adaptive window is faster. "+
+		"It is given for the best fixed window and for a window of %d slots, the default limit. "+
+		"The value is the median of the per-round ratios, with its 95%% confidence interval. "+
+		"Picking the best of several noisy results favors the fixed windows.\n", compared, c.Config.Fixed)
 	if c.Partial {
 		b.WriteString(interrupted)
 	}
-	t := table.Table{Head: []string{"load", "adapting"}}
+	t := table.Table{Head: []string{"load", "adaptive"}}
 	for _, w := range c.fixed() {
 		t.Head = append(t.Head, fmt.Sprintf("window %d", w))
 	}
-	t.Head = append(t.Head, "best fixed", "ratio", fmt.Sprintf("ratio to %d", c.Config.Fixed), "p99", "p99, best fixed")
+	t.Head = append(t.Head, "best fixed window", "ratio to best", fmt.Sprintf("ratio to window %d", c.Config.Fixed), "p99, adaptive", "p99, best fixed")
 	p99 := func(s CurveSample) float64 { return float64(s.Latency.P99) }
 	for i, cell := range c.Cells {
 		best := c.Best(i)

@@ -49,14 +49,16 @@ const (
 // Markdown returns the record as Markdown, with one table for each set of timeouts.
 func (rec *Failover) Markdown() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%d replicas, one process each; the leader's process is killed under %g commands/s; unavailable: from the kill to the first command that the next leader acknowledges. %d trials each, engines taking turns. %s; %s.\n",
+	fmt.Fprintf(&b, "\n%d replicas, one process each. The leader's process is killed under a load of %g commands/s. "+
+		"The tables show the time from the kill until the new leader acknowledges a command. "+
+		"Each engine ran %d trials, interleaved with the other engines. Machine: %s. Recorded on %s.\n",
 		rec.Config.Replicas, rec.Config.Rate, rec.Config.Trials, machine(&rec.Env), rec.Started.Format(time.DateOnly))
 	for _, fast := range []bool{false, true} {
-		title := "timeouts of the throughput runs (paxbench 300-600 ms; etcd raft and dragonboat 500-1000 ms; hashicorp its default, 1-2 s)"
+		title := "timeouts of the throughput runs (paxbench 300-600 ms; etcd raft and dragonboat 500-1000 ms; hashicorp raft 1-2 s, its default)"
 		if fast {
 			title = fmt.Sprintf("equal timeouts: election %s to %s, heartbeat %s", FastElection, 2*FastElection, FastHeartbeat)
 		}
-		t := table.Table{Head: []string{"engine", "trials", "lowest", "median", "90%", "highest"}}
+		t := table.Table{Head: []string{"engine", "trials", "min", "median", "p90", "max"}}
 		for _, e := range rec.Engines {
 			if v := slices.Sorted(slices.Values(rec.times(e.Name, fast))); len(v) > 0 {
 				t.Add(e.Name, fmt.Sprint(len(v)), nanos(v[0]), nanos(median(v)), nanos(v[len(v)*9/10]), nanos(v[len(v)-1]))

@@ -41,13 +41,15 @@ func (r *Record) Markdown() string {
 	fsync := map[bool]string{true: "fsync before every acknowledgement", false: "WITHOUT fsync"}[r.Config.Fsync]
 	fmt.Fprintf(&b, "\n%d replicas, %s, loopback TCP, %s, null state machine, %s, GOGC %d; %d interleaved rounds, medians; cells of %s.\n",
 		r.Config.Replicas, map[bool]string{true: "all in one process", false: "one process each"}[r.Config.Single], fsync, table.Escape(r.Config.API), r.Config.GOGC, r.Config.Rounds, r.Config.Length)
-	fmt.Fprintf(&b, "%s, %s, %s on %s; %s, took %s.\n", machine(&r.Env), table.Escape(r.Env.Kernel), table.Escape(r.Env.Go), table.Escape(r.Env.Disk.Type), r.Started.Format(time.DateOnly), r.Elapsed.Round(time.Second))
-	b.WriteString("Ratio: paxbench's rate by this engine's, median of the rounds' ratios. CPU and allocations are of all processes, per million commands and per command. Bytes per command and flushes per thousand commands are the device's, whoever else wrote.\n")
+	fmt.Fprintf(&b, "Machine: %s, %s, %s on %s. Recorded on %s in %s.\n", machine(&r.Env), table.Escape(r.Env.Kernel), table.Escape(r.Env.Go), table.Escape(r.Env.Disk.Type), r.Started.Format(time.DateOnly), r.Elapsed.Round(time.Second))
+	b.WriteString("\nThe ratio is paxbench's throughput divided by the other engine's, as the median of the per-round ratios. " +
+		"CPU time (seconds per million commands) and allocations (per command) cover all processes. " +
+		"Disk bytes (per command) and flushes (per thousand commands) cover the entire device, including other programs.\n")
 	if r.Partial {
 		b.WriteString(interrupted)
 	}
 	if best := r.best(); len(best.Rows) > 0 {
-		fmt.Fprintf(&b, "\n**%s by the best peer of each column**, and by the bare replicated pipe\n\n%s", table.Escape(r.ours()), best.Markdown())
+		fmt.Fprintf(&b, "\n**Ratio of %s to the best other engine in each column**, and to the bare replicated pipe\n\n%s", table.Escape(r.ours()), best.Markdown())
 	}
 	for at, cell := range r.Cells {
 		t := r.table(at)
@@ -74,7 +76,7 @@ const interrupted = "\n**Partial: the run was interrupted.**\n"
 func machine(e *env.Info) string {
 	commit := cmp.Or(e.Commit[:min(len(e.Commit), 12)], "unknown")
 	if e.Modified {
-		commit += " and changes"
+		commit += " with local changes"
 	}
 	return table.Escape(fmt.Sprintf("%s, %d cores, commit %s", e.CPU, e.Cores, commit))
 }
@@ -104,7 +106,7 @@ func (r *Record) table(at int) table.Table {
 // best returns a table that compares our engine with the best other engine on each metric. It omits the throughput
 // ratio for "open" cells, because there each engine is offered a different rate.
 func (r *Record) best() table.Table {
-	t := table.Table{Head: []string{"work", "rate", "best peer", "p50", "p99.9", "CPU", "rate by the pipe's", "p50 by the pipe's"}, Left: map[int]bool{2: true}}
+	t := table.Table{Head: []string{"workload", "throughput", "fastest other engine", "p50", "p99.9", "CPU", "throughput vs. pipe", "p50 vs. pipe"}, Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {
 		if v, peer := r.against(at, true, rate); peer != "" {
 			if c.API == "open" {

@@ -63,14 +63,14 @@ func TestFailoverTable(t *testing.T) {
 func TestDecodeRefuses(t *testing.T) {
 	for text, want := range map[string]string{
 		`{`: "x.json", `{"schema_version":1,"kind":"peers-failover"}`: "peers-failover", `{"schema_version":2,"kind":"peers"}`: "version 2",
-		`{"schema_version":1,"kind":"peers","samples":[{"cell":3}]}`: "sample 0 is of cell 3",
+		`{"schema_version":1,"kind":"peers","samples":[{"cell":3}]}`: "sample 0 refers to cell 3",
 	} {
 		if _, err := Decode([]byte(text), "x.json"); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "x.json") {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
 	if _, err := DecodeFailover([]byte(`{"schema_version":1,"kind":"peers"}`), "x.json"); err == nil {
-		t.Error("a run was taken for failovers")
+		t.Error("DecodeFailover accepted the record of a run")
 	}
 }
 

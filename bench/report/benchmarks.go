@@ -31,12 +31,12 @@ type family struct {
 }
 
 var families = []family{
-	{"nodes", "Cluster size", "Closed loop, everything durable; all nodes on one machine share its cores and its disk, so that more nodes are more work for it.",
+	{"nodes", "Cluster size", "Closed loop with durable writes. All nodes share one machine's cores and disk, so each added node also adds load to that machine.",
 		func(c *result.Config) string {
 			return strconv.Itoa(c.Nodes) + map[bool]string{true: " node", false: " nodes"}[c.Nodes == 1]
 		},
 		func(c *result.Config) float64 { return float64(c.Nodes) }},
-	{"fsync", "Fsync policy", "Only \"always\" keeps an acknowledged write through the power loss of a majority.",
+	{"fsync", "Fsync policy", "Only \"always\" preserves acknowledged writes when a majority of the nodes lose power.",
 		func(c *result.Config) string { return "fsync " + c.Fsync },
 		func(c *result.Config) float64 {
 			switch c.Fsync {
@@ -47,27 +47,27 @@ var families = []family{
 			}
 			return 1
 		}},
-	{"value", "Value size", "Of large values fewer are outstanding; the records say how many.",
+	{"value", "Value size", "Runs with large values keep fewer writes in flight. The records give the exact numbers.",
 		func(c *result.Config) string { return c.ValueSize + " bytes" },
 		func(c *result.Config) float64 { v, _ := strconv.ParseFloat(c.ValueSize, 64); return v }},
-	{"window", "Window", "How many slots the leader may have under way. One is a protocol that waits for each batch.",
+	{"window", "Window", "The window is the maximum number of slots that the leader has in flight. With a window of 1, it waits for each batch before sending the next.",
 		func(c *result.Config) string {
 			return strconv.Itoa(c.Window) + map[bool]string{true: " slot", false: " slots"}[c.Window == 1]
 		},
 		func(c *result.Config) float64 { return float64(c.Window) }},
-	{"batch", "Batch size", "The most bytes that one slot carries.",
+	{"batch", "Batch size", "The batch size is the maximum number of bytes in one slot.",
 		func(c *result.Config) string { return load.FormatBytes(int64(c.BatchBytes)) },
 		func(c *result.Config) float64 { return float64(c.BatchBytes) }},
-	{"rate", "Latency at a rate", "Open loop: latency counts from when an operation was due.",
+	{"rate", "Latency at a rate", "Open loop. Latency is measured from the time an operation was due.",
 		func(c *result.Config) string { return result.Count(c.Rate) + "/s" },
 		func(c *result.Config) float64 { return c.Rate }},
-	{"reads", "Reads", "Closed loop; the other operations are writes.",
+	{"reads", "Reads", "Closed loop. The operations that are not reads are writes.",
 		func(c *result.Config) string { return fmt.Sprintf("%g%% %s", 100*c.Reads, c.ReadMode) },
 		func(c *result.Config) float64 { return c.Reads }},
-	{"keys", "Size of the state", "The store begins empty and grows under the load.",
+	{"keys", "Size of the state", "The store starts empty and grows under the load.",
 		func(c *result.Config) string { return result.Count(float64(c.Keys)) + " keys" },
 		func(c *result.Config) float64 { return float64(c.Keys) }},
-	{"fault", "Failures", "Open loop through a fault; each is one loss of one run, not a distribution.",
+	{"fault", "Failures", "Open loop with an injected fault. Each row comes from a single run, so it is one sample, not a distribution.",
 		func(c *result.Config) string { return strings.Join(c.Faults, " ") },
 		func(c *result.Config) float64 { return 0 }},
 	{"", "Other runs", "", nil, nil},
@@ -147,7 +147,8 @@ func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where 
 	}
 	if len(shown) > 0 {
 		var all strings.Builder
-		all.WriteString("# All runs\n\nEvery column of the recorded runs. A run whose safety was violated has no figures, and one that calls itself invalid is marked.\n\n")
+		all.WriteString("# All runs\n\nThis page has the full tables for the recorded runs. " +
+			"A run that violated safety shows no figures, and an invalid run is marked.\n\n")
 		for i := range families {
 			if members := families[i].members(shown); len(members) > 0 {
 				families[i].section(&all, members, ".", p.Plots)
@@ -174,8 +175,8 @@ func Benchmarks(runs []Run, peers Peers, groups *experiment.GroupsRecord, where 
 	for i := range questions {
 		questions[i].section(&b, shown, where, p.Plots)
 	}
-	groupsSection(&b, groups, where)
 	peers.curveHeadline(&b, where, p.Plots)
+	groupsSection(&b, groups, where)
 	peers.headline(&b, where, p.Plots)
 	if len(shown) > 0 {
 		b.WriteString(largerMachineSection)
@@ -201,15 +202,17 @@ func machines(b *strings.Builder, runs []Run) {
 			slowest, fastest = max(slowest, p50), cmp.Or(min(fastest, p50), fastest, p50)
 		}
 	}
-	b.WriteString("## Where was this measured?\n\nAll nodes, the load and the logs were on one machine, and talked over its loopback. The comparison with other engines names its machine itself.\n\n")
+	b.WriteString("## Where was this measured?\n\nAll nodes and the load generator ran on one machine and communicated over loopback. " +
+		"The comparison with other engines names its own machine above.\n\n")
 	for _, name := range names {
 		fmt.Fprintf(b, "- %d of the runs: %s\n", count[name], table.Escape(name))
 	}
 	if len(names) > 1 {
-		b.WriteString("\nThese are different machines or builds. Figures of one do not compare with those of another.\n")
+		b.WriteString("\nThe runs come from different machines or builds, so their figures are not comparable.\n")
 	}
 	if slowest > 0 {
-		fmt.Fprintf(b, "\nOne fsync of the disk took %s to %s beside the runs (medians). Where it took long, other work shared the disk, and the figures suffer from it.\n", result.Duration(fastest), result.Duration(slowest))
+		fmt.Fprintf(b, "\nThe median fsync time, measured alongside each run, ranged from %s to %s. "+
+			"A slow fsync means that other work shared the disk, which makes that run's figures worse.\n", result.Duration(fastest), result.Duration(slowest))
 	}
 	b.WriteString("\n")
 }
@@ -238,7 +241,7 @@ func (f *family) section(b *strings.Builder, runs []Run, where string, plots map
 		fmt.Fprintf(b, "%s\n\n", f.note)
 	}
 	first := runs[0].Result.Facts()
-	fmt.Fprintf(b, "Of the first: %s; %s; %s; %s.\n\n", table.Escape(runs[0].Result.Title()), table.Escape(first[0][1]), table.Escape(first[1][1]), table.Escape(first[2][1]))
+	fmt.Fprintf(b, "Settings of the first run: %s; %s; %s; %s.\n\n", table.Escape(runs[0].Result.Title()), table.Escape(first[0][1]), table.Escape(first[1][1]), table.Escape(first[2][1]))
 	rate := &rows{title: f.title + ": throughput", label: "operations per second", unit: perSecond}
 	response := &rows{title: f.title + ": response time", unit: nanos, log: true, spans: true}
 	for _, run := range runs {
@@ -314,6 +317,6 @@ func (f *family) faults(b *strings.Builder, runs []Run) {
 		}
 	}
 	if len(t.Rows) > 0 {
-		b.WriteString("Unavailable: from the fault to the first acknowledged operation that was due after it.\n\n" + t.Markdown() + "\n")
+		b.WriteString("Unavailable is the time from the fault until the first acknowledgement of an operation that was due after it.\n\n" + t.Markdown() + "\n")
 	}
 }

@@ -48,7 +48,7 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 	}
 	for name, want := range written {
 		if have, err := os.ReadFile(filepath.Join(root, name)); err != nil || string(have) != want {
-			t.Errorf("%s is not what results/ makes (%v); run make report", name, err)
+			t.Errorf("%s does not match the records in results/ (%v); run make report", name, err)
 		}
 	}
 	plots := made.Plots
@@ -58,7 +58,7 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 			t.Fatal(err)
 		}
 		if want, err := Fill(string(page), runs, peers); err != nil || want != string(page) {
-			t.Errorf("what %s shows is not what results/ makes (%v); run make report", name, err)
+			t.Errorf("the generated blocks of %s do not match the records in results/ (%v); run make report", name, err)
 		}
 	}
 	files, err := filepath.Glob(filepath.Join(root, "results", PlotsDir, "*"))
@@ -114,11 +114,11 @@ func TestBenchmarks(t *testing.T) {
 		}
 	}
 	if strings.Index(document, "| 3 nodes |") > strings.Index(document, "| 10 nodes |") || strings.Index(document, "| fsync always |") > strings.Index(document, "| fsync never |") {
-		t.Error("rows are not in the order of what varies")
+		t.Error("the rows are not sorted by the setting that varies")
 	}
 	for _, run := range runs {
 		if strings.Count(document, "(./"+run.Name+".json)") != 1 {
-			t.Errorf("%s is not there once", run.Name)
+			t.Errorf("%s is not linked exactly once", run.Name)
 		}
 	}
 	golden(t, "nodes-latency.svg", []byte(plots["nodes-latency.svg"]))

@@ -46,8 +46,9 @@ func (p *Peers) readCurves(dir fs.FS) error {
 
 // curveSection writes the page that compares the adaptive window with fixed windows.
 func (p Peers) curveSection(b *strings.Builder, where string, plots map[string]string) {
-	b.WriteString("# The window over loads\n\n")
-	b.WriteString("How many slots are in flight follows the round trip and the disk (`batching.Window`). These tables compare it with fixed windows.\n")
+	b.WriteString("# Adaptive and fixed windows\n\n")
+	b.WriteString("The leader adapts the number of slots in flight to the round-trip time and the disk's speed " +
+		"(`batching.Window`). These tables compare this adaptive window with fixed windows.\n")
 	for _, c := range p.Curves {
 		title := "Closed loops"
 		if c.Open() {
@@ -69,18 +70,18 @@ func (c CurveFile) plot(b *strings.Builder, where string, plots map[string]strin
 		unit        unit
 		what        func(peerstable.CurveSample) float64
 	}{
-		{"throughput", "Throughput over load, commands per second", perSecond, func(s peerstable.CurveSample) float64 { return s.PerSecond }},
-		{"p50", "Latency over load, p50", nanos, func(s peerstable.CurveSample) float64 { return float64(s.Latency.P50) }},
-		{"p99", "Latency over load, p99", nanos, func(s peerstable.CurveSample) float64 { return float64(s.Latency.P99) }},
+		{"throughput", "Throughput by load, in commands per second", perSecond, func(s peerstable.CurveSample) float64 { return s.PerSecond }},
+		{"p50", "p50 latency by load", nanos, func(s peerstable.CurveSample) float64 { return float64(s.Latency.P50) }},
+		{"p99", "p99 latency by load", nanos, func(s peerstable.CurveSample) float64 { return float64(s.Latency.P99) }},
 	} {
-		drawn := &chart{title: of.title, xLabel: "commands outstanding"}
+		drawn := &chart{title: of.title, xLabel: "commands in flight"}
 		if c.Open() {
 			if drawn.xLabel = "commands per second"; of.name == "throughput" {
 				continue // in an open loop, throughput equals the offered load
 			}
 		}
 		for i, w := range c.Windows {
-			l := line{name: "adapting", color: i}
+			l := line{name: "adaptive", color: i}
 			if w > 0 {
 				l.name, l.dash = "window "+strconv.Itoa(w), true
 			}

@@ -33,7 +33,8 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		curve, r := curveAndRun(e.Record)
 		if len(curve) > 0 {
 			if c := curveChart(curve); c != nil {
-				p.Plots = append(p.Plots, c.plot("at each rate the run in the middle by p99; response counts from when an operation was due, service from when it was sent"))
+				p.Plots = append(p.Plots, c.plot("Each point is the run with the median p99 at that rate. "+
+					"Response time starts when an operation was due, and service time when it was sent."))
 			}
 		}
 		if r != nil {

@@ -33,7 +33,7 @@ func familyTables(runs []Run, _ Peers) (string, error) {
 		}
 	}
 	if len(all) == 0 {
-		return "\nNothing is recorded yet: `make results ONLY=family` records it, `make report` puts it here.\n\n", nil
+		return "\nNothing is recorded yet. Run `make results ONLY=family`, then `make report`.\n\n", nil
 	}
 	var b strings.Builder
 	b.WriteString("\n")
@@ -41,7 +41,7 @@ func familyTables(runs []Run, _ Peers) (string, error) {
 	familyLoss(&b, all)
 	familyLearn(&b, all)
 	if len(invalid) > 0 {
-		fmt.Fprintf(&b, "Invalid as measurements, for reasons that the records name: %s.\n\n", table.Escape(strings.Join(invalid, ", ")))
+		fmt.Fprintf(&b, "These runs are invalid as measurements (their records give the reasons): %s.\n\n", table.Escape(strings.Join(invalid, ", ")))
 	}
 	return b.String(), nil
 }
@@ -74,10 +74,16 @@ func familyModes(b *strings.Builder, all map[string]*result.Result) {
 	if len(names) == 0 {
 		return
 	}
-	b.WriteString("**Modes side by side.** Costs and latency: one command at a time of each node that proposes, each a slot. Throughput: 8 clients with 64 commands outstanding. Null state machine,\n" +
-		"fsync always, processes of one machine. Messages are all frames that nodes send, the reply to the client among them; fsyncs are those of all nodes; ballots are rounds begun\n" +
-		"for that slot. Message delays: the response time over links of 20 ms (basic: 10 ms, so that no slot seems left open), in links, from the node that the client asks and back to it (several under way); multi's clients ask the leader, and from any other node it takes two more, there and back.\n" +
-		"Conflicts: the share of commands that two nodes propose at the same time (`--conflict`).\n\n")
+	b.WriteString("**Modes side by side.** All runs use the null state machine, fsync always, and processes on one machine.\n\n" +
+		"- Costs and latency are measured with one command in flight per proposing node, and one command per slot.\n" +
+		"- Throughput is measured with 8 clients and 64 commands in flight.\n" +
+		"- Conflicts is the share of commands that two nodes propose at the same time (`--conflict`).\n" +
+		"- Message delays is the response time over 20 ms links, divided by the link latency. " +
+		"Basic Paxos uses 10 ms links, so that no slot looks abandoned. Several commands are in flight, " +
+		"and the count starts and ends at the node that the client contacts. " +
+		"Multi-Paxos clients contact the leader; going through another node adds two delays.\n" +
+		"- Messages counts every frame that the nodes send, including the reply to the client. " +
+		"Fsyncs covers all nodes. Ballots counts the rounds started for a slot.\n\n")
 	t := table.Table{Left: map[int]bool{1: true}}
 	t.Head = []string{"nodes", "mode", "conflicts", "message delays", "messages", "fsyncs", "ballots", "collisions", "p50", "p99", "under load: operations/s", "p50", "p99"}
 	for _, n := range names {
@@ -169,16 +175,17 @@ func familyVerdict(b *strings.Builder, all map[string]*result.Result) {
 		}
 		basic, multi, fast := one("basic", "0"), one("multi", "0"), one("fast", "0")
 		if basic != nil && multi != nil {
-			fmt.Fprintf(b, "- %s nodes, no conflicts: multi needs %s of basic's messages, %s of its fsyncs and %s of its median time.\n", nodes,
+			fmt.Fprintf(b, "- %s nodes, no conflicts: multi needs %s of basic's messages, %s of its fsyncs and %s of its median latency.\n", nodes,
 				share(multi.Cost.Messages, basic.Cost.Messages), share(multi.Cost.Fsyncs, basic.Cost.Fsyncs), share(float64(multi.Latency.Response.P50), float64(basic.Latency.Response.P50)))
 		}
 		if fast != nil && multi != nil {
 			ratio := float64(fast.Latency.Response.P50) / float64(multi.Latency.Response.P50)
-			word := "fast is the faster one in time"
+			word := "fast has the lower latency"
 			if ratio >= 1 {
-				word = "fast does not beat multi in time here, whose clients ask the leader: on one machine a message is cheap, and a fast quorum waits for one fsync more than a majority does"
+				word = "fast does not win here, because multi's clients contact the leader directly, " +
+					"messages are cheap on one machine, and a fast quorum waits for one more fsync than a majority does"
 			}
-			fmt.Fprintf(b, "- %s nodes, no conflicts: fast's median is %.2f of multi's; %s.\n", nodes, ratio, word)
+			fmt.Fprintf(b, "- %s nodes, no conflicts: fast's median latency is %.2f times multi's; %s.\n", nodes, ratio, word)
 		}
 	}
 	b.WriteString("\n")
@@ -198,10 +205,11 @@ func familyLoss(b *strings.Builder, all map[string]*result.Result) {
 	if len(names) == 0 {
 		return
 	}
-	b.WriteString("**The loss of the leader** (in basic, of a node that proposes), killed and started again. Unavailable: until what was due after the loss is acknowledged. Without a leader the clients of the\n" +
-		"other nodes do not notice, but for slots that the dead node left open.\n\n")
+	b.WriteString("**Losing the leader.** The leader is killed and restarted; in basic Paxos, a proposing node is killed instead. " +
+		"Unavailable is the time until the first acknowledgement of an operation that was due after the kill. " +
+		"In a mode without a leader, clients of the other nodes are affected only by the slots that the killed node left unfinished.\n\n")
 	t := table.Table{Left: map[int]bool{1: true}}
-	t.Head = []string{"nodes", "mode", "unavailable", "longest gap", "back to 95%", "failed", "of unknown outcome", "slots finished", "holes", "time to fill", "lost"}
+	t.Head = []string{"nodes", "mode", "unavailable", "longest gap", "back to 95%", "failed", "unknown outcome", "slots finished", "holes", "time to fill", "lost"}
 	for _, n := range names {
 		r := all["loss-"+strings.Join(n, "-")]
 		cells := []string{n[1], n[0]}
@@ -230,9 +238,11 @@ func familyLearn(b *strings.Builder, all map[string]*result.Result) {
 	if len(names) == 0 {
 		return
 	}
-	b.WriteString("**Learning** (`--learn`), one command at a time. The delay is from a node's vote until it has learned the slot, fsync included, as medians: at the node that learns first, and at the last.\n\n")
+	b.WriteString("**Learning strategies** (`--learn`), with one command in flight. " +
+		"The learner columns give the median time from a node's vote until it learns that the slot is chosen, " +
+		"including the fsync, for the fastest and the slowest node.\n\n")
 	t := table.Table{Left: map[int]bool{2: true}}
-	t.Head = []string{"mode", "nodes", "who is told of votes", "messages for a command", "first learner", "last learner", "response p50"}
+	t.Head = []string{"mode", "nodes", "votes sent to", "messages per command", "first learner", "last learner", "response p50"}
 	for _, n := range names {
 		r := all["learn-"+strings.Join(n, "-")]
 		first, last := int64(0), int64(0)

@@ -78,13 +78,13 @@ func TestFamilyTables(t *testing.T) {
 		last = at
 	}
 	if strings.Contains(text, "OLDER") || !strings.HasPrefix(text, "before\n") || !strings.HasSuffix(text, "after\n") {
-		t.Error("what is around the marks is changed, or what was between them stays")
+		t.Error("Fill changed the text outside the markers, or kept the old text between them")
 	}
 	if made := Benchmarks(runs, Peers{}, nil, "results"); strings.Contains(made.Document+made.Details[runsPage], "family-") {
-		t.Error("BENCHMARKS.md has them too")
+		t.Error("the family records also appear in BENCHMARKS.md or runs.md")
 	}
 	if _, err := Fill("no marks", runs, Peers{}); err == nil {
-		t.Error("a document without marks")
+		t.Error("Fill accepted a document without markers")
 	}
 	if empty, err := Fill(begin+end, nil, Peers{}); err != nil || !strings.Contains(empty, "ONLY=family") {
 		t.Errorf("%v\n%s", err, empty)

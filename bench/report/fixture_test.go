@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // recorded reads a run from testdata.
 func recorded(name string) *result.Result {
@@ -74,6 +74,6 @@ func golden(t *testing.T, name string, got []byte) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Errorf("%s differs (go test ./bench/report -update writes it anew); got:\n%.2000s", name, got)
+		t.Errorf("%s differs (go test ./bench/report -update rewrites it); got:\n%.2000s", name, got)
 	}
 }

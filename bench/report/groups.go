@@ -27,7 +27,7 @@ func ReadGroups(dir fs.FS) (*experiment.GroupsRecord, error) {
 	r, err := experiment.Decode(text)
 	groups, ok := r.(*experiment.GroupsRecord)
 	if err == nil && !ok {
-		err = errors.New("it is no record of 'paxbench groups'")
+		err = errors.New("the file was not written by 'paxbench groups'")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("report: %s: %w", groupsFile, err)
@@ -41,7 +41,9 @@ func groupsSection(b *strings.Builder, r *experiment.GroupsRecord, where string)
 		return
 	}
 	page := r.Page()
-	fmt.Fprintf(b, "## What do many logs on the same nodes cost?\n\n`serve --groups` shares the keys out among several logs. `make groups` has recorded [this](%s/%s).\n\n%s\n", plaintext.Path(where), groupsFile, page.Parts[0].Table.Markdown())
+	fmt.Fprintf(b, "## What does it cost to run many groups on the same nodes?\n\n"+
+		"`serve --groups` shards the keys over several groups, each with its own log. "+
+		"`make groups` recorded [these results](%s/%s).\n\n%s\n", plaintext.Path(where), groupsFile, page.Parts[0].Table.Markdown())
 	for _, l := range page.Setup {
 		fmt.Fprintf(b, "- %s: %s\n", l.Name, table.Escape(l.Text))
 	}

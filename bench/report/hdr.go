@@ -15,8 +15,8 @@ import (
 type NoHistogramError struct{ Series string }
 
 func (e *NoHistogramError) Error() string {
-	return fmt.Sprintf("report: the record has no distribution of %s: it is of an older version, safety was violated, or there were no such operations; "+
-		"record it anew with 'paxbench run --output FILE', or look at --format text", e.Series)
+	return fmt.Sprintf("report: the record has no distribution of %s: it was written by an older version, safety was violated, or there were no such operations; "+
+		"record it again with 'paxbench run --output FILE', or use --format text", e.Series)
 }
 
 // hgrmTicks is the number of points printed each time the distance to 100% halves. HdrHistogram's own tools use the

@@ -108,7 +108,7 @@ func (p *page) add(runs []Run) error {
 		both := &table.Page{Name: "Results"}
 		both.Add("", "", compare(shown))
 		differ := table.Table{Head: append([]string{"setting"}, names...), Rows: result.Differences(results...)}
-		both.Add("WHAT DIFFERS", "", differ)
+		both.Add("DIFFERENCES", "", differ)
 		if err := section(&p.Sections, both); err != nil {
 			return err
 		}
@@ -185,9 +185,9 @@ func plots(runs []Run) (all []plot) {
 	}{
 		{percentiles(runs), "response times of acknowledged operations; the axis stretches towards 100%"},
 		{throughput(runs), "acknowledged operations per second"},
-		{latencies(runs), "of what was acknowledged in the interval, whenever it was due"},
-		{backlog(runs), "a queue that grows is a cluster that does not keep up"},
-		{memory(runs), "objects and garbage; a gap is a node that did not answer"},
+		{latencies(runs), "operations are grouped by when they were acknowledged, not by when they were due"},
+		{backlog(runs), "a growing queue means that the cluster is not keeping up"},
+		{memory(runs), "includes garbage; a gap means that the node did not answer"},
 	} {
 		if c.chart == nil {
 			continue
@@ -195,7 +195,7 @@ func plots(runs []Run) (all []plot) {
 		all = append(all, c.plot(c.note))
 	}
 	if s := stages(runs); s != nil {
-		p := plot{Title: "Stages", Note: "inside the cluster, per batch; they overlap", SVG: template.HTML(s.svg())} //nolint:gosec // escaped by svg
+		p := plot{Title: "Stages", Note: "time per batch inside the cluster; the stages overlap", SVG: template.HTML(s.svg())} //nolint:gosec // escaped by svg
 		if len(runs) > detailedRuns {
 			// the chart is too tall to share a row
 			p.Wide = true

@@ -111,7 +111,7 @@ func TestHTMLContent(t *testing.T) {
 		"closed":   {"Latency by percentile", "Throughput over time", "Response time over time", "Stages", "cost per operation", "<b>safety</b>: ok", "2,000"},
 		"faulty":   {"do not use these numbers", "kill leader", "pause all", "MISSED", "lag", "&lt;were&gt;"},
 		"violated": {"VIOLATED", "performance numbers are withheld", "3 writes were acknowledged"},
-		"two":      {"what differs", "&lt;b&gt;faulty", "2 results"},
+		"two":      {"differences", "&lt;b&gt;faulty", "2 results"},
 	} {
 		for _, want := range wants {
 			if !strings.Contains(all[name], want) {
@@ -120,7 +120,7 @@ func TestHTMLContent(t *testing.T) {
 		}
 	}
 	if n := strings.Count(all["faulty"], `class="line heal"`) + strings.Count(all["faulty"], `class="heal"`); n != 3 {
-		t.Errorf("%d heals are drawn, want one in each of three charts over time", n)
+		t.Errorf("%d repairs are drawn, want one in each of three charts over time", n)
 	}
 	for _, not := range []string{"<path", "p99.9", "cost per operation", "812"} {
 		if strings.Contains(strings.Split(all["violated"], "<details")[0], not) {
@@ -131,6 +131,6 @@ func TestHTMLContent(t *testing.T) {
 		t.Error("an error's text became a script")
 	}
 	if err := HTML(io.Discard, nil); err == nil {
-		t.Error("a page of nothing")
+		t.Error("HTML accepted an empty list of runs")
 	}
 }

@@ -87,10 +87,11 @@ func (p *Peers) keep(r PeersRun) {
 func (p Peers) peersSection(b *strings.Builder, where string, plots map[string]string) {
 	b.WriteString("# Comparison with other engines\n\n")
 	if len(p.Runs) == 0 {
-		b.WriteString("Nothing is recorded yet: `make peers` does, see bench/peers/README.md.\n")
+		b.WriteString("Nothing is recorded yet. Run `make peers`; see bench/peers/README.md.\n")
 	} else {
-		b.WriteString("The same work with the same fsync policy, in turns on one machine. bench/peers/README.md says how, and what is unfair about it, in both directions. The row `pipe` is replication\n" +
-			"without an engine: the ratio there is the fraction of it that paxbench reaches.\n")
+		b.WriteString("All engines run the same workloads with the same fsync policy, interleaved on one machine. " +
+			"bench/peers/README.md describes the method and where it favors either side. " +
+			"The row `pipe` is a baseline that replicates bytes without a consensus protocol.\n")
 	}
 	for i, r := range p.Runs {
 		fmt.Fprintf(b, "\n## %s\n\nRecord: %s.\n\n", strings.ToUpper(r.Title()[:1])+r.Title()[1:], plaintext.Link(r.File, where+"/"+r.File))
@@ -101,7 +102,7 @@ func (p Peers) peersSection(b *strings.Builder, where string, plots map[string]s
 	}
 	b.WriteString("\n## Failover\n\n")
 	if p.Failover == nil {
-		b.WriteString("Nothing is recorded yet: `make peers-failover` does.\n")
+		b.WriteString("Nothing is recorded yet. Run `make peers-failover`.\n")
 		return
 	}
 	fmt.Fprintf(b, "Record: %s.\n", plaintext.Link(p.FailoverFile, where+"/"+p.FailoverFile))

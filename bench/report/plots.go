@@ -201,8 +201,8 @@ func backlog(runs []Run) *chart {
 	if len(runs) != 1 || runs[0].Result.Config.Rate == 0 {
 		return nil
 	}
-	c := &chart{title: "Operations under way and waiting", xLabel: "time since the end of warm-up"}
-	inflight, waiting := line{name: "under way"}, line{name: "due, not sent", color: 1}
+	c := &chart{title: "Operations in flight and waiting", xLabel: "time since the end of warm-up"}
+	inflight, waiting := line{name: "in flight"}, line{name: "due, not sent", color: 1}
 	for _, v := range runs[0].Result.Intervals {
 		at := float64(v.Start + v.Length)
 		inflight.points = append(inflight.points, point{at, float64(v.Outstanding)})
@@ -218,7 +218,7 @@ func memory(runs []Run) *chart {
 	if len(runs) != 1 {
 		return nil
 	}
-	c := &chart{title: "Heap of the nodes", xLabel: "time since the end of warm-up"}
+	c := &chart{title: "Heap size per node", xLabel: "time since the end of warm-up"}
 	for i, n := range runs[0].Result.Nodes {
 		l := line{name: fmt.Sprintf("node %d", n.Node), color: i}
 		for _, s := range n.Samples {

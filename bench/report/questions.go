@@ -24,8 +24,9 @@ var DetailPages = []string{runsPage, peersPage, windowPage}
 
 const headline = `# Benchmarks
 
-What a reader asks first, answered by the recorded runs in %s. Behind each answer is a page with all columns. ` + "`make report`" + ` makes these pages,
-and no figure is typed by hand. ` + "`make results`" + ` records the runs anew on your machine, each with the flags in [matrix.txt](%s/matrix.txt).
+Every figure on this page comes from the recorded runs in %s, and each section links to its full tables.
+` + "`make report`" + ` generates these pages. ` + "`make results`" + ` records the runs again on your machine,
+using the flags in [matrix.txt](%s/matrix.txt).
 
 `
 
@@ -36,14 +37,14 @@ const noRecordsText = `Nothing is recorded yet. Measure on your own machine:
     make bench
 
 The first prints the throughput and latencies of a cluster of three durable processes, together with what the machine's disk and loopback can do.
-The second prints only the latter. The third runs the Go benchmarks of the library's parts.
+The second prints only the disk and loopback figures. The third runs the Go benchmarks of the library's parts.
 `
 
 const largerMachineSection = `## What should I expect of a larger machine?
 
-The engine was tuned and measured on two cores, which all nodes and the load share. Nothing was measured on more. ` + "`paxbench run`" + ` uses all cores that it finds.
-One group can keep several cores of a node busy: its loop, its state machine, the log and each connection have goroutines of their own. The state machine uses one core,
-so beyond that add [groups](docs/operating.md#several-logs). [What bounds the figures](docs/benchmarking.md#what-bounds-the-figures) says which ones wait for the disk instead.
+The engine was tuned and measured on two cores, shared by all nodes and the load generator. It has not been measured on more.
+` + "`paxbench run`" + ` uses all available cores. One group can keep several cores of a node busy, because its event loop, its state machine,
+the log and each connection run in separate goroutines. A state machine uses only one core, so if that is the bottleneck, add [groups](docs/operating.md#several-logs). [What bounds the figures](docs/benchmarking.md#what-bounds-the-figures) explains which figures are limited by the disk instead.
 
 `
 
@@ -55,22 +56,24 @@ type question struct {
 }
 
 var questions = []question{
-	{"How many writes can it take?", "The load keeps 4,096 writes of 16 bytes outstanding, and the state machine only counts them. Three nodes are the usual size. All nodes share one machine here, so more nodes are also more work for it.", "nodes", "Nodes"},
-	{"How long does a write take?", "A key-value store at a fixed rate. The time counts from when a write was due.", "rate", "Rate"},
-	{"How fast are reads?", "A key-value store under `run --reads SHARE --read-mode MODE`. All modes but `stale` are linearizable.", "reads", "Reads"},
-	{"What does a large state cost?", "A key-value store that begins empty, under `run --keys N`.", "keys", "Keys"},
-	{"What does durability cost?", "With `always`, the default, an acknowledged write survives a power loss of all nodes. The others promise less.", "fsync", "Policy"},
-	{"How much does the size of a value matter?", "Of large values fewer are outstanding.", "value", "Size"},
-	{"What happens when something breaks?", "Each fault strikes a cluster under load once, and is healed some seconds later. The table says for how long no write was acknowledged, and how long it took until the rate was back to 95%.", "fault", ""},
-	{"Which settings matter?", "The defaults are a window of 32 slots, and batches of up to 1 MiB.", "window", ""},
+	{"How many writes per second can it handle?", "The load keeps 4,096 writes of 16 bytes in flight, and the state machine only counts them. " +
+		"Three nodes is the usual cluster size. All nodes share one machine here, so each added node also adds load to that machine.", "nodes", "Nodes"},
+	{"How long does a write take?", "These runs write to a key-value store at a fixed rate. Latency is measured from the time a write was due.", "rate", "Rate"},
+	{"How fast are reads?", "These runs use a key-value store with `run --reads SHARE --read-mode MODE`. All modes except `stale` are linearizable.", "reads", "Reads"},
+	{"What does a large state cost?", "These runs use `run --keys N` on a key-value store that starts empty.", "keys", "Keys"},
+	{"What does durability cost?", "With `always`, the default, an acknowledged write survives a power loss of all nodes. The other policies can lose acknowledged writes in that case.", "fsync", "Policy"},
+	{"How much does the size of a value matter?", "Runs with large values keep fewer writes in flight.", "value", "Size"},
+	{"What happens when something breaks?", "Each fault is injected once into a cluster under load, and repaired a few seconds later. " +
+		"The table shows the longest time without an acknowledged write, and the time until throughput was back to 95%.", "fault", ""},
+	{"Which settings matter?", "The defaults are a window of 32 slots and batches of up to 1 MiB.", "window", ""},
 	{"", "", "batch", ""},
 }
 
 // faultDescriptions describes each kind of fault in plain words.
 var faultDescriptions = map[string]string{
-	"asym": "the other nodes no longer hear the leader", "clients": "clients no longer reach the leader", "disk-full": "the leader's disk is full",
+	"asym": "the leader's messages no longer reach the other nodes", "clients": "clients no longer reach the leader", "disk-full": "the leader's disk is full",
 	"fail-fsync": "the leader's disk fails", "kill": "the leader's process is killed", "overload": "clients send several times the usual rate",
-	"partition": "the leader is cut off from the others", "pause": "the leader's process stands still", "power": "all processes are killed at once",
+	"partition": "the leader is cut off from the others", "pause": "the leader's process is paused", "power": "all processes are killed at once",
 	"rolling": "all nodes are restarted, one after the other", "slow-fsync": "the leader's disk is slow", "slow-link": "all links are slow",
 	"stall-fsync": "the leader's disk hangs",
 }
@@ -108,14 +111,14 @@ func (q *question) section(b *strings.Builder, all []Run, where string, plots ma
 		}
 		b.WriteString(t.Markdown() + "\n")
 	}
-	fmt.Fprintf(b, "[All columns](%s/%s#%s)\n\n", plaintext.Path(where), runsPage, strings.ToLower(strings.ReplaceAll(f.title, " ", "-")))
+	fmt.Fprintf(b, "[Full table](%s/%s#%s)\n\n", plaintext.Path(where), runsPage, strings.ToLower(strings.ReplaceAll(f.title, " ", "-")))
 }
 
 func faultTable(b *strings.Builder, runs []Run, where string, plots map[string]string) {
 	if file := "fault-kill-time.svg"; plots[file] != "" {
 		b.WriteString(image("The leader's process is killed: response time over time", where, file) + "\n")
 	}
-	t := table.Table{Head: []string{"Fault", "no write for", "back to 95% after"}}
+	t := table.Table{Head: []string{"Fault", "longest time without a write", "time to 95% of throughput"}}
 	lost := uint64(0)
 	for _, run := range runs {
 		lost += run.Result.Safety.Lost
@@ -132,11 +135,13 @@ func (p Peers) headline(b *strings.Builder, where string, plots map[string]strin
 		return
 	}
 	r := p.Runs[0]
-	fmt.Fprintf(b, "## How does it compare with other engines?\n\n`make peers` runs the same work, in turns, on one machine (%d cores, %s), with the same fsync policy. [bench/peers](bench/peers/README.md) says how, and what is unfair about it, in both directions.\n\n",
+	fmt.Fprintf(b, "## How does it compare with other engines?\n\n"+
+		"`make peers` runs the same workloads on each engine, interleaved on one machine (%d cores, %s) with the same fsync policy. "+
+		"[bench/peers](bench/peers/README.md) describes the method and where it favors either side.\n\n",
 		r.Env.Cores, table.Escape(r.Env.CPU))
 	for _, api := range []string{"call", "block"} {
 		if file := peersPrefix + "-" + api + ".svg"; plots[file] != "" {
-			b.WriteString(image("Throughput beside other engines, "+api+"s", where, file))
+			b.WriteString(image("Throughput compared with other engines, "+api+"s", where, file))
 		}
 	}
 	b.WriteString("\n" + r.rates().Markdown())
@@ -158,14 +163,14 @@ func (p Peers) headline(b *strings.Builder, where string, plots map[string]strin
 				t.Add(e.Name, result.Duration(usual), result.Duration(equal))
 			}
 		}
-		b.WriteString("\nWhen the leader's process is killed, writes go on after (medians):\n\n" + t.Markdown())
+		b.WriteString("\nMedian failover time after the leader's process is killed:\n\n" + t.Markdown())
 	}
-	fmt.Fprintf(b, "\n[All columns](%s/%s)\n\n", plaintext.Path(where), peersPage)
+	fmt.Fprintf(b, "\n[Full tables](%s/%s)\n\n", plaintext.Path(where), peersPage)
 }
 
 // rates returns a table that compares our throughput with the fastest other engine, for the main cells only.
 func (r PeersRun) rates() *table.Table {
-	t := &table.Table{Head: []string{"Work", "per second", "fastest other engine", "times its rate"}, Left: map[int]bool{2: true}}
+	t := &table.Table{Head: []string{"Workload", "operations/s", "fastest other engine", "throughput vs. that engine"}, Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {
 		ratio, peer, ok := r.Best(at)
 		rate := r.Rate(ours, at)
@@ -181,7 +186,7 @@ func (r PeersRun) rates() *table.Table {
 		case "mix":
 			work = "nine reads for each write"
 		}
-		t.Add(fmt.Sprintf("%s, %s outstanding", work, result.Count(float64(c.Outstanding))), result.Count(rate), peer, fmt.Sprintf("%.2f", ratio))
+		t.Add(fmt.Sprintf("%s, %s in flight", work, result.Count(float64(c.Outstanding))), result.Count(rate), peer, fmt.Sprintf("%.2f", ratio))
 	}
 	return t
 }
@@ -191,8 +196,9 @@ func (p Peers) curveHeadline(b *strings.Builder, where string, plots map[string]
 	if len(p.Curves) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "The window is a bound. Below it the leader adapts to the round trip and the disk: [here](%s/%s) it is compared with fixed windows.\n\n", plaintext.Path(where), windowPage)
+	fmt.Fprintf(b, "The window setting is an upper limit. Below it, the leader adapts the number of slots in flight "+
+		"to the round-trip time and the disk's speed. [This comparison](%s/%s) measures the adaptive window against fixed ones.\n\n", plaintext.Path(where), windowPage)
 	if file := "curve-open-p50.svg"; plots[file] != "" {
-		b.WriteString(image("Latency over load, with the adapting window and with fixed ones", where, file) + "\n")
+		b.WriteString(image("Latency by load, with the adaptive window and with fixed windows", where, file) + "\n")
 	}
 }

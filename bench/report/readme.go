@@ -77,7 +77,7 @@ func defaultReport(runs []Run, _ Peers) (string, error) {
 func figures(runs []Run, peers Peers) (string, error) {
 	t := table.Table{Head: []string{"What", "Figure"}, Left: map[int]bool{1: true}}
 	row := func(what, format string, args ...any) { t.Add(what, fmt.Sprintf(format, args...)) }
-	for _, of := range []struct{ name, what string }{{DefaultRun, "Key-value store under full load"}, {"nodes-3", "The same without a store behind the log"}} {
+	for _, of := range []struct{ name, what string }{{DefaultRun, "Key-value store under full load"}, {"nodes-3", "Replication only (null state machine)"}} {
 		if r := find(runs, of.name); r != nil && !r.Voided {
 			l := r.Latency.Response
 			row(of.what, "%s writes/s, p50 %s, p99 %s", result.Count(r.Throughput.OpsPerSec), result.Duration(l.P50), result.Duration(l.P99))

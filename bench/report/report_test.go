@@ -108,7 +108,7 @@ func TestNoHistogram(t *testing.T) {
 		}
 	}
 	if err := Hgrm(io.Discard, closed(), "p99"); err == nil {
-		t.Error("a series that does not exist")
+		t.Error("Hgrm accepted an unknown series")
 	}
 	if c := percentiles([]Run{{"old", old}}); c == nil || len(c.lines[0].points) != 5 {
 		t.Error("an old record has no curve of its five points")

@@ -41,9 +41,9 @@ func (r *Result) load() string {
 	}
 	clients := plural(uint64(c.Clients), "client")
 	if c.Rate == 0 {
-		return fmt.Sprintf("closed loop, %s x %s outstanding, %s", clients, Count(float64(c.Inflight)), api)
+		return fmt.Sprintf("closed loop, %s x %s in flight, %s", clients, Count(float64(c.Inflight)), api)
 	}
-	return fmt.Sprintf("open loop, %s operations/s, %s arrivals, %s, at most %s outstanding each, %s",
+	return fmt.Sprintf("open loop, %s operations/s, %s arrivals, %s, at most %s in flight each, %s",
 		Count(c.Rate), c.Arrival, clients, Count(float64(c.Inflight)), api)
 }
 
@@ -80,7 +80,7 @@ func (r *Result) engine() string {
 		parts = append(parts, plural(uint64(c.Groups), "group"))
 	}
 	if c.BatchBytes == 0 {
-		return strings.Join(append(parts, "as its nodes were started"), ", ")
+		return strings.Join(append(parts, "settings of the running cluster"), ", ")
 	}
 	parts = append(parts, fmt.Sprintf("batches up to %s", Bytes(float64(c.BatchBytes))))
 	if c.BatchDelay > 0 {
@@ -88,7 +88,7 @@ func (r *Result) engine() string {
 	}
 	parts = append(parts, fmt.Sprintf("window %d slots", c.Window), "compression "+cmp.Or(c.Compress, "-"))
 	if c.Procs > 0 {
-		parts = append(parts, plural(uint64(c.Procs), "processor thread")+" a node")
+		parts = append(parts, fmt.Sprintf("GOMAXPROCS %d per node", c.Procs))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -134,7 +134,7 @@ func (r *Result) machine() string {
 	if e.Commit != "" && !strings.HasSuffix(e.Version, e.Commit) {
 		commit := "commit " + e.Commit[:min(len(e.Commit), 12)]
 		if e.Modified {
-			commit += " and changes"
+			commit += " with local changes"
 		}
 		parts = append(parts, commit)
 	}
@@ -153,7 +153,7 @@ func (r *Result) historyCoverage() string {
 		if all := r.Config.Keys; all > h.Keys+h.Undecided {
 			keys += " of " + Count(float64(all))
 		}
-		of := "the whole run"
+		of := "the entire run"
 		switch {
 		case h.Cut == nil:
 		case *h.Cut <= 0:
@@ -161,10 +161,10 @@ func (r *Result) historyCoverage() string {
 		case *h.Cut < r.Throughput.Window:
 			of = fmt.Sprintf("the first %s of %s", Duration(*h.Cut), Duration(r.Throughput.Window))
 		}
-		words += fmt.Sprintf("; %s of %s, on %s keys, executed again, %s keys by porcupine", plural(uint64(h.Ops), "operation"), of, keys, Count(float64(h.Keys)))
+		words += fmt.Sprintf("; %s replayed from %s, on %s keys; %s keys checked by porcupine", plural(uint64(h.Ops), "operation"), of, keys, Count(float64(h.Keys)))
 	}
 	if h.Stale > 0 {
-		words += fmt.Sprintf("; of %s %s showed the past", plural(uint64(h.Stale), "stale read"), Count(float64(h.Behind)))
+		words += fmt.Sprintf("; %s of %s returned outdated data", Count(float64(h.Behind)), plural(uint64(h.Stale), "stale read"))
 	}
 	return words
 }
@@ -176,7 +176,7 @@ func (r *Result) SafetyWords() string {
 	lin := map[string]string{
 		OK: "; the sampled history is linearizable", Violated: "; the sampled history is NOT linearizable",
 		Unknown: "; whether the sampled history is linearizable could not be decided", Unchecked: "",
-		Stale: "; the sampled history is linearizable but for the stale reads",
+		Stale: "; the sampled history is linearizable except for the stale reads",
 	}[s.Linearizable]
 	if s.History != nil && (s.Linearizable == OK || s.Linearizable == Stale) {
 		lin += " (" + r.historyCoverage() + ")"
@@ -194,15 +194,15 @@ func (r *Result) SafetyWords() string {
 	if s.Verdict == OK {
 		unknown := ""
 		if s.Unknown > 0 {
-			unknown = fmt.Sprintf(" (%s more may be there: their outcome was never told)", Count(float64(s.Unknown)))
+			unknown = fmt.Sprintf(" (%s more had an unknown outcome and may be present)", Count(float64(s.Unknown)))
 		}
-		return fmt.Sprintf("all %s acknowledged writes were read back%s: none lost, none doubled%s%s", Count(float64(s.Acked)), where, unknown, lin)
+		return fmt.Sprintf("all %s acknowledged writes were read back%s: none lost, none duplicated%s%s", Count(float64(s.Acked)), where, unknown, lin)
 	}
 	found := []string{}
 	for _, f := range []struct {
 		n    uint64
 		noun string
-	}{{s.Lost, "lost"}, {s.Duplicated, "doubled"}, {s.Wrong, "otherwise wrong"}} {
+	}{{s.Lost, "lost"}, {s.Duplicated, "duplicated"}, {s.Wrong, "wrong in another way"}} {
 		if f.n > 0 {
 			found = append(found, Count(float64(f.n))+" "+f.noun)
 		}
@@ -213,7 +213,7 @@ func (r *Result) SafetyWords() string {
 	if len(found) == 0 {
 		found = []string{"see below"}
 	}
-	return fmt.Sprintf("of %s acknowledged writes, read back%s: %s%s", Count(float64(s.Acked)), where, strings.Join(found, ", "), lin)
+	return fmt.Sprintf("the audit read back %s acknowledged writes%s: %s%s", Count(float64(s.Acked)), where, strings.Join(found, ", "), lin)
 }
 
 // unread returns a clause that lists the members that were not read back, or "" if there are none.
@@ -260,8 +260,8 @@ type Stage struct {
 // Each returns the stages in the order in which a batch goes through them.
 func (s *Stages) Each() []Stage {
 	return []Stage{
-		{"queue", "waiting at the leader for a batch", s.Queue}, {"batch", "building the batch", s.Batch}, {"wal", "to the disk: write and fsync", s.WAL},
-		{"quorum", "proposed until a majority has it on disk", s.Quorum}, {"apply", "executing and answering", s.Apply},
+		{"queue", "waiting at the leader for a batch", s.Queue}, {"batch", "building the batch", s.Batch}, {"wal", "writing to the log and fsync", s.WAL},
+		{"quorum", "from the proposal until a majority has it on disk", s.Quorum}, {"apply", "executing and answering", s.Apply},
 	}
 }
 
@@ -295,7 +295,7 @@ func faultRow(f *Fault) []string {
 	return []string{name, Duration(f.At), Duration(f.Healed), Duration(f.Unavailable), Duration(f.LongestGap), Duration(f.Recovered), heal}
 }
 
-var faultHead = []string{"struck at", "healed at", "unavailable", "longest gap", "95% of rate after", "unavailable after heal"}
+var faultHead = []string{"injected at", "repaired at", "unavailable", "longest gap", "95% of rate after", "unavailable after repair"}
 
 // faultNotes returns one line for each fault that has notes or a known leader before and after.
 func (r *Result) faultNotes() (lines []string) {
@@ -304,9 +304,9 @@ func (r *Result) faultNotes() (lines []string) {
 		var parts []string
 		switch {
 		case f.LeaderBefore != 0 && f.LeaderAfter != 0 && f.LeaderBefore != f.LeaderAfter:
-			parts = append(parts, fmt.Sprintf("leadership went from node %d to node %d", f.LeaderBefore, f.LeaderAfter))
+			parts = append(parts, fmt.Sprintf("leadership moved from node %d to node %d", f.LeaderBefore, f.LeaderAfter))
 		case f.LeaderBefore != 0 && f.LeaderBefore == f.LeaderAfter:
-			parts = append(parts, fmt.Sprintf("node %d led before and after", f.LeaderBefore))
+			parts = append(parts, fmt.Sprintf("node %d was the leader before and after", f.LeaderBefore))
 		}
 		parts = append(parts, f.Notes...)
 		if len(parts) > 0 {

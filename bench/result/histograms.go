@@ -59,14 +59,14 @@ func (h Histogram) Decode() (*hdrhistogram.Histogram, error) {
 		return nil, nil
 	}
 	if len(h) > histogramBytesMax {
-		return nil, fmt.Errorf("result: histogram of %d bytes", len(h))
+		return nil, fmt.Errorf("result: the histogram has %d bytes, and the limit is %d", len(h), histogramBytesMax)
 	}
 	d, err := hdrhistogram.Decode([]byte(h))
 	if err != nil {
 		return nil, fmt.Errorf("result: histogram: %w", err)
 	}
 	if d.SignificantFigures() > digitsMax {
-		return nil, fmt.Errorf("result: histogram of %d digits, this program reads %d", d.SignificantFigures(), digitsMax)
+		return nil, fmt.Errorf("result: the histogram has %d significant digits, and the limit is %d", d.SignificantFigures(), digitsMax)
 	}
 	return d, nil
 }
@@ -106,7 +106,7 @@ func (r *Result) series() (map[string]*Latency, map[string]Histogram) {
 // distribution was not recorded.
 func (r *Result) Distribution(name string) (*hdrhistogram.Histogram, error) {
 	if !slices.Contains(Series, name) {
-		return nil, fmt.Errorf("result: no series %q; there are %s", name, strings.Join(Series, ", "))
+		return nil, fmt.Errorf("result: unknown series %q; want one of %s", name, strings.Join(Series, ", "))
 	}
 	_, all := r.Shown().series()
 	return all[name].Decode()
@@ -131,7 +131,7 @@ func (r *Result) checkHistograms(bad func(format string, args ...any)) {
 		if err != nil {
 			bad("histograms.%s: %v", name, err)
 		} else if d != nil && FromHistogram(d) != r.LatencyOf(name) {
-			bad("histograms.%s is not what latency_ns.%s sums up", name, name)
+			bad("histograms.%s does not match its summary latency_ns.%s", name, name)
 		}
 	}
 	if n := len(r.Histograms.Stretches); n > stretchesMax {
@@ -144,7 +144,7 @@ func (r *Result) checkHistograms(bad func(format string, args ...any)) {
 			return
 		}
 		if i > 0 && s.Start < r.Histograms.Stretches[i-1].Start {
-			bad("histograms.stretches[%d] starts before the one ahead of it", i)
+			bad("histograms.stretches[%d] starts before the previous entry", i)
 		}
 	}
 }

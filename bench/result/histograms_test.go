@@ -46,7 +46,7 @@ func TestHistograms(t *testing.T) {
 		}
 		for name, want := range map[string]*hdrhistogram.Histogram{"response": l.Response, "service": l.Service} {
 			if got, err := r.Distribution(name); err != nil || !got.Equals(want) {
-				t.Errorf("rate %v: %s came back otherwise (%v)", rate, name, err)
+				t.Errorf("rate %v: %s changed in the round trip (%v)", rate, name, err)
 			}
 		}
 		if lag, err := r.Distribution("lag"); err != nil || (lag != nil) != (rate > 0) {
@@ -62,7 +62,7 @@ func TestHistograms(t *testing.T) {
 	empty := recorded(0)
 	empty.Response.Reset()
 	if New(empty, load.Limits{}).Histograms != nil {
-		t.Error("distributions of nothing")
+		t.Error("a run without operations has histograms")
 	}
 }
 
@@ -97,7 +97,7 @@ func TestHistogramsRefused(t *testing.T) {
 	}
 	r := New(recorded(10_000), load.Limits{})
 	if _, err := r.Distribution("p99"); err == nil {
-		t.Error("a series that does not exist")
+		t.Error("Distribution accepted an unknown series")
 	}
 	r.Safety.Verdict = Violated
 	if d, err := r.Distribution("response"); d != nil || err != nil || r.LatencyOf("response").Count != 0 {

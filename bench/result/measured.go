@@ -170,6 +170,6 @@ func (r *Result) SetSafety(audits []*load.Findings, diverged bool) {
 		s.Verdict = Violated
 	}
 	if !complete {
-		r.Validity.Notes = append(r.Validity.Notes, "the audit could not exclude that writes of unknown outcome were doubled")
+		r.Validity.Notes = append(r.Validity.Notes, "the audit could not rule out that writes with an unknown outcome were applied twice")
 	}
 }

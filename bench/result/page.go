@@ -71,7 +71,7 @@ func (r *Result) Say(to any) {
 		for _, d := range r.Safety.Details {
 			p.Say("", "%s", d)
 		}
-		p.Say("", "performance numbers are withheld: a system that loses or doubles writes has none")
+		p.Say("", "performance numbers are withheld, because they mean nothing if writes are lost or duplicated")
 		return
 	}
 	for _, s := range r.SLOs {
@@ -92,7 +92,7 @@ func (r *Result) Parts() []table.Part {
 		for i := range r.Faults {
 			faults.Add(faultRow(&r.Faults[i])[:3]...)
 		}
-		p.Add("FAULTS", "injected before", faults)
+		p.Add("FAULTS", "injected during the run", faults)
 		return p.Parts
 	}
 	p.Parts = append(p.Parts, table.Part{Name: "THROUGHPUT", Text: r.throughput()})
@@ -114,7 +114,7 @@ func (r *Result) throughput() []string {
 		lines[0] += fmt.Sprintf(", %s due but never sent", Count(float64(t.Unsent)))
 	}
 	if t.LongestGap > 0 { // 0 means not recorded, or too short to measure
-		lines = append(lines, fmt.Sprintf("longest time without an acknowledgement: %s, from %s on", Duration(t.LongestGap), Duration(t.GapAt)))
+		lines = append(lines, fmt.Sprintf("longest time without an acknowledgement: %s, starting at %s", Duration(t.LongestGap), Duration(t.GapAt)))
 	}
 	for _, e := range r.Errors {
 		lines = append(lines, fmt.Sprintf("%s x %s", Count(float64(e.Count)), e.Text))
@@ -124,13 +124,13 @@ func (r *Result) throughput() []string {
 
 // Outcomes describes how many operations were acknowledged, failed or had an unknown outcome.
 func (t *Throughput) Outcomes() string {
-	return fmt.Sprintf("%s acknowledged, %s failed, %s of unknown outcome", Count(float64(t.Ops)), Count(float64(t.Failed)), Count(float64(t.Unknown)))
+	return fmt.Sprintf("%s acknowledged, %s failed, %s with unknown outcome", Count(float64(t.Ops)), Count(float64(t.Failed)), Count(float64(t.Unknown)))
 }
 
 func (r *Result) latencies(p *table.Page) {
 	note := "closed loop: an operation is due when it is sent, so there is no lag"
 	if r.Config.Rate > 0 {
-		note = "response = service + lag, from when an operation was due"
+		note = "response = service + lag, measured from when an operation was due"
 	}
 	t := table.Table{Head: latencyHead}
 	for _, name := range Series {
@@ -148,9 +148,9 @@ func (r *Result) stages(p *table.Page) {
 			t.Add(append(latencyRow(s.Name, s.Latency), s.Words)...)
 		}
 	}
-	note := "inside the cluster, per batch; they overlap"
+	note := "time per batch inside the cluster; the stages overlap"
 	if r.Config.Groups > 1 {
-		note += "; of group 1"
+		note += "; group 1 only"
 	}
 	p.Add("STAGES", note, t)
 }
@@ -159,7 +159,7 @@ func (r *Result) stages(p *table.Page) {
 // the audit runs only at the end. The "lost" column is therefore 0 if the audit passed and "-" otherwise.
 func (r *Result) faults(p *table.Page) {
 	did := table.Table{Head: append([]string{""}, faultHead...)}
-	cost := table.Table{Head: []string{"", "95% of rate after heal", "failed", "unknown", "lost", "extra latency"}}
+	cost := table.Table{Head: []string{"", "95% of rate after repair", "failed", "unknown", "lost", "extra latency"}}
 	lost := map[bool]string{true: "0", false: "-"}[r.Safety.Verdict == OK]
 	for i := range r.Faults {
 		f := &r.Faults[i]
@@ -175,14 +175,14 @@ func (r *Result) faults(p *table.Page) {
 		cost.Add(row[0], back, Count(float64(f.Failed)), Count(float64(f.Unknown)), lost, Duration(f.ExtraLatency))
 	}
 	p.Add("FAULTS", "unavailable: from the fault to the first acknowledged operation that was due after it", did)
-	p.Add("WHAT THEY COST", "operations meanwhile; extra latency: by how much all of them together waited longer than before", cost)
+	p.Add("COST OF THE FAULTS", "operations during each fault; extra latency: their total waiting time above the usual", cost)
 	if notes := r.faultNotes(); notes != nil {
 		p.Parts[len(p.Parts)-1].Text = notes
 	}
 }
 
 func (r *Result) nodes(p *table.Page) {
-	t := table.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "collections", "disk max", "elections won"}}
+	t := table.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "GC cycles", "disk max", "elections won"}}
 	for _, n := range r.Nodes {
 		cores := "-"
 		if r.Throughput.Window > 0 {
@@ -214,5 +214,5 @@ func (r *Result) limits(p *table.Page) {
 		}
 		t.Add("bare replicated pipe", text)
 	}
-	p.Add("LIMITS OF THIS MACHINE", "measured next to the run", t)
+	p.Add("BASELINES OF THIS MACHINE", "measured alongside the run", t)
 }

@@ -385,7 +385,7 @@ func (r *Result) Validate() error {
 	}
 	for i, v := range r.Intervals {
 		if i > 0 && v.Start < r.Intervals[i-1].Start {
-			bad("intervals[%d] starts before the one ahead of it", i)
+			bad("intervals[%d] starts before the previous entry", i)
 			break
 		}
 	}

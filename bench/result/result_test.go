@@ -18,7 +18,7 @@ import (
 	"golang.org/x/perf/benchproc"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // fixture reads a run from testdata. Those files define the contract of `--format json`.
 func fixture(name string) *Result {
@@ -113,7 +113,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 	for _, text := range []string{"", "{", "[]", "paxbench"} {
 		if _, err := Decode(strings.NewReader(text)); err == nil {
-			t.Errorf("%q is taken for a result", text)
+			t.Errorf("Decode accepted %q", text)
 		}
 	}
 	if _, err := Decode(strings.NewReader(`{"schema_version":1,"validity":{"verdict":"valid"},"safety":{"verdict":"ok","linearizable":"ok"},"later":{"a":1}}`)); err != nil {
@@ -228,11 +228,11 @@ func TestHistoryCoverage(t *testing.T) {
 		history History
 		want    string
 	}{
-		{History{Calls: 9, Ops: 7, Keys: 5, Undecided: 1}, "(9 calls in order; 7 operations of the whole run, on 6 of 100,000 keys, executed again, 5 keys by porcupine)"},
-		{History{Calls: 9, Ops: 7, Keys: 100_000, Cut: &cut}, "of the first 2.50 s of 10.0 s, on 100,000 keys"},
-		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &early}, "of the warm-up only"},
+		{History{Calls: 9, Ops: 7, Keys: 5, Undecided: 1}, "(9 calls in order; 7 operations replayed from the entire run, on 6 of 100,000 keys; 5 keys checked by porcupine)"},
+		{History{Calls: 9, Ops: 7, Keys: 100_000, Cut: &cut}, "from the first 2.50 s of 10.0 s, on 100,000 keys"},
+		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &early}, "from the warm-up only"},
 		// the cut lies after the end of the measurement
-		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &late}, "of the whole run"},
+		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &late}, "from the entire run"},
 		{History{Calls: 9, Dropped: 3}, "(9 calls in order, 3 more not recorded)"},
 	} {
 		r := closed()
@@ -370,7 +370,7 @@ func TestNewFromLoad(t *testing.T) {
 		t.Errorf("unavailable for %v", time.Duration(u))
 	}
 	if u := faults[0].UnavailableAfterHeal; u != ms {
-		t.Errorf("unavailable after the heal for %v", time.Duration(u))
+		t.Errorf("unavailable after the repair for %v", time.Duration(u))
 	}
 	if faults[1].Unavailable > 2*ms || faults[1].UnavailableAfterHeal != Never || faults[0].RateBefore != 1000 {
 		t.Errorf("%+v", faults)
@@ -439,6 +439,6 @@ func TestFaultCost(t *testing.T) {
 	}
 	f = Fault{At: 0, Healed: second, FaultCost: &FaultCost{}}
 	if f.count(all, 2*second); f.ExtraLatency != 0 {
-		t.Errorf("nothing is known of before: %+v", *f.FaultCost)
+		t.Errorf("fault without a baseline: %+v", *f.FaultCost)
 	}
 }

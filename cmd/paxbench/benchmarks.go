@@ -22,15 +22,15 @@ func newBenchmarks(a *app) *cobra.Command {
 	var pages, more []string
 	cmd := &cobra.Command{
 		Use:    "benchmarks DIRECTORY",
-		Short:  "Make BENCHMARKS.md and its plots of a folder of recorded results",
+		Short:  "Generate BENCHMARKS.md and its plots from a directory of records",
 		Hidden: true,
-		Args:   oneArg("the folder of the recorded results"),
+		Args:   oneArg("the directory that holds the records"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return printable(a.writeBenchmarks(args[0], file, append(pages, more...)))
 		},
 	}
-	cmd.Flags().StringVarP(&file, "output", "o", file, "the document; the plots go into the folder")
-	const usage = "write the parts of this page that are made of records, between their marks; may be given several times"
+	cmd.Flags().StringVarP(&file, "output", "o", file, "path of the document; the plots are written to DIRECTORY/plots")
+	const usage = "regenerate the marked blocks in this Markdown file; may be repeated"
 	cmd.Flags().StringArrayVar(&pages, "readme", nil, usage)
 	cmd.Flags().StringArrayVar(&more, "family", nil, usage)
 	return cmd

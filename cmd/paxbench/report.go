@@ -34,15 +34,19 @@ func newReport(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report FILE...",
 		Short: "Turn records into text, JSON, Markdown, Go benchmark lines, HTML with plots, HdrHistogram files or JUnit",
-		Long: `report renders what 'paxbench run --output FILE' has recorded. It also renders records of compare, failover, metastability, search
-and sweep, as text, JSON, Markdown and HTML. For the run inside those of failover and metastability it makes the other forms too.
+		Long: `report renders the records that 'paxbench run --output FILE' writes. It also renders the records of compare, failover,
+groups, metastability, scenario, search and sweep as text, JSON, Markdown or HTML. The other formats need a single run, so
+among those commands they work only for failover and metastability.
 
-  text, markdown, go   for people, for a CI step summary, for benchstat
-  html                 one file for a browser that needs no network: latency curves, throughput and latency over time with
-                       the faults marked, stages, costs, settings; several results are overlaid
-  hgrm                 the percentiles of one result, for the HdrHistogram plotter; in milliseconds
+  text, markdown, go   for a terminal, for a CI step summary, for benchstat
+  json                 the records themselves, one after the other; report and compare can read the result
+  html                 one offline page with latency curves, throughput and latency over time with the faults marked,
+                       stages, costs and settings; several results are overlaid
+  hgrm                 the percentiles of one result in milliseconds, for the HdrHistogram plotter
   hlog                 the histograms of one result, for HdrHistogram's log tools
-  junit                safety, validity and objectives of each result as test cases`,
+  junit                the safety, validity and objectives of each result as test cases
+
+A file may hold several records. It must be uncompressed and no larger than 64 MiB.`,
 		Example: `  paxbench report run.json
   paxbench report --format go w8-*.json > w8.txt && benchstat -col window w8.txt w32.txt
   paxbench report --format html -o report.html before.json after.json
@@ -56,10 +60,10 @@ and sweep, as text, JSON, Markdown and HTML. For the run inside those of failove
 		RunE: func(_ *cobra.Command, files []string) error { return printable(a.runReport(c, files)) },
 	}
 	fs := cmd.Flags()
-	fs.Var(&choice{value: &c.format, choices: reportFormats}, "format", "what to make of it")
+	fs.Var(&choice{value: &c.format, choices: reportFormats}, "format", "output format")
 	fs.StringVarP(&c.file, "output", "o", "", "write to this file instead of standard output")
-	fs.Var(&choice{value: &c.series, choices: result.Series}, "series", "which distribution, for hgrm")
-	fs.BoolVar(&c.noColor, "no-color", false, "no colours")
+	fs.Var(&choice{value: &c.series, choices: result.Series}, "series", "latency distribution to write with --format hgrm")
+	fs.BoolVar(&c.noColor, "no-color", false, "disable colored output")
 	return cmd
 }
 
@@ -151,7 +155,7 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 		case r.experiment != nil && asPage:
 			experiments = append(experiments, report.Experiment{Name: r.name, Record: r.experiment})
 		case r.run == nil:
-			return usagef("%s: it holds no single run, which --format %s needs; use %s or html", r.name, c.format, strings.Join(pageFormats, ", "))
+			return usagef("%s: --format %s needs the record of a single run, and this record has several; use %s or html", r.name, c.format, strings.Join(pageFormats, ", "))
 		default:
 			runs = append(runs, report.Run{Name: r.name, Result: r.run})
 		}
@@ -160,7 +164,7 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 	case experiments == nil:
 		return a.writeReport(w, c, runs)
 	case runs != nil:
-		return usagef("report: some of the files are runs and some are reports of other commands; give them in turn")
+		return usagef("report: the input mixes records of single runs with records of other commands; report the two kinds separately")
 	case c.format == "html":
 		return report.ExperimentsHTML(w, experiments)
 	}

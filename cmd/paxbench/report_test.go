@@ -79,7 +79,7 @@ func TestReportFormats(t *testing.T) {
 		{exitUsage, "--format hgrm is for one result; there are 2", []string{"--format", "hgrm", one, two}},
 		{exitUsage, "there is no directory", []string{"-o", filepath.Join(dir, "none", "x"), one}},
 		{exitUsage, "response, service, lag, reads", []string{"--series", "p99", one}},
-		{exitRuntime, "record it anew", []string{"--format", "hgrm", old}},
+		{exitRuntime, "record it again", []string{"--format", "hgrm", old}},
 		{exitRuntime, "no distribution of lag", []string{"--format", "hgrm", "--series", "lag", one}},
 		{exitUsage, `a\x1b[2J.json`, []string{filepath.Join(dir, "a\x1b[2J.json")}},
 		{exitRuntime, "not a recorded run", []string{filepath.Join(dir, "out.html")}},
@@ -148,7 +148,7 @@ func TestUseColor(t *testing.T) {
 	}
 	defer f.Close()
 	if isTerminal(f) || useColor(f) {
-		t.Error("a file is taken for a terminal")
+		t.Error("a regular file is treated as a terminal")
 	}
 }
 
