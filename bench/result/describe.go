@@ -288,11 +288,11 @@ func faultRow(f *Fault) []string {
 		}
 		name += " (node " + strings.Join(nodes, ", ") + ")"
 	}
-	heal := "-"
+	afterRepair := "-"
 	if f.Healed != Never {
-		heal = Duration(f.UnavailableAfterHeal)
+		afterRepair = Duration(f.UnavailableAfterHeal)
 	}
-	return []string{name, Duration(f.At), Duration(f.Healed), Duration(f.Unavailable), Duration(f.LongestGap), Duration(f.Recovered), heal}
+	return []string{name, Duration(f.At), Duration(f.Healed), Duration(f.Unavailable), Duration(f.LongestGap), Duration(f.Recovered), afterRepair}
 }
 
 var faultHead = []string{"injected at", "repaired at", "unavailable", "longest gap", "95% of rate after", "unavailable after repair"}

@@ -155,7 +155,7 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 		case r.experiment != nil && asPage:
 			experiments = append(experiments, report.Experiment{Name: r.name, Record: r.experiment})
 		case r.run == nil:
-			return usagef("%s: --format %s needs the record of a single run, and this record has several; use %s or html", r.name, c.format, strings.Join(pageFormats, ", "))
+			return usagef("%s: the record holds no single run, so --format %s does not apply; use %s or html", r.name, c.format, strings.Join(pageFormats, ", "))
 		default:
 			runs = append(runs, report.Run{Name: r.name, Result: r.run})
 		}
