@@ -31,7 +31,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick race invariants lint actionlint staticcheck compare compare-demo fuzz sim planted upgrade-test explore bench run check results report groups peers peers-quick peers-failover curve clean
+.PHONY: help build cross test quick long compat race invariants lint actionlint staticcheck compare compare-demo fuzz sim planted upgrade-test explore bench run check results report groups peers peers-quick peers-failover curve clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -46,15 +46,35 @@ cross: ## compile library and command for Linux on arm, arm64 and 386, and for m
 	  echo "== $$target"; GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./... || exit 1; \
 	done
 
-# The report needs the events of -json, which go with every other flag but -v: that one names each test.
-TESTLOG = $(GO) run ./internal/testlog $(filter -v,$(TESTFLAGS))
+# gotest runs go test with the given arguments, and prints progress and failures (internal/testlog). The command is
+# linked once for all packages. Most tests wait more than they compute, so more of them run at a time than there are
+# cores. 'make lint' vets. A larger GOGC saves the compiler a quarter of its CPU time.
+define gotest
+@export GOGC=$${GOGC:-400} TEST_BINARY=$(CURDIR)/.test/paxbench; \
+echo 'compiling (about a minute the first time)'; \
+$(GO) build -ldflags=-w -o .test/ ./cmd/paxbench ./internal/testlog; \
+$(GO) test -json -count 1 -vet=off -timeout 20m -p 4 -parallel 6 $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | .test/testlog $(filter -v,$(TESTFLAGS))
+endef
 
-test: ## all tests; what fails is shown at once and again at the end (TESTFLAGS=-v names each)
-	@$(GO) test -json -timeout 20m $(filter-out -v,$(TESTFLAGS)) ./... 2>&1 | $(TESTLOG)
+test: ## all tests but the long ones (TESTFLAGS=-v names each)
+	$(call gotest,./...)
 
-# Tests wait more than they work, so more packages run at a time than there are cores.
-quick: ## what to run while working, under a minute: all tests but the long ones
-	@$(GO) test -json -short -p 4 $(filter-out -v,$(TESTFLAGS)) ./... 2>&1 | $(TESTLOG)
+quick: ## what to run while working, under a minute: skips most tests that start processes
+	$(call gotest,-short ./...)
+
+# The tests that use internal/testlong, and their packages.
+LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
+LONG_TESTS = $(shell awk -F '[ (]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
+
+long: export TEST_LONG := 1
+long: ## the long tests: exhaustive searches, and upgrades from the releases; needs the repository's history
+	$(call gotest,-run '^($(LONG_TESTS))$$' $(sort $(dir $(LONG_FILES))))
+
+compat: ## compare the API, commands, flags, JSON fields and metrics with the releases; needs the repository's history
+	$(GO) test -count 1 -trimpath -tags compat -v ./internal/compat
+
+check: ## everything that a change must pass; .ci/run has the list
+	@.ci/run
 
 race: ## all tests under the race detector
 	$(GO) test -race $(TESTFLAGS) ./...
@@ -96,7 +116,7 @@ planted: ## known bugs, one at a time, that the simulator, the core's schedules 
 	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted$$' -v ./engine/sim/explore
 
 upgrade-test: ## clusters of the released build, upgraded node by node under load, and back; needs the repository's history
-	$(GO) test -count 1 -timeout 30m -run '^TestUpgrade' -v ./cmd/paxbench -args -upgrade.long
+	TEST_LONG=1 $(GO) test -count 1 -timeout 30m -run '^TestUpgrade' -v ./cmd/paxbench -args -upgrade.long
 
 explore: ## every state of the core in the large scopes, minutes each (SCOPES='full back'; SIMFLAGS=more flags)
 	@set -e; for s in $(SCOPES); do $(GO) run ./cmd/paxbench sim --explore $$s --explore-ends 1000 $(SIMFLAGS); done
@@ -106,12 +126,6 @@ bench: ## Go benchmarks of the library: throughput and allocations (BENCH=regexp
 
 run: ## a cluster of three processes under load (RUNFLAGS='--nodes 5 ...')
 	$(GO) run -buildvcs=true ./cmd/paxbench run $(RUNFLAGS)
-
-check: lint ## what CI runs before a merge: lint, race, invariants, a moment of fuzzing, the examples
-	$(GO) test -race ./...
-	$(GO) test -tags invariants $(CORE)
-	$(GO) test -count 1 -run '^Example' -v ./engine/...
-	$(MAKE) --no-print-directory fuzz FUZZTIME=3s
 
 # A run that calls itself invalid (exit 6) is tried again, three times in all, and then left out; a record replaces the
 # one of the same name only when it is whole. Everything else that goes wrong ends it.
@@ -165,4 +179,4 @@ peers-failover:
 	cd bench/peers && $(GO) run -buildvcs=true . failover --output ../../$(RESULTS)/peers-failover.json $(PEERFLAGS)
 
 clean: ## remove what builds and runs leave behind
-	rm -rf paxbench paxbench-data *.test *.prof
+	rm -rf .test paxbench paxbench-data *.test *.prof

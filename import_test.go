@@ -46,15 +46,19 @@ var rooms = map[string]room{
 
 	"internal/compat":      {imports: []string{"internal/testrelease"}, closed: true},
 	"internal/testrelease": {closed: true},
+	"internal/testalloc":   {closed: true},
+	"internal/testlong":    {closed: true},
+	"internal/bounded":     {closed: true},
+	"internal/plaintext":   {},
 	"internal/testlog":     {closed: true},
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
 
 	"bench": {imports: []string{
 		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client", "engine/history",
-		"batching", "wire"}},
+		"batching", "wire", "internal/bounded", "internal/plaintext"}},
 	"cmd": {imports: []string{
 		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client", "engine/history",
-		"engine/sim", "batching", "wire"}},
+		"engine/sim", "batching", "wire", "internal/bounded", "internal/plaintext"}},
 
 	"deploy":   {},                                                  // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "wire"}, closed: true}, // what people copy needs nothing else
@@ -196,7 +200,7 @@ func mayImport(u unit, from, to string) bool {
 		return true
 	}
 	inEngine := func(name string) bool { return name == "engine" || strings.HasPrefix(name, "engine/") }
-	return u.test && (inEngine(from) || from == "bench" || from == "cmd") && (inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
+	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || from == "bench" || from == "cmd") && (inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
 }
 
 // roomOf returns the innermost room that directory dir lies in. A new directory below engine is in none: it is a room of

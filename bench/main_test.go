@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"log"
 	"testing"
 	"time"
 
@@ -24,7 +25,7 @@ func quick(t *testing.T) Config {
 	}
 	c := DefaultConfig()
 	c.Binary, c.DataDir, c.AllowMemory, c.NoProbe = program, t.TempDir(), true, true
-	c.Log = t.Logf
+	c.Log = log.New(t.Output(), "", 0).Printf
 	c.Engine.SegmentBytes = 1 << 20
 	c.Load = load.Config{
 		Clients: 2, Inflight: 64, Rate: 2000, Keys: 200, Seed: 1, Warmup: 200 * time.Millisecond, Duration: 600 * time.Millisecond,

@@ -6,14 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // Kubernetes drops a field that it doesn't know, or refuses the manifest when somebody needs it. So the manifests are read into its own types,
 // strictly. Those have many dependencies, which kubernetes.mod keeps apart from ours.
 func TestKubernetes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("SKIPPED: building Kubernetes' types takes a minute")
-	}
+	testlong.Only(t)
 	if out, err := exec.Command("go", "mod", "download", "-modfile=kubernetes.mod").CombinedOutput(); err != nil {
 		t.Skipf("SKIPPED: the module k8s.io/api cannot be had: %v\n%s", err, out)
 	}

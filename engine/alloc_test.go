@@ -7,11 +7,11 @@ package engine
 import (
 	"context"
 	"math"
-	"runtime"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/testalloc"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -28,24 +28,27 @@ func steady(c *Config) {
 	c.Fsync = wal.Policy{Mode: wal.Never} // the test does not measure the disk
 }
 
-// mallocsPer returns the process-wide allocations per call of fn. It takes the minimum over several intervals, to
-// exclude occasional costs such as a snapshot, a GC that empties the pools, or queues growing behind a slow disk.
+// mallocsPer returns the allocations per call of fn on all goroutines, without ticks, snapshots and other background
+// work. Forced collections and queues that still grow can only add to the count, so it repeats a measurement that
+// exceeds allocsMax, a few times at most.
 func mallocsPer(n int, fn func()) float64 {
-	best := math.Inf(1)
-	for range 8 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
+	calls := func() {
 		for range n {
 			fn()
 		}
-		runtime.ReadMemStats(&after)
-		best = min(best, float64(after.Mallocs-before.Mallocs)/float64(n))
+	}
+	best := math.Inf(1)
+	for try := 0; try < 8 && best > allocsMax; try++ {
+		calls() // fills the pools
+		best = min(best, float64(testalloc.Count(calls))/float64(n))
 	}
 	return best
 }
 
-// TestProposeAllocs checks that the path from ProposeBlock to the reply does not allocate in steady state. It counts
-// allocations on all goroutines, so ticks and garbage collections make the result slightly more than zero.
+// allocsMax is low enough that one allocation per call fails a test.
+const allocsMax = 0.5
+
+// TestProposeAllocs checks that the path from ProposeBlock to the reply does not allocate in steady state.
 func TestProposeAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
 	g := c.leader().Group(1)
@@ -64,7 +67,7 @@ func TestProposeAllocs(t *testing.T) {
 		}
 	})
 	t.Logf("%.3f allocations per block", per)
-	if per > 0.5 {
+	if per > allocsMax {
 		t.Errorf("%.2f allocations per block of 100 commands", per)
 	}
 }
@@ -109,7 +112,7 @@ func TestClientAllocs(t *testing.T) {
 		<-r.done
 	})
 	t.Logf("%.3f allocations per block", per)
-	if per > 0.5 {
+	if per > allocsMax {
 		t.Errorf("%.2f allocations per block of 100 commands, on three nodes and a client", per)
 	}
 }
@@ -145,7 +148,7 @@ func TestGoQueryAllocs(t *testing.T) {
 		<-last.done
 	})
 	t.Logf("%.3f allocations per 100 queries", per)
-	if per > 0.5 {
+	if per > allocsMax {
 		t.Errorf("%.2f allocations per 100 queries", per)
 	}
 }
@@ -166,7 +169,7 @@ func TestGoAllocs(t *testing.T) {
 		<-last.done
 	})
 	t.Logf("%.3f allocations per 100 commands", per)
-	if per > 0.5 {
+	if per > allocsMax {
 		t.Errorf("%.2f allocations per 100 commands", per)
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -373,9 +374,7 @@ func TestReleased(t *testing.T) {
 // TestReleasedNextWireVersion reruns TestReleased with wire.Version incremented. Changing the network protocol's
 // version must not make released logs unreadable.
 func TestReleasedNextWireVersion(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds another version")
-	}
+	testlong.Only(t)
 	if *releasedWrite != "" {
 		t.Skip("the data is being made")
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // plantedProgram builds this command with a bug in its engine.
@@ -30,7 +31,7 @@ var number = regexp.MustCompile(`operations/s[^,]|p99|fsyncs`)
 // that answers one write in a while without executing it), the run must end with exit 5, say what is missing, keep the
 // history, and show no number: neither as text nor in the JSON.
 func TestLossyEngine(t *testing.T) {
-	long(t)
+	testlong.Only(t)
 	t.Parallel()
 	bin, record := plantedProgram(t, "write lost"), filepath.Join(t.TempDir(), "r.json")
 	// The bug strikes one slot in 64: there are some hundreds, however long this machine takes for them.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // shown are the commands of a document: the lines of its blocks of shell.
@@ -36,9 +38,7 @@ func shown(t *testing.T, file string) (lines []string) {
 // What can go wrong: docs/protocol.md names a command that does not run, or that does not show what stands there. Of a measurement that this
 // machine is too busy for (6) only safety is asked.
 func TestProtocolCommands(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes a minute")
-	}
+	testlong.Only(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

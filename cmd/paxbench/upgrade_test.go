@@ -6,59 +6,21 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/internal/testlong"
+	"github.com/paxbench/paxbench/internal/testrelease"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// released are the commits that count as releases, oldest first: this build reads their data, and its nodes run in one cluster with theirs.
-var released = []string{"994317a", "76e9426"}
+var upgradeLong = flag.Bool("upgrade.long", false, "upgrade clusters of every mode, and with membership changes")
 
-var upgradeLong = flag.Bool("upgrade.long", false, "upgrade clusters of every mode, with members that change; fail where the history is missing")
-
-// releasedBuild builds the command of a released commit from the repository's own history.
-func releasedBuild(t *testing.T, commit string) string {
-	t.Helper()
-	long(t)
-	missing := t.Skipf
-	if *upgradeLong {
-		missing = t.Fatalf
-	}
-	root, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
-	if err != nil {
-		missing("the released build %s is made from the repository's history, and this is no git checkout: %v", commit, err)
-	}
-	git := func(args ...string) *exec.Cmd {
-		return exec.Command("git", append([]string{"-C", strings.TrimSpace(string(root))}, args...)...)
-	}
-	if err := git("cat-file", "-e", commit+"^{commit}").Run(); err != nil {
-		missing("the history does not reach back to the released commit %s, as in a shallow clone: get it with 'git fetch --unshallow'", commit)
-	}
-	dir := t.TempDir()
-	archive := filepath.Join(dir, "released.tar")
-	tree := filepath.Join(dir, "tree")
-	if err := os.Mkdir(tree, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	binary := filepath.Join(dir, "paxbench")
-	build := exec.Command("go", "build", "-trimpath", "-o", binary, "./cmd/paxbench") // trimmed, so that the next build finds it in the cache
-	build.Dir = tree
-	for _, step := range []*exec.Cmd{
-		git("archive", "--format=tar", "-o", archive, commit, "go.mod", "go.sum", "batching", "bench", "cmd", "engine", "wire"),
-		exec.Command("tar", "-x", "-C", tree, "-f", archive),
-		build,
-	} {
-		if out, err := step.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", step, err, out)
-		}
-	}
-	return binary
-}
+// beforeReadReplicas is a commit that shares this build's identity handshake but does not support read replicas.
+const beforeReadReplicas = "76e9426"
 
 // upgradeCluster is a cluster of which each node runs one build or another.
 type upgradeCluster struct {
@@ -94,15 +56,20 @@ func (c *upgradeCluster) foundOld() *ledger {
 // What can go wrong: a node of this build does not read what a released one wrote, or the other way round; or the two do not understand
 // each other, so that a cluster stands still, loses acknowledged writes or does them twice while its nodes are replaced.
 func TestUpgrade(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	modes := [][]string{{"--mode", "multi"}}
 	if *upgradeLong {
 		modes = append(modes, []string{"--lease", "200ms"}, []string{"--mode", "basic"}, []string{"--mode", "fast"}, []string{"--auxiliary", "3"}, []string{"--compress", "s2"})
 	}
-	for _, commit := range released {
+	commits := testrelease.Commits
+	if *upgradeLong {
+		commits = append(slices.Clip(commits), beforeReadReplicas)
+	}
+	for _, commit := range commits {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
-			old := releasedBuild(t, commit)
+			old := testrelease.Build(t, commit)
 			for _, flags := range modes {
 				t.Run(strings.Join(flags, " "), func(t *testing.T) {
 					c := &upgradeCluster{founders(t, 3, 3), old, flags}
@@ -154,7 +121,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 		t.Skip("make upgrade-test runs it")
 	}
 	t.Parallel()
-	old := releasedBuild(t, released[len(released)-1])
+	old := testrelease.Build(t, beforeReadReplicas)
 	c := &upgradeCluster{memberCluster: founders(t, 4, 3), old: old}
 	l := c.foundOld()
 	for _, id := range []wire.NodeID{1, 2} {
@@ -168,7 +135,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 		if code == exitOK {
 			t.Fatalf("node 3 does not know read replicas, and node 4 has become one: %+v", m)
 		}
-		return m.Outcome == outcomeNotDone && strings.Contains(errs, "knows no read replicas")
+		return m.Outcome == outcomeNotDone && strings.Contains(errs, "does not support read replicas")
 	}, add...)
 	c.swap(program, 3)
 	l.goesOn(t)
@@ -192,8 +159,8 @@ func TestUpgradeRepairs(t *testing.T) {
 		t.Skip("make upgrade-test runs it")
 	}
 	t.Parallel()
-	for _, commit := range released {
-		old := releasedBuild(t, commit)
+	for _, commit := range testrelease.Commits {
+		old := testrelease.Build(t, commit)
 		for what, builds := range map[string]map[wire.NodeID]string{
 			"new among old": {1: old, 2: program, 3: old, 4: program},
 			"old among new": {1: program, 2: old, 3: program, 4: old},

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -17,7 +18,7 @@ func TestRandomChanges(t *testing.T) {
 	if *seedFlag != 0 {
 		first, n = *seedFlag, 1
 	}
-	if testing.Short() {
+	if !testlong.Enabled() {
 		n = min(n, 100)
 	}
 	total := map[string]int{}

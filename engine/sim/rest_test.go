@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // What can go wrong: a group in which nothing happened for a while sleeps through the death of its leader, or leaves a replica behind that was away.
 func TestRestingGroupsWake(t *testing.T) {
 	seeds := uint64(400)
-	if testing.Short() {
+	if !testlong.Enabled() {
 		seeds = 60
 	}
 	rested := uint64(0)

@@ -1,11 +1,15 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/testlong"
+)
 
 // What can go wrong: a node starts on an older copy of its directory, and votes as if it had forgotten nothing.
 func TestOlderDirectories(t *testing.T) {
 	seeds := uint64(60)
-	if testing.Short() {
+	if !testlong.Enabled() {
 		seeds = 20
 	}
 	rolledBack := 0

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 var (
@@ -29,7 +30,7 @@ func TestSchedules(t *testing.T) {
 	switch {
 	case raceEnabled:
 		b.Seeds = min(b.Seeds, 12)
-	case testing.Short():
+	case !testlong.Enabled():
 		b.Seeds = min(b.Seeds, 60)
 	}
 	s := b.Run()
@@ -59,7 +60,7 @@ func TestBeyond(t *testing.T) {
 	switch {
 	case raceEnabled:
 		b.Seeds = min(b.Seeds, 6)
-	case testing.Short():
+	case !testlong.Enabled():
 		b.Seeds = min(b.Seeds, 30)
 	}
 	s := b.Run()
@@ -173,7 +174,7 @@ func TestChanges(t *testing.T) {
 	switch {
 	case raceEnabled:
 		seeds = 8
-	case testing.Short():
+	case !testlong.Enabled():
 		seeds = 60
 	}
 	total := Counts{}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 var scriptsFlag = flag.Int("wal.scripts", 1, "number of random scripts that the fault enumerations run in addition to the fixed one")
@@ -86,7 +86,7 @@ func scripts() [][]string {
 // seals a segment too early, or truncates too much. The test also crashes recovery at each of its operations, and uses
 // and crashes the recovered log again (docs/faults.md F11-F13).
 func TestEnumerateCrashes(t *testing.T) {
-	testcluster.Long(t)
+	testlong.Only(t)
 	all := newTally()
 	for i, script := range scripts() {
 		for _, policy := range []Policy{{}, {Mode: Never}} {
@@ -104,7 +104,7 @@ func enumerateCrashes(t testing.TB, all *tally, script []string, policy Policy, 
 // TestEnumerateGrowth is like TestEnumerateCrashes, for a new log whose segments are still growing. Segments below the
 // full size are removed instead of being reused.
 func TestEnumerateGrowth(t *testing.T) {
-	testcluster.Long(t)
+	testlong.Only(t)
 	all := newTally()
 	for i, script := range scripts() {
 		enumerateGrowing(t, all, append(slices.Clone(script), fixedScript...), Policy{}, 4*segmentBytesMin, uint64(i))
@@ -279,7 +279,7 @@ func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) boo
 // data that the kernel has dropped. After a transient error, a retry must succeed once the cause is gone. In both
 // cases, acknowledged records must survive a restart or a power loss.
 func TestEnumerateFailures(t *testing.T) {
-	testcluster.Long(t)
+	testlong.Only(t)
 	all := newTally()
 	retried := 0
 	for i, script := range scripts() {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // smallScript produces a log that is small enough to flip every bit of it. The log has two segments, which include a
@@ -87,7 +87,7 @@ func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Me
 // flips only one bit per byte. If a flipped bit could look like the end of the log, acknowledged votes would be lost
 // silently (docs/faults.md F17).
 func TestEnumerateBits(t *testing.T) {
-	testcluster.Long(t)
+	testlong.Only(t)
 	all := newTally()
 	r := closedRun(t, smallScript, false)
 	enumerateBits(t, all, r)

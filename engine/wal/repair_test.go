@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -235,7 +235,7 @@ func sameFiles(a, b *vfs.Mem, fault func(string, ...any)) {
 // restore the original bytes or change nothing, because one wrong byte could make a node break a promise
 // (docs/faults.md F24).
 func TestEnumerateRepair(t *testing.T) {
-	testcluster.Long(t)
+	testlong.Only(t)
 	var n repairTally
 	for _, script := range [][]string{smallScript, fixedScript} {
 		enumerateRepair(t, &n, script)

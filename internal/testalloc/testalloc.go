@@ -17,6 +17,10 @@ var background = []string{
 	"engine.(*Node).pollIdentities",
 	"transport.(*TCP).accept", // incoming identity polls
 	"transport.(*TCP).decide",
+	"internal/snapshotter.",
+	"engine/snapshot.",
+	"wal.(*spareManager)", // prepares and removes log segments
+	"log/slog.",
 	"sync.(*Pool).pinSlow", // a pool rebuilds its own lists after the collections that Count forces
 	"sync.(*poolChain).pushHead",
 	"testalloc.read",

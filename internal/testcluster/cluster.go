@@ -155,7 +155,7 @@ func Logger(t testing.TB) *slog.Logger {
 	t.Cleanup(func() {
 		if t.Failed() {
 			l.mu.Lock()
-			t.Log(l.buf.String())
+			t.Output().Write(l.buf.Bytes())
 			l.mu.Unlock()
 		}
 	})

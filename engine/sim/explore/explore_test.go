@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,7 +16,7 @@ import (
 func TestScopes(t *testing.T) {
 	before := wire.Outstanding()
 	seen := map[string]uint64{}
-	scopes, few := []string{"one", "takeover", "watermark", "gap", "collide"}, raceEnabled || testing.Short()
+	scopes, few := []string{"one", "takeover", "watermark", "gap", "collide"}, raceEnabled || !testlong.Enabled()
 	if few {
 		scopes = scopes[:1]
 	}
@@ -57,7 +58,7 @@ func TestScopes(t *testing.T) {
 // fewer states. (TestPlanted has the other half: with all reductions on, the mistakes are found.)
 func TestReductions(t *testing.T) {
 	crashes := 1
-	if raceEnabled || testing.Short() {
+	if raceEnabled || !testlong.Enabled() {
 		crashes = 0
 	}
 	t.Run("multi", func(t *testing.T) {

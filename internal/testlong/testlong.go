@@ -1,0 +1,23 @@
+// Package testlong marks the tests that are too slow for 'make test': exhaustive searches, and tests that compile
+// other builds. 'make long' runs them, and so does 'make check'.
+//
+// The Makefile finds these tests by searching for this package's name, so use it in the body of the test function
+// itself, not in a helper.
+package testlong
+
+import (
+	"os"
+	"testing"
+)
+
+// Enabled reports whether the long tests are requested, which TEST_LONG=1 in the environment does. A search can use
+// it to choose between a sample and its full size.
+func Enabled() bool { return os.Getenv("TEST_LONG") != "" }
+
+// Only skips the test unless the long tests are requested.
+func Only(t testing.TB) {
+	t.Helper()
+	if !Enabled() {
+		t.Skip("long test: run 'make long', or set TEST_LONG=1")
+	}
+}
