@@ -57,7 +57,7 @@
 //	                                                          preallocation, snapshots fail); processes
 //	F16-F19  unreadable, flipped, zeroed, stale, misdirected  wal, snapshot (each bit and sector); sim (decayed sector, damaged log)
 //	F20 F32  lost file, lost directory, another node's        wal (each file); sim (directory gone, emptied); processes (ServeRejoin)
-//	F21      directory rolled back                            core (testdata/20_rollback, 31_back, 32_back_promise, 33_back_vote, planted); sim (OlderDirectories)
+//	F21      directory rolled back                            core (testdata/rollback_detected_by_heartbeat, startup_check, startup_check_finds_lost_promise, startup_check_finds_lost_vote, planted); sim (OlderDirectories)
 //	F22      disk stall                                       sim (disk stall, stalled for ever: L4); processes (stall-fsync)
 //	F23      power loss of all                                sim
 //	F24      other damage on every node                       sim --beyond: refused; wal (Repair); processes (ServeRepair): repaired
