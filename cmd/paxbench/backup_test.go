@@ -22,8 +22,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong, with real processes: a backup that is taken under load lacks writes that were acknowledged before; one that is cut short or
-// damaged is restored; the restored cluster counts nodes of the old one, or its members cannot be changed.
+// TestBackupAndRestore checks, with real processes, that a backup taken under load contains every write that was
+// acknowledged before it began. It also checks that restore rejects a truncated or corrupt backup, and that the
+// restored node accepts writes without the nodes of the old cluster.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	c := found(t, 4)
@@ -74,13 +75,15 @@ func TestBackupAndRestore(t *testing.T) {
 		}
 	}
 
-	if code, out, errs := spawn(t, "restore", file, "--to", "."); code != exitOK { // an empty directory that is there
+	if code, out, errs := spawn(t, "restore", file, "--to", "."); code != exitOK {
+		// the target directory exists and is empty
 		t.Errorf("restore --to .: exit %d\n%s%s", code, out, errs)
 	}
 	holds(t, file, before)
 }
 
-// holds restores a backup and looks for these writes in a cluster of it, which goes on.
+// holds restores a backup as a one-node cluster, and checks that the cluster has the given keys and accepts a new
+// write.
 func holds(t *testing.T, file string, keys []string) {
 	t.Helper()
 	restored := founders(t, 1, 1)
@@ -110,8 +113,9 @@ func holds(t *testing.T, file string, keys []string) {
 	}
 }
 
-// What can go wrong: a backup just after the leader was lost lacks what that leader acknowledged last, because the new one has not applied it yet. With
-// slow disks this takes a while.
+// TestBackupAfterFailover checks that a backup taken right after the leader dies contains the last writes that the
+// leader acknowledged, although the new leader may not have applied them yet. The test slows down fsync to widen that
+// window.
 func TestBackupAfterFailover(t *testing.T) {
 	t.Parallel()
 	c := founders(t, 3, 3)

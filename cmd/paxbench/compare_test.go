@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// comparing runs a comparison in small clusters to its end. at is called when a line of progress begins with mark.
+// comparing runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for each progress line
+// that begins with mark.
 func comparing(t *testing.T, program, mark string, at func(*os.Process), more ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	cmd := exec.Command(program, append([]string{
@@ -38,8 +39,8 @@ func comparing(t *testing.T, program, mark string, at func(*os.Process), more ..
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
-// A build that is replaced while it is compared must be compared to the end all the same: half of the pairs of one program and
-// half of another say nothing of either.
+// TestCompareRebuilt checks that a comparison keeps using the original binaries if they are overwritten while it runs.
+// A result that mixed runs of two different builds would describe neither.
 func TestCompareRebuilt(t *testing.T) {
 	long(t)
 	t.Parallel()
@@ -61,7 +62,8 @@ func TestCompareRebuilt(t *testing.T) {
 	}
 }
 
-// ^C must end a comparison with what it has, not after its last pair. A thousand pairs would take longer than a test may.
+// TestCompareInterrupted checks that ^C ends a comparison early with a partial result. The test would time out if all
+// 1000 pairs ran.
 func TestCompareInterrupted(t *testing.T) {
 	t.Parallel()
 	code, out, errs := comparing(t, program, "pair 1:", func(p *os.Process) { p.Signal(os.Interrupt) }, "--lockstep", "0", "--rounds", "1000")

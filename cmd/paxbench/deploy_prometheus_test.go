@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// prometheusAnswer is what Prometheus's API answers, as far as it matters here.
+// prometheusAnswer holds the fields of a Prometheus API response that these tests use.
 type prometheusAnswer struct {
 	Status, Error string
 	Data          struct {
@@ -28,13 +28,13 @@ type prometheusAnswer struct {
 	}
 }
 
-// ask calls Prometheus's API.
+// ask calls the Prometheus API and stores the response in p.
 func (p *prometheusAnswer) ask(t *testing.T, addr, path string) {
 	t.Helper()
 	*p = prometheusAnswer{}
 	r, err := (&http.Client{Timeout: 20 * time.Second}).Get("http://" + addr + "/api/v1/" + path)
 	if err != nil {
-		p.Error = err.Error() // it starts
+		p.Error = err.Error() // Prometheus may still be starting
 		return
 	}
 	defer r.Body.Close()
@@ -43,7 +43,7 @@ func (p *prometheusAnswer) ask(t *testing.T, addr, path string) {
 	}
 }
 
-// dashboardQueries are the queries of deploy/dashboard.json by panel, with Grafana's variables replaced.
+// dashboardQueries returns the queries in deploy/dashboard.json, keyed by panel, with Grafana's variables filled in.
 func dashboardQueries(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("../../deploy/dashboard.json")
@@ -71,8 +71,9 @@ func dashboardQueries(t *testing.T) map[string]string {
 	return queries
 }
 
-// A misspelt metric is no error to Prometheus: the panel stays empty, and the alert never comes. So every rule is loaded into a real one, and every
-// query is asked of it, while it scrapes a cluster that has lost a node.
+// TestDeployedMonitoring loads the alert rules into a real Prometheus and runs every dashboard query while Prometheus
+// scrapes a cluster that has lost a node. This catches misspelled metric names. Prometheus does not report them as
+// errors: the panel just stays empty, and the alert never fires.
 func TestDeployedMonitoring(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"prometheus", "promtool"} {
@@ -143,7 +144,7 @@ func TestDeployedMonitoring(t *testing.T) {
 	c.kill(c.led().Leader%3 + 1)
 	l.goesOn(t)
 
-	empty := map[string]bool{"Connections refused A": true} // nobody is
+	empty := map[string]bool{"Connections refused A": true} // this test causes no refused connections
 	var p prometheusAnswer
 	deadline := time.Now().Add(2 * time.Minute)
 	until := func(what string, ok func() bool) {
@@ -161,7 +162,7 @@ func TestDeployedMonitoring(t *testing.T) {
 			return p.Status == "success" && (len(p.Data.Result) > 0 || empty[panel])
 		})
 	}
-	// The one alert that wakes somebody up, and the one that comes first.
+	// alarmed reports whether the named alert is pending or firing, once Prometheus has evaluated every rule.
 	alarmed := func(name string) bool {
 		p.ask(t, listen, "rules")
 		down, seen := false, 0

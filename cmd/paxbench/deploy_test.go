@@ -17,17 +17,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deployment is how one of the files in deploy/ starts the nodes of a cluster.
+// deployment describes how one of the files in deploy/ starts the nodes of a cluster.
 type deployment struct {
-	args  []string           // of each node
-	env   func(int) []string // of node 1, 2 or 3
-	hosts [3]string          // names of the nodes
-	stop  time.Duration      // after SIGTERM the process is killed
+	args  []string           // command-line arguments, the same for every node
+	env   func(int) []string // returns the environment of node 1, 2 or 3
+	hosts [3]string          // host names of the nodes
+	stop  time.Duration      // grace period between SIGTERM and SIGKILL
 }
 
 var peersFlag = regexp.MustCompile(`1=([^:,]+):7001,2=([^:,]+):7001,3=([^:,]+):7001`)
 
-// deployed reads the file, as what runs it would.
+// deployed parses a systemd, Compose or Kubernetes file in deploy/.
 func deployed(t *testing.T, file string) (d deployment) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("../../deploy", file))
@@ -96,18 +96,19 @@ func deployed(t *testing.T, file string) (d deployment) {
 	return d
 }
 
-// network is machines that reach each other: namespaces on a bridge. Names are looked up in one file of hosts.
+// network simulates several machines as network namespaces on one bridge. They resolve names through a shared hosts
+// file.
 type network struct {
 	t     *testing.T
 	hosts string
 	links int
 }
 
-// newNetwork makes one. The calling goroutine is in it from then on, with the processes that it starts, and with nothing else: what it
-// asks has to be asked by a process.
+// newNetwork creates a network and moves the calling goroutine into it. Child processes of that goroutine are in the
+// network too, but other goroutines are not. The test must therefore contact the nodes from a child process.
 func newNetwork(t *testing.T) *network {
 	t.Helper()
-	runtime.LockOSThread() // for good: the thread ends with the test
+	runtime.LockOSThread() // never unlocked, so that the thread exits with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Skipf("SKIPPED: it takes root to make networks: %v", err)
 	}
@@ -127,7 +128,7 @@ func (n *network) ip(args string) {
 	}
 }
 
-// names has them lead to these addresses from now on, and all others nowhere.
+// names rewrites the hosts file so that only localhost and the given names resolve.
 func (n *network) names(to map[string]string) {
 	text := "127.0.0.1 localhost\n"
 	for name, addr := range to {
@@ -138,7 +139,7 @@ func (n *network) names(to map[string]string) {
 	}
 }
 
-// machine starts a process on a machine of its own, at an address.
+// machine starts paxbench in its own network namespace, with the IP address addr.
 func (n *network) machine(addr string, env []string, args ...string) *exec.Cmd {
 	n.t.Helper()
 	n.links++
@@ -175,7 +176,7 @@ func (n *network) machine(addr string, env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// well waits until 'status' finds nothing that needs attention.
+// well waits until "paxbench status" reports a healthy cluster.
 func (n *network) well(target string) {
 	n.t.Helper()
 	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(100 * time.Millisecond) {
@@ -192,8 +193,11 @@ func (n *network) well(target string) {
 	}
 }
 
-// What can go wrong: a command line that is right at the first start and wrong at the next; a node that ends because a name does not resolve yet, or that
-// is not found again when it comes back at another address, as pods do; or one that is killed because it takes too long to stop.
+// TestDeployedCommandLines runs a cluster with the command line from each file in deploy/. It checks that:
+//   - the same command line works for the first start and for restarts;
+//   - a node keeps running while its peers' names do not resolve yet;
+//   - a node that restarts at a new IP address, as pods do, is found again;
+//   - a node stops well within the grace period.
 func TestDeployedCommandLines(t *testing.T) {
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("SKIPPED: no 'ip' on this machine: 'apt install iproute2' has it")
@@ -232,12 +236,12 @@ func TestDeployedCommandLines(t *testing.T) {
 				dirs[i] = filepath.Join(t.TempDir(), "data")
 				start(i)
 			}
-			time.Sleep(time.Second) // in which no name leads anywhere
+			time.Sleep(time.Second) // let the nodes run while no name resolves
 			n.names(at)
 			n.well("10.77.0.1:7001")
 			stop(1)
 			start(1)
-			time.Sleep(time.Second) // in which its name leads to its old address
+			time.Sleep(time.Second) // let the node run while its name resolves to its old address
 			n.names(at)
 			n.well(at[d.hosts[0]] + ":7001")
 			for i := range nodes {
@@ -255,7 +259,8 @@ func TestDeployedCommandLines(t *testing.T) {
 	}
 }
 
-// A unit with a mistake is loaded all the same: systemd ignores the line, and says so in a log that nobody reads.
+// TestDeployedUnit checks the systemd unit for mistakes. They are easy to miss, because systemd logs and ignores an
+// invalid line and loads the unit anyway.
 func TestDeployedUnit(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
@@ -284,7 +289,8 @@ func TestDeployedUnit(t *testing.T) {
 	}
 }
 
-// A system call that the unit does not allow kills the node, perhaps when it writes its first snapshot.
+// TestDeployedUnitAllowsEnough checks that the systemd unit's SystemCallFilter allows every system call that a node
+// makes. A forbidden call would kill the node, possibly as late as its first snapshot.
 func TestDeployedUnitAllowsEnough(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"systemd-analyze", "strace"} {

@@ -13,7 +13,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// A scenario takes minutes: what is wrong with it must be said before it begins.
+// TestScenarioUsage checks that the experiment commands reject invalid arguments before they start, because an
+// experiment takes minutes.
 func TestScenarioUsage(t *testing.T) {
 	t.Parallel()
 	empty := t.TempDir()
@@ -72,7 +73,7 @@ func TestScenarioUsage(t *testing.T) {
 	}
 }
 
-// The flags of a side could come apart on their way to the process that runs it.
+// TestSides checks that the flags for one side of a comparison reach its child process intact.
 func TestSides(t *testing.T) {
 	t.Parallel()
 	got, err := words(`--a 'b c'  --d="e f" '' g`)
@@ -108,7 +109,7 @@ func TestSides(t *testing.T) {
 	}
 }
 
-// smallLoad are flags of runs that are over soon.
+// smallLoad returns flags that make an experiment's runs short.
 func smallLoad(t *testing.T, more ...string) []string {
 	return append([]string{
 		"--nodes", "1", "--clients", "2", "--inflight", "64", "--keys", "200", "--warmup", "100ms", "--duration", "300ms",
@@ -116,7 +117,8 @@ func smallLoad(t *testing.T, more ...string) []string {
 	}, more...)
 }
 
-// Real runs, once each: the injected ones of the packages cannot tell whether the parts fit together.
+// TestScenarios runs compare, sweep and search with real clusters. The packages' own tests use fake runs, so they
+// cannot show that the parts work together.
 func TestScenarios(t *testing.T) {
 	t.Parallel()
 	for _, pairs := range []string{"--slices=0", "--slices=2"} {
@@ -127,7 +129,8 @@ func TestScenarios(t *testing.T) {
 			Metrics       []struct{ Name string }
 		}
 		if err := json.Unmarshal([]byte(out), &compared); err != nil || code != exitInvalid || compared.Verdict != "inconclusive" || compared.LabelB != "--window 8" ||
-			len(compared.Metrics) == 0 && !strings.Contains(out, "left out with their pairs as invalid") { // this machine may be busy
+			len(compared.Metrics) == 0 && !strings.Contains(out, "left out with their pairs as invalid") {
+			// a busy machine can invalidate a run
 			t.Errorf("compare %s: exit %d, %v\n%s%s", pairs, code, err, out, errs)
 		}
 	}
@@ -152,7 +155,8 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// Two losses of a real leader.
+// TestFailover runs the failover command, which kills a real leader twice, and checks that both failovers are measured
+// and no write is lost.
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	code, out, errs := spawn(t, "failover", "--kills", "2", "--down", "500ms", "--gap", "1s", "--rate", "300", "--clients", "2", "--keys", "200", "--warmup", "200ms",
@@ -177,7 +181,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// What can go wrong: an open loop in slices is gated by its throughput, which is fixed, and a worse p50 passes.
+// TestCompareGatesOpenLoop checks that an open-loop comparison with --slices bases its verdict on latency. Throughput
+// is fixed in an open loop, so a verdict based on throughput would miss a p50 regression.
 func TestCompareGatesOpenLoop(t *testing.T) {
 	t.Parallel()
 	_, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "", "--rate", "1000", "--rounds", "1", "--lockstep", "0", "--slices", "1"}, smallLoad(t)...)...)

@@ -15,8 +15,9 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 )
 
-// What can go wrong: a node whose process may open no more files ends as if its disk were broken, or lets its clients take the last ones. It must
-// turn clients away before, wait if it comes to that all the same, name what is missing, and go on by itself.
+// TestServeWithoutFiles checks how a node handles the limit on open files. It must reject new clients before they use
+// up its file descriptors. If it runs out anyway, it must log the cause and resume once descriptors are available,
+// instead of exiting as it does on a disk failure.
 func TestServeWithoutFiles(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
@@ -50,12 +51,12 @@ func TestServeWithoutFiles(t *testing.T) {
 		_, err := clients[0].Do(ctx, kv.AppendPut(nil, []byte("k"), value))
 		return err
 	}
-	for range 40 { // more than two segments
+	for range 40 { // enough to fill more than two log segments
 		if err := put(); err != nil {
 			t.Fatalf("with as many clients as are served: %v", err)
 		}
 	}
-	limit(8) // fewer than are open
+	limit(8) // fewer files than the node already has open
 	err := error(nil)
 	for err == nil {
 		err = put()

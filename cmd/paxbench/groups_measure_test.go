@@ -10,7 +10,8 @@ import (
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
-// What can go wrong, with real processes: a column of the table is never filled, or a node that was taken away does not come back.
+// TestGroupsAreMeasured runs the groups command with real processes. It checks that every column of the result is
+// filled in and that a node comes back after each injected fault.
 func TestGroupsAreMeasured(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()

@@ -12,7 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// leads asks a node who leads each group, and counts the groups that each node leads; 0 stands for none.
+// leads asks node id for the leader of each group, and returns how many groups each node leads. Groups without a leader
+// are counted under node 0.
 func (c *memberCluster) leads(id wire.NodeID, groups int) map[wire.NodeID]int {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -33,7 +34,7 @@ func (c *memberCluster) leads(id wire.NodeID, groups int) map[wire.NodeID]int {
 	return n
 }
 
-// await waits for a condition that has to come in the end.
+// await polls until ok returns true. It fails the test after two minutes.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
@@ -43,8 +44,9 @@ func await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// What can go wrong, with real processes: one node leads all groups, or gets none back after it was away; a key is not where it was written; a node
-// starts with another number of groups and looks for data in the wrong one.
+// TestServeGroups checks, with real processes, that leaders are balanced across the nodes, also after a node restarts,
+// and that each key stays in the group it was written to. A node must refuse to start with a different number of
+// groups, because it would look for keys in the wrong group.
 func TestServeGroups(t *testing.T) {
 	t.Parallel()
 	const groups = 6
@@ -102,14 +104,14 @@ func TestServeGroups(t *testing.T) {
 	})
 
 	alone := serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--start", "alone")
-	startServer(t, alone...).end(t) // as older builds do
+	startServer(t, alone...).end(t) // one group, like the directories that older releases created
 	if code, _, errs := spawn(t, append(alone, "--groups", "4")...); code != exitRuntime || !strings.Contains(errs, "founded with 1 group, and is started with 4 groups") {
 		t.Errorf("a directory of one group, started with 4: exit %d\n%s", code, errs)
 	}
 }
 
-// What can go wrong, with real processes: a change reaches some groups and not the others, nobody notices, and the same command cannot finish it; a
-// backup holds the first group alone, or the cluster made of it looks for keys in the wrong ones.
+// TestMembersOfAllGroups checks, with real processes, that status reports a membership change that reached only some
+// groups, and that repeating the command completes it. It also checks that backup and restore preserve every group.
 func TestMembersOfAllGroups(t *testing.T) {
 	t.Parallel()
 	const groups = 5
@@ -142,7 +144,8 @@ func TestMembersOfAllGroups(t *testing.T) {
 	c.peers[4] = c.format(1, 4)
 	c.start(4, "--join", "--bootstrap", "--groups", "5")
 	add := []string{"add", "4=" + joins}
-	c.change("[1 2 3 4]", append(add, "--group", "3")...) // as if all were to be changed, and the command was killed
+	// simulates a command that was killed after changing one group
+	c.change("[1 2 3 4]", append(add, "--group", "3")...)
 	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(s.text(), "group 3 is with other members than the rest") {
 		t.Errorf("%s", s.text())
 	}
@@ -156,7 +159,7 @@ func TestMembersOfAllGroups(t *testing.T) {
 		}, args...)
 	}
 	every(outcomeDone, add...)
-	every(outcomeDone, add...) // nothing is left to do
+	every(outcomeDone, add...) // repeating a completed change succeeds
 	every(outcomeDone, "remove", "1")
 	c.servers[1].end(t)
 	delete(c.addrs, 1)

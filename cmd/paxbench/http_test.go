@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// get asks a node's HTTP port.
+// get sends a GET request to a node's HTTP port.
 func get(t *testing.T, addr, path string) (code int, body string) {
 	t.Helper()
 	r, err := (&http.Client{Timeout: 20 * time.Second}).Get("http://" + addr + path)
@@ -25,7 +25,7 @@ func get(t *testing.T, addr, path string) (code int, body string) {
 	return r.StatusCode, string(text)
 }
 
-// getUntil asks until the answer is the one that has to come in the end.
+// getUntil repeats a GET request until the status code is want. It fails the test after a minute.
 func getUntil(t *testing.T, addr, path string, want int) (body string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -39,8 +39,10 @@ func getUntil(t *testing.T, addr, path string, want int) (body string) {
 	}
 }
 
-// What can go wrong: a supervisor kills a node that only waits for others; the nodes are restarted in turn, and the next one goes before the last one
-// votes; or profiles, which slow a node down, are open to whoever may read the metrics.
+// TestServeHTTP checks the HTTP endpoints of a node:
+//   - /healthz succeeds without a quorum, so that a supervisor does not kill a node that is only waiting for its peers.
+//   - /readyz fails without a quorum, so that a rolling restart does not move on too early.
+//   - The metrics port does not serve profiles, because profiling slows a node down.
 func TestServeHTTP(t *testing.T) {
 	t.Parallel()
 	c := founders(t, 3, 3)

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// What can go wrong: a leader that stood still, or that is cut off, wakes up in the belief that it still holds the lease, and
-// answers a read from a state that others have left behind. Half of the operations are reads by lease, of few keys, while the
-// leader is paused for longer than an election takes, or cut off from its peers but not from its clients; every answer is judged.
-// Reads went by lease, or the run proves nothing.
+// TestReadsByLease checks that a leader does not serve stale reads after its lease has expired. Half of the operations
+// are lease reads of a few keys. Meanwhile the leader is paused for longer than an election takes, partitioned from its
+// peers but not from its clients, or killed. The history must be linearizable. Some reads must have used the lease, or
+// the run would prove nothing.
 func TestReadsByLease(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []string{"", "pause:leader@500ms+1s", "partition:leader@500ms+1s", "kill:leader@500ms+700ms"} {

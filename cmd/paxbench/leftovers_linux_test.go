@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A killed run leaves hundreds of megabytes that nobody knows of. The next run must say so, with the way to remove them; at a
-// terminal it must offer to, and take no answer but yes for a yes.
+// TestLeftoversOffered checks that a run reports the data directory that a killed run left behind, which can take
+// hundreds of megabytes, and prints the command that removes it. On a terminal the run must offer to remove the
+// directory, and do so only if the user answers yes.
 func TestLeftoversOffered(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -41,7 +42,7 @@ func TestLeftoversOffered(t *testing.T) {
 		there  bool
 	}{{"n", true}, {"yes", false}} {
 		if c.answer == "yes" {
-			if err := os.RemoveAll(left); err != nil { // kept: nobody asks for it again
+			if err := os.RemoveAll(left); err != nil { // the previous answer kept it, and it is not offered twice
 				t.Fatal(err)
 			}
 			left = kill()
@@ -58,7 +59,8 @@ func TestLeftoversOffered(t *testing.T) {
 	}
 }
 
-// atTerminal runs the program at a terminal of its own, gives the answer when it is asked the question, and returns what was shown.
+// atTerminal runs paxbench on a new pseudo-terminal, types answer when question appears, and returns the terminal
+// output.
 func atTerminal(t *testing.T, question, answer string, args ...string) string {
 	t.Helper()
 	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -87,7 +89,7 @@ func atTerminal(t *testing.T, question, answer string, args ...string) string {
 	var shown strings.Builder
 	for buf := make([]byte, 4096); ; {
 		n, err := ours.Read(buf)
-		if err != nil { // it has ended
+		if err != nil { // the process has exited
 			break
 		}
 		before := strings.Contains(shown.String(), question)

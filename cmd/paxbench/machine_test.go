@@ -10,8 +10,9 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 )
 
-// A node on a disk that keeps nothing must say so when it starts: its operator would find out after a power loss. A node that
-// promises nothing has nothing to say.
+// TestServeWarnsOfItsDisk checks that a node warns at startup if its data directory is in memory. Otherwise the
+// operator would only find out after a power loss. With --fsync never the node promises no durability, so it must not
+// warn.
 func TestServeWarnsOfItsDisk(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("/dev/shm", "paxbench-test-*")

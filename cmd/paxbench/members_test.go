@@ -25,17 +25,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// memberCluster is a cluster of real processes whose members change.
+// memberCluster is a cluster of real processes whose membership a test can change.
 type memberCluster struct {
 	t       *testing.T
 	addrs   map[wire.NodeID]string
 	dirs    map[wire.NodeID]string
 	servers map[wire.NodeID]*server
-	peers   map[wire.NodeID]string // of --peers, of each node: they stay
-	certs   string                 // the directory of the certificates; empty: no TLS
+	peers   map[wire.NodeID]string // each node's --peers value, reused on restart
+	certs   string                 // certificate directory, or empty without TLS
 }
 
-// found starts nodes 1 to 3; addresses are there for as many as it is given.
+// found bootstraps a cluster of nodes 1 to 3. It reserves addresses for the given number of nodes, so that more can
+// join.
 func found(t *testing.T, nodes int) *memberCluster {
 	t.Helper()
 	c := founders(t, nodes, 3)
@@ -45,7 +46,8 @@ func found(t *testing.T, nodes int) *memberCluster {
 	return c
 }
 
-// founders is a cluster of which no node runs yet, with the first count of the nodes as founders.
+// founders reserves addresses and directories for the given number of nodes, but starts none of them. The first count
+// nodes are the initial members.
 func founders(t *testing.T, nodes, count int) *memberCluster {
 	t.Helper()
 	c := &memberCluster{t: t, addrs: map[wire.NodeID]string{}, dirs: map[wire.NodeID]string{}, servers: map[wire.NodeID]*server{}, peers: map[wire.NodeID]string{}}
@@ -79,12 +81,13 @@ func (c *memberCluster) format(ids ...wire.NodeID) string {
 }
 
 func (c *memberCluster) args(id wire.NodeID, more ...string) []string {
-	more = append(more, "--snapshot-bytes", "64KiB", "--retain-bytes", "8KiB") // so that who joins is sent a snapshot
+	// small limits, so that a joining node needs a snapshot
+	more = append(more, "--snapshot-bytes", "64KiB", "--retain-bytes", "8KiB")
 	more = append(more, c.as(fmt.Sprintf("node-%d", id))...)
 	return serveArgs(int(id), c.dirs[id], c.peers[id], more...)
 }
 
-// as returns the flag that names a certificate, if the cluster has TLS.
+// as returns the --tls flag for the named certificate, or nil if the cluster does not use TLS.
 func (c *memberCluster) as(name string) []string {
 	if c.certs == "" {
 		return nil
@@ -92,7 +95,7 @@ func (c *memberCluster) as(name string) []string {
 	return []string{"--tls", filepath.Join(c.certs, name)}
 }
 
-// clientTLS returns a writer's certificate, or nil if the cluster has no TLS.
+// clientTLS returns the TLS configuration of a client with the write role, or nil if the cluster does not use TLS.
 func (c *memberCluster) clientTLS() *tls.Config {
 	c.t.Helper()
 	if c.certs == "" {
@@ -105,7 +108,7 @@ func (c *memberCluster) clientTLS() *tls.Config {
 	return config
 }
 
-// admin runs a command against all addresses, as an administrator.
+// admin runs a paxbench command with all nodes as targets, using the admin certificate if the cluster uses TLS.
 func (c *memberCluster) admin(command string, args ...string) (code int, stdout, stderr string) {
 	c.t.Helper()
 	targets := strings.Join(slices.Collect(maps.Values(c.addrs)), ",")
@@ -117,14 +120,14 @@ func (c *memberCluster) start(id wire.NodeID, more ...string) {
 	c.servers[id] = startServer(c.t, c.args(id, more...)...)
 }
 
-// kill ends a node as a crash does.
+// kill simulates a crash of node id by sending it SIGKILL.
 func (c *memberCluster) kill(id wire.NodeID) {
 	c.servers[id].cmd.Process.Kill()
 	c.servers[id].cmd.Wait()
 	delete(c.servers, id)
 }
 
-// healed waits until a node that has lost its directory votes again.
+// healed waits until a node that lost its data directory has recovered and votes again.
 func (c *memberCluster) healed(id wire.NodeID) {
 	c.t.Helper()
 	nodes := cluster.Nodes{Cluster: 7, Addrs: []string{c.addrs[id]}}
@@ -140,7 +143,7 @@ func (c *memberCluster) healed(id wire.NodeID) {
 	}
 }
 
-// members runs the command with all addresses but those of nodes still to come, and decodes what it prints.
+// members runs "paxbench members" against the addresses in c.addrs and decodes its JSON output.
 func (c *memberCluster) members(args ...string) (code int, m membersAnswer, errs string) {
 	c.t.Helper()
 	code, out, errs := c.admin("members", append([]string{"--format", "json"}, args...)...)
@@ -150,8 +153,8 @@ func (c *memberCluster) members(args ...string) (code int, m membersAnswer, errs
 	return code, m, errs
 }
 
-// until asks again while the answer is not the one that has to come in the end: on a slow machine the leader's disk stalls, or there is
-// none for a while, and the command says so.
+// until repeats "paxbench members" until ok accepts the result, for up to a minute. Retries are needed on a slow
+// machine, where the leader's disk may stall or the cluster may briefly have no leader.
 func (c *memberCluster) until(ok func(code int, m *membersAnswer, errs string) bool, args ...string) (membersAnswer, string) {
 	c.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -165,7 +168,7 @@ func (c *memberCluster) until(ok func(code int, m *membersAnswer, errs string) b
 	}
 }
 
-// led is what the leader says of the members.
+// led waits for a leader and returns the membership as the leader reports it.
 func (c *memberCluster) led() membersAnswer {
 	c.t.Helper()
 	m, _ := c.until(func(code int, m *membersAnswer, _ string) bool {
@@ -174,7 +177,8 @@ func (c *memberCluster) led() membersAnswer {
 	return m
 }
 
-// change makes one that has to succeed, to exactly these members. One of unknown outcome is looked for, and made again.
+// change makes a membership change and checks that the resulting members are ids. If the outcome is unknown, it checks
+// whether the change took effect and retries if not.
 func (c *memberCluster) change(ids string, args ...string) {
 	c.t.Helper()
 	unknown := false
@@ -196,7 +200,7 @@ func (c *memberCluster) change(ids string, args ...string) {
 	}, args...)
 }
 
-// memberIDs is the members of the newest configuration.
+// memberIDs formats the sorted node IDs of the newest configuration, such as "[1 2 4]".
 func memberIDs(m membersAnswer) string {
 	if len(m.Configurations) == 0 {
 		return ""
@@ -204,7 +208,8 @@ func memberIDs(m membersAnswer) string {
 	return fmt.Sprint(slices.Sorted(maps.Keys(m.Configurations[len(m.Configurations)-1].Members)))
 }
 
-// join starts a node that joins, knowing of some members, and has it made one.
+// join starts node id with the members in knows as its --peers, and adds it to the cluster. The resulting members must
+// be ids.
 func (c *memberCluster) join(ids string, id wire.NodeID, knows ...wire.NodeID) {
 	c.t.Helper()
 	c.peers[id] = c.format(append(knows, id)...)
@@ -212,15 +217,15 @@ func (c *memberCluster) join(ids string, id wire.NodeID, knows ...wire.NodeID) {
 	c.change(ids, "add", fmt.Sprintf("%d=%s", id, c.addrs[id]))
 }
 
-// ledger is a load of writes, each of a key of its own, and what became of them.
+// ledger records the outcome of each write of a background load. Every write has a unique key.
 type ledger struct {
 	mu    sync.Mutex
 	acked []string
-	never []string // certainly not done
-	other int      // may be done
+	never []string // keys of writes that were certainly not applied
+	other int      // number of writes with an unknown outcome
 
-	last time.Time     // of the latest acknowledgement
-	gap  time.Duration // the longest time between two
+	last time.Time     // time of the latest acknowledgement
+	gap  time.Duration // longest time between two acknowledgements
 
 	stop context.CancelFunc
 	done sync.WaitGroup
@@ -244,7 +249,7 @@ func (l *ledger) record(key string, err error) {
 	}
 }
 
-// load writes from a few sessions until audit.
+// load starts three clients that write in the background until audit stops them.
 func (c *memberCluster) load() *ledger {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -267,7 +272,8 @@ func (c *memberCluster) load() *ledger {
 	return l
 }
 
-// goesOn waits until more writes are acknowledged, of those that were begun after it was called.
+// goesOn waits until 50 more writes are acknowledged. That is more than the load normally has in flight, so it shows
+// that the cluster accepts new writes.
 func (l *ledger) goesOn(t *testing.T) {
 	t.Helper()
 	from := l.count()
@@ -278,14 +284,14 @@ func (l *ledger) goesOn(t *testing.T) {
 	}
 }
 
-// count is how many writes were acknowledged.
+// count returns the number of acknowledged writes.
 func (l *ledger) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.acked)
 }
 
-// rows reads all keys of one node.
+// rows returns all keys and values stored on the node at addr.
 func (c *memberCluster) rows(ctx context.Context, nodes cluster.Nodes, addr string) map[string]kv.Row {
 	c.t.Helper()
 	n, err := nodes.Dial(ctx, addr, 1)
@@ -319,11 +325,11 @@ func (c *memberCluster) rows(ctx context.Context, nodes cluster.Nodes, addr stri
 	}
 }
 
-// audit ends the load and reads every write back from each of these nodes: what was acknowledged is there, written once, and what was
-// certainly not done is not.
+// audit stops the load and checks the state of each given node. Every acknowledged write must have been applied exactly
+// once, and no rejected write may have been applied.
 func (c *memberCluster) audit(l *ledger, ids ...wire.NodeID) {
 	c.t.Helper()
-	for l.count() < 200 { // fewer are no load
+	for l.count() < 200 { // fewer writes would prove too little
 		l.goesOn(c.t)
 	}
 	l.stop()
@@ -358,9 +364,9 @@ func (c *memberCluster) audit(l *ledger, ids ...wire.NodeID) {
 	c.t.Logf("%d acknowledged, read back from nodes %v; %d certainly not done, %d not known", len(l.acked), ids, len(l.never), l.other)
 }
 
-// What can go wrong, with real processes and files: a node is gone for good, and the one in its place does not get what the others have, or is
-// counted and does not vote, or votes without it; acknowledged writes are lost with the next failure; the command says the
-// wrong thing of what it did; restarts go by the founding members.
+// TestMembersReplaceDead replaces a dead node under load, with real processes. The new node must catch up and count
+// toward the quorum, no acknowledged write may be lost in later crashes, and restarted nodes must use the new
+// membership instead of the initial one. The test also checks that the members command reports each outcome correctly.
 func TestMembersReplaceDead(t *testing.T) {
 	t.Parallel()
 	c := found(t, 4)
@@ -373,7 +379,7 @@ func TestMembersReplaceDead(t *testing.T) {
 	c.change("[1 2 4]", "remove", "3")
 	l.goesOn(t)
 
-	// Two of three are needed, the new one among them.
+	// Kill each member in turn. While node 1 or 2 is down, the quorum needs the new node's vote.
 	c.kill(1)
 	l.goesOn(t)
 	c.start(1)
@@ -383,7 +389,7 @@ func TestMembersReplaceDead(t *testing.T) {
 	c.kill(4)
 	l.goesOn(t)
 	for says, args := range map[string][]string{
-		`"multi joined", not by "multi"`: nil, // its directory is not a founder's
+		`"multi joined", not by "multi"`: nil, // a node that joined must be restarted with --join
 		"leave out --bootstrap":          {"--join", "--bootstrap"},
 	} {
 		if code, _, errs := spawn(t, c.args(4, args...)...); code != exitRuntime || !strings.Contains(errs, says) {
@@ -398,7 +404,8 @@ func TestMembersReplaceDead(t *testing.T) {
 	l.goesOn(t)
 	c.audit(l, 1, 2, 4)
 
-	// What cannot be done is certainly not done, and said so; what was asked and not answered may be.
+	// An invalid change must be reported as certainly not done. A change that times out must be reported as possibly
+	// done.
 	for says, args := range map[string][]string{
 		"ids are never used again": {"add", "3=" + c.addrs[3]},
 		"not a member":             {"remove", "3"},
@@ -411,9 +418,9 @@ func TestMembersReplaceDead(t *testing.T) {
 			t.Errorf("%v: %+v\n%s", args, m, errs)
 		}
 	}
-	m, errs := c.until(func(code int, m *membersAnswer, _ string) bool { // no answer in time
+	m, errs := c.until(func(code int, m *membersAnswer, _ string) bool { // this change times out
 		return code == exitRuntime && m.Outcome == outcomeUnknown
-	}, "add", "5=127.0.0.1:1", "--timeout", "700ms") // nobody is there
+	}, "add", "5=127.0.0.1:1", "--timeout", "700ms") // nothing listens at this address
 	if !strings.Contains(errs, "MAY BE DONE") {
 		t.Errorf("%+v\n%s", m, errs)
 	}
@@ -433,8 +440,8 @@ func TestMembersReplaceDead(t *testing.T) {
 	}
 }
 
-// What can go wrong, with real processes and files: a cluster that grows and shrinks under load loses writes, stands still, or is led by a
-// node that it has removed.
+// TestMembersGrowAndShrink grows a cluster of real processes to five nodes and shrinks it to three, under load. The
+// cluster must keep accepting writes and lose none, and a removed node must stop leading.
 func TestMembersGrowAndShrink(t *testing.T) {
 	t.Parallel()
 	c := found(t, 5)
@@ -445,7 +452,7 @@ func TestMembersGrowAndShrink(t *testing.T) {
 	c.join("[1 2 3 4 5]", 5, 2, 3)
 	l.goesOn(t)
 	left := []wire.NodeID{1, 2, 3, 4, 5}
-	for range 2 { // each time whoever leads
+	for range 2 { // remove the current leader twice
 		gone := c.led().Leader
 		at := slices.Index(left, gone)
 		if at < 0 {
@@ -453,8 +460,8 @@ func TestMembersGrowAndShrink(t *testing.T) {
 		}
 		left = slices.Delete(left, at, at+1)
 		c.change(fmt.Sprint(left), "remove", strconv.Itoa(int(gone)))
-		l.goesOn(t)                                               // without it, though it runs
-		c.until(func(code int, m *membersAnswer, _ string) bool { // else it was removed and leads
+		l.goesOn(t)                                               // the removed node is still running
+		c.until(func(code int, m *membersAnswer, _ string) bool { // wait for a different leader
 			return code == exitOK && m.Leader != gone && m.Leader == m.Node
 		})
 		c.servers[gone].end(t)
@@ -464,7 +471,7 @@ func TestMembersGrowAndShrink(t *testing.T) {
 		delete(c.servers, gone)
 		l.goesOn(t)
 	}
-	c.kill(left[0]) // two of three
+	c.kill(left[0]) // two of three members remain
 	l.goesOn(t)
 	if left[0] > 3 {
 		c.start(left[0], "--join")
@@ -478,8 +485,8 @@ func TestMembersGrowAndShrink(t *testing.T) {
 	}
 }
 
-// What can go wrong, with real processes and files: a read replica's vote makes up for that of a dead member, it leads, or it is advised
-// as one that is missing; or it does not come back after its data was lost, or does not vote once it is promoted.
+// TestMembersReadReplica checks, with real processes, that a read replica never counts toward a quorum, never leads and
+// is not listed as a member by status. It must also come back after losing its data, and vote once it is promoted.
 func TestMembersReadReplica(t *testing.T) {
 	t.Parallel()
 	c := found(t, 4)
@@ -498,7 +505,8 @@ func TestMembersReadReplica(t *testing.T) {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 
-	// With its vote two of four would be left, and with a member's it would be a majority.
+	// Leave one member and the read replica running. They would form a quorum if the replica's vote counted as a
+	// member's.
 	c.kill(1)
 	c.kill(2)
 	s = statusUntil(t, c.addrs[4], exitNoWrites)
@@ -519,7 +527,7 @@ func TestMembersReadReplica(t *testing.T) {
 	c.start(1)
 	c.start(2)
 
-	// It has no vote to forget, so it may begin anew.
+	// A read replica has no votes to lose, so it may restart with an empty directory.
 	c.kill(4)
 	if err := os.RemoveAll(c.dirs[4]); err != nil {
 		t.Fatal(err)
@@ -531,7 +539,7 @@ func TestMembersReadReplica(t *testing.T) {
 	c.change("[1 2 3 4]", "promote", "4")
 	l.goesOn(t)
 	c.kill(1)
-	l.goesOn(t) // three of four
+	l.goesOn(t) // the quorum of three needs the promoted node
 	c.audit(l, 2, 3, 4)
 	if code, _, errs := c.members("add", "5=127.0.0.1:1", "--replica", "--timeout", "1ms"); code != exitRuntime {
 		t.Errorf("exit %d: %s", code, errs)
@@ -541,7 +549,8 @@ func TestMembersReadReplica(t *testing.T) {
 	}
 }
 
-// What can go wrong: in a mode whose members are fixed the command asks again until its time is over, or hides why.
+// TestMembersOtherModes checks that a membership change in a mode with fixed membership fails with the reason, instead
+// of being retried until the timeout.
 func TestMembersOtherModes(t *testing.T) {
 	t.Parallel()
 	c := &memberCluster{t: t, addrs: map[wire.NodeID]string{1: freeAddrs(t, 1)[0]}}
@@ -556,7 +565,8 @@ func TestMembersOtherModes(t *testing.T) {
 	s.end(t)
 }
 
-// What can go wrong: what was chosen and is not in force yet is shown as in force, or a node that knows nothing as a cluster of none.
+// TestMembersText checks the text output of the members command. A configuration that is chosen but not yet in effect
+// must be marked as such, and a joining node that does not know the members must not be shown as an empty cluster.
 func TestMembersText(t *testing.T) {
 	t.Parallel()
 	founders := engine.Membership{From: 1, Members: map[wire.NodeID]string{1: "a:1", 2: "b:22"}}
@@ -575,8 +585,9 @@ func TestMembersText(t *testing.T) {
 	}
 }
 
-// What can go wrong: a change that is under way when the leader dies, or when its caller gives up, is called not done, and a script asks
-// for it again; or is asked for again by the command itself.
+// TestMembersMayBeDone checks that a membership change is reported with an unknown outcome if the leader dies or the
+// command is interrupted while the change is in progress. The command must not retry it, or report it as not done,
+// which would make a script retry it.
 func TestMembersMayBeDone(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
@@ -590,7 +601,9 @@ func TestMembersMayBeDone(t *testing.T) {
 		bootstrap = nil
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
-		until := func(want error) { // what a leader says of a change that makes no sense: that, or that another one is under way
+		until := func(want error) {
+			// until sends an invalid change until the leader answers with want. The leader answers ErrInvalid when it
+			// is idle, and ErrBusy while another change is in progress.
 			for {
 				if _, err := client.Admin(ctx, addr, 7, "members add 1="+addr); errors.Is(err, want) {
 					return
@@ -599,8 +612,10 @@ func TestMembersMayBeDone(t *testing.T) {
 				}
 			}
 		}
-		until(client.ErrInvalid)                                                                                                    // it leads, and nothing is under way
-		cmd := exec.Command(program, "members", "add", "2=127.0.0.1:1", "--targets", addr, "--cluster-id", "7", "--format", "json") // nobody is there
+		// the node leads and is idle
+		until(client.ErrInvalid)
+		// nothing listens at this address
+		cmd := exec.Command(program, "members", "add", "2=127.0.0.1:1", "--targets", addr, "--cluster-id", "7", "--format", "json")
 		var out, errs bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &out, &errs
 		if err := cmd.Start(); err != nil {
@@ -621,9 +636,10 @@ func TestMembersMayBeDone(t *testing.T) {
 	}
 }
 
-// What can go wrong, with real processes and files: a node that was told of one member joins only if that one leads; a member that comes back
-// at another address stays away, or comes back and is away again after a restart; a dead member looks like one that works, or the list
-// takes as long as there are dead ones.
+// TestMembersMove checks, with real processes, that:
+//   - a node can join when the only member it knows is a follower;
+//   - a member can move to a new address, and the others remember that address across restarts;
+//   - the member list marks a dead member.
 func TestMembersMove(t *testing.T) {
 	t.Parallel()
 	c := found(t, 5)
@@ -650,7 +666,7 @@ func TestMembersMove(t *testing.T) {
 	c.start(4, "--join")
 	c.change("[1 2 3 4]", "move", "4="+there)
 	l.goesOn(t)
-	for id := range wire.NodeID(3) { // their --peers say nothing of node 4
+	for id := range wire.NodeID(3) { // their --peers do not list node 4
 		c.kill(id + 1)
 		c.start(id + 1)
 		l.goesOn(t)
@@ -661,7 +677,8 @@ func TestMembersMove(t *testing.T) {
 	c.audit(l, 1, 2, 3, 4)
 
 	c.kill(2)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) { // until another leads, if node 2 did
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		// retry, because node 2 may have been the leader
 		code, out, errs := spawn(t, "members", "--targets", there, "--cluster-id", "7")
 		if code == exitOK && strings.Count(out, "does not answer") == 1 && strings.Contains(out, c.addrs[2]+"  does not answer: connection refused\n") && strings.Contains(out, "leader") {
 			break
@@ -672,8 +689,9 @@ func TestMembersMove(t *testing.T) {
 	}
 }
 
-// What can go wrong, with real processes: founders that move by new --peers, one node restarted after the other, do not find each other; or who
-// listens to a follower that is removed waits for ever.
+// TestFoundersMoveByPeers checks that the initial members find each other after they are restarted one at a time with
+// new addresses in --peers. It also checks that a subscriber gets an error, instead of waiting forever, when its node
+// is removed.
 func TestFoundersMoveByPeers(t *testing.T) {
 	t.Parallel()
 	c := found(t, 6)

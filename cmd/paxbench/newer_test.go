@@ -15,11 +15,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a data directory in which a later build has written is taken for a damaged one, and the operator is told to put it aside,
-// to mend it or to cut it. Every command must name the version, and leave the directory as it is.
+// TestNewerDirectory checks that a data directory written by a newer release is not mistaken for a corrupt one, which
+// would lead the operator to discard, repair or truncate it. Every command must report the format version and leave the
+// files unchanged.
 func TestNewerDirectory(t *testing.T) {
 	t.Parallel()
-	sealed := func(p []byte, version uint32, end int) []byte { // a header whose checksum stands at end
+	sealed := func(p []byte, version uint32, end int) []byte {
+		// sealed sets the version in a header and updates the header's checksum, which is at offset end.
 		binary.LittleEndian.PutUint32(p[8:], version)
 		binary.LittleEndian.PutUint32(p[end:], crc32.Checksum(p[:end], wire.Castagnoli))
 		return p
@@ -38,7 +40,7 @@ func TestNewerDirectory(t *testing.T) {
 		{"content of a snapshot", snap, "its layout is 9, this build reads", nil},
 		{"standing", "standing", "format version 2, this build reads version 1", func([]byte) []byte { return []byte("paxbench-standing 2\nanything\n") }},
 	} {
-		for _, damaged := range []bool{false, true} { // as well, and not by a later build
+		for _, damaged := range []bool{false, true} { // if true, a log record is also corrupt
 			t.Run(fmt.Sprintf("%s, damaged %v", test.name, damaged), func(t *testing.T) {
 				t.Parallel()
 				dir, file, offsets := nodeDir(t)
@@ -77,7 +79,7 @@ func TestNewerDirectory(t *testing.T) {
 					}
 				}
 				now := filesIn(t, dir)
-				for name, sum := range was { // a standing may be new: builds that know none do not look at it
+				for name, sum := range was { // a new "standing" file is fine: older releases ignore it
 					if now[name] != sum {
 						t.Errorf("%s was changed", name)
 					}
@@ -87,7 +89,7 @@ func TestNewerDirectory(t *testing.T) {
 	}
 }
 
-// filesIn is the checksums of the files in a data directory, but for the lock.
+// filesIn returns the checksum of every file in a data directory except the lock file.
 func filesIn(t *testing.T, dir string) map[string]uint32 {
 	t.Helper()
 	sums := map[string]uint32{}

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An output that cannot be written, or that another one replaces, must be refused before the run: after it, all is lost.
-// /proc is a directory in which not even root can make a file.
+// TestOutputsRefused checks that an output file that cannot be written, or that another output would overwrite, is
+// rejected before the run starts. Failing afterwards would lose the results. The test uses /proc because not even root
+// can create a file there.
 func TestOutputsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -67,7 +68,7 @@ func TestOutputsRefused(t *testing.T) {
 	}
 }
 
-// full is a device without room, of our own: what is written to it fails.
+// full creates a private copy of /dev/full, a device on which every write fails, and returns its path.
 func full(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "full")
@@ -82,8 +83,8 @@ func full(t *testing.T) string {
 	return name
 }
 
-// If a file turns out to be unwritable after the run, the report is all that is left of it: it must be printed, and the exit
-// code must tell.
+// TestOutputFails checks that if writing an output file fails after the run, the report is still printed and the exit
+// code is not 0. The report is then the only record of the run.
 func TestOutputFails(t *testing.T) {
 	t.Parallel()
 	device := full(t)
@@ -113,7 +114,7 @@ func TestOutputFails(t *testing.T) {
 	}
 }
 
-// A history must not destroy what its user named: a file until the run is over, a pipe ever.
+// TestHistoryToPipe checks that --history writes to a named pipe instead of replacing it with a regular file.
 func TestHistoryToPipe(t *testing.T) {
 	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "pipe")

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// pages are README.md, CHANGELOG.md and docs/.
+// pages returns the paths of README.md, CHANGELOG.md and the pages in docs/.
 func pages(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob("../../docs/*.md")
@@ -22,8 +22,8 @@ func pages(t *testing.T) []string {
 	return append(files, "../../README.md", "../../CHANGELOG.md")
 }
 
-// A command that a page shows and that does not work sends its readers away. Each goes as far as a command checks what it was given;
-// those of docs/protocol.md are run as well (TestProtocolCommands).
+// TestPageCommands checks that the command lines shown in the documentation are valid. Each paxbench command only runs
+// until it has validated its arguments. TestProtocolCommands runs the commands in docs/protocol.md in full.
 func TestPageCommands(t *testing.T) {
 	makefile, err := os.ReadFile("../../Makefile")
 	if err != nil {
@@ -48,7 +48,8 @@ func TestPageCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir())
-	for _, file := range []string{"run.json", "fault.json", "history.bin"} { // what earlier lines have written
+	for _, file := range []string{"run.json", "fault.json", "history.bin"} {
+		// files that earlier commands on a page would write
 		if err := os.WriteFile(file, record, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +91,7 @@ func TestPageCommands(t *testing.T) {
 	}
 }
 
-// A flag or subcommand in the middle of a sentence is looked up by hand, and must exist.
+// TestPageFlags checks that every paxbench subcommand and flag that the documentation mentions in inline code exists.
 func TestPageFlags(t *testing.T) {
 	t.Parallel()
 	root := newRoot(&app{err: &bytes.Buffer{}})

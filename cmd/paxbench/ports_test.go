@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A port may be taken without anybody listening there: by a connection that was given it. Who is told of another process then looks
-// for one in vain.
+// TestPortTaken checks that the error for a port in use distinguishes a listener from an outgoing connection that
+// happens to have the port. Otherwise the user would search for a listening process that does not exist.
 func TestPortTaken(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

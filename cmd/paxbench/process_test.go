@@ -23,7 +23,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// small are flags of a run that is over soon.
+// small returns the arguments of a short "paxbench run", followed by more.
 func small(t *testing.T, more ...string) []string {
 	return append([]string{
 		"run", "--clients", "2", "--inflight", "64", "--keys", "200", "--rate", "1000", "--warmup", "200ms", "--duration", "1s",
@@ -31,7 +31,8 @@ func small(t *testing.T, more ...string) []string {
 	}, more...)
 }
 
-// decode reads a result and checks that the exit code tells the same as the verdicts.
+// decode parses the JSON result of a run. It checks that the exit code matches the verdicts and that the safety check
+// passed.
 func decode(t *testing.T, code int, stdout, stderr string) *result.Result {
 	t.Helper()
 	r, err := result.Decode(strings.NewReader(stdout))
@@ -45,7 +46,7 @@ func decode(t *testing.T, code int, stdout, stderr string) *result.Result {
 	case r.Partial:
 		want = exitInterrupted
 	case r.Validity.Verdict == result.Invalid:
-		want = exitInvalid // this machine may be busy
+		want = exitInvalid // a busy machine can invalidate a run
 	}
 	for _, s := range r.SLOs {
 		if want == exitOK && !s.Met {
@@ -61,8 +62,8 @@ func decode(t *testing.T, code int, stdout, stderr string) *result.Result {
 	return r
 }
 
-// wantLinearizable demands that the history was found linearizable; of a slow machine only that it decides what it has time for: the results of
-// all calls were compared with the log all the same.
+// wantLinearizable fails the test unless the history was found linearizable. It also accepts a check that ran out of
+// time on a slow machine, because the result of every call was still compared with the log.
 func wantLinearizable(t *testing.T, r *result.Result) {
 	t.Helper()
 	s := r.Safety
@@ -71,8 +72,8 @@ func wantLinearizable(t *testing.T, r *result.Result) {
 	}
 }
 
-// The command as a whole could print its result where progress belongs, record another result than it shows, or say in
-// its exit code something else than in its report.
+// TestRunCommand runs "paxbench run" end to end. It checks that the result goes to stdout and not to stderr, that the
+// saved record matches it, and that the exit code agrees with the report.
 func TestRunCommand(t *testing.T) {
 	t.Parallel()
 	record := filepath.Join(t.TempDir(), "r.json")
@@ -81,7 +82,8 @@ func TestRunCommand(t *testing.T) {
 	if errs != "" {
 		t.Errorf("quiet, and yet: %s", errs)
 	}
-	// On a slow machine the run may be over before there is another leader: Never.
+	// On a slow machine the run may end before a new leader is elected. Unavailable is then result.Never, which passes
+	// too.
 	if len(r.Faults) != 1 || r.Faults[0].Unavailable == 0 || len(r.SLOs) != 1 || r.SLOs[0].Met || r.Seed != 7 {
 		t.Errorf("faults %+v, objectives %+v, seed %d", r.Faults, r.SLOs, r.Seed)
 	}
@@ -102,7 +104,8 @@ func TestRunCommand(t *testing.T) {
 	}
 }
 
-// A count of operations must not be cut short by the default duration, and a fault that it never reached must be told.
+// TestOps checks that the default duration does not cut --ops short, and that a run is invalid if it ends before a
+// scheduled fault is injected.
 func TestOps(t *testing.T) {
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "8", "--ops", "100", "--warmup", "0",
@@ -117,8 +120,8 @@ func TestOps(t *testing.T) {
 	}
 }
 
-// Numbers of a generator that could not keep its rate are numbers of the generator: they must not pass for the
-// cluster's, neither in the report nor in the exit code.
+// TestSaturatedGenerator checks that the report and the exit code mark a run as invalid if the load generator cannot
+// keep up with --rate. Such a run measures the generator, not the cluster.
 func TestSaturatedGenerator(t *testing.T) {
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "1", "--rate", "15000", "--warmup", "0",
@@ -127,13 +130,14 @@ func TestSaturatedGenerator(t *testing.T) {
 	if reasons := strings.Join(r.Validity.Reasons, " "); code != exitInvalid || r.Validity.Verdict != result.Invalid || !strings.Contains(reasons, "--rate") {
 		t.Errorf("exit %d, %+v", code, r.Validity)
 	}
-	// The medians: one stall of this machine is the 99th percentile of both, of so few that were sent.
+	// Compare medians. With so few samples, a single stall of the machine would dominate both 99th percentiles.
 	if l := r.Latency; l.Response.P50 < 2*l.Service.P50 || l.Lag.P50 == 0 {
 		t.Errorf("the wait in the generator is hidden: %+v", l)
 	}
 }
 
-// Settings in our environment are not the children's: a configuration file of run would be a bad one of serve.
+// TestEnvironmentStaysHere checks that run does not pass its PAXBENCH_ variables on to its child processes. For
+// example, a configuration file for run would be invalid for serve.
 func TestEnvironmentStaysHere(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "run.yaml")
@@ -150,8 +154,8 @@ func TestEnvironmentStaysHere(t *testing.T) {
 	}
 }
 
-// Progress is for people who wait: on standard error, a plain line at a time where there is no terminal, no control
-// characters.
+// TestProgress checks that progress goes to stderr, as plain lines without control characters if stderr is not a
+// terminal.
 func TestProgress(t *testing.T) {
 	t.Parallel()
 	args := small(t, "--cluster", "inproc", "--nodes", "1", "--format", "text", "-v")
@@ -165,7 +169,8 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// started is a run whose load has begun, with the process ids of its children. told is closed when it says that it was interrupted.
+// started starts a run of 60 seconds and waits until it is measuring. It returns the command, its stdout, the PIDs of
+// its children, and a channel that is closed when the run reports an interrupt.
 func started(t *testing.T, args ...string) (cmd *exec.Cmd, out *bytes.Buffer, children []int, told <-chan struct{}) {
 	t.Helper()
 	long(t)
@@ -181,7 +186,7 @@ func started(t *testing.T, args ...string) (cmd *exec.Cmd, out *bytes.Buffer, ch
 	}
 	t.Cleanup(func() { cmd.Process.Kill() })
 	lines := bufio.NewScanner(errs)
-	for lines.Scan() && !strings.Contains(lines.Text(), "/60s") { // a line of the measured time
+	for lines.Scan() && !strings.Contains(lines.Text(), "/60s") { // skip to the first progress line after the warmup
 	}
 	heard := make(chan struct{})
 	go func() {
@@ -203,7 +208,7 @@ func childrenOf(t *testing.T, parent int) (pids []int) {
 	for _, name := range stats {
 		text, err := os.ReadFile(name)
 		if err != nil {
-			continue // gone meanwhile
+			continue // the process has exited
 		}
 		_, rest, _ := strings.Cut(string(text), ") ")
 		fields := strings.Fields(rest)
@@ -232,8 +237,8 @@ func mustEnd(t *testing.T, pids []int) {
 	}
 }
 
-// The first ^C must give an honest partial result, the second must end everything at once; children must die in any case,
-// also when we are killed and can do nothing about it.
+// TestInterrupt checks that the first ^C produces a result marked as partial and that a second ^C exits immediately.
+// The child processes must exit in both cases, and also when the parent gets SIGKILL.
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
 	long := func() []string { return small(t, "--duration", "60s", "-q=false") }
@@ -254,7 +259,7 @@ func TestInterrupt(t *testing.T) {
 		if len(children) != 3 {
 			t.Errorf("children %v", children)
 		}
-		syscall.Kill(children[0], syscall.SIGSTOP) // so that the checks after the first ^C cannot end
+		syscall.Kill(children[0], syscall.SIGSTOP) // make the checks that follow the first ^C hang
 		cmd.Process.Signal(os.Interrupt)
 		select {
 		case <-told:
@@ -287,7 +292,7 @@ func TestInterrupt(t *testing.T) {
 	})
 }
 
-// server is a `paxbench serve` that runs.
+// server is a running "paxbench serve" process.
 type server struct {
 	cmd   *exec.Cmd
 	ready cluster.Ready
@@ -295,7 +300,7 @@ type server struct {
 	input io.WriteCloser
 }
 
-// serveArgs are the flags of node of a cluster on these addresses.
+// serveArgs returns the "paxbench serve" arguments for one node of cluster 7.
 func serveArgs(node int, dir, peers string, more ...string) []string {
 	return append([]string{
 		"serve", "--node", strconv.Itoa(node), "--cluster-id", "7", "--peers", peers, "--data-dir", dir,
@@ -308,13 +313,14 @@ func startServer(t *testing.T, args ...string) *server {
 	return startServerIn(t, nil, args...)
 }
 
-// startServerIn is startServer in an environment; nil: this one.
+// startServerIn is like startServer but sets the process's environment. If environ is nil, the process inherits the
+// test's.
 func startServerIn(t *testing.T, environ []string, args ...string) *server {
 	t.Helper()
 	return startBuild(t, program, environ, args...)
 }
 
-// startBuild is startServerIn with another build of the command.
+// startBuild is like startServerIn but runs the given binary.
 func startBuild(t *testing.T, binary string, environ []string, args ...string) *server {
 	t.Helper()
 	long(t)
@@ -353,8 +359,8 @@ func (s *server) end(t *testing.T) {
 	}
 }
 
-// freeAddrs gives addresses that nobody listens on, and that the kernel gives to nobody else until the test is over: a node that is down
-// for a while finds its own free.
+// freeAddrs returns n unused addresses and reserves them until the test ends, so that a restarted node can listen on
+// its address again.
 func freeAddrs(t *testing.T, n int) (addrs []string) {
 	t.Helper()
 	for range n {
@@ -368,7 +374,7 @@ func freeAddrs(t *testing.T, n int) (addrs []string) {
 	return addrs
 }
 
-// A cluster put together by hand, and a load against it: what serve and load are for.
+// TestServeAndLoad starts a cluster with "paxbench serve" and runs "paxbench load" against it.
 func TestServeAndLoad(t *testing.T) {
 	t.Parallel()
 	addrs := freeAddrs(t, 3)
@@ -400,14 +406,14 @@ func TestServeAndLoad(t *testing.T) {
 	}
 }
 
-// strangers sends what does not belong there to a node's port: it must be cut off, and nothing else happen.
+// strangers sends invalid data to a node's port, and checks that the node closes each connection without replying.
 func strangers(t *testing.T, addr string) {
 	t.Helper()
 	overlong := make([]byte, 32)
 	binary.LittleEndian.PutUint32(overlong, wire.Magic)
 	overlong[4] = wire.Version
 	overlong[5] = byte(wire.KindPropose)
-	for i := range 16 { // wherever the length is
+	for i := range 16 { // sets the length field to its maximum, whatever its exact offset
 		overlong[16+i] = 0xff
 	}
 	for name, bytes := range map[string][]byte{
@@ -428,8 +434,8 @@ func strangers(t *testing.T, addr string) {
 	}
 }
 
-// Every way to start a node wrongly must be refused with a message that names the thing and the way out, and the right
-// way must work afterwards: nothing was lost by the attempt.
+// TestServeRefusals checks that serve rejects each incorrect start with a message that names the problem and the
+// remedy. A correct start must still work afterwards, which shows that the failed attempts did no damage.
 func TestServeRefusals(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
@@ -442,12 +448,13 @@ func TestServeRefusals(t *testing.T) {
 			t.Errorf("%v: exit %d, no %q in:\n%s", args, code, want, errs)
 		}
 	}
-	refuse("--bootstrap", serveArgs(1, dir, peers)...) // never ran
+	refuse("--bootstrap", serveArgs(1, dir, peers)...) // an empty directory needs --bootstrap
 	s := startServer(t, serveArgs(1, dir, peers, "--bootstrap")...)
 	refuse("in use", serveArgs(1, dir, "1="+freeAddrs(t, 1)[0])...)
 	refuse("another process listens there", serveArgs(1, filepath.Join(t.TempDir(), "other"), peers, "--bootstrap")...)
 	refuse("cannot assign", serveArgs(1, filepath.Join(t.TempDir(), "far"), "1=192.0.2.1:7001", "--bootstrap")...)
-	for i := 0; i < 100 && !strings.Contains(s.log.String(), "msg=leading"); i++ { // before it has voted a first start may be repeated
+	for i := 0; i < 100 && !strings.Contains(s.log.String(), "msg=leading"); i++ {
+		// Wait for the election, because --bootstrap may be repeated until the node has voted.
 		time.Sleep(100 * time.Millisecond)
 	}
 	s.end(t)
@@ -459,7 +466,8 @@ func TestServeRefusals(t *testing.T) {
 	startServer(t, serveArgs(1, dir, peers)...).end(t)
 }
 
-// A node whose parent is gone must end by itself, also where the kernel does not see to it.
+// TestServeEndsWithParent checks that a node with --with-parent exits when its stdin is closed. This is how it notices
+// that its parent has died on systems where the kernel sends no signal.
 func TestServeEndsWithParent(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--bootstrap", "--with-parent")...)
@@ -469,7 +477,7 @@ func TestServeEndsWithParent(t *testing.T) {
 	}
 }
 
-// The probe must measure every limit and leave nothing behind.
+// TestProbeCommand checks that the probe command measures every hardware limit and removes its directory.
 func TestProbeCommand(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "probe")

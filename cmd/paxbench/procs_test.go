@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 )
 
-// A node that takes --procs and leaves the threads as they are would share nothing.
+// TestServeProcs checks that --procs sets the node's GOMAXPROCS, and that --procs=0 keeps the value from the
+// environment.
 func TestServeProcs(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]int{"--procs=3": 3, "--procs=0": 6} {

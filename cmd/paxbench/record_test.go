@@ -16,8 +16,8 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// What a command records must be what report reads: a field that only lives in memory would be missing, or a kind that
-// report does not know refused; and a page that is not well-formed is shown half.
+// TestReportScenarios checks that report reads the record of each kind of experiment and prints it in every format. It
+// catches a kind that report does not know, a field that is not saved in the JSON, and malformed HTML.
 func TestReportScenarios(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -91,10 +91,11 @@ func TestReportScenarios(t *testing.T) {
 	}
 }
 
-// What can go wrong: what a released build has recorded is refused, or reads as something else. The files are of 'run --history FILE -o FILE'.
+// TestReleasedRecords checks that records and histories written by released builds are still read correctly. The test
+// files were created with "run --history FILE -o FILE".
 func TestReleasedRecords(t *testing.T) {
 	t.Parallel()
-	dirs, err := filepath.Glob("testdata/released/*") // one for each version of the records
+	dirs, err := filepath.Glob("testdata/released/*") // one directory per version of the record format
 	if err != nil || len(dirs) == 0 {
 		t.Fatal("no records of released builds", err)
 	}
@@ -111,7 +112,8 @@ func TestReleasedRecords(t *testing.T) {
 	}
 }
 
-// What can go wrong: a record of a later schema, in which fields may have other types, is called broken, and somebody throws it away.
+// TestLaterSchema checks that a record with a newer schema version is reported as newer, even if its fields have
+// different types. If it were reported as corrupt, the user might delete it.
 func TestLaterSchema(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"", compare.Kind, experiment.KindFailover, experiment.KindMetastability, experiment.KindSearch, experiment.KindSweep} {

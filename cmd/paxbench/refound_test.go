@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// What can go wrong: a second cluster is made beside one that lives, or without the operator's word; or the survivor's writes are not in it.
+// TestRefound checks that refound, which recovers a surviving node as a new cluster, refuses to run while other old
+// members answer or without the operator's confirmation. The new cluster must contain the survivor's writes.
 func TestRefound(t *testing.T) {
 	c := found(t, 3)
 	l := c.load()

@@ -7,8 +7,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong, with real processes and files: a cluster has grown from one node, whose log loses its end. The node starts without a vote that it
-// has cast, or is told how to. What it is told must work, and lose nothing.
+// TestGrownClusterTornLog corrupts the last log record of node 1 in a cluster that was bootstrapped with only that node
+// and has grown since. The node must not start without the vote that it lost, and no message may suggest a flag that
+// would let it. Repairing the log from the other nodes must work and lose no write.
 func TestGrownClusterTornLog(t *testing.T) {
 	t.Parallel()
 	c := founders(t, 3, 1)
@@ -18,7 +19,7 @@ func TestGrownClusterTornLog(t *testing.T) {
 	l := c.load()
 	l.goesOn(t)
 	c.kill(3)
-	l.goesOn(t) // with the votes of 1 and 2
+	l.goesOn(t) // these writes need the votes of nodes 1 and 2
 	c.kill(1)
 	c.kill(2)
 	damageEnd(t, c.dirs[1])
@@ -34,7 +35,7 @@ func TestGrownClusterTornLog(t *testing.T) {
 	c.start(1)
 	c.start(3, "--join")
 	l.goesOn(t)
-	l.goesOn(t) // a load that audit takes for one
+	l.goesOn(t) // enough writes for audit
 	c.audit(l, 1, 3)
 	for _, id := range []wire.NodeID{1, 3} {
 		c.servers[id].end(t)

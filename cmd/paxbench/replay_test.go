@@ -10,7 +10,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// What can go wrong: a setting gets lost between the record and the second run, and two different runs are compared.
+// TestReplay checks that replay repeats a run with all of its recorded settings. If a setting were lost, replay would
+// compare two different workloads.
 func TestReplay(t *testing.T) {
 	t.Parallel()
 	record, second := filepath.Join(t.TempDir(), "a.json"), filepath.Join(t.TempDir(), "b.json")
@@ -19,7 +20,7 @@ func TestReplay(t *testing.T) {
 		"--history-keys", "33", "--fault", "kill:follower@200ms+300ms", "--slo", "p50<1h", "--snapshot-bytes", "1MiB", "--retain-bytes", "2MiB")...)
 	decode(t, code, out, errs)
 	code, out, errs = spawn(t, "replay", record, "-o", second, "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "-q")
-	if code != exitOK && code != exitInvalid { // this machine may be busy
+	if code != exitOK && code != exitInvalid { // a busy machine can invalidate a run
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
 	a, err := readAny(record)
@@ -47,7 +48,8 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// What can go wrong: what cannot be replayed is replayed as something else.
+// TestReplayRefuses checks that replay rejects a record that it cannot repeat and reports unknown settings, instead of
+// silently running something different.
 func TestReplayRefuses(t *testing.T) {
 	for _, args := range [][]string{{"replay"}, {"replay", "none.json"}, {"replay", "a", "b"}} {
 		if code, _, errs := call(nil, args...); code != exitUsage || errs == "" {

@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// loadAt offers rate writes a second until audit, whether or not earlier ones are answered. After 20 seconds it offers a twentieth:
-// a slow machine would otherwise have ever more log to catch up with.
+// loadAt starts an open-loop load of rate writes per second, which runs until audit stops it. After 20 seconds the rate
+// drops to a twentieth. Otherwise, on a slow machine, the log could grow faster than a node can catch up.
 func (c *memberCluster) loadAt(rate float64) *ledger {
 	c.t.Helper()
 	cl, err := client.Dial(c.t.Context(), client.Config{Addrs: slices.Collect(maps.Values(c.addrs)), Cluster: 7, TLS: c.clientTLS(), Timeout: time.Minute})
@@ -44,17 +44,20 @@ func (c *memberCluster) loadAt(rate float64) *ledger {
 	return l
 }
 
-// What can go wrong: the rolling restart or the rolling replacement of docs/operating.md loses or doubles a write, or stops the cluster. Or the new
-// nodes need the founders after all, which shows when they restart. The gaps depend on the machine, so they are only logged.
+// TestRollingRestartAndReplacement follows the documented procedures for a rolling restart and a rolling replacement
+// under load. The cluster must keep running and apply every acknowledged write exactly once. A final restart shows that
+// the new nodes do not depend on the initial members. Gaps between acknowledgements depend on the machine, so they are
+// only logged.
 //
-// It is not parallel: its load does not yield to other tests.
+// The test is not parallel, because its open-loop load would starve other tests.
 func TestRollingRestartAndReplacement(t *testing.T) {
 	c := founders(t, 6, 3)
 	c.certs = t.TempDir()
 	if code, _, errs := spawn(t, "cert", "--dir", c.certs, "--nodes", "6"); code != exitOK {
 		t.Fatalf("cert: exit %d\n%s", code, errs)
 	}
-	// Not c.start: it keeps so little log that, on a slow machine, this load could outrun a node that catches up.
+	// This does not use c.start, which retains very little log. On a slow machine, the log could then be trimmed faster
+	// than a node catches up.
 	start := func(id wire.NodeID) {
 		args := append(c.as(fmt.Sprintf("node-%d", id)), "--start", "auto", "--http", "127.0.0.1:0")
 		if id > 3 {
@@ -82,7 +85,7 @@ func TestRollingRestartAndReplacement(t *testing.T) {
 		l.mu.Unlock()
 		order := slices.Clone(members)
 		if i := slices.Index(order, c.led().Leader); i >= 0 {
-			order[i], order[2] = order[2], order[i] // the leader last
+			order[i], order[2] = order[2], order[i] // handle the leader last
 		}
 		for _, id := range order {
 			step(id)
@@ -106,7 +109,8 @@ func TestRollingRestartAndReplacement(t *testing.T) {
 		c.change(fmt.Sprint(members), "add", fmt.Sprintf("%d=%s", id, c.addrs[id]))
 		ready()
 		if c.led().Leader == old {
-			// On a slow machine another node may win. The removal is safe all the same, and TestTransfer tests the command.
+			// On a slow machine another node may win the election. Removing the old node is still safe, and
+			// TestTransfer covers the command, so a failure is only logged.
 			if code, _, errs := c.admin("transfer", "--to", fmt.Sprint(id)); code != exitOK {
 				t.Logf("transfer: exit %d\n%s", code, errs)
 			}

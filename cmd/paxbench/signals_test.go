@@ -19,8 +19,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// Whoever ends a run from outside must get its report: when a terminal goes away, and the tee that it wrote to with it, and when
-// the signal comes twice, as timeout(1) and shells send it.
+// TestEndedFromOutside checks that a run still prints its report after SIGHUP or SIGTERM. The test closes the run's
+// stderr first, as happens when a terminal closes, and sends the signal twice, as timeout(1) and shells do.
 func TestEndedFromOutside(t *testing.T) {
 	t.Parallel()
 	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGTERM} {
@@ -61,8 +61,8 @@ func TestEndedFromOutside(t *testing.T) {
 	}
 }
 
-// A cluster that does not answer must not keep a run from ending when it is told to: what sent SIGTERM will send SIGKILL, and then
-// nothing is left of what was measured.
+// TestEndedWithoutAnswers checks that a run exits promptly with a partial result on SIGTERM, even if its nodes hang. A
+// supervisor follows SIGTERM with SIGKILL, which would lose the measurements.
 func TestEndedWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	for name, more := range map[string][]string{"profile": {"--profile", t.TempDir()}, "generators": {"--generators", "2"}} {
@@ -83,7 +83,7 @@ func TestEndedWithoutAnswers(t *testing.T) {
 				t.Errorf("%v, %v: %.300s", cmd.ProcessState, err, out)
 			}
 			t.Logf("it took %s", took)
-			if took > 2*bench.EndLimit { // this machine may be busy
+			if took > 2*bench.EndLimit { // allow twice the limit for a busy machine
 				t.Errorf("it took %s to end", took)
 			}
 			mustEnd(t, children)
@@ -91,7 +91,8 @@ func TestEndedWithoutAnswers(t *testing.T) {
 	}
 }
 
-// A profile that is being taken must not keep a node from stopping, and is sent as far as it is.
+// TestServeEndsWhileProfiled checks that a CPU profile in progress does not keep a node from stopping, and that the
+// client receives the partial profile.
 func TestServeEndsWhileProfiled(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--bootstrap", "--pprof", "127.0.0.1:0")...)
@@ -112,14 +113,15 @@ func TestServeEndsWhileProfiled(t *testing.T) {
 	go func() {
 		defer close(profiled)
 		status, size := get(3600)
-		for status == http.StatusInternalServerError { // the other one was first
+		for status == http.StatusInternalServerError { // the short profile below is running; retry
 			status, size = get(3600)
 		}
 		if status != http.StatusOK || size == 0 {
 			t.Errorf("the profile: status %d, %d bytes", status, size)
 		}
 	}()
-	for busy := 0; busy != http.StatusInternalServerError; { // there can be one at a time
+	for busy := 0; busy != http.StatusInternalServerError; {
+		// Only one profile can run at a time, so this request fails once the long profile has started.
 		busy, _ = get(1)
 	}
 	s.end(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/sim"
 )
 
-// The command must say what it played, and refuse what it cannot play before it begins.
+// TestSimCommand checks that sim reports what it simulated, and rejects invalid arguments before it starts.
 func TestSimCommand(t *testing.T) {
 	for _, c := range []struct {
 		args string
@@ -38,8 +38,8 @@ func TestSimCommand(t *testing.T) {
 	}
 }
 
-// What can go wrong: new seeds are new in name only, or a violation among them cannot be played again. None is played here: a test plays the
-// same each time.
+// TestSimFresh checks that --fresh derives its seeds from the clock, and that the command printed for a violation names
+// the seed. It simulates no schedule, so that the test stays deterministic.
 func TestSimFresh(t *testing.T) {
 	var errs strings.Builder
 	a := &app{in: strings.NewReader(""), out: io.Discard, err: &errs}

@@ -13,8 +13,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong, with real processes: a node that a supervisor starts in the same way each time is refused, or votes although it has lost its
-// directory, or never votes again.
+// TestServeStartAuto checks, with real processes, that a supervisor can start a node with --start auto every time. An
+// initial member that has lost its data directory must recover and then vote again. A member that joined later and lost
+// its directory must be refused.
 func TestServeStartAuto(t *testing.T) {
 	t.Parallel()
 	c := founders(t, 4, 3)
@@ -36,7 +37,7 @@ func TestServeStartAuto(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(id+1, "--start", "auto")
-		c.healed(id + 1) // before the next one loses its votes
+		c.healed(id + 1) // wait, so that only one node has lost its votes at a time
 		l.goesOn(t)
 	}
 	c.audit(l, 1, 2, 3)
@@ -52,7 +53,7 @@ func TestServeStartAuto(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start(4, "--join", "--start", "auto")
-	c.change("[1 2 3]", "remove", "4") // it is replaced
+	c.change("[1 2 3]", "remove", "4") // such a node cannot recover and must be replaced
 	c.servers[4].end(t)
 	if log := c.servers[4].log.String(); !strings.Contains(log, "reason=forgotten_votes") {
 		t.Errorf("a member that has lost its directory was not refused:\n%s", log)
@@ -68,13 +69,14 @@ func TestServeStartAuto(t *testing.T) {
 	startServer(t, append(alone, "--start", "auto")...).end(t)
 }
 
-// What can go wrong: a node listens where no other machine reaches it, and nobody says so; or its own name leads nowhere, and the message names no way
-// out; or a cluster on one machine is warned of what does not concern it.
+// TestServeListens checks that a node warns if its host name resolves to a loopback address that other machines cannot
+// reach, unless the whole cluster runs on one machine. If the node cannot listen on its own name, the error must
+// suggest --listen.
 func TestServeListens(t *testing.T) {
 	here := &net.TCPAddr{IP: net.IPv4(127, 0, 1, 1), Port: 7001}
 	for _, x := range []struct {
 		peers map[wire.NodeID]string
-		named bool // --listen was given
+		named bool // whether --listen was given
 		warns bool
 	}{
 		{peers: map[wire.NodeID]string{1: "alpha:7001", 2: "beta:7001"}, warns: true},
@@ -91,7 +93,7 @@ func TestServeListens(t *testing.T) {
 			t.Errorf("%v, --listen given: %v: %q", x.peers, x.named, log.String())
 		}
 	}
-	_, err := net.Listen("tcp", "192.0.2.1:7001") // nobody's
+	_, err := net.Listen("tcp", "192.0.2.1:7001") // reserved for documentation, so no interface has this address
 	for _, err := range []error{err, fmt.Errorf("listen: %w", &net.DNSError{Name: "alpha", IsNotFound: true})} {
 		c := &serveConfig{node: 1, listen: "alpha:7001", listenByPeers: true}
 		if said := explainOpen(err, c).Error(); !strings.Contains(said, "--listen 0.0.0.0:7001") {

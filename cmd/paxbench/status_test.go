@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// statusUntil asks one node until the exit code is the one that has to come in the end.
+// statusUntil runs "paxbench status" against one node until the exit code is want. It fails the test after a minute.
 func statusUntil(t *testing.T, target string, want int) (s statusAnswer) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -34,13 +34,13 @@ func statusUntil(t *testing.T, target string, want int) (s statusAnswer) {
 	}
 }
 
-// What can go wrong, with real processes: a node that is down hides the cluster, or is not told, or what is advised about it is refused by the
-// command that it names; or a cluster without a majority passes for one that works.
+// TestStatus checks, with real processes, that status still describes the cluster when a node is down, reports that
+// node, and suggests valid commands. It must also report that a cluster without a majority accepts no writes.
 func TestStatus(t *testing.T) {
 	t.Parallel()
 	c := found(t, 3)
 	s := statusUntil(t, c.addrs[2], exitOK)
-	// A new cluster is well before its followers have heard of the first slot.
+	// A new cluster can be healthy before its followers learn that the first slot is chosen, so wait for that.
 	early := func(m statusMember) bool { return m.Answers && m.Status.Heard == 0 }
 	for deadline := time.Now().Add(time.Minute); slices.ContainsFunc(s.Members, early) && time.Now().Before(deadline); {
 		s = statusUntil(t, c.addrs[2], exitOK)
@@ -88,7 +88,8 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// Each thing that is wrong with a node has to be told, and nothing of a cluster that is well: scripts would page somebody for nothing.
+// TestStatusRemarks checks that status reports each kind of problem, and reports nothing for a healthy cluster. A false
+// alarm would page an operator.
 func TestStatusRemarks(t *testing.T) {
 	members := func(change func(m []cluster.Replica)) *cluster.Found {
 		f := &cluster.Found{}
@@ -190,7 +191,8 @@ func TestStatusRemarks(t *testing.T) {
 	}
 }
 
-// What can go wrong: status advises a change of the members with the caller's certificate, which may only read.
+// TestStatusAdvisesAnAdmin checks that the membership commands that status suggests use the caller's certificate only
+// if it has the admin role.
 func TestStatusAdvisesAnAdmin(t *testing.T) {
 	t.Chdir(t.TempDir())
 	certificates(t)

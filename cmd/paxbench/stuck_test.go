@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// A node's log goes into a pipe that nobody reads any more. The node must start, and end when it is told to.
+// TestServeWithAStuckLog checks that a node starts, and exits on SIGTERM, even if its stderr is a full pipe that is
+// never read.
 func TestServeWithAStuckLog(t *testing.T) {
 	t.Parallel()
 	r, w, err := os.Pipe()

@@ -22,7 +22,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// delivered is a line of subscribe.
+// delivered is one line of the JSON output of "paxbench subscribe".
 type delivered struct {
 	Slot    wire.Slot
 	Session wire.SessionID
@@ -30,7 +30,7 @@ type delivered struct {
 	Command []byte
 }
 
-// listener is a subscriber, a process of its own.
+// listener is a running "paxbench subscribe" process.
 type listener struct {
 	t    *testing.T
 	cmd  *exec.Cmd
@@ -40,7 +40,7 @@ type listener struct {
 	got  []delivered
 }
 
-// listen starts one.
+// listen starts a process that subscribes to the node at addr, beginning at slot from.
 func listen(t *testing.T, addr string, from wire.Slot) *listener {
 	t.Helper()
 	l := &listener{t: t, cmd: exec.Command(program, "subscribe", "--node", addr, "--cluster-id", "7", "--from", strconv.Itoa(int(from)), "--format", "json")}
@@ -59,7 +59,7 @@ func listen(t *testing.T, addr string, from wire.Slot) *listener {
 	return l
 }
 
-// next reads a line; false: the subscriber has ended.
+// next reads one message into l.got. It returns false if the subscriber has exited.
 func (l *listener) next() bool {
 	l.t.Helper()
 	line, err := l.pipe.ReadBytes('\n')
@@ -77,7 +77,7 @@ func (l *listener) next() bool {
 	return true
 }
 
-// until reads to the message with this command.
+// until reads messages until one contains the given command text.
 func (l *listener) until(command string) {
 	l.t.Helper()
 	over := time.AfterFunc(60*time.Second, func() { l.cmd.Process.Kill() })
@@ -90,9 +90,9 @@ func (l *listener) until(command string) {
 	l.t.Fatalf("%q was not delivered; %d messages were\n%s", command, len(l.got), l.errs.String())
 }
 
-// What can go wrong: processes that listen to different nodes are told different orders, across the loss of a leader and a restart; one that
-// does not read is queued for, or loses something; one that goes on after a restart misses a message or gets one twice; one that asks
-// for what is gone gets something else.
+// TestBroadcastToProcesses checks that subscribers of different nodes receive the same messages in the same order,
+// across a leader crash and a restart. A subscriber that stops reading for a while, or that resumes after its node
+// restarts, must receive every message exactly once.
 func TestBroadcastToProcesses(t *testing.T) {
 	t.Parallel()
 	addrs := freeAddrs(t, 3)
@@ -112,8 +112,8 @@ func TestBroadcastToProcesses(t *testing.T) {
 	for i, addr := range addrs {
 		all[i] = listen(t, addr, 1)
 	}
-	// The third is not read for a while. Its pipe holds 64 KiB, what it was given at a time 1 MiB at most: of 4 MiB and more the rest is
-	// where it belongs, in the log.
+	// The test does not read from the third subscriber for a while. This load writes about 4 MiB, but the subscriber's
+	// pipe holds 64 KiB and the node sends at most 1 MiB at a time, so the rest must later come from the log.
 	load(4000, 1024, 1)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -140,7 +140,7 @@ func TestBroadcastToProcesses(t *testing.T) {
 	leader := int(id) - 1
 	servers[leader].cmd.Process.Kill()
 	servers[leader].cmd.Wait()
-	// Who listened to it ends, with an error that says so, and goes on from where it was when the node is back.
+	// The dead leader's subscriber must exit with an error. It is resumed below, once the node is back.
 	gone := all[leader]
 	for gone.next() {
 	}
@@ -149,7 +149,7 @@ func TestBroadcastToProcesses(t *testing.T) {
 	}
 	put("second-part")
 	servers[leader] = startServer(t, serveArgs(leader+1, dirs[leader], peers)...)
-	// The last slot may have been cut short by the end: it is asked for again.
+	// The subscriber may have received only part of its last slot, so drop that slot and request it again.
 	last := gone.got[len(gone.got)-1].Slot
 	for len(gone.got) > 0 && gone.got[len(gone.got)-1].Slot == last {
 		gone.got = gone.got[:len(gone.got)-1]
@@ -162,7 +162,7 @@ func TestBroadcastToProcesses(t *testing.T) {
 	for _, l := range all {
 		l.until("third-part")
 	}
-	// One whose reader goes ends as any filter does, without a word.
+	// Like any Unix filter, a subscriber must exit silently with SIGPIPE when its stdout is closed.
 	headed := listen(t, addrs[0], 1)
 	headed.next()
 	headed.out.Close()
@@ -196,8 +196,8 @@ func TestBroadcastToProcesses(t *testing.T) {
 	}
 }
 
-// On a log whose beginning is in a snapshot, subscribe without --from could refuse to show anything, and with it leave out messages
-// without a word.
+// TestSubscribeToTrimmedLog checks subscribe on a log whose first slots have been trimmed. Without --from it must start
+// at the oldest remaining slot. With --from set to a trimmed slot it must fail instead of silently skipping messages.
 func TestSubscribeToTrimmedLog(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
@@ -206,7 +206,7 @@ func TestSubscribeToTrimmedLog(t *testing.T) {
 		return spawn(t, append([]string{"subscribe", "--node", addr, "--cluster-id", "7", "--count", "1"}, args...)...)
 	}
 	trimmed := ""
-	for range 20 { // of so many snapshots one is done
+	for range 20 { // write until a snapshot has trimmed the log
 		code, out, errs := spawn(t, "load", "--targets", addr, "--cluster-id", "7", "--clients", "1", "--inflight", "32", "--keys", "50",
 			"--value-size", "1024", "--warmup", "0s", "--ops", "3000", "--format", "json", "-q")
 		decode(t, code, out, errs)
@@ -222,8 +222,9 @@ func TestSubscribeToTrimmedLog(t *testing.T) {
 	}
 }
 
-// A node that takes connections and says nothing, as one that is paused, must not keep a subscriber waiting for ever without a word. What does
-// not fit the node must be named by its flag.
+// TestSubscribeRefusals checks that subscribe fails, instead of waiting forever, if a node accepts the connection but
+// never replies, as a paused node does. For this case, a wrong cluster ID and a wrong group, the error must name the
+// flag.
 func TestSubscribeRefusals(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -248,7 +249,8 @@ func TestSubscribeRefusals(t *testing.T) {
 	}
 }
 
-// A subscriber of a node that is paused later could wait without a word, as if nothing happened in the log.
+// TestSubscribeToPausedNode checks that a subscriber reports when its node stops responding and when it responds again.
+// Otherwise a paused node would look like an idle log.
 func TestSubscribeToPausedNode(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]

@@ -14,9 +14,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong, with real processes and files: a node is killed, the last group of its log is damaged, and it votes on without
-// it. An operator must see it (wal verify, the log), it must be suspect while one other node is gone, be healed by itself
-// when both are there, and nothing that was acknowledged may be missing afterwards.
+// TestServeSuspect kills a real node and corrupts the last record of its log, so that the node may have lost a vote.
+// The node's log messages and "wal verify" must report this. The node must not vote (its role is "suspect") while only
+// one of its two peers is up, and must recover by itself once both are. No acknowledged write may be lost.
 func TestServeSuspect(t *testing.T) {
 	t.Parallel()
 	c, dirs, servers, peers := startThree(t)
@@ -60,14 +60,15 @@ func TestServeSuspect(t *testing.T) {
 	}
 }
 
-// What can go wrong, with real processes and files: a node whose log is damaged in the middle, or gone, starts all the same; or does
-// not, and nothing is said of what to do; or comes back as told, and votes on an empty log. It must be refused, the way out
-// must be named and work, and it must not vote before both others have told it what it may have forgotten.
+// TestServeRejoin checks that a node refuses to start if its log is corrupt in the middle or missing, and that the
+// error suggests --rejoin. After a start with --rejoin, the node must not vote until it has recovered from both of its
+// peers.
 func TestServeRejoin(t *testing.T) {
 	t.Parallel()
 	c, dirs, servers, peers := startThree(t)
 	c.load()
-	// A second process on the directory of one that runs (docs/faults.md F26), also one that would put its log aside.
+	// A second process must not open the directory of a running node (docs/faults.md F26), not even with --rejoin,
+	// which would move the log aside.
 	for _, flag := range []string{"--with-parent=false", "--rejoin"} {
 		code, out, errs := spawn(t, serveArgs(2, dirs[1], peers, "--listen", freeAddrs(t, 1)[0], flag)...)
 		if code == 0 || !strings.Contains(errs, fmt.Sprintf("in use by process %d", servers[1].cmd.Process.Pid)) {
@@ -107,7 +108,7 @@ func TestServeRejoin(t *testing.T) {
 		}
 		c.load()
 		servers[1].end(t)
-		servers[1] = startServer(t, serveArgs(2, dirs[1], peers)...) // it needs no word any more
+		servers[1] = startServer(t, serveArgs(2, dirs[1], peers)...) // --rejoin is needed only once
 		c.load()
 	}
 	for _, s := range servers {
@@ -118,14 +119,14 @@ func TestServeRejoin(t *testing.T) {
 	}
 }
 
-// suspectCluster is three servers under load.
+// suspectCluster is the three-node cluster that the recovery tests use.
 type suspectCluster struct {
 	t     *testing.T
 	addrs []string
 	nodes cluster.Nodes
 }
 
-// load drives and audits them.
+// load runs "paxbench load" against the cluster and checks that its safety check covered all three nodes.
 func (c *suspectCluster) load() {
 	c.t.Helper()
 	code, out, errs := spawn(c.t, "load", "--targets", strings.Join(c.addrs, ","), "--cluster-id", "7", "--clients", "2", "--rate", "500",
@@ -151,13 +152,13 @@ func damageEnd(t *testing.T, dir string) {
 	damage(t, dir, func(all []place) place { return all[len(all)-1] })
 }
 
-// damageMiddle flips one in a record with many behind it.
+// damageMiddle flips a bit in the middle record of the log in a node's data directory.
 func damageMiddle(t *testing.T, dir string) {
 	t.Helper()
 	damage(t, dir, func(all []place) place { return all[len(all)/2] })
 }
 
-// place is where a record stands.
+// place is the file and offset of a log record.
 type place struct {
 	name   string
 	offset int64
@@ -191,7 +192,7 @@ func damage(t *testing.T, dir string, which func(all []place) place) {
 	}
 }
 
-// startThree starts a new cluster of three processes; peers is their --peers.
+// startThree bootstraps a cluster of three processes. The result peers is the value of their --peers flag.
 func startThree(t *testing.T) (c *suspectCluster, dirs []string, servers []*server, peers string) {
 	addrs := freeAddrs(t, 3)
 	peers = fmt.Sprintf("1=%s,2=%s,3=%s", addrs[0], addrs[1], addrs[2])

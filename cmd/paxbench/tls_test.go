@@ -13,8 +13,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong, with real processes: a running cluster stands still, or loses writes, while it moves to TLS; in the end it still takes plain
-// connections; or a client may do what its certificate does not say.
+// TestMoveToTLS switches a running cluster of real processes to TLS with two rolling restarts. The cluster must keep
+// accepting writes and lose none. Afterwards it must reject plaintext connections, and allow each client only what its
+// certificate's role permits.
 func TestMoveToTLS(t *testing.T) {
 	t.Parallel()
 	c := founders(t, 3, 3)
@@ -54,7 +55,7 @@ func TestMoveToTLS(t *testing.T) {
 			done = s.Commands
 		}
 		if err == nil && s.Commands > done+100 {
-			break // the load has begun
+			break // the load has started
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("no load: %v, %+v", err, s)
@@ -80,16 +81,17 @@ func TestMoveToTLS(t *testing.T) {
 		if code, text := members(append(as("client-write"), "remove", "3")...); code != exitRuntime || !strings.Contains(text, "needs a client certificate with role admin") || !strings.Contains(text, "not done") {
 			t.Errorf("a client that may write: exit %d\n%s\n%s", code, text, server.log)
 		}
-		// Node 4 cannot be the leader already, in which case nothing would be asked.
+		// Transfer to node 4, which does not exist. If the target were already the leader, the command would succeed
+		// without sending a request.
 		code, _, errs := spawn(t, slices.Concat([]string{"transfer", "--to", "4", "--timeout", "10m"}, targets, as("client-write"))...)
-		if code != exitRuntime || !strings.Contains(errs, "role admin") { // at once: to ask again does not help
+		if code != exitRuntime || !strings.Contains(errs, "role admin") { // must fail at once, without retrying
 			t.Errorf("a client that may write hands over the lead: exit %d\n%s", code, errs)
 		}
 		break
 	}
 }
 
-// What can go wrong: the cost of TLS is measured without TLS, or not at all.
+// TestRunEncrypted checks that a run with --encrypt succeeds and that its record shows the setting.
 func TestRunEncrypted(t *testing.T) {
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--encrypt", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--clients", "2", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")

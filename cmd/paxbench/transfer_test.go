@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// What can go wrong, with real processes: the lead goes elsewhere or a write is lost; or somebody who asks a cluster without a majority cannot end the
-// command.
+// TestTransfer checks, with real processes, that transfer makes the requested node the leader without losing a write.
+// It also checks that ^C ends the command when the cluster has no majority.
 func TestTransfer(t *testing.T) {
 	t.Parallel()
 	c := found(t, 3)
@@ -35,7 +35,8 @@ func TestTransfer(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(200 * time.Millisecond) // it asks; on a slow machine it has not begun, and ends all the same
+	// Let the command send its request. On a slow machine the signal may kill it earlier, which passes too.
+	time.Sleep(200 * time.Millisecond)
 	cmd.Process.Signal(os.Interrupt)
 	cmd.Wait()
 	if code := cmd.ProcessState.ExitCode(); code != exitInterrupted && code != -1 {

@@ -7,7 +7,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// The exit code is what a CI job sees: of several troubles the gravest must win, and safety is the gravest.
+// TestVerdictCode checks that the exit code reports the most serious of several problems, with a safety violation
+// first. A CI job sees only the exit code.
 func TestVerdictCode(t *testing.T) {
 	for _, c := range []struct {
 		safety, linearizable, validity string
@@ -35,7 +36,7 @@ func TestVerdictCode(t *testing.T) {
 	}
 }
 
-// A suggestion far from what was typed is noise; a missing one for a plain slip is unkind.
+// TestDidYouMean checks that a simple typo gets a suggestion and an unrelated word gets none.
 func TestDidYouMean(t *testing.T) {
 	known := []string{"nodes", "inflight", "batch-bytes", "batch-delay"}
 	for typed, want := range map[string]string{

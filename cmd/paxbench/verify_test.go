@@ -11,8 +11,8 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 )
 
-// madeHistory is a file of n writes of one key, one after the other. wrong: the client of the last one is told another
-// version.
+// madeHistory writes a history of n sequential writes to one key and returns the file's path. If wrong is true, the
+// last write returns an incorrect version.
 func madeHistory(t *testing.T, n int, wrong bool) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -39,7 +39,8 @@ func madeHistory(t *testing.T, n int, wrong bool) string {
 	return file
 }
 
-// What can go wrong: a violation, a damaged file or a slip of the user passes for a good history, or for each other.
+// TestVerify checks that verify gives different exit codes for a correct history, a violation, a truncated file and a
+// usage error.
 func TestVerify(t *testing.T) {
 	good, bad := madeHistory(t, 50, false), madeHistory(t, 50, true)
 	if code, out, errs := call(nil, "verify", good); code != exitOK || !strings.Contains(out, good+": ok") || !strings.Contains(out, "50 calls in order") || errs != "" {
@@ -70,7 +71,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// What can go wrong: what a run keeps is not what verify reads, or verify comes to another verdict than the run.
+// TestRunKeepsHistory checks that verify reads the history that a run saved, and reaches the same verdict as the run.
 func TestRunKeepsHistory(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "run.history")

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Of two ways to ask for the version one could be missing, or say something else.
+// TestVersion checks that "paxbench version" and "paxbench --version" print the same line, and checks the line's
+// format.
 func TestVersion(t *testing.T) {
 	t.Parallel()
 	code, long, errs := call(nil, "version")
@@ -28,7 +29,7 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// A message that begins with the program's name twice reads like a fault of the program.
+// TestErrorsNameTheProgramOnce checks that usage errors start with "paxbench: " and do not repeat the program's name.
 func TestErrorsNameTheProgramOnce(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{

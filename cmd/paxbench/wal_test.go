@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Damage to a log must be found by serve, which must not vote on it, and by wal verify, with file and offset.
+// TestDamagedLog checks that serve and "wal verify" both fail on a corrupt log and name the corrupt file.
 func TestDamagedLog(t *testing.T) {
 	t.Parallel()
 	base := t.TempDir()
@@ -63,7 +63,8 @@ func TestDamagedLog(t *testing.T) {
 	}
 }
 
-// thirdAccept finds a record well before the end of the log: damage there is never a torn tail.
+// thirdAccept returns the position of the third Accept record. It is far from the end of the log, so corruption there
+// cannot be mistaken for a torn tail.
 func thirdAccept(t *testing.T, records string) (file string, offset int64) {
 	t.Helper()
 	n := 0
@@ -83,7 +84,7 @@ func thirdAccept(t *testing.T, records string) (file string, offset int64) {
 	return "", 0
 }
 
-// clusterOf reads the cluster id from the last line of an inspection in JSON.
+// clusterOf returns the cluster ID from the last line of the JSON output of "wal inspect".
 func clusterOf(t *testing.T, records, dir string) string {
 	t.Helper()
 	lines := strings.Split(strings.TrimSpace(records), "\n")

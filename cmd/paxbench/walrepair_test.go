@@ -13,9 +13,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong, with real processes and files: each of three logs is damaged in another place, all three nodes are refused, and although
-// every byte exists somewhere nothing brings the cluster back; or something does, and a vote is forgotten or made up (docs/faults.md F24).
-// Each is repaired from the other two as they are, comes out byte for byte as it was, votes at once, and has everything that was acknowledged.
+// TestServeRepair corrupts the logs of all three nodes, each in a different place, so that no node starts
+// (docs/faults.md F24). It then repairs each log from the other two with "wal repair". Every repaired log must be
+// identical to the original, so that no vote is lost or invented, and every node must vote immediately after it
+// restarts.
 func TestServeRepair(t *testing.T) {
 	t.Parallel()
 	c, dirs, servers, peers := startThree(t)
@@ -91,7 +92,8 @@ func TestServeRepair(t *testing.T) {
 	}
 }
 
-// votesIn lists the votes in the log of a node's data directory, values included.
+// votesIn returns the set of votes in the log of a node's data directory. Each entry includes a checksum that covers
+// the value.
 func votesIn(t *testing.T, dir string) map[string]bool {
 	t.Helper()
 	all := map[string]bool{}
@@ -107,7 +109,7 @@ func votesIn(t *testing.T, dir string) map[string]bool {
 	return all
 }
 
-// segmentsIn reads the segments in a node's data directory.
+// segmentsIn returns the contents of the log segments in a node's data directory, keyed by path.
 func segmentsIn(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "wal", "seg-*.wal"))

@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// nodeDir makes a node's data directory with a log of ten synced groups and a snapshot, and returns the log's file and where
-// each record is in it.
+// nodeDir creates a node's data directory with a snapshot and a log of ten separately synced writes. It returns the
+// directory, the log's segment file and the offset of each record.
 func nodeDir(t *testing.T) (dir, file string, offsets []int64) {
 	t.Helper()
 	dir = t.TempDir()
@@ -55,8 +55,8 @@ func nodeDir(t *testing.T) (dir, file string, offsets []int64) {
 	return dir, file, offsets
 }
 
-// What can go wrong: a damaged directory passes, is refused without saying where, or a torn tail is taken for damage or
-// for nothing at all.
+// TestWALVerify checks that "wal verify" detects each kind of corruption and reports its location. A torn tail must be
+// reported too, but must not count as corruption.
 func TestWALVerify(t *testing.T) {
 	const sector = 512
 	dir, file, offsets := nodeDir(t)
@@ -73,7 +73,7 @@ func TestWALVerify(t *testing.T) {
 		name, file string
 		damage     func(p []byte) []byte
 		code       int
-		at         int64 // -1: an offset is not named
+		at         int64 // expected offset in the message, or -1 for none
 		says       string
 	}{
 		{"intact", file, func(p []byte) []byte { return p }, exitOK, -1, "ends: clean"},
