@@ -1,18 +1,22 @@
-// Package conform is a conformance suite for implementations of Paxos: schedules and what must come of them, as data (cases/),
-// played against any implementation that lets the suite move its messages (Cluster). It depends on nothing but the standard library.
+// Package conform is plumbing for the engine: it is a conformance suite for Paxos implementations. Each case is a text
+// file in cases/ that lists a schedule and its expected outcome. The suite runs against any implementation that lets it
+// control message delivery (see Cluster), and depends only on the standard library.
 //
 //	for _, c := range conform.Cases() {
 //		if err := conform.Run(c, newCluster); err != nil { ... }
 //	}
 //
-// A case is a story with one classic mistake in mind (its header says which, and where the rule is from), so that the name of the
-// case that fails says what is wrong. Besides what a case expects the suite checks, after every step: agreement, that what was
-// learned stays and was proposed, one value for each slot and round, or, in a fast round, one vote of each node, and that votes told were asked for.
+// Each case targets one classic mistake, so the name of a failing case identifies the bug. The case's header describes
+// the mistake and cites the rule. After every step, the suite also checks these invariants:
+//   - All nodes learn the same value in a slot.
+//   - A learned value was proposed, and never changes.
+//   - A classic round proposes one value per slot. In a fast round, each node votes once per slot.
+//   - A node reports only votes that it was asked to cast.
 //
-// FastCases are of Fast Paxos, and for implementations of that.
+// FastCases returns separate cases for implementations of Fast Paxos.
 //
-// Package toy is a small implementation with every one of these mistakes on a switch; the suite is tested against it, against the
-// engine's modes and against single-decree Paxos of package single.
+// Package toy is a small implementation with a switch for each mistake. The suite is tested against toy, the engine's
+// modes and package single.
 package conform
 
 import (
@@ -23,69 +27,71 @@ import (
 	"strings"
 )
 
-// Kind is what a message is for, as far as the suite can tell implementations' messages apart.
+// Kind classifies a message in terms that all implementations share.
 type Kind string
 
-// The kinds. A message that serves two purposes has the kind of the earlier.
+// These are the message kinds. A message that serves two purposes has the kind that is listed first.
 const (
 	Prepare  Kind = "prepare"  // phase 1a
 	Promise  Kind = "promise"  // phase 1b, granted
 	Reject   Kind = "reject"   // phase 1b or 2b, refused
 	Accept   Kind = "accept"   // phase 2a
 	Accepted Kind = "accepted" // phase 2b, granted
-	Other    Kind = "other"    // whatever else: heartbeats, news of what was chosen
+	Other    Kind = "other"    // any other message, such as a heartbeat or a commit notice
 )
 
-// Noop is the value of a slot that was filled with nothing. The suite never proposes it.
+// Noop is the value of a slot that was filled with a no-op. The suite never proposes it.
 const Noop = "no-op"
 
-// Message is what the suite sees of a message on the net.
+// Message is the suite's view of a message on the network.
 type Message struct {
 	From, To int
 	Kind     Kind
-	Slot     int    // Accept, Accepted; of an implementation of one decree: always the same
-	Last     int    // Accepted: the last of a run of slots from Slot on; 0: Slot alone
-	Round    uint64 // Accept, Accepted: the ballot, as a number that no other round has
-	Fast     bool   // Accept, Accepted: of a fast round, in which a slot may have several values
-	Value    string // Accept; Accepted of a fast round
+	Slot     int    // set for Accept and Accepted; constant in a single-decree implementation
+	Last     int    // last slot of the range that an Accepted covers, or 0 if it covers only Slot
+	Round    uint64 // ballot of an Accept or Accepted, as a number unique to the round
+	Fast     bool   // whether an Accept or Accepted belongs to a fast round
+	Value    string // set for Accept, and for Accepted in a fast round
 }
 
-// Cluster is an implementation under test: nodes 1 to n, an empty net, empty disks. Nothing happens in it but what the suite
-// asks for. A node talks to itself without the net. A message whose sender must wait for the disk is not on the net before Sync.
+// Cluster is an implementation under test. It starts with nodes 1 to n, an empty network and empty disks, and acts only
+// when the suite calls it. A node's messages to itself bypass the network. A message that must wait for the sender's
+// disk appears on the network only after Sync.
 type Cluster interface {
-	// Propose has a node begin a round for a value, or, if it need not (a leader), propose it at once. Whatever the
-	// implementation does before phase 1 (elections' questions) goes on inside.
+	// Propose makes a node start a round for a value. A leader, which needs no new round, proposes the value at once.
+	// Any exchange before phase 1, such as a pre-vote, happens inside this call.
 	Propose(node int, value string)
-	// Again has a node whose round met a higher one begin another, for the same value.
+	// Again makes a node whose round was preempted start a new round for the same value.
 	Again(node int)
-	// Net is what is on the net, oldest first. Deliver, Drop and Repeat name a message by its position there; Repeat delivers and
-	// leaves it on the net. What is for a node that is down vanishes when delivered.
+	// Net returns the messages on the network, oldest first. Deliver, Drop and Repeat take an index into that list.
+	// Repeat delivers a message and also leaves it on the network. A message delivered to a crashed node is lost.
 	Net() []Message
 	Deliver(i int)
 	Drop(i int)
 	Repeat(i int)
-	// Sync makes durable what a node has written. An implementation without a disk does nothing.
+	// Sync makes a node's writes durable. It does nothing in an implementation without a disk.
 	Sync(node int)
-	// Crash ends a node; what it has not synced is lost. Restart brings it back from its disk.
+	// Crash stops a node and discards its unsynced writes. Restart starts the node again from its disk.
 	Crash(node int)
 	Restart(node int)
-	// Time passes everywhere: as long as it takes to repeat what was not answered.
+	// Time advances every node's clock far enough to resend unanswered messages.
 	Time()
-	// Learned is what a node that is up has learned since its start, by slot.
+	// Learned returns the values, by slot, that a running node has learned since it started.
 	Learned(node int) map[int]string
 	Close()
 }
 
-// Case is one story.
+// Case is one test scenario.
 type Case struct {
-	Name  string   // of its file
-	About string   // its comment: what can go wrong, and the rule's source
-	Tags  []string // what not every implementation has: see Case.Needs
+	Name  string   // file name without the extension
+	About string   // header comment, which describes the mistake and cites the rule
+	Tags  []string // optional features that the case requires; see Case.Needs
 	Nodes int
 	steps []step
 }
 
-// Needs reports whether the case is only for implementations with a feature: "disk" (Sync, Crash and Restart mean something).
+// Needs reports whether the case requires an optional feature. The only feature is "disk", which means that Sync, Crash
+// and Restart are implemented.
 func (c *Case) Needs(tag string) bool { return slices.Contains(c.Tags, tag) }
 
 type step struct {
@@ -96,12 +102,14 @@ type step struct {
 //go:embed cases/*.txt cases/fast/*.txt
 var files embed.FS
 
-// Cases are those of Paxos, by name.
+// Cases returns the cases for classic Paxos, sorted by name.
 func Cases() []*Case { return mustLoad("cases") }
 
-// FastCases are those of Fast Paxos. There node 1 has opened a fast round to begin with; Propose sends a value straight to the acceptors, in
-// the round that is open or, if none is, in the next one; Again has a node become the coordinator of a new round; Time, that of those who
-// are up, is enough for a coordinator to recover what is open.
+// FastCases returns the cases for Fast Paxos. They assume that node 1 has already opened a fast round, and that the
+// Cluster methods behave as follows:
+//   - Propose sends a value directly to the acceptors, in the open round or, if none is open, in the next one.
+//   - Again makes a node the coordinator of a new round.
+//   - Time advances the running nodes' clocks far enough for a coordinator to recover its undecided slots.
 func FastCases() []*Case { return mustLoad("cases/fast") }
 
 func mustLoad(dir string) []*Case {
@@ -112,28 +120,28 @@ func mustLoad(dir string) []*Case {
 	return all
 }
 
-// Load reads the cases of a directory: one file each, named *.txt, of lines
+// Load reads the cases in a directory. Each case is a file named *.txt with these lines:
 //
-//	# a comment: those above the first command say what the case is about
-//	needs TAG
-//	nodes N                           first command; nodes 1 to N
-//	propose NODE VALUE                see Cluster
-//	again NODE
-//	deliver MESSAGES                  every message that matches now; one at least
-//	offer MESSAGES                    the same; none will do
-//	repeat N MESSAGES                 deliver each N times and leave it
-//	drop MESSAGES                     if there are any
-//	sync NODE|all
-//	crash NODE, restart NODE
-//	wait                              let time pass
-//	settle                            deliver and sync everything, let time pass, until nothing changes any more
-//	expect MESSAGES                   one at least is on the net
-//	expect no MESSAGES
-//	expect learned NODE|all VALUE     of nodes that are up
-//	expect learned NODE|all nothing   no value; no-ops do not count
-//	expect learned NODE|all something any value
+//	# comment                          comments before the first command describe the case
+//	needs TAG                          require an optional feature
+//	nodes N                            start nodes 1 to N; must be the first command
+//	propose NODE VALUE                 call Cluster.Propose
+//	again NODE                         call Cluster.Again
+//	deliver MESSAGES                   deliver all matching messages; fail if there are none
+//	offer MESSAGES                     deliver all matching messages, if any
+//	repeat N MESSAGES                  deliver each message N times and leave it on the network
+//	drop MESSAGES                      drop all matching messages, if any
+//	sync NODE|all                      call Cluster.Sync
+//	crash NODE, restart NODE           call Cluster.Crash or Cluster.Restart
+//	wait                               let time pass
+//	settle                             repeatedly deliver and sync everything and let time pass
+//	expect MESSAGES                    a matching message is on the network
+//	expect no MESSAGES                 no matching message is on the network
+//	expect learned NODE|all VALUE      the node, or every running node, has learned VALUE
+//	expect learned NODE|all nothing    it has learned no value other than no-ops
+//	expect learned NODE|all something  it has learned some value
 //
-// where MESSAGES is KIND [from NODE] [to NODE] [of VALUE], or any instead of a kind.
+// MESSAGES is KIND [from NODE] [to NODE] [of VALUE]. The kind "any" matches every kind.
 func Load(fsys fs.FS, dir string) ([]*Case, error) {
 	names, err := fs.Glob(fsys, dir+"/*.txt")
 	if err != nil {
@@ -196,7 +204,7 @@ func number(word string, most int) (n int, err error) {
 	return n, nil
 }
 
-// check finds what is wrong with a step before it is played.
+// check validates a step's syntax before the case runs.
 func (c *Case) check(s *step) error {
 	if c.Nodes == 0 {
 		return fmt.Errorf("nodes comes first")
@@ -236,7 +244,7 @@ func (c *Case) check(s *step) error {
 	return fmt.Errorf("no such command")
 }
 
-// pattern matches messages; zero fields match all.
+// pattern selects messages. A zero field matches any value.
 type pattern struct {
 	kind     Kind
 	from, to int

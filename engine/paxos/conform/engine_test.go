@@ -12,7 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The engine's modes, and single-decree Paxos, under the suite. Both speak in frames: frames is the net and the disks.
+// This file runs the suite against the engine's modes and single-decree Paxos. Both exchange wire frames, so their
+// adapters share a simulated network (frames) and disk (records).
 
 const engineCluster = wire.ClusterID(0xc0)
 
@@ -26,12 +27,12 @@ type gated struct {
 	gate wire.LSN
 }
 
-// frames is a net of frames, and what the suite sees of it.
+// frames is a simulated network of wire frames. It implements the network methods of conform.Cluster.
 type frames struct {
 	net  []packet
 	hand func(p packet)
-	fast bool              // ballots with an even counter are fast
-	tags map[uint64]string // of values seen
+	fast bool              // whether ballots with an even counter are fast ballots
+	tags map[uint64]string // proposed values, by tag
 }
 
 func (f *frames) Deliver(i int) {
@@ -47,7 +48,7 @@ var kinds = map[wire.Kind]conform.Kind{
 	wire.KindAccepted: conform.Accepted, wire.KindFastAccepted: conform.Accepted,
 }
 
-// decoded calls fn with a frame's message.
+// decoded decodes a frame and calls fn with the message.
 func decoded(frame []byte, fn func(m *wire.Message)) {
 	f := wire.GetCopy(frame)
 	defer f.Release()
@@ -71,7 +72,7 @@ func (f *frames) Net() (all []conform.Message) {
 				c.Value = valueText(m.Value)
 			case wire.KindAccepted, wire.KindFastAccepted:
 				c.Last = int(m.Slot) + int(m.Count) - 1
-				c.Value = f.tags[m.Tag] // of a run, the first slot's
+				c.Value = f.tags[m.Tag] // the first slot's value, if the message covers a range
 			}
 			all = append(all, c)
 		})
@@ -86,7 +87,7 @@ func valueText(b wire.Batch) string {
 	return string(single.Text(b))
 }
 
-// records is a disk: frames of records, of which the first synced survive.
+// records is a simulated disk of encoded records. Only the synced prefix survives a crash.
 type records struct {
 	all    [][]byte
 	synced int
@@ -111,12 +112,12 @@ func (d *records) replay(fn func(*wire.Record) error) error {
 // member is one replica of the engine.
 type member struct {
 	id      int
-	r       *paxos.Replica // nil: down
+	r       *paxos.Replica // nil while the node is down
 	disk    records
-	base    int // records on the disk before this life
+	base    int // number of records on the disk at the last restart
 	waiting []gated
 	learned map[int]string
-	want    string // to propose when it leads
+	want    string // value to propose once the replica accepts proposals
 }
 
 // engine is a cluster of replicas.
@@ -125,7 +126,7 @@ type engine struct {
 	c     paxos.Config
 	nodes []*member
 
-	electing int // only this node's questions before phase 1 reach anybody; 0: everybody's
+	electing int // if nonzero, the only node whose pre-vote requests are delivered
 }
 
 func newEngine(n int, c paxos.Config) *engine {
@@ -154,7 +155,7 @@ func (e *engine) Restart(id int) {
 		panic(err)
 	}
 	c := e.c
-	c.Self, c.Fresh = wire.NodeID(id), true // disks keep what was durable: nobody has anything to tell a node that starts
+	c.Self, c.Fresh = wire.NodeID(id), true // These disks never lose durable data, so the startup check is skipped.
 	nd.r, nd.base, nd.disk.synced, nd.waiting, nd.learned, nd.want = paxos.New(c, st), len(nd.disk.all), len(nd.disk.all), nil, map[int]string{}, ""
 	e.collect(nd)
 }
@@ -166,8 +167,8 @@ func (e *engine) Crash(id int) {
 	nd.disk.all = nd.disk.all[:nd.disk.synced]
 }
 
-// collect takes what a replica wants done, and proposes what waits for it to lead. The output is copied first: what goes on here may
-// come back to the replica.
+// collect handles a replica's output, and proposes the pending value once the replica accepts proposals. It copies the
+// output first, because sending a message may call back into the replica.
 func (e *engine) collect(nd *member) {
 	out := nd.r.Output()
 	for _, rec := range out.Records {
@@ -202,7 +203,7 @@ func (e *engine) collect(nd *member) {
 	}
 }
 
-// emit puts a message on the net. What comes before phase 1 asks nobody to remember anything, and is answered at once.
+// emit puts a message on the network. Pre-vote messages change no durable state, so they are delivered at once.
 func (e *engine) emit(p packet) {
 	switch wire.Kind(p.frame[5]) {
 	case wire.KindProbe:
@@ -236,7 +237,7 @@ func (e *engine) Propose(id int, value string) {
 	nd.want = value
 	switch e.c.Mode {
 	case paxos.ModeFast:
-		e.collect(nd) // takes it if a round is open here
+		e.collect(nd) // proposes the value if this node knows of an open round
 		return
 	case paxos.ModeMulti:
 		if nd.r.Status().Role != paxos.Leader {
@@ -249,10 +250,11 @@ func (e *engine) Propose(id int, value string) {
 	e.drain(nd)
 }
 
-// silence is how many ticks a follower hears nothing without asking for an election itself.
+// ticksBeforeTimeout is the number of ticks that a follower can go without a message before it starts an election.
 const silence = 28
 
-// elect makes a replica prepare: the others hear nothing until it asks.
+// elect makes a replica start phase 1. It first brings the other followers close to their election timeout, so that
+// they grant the pre-vote.
 func (e *engine) elect(nd *member) {
 	e.electing = nd.id
 	defer func() { e.electing = 0 }()
@@ -270,7 +272,8 @@ func (e *engine) elect(nd *member) {
 	}
 }
 
-// hearAll has a replica without a leader hear that the others are there; without, it takes no proposals.
+// hearAll delivers heartbeats to a replica in basic mode until it knows that its peers are up. Until then the replica
+// refuses proposals.
 func (e *engine) hearAll(nd *member) {
 	for i := 0; nd.r.Status().Role != paxos.Proposer; i++ {
 		if i > 100 {
@@ -355,7 +358,7 @@ func (e *engine) Close() {
 type decree struct {
 	frames
 	c       single.Config
-	nodes   []*single.Node // nil: down
+	nodes   []*single.Node // nil while the node is down
 	disks   []records
 	waiting [][]packet
 	want    []string
@@ -380,14 +383,15 @@ func newDecree(n int) *decree {
 	return d
 }
 
-// do writes the records; messages wait for them, and those that need none go at once.
+// do writes an output's records and sends its messages. The messages are held while any record is unsynced.
 func (d *decree) do(id int, o single.Out) {
 	disk := &d.disks[id-1]
 	for _, rec := range o.Records {
 		disk.all = append(disk.all, bytes.Clone(rec.Frame.Bytes()))
 		rec.Frame.Release()
 	}
-	wait := disk.synced < len(disk.all) // what the node will write because of its own messages holds up none of these
+	// Decide once, so that records caused by the node's messages to itself don't delay this output.
+	wait := disk.synced < len(disk.all)
 	for _, s := range o.Messages {
 		p := packet{id, int(s.To), bytes.Clone(s.Frame.Bytes())}
 		s.Frame.Release()
@@ -475,7 +479,7 @@ func (d *decree) Close() {
 	}
 }
 
-// newFast is a cluster of mode fast, where node 1 has opened the round and nothing is under way.
+// newFast returns an idle cluster in fast mode in which node 1 has opened a fast round.
 func newFast(n int, learn paxos.Learn) *engine {
 	e := newEngine(n, paxos.Config{Mode: paxos.ModeFast, Learn: learn, HoleTicks: 3})
 	e.fast, e.tags = true, map[uint64]string{}
@@ -499,7 +503,7 @@ func newFast(n int, learn paxos.Learn) *engine {
 	return e
 }
 
-// quiet delivers and syncs until nothing is on the net.
+// quiet delivers messages and syncs disks until the network is empty.
 func (e *engine) quiet() {
 	for {
 		for _, nd := range e.nodes {
@@ -512,7 +516,7 @@ func (e *engine) quiet() {
 	}
 }
 
-// What can go wrong: fast rounds of the engine do what the suite knows to be a mistake.
+// TestFastConforms checks that the engine's fast mode passes every Fast Paxos case and leaks no buffers.
 func TestFastConforms(t *testing.T) {
 	for name, learn := range map[string]paxos.Learn{"one": paxos.LearnOne, "all": paxos.LearnAll, "set2": 2} {
 		for _, c := range conform.FastCases() {
@@ -529,7 +533,8 @@ func TestFastConforms(t *testing.T) {
 	}
 }
 
-// What can go wrong: a mode of the engine, or the small types, do what the suite knows to be a mistake.
+// TestEngineConforms checks that the multi and basic modes and package single pass every classic case and leak no
+// buffers.
 func TestEngineConforms(t *testing.T) {
 	for name, open := range map[string]func(n int) conform.Cluster{
 		"single":    func(n int) conform.Cluster { return newDecree(n) },

@@ -11,8 +11,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// What can go wrong: the adapters hide from the suite what the engine does. Bugs planted into the engine are found by the case that
-// is about them, too.
+// TestPlanted checks that each bug planted in the engine fails the case written for it. A bug would go unnoticed if the
+// adapters hid the engine's behavior from the suite.
 func TestPlanted(t *testing.T) {
 	multi := paxos.Config{Learn: paxos.LearnAll}
 	basic := paxos.Config{Mode: paxos.ModeBasic, Learn: paxos.LearnAll}

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Error is how an implementation fails a case.
+// Error describes how an implementation failed a case.
 type Error struct {
 	Case string
-	Line int    // of the case's file
-	Step string // that failed, or after which a check did
+	Line int    // line number in the case's file
+	Step string // the step that failed, or after which an invariant was violated
 	What string
 }
 
@@ -18,15 +18,15 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("conform: %s:%d: %s: %s", e.Case, e.Line, e.Step, e.What)
 }
 
-// bounds of one settle: how often time passes, and how many messages are delivered in between. An implementation that talks
-// without end is stopped.
+// These constants bound one settle command: how many times the clock advances, and how many messages are delivered in
+// total. The second limit stops an implementation that sends messages forever.
 const (
 	settleRounds = 40
 	settleMost   = 20000
 )
 
-// Run plays a case against a new cluster, which it closes. The error is an *Error. What the implementation panics with is a
-// failure too: it has found a broken invariant itself.
+// Run runs a case against a new cluster and then closes the cluster. A non-nil error is an *Error. A panic in the
+// implementation also fails the case, because it means that the implementation detected a broken invariant.
 func Run(c *Case, open func(nodes int) Cluster) (err error) {
 	r := &runner{c: c, cluster: open(c.Nodes), down: map[int]bool{}, proposed: map[string]bool{Noop: true}, chosen: map[int]string{},
 		learned: map[int]map[int]string{}, rounds: map[slotRound]string{}, votes: map[ask]string{}, asked: map[ask]bool{}}
@@ -67,18 +67,18 @@ type runner struct {
 	down    map[int]bool
 
 	proposed map[string]bool
-	chosen   map[int]string         // by slot: what anybody has learned first
-	learned  map[int]map[int]string // by node, at the last look
-	rounds   map[slotRound]string   // the value that a round proposed in a slot
-	votes    map[ask]string         // for what a node has voted in a fast round
-	asked    map[ask]bool           // who has been asked to vote
+	chosen   map[int]string         // first value that any node learned, by slot
+	learned  map[int]map[int]string // each node's learned values at the last check
+	rounds   map[slotRound]string   // value that each round proposed in each slot
+	votes    map[ask]string         // value that each node voted for in a fast round
+	asked    map[ask]bool           // votes that each node has been asked to cast
 }
 
 func (r *runner) fail(s *step, what string) error {
 	return &Error{r.c.Name, s.line, strings.Join(s.words, " "), what}
 }
 
-// play does a step and says what is wrong with it.
+// play executes a step. It returns a description of the failure, or "" on success.
 func (r *runner) play(s *step) string {
 	w := s.words
 	switch w[0] {
@@ -112,7 +112,7 @@ func (r *runner) play(s *step) string {
 	return ""
 }
 
-// nodes are those that a word names; of all, those that are up.
+// nodes returns the node that word names, or every running node if word is "all".
 func (r *runner) nodes(word string) (nodes []int) {
 	if word != "all" {
 		n, _ := number(word, r.c.Nodes)
@@ -126,7 +126,7 @@ func (r *runner) nodes(word string) (nodes []int) {
 	return nodes
 }
 
-// move delivers, repeats or drops the messages that match and are on the net now.
+// move delivers, repeats or drops the matching messages that are currently on the network.
 func (r *runner) move(w []string) string {
 	times, words := 1, w[1:]
 	if w[0] == "repeat" {
@@ -135,7 +135,7 @@ func (r *runner) move(w []string) string {
 	}
 	p, _ := r.c.parsePattern(words)
 	n := 0
-	for i, left := 0, len(r.cluster.Net()); left > 0; left-- { // what is sent meanwhile is not on the net now
+	for i, left := 0, len(r.cluster.Net()); left > 0; left-- { // skips messages sent during this loop
 		m := r.cluster.Net()[i]
 		if !p.matches(&m) {
 			i++
@@ -165,7 +165,7 @@ func (r *runner) move(w []string) string {
 	return ""
 }
 
-// note remembers what a node has been asked.
+// note records that the recipient of an Accept was asked to vote.
 func (r *runner) note(m *Message) {
 	if m.Kind == Accept {
 		r.asked[ask{slotRound{m.Slot, m.Round}, m.To}] = true
@@ -228,7 +228,7 @@ func (r *runner) expect(w []string) string {
 	return "on the net is " + r.show()
 }
 
-// values are the values of slots in order, without no-ops.
+// values returns the values in slot order, without no-ops.
 func values(slots map[int]string) (all []string) {
 	var order []int
 	for s := range slots {
@@ -243,10 +243,11 @@ func values(slots map[int]string) (all []string) {
 	return all
 }
 
-// look checks what must always hold.
+// checkInvariants returns a description of the first violated invariant, or "" if all hold.
 func (r *runner) look() string {
 	net := r.cluster.Net()
-	for _, kind := range []Kind{Accept, Accepted} { // a node may tell its own vote before it has asked the others
+	for _, kind := range []Kind{Accept, Accepted} {
+		// Check Accepts first, because a proposer may send its own vote before its Accept.
 		for _, m := range net {
 			if m.Kind == kind {
 				if what := r.lookAt(&m); what != "" {

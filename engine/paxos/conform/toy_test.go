@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos/conform/toy"
 )
 
-// What can go wrong: a case demands what Paxos does not promise.
+// TestCorrectToyPasses checks that no case demands more than Paxos guarantees.
 func TestCorrectToyPasses(t *testing.T) {
 	for _, c := range conform.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
@@ -19,7 +19,7 @@ func TestCorrectToyPasses(t *testing.T) {
 	}
 }
 
-// caught says which case was written for a mistake.
+// caught maps each mistake to the case written to catch it.
 var caught = map[toy.Mistake]string{
 	toy.PromisesKept:        "promises-kept-across-rounds",
 	toy.AnyRoundsPromise:    "late-promise",
@@ -47,7 +47,8 @@ var caught = map[toy.Mistake]string{
 	toy.ValueChangedInRound: "one-value-a-round",
 }
 
-// What can go wrong: the suite passes an implementation with a mistake, or fails it for another reason than the case's name says.
+// TestMistakesAreFound checks that each mistake fails the case written for it, so that a case's name identifies the
+// bug.
 func TestMistakesAreFound(t *testing.T) {
 	for _, m := range toy.Mistakes() {
 		t.Run(m.String(), func(t *testing.T) {
@@ -71,7 +72,7 @@ func TestMistakesAreFound(t *testing.T) {
 	}
 }
 
-// What can go wrong: a case demands what Fast Paxos does not promise.
+// TestCorrectFastToyPasses checks that no case demands more than Fast Paxos guarantees.
 func TestCorrectFastToyPasses(t *testing.T) {
 	for _, c := range conform.FastCases() {
 		t.Run(c.Name, func(t *testing.T) {
@@ -82,7 +83,7 @@ func TestCorrectFastToyPasses(t *testing.T) {
 	}
 }
 
-// caughtFast says which case was written for a mistake in fast rounds.
+// caughtFast maps each Fast Paxos mistake to the case written to catch it.
 var caughtFast = map[toy.FastMistake]string{
 	toy.FastMajority:      "fast-rule",
 	toy.FastFirst:         "first-is-not-most",
@@ -95,7 +96,7 @@ var caughtFast = map[toy.FastMistake]string{
 	toy.FastThroughLeader: "two-delays",
 }
 
-// What can go wrong: as above, in fast rounds.
+// TestFastMistakesAreFound checks that each Fast Paxos mistake fails the case written for it.
 func TestFastMistakesAreFound(t *testing.T) {
 	for _, m := range toy.FastMistakes() {
 		t.Run(m.String(), func(t *testing.T) {
@@ -109,7 +110,7 @@ func TestFastMistakesAreFound(t *testing.T) {
 	}
 }
 
-// fails plays cases and returns the failures by name.
+// fails runs the cases and returns the failures by case name.
 func fails(cases []*conform.Case, open func(n int) conform.Cluster) map[string]error {
 	failed := map[string]error{}
 	for _, c := range cases {

@@ -1,57 +1,67 @@
-// Package lease is PaxosLease (Trencseni, Gazso, Reinhardt, PaxosLease: diskless Paxos for leases, 2012): a lease that at most one node
-// holds at a time, agreed on by a majority, without a disk and without clocks that show the same time. And what it shares with the
-// leader's lease of package paxos: Grant, End, Until and Drift.
+// Package lease is plumbing for the engine: it implements PaxosLease (Trencseni, Gazso, Reinhardt, PaxosLease: diskless
+// Paxos for leases, 2012). A majority grants a lease to at most one node at a time, without disks or synchronized
+// clocks. The leader's lease in package paxos reuses Grant, End, Until and Drift.
 //
 // # The algorithm
 //
-// Two phases of single-decree Paxos, whose acceptors forget: what they accepted when it is over, everything when they restart.
+// The algorithm runs the two phases of single-decree Paxos. An acceptor forgets an accepted lease when it expires, and
+// forgets everything when it restarts.
 //
-//	asker, with ballot b                              acceptor
-//	Prepare(b)                                    ->  b lower than promised? Reject
-//	                                              <-  Promise(b): who owns it here, if anybody
-//	a majority says nobody, or the asker:
-//	its time begins; Propose(b, owner, span)      ->  b lower than promised? Reject
-//	                                              <-  Accepted(b); forgotten after span by its own clock
-//	a majority has accepted: owner until its time is up: span less drift from the sending of Propose
+//   - The proposer sends Prepare(b).
+//   - An acceptor that has promised a higher ballot sends Reject. Otherwise it sends Promise(b), with the current owner
+//     if it knows of one.
+//   - Once a majority reports no owner other than the proposer, the proposer starts its timer and sends Propose(b,
+//     owner, span).
+//   - An acceptor that has promised a higher ballot sends Reject. Otherwise it sends Accepted(b), and remembers the
+//     lease for span by its own clock.
+//   - Once a majority has accepted, the proposer owns the lease. The lease ends span minus drift after Propose was
+//     sent.
 //
-// Only who asks may be proposed. An owner renews by asking again before the end, with a higher ballot: what the acceptors hold for it
-// is no obstacle to itself. Release ends what acceptors hold before its time.
+// A node may propose only itself as the owner. An owner renews its lease by running a new round before the lease
+// expires; its own existing grants do not block it. Release ends the acceptors' grants early.
 //
-// A Member is a function of its inputs, as the core is: Tick tells the time, Step a message, Output says what to send (KindLease
-// frames of package wire, so any transport of the engine carries them). Nothing may be called concurrently.
+// Like the consensus core, a Member is a deterministic function of its inputs. Tick reports the time, Step delivers a
+// message, and Output returns the messages to send. They are wire.KindLease messages, so any of the engine's transports
+// can carry them. A Member is not safe for concurrent use.
 //
-// # Why one owner
+// # Why there is only one owner
 //
-// As in Paxos: let P own it by ballot b and Q by a higher ballot q. The majority that accepted b and the one that promised q share a
-// node Z. If Z promised q first it refused b. If it accepted b first it told Q of P, unless its span was over: P's end came before,
-// for P's clock was started earlier and stops by drift earlier (End). This needs Z to remember, both its promise and what it accepted,
-// for as long as P may count on either.
+// Suppose that P owns the lease at ballot b, and Q at a higher ballot q. The majority that accepted b and the majority
+// that promised q share a node Z. If Z promised q first, it rejected b. If Z accepted b first, it reported P to Q
+// unless its grant had expired. In that case P's lease had expired too, because P starts its timer earlier and
+// subtracts the drift (see End). This argument requires Z to remember its promise and its grant for as long as P may
+// rely on them.
 //
-// # Restarts, and a flaw of the published algorithm
+// # Restarts, and a flaw in the published algorithm
 //
-// A restarted acceptor has forgotten. The paper (section 4) has it wait for M, longer than every lease, before it takes part again. That
-// is enough for what it had accepted, and not for what it had promised:
+// A restarted acceptor has lost its state. In the paper (section 4), it waits for a time M, longer than any lease,
+// before it takes part again. That wait covers the leases it had accepted, but not its promises:
 //
-//  1. P sends Prepare(7). A and B promise, nobody owns it. Their answers to P are slow.
-//  2. A restarts, forgets, waits M, takes part.
-//  3. Q sends Prepare(5), which A and C promise: Q owns it by A and C.
-//  4. P's promises arrive. It proposes at ballot 7: B, and A as well, which has no promise above 5, accept. P owns it too.
+//  1. P sends Prepare(7). A and B promise and report no owner. Their replies are delayed.
 //
-// The published asker measures its time from Propose, so that nothing bounds how old the promises may be that it counts. Here
-// it counts promises only for the time of one lease from the sending of Prepare, by its own clock, and then gives the round up;
-// and a restarted node waits for two leases: one for the promise, one for what may be accepted by it. In true time the round and the
-// lease that it wins take 2(span-drift)/(1-r) at most, for a slow clock, and the wait 2*span/(1+r) at least, for a fast one,
-// which is no shorter by the choice of drift (Drift).
+//  2. A restarts, waits for M and takes part again.
 //
-// Late messages. A Propose or a Prepare that arrives late makes an acceptor promise or accept what nobody counts on any more: others
-// wait for a span, and nothing is wrong. A Promise or an Accepted that arrives late counts nothing: its round is over. Those of an
-// earlier life of the asker, which may have used the same ballot, because a counter without a disk starts over,
-// carry another Life, a random number drawn at the start. A late Release names its ballot.
+//  3. Q sends Prepare(5). A and C promise and accept, so Q owns the lease.
 //
-// # What it shares with the leader's lease
+//  4. P receives the promises and proposes at ballot 7. A and B accept, so P also owns the lease.
 //
-// The leader's lease does not run this algorithm. Leadership has prepared a ballot already, durably, so that a lease needs the second
-// phase only, and that rides on the heartbeats: no message more. Equal are the acceptor's side (Grant: held for one node, ended by a
-// clock, released by ballot, waited out after a restart) and the arithmetic of clocks (End, Drift). The flaw above cannot occur
-// there: the promise of a ballot is on the disk. A restarted follower waits for one lease.
+// The published proposer starts its timer only at Propose, so it may count arbitrarily old promises. In this package, a
+// proposer abandons a round that lacks a majority of promises one lease period after Prepare, by its own clock. A
+// restarted node waits for two lease periods: one for its promise, and one for a lease won with that promise. If clock
+// rates are off by at most r, the round and its lease last at most 2(span-drift)/(1-r) in real time, and the wait lasts
+// at least 2*span/(1+r). Drift chooses the drift so that the wait is never the shorter of the two.
+//
+// # Late messages
+//
+// A late Prepare or Propose makes an acceptor promise or grant something that no node relies on. This is safe, but may
+// delay other nodes by one span. A late Promise or Accepted is ignored because its round is over. Ballot counters are
+// not persisted, so a restarted proposer may reuse a ballot. Messages therefore carry a random run ID (Config.Life),
+// and replies to an earlier run are ignored. A Release names its ballot, so a late one cannot end a newer lease.
+//
+// # Relation to the leader's lease
+//
+// The leader's lease does not run this algorithm. A leader already has a durably prepared ballot, so its lease needs
+// only phase 2, which is piggybacked on heartbeats and adds no messages. The two leases share the acceptor's side
+// (Grant) and the clock arithmetic (End, Drift). The flaw above cannot affect the leader's lease, because its promises
+// are on disk. A restarted follower therefore waits for only one lease period.
 package lease

@@ -7,14 +7,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Three nodes; two ask for the lease. Time is counted in milliseconds here: any unit does, if all use the same.
+// In this example, two of three nodes compete for the lease. Times are in milliseconds, but any unit works if all
+// members use the same one.
 func Example() {
 	nodes := []wire.NodeID{1, 2, 3}
 	members := map[wire.NodeID]*lease.Member{}
 	for _, id := range nodes {
 		members[id] = lease.New(lease.Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: 1000, Life: uint64(id), Fresh: true}, 0)
 	}
-	run := func(now int64) { // the network loses nothing here
+	run := func(now int64) { // advances the clocks and delivers every message
 		for _, id := range nodes {
 			members[id].Tick(now)
 		}

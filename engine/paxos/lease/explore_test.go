@@ -15,16 +15,17 @@ var (
 	seedsFlag = flag.Uint64("lease.seeds", 2000, "number of random schedules")
 )
 
-// rules are what a schedule runs with: those of this package, or broken ones.
+// rules selects which safety rules a schedule breaks. The zero value breaks none.
 type rules struct {
 	name    string
-	noWait  bool // a restarted member takes part at once
+	noWait  bool // a restarted member skips its waiting period
 	noDrift bool
 }
 
-// What can go wrong: two members believe that they own the lease at the same moment of true time. Members ask, renew, release, crash and
-// come back with nothing; their clocks show different times and run apart as far as they may; frames are lost, repeated, and
-// delivered in any order, however late. Once the faults stop somebody who asks gets it.
+// TestRandomSchedules checks that two members never own the lease at the same moment of real time. Members acquire,
+// renew, release, crash and restart without state. Their clocks have different offsets and drift within the allowed
+// bound. Messages are lost, duplicated, reordered and delayed. The test also checks that a member can acquire the lease
+// once the faults stop.
 func TestRandomSchedules(t *testing.T) {
 	first, n := uint64(1), *seedsFlag
 	if *seedFlag != 0 {
@@ -48,8 +49,9 @@ func TestRandomSchedules(t *testing.T) {
 	}
 }
 
-// What can go wrong: the schedules see nothing. Each rule is broken in turn, and one of the schedules must find two owners. (The
-// flaw of the published algorithm takes more steps in order than chance puts together: TestPublishedFlaw.)
+// TestBrokenRulesAreFound checks that the random schedules can detect bugs. It breaks each rule in turn and expects
+// some schedule to produce two owners. The flaw in the published algorithm is too unlikely to occur at random, so
+// TestPublishedFlaw covers it.
 func TestBrokenRulesAreFound(t *testing.T) {
 	for _, r := range []rules{{name: "no wait after a restart", noWait: true}, {name: "no drift", noDrift: true}} {
 		t.Run(r.name, func(t *testing.T) {
@@ -77,11 +79,11 @@ type node struct {
 type world struct {
 	r     rules
 	rng   *rand.Rand
-	now   int64 // true
+	now   int64 // real time
 	span  int64
 	nodes []*node
 	net   []parcel
-	last  wire.NodeID // who owned it last
+	last  wire.NodeID // most recent owner of the lease
 	stats map[string]int
 }
 
@@ -102,7 +104,8 @@ func (w *world) start(n *node) {
 		nodes[i] = wire.NodeID(i + 1)
 	}
 	c := Config{
-		Group: 1, Resource: 1, Self: n.id, Nodes: nodes, Span: w.span, Drift: Drift(w.span, ppm) + 2, // the clocks show whole units
+		// 2 extra units cover the rounding of clock readings
+		Group: 1, Resource: 1, Self: n.id, Nodes: nodes, Span: w.span, Drift: Drift(w.span, ppm) + 2,
 		Retry: 1 + w.span/int64(1+w.rng.IntN(8)), Life: n.lives<<8 | uint64(n.id), Fresh: n.lives == 1 || w.r.noWait,
 	}
 	if w.r.noDrift {
@@ -111,7 +114,7 @@ func (w *world) start(n *node) {
 	n.m = New(c, w.clock(n))
 }
 
-// schedule plays one; found is what is wrong.
+// schedule runs one random schedule. violation describes the failure, or is "" if there was none.
 func schedule(r rules, seed uint64) (stats map[string]int, found string) {
 	w := &world{r: r, rng: rand.New(rand.NewPCG(seed, 2)), stats: map[string]int{}}
 	w.span = 50 + w.rng.Int64N(300)
@@ -165,7 +168,7 @@ func (w *world) collect(n *node) {
 	}
 }
 
-// deliver takes one of the frames; some are kept for long, and some come twice.
+// deliver picks a random message and delivers, delays, duplicates or drops it.
 func (w *world) deliver(loss, late int) {
 	if len(w.net) == 0 {
 		return
@@ -190,7 +193,8 @@ func (w *world) deliver(loss, late int) {
 	w.collect(n)
 }
 
-// owners says what is wrong with who owns the lease now.
+// owners updates the ownership statistics. It returns a description of the violation if two nodes own the lease, and ""
+// otherwise.
 func (w *world) owners() string {
 	owner := wire.NodeID(0)
 	for _, n := range w.nodes {
@@ -215,7 +219,7 @@ func (w *world) owners() string {
 	return ""
 }
 
-// calm ends the faults: somebody who asks becomes the owner, within a few leases.
+// checkProgress stops the faults and checks that a member can acquire the lease within a few lease periods.
 func (w *world) calm() string {
 	for _, n := range w.nodes {
 		if n.m == nil {

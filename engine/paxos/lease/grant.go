@@ -6,17 +6,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Grant is the acceptor's side of a lease: what one node has given away. Until it ends the node promises nothing to others. It is in
-// memory only; a restarted node calls Wait.
+// Grant is the acceptor's side of a lease. Until the grant expires, the acceptor makes no promise to any node but the
+// holder. A Grant is kept only in memory, so a restarted node must call Wait.
 type Grant struct {
 	holder wire.NodeID
-	ballot wire.Ballot // at which it was asked for
+	ballot wire.Ballot // ballot at which the holder requested the lease
 	until  int64
-	wait   int64 // until then, nobody: what an earlier life gave away is not known
+	wait   int64 // end of the wait after a restart, during which all promises are blocked
 }
 
-// Give grants to holder, who asks at ballot b, until a time. It never takes back what the same ballot was given before: an
-// older request that comes late does not shorten it.
+// Give grants the lease to holder at ballot b until the given time. It never shortens a grant made at the same ballot,
+// so a delayed older request is harmless.
 func (g *Grant) Give(holder wire.NodeID, b wire.Ballot, until int64) {
 	if g.holder == holder && g.ballot == b {
 		until = max(until, g.until)
@@ -24,23 +24,24 @@ func (g *Grant) Give(holder wire.NodeID, b wire.Ballot, until int64) {
 	g.holder, g.ballot, g.until = holder, b, until
 }
 
-// Release ends what was granted to holder at ballot b, or lower ones: it has said that it does not count on it any more. A late
-// release of an earlier ballot ends nothing.
+// Release ends holder's grant if it was made at ballot b or lower. The holder must have stopped relying on the lease. A
+// delayed release for an earlier ballot has no effect.
 func (g *Grant) Release(holder wire.NodeID, b wire.Ballot) {
 	if g.holder == holder && g.ballot <= b {
 		g.until = 0
 	}
 }
 
-// Wait blocks all promises until a time.
+// Wait blocks all promises until the given time.
 func (g *Grant) Wait(until int64) { g.wait = max(g.wait, until) }
 
-// Blocks reports whether node to must not be promised anything at time now.
+// Blocks reports whether the grant forbids a promise to the given node at time now.
 func (g *Grant) Blocks(now int64, to wire.NodeID) bool {
 	return now < g.wait || now < g.until && to != g.holder
 }
 
-// Holder is who holds a grant at time now, and until when; 0: nobody.
+// Holder returns the node that holds the grant at time now, and the expiry time. It returns zeros if there is no
+// holder.
 func (g *Grant) Holder(now int64) (wire.NodeID, int64) {
 	if now >= g.until {
 		return 0, 0
@@ -48,20 +49,23 @@ func (g *Grant) Holder(now int64) (wire.NodeID, int64) {
 	return g.holder, g.until
 }
 
-// End is until when the holder may count on a grant of span that it asked for at time sent, by its own clock.
+// End returns the time, on the holder's clock, until which the holder may rely on a grant of length span that it
+// requested at time sent.
 //
-// The granter counts span from when the request arrives, by its clock. Both clocks are counted from moments of which the holder's is
-// the earlier, so whatever the network does, the holder's end comes first if the clocks run equally fast. They do not:
-// in the time in which one shows span another may show drift less, and by so much the holder ends earlier.
+// The grantor starts its timer when the request arrives, which is after the holder sent it. With equal clock rates the
+// holder's lease would therefore expire first, whatever the network delay. Real clocks may differ by up to drift over
+// one span, so the holder ends its lease that much earlier.
 func End(sent, span, drift int64) int64 { return sent + span - drift }
 
-// Drift is the least drift for which leases of span are safe if every clock gains or loses at most ppm millionths: the granter's
-// may be fast and the holder's slow, so that the same span differs by (1+r)/(1-r). It is rounded up.
+// Drift returns the smallest safe drift, rounded up, for leases of length span if each clock's rate is off by at most
+// ppm parts per million. In the worst case the grantor's clock is fast and the holder's is slow, so their rates differ
+// by a factor of (1+r)/(1-r), where r is ppm/1e6.
 func Drift(span, ppm int64) int64 {
 	return (span*2*ppm + 1_000_000 + ppm - 1) / (1_000_000 + ppm)
 }
 
-// Until is the time up to which at least need of the ends reach. It sorts ends; need is 1 to len(ends).
+// Until returns the latest time up to which at least need grants last, given their expiry times in ends. It sorts ends
+// in place. need must be between 1 and len(ends).
 func Until(ends []int64, need int) int64 {
 	slices.Sort(ends)
 	return ends[len(ends)-need]

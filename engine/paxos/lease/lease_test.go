@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a lease ends at its holder after the grant has ended at the granter, for some span and some pair of clocks
-// within the bound. Exactly: (span-drift)/(1-r) <= span/(1+r).
+// TestDriftIsEnough checks that the holder's lease never outlasts the grant, for any span and any clock rates within
+// the bound r. That is, (span-drift)/(1-r) <= span/(1+r).
 func TestDriftIsEnough(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		span := rapid.Int64Range(1, wire.LeaseSpanMax).Draw(t, "span")
@@ -24,12 +24,12 @@ func TestDriftIsEnough(t *testing.T) {
 	})
 }
 
-// What can go wrong: a grant ends by something that is older than it.
+// TestGrant checks that a stale request or release cannot shorten a grant, and that Wait blocks promises to every node.
 func TestGrant(t *testing.T) {
 	var g Grant
 	b1, b2 := wire.NewBallot(1, 1), wire.NewBallot(2, 1)
 	g.Give(1, b1, 100)
-	g.Give(1, b1, 90) // a repeat
+	g.Give(1, b1, 90) // a delayed, older request
 	if !g.Blocks(99, 2) || g.Blocks(99, 1) || g.Blocks(100, 2) {
 		t.Error("granted to node 1 until 100")
 	}
@@ -70,8 +70,9 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// What can go wrong: the flaw of the published algorithm, message by message (see the package comment). With its rule nodes 1 and 2 both
-// own the lease in the end; with the bound on a round's age node 1 has given up.
+// TestPublishedFlaw replays the flaw in the published algorithm (see the package comment). Under the paper's rule,
+// nodes 1 and 2 both end up owning the lease. With this package's limit on a round's age, node 1 abandons its round
+// instead.
 func TestPublishedFlaw(t *testing.T) {
 	for _, published := range []bool{true, false} {
 		const span = 100
@@ -84,11 +85,11 @@ func TestPublishedFlaw(t *testing.T) {
 		m := map[wire.NodeID]*Member{1: start(1, 1, true, 0), 2: start(2, 2, true, 0), 3: start(3, 3, true, 0)}
 		m[1].counter = 6
 		m[1].Acquire()
-		m[1].Tick(0) // Prepare 7.1; its own promise is the first
+		m[1].Tick(0) // sends Prepare at ballot 7.1, which node 1 itself promises
 		prepare := m[1].Output()
-		m[3].Step(&prepare[1].M) // node 3 promises; the answer is slow
+		m[3].Step(&prepare[1].M) // node 3 promises, but its reply is delayed
 		slow := m[3].Output()
-		m[3] = start(3, 33, false, 10) // and has forgotten it
+		m[3] = start(3, 33, false, 10) // node 3 restarts and forgets the promise
 		now := int64(10 + 2*span)
 		for _, id := range nodes {
 			m[id].Tick(now)
@@ -97,7 +98,7 @@ func TestPublishedFlaw(t *testing.T) {
 		m[2].counter = 3
 		m[2].Acquire()
 		m[2].Tick(now)
-		for i := 0; i < 2; i++ { // Prepare and Propose, node 3 answers both
+		for i := 0; i < 2; i++ { // node 3 answers node 2's Prepare, then its Propose
 			for _, o := range m[2].Output() {
 				if o.To == 3 {
 					m[3].Step(&o.M)
@@ -125,18 +126,18 @@ func TestPublishedFlaw(t *testing.T) {
 	}
 }
 
-// What can go wrong: a member that restarts begins with ballot 1 again, and what was said to its earlier life is taken for answers to this
-// one. Node 3 has promised and accepted node 1's first ballot, and its answers are slow. Node 1 restarts, node 2 owns the lease by
-// then, and node 1 asks at the same ballot once more.
+// TestRunsAreToldApart checks that a restarted member, which starts again at ballot 1, ignores replies to its previous
+// run. Node 3 promises and accepts node 1's first ballot, and copies of its replies are delayed. Node 1 restarts, node
+// 2 acquires the lease, and node 1 then reuses the same ballot.
 func TestLivesAreToldApart(t *testing.T) {
-	for _, again := range []uint64{1, 4} { // 1: as if there were no lives
+	for _, again := range []uint64{1, 4} { // reusing run ID 1 shows what happens without run IDs
 		const span = 100
 		nodes := []wire.NodeID{1, 2, 3}
 		start := func(id wire.NodeID, life uint64, fresh bool, now int64) *Member {
 			return New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: life, Fresh: fresh}, now)
 		}
 		m := map[wire.NodeID]*Member{1: start(1, 1, true, 0), 2: start(2, 2, true, 0), 3: start(3, 3, true, 0)}
-		var slow []Outgoing // from node 3 to node 1
+		var slow []Outgoing // delayed replies from node 3 to node 1
 		m[1].Acquire()
 		m[1].Tick(0)
 		for range 2 { // Prepare and Propose reach node 3
@@ -169,7 +170,7 @@ func TestLivesAreToldApart(t *testing.T) {
 			}
 		}
 		m[1].Acquire()
-		m[1].Tick(now) // at ballot 1.1 again
+		m[1].Tick(now) // reuses ballot 1.1
 		for _, o := range slow {
 			m[1].Step(&o.M)
 		}

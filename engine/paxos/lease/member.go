@@ -9,19 +9,20 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Config describes a member. All times are nanoseconds of the clock of Tick, as int64.
+// Config configures a member. All times are in nanoseconds, on the clock passed to Tick.
 type Config struct {
-	Group    wire.GroupID  // whose nodes these are
-	Resource wire.Slot     // which of its leases, from 1
-	Self     wire.NodeID   //
-	Nodes    []wire.NodeID // all members, ascending, Self among them; the same on all
+	Group    wire.GroupID  // group that the members belong to
+	Resource wire.Slot     // identifies the lease within the group, starting at 1
+	Self     wire.NodeID   // this member's ID
+	Nodes    []wire.NodeID // all members, including Self, in ascending order; the same on every member
 
-	Span  int64  // of a lease, as acceptors count it; the same on all
-	Drift int64  // by how much two clocks may differ while one shows Span; default an eighth: see func Drift
-	Retry int64  // how long to wait before asking again, drawn from [Retry, 2*Retry); default Span/4
-	Life  uint64 // a random number, another one at each start
+	Span  int64  // length of a lease on an acceptor's clock; the same on every member
+	Drift int64  // how far two clocks may diverge during one Span (see func Drift); default Span/8
+	Retry int64  // minimum retry delay; the delay is random in [Retry, 2*Retry); default Span/4
+	Life  uint64 // run ID: a nonzero random number that differs at each start
 
-	// Fresh says that no member of this id ever ran: there is nothing to wait out.
+	// Fresh asserts that no member with this ID has run before, so the member skips the waiting period that follows a
+	// restart.
 	Fresh bool
 }
 
@@ -31,7 +32,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate joins every fault of the configuration.
+// Validate returns an error that lists every problem with the configuration, or nil.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	var errs []error
@@ -56,40 +57,40 @@ type Outgoing struct {
 	M  wire.Message
 }
 
-// Member is one node's part in a lease: acceptor and asker. It is not safe for concurrent use.
+// Member is one node's acceptor and proposer for a lease. It is not safe for concurrent use.
 type Member struct {
 	c   Config
 	now int64
 	rng uint64
 
-	// Acceptor.
+	// Acceptor state.
 	promised wire.Ballot
 	grant    Grant
 
-	// Asker.
+	// Proposer state.
 	wanted  bool
-	counter uint32 // highest met
+	counter uint32 // highest ballot counter seen
 	round   round
-	next    int64 // when to ask (again)
-	until   int64 // owner until then
+	next    int64 // time at which to start the next round
+	until   int64 // time at which this member's lease expires
 	won     wire.Ballot
 
 	out []Outgoing
 }
 
-// round is an attempt to get the lease, or to renew it.
+// round is an attempt to acquire or renew the lease.
 type round struct {
-	ballot   wire.Ballot // 0: none
-	began    int64       // Prepare was sent
-	asks     bool        // phase 2: Propose was sent,
-	proposed int64       // at this time
+	ballot   wire.Ballot // 0 if no round is in progress
+	began    int64       // time at which Prepare was sent
+	asks     bool        // whether Propose has been sent
+	proposed int64       // time at which Propose was sent
 	promises map[wire.NodeID]bool
 	votes    map[wire.NodeID]bool
 
-	published bool // tests: as in the paper, promises count however old they are
+	published bool // set by tests to count old promises, as the paper does
 }
 
-// New makes a member at time now. It panics on an invalid configuration.
+// New returns a member whose clock reads now. It panics if the configuration is invalid.
 func New(c Config, now int64) *Member {
 	if err := c.Validate(); err != nil {
 		panic("BUG: " + err.Error())
@@ -102,14 +103,14 @@ func New(c Config, now int64) *Member {
 	return m
 }
 
-// Acquire has the member ask for the lease, and renew it for as long as it has it; asked again until Release.
+// Acquire makes the member keep trying to acquire and renew the lease until Release is called.
 func (m *Member) Acquire() {
 	if !m.wanted {
 		m.wanted, m.next = true, m.now
 	}
 }
 
-// Release gives the lease up, and the wish for it. The others are told.
+// Release stops acquiring the lease. If the member holds the lease, it gives it up and notifies the other members.
 func (m *Member) Release() {
 	if m.until > m.now {
 		m.broadcast(wire.Message{Step: wire.LeaseRelease, Ballot: max(m.won, m.round.ballot), Owner: m.c.Self})
@@ -117,21 +118,21 @@ func (m *Member) Release() {
 	m.wanted, m.until, m.round = false, 0, round{published: m.round.published}
 }
 
-// Until is the end of the lease that this member holds, by its clock; 0: it holds none that it knows of. Check the clock
-// after the action that relies on the lease.
+// Until returns the time at which this member's lease expires, on its own clock, or 0 if it holds no lease. Callers
+// must compare it with the clock after the action that relies on the lease.
 func (m *Member) Until() int64 { return m.until }
 
-// Output returns what is to be sent. It is valid until the next call.
+// Output returns the messages to send. The result is valid until the next call.
 func (m *Member) Output() []Outgoing {
 	out := m.out
 	m.out = nil
 	return out
 }
 
-// waiting reports whether forgotten promises of an earlier life may still bind this member.
+// waiting reports whether the member may still be bound by promises that it made before a restart.
 func (m *Member) waiting() bool { return m.now < m.grant.wait }
 
-// Tick tells the time.
+// Tick reports the current time to the member.
 func (m *Member) Tick(now int64) {
 	m.now = max(m.now, now)
 	if m.until <= m.now {
@@ -145,19 +146,19 @@ func (m *Member) Tick(now int64) {
 	}
 }
 
-// over reports whether the round has become useless: its promises are too old, or its lease is over.
+// over reports whether the round has expired, because its promises are too old or its lease has ended.
 func (m *Member) over() bool {
 	r := &m.round
 	switch {
 	case r.asks:
 		return m.now >= m.end()
 	case r.published:
-		return m.now >= r.began+8*m.c.Span // it has to ask again some time
+		return m.now >= r.began+8*m.c.Span // even the paper's proposer must retry eventually
 	}
 	return m.now >= End(r.began, m.c.Span, m.c.Drift)
 }
 
-// end is until when the round's lease lasts.
+// end returns the time at which the current round's lease expires.
 func (m *Member) end() int64 { return End(m.round.proposed, m.c.Span, m.c.Drift) }
 
 func (m *Member) giveUp() {
@@ -165,7 +166,7 @@ func (m *Member) giveUp() {
 	m.later()
 }
 
-// later asks again in a while, which differs from member to member, so that two who ask do not meet for ever.
+// scheduleRetry schedules the next round after a random delay, so that competing proposers do not collide forever.
 func (m *Member) later() {
 	m.rng += 0x9e3779b97f4a7c15 // splitmix64
 	z := (m.rng ^ m.rng>>30) * 0xbf58476d1ce4e5b9
@@ -173,7 +174,7 @@ func (m *Member) later() {
 	m.next = m.now + m.c.Retry + int64((z^z>>31)%uint64(m.c.Retry))
 }
 
-// ask begins a round.
+// startRound starts a round with a new ballot.
 func (m *Member) ask() {
 	m.counter++
 	m.round = round{
@@ -184,7 +185,7 @@ func (m *Member) ask() {
 	m.broadcast(wire.Message{Step: wire.LeasePrepare, Ballot: m.round.ballot})
 }
 
-// broadcast sends to all, this member included, which answers itself at once.
+// broadcast sends msg to every member. This member handles its own copy immediately.
 func (m *Member) broadcast(msg wire.Message) {
 	for _, n := range m.c.Nodes {
 		m.send(n, msg)
@@ -203,7 +204,7 @@ func (m *Member) send(to wire.NodeID, msg wire.Message) {
 	m.out = append(m.out, Outgoing{to, msg})
 }
 
-// Step handles a message. It drops messages for another resource, from strangers, and senseless ones.
+// Step handles a message. It ignores messages that are invalid, concern another resource or come from a non-member.
 func (m *Member) Step(msg *wire.Message) {
 	if msg.Kind != wire.KindLease || msg.Group != m.c.Group || msg.Slot != m.c.Resource || !slices.Contains(m.c.Nodes, msg.From) || m.waiting() {
 		return
@@ -223,7 +224,7 @@ func (m *Member) Step(msg *wire.Message) {
 	}
 }
 
-// accept is the acceptor.
+// accept handles a request in the acceptor role.
 func (m *Member) accept(msg *wire.Message) {
 	answer := wire.Message{Ballot: msg.Ballot, Life: msg.Life}
 	switch {
@@ -246,7 +247,7 @@ func (m *Member) accept(msg *wire.Message) {
 	m.send(msg.From, answer)
 }
 
-// answered handles an answer to the round under way.
+// handleReply handles a reply to the current round.
 func (m *Member) answered(msg *wire.Message) {
 	r := &m.round
 	if r.ballot == 0 || msg.Ballot != r.ballot || msg.Life != m.c.Life || m.over() {
@@ -267,7 +268,7 @@ func (m *Member) answered(msg *wire.Message) {
 		if len(r.votes) >= majority {
 			m.until, m.won = m.end(), r.ballot
 			m.round = round{published: r.published}
-			m.next = m.now + (m.until-m.now)/2 // renew
+			m.next = m.now + (m.until-m.now)/2 // renew halfway through the remaining lease
 		}
 	}
 }

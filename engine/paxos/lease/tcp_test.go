@@ -15,7 +15,7 @@ import (
 
 const tcpCluster = wire.ClusterID(9)
 
-// holder runs a member on a real clock and real connections.
+// holder runs a member with a real clock and real connections.
 type holder struct {
 	mu     sync.Mutex
 	m      *lease.Member
@@ -27,7 +27,7 @@ type holder struct {
 
 func (h *holder) now() int64 { return int64(time.Since(h.origin)) }
 
-// do calls fn with the member, and sends what comes of it.
+// do calls fn with the member and sends the resulting messages.
 func (h *holder) do(fn func(*lease.Member)) {
 	h.mu.Lock()
 	h.m.Tick(h.now())
@@ -39,7 +39,7 @@ func (h *holder) do(fn func(*lease.Member)) {
 	}
 }
 
-// owns reports whether this member owns the lease: the clock is read after the end.
+// owns reports whether this member owns the lease. It reads the clock after Until, as callers must.
 func (h *holder) owns() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -77,7 +77,8 @@ func (h *holder) close(t *testing.T) {
 }
 
 func listen(t *testing.T, id wire.NodeID, peers map[wire.NodeID]string, l net.Listener, fresh bool, span time.Duration) *holder {
-	h := &holder{origin: time.Now().Add(-time.Duration(id) * time.Hour), quit: make(chan struct{})} // clocks that show different times
+	// gives each member's clock a different offset
+	h := &holder{origin: time.Now().Add(-time.Duration(id) * time.Hour), quit: make(chan struct{})}
 	tcp, err := transport.Listen(transport.Config{
 		Self: id, Cluster: tcpCluster, Listener: l, Peers: peers, Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
@@ -95,9 +96,9 @@ func listen(t *testing.T, id wire.NodeID, peers map[wire.NodeID]string, l net.Li
 	return h
 }
 
-// What can go wrong: what the schedules show does not hold once frames, sockets and clocks are real. Three members over TCP, clocks hours
-// apart, all ask; never do two own the lease when looked at under one lock after the other and back; the owner's end, by release
-// and by disappearing without a word, makes another one the owner; who comes back waits two leases.
+// TestOverTCP checks the lease with real frames, sockets and clocks. Three members whose clocks are hours apart compete
+// for it. No two may own it at once, another member must take over when the owner releases it or disappears, and a
+// restarted member must wait for two lease periods.
 func TestOverTCP(t *testing.T) {
 	const span = 150 * time.Millisecond
 	peers, listeners := map[wire.NodeID]string{}, map[wire.NodeID]net.Listener{}
@@ -129,7 +130,8 @@ func TestOverTCP(t *testing.T) {
 		t.Fatalf("nobody but node %d ever owns the lease", not)
 		return 0
 	}
-	// single demands that a's lease is seen neither before nor after another's while it lasts.
+	// single checks that no two members own the lease at once. It checks a both before and after b, so that a handover
+	// between the checks is not mistaken for an overlap.
 	single := func() {
 		t.Helper()
 		for a, h := range members {
@@ -157,13 +159,13 @@ func TestOverTCP(t *testing.T) {
 	members[first].do((*lease.Member).Release)
 	second := owner(first)
 	single()
-	members[second].close(t) // without a word
+	members[second].close(t) // stops without releasing the lease
 	delete(members, second)
 	gone := time.Now()
 	third := owner(second)
 	t.Logf("owners %d, released to %d, which vanished; %d after %v", first, second, third, time.Since(gone).Round(time.Millisecond))
-	if l, err := net.Listen("tcp", peers[second]); err == nil { // it may be taken by now
-		back := time.Now() // before its clock starts
+	if l, err := net.Listen("tcp", peers[second]); err == nil { // the port may have been taken by now
+		back := time.Now() // read before the member's clock starts
 		members[second] = listen(t, second, peers, l, false, span)
 		members[second].do((*lease.Member).Acquire)
 		for id, h := range members {

@@ -5,13 +5,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Acceptor is the memory of the decree. It is the engine's (paxos.Seat) with messages and records around it.
+// Acceptor stores the promise and the vote for the decree. It wraps the engine's acceptor state (paxos.Seat) with
+// messages and records.
 type Acceptor struct {
 	c    Config
 	seat paxos.Seat
 }
 
-// NewAcceptor makes an acceptor of what was recovered, which belongs to it from now on; nil: an empty disk.
+// NewAcceptor returns an acceptor that takes ownership of the recovered state st. A nil st means an empty disk.
 func NewAcceptor(c Config, st *paxos.State) *Acceptor {
 	c.check()
 	a := &Acceptor{c: c}
@@ -21,7 +22,7 @@ func NewAcceptor(c Config, st *paxos.State) *Acceptor {
 	return a
 }
 
-// Step answers Prepare and Accept; other messages are for others. It retains what it keeps of m.
+// Step answers Prepare and Accept, and ignores other messages. It retains m's frame if it keeps the value.
 func (a *Acceptor) Step(m *wire.Message) (o Out) {
 	if a.c.acceptor(a.c.Self) < 0 || m.Group != a.c.Group || m.Slot != Slot || m.Scope != wire.ScopeSlot || m.Ballot.Node() != m.From {
 		return o

@@ -7,8 +7,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Two proposers, three acceptors, one learner, each a process of its own; the network is a queue, and disks are instantly durable.
-// The first proposer dies when one acceptor has voted. The second finds that vote and must not propose its own value.
+// This example has two proposers, three acceptors and one learner. The network is a queue, and writes are durable
+// immediately. The first proposer dies after one acceptor has voted. The second proposer finds that vote and must
+// propose its value instead of its own.
 func Example() {
 	config := func(self wire.NodeID) single.Config {
 		return single.Config{Cluster: 1, Group: 1, Self: self, Acceptors: []wire.NodeID{1, 2, 3}, Learners: []wire.NodeID{9}}
@@ -27,11 +28,11 @@ func Example() {
 	var queue []single.Send
 	put := func(o single.Out) {
 		for _, r := range o.Records {
-			r.Frame.Release() // a disk would keep it
+			r.Frame.Release() // a real node would write the record to disk first
 		}
 		queue = append(queue, o.Messages...)
 	}
-	// run delivers until the queue is empty; what lost says is lost.
+	// run delivers messages until the queue is empty. It drops the messages for which lost returns true.
 	run := func(proposer *single.Proposer, lost func(to wire.NodeID, m *wire.Message) bool) {
 		for len(queue) > 0 {
 			s := queue[0]

@@ -5,24 +5,24 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Learner finds out what was chosen: by counting votes, or from another learner. It needs no disk: what it forgets it can learn
-// again.
+// Learner finds out which value was chosen, by counting votes or by asking another learner. It needs no disk, because
+// it can learn the value again after a restart.
 type Learner struct {
 	c      Config
-	votes  paxos.Tally  // at the highest ballot heard of
-	frame  *wire.Buffer // the value proposed at the highest ballot, one reference; nil: none
-	ballot wire.Ballot  // of it
-	chosen bool         // it is frame's value
+	votes  paxos.Tally  // votes at the highest ballot seen
+	frame  *wire.Buffer // one reference to the value proposed at the highest ballot, or nil
+	ballot wire.Ballot  // ballot of the value in frame
+	chosen bool         // whether the value in frame is chosen
 }
 
-// NewLearner makes a learner that knows nothing.
+// NewLearner returns a learner that has not learned a value yet.
 func NewLearner(c Config) *Learner {
 	c.check()
 	return &Learner{c: c}
 }
 
-// Step handles Accept (the value) and Accepted (the votes), Learn, and Fetch, a question of another learner; other messages are for
-// others. It retains what it keeps of m.
+// Step handles Accept (which carries the value), Accepted (a vote), Fetch (another learner's request) and Learn (the
+// reply to Fetch). It ignores other messages. It retains m's frame if it keeps the value.
 func (l *Learner) Step(m *wire.Message) (o Out) {
 	if m.Group != l.c.Group || m.Slot != Slot {
 		return o
@@ -52,7 +52,8 @@ func (l *Learner) Step(m *wire.Message) (o Out) {
 	return o
 }
 
-// keep holds the value of the highest ballot. What is chosen stays: a higher ballot's value is the same (P2b).
+// keep stores m's value unless the stored value has a higher ballot. A chosen value is never replaced, because every
+// higher ballot proposes the same value (P2b).
 func (l *Learner) keep(m *wire.Message) {
 	if !l.chosen && m.Ballot >= l.ballot {
 		f := m.Frame.Retain()
@@ -61,14 +62,15 @@ func (l *Learner) keep(m *wire.Message) {
 	}
 }
 
-// checkChosen marks the value as chosen if a quorum voted at one ballot, and the value at hand was proposed at it or at a higher one.
+// checkChosen marks the stored value as chosen if a quorum voted at one ballot and the value was proposed at that
+// ballot or a higher one.
 func (l *Learner) checkChosen() {
 	if l.frame != nil && l.ballot >= l.votes.Ballot() && l.votes.Size() >= l.c.Quorums.Of(len(l.c.Acceptors)).Accept {
 		l.chosen = true
 	}
 }
 
-// Ask asks other learners.
+// Ask requests the chosen value from the other learners.
 func (l *Learner) Ask() (o Out) {
 	for _, n := range l.c.learners() {
 		if n != l.c.Self {
@@ -78,7 +80,7 @@ func (l *Learner) Ask() (o Out) {
 	return o
 }
 
-// Chosen is the decree, a view that is valid until Close; not ok: it is not known yet.
+// Chosen returns the chosen value, which is valid until Close. ok is false if the value is not known yet.
 func (l *Learner) Chosen() (v wire.Batch, ok bool) {
 	if !l.chosen {
 		return v, false

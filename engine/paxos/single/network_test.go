@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// process is one node of a decree with a real log and real connections, run by one goroutine: the shell that the small types need.
+// process runs one node on a single goroutine, with a real write-ahead log and real connections.
 type process struct {
 	t     *testing.T
 	id    wire.NodeID
@@ -25,8 +25,8 @@ type process struct {
 	inbox chan *wire.Buffer
 	stop  chan struct{}
 	ended chan struct{}
-	want  string      // to propose; "": nothing
-	got   chan string // the decree, once
+	want  string      // value to propose, or "" for none
+	got   chan string // receives the chosen value once
 	rng   *rand.Rand
 	pause int // ticks until the next Propose
 	saved string
@@ -42,7 +42,7 @@ const decreeCluster = wire.ClusterID(0x51)
 
 func (d *decree) start(id wire.NodeID, ln net.Listener, bootstrap bool, want string) *process {
 	t := d.t
-	if ln == nil { // a restart: the port may take a moment to be free
+	if ln == nil { // On a restart, the port may take a moment to become free.
 		var err error
 		for end := time.Now().Add(10 * time.Second); ; {
 			if ln, err = net.Listen("tcp", d.addrs[id]); err == nil {
@@ -81,7 +81,7 @@ func (d *decree) start(id wire.NodeID, ln net.Listener, bootstrap bool, want str
 		select {
 		case p.inbox <- f:
 		default:
-			f.Release() // as a network may
+			f.Release() // drop the message, as a network may
 		}
 	})
 	if err != nil {
@@ -113,7 +113,7 @@ func (p *process) run() {
 	}
 }
 
-// tick repeats what was lost, asks for what was missed, and proposes after a random pause.
+// tick resends unanswered requests, asks other learners for the value, and proposes after a random pause.
 func (p *process) tick() {
 	if _, ok := p.node.Learner.Chosen(); ok {
 		return
@@ -135,7 +135,7 @@ func (p *process) tick() {
 	p.do(o)
 }
 
-// do makes the records durable, then lets the messages go; what a node tells itself it hears at once.
+// do makes the records durable and then sends the messages. It handles the node's messages to itself immediately.
 func (p *process) do(o single.Out) {
 	if len(o.Records) > 0 {
 		if _, err := p.log.Append(o.Records); err != nil {
@@ -167,7 +167,7 @@ func (p *process) do(o single.Out) {
 	}
 }
 
-// end stops the process; what it has not sent is lost, as in a crash, but for what is on its disk.
+// end stops the process. As in a crash, only the data on its disk survives.
 func (p *process) end() {
 	close(p.stop)
 	<-p.ended
@@ -183,8 +183,8 @@ func (p *process) end() {
 	}
 }
 
-// What can go wrong: over real connections and logs, with two proposers that duel and a node that comes and goes, two nodes learn
-// different decrees, or after a restart of all another value is chosen than before.
+// TestRealNetworkAndLog checks agreement over real connections and logs, with two dueling proposers and a node that
+// starts late. All nodes must learn the same value, and must learn it again after they all restart.
 func TestRealNetworkAndLog(t *testing.T) {
 	before := wire.Outstanding()
 	d := &decree{t: t, addrs: map[wire.NodeID]string{}, dirs: map[wire.NodeID]string{}}
@@ -196,7 +196,7 @@ func TestRealNetworkAndLog(t *testing.T) {
 		}
 		lns[id], d.addrs[id], d.dirs[id] = ln, ln.Addr().String(), t.TempDir()
 	}
-	// A third of the acceptors is not there at first; the others must do without.
+	// Node 3 starts late, so nodes 1 and 2 must choose a value without it.
 	ps := map[wire.NodeID]*process{
 		1: d.start(1, lns[1], true, "ayes"),
 		2: d.start(2, lns[2], true, "noes"),
@@ -211,7 +211,7 @@ func TestRealNetworkAndLog(t *testing.T) {
 			t.Errorf("node %d learned %q, node 1 %q", id, got, decision)
 		}
 	}
-	// Nobody remembers what was learned; votes are what the disks hold. Node 3 may never have voted.
+	// Restart every node. The disks hold votes but not the learned value, and node 3 may never have voted.
 	var wait sync.WaitGroup
 	for _, p := range ps {
 		wait.Go(p.end)

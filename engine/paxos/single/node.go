@@ -7,21 +7,22 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Node is a process that is all three, as processes usually are. It hands each message to the roles that it is for.
+// Node combines a proposer, an acceptor and a learner, as most processes do. It passes each message to all three.
 type Node struct {
 	Proposer *Proposer
 	Acceptor *Acceptor
 	Learner  *Learner
 }
 
-// NewNode makes a node of what was recovered, which belongs to it from now on; nil: an empty disk.
+// NewNode returns a node that takes ownership of the recovered state st. A nil st means an empty disk.
 func NewNode(c Config, st *paxos.State) *Node {
 	a := NewAcceptor(c, st)
-	// Its own ballots are promises of its own too: see the record of Propose.
+	// Propose records each ballot as a promise, so the recovered promise covers every ballot that this node has used.
 	return &Node{Proposer: NewProposer(c, a.seat.Promised()), Acceptor: a, Learner: NewLearner(c)}
 }
 
-// Recover reads a log's records for NewNode, in log order. replay calls its argument for each.
+// Recover rebuilds group g's state from a log, for use with NewNode. replay must call its argument for each record, in
+// log order.
 func Recover(g wire.GroupID, replay func(func(*wire.Record) error) error) (*paxos.State, error) {
 	st := paxos.NewState(0)
 	err := replay(func(r *wire.Record) error {
@@ -46,7 +47,7 @@ func (n *Node) Step(m *wire.Message) (o Out) {
 	return o
 }
 
-// Close releases everything.
+// Close releases the buffers that the three roles hold.
 func (n *Node) Close() {
 	n.Proposer.Close()
 	n.Acceptor.Close()

@@ -8,44 +8,45 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ErrBallots: the counter of ballots is used up.
+// ErrBallots is returned by Propose when the ballot counter is exhausted.
 var ErrBallots = errors.New("single: no ballot is left")
 
-// Phase is what a proposer waits for.
+// Phase is the state of a proposer's current round.
 type Phase uint8
 
 const (
-	Idle      Phase = iota // nothing: it has not begun, or has met a higher ballot (Propose begins anew)
-	Preparing              // promises
-	Accepting              // votes, which it does not count: learners do
+	Idle      Phase = iota // no round has started, or a higher ballot preempted it; call Propose
+	Preparing              // waiting for promises
+	Accepting              // the value is proposed; learners count the votes
 )
 
 func (p Phase) String() string { return [...]string{"idle", "preparing", "accepting"}[p] }
 
-// Proposer gets a value chosen: its own, or one that may have been chosen before. Whether there is any progress depends on
-// proposers leaving each other alone (Fischer, Lynch, Paterson 1985): after meeting a higher ballot, wait for a random
-// while before calling Propose again.
+// Proposer tries to get a value chosen: either its own, or one that may already have been chosen. Competing proposers
+// can preempt each other forever (Fischer, Lynch, Paterson 1985). After being preempted by a higher ballot, wait for a
+// random time before calling Propose again.
 type Proposer struct {
 	c       Config
 	phase   Phase
-	counter uint32      // highest counter met or used: the next ballot exceeds it
-	ballot  wire.Ballot // of this round
-	grants  paxos.Tally // promises
+	counter uint32      // highest ballot counter seen or used; the next ballot exceeds it
+	ballot  wire.Ballot // ballot of the current round
+	grants  paxos.Tally // promises received in the current round
 	own     wire.Batch
-	found   wire.Vote    // the highest that the promises reported; its value is a view into from
-	from    *wire.Buffer // one reference; nil: nothing was found
-	accept  *wire.Buffer // what was proposed at ballot, one reference
+	found   wire.Vote    // highest vote that the promises reported; its value points into from
+	from    *wire.Buffer // one reference to the Promise that reported found, or nil
+	accept  *wire.Buffer // one reference to the Accept sent at ballot
 }
 
-// NewProposer makes a proposer whose ballots exceed used, the highest that it can have used before or knows of (for a
-// process that is an acceptor too: Acceptor.Promised); 0: none.
+// NewProposer returns a proposer whose ballots exceed used. Pass the highest ballot that the proposer may have used
+// before or knows of, or 0 if there is none. For a process that is also an acceptor, that is its promised ballot, which
+// NewNode passes.
 func NewProposer(c Config, used wire.Ballot) *Proposer {
 	c.check()
 	return &Proposer{c: c, counter: used.Counter()}
 }
 
-// Propose begins a round for value, a view that must stay as it is until the round's end, at a ballot higher than any met. The record
-// of the ballot is made before it is used, so that no restart uses it again.
+// Propose starts a round for value at a ballot higher than any seen. The caller must not modify value until the round
+// ends. The ballot is recorded before it is used, so that it is not reused after a restart.
 func (p *Proposer) Propose(value wire.Batch) (o Out, err error) {
 	if p.counter == math.MaxUint32 {
 		return o, ErrBallots
@@ -53,13 +54,14 @@ func (p *Proposer) Propose(value wire.Batch) (o Out, err error) {
 	p.forget()
 	p.counter++
 	p.ballot, p.phase, p.own = wire.NewBallot(p.counter, p.c.Self), Preparing, value
-	p.grants.Reset(p.ballot) // promises of the round before are worth nothing in this one
+	p.grants.Reset(p.ballot) // promises from the previous round do not count in this one
 	o.Records = append(o.Records, wire.SlotPromiseRecord(p.c.Cluster, p.c.Group, p.c.Self, p.ballot, Slot, 0, nil))
 	o.add(p.Repeat())
 	return o, nil
 }
 
-// Repeat sends again what the round waits for an answer to, to those who have not promised, or to all: messages may be lost.
+// Repeat resends the current request, because messages may be lost. In phase 1 it sends Prepare to the acceptors that
+// have not promised. In phase 2 it sends Accept to all acceptors and learners.
 func (p *Proposer) Repeat() (o Out) {
 	switch p.phase {
 	case Preparing:
@@ -81,7 +83,7 @@ func (p *Proposer) Repeat() (o Out) {
 	return o
 }
 
-// Step handles Promise and Reject; other messages are for others. It retains what it keeps of m.
+// Step handles Promise and Reject, and ignores other messages. It retains m's frame if it keeps a reported vote.
 func (p *Proposer) Step(m *wire.Message) (o Out) {
 	i := p.c.acceptor(m.From)
 	if i < 0 || m.Group != p.c.Group || m.Ballot != p.ballot || p.phase == Idle {
@@ -106,7 +108,7 @@ func (p *Proposer) Step(m *wire.Message) (o Out) {
 	return o
 }
 
-// see keeps the higher of the votes found.
+// see keeps v if it is the highest vote reported so far.
 func (p *Proposer) see(v wire.Vote, f *wire.Buffer) {
 	if best := paxos.HigherVote(p.found, v); v.Slot == Slot && (p.from == nil || best.Ballot != p.found.Ballot) {
 		p.from.Release()
@@ -114,7 +116,8 @@ func (p *Proposer) see(v wire.Vote, f *wire.Buffer) {
 	}
 }
 
-// propose is phase 2: the highest vote that a quorum reports, else the own value (P2c).
+// propose starts phase 2 with the value of the highest reported vote, or with the proposer's own value if no vote was
+// reported (P2c).
 func (p *Proposer) propose() Out {
 	value := p.own
 	if p.from != nil {
@@ -134,11 +137,11 @@ func (p *Proposer) forget() {
 	p.from, p.accept, p.found, p.phase = nil, nil, wire.Vote{}, Idle
 }
 
-// Phase is what the proposer waits for.
+// Phase returns the state of the current round.
 func (p *Proposer) Phase() Phase { return p.phase }
 
-// Ballot is that of the last round; 0: there was none.
+// Ballot returns the ballot of the latest round, or 0 if no round has started.
 func (p *Proposer) Ballot() wire.Ballot { return p.ballot }
 
-// Close releases what the proposer holds.
+// Close releases the proposer's buffers.
 func (p *Proposer) Close() { p.forget() }

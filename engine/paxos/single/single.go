@@ -1,20 +1,21 @@
-// Package single is Paxos for one decree: the synod of Lamport's The Part-Time Parliament (section 2) in the roles of Paxos Made
-// Simple (section 2). A Proposer asks, an Acceptor promises and votes, a Learner counts; a process may be any of them, or all (Node).
-// They agree on one value, once, for ever.
+// Package single is plumbing for the engine: it implements single-decree Paxos. This is the synod protocol of Lamport's
+// The Part-Time Parliament (section 2), with the roles of Paxos Made Simple (section 2). A Proposer proposes, an
+// Acceptor promises and votes, and a Learner counts votes. A process may play any role, or all three (Node). Together
+// they choose one value, which never changes.
 //
-// It is the engine's own Paxos with nothing around it: the messages and records are those of package wire, the acceptor is
-// paxos.Seat, promises and votes are counted by paxos.Tally against paxos.Quorums, the value is picked by paxos.HigherVote, and
-// what is on the disk is recovered by paxos.State. Who reads this package has read what every mode of the engine does in every
-// slot.
+// The package is built from the engine's own parts, so it shows what every mode of the engine does in each slot.
+// Messages and records come from package wire. paxos.Seat holds the acceptor state, paxos.Tally and paxos.Quorums count
+// promises and votes, paxos.HigherVote picks the value, and paxos.State recovers from disk.
 //
-//	Proposer                         Acceptor                       Learner
-//	Propose: records its ballot
-//	Prepare b                  ->    promises b, records that
-//	a quorum of                <-    Promise b, its last vote
-//	Accept b, value            ->    votes, records that
-//	(to learners too)                Accepted b                ->   a quorum at b: chosen
+//	Proposer                 Acceptor                       Learner
+//	records ballot b
+//	Prepare(b)           ->  promises b, records it
+//	waits for a quorum   <-  Promise(b, last vote)
+//	Accept(b, value)     ->  votes, records the vote
+//	(also to learners)       Accepted(b)                ->  chosen with a quorum at b
 //
-// No type is safe for concurrent use, none has a clock or a file. What one wants done it returns (Out): records first, then messages.
+// The types are not safe for concurrent use, and use no clock or file. Their methods return an Out, which lists the
+// records to write and then the messages to send.
 package single
 
 import (
@@ -26,20 +27,20 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Slot is the one that all messages and records name.
+// Slot is the slot number used in all messages and records.
 const Slot = wire.Slot(1)
 
-// Config says who takes part. It is the same everywhere but for Self.
+// Config lists the participants. It must be the same on every node, except for Self.
 type Config struct {
 	Cluster   wire.ClusterID
-	Group     wire.GroupID // a decree each, from 1
+	Group     wire.GroupID // identifies the decree, starting at 1
 	Self      wire.NodeID
-	Acceptors []wire.NodeID // in ascending order, 1 to wire.NodesMax
-	Learners  []wire.NodeID // who is told of values and votes; none: the acceptors
-	Quorums   paxos.Quorums // of the acceptors; the zero value is majorities
+	Acceptors []wire.NodeID // 1 to wire.NodesMax IDs, in ascending order
+	Learners  []wire.NodeID // nodes that receive values and votes; defaults to the acceptors
+	Quorums   paxos.Quorums // quorum sizes among the acceptors; the zero value means majorities
 }
 
-// Validate joins every fault of the configuration.
+// Validate returns an error that lists every problem with the configuration, or nil.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Group == 0 || c.Self == 0 {
@@ -66,7 +67,7 @@ func (c *Config) learners() []wire.NodeID {
 	return c.Learners
 }
 
-// acceptor is the position of node n among the acceptors, or -1.
+// acceptor returns the index of node n among the acceptors, or -1.
 func (c *Config) acceptor(n wire.NodeID) int { return slices.Index(c.Acceptors, n) }
 
 func (c *Config) check() {
@@ -75,26 +76,26 @@ func (c *Config) check() {
 	}
 }
 
-// Send is a frame to a node, which may be the sender itself. It carries one reference.
+// Send is a frame addressed to a node, which may be the sender itself. It holds one reference to the frame.
 type Send struct {
 	To    wire.NodeID
 	Frame *wire.Buffer
 }
 
-// Out is what a role wants done. The messages may leave only when the records are durable, and those of every output before. All frames in it, one reference each,
-// are the caller's.
+// Out is the work that a role asks its caller to do. The caller may send the messages only after the records of this
+// and every earlier Out are durable. The caller owns one reference to each frame.
 type Out struct {
 	Records  []wire.Record
 	Messages []Send
 }
 
-// add joins two outputs.
+// add appends p to o.
 func (o *Out) add(p Out) {
 	o.Records = append(o.Records, p.Records...)
 	o.Messages = append(o.Messages, p.Messages...)
 }
 
-// send adds a message to each node, encoded once.
+// send encodes m once and adds a copy for each recipient.
 func (o *Out) send(c *Config, m wire.Message, to ...wire.NodeID) {
 	m.Group, m.From, m.Slot = c.Group, c.Self, Slot
 	f := m.Encode(c.Cluster)
@@ -108,7 +109,7 @@ func (o *Out) frame(f *wire.Buffer, to []wire.NodeID) {
 	}
 }
 
-// Value makes a decree of a text: a batch of one block of one command.
+// Value wraps text in a batch that holds one block with one command.
 func Value(text []byte) wire.Batch {
 	cmd := wire.AppendCommand(nil, text)
 	p := make([]byte, wire.BatchHeaderSize)
@@ -122,7 +123,7 @@ func Value(text []byte) wire.Batch {
 	return b
 }
 
-// Text is the inverse of Value; nil for a batch that Value did not make.
+// Text is the inverse of Value. It returns the first command in b, or nil if b has none.
 func Text(b wire.Batch) []byte {
 	blocks := b.Blocks()
 	if blk, ok := blocks.Next(); ok {

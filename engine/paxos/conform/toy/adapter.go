@@ -6,11 +6,11 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos/conform"
 )
 
-// The adapter: what package conform asks of an implementation.
+// This file adapts Toy to conform.Cluster.
 
 var _ conform.Cluster = (*Toy)(nil)
 
-// slot is what the one decree calls itself.
+// slot is the slot number reported for the single decree.
 const slot = 1
 
 // Propose implements conform.Cluster.
@@ -57,7 +57,7 @@ func (t *Toy) hand(m message) {
 	}
 }
 
-// Sync implements conform.Cluster. What a node tells itself may have it write again.
+// Sync implements conform.Cluster. It loops because a node's messages to itself may cause more writes.
 func (t *Toy) Sync(id int) {
 	for n := t.nodes[id-1]; n.up; {
 		n.sync()

@@ -7,30 +7,30 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos/conform"
 )
 
-// Fast is single-decree Fast Paxos (Lamport, 2006) in the same spirit as Toy. Node 1 has opened the first fast round when it begins. A
-// coordinator, whoever began the highest round, recovers an open round by a classic one above it: late, when time passes, and always by
-// asking for promises, which is not the fastest way.
+// Fast is a minimal single-decree Fast Paxos (Lamport, 2006), written like Toy. It starts with a fast round opened by
+// node 1. The coordinator is the node that started the highest round. It recovers an undecided fast round with the
+// classic round just above it. For simplicity it does so only on a timeout, and always runs phase 1.
 type Fast struct {
 	nodes   []*fastNode
 	net     []fastMessage
 	mistake FastMistake
 }
 
-// FastMistake is one that somebody has made in fast rounds.
+// FastMistake is a known bug in implementations of Fast Paxos.
 type FastMistake int
 
-// The mistakes.
+// These are the mistakes that Fast can make.
 const (
 	FastNone          FastMistake = iota
-	FastMajority                  // a value is kept if a majority of the nodes reports it, not by the fast rule, which a minority may satisfy
-	FastFirst                     // the value reported first is picked
-	FastOwnValue                  // the votes that promises report are not looked at
-	FastQuorumSmall               // a majority of votes chooses at a fast ballot
-	FastVotesTwice                // a node votes for every value that comes in a fast round
-	FastNoPhase1                  // a new coordinator opens its round at once
-	FastToldEarly                 // a vote is told before the disk has it
-	FastNeverSettled              // a collision is waited out
-	FastThroughLeader             // values go through a coordinator, as in any other Paxos
+	FastMajority                  // requires a majority of reports to keep a value; the fast rule needs fewer
+	FastFirst                     // picks the first value reported
+	FastOwnValue                  // ignores the votes that promises report
+	FastQuorumSmall               // treats a majority as a fast quorum
+	FastVotesTwice                // votes for every value received in a fast round
+	FastNoPhase1                  // opens a new round without waiting for phase 1
+	FastToldEarly                 // sends a vote before it is durable
+	FastNeverSettled              // never recovers from a collision
+	FastThroughLeader             // routes values through the coordinator, as in classic Paxos
 	fastMistakes
 )
 
@@ -41,7 +41,7 @@ var fastNames = [fastMistakes]string{
 
 func (m FastMistake) String() string { return fastNames[m] }
 
-// FastMistakes are all of them.
+// FastMistakes returns every mistake except FastNone.
 func FastMistakes() (all []FastMistake) {
 	for m := FastNone + 1; m < fastMistakes; m++ {
 		all = append(all, m)
@@ -49,7 +49,7 @@ func FastMistakes() (all []FastMistake) {
 	return all
 }
 
-// fastRound is a ballot: of the same owner the classic round lies right above the fast one.
+// fastRound is a ballot. A node's classic round is ordered immediately after its fast round with the same counter.
 type fastRound struct {
 	counter, node int
 	classic       bool
@@ -76,10 +76,10 @@ type fastState struct {
 }
 
 type fastMessage struct {
-	kind     conform.Kind // Other is Any
+	kind     conform.Kind // Other stands for the Any message
 	from, to int
 	at       fastRound
-	vote     fastVote // of a promise, the last one
+	vote     fastVote // the acceptor's last vote, in a promise
 	value    string
 }
 
@@ -90,14 +90,14 @@ type fastNode struct {
 	now     fastState
 	disk    fastState
 	waiting []fastMessage
-	want    string    // to be offered in the next open round
-	open    fastRound // highest fast round that it may offer values in
+	want    string    // value to offer in the next open round
+	open    fastRound // highest fast round in which the node may offer values
 
-	// Coordinator.
-	leads    fastRound // its fast round
-	at       fastRound // of the promises collected; zero: none are
+	// Coordinator state.
+	leads    fastRound // the fast round that this node coordinates
+	at       fastRound // round for which promises are being collected, or zero
 	promises map[int]fastVote
-	order    []int // who has promised, in that order
+	order    []int // nodes that have promised, in order of arrival
 	asks     fastMessage
 
 	votes   map[fastRound]map[string]map[int]bool
@@ -106,7 +106,7 @@ type fastNode struct {
 
 var _ conform.Cluster = (*Fast)(nil)
 
-// NewFast makes n nodes that all make the same mistake.
+// NewFast returns a cluster of n nodes that all make mistake m.
 func NewFast(n int, m FastMistake) *Fast {
 	t := &Fast{mistake: m}
 	first := fastRound{counter: 1, node: 1}
@@ -124,7 +124,7 @@ func (t *Fast) is(m FastMistake) bool { return t.mistake == m }
 
 func (t *Fast) majority() int { return len(t.nodes)/2 + 1 }
 
-// quorum is how many votes choose in a round.
+// quorum returns the number of votes that choose a value in round r.
 func (t *Fast) quorum(r fastRound) int {
 	if r.classic || t.is(FastQuorumSmall) {
 		return t.majority()
@@ -139,7 +139,7 @@ func (n *fastNode) start() {
 	}
 }
 
-// send sends m when what was written is durable.
+// send queues m until the node's writes are durable.
 func (n *fastNode) send(m fastMessage) {
 	m.from = n.id
 	if n.t.is(FastToldEarly) && m.kind == conform.Accepted && m.to != n.id {
@@ -149,7 +149,7 @@ func (n *fastNode) send(m fastMessage) {
 	n.waiting = append(n.waiting, m)
 }
 
-// sendAll sends m to everybody at once; to itself a node speaks without the net.
+// sendAll sends m to every node immediately. The node's own copy bypasses the network.
 func (n *fastNode) sendAll(m fastMessage) {
 	m.from = n.id
 	for _, other := range n.t.nodes {
@@ -161,7 +161,7 @@ func (n *fastNode) sendAll(m fastMessage) {
 	}
 }
 
-// offer sends the own value to the acceptors, if a round is open.
+// offer sends the node's pending value to the acceptors if a round is open.
 func (n *fastNode) offer() {
 	if n.want == "" || n.open.counter == 0 || n.open.number() < n.now.promised.number() {
 		return
@@ -191,7 +191,7 @@ func (n *fastNode) step(m fastMessage) {
 	case conform.Accepted:
 		n.count(m)
 	case conform.Other:
-		if m.value != "" { // FastThroughLeader
+		if m.value != "" { // a value forwarded because of FastThroughLeader
 			n.sendAll(fastMessage{kind: conform.Accept, at: m.at, value: m.value})
 			return
 		}
@@ -204,7 +204,7 @@ func (n *fastNode) onAccept(m fastMessage) {
 	n.now.promised = m.at
 	voted := n.now.vote.at == m.at
 	if voted && n.now.vote.value != m.value && !n.t.is(FastVotesTwice) {
-		return // its vote in this round is cast
+		return // the node has already voted in this round
 	}
 	n.now.vote = fastVote{m.at, m.value}
 	for _, other := range n.t.nodes {
@@ -225,7 +225,8 @@ func (n *fastNode) count(m fastMessage) {
 	}
 }
 
-// lead begins a fast round: phase 1, then any value, or the one that may have been chosen.
+// lead starts a fast round. After phase 1, the node proposes a value that may have been chosen, or else opens the round
+// to any value.
 func (n *fastNode) lead() {
 	counter := n.now.promised.counter + 1
 	n.leads = fastRound{counter: counter, node: n.id}
@@ -236,7 +237,7 @@ func (n *fastNode) lead() {
 	}
 }
 
-// ask begins phase 1 of a round.
+// ask starts phase 1 of a round.
 func (n *fastNode) ask(at fastRound) {
 	n.at, n.promises, n.order = at, map[int]fastVote{}, nil
 	n.sendAll(fastMessage{kind: conform.Prepare, at: at})
@@ -253,7 +254,7 @@ func (n *fastNode) onPromise(m fastMessage) {
 	}
 	v, ok := n.pick()
 	switch {
-	case ok: // at the classic round, so that no other value is voted for above it
+	case ok: // Use the classic round, in which acceptors can vote for no other value.
 		n.asks = fastMessage{kind: conform.Accept, at: n.at.recovery(), value: v}
 		n.sendAll(n.asks)
 	case !n.at.classic:
@@ -261,8 +262,8 @@ func (n *fastNode) onPromise(m fastMessage) {
 	}
 }
 
-// pick is the value to be proposed (Fast Paxos, section 3.1, O4): of the votes in the highest round that the promises report the one for
-// a value that may have been chosen; else any of them. Not ok: there are none.
+// pick returns the value to propose (Fast Paxos, section 3.1, O4). Among the reported votes of the highest round, it
+// picks the value that may have been chosen, or any value if none qualifies. ok is false if no votes were reported.
 func (n *fastNode) pick() (v string, ok bool) {
 	highest := fastRound{}
 	for _, id := range n.order {
@@ -286,7 +287,8 @@ func (n *fastNode) pick() (v string, ok bool) {
 		return n.now.vote.value, n.now.vote.value != ""
 	}
 	best := slices.MaxFunc(values, func(a, b string) int { return cmp.Compare(count[a], count[b]) })
-	// A fast quorum less those who have not reported: so many votes for it a chosen value must have among these.
+	// A chosen value has a fast quorum of votes. Even if every node that did not report voted for it, this many
+	// reported votes remain.
 	need := n.t.quorum(highest) - (len(n.t.nodes) - len(n.order))
 	if n.t.is(FastMajority) {
 		need = n.t.majority()
@@ -364,8 +366,8 @@ func (t *Fast) Crash(id int) {
 // Restart implements conform.Cluster.
 func (t *Fast) Restart(id int) { t.nodes[id-1].start() }
 
-// Time implements conform.Cluster. A coordinator that has learned nothing recovers its round, or asks again; who has learned tells the
-// others, by the votes that it counted.
+// Time implements conform.Cluster. Every node resends its last vote. A coordinator that has learned nothing resends its
+// pending request or starts to recover its round.
 func (t *Fast) Time() {
 	for _, n := range t.nodes {
 		if !n.up {

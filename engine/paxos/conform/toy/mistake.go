@@ -1,35 +1,35 @@
 package toy
 
-// Mistake is one that somebody has made.
+// Mistake is a known bug in implementations of Paxos.
 type Mistake int
 
-// The mistakes.
+// These are the mistakes that Toy can make.
 const (
 	None                Mistake = iota
-	PromisesKept                // promises of one round count in the next; the second round sends Accept after one (github.com/kr/paxos)
-	AnyRoundsPromise            // a promise is counted whatever round it is for
-	AnswersCountedTwice         // a repeated answer counts again
-	HalfIsEnough                // n/2 is taken for a majority
-	AnyAnswerPromises           // a refusal counts as a promise
-	OwnValueAlways              // the votes that promises report are not looked at
-	LowestVote                  // of them the lowest round's is proposed
-	CommonestVote               // the value that most report
-	FirstVote                   // the one reported first
-	VoteNotReported             // promises do not report the vote
-	VotesBelowPromise           // Accept is not held against the promise
-	PromiseGoesDown             // Prepare is not
-	AcceptKeepsPromise          // a vote does not raise the promise
-	EqualRefused                // < for <=: the round that was promised is refused
-	TieWithoutNode              // rounds of equal counters of two nodes are taken for the same
-	PromiseForgotten            // the promise is not written
-	VoteForgotten               // the vote is not written
-	BallotReused                // the counter is not written: a restart begins again
-	ToldBeforeSync              // Promise and Accepted leave before the disk has them
-	PrepareBeforeSync           // Prepare does, so that the round may be used again
-	RoundReadLate               // Accepted names the round of the moment when the write ends (Summerset)
-	VotesOfAllRounds            // votes are counted together, whatever round they are for
-	OneVoteChooses              // a learner takes a vote for a choice
-	ValueChangedInRound         // what is sent again has the client's newest value
+	PromisesKept                // counts one round's promises in the next round (github.com/kr/paxos)
+	AnyRoundsPromise            // counts a promise that belongs to another round
+	AnswersCountedTwice         // counts a duplicate reply twice
+	HalfIsEnough                // treats n/2 nodes as a majority
+	AnyAnswerPromises           // counts a rejection as a promise
+	OwnValueAlways              // ignores the votes that promises report
+	LowestVote                  // proposes the reported vote with the lowest round
+	CommonestVote               // proposes the value reported most often
+	FirstVote                   // proposes the first value reported
+	VoteNotReported             // omits the last vote from a promise
+	VotesBelowPromise           // does not check an Accept against the promise
+	PromiseGoesDown             // does not check a Prepare against the promise
+	AcceptKeepsPromise          // does not raise the promise when it votes
+	EqualRefused                // rejects an Accept for exactly the promised round
+	TieWithoutNode              // compares rounds by counter only, ignoring the node
+	PromiseForgotten            // does not persist the promise
+	VoteForgotten               // does not persist the vote
+	BallotReused                // does not persist the counter, so it reuses rounds after a restart
+	ToldBeforeSync              // sends Promise and Accepted before they are durable
+	PrepareBeforeSync           // sends Prepare before the round is durable, so the round may be reused
+	RoundReadLate               // puts the round promised when the write completes into Accepted (Summerset)
+	VotesOfAllRounds            // counts votes from different rounds together
+	OneVoteChooses              // treats a value with a single vote as chosen
+	ValueChangedInRound         // resends Accept with the client's newest value
 	mistakes
 )
 
@@ -43,7 +43,7 @@ var names = [mistakes]string{
 
 func (m Mistake) String() string { return names[m] }
 
-// Mistakes are all of them.
+// Mistakes returns every mistake except None.
 func Mistakes() (all []Mistake) {
 	for m := None + 1; m < mistakes; m++ {
 		all = append(all, m)

@@ -1,7 +1,9 @@
-// Package toy is single-decree Paxos as one writes it in an afternoon, and every mistake that one makes in it. Without a mistake it is
-// correct, and not meant for use: it is what package conform is tested with, and an example of an adapter for it.
+// Package toy is plumbing for the engine: it implements a minimal single-decree Paxos with a switch for each classic
+// mistake. With no mistake enabled it is correct, but it is not meant for production. It exists to test package conform
+// and to show how to write an adapter for that suite.
 //
-// It shares nothing with the engine, on purpose: a suite that is tested only against what it was written beside proves little.
+// It deliberately shares no code with the engine, because a suite tested only against the implementation it was written
+// for proves little.
 package toy
 
 import (
@@ -10,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos/conform"
 )
 
-// ballot is a round: counter, then node.
+// ballot identifies a round. Ballots are ordered by counter, then by node.
 type ballot struct{ counter, node int }
 
 func (b ballot) less(c ballot) bool {
@@ -22,7 +24,7 @@ type vote struct {
 	value string
 }
 
-// state is what an acceptor, and a proposer for its counter, must not forget.
+// state is a node's durable state: the proposer's counter and the acceptor's promise and vote.
 type state struct {
 	counter  int
 	promised ballot
@@ -32,9 +34,9 @@ type state struct {
 type message struct {
 	kind     conform.Kind
 	from, to int
-	at       ballot // the round
-	vote     vote   // promise: the last vote; accept, accepted: its value
-	higher   ballot // reject
+	at       ballot // the round that the message belongs to
+	vote     vote   // the last vote in a Promise; the proposed value in Accept and Accepted
+	higher   ballot // the promised ballot, in a Reject
 }
 
 type node struct {
@@ -42,18 +44,18 @@ type node struct {
 	id      int
 	up      bool
 	now     state
-	disk    state     // what survives
-	waiting []message // for the disk
+	disk    state     // state that survives a crash
+	waiting []message // messages held until the next sync
 
-	// Proposer.
+	// Proposer state.
 	phase    int // 0 idle, 1 preparing, 2 accepting
 	at       ballot
 	want     string
 	proposed string
-	promises map[int]int // by node, how often
+	promises map[int]int // number of promises received from each node
 	found    []vote
 
-	// Learner.
+	// Learner state.
 	votes   map[ballot]map[int]int
 	learned string
 }
@@ -65,7 +67,7 @@ type Toy struct {
 	mistake Mistake
 }
 
-// New makes n nodes that all make the same mistake.
+// New returns a cluster of n nodes that all make mistake m.
 func New(n int, m Mistake) *Toy {
 	t := &Toy{mistake: m}
 	for id := 1; id <= n; id++ {
@@ -89,7 +91,7 @@ func (t *Toy) quorum() int {
 	return len(t.nodes)/2 + 1
 }
 
-// total counts who answered.
+// total returns the number of nodes that replied.
 func (t *Toy) total(answers map[int]int) (sum int) {
 	for _, times := range answers {
 		if !t.is(AnswersCountedTwice) {
@@ -100,7 +102,7 @@ func (t *Toy) total(answers map[int]int) (sum int) {
 	return sum
 }
 
-// send sends m when what was written is durable; sendNow at once. To itself a node speaks without the net.
+// send queues m until the node's writes are durable.
 func (n *node) send(m message) {
 	m.from = n.id
 	n.waiting = append(n.waiting, m)
@@ -139,7 +141,7 @@ func (n *node) round() {
 	n.prepare()
 }
 
-// step takes a message.
+// step handles a message.
 func (n *node) step(m message) {
 	switch m.kind {
 	case conform.Prepare:
@@ -155,7 +157,7 @@ func (n *node) step(m message) {
 	}
 }
 
-// refuses reports whether b is lower than what was promised.
+// refuses reports whether b is lower than the promised ballot.
 func (n *node) refuses(b ballot) bool {
 	if n.t.is(TieWithoutNode) {
 		return b.counter < n.now.promised.counter
@@ -196,7 +198,7 @@ func (n *node) enough() {
 	n.accept()
 }
 
-// pick is the value that may be proposed.
+// pick returns the value to propose in phase 2.
 func (n *node) pick() string {
 	if len(n.found) == 0 || n.t.is(OwnValueAlways) {
 		return n.want
@@ -277,7 +279,7 @@ func (n *node) onAccepted(m message) {
 	}
 }
 
-// sync makes durable what was written, and lets go what waited for it.
+// sync makes the node's writes durable and sends the messages that waited for them.
 func (n *node) sync() {
 	was := n.disk
 	n.disk = n.now
