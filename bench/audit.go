@@ -46,7 +46,7 @@ func (r *run) check(ctx context.Context) error {
 func (r *run) checkOwn(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(r.config.hooks.converge, convergeLimit))
 	defer cancel()
-	r.config.log("load over; waiting until all replicas have applied the same")
+	r.config.log("load over; waiting for all replicas to converge")
 	var err error
 	if r.final, err = r.nodes.ConvergedGroups(waiting); err != nil {
 		return err
@@ -93,7 +93,7 @@ func slotWords(last []wire.Slot) string {
 
 // auditDisks starts all nodes again and reads everything back once more: what they hold now comes from their disks.
 func (r *run) auditDisks(ctx context.Context) error {
-	r.config.log("audit of the disks: all nodes again from their logs and snapshots")
+	r.config.log("audit of the disks: restarting all nodes from their logs and snapshots")
 	waiting, cancel := context.WithTimeout(ctx, convergeLimit)
 	defer cancel()
 	if err := r.cluster.StartAll(waiting); err != nil {
@@ -132,7 +132,7 @@ func restarted(before, after, unknown uint64) string {
 	if after >= before && after <= before+unknown {
 		return ""
 	}
-	return fmt.Sprintf("before the restart from disk %d commands were executed, after it %d; %d may be or not", before, after, unknown)
+	return fmt.Sprintf("%d commands were executed before the restart from disk and %d after it; %d had an unknown outcome", before, after, unknown)
 }
 
 // inGroup names the group, from 0, that a finding is about, if there are several.
@@ -162,10 +162,10 @@ func diverged(all []engine.Status) (why []string) {
 		}
 		first := all[at]
 		if s.StateHash != first.StateHash {
-			why = append(why, fmt.Sprintf("at slot %d the state hash of node %d is %s, of node %d %s", s.Applied, first.Node, first.StateHash, s.Node, s.StateHash))
+			why = append(why, fmt.Sprintf("at slot %d node %d has state hash %s, but node %d has %s", s.Applied, first.Node, first.StateHash, s.Node, s.StateHash))
 		}
 		if s.Commands != first.Commands {
-			why = append(why, fmt.Sprintf("at slot %d node %d has executed %d commands, node %d %d", s.Applied, first.Node, first.Commands, s.Node, s.Commands))
+			why = append(why, fmt.Sprintf("at slot %d node %d has executed %d commands, but node %d has executed %d", s.Applied, first.Node, first.Commands, s.Node, s.Commands))
 		}
 	}
 	return why

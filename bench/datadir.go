@@ -128,7 +128,7 @@ func leftover(dir string) *Leftover {
 // Remove removes the directory.
 func (l *Leftover) Remove() error {
 	if err := l.own.remove(); err != nil {
-		return fmt.Errorf("bench: left over: %w", err)
+		return fmt.Errorf("bench: removing leftover data: %w", err)
 	}
 	return nil
 }

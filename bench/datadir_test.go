@@ -25,7 +25,7 @@ func TestLeftovers(t *testing.T) {
 		dirs[name] = d
 	}
 	if left := Leftovers(data); len(left) != 0 {
-		t.Fatalf("of live runs: %+v", left)
+		t.Fatalf("directories of live runs were reported as leftovers: %+v", left)
 	}
 	// What the death of a process does to its locks.
 	for _, name := range []string{"killed", "noted", "probe"} {
@@ -47,7 +47,7 @@ func TestLeftovers(t *testing.T) {
 		t.Fatalf("%+v", left)
 	}
 	if again := Leftovers(data); len(again) != 0 {
-		t.Errorf("two have them in hand: %+v", again)
+		t.Errorf("locked leftovers were returned a second time: %+v", again)
 	}
 	if err := errors.Join(left[0].Release(), left[1].Release()); err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ func (r *run) salvage(ctx context.Context, err error) error {
 	v.findings = slices.DeleteFunc(v.findings, func(f *load.Findings) bool { return f == nil })
 	v.unfinished, _, _ = strings.Cut(err.Error(), "\n")
 	if errors.Is(err, ErrInterrupted) {
-		v.unfinished = fmt.Sprintf("they would have needed more than %s", stoppedChecks)
+		v.unfinished = fmt.Sprintf("the checks would have needed more than %s", stoppedChecks)
 	}
 	return nil
 }

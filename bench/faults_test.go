@@ -56,7 +56,7 @@ func faulty(t *testing.T, duration time.Duration, specs ...string) (*result.Resu
 			t.Errorf("%s was reported as %+v", c.Faults[i], f)
 		}
 		if f.Healed < f.At+int64(c.Faults[i].For/2) || f.CaughtUp <= 0 || f.LeaderAfter == 0 {
-			t.Errorf("%s was not healed: %+v", c.Faults[i], f)
+			t.Errorf("%s was not repaired: %+v", c.Faults[i], f)
 		}
 		if !cameBack(r, &f) {
 			t.Errorf("%s: the service never came back: %+v", c.Faults[i], f)
@@ -151,7 +151,7 @@ func TestRunDiskFaults(t *testing.T) {
 	noted(t, &r.Faults[1], "hung")
 	noted(t, &r.Faults[2], "ended: exit status 1")
 	noted(t, &r.Faults[2], "input/output error")
-	noted(t, &r.Faults[3], "found no room")
+	noted(t, &r.Faults[3], "rejected for lack of space")
 }
 
 // Restarts that restart nothing, or nodes that come back without what they had; a burst that is none.

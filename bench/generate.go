@@ -241,7 +241,7 @@ func (g *generator) listen(pulse func(*load.Pulse) error) error {
 	for {
 		var m generateMessage
 		if err := g.messages.Decode(&m); err != nil {
-			return fmt.Errorf("it ended before the load: %w", err)
+			return fmt.Errorf("it exited before the load was over: %w", err)
 		}
 		if m.Share != nil {
 			g.last = m

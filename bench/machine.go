@@ -34,20 +34,20 @@ func (r *run) assessProcessors(out *result.Result, note func(string, ...any)) {
 	s := &r.span
 	if share := s.Share(s.Stolen); share > stolenInvalid {
 		out.Validity.Busy = true
-		out.Invalidate("the hypervisor gave %.0f%% of the processor time to others meanwhile; repeat it on a quieter machine", 100*share)
+		out.Invalidate("the hypervisor gave %.0f%% of the CPU time to other guests during the run; repeat it on a quieter machine", 100*share)
 	} else if share > stolenNote {
-		note("the hypervisor gave %.1f%% of the processor time to others meanwhile; these pauses count in the latencies, and delay the generator too", 100*share)
+		note("the hypervisor gave %.1f%% of the CPU time to other guests during the run; these pauses add to the latencies and delay the generator", 100*share)
 	}
 	others, idle := s.Share(r.others()), s.Share(s.Idle)
 	switch {
 	case others > othersInvalid && idle < idleEnough:
 		out.Validity.Busy = true
-		out.Invalidate("the machine was busy: other processes used %.0f%% of the processor time, and %.0f%% was idle; end them, or repeat the run when they are done", 100*others, 100*idle)
+		out.Invalidate("the machine was busy: other processes used %.0f%% of the CPU time, and %.0f%% was idle; stop them, or repeat the run when they are done", 100*others, 100*idle)
 	case others > othersNote:
-		note("other processes used %.0f%% of the processor time meanwhile; %.0f%% was idle", 100*others, 100*idle)
+		note("other processes used %.0f%% of the CPU time during the run; %.0f%% was idle", 100*others, 100*idle)
 	}
 	if quota := r.env.CPUQuota; quota > 0 && quota < float64(s.Cores) {
-		note("a CPU quota allows the benchmark %.3g of %d cores; it held processes back for %s, summed over the cores", quota, s.Cores, s.Throttled.Round(time.Millisecond))
+		note("a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores", quota, s.Cores, s.Throttled.Round(time.Millisecond))
 	}
 }
 
@@ -64,6 +64,6 @@ func (r *run) assessDisk(out *result.Result, note func(string, ...any)) {
 	case why != "":
 		out.Invalidate("%s; choose a --data-dir on a disk, or --fsync never, or --allow-tmpfs to accept it", why)
 	case r.env.Disk.NoBarrier:
-		note("%s is mounted without barriers: fsync leaves data in the disk's cache, which a power loss empties unless the disk protects it", r.env.Disk.Mount)
+		note("%s is mounted without barriers: fsync leaves data in the disk's cache, which is lost on power failure unless the disk protects it", r.env.Disk.Mount)
 	}
 }

@@ -21,13 +21,13 @@ func TestAssessMachine(t *testing.T) {
 		invalid, note string
 	}{
 		"quiet":                       {func(r *run) { r.span.Idle = share(40) }, "", ""},
-		"others, no room":             {func(r *run) { r.span.Others = share(45) }, "other processes used 45%", ""},
-		"others, room left":           {func(r *run) { r.span.Others, r.span.Idle = share(25), share(50) }, "", "other processes used 25%"},
+		"others, no idle time":        {func(r *run) { r.span.Others = share(45) }, "other processes used 45%", ""},
+		"others, idle time left":      {func(r *run) { r.span.Others, r.span.Idle = share(25), share(50) }, "", "other processes used 25%"},
 		"a little":                    {func(r *run) { r.span.Others = share(3) }, "", ""},
-		"remote nodes are no others":  {func(r *run) { r.config.Cluster, r.span.Others, r.spent.cpu = Remote, share(70), uint64(share(69)) }, "", ""},
+		"remote nodes do not count":   {func(r *run) { r.config.Cluster, r.span.Others, r.spent.cpu = Remote, share(70), uint64(share(69)) }, "", ""},
 		"stolen":                      {func(r *run) { r.span.Stolen = share(11) }, "the hypervisor gave 11%", ""},
 		"some stolen":                 {func(r *run) { r.span.Stolen = share(5) }, "", "the hypervisor gave 5.0%"},
-		"quota":                       {func(r *run) { r.env.CPUQuota, r.span.Throttled = 1.5, 300*time.Millisecond }, "", "1.5 of 2 cores; it held processes back for 300ms"},
+		"quota":                       {func(r *run) { r.env.CPUQuota, r.span.Throttled = 1.5, 300*time.Millisecond }, "", "1.5 of 2 cores; it throttled processes for 300ms"},
 		"quota of more than there is": {func(r *run) { r.env.CPUQuota = 3 }, "", ""},
 		"volatile":                    {func(r *run) { r.env.Disk.Volatile = true }, "volatile", ""},
 		"volatile, accepted":          {func(r *run) { r.env.Disk.Volatile, r.config.AllowMemory = true, true }, "", "volatile"},

@@ -105,14 +105,14 @@ func (r *run) assess(out *result.Result) {
 		note("fsync policy %s: an acknowledged write may not survive a power loss", r.config.Engine.Fsync)
 	}
 	if i := r.spent.instances; r.config.Engine.Mode == paxos.ModeFast.String() && i.Won > 0 {
-		note("fast rounds: %d batches, %d of them chosen by a fast quorum; collisions in %d slots; %d slots recovered by the coordinator (%d of them with promises asked for, %d with a no-op); %d batches displaced to another slot",
+		note("fast rounds: %d batches, %d of them chosen by a fast quorum; collisions in %d slots; %d slots recovered by the coordinator (%d of them with a prepare phase, %d with a no-op); %d batches displaced to another slot",
 			i.Won, i.Fast, i.Collisions, i.Recovered, i.Ballots, i.Holes, i.Displaced)
 	} else if i.Won > 0 {
-		note("every slot was an instance of its own: %d ballots for %d batches (%.2f each), %d duels, %d batches displaced to another slot, %d slots of others finished, each %s after its last sign of life",
+		note("every slot was a separate Paxos instance: %d ballots for %d batches (%.2f each), %d duels, %d batches displaced to another slot, %d abandoned slots finished, on average %s after their last activity",
 			i.Ballots, i.Won, float64(i.Ballots)/float64(i.Won), i.Duels, i.Displaced, i.Holes, (time.Duration(i.HoleNanos) / time.Duration(max(i.Holes, 1))).Round(time.Millisecond))
 	}
 	if t := r.spent.takeovers; t.Won > 0 {
-		note("leaders: %d won of %d ballots begun; they finished %d slots with a vote that they found and filled %d holes with no-ops, in %s each time",
+		note("leaders: %d elections won in %d ballots; new leaders re-proposed %d slots and filled %d holes with no-ops, in %s per takeover",
 			t.Won, t.Prepared, t.Reproposed, t.Holes, (time.Duration(t.FillNanos) / time.Duration(t.Won)).Round(10*time.Microsecond))
 	}
 	if r.cluster == nil {
@@ -120,38 +120,38 @@ func (r *run) assess(out *result.Result) {
 			note("%s", s)
 		}
 		if out.Safety.Verdict == result.Unchecked && r.loaded.Ledger.Acked > 0 {
-			out.Invalidate("no replica could be read back: whether the %d acknowledged writes are kept is not known", r.loaded.Ledger.Acked)
+			out.Invalidate("no replica could be read back: it is unknown whether the %d acknowledged writes survived", r.loaded.Ledger.Acked)
 		}
 	}
 	for _, n := range out.Nodes {
 		if ops := r.counted(); n.Auxiliary && ops > 0 {
-			note("node %d is an auxiliary one: %d fsyncs and %s of log while %d operations were acknowledged (%.4f fsyncs each); leaders turned to auxiliary nodes %d times",
+			note("node %d is an auxiliary node: %d fsyncs and %s of log while %d operations were acknowledged (%.4f fsyncs each); leaders engaged auxiliary nodes %d times",
 				n.Node, n.Fsyncs, result.Bytes(float64(n.WALBytes)), ops, float64(n.Fsyncs)/float64(ops), r.spent.engaged)
 		}
 	}
 	if r.config.byLease() {
-		note("%d reads were answered by lease; %d times it was over when the state had been read, and a quorum was asked", r.spent.leaseReads, r.spent.leaseLapses)
+		note("%d reads were answered by lease; %d times the lease expired during the read, which then fell back to a quorum", r.spent.leaseReads, r.spent.leaseLapses)
 	}
 	if why := r.verdict.unfinished; why != "" {
 		out.Partial = true
-		note("the run was told to end, and not all was checked: %s", why)
+		note("the run was interrupted, and not all was checked: %s", why)
 	} else if why := r.verdict.apart; why != "" {
 		out.Invalidate("%s; the nodes' logs were not compared", why)
 	} else if r.cluster != nil {
-		note("all nodes were started again from disk and everything was read back once more; their logs agree in %d slots and hold %d acknowledged submissions at their places, with their values (%d more are below the snapshots)",
+		note("all nodes were restarted from disk and read back again; their logs agree in %d slots and hold %d acknowledged submissions at the right positions with the right values (%d more are covered by snapshots)",
 			r.verdict.log.Slots, r.verdict.log.Blocks, r.verdict.log.Trimmed)
 	}
 	if missed := len(r.config.Faults) - len(r.injected); missed > 0 && !out.Partial {
-		out.Invalidate("the load ended before %d of %d faults had struck and healed; run longer", missed, len(r.config.Faults))
+		out.Invalidate("the load ended before %d of %d faults had been injected and repaired; run longer", missed, len(r.config.Faults))
 	}
 	if r.cluster != nil && cluster.NeedNetwork(r.config.Faults) {
-		note("all links went through proxies in the generator's process, so that the network could be broken: latencies are longer by that")
+		note("all links went through proxies in the generator's process to inject network faults, which adds latency")
 	}
 	for _, i := range r.injected {
 		if i.CaughtUp.IsZero() {
 			out.Invalidate("after %s %s did not catch up", i.Fault, nodeNames(i.Nodes))
 		} else {
-			note("%s: %s had caught up %s after the heal, %s", i.Fault, nodeNames(i.Nodes), i.CaughtUp.Sub(i.Healed).Round(time.Millisecond), caughtUpFrom(out.Nodes, i.Nodes))
+			note("%s: %s had caught up %s after the repair, %s", i.Fault, nodeNames(i.Nodes), i.CaughtUp.Sub(i.Healed).Round(time.Millisecond), caughtUpFrom(out.Nodes, i.Nodes))
 		}
 	}
 	if r.cluster != nil && !r.cluster.InProcess() && r.loaded.Window > 0 {
@@ -159,7 +159,7 @@ func (r *run) assess(out *result.Result) {
 		for _, g := range r.loaded.Generators {
 			used += g.CPU
 		}
-		note("generator's processor time: %.2f cores of %d", used.Seconds()/r.loaded.Window.Seconds(), r.env.Cores)
+		note("generator's CPU time: %.2f cores of %d", used.Seconds()/r.loaded.Window.Seconds(), r.env.Cores)
 	}
 	for i, g := range r.loaded.Generators {
 		note("generator %d of %d: %d clients, %d operations, %.2f cores, own lag p99 %s", i+1, len(r.loaded.Generators), g.Clients, g.Ops, g.CPU.Seconds()/max(r.loaded.Window.Seconds(), 1e-9),

@@ -84,7 +84,7 @@ func (p *promised) missing(at logPlace, value []byte) string {
 func (p *promised) compare(b *judge.Block, in wire.Block) string {
 	first, count := uint64(in.First()), uint64(in.Count())
 	if uint64(in.Session()) != b.Session || b.First < first || b.First+uint64(b.Count) > first+count {
-		return fmt.Sprintf("there is the block of session %#x with commands %d to %d", uint64(in.Session()), first, first+count-1)
+		return fmt.Sprintf("that position holds the block of session %#x with commands %d to %d", uint64(in.Session()), first, first+count-1)
 	}
 	stamp := load.Stamp(b.Stamp)
 	it := in.Commands()
@@ -106,7 +106,7 @@ func (p *promised) compare(b *judge.Block, in wire.Block) string {
 		}
 		if write {
 			if !p.values.Is(stamp, value) {
-				return fmt.Sprintf("command %d has not the value that was sent (client %d, write %d)", n, stamp.ClientIn(p.groups), stamp.Number())
+				return fmt.Sprintf("command %d does not have the value that was sent (client %d, write %d)", n, stamp.ClientIn(p.groups), stamp.Number())
 			}
 			stamp++
 		}
@@ -148,7 +148,7 @@ func (p *promised) audit(audit *logAudit, logs []logRead) {
 			audit.Trimmed += n
 		default:
 			audit.Lost += n
-			audit.find("slot %d is in no log and below no snapshot; there: %s", place.slot, blockName(&p.blocks[at]))
+			audit.find("slot %d is in no log and no snapshot covers it; it should hold %s", place.slot, blockName(&p.blocks[at]))
 		}
 		at += n
 	}

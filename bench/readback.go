@@ -49,7 +49,7 @@ func (r *run) readBack(ctx context.Context) error {
 		case m.Err != nil:
 			why[i] = errors.New(m.Why())
 		default:
-			why[i] = errors.New("without a leader nobody can tell whether it has everything")
+			why[i] = errors.New("without a leader it is unknown whether it has every write")
 		}
 	}
 	wait.Wait()
@@ -69,7 +69,7 @@ func (r *run) readBack(ctx context.Context) error {
 
 // last looks for the members anew, since they may have changed or come back, and gives for each group a slot that no acknowledged write is above.
 func (r *run) last(ctx context.Context) ([]wire.Slot, error) {
-	defer r.config.waiting(func() string { return "the nodes to say how far the log goes" })()
+	defer r.config.waiting(func() string { return "the nodes to report their last applied slot" })()
 	for begun := time.Now(); ; {
 		r.look(ctx)
 		if front, err := r.front(ctx); err == nil {
@@ -110,7 +110,7 @@ func (r *run) readBackApart(ctx context.Context, why error) error {
 			}
 		}
 	}()
-	r.config.log("%s; reading back what there is", r.verdict.apart)
+	r.config.log("%s; reading back the available replicas", r.verdict.apart)
 	for _, m := range r.cluster.Members() {
 		r.members = append(r.members, cluster.Replica{Node: m.Node(), Addr: m.Addr(), Auxiliary: slices.Contains(r.config.Engine.AuxiliaryNodes(), m.Node())})
 	}
@@ -125,7 +125,7 @@ func (r *run) readReplica(ctx context.Context, i int, slots []wire.Slot, since t
 	}
 	f, err := r.auditState(ctx, i)
 	if err != nil {
-		return nil, fmt.Errorf("lost while it was read: %s", cluster.Why(err))
+		return nil, fmt.Errorf("connection lost during the read-back: %s", cluster.Why(err))
 	}
 	f.Node = int(r.members[i].Node)
 	return f, nil

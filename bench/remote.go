@@ -88,7 +88,7 @@ func (r *run) know(members []cluster.Replica) {
 func (r *run) share(groups int) error {
 	l := &r.config.Load
 	if l.Groups != 0 && l.Groups != groups {
-		return fmt.Errorf("bench: --groups %d: the cluster has %d; leave the flag out, and the load goes to all that there are", l.Groups, groups)
+		return fmt.Errorf("bench: --groups %d: the cluster has %d; omit the flag to load all groups", l.Groups, groups)
 	}
 	l.Groups, r.nodes.Groups = groups, groups
 	return l.Validate()
@@ -222,7 +222,7 @@ func (r *run) leaderless() string {
 	up := r.up()
 	var b strings.Builder
 	if l := r.hidden(); l != nil {
-		fmt.Fprintf(&b, "the leader is %s, which cannot be reached from here; give --targets an address of it that can", l.Name())
+		fmt.Fprintf(&b, "the leader is %s, which cannot be reached from here; add a reachable address of that node to --targets", l.Name())
 	} else if 2*up <= len(r.members) {
 		fmt.Fprintf(&b, "the cluster has no leader: a majority of its %d nodes must answer, and only %d can be reached; start the others", len(r.members), up)
 	} else {
@@ -300,7 +300,7 @@ func (r *run) fits(ctx context.Context, leader string) error {
 // leased refuses reads by lease where nobody holds one: a quorum would be asked each time, and be measured as something else.
 func (r *run) leased(ctx context.Context, n *client.Node) error {
 	if mode := r.config.Engine.Mode; mode != paxos.ModeMulti.String() {
-		return fmt.Errorf("bench: --read-mode lease: this cluster runs in mode %s, where nobody holds a lease; use quorum, log or stale", mode)
+		return fmt.Errorf("bench: --read-mode lease: this cluster runs in mode %s, which has no leader lease; use quorum, log or stale", mode)
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaseLimit)
 	defer cancel()
@@ -328,7 +328,7 @@ func (r *run) baseline(ctx context.Context) (base map[uint32]uint64, err error) 
 	if r.cluster != nil || r.config.Load.SM != load.KV {
 		return nil, nil
 	}
-	over := r.config.waiting(func() string { return "what the load's keys hold already" })
+	over := r.config.waiting(func() string { return "the current versions of the load's keys" })
 	defer over()
 	for begun := time.Now(); ; {
 		front, err := r.front(ctx)

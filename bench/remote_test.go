@@ -58,7 +58,7 @@ func (l *lines) want(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !strings.Contains(l.text, text) {
-		l.t.Errorf("%q was not said", text)
+		l.t.Errorf("%q was not logged", text)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestRemoteNotWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := mustRun(t, c); len(r.Safety.Unread) != 0 {
-		t.Errorf("whole again: %+v", r.Safety)
+		t.Errorf("with all nodes up again: %+v", r.Safety)
 	}
 }
 

@@ -202,8 +202,8 @@ const briefSyncs = 10 * time.Millisecond
 type MemoryDiskError struct{ Disk env.Disk }
 
 func (e *MemoryDiskError) Error() string {
-	return fmt.Sprintf("%s is on %s, in memory: fsync means nothing there, and its numbers would not be a disk's. "+
-		"Choose a --data-dir on a disk, or --fsync never, or --allow-tmpfs to do it all the same", e.Disk.Path, e.Disk.Type)
+	return fmt.Sprintf("%s is on %s, in memory: fsync means nothing there, so the results would not reflect a disk. "+
+		"Choose a --data-dir on a disk, or --fsync never, or --allow-tmpfs to run anyway", e.Disk.Path, e.Disk.Type)
 }
 
 func checkDisk(c *Config, disk env.Disk) error {

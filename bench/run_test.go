@@ -95,7 +95,7 @@ func TestRunFaults(t *testing.T) {
 			t.Errorf("%s was reported as %+v", want, f)
 		}
 		if f.At < int64(want.At) || f.Healed < f.At+int64(want.For/2) {
-			t.Errorf("%s struck at %s and healed at %s", want, time.Duration(f.At), time.Duration(f.Healed))
+			t.Errorf("%s was injected at %s and repaired at %s", want, time.Duration(f.At), time.Duration(f.Healed))
 		}
 		if !cameBack(r, &f) {
 			t.Errorf("%s: the service never came back", want)
@@ -380,7 +380,7 @@ func TestRunNoticesDeath(t *testing.T) {
 	}
 	start := time.Now()
 	_, err := Run(context.Background(), c)
-	if err == nil || !strings.Contains(err.Error(), "node 2 ended unasked") || !strings.Contains(err.Error(), "node2.log") {
+	if err == nil || !strings.Contains(err.Error(), "node 2 exited unexpectedly") || !strings.Contains(err.Error(), "node2.log") {
 		t.Errorf("error %v", err)
 	}
 	if took := time.Since(start); took > 30*time.Second {

@@ -51,7 +51,7 @@ func OpenBed(ctx context.Context, c Config) (*Bed, error) {
 		return nil, err
 	}
 	if len(c.Faults) > 0 || c.Load.Ops > 0 || c.Cluster == Remote {
-		return nil, errors.New("bench: slices have a duration, no faults, and a cluster of their own")
+		return nil, errors.New("bench: slices need a duration and a local cluster, and do not support faults")
 	}
 	c.NoProbe, c.Load.Warmup, c.Load.Settle = true, 0, 0
 	c.fillDefaults()

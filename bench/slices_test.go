@@ -81,7 +81,7 @@ func TestSlicesOfAReplicaThatHangs(t *testing.T) {
 	next <- struct{}{}
 	close(next)
 	safety, err := Slices(t.Context(), c, next, func(Slice) error { return nil })
-	if err == nil || !strings.Contains(err.Error(), "not come to the same slot") {
+	if err == nil || !strings.Contains(err.Error(), "not converged on the same slot") {
 		t.Errorf("%+v, %v", safety, err)
 	}
 }

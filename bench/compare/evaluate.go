@@ -113,7 +113,7 @@ func (r *Report) decide() {
 	}
 	if n := min(r.RunsA, r.RunsB); n < RunsMin && r.Verdict == OK {
 		r.Verdict = Inconclusive
-		r.reason("%d and %d usable runs: 6 a side are needed for a finite interval at 95%%, 4 for any p below 0.05; use more --rounds", r.RunsA, r.RunsB)
+		r.reason("%d and %d usable runs: 6 per side are needed for a finite interval at 95%%, 4 for any p below 0.05; use more --rounds", r.RunsA, r.RunsB)
 	}
 }
 
@@ -251,7 +251,7 @@ var timings = []timing{
 	{throughput, "operations/s", true, func(r *result.Result) float64 { return r.Throughput.OpsPerSec }},
 	{"p50", "response p50", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P50) }},
 	{"p99", "response p99", false, func(r *result.Result) float64 { return float64(r.Latency.Response.P99) }},
-	{"cpu", "cpu per operation", false, func(r *result.Result) float64 { return r.Cost.CPU }},
+	{"cpu", "CPU per operation", false, func(r *result.Result) float64 { return r.Cost.CPU }},
 }
 
 // TimeNames are the names that Options.Gates may hold.

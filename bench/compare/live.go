@@ -153,7 +153,7 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	for side := range pair {
 		r := &result.Result{SchemaVersion: result.SchemaVersion, Validity: result.Validity{Verdict: result.Valid}}
 		if 3*len(usable[0]) < 2*len(all[0]) {
-			r.Invalidate("%d of %d slices say nothing: %s", len(all[0])-len(usable[0]), len(all[0]), why)
+			r.Invalidate("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]), len(all[0]), why)
 		}
 		pair[side] = r
 	}
@@ -227,7 +227,7 @@ func (s *spawned) Slice() (bench.Slice, error) {
 	_, _ = io.WriteString(s.orders, "go\n")
 	a, err := s.answer()
 	if err == nil && a.Slice == nil {
-		err = errors.New("compare: a verdict where a slice was expected")
+		err = errors.New("compare: expected a slice, got a verdict")
 	}
 	if err != nil {
 		return bench.Slice{}, err
@@ -242,7 +242,7 @@ func (s *spawned) End() (*result.Safety, error) {
 		return nil, err
 	}
 	if a.Safety == nil {
-		return nil, errors.New("compare: a slice where a verdict was expected")
+		return nil, errors.New("compare: expected a verdict, got a slice")
 	}
 	s.over = true
 	return a.Safety, <-s.ended

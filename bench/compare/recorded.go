@@ -19,7 +19,7 @@ import (
 type HostError struct{ Differences []string }
 
 func (e *HostError) Error() string {
-	return fmt.Sprintf("the sets come from unlike machines, whose times cannot be compared: %s. Measure both on one machine, or use --force to compare them all the same",
+	return fmt.Sprintf("the sets come from different machines, whose timings cannot be compared: %s. Measure both on one machine, or use --force to compare them anyway",
 		strings.Join(e.Differences, "; "))
 }
 
@@ -36,7 +36,7 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 			return nil, err
 		}
 		if len(files) == 0 {
-			return nil, fmt.Errorf("%s: there is no *.json in it", path)
+			return nil, fmt.Errorf("%s: the directory has no *.json file", path)
 		}
 	}
 	var runs []*result.Result
@@ -55,7 +55,7 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 		return runs, err
 	}
 	if d := unlike(runs[0], runs); len(d) > 0 && !slices.Contains(force, true) {
-		return runs, fmt.Errorf("%s: its runs come from unlike machines (%s); --force compares them all the same", path, strings.Join(d, ", "))
+		return runs, fmt.Errorf("%s: its runs come from different machines (%s); --force compares them anyway", path, strings.Join(d, ", "))
 	}
 	return runs, nil
 }
@@ -79,16 +79,16 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 			if !force {
 				return nil, &HostError{d}
 			}
-			notes = append(notes, "unlike machines, compared with --force: "+strings.Join(d, "; "))
+			notes = append(notes, "different machines, compared with --force: "+strings.Join(d, "; "))
 		}
 		if d := settingsDiffer(a[0], b[0]); len(d) > 0 {
 			notes = append(notes, "settings differ: "+strings.Join(d, ", "))
 		}
 		if n := hosts(slices.Concat(a, b)); n > 1 {
-			notes = append(notes, fmt.Sprintf("recorded on %d hosts: what differs between machines of one type would look like a change of the program", n))
+			notes = append(notes, fmt.Sprintf("recorded on %d hosts: differences between machines of the same type would look like a change in the program", n))
 		}
 	}
-	notes = append(notes, "recorded at different times: a change of the machine in between would look like a change of the program")
+	notes = append(notes, "recorded at different times: a change in the machine since then would look like a change in the program")
 	s := Sets{A: valid(a, "A", &notes), B: valid(b, "B", &notes)}
 	r := Evaluate(s, o)
 	r.Notes = notes

@@ -30,8 +30,8 @@ func Replayed(recorded, again *result.Result, notReproduced []string) *Replay {
 func (r *Replay) Page() *table.Page {
 	p := &table.Page{Name: "paxbench replay", Title: r.Again.Title()}
 	p.Add("BOTH RUNS", "fsyncs, messages, bytes and allocations are per command", outcomes(r.Recorded, r.Again))
-	p.Say("NOTE", "the same: settings; each client's commands; when they are due; the schedule of faults and what they hit if it is drawn (seed %d)", r.Again.Seed)
-	p.Say("", "not the same: who leads, how commands are cut into blocks, how many a closed loop issues, every measured number")
+	p.Say("NOTE", "reproduced: the settings, each client's commands and their due times, the fault schedule and its random targets (seed %d)", r.Again.Seed)
+	p.Say("", "not reproduced: which node leads, how commands are split into blocks, how many a closed loop issues, and the measurements")
 	for _, d := range r.Differences {
 		p.Say("DIFFERS", "%s", d)
 	}

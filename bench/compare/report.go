@@ -24,7 +24,7 @@ const (
 
 // Verdicts of a metric.
 const (
-	Worse   = "worse"  // the interval lies wholly beyond the threshold
+	Worse   = "worse"  // the interval lies entirely beyond the threshold
 	Better  = "better" // the same to the other side
 	Same    = "same"   // wholly within the threshold
 	Unclear = "unclear"
@@ -146,13 +146,13 @@ func (r *Report) sentence() string {
 		if r.better() != nil {
 			return "B is better, and nothing is worse:"
 		}
-		return "ok: no regression is shown. 'detects' is the smallest change for the worse that would be, four times in five"
+		return "ok: no regression is shown. 'detects' is the smallest regression that would be detected, with 80% power"
 	case Regression:
-		return "REGRESSION: the interval lies wholly beyond the threshold, or an exact count has grown:"
+		return "REGRESSION: the interval lies entirely beyond the threshold, or an exact count has grown:"
 	case Inconclusive:
 		return "INCONCLUSIVE:"
 	}
-	return "SAFETY VIOLATED: performance is beside the point:"
+	return "SAFETY VIOLATED: performance is not compared:"
 }
 
 // tables are the exact counts, those under load, and the times.
@@ -227,6 +227,6 @@ func (m *Metric) sentence(threshold float64) string {
 		return fmt.Sprintf("%s per command %s: %.4g to %.4g became %.4g to %.4g, beyond the tolerance of %.3g%%",
 			m.Name, where, m.A.Lo, m.A.Hi, m.B.Lo, m.B.Hi, 100*m.Tolerance)
 	}
-	return fmt.Sprintf("%s: B/A is %.3f, with %.1f%% confidence between %.3f and %.3f: wholly beyond %.3g%%",
+	return fmt.Sprintf("%s: B/A is %.3f, with %.1f%% confidence between %.3f and %.3f: entirely beyond %.3g%%",
 		m.Name, *m.Ratio, 100*m.Confidence, *m.Lo, *m.Hi, 100*threshold)
 }

@@ -83,7 +83,7 @@ func (d *driver) all(ctx context.Context) error {
 	d.sets.Paired = true
 	err := d.pairs(ctx)
 	if d.invalid != [2]int{} {
-		d.notes = append(d.notes, fmt.Sprintf("left out with their pairs as invalid: %d runs of A, %d of B; the last because: %s", d.invalid[0], d.invalid[1], d.why))
+		d.notes = append(d.notes, fmt.Sprintf("invalid runs left out with their pairs: %d of A, %d of B; last reason: %s", d.invalid[0], d.invalid[1], d.why))
 	}
 	if errors.Is(err, errViolated) {
 		return nil
@@ -111,7 +111,7 @@ func (d *driver) pairs(ctx context.Context) error {
 			return bench.ErrInterrupted
 		}
 		if len(d.sets.A) >= d.Rounds && d.late(begun) {
-			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; none was added to detect a change of %.3g%%", len(d.sets.A), time.Since(begun).Round(time.Second), 100*d.Detect))
+			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; the time limit was reached before they could detect a change of %.3g%%", len(d.sets.A), time.Since(begun).Round(time.Second), 100*d.Detect))
 			break
 		}
 		name := fmt.Sprintf("pair %d", len(d.sets.A)+1)

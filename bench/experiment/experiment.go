@@ -85,7 +85,7 @@ func Decode(text []byte) (Record, error) {
 	switch r.(type) {
 	case *FailoverRecord, *MetastabilityRecord:
 		if RunOf(r) == nil {
-			return nil, fmt.Errorf("the run is missing in it")
+			return nil, fmt.Errorf("the record does not contain its run")
 		}
 		return r, RunOf(r).Validate()
 	}

@@ -142,13 +142,13 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 			return value(f.FaultCost)
 		}
 	}
-	of("cut", "from the loss to the first acknowledgement of what was due after it", func(f *result.Fault) int64 { return f.Unavailable })
-	of("heal", "the same from the node's return", func(f *result.Fault) int64 { return f.UnavailableAfterHeal })
-	of("longest_gap", "without any acknowledgement", func(f *result.Fault) int64 { return f.LongestGap })
-	of("recovered_95pct", "from the loss until the rate is back to 95%", func(f *result.Fault) int64 { return f.Recovered })
-	of("recovered_after_heal_95pct", "the same from the node's return; 0 if it was back before", cost(func(c *result.FaultCost) int64 { return c.RecoveredAfterHeal }))
-	of("extra_latency", "all operations together waited so much longer", cost(func(c *result.FaultCost) int64 { return c.ExtraLatency }))
-	of("caught_up", "from the node's return until it has applied what it missed", func(f *result.Fault) int64 {
+	of("cut", "from the fault until an operation due after it is acknowledged", func(f *result.Fault) int64 { return f.Unavailable })
+	of("heal", "the same, measured from the repair", func(f *result.Fault) int64 { return f.UnavailableAfterHeal })
+	of("longest_gap", "longest time without an acknowledgement", func(f *result.Fault) int64 { return f.LongestGap })
+	of("recovered_95pct", "from the fault until throughput is back to 95%", func(f *result.Fault) int64 { return f.Recovered })
+	of("recovered_after_heal_95pct", "the same, measured from the repair; 0 if it recovered earlier", cost(func(c *result.FaultCost) int64 { return c.RecoveredAfterHeal }))
+	of("extra_latency", "added latency, summed over all operations", cost(func(c *result.FaultCost) int64 { return c.ExtraLatency }))
+	of("caught_up", "from the repair until the node has caught up", func(f *result.Fault) int64 {
 		switch {
 		case f.CaughtUp == 0:
 			return unknown
@@ -158,7 +158,7 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 		return f.CaughtUp - f.Healed
 	})
 	if len(r.Faults) < LossesMin {
-		out.Notes = append(out.Notes, fmt.Sprintf("%d losses: the p90 of fewer than %d rests on one or two of them", len(r.Faults), LossesMin))
+		out.Notes = append(out.Notes, fmt.Sprintf("%d losses: the p90 of fewer than %d depends on only one or two samples", len(r.Faults), LossesMin))
 	}
 	return out
 }

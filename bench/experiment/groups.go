@@ -33,10 +33,10 @@ func (p *Groups) First(c bench.Config) (bench.Config, error) {
 		return c, errors.New("--counts: give numbers of groups, as in 1,16,256")
 	}
 	if p.Slices < 1 || p.Rest <= 0 || p.Calm < 0 {
-		return c, fmt.Errorf("--slices %d --rest %s --calm %s: there must be a slice, and some rest", p.Slices, p.Rest, p.Calm)
+		return c, fmt.Errorf("--slices %d --rest %s --calm %s: --slices and --rest must be positive, and --calm must not be negative", p.Slices, p.Rest, p.Calm)
 	}
 	if c.Cluster != bench.Process {
-		return c, fmt.Errorf("--cluster %s: what nodes use can only be told of processes; use --cluster process", c.Cluster)
+		return c, fmt.Errorf("--cluster %s: resource usage can only be measured for separate processes; use --cluster process", c.Cluster)
 	}
 	c.Engine.Groups = slices.Max(p.Counts)
 	return c, nil
@@ -221,7 +221,10 @@ type GroupsRow struct {
 }
 
 // GroupsHead are the columns of the table, GroupsRow.Cells its rows.
-var GroupsHead = []string{"groups", "memory of a node", "cores at rest", "writes/s", "times those of one group", "cpu per write, likewise", "led again: killed", "led again: silent"}
+var GroupsHead = []string{"groups",
+	"memory per node", "idle cores used", "writes/s", "throughput vs. 1 group", "CPU per write vs. 1 group",
+	"failover time: killed", "failover time: hung",
+}
 
 // Outcome implements Record.
 func (r *GroupsRecord) Outcome() (verdict string, partial bool) {
@@ -268,9 +271,10 @@ func (r *GroupsRow) Cells() []string {
 // Notes say how to read the table, and what is wrong with it.
 func (r *GroupsRecord) Notes() []string {
 	notes := []string{
-		"at rest: no client and no write; memory is the largest node's, and cores are the sum of all nodes",
-		"each cluster was driven in turns with one of a single group; the ratios are medians with their 95% intervals",
-		"led again: from the loss of a node until the others led all groups; how many the node had led is in brackets. Killed: its process ended. Silent: it stood still, as when its machine is gone",
+		"memory and cores are measured while the cluster is idle; memory is the maximum over the nodes, cores are the sum",
+		"load alternated between each cluster and a cluster with 1 group; the ratios are medians with their 95% intervals",
+		"failover time: from the loss of a node until all groups have a leader again; the number of groups that it led " +
+			"is in brackets. Killed: its process exited. Hung: it stopped responding, as if its machine had failed",
 	}
 	for _, row := range r.Rows {
 		if row.Error != "" {
@@ -278,7 +282,7 @@ func (r *GroupsRecord) Notes() []string {
 		}
 	}
 	if r.Others > othersNoted {
-		notes = append(notes, fmt.Sprintf("the machine was busy: other processes used %.0f%% of the processor time. Repeat it when they are done", 100*r.Others))
+		notes = append(notes, fmt.Sprintf("the machine was busy: other processes used %.0f%% of the CPU time. Repeat it when they are done", 100*r.Others))
 	}
 	return notes
 }

@@ -54,9 +54,9 @@ func (p *Metastability) First(c bench.Config) (bench.Config, error) {
 	case !(p.Overload > p.Usual && p.Overload <= 100):
 		return c, fmt.Errorf("--overload %v: it must be a multiple of the peak above --usual, at most 100", p.Overload)
 	case p.Before < beforeMin || p.For <= 0 || p.After < afterMin:
-		return c, fmt.Errorf("--before %s --for %s --after %s: it needs %s before at least, and %s after", p.Before, p.For, p.After, beforeMin, afterMin)
+		return c, fmt.Errorf("--before %s --for %s --after %s: --for must be positive, --before at least %s, and --after at least %s", p.Before, p.For, p.After, beforeMin, afterMin)
 	case p.Patience < 0:
-		return c, fmt.Errorf("--patience %s: it must be a duration, or 0 for users who wait for ever", p.Patience)
+		return c, fmt.Errorf("--patience %s: it must be a duration, or 0 for no deadline", p.Patience)
 	}
 	return c, nil
 }
@@ -99,7 +99,7 @@ func (p *Metastability) run(ctx context.Context, l *Lab) (*MetastabilityRecord, 
 			return out, nil
 		}
 		plan.Peak, c.NoProbe = out.better, true
-		l.Log("%s; again with a peak of %s operations/s", out.Reasons[0], result.Count(plan.Peak))
+		l.Log("%s; retrying with a peak of %s operations/s", out.Reasons[0], result.Count(plan.Peak))
 	}
 }
 
@@ -176,7 +176,7 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 		return invalid(min(before.Rate, rateBack*p.Peak), "before the overload %s operations failed or are of unknown outcome, of %s: %s",
 			result.Count(float64(lost)), result.Count(float64(before.ops)), tooHigh)
 	case burst.Rate >= rateBack*burst.Offered:
-		return invalid(burst.Rate, "the overload was none: %s of %s operations/s were served in it; give a higher --overload, or --peak",
+		return invalid(burst.Rate, "the cluster was not overloaded: %s of %s operations/s were served in the overload phase; give a higher --overload, or --peak",
 			result.Count(burst.Rate), result.Count(burst.Offered))
 	}
 	out.Bound = max(latencyBack*before.p99High, int64(floor))
@@ -194,7 +194,7 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 		out.Reasons = append(out.Reasons, fmt.Sprintf("in %s after the overload there was no second with a p99 below %s and %.0f%% of the rate", p.After, result.Duration(out.Bound), 100*rateBack))
 	case last.Rate < rateBack*last.Offered || last.P99 > out.Bound:
 		out.Verdict = NotRecovered
-		out.Reasons = append(out.Reasons, fmt.Sprintf("it was back once, but in the last third %s of %s operations/s were served, at a p99 of %s", result.Count(last.Rate), result.Count(last.Offered), result.Duration(last.P99)))
+		out.Reasons = append(out.Reasons, fmt.Sprintf("the cluster recovered briefly, but in the last third %s of %s operations/s were served, at a p99 of %s", result.Count(last.Rate), result.Count(last.Offered), result.Duration(last.P99)))
 	case r.Safety.Apart != "":
 		out.Verdict = NotRecovered
 		out.Reasons = append(out.Reasons, r.Safety.Apart)
@@ -319,7 +319,7 @@ func (r *MetastabilityRecord) Outcome() (verdict string, partial bool) {
 // Page implements Record.
 func (r *MetastabilityRecord) Page() *table.Page {
 	c := &r.Run.Config
-	p := &table.Page{Name: "paxbench metastability", Title: fmt.Sprintf("%s operations/s, %.3g x the peak between times at %.3g x, %d nodes, fsync %s, seed %d",
+	p := &table.Page{Name: "paxbench metastability", Title: fmt.Sprintf("peak %s operations/s, overload at %.3g x, usual load at %.3g x, %d nodes, fsync %s, seed %d",
 		result.Count(r.Peak), r.Overload, r.Usual, c.Nodes, c.Fsync, r.Seed)}
 	p.Add("", "", r.table())
 	if r.Verdict == result.Violated {
@@ -338,7 +338,7 @@ func (r *MetastabilityRecord) Page() *table.Page {
 		p.Say("", "%s", reason)
 	}
 	t := &r.Run.Throughput
-	p.Say("CLIENTS", "%s operations given up before they were sent; %s blocks sent again, %s times turned away as busy",
+	p.Say("CLIENTS", "%s operations expired before they were sent; %s blocks resent, %s rejected as busy",
 		result.Count(float64(t.Expired)), result.Count(float64(t.Resent)), result.Count(float64(t.Busy)))
 	p.Say("OPS", "%s", t.Outcomes())
 	r.Run.Say(p)
@@ -346,7 +346,7 @@ func (r *MetastabilityRecord) Page() *table.Page {
 }
 
 func (r *MetastabilityRecord) table() table.Table {
-	t := table.Table{Head: []string{"", "offered/s", "served/s", "p50", "p99", "max", "failed", "unknown", "under way", "not sent", "heap of a node"}}
+	t := table.Table{Head: []string{"", "offered/s", "served/s", "p50", "p99", "max", "failed", "unknown", "in flight", "not sent", "heap per node"}}
 	for i := range r.Phases {
 		p := &r.Phases[i]
 		t.Add(p.Name, result.Count(p.Offered), result.Count(p.Rate), result.Duration(p.P50), result.Duration(p.P99), result.Duration(p.Max), result.Count(float64(p.Failed)),

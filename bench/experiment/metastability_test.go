@@ -96,7 +96,7 @@ func TestRecovery(t *testing.T) {
 		}
 		return r, err
 	})
-	if err != nil || r.Verdict != NotRecovered || r.Recovered == result.Never || !strings.Contains(strings.Join(r.Reasons, ""), "back once") {
+	if err != nil || r.Verdict != NotRecovered || r.Recovered == result.Never || !strings.Contains(strings.Join(r.Reasons, ""), "recovered briefly") {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

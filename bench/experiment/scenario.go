@@ -30,9 +30,9 @@ var Scenarios = []string{SplitBrain, Holes, Duel}
 
 // ScenarioWords say what each shows.
 var ScenarioWords = map[string]string{
-	SplitBrain: "a minority with the leader is cut off from the others while clients reach both sides: only the majority's side gets anything chosen, and after the heal all agree",
-	Holes:      "proposers die with slots open, some of them lost on the way: the others finish those slots, with the vote that they find or a no-op",
-	Duel:       "several proposers at once: without back-off they overtake each other, random pauses help, a distinguished proposer ends it; where one prepares for all slots, only candidates can duel",
+	SplitBrain: "the leader is partitioned into a minority while clients reach both sides: only the majority makes progress, and all nodes agree after the repair",
+	Holes:      "proposers crash with slots still open, and some of their messages are lost: the other nodes finish those slots with an accepted value or a no-op",
+	Duel:       "several nodes propose at once: without back-off they preempt each other, random back-off helps, and a distinguished proposer ends the duel; in Multi-Paxos only candidates can duel",
 }
 
 // Scenario shows what Paxos is known for on real processes: split brain, holes, and duelling proposers (livelock), with a
@@ -70,11 +70,11 @@ func (p *Scenario) First(c bench.Config) (bench.Config, error) {
 	case p.Rounds < 1 || p.Rounds > roundsMax:
 		return c, fmt.Errorf("--rounds %d: there can be 1 to %d", p.Rounds, roundsMax)
 	case c.Nodes < 3:
-		return c, fmt.Errorf("--nodes %d: it must be 3 at least, or no majority is left when one is away", c.Nodes)
+		return c, fmt.Errorf("--nodes %d: at least 3 are needed, so that a majority remains when one is down", c.Nodes)
 	}
 	for _, m := range p.Modes {
 		if m != "multi" && m != "basic" {
-			return c, fmt.Errorf("--mode %s: the scenario is about multi and basic", m)
+			return c, fmt.Errorf("--mode %s: scenarios support only multi and basic", m)
 		}
 	}
 	return c, nil
@@ -361,8 +361,8 @@ func (r *ScenarioRecord) conclude() {
 		missing(open[mode] > 0, "%s: no slot was left open", mode)
 	}
 	if none, random, one := rows["none"], rows["random"], rows["distinguished"]; r.Scenario == Duel && none != nil && random != nil && one != nil {
-		missing(none.BallotsPerSlot > random.BallotsPerSlot && none.Duels > 0 || none.Endless != "", "without back-off it takes %.2f ballots a slot, with random pauses %.2f", none.BallotsPerSlot, random.BallotsPerSlot)
-		missing(one.BallotsPerSlot < random.BallotsPerSlot && one.BallotsPerSlot < distinguishedBallots, "a distinguished proposer takes %.2f ballots a slot", one.BallotsPerSlot)
+		missing(none.BallotsPerSlot > random.BallotsPerSlot && none.Duels > 0 || none.Endless != "", "a slot takes %.2f ballots without back-off and %.2f with random back-off", none.BallotsPerSlot, random.BallotsPerSlot)
+		missing(one.BallotsPerSlot < random.BallotsPerSlot && one.BallotsPerSlot < distinguishedBallots, "a distinguished proposer takes %.2f ballots per slot", one.BallotsPerSlot)
 		missing(none.OpsPerS < one.OpsPerS, "without back-off %.0f operations/s, with a distinguished proposer %.0f", none.OpsPerS, one.OpsPerS)
 	}
 	for _, w := range r.Rows {
@@ -390,7 +390,7 @@ func (r *ScenarioRecord) Page() *table.Page {
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "minority's slots", "majority's slots", "two leaders seen", "refused", "unavailable"}
 			cells = append(cells, fmt.Sprint(w.MinoritySlots), fmt.Sprint(w.MajoritySlots), fmt.Sprint(w.TwoLeaders), number(w.Refused), durations(w.Unavailable))
 		case Holes:
-			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "with a vote", "holes", "time to fill", "unavailable"}
+			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "re-proposed", "holes", "time to fill", "unavailable"}
 			cells = append(cells, number(w.Reproposed), number(w.Holes), result.Duration(w.Fill), durations(w.Unavailable))
 		case Duel:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "duels", "displaced", "leaders"}
@@ -412,7 +412,7 @@ func (r *ScenarioRecord) Page() *table.Page {
 			continue
 		}
 		for _, reason := range w.Run.Validity.Reasons {
-			p.Say("NOTE", "%s: as a measurement it is invalid: %s", w.Label, reason)
+			p.Say("NOTE", "%s: the measurement is invalid: %s", w.Label, reason)
 		}
 		for _, d := range w.Run.Safety.Details {
 			p.Say("SAFETY", "%s: %s", w.Label, d)

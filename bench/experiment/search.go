@@ -388,7 +388,7 @@ func (s *search) record(partial bool) *SearchRecord {
 	}
 	if busy {
 		r.Verdict = Busy
-		r.Notes = append(r.Notes, fmt.Sprintf("the search ended early: %d runs in a row were disturbed by others on this machine; repeat it when they are done", busyMax))
+		r.Notes = append(r.Notes, fmt.Sprintf("the search ended early: %d runs in a row were disturbed by other processes on this machine; repeat it when they are done", busyMax))
 		return r
 	}
 	if r.Best == 0 {
@@ -403,7 +403,7 @@ func (s *search) record(partial bool) *SearchRecord {
 		late := p.count(func(m *Measured) bool { return m.Generator })
 		if late > 0 && 2*late >= len(p.Runs)-p.met() {
 			r.Verdict = Generator
-			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s the generator is the limit, not the cluster: what was sent was served in time, but waited to be sent; give it more --inflight or --clients, or more processor",
+			r.Notes = append(r.Notes, fmt.Sprintf("at %s/s the generator is the limit, not the cluster: operations were served in time but sent late; raise --inflight or --clients, or give it more CPU",
 				result.Count(p.Rate)))
 		} else if n := p.invalid(); n > 0 {
 			bad := p.Runs[slices.IndexFunc(p.Runs, func(m Measured) bool { return !m.Valid })]
@@ -431,14 +431,14 @@ func (r *SearchRecord) Page() *table.Page {
 func (r *SearchRecord) sentence() string {
 	tail := ""
 	if r.Partial {
-		tail = " (interrupted: this is what was known by then)"
+		tail = " (interrupted: this is a partial result)"
 	}
 	if r.Verdict == Busy {
-		tail = " (the machine was too busy: this is what was known by then)"
+		tail = " (the machine was too busy: this is a partial result)"
 	}
 	switch {
 	case r.Verdict == result.Violated:
-		return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d doubled, %d otherwise wrong; performance numbers are withheld", r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong)
+		return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d duplicated, %d otherwise wrong; performance numbers are withheld", r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong)
 	case r.Best == 0:
 		return "no rate was found that meets the objectives" + tail
 	case r.Missed == 0:

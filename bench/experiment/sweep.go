@@ -41,7 +41,7 @@ func ParseAxis(text string) (Axis, error) {
 	name, list, ok := strings.Cut(text, "=")
 	name = strings.TrimLeft(strings.TrimSpace(name), "-")
 	if !ok || name == "" || list == "" {
-		return Axis{}, fmt.Errorf("want a setting and its values, as in batch-bytes=64KiB,1MiB (or parted by ';' if they hold commas)")
+		return Axis{}, fmt.Errorf("want a setting and its values, as in batch-bytes=64KiB,1MiB (or separated by ';' if they hold commas)")
 	}
 	separator := ","
 	if strings.Contains(list, ";") {
@@ -51,7 +51,7 @@ func ParseAxis(text string) (Axis, error) {
 	for _, v := range strings.Split(list, separator) {
 		v = strings.TrimSpace(v)
 		if slices.Contains(a.Values, v) {
-			return Axis{}, fmt.Errorf("%s=%s stands twice", name, v)
+			return Axis{}, fmt.Errorf("%s=%s is listed twice", name, v)
 		}
 		a.Values = append(a.Values, v)
 	}
@@ -190,7 +190,7 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 	name := fmt.Sprintf("%d/%d %s", i+1, len(s.Points), p)
 	if !s.Again {
 		if r := recorded(file); r != nil {
-			l.Log("%s: is there already (--again measures it once more)", name)
+			l.Log("%s: already recorded (--again measures it again)", name)
 			row.Recorded = true
 			row.set(r)
 			return row, false, nil
@@ -352,7 +352,7 @@ func (r *SweepRecord) table() table.Table {
 	if repeats {
 		t.Head = append(t.Head, "repeat")
 	}
-	t.Head = append(t.Head, "ops/s", "p50", "p99", "p99.9", "cpu/op", "fsyncs/op", "log/op", "")
+	t.Head = append(t.Head, "ops/s", "p50", "p99", "p99.9", "CPU/op", "fsyncs/op", "log/op", "")
 	t.Left = map[int]bool{len(t.Head) - 1: true}
 	for i := range r.Rows {
 		row := &r.Rows[i]
