@@ -17,18 +17,20 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// verdict is what the audit found.
+// verdict holds the results of the audit.
 type verdict struct {
-	findings []*load.Findings // of each node's state, against what was acknowledged
-	diverged []string         // why replicas that applied the same slots are not equal
-	log      logAudit         // of the logs on disk
-	unread   []result.Unread  // members of a running cluster that were not read back
+	findings []*load.Findings // each node's state, checked against the acknowledged writes
+	diverged []string         // differences between replicas that applied the same slots
+	log      logAudit         // result of comparing the logs on disk
+	unread   []result.Unread  // members of a remote cluster that could not be read back
 
-	unfinished string // why not all of this was done; "": it was
-	apart      string // why not all replicas of our own cluster were read back, and their logs not compared; "": they were
+	unfinished string // unfinished is the reason why the audit was cut short. It is empty if the audit completed.
+	// apart is the reason why a local cluster could not be read back in full, in which case its logs were not compared.
+	// It is empty if the replicas converged.
+	apart string
 }
 
-// check reads back what was acknowledged.
+// check verifies the history and reads back the acknowledged writes.
 func (r *run) check(ctx context.Context) error {
 	r.recording.verify(ctx)
 	if r.cluster == nil {
@@ -41,8 +43,8 @@ func (r *run) check(ctx context.Context) error {
 	return err
 }
 
-// checkOwn waits until all replicas have applied the same, reads back every acknowledged write from every replica, and then,
-// with the nodes stopped, compares their logs.
+// checkOwn audits a cluster that this run started. It waits for the replicas to converge, reads back every acknowledged
+// write from each of them, and then stops the nodes and compares their logs.
 func (r *run) checkOwn(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(r.config.hooks.converge, convergeLimit))
 	defer cancel()
@@ -66,7 +68,7 @@ func (r *run) checkOwn(ctx context.Context) error {
 	for _, m := range r.cluster.Members() {
 		dir := filepath.Join(m.Dir(), "wal")
 		if slices.Contains(r.config.Engine.AuxiliaryNodes(), m.Node()) {
-			dir = "" // it may hold votes for what was not chosen
+			dir = "" // an auxiliary node may hold votes for values that were never chosen
 		}
 		dirs = append(dirs, dir)
 	}
@@ -74,7 +76,7 @@ func (r *run) checkOwn(ctx context.Context) error {
 	return err
 }
 
-// applied is the last slot of each group.
+// applied returns the last applied slot of each group.
 func (r *run) applied() []wire.Slot {
 	last := make([]wire.Slot, len(r.final))
 	for g, all := range r.final {
@@ -83,7 +85,7 @@ func (r *run) applied() []wire.Slot {
 	return last
 }
 
-// slotWords says how far the log goes, or the logs.
+// slotWords formats the last applied slot, or the range of last slots if there are several groups.
 func slotWords(last []wire.Slot) string {
 	if len(last) == 1 {
 		return fmt.Sprint(last[0])
@@ -91,7 +93,7 @@ func slotWords(last []wire.Slot) string {
 	return fmt.Sprintf("%d to %d of %d groups", slices.Min(last), slices.Max(last), len(last))
 }
 
-// auditDisks starts all nodes again and reads everything back once more: what they hold now comes from their disks.
+// auditDisks restarts all nodes and reads everything back again, to check the state that they recover from disk.
 func (r *run) auditDisks(ctx context.Context) error {
 	r.config.log("audit of the disks: restarting all nodes from their logs and snapshots")
 	waiting, cancel := context.WithTimeout(ctx, convergeLimit)
@@ -108,7 +110,7 @@ func (r *run) auditDisks(ctx context.Context) error {
 		return err
 	}
 	for i, f := range again {
-		// What the first look found stands; the second adds what only shows on disk.
+		// Keep the findings of the first audit, and add only problems that appear after the restart.
 		if !f.OK() && r.verdict.findings[i].OK() {
 			for k := range f.Details {
 				f.Details[k] = "after a restart from disk: " + f.Details[k]
@@ -125,9 +127,9 @@ func (r *run) auditDisks(ctx context.Context) error {
 	return r.stopNodes()
 }
 
-// restarted compares the commands that were executed before the restart with those that were executed anew after it. A
-// write of unknown outcome may have been in a log, not chosen, when the nodes were stopped: a new leader must propose what
-// it finds, so there may be as many more. There cannot be fewer, nor still more.
+// restarted compares the number of executed commands before and after a restart. It returns "" if the counts are
+// consistent. The count may grow by up to the number of writes with an unknown outcome, because such a write may have
+// been logged but not yet chosen, and a new leader must re-propose it. Any other change is a violation.
 func restarted(before, after, unknown uint64) string {
 	if after >= before && after <= before+unknown {
 		return ""
@@ -135,7 +137,7 @@ func restarted(before, after, unknown uint64) string {
 	return fmt.Sprintf("%d commands were executed before the restart from disk and %d after it; %d had an unknown outcome", before, after, unknown)
 }
 
-// inGroup names the group, from 0, that a finding is about, if there are several.
+// inGroup prefixes a finding with its group if there are several groups. g is zero-based.
 func inGroup(g, groups int, why string) string {
 	if groups == 1 {
 		return why
@@ -143,7 +145,7 @@ func inGroup(g, groups int, why string) string {
 	return fmt.Sprintf("group %d: %s", g+1, why)
 }
 
-// divergedGroups is diverged of each group.
+// divergedGroups calls diverged for each group.
 func divergedGroups(groups [][]engine.Status) (why []string) {
 	for g, all := range groups {
 		for _, w := range diverged(all) {
@@ -153,7 +155,7 @@ func divergedGroups(groups [][]engine.Status) (why []string) {
 	return why
 }
 
-// diverged compares the replicas that have applied the same slots.
+// diverged describes the differences between replicas that have applied the same slots.
 func diverged(all []engine.Status) (why []string) {
 	for i, s := range all {
 		at := slices.IndexFunc(all, func(o engine.Status) bool { return o.Applied == s.Applied })
@@ -171,7 +173,7 @@ func diverged(all []engine.Status) (why []string) {
 	return why
 }
 
-// auditStates holds every replica's state against the ledger, all at once.
+// auditStates checks the state of all replicas against the ledger, concurrently.
 func (r *run) auditStates(ctx context.Context) ([]*load.Findings, error) {
 	ctx, cancel := context.WithTimeout(ctx, auditLimit)
 	defer cancel()
@@ -181,7 +183,7 @@ func (r *run) auditStates(ctx context.Context) ([]*load.Findings, error) {
 	for i := range r.nodes.Addrs {
 		wait.Go(func() {
 			var s engine.Status
-			if s, errs[i] = r.nodes.Status(ctx, i); errs[i] != nil || s.Auxiliary { // which has no state
+			if s, errs[i] = r.nodes.Status(ctx, i); errs[i] != nil || s.Auxiliary { // an auxiliary node has no state
 				return
 			}
 			if findings[i], errs[i] = r.auditState(ctx, i); findings[i] != nil {
@@ -197,10 +199,10 @@ func (r *run) auditStates(ctx context.Context) ([]*load.Findings, error) {
 	return findings, nil
 }
 
-// errNotRead: a replica that had been there did not answer the audit.
+// errNotRead means that a replica stopped answering during the audit.
 var errNotRead = errors.New("bench: not all replicas could be read back")
 
-// auditState holds the state of replica number i against the ledger.
+// auditState checks the state of replica i against the ledger.
 func (r *run) auditState(ctx context.Context, i int) (f *load.Findings, err error) {
 	return f, r.scan(ctx, r.nodes.Addrs[i], func(query func(wire.GroupID, []byte) ([]byte, error)) error {
 		if hook := r.config.hooks.query; hook != nil {
@@ -216,10 +218,10 @@ func (r *run) auditState(ctx context.Context, i int) (f *load.Findings, err erro
 	})
 }
 
-// pageLimit bounds the answer to one query of an audit.
+// pageLimit is the timeout for one audit query.
 const pageLimit = 15 * time.Second
 
-// scan gives fn a way to ask one replica for what it holds, as it is.
+// scan connects to the replica at addr and calls fn with a function that performs stale reads on that replica.
 func (r *run) scan(ctx context.Context, addr string, fn func(query func(wire.GroupID, []byte) ([]byte, error)) error) error {
 	n, err := r.nodes.Dial(ctx, addr, 0)
 	if err != nil {

@@ -11,62 +11,62 @@ import (
 	"github.com/paxbench/paxbench/engine"
 )
 
-// sampleEvery is how often the nodes' counters are read. What a killed node did since the last reading is not in the
-// sums; nothing else is lost.
+// sampleEvery is how often the nodes' counters are read. If a node is killed, the totals miss only the work that it did
+// after its last reading.
 const sampleEvery = 500 * time.Millisecond
 
-// sampleLimit bounds one reading of all nodes: a paused node does not answer. lastLimit bounds the last one, of which
-// the costs depend.
+// sampleLimit is the timeout for one reading of all nodes, because a paused node never answers. lastLimit is the longer
+// timeout for the first and last readings, which determine the costs.
 const (
 	sampleLimit = 300 * time.Millisecond
 	lastLimit   = 5 * time.Second
 )
 
-// collector reads the nodes' counters over the measured time. begin and end come from one goroutine each; run is the
-// one in between.
+// collector samples the nodes' counters during the measurement window. Call begin, run and end in that order, never
+// concurrently.
 type collector struct {
 	nodes cluster.Nodes
-	dirs  []string // of the nodes' data; nil: not ours
-	// members are the nodes of a running cluster; nil: the nodes count from 1, and all of them are up.
+	dirs  []string // the nodes' data directories; nil for a remote cluster
+	// members lists the nodes of a remote cluster. If it is nil, the nodes are numbered from 1 and all start out up.
 	members []cluster.Replica
-	// shared says that nodes and generator are one process: its processor time, heap and allocations are then
-	// counted once, generator included.
+	// shared is true if the nodes and the generator run in one process. The CPU time, heap and allocations of that
+	// process are then counted once, and include the generator.
 	shared bool
-	// log, if set, is told when a node stops answering and when it answers again.
+	// log, if set, is called when a node stops answering and when it answers again.
 	log func(format string, args ...any)
 
 	mu     sync.Mutex
 	begun  time.Time
 	tracks []track
-	cpu    time.Duration // of this process at begin
-	steal  time.Duration // of the machine at begin
+	cpu    time.Duration // this process's CPU time when begin was called
+	steal  time.Duration // the machine's steal time when begin was called
 }
 
-// track is one node's counters. Over a restart they begin anew: sum holds the ended incarnations.
+// track holds one node's counters. A restart resets the counters, so sum accumulates the totals of earlier processes.
 type track struct {
 	base, last engine.Metrics
 	sum        counts
 	restarts   uint64
-	seen       bool // base is set
-	fresh      bool // last was read in this round
+	seen       bool // whether base has been set
+	fresh      bool // whether last was read in the current round
 	silence    silence
 	heapMax    uint64
 	diskMax    int64
 	samples    []result.NodeSample
 }
 
-// samplesMax bounds the samples that a result keeps of each node. Longer runs keep every second one, every fourth ...
+// samplesMax is the maximum number of samples per node in a result. Longer runs are downsampled by powers of two.
 const samplesMax = 256
 
-// counts are the counters that costs are made of.
+// counts holds the counters from which costs are computed.
 type counts struct {
 	cpu, walBytes, netBytes, fsyncs, messages, allocs, gc, commands, elections, snapshots, installs, leaseReads, leaseLapses uint64
 
-	instances engine.Instances // of modes without a leader
-	takeovers engine.Takeovers // of modes with one
+	instances engine.Instances // used in leaderless modes
+	takeovers engine.Takeovers // used in modes with a leader
 	stale     uint64
-	slots     uint64 // applied
-	engaged   uint64 // times that leaders turned to auxiliary nodes
+	slots     uint64 // number of slots applied
+	engaged   uint64 // number of times that a leader engaged auxiliary nodes
 }
 
 func countsOf(m *engine.Metrics) counts {
@@ -103,7 +103,7 @@ func (c counts) minus(o counts) counts {
 	}
 }
 
-// begin starts the measured interval: counters count from here, histograms begin anew.
+// begin starts the measurement window. It records the counters' baselines and resets the histograms.
 func (c *collector) begin(ctx context.Context) {
 	c.begun = time.Now()
 	c.tracks = make([]track, len(c.nodes.Addrs))
@@ -115,14 +115,14 @@ func (c *collector) begin(ctx context.Context) {
 	c.each(ctx, lastLimit, true, func(t *track, m *engine.Metrics) { t.base, t.last, t.seen = *m, *m, true })
 	c.cpu, c.steal = env.ProcessCPU(), env.Steal()
 	for i := range c.tracks {
-		if t := &c.tracks[i]; !t.seen && !t.silence.silent { // it answered before the load
+		if t := &c.tracks[i]; !t.seen && !t.silence.silent { // the node was still answering before the load
 			t.silence.begin(0)
 			c.tell(i)
 		}
 	}
 }
 
-// run samples until ctx ends.
+// run takes samples until ctx is done.
 func (c *collector) run(ctx context.Context) {
 	start := time.Now()
 	ticker := time.NewTicker(sampleEvery)
@@ -144,22 +144,22 @@ func (c *collector) sample(ctx context.Context, at time.Duration) {
 	for i := range c.tracks {
 		t := &c.tracks[i]
 		heap, collections, slots, leads := t.last.HeapBytes, t.last.GCCount, t.last.Slots, t.last.Leads
-		if !t.fresh { // down, or paused
+		if !t.fresh { // the node is down or paused
 			heap, collections, slots, leads = 0, 0, 0, false
 		}
 		c.heard(i, at)
 		t.fresh = false
 		disk := int64(0)
 		if c.dirs != nil {
-			disk, _ = env.Bytes(c.dirs[i]) // a file that is renamed while we look: the next sample will tell
+			disk, _ = env.Bytes(c.dirs[i]) // a concurrent rename may fail this sample; the next one will work
 		}
 		t.heapMax, t.diskMax = max(t.heapMax, heap), max(t.diskMax, disk)
 		t.samples = append(t.samples, result.NodeSample{At: int64(at), HeapBytes: heap, GCCount: collections, DiskBytes: disk, Slots: slots, Leads: leads})
 	}
 }
 
-// each asks all nodes at once and gives the answers to fn, one at a time. Nodes that do not answer are left out. Those that did not before
-// are not waited for beyond sampleLimit.
+// each fetches the metrics of all nodes concurrently and passes them to fn one at a time. It skips nodes that do not
+// answer, and waits at most sampleLimit for a node that is already known to be unresponsive.
 func (c *collector) each(ctx context.Context, limit time.Duration, reset bool, fn func(*track, *engine.Metrics)) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -184,8 +184,9 @@ func (c *collector) each(ctx context.Context, limit time.Duration, reset bool, f
 	wait.Wait()
 }
 
-// add takes a reading, so long after begin. A node whose uptime went back has been restarted: its counters count from zero. So do
-// those of a node that was started since; one that only did not answer at the beginning counts from its first reading on.
+// add records a reading; since is the time elapsed since begin. If the node was started or restarted after begin, which
+// its uptime shows, its counters count from zero. If the node was running but unresponsive at begin, they count from
+// its first reading.
 func (t *track) add(m *engine.Metrics, since time.Duration) {
 	switch {
 	case !t.seen && m.UptimeNanos > uint64(since):
@@ -200,7 +201,7 @@ func (t *track) add(m *engine.Metrics, since time.Duration) {
 	t.last, t.fresh = *m, true
 }
 
-// total is what the node did since begin, in all its incarnations.
+// total returns the node's counts since begin, summed across restarts.
 func (t *track) total() counts {
 	if !t.seen {
 		return t.sum
@@ -208,17 +209,17 @@ func (t *track) total() counts {
 	return t.sum.plus(countsOf(&t.last).minus(countsOf(&t.base)))
 }
 
-// spent is what the measured interval cost.
+// spent holds the resources used during the measurement window.
 type spent struct {
-	counts                  // of all nodes
-	generator time.Duration // processor time of this process; 0 if it is shared with the nodes
-	stolen    time.Duration // processor time that the hypervisor gave to others
+	counts                  // summed over all nodes
+	generator time.Duration // CPU time of this process; 0 if the nodes run in it too
+	stolen    time.Duration // CPU time that the hypervisor gave to other guests
 	stages    result.Stages
 	nodes     []result.Node
-	silences  []string // which nodes did not answer, and when
+	silences  []string // which nodes were unresponsive, and when
 }
 
-// end takes a last reading and sums up.
+// end takes a final reading and returns the totals.
 func (c *collector) end(ctx context.Context) spent {
 	c.each(ctx, lastLimit, false, func(t *track, m *engine.Metrics) { t.add(m, time.Since(c.begun)) })
 	s := spent{generator: env.ProcessCPU() - c.cpu, stolen: env.Steal() - c.steal}
@@ -229,15 +230,15 @@ func (c *collector) end(ctx context.Context) spent {
 			s.silences = append(s.silences, c.name(i)+" did not answer "+words)
 		}
 		if !t.seen {
-			continue // nothing is known of it: zeros would say that it did nothing
+			continue // the node never answered; zeros would wrongly suggest that it was idle
 		}
 		n := t.total()
 		s.nodes = append(s.nodes, t.node(int(c.id(i)), n))
 		if c.shared && i > 0 {
-			n.cpu, n.allocs, n.gc = 0, 0, 0 // the same process again
+			n.cpu, n.allocs, n.gc = 0, 0, 0 // this process has already been counted
 		}
 		s.counts = s.counts.plus(n)
-		// Only a leader records these; who led longest has the most.
+		// Only a leader records stage latencies. Use the node with the most samples, which led the longest.
 		if !lead.seen || t.last.Quorum.Count > lead.last.Quorum.Count {
 			lead = t
 		}
@@ -253,7 +254,8 @@ func (c *collector) end(ctx context.Context) spent {
 	return s
 }
 
-// installs counts again which nodes took a peer's snapshot: one that was away may catch up only after the load.
+// installs refreshes each node's count of installed snapshots, because a node that was down may catch up only after the
+// load has ended.
 func (c *collector) installs(ctx context.Context, nodes []result.Node) {
 	c.each(ctx, lastLimit, false, func(t *track, m *engine.Metrics) { t.add(m, time.Since(c.begun)) })
 	for i := range nodes {
@@ -265,7 +267,7 @@ func (c *collector) installs(ctx context.Context, nodes []result.Node) {
 	}
 }
 
-// node is what a result keeps of one node.
+// node returns the node's entry for the result.
 func (t *track) node(id int, n counts) result.Node {
 	thin := t.samples
 	for len(thin) > samplesMax {
@@ -281,8 +283,8 @@ func (t *track) node(id int, n counts) result.Node {
 	}
 }
 
-// perOp is the cost of one operation of n, over all nodes. Of nodes that share the generator's process, the
-// generator's processor time and allocations are in it.
+// perOp returns the cost per operation for n operations, summed over all nodes. For in-process nodes it includes the
+// generator's CPU time and allocations.
 func (s *spent) perOp(n uint64) result.Cost {
 	if n == 0 {
 		return result.Cost{}

@@ -1,5 +1,5 @@
-// Package bench runs benchmarks of the engine: it starts a cluster, drives load, injects faults, checks that nothing
-// acknowledged was lost or done twice, and gives the result with the environment it was measured in.
+// Package bench runs benchmarks of the engine. It starts a cluster, generates load, injects faults, and checks that no
+// acknowledged write was lost or duplicated. The result includes the environment in which it was measured.
 package bench
 
 import (
@@ -21,78 +21,86 @@ import (
 
 // Kinds of clusters.
 const (
-	Process = "process" // an operating-system process for each node, over loopback TCP, with real files
-	InProc  = "inproc"  // all nodes in this process, still over loopback TCP, with real files
-	Remote  = "remote"  // one that runs already, not started by us
+	Process = "process" // one OS process per node, with loopback TCP and real files
+	InProc  = "inproc"  // all nodes in this process, also with loopback TCP and real files
+	Remote  = "remote"  // an existing cluster that the benchmark did not start
 )
 
-// DefaultDataDir is where runs keep their data: on the working directory's file system, because /tmp is often in memory.
+// DefaultDataDir is the default directory for run data. It is relative to the working directory because /tmp is often
+// an in-memory file system.
 const DefaultDataDir = "paxbench-data"
 
-// Config describes a run. DefaultConfig is what `paxbench run` does without arguments.
+// Config describes a run. DefaultConfig returns the settings that `paxbench run` uses without arguments.
 type Config struct {
-	Name    string // the subcommand, for the record
+	Name    string // name of the subcommand, stored in the result
 	Cluster string // Process, InProc or Remote
-	Nodes   int    // replicas to start; of a remote cluster, the number of Targets
-	// Procs is GOMAXPROCS of each node of a Process cluster. Zero: what the environment says, else all cores.
+	Nodes   int    // number of replicas to start; for a remote cluster, the number of Targets
+	// Procs is the GOMAXPROCS of each node in a Process cluster. If it is zero, the nodes use the environment's
+	// setting, or else all cores.
 	Procs  int
 	Engine cluster.Settings
 	Load   load.Config
-	// Generators is how many processes make the load. With 0 or 1 this process does. Their histories are merged.
+	// Generators is the number of processes that generate load. If it is 0 or 1, this process generates the load. The
+	// histories of several generators are merged.
 	Generators int
 	Faults     []cluster.Fault
 	SLOs       []result.SLO
 
-	// Targets and ClusterID say which remote cluster to drive.
+	// Targets and ClusterID identify the remote cluster.
 	Targets   []string
 	ClusterID uint64
-	// Load.Groups is how many groups it must have; 0: any number.
+	// If Load.Groups is not 0, the remote cluster must have exactly that many groups.
 
-	// TLS is the client certificate for it, as certs.Beside names its files; empty: plain connections.
+	// TLS names the client certificate for the remote cluster, in the form that certs.Beside takes. If it is empty,
+	// connections are not encrypted.
 	TLS string
-	// Encrypt has a cluster of our own use TLS, with certificates made for the run.
+	// Encrypt makes a local cluster use TLS, with certificates generated for the run.
 	Encrypt bool
 
-	// DataDir gets a fresh directory for this run. KeepData leaves it there; otherwise it is removed unless the run
-	// failed or violated safety.
+	// DataDir is where the run creates its own subdirectory. That subdirectory is removed afterwards, unless KeepData
+	// is set or the run failed or violated safety.
 	DataDir  string
 	KeepData bool
-	// AllowMemory accepts a file system in memory, where fsync promises nothing.
+	// AllowMemory permits an in-memory file system, on which fsync guarantees nothing.
 	AllowMemory bool
-	// NoProbe leaves out the probes of the machine's limits.
+	// NoProbe skips measuring the machine's limits before the run.
 	NoProbe bool
-	// History, if set, is the file that keeps the history of operations. Load.HistoryKeys says how many keys it holds in full. Without it the
-	// history is removed once it was checked, unless the run failed or violated safety.
+	// History, if set, is the file in which to save the operation history. Load.HistoryKeys sets how many keys are
+	// recorded in full. If History is empty, the history is removed after it is checked, unless the run failed or
+	// violated safety.
 	History string
-	// Binary is as in cluster.Config.
+	// Binary is the program to start for child processes. See cluster.Config.
 	Binary string
-	// ProfileDir, if set, gets processor profiles of the measured time: of every node that is a process, and of
-	// this one.
+	// ProfileDir, if set, receives CPU profiles of the measurement window: one for this process and one for each node
+	// process.
 	ProfileDir string
 
-	// Stop, if set, ends the load early when it is closed. Run then waits for what is under way, audits it, and marks the result partial.
+	// Closing Stop ends the load early. Run then waits for the operations in flight, runs the audit, and marks the
+	// result as partial. Stop may be nil.
 	Stop <-chan struct{}
-	// Log and Debug, if set, are told what happens: Log the main steps, Debug more.
+	// Log, if set, receives a message for each main step. Debug, if set, receives more detail.
 	Log   func(format string, args ...any)
 	Debug func(format string, args ...any)
-	// Unwritten, if set, is told of a requested file that could not be written, instead of Log. The result is as good as without it.
+	// Unwritten, if set, is called instead of Log when a requested output file could not be written. Such a failure
+	// does not affect the result.
 	Unwritten func(error)
-	// Progress is as in load.Config.
+	// Progress, if set, is called after each interval of the load. See load.Config.
 	Progress func(load.Interval)
 
 	hooks hooks
 }
 
-// hooks are where tests plant faults that the audit must find.
+// hooks lets tests inject bugs that the audit must detect.
 type hooks struct {
-	target  func(load.Target) load.Target        // what each client of the load drives
-	query   func(node int, answer []byte) []byte // on each answer that the audit reads from node number i, from 0
-	cluster func(*cluster.Cluster)               // when the cluster leads
-	// converge is how long the replicas may take to come to the same state; 0: the usual.
+	target  func(load.Target) load.Target        // wraps the target of each load client
+	query   func(node int, answer []byte) []byte // rewrites each audit answer; node is zero-based
+	cluster func(*cluster.Cluster)               // called once the cluster has a leader
+	// converge, if not 0, replaces convergeLimit as the time that replicas may take to converge.
 	converge time.Duration
 }
 
-// DefaultConfig describes three durable processes under a closed loop of 16-byte puts, sent in blocks.
+// DefaultConfig returns the settings for three durable node processes under a closed loop of 16-byte puts, sent in
+// blocks.
 func DefaultConfig() Config {
 	return Config{
 		Cluster: Process, Nodes: 3, Engine: cluster.DefaultSettings(), DataDir: DefaultDataDir,
@@ -103,7 +111,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports all mistakes in the settings, and names them by their flags.
+// Validate returns all errors in the settings. The errors name the corresponding command-line flags.
 func (c *Config) Validate() error {
 	var errs []error
 	bad := func(wrong bool, format string, args ...any) {
@@ -144,7 +152,7 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// fillDefaults completes valid settings, for whole runs and for slices alike.
+// fillDefaults fills in unset fields of a validated Config. Both Run and OpenBed use it.
 func (c *Config) fillDefaults() {
 	c.Load.Groups = c.groups()
 	if c.byLease() && c.Engine.Lease == 0 {
@@ -155,7 +163,7 @@ func (c *Config) fillDefaults() {
 	}
 }
 
-// groups is how many groups the load goes to; 0: as many as the cluster turns out to have.
+// groups returns the number of groups to load. It returns 0 if the load should use all groups of a remote cluster.
 func (c *Config) groups() int {
 	if c.Cluster == Remote {
 		return c.Load.Groups
@@ -163,7 +171,8 @@ func (c *Config) groups() int {
 	return max(c.Engine.Groups, 1)
 }
 
-// nodeProcs returns GOMAXPROCS of each node: nodes have our environment, and so as many as we. 0: they are not processes of this run.
+// nodeProcs returns the GOMAXPROCS of each node, or 0 if the nodes are not child processes. Nodes inherit this
+// process's environment, so by default they have the same value.
 func (c *Config) nodeProcs() int {
 	if c.Cluster != Process {
 		return 0
@@ -171,17 +180,17 @@ func (c *Config) nodeProcs() int {
 	return cmp.Or(c.Procs, runtime.GOMAXPROCS(0))
 }
 
-// byLease says that reads are served by the leader's lease.
+// byLease reports whether the load has reads that are served under the leader's lease.
 func (c *Config) byLease() bool { return c.Load.Reads > 0 && c.Load.ReadMode == load.ReadLease }
 
-// Recorded is the configuration in the form in which results keep it.
+// Recorded returns the configuration in the form that results store.
 func (c Config) Recorded() result.Config {
 	r := result.ConfigOf(&c.Load)
 	c.recorded(&r)
 	return r
 }
 
-// recorded is the configuration in the form in which results keep it, apart from what result.New fills in.
+// recorded fills in the fields of r that result.New does not set.
 func (c *Config) recorded(r *result.Config) {
 	r.Cluster, r.Nodes, r.Procs, r.Mode = c.Cluster, c.Nodes, c.nodeProcs(), cmp.Or(c.Engine.Mode, "multi")
 	if c.Generators > 1 {
@@ -247,15 +256,15 @@ func (c *Config) unwritten(err error) {
 	}
 }
 
-// ErrInterrupted: the run was told to end before there was anything to report.
+// ErrInterrupted is returned if a run is stopped before it has anything to report.
 var ErrInterrupted = errors.New("bench: interrupted")
 
-// UntilStopped returns a context that ends with ctx, and with ErrInterrupted when stop is closed.
+// UntilStopped returns a child of ctx that is canceled with the cause ErrInterrupted when stop is closed.
 func UntilStopped(ctx context.Context, stop <-chan struct{}) (context.Context, context.CancelFunc) {
 	return AfterStop(ctx, stop, 0)
 }
 
-// AfterStop returns a context that ends with ctx, and with ErrInterrupted limit after stop is closed.
+// AfterStop is like UntilStopped, but waits for limit after stop is closed before it cancels the context.
 func AfterStop(ctx context.Context, stop <-chan struct{}, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if stop != nil {
@@ -272,5 +281,5 @@ func AfterStop(ctx context.Context, stop <-chan struct{}, limit time.Duration) (
 	return ctx, func() { cancel(nil) }
 }
 
-// newClusterID draws an id, so that no frame of one run is ever taken for another's.
+// newClusterID returns a random ID, so that nodes never accept a frame from a different run.
 func newClusterID() wire.ClusterID { return wire.ClusterID(rand.Uint64() | 1) }

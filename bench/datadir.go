@@ -13,17 +13,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownerFile is in the directory of a run as long as the directory is the run's own, and its process holds the lock of it. The
-// kernel drops the lock with the process. So a directory whose file nobody holds is left over from a run that was killed.
+// ownerFile is the name of a lock file in the directory of a run. The run holds the lock while it uses the directory,
+// and the kernel releases the lock when the process exits. An unlocked owner file therefore marks a directory left
+// behind by a killed run.
 const ownerFile = "running"
 
-// ownDir is a directory that a run has made for itself.
+// ownDir is a directory that a run created and owns.
 type ownDir struct {
-	path  string // absolute
+	path  string // absolute path
 	owner *os.File
 }
 
-// makeOwnDir makes a directory as os.MkdirTemp does. Where the file system has no locks nobody will know whose it was.
+// makeOwnDir creates a directory like os.MkdirTemp and locks it. If the file system does not support locks, the
+// directory gets no owner file and is never reported as a leftover.
 func makeOwnDir(parent, pattern string) (*ownDir, error) {
 	path, err := os.MkdirTemp(parent, pattern)
 	if err != nil {
@@ -37,7 +39,7 @@ func makeOwnDir(parent, pattern string) (*ownDir, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(path))
 	}
-	// Locked before it gets its name: nobody may ever find it free.
+	// Lock the file before renaming it into place, so that no other process ever sees it unlocked.
 	if lock(owner) == nil {
 		err = os.Rename(name+".new", name)
 	} else {
@@ -48,7 +50,8 @@ func makeOwnDir(parent, pattern string) (*ownDir, error) {
 
 func lock(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
-// remove removes the directory. The owner file goes last: if it is cut short, the rest is still known as left over.
+// remove removes the directory. It removes the owner file last, so that an interrupted removal is still recognized as a
+// leftover.
 func (d *ownDir) remove() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
@@ -64,36 +67,37 @@ func (d *ownDir) remove() error {
 	}
 	err = os.RemoveAll(d.path)
 	closed := d.owner.Close()
-	if err != nil { // NFS keeps the names of open files
+	if err != nil { // NFS cannot remove a file while it is open, so retry after closing
 		err = os.RemoveAll(d.path)
 	}
 	return errors.Join(err, closed)
 }
 
-// keep gives the directory to whoever wants to look at it.
+// keep releases the directory without removing it. It will not be reported as a leftover.
 func (d *ownDir) keep() error {
 	err := os.Remove(filepath.Join(d.path, ownerFile))
-	if errors.Is(err, fs.ErrNotExist) { // there are no locks here
+	if errors.Is(err, fs.ErrNotExist) { // the file system does not support locks
 		err = nil
 	}
 	return errors.Join(err, d.owner.Close())
 }
 
-// Leftover is a directory that a killed run has left behind. It is locked against other processes until Release, Remove or Keep.
+// Leftover is a directory that a killed run left behind. It stays locked until Release, Remove or Keep is called.
 type Leftover struct {
 	Dir   string
-	Bytes int64 // on the disk
+	Bytes int64 // disk space used
 	own   ownDir
 }
 
-// ownNames are the directories that runs, loads and probes make, ownEntries what is in them.
+// ownNames matches the directories that runs, loads and probes create. ownEntries matches the entries that they
+// contain.
 var (
 	ownNames   = regexp.MustCompile(`^(run-\d{8}-\d{6}|probe|paxbench-load)-\d+$`)
 	ownEntries = regexp.MustCompile(`^(` + ownerFile + `|` + clusterDir + `|history(-part-\d+)?|probe-.*|pipe\d+)$`)
 )
 
-// Leftovers finds what killed runs have left in dataDir. It leaves out directories that a live run uses, that were kept on purpose, or that
-// somebody has put files of their own into.
+// Leftovers returns the directories that killed runs left in dataDir. It skips directories that are in use, were kept
+// on purpose, or contain files that the user added.
 func Leftovers(dataDir string) (all []*Leftover) {
 	entries, err := os.ReadDir(dataDir)
 	if err != nil {
@@ -121,7 +125,7 @@ func leftover(dir string) *Leftover {
 		owner.Close()
 		return nil
 	}
-	bytes, _ := env.Bytes(dir) // what cannot be read is not counted
+	bytes, _ := env.Bytes(dir) // unreadable files are not counted
 	return &Leftover{Dir: dir, Bytes: bytes, own: ownDir{dir, owner}}
 }
 
@@ -133,8 +137,8 @@ func (l *Leftover) Remove() error {
 	return nil
 }
 
-// Keep leaves the directory to its user: later runs do not offer to remove it.
+// Keep leaves the directory in place and stops later runs from reporting it as a leftover.
 func (l *Leftover) Keep() error { return l.own.keep() }
 
-// Release changes nothing.
+// Release unlocks the directory and leaves it unchanged.
 func (l *Leftover) Release() error { return l.own.owner.Close() }

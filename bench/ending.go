@@ -11,17 +11,18 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// EndLimit bounds how long Run takes after Config.Stop was closed. Those who send SIGTERM often send SIGKILL 30 seconds later.
+// EndLimit is the longest that Run takes to return after Config.Stop is closed. Process supervisors often send SIGKILL
+// 30 seconds after SIGTERM.
 const EndLimit = 30 * time.Second
 
-// Shares of EndLimit. What remains is for ending the nodes and removing their data.
+// These timeouts divide up EndLimit. The remaining time is for stopping the nodes and removing their data.
 const (
-	stoppedDrain  = 5 * time.Second  // for what is under way when the load is told to end
-	stoppedChecks = 20 * time.Second // until the last check ends, from when the load is told to
-	stoppedNode   = 3 * time.Second  // for a node to end in good order
+	stoppedDrain  = 5 * time.Second  // for operations in flight to complete
+	stoppedChecks = 20 * time.Second // for all checks to finish, counted from the stop request
+	stoppedNode   = 3 * time.Second  // for a node to shut down gracefully
 )
 
-// stopped reports whether the run was told to end.
+// stopped reports whether Config.Stop has been closed.
 func (r *run) stopped() bool {
 	select {
 	case <-r.config.Stop:
@@ -31,8 +32,8 @@ func (r *run) stopped() bool {
 	}
 }
 
-// salvage decides what becomes of a run that err ended after its load. One that was told to end has a result all the same: what was
-// measured counts, and what was not checked is said to be so.
+// salvage handles an error that occurred after the load. If the user stopped the run, salvage marks the audit as
+// unfinished and returns nil, so that the measurements are still reported. Otherwise it returns err.
 func (r *run) salvage(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() != nil || r.loaded == nil || !r.stopped() {
 		return err
@@ -46,7 +47,7 @@ func (r *run) salvage(ctx context.Context, err error) error {
 	return nil
 }
 
-// stopNodes ends all nodes in good order, if they do not take too long.
+// stopNodes shuts down all nodes gracefully, with a short timeout if the user stopped the run.
 func (r *run) stopNodes() error {
 	if r.stopped() {
 		return r.cluster.StopWithin(stoppedNode)
@@ -54,8 +55,8 @@ func (r *run) stopNodes() error {
 	return r.cluster.Stop()
 }
 
-// within gives what fn does, or the cause of the end of ctx if that comes first. fn then goes on by itself, and must not touch what
-// others use.
+// within returns the result of fn, or the cause of ctx if ctx is done first. In that case fn keeps running in the
+// background, so it must not touch shared state.
 func within[T any](ctx context.Context, fn func() (T, error)) (T, error) {
 	type outcome struct {
 		value T

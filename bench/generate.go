@@ -20,25 +20,27 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// GenerateCommand is the subcommand of a generator process. It reads JSON from standard input: a generateSpec, and a generateBegin when all
-// generators are ready. The end of its input ends the load. It writes generateMessages as gob to standard output.
+// GenerateCommand is the subcommand that runs a load generator process. The process reads two JSON values from standard
+// input: a generateSpec and, once all generators are ready, a generateBegin. It writes gob-encoded generateMessages to
+// standard output. Closing its input ends the load.
 const GenerateCommand = "generate"
 
-// GeneratorsMax bounds Config.Generators.
+// GeneratorsMax is the maximum value of Config.Generators.
 const GeneratorsMax = 64
 
 type generateSpec struct {
 	Cluster uint64
 	Addrs   []string
-	TLS     string // as Config.TLS
+	TLS     string // see Config.TLS
 	Load    load.Config
-	History string // where to record it
-	Ops     uint64 // as in history.Limits
+	History string // path of the history file to write
+	Ops     uint64 // see history.Limits
 }
 
 type generateBegin struct{ Begin time.Time }
 
-// generateMessage is one of: the sessions are open; an interval; the end.
+// generateMessage is a message from a generator to its parent. It reports that the sessions are open (Ready), one
+// interval of load (Pulse), or the final result (Share).
 type generateMessage struct {
 	Ready        bool
 	Pulse        *load.Pulse
@@ -46,10 +48,11 @@ type generateMessage struct {
 	Resent, Busy uint64
 }
 
-// beginIn is how long after the last generator is ready the load begins: all of them must have heard of it.
+// beginIn is the delay between the last generator becoming ready and the start of the load. It gives every generator
+// time to receive the start time.
 const beginIn = 100 * time.Millisecond
 
-// Generate is the work of a generator process.
+// Generate is the main function of a generator process.
 func Generate(ctx context.Context, in io.Reader, out io.Writer) error {
 	var spec generateSpec
 	orders, messages := json.NewDecoder(in), gob.NewEncoder(out)
@@ -79,7 +82,7 @@ func Generate(ctx context.Context, in io.Reader, out io.Writer) error {
 	defer cancel()
 	go func() {
 		_, _ = io.Copy(io.Discard, io.MultiReader(orders.Buffered(), in))
-		cancel() // told to end, or orphaned
+		cancel() // the parent closed the pipe or died
 	}()
 	draining, enough := AfterStop(context.Background(), ctx.Done(), stoppedDrain)
 	defer enough()
@@ -112,7 +115,7 @@ func Generate(ctx context.Context, in io.Reader, out io.Writer) error {
 	return errors.Join(sent, err, closeTargets(targets), messages.Encode(&last))
 }
 
-// generator is a process, as its parent sees it.
+// generator is the parent's handle on a generator process.
 type generator struct {
 	*cluster.Piped
 	history  string
@@ -120,8 +123,8 @@ type generator struct {
 	last     generateMessage
 }
 
-// generate is load.Run by Config.Generators processes. started is told when measuring begins; the end of soft ends the
-// load, that of hard everything.
+// generate is like load.Run, but spreads the load over Config.Generators processes. It passes the start of the
+// measurement window to c.Started. Canceling soft ends the load gracefully; canceling hard kills the generators.
 func (r *run) generate(hard, soft context.Context, c load.Config) (*load.Result, error) {
 	var err error
 	if r.recording, err = r.record(); err != nil {
@@ -176,7 +179,7 @@ func (r *run) generate(hard, soft context.Context, c load.Config) (*load.Result,
 	return out, err
 }
 
-// merge adds what the generators recorded. What cannot be read is said with the verdict.
+// merge appends the generators' histories to rec. Read errors are saved in rec.err and reported with the verdict.
 func (rec *recording) merge(all []*generator) {
 	for _, g := range all {
 		f, err := os.Open(g.history)
@@ -187,7 +190,7 @@ func (rec *recording) merge(all []*generator) {
 	}
 }
 
-// gather takes what the generators send until the last of them has ended.
+// gather collects the generators' messages until all generators have finished.
 func (r *run) gather(c load.Config, parts []load.Part, all []*generator, measuring time.Time) (*load.Result, error) {
 	gather := load.NewGather(c, parts, measuring)
 	var mu sync.Mutex
@@ -236,7 +239,7 @@ func (g *generator) ready() error {
 	return nil
 }
 
-// listen passes on what the generator says, up to its last message.
+// listen calls pulse for each interval that the generator reports, until its final message arrives.
 func (g *generator) listen(pulse func(*load.Pulse) error) error {
 	for {
 		var m generateMessage

@@ -10,13 +10,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Rest is what nodes use that have nothing to do.
+// Rest is the resource usage of an idle (quiescent) cluster.
 type Rest struct {
-	Memory uint64  `json:"memory_bytes"` // resident, of the node that has most
-	Cores  float64 `json:"cores"`        // of all nodes together
+	Memory uint64  `json:"memory_bytes"` // largest resident set of any node
+	Cores  float64 `json:"cores"`        // CPU cores used, summed over all nodes
 }
 
-// Rest measures for a while what the nodes use, which have to be processes.
+// Rest measures the resource usage of the idle nodes for the given duration. The nodes must be separate processes.
 func (b *Bed) Rest(ctx context.Context, length time.Duration) (rest Rest, err error) {
 	read := func() (cpu time.Duration, err error) {
 		for _, m := range b.r.cluster.Members() {
@@ -41,14 +41,14 @@ func (b *Bed) Rest(ctx context.Context, length time.Duration) (rest Rest, err er
 	return rest, err
 }
 
-// Loss is what the loss of a node did.
+// Loss describes the failover after a node was lost.
 type Loss struct {
-	Led  int   `json:"led"`     // groups that the node led
-	Back int64 `json:"back_ns"` // from the loss until all groups had leaders again
+	Led  int   `json:"led"`     // number of groups that the node led
+	Back int64 `json:"back_ns"` // time until all groups had leaders again
 }
 
-// Lose takes the node away that leads most groups: its process is killed, or stands still as if its machine were gone. It comes back, and Lose
-// returns when it has caught up.
+// Lose fails the node that leads the most groups and measures the failover. It kills the node or, if silent is true,
+// pauses it as if its machine had failed. It then brings the node back and waits for it to catch up.
 func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
 	nodes := b.r.nodes
 	leaders, err := nodes.Leaders(ctx)

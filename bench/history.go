@@ -21,22 +21,22 @@ import (
 // HistoryKeysDefault is how many keys are recorded in full by default.
 const HistoryKeysDefault = 256
 
-// JudgeLimit bounds the time that porcupine gets after a run.
+// JudgeLimit is the time limit for the Porcupine linearizability check after a run.
 const JudgeLimit = 20 * time.Second
 
-// recording is the history of a run: always recorded, kept if it was asked for or if something is wrong.
+// recording is the history file of a run. It is always written, but kept only on request or if the run went wrong.
 type recording struct {
-	path   string // where it is recorded and judged
-	wanted string // where a copy was asked for; "": nowhere
+	path   string // where the history is written and checked
+	wanted string // where the user wants a copy, if anywhere
 	copied bool
 	file   *os.File
 	writer *history.Writer
 	ended  bool
-	read   *Judged // after the run; nil: not readable, see err
+	read   *Judged // result of the check; nil if err is set or the check has not run
 	err    error
 }
 
-// record begins the run's history.
+// record starts recording the run's history.
 func (r *run) record() (rec *recording, err error) {
 	head := historyHead(&r.config.Load)
 	head.Fresh = r.cluster != nil
@@ -46,7 +46,7 @@ func (r *run) record() (rec *recording, err error) {
 	return rec, err
 }
 
-// newRecording begins a history, or a generator's part of it, that holds up to ops operations in full.
+// newRecording creates a history file, for a whole run or for one generator, that holds up to ops operations in full.
 func newRecording(path string, head history.Head, ops uint64) (*recording, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, privateMode)
 	if err != nil {
@@ -59,10 +59,10 @@ func newRecording(path string, head history.Head, ops uint64) (*recording, error
 	return &recording{path: path, file: f, writer: w}, nil
 }
 
-// privateMode lets its owner alone read a file: histories hold what was written and read.
+// privateMode makes a file readable only by its owner, because histories contain the data that was written and read.
 const privateMode = 0o600
 
-// historyHead says what load a history is of.
+// historyHead returns the history header that describes the load l.
 func historyHead(l *load.Config) history.Head {
 	h := history.Head{
 		Started: time.Now(), Seed: l.Seed, SM: l.SM.String(), ReadMode: l.ReadMode.String(), Keys: l.Keys, Sampled: min(l.HistoryKeys, l.Keys),
@@ -73,10 +73,10 @@ func historyHead(l *load.Config) history.Head {
 	return h
 }
 
-// historyOps is how many operations are recorded in full, as a judge's memory bounds them.
+// historyOps is the maximum number of operations recorded in full. It bounds the checker's memory use.
 const historyOps = 1_000_000
 
-// end finishes the file.
+// end flushes and closes the history file. It is idempotent.
 func (rec *recording) end() {
 	if rec.ended {
 		return
@@ -86,7 +86,7 @@ func (rec *recording) end() {
 	rec.err = errors.Join(rec.err, err, rec.file.Close())
 }
 
-// verify checks the history, if there is one. It reads the file back, so that it finds what `paxbench verify` would.
+// verify checks the history, if there is one. It reads the file back, so that its result matches `paxbench verify`.
 func (rec *recording) verify(ctx context.Context) {
 	if rec == nil || rec.err != nil {
 		return
@@ -102,8 +102,8 @@ func (rec *recording) verify(ctx context.Context) {
 	})
 }
 
-// deliver copies the history to where it was asked for. Not before it is whole: what was there stays until then, and a pipe
-// could not be read back and judged.
+// deliver copies the finished history to the path that the user requested. The history is not written there directly,
+// because an existing file must survive until the new one is complete, and a pipe could not be read back for checking.
 func (rec *recording) deliver(c *Config) {
 	if rec == nil || rec.wanted == "" || rec.copied {
 		return
@@ -118,7 +118,7 @@ func (rec *recording) deliver(c *Config) {
 	}
 }
 
-// clean removes the file unless somebody wants it.
+// clean removes the history file, unless the run went wrong or the requested copy could not be made.
 func (rec *recording) clean(good bool) error {
 	rec.end()
 	if !good || !rec.spare() {
@@ -127,22 +127,22 @@ func (rec *recording) clean(good bool) error {
 	return os.Remove(rec.path)
 }
 
-// spare reports whether nobody needs the file here any more.
+// spare reports whether the working file can be removed: either no copy was requested, or the copy has been made.
 func (rec *recording) spare() bool { return rec == nil || rec.wanted == "" || rec.copied }
 
-// Judged is a history with the verdicts of both checks.
+// Judged is a history with the results of both checks: the check by slot and the per-key linearizability check.
 type Judged struct {
 	Head    history.Head
 	Tail    history.Tail
 	History *judge.History
 	Slots   *judge.Report
 	Keys    *judge.Report
-	Skipped int // calls beyond what fits in memory
+	Skipped int // calls skipped because of the memory limit
 	Took    time.Duration
 }
 
-// JudgeHistory reads a history and checks it by slot, and for at most limit by porcupine. An error that is a
-// *history.DamageError names the place in the file.
+// JudgeHistory reads a history and checks it twice: in slot order, and then with Porcupine for at most limit. If the
+// file is corrupt, the error is a *history.DamageError that gives the position.
 func JudgeHistory(src io.Reader, limit time.Duration) (*Judged, error) {
 	begun := time.Now()
 	reader, err := history.NewReader(bufio.NewReaderSize(src, 1<<20))
@@ -167,7 +167,7 @@ func JudgeHistory(src io.Reader, limit time.Duration) (*Judged, error) {
 	return j, nil
 }
 
-// Verdict is the word for safety.linearizable.
+// Verdict returns the value for the result's safety.linearizable field.
 func (j *Judged) Verdict() string {
 	switch {
 	case j.Slots.Violations+j.Keys.Violations > 0:
@@ -182,15 +182,15 @@ func (j *Judged) Verdict() string {
 	return result.OK
 }
 
-// shownMax is how many findings of each judge a result shows.
+// shownMax is the maximum number of findings per check that a result shows.
 const shownMax = 3
 
-// Findings returns what both checks found, in words.
+// Findings returns descriptions of the violations that the two checks found.
 func (j *Judged) Findings() []string {
 	return slices.Concat(j.Slots.Findings, j.Keys.Findings)
 }
 
-// historyVerdict enters the history's verdict.
+// historyVerdict adds the result of the history check to out.
 func (r *run) historyVerdict(out *result.Result) {
 	rec := r.recording
 	if rec == nil || rec.read == nil && rec.err == nil {

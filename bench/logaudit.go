@@ -10,13 +10,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// logAudit is what the logs on disk say after all nodes have ended.
+// logAudit is the result of auditing the on-disk logs after all nodes have stopped.
 type logAudit struct {
-	Slots    int // chosen slots that at least two logs still hold and that were compared
+	Slots    int // chosen slots that were compared between at least two logs
 	Records  int
-	Blocks   int // acknowledged submissions found at their place, commands and values included
-	Trimmed  int // acknowledged submissions in slots that no log holds any more: the states alone speak for them
-	Lost     int // acknowledged submissions that are not where they were said to be
+	Blocks   int // acknowledged submissions found at their position with the right contents
+	Trimmed  int // acknowledged submissions trimmed from every log; only the state audit covers them
+	Lost     int // acknowledged submissions missing from their position
 	Findings []string
 }
 
@@ -31,28 +31,31 @@ const logFindingsMax = 20
 // vote is the highest-ballot vote that a log holds for a slot.
 type vote struct {
 	ballot wire.Ballot
-	value  uint64 // hash
-	wrong  string // what of the acknowledged is not in it; "": all is there
+	value  uint64 // hash of the value
+	wrong  string // describes an acknowledged submission that the value lacks, if any
 }
 
-// logRead is what one log holds.
+// logRead holds the contents of one node's log.
 type logRead struct {
 	votes   map[logPlace]vote
-	trimmed map[wire.GroupID]wire.Slot // what was in slots up to here may be in a snapshot alone
+	trimmed map[wire.GroupID]wire.Slot // slots up to this one may exist only in a snapshot
 	records int
 }
 
-// logPlace is a slot of one of the groups that share a log.
+// logPlace identifies a slot in one of the groups that share a log.
 type logPlace struct {
 	group wire.GroupID
 	slot  wire.Slot
 }
 
-// auditLogs compares, for every slot up to the last one that its group has applied, the highest-ballot votes of all logs. In a chosen slot a vote at
-// or above the ballot at which the slot was chosen carries the chosen value, and every replica that has applied the slot
-// holds such a vote or a snapshot beyond it; so all must agree. And every acknowledged submission must be at its place, with
-// the values that were sent, also where later writes have overwritten them. A log that cannot be read is an error. A directory "" is of
-// a node that does not count: an auxiliary one.
+// auditLogs checks that the logs in dirs agree with each other and with the acknowledgements that clients received.
+//
+// For every applied slot, the highest-ballot votes of all logs must have the same value. This holds because any vote at
+// or above the choosing ballot carries the chosen value, and every replica that applied the slot has such a vote or a
+// later snapshot. In addition, every acknowledged submission must be at its position with the values that were sent,
+// even if later writes overwrote them.
+//
+// An unreadable log is an error. An empty string in dirs marks an auxiliary node, which is skipped.
 func auditLogs(dirs []string, applied []wire.Slot, p *promised) (logAudit, error) {
 	seed := maphash.MakeSeed()
 	logs := make([]logRead, len(dirs))
@@ -107,7 +110,7 @@ func compareVotes(votes []map[logPlace]vote, groups int) (audit logAudit) {
 	return audit
 }
 
-// readVotes reads one log.
+// readVotes reads the highest-ballot vote for each applied slot from the log in dir.
 func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *promised) (l logRead, err error) {
 	l.votes, l.trimmed = map[logPlace]vote{}, map[wire.GroupID]wire.Slot{}
 	_, err = wal.Inspect(dir, func(e *wal.Entry) error {

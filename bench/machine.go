@@ -7,20 +7,21 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 )
 
-// What the machine did to the measurement.
+// This file assesses whether the machine disturbed the measurement.
 
-// Shares of the processor time from which on others count as a disturbance.
+// Fractions of CPU time, stolen by the hypervisor or used by other processes, above which a run gets a note or is
+// invalid.
 const (
 	stolenNote    = 0.02
 	stolenInvalid = 0.10
 	othersNote    = 0.05
 	othersInvalid = 0.10
-	// idleEnough is the share that must be left idle for others not to have been in the way.
+	// idleEnough is the fraction of idle CPU time above which other processes do not invalidate a run.
 	idleEnough = 0.10
 )
 
-// others is the processor time of processes that do not belong to the benchmark. The nodes of a remote cluster may be on this
-// machine, where we did not start them.
+// others returns the CPU time of processes that are not part of the benchmark. It subtracts the time of a remote
+// cluster's nodes, because they may be running on this machine.
 func (r *run) others() time.Duration {
 	others := r.span.Others
 	if r.config.Cluster == Remote {
@@ -29,7 +30,7 @@ func (r *run) others() time.Duration {
 	return max(others, 0)
 }
 
-// assessProcessors reports who else used the cores.
+// assessCPU adds a note, or invalidates the run, if the benchmark had to compete for CPU time.
 func (r *run) assessProcessors(out *result.Result, note func(string, ...any)) {
 	s := &r.span
 	if share := s.Share(s.Stolen); share > stolenInvalid {
@@ -51,7 +52,7 @@ func (r *run) assessProcessors(out *result.Result, note func(string, ...any)) {
 	}
 }
 
-// assessDisk reports a disk that does not keep what the nodes promise to have written.
+// assessDisk adds a note, or invalidates the run, if fsync on the data disk does not make writes durable.
 func (r *run) assessDisk(out *result.Result, note func(string, ...any)) {
 	policy, err := wal.ParsePolicy(r.config.Engine.Fsync)
 	if err != nil || policy.Mode != wal.Always || r.cluster == nil {

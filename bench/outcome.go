@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// result puts together what was measured and found.
+// result assembles the measurements and the audit findings.
 func (r *run) result() *result.Result {
 	c := r.config
 	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || r.cluster == nil && len(r.spent.silences) > 0})
@@ -31,7 +31,7 @@ func (r *run) result() *result.Result {
 	out.Stages = r.spent.stages
 	out.Throughput.Resent, out.Throughput.Busy = r.resent, r.busy
 	out.Cost = r.spent.perOp(r.counted())
-	out.Cost.CPU = math.Round(out.Cost.CPU) // the contract: integers in nanoseconds
+	out.Cost.CPU = math.Round(out.Cost.CPU) // the record format requires whole nanoseconds
 	out.Nodes = r.spent.nodes
 	for _, id := range c.Engine.AuxiliaryNodes() {
 		for i := range out.Nodes {
@@ -53,14 +53,15 @@ func (r *run) result() *result.Result {
 	return out
 }
 
-// counted is the operations acknowledged in the time over which costs were counted: the window and the draining.
+// counted returns the number of operations acknowledged while costs were counted, that is, during the measurement
+// window and the drain after it.
 func (r *run) counted() (n uint64) {
 	for _, i := range r.loaded.Intervals {
 		if i.Start >= 0 {
 			n += i.Ops
 		}
 	}
-	return max(n, r.loaded.Ops) // the warm-up's last interval has some of them if it was closed late
+	return max(n, r.loaded.Ops) // if the last warm-up interval closed late, it holds some measured operations
 }
 
 func (r *run) faults(out *result.Result) {
@@ -94,7 +95,8 @@ func (r *run) safety(out *result.Result) {
 	r.historyVerdict(out)
 }
 
-// assess adds what only the surroundings of the load can tell about its validity.
+// assess adds the notes and invalidity reasons that depend on the machine, the cluster and the faults rather than on
+// the load itself.
 func (r *run) assess(out *result.Result) {
 	note := func(format string, args ...any) {
 		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(format, args...))
@@ -167,7 +169,7 @@ func (r *run) assess(out *result.Result) {
 	}
 }
 
-// caughtUpFrom says where nodes that had been away took what they missed.
+// caughtUpFrom describes whether the given nodes caught up from a snapshot or only from a log.
 func caughtUpFrom(all []result.Node, nodes []wire.NodeID) string {
 	for _, n := range all {
 		if n.SnapInstalls > 0 && slices.Contains(nodes, wire.NodeID(n.Node)) {
@@ -185,7 +187,8 @@ func nodeNames(nodes []wire.NodeID) string {
 	return strings.Join(names, ", ")
 }
 
-// clean ends what runs and removes the data. A run that failed keeps it, for a look at the logs.
+// clean stops the cluster and, if remove is true, deletes the run's data. A failed run keeps its data so that the logs
+// can be inspected.
 func (r *run) clean(remove bool) error {
 	var err error
 	if r.recording != nil {
@@ -193,7 +196,7 @@ func (r *run) clean(remove bool) error {
 		err = r.recording.clean(remove)
 	}
 	if r.config.Cluster == Remote && r.recording == nil {
-		remove = true // nothing is in it
+		remove = true // the directory is empty
 	}
 	if r.cluster != nil {
 		err = errors.Join(err, r.cluster.Close())
@@ -205,11 +208,11 @@ func (r *run) clean(remove bool) error {
 		r.config.log("data kept in %s", r.dir)
 		return errors.Join(err, r.own.keep())
 	}
-	if !r.recording.spare() { // it is in there
+	if !r.recording.spare() { // the directory holds the only copy of the history
 		return errors.Join(err, os.RemoveAll(filepath.Join(r.dir, clusterDir)), r.own.keep())
 	}
 	err = errors.Join(err, r.own.remove())
-	// The parent, if it is the default one and nothing else is in it: an error says that something is.
+	// Also remove the parent if it is the default directory. This fails harmlessly if the parent is not empty.
 	if r.config.Cluster != Remote && filepath.Base(r.config.DataDir) == DefaultDataDir && !strings.Contains(r.config.DataDir, "..") {
 		_ = os.Remove(r.config.DataDir)
 	}

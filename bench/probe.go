@@ -15,30 +15,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Limits are what this machine can do at best, to read a result against.
+// Limits holds the machine's raw performance, as a reference for interpreting results.
 type Limits struct {
-	Fsync              env.Times      `json:"fsync_ns"` // 4 KiB written and fdatasync, on preallocated space
+	Fsync              env.Times      `json:"fsync_ns"` // 4 KiB write plus fdatasync, on preallocated space
 	FsyncsPerSecond    float64        `json:"fsyncs_per_s"`
-	LoopbackRTT        env.Times      `json:"loopback_rtt_ns"`        // 64 bytes to and fro over TCP
+	LoopbackRTT        env.Times      `json:"loopback_rtt_ns"`        // 64-byte round trip over TCP
 	LoopbackBandwidth  float64        `json:"loopback_bytes_per_s"`   // one TCP stream
-	CRC32C             float64        `json:"crc32c_bytes_per_s"`     // one core
-	Copy               float64        `json:"copy_bytes_per_s"`       // one core
-	Pipe               env.PipeResult `json:"pipe"`                   // three processes, three logs, no protocol
-	PipeFsync          string         `json:"pipe_fsync"`             // always
-	PipeNodes          int            `json:"pipe_nodes"`             // 3
-	PipeBytesPerSecond float64        `json:"pipe_frame_bytes_per_s"` // into each log
+	CRC32C             float64        `json:"crc32c_bytes_per_s"`     // on one core
+	Copy               float64        `json:"copy_bytes_per_s"`       // on one core
+	Pipe               env.PipeResult `json:"pipe"`                   // three-node replication without consensus
+	PipeFsync          string         `json:"pipe_fsync"`             // the pipe's fsync policy, "always"
+	PipeNodes          int            `json:"pipe_nodes"`             // the pipe's node count, 3
+	PipeBytesPerSecond float64        `json:"pipe_frame_bytes_per_s"` // bytes written to each log
 	Took               time.Duration  `json:"took_ns"`
 }
 
-// ProbeConfig says where and how long to probe.
+// ProbeConfig configures Probe.
 type ProbeConfig struct {
-	// Dir is a directory on the file system to probe; it must exist. What is written there is removed.
+	// Dir is an existing directory on the file system to measure. Probe removes the files that it writes there.
 	Dir string
-	// Full takes about 12 seconds; otherwise it is less than 2.
+	// Full selects the long measurement, which takes about 12 seconds instead of less than 2.
 	Full bool
-	// Binary is as in cluster.Config.
+	// Binary is the program to start for child processes. See cluster.Config.
 	Binary string
-	// Log, if set, is told what is being probed.
+	// Log, if set, receives a message before each measurement.
 	Log func(format string, args ...any)
 }
 
@@ -94,10 +94,11 @@ func Probe(ctx context.Context, c ProbeConfig) (Limits, error) {
 
 const pipeNodes = 3
 
-// PipePeerCommand is the subcommand of a follower of the pipe.
+// PipePeerCommand is the subcommand that runs a follower of the bare replication pipe.
 const PipePeerCommand = "pipe-peer"
 
-// PipePeer is its work. It reads an env.PipeConfig as JSON, answers with its address, and ends with its input.
+// PipePeer is the main function of a pipe follower. It reads an env.PipeConfig as JSON, replies with its address, and
+// runs until its input is closed.
 func PipePeer(_ context.Context, in io.Reader, out io.Writer) error {
 	var c env.PipeConfig
 	if err := json.NewDecoder(in).Decode(&c); err != nil {
@@ -112,13 +113,13 @@ func PipePeer(_ context.Context, in io.Reader, out io.Writer) error {
 	return errors.Join(err, n.Close())
 }
 
-// probePipe runs the pipe's leader here and its followers as processes.
+// probePipe measures the pipe, with the leader in this process and the followers in child processes.
 func probePipe(ctx context.Context, dir, binary string, length time.Duration) (env.PipeResult, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return env.PipeResult{}, fmt.Errorf("bench: pipe: %w", err)
 	}
-	defer listener.Close() // the leader's, once it is open
+	defer listener.Close() // the leader takes over the listener once it is open
 	at, id := listener.Addr().String(), newClusterID()
 	leader := env.PipeConfig{Node: 1, Cluster: id, Listener: listener, Peers: map[wire.NodeID]string{1: at}, Dir: filepath.Join(dir, "pipe1")}
 	for node := wire.NodeID(2); node <= pipeNodes; node++ {

@@ -36,8 +36,8 @@ func (c *Config) nodeProfile(node wire.NodeID) string {
 	return filepath.Join(c.ProfileDir, fmt.Sprintf("node%d.pprof", node))
 }
 
-// profile takes processor profiles of the nodes and of this process while the load is measured. What fails is told and
-// otherwise left out: a profile is not worth a run.
+// profile captures CPU profiles of the nodes and of this process during the measurement window. A failure is logged but
+// does not fail the run.
 func (b *beside) profile() {
 	c := b.run.config
 	if c.ProfileDir == "" {
@@ -65,10 +65,10 @@ func (b *beside) profile() {
 	}
 }
 
-// keepProfile writes what capture gives to a file.
+// keepProfile writes the profile that capture returns to file.
 func (c *Config) keepProfile(file string, capture func() ([]byte, error)) {
 	profile, err := capture()
-	if err != nil { // a node that was killed has none
+	if err != nil { // for example, the node was killed
 		c.log("no profile %s: %v", file, err)
 		return
 	}
@@ -77,7 +77,7 @@ func (c *Config) keepProfile(file string, capture func() ([]byte, error)) {
 	}
 }
 
-// profileSelf takes a profile of this process, until the load ends.
+// profileSelf returns a function that profiles this process for the given duration, or until the load ends.
 func (b *beside) profileSelf(length time.Duration) func() ([]byte, error) {
 	return func() ([]byte, error) {
 		var profile bytes.Buffer
@@ -90,10 +90,10 @@ func (b *beside) profileSelf(length time.Duration) func() ([]byte, error) {
 	}
 }
 
-// profileLate is how long a node may capture to send its profile when the load has ended.
+// profileLate is how long a node may take to send its profile after the load has ended.
 const profileLate = 2 * time.Second
 
-// profileNode takes a profile of a node, until ctx ends.
+// profileNode fetches a CPU profile from a node. If ctx is done early, it returns the profile captured so far.
 func profileNode(ctx context.Context, addr string, length time.Duration) ([]byte, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
@@ -101,7 +101,7 @@ func profileNode(ctx context.Context, addr string, length time.Duration) ([]byte
 		return nil, err
 	}
 	defer conn.Close()
-	// To a server whose client has closed its half the request is over: it sends the profile as far as it is.
+	// Half-closing the connection cancels the request on the server, which then sends the partial profile.
 	defer context.AfterFunc(ctx, func() {
 		_ = conn.SetDeadline(time.Now().Add(profileLate))
 		_ = conn.(*net.TCPConn).CloseWrite()

@@ -11,15 +11,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// promised is what clients were told: which submissions are at which places of the log. A nil promised promises nothing.
+// acknowledged lists the submissions that were acknowledged to clients, with their log positions. A nil *acknowledged
+// is an empty list.
 type promised struct {
-	blocks []judge.Block // by place
+	blocks []judge.Block // sorted by log position
 	values load.Values
 	sm     load.SM
 	groups int
 }
 
-// promised are the acknowledged submissions of a run's history; nil if it has none that can be read.
+// acknowledged returns the acknowledged submissions in the run's history, or nil if there is no readable history.
 func (r *run) promised() *promised {
 	if r.recording == nil || r.recording.read == nil {
 		return nil
@@ -27,10 +28,10 @@ func (r *run) promised() *promised {
 	return &promised{blocks: r.recording.read.History.Blocks(), values: r.loaded.Ledger.Values, sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1)}
 }
 
-// placeOf is the slot of a submission.
+// placeOf returns the group and slot of a submission.
 func placeOf(b *judge.Block) logPlace { return logPlace{max(b.Group, 1), wire.Slot(b.Slot)} }
 
-// in is the acknowledged submissions of a slot.
+// in returns the acknowledged submissions in a slot.
 func (p *promised) in(at logPlace) []judge.Block {
 	if p == nil {
 		return nil
@@ -46,7 +47,7 @@ func (p *promised) in(at logPlace) []judge.Block {
 	return p.blocks[from:end]
 }
 
-// missing says what of the acknowledged submissions of a slot is not in its value; "": nothing.
+// missing describes the first acknowledged submission that the slot's value lacks. It returns "" if all are present.
 func (p *promised) missing(at logPlace, value []byte) string {
 	blocks := p.in(at)
 	if len(blocks) == 0 {
@@ -79,8 +80,8 @@ func (p *promised) missing(at logPlace, value []byte) string {
 	return ""
 }
 
-// compare holds a submission against the block at its place: it is the block, or, where the client library has gathered
-// single commands, a part of it.
+// compare checks a submission against the block at its log position and describes any mismatch. The submission is
+// either the whole block or, if the client library batched single commands, a part of it.
 func (p *promised) compare(b *judge.Block, in wire.Block) string {
 	first, count := uint64(in.First()), uint64(in.Count())
 	if uint64(in.Session()) != b.Session || b.First < first || b.First+uint64(b.Count) > first+count {
@@ -122,7 +123,7 @@ func blockName(b *judge.Block) string {
 	return fmt.Sprintf("commands %d to %d of session %#x, acknowledged in slot %d.%d%s", b.First, b.First+uint64(b.Count)-1, b.Session, b.Slot, b.Index, place)
 }
 
-// audit enters what became of every acknowledged submission.
+// audit counts each acknowledged submission as found, trimmed or lost.
 func (p *promised) audit(audit *logAudit, logs []logRead) {
 	if p == nil {
 		return

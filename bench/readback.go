@@ -18,15 +18,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// How long one replica of a running cluster is waited for after the load.
+// Timeouts for reading back a replica after the load.
 const (
-	returnLimit  = 3 * time.Second  // while it does not answer
-	advanceLimit = 10 * time.Second // while it lags and applies nothing new
-	restLimit    = time.Second      // until all are at the same slot, once they hold everything acknowledged
+	returnLimit  = 3 * time.Second  // for an unresponsive replica to answer
+	advanceLimit = 10 * time.Second // for a lagging replica to make progress
+	restLimit    = time.Second      // for the replicas to reach the same slot after catching up
 )
 
-// readBack reads what was acknowledged from every replica that has it, and notes the others with the reason. It fails
-// only when ctx ends: what was measured is worth reporting whatever became of the cluster.
+// readBack audits every replica that has all acknowledged writes, and records why the others could not be read. It
+// fails only if ctx is done, because the measurements are worth reporting whatever happened to the cluster.
 func (r *run) readBack(ctx context.Context) error {
 	begun := time.Now()
 	last, err := r.last(ctx)
@@ -43,7 +43,7 @@ func (r *run) readBack(ctx context.Context) error {
 	var wait sync.WaitGroup
 	for i, m := range r.members {
 		switch {
-		case m.Auxiliary: // it has no state
+		case m.Auxiliary: // an auxiliary node has no state
 		case err == nil:
 			wait.Go(func() { v.findings[i], why[i] = r.readReplica(ctx, i, last, begun) })
 		case m.Err != nil:
@@ -67,7 +67,8 @@ func (r *run) readBack(ctx context.Context) error {
 	return nil
 }
 
-// last looks for the members anew, since they may have changed or come back, and gives for each group a slot that no acknowledged write is above.
+// last returns, for each group, a slot at or above every acknowledged write. It rediscovers the members first, since
+// they may have changed or come back.
 func (r *run) last(ctx context.Context) ([]wire.Slot, error) {
 	defer r.config.waiting(func() string { return "the nodes to report their last applied slot" })()
 	for begun := time.Now(); ; {
@@ -85,7 +86,7 @@ func (r *run) last(ctx context.Context) ([]wire.Slot, error) {
 	}
 }
 
-// look takes note of who answers now, and of a running cluster who its members are now.
+// refreshMembers updates the members' statuses. For a remote cluster it also rediscovers the membership.
 func (r *run) look(ctx context.Context) {
 	if r.cluster == nil {
 		if found, err := r.find(ctx, slices.Concat(r.config.Targets, r.nodes.Addrs)); err == nil {
@@ -99,7 +100,8 @@ func (r *run) look(ctx context.Context) {
 	}
 }
 
-// readBackApart is readBack for a cluster of ours whose replicas cannot all be read at the same state. What was found before stands.
+// readBackApart is the fallback audit for a local cluster whose replicas did not converge or could not all be read. It
+// keeps any violations that were already found.
 func (r *run) readBackApart(ctx context.Context, why error) error {
 	r.verdict.apart, _, _ = strings.Cut(why.Error(), "\n")
 	wrong := slices.DeleteFunc(r.verdict.findings, func(f *load.Findings) bool { return f == nil || f.OK() })
@@ -117,8 +119,8 @@ func (r *run) readBackApart(ctx context.Context, why error) error {
 	return r.readBack(ctx)
 }
 
-// readReplica waits until replica number i has applied these slots, and holds what it has against what was acknowledged. The error says why it
-// could not be read. since is when the replicas were first asked.
+// readReplica waits until replica i has applied the given slots, then checks its state against the acknowledged writes.
+// The error explains why the replica could not be read. since is the time at which the read-back began.
 func (r *run) readReplica(ctx context.Context, i int, slots []wire.Slot, since time.Time) (*load.Findings, error) {
 	if err := r.caughtUp(ctx, i, slots, since); err != nil {
 		return nil, err
@@ -131,7 +133,7 @@ func (r *run) readReplica(ctx context.Context, i int, slots []wire.Slot, since t
 	return f, nil
 }
 
-// caughtUp waits until replica number i has applied these slots, one of each group. The error is why it has not.
+// caughtUp waits until replica i has applied the given slot in each group. If it gives up, the error explains why.
 func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time.Time) error {
 	m := &r.members[i]
 	if m.Addr == "" {
@@ -174,7 +176,8 @@ func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time
 	}
 }
 
-// atRest gives, for each group, the statuses of the replicas that were read back, at the same slot if they come to it soon: others may be writing.
+// settledStatuses returns, for each group, the statuses of the replicas that were read back. It waits only briefly for
+// them to reach the same slot, because other clients may still be writing.
 func (r *run) atRest(ctx context.Context, why []error) [][]engine.Status {
 	for begun := time.Now(); ; {
 		read := make([][]engine.Status, max(r.nodes.Groups, 1))
@@ -184,7 +187,7 @@ func (r *run) atRest(ctx context.Context, why []error) [][]engine.Status {
 			}
 			all, errs := r.nodes.StatusesOf(ctx, i, r.nodes.AllGroups())
 			for g, s := range all {
-				if errs[g] == nil && s.Busy == "" { // else its hash is not known
+				if errs[g] == nil && s.Busy == "" { // a busy replica reports no state hash
 					read[g] = append(read[g], s)
 				}
 			}

@@ -19,13 +19,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A cluster that runs already need not be whole. Nodes may be down, hang, or come and go while it is measured: what is there is measured
-// and read back (readback.go), and the result names what was not.
+// A remote cluster may be degraded: nodes may be down, hang, or restart during the measurement. The benchmark measures
+// and audits the nodes that are available (see readback.go), and the result lists the others.
 
-// How long a running cluster is waited for.
+// Timeouts for a remote cluster.
 const (
 	quorumLimit = 5 * time.Second  // for a leader, if too few nodes can vote to elect one
-	electLimit  = 15 * time.Second // for a leader, otherwise
+	electLimit  = 15 * time.Second // for a leader, if a majority can vote
 	leaseLimit  = 2 * time.Second  // for the leader's lease
 	askLimit    = 2 * time.Second  // for one node's answer
 	remotePause = 20 * time.Millisecond
@@ -75,7 +75,7 @@ func (r *run) reach(ctx context.Context) error {
 	}
 }
 
-// know takes who the members are.
+// setMembers records the cluster's members and their addresses.
 func (r *run) know(members []cluster.Replica) {
 	r.members, r.nodes.Addrs = members, nil
 	for _, m := range members {
@@ -84,7 +84,7 @@ func (r *run) know(members []cluster.Replica) {
 	r.config.Nodes = len(members)
 }
 
-// share has the load go to the groups that the cluster has, unless it was asked for another number.
+// useGroups spreads the load over all of the cluster's groups. It fails if the user asked for a different number.
 func (r *run) share(groups int) error {
 	l := &r.config.Load
 	if l.Groups != 0 && l.Groups != groups {
@@ -94,7 +94,7 @@ func (r *run) share(groups int) error {
 	return l.Validate()
 }
 
-// patience is how long a leader is waited for.
+// leaderTimeout returns how long to wait for a leader.
 func (r *run) patience() time.Duration {
 	voters := 0
 	for _, m := range r.members {
@@ -118,7 +118,7 @@ func (r *run) up() (n int) {
 	return n
 }
 
-// upWords says how many of the members answer.
+// upWords formats the number of members that answer, such as "2 of 3".
 func (r *run) upWords() string {
 	if up := r.up(); up < len(r.members) {
 		return fmt.Sprintf("%d of %d", up, len(r.members))
@@ -126,7 +126,8 @@ func (r *run) upWords() string {
 	return fmt.Sprint(len(r.members))
 }
 
-// leads is the leader, given the member that answered front. In mode multi only a leader does; elsewhere every node may.
+// leads returns the leader's ID, given the index of the member that answered a linearizable read. In mode multi only
+// the leader answers such reads; in other modes any node may.
 func (r *run) leads(at int) wire.NodeID {
 	m := &r.members[at]
 	if m.Status.Leader == 0 || m.Status.Mode == paxos.ModeMulti.String() || r.nodes.Groups > 1 {
@@ -135,17 +136,18 @@ func (r *run) leads(at int) wire.NodeID {
 	return m.Status.Leader
 }
 
-// front is the member that can answer for a group, and the slot that it has applied there. A quorum has confirmed that member, so all that was
-// acknowledged before is in that slot or below it.
+// front identifies a member that answered a linearizable read for a group, and the slot that it had applied. A quorum
+// confirmed the read, so every earlier acknowledged write is at or below that slot.
 type front struct {
 	at   int
 	slot wire.Slot
 }
 
-// front asks all members that answer for a linearizable read of each group, and gives the first that can answer it.
+// front sends a linearizable read for each group to all reachable members, and returns the first successful answer per
+// group.
 func (r *run) front(ctx context.Context) ([]front, error) {
 	dialing, cancel := context.WithTimeout(ctx, askLimit)
-	nodes := make([]dialed, len(r.members)) // nil: it does not answer
+	nodes := make([]dialed, len(r.members)) // nil for members that are unreachable
 	for i, m := range r.members {
 		if m.Err == nil {
 			nodes[i] = sync.OnceValues(func() (*client.Node, error) { return r.nodes.Dial(dialing, m.Addr, 0) })
@@ -153,7 +155,7 @@ func (r *run) front(ctx context.Context) ([]front, error) {
 	}
 	defer func() {
 		cancel()
-		go func() { // one of them may hang
+		go func() { // close in the background, because a dial may hang
 			for _, dial := range nodes {
 				if dial != nil {
 					if n, err := dial(); err == nil {
@@ -170,10 +172,10 @@ func (r *run) front(ctx context.Context) ([]front, error) {
 	})
 }
 
-// frontsAtOnce bounds the groups that are asked for at once.
+// frontsAtOnce is the maximum number of groups that front queries concurrently.
 const frontsAtOnce = 32
 
-// dialed gives the connection to a node. The first call makes it.
+// dialed returns the connection to a node, dialing it on the first call.
 type dialed func() (*client.Node, error)
 
 func frontOf(ctx context.Context, nodes []dialed, group wire.GroupID) (front, error) {
@@ -202,7 +204,8 @@ func frontOf(ctx context.Context, nodes []dialed, group wire.GroupID) (front, er
 	err := errors.New("no node answers")
 	for range asked {
 		a := <-answers
-		if a.err == nil || errors.Is(a.err, client.ErrInvalid) && a.slot > 0 { // a state machine that is neither kv nor null
+		if a.err == nil || errors.Is(a.err, client.ErrInvalid) && a.slot > 0 {
+			// a custom state machine rejects the query but still reports its slot
 			return a.front, nil
 		}
 		err = a.err
@@ -210,14 +213,14 @@ func frontOf(ctx context.Context, nodes []dialed, group wire.GroupID) (front, er
 	return front{}, err
 }
 
-// find asks the nodes at some addresses who the members are.
+// find discovers the cluster's members by asking the nodes at addrs.
 func (r *run) find(ctx context.Context, addrs []string) (*cluster.Found, error) {
 	nodes := r.nodes
 	nodes.Addrs = addrs
 	return nodes.Find(ctx)
 }
 
-// leaderless says why a cluster without a leader has none, as far as its nodes tell.
+// leaderless explains why the cluster has no reachable leader, based on the nodes' statuses.
 func (r *run) leaderless() string {
 	up := r.up()
 	var b strings.Builder
@@ -231,7 +234,7 @@ func (r *run) leaderless() string {
 	return b.String() + r.states()
 }
 
-// states says how each member is.
+// states describes the state of each member, one per line.
 func (r *run) states() string {
 	var b strings.Builder
 	for _, m := range r.members {
@@ -249,7 +252,7 @@ func (r *run) states() string {
 	return b.String()
 }
 
-// refused explains why the load's clients could not open their sessions.
+// refused adds the members' states to err, an error from opening the load's sessions.
 func (r *run) refused(ctx context.Context, err error) error {
 	if r.members == nil || ctx.Err() != nil {
 		return err
@@ -260,7 +263,8 @@ func (r *run) refused(ctx context.Context, err error) error {
 	return fmt.Errorf("%w%s", err, r.states())
 }
 
-// hidden is the member that another one takes for the leader although it does not answer here; nil: there is none.
+// unreachableLeader returns a member that another member reports as leader but that this process cannot reach. It
+// returns nil if there is none.
 func (r *run) hidden() *cluster.Replica {
 	for _, m := range r.members {
 		if m.Err != nil || m.Status.Leader == 0 {
@@ -273,7 +277,7 @@ func (r *run) hidden() *cluster.Replica {
 	return nil
 }
 
-// fits refuses a load that is not one for this cluster.
+// checkCompatible returns an error if the cluster's state machine or lease settings do not match the load.
 func (r *run) fits(ctx context.Context, leader string) error {
 	l := &r.config.Load
 	i := slices.Index(r.nodes.Addrs, leader)
@@ -297,7 +301,8 @@ func (r *run) fits(ctx context.Context, leader string) error {
 	return nil
 }
 
-// leased refuses reads by lease where nobody holds one: a quorum would be asked each time, and be measured as something else.
+// checkLease returns an error unless the leader holds a lease. Without one, every lease read would fall back to a
+// quorum, and the run would report quorum reads as lease reads.
 func (r *run) leased(ctx context.Context, n *client.Node) error {
 	if mode := r.config.Engine.Mode; mode != paxos.ModeMulti.String() {
 		return fmt.Errorf("bench: --read-mode lease: this cluster runs in mode %s, which has no leader lease; use quorum, log or stale", mode)
@@ -323,7 +328,8 @@ func (r *run) leased(ctx context.Context, n *client.Node) error {
 	return errors.New("bench: --read-mode lease: the leader holds no lease; start the nodes with --lease, or use quorum, log or stale")
 }
 
-// baseline is the versions of the load's keys before it, read from a node that has everything acknowledged so far.
+// baseline returns the versions that the load's keys have before the load starts. It reads them from a node that has
+// every acknowledged write.
 func (r *run) baseline(ctx context.Context) (base map[uint32]uint64, err error) {
 	if r.cluster != nil || r.config.Load.SM != load.KV {
 		return nil, nil
@@ -346,7 +352,7 @@ func (r *run) baseline(ctx context.Context) (base map[uint32]uint64, err error) 
 	}
 }
 
-// versions reads the versions of the load's keys, of each group from the member that can answer for it.
+// versions reads the versions of the load's keys. It reads group g from the member in from[g].
 func (r *run) versions(ctx context.Context, from []front) (map[uint32]uint64, error) {
 	base := map[uint32]uint64{}
 	for i := range r.members {
@@ -371,7 +377,7 @@ func (r *run) versions(ctx context.Context, from []front) (map[uint32]uint64, er
 	return base, nil
 }
 
-// addVersions adds those of one group.
+// addVersions adds the key versions of one group to base.
 func addVersions(base map[uint32]uint64, query func([]byte) ([]byte, error)) error {
 	for from := uint64(0); ; {
 		answer, err := query(kv.AppendQueryScan(nil, from, kv.ScanRowsMax, false))

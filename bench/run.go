@@ -21,45 +21,45 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Limits of time around the load.
+// Timeouts for the steps before and after the load.
 const (
 	convergeLimit = 120 * time.Second
 	leaderLimit   = 30 * time.Second
-	groupLimit    = 20 * time.Millisecond // more for each group
+	groupLimit    = 20 * time.Millisecond // added to leaderLimit for each group
 	auditLimit    = 5 * time.Minute
-	drainDefault  = 15 * time.Second // longer than the client library's timeout: every operation gets its outcome
+	drainDefault  = 15 * time.Second // longer than the client's timeout, so every operation gets an outcome
 )
 
-// clusterDir is where the nodes' data are in a run's directory.
+// clusterDir is the subdirectory of a run's directory that holds the nodes' data.
 const clusterDir = "cluster"
 
-// run is a run under way.
+// run holds the state of a run in progress.
 type run struct {
 	config      *Config
-	own         *ownDir          // of a remote cluster it holds the history alone
-	dir         string           // the path of own
-	cluster     *cluster.Cluster // nil: remote
+	own         *ownDir          // the run's directory; holds only the history if the cluster is remote
+	dir         string           // same as own.path
+	cluster     *cluster.Cluster // nil for a remote cluster
 	nodes       cluster.Nodes
-	credentials string            // as Config.TLS, for the generators
-	members     []cluster.Replica // of a remote cluster, in the order of nodes
+	credentials string            // client certificate for the generators; see Config.TLS
+	members     []cluster.Replica // members of a remote cluster, in the order of nodes.Addrs
 	env         env.Info
 	limits      Limits
 
 	measuring time.Time // the end of warm-up
 	loaded    *load.Result
-	resent    uint64 // by the client libraries
+	resent    uint64 // number of resends by the clients
 	busy      uint64
 	spent     spent
-	span      env.Span  // what the cores did while the load was measured
-	syncs     env.Times // what fdatasync alone takes in dir
+	span      env.Span  // CPU usage during the measurement window
+	syncs     env.Times // latency of a bare fdatasync in dir
 	injected  []cluster.Injected
 	recording *recording
-	final     [][]engine.Status // of each group: all nodes, at the same applied slot
+	final     [][]engine.Status // per group, the nodes' statuses after they converged
 	verdict   verdict
 }
 
-// Run carries out one run. An error means that there is no result. A violation of safety is part of the result. When ctx ends, everything
-// is killed at once.
+// Run performs one benchmark run. It returns an error if there is no result; a safety violation is reported in the
+// result, not as an error. If ctx is canceled, Run kills all its processes immediately.
 func Run(ctx context.Context, c Config) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func Run(ctx context.Context, c Config) (*result.Result, error) {
 }
 
 func (r *run) all(user context.Context) (*result.Result, error) {
-	// Before the load there is nothing to report: being stopped is being aborted.
+	// There is nothing to report before the load starts, so a stop request aborts the run.
 	early, release := UntilStopped(user, r.config.Stop)
 	defer release()
 	if err := r.prepare(early); err != nil {
@@ -89,7 +89,7 @@ func (r *run) all(user context.Context) (*result.Result, error) {
 	if err := r.start(early); err != nil {
 		return nil, causeOf(early, err)
 	}
-	// The unasked death of a node ends everything: what would be measured from there on is another cluster.
+	// Abort if a node exits unexpectedly, because the rest of the run would measure a different cluster.
 	ctx, cancel := context.WithCancelCause(user)
 	defer cancel(nil)
 	if r.cluster != nil {
@@ -122,7 +122,8 @@ func (r *run) all(user context.Context) (*result.Result, error) {
 	return r.result(), nil
 }
 
-// causeOf gives the cause of the end of ctx in place of the many errors that this end leads to.
+// causeOf returns the cause of ctx if ctx is done, and err otherwise. This hides the secondary errors that a
+// cancellation produces.
 func causeOf(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -130,12 +131,12 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-// connect reads what was there before the load, and opens the load's sessions.
+// connect reads the keys' initial versions and opens the load's sessions.
 func (r *run) connect(ctx context.Context) (base map[uint32]uint64, targets []load.Target, err error) {
 	if base, err = r.baseline(ctx); err != nil {
 		return nil, nil, err
 	}
-	if r.config.Generators <= 1 { // else they do it
+	if r.config.Generators <= 1 { // separate generator processes open their own sessions
 		over := r.config.waiting(func() string { return "the cluster to open the clients' sessions" })
 		targets, err = dial(ctx, r.seen(), r.config.Load)
 		if over(); err != nil {
@@ -153,7 +154,8 @@ func (r *run) connect(ctx context.Context) (base map[uint32]uint64, targets []lo
 	return base, targets, nil
 }
 
-// seen is the nodes as clients see them: through a network that may be broken. We ask them past it.
+// clientView returns the nodes at the addresses that the load uses, which may be fault-injecting proxies. The
+// benchmark's own queries bypass the proxies.
 func (r *run) seen() cluster.Nodes {
 	if r.cluster == nil {
 		return r.nodes
@@ -168,7 +170,7 @@ func (r *run) prepare(ctx context.Context) error {
 	c := r.config
 	r.env = env.Collect(c.DataDir)
 	if c.Cluster == Remote {
-		r.env.Disk = env.Disk{} // ours, not that of the logs
+		r.env.Disk = env.Disk{} // the local disk does not hold the remote cluster's logs
 		var err error
 		if r.own, err = makeOwnDir(os.TempDir(), "paxbench-load-*"); err != nil {
 			return fmt.Errorf("bench: directory for the history: %w", err)
@@ -195,10 +197,10 @@ func (r *run) prepare(ctx context.Context) error {
 	return err
 }
 
-// briefSyncs is long enough to tell a disk from nothing.
+// briefSyncs is how long to time fdatasync before a run. It is just long enough to detect a no-op fsync.
 const briefSyncs = 10 * time.Millisecond
 
-// MemoryDiskError: the data directory of a durable run is in memory.
+// MemoryDiskError reports that a run with fsync enabled has its data directory on an in-memory file system.
 type MemoryDiskError struct{ Disk env.Disk }
 
 func (e *MemoryDiskError) Error() string {
@@ -213,7 +215,7 @@ func checkDisk(c *Config, disk env.Disk) error {
 	return nil
 }
 
-// start brings the cluster up, or finds the one there is, and waits for its leader.
+// start starts the cluster, or connects to the remote one, and waits for a leader.
 func (r *run) start(ctx context.Context) error {
 	c := r.config
 	r.nodes, r.credentials = cluster.Nodes{Cluster: wire.ClusterID(c.ClusterID), Addrs: c.Targets}, c.TLS
@@ -246,7 +248,7 @@ func (r *run) start(ctx context.Context) error {
 	return nil
 }
 
-// leadWords says who leads how many groups.
+// leadWords describes how many groups each node leads.
 func leadWords(leaders []wire.NodeID) string {
 	if len(leaders) == 1 {
 		return fmt.Sprintf("node %d leads", leaders[0])
@@ -262,7 +264,7 @@ func leadWords(leaders []wire.NodeID) string {
 	return fmt.Sprintf("groups: %d; %s", len(leaders), strings.Join(words, ", "))
 }
 
-// drive runs the load and what goes on beside it, and closes the targets.
+// drive runs the load and its background tasks, then closes the targets.
 func (r *run) drive(ctx context.Context, targets []load.Target) error {
 	beside := r.beside(ctx)
 	l := r.config.Load
@@ -280,13 +282,13 @@ func (r *run) drive(ctx context.Context, targets []load.Target) error {
 	err = errors.Join(err, beside.end(ctx))
 	r.injected, r.spent, r.measuring, r.span = beside.injected, beside.spent, beside.measuring, beside.span
 	err = errors.Join(err, closeTargets(targets))
-	if err == nil && ctx.Err() != nil { // the load was aborted, which is no error of its own
+	if err == nil && ctx.Err() != nil { // the load does not return an error when it is aborted
 		err = ctx.Err()
 	}
 	return err
 }
 
-// load makes the load in this process, and records it.
+// load generates the load in this process and records its history.
 func (r *run) load(ctx context.Context, l load.Config, targets []load.Target) (err error) {
 	if r.recording, err = r.record(); err != nil {
 		return err
@@ -298,23 +300,23 @@ func (r *run) load(ctx context.Context, l load.Config, targets []load.Target) (e
 	return err
 }
 
-// beside is what goes on during the load, from the end of warm-up on: faults, the collector, profiles.
+// background runs the tasks that accompany the load after warm-up: fault injection, metrics collection and profiling.
 type beside struct {
 	run       *run
 	collector collector
 	injector  *cluster.Injector
-	hard      context.Context // of the whole run
-	ctx       context.Context // of the load
+	hard      context.Context // canceled when the whole run is aborted
+	ctx       context.Context // canceled when the load ends
 	over      context.CancelFunc
 	wait      sync.WaitGroup
-	begun     bool // the measured time was reached
+	begun     bool // whether the measurement window was reached
 
 	measuring time.Time
-	err       error // of the injector
+	err       error // the injector's error
 	injected  []cluster.Injected
 	spent     spent
-	usage     env.Usage // when measuring began
-	span      env.Span  // what the cores did from then on
+	usage     env.Usage // CPU counters at the start of the measurement window
+	span      env.Span  // CPU usage during the measurement window
 }
 
 func (r *run) beside(ctx context.Context) *beside {
@@ -334,11 +336,12 @@ func (r *run) beside(ctx context.Context) *beside {
 	return b
 }
 
-// started is load.Config.Started.
+// started starts the background tasks. It is the load.Config.Started callback.
 func (b *beside) started(measuring time.Time) {
 	b.measuring = measuring
 	b.wait.Go(func() {
-		// The reading takes the processor for some milliseconds, which would show in the first latencies.
+		// Read the CPU counters a little early, because the reading takes milliseconds and would inflate the first
+		// latencies.
 		if pause(b.ctx, time.Until(measuring)-usageAhead) == nil {
 			b.usage = env.ReadUsage()
 		}
@@ -357,10 +360,10 @@ func (b *beside) started(measuring time.Time) {
 	}
 }
 
-// usageAhead is how long before the end of warm-up the use of the cores is read.
+// usageAhead is how long before the end of warm-up the CPU counters are read.
 const usageAhead = 100 * time.Millisecond
 
-// end is called when the load is over.
+// end stops the background tasks after the load and collects their results.
 func (b *beside) end(ctx context.Context) error {
 	var usage env.Usage
 	b.wait.Go(func() { usage = env.ReadUsage() })

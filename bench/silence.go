@@ -11,21 +11,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// silence is when a node did not answer while the load was measured. Times count from the start of measuring.
+// downtime tracks the periods in which a node was unresponsive. Times are relative to the start of the measurement
+// window.
 type silence struct {
-	err    error // of the last reading
-	missed int   // readings in a row
+	err    error // error from the most recent reading
+	missed int   // number of consecutive failed readings
 	since  time.Duration
 	silent bool
-	past   []string // silences that are over
+	past   []string // descriptions of the periods that have ended
 }
 
-// silentAfter is how many readings in a row a node must miss to count as silent: a busy one may miss one.
+// silentAfter is the number of consecutive failed readings after which a node counts as unresponsive. A busy node may
+// miss a single reading.
 const silentAfter = 2
 
 func (s *silence) begin(at time.Duration) { s.silent, s.since = true, at }
 
-// record enters a reading; changed: the node has become silent, or answers again.
+// record processes a reading and reports whether the node became unresponsive or started answering again.
 func (s *silence) record(at time.Duration) (changed bool) {
 	if s.err == nil {
 		if s.missed = 0; s.silent {
@@ -45,7 +47,7 @@ func (s *silence) record(at time.Duration) (changed bool) {
 	return false
 }
 
-// words says when the node was silent; "": never.
+// words describes when the node was unresponsive. It returns "" if the node always answered.
 func (s *silence) words() string {
 	all := s.past
 	switch {
@@ -59,14 +61,14 @@ func (s *silence) words() string {
 
 func tenths(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
 
-// heard takes what the last reading of node number i says of its silence. mu is held.
+// updateDowntime processes the latest reading of node i and logs any change. The caller must hold c.mu.
 func (c *collector) heard(i int, at time.Duration) {
 	if c.tracks[i].silence.record(at) {
 		c.tell(i)
 	}
 }
 
-// tell says that node number i has become silent, or answers again.
+// logDowntime logs that node i became unresponsive or is answering again.
 func (c *collector) tell(i int) {
 	if c.log == nil {
 		return

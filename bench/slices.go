@@ -10,20 +10,23 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// Slice is what a short load on a running cluster measured. The cluster is at rest before and after, so the costs are those of the load
-// alone.
+// Slice is the result of a short burst of load on a running cluster. The cluster is idle before and after the burst, so
+// the costs come from that load alone.
 type Slice struct {
 	Ops       uint64      `json:"ops"`
 	OpsPerSec float64     `json:"ops_per_s"`
-	P50       int64       `json:"p50_ns"` // response times
+	P50       int64       `json:"p50_ns"` // median response time
 	P99       int64       `json:"p99_ns"`
 	Cost      result.Cost `json:"cost_per_op"`
-	Invalid   string      `json:"invalid,omitempty"` // why it says nothing
+	Invalid   string      `json:"invalid,omitempty"` // why the slice is invalid; empty if it is valid
 }
 
-// Slices starts the cluster of c. For each value of next it drives one slice of load, c.Load.Duration long, and passes the result to told. When next is closed, everything acknowledged is audited, as by Run, and the verdict is returned. Two
-// clusters that are driven in turns, slice by slice, see the same machine: what disturbs one for longer than a slice
-// disturbs the other just as much.
+// Slices starts the cluster that c describes. For each value received from next, it runs one slice of load for
+// c.Load.Duration and passes the result to told. When next is closed, it audits all acknowledged writes as Run does and
+// returns the verdict.
+//
+// Alternating slices between two clusters makes a comparison fair, because any disturbance that lasts longer than a
+// slice affects both.
 func Slices(ctx context.Context, c Config, next <-chan struct{}, told func(Slice) error) (*result.Safety, error) {
 	b, err := OpenBed(ctx, c)
 	if err != nil {
@@ -36,16 +39,16 @@ func Slices(ctx context.Context, c Config, next <-chan struct{}, told func(Slice
 	return safety, b.Close(safety, err)
 }
 
-// Bed is a cluster that is measured piece by piece. Its methods are called by one goroutine.
+// Bed is a test bed: a running cluster that is measured in several steps. It is not safe for concurrent use.
 type Bed struct {
-	Founded time.Duration // from the start of the nodes until all groups had leaders
+	Founded time.Duration // bootstrap time, from starting the nodes until every group had a leader
 
 	r       *run
-	targets []load.Target // nil: no load yet
-	number  int           // of slices
+	targets []load.Target // nil until the sessions are opened
+	number  int           // number of slices run so far
 }
 
-// OpenBed starts the cluster of c, which has a duration, no faults, and nodes of its own.
+// OpenBed starts the cluster that c describes. c must specify a local cluster, a duration and no faults.
 func OpenBed(ctx context.Context, c Config) (*Bed, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -68,7 +71,7 @@ func OpenBed(ctx context.Context, c Config) (*Bed, error) {
 	return b, nil
 }
 
-// Slice drives the load once. The first call opens the sessions.
+// Slice runs one slice of load. The first call opens the sessions.
 func (b *Bed) Slice(ctx context.Context) (Slice, error) {
 	select {
 	case err := <-b.r.cluster.Failed():
@@ -90,15 +93,15 @@ func (b *Bed) connect(ctx context.Context) (err error) {
 	return err
 }
 
-// Audit ends the load and audits everything that was acknowledged.
+// Audit closes the sessions and audits all acknowledged writes.
 func (b *Bed) Audit(ctx context.Context) (*result.Safety, error) {
 	targets := b.targets
 	b.targets = nil
 	return b.r.auditSlices(ctx, targets)
 }
 
-// Close ends the nodes, and removes their data unless something was wrong: the verdict of Audit, or err. It returns err with what went wrong
-// meanwhile.
+// Close stops the nodes. It removes their data unless safety, the result of Audit, shows a violation or err is a
+// failure. It returns err joined with any errors from closing.
 func (b *Bed) Close(safety *result.Safety, err error) error {
 	if errors.Is(err, context.Canceled) {
 		err = ErrInterrupted
@@ -130,10 +133,10 @@ func (b *Bed) slices(ctx context.Context, next <-chan struct{}, told func(Slice)
 	}
 }
 
-// rest is how long followers may take to apply the end of a slice.
+// applyGrace is how long to wait after a slice for the followers to apply its last commands.
 const rest = 5 * time.Millisecond
 
-// slice drives the load once.
+// slice runs one slice of load.
 func (r *run) slice(ctx context.Context, number int, targets []load.Target) (Slice, error) {
 	c := collector{nodes: r.nodes, shared: r.config.Cluster == InProc}
 	c.begin(ctx)
@@ -163,7 +166,7 @@ func (r *run) slice(ctx context.Context, number int, targets []load.Target) (Sli
 	return s, ctx.Err()
 }
 
-// auditSlices is the verdict on all slices.
+// auditSlices audits the writes of all slices and returns the verdict.
 func (r *run) auditSlices(ctx context.Context, targets []load.Target) (*result.Safety, error) {
 	if err := closeTargets(targets); err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// retries sums up what the clients had to send again, and how often they were turned away.
+// retries returns the clients' total numbers of resends and of busy rejections.
 func retries(targets []load.Target) (resent, busy uint64) {
 	for _, t := range targets {
 		if own, ok := t.(interface{ Stats() client.Stats }); ok {
@@ -26,18 +26,19 @@ func retries(targets []load.Target) (resent, busy uint64) {
 	return resent, busy
 }
 
-// queueBlocks is how many full blocks may wait in a client library: those of the call interface, whose blocks the
-// library cuts.
+// queueBlocks is the number of full blocks that may queue in a client. It matters for the call API, where the client
+// library builds the blocks.
 const queueBlocks = 1 << 12
 
-// dialsMax bounds the sessions of one client that are being opened at once.
+// dialsMax is the maximum number of sessions that one client opens concurrently.
 const dialsMax = 64
 
-// dial opens one session per client of the load, or one per client and group, all clients at once. The sessions of a client share connections.
+// dial concurrently opens one session for each combination of load client and group. The sessions of one client share
+// their connections.
 func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Target, error) {
 	config := client.Config{
 		Cluster: nodes.Cluster, Addrs: nodes.Addrs, TLS: nodes.TLS, QueueBlocks: queueBlocks,
-		// The load cuts its blocks itself; the library must not cut them smaller.
+		// The load builds its own blocks, and the library must not split them.
 		BlockBytes: wire.BlockBytesMax, BlockCommands: wire.BlockCommandsMax,
 	}
 	if c.Patience > 0 {
@@ -47,7 +48,7 @@ func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Targe
 		config.BlockCommands, config.Pipeline = c.BlockCommands, c.Blocks
 	}
 	groups := max(c.Groups, 1)
-	if groups > 1 { // no number of blocks under way bounds them then, but that of operations
+	if groups > 1 { // with several groups, only the operation limit bounds the blocks in flight
 		config.QueueBlocks = min(max(c.Inflight, queueBlocks), 1<<20)
 	}
 	targets := make([]load.Target, c.Targets())
@@ -56,7 +57,8 @@ func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Targe
 	for i := range errs {
 		wait.Go(func() {
 			own := config
-			// Whom it asks first: where every node takes proposals, it stays there.
+			// Choose the node that the client contacts first. In modes where any node can propose, the client stays
+			// with that node.
 			first := c.FirstNode(c.Part.First+i, len(nodes.Addrs))
 			own.Addrs = slices.Concat(nodes.Addrs[first:], nodes.Addrs[:first])
 			if groups > 1 {
@@ -75,16 +77,17 @@ func dial(ctx context.Context, nodes cluster.Nodes, c load.Config) ([]load.Targe
 		})
 	}
 	wait.Wait()
-	if err := cmp.Or(errs...); err != nil { // they are mostly the same
+	if err := cmp.Or(errs...); err != nil { // report only the first error; the others are usually the same
 		return nil, errors.Join(err, closeTargets(targets))
 	}
 	return targets, nil
 }
 
-// dialLimit is how long a session may take to be opened.
+// dialLimit is how long dialClient keeps retrying.
 const dialLimit = 10 * time.Second
 
-// dialClient opens a session. A timeout that is meant for operations need not be long enough for that.
+// dialClient opens a session. It retries after a timeout, because the per-operation timeout may be too short for
+// opening a session.
 func dialClient(ctx context.Context, c client.Config) (*client.Client, error) {
 	for begin := time.Now(); ; {
 		cl, err := client.Dial(ctx, c)

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// When a wait says its reason: first, and then again.
+// A long wait is first logged after waitingFirst, and then every waitingAgain.
 const (
 	waitingFirst = time.Second
 	waitingAgain = 5 * time.Second
 )
 
-// waiting has the log say what the run waits for, if that takes long, until over is called.
+// waiting periodically logs what the run is waiting for, until the caller calls over. A short wait logs nothing.
 func (c *Config) waiting(what func() string) (over func()) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -34,7 +34,7 @@ func (c *Config) waiting(what func() string) (over func()) {
 	}
 }
 
-// pause waits for d. The error is why ctx ended before.
+// pause sleeps for d. If ctx is done first, it returns the cause.
 func pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):

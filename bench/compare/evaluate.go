@@ -1,5 +1,5 @@
-// Package compare says whether one of two sides of measurements is slower or costlier than the other: settings,
-// builds, or recorded sets.
+// Package compare is plumbing for the benchmark: it decides whether side B of a comparison is slower or costlier than
+// side A. The sides can be two configurations, two builds or two sets of recorded runs.
 package compare
 
 import (
@@ -12,29 +12,28 @@ import (
 	"golang.org/x/perf/benchmath"
 )
 
-// Bounds of what can be concluded. They follow from the tests: with fewer values, even the most lopsided outcome is
-// not rare enough.
+// Limits of the statistical tests. With fewer samples, even the most lopsided outcome is not significant.
 const (
 	confidence = 0.95
-	// RunsMin is the number of runs a side, or pairs, without which there is no finite interval of a median at 95%.
+	// RunsMin is the minimum number of pairs, or runs per side, for a finite 95% confidence interval of the median.
 	RunsMin = 6
-	// exactMin is the number of runs a side that show whether a count repeats.
+	// exactMin is the minimum number of runs per side needed to tell whether a count is repeatable.
 	exactMin = 2
 )
 
-// Options are how sides are compared. The zero value is not usable: take DefaultOptions.
+// Options controls how the sides are compared. The zero value is not usable; start from DefaultOptions.
 type Options struct {
-	// Threshold is the relative change that matters: 0.03 is 3%.
+	// Threshold is the smallest relative change that counts as a difference. For example, 0.03 is 3%.
 	Threshold float64
-	// Gates are the names of the times that can fail a comparison; nil: DefaultGates of the load.
+	// Gates names the timing metrics that can fail a comparison. If it is nil, DefaultGates is used.
 	Gates []string
 }
 
-// DefaultOptions is a threshold of 3%.
+// DefaultOptions returns options with a threshold of 3%.
 func DefaultOptions() Options { return Options{Threshold: 0.03} }
 
-// DefaultGates are the times that tell something about a load. In a closed loop latency is the inverse of throughput
-// but for its tail; in an open loop the throughput is what was asked for.
+// DefaultGates returns the timing metrics that are informative for an open or a closed loop. In a closed loop, median
+// latency merely mirrors throughput. In an open loop, throughput merely equals the requested rate.
 func DefaultGates(open bool) []string {
 	if open {
 		return []string{"p50", "p99", "cpu"}
@@ -42,16 +41,16 @@ func DefaultGates(open bool) []string {
 	return []string{"throughput", "p99", "cpu"}
 }
 
-// Sets are the runs of both sides. Of paired ones, A[i] and B[i] ran one after the other.
+// Sets holds the runs of both sides. If Paired is true, A[i] and B[i] ran back to back.
 type Sets struct {
 	A, B   []*result.Result
 	Paired bool
-	// LockA and LockB are the lockstep runs: one command in flight, so that next to nothing depends on timing.
+	// LockA and LockB are the lockstep runs. They keep one command in flight, so their counts barely depend on timing.
 	LockA, LockB []*result.Result
 }
 
-// Evaluate compares the sides. It depends on its arguments alone. Runs that violated safety decide the verdict; invalid
-// ones must have been left out by the caller.
+// Evaluate compares the sides. It is a pure function. If any run violated safety, the verdict is Violated. The caller
+// must remove invalid runs first.
 func Evaluate(s Sets, o Options) *Report {
 	r := &Report{
 		SchemaVersion: SchemaVersion, Kind: Kind, Threshold: o.Threshold, Paired: s.Paired, RunsA: len(s.A), RunsB: len(s.B), Verdict: OK,
@@ -93,8 +92,8 @@ func Evaluate(s Sets, o Options) *Report {
 	return r
 }
 
-// level is the confidence of each interval: so high that all of them together hold at 95% (Bonferroni), or as high as
-// so many runs can give.
+// level returns the confidence level for each interval. It applies the Bonferroni correction so that all intervals hold
+// together at 95%, but is capped at the level that the number of runs can support.
 func (s *Sets) level(gates int) float64 {
 	want, can := 1-(1-confidence)/float64(max(gates, 1)), stats.UnpairedConfidence(len(s.A), len(s.B))
 	if s.Paired {
@@ -103,7 +102,7 @@ func (s *Sets) level(gates int) float64 {
 	return max(confidence, min(want, can))
 }
 
-// decide gives the verdict of the whole.
+// decide sets the overall verdict.
 func (r *Report) decide() {
 	for _, m := range r.Metrics {
 		if m.Gate && m.Verdict == Worse {
@@ -117,9 +116,9 @@ func (r *Report) decide() {
 	}
 }
 
-// A count is exact if it repeats: if on each side all runs lie within its tolerance. Then no statistics are needed,
-// and it is worse if the best run of B is worse than the worst run of A by more than the tolerance again. A count
-// that does not repeat depends on timing here, and cannot gate; that is shown, not hidden.
+// exact compares a count without statistics. A count is exact if the runs of each side agree within its tolerance. It
+// is worse if the best run of B is worse than the worst run of A by more than that tolerance. A count that is not exact
+// depends on timing, so it is reported but cannot fail the comparison.
 func exact(c *count, stage string, a, b []*result.Result) (Metric, bool) {
 	va, vb := values(a, c.value), values(b, c.value)
 	if len(va) == 0 || len(vb) == 0 {
@@ -142,11 +141,12 @@ func exact(c *count, stage string, a, b []*result.Result) (Metric, bool) {
 	return m, true
 }
 
-// timed compares a time. Ratios are B/A of pairs where there are pairs, and intervals are taken over their logarithms.
+// timed compares a timing metric. Ratios are B/A, per pair if the runs are paired. Intervals are computed on a log
+// scale.
 func (s *Sets) timed(t *timing, level, threshold float64) (Metric, bool) {
 	va, vb := values(s.A, t.value), values(s.B, t.value)
 	if len(va) == 0 || len(vb) == 0 || len(va) < len(s.A) || len(vb) < len(s.B) {
-		return Metric{}, false // also what not all runs have
+		return Metric{}, false // skip the metric unless every run has it
 	}
 	m := Metric{Name: t.name, Stage: Load, Better: lower}
 	if t.higher {
@@ -172,7 +172,7 @@ func (s *Sets) timed(t *timing, level, threshold float64) (Metric, bool) {
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
 	up, down := math.Log1p(threshold), math.Log1p(-threshold)
 	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.higher)
-	if t.higher { // worse is downwards
+	if t.higher { // a decrease is a regression
 		m.Detectable = number(1 - math.Exp(-e.Detectable(-down)))
 	} else {
 		m.Detectable = number(math.Exp(e.Detectable(up)) - 1)
@@ -192,7 +192,7 @@ func verdictOf(rises, falls, same, higher bool) string {
 	return Unclear
 }
 
-// values are those of all runs that have one.
+// values returns the metric of each run, skipping values that are not positive and finite.
 func values(runs []*result.Result, of func(*result.Result) float64) []float64 {
 	var out []float64
 	for _, r := range runs {
@@ -211,10 +211,10 @@ func logs(v []float64) []float64 {
 	return out
 }
 
-// spread is the range of values in relation to the smallest.
+// spread returns the range of the values relative to the smallest.
 func spread(v []float64) float64 { return slices.Max(v)/slices.Min(v) - 1 }
 
-// sample copies the values, which benchmath sorts.
+// sample returns a benchmath sample of v. It copies v because benchmath sorts in place.
 func sample(v []float64) *benchmath.Sample {
 	return benchmath.NewSample(slices.Clone(v), &benchmath.DefaultThresholds)
 }
@@ -223,12 +223,12 @@ func summary(s *benchmath.Sample, assume benchmath.Assumption) Summary {
 	sum := assume.Summary(s, confidence)
 	out := Summary{Center: stats.Median(s.Values), Lo: sum.Lo, Hi: sum.Hi, N: len(s.Values)}
 	if math.IsInf(out.Lo, 0) || math.IsInf(out.Hi, 0) {
-		out.Lo, out.Hi = s.Values[0], s.Values[len(s.Values)-1] // the range: of so few values there is no interval
+		out.Lo, out.Hi = s.Values[0], s.Values[len(s.Values)-1] // too few values for an interval, so use the range
 	}
 	return out
 }
 
-// number is a pointer to v, nil if JSON cannot say it.
+// number returns a pointer to v, or nil if JSON cannot represent v.
 func number(v float64) *float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return nil
@@ -236,13 +236,13 @@ func number(v float64) *float64 {
 	return &v
 }
 
-// throughput is the one time that is a rate; the others are durations.
+// throughput names the only timing metric that is a rate. The others are durations.
 const throughput = "throughput"
 
 // timing is a metric that varies from run to run.
 type timing struct {
-	name   string // in records and in --gate
-	label  string // in the report of a replay
+	name   string // used in records and by --gate
+	label  string // used in replay reports
 	higher bool
 	value  func(*result.Result) float64
 }
@@ -254,7 +254,7 @@ var timings = []timing{
 	{"cpu", "CPU per operation", false, func(r *result.Result) float64 { return r.Cost.CPU }},
 }
 
-// TimeNames are the names that Options.Gates may hold.
+// TimeNames returns the names that are valid in Options.Gates.
 func TimeNames() []string {
 	names := make([]string, len(timings))
 	for i := range timings {
@@ -263,9 +263,9 @@ func TimeNames() []string {
 	return names
 }
 
-// count is a metric that a command costs, whatever the speed of the machine. The tolerances are what was seen of the
-// influence of timing on lockstep runs: heartbeats are messages and bytes and come by the clock; fsyncs of a follower
-// may fall together; the runtime allocates in the background.
+// count is a per-command cost that does not depend on the machine's speed. Its tolerance covers the variation observed
+// in lockstep runs: timer-driven heartbeats add messages and bytes, a follower may coalesce fsyncs, and the runtime
+// allocates in the background.
 type count struct {
 	name      string
 	higher    bool
@@ -282,10 +282,10 @@ var counts = []count{
 	{"batch occupancy", true, 0.02, occupancy},
 }
 
-// perCommand turns a cost per acknowledged operation into one per executed command. Operations are counted by the
-// generator from the end of warm-up on, costs and commands by the nodes when they are asked, which on a busy machine is
-// tens of milliseconds later: of a thousand commands in lockstep, several percent. Commands and costs of one reading go
-// together. Reads are not commands; with them the cost stays what it is.
+// perCommand converts a cost per acknowledged operation into a cost per executed command. The generator counts
+// operations from the end of warm-up, but on a busy machine the nodes' counters are read tens of milliseconds later,
+// which skews a short lockstep run by several percent. Commands and costs come from the same reading, so their ratio
+// has no such skew. If the load has reads, which are not commands, the cost is returned unchanged.
 func perCommand(r *result.Result, cost float64) float64 {
 	executed, counted := 0.0, 0.0
 	for _, n := range r.Nodes {
@@ -302,8 +302,8 @@ func perCommand(r *result.Result, cost float64) float64 {
 	return cost * counted / executed
 }
 
-// occupancy is the commands per batch: what the node that executed most executed, by the batches that the leader
-// built.
+// occupancy returns the commands per batch: the highest command count of any node, divided by the number of batches
+// that the leader built.
 func occupancy(r *result.Result) float64 {
 	most := uint64(0)
 	for _, n := range r.Nodes {

@@ -21,28 +21,28 @@ import (
 	"github.com/paxbench/paxbench/bench/stats"
 )
 
-// Answer is a line that `paxbench slices` prints: a slice, or the verdict at the end.
+// Answer is one line of output from `paxbench slices`: either a slice or the final verdict.
 type Answer struct {
 	Slice  *bench.Slice   `json:"slice,omitempty"`
 	Safety *result.Safety `json:"safety,omitempty"`
 }
 
-// Session is a running cluster of one side.
+// Session is the running cluster of one side.
 type Session interface {
 	Slice() (bench.Slice, error)
-	End() (*result.Safety, error) // audits what was acknowledged
-	Kill()                        // without an audit; also after End
+	End() (*result.Safety, error) // audits the acknowledged writes
+	Kill()                        // stops the cluster without an audit; safe to call after End
 }
 
-// Opener starts a cluster of a side.
+// Opener starts the cluster for a side.
 type Opener func(ctx context.Context, side int, seed uint64) (Session, error)
 
-// live makes one round: both clusters are up at the same time and driven in turns, A B, B A, ..., a slice each. What
-// comes of it is a pair of results whose ratios are the medians of the ratios of neighbouring slices. The first pair of
-// slices warms both up and is thrown away. A round is one observation, however many slices it has: how memory happened to
-// be laid out, and which node led, is the same for all of them.
+// live runs one round. Both clusters are up at the same time, and the load alternates between them one slice at a time:
+// A B, B A, and so on. The first pair of slices is a warm-up and is discarded. The ratio between the two returned
+// results is the median ratio of adjacent slices. A round counts as a single observation, because all its slices share
+// the same memory layout and leader.
 //
-// Told to stop, it ends after the pair of slices under way, and what there is counts.
+// If d.Stop is closed, live finishes the current pair of slices and uses the slices measured so far.
 func (d *driver) live(ctx context.Context, name string, round int, seed uint64) (pair [2]*result.Result, err error) {
 	opening, release := bench.UntilStopped(ctx, d.Stop)
 	defer release()
@@ -53,7 +53,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 		}
 		defer sessions[side].Kill()
 	}
-	// As long as there is nothing to report, nothing is waited for.
+	// Until the first slices have been measured there is nothing to report, so a stop aborts at once.
 	disarm := context.AfterFunc(opening, func() { abort(sessions) })
 	defer disarm()
 	ctx, release = bench.AfterStop(ctx, d.Stop, stopLimit)
@@ -74,7 +74,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 		}
 	}
 	if n := len(all[0]); n < d.Slices {
-		if n == 0 || 2*n < d.Slices && len(d.sets.A) > 0 { // it would say less than the others, and count as much
+		if n == 0 || 2*n < d.Slices && len(d.sets.A) > 0 { // a short round is noisier but would get the same weight
 			return pair, bench.ErrInterrupted
 		}
 		d.notes = append(d.notes, fmt.Sprintf("the last pair was cut short: %d of %d slices", n, d.Slices))
@@ -95,7 +95,7 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 	return pair, nil
 }
 
-// stopLimit is how long a pair may take to end after d.Stop was closed.
+// stopLimit is how long a pair may take to finish after d.Stop is closed.
 const stopLimit = 15 * time.Second
 
 func (d *driver) stopped() bool {
@@ -107,7 +107,7 @@ func (d *driver) stopped() bool {
 	}
 }
 
-// abort ends sessions that somebody may be waiting for.
+// abort terminates the sessions, which unblocks any goroutine waiting for them.
 func abort(sessions [2]Session) {
 	for _, s := range sessions {
 		if s, ok := s.(interface{ abort() }); ok {
@@ -123,7 +123,7 @@ func (d *driver) failed(ctx context.Context, side int, err error) error {
 	return fmt.Errorf("side %c: %w", 'A'+side, err)
 }
 
-// endBoth audits both at the same time.
+// endBoth ends and audits both sessions concurrently.
 func (d *driver) endBoth(ctx context.Context, sessions [2]Session) (safety [2]*result.Safety, err error) {
 	var wait sync.WaitGroup
 	var errs [2]error
@@ -139,8 +139,8 @@ func (d *driver) endBoth(ctx context.Context, sessions [2]Session) (safety [2]*r
 	return safety, nil
 }
 
-// center makes one result a side. Slices that say nothing are left out with their neighbours; if these are more than a
-// third, the round is invalid.
+// center reduces the slices to one result per side. It drops every pair that contains an invalid slice. If more than a
+// third of the pairs are dropped, the round is invalid.
 func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	why, usable := "", [2][]bench.Slice{}
 	for i := range all[0] {
@@ -179,7 +179,7 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	return pair
 }
 
-// centers is the median of A's slices, and the median of the ratios B/A of neighbours.
+// centers returns the median of A's slices and the median B/A ratio of adjacent slices.
 func centers(pairs [2][]bench.Slice, of func(*bench.Slice) float64) (a, ratio float64) {
 	var va, logs []float64
 	for i := range pairs[0] {
@@ -210,7 +210,7 @@ func Open(binary string, args, env []string) (Session, error) {
 	return s, nil
 }
 
-// spawned is a side that is a process.
+// spawned is a Session backed by a child process.
 type spawned struct {
 	binary  string
 	cmd     *exec.Cmd
@@ -223,7 +223,7 @@ type spawned struct {
 }
 
 func (s *spawned) Slice() (bench.Slice, error) {
-	// An error of the write shows when nothing is answered.
+	// A failed write surfaces below as a missing answer.
 	_, _ = io.WriteString(s.orders, "go\n")
 	a, err := s.answer()
 	if err == nil && a.Slice == nil {
@@ -250,7 +250,7 @@ func (s *spawned) End() (*result.Safety, error) {
 
 func (s *spawned) answer() (a Answer, err error) {
 	line, err := s.answers.ReadBytes('\n')
-	if err != nil { // it has ended
+	if err != nil { // the process has exited
 		s.over = true
 		return a, fmt.Errorf("compare: %s slices: %w\n%s", s.binary, errors.Join(<-s.ended, errNoResult), strings.TrimSpace(s.stderr.String()))
 	}
@@ -260,7 +260,7 @@ func (s *spawned) answer() (a Answer, err error) {
 	return a, nil
 }
 
-// Kill ends the process, which removes what it made: its nodes die with it.
+// Kill stops the process. The process removes its own data, and its nodes die with it.
 func (s *spawned) Kill() {
 	defer s.out.Close()
 	if s.over {
@@ -272,5 +272,5 @@ func (s *spawned) Kill() {
 	<-s.ended
 }
 
-// abort has whoever waits for an answer see the end instead. It may be called at any time.
+// abort terminates the process, which unblocks a pending read of its answer. It may be called at any time.
 func (s *spawned) abort() { go end(s.cmd.Process) }

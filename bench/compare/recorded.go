@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/internal/bounded"
 )
 
-// HostError: recorded sets come from machines that differ.
+// HostError reports that the recorded sets come from different kinds of machines.
 type HostError struct{ Differences []string }
 
 func (e *HostError) Error() string {
@@ -23,8 +23,8 @@ func (e *HostError) Error() string {
 		strings.Join(e.Differences, "; "))
 }
 
-// Read reads the recorded runs of a file, or of all files of a directory (*.json, not deeper). With force they may come from
-// unlike machines.
+// Read reads the recorded runs in a file, or in all *.json files directly inside a directory. The runs must come from
+// the same kind of machine unless force is true.
 func Read(path string, force ...bool) ([]*result.Result, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -60,7 +60,7 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 	return runs, nil
 }
 
-// oneConfig refuses a set whose runs are not repetitions of one another.
+// oneConfig returns an error unless all runs have the same settings.
 func oneConfig(path string, runs []*result.Result) error {
 	for _, r := range runs[1:] {
 		if d := settingsDiffer(runs[0], r); len(d) > 0 {
@@ -70,8 +70,8 @@ func oneConfig(path string, runs []*result.Result) error {
 	return nil
 }
 
-// Recorded compares sets that were recorded at other times. Nothing was interleaved, so whatever changed on the
-// machine in between counts as a difference; the report says so.
+// Recorded compares two sets of previously recorded runs. The runs were not interleaved, so any change in the machine
+// between them shows up as a difference. The report warns about this.
 func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	var notes []string
 	if len(a) > 0 && len(b) > 0 {
@@ -95,7 +95,7 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	return r, nil
 }
 
-// unlike lists what makes the machine of the first run among these that is unlike that of r different.
+// unlike finds the first run whose machine differs from r's and returns the differences. It returns nil if all match.
 func unlike(r *result.Result, runs []*result.Result) []string {
 	for _, other := range runs {
 		if d := hostsDiffer(&r.Env, &other.Env); len(d) > 0 {
@@ -105,7 +105,7 @@ func unlike(r *result.Result, runs []*result.Result) []string {
 	return nil
 }
 
-// hosts counts the names of machines.
+// hosts returns the number of distinct host names.
 func hosts(runs []*result.Result) int {
 	names := map[string]bool{}
 	for _, r := range runs {
@@ -131,8 +131,8 @@ func valid(runs []*result.Result, side string, notes *[]string) []*result.Result
 	return out
 }
 
-// hostsDiffer lists what makes two machines unlike. Their names do not: every container has another. Only where nothing else is
-// recorded of a machine, its name has to do.
+// hostsDiffer lists the differences between two machines. Host names are ignored, since every container has its own,
+// unless a record has no CPU information.
 func hostsDiffer(a, b *env.Info) []string {
 	fields := [][]string{
 		{"system", a.OS + " " + a.Kernel, b.OS + " " + b.Kernel}, {"processor", a.CPU + " " + a.Arch, b.CPU + " " + b.Arch},
@@ -148,12 +148,13 @@ func hostsDiffer(a, b *env.Info) []string {
 	return differ(fields)
 }
 
-// memorySlack is by how much the memory of machines of one type differs: each kernel keeps some for itself.
+// memorySlack is the factor by which reported memory may differ between machines of the same type, because each kernel
+// reserves a different amount.
 const memorySlack = 1.05
 
 var disks = regexp.MustCompile(`^/dev/(nvme|sd|vd|xvd|hd|mmcblk|md|mapper/|dm-|loop)`)
 
-// diskKind is a device without its number, which is chance where volumes are attached to containers.
+// diskKind strips the number from a device name. The number is arbitrary for volumes attached to containers.
 func diskKind(device string) string {
 	if kind := disks.FindString(device); kind != "" {
 		return kind
@@ -170,13 +171,13 @@ func differ(fields [][]string) (out []string) {
 	return out
 }
 
-// settingsDiffer lists the settings that are not the same, by their JSON names.
+// settingsDiffer lists the settings that differ, by their JSON names.
 func settingsDiffer(a, b *result.Result) []string {
 	return differ(result.Differing(settings(a), settings(b)))
 }
 
-// settings are those of a run, with what records did not have from the beginning: the nodes' processor threads, which were as many as
-// the program's own before they could be chosen.
+// settings returns the settings of a run. Older records lack Procs; their nodes used the same GOMAXPROCS as the
+// benchmark process, so that value is filled in.
 func settings(r *result.Result) *result.Config {
 	c := r.Config
 	if c.Procs == 0 && c.Cluster == bench.Process {

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// Replay is a comparison with a record as one side and its repetition as the other. One run a side gives no interval, so it has
-// ratios and no verdict.
+// Replay compares a recorded run with a repetition of it. A single run per side gives no confidence interval, so a
+// replay has ratios but no verdict.
 type Replay struct {
 	Again         *result.Result `json:"again"`
 	Differences   []string       `json:"differences"`
@@ -17,7 +17,8 @@ type Replay struct {
 	Recorded      *result.Result `json:"recorded"`
 }
 
-// Replayed compares a record with its repetition. notReproduced are the recorded settings that this build does not have.
+// Replayed compares a record with its repetition. notReproduced are the recorded settings that this build does not
+// have.
 func Replayed(recorded, again *result.Result, notReproduced []string) *Replay {
 	r := &Replay{Again: again, NotReproduced: notReproduced, Recorded: recorded}
 	for _, d := range result.Differences(recorded, again) {
@@ -26,7 +27,7 @@ func Replayed(recorded, again *result.Result, notReproduced []string) *Replay {
 	return r
 }
 
-// Page is the report for people.
+// Page returns the human-readable report.
 func (r *Replay) Page() *table.Page {
 	p := &table.Page{Name: "paxbench replay", Title: r.Again.Title()}
 	p.Add("BOTH RUNS", "fsyncs, messages, bytes and allocations are per command", outcomes(r.Recorded, r.Again))
@@ -42,7 +43,7 @@ func (r *Replay) Page() *table.Page {
 	return p
 }
 
-// outcomes puts the outcomes of two runs side by side. There are no numbers if one of them violated safety.
+// outcomes returns a table with the two runs side by side. It omits the measurements if either run violated safety.
 func outcomes(was, again *result.Result) table.Table {
 	t := table.Table{Head: []string{"", "recorded", "again", "ratio"}}
 	row := func(name string, v func(*result.Result) float64, text func(float64) string) {
@@ -72,7 +73,7 @@ func outcomes(was, again *result.Result) table.Table {
 	return t
 }
 
-// ratio is b/a; nil if a is zero, or either stands for result.Never.
+// ratio returns b/a. It returns nil if a is zero or either value is result.Never.
 func ratio(a, b float64) *float64 {
 	if a < 0 || b < 0 {
 		return nil

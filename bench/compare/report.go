@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// SchemaVersion is the version of the JSON form; Kind tells it from that of a run.
+// SchemaVersion is the version of the JSON format. Kind distinguishes a comparison from other records.
 const (
 	SchemaVersion = 1
 	Kind          = "compare"
@@ -16,20 +16,20 @@ const (
 
 // Verdicts of a comparison.
 const (
-	OK           = "ok"           // no regression was shown; Metric.Detectable says how large one could have hidden
-	Regression   = "regression"   // shown beyond the threshold
+	OK           = "ok"           // no regression was shown; one smaller than Metric.Detectable may be missed
+	Regression   = "regression"   // a metric got worse by more than the threshold
 	Inconclusive = "inconclusive" // too few usable runs
-	Violated     = "violated"     // a run violated safety: nothing else counts
+	Violated     = "violated"     // a run violated safety, which overrides all other verdicts
 )
 
 // Verdicts of a metric.
 const (
 	Worse   = "worse"  // the interval lies entirely beyond the threshold
-	Better  = "better" // the same to the other side
-	Same    = "same"   // wholly within the threshold
+	Better  = "better" // the whole interval is better than the threshold
+	Same    = "same"   // the whole interval is within the threshold
 	Unclear = "unclear"
 	Few     = "too few runs"
-	Info    = "varies" // a count that does not repeat, and so cannot gate
+	Info    = "varies" // the count is not repeatable, so it cannot fail the comparison
 )
 
 // Stages of measurement.
@@ -47,13 +47,13 @@ const (
 type Report struct {
 	SchemaVersion int      `json:"schema_version"`
 	Kind          string   `json:"kind"`
-	Partial       bool     `json:"partial"` // interrupted
+	Partial       bool     `json:"partial"` // the comparison was interrupted
 	Verdict       string   `json:"verdict"`
 	Reasons       []string `json:"reasons"`
 	Notes         []string `json:"notes,omitempty"`
 	LabelA        string   `json:"label_a"`
 	LabelB        string   `json:"label_b"`
-	RunsA         int      `json:"runs_a"` // usable
+	RunsA         int      `json:"runs_a"` // number of usable runs
 	RunsB         int      `json:"runs_b"`
 	Paired        bool     `json:"paired"`
 	Threshold     float64  `json:"threshold"`
@@ -61,26 +61,28 @@ type Report struct {
 	Metrics       []Metric `json:"metrics"`
 }
 
-// Metric is one number of both sides. Ratios are B/A; durations are nanoseconds.
+// Metric compares one measurement between the sides. Ratios are B/A, and durations are in nanoseconds.
 type Metric struct {
-	Name       string   `json:"name"`
-	Stage      string   `json:"stage"`
-	Better     string   `json:"better"` // lower or higher
-	Exact      bool     `json:"exact"`  // repeats within Tolerance: compared without statistics
-	Gate       bool     `json:"gate"`   // can fail the comparison
+	Name   string `json:"name"`
+	Stage  string `json:"stage"`
+	Better string `json:"better"` // which direction is better: "lower" or "higher"
+	// Exact is true if the runs agree within Tolerance and are therefore compared without statistics.
+	Exact      bool     `json:"exact"`
+	Gate       bool     `json:"gate"` // whether the metric can fail the comparison
 	Tolerance  float64  `json:"tolerance,omitempty"`
 	A          Summary  `json:"a"`
 	B          Summary  `json:"b"`
 	Ratio      *float64 `json:"ratio"`
 	Lo         *float64 `json:"ratio_lo,omitempty"`
 	Hi         *float64 `json:"ratio_hi,omitempty"`
-	Confidence float64  `json:"confidence,omitempty"`                // of Lo to Hi
-	P          *float64 `json:"mann_whitney_p,omitempty"`            // unpaired, for information
-	Detectable *float64 `json:"minimum_detectable_effect,omitempty"` // a change for the worse, relative
+	Confidence float64  `json:"confidence,omitempty"`                // confidence level of [Lo, Hi]
+	P          *float64 `json:"mann_whitney_p,omitempty"`            // unpaired test, informational only
+	Detectable *float64 `json:"minimum_detectable_effect,omitempty"` // smallest detectable relative regression
 	Verdict    string   `json:"verdict"`
 }
 
-// Summary is one side: the median, and its interval at 95% or, of counts and of fewer than six times, the range.
+// Summary describes one side by its median and the median's 95% confidence interval. For counts, and for fewer than six
+// runs, Lo and Hi are the range instead.
 type Summary struct {
 	Center float64 `json:"center"`
 	Lo     float64 `json:"lo"`
@@ -88,10 +90,10 @@ type Summary struct {
 	N      int     `json:"n"`
 }
 
-// Outcome gives the verdict, and reports whether the comparison was interrupted.
+// Outcome returns the verdict and reports whether the comparison was interrupted.
 func (r *Report) Outcome() (verdict string, partial bool) { return r.Verdict, r.Partial }
 
-// Page is the report for people.
+// Page returns the human-readable report.
 func (r *Report) Page() *table.Page {
 	p := &table.Page{Name: "paxbench compare", Title: r.title(), Setup: []table.Line{{Name: "A", Text: r.LabelA}, {Name: "B", Text: r.LabelB}, {Text: r.design()}}}
 	r.tables(p)
@@ -105,7 +107,7 @@ func (r *Report) Page() *table.Page {
 	return p
 }
 
-// design says what was done.
+// design describes how the runs were arranged.
 func (r *Report) design() string {
 	if !r.Paired {
 		return fmt.Sprintf("recorded sets of %d and %d runs, threshold %.3g%%", r.RunsA, r.RunsB, 100*r.Threshold)
@@ -117,7 +119,7 @@ func (r *Report) design() string {
 	return fmt.Sprintf("%d %s, interleaved A B, B A, ..., the same seed within a pair, threshold %.3g%%", r.RunsA, noun, 100*r.Threshold)
 }
 
-// title is the outcome in the fewest words.
+// title returns a short summary of the outcome.
 func (r *Report) title() string {
 	switch {
 	case r.Verdict == OK && r.better() != nil:
@@ -130,7 +132,7 @@ func (r *Report) title() string {
 	return r.Verdict
 }
 
-// better says what B does better, of what could have failed it, if it does nothing worse.
+// better describes the gated metrics on which B is better. It returns nil unless the verdict is OK.
 func (r *Report) better() (all []string) {
 	for i := range r.Metrics {
 		if m := &r.Metrics[i]; r.Verdict == OK && m.Gate && m.Verdict == Better {
@@ -155,7 +157,7 @@ func (r *Report) sentence() string {
 	return "SAFETY VIOLATED: performance is not compared:"
 }
 
-// tables are the exact counts, those under load, and the times.
+// tables adds three tables to p: exact counts, counts under load, and timings.
 func (r *Report) tables(p *table.Page) {
 	locked, loaded := countTable(), countTable()
 	times := table.Table{Head: []string{"", "A", "B", "B/A", "interval", "confidence", "p", "detects", "verdict"}, Left: map[int]bool{8: true}}
@@ -217,7 +219,7 @@ func show(name string, v float64) string {
 	return result.Count(v)
 }
 
-// sentence says in words that the metric is worse, or better.
+// sentence describes how much worse or better the metric is.
 func (m *Metric) sentence(threshold float64) string {
 	if m.Exact {
 		where := "with one command in flight"

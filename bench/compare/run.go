@@ -10,12 +10,12 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// Order is a run to be made.
+// Order describes one run for a Runner to perform.
 type Order struct {
-	Side     int // 0: A, 1: B
+	Side     int // 0 for A, 1 for B
 	Lockstep bool
-	Seed     uint64 // the same for both of a pair
-	First    bool   // the first of all: it may probe the machine
+	Seed     uint64 // shared by both runs of a pair
+	First    bool   // true for the very first run, which may probe the machine's limits
 }
 
 // Runner carries out one run. When stop is closed it ends early, with a partial result or bench.ErrInterrupted.
@@ -24,35 +24,39 @@ type Runner func(ctx context.Context, stop <-chan struct{}, o Order) (*result.Re
 // Config describes an interleaved comparison.
 type Config struct {
 	Options
-	Rounds int // pairs, at least
-	// RoundsMax is up to how many pairs are made until one of the gates that are times detects a change of Detect;
-	// no more than Rounds: it is not asked. When to stop depends on the width of an interval, not on where it lies.
+	Rounds int // minimum number of pairs
+	// RoundsMax is the maximum number of pairs. After Rounds, pairs are added until some gated timing metric can detect
+	// a change of size Detect. If RoundsMax is not above Rounds, none are added. The decision to stop depends only on
+	// the width of an interval, not on its position.
 	RoundsMax int
-	// Limit is how long pairs are added to Rounds for that; 0: no limit. On a machine that is so busy that Detect cannot be
-	// reached, more pairs cost minutes and hardly tell more; what they do tell is said with them.
+	// Limit bounds the time for adding pairs beyond Rounds; 0 means no limit. On a machine too noisy to reach Detect,
+	// more pairs take minutes and add little. The report states the sensitivity that was reached.
 	Limit    time.Duration
 	Detect   float64
-	Lockstep int // lockstep runs a side; 0: none
+	Lockstep int // number of lockstep runs per side
 	Seed     uint64
 	Labels   [2]string
 	Run      Runner
-	// Live, if set, makes the pairs: Slices a side, of two clusters in turns.
+	// Live, if set, is used for the measured pairs instead of Run. The load then alternates between two running
+	// clusters, with Slices slices per side.
 	Live   Opener
 	Slices int
 	Stop   <-chan struct{}
-	// Log, if set, is told what happens.
+	// Log, if set, receives progress messages.
 	Log func(format string, args ...any)
 }
 
-// late reports whether the time for further pairs is over.
+// late reports whether the time limit for adding pairs has passed.
 func (c *Config) late(begun time.Time) bool { return c.Limit > 0 && time.Since(begun) >= c.Limit }
 
-// roundsMax is the bound of usable pairs, triesMax that of all: invalid ones are run anew, a half more and two.
+// roundsMax returns the maximum number of usable pairs. triesMax returns the maximum number of attempts, which is
+// higher so that invalid pairs can be repeated.
 func (c *Config) roundsMax() int { return max(c.Rounds, c.RoundsMax) }
 func (c *Config) triesMax() int  { return c.roundsMax()*3/2 + 2 }
 
-// Run makes the runs, A B, B A, A B ..., so that a drift of the machine hits both sides alike, and evaluates them. A
-// pair of which one is invalid is left out and repeated. An error means that there is no report.
+// Run performs the runs in the order A B, B A, A B and so on, so that drift in the machine affects both sides equally,
+// and evaluates them. A pair with an invalid run is discarded and repeated. If Run returns an error, there is no
+// report.
 func Run(ctx context.Context, c Config) (*Report, error) {
 	d := &driver{Config: c}
 	err := d.all(ctx)
@@ -73,10 +77,10 @@ type driver struct {
 	notes   []string
 	begun   bool
 	invalid [2]int
-	why     string // the last reason for an invalid run
+	why     string // reason why the most recent invalid run was invalid
 }
 
-// errViolated ends the runs: there is nothing more to find out.
+// errViolated stops the comparison after a safety violation.
 var errViolated = errors.New("compare: safety violated")
 
 func (d *driver) all(ctx context.Context) error {
@@ -92,7 +96,8 @@ func (d *driver) all(ctx context.Context) error {
 }
 
 func (d *driver) pairs(ctx context.Context) error {
-	// One pair is thrown away: a machine that was idle has cold caches and a slow clock. Live pairs have their own warm-up.
+	// Discard the first pair, because an idle machine has cold caches and a low clock speed. Live pairs do their own
+	// warm-up.
 	if d.Live == nil {
 		if _, err := d.pair(ctx, "warm-up", 0, false, d.Seed); err != nil {
 			return err
@@ -130,7 +135,7 @@ func (d *driver) pairs(ctx context.Context) error {
 	return nil
 }
 
-// enough reports whether the pairs suffice.
+// enough reports whether enough pairs have been measured.
 func (d *driver) enough() bool {
 	n := len(d.sets.A)
 	if n < d.Rounds || n >= d.roundsMax() {
@@ -144,7 +149,8 @@ func (d *driver) enough() bool {
 	return false
 }
 
-// violated takes a pair of which one side violated safety out of the comparison, and ends it.
+// violated returns errViolated if either run of the pair violated safety. It adds that run to the sets so that Evaluate
+// reports it.
 func (d *driver) violated(name string, pair [2]*result.Result) error {
 	for side, r := range pair {
 		if r == nil || !r.Violates() {
@@ -161,7 +167,7 @@ func (d *driver) violated(name string, pair [2]*result.Result) error {
 	return nil
 }
 
-// usable notes invalid runs.
+// usable reports whether both runs are valid. It counts and logs invalid runs.
 func (d *driver) usable(pair [2]*result.Result) bool {
 	ok := true
 	for side, r := range pair {

@@ -22,7 +22,8 @@ func command(binary string, args []string) *exec.Cmd {
 	return cmd
 }
 
-// named is what people call a program that is started by way of /proc, so that a rebuild does not exchange it.
+// named returns the path to display for binary. A program may be started through a /proc link, so that a rebuild cannot
+// replace it; named resolves that link.
 func named(binary string) string {
 	if path, err := os.Readlink(binary); err == nil && strings.HasPrefix(binary, "/proc/") {
 		return path
@@ -30,26 +31,26 @@ func named(binary string) string {
 	return binary
 }
 
-// A process that is told to end is told again every insist: at the second signal a run drops everything and only cleans up. After
-// abortWait it is killed.
+// A process that must stop is signalled every signalInterval, because the second signal makes a run skip its checks and
+// only clean up. After abortWait the process is killed.
 const (
 	insist    = 300 * time.Millisecond
 	abortWait = 10 * time.Second
 )
 
-// end ends a process that others wait for.
+// end signals p until it exits. Another goroutine must wait for p.
 func end(p *os.Process) {
 	begin := time.Now()
-	for sig := syscall.SIGINT; p.Signal(sig) == nil; time.Sleep(insist) { // an error says that it has ended
+	for sig := syscall.SIGINT; p.Signal(sig) == nil; time.Sleep(insist) { // an error means that p has exited
 		if sig = syscall.SIGTERM; time.Since(begin) > abortWait {
 			sig = syscall.SIGKILL
 		}
 	}
 }
 
-// Spawn runs `binary run args... --format json --quiet` and reads the result. A run is a process of its own, so that
-// none finds the heap and the caches of another, and so that builds can be compared. env is its environment. When stop is closed or
-// ctx ends, the run is dropped: half a pair says nothing.
+// Spawn runs `binary run args... --format json --quiet` with the environment env and returns its result. Each run gets
+// its own process, so that runs share no heap or caches and different builds can be compared. If stop is closed or ctx
+// is done, the run is discarded, because an incomplete pair is useless.
 func Spawn(ctx context.Context, stop <-chan struct{}, binary string, args, env []string) (*result.Result, error) {
 	var out, errs bytes.Buffer
 	cmd := command(binary, append(append([]string{"run"}, args...), "--format", "json", "--quiet"))
@@ -69,10 +70,10 @@ func Spawn(ctx context.Context, stop <-chan struct{}, binary string, args, env [
 	return nil, bench.ErrInterrupted
 }
 
-// The exit codes of `paxbench run`.
+// exitInterrupted is the exit code of an interrupted `paxbench run`.
 const exitInterrupted = 130
 
-// read takes the result of a run that has one, whatever its exit code says of it.
+// read decodes the result that a run printed, regardless of its exit code. It returns an error if there is none.
 func read(binary string, err error, stdout []byte, stderr string) (*result.Result, error) {
 	if len(bytes.TrimSpace(stdout)) > 0 {
 		r, wrong := result.Decode(bytes.NewReader(stdout))

@@ -1,6 +1,7 @@
-// Package experiment holds the measurements that take several runs, or many faults in one run: sweep, search, failover,
-// metastability and scenario. Each is a Plan, whose fields are the flags of its subcommand. Its runs make a Record with a
-// verdict, which is a file as JSON and a page for people.
+// Package experiment is plumbing for the benchmark: it implements the measurements that need several runs or many
+// faults (sweep, search, failover, groups, metastability and scenario). Each experiment is a Plan whose fields are the
+// flags of its subcommand. Running a Plan produces a Record with a verdict, which can be saved as JSON or rendered as a
+// page.
 package experiment
 
 import (
@@ -16,33 +17,33 @@ import (
 	"github.com/paxbench/paxbench/internal/bounded"
 )
 
-// Plan says what an experiment does.
+// Plan describes an experiment.
 type Plan interface {
-	// First gives the settings of the first run, made from those that the user chose. An error says what is wrong with the
-	// plan, in the words of the flags.
+	// First derives the settings of the first run from the user's settings. If the plan is invalid, it returns an error
+	// that names the offending flags.
 	First(chosen bench.Config) (bench.Config, error)
-	// Run makes the runs. An error means that there is nothing to report.
+	// Run performs the runs. If it returns an error, there is nothing to report.
 	Run(ctx context.Context, l *Lab) (Record, error)
 }
 
 // Record is the outcome of an experiment.
 type Record interface {
 	Page() *table.Page
-	// Outcome gives the verdict, which decides the exit code, and reports whether the experiment was interrupted. It is one of
-	// those of result.Result, or of the kind's own.
+	// Outcome returns the verdict, which determines the exit code, and reports whether the experiment was interrupted.
+	// The verdict is either one that result.Result uses or one specific to the experiment.
 	Outcome() (verdict string, partial bool)
 }
 
-// Head begins every record: it tells its kind from that of a run, whose record has none.
+// Head is embedded in every experiment record and identifies its kind. The record of a plain run has no kind.
 type Head struct {
 	SchemaVersion int    `json:"schema_version"`
 	Kind          string `json:"kind"`
 }
 
-// schemaVersion is the newest version of all kinds. Fields are only ever added to them.
+// schemaVersion is the current schema version of all record kinds. Fields may be added but never removed.
 const schemaVersion = 1
 
-// kinds makes an empty record of each kind, for the decoder.
+// kinds maps each kind to a constructor of an empty record, for Decode.
 var kinds = map[string]func() Record{
 	compare.Kind:      func() Record { return &compare.Report{} },
 	KindFailover:      func() Record { return &FailoverRecord{} },
@@ -53,7 +54,7 @@ var kinds = map[string]func() Record{
 	KindSweep:         func() Record { return &SweepRecord{} },
 }
 
-// Decode reads the record of an experiment; nil: it is that of a run.
+// Decode decodes the record of an experiment. It returns nil, nil if text is the record of a plain run.
 func Decode(text []byte) (Record, error) {
 	var head Head
 	objects, err := bounded.SplitJSON(text)
@@ -72,7 +73,7 @@ func Decode(text []byte) (Record, error) {
 		return nil, nil
 	case !known:
 		return nil, fmt.Errorf("this build does not know records of kind %q: use the build that recorded it", head.Kind)
-	case head.SchemaVersion > schemaVersion: // before a field that has another type there
+	case head.SchemaVersion > schemaVersion: // check first: a newer schema may change field types
 		return nil, fmt.Errorf("schema_version %d, and this build reads %d: use the build that recorded it", head.SchemaVersion, schemaVersion)
 	}
 	r := empty()
@@ -92,7 +93,7 @@ func Decode(text []byte) (Record, error) {
 	return r, nil
 }
 
-// RunOf gives the run that a record is about; nil: it is about several.
+// RunOf returns the single run in a record, or nil if the experiment has several runs.
 func RunOf(r Record) *result.Result {
 	switch r := r.(type) {
 	case *FailoverRecord:
@@ -103,22 +104,22 @@ func RunOf(r Record) *result.Result {
 	return nil
 }
 
-// Lab makes the runs of an experiment.
+// Lab performs the runs of an experiment.
 type Lab struct {
-	Config bench.Config // as the user chose it
+	Config bench.Config // the user's settings
 	Bench  func(context.Context, bench.Config) (*result.Result, error)
 	Log    func(format string, args ...any)
 
 	runs int
 }
 
-// NewLab returns a lab for the settings, which tells log what happens.
+// NewLab returns a Lab that uses the settings c and sends progress messages to log.
 func NewLab(c bench.Config, log func(format string, args ...any)) *Lab {
 	return &Lab{Config: c, Bench: bench.Run, Log: log}
 }
 
-// run makes one run. From the second on each has a directory of its own for its profiles, which would otherwise replace
-// those of the run before.
+// run performs one run. Every run after the first writes its profiles to its own subdirectory, so that it does not
+// overwrite earlier ones.
 func (l *Lab) run(ctx context.Context, c bench.Config) (*result.Result, error) {
 	if l.runs++; l.runs > 1 && c.ProfileDir != "" && c.ProfileDir == l.Config.ProfileDir {
 		c.ProfileDir = filepath.Join(c.ProfileDir, fmt.Sprintf("run-%d", l.runs))

@@ -17,35 +17,36 @@ import (
 	"golang.org/x/perf/benchmath"
 )
 
-// LossesMin is the fewest losses that make a distribution.
+// LossesMin is the minimum number of node losses for a meaningful distribution.
 const LossesMin = 20
 
-// Failover measures how long a cluster is unavailable when it loses a node. It repeats the loss in one run, and gives a
-// distribution for the cut and one for the heal.
+// Failover measures how long a cluster is unavailable when it loses a node. It injects the same fault repeatedly in one
+// run, and reports the distribution of unavailability after the injection ("cut") and after the repair ("heal").
 type Failover struct {
-	Fault string        // kind and target as in kill:leader
-	Kills int           // how many
-	Down  time.Duration // from the cut to the heal
-	Gap   time.Duration // from the heal to the next cut
+	Fault string        // kind and target, such as kill:leader
+	Kills int           // number of faults to inject
+	Down  time.Duration // time from each injection to its repair
+	Gap   time.Duration // time from a repair to the next injection
 }
 
-// The margins of the measured time, before the first loss and after the last heal.
+// These are the fault-free periods before the first injection and after the last repair.
 const (
 	before = 2 * time.Second
 	after  = 3 * time.Second
 )
 
-// jitterShare is the part of Gap that is added at random. Without it, losses could fall in step with heartbeats and snapshots.
+// jitterShare is the maximum random addition to Gap, as a fraction of Gap. Without jitter, faults could synchronize
+// with heartbeats and snapshots.
 const jitterShare = 0.25
 
-// First implements Plan: there is one run, with all losses.
+// First implements Plan. A single run contains all the faults.
 func (p *Failover) First(c bench.Config) (bench.Config, error) {
 	var err error
 	c.Faults, c.Load.Duration, err = p.schedule(c.Load.Seed)
 	return c, err
 }
 
-// schedule gives the losses and the length of the run. The same seed gives the same times.
+// schedule returns the faults and the duration of the run. The schedule is determined by the seed.
 func (p *Failover) schedule(seed uint64) ([]cluster.Fault, time.Duration, error) {
 	if p.Kills < 1 || p.Down <= 0 || p.Gap <= 0 {
 		return nil, 0, fmt.Errorf("--kills %d --down %s --gap %s: all of them must be above 0", p.Kills, p.Down, p.Gap)
@@ -83,7 +84,8 @@ func (p *Failover) Run(ctx context.Context, l *Lab) (Record, error) {
 // KindFailover is the kind of a FailoverRecord.
 const KindFailover = "failover"
 
-// FailoverRecord is the outcome. Durations are nanoseconds; result.Never stands for "not before the next loss or the end".
+// FailoverRecord is the result of a Failover experiment. Durations are in nanoseconds. result.Never means that the
+// cluster did not recover before the next fault or the end of the run.
 type FailoverRecord struct {
 	Head
 	Fault         string         `json:"fault"`
@@ -95,15 +97,15 @@ type FailoverRecord struct {
 	Run           *result.Result `json:"run"`
 }
 
-// Distribution sums up one duration over all losses.
+// Distribution summarizes one duration over all faults.
 type Distribution struct {
 	Name   string  `json:"name"`
 	Words  string  `json:"meaning"`
 	Count  int     `json:"count"`
-	Never  int     `json:"never"` // how many did not end; they are the longest
+	Never  int     `json:"never"` // number of values that are result.Never; they sort last
 	Min    int64   `json:"min"`
 	P50    int64   `json:"p50"`
-	Lo     int64   `json:"p50_lo"` // 95% interval of the median; of fewer than 6 values the range
+	Lo     int64   `json:"p50_lo"` // 95% interval of the median, or the range if Count < 6
 	Hi     int64   `json:"p50_hi"`
 	P90    int64   `json:"p90"`
 	Max    int64   `json:"max"`
@@ -113,7 +115,7 @@ type Distribution struct {
 // unknown stands for a duration that was not measured.
 const unknown = math.MinInt64
 
-// record makes the distributions of a run with the plan's losses.
+// record computes the distributions from the run's faults.
 func (p *Failover) record(r *result.Result) *FailoverRecord {
 	out := &FailoverRecord{
 		Head: Head{schemaVersion, KindFailover}, Fault: p.Fault, Seed: r.Seed, Asked: p.Kills, Losses: len(r.Faults), Distributions: []Distribution{}, Run: r,
@@ -182,7 +184,7 @@ func distribution(name, words string, values []float64) Distribution {
 	return d
 }
 
-// nanos turns infinity into result.Never.
+// nanos converts v to an integer, mapping infinity and NaN to result.Never.
 func nanos(v float64) int64 {
 	if math.IsInf(v, 0) || math.IsNaN(v) {
 		return result.Never

@@ -16,15 +16,16 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// Groups measures what many logs on the same nodes cost: at rest, under load, and when a node is lost.
+// Groups measures the cost of running many groups on the same nodes: when idle, under load, and when a node fails.
 type Groups struct {
-	Counts []int         // of groups
-	Slices int           // of load, each beside one on a cluster with one group
-	Rest   time.Duration // how long nodes are watched that have nothing to do
-	Calm   time.Duration // how long they are left alone before that, and between two losses
+	Counts []int         // group counts to measure
+	Slices int           // number of load slices, each paired with a slice on a 1-group cluster
+	Rest   time.Duration // how long to measure the idle nodes
+	Calm   time.Duration // settling time before the idle measurement and between the two faults
 }
 
-// CalmDefault is how long a new cluster is left alone before its rest is measured: until each node leads the groups that it should.
+// CalmDefault is how long a new cluster may settle before its idle usage is measured. It allows leader balancing to
+// finish.
 const CalmDefault = 15 * time.Second
 
 // First implements Plan.
@@ -59,7 +60,7 @@ func (p *Groups) Run(ctx context.Context, l *Lab) (Record, error) {
 			r.Partial = true
 			break
 		}
-		if err != nil { // the others are worth having all the same
+		if err != nil { // keep going: the other rows are still useful
 			row = &GroupsRow{Groups: n, Error: err.Error()}
 		}
 		r.Rows = append(r.Rows, *row)
@@ -70,7 +71,7 @@ func (p *Groups) Run(ctx context.Context, l *Lab) (Record, error) {
 	return r, nil
 }
 
-// measure makes the row of a cluster with n groups.
+// measure measures a cluster with n groups and returns its row.
 func (p *Groups) measure(ctx context.Context, l *Lab, n int) (row *GroupsRow, err error) {
 	row = &GroupsRow{Groups: n}
 	bed, err := p.open(ctx, l, n)
@@ -111,7 +112,7 @@ func (p *Groups) open(ctx context.Context, l *Lab, groups int) (*bench.Bed, erro
 	return bench.OpenBed(ctx, c)
 }
 
-// calm leaves the nodes alone until each leads its share.
+// calm waits for p.Calm so that leader balancing can finish.
 func (p *Groups) calm(ctx context.Context) error {
 	select {
 	case <-time.After(p.Calm):
@@ -121,7 +122,7 @@ func (p *Groups) calm(ctx context.Context) error {
 	}
 }
 
-// load drives the cluster and one with a single group in turns, A B, B A, ... The first pair warms both up.
+// load alternates slices of load between bed and a 1-group cluster: A B, B A, and so on. The first pair is a warm-up.
 func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRow) (err error) {
 	single, err := p.open(ctx, l, 1)
 	if err != nil {
@@ -140,7 +141,8 @@ func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRo
 				return err
 			}
 		}
-		if i == 0 || min(pair[0].OpsPerSec, pair[1].OpsPerSec, pair[0].Cost.CPU, pair[1].Cost.CPU) <= 0 { // a slice may be too short for a machine that is busy
+		if i == 0 || min(pair[0].OpsPerSec, pair[1].OpsPerSec, pair[0].Cost.CPU, pair[1].Cost.CPU) <= 0 {
+			// on a busy machine a short slice may complete nothing
 			continue
 		}
 		for side, s := range pair {
@@ -160,10 +162,11 @@ func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRo
 
 func median(values []float64) float64 { return stats.Median(slices.Sorted(slices.Values(values))) }
 
-// triesMost is how many pairs are made for one that counts, at most.
+// maxTriesPerPair bounds the number of attempts per usable pair of slices.
 const triesMost = 10
 
-// estimate is the location of ratios, with its 95% interval, or with all of them if they are too few for that.
+// estimate returns the center of the ratios with its 95% confidence interval. If there are too few ratios for an
+// interval, it uses their range.
 func estimate(ratios []float64) Ratio {
 	logs := make([]float64, len(ratios))
 	for i, r := range ratios {
@@ -179,7 +182,7 @@ func estimate(ratios []float64) Ratio {
 // KindGroups is the kind of a GroupsRecord.
 const KindGroups = "groups"
 
-// GroupsRecord is the outcome.
+// GroupsRecord is the result of a Groups experiment.
 type GroupsRecord struct {
 	Head
 	Partial bool          `json:"partial"`
@@ -187,11 +190,11 @@ type GroupsRecord struct {
 	Seed    uint64        `json:"seed"`
 	Config  result.Config `json:"config"`
 	Env     env.Info      `json:"env"`
-	Others  float64       `json:"others"` // share of the processor time that other processes used meanwhile
+	Others  float64       `json:"others"` // fraction of the CPU time that other processes used
 	Rows    []GroupsRow   `json:"rows"`
 }
 
-// Ratio is the location of ratios with its 95% interval.
+// Ratio is an estimated ratio with its 95% confidence interval.
 type Ratio struct {
 	Center float64 `json:"p50"`
 	Lo     float64 `json:"lo"`
@@ -200,27 +203,27 @@ type Ratio struct {
 
 func (r Ratio) String() string { return fmt.Sprintf("%.2f (%.2f to %.2f)", r.Center, r.Lo, r.Hi) }
 
-// GroupsRow is a number of groups. Durations are nanoseconds.
+// GroupsRow holds the measurements for one group count. Durations are in nanoseconds.
 type GroupsRow struct {
 	Groups  int        `json:"groups"`
-	Founded int64      `json:"founded_ns"` // from the start of the nodes until all groups had leaders
+	Founded int64      `json:"founded_ns"` // bootstrap time, until every group had a leader
 	Rest    bench.Rest `json:"rest"`
 
-	// Throughput, beside a cluster with one group that was driven in turns with this one.
+	// These fields compare throughput with a 1-group cluster that was measured in alternating slices.
 	Pairs    int     `json:"pairs"`
 	Ops      float64 `json:"ops_per_s"`
 	OpsOfOne float64 `json:"ops_per_s_of_one"`
 	Ratio    Ratio   `json:"ratio"`
-	CPURatio Ratio   `json:"cpu_ratio"` // of the nodes' processor time for an operation
+	CPURatio Ratio   `json:"cpu_ratio"` // ratio of the nodes' CPU time per operation
 
-	Killed bench.Loss `json:"killed"` // a node's process
-	Silent bench.Loss `json:"silent"` // a node stood still, as when its machine is gone
+	Killed bench.Loss `json:"killed"` // failover after a node's process was killed
+	Silent bench.Loss `json:"silent"` // failover after a node hung, as if its machine had failed
 	Safety string     `json:"safety"`
 
-	Error string `json:"error,omitempty"` // why there are no figures
+	Error string `json:"error,omitempty"` // why the measurement failed
 }
 
-// GroupsHead are the columns of the table, GroupsRow.Cells its rows.
+// GroupsHead holds the column headings for the rows that GroupsRow.Cells returns.
 var GroupsHead = []string{"groups",
 	"memory per node", "idle cores used", "writes/s", "throughput vs. 1 group", "CPU per write vs. 1 group",
 	"failover time: killed", "failover time: hung",
@@ -253,7 +256,7 @@ func (r *GroupsRecord) Page() *table.Page {
 	return p
 }
 
-// Cells are the row in the table.
+// Cells returns the row's table cells.
 func (r *GroupsRow) Cells() []string {
 	switch {
 	case r.Error != "":
@@ -268,7 +271,7 @@ func (r *GroupsRow) Cells() []string {
 	}
 }
 
-// Notes say how to read the table, and what is wrong with it.
+// Notes returns explanations of the table and warnings about the measurement.
 func (r *GroupsRecord) Notes() []string {
 	notes := []string{
 		"memory and cores are measured while the cluster is idle; memory is the maximum over the nodes, cores are the sum",
@@ -287,5 +290,5 @@ func (r *GroupsRecord) Notes() []string {
 	return notes
 }
 
-// othersNoted is the share of other processes from which on the record says that the machine was busy.
+// othersNoted is the fraction of CPU time used by other processes above which the record notes a busy machine.
 const othersNoted = 0.1

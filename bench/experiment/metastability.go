@@ -14,33 +14,33 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// Metastability finds out whether a cluster that was asked for more than it can do recovers when it is asked for less again.
-// One that does not is in a metastable failure (Bronson et al., HotOS 2021): what the overload left behind, such as retries
-// and queues of work that nobody waits for any more, keeps it busy for good. The load has three phases: usual, overload,
-// usual again.
+// Metastability tests whether an overloaded cluster recovers once the load returns to normal. A cluster that does not
+// is in a metastable failure (Bronson et al., HotOS 2021): the retries and abandoned work left by the overload keep it
+// saturated indefinitely. The load has three phases: usual, overload, and usual again.
 type Metastability struct {
-	Peak     float64       // operations per second that the cluster can do; 0: it is measured, by a closed loop
-	Usual    float64       // share of the peak before and after
-	Overload float64       // share of the peak in between
-	Before   time.Duration // the lengths of the phases
+	Peak     float64       // capacity in operations per second; if 0, a closed loop measures it
+	Usual    float64       // rate before and after the overload, as a fraction of Peak
+	Overload float64       // rate during the overload, as a multiple of Peak
+	Before   time.Duration // Before, For and After are the durations of the three phases.
 	For      time.Duration
 	After    time.Duration
-	Patience time.Duration // as in load.Config
+	Patience time.Duration // deadline for each operation; see load.Config
 }
 
-// DefaultMetastability asks for twice the peak for ten seconds, and for 0.8 of it before and after.
+// DefaultMetastability returns a plan that offers twice the peak rate for ten seconds, and 80% of the peak before and
+// after.
 func DefaultMetastability() Metastability {
 	return Metastability{
 		Usual: 0.8, Overload: 2, Before: 8 * time.Second, For: 10 * time.Second, After: 30 * time.Second, Patience: time.Second,
 	}
 }
 
-// Bounds of a plan.
+// Limits on the phases, and settings for measuring the peak.
 const (
 	beforeMin = 3 * time.Second
 	afterMin  = 5 * time.Second
 	peakTime  = 4 * time.Second
-	moderate  = 1024 // operations outstanding of a client
+	moderate  = 1024 // operations in flight per client
 )
 
 // First implements Plan.
@@ -73,7 +73,7 @@ func (p *Metastability) Run(ctx context.Context, l *Lab) (Record, error) {
 
 func (p *Metastability) run(ctx context.Context, l *Lab) (*MetastabilityRecord, error) {
 	plan, c := *p, l.Config
-	var last *result.Result // of the peak
+	var last *result.Result // the run that measured the peak
 	if p.Peak == 0 {
 		r, err := plan.measurePeak(ctx, l)
 		if err != nil {
@@ -87,7 +87,7 @@ func (p *Metastability) run(ctx context.Context, l *Lab) (*MetastabilityRecord, 
 	}
 	for try := 1; ; try++ {
 		r, err := l.run(ctx, plan.phases(c))
-		if errors.Is(err, bench.ErrInterrupted) && last != nil { // the peak is known
+		if errors.Is(err, bench.ErrInterrupted) && last != nil { // at least the peak can be reported
 			last.Partial = true
 			return plan.record(last), nil
 		}
@@ -103,11 +103,11 @@ func (p *Metastability) run(ctx context.Context, l *Lab) (*MetastabilityRecord, 
 	}
 }
 
-// tries bounds how often the phases run. They run again when they show that the measured peak was wrong: on a busy machine
-// the rate of a closed loop is only a first guess.
+// tries is the maximum number of attempts. The phases are repeated if they show that the measured peak was wrong, which
+// can happen on a busy machine.
 const tries = 3
 
-// phases gives the settings of a run of all phases.
+// phases returns the settings for a run with all three phases.
 func (p *Metastability) phases(c bench.Config) bench.Config {
 	c.Load.Rate, c.Load.Ops = p.Usual*p.Peak, 0
 	c.Load.Duration, c.Load.Patience = p.Before+p.For+p.After, p.Patience
@@ -115,8 +115,9 @@ func (p *Metastability) phases(c bench.Config) bench.Config {
 	return c
 }
 
-// measurePeak finds the peak of two closed loops: a moderate one, and one with as many operations outstanding as the
-// overload may have. Either may be the better: a deep queue makes large batches, and a too deep one costs memory.
+// measurePeak sets p.Peak to the higher throughput of two closed loops: one with moderate concurrency, and one with as
+// many operations in flight as the overload allows. Either may be faster, because a deep queue makes larger batches but
+// also costs memory.
 func (p *Metastability) measurePeak(ctx context.Context, l *Lab) (r *result.Result, err error) {
 	c := l.Config
 	c.Load.Rate, c.Load.Duration, c.Load.Ops = 0, peakTime, 0
@@ -131,18 +132,18 @@ func (p *Metastability) measurePeak(ctx context.Context, l *Lab) (r *result.Resu
 	return r, nil
 }
 
-// A cluster is back when two things hold for a second. The median p99 of the intervals is below latencyBack times the usual
-// one, and rateBack of what is due is acknowledged. The usual p99 is the 90th percentile of the intervals before the
-// overload, so that one stall there does not excuse a bad state afterwards.
+// A cluster has recovered when two conditions hold for backFor: the median p99 of the intervals is at most latencyBack
+// times the usual p99, and at least rateBack of the offered load is acknowledged. The usual p99 is the 90th percentile
+// of the intervals' p99 before the overload, so that one early stall cannot excuse bad latency later.
 const (
 	latencyBack = 2
 	rateBack    = 0.95
-	lostUsual   = 0.005 // share that may fail under the usual load
+	lostUsual   = 0.005 // fraction of operations that may fail under the usual load
 	backFor     = time.Second
-	floor       = 5 * time.Millisecond // of the bound on the p99: a busy machine alone adds as much
+	floor       = 5 * time.Millisecond // minimum p99 bound; a busy machine alone adds this much
 )
 
-// record sums up the phases of a run and decides whether the cluster has recovered.
+// record summarizes the phases of a run and decides whether the cluster recovered.
 func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 	out := &MetastabilityRecord{
 		Head: Head{schemaVersion, KindMetastability}, Partial: r.Partial, Seed: r.Seed, Peak: p.Peak, Usual: p.Usual, Overload: p.Overload,
@@ -156,7 +157,7 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 	over := int64(p.Before + p.For + p.After)
 	out.Phases = []Phase{
 		phase("before", r, 0, begin, p.Usual*p.Peak), phase("overload", r, begin, end, p.Overload*p.Peak), phase("after", r, end, over, p.Usual*p.Peak),
-		// Its last third tells a cluster that recovers late from one that never does.
+		// The final third of the last phase distinguishes late recovery from no recovery.
 		phase("end", r, over-int64(p.After)/3, over, p.Usual*p.Peak),
 	}
 	before, burst, last := &out.Phases[0], &out.Phases[1], &out.Phases[3]
@@ -165,7 +166,7 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 		return out
 	}
 	const tooHigh = "the peak is estimated too high; give --peak, or repeat it on a quieter machine"
-	// Failures under the usual load mean that queues were full already: there is nothing to recover to.
+	// Failures under the usual load mean that the queues were already full, so there is no healthy baseline.
 	lost := before.Failed + before.Unknown
 	switch {
 	case r.Partial:
@@ -202,7 +203,7 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 	return out
 }
 
-// between are the intervals within [from, to).
+// between returns the intervals that lie within [from, to).
 func between(r *result.Result, from, to int64) []result.Interval {
 	var out []result.Interval
 	for _, i := range r.Intervals {
@@ -213,7 +214,7 @@ func between(r *result.Result, from, to int64) []result.Interval {
 	return out
 }
 
-// good reports whether the cluster is back in the second that begins with these intervals.
+// good reports whether the recovery conditions hold during the first second of the intervals.
 func good(intervals []result.Interval, bound int64, offered float64) bool {
 	length, ops := int64(0), uint64(0)
 	var p99 []int64
@@ -230,7 +231,7 @@ func good(intervals []result.Interval, bound int64, offered float64) bool {
 	return false
 }
 
-// phase sums up the intervals from one time to another. Percentiles are medians over the intervals.
+// phase summarizes the intervals in [from, to). Its percentiles are medians of the per-interval percentiles.
 func phase(name string, r *result.Result, from, to int64, offered float64) Phase {
 	p := Phase{Name: name, Start: from, End: to, Offered: offered}
 	var p50, p99 []int64
@@ -264,13 +265,14 @@ func phase(name string, r *result.Result, from, to int64, offered float64) Phase
 // KindMetastability is the kind of a MetastabilityRecord.
 const KindMetastability = "metastability"
 
-// Verdicts on metastability, besides result.Violated and result.Invalid: the cluster could not do the usual load either.
+// Verdicts of a metastability experiment. The verdict can also be result.Violated, or result.Invalid if, for example,
+// the cluster could not sustain the usual load.
 const (
 	Recovered    = "recovered"
 	NotRecovered = "not recovered"
 )
 
-// MetastabilityRecord is the outcome. Durations are nanoseconds.
+// MetastabilityRecord is the result of a Metastability experiment. Durations are in nanoseconds.
 type MetastabilityRecord struct {
 	Head
 	Partial   bool           `json:"partial"`
@@ -278,31 +280,31 @@ type MetastabilityRecord struct {
 	Reasons   []string       `json:"reasons,omitempty"`
 	Seed      uint64         `json:"seed"`
 	Peak      float64        `json:"peak_ops_per_s"`
-	Usual     float64        `json:"usual"`        // share of the peak
-	Overload  float64        `json:"overload"`     // likewise
-	Recovered int64          `json:"recovered_ns"` // from the end of the overload; result.Never
-	Bound     int64          `json:"p99_bound_ns"` // the p99 of a cluster that is back is below it
+	Usual     float64        `json:"usual"`        // fraction of Peak
+	Overload  float64        `json:"overload"`     // multiple of Peak
+	Recovered int64          `json:"recovered_ns"` // recovery time after the overload, or result.Never
+	Bound     int64          `json:"p99_bound_ns"` // highest p99 that counts as recovered
 	Phases    []Phase        `json:"phases"`
 	Run       *result.Result `json:"run"`
 
-	better float64 // a better guess of the peak, if this one was wrong
+	better float64 // a corrected estimate of the peak, if Peak turned out to be wrong
 }
 
-// Phase is a part of the load.
+// Phase summarizes one phase of the load.
 type Phase struct {
 	Name        string  `json:"name"`
 	Start       int64   `json:"start_ns"`
 	End         int64   `json:"end_ns"`
 	Offered     float64 `json:"offered_ops_per_s"`
-	Rate        float64 `json:"ops_per_s"` // acknowledged
-	P50         int64   `json:"p50_ns"`    // response times: medians over the intervals
+	Rate        float64 `json:"ops_per_s"` // acknowledged operations per second
+	P50         int64   `json:"p50_ns"`    // median of the intervals' response-time p50
 	P99         int64   `json:"p99_ns"`
 	Max         int64   `json:"max_ns"`
 	Failed      uint64  `json:"failed"`
 	Unknown     uint64  `json:"unknown"`
-	Outstanding int     `json:"outstanding_max"` // under way
-	Waiting     uint64  `json:"waiting_max"`     // due and not sent
-	HeapMax     uint64  `json:"heap_bytes_max"`  // of one node
+	Outstanding int     `json:"outstanding_max"` // most operations in flight
+	Waiting     uint64  `json:"waiting_max"`     // most operations due but not yet sent
+	HeapMax     uint64  `json:"heap_bytes_max"`  // largest heap of any node
 
 	ops     uint64
 	p99High int64 // the 90th percentile of the intervals' p99

@@ -18,43 +18,43 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 )
 
-// The scenarios.
+// Names of the scenarios.
 const (
 	SplitBrain = "split-brain"
 	Holes      = "holes"
 	Duel       = "duel"
 )
 
-// Scenarios are the names of all.
+// Scenarios lists the names of all scenarios.
 var Scenarios = []string{SplitBrain, Holes, Duel}
 
-// ScenarioWords say what each shows.
+// ScenarioWords describes what each scenario demonstrates.
 var ScenarioWords = map[string]string{
 	SplitBrain: "the leader is partitioned into a minority while clients reach both sides: only the majority makes progress, and all nodes agree after the repair",
 	Holes:      "proposers crash with slots still open, and some of their messages are lost: the other nodes finish those slots with an accepted value or a no-op",
 	Duel:       "several nodes propose at once: without back-off they preempt each other, random back-off helps, and a distinguished proposer ends the duel; in Multi-Paxos only candidates can duel",
 }
 
-// Scenario shows what Paxos is known for on real processes: split brain, holes, and duelling proposers (livelock), with a
-// leader (multi) and without one (basic). Each has a run or a few, with the load and the faults that bring it about, and a
-// verdict: whether it was seen, and safety held.
+// Scenario demonstrates a classic Paxos situation on real processes: split brain, holes, or duelling proposers
+// (livelock), both with a leader (multi) and without one (basic). It performs runs whose load and faults provoke the
+// situation. The verdict states whether the situation occurred and safety held.
 type Scenario struct {
 	Name   string
 	Modes  []string            // protocol modes
-	Rounds int                 // of losses; SplitBrain: of cuts
-	Chosen func(*bench.Config) // sets what the user has chosen; the rest is the scenario's
+	Rounds int                 // number of node losses, or of partitions for SplitBrain
+	Chosen func(*bench.Config) // applies the user's explicit settings over the scenario's defaults
 }
 
-// Bounds of a plan, and times of a round.
+// The maximum number of rounds, and the timing of each round.
 const (
 	roundsMax = 50
-	lead      = 1500 * time.Millisecond // before the first round
+	lead      = 1500 * time.Millisecond // time before the first round
 	gapTime   = 2500 * time.Millisecond
-	grace     = 700 * time.Millisecond // from a cut until what was under way has arrived and was counted
-	margin    = 400 * time.Millisecond // before the heal: a node's counters are read some time after they were asked for
+	grace     = 700 * time.Millisecond // time after a partition for messages in flight to be counted
+	margin    = 400 * time.Millisecond // time ignored before the repair, because counter readings lag
 )
 
-// DefaultRounds is how many rounds a scenario makes.
+// DefaultRounds returns the default number of rounds for the named scenario.
 func DefaultRounds(name string) int {
 	if name == SplitBrain {
 		return 1
@@ -83,18 +83,21 @@ func (p *Scenario) First(c bench.Config) (bench.Config, error) {
 // variant is one run of a scenario.
 type variant struct {
 	scenario, mode, backoff string
-	label                   string              // behind the mode
-	round                   string              // the faults of a round, whose times begin with it
-	set                     func(*bench.Config) // what the scenario likes
+	label                   string              // suffix appended to the mode in reports
+	round                   string              // the faults of one round, timed from the start of the round
+	set                     func(*bench.Config) // applies the variant's default settings
 }
 
-// Holes has two runs in mode multi. Under load, the others hold votes for the slots in flight. After losses, they never heard of some
-// slots, because the network loses what the leader sends for a moment before it dies, and delivers what it sends after that. That needs
-// an open loop, because a closed one would fall silent after the loss, and single commands: small batches, many slots. In mode basic one
-// node proposes, or one that lives would finish the slot, and no promise reaches it before it dies.
+// variants lists the runs of all scenarios.
 //
-// Of a duel in mode basic the worst comes first. Two nodes propose, one command at a time: with more, and without back-off, nothing at all
-// would be chosen. In mode multi only candidates can duel, so the leader is lost again and again.
+// Holes has two runs in mode multi. In "under load", the followers hold votes for the slots in flight. In "after
+// losses", they never receive some slots, because the network briefly drops the leader's messages and then delivers
+// later ones before the leader dies. That run needs an open loop, since a closed loop would stall after the drop, and
+// single commands, which spread over many slots. In mode basic only one node proposes, since a surviving proposer would
+// finish the slot, and it dies before any promise reaches it.
+//
+// The Duel runs in mode basic are ordered worst first. Two nodes propose one command at a time, because with more and
+// no back-off nothing would be chosen. In mode multi only candidates can duel, so the leader is killed repeatedly.
 var variants = []variant{
 	{SplitBrain, "multi", "", "", "partition:minority@0s+3s", func(c *bench.Config) { c.Load.Inflight = 16 }},
 	{SplitBrain, "basic", "", "", "partition:minority@0s+3s", func(c *bench.Config) { c.Load.Inflight = 16 }},
@@ -115,7 +118,7 @@ var variants = []variant{
 
 func duel(c *bench.Config) { c.Load.Clients, c.Load.Inflight, c.Load.Duration = 2, 1, 4*time.Second }
 
-// config gives the settings of a variant.
+// config returns the settings for a variant.
 func (p *Scenario) config(c bench.Config, v *variant) bench.Config {
 	c.Load.Warmup, c.Load.Keys, c.Load.Clients = 500*time.Millisecond, 1000, 2*c.Nodes
 	v.set(&c)
@@ -172,7 +175,8 @@ func (p *Scenario) Run(ctx context.Context, l *Lab) (Record, error) {
 	return out, nil
 }
 
-// endless says how a duel that never ends has shown; "": it ended. Without back-off it may begin before the sessions are open, or after.
+// endless describes the symptom of a livelocked duel, or returns "" if there was no livelock. Without back-off, the
+// livelock may begin before or after the sessions are opened.
 func (p *Scenario) endless(c *bench.Config, r *result.Result, err error) string {
 	switch {
 	case p.Name != Duel || c.Engine.Backoff != "none":
@@ -188,13 +192,13 @@ func (p *Scenario) endless(c *bench.Config, r *result.Result, err error) string 
 // KindScenario is the kind of a ScenarioRecord.
 const KindScenario = "scenario"
 
-// Verdicts on a scenario, besides result.Violated.
+// Verdicts of a scenario. The verdict can also be result.Violated.
 const (
-	Shown    = "shown"     // it happened, and was dealt with
-	NotShown = "not shown" // it did not happen, or not as it should: Reasons say what is missing
+	Shown    = "shown"     // the situation occurred and the cluster handled it
+	NotShown = "not shown" // the situation did not occur as expected; see Reasons
 )
 
-// ScenarioRecord is the outcome. Durations are nanoseconds.
+// ScenarioRecord is the result of a Scenario. Durations are in nanoseconds.
 type ScenarioRecord struct {
 	Head
 	Scenario string        `json:"scenario"`
@@ -206,43 +210,51 @@ type ScenarioRecord struct {
 	Rows     []ScenarioRow `json:"rows"`
 }
 
-// ScenarioRow is what one run counted, over all nodes.
+// ScenarioRow holds the counts of one run, over all nodes.
 type ScenarioRow struct {
 	Label   string  `json:"label"`
 	Mode    string  `json:"mode"`
-	Backoff string  `json:"backoff,omitempty"` // basic
+	Backoff string  `json:"backoff,omitempty"` // set in mode basic only
 	Safety  string  `json:"safety"`
-	Acked   uint64  `json:"acked"` // acknowledged writes, all of them looked for
+	Acked   uint64  `json:"acked"` // acknowledged writes, all of which were audited
 	Lost    uint64  `json:"lost"`
 	OpsPerS float64 `json:"ops_per_s"`
 	P50     int64   `json:"p50_ns"`
 	P99     int64   `json:"p99_ns"`
-	Slots   uint64  `json:"slots"` // chosen
+	Slots   uint64  `json:"slots"` // number of slots chosen
 
-	Ballots        uint64  `json:"ballots"` // begun: basic one or more a slot; multi one or more a leader
+	// Ballots counts the ballots started: at least one per slot in mode basic, and at least one per leader in mode
+	// multi.
+	Ballots        uint64  `json:"ballots"`
 	BallotsPerSlot float64 `json:"ballots_per_slot"`
-	Duels          uint64  `json:"duels"`     // ballots given up for a higher one
-	Displaced      uint64  `json:"displaced"` // values that lost their slot and went to another
-	Leaders        uint64  `json:"leaders"`   // leaderships won
+	Duels          uint64  `json:"duels"`     // ballots preempted by a higher ballot
+	Displaced      uint64  `json:"displaced"` // values that lost their slot and moved to another
+	Leaders        uint64  `json:"leaders"`   // elections won
 	Refused        uint64  `json:"refused"`   // messages refused because of a higher promise
 
-	Reproposed uint64 `json:"reproposed"` // open slots finished with the vote that was found
-	Holes      uint64 `json:"holes"`      // basic: slots that others had left open; multi: filled with no-ops
-	Fill       int64  `json:"fill_ns"`    // mean time to fill: basic from the last sign of life in a slot; multi from winning, all slots of a takeover
+	Reproposed uint64 `json:"reproposed"` // open slots finished with a previously accepted value
+	// Holes counts the abandoned slots that another node finished (basic), or the slots filled with no-ops (multi).
+	Holes uint64 `json:"holes"`
+	// Fill is the mean time to fill holes. In mode basic it runs from a slot's last activity. In mode multi it runs
+	// from winning an election until all open slots are finished.
+	Fill int64 `json:"fill_ns"`
 
-	// Slots applied while the network was cut, by those cut off and by the others; -1: nothing was cut.
+	// MinoritySlots and MajoritySlots count the slots that each side applied during a partition. They are -1 if there
+	// was no partition.
 	MinoritySlots int64 `json:"minority_slots"`
 	MajoritySlots int64 `json:"majority_slots"`
-	TwoLeaders    int   `json:"two_leaders"` // samples in which two nodes took themselves for the leader
+	TwoLeaders    int   `json:"two_leaders"` // samples in which two nodes both claimed leadership
 
-	Endless string `json:"endless,omitempty"` // there is no result: the duel did not end
+	Endless string `json:"endless,omitempty"` // set if the duel livelocked, so that there is no result
 
-	Unavailable []int64 `json:"unavailable_ns,omitempty"` // after each loss or cut; result.Never: until the next or the end
+	// Unavailable is the unavailability after each kill or partition. It is result.Never if the outage lasted until the
+	// next fault or the end of the run.
+	Unavailable []int64 `json:"unavailable_ns,omitempty"`
 
-	Run *result.Result `json:"run"` // nil: see Endless
+	Run *result.Result `json:"run"` // nil if Endless is set
 }
 
-// scenarioRow is the row of a run.
+// scenarioRow builds the row for a run.
 func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 	w := ScenarioRow{
 		Label: label, Mode: mode, Safety: r.Safety.Verdict, Acked: r.Safety.Acked, Lost: r.Safety.Lost, OpsPerS: r.Throughput.OpsPerSec,
@@ -252,7 +264,8 @@ func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 		w.Safety = result.Violated
 	}
 	again := uint64(0)
-	// A node that was away has applied fewer slots, and one that was restarted has applied some twice.
+	// A node that was down has applied too few slots, and a restarted node has applied some twice. Prefer the highest
+	// count among the nodes that never restarted.
 	for _, n := range r.Nodes {
 		if n.Restarts == 0 {
 			w.Slots = max(w.Slots, n.Slots)
@@ -287,7 +300,7 @@ func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 	return w
 }
 
-// cut counts what each side applied while the network was cut.
+// cut counts the slots that each side applied during the partition f.
 func (w *ScenarioRow) cut(r *result.Result, f *result.Fault) {
 	w.MinoritySlots, w.MajoritySlots = max(w.MinoritySlots, 0), max(w.MajoritySlots, 0)
 	if f.Healed == result.Never {
@@ -325,10 +338,10 @@ func (w *ScenarioRow) cut(r *result.Result, f *result.Fault) {
 	}
 }
 
-// Open counts the slots that were left open and were finished.
+// Open returns the number of slots that were left open and later finished.
 func (w *ScenarioRow) Open() uint64 { return w.Reproposed + w.Holes }
 
-// conclude gives the verdict: whether the scenario has shown what it is about.
+// conclude sets the verdict, according to whether the runs demonstrated the scenario.
 func (r *ScenarioRecord) conclude() {
 	r.Verdict = Shown
 	missing := func(ok bool, format string, args ...any) {
@@ -372,7 +385,8 @@ func (r *ScenarioRecord) conclude() {
 	}
 }
 
-// distinguishedBallots bounds the ballots for a slot when one node proposes: one, and a few more when that node changes.
+// distinguishedBallots is the most ballots per slot expected with a distinguished proposer. A slot normally takes one,
+// and a change of proposer adds a few.
 const distinguishedBallots = 1.2
 
 // Outcome implements Record.

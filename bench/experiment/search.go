@@ -16,16 +16,16 @@ import (
 
 // Search finds the highest open-loop rate at which a cluster meets its objectives.
 type Search struct {
-	From      float64 // rate to begin with, operations per second
-	To        float64 // the highest rate to try; 0: no bound but that of a load
-	Repeats   int     // runs at a rate, of which the majority decides; odd
-	Precision float64 // how close the rates that meet and miss must come: 0.05 is 5%
+	From      float64 // initial rate, in operations per second
+	To        float64 // highest rate to try; 0 means rateMax
+	Repeats   int     // runs per rate, decided by majority; must be odd
+	Precision float64 // largest final gap between a passing and a failing rate; 0.05 is 5%
 }
 
 const (
 	rateMin = 1
 	rateMax = 1e8
-	step    = 2 // by which the rate grows until it is too high
+	step    = 2 // factor by which the rate grows until it misses the objectives
 )
 
 // First implements Plan.
@@ -46,11 +46,12 @@ func (p *Search) First(c bench.Config) (bench.Config, error) {
 	return c, nil
 }
 
-// curveShares are the parts of the best rate at which the curve needs a run, unless the search has measured near them.
+// curveShares lists the fractions of the best rate that are measured to complete the curve, unless the search already
+// measured a nearby rate.
 var curveShares = []float64{0.25, 0.5, 0.75, 0.9}
 
-// Run implements Plan. It doubles the rate until the objectives are missed, then halves the distance between the highest
-// rate that met them and the lowest that did not.
+// Run implements Plan. It doubles the rate until the objectives are missed, then bisects between the highest passing
+// rate and the lowest failing rate.
 func (p *Search) Run(ctx context.Context, l *Lab) (Record, error) {
 	s := &search{ctx: ctx, lab: l, plan: *p}
 	if s.plan.To == 0 || s.plan.To > rateMax {
@@ -63,13 +64,14 @@ func (p *Search) Run(ctx context.Context, l *Lab) (Record, error) {
 	return s.record(errors.Is(err, bench.ErrInterrupted)), nil
 }
 
-// Why a search ends early.
+// These errors end a search early.
 var (
 	errEnd  = errors.New("search: safety violated")
 	errBusy = errors.New("search: the machine is busy")
 )
 
-// busyMax is how many runs in a row others may disturb: what such a run misses says nothing about the cluster.
+// busyMax is the number of consecutive runs disturbed by other processes after which the search gives up. A disturbed
+// run says nothing about the cluster.
 const busyMax = 3
 
 type search struct {
@@ -77,11 +79,11 @@ type search struct {
 	lab      *Lab
 	plan     Search
 	points   []*SearchPoint
-	best     float64 // Invariant: the majority met there, or 0
-	missed   float64 // the lowest rate at which the majority missed, or 0
+	best     float64 // highest rate at which most runs met the objectives, or 0
+	missed   float64 // lowest rate at which most runs missed them, or 0
 	violated *result.Result
 	runs     uint64
-	busy     int // runs in a row that others disturbed
+	busy     int // consecutive runs disturbed by other processes
 }
 
 func (s *search) all() error {
@@ -93,7 +95,7 @@ func (s *search) all() error {
 	if low == 0 {
 		return nil
 	}
-	// The bracket rests on single runs: confirm its lower end, or go down from there.
+	// The lower bound is based on a single run. Confirm it by majority, and step down until a rate is confirmed.
 	for {
 		met, err := s.majority(low)
 		if err != nil {
@@ -126,11 +128,12 @@ func (s *search) all() error {
 	if err := s.curve(); !errors.Is(err, errBusy) {
 		return err
 	}
-	s.busy = 0 // the answer is known, and only the curve lacks runs
+	s.busy = 0 // the best rate is already known; only the curve is incomplete
 	return nil
 }
 
-// bracket finds the highest rate that met the objectives and the lowest that missed them; 0: there is none.
+// bracket returns the highest rate that met the objectives and the lowest that missed them. Either is 0 if there is no
+// such rate.
 func (s *search) bracket() (low, high float64, err error) {
 	rate := round(s.plan.From)
 	for {
@@ -151,7 +154,8 @@ func (s *search) bracket() (low, high float64, err error) {
 	}
 }
 
-// below gives the next lower rate that was measured, or else half the rate; 0: it is too low for a load.
+// below returns the next lower rate that was measured, or else half the rate. It returns 0 if that would be below
+// rateMin.
 func (s *search) below(rate float64) (next float64) {
 	for _, p := range s.points {
 		if p.Rate < rate {
@@ -164,13 +168,14 @@ func (s *search) below(rate float64) (next float64) {
 	return next
 }
 
-// round keeps three digits: a rate that is found to 5% has no more.
+// round rounds a rate to three significant digits, which is enough for a search with 5% precision.
 func round(rate float64) float64 {
 	unit := math.Pow(10, math.Floor(math.Log10(rate))-2)
 	return math.Round(rate/unit) * unit
 }
 
-// quick reports whether the objectives are met. One run that meets them is enough; a miss needs the majority.
+// quick reports whether the objectives are met at rate. One passing run is enough, but a miss must be confirmed by
+// majority.
 func (s *search) quick(rate float64) (bool, error) {
 	p := s.point(rate)
 	for len(p.Runs) == 0 {
@@ -200,7 +205,7 @@ func (s *search) majority(rate float64) (bool, error) {
 	}
 }
 
-// curve measures where the search has left gaps.
+// curve measures additional rates to fill gaps in the latency-throughput curve.
 func (s *search) curve() error {
 	for _, share := range curveShares {
 		rate := round(share * s.best)
@@ -226,14 +231,14 @@ func (s *search) point(rate float64) *SearchPoint {
 	return p
 }
 
-// measure makes one run.
+// measure performs one run at p's rate, and retries it if the machine was busy.
 func (s *search) measure(p *SearchPoint) error {
 	c := s.lab.Config
 	c.Load.Rate, c.Load.Seed = p.Rate, c.Load.Seed+s.runs
-	c.NoProbe = c.NoProbe || s.runs > 0 // the machine is the same
+	c.NoProbe = c.NoProbe || s.runs > 0 // probe the machine only once
 	r, err := s.lab.run(s.ctx, c)
 	if err == nil && r.Partial && !r.Violates() {
-		if len(p.Runs) == 0 && r.Throughput.Ops > 0 { // little, but all that is known of this rate
+		if len(p.Runs) == 0 && r.Throughput.Ops > 0 { // keep a partial run if it is the only one at this rate
 			m := measured(r, c.SLOs)
 			m.Met, m.Valid, m.Reasons = false, false, append(m.Reasons, "interrupted")
 			p.Runs = append(p.Runs, m)
@@ -261,13 +266,13 @@ func (s *search) measure(p *SearchPoint) error {
 	if s.busy++; s.busy < busyMax {
 		return s.measure(p)
 	}
-	if len(p.Runs) == 0 { // the curve has a run of every rate
+	if len(p.Runs) == 0 { // every point on the curve needs at least one run
 		p.Runs = append(p.Runs, m)
 	}
 	return errBusy
 }
 
-// measured keeps of a run what the search needs.
+// measured extracts the fields that the search needs from a run.
 func measured(r *result.Result, slos []result.SLO) Measured {
 	m := Measured{
 		Valid: r.Validity.Verdict == result.Valid, Reasons: r.Validity.Reasons, OpsPerSec: r.Throughput.OpsPerSec,
@@ -281,7 +286,7 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 	}
 	m.Met = met && m.Valid
 	if !m.Met {
-		// Had nothing waited in the generator, would the objectives be met?
+		// Check whether the objectives would have been met without the queueing delay in the generator.
 		sent := *r
 		sent.Latency.Response = r.Latency.Service
 		m.Generator = sent.Check(slos) && r.Latency.Lag.P99 > r.Latency.Service.P99
@@ -292,16 +297,16 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 // KindSearch is the kind of a SearchRecord.
 const KindSearch = "search"
 
-// Verdicts of a search, besides result.Violated.
+// Verdicts of a search. The verdict can also be result.Violated.
 const (
 	Found     = "found"
 	None      = "none"      // no rate met the objectives
-	Generator = "generator" // the generator sent late what the cluster then served in time: the best rate is a lower bound
-	Busy      = "busy"      // others used the machine: what is known is a lower bound
+	Generator = "generator" // the load generator was the bottleneck, so Best is a lower bound
+	Busy      = "busy"      // other processes disturbed the search, so Best is a lower bound
 )
 
-// SearchRecord is the outcome. Best is the highest rate at which the majority of runs met the objectives, Missed the lowest
-// above it at which they did not; 0: there is none.
+// SearchRecord is the result of a Search. Best is the highest rate at which most runs met the objectives, and Missed is
+// the lowest rate above it at which they did not. Either is 0 if there is no such rate.
 type SearchRecord struct {
 	Head
 	Partial   bool           `json:"partial"`
@@ -311,11 +316,11 @@ type SearchRecord struct {
 	Missed    float64        `json:"missed_ops_per_s"`
 	Seed      uint64         `json:"seed"`
 	Notes     []string       `json:"notes,omitempty"`
-	Curve     []*SearchPoint `json:"curve"` // by rate
+	Curve     []*SearchPoint `json:"curve"` // sorted by rate
 	Violation *result.Safety `json:"violation,omitempty"`
 }
 
-// SearchPoint is one rate.
+// SearchPoint holds the runs at one rate.
 type SearchPoint struct {
 	Rate float64    `json:"rate"`
 	Runs []Measured `json:"runs"`
@@ -323,11 +328,11 @@ type SearchPoint struct {
 
 // Measured is one run at a rate. Latencies are nanoseconds.
 type Measured struct {
-	Met       bool           `json:"met"` // valid, and all objectives
+	Met       bool           `json:"met"` // the run was valid and met all objectives
 	Valid     bool           `json:"valid"`
 	Reasons   []string       `json:"reasons,omitempty"`
 	Missed    []string       `json:"missed,omitempty"`
-	Generator bool           `json:"generator_late,omitempty"` // what was sent was served in time
+	Generator bool           `json:"generator_late,omitempty"` // operations were served in time but sent late
 	OpsPerSec float64        `json:"ops_per_s"`
 	Response  result.Latency `json:"response_ns"`
 	Service   result.Latency `json:"service_ns"`
@@ -337,7 +342,7 @@ type Measured struct {
 func (p *SearchPoint) met() int     { return p.count(func(m *Measured) bool { return m.Met }) }
 func (p *SearchPoint) invalid() int { return p.count(func(m *Measured) bool { return !m.Valid }) }
 
-// count counts the runs of a kind.
+// count returns the number of runs that satisfy the predicate.
 func (p *SearchPoint) count(is func(*Measured) bool) (n int) {
 	for i := range p.Runs {
 		if is(&p.Runs[i]) {
@@ -358,7 +363,7 @@ func (m *Measured) words() string {
 	return s + "missed " + strings.Join(m.Missed, ", ")
 }
 
-// Middle gives the run with the median p99.
+// Middle returns the run with the median p99.
 func (p *SearchPoint) Middle() *Measured {
 	runs := slices.Clone(p.Runs)
 	slices.SortFunc(runs, func(a, b Measured) int { return cmp.Compare(a.Response.P99, b.Response.P99) })
@@ -379,7 +384,7 @@ func (s *search) record(partial bool) *SearchRecord {
 	r.Best, r.Missed, r.Curve = s.best, s.missed, s.points
 	slices.SortFunc(r.Curve, func(a, b *SearchPoint) int { return cmp.Compare(a.Rate, b.Rate) })
 	busy := s.busy == busyMax
-	if partial || busy { // the best that is known
+	if partial || busy { // report the best rate found so far
 		for _, p := range r.Curve {
 			if p.met() > 0 && 2*p.met() > len(p.Runs) {
 				r.Best = max(r.Best, p.Rate)
@@ -447,7 +452,7 @@ func (r *SearchRecord) sentence() string {
 	return fmt.Sprintf("%s operations/s meet the objectives, %s do not%s", result.Count(r.Best), result.Count(r.Missed), tail)
 }
 
-// table is the latency-throughput curve: for each rate the run with the median p99.
+// table returns the latency-throughput curve. For each rate it shows the run with the median p99.
 func (r *SearchRecord) table() table.Table {
 	t := table.Table{Head: []string{"rate", "ops/s", "p50", "p90", "p99", "p99.9", "service p99", "met", ""}, Left: map[int]bool{8: true}}
 	for _, p := range r.Curve {

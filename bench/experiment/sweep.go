@@ -19,15 +19,15 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// Sweep measures all combinations of some settings. Each goes into a file of its own, so that a sweep that was stopped can
-// go on where it was.
+// Sweep measures every combination of some settings. Each result goes into its own file, so that an interrupted sweep
+// can be resumed.
 type Sweep struct {
 	Points []Point
-	Dir    string // of the files; it is made if need be
-	Again  bool   // measure also what is recorded
+	Dir    string // directory for the result files; created if necessary
+	Again  bool   // also measure points that already have a result file
 }
 
-// pointsMax bounds a sweep.
+// pointsMax is the maximum number of points in a sweep.
 const pointsMax = 10_000
 
 // Axis is a setting and the values it takes.
@@ -36,7 +36,7 @@ type Axis struct {
 	Values []string
 }
 
-// ParseAxis reads name=v1,v2. Semicolons separate values that hold commas themselves.
+// ParseAxis parses "name=v1,v2". If the values contain commas, separate them with semicolons instead.
 func ParseAxis(text string) (Axis, error) {
 	name, list, ok := strings.Cut(text, "=")
 	name = strings.TrimLeft(strings.TrimSpace(name), "-")
@@ -64,16 +64,17 @@ type Setting struct {
 	Value string `json:"value"`
 }
 
-// Point is one combination.
+// Point is one combination of settings.
 type Point struct {
 	Settings []Setting
-	Repeat   int // from 1
+	Repeat   int // repetition number, starting at 1
 	Config   bench.Config
-	// All holds all settings that make a difference, wherever they come from. It tells whether a record is of this point.
+	// All lists every setting that affects the result, whether varied or not. It determines whether an existing result
+	// file belongs to this point.
 	All []string
 }
 
-// Combine gives all combinations, the last axis varying fastest, each repeated.
+// Combine returns all combinations of the axes, each repeated the given number of times. The last axis varies fastest.
 func Combine(axes []Axis, repeats int) ([]Point, error) {
 	points := []Point{{}}
 	names := map[string]bool{}
@@ -103,8 +104,8 @@ func Combine(axes []Axis, repeats int) ([]Point, error) {
 	return out, nil
 }
 
-// File is the point's file name: its settings, so that people find it, and a hash of all settings, so that a record made
-// with others is not mistaken for it.
+// File returns the point's file name. The name contains the varied settings, for readability, and a hash of all
+// settings, so that a result recorded with other settings is never reused.
 func (p *Point) File() string {
 	var b strings.Builder
 	for _, s := range p.Settings {
@@ -120,7 +121,7 @@ func (p *Point) File() string {
 
 const plainMax = 40
 
-// plain makes a value fit for a file name everywhere.
+// plain makes a value safe for use in a file name on any platform.
 func plain(v string) string {
 	v = strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(".-+", r) {
@@ -142,10 +143,10 @@ func (p *Point) String() string {
 	return strings.Join(parts, " ")
 }
 
-// First implements Plan. All points were checked when their settings were read.
+// First implements Plan. The points were already validated when their settings were parsed.
 func (s *Sweep) First(bench.Config) (bench.Config, error) { return s.Points[0].Config, nil }
 
-// Run implements Plan: it measures the points in order. One that fails is noted, and the others go on.
+// Run implements Plan. It measures the points in order. If a point fails, Run records the error and continues.
 func (s *Sweep) Run(ctx context.Context, l *Lab) (Record, error) {
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return nil, fmt.Errorf("sweep: %w", err)
@@ -182,7 +183,8 @@ func isClosed(stop <-chan struct{}) bool {
 	}
 }
 
-// point measures one point, or reads its record. The error is bench.ErrInterrupted; others stand in the row.
+// point measures point i, or loads its existing result. The only error that it returns is bench.ErrInterrupted; other
+// errors are stored in the row.
 func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial bool, err error) {
 	p := &s.Points[i]
 	row = SweepRow{Settings: p.Settings, Repeat: p.Repeat, File: p.File()}
@@ -197,11 +199,11 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 		}
 	}
 	l.Log("%s", name)
-	debug.FreeOSMemory() // of the run before
+	debug.FreeOSMemory() // release the previous run's memory
 	c := p.Config
 	c.Stop, c.Log, c.Debug, c.Progress, c.Unwritten = l.Config.Stop, l.Config.Log, l.Config.Debug, l.Config.Progress, l.Config.Unwritten
-	c.NoProbe = c.NoProbe || i > 0 // the machine is the same
-	if c.ProfileDir != "" {        // one for each point: they would replace one another
+	c.NoProbe = c.NoProbe || i > 0 // probe the machine only once
+	if c.ProfileDir != "" {        // give each point its own directory, so that profiles are not overwritten
 		c.ProfileDir = filepath.Join(c.ProfileDir, strings.TrimSuffix(row.File, ".json"))
 	}
 	r, err := l.run(ctx, c)
@@ -226,7 +228,7 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 	return row, r.Partial, nil
 }
 
-// recorded reads the complete run in a file; nil: there is none.
+// recorded returns the run stored in file, or nil unless the file holds exactly one complete run.
 func recorded(file string) *result.Result {
 	f, err := os.Open(file)
 	if err != nil {
@@ -243,7 +245,7 @@ func recorded(file string) *result.Result {
 // KindSweep is the kind of a SweepRecord.
 const KindSweep = "sweep"
 
-// SweepRecord is the table at the end. The files hold all that was recorded.
+// SweepRecord is the summary table of a sweep. The full results are in the per-point files.
 type SweepRecord struct {
 	Head
 	Partial bool       `json:"partial"`
@@ -251,12 +253,13 @@ type SweepRecord struct {
 	Rows    []SweepRow `json:"rows"`
 }
 
-// SweepRow is one point. A run that violated safety has zeros for numbers; one that failed has only Error.
+// SweepRow summarizes one point. The measurements are zero if the run violated safety or failed. A failure also sets
+// Error.
 type SweepRow struct {
 	Settings []Setting      `json:"settings"`
 	Repeat   int            `json:"repeat"`
 	File     string         `json:"file"`
-	Recorded bool           `json:"recorded"` // was there already
+	Recorded bool           `json:"recorded"` // the result was loaded from an existing file
 	Error    string         `json:"error,omitempty"`
 	Validity string         `json:"validity,omitempty"`
 	Reasons  []string       `json:"reasons,omitempty"`
@@ -290,7 +293,7 @@ func (r *SweepRow) summary() string {
 // Failed is the outcome of a point without a measurement.
 const Failed = "failed"
 
-// outcome is the gravest verdict on a row.
+// outcome returns the most severe verdict that applies to the row.
 func (r *SweepRow) outcome() string {
 	switch {
 	case r.Safety == result.Violated:
@@ -305,12 +308,12 @@ func (r *SweepRow) outcome() string {
 	return result.OK
 }
 
-// sweepWords are the outcomes as the table has them.
+// sweepWords maps each outcome to its label in the table.
 var sweepWords = map[string]string{
 	Failed: "FAILED", result.Violated: "SAFETY VIOLATED", result.Invalid: "invalid", result.Missed: "SLO missed", result.OK: "ok",
 }
 
-// Outcome implements Record: the gravest of all rows decides.
+// Outcome implements Record. It returns the most severe verdict of any row.
 func (r *SweepRecord) Outcome() (verdict string, partial bool) {
 	rank := []string{result.OK, result.Missed, result.Invalid, Failed, result.Violated}
 	gravest := 0
