@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// What can go wrong: a comment, a test or a violation names a fault or a property by its number, and no page says what that is.
+// Comments, tests and violation reports refer to faults and properties by label. Every such label must be explained in
+// docs/faults.md.
 func TestFaultsAreExplained(t *testing.T) {
 	page, err := os.ReadFile("docs/faults.md")
 	if err != nil {

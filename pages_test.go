@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// files are those of the module with one of the extensions, without recorded results and modules of their own.
+// files returns the contents, keyed by path, of every file with one of the given extensions. It skips .git and testdata
+// directories.
 func files(t *testing.T, extensions ...string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
@@ -35,13 +36,13 @@ func files(t *testing.T, extensions ...string) map[string]string {
 	return found
 }
 
-// anchor is what a heading is linked by.
+// anchor returns the URL fragment that links to a Markdown heading.
 func anchor(heading string) string {
 	heading = regexp.MustCompile("[^a-z0-9 _-]").ReplaceAllString(strings.ToLower(heading), "")
 	return strings.ReplaceAll(strings.TrimSpace(heading), " ", "-")
 }
 
-// A page that was moved or a heading that was renamed leaves links that lead nowhere, in pages and in comments.
+// Links and file names in pages and comments must resolve. This catches moved pages and renamed headings.
 func TestLinksLeadSomewhere(t *testing.T) {
 	pages := files(t, ".md")
 	anchors := map[string]map[string]bool{}
@@ -81,9 +82,9 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	named := regexp.MustCompile(`\b[A-Za-z][A-Za-z0-9_./-]*\.md\b`)
 	for path, text := range files(t, ".go", ".sh", ".txt") {
 		if strings.HasSuffix(path, "_test.go") {
-			continue // they name pages of their own
+			continue // tests mention pages that they create themselves
 		}
-		text = strings.ReplaceAll(text, "%[1]s/", "") // made by a program
+		text = strings.ReplaceAll(text, "%[1]s/", "") // strip the directory placeholder from paths of generated pages
 		for _, name := range named.FindAllString(text, -1) {
 			_, here := os.Stat(filepath.Join(filepath.Dir(path), name))
 			_, made := os.Stat(filepath.Join("results", name))
@@ -94,7 +95,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// Go code that a page shows must compile: it stands in an example as well, line by line.
+// Go code shown in a page must also appear, line for line, in an example. That guarantees that the code compiles.
 func TestPagesShowCompiledCode(t *testing.T) {
 	lines := func(text string) string {
 		var all []string

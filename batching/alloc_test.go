@@ -4,9 +4,10 @@ package batching
 
 import "testing"
 
-// The race detector empties pools at random, so this test is left out under it.
+// This file is excluded under the race detector, which makes sync.Pool drop items at random.
 
-// In steady state a batch must cost no allocation, compressed or not: the leader makes thousands a second.
+// In steady state, building a batch must not allocate, with or without compression. The leader builds thousands per
+// second.
 func TestBatcherDoesNotAllocate(t *testing.T) {
 	for _, compress := range []bool{false, true} {
 		b := New[int](Config{Compress: compress})

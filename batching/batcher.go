@@ -11,21 +11,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Config sets the limits of a Batcher. The zero value of each field means its default.
+// Config sets the limits of a Batcher. A field that is zero takes its default.
 type Config struct {
-	// BytesMax closes a batch: the bytes of its blocks, headers included. Default 1 MiB, at most
-	// wire.BatchBytesMax. A block that exceeds it by itself becomes a batch of its own.
+	// BytesMax limits the total size of the blocks in a batch, headers included. The default is 1 MiB and the maximum
+	// is wire.BatchBytesMax. A single block that exceeds the limit gets a batch of its own.
 	BytesMax int
-	// CommandsMax closes a batch. Default 1 << 20.
+	// CommandsMax limits the number of commands in a batch. The default is 1 << 20.
 	CommandsMax int
-	// BlocksMax closes a batch. Default and limit wire.BatchBlocksMax.
+	// BlocksMax limits the number of blocks in a batch. wire.BatchBlocksMax is both the default and the maximum.
 	BlocksMax int
-	// Delay is how long a block may wait for company while other slots are in flight. Default 0: not at all.
+	// Delay is how long a block may wait for more blocks to arrive while other slots are in flight. The default is not
+	// to wait.
 	Delay time.Duration
-	// Compress turns on s2 for batches of at least wire.CompressMin bytes that become smaller by it.
+	// Compress enables s2 compression for batches of at least wire.CompressMin bytes, provided that it makes them
+	// smaller.
 	Compress bool
-	// QueueBytesMax bounds what waits: the memory of the frames that hold the blocks, in bytes. Add refuses what
-	// would exceed it. Default 64 MiB.
+	// QueueBytesMax limits the memory, in bytes, of the frames that hold the queued blocks. Add rejects a block that
+	// would exceed the limit. The default is 64 MiB.
 	QueueBytesMax int
 }
 
@@ -35,7 +37,7 @@ const (
 	queueBytesMaxDefault = 64 << 20
 )
 
-// Validate returns all faults of c, joined; nil if there is none.
+// Validate returns one error that joins every problem with c, or nil if c is valid.
 func (c Config) Validate() error {
 	var errs []error
 	bad := func(name string, v, limit int) {
@@ -69,35 +71,35 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Item is a block that waits for its batch. Block is a view into Frame; one reference to Frame goes with the item.
-// Waiter is whatever the owner needs to answer the client.
+// Item is a block that is waiting to be batched. Block points into Frame, and the item owns one reference to Frame.
+// Waiter is whatever the batcher's owner needs in order to reply to the client.
 type Item[W any] struct {
 	Frame   *wire.Buffer
 	Block   wire.Block
 	Waiter  W
-	Expires int64 // nanoseconds: from then on nobody waits for it any more (Expire); 0: never
+	Expires int64 // deadline in nanoseconds (see Expire), or 0 for no deadline
 }
 
 // queued is an item with its arrival time.
 type queued[W any] struct {
 	Item[W]
-	arrived int64 // nanoseconds, as told to Add
+	arrived int64 // the time passed to Add, in nanoseconds
 }
 
-// Batcher collects blocks and cuts them into batches, in the order in which they came. It is owned by one goroutine.
-// Times are nanoseconds of any monotonic clock, always the same.
+// Batcher queues blocks and groups them into batches in arrival order. It is not safe for concurrent use. All times are
+// in nanoseconds and must come from the same monotonic clock.
 type Batcher[W any] struct {
 	c       Config
 	queue   []queued[W]
-	head    int    // queue[head:] waits
-	bytes   int    // of the blocks that wait
-	cmds    int    // in the blocks that wait
-	held    int    // memory of the frames that wait, in bytes; at most QueueBytesMax, or one frame
-	soonest int64  // nothing that waits expires before
-	scratch []byte // compressed form of the batch under construction
+	head    int    // index in queue of the oldest queued block
+	bytes   int    // total size of the queued blocks
+	cmds    int    // number of commands in the queued blocks
+	held    int    // memory held by the queued frames; see Held
+	soonest int64  // lower bound on the deadlines of the queued blocks
+	scratch []byte // reusable buffer for compressing a batch
 }
 
-// New returns an empty batcher. c must be valid (Config.Validate).
+// New returns an empty batcher. It panics if c fails Config.Validate.
 func New[W any](c Config) *Batcher[W] {
 	if err := c.Validate(); err != nil {
 		panic("BUG: " + err.Error())
@@ -105,15 +107,16 @@ func New[W any](c Config) *Batcher[W] {
 	return &Batcher[W]{c: c.withDefaults(), soonest: math.MaxInt64}
 }
 
-// Add queues a block. false means Busy: the queue holds QueueBytesMax bytes already, and the item's reference stays
-// with the caller; otherwise it now belongs to the batcher.
+// Add queues a block and takes over the item's frame reference. If the block would exceed QueueBytesMax, Add returns
+// false; the caller then keeps the reference and should reply "busy".
 func (b *Batcher[W]) Add(now int64, it Item[W]) bool {
 	size := it.Frame.Cap()
 	if b.held > 0 && b.held+size > b.c.QueueBytesMax {
 		return false
 	}
 	if len(b.queue) == cap(b.queue) && b.head > len(b.queue)/2 {
-		// Slide down rather than grow: amortised, because more than half of the array is free.
+		// More than half of the array is unused, so move the items to the front instead of growing it. The cost is
+		// amortised.
 		n := copy(b.queue, b.queue[b.head:])
 		clear(b.queue[n:])
 		b.queue, b.head = b.queue[:n], 0
@@ -128,9 +131,9 @@ func (b *Batcher[W]) Add(now int64, it Item[W]) bool {
 	return true
 }
 
-// Expire takes out the blocks that have expired, releases their buffers and gives each waiter to fn, oldest first. Under an
-// overload that is what keeps a queue from being work for nobody: cut first, they would make those behind them too late
-// as well. It costs nothing while nothing expires, and otherwise a walk along the queue.
+// Expire removes the expired blocks, releases their buffers and calls fn with each waiter, oldest first. Under overload
+// this avoids proposing blocks whose clients have given up, which would make the blocks behind them miss their
+// deadlines too. Expire scans the queue only when a deadline may have passed.
 func (b *Batcher[W]) Expire(now int64, fn func(W)) {
 	if now < b.soonest {
 		return
@@ -160,13 +163,15 @@ func (b *Batcher[W]) Expire(now int64, fn func(W)) {
 	}
 }
 
-// Len is the number of blocks that wait, and their bytes.
+// Len returns the number of queued blocks and their total size.
 func (b *Batcher[W]) Len() (blocks, bytes int) { return len(b.queue) - b.head, b.bytes }
 
-// Held is the memory in bytes of the frames that wait: at most QueueBytesMax, or one frame.
+// Held returns the memory, in bytes, of the queued frames. It exceeds QueueBytesMax only if the queue holds a single
+// oversized frame.
 func (b *Batcher[W]) Held() int { return b.held }
 
-// Ready reports whether a batch should be taken now, with inFlight slots of the window under way.
+// Ready reports whether the caller should take a batch now, given that inFlight slots are in flight and at most window
+// may be.
 func (b *Batcher[W]) Ready(now int64, inFlight, window int) bool {
 	waiting := len(b.queue) - b.head
 	switch {
@@ -180,7 +185,8 @@ func (b *Batcher[W]) Ready(now int64, inFlight, window int) bool {
 	return now-b.queue[b.head].arrived >= int64(b.c.Delay)
 }
 
-// Deadline is when Ready may become true by delay alone. ok is false when there is nothing to wait for.
+// Deadline returns the time at which the oldest block will have waited for Config.Delay, which may make Ready true. ok
+// is false if the queue is empty or no delay is configured.
 func (b *Batcher[W]) Deadline() (nanos int64, ok bool) {
 	if b.head == len(b.queue) || b.c.Delay == 0 {
 		return 0, false
@@ -188,12 +194,12 @@ func (b *Batcher[W]) Deadline() (nanos int64, ok bool) {
 	return b.queue[b.head].arrived + int64(b.c.Delay), true
 }
 
-// Take cuts one batch from the head of the queue: as many blocks as the limits allow, at least one. It returns the
-// Accept frame with one reference, not yet sealed (wire.SealAccept), waiters with those of the batch's blocks
-// appended in block order, and when the first of the blocks arrived. The queue must not be empty.
+// Take removes one batch from the head of the queue, which must not be empty. The batch has as many blocks as the
+// limits allow, and at least one. Take returns an unsealed Accept frame with one reference (see wire.SealAccept), the
+// waiters slice with the blocks' waiters appended in order, and the arrival time of the first block.
 //
-// Copies: each block once, into a buffer made to measure. With Compress, its compressed form once more, into a
-// buffer made to that measure: the frame stays in the log's memory for long and must not hold the larger one.
+// Each block is copied once, into a buffer sized for the batch. A compressed batch is copied again into a smaller
+// buffer, because the frame stays in the in-memory log for a long time and should not pin the larger one.
 func (b *Batcher[W]) Take(waiters []W) (accept *wire.Buffer, w []W, oldest int64) {
 	if b.head == len(b.queue) {
 		panic("BUG: batching: Take from an empty queue")
@@ -224,7 +230,7 @@ func (b *Batcher[W]) Take(waiters []W) (accept *wire.Buffer, w []W, oldest int64
 	return accept, waiters, oldest
 }
 
-// cut counts the blocks of the next batch, their bytes and their commands.
+// cut returns the number of blocks, bytes and commands that go into the next batch.
 func (b *Batcher[W]) cut() (n, bytes, cmds int) {
 	for _, q := range b.queue[b.head:] {
 		size, count := len(q.Block.Bytes()), q.Block.Count()
@@ -253,8 +259,8 @@ func (b *Batcher[W]) compress(accept *wire.Buffer, blocks, cmds, raw int) *wire.
 	return accept
 }
 
-// Drain empties the queue, as when leadership was lost: it releases the buffers and gives each waiter to fn, oldest
-// first.
+// Drain empties the queue, for example after leadership is lost. It releases the buffers and calls fn with each waiter,
+// oldest first.
 func (b *Batcher[W]) Drain(fn func(W)) {
 	for i := b.head; i < len(b.queue); i++ {
 		q := &b.queue[i]

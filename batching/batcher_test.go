@@ -13,7 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// item is a block of count commands of size bytes each, inside a frame with something before it as in a Propose frame.
+// item returns a block of count commands of size bytes each. The block follows the headers of a Propose frame, as in
+// production.
 func item(waiter, count, size int) Item[int] {
 	cmds := bytes.Repeat(wire.AppendCommand(nil, make([]byte, size)), count)
 	f := wire.NewPropose(wire.BlockHeaderSize + len(cmds))
@@ -40,7 +41,8 @@ func value(t *testing.T, f *wire.Buffer) wire.Batch {
 	return v
 }
 
-// firsts are the first sequence numbers of the batch's blocks, which item made from its waiter.
+// firsts returns the waiter number of each block in the batch. The item helper stores that number in the block's first
+// sequence number.
 func firsts(t *testing.T, v wire.Batch) (w []int) {
 	t.Helper()
 	buf := wire.Get(v.RawLen())
@@ -61,13 +63,13 @@ func firsts(t *testing.T, v wire.Batch) (w []int) {
 	}
 }
 
-// A batch must close at each of its limits by itself, hold at least one block, and leave the rest in order. Were a
-// limit missed, a frame would exceed what peers take.
+// Each limit on its own must end a batch. A batch must hold at least one block, and the remaining blocks must stay in
+// order. An ignored limit could produce a frame that peers reject as too large.
 func TestBatcherCloses(t *testing.T) {
 	const blockBytes = wire.BlockHeaderSize + 10*(1+9) // 10 commands of 9 bytes
 	for name, c := range map[string]struct {
 		config Config
-		want   []int // blocks of each batch
+		want   []int // number of blocks in each batch
 	}{
 		"bytes, exactly":    {Config{BytesMax: 3 * blockBytes}, []int{3, 3, 3, 1}},
 		"bytes, one less":   {Config{BytesMax: 3*blockBytes - 1}, []int{2, 2, 2, 2, 2}},
@@ -114,8 +116,8 @@ func TestBatcherCloses(t *testing.T) {
 	}
 }
 
-// What can go wrong: what has expired is cut, or what has not is refused; the sums that bound the queue lose count; what is
-// left changes its order.
+// Expire must remove exactly the expired blocks, keep the other blocks in order and keep the queue's size counters
+// correct.
 func TestBatcherExpires(t *testing.T) {
 	mark := wire.Outstanding()
 	b := New[int](Config{QueueBytesMax: 1 << 20})
@@ -179,7 +181,8 @@ func TestBatcherExpires(t *testing.T) {
 	}
 }
 
-// An idle pipeline must send at once, a full window never, and in between the delay decides - or a limit, before it.
+// Ready must be true when nothing is in flight and false when the window is full. Otherwise it becomes true once the
+// delay has passed or a batch limit is reached.
 func TestBatcherReady(t *testing.T) {
 	const delay = 100
 	add := func(b *Batcher[int], now int64, n int) {
@@ -234,7 +237,7 @@ func TestBatcherReady(t *testing.T) {
 	}
 }
 
-// The deadline must follow the oldest block that is left, or a block would wait up to twice the delay.
+// The deadline must be based on the oldest remaining block. Otherwise a block could wait for up to twice the delay.
 func TestBatcherDeadlineFollowsTheOldest(t *testing.T) {
 	b := New[int](Config{Delay: 50 * time.Nanosecond, BlocksMax: 2})
 	for i := range 3 {
@@ -251,8 +254,8 @@ func TestBatcherDeadlineFollowsTheOldest(t *testing.T) {
 	b.Drain(func(int) {})
 }
 
-// A full queue must refuse and leave the reference with the caller; bytes taken must be given back exactly, or the
-// queue would close or open a little more with each batch.
+// A full queue must reject a block and leave its reference with the caller. Take must subtract exactly the bytes that
+// Add counted, or the queue's capacity would drift with every batch.
 func TestBatcherQueueIsBounded(t *testing.T) {
 	mark := wire.Outstanding()
 	measure := item(0, 10, 9)
@@ -294,8 +297,8 @@ func TestBatcherQueueIsBounded(t *testing.T) {
 	}
 }
 
-// Compression must be used only above its size and only when it helps, must give the same blocks back, and must not
-// keep the larger buffer.
+// A batch must be compressed only if it reaches the minimum size and compression shrinks it. It must decompress to the
+// same blocks, and must not keep the larger, uncompressed buffer.
 func TestBatcherCompresses(t *testing.T) {
 	noise := func(size int) Item[int] {
 		it := item(0, 1, size)
@@ -340,8 +343,8 @@ func TestBatcherCompresses(t *testing.T) {
 	}
 }
 
-// Any mixture of adds, takes and drains must keep blocks in order, lose none and keep the sums right: the queue
-// slides within its array, and a slip there shows as a lost or repeated block.
+// A random mix of Add, Take and Drain must return every block exactly once and in order. This catches mistakes in
+// moving the queue within its backing array.
 func TestBatcherRandomly(t *testing.T) {
 	mark := wire.Outstanding()
 	seed := rand.Uint64()
@@ -387,7 +390,7 @@ func TestBatcherRandomly(t *testing.T) {
 	}
 }
 
-// A configuration that cannot work must be refused with all its faults.
+// Validate must report every invalid field, not just the first.
 func TestBatcherConfig(t *testing.T) {
 	err := Config{BytesMax: wire.BatchBytesMax + 1, CommandsMax: -1, BlocksMax: 1 << 20, QueueBytesMax: -5, Delay: -1}.Validate()
 	for _, want := range []string{"BytesMax", "CommandsMax", "BlocksMax", "QueueBytesMax", "Delay"} {

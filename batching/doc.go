@@ -1,17 +1,18 @@
-// Package batching holds the two queues that turn many small things into few large ones, and what says how large: Window and Portion.
+// Package batching is plumbing for the engine: it provides two queues that combine small items into large batches,
+// Mailbox and Batcher, and two controllers that decide how large the batches are, Window and Portion.
 //
-// Mailbox is the only way state crosses from one goroutine to another: many producers, one consumer, which takes
-// everything there is in one swap. A consumer that falls behind finds more in the next swap, so the cost of a
-// wake-up is shared by more items the busier the system is.
+// Mailbox is how the engine passes state between goroutines. It has many producers and one consumer, which takes all
+// queued items in a single swap. A consumer that falls behind gets more items in its next swap, so the busier the
+// system is, the more items share the cost of a wake-up.
 //
-// Batcher collects clients' blocks at the leader and concatenates them into batches, one batch for each slot. It has
-// no clock, no goroutine and no lock; the loop that owns it passes the time in. Its rule is natural batching:
+// Batcher collects client blocks on the leader and concatenates them into batches, one per slot. It has no clock,
+// goroutine or lock; the loop that owns it passes in the time. It uses natural batching:
 //
-//	nothing in flight                 send at once, whatever there is (lowest latency when idle)
-//	room in the window, Delay = 0     send at once
-//	room in the window, Delay > 0     send when bytes, commands or blocks suffice, or the oldest block waited Delay
-//	no room in the window             never; the queue grows, and so does the next batch
+//   - If nothing is in flight, it sends at once, which gives the lowest latency when idle.
+//   - If the window has space and Delay is 0, it sends at once.
+//   - If the window has space and Delay is set, it sends when a batch is full or the oldest block has waited for Delay.
+//   - If the window is full, it does not send. The queue grows, and so does the next batch.
 //
-// The bytes of a block are copied exactly once, from the frame they arrived in to the Accept frame that goes to every
-// peer and into the log. Nothing here looks at a command.
+// A block's bytes are copied exactly once, from the frame in which they arrived to the Accept frame that goes to every
+// peer and to the log. This package never inspects commands.
 package batching

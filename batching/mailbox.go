@@ -2,15 +2,15 @@ package batching
 
 import "sync"
 
-// Mailbox is a queue with many producers and one consumer, bounded by items and by bytes. The consumer takes all
-// items at once by exchanging its empty slice for the full one ("swap queue"), so that the lock is held for a few
-// instructions however many items there are, and two backing arrays are reused for ever: no allocation once they
-// have grown to their working size, which itemsMax bounds.
+// Mailbox is a multi-producer, single-consumer queue, bounded by item count and by bytes. The consumer takes all items
+// at once by swapping its empty slice for the full one, so the lock is held only briefly regardless of the number of
+// items. The two backing arrays are reused, so nothing is allocated once they reach their working size, which itemsMax
+// limits.
 //
-// A channel would cost a lock and possibly a wake-up per item on both sides. It has no bound in bytes, and holds its full
-// capacity in memory from the start.
+// A channel would instead cost a lock and possibly a wake-up per item on both sides. It also cannot be bounded by
+// bytes, and it allocates its full capacity up front.
 //
-// Put, PutUrgent, Len and Close may be called from any goroutine; Wait and Swap from the consumer only.
+// Any goroutine may call Put, PutUrgent, Len and Close. Only the consumer may call Wait and Swap.
 type Mailbox[T any] struct {
 	itemsMax int
 	bytesMax int
@@ -18,13 +18,13 @@ type Mailbox[T any] struct {
 
 	mu     sync.Mutex
 	queue  []T
-	bytes  int // of what is in queue, as told to Put
+	bytes  int // sum of the sizes passed to Put for the queued items
 	closed bool
 }
 
-// NewMailbox returns a mailbox that takes up to itemsMax items of together up to bytesMax bytes. Both must be
-// positive. An item that exceeds bytesMax by itself is taken by an empty mailbox, because it could never be taken
-// otherwise: the true bound is max(bytesMax, the largest item).
+// NewMailbox returns a mailbox that holds up to itemsMax items totalling up to bytesMax bytes. Both limits must be
+// positive. An empty mailbox accepts an item larger than bytesMax, which could otherwise never be delivered, so the
+// real limit is max(bytesMax, the largest item).
 func NewMailbox[T any](itemsMax, bytesMax int) *Mailbox[T] {
 	if itemsMax <= 0 || bytesMax <= 0 {
 		panic("BUG: batching: mailbox without bounds")
@@ -32,8 +32,8 @@ func NewMailbox[T any](itemsMax, bytesMax int) *Mailbox[T] {
 	return &Mailbox[T]{itemsMax: itemsMax, bytesMax: bytesMax, wake: make(chan struct{}, 1)}
 }
 
-// Put adds v, which takes that many bytes, and wakes the consumer. false: the mailbox is full or closed, and v was
-// not taken. It never blocks.
+// Put adds v, whose size is given by bytes, and wakes the consumer. If the mailbox is full or closed, Put returns false
+// without adding v. It never blocks.
 func (m *Mailbox[T]) Put(v T, bytes int) bool {
 	m.mu.Lock()
 	n := len(m.queue)
@@ -50,8 +50,8 @@ func (m *Mailbox[T]) Put(v T, bytes int) bool {
 	return true
 }
 
-// PutUrgent adds v whatever the bounds say, at the end like Put. It is for ticks, completions and control, of which
-// the caller knows that there are few. false: the mailbox is closed, and v was not taken.
+// PutUrgent is like Put but ignores the limits. It is meant for items that the caller knows to be few, such as ticks,
+// completions and control messages. If the mailbox is closed, it returns false without adding v.
 func (m *Mailbox[T]) PutUrgent(v T) bool {
 	m.mu.Lock()
 	if m.closed {
@@ -67,11 +67,11 @@ func (m *Mailbox[T]) PutUrgent(v T) bool {
 	return true
 }
 
-// signal leaves one token in wake. Invariant: while the queue is not empty, either the token is in the channel or the
-// consumer has received it and not swapped yet. Only the Put that finds the queue empty signals, because
+// signal makes sure that the wake channel holds a token. Invariant: while the queue is not empty, either the token is
+// in the channel, or the consumer has received it and has not yet called Swap.
 //
-//  1. Swap empties the queue under the lock, so the next Put after it finds it empty and signals;
-//  2. a token that is already there makes the consumer swap later than this Put.
+// Only a Put that finds the queue empty needs to signal. Swap empties the queue under the lock, so the first Put after
+// it always signals, and a token that is already pending guarantees a Swap after the current Put.
 func (m *Mailbox[T]) signal() {
 	select {
 	case m.wake <- struct{}{}:
@@ -79,12 +79,12 @@ func (m *Mailbox[T]) signal() {
 	}
 }
 
-// Wait returns a channel that yields when something may be there. After receiving from it the consumer must call
-// Swap; what Swap returns may be empty, when an earlier Swap already took what the signal was for.
+// Wait returns a channel that receives a token when items may be queued. After receiving it, the consumer must call
+// Swap. Swap may return nothing if an earlier Swap already took the items.
 func (m *Mailbox[T]) Wait() <-chan struct{} { return m.wake }
 
-// Swap takes all items, in the order in which they were put. spare, the slice of an earlier Swap that the consumer is
-// done with (or nil), becomes the next backing array; its items are cleared so that nothing is kept alive by it.
+// Swap removes and returns all items in FIFO order. spare is nil or a slice from an earlier Swap that the consumer no
+// longer needs. It becomes the next backing array, and is cleared so that its old items can be garbage collected.
 func (m *Mailbox[T]) Swap(spare []T) []T {
 	clear(spare)
 	spare = spare[:0]
@@ -99,8 +99,8 @@ func (m *Mailbox[T]) Swap(spare []T) []T {
 	return items
 }
 
-// Close makes every later Put fail and returns what was left, for the caller to release. It wakes the consumer.
-// A second Close returns nil.
+// Close makes every later Put fail, wakes the consumer and returns the remaining items so that the caller can release
+// them. A second Close returns nil.
 func (m *Mailbox[T]) Close() []T {
 	m.mu.Lock()
 	left := m.queue
@@ -117,7 +117,7 @@ func (m *Mailbox[T]) Closed() bool {
 	return m.closed
 }
 
-// Len is the number of items that wait and their bytes as told to Put.
+// Len returns the number of queued items and the sum of the sizes that were passed to Put.
 func (m *Mailbox[T]) Len() (items, bytes int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Items must come out in the order in which one producer put them in, once each, whatever the swaps.
+// A producer's items must be delivered exactly once and in order, regardless of when the consumer swaps.
 func TestMailboxIsFIFO(t *testing.T) {
 	m := NewMailbox[int](1000, 1000)
 	var got, spare []int
@@ -36,8 +36,8 @@ func TestMailboxIsFIFO(t *testing.T) {
 	}
 }
 
-// A full mailbox must refuse, by items and by bytes, and take again after a swap: an unbounded one would turn a slow
-// consumer into exhausted memory. An item larger than the bound must not be refused for ever.
+// A mailbox must reject items at its item limit and at its byte limit, and accept them again after a swap. Without the
+// limits, a slow consumer would exhaust memory. An empty mailbox must accept an item larger than the byte limit.
 func TestMailboxBounds(t *testing.T) {
 	m := NewMailbox[string](3, 100)
 	put := func(v string, bytes int, want bool) {
@@ -83,8 +83,8 @@ func TestMailboxBounds(t *testing.T) {
 	}
 }
 
-// Many producers against a consumer that sleeps whenever it can: were one wake-up lost, the last items would stay and
-// the test would hang. Each producer's own items must stay in order.
+// Many producers feed a consumer that sleeps whenever it can. A lost wake-up would leave the last items queued, and the
+// test would time out. Each producer's items must stay in order.
 func TestMailboxLosesNoWakeUp(t *testing.T) {
 	const producers, each = 8, 20_000
 	type item struct{ producer, number int }
@@ -120,8 +120,8 @@ func TestMailboxLosesNoWakeUp(t *testing.T) {
 	wait.Wait()
 }
 
-// Put and Close race at shutdown: each item must either be refused or come out of Swap or Close, never vanish with
-// its reference.
+// Put races with Close at shutdown. Each item must be either rejected by Put or returned by Swap or Close. An item that
+// vanished would leak its buffer reference.
 func TestMailboxCloseLosesNothing(t *testing.T) {
 	for range 200 {
 		m := NewMailbox[int](1<<20, 1<<20)
@@ -149,7 +149,7 @@ func TestMailboxCloseLosesNothing(t *testing.T) {
 	}
 }
 
-// What a swapped-out slice pointed to must not be kept alive by the mailbox.
+// The mailbox must clear a recycled slice, so that its old items can be garbage collected.
 func TestMailboxForgetsItems(t *testing.T) {
 	m := NewMailbox[*int](10, 10)
 	for range 3 {
@@ -164,7 +164,7 @@ func TestMailboxForgetsItems(t *testing.T) {
 	}
 }
 
-// In steady state a mailbox must not allocate: it is on the path of every frame.
+// A mailbox must not allocate in steady state, because every frame passes through one.
 func TestMailboxDoesNotAllocate(t *testing.T) {
 	m := NewMailbox[*int](1000, 1000)
 	v := new(int)

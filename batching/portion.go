@@ -1,35 +1,36 @@
 package batching
 
-// Portion says how many commands should go together, so that their results take no more than a number of bytes. How large results will
-// be is known only when the commands have been executed, so it goes by those of late:
+// Portion estimates how many commands can be sent together without their results exceeding a byte budget. The size of a
+// result is known only after execution, so the estimate is based on recent results:
 //
-//   - larger results are believed at once, smaller ones by and by;
-//   - the number begins small and doubles only when so many have gone together: a few small results say nothing of the many that
-//     come next.
+//   - The estimated result size rises at once when results grow, and falls gradually when they shrink.
+//   - The command count starts small and doubles only after a group of at least half that count has completed. A few
+//     small results are no evidence about a large number of commands.
 //
-// It can be wrong, when many commands with larger results come all at once. Owned by one goroutine.
+// The estimate can be wrong if many commands with larger results arrive at once. A Portion is not safe for concurrent
+// use.
 type Portion struct {
-	bytes int // that the results of a portion should take
-	size  int // that a result takes
-	count int // commands
+	bytes int // byte budget for the results of one portion
+	size  int // estimated size of one result, in bytes
+	count int // current number of commands per portion
 }
 
-// Commands at first, and at most.
+// The initial and the maximum number of commands in a portion.
 const (
 	portionFirst = 128
 	portionMost  = 1 << 24
 )
 
-// NewPortion returns a portion for results of that many bytes.
+// NewPortion returns a Portion with the given byte budget for results.
 func NewPortion(bytes int) Portion { return Portion{bytes: bytes, count: portionFirst} }
 
-// Commands is how many commands should go together: at least 1.
+// Commands returns how many commands should be sent together. It is at least 1.
 func (p *Portion) Commands() int { return p.count }
 
-// Expect is how many bytes the results of so many commands may be expected to take; 0: nothing is known yet.
+// Expect returns the estimated total size of the results of that many commands, or 0 if there is no estimate yet.
 func (p *Portion) Expect(commands int) int { return p.size * commands }
 
-// Learn takes the size of the results of commands that went together.
+// Learn updates the estimate with a group of commands that were sent together and the total size of their results.
 func (p *Portion) Learn(commands, bytes int) {
 	size := bytes / max(commands, 1)
 	if size < p.size {

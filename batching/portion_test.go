@@ -2,8 +2,8 @@ package batching
 
 import "testing"
 
-// A portion that grows on the word of a few small results loses the results of the many commands that come next; one that does not grow
-// costs a slot for every few commands.
+// A portion must not grow after only a few small results, or the results of the next large group could overflow and be
+// lost. It must grow under sustained load, or every few commands would cost a slot.
 func TestPortion(t *testing.T) {
 	const bytes = 32 << 20
 	p := NewPortion(bytes)

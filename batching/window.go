@@ -2,38 +2,42 @@ package batching
 
 import "fmt"
 
-// Window decides how many slots should be in flight. With too few the disks idle. With too many the commands are cut into smaller
-// batches, and each batch costs every node its system calls and wake-ups.
+// Window decides how many slots should be in flight. With too few, the disks sit idle. With too many, commands are
+// split into smaller batches, and every batch costs each node system calls and wake-ups.
 //
-// The right number follows from Little's law. life is the time from the proposal of a slot until it is chosen. sync is the time that the
-// slowest stage, a disk, takes for one write and sync; whatever arrives meanwhile goes with the next one. For full batches
+// The size follows from Little's law. Let latency be the time from proposing a slot until it is chosen. Let sync be the
+// time for one write and fsync on the disk, which is the slowest stage; data that arrives during a sync goes into the
+// next one. For full batches the size is
 //
-//	slots = life / sync, at least 16
+//	slots = latency / sync, at least 16
 //
-// because they gain nothing from waiting, and share a sync if they are under way together. While only some batches are full, the least is 2.
+// because full batches gain nothing from waiting, and share a sync if they are in flight together. While only some
+// batches are full, the minimum is 2.
 //
-// Batches that are not full gain from waiting for more commands. For them
+// Partial batches benefit from waiting for more commands. For them the size is
 //
-//	slots = life / sync - 2, from 1 to 12
+//	slots = latency / sync - 2, from 1 to 12
 //
-// because a slot that would wait for the disk behind another one is chosen no sooner than if it had waited for more commands, and costs
-// every disk a sync. Where nodes shared a disk, the p50 of an open loop with one slot was 0.8 of that with two, and a sixth of that
-// with 32. With 12 slots a command waits for the next one for a twenty-fourth of life; more slots would gain little and cost processor time.
+// because a slot that queues for the disk is chosen no sooner than if it had waited for more commands, and it costs
+// every disk an extra sync. On nodes that share a disk, the open-loop p50 with one slot is 0.8 times the p50 with two
+// slots, and a sixth of the p50 with 32. With 12 slots, a command waits latency/24 on average for the next slot, so
+// more slots would gain little and cost CPU time.
 //
-// Both times are recent minima, because what makes them longer is mostly a queue, which more slots make longer still. With averages the
-// window grew to its bound on a busy machine, where two slots were best. Without a sync to wait for, and before anything is known, the
-// window is its bound.
+// Both times are recent minima, not averages. Longer samples are mostly due to queueing, which more slots make worse,
+// so averages would drive the window to its maximum on a busy machine. If there is no sync to wait for, or no sample
+// yet, the window stays at its maximum.
 //
-// A Window belongs to one goroutine.
+// A Window is not safe for concurrent use.
 type Window struct {
 	most int
-	life shortest // from the proposal of a slot until it is chosen, in nanoseconds
-	sync shortest // of the disk's rounds, in nanoseconds
-	thin int      // slots since the last one with a full batch
+	life shortest // time from proposing a slot until it is chosen, in nanoseconds
+	sync shortest // duration of one write and fsync, in nanoseconds
+	thin int      // number of slots chosen since the last full batch
 	size int
 }
 
-// shortest is the minimum of the last shortestOf to twice as many values. 0: there is none.
+// recentMin tracks the minimum of the most recent values. It covers between recentMinSamples and twice that many
+// values, and reports 0 before the first one.
 type shortest struct {
 	now, before int64
 	n           int
@@ -58,19 +62,20 @@ func (s *shortest) value() int64 {
 	return min(s.now, s.before)
 }
 
-// The bounds in the comment of Window. Batches count as not full after thinInARow slots without a full one.
+// These limits are explained in the comment on Window. The formula for partial batches applies after partialStreak
+// consecutive slots without a full batch.
 const (
 	fullLeast  = 16
-	mixedLeast = 2 // one slot in the disks and one on its way to them
+	mixedLeast = 2 // one slot being written and one on its way to the disks
 	thinMost   = 12
 	thinFewer  = 2
 	thinInARow = 32
 )
 
-// syncLeast is the shortest sync, in nanoseconds, that counts as waiting for a disk.
+// syncMin is the shortest sync time, in nanoseconds, that counts as waiting for a disk.
 const syncLeast = 20_000
 
-// NewWindow returns a window that starts at its bound of most slots.
+// NewWindow returns a window of at most the given number of slots. It starts at that maximum.
 func NewWindow(most int) Window {
 	if most < 1 {
 		panic(fmt.Sprintf("BUG: batching: a window of %d slots", most))
@@ -78,11 +83,12 @@ func NewWindow(most int) Window {
 	return Window{most: most, size: most}
 }
 
-// Size is how many slots should be in flight now.
+// Size returns how many slots should be in flight now.
 func (w *Window) Size() int { return w.size }
 
-// Chosen records a chosen slot: its life, the time that this node's disk takes for a round (0: nobody waits for it), both in nanoseconds,
-// and whether its batch was full, so that more commands were waiting.
+// Chosen records that a slot was chosen. latency is the time since the slot was proposed. sync is the time that this
+// node's disk takes for one write and fsync, or 0 if nothing waits for the disk. Both are in nanoseconds. full is true
+// if the slot's batch was full, which means that more commands were waiting.
 func (w *Window) Chosen(life, sync int64, full bool) {
 	if w.thin++; full {
 		w.thin = 0

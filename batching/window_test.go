@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// What can go wrong: a window too small for the round trip leaves the disks idle, or full batches behind each other; one that does not
-// follow a change stays so; a number that does not fit makes it 0, which stops the group.
+// The window must adapt to changing network and disk times. If it is too small for the round trip, the disks sit idle
+// and full batches queue up. Extreme times must not overflow and make it 0, which would stall the group.
 func TestWindow(t *testing.T) {
 	const us = int64(time.Microsecond)
 	w := NewWindow(32)
@@ -16,7 +16,7 @@ func TestWindow(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		life, sync  int64
-		mixed, want int // just after a full batch, and long after
+		mixed, want int // expected size just after a full batch, and long after one
 	}{
 		{"one machine", 380 * us, 150 * us, 2, 1},
 		{"a network of 1 ms", 1150 * us, 150 * us, 7, 5},
@@ -46,7 +46,7 @@ func TestWindow(t *testing.T) {
 			w = NewWindow(32)
 		}
 	}
-	// A queue before the processor makes some lives longer: that is no reason for more slots.
+	// Waiting for the CPU makes some slots slower. That must not enlarge the window.
 	for i := range int64(200) {
 		w.Chosen((300+i%10*500)*us, (110+i%7*300)*us, false)
 	}

@@ -1,6 +1,6 @@
 //go:build !race
 
-// Not under the race detector: there sync.Pool drops buffers at random, on purpose.
+// This file is excluded under the race detector, which makes sync.Pool drop buffers at random.
 
 package wire
 
@@ -10,15 +10,15 @@ import (
 	"testing"
 )
 
-// TestHotPathsAllocateNothing: one allocation a message, or worse a command, and the collector takes the processor that
-// the commands need; throughput sinks and the tail grows by its pauses.
+// Hot paths must not allocate. An allocation per message or per command would spend CPU time on garbage collection,
+// which lowers throughput and raises tail latency.
 func TestHotPathsAllocateNothing(t *testing.T) {
-	// A collection empties the pools, and filling them again would count here.
+	// Disable the garbage collector. It empties the pools, and refilling them would count as allocations.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	paths, done := hotPaths(t)
 	defer done()
 	for _, p := range paths {
-		p.run() // fills the pools
+		p.run() // warm up the pools
 		runs := 200
 		if p.size > 1<<18 {
 			runs = 20
@@ -29,7 +29,7 @@ func TestHotPathsAllocateNothing(t *testing.T) {
 	}
 }
 
-// TestHotPathsLeakNothing: a path keeps a reference, and a node's memory grows with its traffic.
+// Hot paths must release every buffer. A leaked reference would make a node's memory grow with its traffic.
 func TestHotPathsLeakNothing(t *testing.T) {
 	before := Outstanding()
 	paths, done := hotPaths(t)
@@ -46,7 +46,7 @@ func TestHotPathsLeakNothing(t *testing.T) {
 	}
 }
 
-// TestRefusalIsCheap: refusing garbage costs more than sending it, so that a stranger's port scan is felt.
+// Rejecting garbage must not allocate, so that a port scan does not slow a node down.
 func TestRefusalIsCheap(t *testing.T) {
 	garbage := []byte("GET / HTTP/1.1\r\nHost: example\r\n\r\n")
 	damaged := forge(KindProbe, 1, 1, 1, make([]byte, MessageSize))
@@ -62,13 +62,14 @@ func TestRefusalIsCheap(t *testing.T) {
 	}
 }
 
-// TestSmallBuffersComeInSlabs: buffers that are kept, as a log keeps a slot's, cost the allocator and the collector something each.
+// Small buffers must be allocated in slabs. The log retains one buffer per slot, and allocating each separately would
+// burden the allocator and the garbage collector.
 func TestSmallBuffersComeInSlabs(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	const runs = 4000
 	held := make([]*Buffer, 0, runs+1)
 	n := testing.AllocsPerRun(1, func() {
-		for range runs / 2 { // it is called twice
+		for range runs / 2 { // AllocsPerRun calls this function twice
 			held = append(held, Get(200))
 		}
 	})

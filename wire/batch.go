@@ -12,38 +12,38 @@ const BatchHeaderSize = 16
 
 // Kinds of batches.
 const (
-	BatchNoop    = 0 // fills a gap; no blocks
+	BatchNoop    = 0 // fills a gap in the log; has no blocks
 	BatchBlocks  = 1
-	BatchTagged  = 2 // blocks, and a tag that no other proposal has
-	BatchMembers = 3 // a change of the membership; no blocks
+	BatchTagged  = 2 // blocks followed by a tag that is unique to the proposal
+	BatchMembers = 3 // a membership change; has no blocks
 )
 
-// Compressions of a batch's payload.
+// Compression formats of a batch's payload.
 const (
 	CompressNone = 0
 	CompressS2   = 1
 )
 
-// Batch is the value of one slot, or a run of its blocks, as a view: it shares the memory it was parsed from.
-// The zero Batch is no batch (IsZero).
+// Batch is the value of one slot, or a consecutive range of that value's blocks (see Run). It shares the memory that it
+// was parsed from. The zero Batch represents no batch; see IsZero.
 type Batch struct {
-	enc        []byte // header and payload; nil for a run
-	payload    []byte // blocks back to back, or their s2 form
+	enc        []byte // header and payload; nil if the batch was made by Run
+	payload    []byte // the concatenated blocks, possibly s2-compressed
 	blocks     uint32
 	commands   uint32
 	kind       uint8
 	compressed bool
 }
 
-// TagSize is the size in bytes of a tag, which stands behind the blocks of a tagged batch.
+// TagSize is the size in bytes of the tag that follows the blocks of a tagged batch.
 const TagSize = 8
 
-// TagNodeShift is where in a tag the proposer's number begins; below it is a count.
+// TagNodeShift is the bit position of the proposer's number within a tag. The lower bits hold a counter.
 const TagNodeShift = 56
 
-// TagBatch tags the batch of blocks in the Accept frame f, which is not yet sealed. Where any node proposes, two may propose the
-// same bytes for the same slot, on behalf of two clients; with a tag that is not 0 each can tell whether the value that was
-// chosen is its own.
+// TagBatch adds a non-zero tag to the batch of blocks in the unsealed Accept frame f. In modes where any node may
+// propose, two nodes can propose identical bytes for the same slot on behalf of different clients. The tag lets each
+// node tell whether the chosen value is its own.
 func TagBatch(f *Buffer, tag uint64) {
 	if p := f.Bytes()[AcceptHeadroom:]; p[0] != BatchBlocks || tag == 0 {
 		panic(fmt.Sprintf("BUG: wire: tag %d for a batch of kind %d", tag, p[0]))
@@ -52,8 +52,8 @@ func TagBatch(f *Buffer, tag uint64) {
 	f.Bytes()[AcceptHeadroom] = BatchTagged
 }
 
-// PutBatchHeader writes a batch's header into the first BatchHeaderSize bytes of p. raw is the payload's size
-// before compression, stored the size it takes, both without the header.
+// PutBatchHeader writes a batch header into the first BatchHeaderSize bytes of p. raw and stored are the payload's
+// sizes before and after compression, excluding the header.
 func PutBatchHeader(p []byte, kind, compression uint8, blocks, commands, raw, stored int) {
 	_ = p[BatchHeaderSize-1]
 	if uint(blocks) > BatchBlocksMax || uint(commands) > BatchBytesMax || uint(raw) > BatchBytesMax || uint(stored) > uint(raw) {
@@ -66,15 +66,15 @@ func PutBatchHeader(p []byte, kind, compression uint8, blocks, commands, raw, st
 	le.PutUint32(p[12:], uint32(stored))
 }
 
-// AppendNoop appends the batch that fills a gap.
+// AppendNoop appends a no-op batch, which fills a gap in the log.
 func AppendNoop(dst []byte) []byte {
 	var h [BatchHeaderSize]byte
 	PutBatchHeader(h[:], BatchNoop, CompressNone, 0, 0, 0, 0)
 	return append(dst, h[:]...)
 }
 
-// ParseBatch decodes the batch that is the whole of p. Headers, limits and, when not compressed, the run of blocks
-// are checked; the work is per block, never per command.
+// ParseBatch decodes p, which must hold exactly one batch. It validates the header and the limits and, if the batch is
+// not compressed, each block's header. It does not look at individual commands.
 func ParseBatch(p []byte) (Batch, error) {
 	if len(p) < BatchHeaderSize || p[0] == BatchTagged && len(p) < BatchHeaderSize+TagSize {
 		return Batch{}, fmt.Errorf("%w: batch header cut short", ErrFormat)
@@ -87,8 +87,8 @@ func ParseBatch(p []byte) (Batch, error) {
 	if raw > BatchBytesMax {
 		return Batch{}, fmt.Errorf("%w: batch of %d bytes exceeds the limit %d", ErrFormat, raw, BatchBytesMax)
 	}
-	// Every block takes its header and every command a byte, so the counts are bounded by bytes that are there, or,
-	// compressed, by the raw size, which is what may be allocated.
+	// Each block needs a header and each command at least one byte, so the uncompressed size limits both counts. That
+	// size is also the most that decompression may allocate.
 	if int64(b.blocks)*BlockHeaderSize+int64(b.commands) > raw {
 		return Batch{}, fmt.Errorf("%w: %d blocks and %d commands in %d bytes", ErrFormat, b.blocks, b.commands, raw)
 	}
@@ -125,7 +125,7 @@ func ParseBatch(p []byte) (Batch, error) {
 	return b, nil
 }
 
-// viewBatch is the batch in p by its header, unchecked.
+// viewBatch returns the batch in p without validating it.
 func viewBatch(p []byte) Batch {
 	p = p[:len(p):len(p)]
 	end := len(p)
@@ -138,8 +138,8 @@ func viewBatch(p []byte) Batch {
 	}
 }
 
-// checkBlocks verifies that the payload is exactly the promised blocks with the promised commands in all. The sum of
-// the commands cannot overflow: there are no more than bytes.
+// checkBlocks verifies that the payload holds exactly the number of blocks and commands that the header declares. The
+// command count cannot overflow, because each command takes at least one byte.
 func (b Batch) checkBlocks() error {
 	rest, commands := b.payload, uint32(0)
 	for range b.blocks {
@@ -156,13 +156,13 @@ func (b Batch) checkBlocks() error {
 	return nil
 }
 
-// IsZero says that this is no batch at all.
+// IsZero reports whether b is the zero Batch.
 func (b Batch) IsZero() bool { return b.enc == nil && b.payload == nil && b.kind == 0 }
 
-// IsNoop reports whether the batch fills a gap and carries nothing.
+// IsNoop reports whether b is a no-op, which only fills a gap in the log.
 func (b Batch) IsNoop() bool { return b.kind == BatchNoop }
 
-// Tag is the batch's tag; 0: it has none.
+// Tag returns the batch's tag, or 0 if it has none.
 func (b Batch) Tag() uint64 {
 	if b.kind != BatchTagged || b.enc == nil {
 		return 0
@@ -170,16 +170,16 @@ func (b Batch) Tag() uint64 {
 	return le.Uint64(b.enc[len(b.enc)-TagSize:])
 }
 
-// Compressed reports whether Plain must be called before Blocks.
+// Compressed reports whether the batch is compressed. If so, call Plain before Blocks.
 func (b Batch) Compressed() bool { return b.compressed }
 
-// BlockCount is the number of blocks.
+// BlockCount returns the number of blocks.
 func (b Batch) BlockCount() int { return int(b.blocks) }
 
-// Commands is the number of commands in all blocks.
+// Commands returns the number of commands in all blocks.
 func (b Batch) Commands() int { return int(b.commands) }
 
-// RawLen is the size in bytes of the blocks, uncompressed.
+// RawLen returns the uncompressed size of the blocks, in bytes.
 func (b Batch) RawLen() int {
 	if b.compressed {
 		return int(le.Uint32(b.enc[8:]))
@@ -187,14 +187,15 @@ func (b Batch) RawLen() int {
 	return len(b.payload)
 }
 
-// Bytes is the whole encoding, as it stands in an Accept frame. nil for a run.
+// Bytes returns the complete encoding, as it appears in an Accept frame. It returns nil for a batch made by Run.
 func (b Batch) Bytes() []byte { return b.enc }
 
-// Payload is the encoding of the blocks, back to back; of a compressed batch, its compressed form.
+// Payload returns the concatenated blocks, still compressed if the batch is compressed.
 func (b Batch) Payload() []byte { return b.payload }
 
-// Plain returns the batch uncompressed, using buf for the result if it was compressed; otherwise the batch itself.
-// The result is valid as long as both are. The error is a property of the bytes: the same on every replica.
+// Plain returns the uncompressed batch. It decompresses into buf if necessary, and otherwise returns b itself. The
+// result is valid as long as both b and buf are. Errors depend only on the batch's bytes, so every replica gets the
+// same error.
 func (b Batch) Plain(buf *Buffer) (Batch, error) {
 	if !b.compressed {
 		return b, nil
@@ -212,13 +213,13 @@ func (b Batch) Plain(buf *Buffer) (Batch, error) {
 	return plain, nil
 }
 
-// Run is the plain batch of count blocks with commands commands in all that payload encodes back to back. The
-// engine hands a state machine the runs of a batch between duplicates.
+// Run returns an uncompressed batch over payload, which holds count concatenated blocks with the given total number of
+// commands. The engine uses it to pass a state machine the parts of a batch that lie between duplicate blocks.
 func Run(payload []byte, count, commands int) Batch {
 	return Batch{payload: payload, blocks: uint32(count), commands: uint32(commands), kind: BatchBlocks}
 }
 
-// Blocks iterates over the blocks of a plain batch.
+// Blocks returns an iterator over the blocks. It panics if the batch is compressed.
 func (b Batch) Blocks() BlockIter {
 	if b.compressed {
 		panic("BUG: wire: Blocks of a compressed batch")
@@ -226,8 +227,8 @@ func (b Batch) Blocks() BlockIter {
 	return BlockIter{rest: b.payload, left: int(b.blocks)}
 }
 
-// All iterates over the commands of a plain batch, across its blocks. Each is a view that lives as long as the batch. It is nil
-// where a client's block was malformed; an empty command is not nil.
+// All returns an iterator over the commands in all blocks of an uncompressed batch. Each command shares the batch's
+// memory. A malformed command is yielded as nil; an empty command is non-nil.
 func (b Batch) All() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for blocks := b.Blocks(); ; {
@@ -248,7 +249,7 @@ func (b Batch) All() iter.Seq[[]byte] {
 	}
 }
 
-// BlockIter walks the blocks of a batch.
+// BlockIter iterates over the blocks of a batch.
 type BlockIter struct {
 	rest []byte
 	left int
@@ -261,13 +262,13 @@ func (it *BlockIter) Next() (blk Block, ok bool) {
 	}
 	it.left--
 	n := BlockHeaderSize + int(le.Uint32(it.rest[28:]))
-	blk = Block{it.rest[:n:n]} // cannot overrun: checked by ParseBatch or Plain; a Run is its maker's word
+	blk = Block{it.rest[:n:n]} // ParseBatch or Plain has checked the lengths; Run trusts its caller
 	it.rest = it.rest[n:]
 	return blk, true
 }
 
-// CompressInto appends the s2 form of the plain payload src to dst if that is smaller; ok says whether. dst must have
-// a spare capacity of s2.MaxEncodedLen(len(src)): nothing is allocated, and with less nothing is compressed.
+// CompressInto appends the s2-compressed form of src to dst if it is smaller than src, and reports whether it did. It
+// never allocates: if dst has less than s2.MaxEncodedLen(len(src)) bytes of spare capacity, it does not compress.
 func CompressInto(dst, src []byte) (out []byte, ok bool) {
 	n := s2.MaxEncodedLen(len(src))
 	if n < 0 || cap(dst)-len(dst) < n {

@@ -8,11 +8,11 @@ import (
 // BlockHeaderSize is the size in bytes of a block's header.
 const BlockHeaderSize = 32
 
-// Block is one client's run of commands with consecutive sequence numbers, as a view of its encoding: written once
-// by the client and not taken apart again before Apply.
+// Block is a sequence of consecutively numbered commands from one client. It points into the encoded bytes, which the
+// client writes once and which are not parsed into commands until Apply. Session and Count determine its meaning:
 //
-//	Session = 0, Count > 0: anonymous; applied at most once, because it is never sent twice.
-//	Session = 0, Count = 0: opens a session; First is a nonce; the reply carries the new id.
+//	Session = 0, Count > 0: anonymous commands; never resent, so applied at most once.
+//	Session = 0, Count = 0: opens a session; First is a nonce; the reply carries the new ID.
 //	Session > 0, Count > 0: commands First .. First+Count-1 of the session.
 //	Session > 0, Count = 0: closes the session.
 type Block struct{ b []byte }
@@ -34,14 +34,14 @@ func PutBlockHeader(p []byte, session SessionID, first, acked Seq, count, length
 	le.PutUint32(p[28:], uint32(length))
 }
 
-// AppendCommand appends one command to a block's bytes: its length as a uvarint, then itself.
+// AppendCommand appends cmd to dst, prefixed with its length as a uvarint.
 func AppendCommand(dst, cmd []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(cmd)))
 	return append(dst, cmd...)
 }
 
-// ParseBlock decodes the block at the start of p and returns it with the number of bytes it takes. It checks the
-// header against the limits and the length of p; the commands inside are checked by the iterator at Apply.
+// ParseBlock decodes the block at the start of p and returns it with its size in bytes. It checks the header against
+// the limits and the length of p. The commands are checked later, by the iterator during Apply.
 func ParseBlock(p []byte) (Block, int, error) {
 	if len(p) < BlockHeaderSize {
 		return Block{}, 0, fmt.Errorf("%w: block header cut short", ErrFormat)
@@ -65,42 +65,42 @@ func ParseBlock(p []byte) (Block, int, error) {
 	return Block{p[:n:n]}, n, nil
 }
 
-// Session is the session the block belongs to; 0: none.
+// Session returns the block's session, or 0 if it has none.
 func (b Block) Session() SessionID { return SessionID(le.Uint64(b.b)) }
 
-// First is the sequence number of the first command.
+// First returns the sequence number of the first command.
 func (b Block) First() Seq { return Seq(le.Uint64(b.b[8:])) }
 
-// Acked tells that the client has the replies of every sequence number below it.
+// Acked returns the sequence number below which the client has received every reply.
 func (b Block) Acked() Seq { return Seq(le.Uint64(b.b[16:])) }
 
-// Count is the number of commands.
+// Count returns the number of commands.
 func (b Block) Count() int { return int(le.Uint32(b.b[24:])) }
 
-// Bytes is the whole encoding, header included.
+// Bytes returns the complete encoding, header included.
 func (b Block) Bytes() []byte { return b.b }
 
-// Commands iterates over the commands.
+// Commands returns an iterator over the commands.
 func (b Block) Commands() CommandIter {
 	return CommandIter{p: b.b[BlockHeaderSize:], left: b.Count()}
 }
 
-// emptyResult is what Next gives for each of a reply's empty results: not nil, which would mean a broken one.
+// emptyResult is the value that Next returns for an empty result. It is not nil, because nil marks a malformed entry.
 var emptyResult = []byte{}
 
-// CommandIter walks the commands of a block, or the results of a reply. It keeps an offset and does not cut the front off
-// a slice, because three words less go through memory for each command; the way of a short command is kept to one
-// function without a call for the same reason.
+// CommandIter iterates over the commands of a block or the results of a reply. For speed, it advances an offset instead
+// of reslicing, which saves three words of memory traffic per command, and Next handles short commands without calling
+// another function.
 type CommandIter struct {
 	p     []byte
-	at    int // of the next command in p
+	at    int // offset in p of the next command
 	left  int
-	empty bool // every entry is empty and p holds nothing (Reply.Empty)
+	empty bool // true if all entries are empty and p is unused; see Reply.Empty
 }
 
-// Next returns the next command, a view. ok is false at the end of the block; a malformed block yields nil commands
-// with ok true for whatever Count still promised, so that every replica sees the same number of commands. An empty
-// command is not nil.
+// Next returns the next command, which shares the block's memory. ok is false at the end of the block. If the block is
+// malformed, Next returns nil and true for each remaining command, so that every replica sees exactly Count commands.
+// An empty command is non-nil.
 func (it *CommandIter) Next() (cmd []byte, ok bool) {
 	at := it.at
 	if it.left > 0 && at < len(it.p) {
@@ -114,7 +114,7 @@ func (it *CommandIter) Next() (cmd []byte, ok bool) {
 	return it.other()
 }
 
-// other is Next in every case but that of a short command.
+// nextSlow is the slow path of Next. It handles everything except a well-formed command shorter than 128 bytes.
 func (it *CommandIter) other() (cmd []byte, ok bool) {
 	if it.left == 0 {
 		return nil, false
@@ -133,8 +133,8 @@ func (it *CommandIter) other() (cmd []byte, ok bool) {
 	return rest[w : w+int(n) : w+int(n)], true
 }
 
-// CheckCommands verifies that the block's bytes are exactly Count well-formed commands. It costs a pass over the
-// block; clients' libraries and tests use it, the replication path does not.
+// CheckCommands verifies that the block holds exactly Count well-formed commands. It scans the entire block, so client
+// libraries and tests use it but the replication path does not.
 func (b Block) CheckCommands() error {
 	rest := b.b[BlockHeaderSize:]
 	for i := range b.Count() {

@@ -9,20 +9,20 @@ import (
 	"github.com/paxbench/paxbench/internal/huge"
 )
 
-// Buffer is a counted, pooled run of bytes. Get returns it with one reference; whoever keeps it beyond a call
-// does Retain, and each reference is given back once by Release. The last Release returns the memory to its
-// pool, after which every view into it is dead.
+// Buffer is a pooled, reference-counted byte buffer. Get returns it with one reference. Code that keeps a buffer beyond
+// the current call must call Retain, and must call Release once per reference. The last Release returns the memory to
+// its pool, which invalidates every slice that points into it.
 //
-// The reference count may be used from several goroutines; the bytes are written by one owner before the
-// buffer is shared and only read afterwards.
+// Retain and Release are safe for concurrent use. A single owner writes the bytes before sharing the buffer; after that
+// they are read-only.
 type Buffer struct {
 	b     []byte
 	refs  atomic.Int32
-	class int8 // of the array's size (classSize); -1: made to measure, not pooled
+	class int8 // size class of b (see classSize), or -1 if the buffer is not pooled
 }
 
-// Size classes: powers of two and the midpoints between them, from 128 B to 24 MiB, so that at most a third of a
-// buffer is unused. The log keeps a buffer for each vote, so waste here is memory held for a long time.
+// The size classes are the powers of two and their midpoints, from 128 B to 24 MiB, so at most a third of a buffer is
+// unused. That matters because the log holds one buffer per vote for a long time.
 const (
 	classMinBits = 7
 	classMaxBits = 24
@@ -31,19 +31,19 @@ const (
 
 var pools [classCount]sync.Pool
 
-// outstanding counts buffers given out and not yet released. It is one add per Get and per last Release.
+// outstanding counts the buffers in use. Maintaining it costs one atomic add per Get and one per final Release.
 var outstanding atomic.Int64
 
-// Outstanding is the number of buffers not yet released, in the whole process. Tests demand 0 after Close.
+// Outstanding returns the number of unreleased buffers in the process. Tests use it to check for leaks after Close.
 func Outstanding() int64 { return outstanding.Load() }
 
-// classSize is the size in bytes of the arrays of class c.
+// classSize returns the capacity in bytes of the buffers of class c.
 func classSize(c int) int {
 	base := 1 << (classMinBits + c/2)
 	return base + (c&1)*(base/2)
 }
 
-// classFor is the smallest class that holds n bytes, or -1.
+// classFor returns the smallest class that holds n bytes, or -1 if n is too large for any class.
 func classFor(n int) int {
 	if n <= 1<<classMinBits {
 		return 0
@@ -72,7 +72,7 @@ func Get(n int) *Buffer {
 	return b
 }
 
-// fromPool returns an empty buffer that nobody holds: from its class's pool, or made.
+// fromPool returns an empty buffer with no references and space for n bytes. It allocates one if the pool is empty.
 func fromPool(n int) *Buffer {
 	c := classFor(n)
 	if c < 0 {
@@ -86,15 +86,17 @@ func fromPool(n int) *Buffer {
 	return makeSome(c)
 }
 
-// slabBytes is how much memory is taken at once for small buffers: those of which it holds slabLeast or more.
+// Small buffers are allocated together, in slabs of slabBytes. A buffer counts as small if at least slabBuffersMin of
+// them fit in a slab.
 const (
 	slabBytes = 16 << 10
 	slabLeast = 16
 )
 
-// makeSome makes buffers of class c. It returns one; the others, if they are small, go to the pool. A node's log keeps a buffer for each
-// vote, mostly a small one, so that between two snapshots every slot needs a new one; made singly, they were two allocations a slot at
-// every node. A slab is freed when none of its buffers is held.
+// allocate returns a new buffer of class c. For a small class it allocates an entire slab and puts the other buffers in
+// the pool. The log retains one buffer per vote, usually a small one, so between snapshots every slot needs a new
+// buffer. Without slabs that would cost two allocations per slot on every node. A slab is freed once none of its
+// buffers is referenced.
 func makeSome(c int) *Buffer {
 	size := classSize(c)
 	n := slabBytes / size
@@ -112,7 +114,7 @@ func makeSome(c int) *Buffer {
 	return &buffers[0]
 }
 
-// recycle gives a buffer that nobody holds back to its class's pool.
+// recycle returns an unreferenced buffer to the pool for its class.
 func (b *Buffer) recycle() {
 	poison(b)
 	if b.class >= 0 {
@@ -127,20 +129,20 @@ func GetCopy(p []byte) *Buffer {
 	return b
 }
 
-// Bytes is the content: a view, valid until the last Release, and until the content grows.
+// Bytes returns the content without copying it. The slice is valid until the last Release or until the buffer grows.
 func (b *Buffer) Bytes() []byte {
 	b.alive("Bytes")
 	return b.b
 }
 
-// Len is the length of the content in bytes.
+// Len returns the length of the content in bytes.
 func (b *Buffer) Len() int { return len(b.b) }
 
-// Cap is the capacity in bytes.
+// Cap returns the capacity in bytes.
 func (b *Buffer) Cap() int { return cap(b.b) }
 
-// Append adds p, which may be a part of the content, at the end. The owner only, before the buffer is shared; views
-// taken before are dead if the capacity did not suffice.
+// Append appends p, which may point into the buffer itself. Only the owner may call it, before sharing the buffer. If
+// the buffer has to grow, slices obtained earlier become invalid.
 func (b *Buffer) Append(p []byte) {
 	b.alone("Append")
 	if cap(b.b)-len(b.b) >= len(p) {
@@ -149,11 +151,11 @@ func (b *Buffer) Append(p []byte) {
 	}
 	old := b.enlarge(len(p))
 	b.b = append(b.b, p...)
-	old.recycle() // not before: p may point into it
+	old.recycle() // only after the copy, because p may point into the old array
 }
 
-// Extend adds n bytes of unspecified content at the end and returns them for writing. As for Append, views taken
-// before may be dead.
+// Extend appends n bytes of unspecified content and returns them for writing. As with Append, slices obtained earlier
+// may become invalid.
 func (b *Buffer) Extend(n int) []byte {
 	b.Grow(n)
 	l := len(b.b)
@@ -161,7 +163,7 @@ func (b *Buffer) Extend(n int) []byte {
 	return b.b[l:]
 }
 
-// Grow makes room for n more bytes. As for Append, views taken before may be dead.
+// Grow ensures capacity for n more bytes. As with Append, slices obtained earlier may become invalid.
 func (b *Buffer) Grow(n int) {
 	b.alone("Grow")
 	if cap(b.b)-len(b.b) < n {
@@ -169,13 +171,14 @@ func (b *Buffer) Grow(n int) {
 	}
 }
 
-// enlarge moves the content into an array with room for n more bytes and returns the former array, to be recycled.
+// enlarge moves the content to an array with space for n more bytes. It returns the old array, which the caller must
+// recycle.
 //
-// append alone would leave the old array to the collector. A buffer that collects many replies outgrows its class each
-// time: each time it would leave garbage, and be lost to its pool.
+// The built-in append would leave the old array to the garbage collector. A buffer that collects many replies outgrows
+// its class on every use, so each use would create garbage and drain the pool.
 func (b *Buffer) enlarge(n int) (old *Buffer) {
 	need := len(b.b) + n
-	if classFor(need) < 0 { // classes grow by a third or more by themselves; beyond them, repeated growth must too
+	if classFor(need) < 0 { // above the largest class, grow by at least a quarter to amortise copying
 		need = max(need, cap(b.b)+cap(b.b)/4)
 	}
 	old = fromPool(need)
@@ -185,14 +188,15 @@ func (b *Buffer) enlarge(n int) (old *Buffer) {
 	return old
 }
 
-// SetBytes replaces the content by p, which must be the result of appending to Bytes()[:k].
+// SetBytes replaces the content with p, which must be the result of appending to Bytes()[:k] for some k.
 func (b *Buffer) SetBytes(p []byte) {
 	b.alone("SetBytes")
 	b.b = p
 	b.grown()
 }
 
-// grown marks a buffer whose array was replaced by append as not pooled: a pool must hold one size only.
+// unpoolIfReallocated marks the buffer as not pooled if append has replaced its array. All buffers in a pool must have
+// the same capacity.
 func (b *Buffer) grown() {
 	if b.class >= 0 && cap(b.b) != classSize(int(b.class)) {
 		b.class = -1
@@ -207,7 +211,7 @@ func (b *Buffer) Retain() *Buffer {
 	return b
 }
 
-// Release gives one reference back. A nil buffer is nothing to release.
+// Release drops one reference. It does nothing if b is nil.
 func (b *Buffer) Release() {
 	if b == nil {
 		return
@@ -223,15 +227,16 @@ func (b *Buffer) Release() {
 	b.recycle()
 }
 
-// alive panics if no reference is left. It is checked under the invariants tag only, because Bytes is everywhere.
+// assertLive panics if the buffer has been released. The check runs only with the invariants build tag, because Bytes
+// is called on every hot path.
 func (b *Buffer) alive(what string) {
 	if invariants && b.refs.Load() <= 0 {
 		panic("BUG: wire: " + what + " of a released buffer")
 	}
 }
 
-// alone panics if the buffer is shared, or released, already: others may be reading what the caller is about to write.
-// It is checked under the invariants tag only.
+// assertExclusive panics unless the buffer has exactly one reference. Otherwise another goroutine could be reading the
+// bytes that the caller is about to write. The check runs only with the invariants build tag.
 func (b *Buffer) alone(what string) {
 	if invariants && b.refs.Load() != 1 {
 		panic(fmt.Sprintf("BUG: wire: %s of a buffer with %d references", what, b.refs.Load()))

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestClassArithmetic: a class too small hands out less than was asked for and the next write lands nowhere; a class
-// too large wastes memory that the log holds for minutes. Every length is tried where it is cheap, and every boundary.
+// classFor must pick the smallest class that fits. A smaller class could not hold the data, and a larger one wastes
+// memory that the log holds for minutes. The test tries every length up to 1 MiB and every class boundary.
 func TestClassArithmetic(t *testing.T) {
 	largest := classSize(classCount - 1)
 	if classSize(0) != 128 || largest != 24<<20 {
@@ -46,7 +46,7 @@ func TestClassArithmetic(t *testing.T) {
 	check(math.MaxInt)
 }
 
-// TestGet: what is got is shorter than asked for, not empty, or not one's own.
+// Get must return an empty buffer that has the requested capacity and shares no memory with other buffers.
 func TestGet(t *testing.T) {
 	for _, n := range []int{0, 1, 127, 128, 129, 192, 193, 4096, 4097, 1 << 20, 24 << 20, 24<<20 + 1} {
 		a, b := Get(n), Get(n)
@@ -73,14 +73,14 @@ func TestGet(t *testing.T) {
 	}
 }
 
-// TestOutstanding: a leak is not counted, or one release too few is, and no test of a Close means anything.
+// Outstanding must count exactly the unreleased buffers. The leak checks in other tests depend on it.
 func TestOutstanding(t *testing.T) {
 	before := Outstanding()
 	var held []*Buffer
 	for n := range 40 {
 		held = append(held, Get(n*n*n))
 	}
-	held[0].Append(make([]byte, 1<<20)) // moving to a larger array is not another buffer
+	held[0].Append(make([]byte, 1<<20)) // growing a buffer must not change the count
 	if got := Outstanding() - before; got != 40 {
 		t.Errorf("%d outstanding, 40 are held", got)
 	}
@@ -101,10 +101,10 @@ func TestOutstanding(t *testing.T) {
 	}
 }
 
-// TestOneReleaseTooMany: the second release puts a buffer into its pool twice, two owners get it, and one sends the
-// other's bytes.
+// Using a released buffer must panic. A double release would put the buffer in its pool twice, and two owners would
+// then overwrite each other's bytes.
 func TestOneReleaseTooMany(t *testing.T) {
-	b := Get(24<<20 + 1) // of no class, so that the broken buffer is not in a pool afterwards
+	b := Get(24<<20 + 1) // too large to be pooled, so the misused buffer cannot affect other tests
 	b.Release()
 	mustPanic(t, "retain after release", func() { b.Retain() })
 	b = Get(24<<20 + 1)
@@ -113,8 +113,8 @@ func TestOneReleaseTooMany(t *testing.T) {
 	(*Buffer)(nil).Release()
 }
 
-// TestGrowth: content is lost, cut or mixed up when a buffer moves to a larger array, or the pools fill up with arrays of
-// a wrong size.
+// A buffer must keep its content when it moves to a larger array, and arrays of the wrong size must not end up in the
+// pools.
 func TestGrowth(t *testing.T) {
 	b := Get(0)
 	var want []byte
@@ -146,14 +146,14 @@ func TestGrowth(t *testing.T) {
 	b = GetCopy([]byte("twice "))
 	b.Append(make([]byte, b.Cap()-b.Len()))
 	want = bytes.Repeat(b.Bytes(), 2)
-	b.Append(b.Bytes()) // a part of itself, moving
+	b.Append(b.Bytes()) // append the buffer to itself, which forces it to grow
 	if !bytes.Equal(b.Bytes(), want) {
 		t.Error("appending the content to itself changed it")
 	}
 	b.Release()
 
 	b = Get(0)
-	b.SetBytes(append(b.Bytes(), make([]byte, 1000)...)) // append made the array: no class's
+	b.SetBytes(append(b.Bytes(), make([]byte, 1000)...)) // append allocates an array that belongs to no class
 	b.Release()
 	for n := 0; n <= 1<<20; n = n*5/4 + 1 {
 		b := Get(n)
@@ -164,8 +164,8 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
-// TestSharedRelease: references given back by many goroutines at once free the buffer early, twice or never. Early
-// shows as changed bytes, or to the race detector.
+// Concurrent calls to Release must free the buffer exactly once, after the last reference. An early free shows up as
+// changed bytes or as a data race.
 func TestSharedRelease(t *testing.T) {
 	before := Outstanding()
 	var wg sync.WaitGroup
@@ -196,7 +196,7 @@ func TestSharedRelease(t *testing.T) {
 	}
 }
 
-// TestNames: a log line or an error names the wrong kind, status or ballot.
+// Kinds, statuses and ballots must print correctly, because logs and errors rely on their names.
 func TestNames(t *testing.T) {
 	seen := map[string]bool{}
 	for k := range Kind(255) {

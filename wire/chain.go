@@ -2,26 +2,28 @@ package wire
 
 import "hash/crc32"
 
-// ChainLength is after how many slots the chain of sums begins anew: with slot 1, ChainLength+1, ...
+// ChainLength is the number of slots after which the log checksum (ChainCRC) restarts. It starts at slot 1, slot
+// ChainLength+1 and so on.
 const ChainLength = 1024
 
-// ChainCRC goes on with the chain of sums of the values chosen in a group, over slot s, whose value stands in the sealed Accept or
-// Learn frame f: a sum of all values from the chain's beginning at or before s, in their order. It is never 0. Two replicas
-// that have learned the same have the same.
+// ChainCRC extends chain, the running checksum of a group's chosen values, with the value of slot s. f is the sealed
+// Accept or Learn frame that holds the value. The result covers, in order, all values since the checksum last restarted
+// (see ChainLength), and is never 0. Replicas that have learned the same values get the same checksum.
 //
-// The value is not read again: the frame's CRC, less what stands before the value, is the value's (see UpdateFrameCRC).
+// ChainCRC does not reread a large value. It derives the value's CRC from the frame's CRC; see UpdateFrameCRC.
 func ChainCRC(chain uint32, s Slot, f *Buffer) uint32 {
 	if s%ChainLength == 1 {
 		chain = 0
 	}
-	// As if the values' sums stood one behind the other: without bytes of them, which crc32.Update would move to the heap.
+	// Combine the CRCs arithmetically, as if they were concatenated. Passing them to crc32.Update as bytes would cause
+	// a heap allocation.
 	if chain = shiftCRC(^chain, 4) ^ valueCRC(f.Bytes()); chain == 0 {
 		chain = 1
 	}
 	return chain
 }
 
-// valueCRC is the CRC of what follows the fixed part of a sealed frame.
+// valueCRC returns the CRC of the value in a sealed frame, which is everything after the fixed part.
 func valueCRC(frame []byte) uint32 {
 	value := frame[AcceptHeadroom:]
 	if len(value) < shiftMin {

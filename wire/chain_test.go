@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// What can go wrong: the sum of a value depends on the ballot, sender or kind of the frame that it stands in, or on which side of the
-// detour's threshold it is; two orders, or two values, have the same chain; a chain does not begin anew.
+// A value's checksum must not depend on the frame's ballot, sender or kind, and must be correct on both sides of
+// shiftMin. Different values, or the same values in a different order, must give different log checksums. The log
+// checksum must restart every ChainLength slots.
 func TestChainCRC(t *testing.T) {
 	for _, size := range []int{100, shiftMin - 1, shiftMin, shiftMin + 1, 100_000} {
 		cmd := make([]byte, size)

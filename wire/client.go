@@ -2,28 +2,29 @@ package wire
 
 import "fmt"
 
-// ClientPreamble is what a client sends first on a connection, before any frame. PeerPreamble opens the connections
-// between nodes. One TCP port serves both.
+// A client sends ClientPreamble at the start of a connection, before any frame. A node that connects to a peer sends
+// PeerPreamble. This lets one TCP port serve both.
 const (
 	ClientPreamble = "PAXCLNT1"
 	PeerPreamble   = "PAXPEER1"
 )
 
-// Status is the outcome of a request. Every status but StatusOK and StatusUnknown means: certainly not done.
+// Status is the outcome of a request. Every status except StatusOK and StatusUnknown means that this attempt was
+// certainly not executed.
 type Status uint8
 
 const (
 	StatusOK          Status = iota
-	StatusNotLeader          // ask Reply.Leader
-	StatusBusy               // a queue is full; later
+	StatusNotLeader          // this node is not the leader; retry at Reply.Leader
+	StatusBusy               // a queue is full; retry later
 	StatusClosed             // the node is stopping
-	StatusSessionGone        // the session is unknown or was evicted; whether an earlier try was done cannot be told
-	StatusInvalid            // malformed, or outside the session's window
-	StatusTooLarge           // beyond a limit of this package
-	StatusUnknown            // may be done: leadership was lost, or the disk failed, while it was under way
-	StatusDiskFull           // the node's disk has no room, or what else is missing (Reply.Index); later, or another leader
-	StatusExpired            // the request's patience ran out before it was proposed, or before its query was read
-	StatusForbidden          // the client's certificate does not allow it
+	StatusSessionGone        // the session is unknown or was evicted; an earlier attempt may have been executed
+	StatusInvalid            // the request is malformed or outside the session's window
+	StatusTooLarge           // the request or its answer exceeds a limit of this package
+	StatusUnknown            // possibly executed: leadership was lost or the disk failed meanwhile
+	StatusDiskFull           // out of disk space or files (see Reply.Index); retry later or at a new leader
+	StatusExpired            // the deadline passed before the block was proposed or the query was run
+	StatusForbidden          // the client's certificate does not permit the request
 	statusEnd
 )
 
@@ -36,23 +37,24 @@ func (s Status) String() string {
 	return fmt.Sprintf("Status(%d)", uint8(s))
 }
 
-// What a node that answers StatusDiskFull is short of: Reply.Index says it. Builds before it was there mean room.
+// In a reply with StatusDiskFull, Reply.Index holds one of these values to identify the exhausted resource. Older
+// builds always send 0, which means disk space.
 const (
-	MissingRoom  uint32 = iota // on the disk, or under its quota
+	MissingRoom  uint32 = iota // the disk is full or its quota is used up
 	MissingFiles               // too many files are open
 )
 
-// QueryMode says how fresh a query's answer must be.
+// QueryMode selects the consistency of a query.
 type QueryMode uint8
 
 const (
-	QueryLinearizable QueryMode = iota // read-index: a quorum confirms the leader, then the read
-	QueryStale                         // this replica's state as it is
-	QueryLease                         // linearizable: by the leader's lease, without a message; without one as QueryLinearizable
+	QueryLinearizable QueryMode = iota // read-index: the leader confirms its leadership with a quorum first
+	QueryStale                         // reads this replica's current state, which may be out of date
+	QueryLease                         // linearizable, using the leader's lease if it has one and read-index otherwise
 	queryModeEnd
 )
 
-// Sizes in bytes of the fixed parts of client frames' bodies. All begin with the request id.
+// Sizes in bytes of the fixed part of each client frame's body. Every body starts with the request ID.
 const (
 	requestSize = 8
 	proposeSize = requestSize + 8
@@ -64,19 +66,19 @@ const (
 	controlSize = 16
 )
 
-// ProposeHeadroom is what precedes the block in a Propose frame.
+// ProposeHeadroom is the number of bytes before the block in a Propose frame.
 const ProposeHeadroom = HeaderSize + proposeSize
 
-// NewPropose returns a buffer for a Propose frame with a block of up to size bytes, header included: its length is
-// ProposeHeadroom, and the block is appended by the caller. SealPropose makes it a frame.
+// NewPropose returns a buffer for a Propose frame with space for a block of size bytes, header included. The buffer's
+// initial length is ProposeHeadroom. The caller appends the block and then calls SealPropose.
 func NewPropose(size int) *Buffer {
 	f := Get(ProposeHeadroom + size)
 	f.Extend(ProposeHeadroom)
 	return f
 }
 
-// clientBody returns the body of a frame that passed CheckFrame and must be of kind k, with nothing behind it. The
-// header's check has seen to it that the kind's fixed part is there.
+// clientBody returns the body of a frame that passed CheckFrame. It fails if the frame is not of kind k or has trailing
+// bytes. ParseHeader guarantees that the body is long enough for the kind's fixed part.
 func clientBody(frame []byte, k Kind) ([]byte, error) {
 	h, err := ParseHeader(frame)
 	if err != nil {
@@ -94,8 +96,9 @@ func clientBody(frame []byte, k Kind) ([]byte, error) {
 	return frame[HeaderSize:], nil
 }
 
-// SealPropose fills in everything in front of the block and the CRC. Patience is for how many nanoseconds from its arrival
-// the block may be proposed: later nobody waits for it any more, and it is refused (StatusExpired). 0: for ever.
+// SealPropose completes a Propose frame by writing the fields before the block and the CRC. timeout is in nanoseconds
+// from the frame's arrival. If the node has not proposed the block by then, it rejects the block with StatusExpired. A
+// timeout of 0 means no limit.
 func SealPropose(f *Buffer, c ClusterID, g GroupID, request, patience uint64) {
 	p := f.Bytes()
 	putHeader(p, KindPropose, c, g, 0)
@@ -104,7 +107,7 @@ func SealPropose(f *Buffer, c ClusterID, g GroupID, request, patience uint64) {
 	seal(p)
 }
 
-// DecodePropose decodes a Propose frame that passed CheckFrame. The block is a view.
+// DecodePropose decodes a Propose frame that passed CheckFrame. The block points into frame.
 func DecodePropose(frame []byte) (request, patience uint64, blk Block, err error) {
 	body, err := clientBody(frame, KindPropose)
 	if err != nil {
@@ -123,34 +126,40 @@ func DecodePropose(frame []byte) (request, patience uint64, blk Block, err error
 	return le.Uint64(body), patience, blk, nil
 }
 
-// Reply answers a Propose frame: one for each block.
+// Reply is the response to a Propose frame. Each block gets one Reply.
 //
-// Epoch is the ballot of the leadership under which the answer was given (Burrows, The Chubby lock service, OSDI 2006, and Paxos
-// Made Live, section 5.2, epoch numbers): of an answer to a request that was sent after another answer had come, not a lower
-// one. A client that sees it change knows that another node, or another leadership of the same, answers now; a service that
-// remembers the highest can refuse what an earlier one has ordered. An answer that says StatusOK to a block or a linearizable query
-// holds that promise; a stale one, and a refusal, have what the answering node knows of, which never falls at one node. 0: there is no
-// leadership (independent instances), or the node knows of none.
+// Epoch is the ballot of the leader that replied, and can serve as a fencing token (Burrows, The Chubby lock service,
+// OSDI 2006; Paxos Made Live, section 5.2). If a request is sent after another reply has arrived, its reply never has a
+// lower epoch than that reply. A changed epoch means a new leader, or a new term of the same leader. A service that
+// remembers the highest epoch can reject orders from earlier leaders.
+//
+// This guarantee covers StatusOK responses to blocks and to linearizable queries. Stale reads and rejections carry the
+// epoch known to the responding node, which never decreases on that node. Epoch is 0 if the mode has no leader
+// (independent instances) or the node knows of none.
 type Reply struct {
 	Request uint64
 	Status  Status
-	Empty   bool      // every result is empty and Results holds nothing
-	Leader  NodeID    // where to go, or 0 if not known
-	Slot    Slot      // where the block was chosen
-	Index   uint32    // the block's index in its batch: (Slot, Index) orders all blocks of a group; with StatusDiskFull see MissingRoom
-	Count   uint32    // commands
-	Session SessionID // the block's, or the one just opened
-	First   Seq       // as in the block
-	Epoch   Ballot    // of the leadership that answers; see above
-	Results []byte    // Count x (uvarint length | bytes), a view; with StatusBusy why, as text, if it is for want of room in the log
+	Empty   bool   // true if all results are empty; Results is then omitted
+	Leader  NodeID // the leader to retry at, or 0 if unknown
+	Slot    Slot   // the slot in which the block was chosen
+	// Index is the block's position in its batch, so (Slot, Index) orders all blocks of a group. With StatusDiskFull it
+	// is MissingRoom or MissingFiles instead.
+	Index   uint32
+	Count   uint32    // number of commands
+	Session SessionID // the block's session, or the newly opened session
+	First   Seq       // sequence number of the block's first command
+	Epoch   Ballot    // the replying leader's ballot; see above
+	// Results holds Count results, each prefixed with its length as a uvarint. It points into the frame. If the status
+	// is StatusBusy because the log is full, it holds a text explanation instead.
+	Results []byte
 }
 
 // ReplySize is the size in bytes of a Reply frame without its results.
 const ReplySize = HeaderSize + replySize
 
-// AppendReply appends r as a frame of cluster c, group g, from node from. Results that no frame can hold
-// (ResultsBytesMax) are left out and the status becomes StatusUnknown: the commands were done, but the client will
-// not learn with what result.
+// AppendReply appends r to f as a frame for cluster c and group g, sent by node from. If the results exceed
+// ResultsBytesMax, it omits them and sends StatusUnknown: the commands were executed, but the client cannot get their
+// results.
 func AppendReply(f *Buffer, c ClusterID, g GroupID, from NodeID, r *Reply) {
 	if len(r.Results) > ResultsBytesMax {
 		cut := *r
@@ -179,7 +188,7 @@ func AppendReply(f *Buffer, c ClusterID, g GroupID, from NodeID, r *Reply) {
 	seal(f.Bytes()[start:])
 }
 
-// DecodeReply decodes a Reply frame that passed CheckFrame. Results is a view.
+// DecodeReply decodes a Reply frame that passed CheckFrame. r.Results points into frame.
 func DecodeReply(frame []byte, r *Reply) error {
 	body, err := clientBody(frame, KindReply)
 	if err != nil {
@@ -208,8 +217,8 @@ func DecodeReply(frame []byte, r *Reply) error {
 	return fmt.Errorf("%w: Reply of status %d with %d results in %d bytes", ErrFormat, body[8], r.Count, len(r.Results))
 }
 
-// countFits bounds Count by what is there to walk: a reply of a few bytes must not make its receiver go round four
-// billion times (docs/faults.md F35).
+// countFits reports whether Count is plausible for the size of Results. Without this check, a tiny reply could make its
+// receiver loop four billion times (docs/faults.md F35).
 func (r *Reply) countFits() bool {
 	switch {
 	case r.Count > BlockCommandsMax:
@@ -222,20 +231,20 @@ func (r *Reply) countFits() bool {
 	return true
 }
 
-// Iter walks the results of the reply: Count of them, in command order.
+// Iter returns an iterator over the reply's Count results, in command order.
 func (r *Reply) Iter() CommandIter {
 	return CommandIter{p: r.Results, left: int(r.Count), empty: r.Empty}
 }
 
-// Query asks a replica's state machine. Its answer is an Answer frame.
+// Query is a read request for a replica's state machine. The response is an Answer frame.
 type Query struct {
 	Request  uint64
 	Mode     QueryMode
-	Patience uint64 // as in Propose, until it is read
-	Body     []byte // a view
+	Patience uint64 // timeout in nanoseconds from arrival, or 0 for no limit
+	Body     []byte // points into the frame after decoding
 }
 
-// AppendQuery appends q as a frame of cluster c, group g. Body takes up to QueryBytesMax; more is the caller's bug.
+// AppendQuery appends q to f as a frame for cluster c and group g. It panics if q.Body exceeds QueryBytesMax.
 func AppendQuery(f *Buffer, c ClusterID, g GroupID, q *Query) {
 	start := f.Len()
 	p := f.Extend(HeaderSize + querySize + len(q.Body))
@@ -247,7 +256,7 @@ func AppendQuery(f *Buffer, c ClusterID, g GroupID, q *Query) {
 	seal(f.Bytes()[start:])
 }
 
-// DecodeQuery decodes a Query frame that passed CheckFrame. Body is a view.
+// DecodeQuery decodes a Query frame that passed CheckFrame. q.Body points into frame.
 func DecodeQuery(frame []byte, q *Query) error {
 	body, err := clientBody(frame, KindQuery)
 	if err != nil {
@@ -261,24 +270,24 @@ func DecodeQuery(frame []byte, q *Query) error {
 	return nil
 }
 
-// Answer answers a Query frame.
+// Answer is the response to a Query frame.
 type Answer struct {
 	Request uint64
 	Status  Status
 	Leader  NodeID
-	Slot    Slot   // the state's: every slot up to here was applied, none beyond
-	Epoch   Ballot // as in Reply
-	Body    []byte // the state machine's answer; with StatusInvalid its error text. A view.
+	Slot    Slot   // the last slot applied to the state that was read
+	Epoch   Ballot // see Reply
+	Body    []byte // the state machine's answer, or its error text with StatusInvalid; points into the frame
 }
 
-// Sizes in bytes of an Answer and of an Answers frame without their bodies.
+// Sizes in bytes of an Answer frame and an Answers frame, excluding the Body field.
 const (
 	AnswerSize  = HeaderSize + answerSize
 	AnswersSize = HeaderSize + answersSize
 )
 
-// AppendAnswer appends a as a frame of cluster c, group g, from node from. A body beyond QueryBytesMax is left out and
-// the status becomes StatusTooLarge.
+// AppendAnswer appends a to f as a frame for cluster c and group g, sent by node from. If the body exceeds
+// QueryBytesMax, it omits the body and sends StatusTooLarge.
 func AppendAnswer(f *Buffer, c ClusterID, g GroupID, from NodeID, a *Answer) {
 	if len(a.Body) > QueryBytesMax {
 		cut := *a
@@ -301,7 +310,7 @@ func putAnswer(body []byte, a *Answer) {
 	le.PutUint64(body[24:], uint64(a.Epoch))
 }
 
-// DecodeAnswer decodes an Answer frame that passed CheckFrame. Body is a view.
+// DecodeAnswer decodes an Answer frame that passed CheckFrame. a.Body points into frame.
 func DecodeAnswer(frame []byte, a *Answer) error {
 	body, err := clientBody(frame, KindAnswer)
 	if err != nil {
@@ -316,7 +325,7 @@ func DecodeAnswer(frame []byte, a *Answer) error {
 	return nil
 }
 
-// parseAnswer decodes what precedes the body of an answer.
+// parseAnswer decodes all fields of an Answer except Body.
 func parseAnswer(body []byte) (Answer, error) {
 	status, slot, epoch := le.Uint32(body[8:]), Slot(le.Uint64(body[16:])), Ballot(le.Uint64(body[24:]))
 	if status >= uint32(statusEnd) || slot > SlotMax || !epoch.sound() {
@@ -325,17 +334,17 @@ func parseAnswer(body []byte) (Answer, error) {
 	return Answer{Request: le.Uint64(body), Status: Status(status), Leader: NodeID(le.Uint32(body[12:])), Slot: slot, Epoch: epoch}, nil
 }
 
-// Control is the common form of Hello, Welcome, Admin and AdminReply frames: rare, and not worth a layout each.
-// Text is empty in Hello, an operation's name in Admin, JSON in Welcome and AdminReply.
+// Control represents Hello, Welcome, Admin and AdminReply frames. They are rare, so they share one layout. Text is
+// empty in Hello, the name of an operation in Admin, and JSON in Welcome and AdminReply.
 type Control struct {
 	Kind    Kind
 	Request uint64
 	Status  Status
-	Text    []byte // a view
+	Text    []byte // points into the frame after decoding
 }
 
-// AppendControl appends m as a frame of cluster c, group g, from node from (0: a client). Text beyond the limit of its
-// kind (HelloBytesMax, AdminBytesMax, ControlBytesMax) is the caller's bug.
+// AppendControl appends m to f as a frame for cluster c and group g, sent by node from (0 for a client). It panics if
+// m.Text exceeds the limit for its kind: HelloBytesMax, AdminBytesMax or ControlBytesMax.
 func AppendControl(f *Buffer, c ClusterID, g GroupID, from NodeID, m *Control) {
 	start := f.Len()
 	p := f.Extend(HeaderSize + controlSize + len(m.Text))
@@ -346,7 +355,7 @@ func AppendControl(f *Buffer, c ClusterID, g GroupID, from NodeID, m *Control) {
 	seal(f.Bytes()[start:])
 }
 
-// DecodeControl decodes a Hello, Welcome, Admin or AdminReply frame that passed CheckFrame. Text is a view.
+// DecodeControl decodes a Hello, Welcome, Admin or AdminReply frame that passed CheckFrame. m.Text points into frame.
 func DecodeControl(frame []byte, m *Control) error {
 	h, err := ParseHeader(frame)
 	if err != nil {

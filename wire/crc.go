@@ -2,22 +2,22 @@ package wire
 
 import "hash/crc32"
 
-// A checksum that goes on over a sealed frame need not read its body again: the frame's own CRC tells enough of it.
+// A running checksum can be extended over a sealed frame without rereading the body, by using the frame's own CRC.
 //
-// CRC is linear: of two pieces of bytes, crc(a|b) = shift(crc(a), len(b)) ^ crc(b), where shift(c, n) is c followed by n zero
-// bytes, which is c * x^8n modulo the polynomial (zlib's crc32_combine, M. Adler). With h the first 28 bytes of a frame and b
-// its body, the header holds X = crc(h|b) = shift(crc(h), n) ^ crc(b). Hence, going on from c over the whole frame f, whose first
-// 32 bytes are h and X:
+// CRC is linear. For byte strings a and b, crc(a|b) = shift(crc(a), len(b)) ^ crc(b), where shift(c, n) extends c by n
+// zero bytes, that is, c * x^8n modulo the polynomial (zlib's crc32_combine, M. Adler). Let h be the first 28 bytes of
+// a frame f, and b its body of n bytes. The header stores X = crc(h|b) = shift(crc(h), n) ^ crc(b). The first 32 bytes
+// of f are h and X, so extending c over f gives:
 //
 //	crc(c, f) = shift(crc(c, f[:32]), n) ^ crc(b) = shift(crc(c, f[:32]) ^ crc(h), n) ^ X
 //
-// The sum is of what was sealed: if memory changed the bytes afterwards, the sum does not fit them, and whoever reads them
-// back finds out. Reading them again here would have signed the damage.
+// The result covers the bytes as they were when the frame was sealed. If they are corrupted in memory afterwards, a
+// later reader sees a mismatch. Rereading the body here would instead give the corrupt bytes a valid checksum.
 
-// shiftMin is the body from which on the detour is the shorter way.
+// shiftMin is the body size at which combining CRCs becomes faster than rereading the body.
 const shiftMin = 1 << 10
 
-// UpdateFrameCRC is crc32.Update(crc, Castagnoli, frame) of a sealed frame.
+// UpdateFrameCRC returns crc32.Update(crc, Castagnoli, frame) for a sealed frame, without rereading a large body.
 func UpdateFrameCRC(crc uint32, frame []byte) uint32 {
 	n := len(frame) - HeaderSize
 	if n < shiftMin {
@@ -27,7 +27,7 @@ func UpdateFrameCRC(crc uint32, frame []byte) uint32 {
 	return shiftCRC(head^crc32.Checksum(frame[:HeaderSize-4], Castagnoli), n) ^ le.Uint32(frame[HeaderSize-4:])
 }
 
-// shiftCRC multiplies by x^8n.
+// shiftCRC extends crc by n zero bytes, which multiplies it by x^8n.
 func shiftCRC(crc uint32, n int) uint32 {
 	for k := 0; n > 0; k, n = k+1, n>>1 {
 		if n&1 == 0 {
@@ -40,14 +40,15 @@ func shiftCRC(crc uint32, n int) uint32 {
 	return crc
 }
 
-// crcPowers[k][i][v] is v in the i-th nibble, followed by 2^k zero bytes: 512 bytes for each k.
+// crcPowers[k][i][v] is the result of extending a CRC by 2^k zero bytes, if its i-th nibble is v and all other bits are
+// 0. Each k takes 512 bytes.
 var crcPowers = makeCRCPowers()
 
-// powersMax bounds the length of a frame: below 1 << powersMax bytes.
+// powersMax is the number of tables in crcPowers. They support frames shorter than 1 << powersMax bytes.
 const powersMax = 31
 
 func makeCRCPowers() (t [powersMax][8][16]uint32) {
-	power := uint32(1) << 30 // x, reflected: the highest bit is x^0
+	power := uint32(1) << 30 // the polynomial x, bit-reflected: the highest bit is x^0
 	for range 3 {
 		power = multiplyCRC(power, power)
 	}
@@ -62,7 +63,7 @@ func makeCRCPowers() (t [powersMax][8][16]uint32) {
 	return t
 }
 
-// multiplyCRC is a*b modulo the polynomial, bits reflected.
+// multiplyCRC returns a*b modulo the polynomial, in bit-reflected form.
 func multiplyCRC(a, b uint32) (p uint32) {
 	for m := uint32(1) << 31; m != 0; m >>= 1 {
 		if a&m != 0 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A sum that differs from the plain one at any length would make a log that reads as damaged.
+// UpdateFrameCRC must agree with crc32.Update at every length. Otherwise a valid log would appear corrupt.
 func TestUpdateFrameCRC(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	lengths := []int{0, 1, shiftMin - 1, shiftMin, shiftMin + 1, 4096, 65535, 65536, 65537, 1<<20 - 1, 1 << 20, 3<<20 + 5}
@@ -26,7 +26,7 @@ func TestUpdateFrameCRC(t *testing.T) {
 	}
 }
 
-// A frame that changed in memory after it was sealed must not be signed: the sum has to disagree with the bytes.
+// If a frame is corrupted in memory after it was sealed, the checksum must not match the corrupt bytes.
 func TestUpdateFrameCRCSignsNoDamage(t *testing.T) {
 	f := make([]byte, HeaderSize+4000)
 	le.PutUint32(f[HeaderSize-4:], frameCRC(f))

@@ -1,24 +1,26 @@
 package wire
 
-// The number of a cluster's founding reaches every replica through the log, in a block that closes a session which was never opened: builds
-// up to 994317a, which know of no such number, execute it as that, and it changes nothing there. The number stands where the session's
-// id does, and is above all ids that those builds give. The first sequence number, 0 when a client closes a session, says what it is.
-const foundingMark Seq = 0x4e554f4642585000 // "\x00PXBFOUN", and a FoundingStep
+// foundingMark identifies a block that carries the cluster UUID (the "founding number") to all replicas through the
+// log. The block looks like a request to close a session that was never opened, so builds up to 994317a, which have no
+// cluster UUID, execute it harmlessly. The UUID is stored in the session ID field, and is higher than any session ID
+// that those builds assign. The mark is stored in the first sequence number, which is 0 when a client really closes a
+// session.
+const foundingMark Seq = 0x4e554f4642585000 // "\x00PXBFOUN"; the low byte holds a FoundingStep
 
-// FoundingStep is what a block about the founding says.
+// FoundingStep is the stage of cluster bootstrap ("founding") that a block announces.
 type FoundingStep uint8
 
 const (
-	FoundingOpen   FoundingStep = 1 + iota // the number was chosen; there may be members that don't know it
-	FoundingClosed                         // every member has it
-	FoundingAnew                           // the log goes on as that of another cluster, which begins with this number
+	FoundingOpen   FoundingStep = 1 + iota // the cluster UUID is chosen, but some members may not know it yet
+	FoundingClosed                         // every member knows the cluster UUID
+	FoundingAnew                           // the log continues as a new cluster with this UUID
 	foundingEnd
 )
 
-// FoundingMin is the lowest number that a founding can have.
+// FoundingMin is the lowest valid cluster UUID.
 const FoundingMin = 1 << 63
 
-// AppendFounding appends the block that tells the replicas the founding's number.
+// AppendFounding appends the block that announces number, the cluster UUID, to the replicas.
 func AppendFounding(dst []byte, number uint64, step FoundingStep) []byte {
 	if number < FoundingMin || step == 0 || step >= foundingEnd {
 		panic("BUG: wire: a founding's number that may be a session's id, or a step that is none")
@@ -26,7 +28,8 @@ func AppendFounding(dst []byte, number uint64, step FoundingStep) []byte {
 	return AppendBlockHeader(dst, SessionID(number), foundingMark|Seq(step), 0, 0, 0)
 }
 
-// Founding is what the block says of the cluster's founding. number 0: nothing, as all blocks of clients.
+// Founding returns the cluster UUID and the bootstrap stage that the block announces. number is 0 for any other block,
+// including all client blocks.
 func (b Block) Founding() (number uint64, step FoundingStep) {
 	step = FoundingStep(b.First())
 	if b.Count() != 0 || b.Session() < FoundingMin || b.First()&^0xff != foundingMark || step == 0 || step >= foundingEnd {

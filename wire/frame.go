@@ -9,23 +9,25 @@ import (
 
 var le = binary.LittleEndian
 
-// Castagnoli is the CRC32C table: the polynomial that processors compute in hardware.
+// Castagnoli is the CRC32C table. Most CPUs compute this polynomial in hardware.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Magic opens every frame: "PXB1" read as a little-endian integer.
+// Magic is the first field of every frame: "PXB1" read as a little-endian integer.
 const Magic uint32 = 'P' | 'X'<<8 | 'B'<<16 | '1'<<24
 
-// Version is the version of what nodes and clients say to each other. A frame of another version is refused, naming both.
+// Version is the version of the network protocol for nodes and clients. A frame with a different version is rejected
+// with an error that names both versions.
 const Version = 2
 
-// RecordVersion is the version of frames that may stand in a log (Kind.IsRecord). Accept and Learn frames carry it on the network as well,
-// because a node writes them to its log as they came. It is apart from Version, so that a build with another Version reads every log, and
-// writes one that the build before it reads. Whoever changes the layout of a record raises it together with wal.Version, and goes on
-// reading the old one.
+// RecordVersion is the version of frames that can be stored in a log (see Kind.IsRecord). Accept and Learn frames also
+// carry it on the network, because a node writes them to its log unchanged. It is separate from Version so that
+// changing the network protocol keeps logs readable by both older and newer builds. If you change a record's layout,
+// raise RecordVersion together with wal.Version and keep reading the old layout.
 const RecordVersion = 2
 
-// RecordVersionReplicas is the version of frames whose value is a configuration with read replicas. Only these have it, so a cluster without
-// read replicas keeps the way back to builds that know none. Such a build refuses the frame by its version, on the network and in a log.
+// RecordVersionReplicas is the version of frames whose value is a configuration with read replicas. No other frame uses
+// it, so a cluster without read replicas can still be downgraded to a build that does not support them. Such a build
+// rejects these frames by their version, both on the network and in a log.
 const RecordVersionReplicas = 3
 
 // HeaderSize is the size in bytes of a frame's header.
@@ -36,17 +38,18 @@ type Header struct {
 	Kind    Kind
 	Cluster ClusterID
 	Group   GroupID
-	From    NodeID // sender; 0: a client
-	Length  uint32 // of the body, in bytes
+	From    NodeID // the sending node, or 0 for a client
+	Length  uint32 // length of the body in bytes
 	CRC     uint32 // CRC32C over the header's first 28 bytes and the body
 
-	Incarnations int // so many stand at the body's end; see AppendIncarnation
+	Incarnations int // number of incarnations at the end of the body; see AppendIncarnation
 }
 
-// Size is the size in bytes of the whole frame.
+// Size returns the size in bytes of the frame, header included.
 func (h Header) Size() int { return HeaderSize + int(h.Length) }
 
-// Errors of ParseHeader and CheckFrame. All mean: the bytes are not a frame to act upon; nothing was changed.
+// Errors returned by ParseHeader and CheckFrame. Each means that the bytes are not a usable frame and that nothing was
+// changed.
 var (
 	ErrShort   = errors.New("wire: frame cut short")
 	ErrMagic   = errors.New("wire: bytes are not a frame (bad magic)")
@@ -57,8 +60,8 @@ var (
 	ErrFormat  = errors.New("wire: malformed body")
 )
 
-// ParseHeader decodes the header at the start of p and checks everything but the CRC: the length also against what a
-// frame of its kind can have. It needs HeaderSize bytes and does not look at the body.
+// ParseHeader decodes the header at the start of p and validates everything except the CRC. That includes checking the
+// length against the limits for the frame's kind. It reads only the first HeaderSize bytes.
 func ParseHeader(p []byte) (Header, error) {
 	if len(p) < HeaderSize {
 		return Header{}, ErrShort
@@ -93,8 +96,8 @@ func ParseHeader(p []byte) (Header, error) {
 	return h, nil
 }
 
-// CheckFrame decodes the header of the frame that p starts with and verifies length and CRC.
-// Bytes after the frame are not looked at.
+// CheckFrame decodes the header of the frame at the start of p and verifies the frame's length and CRC. It ignores any
+// bytes after the frame.
 func CheckFrame(p []byte) (Header, error) {
 	h, err := ParseHeader(p)
 	if err != nil {
@@ -113,7 +116,7 @@ func frameCRC(frame []byte) uint32 {
 	return crc32.Update(crc32.Checksum(frame[:28], Castagnoli), Castagnoli, frame[HeaderSize:])
 }
 
-// putHeader writes all of the header but length and CRC, which seal fills in.
+// putHeader writes every header field except the length and the CRC, which seal fills in.
 func putHeader(p []byte, k Kind, c ClusterID, g GroupID, from NodeID) {
 	_ = p[HeaderSize-1]
 	le.PutUint32(p, Magic)
@@ -123,7 +126,7 @@ func putHeader(p []byte, k Kind, c ClusterID, g GroupID, from NodeID) {
 	le.PutUint32(p[20:], uint32(from))
 }
 
-// seal fills in length and CRC of a complete frame.
+// seal writes the length and the CRC of a complete frame.
 func seal(frame []byte) {
 	k, n := Kind(frame[5]), len(frame)-HeaderSize
 	extra := incarnationSize * int(le.Uint16(frame[6:]))
@@ -137,7 +140,8 @@ func seal(frame []byte) {
 	le.PutUint32(frame[28:], frameCRC(frame))
 }
 
-// valueVersion is the version of a frame that ends with a value.
+// valueVersion returns the version for a frame that ends with a slot's value. The version depends on whether the value
+// has read replicas.
 func valueVersion(frame []byte) byte {
 	if value := frame[AcceptHeadroom:]; value[0] == BatchMembers && len(value) >= BatchHeaderSize+membershipSize && value[BatchHeaderSize+29] != 0 {
 		return RecordVersionReplicas
@@ -145,7 +149,7 @@ func valueVersion(frame []byte) byte {
 	return Kind(frame[5]).version()
 }
 
-// parseValue decodes the value at the end of a frame, which has to have the value's version.
+// parseValue decodes the value at the end of a frame and checks that the frame has the version that the value requires.
 func parseValue(frame []byte) (b Batch, err error) {
 	if b, err = ParseBatch(frame[AcceptHeadroom:]); err == nil && frame[4] != valueVersion(frame) {
 		return b, fmt.Errorf("%w: %v of version %d with a value of version %d", ErrFormat, Kind(frame[5]), frame[4], valueVersion(frame))

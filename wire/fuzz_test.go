@@ -6,15 +6,15 @@ import (
 	"testing"
 )
 
-// The fuzz targets. What can go wrong is the same in each: bytes from a stranger make a decoder panic, read beyond them,
-// believe a count or a length, or be understood in a way that the encoder would never have meant. So each target
-// decodes, bounds what that allocates, and encodes what was accepted again: it must be the same bytes.
+// The fuzz targets check that untrusted bytes cannot make a decoder panic, read out of bounds, trust a false count or
+// length, or accept something that the encoder would never produce. Each target decodes its input under an allocation
+// limit. If the input is accepted, encoding it again must give the same bytes.
 
-// bounded runs f and fails if it allocates more than size bytes and a constant. The counter is the whole process's and
-// is brought up to date in lumps, so an excess counts only if it repeats itself.
+// bounded runs f and fails the test if f allocates more than size bytes plus some slack. The allocation counter is
+// process-wide and updated in batches, so the test fails only if every attempt exceeds the limit.
 func bounded(t *testing.T, size int, f func()) {
 	t.Helper()
-	const slack = 256 << 10 // error texts, and what the runtime and the fuzzing engine do meanwhile
+	const slack = 256 << 10 // for error messages and background work by the runtime and the fuzzer
 	n := uint64(0)
 	for range 8 {
 		before := heapAllocated()
@@ -32,7 +32,7 @@ func heapAllocated() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// inside says that view lies within whole and cannot be appended to beyond it.
+// inside reports whether view lies within whole.
 func inside(view, whole []byte) bool {
 	if cap(view) == 0 {
 		return true
@@ -45,8 +45,8 @@ func inside(view, whole []byte) bool {
 	return false
 }
 
-// fuzzBodies runs the decoders of some kinds over any body in a frame with a right header and CRC, seeded with the
-// bodies of the golden vectors.
+// fuzzBodies fuzzes the decoders for the given kinds. It wraps arbitrary bodies in a frame with a valid header and CRC,
+// and uses the bodies of the golden vectors as seeds.
 func fuzzBodies(f *testing.F, kinds ...Kind) {
 	for _, v := range goldenVectors(f) {
 		if h, err := CheckFrame(v.bytes); err == nil {
@@ -59,7 +59,7 @@ func fuzzBodies(f *testing.F, kinds ...Kind) {
 	}
 	f.Fuzz(func(t *testing.T, i byte, group, from uint32, body []byte) {
 		p := forge(kinds[int(i)%len(kinds)], testCluster, GroupID(group), NodeID(from), body)
-		bounded(t, 8*len(p), func() { // a copy for decoding, the encoding, and both again as their class rounds up
+		bounded(t, 8*len(p), func() { // allows for a copy and an encoding, each rounded up to its size class
 			if again, err := decodeAny(p); err == nil && !bytes.Equal(again, p) {
 				t.Fatalf("accepted\n%s but encodes to\n%s", hexLines(p), hexLines(again))
 			}
@@ -86,8 +86,8 @@ func FuzzDecodeControl(f *testing.F) {
 	fuzzBodies(f, KindHello, KindWelcome, KindAdmin, KindAdminReply)
 }
 
-// FuzzCheckFrame takes raw bytes, as a port does. They are looked at as they come, and once more with the CRC put
-// right, so that the fuzzer gets behind it.
+// FuzzCheckFrame feeds in raw bytes, as a network port would. It corrects the CRC of each complete frame, so that the
+// fuzzer can reach the decoders behind that check.
 func FuzzCheckFrame(f *testing.F) {
 	for _, v := range goldenVectors(f) {
 		f.Add(v.bytes)
@@ -155,7 +155,8 @@ func FuzzParseBatch(f *testing.F) {
 		f.Add(v.bytes)
 	}
 	f.Fuzz(func(t *testing.T, p []byte) {
-		// The one place that may allocate more than it was given: the plain form, up to its limit, and the class above.
+		// Only decompression may allocate more than the input size: up to BatchBytesMax, rounded up to the next size
+		// class.
 		bounded(t, len(p)+BatchBytesMax*3/2, func() {
 			b, err := ParseBatch(p)
 			if err != nil {
@@ -178,7 +179,8 @@ func FuzzParseBatch(f *testing.F) {
 	})
 }
 
-// walkBatch iterates over everything in plain, the plain form of b.
+// walkBatch iterates over all blocks and commands in plain, the uncompressed form of b, and checks the totals against
+// b.
 func walkBatch(t *testing.T, plain, b Batch) {
 	blocks, commands, size := 0, 0, 0
 	for it := plain.Blocks(); ; {

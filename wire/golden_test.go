@@ -13,10 +13,11 @@ import (
 
 var update = flag.Bool("update", false, "write the golden vectors anew instead of comparing with them")
 
-// vector is an encoding whose bytes are promised: written by one version, read by all later ones of its number.
+// vector is a golden encoding. Its bytes must not change, because all later builds with the same format version must be
+// able to read them.
 type vector struct {
 	name  string
-	about string // first line of the file
+	about string // description, written as the first line of the golden file
 	bytes []byte
 }
 
@@ -29,14 +30,14 @@ func goldenVectors(t testing.TB) []vector {
 	return slices.Concat(peerVectors(t), clientVectors(), recordVectors(), valueVectors())
 }
 
-// goldenS2 is a compressed batch put together by hand, because the bytes that an encoder makes are its own business
-// and change with its version: two equal blocks of one command, "the same", as a literal and a copy of it.
+// goldenS2 returns a compressed batch and its uncompressed form. It is assembled by hand, because the s2 encoder's
+// output may change between versions. The batch has two identical blocks, encoded as a literal and a copy.
 func goldenS2() (batch, plain []byte) {
 	b := block(7<<16, 5, 3, []byte("the same"))
-	n := len(b) // 41
+	n := len(b) // 41 bytes
 	stored := []byte{byte(2 * n), byte(n-1) << 2}
 	stored = append(stored, b...)
-	stored = append(stored, byte(n-1)<<2|2, byte(n), 0) // copy n bytes from n back
+	stored = append(stored, byte(n-1)<<2|2, byte(n), 0) // s2 instruction: repeat the previous n bytes
 	return s2Batch(2, 2, 2*n, stored), plainBatch(b, b)
 }
 
@@ -185,9 +186,9 @@ func recordVectors() []vector {
 	}
 }
 
-// valueVectors are the encodings that stand inside frames.
+// valueVectors returns the golden encodings of blocks and batches.
 func valueVectors() []vector {
-	long := bytes.Repeat([]byte("long"), 50) // its length takes two bytes
+	long := bytes.Repeat([]byte("long"), 50) // long enough to need a two-byte length prefix
 	s2, _ := goldenS2()
 	return []vector{
 		{"block", "block of session 196609 with commands of 7, 0 and 200 bytes", block(3<<16|1, 10, 9, []byte("put a 1"), nil, long)},
@@ -201,8 +202,8 @@ func valueVectors() []vector {
 	}
 }
 
-// TestGoldenVectors: a layout changes by accident (a field moved, a width, a new meaning of a byte) and a node of the
-// new build cannot read the log of the old one. Then the bytes made here differ from those in testdata.
+// Encodings must match the files in testdata. An accidental layout change, such as a moved or resized field, would
+// prevent a new build from reading an old build's log.
 func TestGoldenVectors(t *testing.T) {
 	known := map[string]bool{}
 	for _, v := range goldenVectors(t) {
@@ -230,8 +231,8 @@ func TestGoldenVectors(t *testing.T) {
 	}
 }
 
-// TestGoldenDecode: encoder and decoder change together, so that they agree with each other but not with the bytes
-// on disk. The committed frames must decode, and encode to themselves again.
+// The committed frames must decode and then encode to the same bytes. This catches an encoder and a decoder that were
+// changed together and no longer match existing logs.
 func TestGoldenDecode(t *testing.T) {
 	kinds := map[Kind]bool{}
 	for _, v := range slices.Concat(peerVectors(t), clientVectors(), recordVectors()) {
@@ -251,7 +252,7 @@ func TestGoldenDecode(t *testing.T) {
 	}
 }
 
-// TestGoldenS2: the s2 decoder, which is another project's, changes what it makes of bytes that stand in logs.
+// The third-party s2 decoder must keep decoding the bytes in existing logs in the same way.
 func TestGoldenS2(t *testing.T) {
 	batch, plain := goldenS2()
 	buf := Get(0)
@@ -265,7 +266,7 @@ func TestGoldenS2(t *testing.T) {
 	}
 }
 
-// TestLayoutAsDrawn: doc.go says one thing and the code does another. The offsets here are those of the drawings.
+// The encoder must match the diagrams in doc.go. The offsets below are taken from those diagrams.
 func TestLayoutAsDrawn(t *testing.T) {
 	value := plainBatch(block(3<<16|1, 10, 9, []byte("ab")))
 	m := Message{Kind: KindAccept, Group: testGroup, From: testNode, Ballot: NewBallot(6, 2), Slot: 1001, Chosen: 999, Value: mustBatch(t, value)}
@@ -297,7 +298,7 @@ func TestLayoutAsDrawn(t *testing.T) {
 	}
 }
 
-// hexLines prints 16 bytes a line.
+// hexLines formats p as hex, 16 bytes per line.
 func hexLines(p []byte) string {
 	var sb strings.Builder
 	for len(p) > 0 {

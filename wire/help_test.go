@@ -43,21 +43,21 @@ func plainBatch(blocks ...[]byte) []byte {
 	return append(p, payload...)
 }
 
-// plainBatchOf is plainBatch with another count of blocks in its header.
+// plainBatchOf is like plainBatch but overrides the block count in the header.
 func plainBatchOf(count uint16, blocks ...[]byte) []byte {
 	p := plainBatch(blocks...)
 	le.PutUint16(p[2:], count)
 	return p
 }
 
-// s2Batch encodes a batch whose compressed payload is given.
+// s2Batch encodes a batch with the given compressed payload.
 func s2Batch(blocks, commands, raw int, stored []byte) []byte {
 	p := make([]byte, BatchHeaderSize, BatchHeaderSize+len(stored))
 	PutBatchHeader(p, BatchBlocks, CompressS2, blocks, commands, raw, len(stored))
 	return append(p, stored...)
 }
 
-// mustBatch is ParseBatch of bytes that are right.
+// mustBatch parses a batch and fails the test if it is invalid.
 func mustBatch(t testing.TB, p []byte) Batch {
 	t.Helper()
 	b, err := ParseBatch(p)
@@ -67,7 +67,7 @@ func mustBatch(t testing.TB, p []byte) Batch {
 	return b
 }
 
-// forge makes a frame with a right header and CRC around any body, which seal would refuse to.
+// forge wraps any body in a frame with a valid header and CRC, even a body that seal would reject.
 func forge(k Kind, c ClusterID, g GroupID, from NodeID, body []byte) []byte {
 	p := make([]byte, HeaderSize, HeaderSize+len(body))
 	putHeader(p, k, c, g, from)
@@ -77,7 +77,7 @@ func forge(k Kind, c ClusterID, g GroupID, from NodeID, body []byte) []byte {
 	return p
 }
 
-// decodeAny runs the decoder of p's kind over the frame p and returns what its encoder makes of the decoded fields.
+// decodeAny decodes the frame p with the decoder for its kind and returns the result encoded again.
 func decodeAny(p []byte) (again []byte, err error) {
 	h, err := CheckFrame(p)
 	if err != nil {
@@ -112,7 +112,7 @@ func decodeAny(p []byte) (again []byte, err error) {
 	return bytes.Clone(g.Bytes()), nil
 }
 
-// encodeRecord makes a record of the fields of r, which is not an Accept or a Learn.
+// encodeRecord encodes the fields of r, which must not be an Accept or Learn record.
 func encodeRecord(h Header, r *Record) (*Buffer, error) {
 	switch r.Kind {
 	case KindRecPromise:
@@ -189,7 +189,7 @@ func decodeClient(h Header, p []byte, g *Buffer) error {
 	return nil
 }
 
-// mustPanic runs f, which must panic.
+// mustPanic fails the test unless f panics.
 func mustPanic(t *testing.T, what string, f func()) {
 	t.Helper()
 	defer func() {
@@ -200,7 +200,7 @@ func mustPanic(t *testing.T, what string, f func()) {
 	f()
 }
 
-// taggedBatch is a batch of blocks with a tag.
+// taggedBatch returns a copy of batch with the tag added.
 func taggedBatch(batch []byte, tag uint64) []byte {
 	f := NewAccept(len(batch))
 	defer f.Release()

@@ -7,18 +7,18 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// hotPath is something that happens for every message, block or batch. TestHotPathsAllocateNothing and BenchmarkWire
-// walk the same list, so that nothing is measured which is not guarded, and the other way round.
+// hotPath is an operation that runs for every message, block or batch. TestHotPathsAllocateNothing and BenchmarkWire
+// use the same list, so every path is both checked for allocations and benchmarked.
 type hotPath struct {
 	name string
-	size int // bytes that one call works on
+	size int // bytes processed per call
 	run  func()
 }
 
-const hotCommand = 16 // bytes of a command, as in the benchmark's standard load
+const hotCommand = 16 // command size in bytes, as in the benchmark's standard load
 
-// hotBatch is a batch of blocks x commands commands. Its payload is as compressible as that of a key-value load: keys
-// that differ in their last bytes, values that do not repeat.
+// hotBatch returns a batch with the given number of blocks and of commands per block. It compresses like a key-value
+// workload: keys differ only in their last bytes, and values do not repeat.
 func hotBatch(blocks, commands int) []byte {
 	var bs [][]byte
 	x := uint64(1)
@@ -34,7 +34,7 @@ func hotBatch(blocks, commands int) []byte {
 	return plainBatch(bs...)
 }
 
-// hotPaths prepares every path; done releases what they hold.
+// hotPaths returns all hot paths and a function that releases their buffers.
 func hotPaths(tb testing.TB) (paths []hotPath, done func()) {
 	var held []*Buffer
 	hold := func(f *Buffer) *Buffer {
@@ -66,7 +66,7 @@ func must(err error) {
 	}
 }
 
-// addAccept: what the leader does to a batch before it leaves, and a follower before it is written.
+// addAccept adds the leader's work before it sends a batch and a follower's work before it logs the batch.
 func addAccept(tb testing.TB, add addPath, hold holdBuffer, name string, enc []byte) {
 	ballot := NewBallot(3, 1)
 	sealed := hold(NewAccept(len(enc)))
@@ -98,7 +98,7 @@ func addAccept(tb testing.TB, add addPath, hold holdBuffer, name string, enc []b
 	})
 }
 
-// addBatch: what the applier does with a batch, and the batcher's compression of it.
+// addBatch adds the paths that parse, iterate over, compress and decompress a batch.
 func addBatch(tb testing.TB, add addPath, hold holdBuffer, name string, enc []byte) {
 	b := mustBatch(tb, enc)
 	add("BatchParse"+name, len(enc), func() {
@@ -160,7 +160,7 @@ func addBatch(tb testing.TB, add addPath, hold holdBuffer, name string, enc []by
 	})
 }
 
-// addSmall: the frames that carry no commands.
+// addSmall adds the paths for control messages, votes, records and buffers.
 func addSmall(tb testing.TB, add addPath, hold holdBuffer) {
 	for _, m := range []Message{
 		{Kind: KindAccepted, Slot: 1001, Count: 7},
@@ -215,7 +215,7 @@ func addSmall(tb testing.TB, add addPath, hold holdBuffer) {
 	})
 }
 
-// addClient: a block's way in and its reply's way out.
+// addClient adds the paths for client requests and their replies.
 func addClient(tb testing.TB, add addPath, hold holdBuffer) {
 	for _, commands := range []int{1, 64, 4096} {
 		name := fmt.Sprintf("/commands=%d", commands)
@@ -266,8 +266,8 @@ func addClient(tb testing.TB, add addPath, hold holdBuffer) {
 	})
 }
 
-// BenchmarkWire times every hot path. A path's MB/s is of the bytes that go through it; ns per command is ns/op divided
-// by blocks x commands.
+// BenchmarkWire times every hot path. MB/s refers to the bytes that the path processes. To get the time per command,
+// divide ns/op by blocks x commands.
 func BenchmarkWire(b *testing.B) {
 	paths, done := hotPaths(b)
 	defer done()
@@ -282,7 +282,7 @@ func BenchmarkWire(b *testing.B) {
 	}
 }
 
-// BenchmarkCRC is the floor under sealing and checking: CRC32C alone.
+// BenchmarkCRC times CRC32C alone, which is a lower bound on the cost of sealing or checking a frame.
 func BenchmarkCRC(b *testing.B) {
 	for _, n := range []int{64, 4 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("bytes=%d", n), func(b *testing.B) {

@@ -2,30 +2,30 @@ package wire
 
 import "fmt"
 
-// NodeID names a node (a process) of a cluster. 0 is no node.
+// NodeID identifies a node (a process) in a cluster. 0 means no node.
 type NodeID uint32
 
-// GroupID names a group: one replicated log. Groups count from 1; 0 is no group.
+// GroupID identifies a group, which is one replicated log. Groups are numbered from 1, and 0 means no group.
 type GroupID uint32
 
-// ClusterID names a cluster. Every frame, log segment and snapshot carries it, so that bytes of one
-// cluster are never taken for another's.
+// ClusterID identifies a cluster. Every frame, log segment and snapshot carries it, so that data from different
+// clusters is never mixed up.
 type ClusterID uint64
 
-// Slot is a position in a group's log, from 1. 0 is "before the first".
+// Slot is a position in a group's log, like a Raft log index. Slots are numbered from 1, and 0 precedes the first slot.
 type Slot uint64
 
-// LSN is a log sequence number: the count of records appended so far. 0 is "before the first".
+// LSN is a log sequence number: the number of records appended so far. 0 precedes the first record.
 type LSN uint64
 
-// SessionID names a client's session within a group: slot<<16 | the opening block's index in its batch.
-// Because a slot is chosen once, an id is never given twice, also not after the session was evicted.
+// SessionID identifies a client session within a group. It is slot<<16 | index, the position of the block that opened
+// the session. A slot is chosen only once, so an ID is never reused, even after its session is evicted.
 type SessionID uint64
 
-// Seq numbers a client's commands within its session, from 1.
+// Seq is the sequence number of a command within its session, starting at 1.
 type Seq uint64
 
-// NewSessionID is the id of the session opened by the block at index i of the batch chosen in slot s.
+// NewSessionID returns the ID of the session opened by block i of the batch chosen in slot s.
 func NewSessionID(s Slot, i int) SessionID {
 	if s == 0 || s > SlotMax || i < 0 || i >= BatchBlocksMax {
 		panic(fmt.Sprintf("BUG: wire: session opened by block %d of slot %d", i, s))
@@ -33,23 +33,23 @@ func NewSessionID(s Slot, i int) SessionID {
 	return SessionID(uint64(s)<<16 | uint64(i))
 }
 
-// Ballot is a round owned by one node: counter<<32 | node. 0 is no ballot. Ballots of different nodes
-// never compare equal, and comparing the integers compares counters first
-// (Paxos Made Simple, section 2.2: proposal numbers are unique and increasing).
+// Ballot is a Paxos proposal number, similar to a Raft term, encoded as counter<<32 | node. 0 means no ballot. Ballots
+// are ordered by counter and then by node, so different nodes never use the same ballot (Paxos Made Simple, section
+// 2.2).
 type Ballot uint64
 
-// NewBallot makes the ballot with this counter owned by this node.
+// NewBallot returns the ballot with the given counter and owner.
 func NewBallot(counter uint32, node NodeID) Ballot {
 	return Ballot(uint64(counter)<<32 | uint64(node))
 }
 
-// Scope says of a Prepare and of an Accept which slots their ballot is for.
+// Scope specifies which slots the ballot of a Prepare or Accept applies to.
 type Scope uint8
 
 const (
-	ScopeRange Scope = iota // every slot from the message's on: who takes it promises that
-	ScopeSlot               // the message's slot alone (independent instances, Fast Paxos' recoveries)
-	ScopeAny                // Accept: a value of any node, at a fast ballot that was prepared for a range of slots
+	ScopeRange Scope = iota // the message's slot and all later slots; the acceptor promises them all
+	ScopeSlot               // only the message's slot (independent instances, Fast Paxos recovery)
+	ScopeAny                // Accept only: any node's value, at a fast ballot prepared for a range of slots
 	scopeEnd
 )
 
@@ -62,16 +62,16 @@ func (s Scope) String() string {
 	return fmt.Sprintf("Scope(%d)", uint8(s))
 }
 
-// LeaseStep is what a Lease message says (engine/paxos/lease).
+// LeaseStep is the type of a Lease message; see engine/paxos/lease.
 type LeaseStep uint8
 
 const (
-	LeasePrepare  LeaseStep = iota // may Ballot's owner ask for the lease?
-	LeasePromise                   // no lower ballot will be granted it; Owner has it, 0: nobody
-	LeasePropose                   // grant it to Owner, for Span
-	LeaseAccepted                  // granted
-	LeaseReject                    // no: Promised is higher
-	LeaseRelease                   // Owner gives up what it was granted at Ballot
+	LeasePrepare  LeaseStep = iota // Ballot's owner asks for permission to propose a lease
+	LeasePromise                   // promises to reject lower ballots; Owner is the current holder, or 0
+	LeasePropose                   // asks to grant the lease to Owner for Span nanoseconds
+	LeaseAccepted                  // the lease is granted
+	LeaseReject                    // rejects the request, because Promised is a higher ballot
+	LeaseRelease                   // Owner releases the lease that was granted at Ballot
 	leaseStepEnd
 )
 
@@ -84,16 +84,16 @@ func (s LeaseStep) String() string {
 	return fmt.Sprintf("LeaseStep(%d)", uint8(s))
 }
 
-// Counter is the round part of the ballot.
+// Counter returns the ballot's round number.
 func (b Ballot) Counter() uint32 { return uint32(b >> 32) }
 
-// Node is the owner of the ballot.
+// Node returns the node that owns the ballot.
 func (b Ballot) Node() NodeID { return NodeID(uint32(b)) }
 
-// sound says that b is no ballot or one that some node owns.
+// valid reports whether b is zero or has an owner.
 func (b Ballot) sound() bool { return b == 0 || b.Node() != 0 }
 
-// String prints counter.node, the form used in logs and traces; "-" is no ballot.
+// String formats the ballot as "counter.node", as in logs and traces. The zero ballot is "-".
 func (b Ballot) String() string {
 	if b == 0 {
 		return "-"

@@ -2,17 +2,18 @@ package wire
 
 import "fmt"
 
-// Incarnation says which life of a node's memory of its votes and promises is meant: it grows each time the node was healed
-// after it may have forgotten some (package paxos, suspect.go). 0 is the first life, and is never written.
+// Incarnation is the generation of a node's acceptor state, that is, of its votes and promises. It increases each time
+// the node recovers after possibly losing some of that state (see engine/paxos/vote_recovery.go). The first incarnation
+// is 0 and is never encoded.
 //
-// A frame's reserved header bytes count the incarnations that stand at the end of its body, so that as long as no node was
-// ever healed nothing is added to any frame:
+// Incarnations are appended to a frame's body and counted in its header, so frames carry no extra bytes until some node
+// has recovered:
 //
-//	0       4               12
-//	| node  | number        | ...   in ascending order of nodes, numbers not 0
+//	0      4          12
+//	| node | number   | ...    in ascending node order; numbers are non-zero
 type Incarnation struct {
 	Node   NodeID
-	Number uint64 // counter<<32 | random, so that no two attempts of one node share a number
+	Number uint64 // counter<<32 | random, so that each recovery attempt has a unique number
 }
 
 const (
@@ -20,7 +21,7 @@ const (
 	incarnationsMax = incarnationSize * NodesMax
 )
 
-// AppendIncarnation appends in to the incarnations of a message or record. Nodes must come in ascending order.
+// AppendIncarnation appends the encoding of in to dst. Incarnations must be appended in ascending node order.
 func AppendIncarnation(dst []byte, in Incarnation) []byte {
 	if in.Node == 0 || in.Number == 0 {
 		panic(fmt.Sprintf("BUG: wire: incarnation %d of node %d", in.Number, in.Node))
@@ -28,13 +29,13 @@ func AppendIncarnation(dst []byte, in Incarnation) []byte {
 	return le.AppendUint64(le.AppendUint32(dst, uint32(in.Node)), in.Number)
 }
 
-// IterIncarnations walks the incarnations of a decoded message or record.
+// IterIncarnations returns an iterator over the incarnations of a decoded message or record.
 func IterIncarnations(p []byte) IncarnationIter { return IncarnationIter{p} }
 
-// IncarnationIter walks incarnations.
+// IncarnationIter iterates over encoded incarnations.
 type IncarnationIter struct{ rest []byte }
 
-// Next returns the next one; ok is false at the end.
+// Next returns the next incarnation; ok is false at the end.
 func (it *IncarnationIter) Next() (in Incarnation, ok bool) {
 	if len(it.rest) < incarnationSize {
 		return in, false
@@ -44,7 +45,8 @@ func (it *IncarnationIter) Next() (in Incarnation, ok bool) {
 	return in, true
 }
 
-// cutIncarnations splits n incarnations off the end of a body, which is long enough (ParseHeader), and checks them.
+// cutIncarnations splits n incarnations off the end of body and validates them. ParseHeader has already checked that
+// body is long enough.
 func cutIncarnations(body []byte, n int) (rest, incarnations []byte, err error) {
 	if n == 0 {
 		return body, nil, nil
@@ -64,7 +66,7 @@ func cutIncarnations(body []byte, n int) (rest, incarnations []byte, err error) 
 	}
 }
 
-// putIncarnations puts incarnations at the end of the frame p and their count into its header.
+// putIncarnations writes incarnations to the end of the frame p and their count to its header.
 func putIncarnations(p, incarnations []byte) {
 	if len(incarnations) > 0 {
 		le.PutUint16(p[6:], uint16(len(incarnations)/incarnationSize))

@@ -6,7 +6,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Kind says what a frame is.
+// Kind is the type of a frame.
 type Kind uint8
 
 // Frames between replicas (see Message).
@@ -55,7 +55,7 @@ const (
 	kindClientEnd
 )
 
-// Frames that live in the log only. Accept and Learn frames are log records as well, verbatim (see Record).
+// Frames that appear only in the log. Accept and Learn frames are also logged, unchanged (see Record).
 const (
 	KindRecPromise Kind = 64 + iota
 	KindRecTrim
@@ -64,16 +64,16 @@ const (
 	kindRecEnd
 )
 
-// kindInfo is what the header's check knows of a kind: its name, and how long a body of it can be, in bytes. Because
-// the length is held against the kind, a header that lies can make a reader wait for, or allocate, no more than an
-// honest frame of that kind: 1 KiB for the first frame of a client, 48 bytes for a heartbeat.
+// kindInfo holds a kind's name and the limits on its body length, in bytes. ParseHeader enforces the limits, so a false
+// header cannot make a reader wait for or allocate more than a valid frame of that kind needs. For example, a client's
+// first frame is limited to about 1 KiB.
 type kindInfo struct {
 	name         string
-	min, max     uint32 // without incarnations
-	incarnations bool   // a body of this kind may end with incarnations
+	min, max     uint32 // body length, excluding incarnations
+	incarnations bool   // whether the body may end with incarnations
 }
 
-// An array and not a map: a name is looked up without hashing, and the length check is on the way of every frame.
+// kinds is an array instead of a map because it is consulted for every frame.
 var kinds = [kindRecEnd]kindInfo{
 	KindPrepare:      {"Prepare", MessageSize, MessageSize, true},
 	KindPromise:      {"Promise", MessageSize + promiseTail, FrameMax - HeaderSize - incarnationsMax, true},
@@ -119,10 +119,10 @@ var kinds = [kindRecEnd]kindInfo{
 	KindRecVote:    {"RecVote", MessageSize + BatchHeaderSize, MessageSize + BatchHeaderSize + BatchBytesMax + TagSize, false},
 }
 
-// known reports whether this version has frames of this kind.
+// known reports whether this build supports frames of kind k.
 func (k Kind) known() bool { return k < kindRecEnd && kinds[k].max != 0 }
 
-// String is the kind's name.
+// String returns the kind's name.
 func (k Kind) String() string {
 	if k.known() {
 		return kinds[k].name
@@ -130,13 +130,13 @@ func (k Kind) String() string {
 	return "Kind(" + strconv.Itoa(int(k)) + ")"
 }
 
-// IsPeer reports whether frames of this kind go between replicas.
+// IsPeer reports whether frames of this kind are sent between replicas.
 func (k Kind) IsPeer() bool { return k >= KindPrepare && k < kindPeerEnd && k.known() }
 
-// IsClient reports whether frames of this kind go between a client and a node.
+// IsClient reports whether frames of this kind are sent between a client and a node.
 func (k Kind) IsClient() bool { return k >= KindHello && k < kindClientEnd }
 
-// IsRecord reports whether frames of this kind may stand in the log.
+// IsRecord reports whether frames of this kind can be stored in the log.
 func (k Kind) IsRecord() bool {
 	return k == KindAccept || k == KindLearn || k >= KindRecPromise && k < kindRecEnd
 }
@@ -144,9 +144,10 @@ func (k Kind) IsRecord() bool {
 // hasValue reports whether the body of these frames ends with the value of a slot.
 func (k Kind) hasValue() bool { return k == KindAccept || k == KindLearn || k == KindRecVote }
 
-// version is what frames of this kind have in their header, unless their value has another one (valueVersion).
+// version returns the header version for frames of this kind. A frame's value can override it; see valueVersion.
 func (k Kind) version() byte {
-	if !plant.Is(plant.RecordsOfWireVersion) && (k == KindAccept || k == KindLearn || k >= KindRecPromise) { // kinds of records that this build does not know included
+	if !plant.Is(plant.RecordsOfWireVersion) && (k == KindAccept || k == KindLearn || k >= KindRecPromise) {
+		// includes record kinds that this build does not know
 		return RecordVersion
 	}
 	return Version

@@ -1,120 +1,129 @@
 package wire
 
-// Every bound on sizes and counts of what crosses a wire or a disk. A decoder refuses what exceeds them
-// before it allocates anything; a queue that is full answers Busy.
+// Limits on the sizes and counts of everything sent over the network or written to disk. A decoder rejects input that
+// exceeds them before it allocates anything. A full queue replies "busy".
 const (
-	// FrameMax bounds one frame, header included. It holds the largest Accept: a full batch with its headers.
+	// FrameMax is the maximum size of a frame, header included. It fits the largest Accept: a full batch and its
+	// headers.
 	FrameMax = 16 << 20
 
-	// CommandBytesMax bounds one command.
+	// CommandBytesMax is the maximum size of a command.
 	CommandBytesMax = 1 << 20
 
-	// BlockBytesMax bounds the command bytes of one block: one largest command and its length prefix fit.
+	// BlockBytesMax is the maximum total size of the commands in a block. It fits the largest command and its length
+	// prefix.
 	BlockBytesMax = CommandBytesMax + 16
 
-	// BlockCommandsMax bounds the commands of one block.
+	// BlockCommandsMax is the maximum number of commands in a block.
 	BlockCommandsMax = 1 << 16
 
-	// BatchBlocksMax bounds the blocks of one batch. SessionID keeps a block's index in 16 bits.
+	// BatchBlocksMax is the maximum number of blocks in a batch. A SessionID stores a block's index in 16 bits.
 	BatchBlocksMax = 1<<16 - 1
 
-	// BatchBytesMax bounds the blocks of one batch, uncompressed: what a decoder of compressed batches may
-	// allocate. FrameMax minus the largest headers, rounded down.
+	// BatchBytesMax is the maximum uncompressed size of the blocks in a batch, and so the most that decompression may
+	// allocate. It is FrameMax minus the largest headers, rounded down.
 	BatchBytesMax = 12 << 20
 
-	// PatienceMax bounds how long a request may wait at a node, in nanoseconds: a day, so that no sum of a time and a
-	// patience overflows.
+	// PatienceMax is the maximum timeout ("patience") of a request, in nanoseconds. It is one day, so adding a timeout
+	// to a timestamp cannot overflow.
 	PatienceMax = 24 * 3600 * 1_000_000_000
 
-	// SlotMax is the highest slot: SessionID keeps a slot in 48 bits. At a million slots a second it is reached
-	// after nine years of writing; decoders refuse what lies beyond, so that no sum of a slot and a count
-	// overflows anywhere.
+	// SlotMax is the highest slot, because a SessionID stores a slot in 48 bits. At a million slots per second it is
+	// reached after nine years. Decoders reject higher slots, so adding a count to a slot cannot overflow.
 	SlotMax = 1<<48 - 1
 
-	// WindowMax bounds the slots in flight of one group.
+	// WindowMax is the maximum number of slots that a group can have in flight.
 	WindowMax = 1024
 
-	// AcceptedMax bounds the slots that one Accepted tells of: more than any window, because an acceptor may still
-	// tell of the last window while the next one comes in.
+	// AcceptedMax is the maximum number of slots that one Accepted message acknowledges. It exceeds WindowMax because
+	// an acceptor may still be acknowledging one window while the next one arrives.
 	AcceptedMax = 2 * WindowMax
 
-	// SlotsAheadMax bounds how far above its chosen prefix an acceptor takes votes: a frame naming a slot
-	// beyond is dropped, so that a senseless slot cannot make it allocate (docs/faults.md F40).
+	// SlotsAheadMax limits how far beyond its chosen prefix an acceptor votes. It drops frames for later slots, so that
+	// a bogus slot number cannot make it allocate memory (docs/faults.md F40).
 	SlotsAheadMax = 1 << 16
 
-	// BallotJumpMax bounds how far a ballot's counter may exceed the highest one seen here: a frame beyond is
-	// dropped, so that a senseless ballot cannot exhaust the counter (docs/faults.md F40).
+	// BallotJumpMax limits how far a ballot's counter may exceed the highest counter that a node has seen. The node
+	// drops frames with a larger jump, so that a bogus ballot cannot exhaust the counter (docs/faults.md F40).
 	BallotJumpMax = 1 << 20
 
-	// PromiseBytesMax is where a promise is cut into parts: the encoded votes of one part stay below it,
-	// except that a part holds at least one vote.
+	// PromiseBytesMax is the size at which a promise is split into parts. The encoded votes in a part stay below it,
+	// unless a single vote is larger.
 	PromiseBytesMax = 1 << 20
 
-	// PromisePartsMax bounds the parts of one promise.
+	// PromisePartsMax is the maximum number of parts in a promise.
 	PromisePartsMax = 1 << 12
 
-	// SnapChunkBytes is the size of a piece of a snapshot on the wire.
+	// SnapChunkBytes is the size of the chunks in which a snapshot is sent.
 	SnapChunkBytes = 256 << 10
 
-	// SnapBytesMax bounds a snapshot file.
+	// SnapBytesMax is the maximum size of a snapshot file.
 	SnapBytesMax = 1 << 40
 
-	// LeaseSpanMax bounds a lease, in nanoseconds: 73 minutes.
+	// LeaseSpanMax is the maximum duration of a lease, in nanoseconds (about 73 minutes).
 	LeaseSpanMax = 1 << 42
 
-	// StampMax bounds a clock, in nanoseconds: no sum of a stamp and a span overflows.
+	// StampMax is the maximum timestamp, in nanoseconds. Adding a lease duration to it cannot overflow.
 	StampMax = 1 << 62
 
-	// NodesMax bounds the nodes of a cluster: sets of nodes are 64-bit masks.
+	// NodesMax is the maximum number of nodes in a cluster. Sets of nodes are stored as 64-bit masks.
 	NodesMax = 64
 
-	// AddrBytesMax bounds a node's address.
+	// AddrBytesMax is the maximum length of a node's address.
 	AddrBytesMax = 255
 
-	// SessionsMax bounds the client sessions of one group; the least recently used one is evicted.
-	// Part of the replicated state's meaning: it must be equal on every node.
+	// SessionsMax is the maximum number of client sessions in a group. Beyond it, the least recently used session is
+	// evicted. It affects the replicated state, so it must be the same on every node.
 	SessionsMax = 1 << 14
 
-	// SessionBlocksMax bounds the blocks of one session that are in flight or whose replies are not yet
-	// acknowledged. Part of the replicated state's meaning.
+	// SessionBlocksMax is the maximum number of a session's blocks that are in flight or whose replies the client has
+	// not acknowledged. It affects the replicated state, so it must be the same on every node.
 	SessionBlocksMax = 256
 
-	// SessionReplyBytesMax bounds the reply bytes kept for one session's retries.
-	// Part of the replicated state's meaning.
+	// SessionReplyBytesMax is the maximum size of the replies cached for a session's retries. It affects the replicated
+	// state, so it must be the same on every node.
 	SessionReplyBytesMax = 8 << 20
 
-	// QueryBytesMax bounds a query's request and its answer.
+	// QueryBytesMax is the maximum size of a query, and also of its answer.
 	QueryBytesMax = 4 << 20
 
-	// AnswersBytes is where a node ends an Answers frame: the answer that reaches it is the last one.
+	// AnswersBytes is the target size of an Answers frame. A node stops adding answers once the frame reaches it.
 	AnswersBytes = 256 << 10
 
-	// AnswersBytesMax bounds the answers in one frame.
+	// AnswersBytesMax is the maximum total size of the answers in one frame.
 	AnswersBytesMax = AnswersBytes + QueryBytesMax + 8
 
-	// ResultsBytesMax bounds the results in one reply: what remains of a frame.
+	// ResultsBytesMax is the maximum total size of the results in one reply.
 	ResultsBytesMax = FrameMax - ReplySize
 
-	// HelloBytesMax bounds the text of Hello, the one frame taken from a client that nothing is known of.
+	// HelloBytesMax is the maximum size of the text in Hello, the only frame that a node accepts from an unknown
+	// client.
 	HelloBytesMax = 1 << 10
 
-	// AdminBytesMax bounds the name of an administrative operation.
+	// AdminBytesMax is the maximum length of the name of an administrative operation.
 	AdminBytesMax = 4 << 10
 
-	// ControlBytesMax bounds the text of Welcome and AdminReply.
+	// ControlBytesMax is the maximum size of the text in Welcome and AdminReply.
 	ControlBytesMax = 4 << 20
 
-	// CompressMin is the raw size in bytes below which a batch is never compressed.
+	// CompressMin is the size in bytes below which a batch is never compressed.
 	CompressMin = 512
 )
 
-// The sums behind the bounds. A line does not compile when its sum is negative.
+// Compile-time checks that the limits are consistent. A line fails to compile if its difference is negative.
 const (
-	_ = uint(FrameMax - (AcceptHeadroom + BatchHeaderSize + BatchBytesMax + TagSize))                                        // Accept, Learn
-	_ = uint(FrameMax - (AcceptHeadroom + promiseTail + voteHeaderSize + BatchHeaderSize + BatchBytesMax + incarnationsMax)) // a promise of one vote
-	_ = uint(FrameMax - (AcceptHeadroom + promiseTail + PromiseBytesMax + incarnationsMax))                                  // a promise of many
-	_ = uint(BatchBytesMax - (BlockHeaderSize + BlockBytesMax))                                                              // any block fits a batch
-	_ = uint(BlockBytesMax - (3 + CommandBytesMax))                                                                          // any command fits a block
-	_ = uint(FrameMax - (HeaderSize + answerSize + QueryBytesMax))                                                           // Query, Answer
-	_ = uint(FrameMax - (HeaderSize + controlSize + ControlBytesMax))                                                        // Welcome, AdminReply
+	// Accept, Learn
+	_ = uint(FrameMax - (AcceptHeadroom + BatchHeaderSize + BatchBytesMax + TagSize))
+	// a promise of one vote
+	_ = uint(FrameMax - (AcceptHeadroom + promiseTail + voteHeaderSize + BatchHeaderSize + BatchBytesMax + incarnationsMax))
+	// a promise of many
+	_ = uint(FrameMax - (AcceptHeadroom + promiseTail + PromiseBytesMax + incarnationsMax))
+	// any block fits a batch
+	_ = uint(BatchBytesMax - (BlockHeaderSize + BlockBytesMax))
+	// any command fits a block
+	_ = uint(BlockBytesMax - (3 + CommandBytesMax))
+	// Query, Answer
+	_ = uint(FrameMax - (HeaderSize + answerSize + QueryBytesMax))
+	// Welcome, AdminReply
+	_ = uint(FrameMax - (HeaderSize + controlSize + ControlBytesMax))
 )

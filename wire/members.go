@@ -5,42 +5,42 @@ import (
 	"slices"
 )
 
-// Member is a node of a group, and where its peers and its clients reach it.
+// Member is a node of a group and the address at which peers and clients reach it.
 type Member struct {
 	Node NodeID
-	Addr string // at most AddrBytesMax bytes; empty where a test needs none
+	Addr string // at most AddrBytesMax bytes; may be empty in tests
 }
 
-// Membership is a configuration of a group: the nodes whose promises and votes count in the slots from From on, until the
-// next configuration begins (package paxos, "Changing the members"). A change is the value of a slot, and says neither the
-// slot that it stands in nor where it begins: Slot and From are 0 there.
+// Membership is a group's configuration. It lists the nodes whose promises and votes count from slot From until the
+// next configuration takes effect (see package paxos). A membership change is proposed as the value of a slot. In that
+// value, Slot and From are 0.
 //
-// A read replica learns what is chosen and has no vote. Members are those who vote, and nobody else is counted.
+// Only Members vote and count towards a quorum. Read replicas only learn the chosen values. The encoding is:
 //
-//	0        8        16       24      28        29             30
-//	| slot   | from   | base   | last  | members | read replicas | of each: node u32 | length u8 | address
+//	0      8      16     24     28        29              30
+//	| slot | from | base | last | members | read replicas | per node: ID u32 | length u8 | address
 //
-// Builds that know no read replicas take bytes 28 and 29 for one number, which is above NodesMax if there are any. So they
-// refuse such a configuration, and count nobody by it. See RecordVersionReplicas.
+// Builds without read replica support read bytes 28 and 29 as one number, which exceeds NodesMax if there are any read
+// replicas. They therefore reject such a configuration instead of miscounting votes. See RecordVersionReplicas.
 type Membership struct {
-	Slot    Slot     // in which it was chosen; 0: the cluster was founded with it
-	From    Slot     // the first slot that it decides
-	Base    Slot     // Slot of the configuration that it changes
-	Last    NodeID   // no node had a higher id so far: a new one gets a higher one, so that none is ever used again
-	Members []Member // in ascending order of nodes; none: not known, as on a node that has just joined
+	Slot    Slot     // slot in which this configuration was chosen, or 0 for the initial one
+	From    Slot     // first slot to which this configuration applies
+	Base    Slot     // the Slot field of the configuration that this one replaces
+	Last    NodeID   // highest node ID so far; new nodes get higher IDs, so no ID is reused
+	Members []Member // voters in ascending ID order; empty if unknown, as on a node that just joined
 
-	ReadReplicas []Member // in ascending order of nodes
+	ReadReplicas []Member // non-voters in ascending ID order
 }
 
 const (
 	membershipSize = 30
 	memberSize     = 5
 
-	// MembershipBytesMax bounds an encoded Membership.
+	// MembershipBytesMax is the maximum size of an encoded Membership.
 	MembershipBytesMax = membershipSize + NodesMax*(memberSize+AddrBytesMax)
 )
 
-// Has reports whether node n is a member: whether it votes.
+// Has reports whether node n is a voting member.
 func (m *Membership) Has(n NodeID) bool { return holds(m.Members, n) }
 
 // HasReadReplica reports whether node n is a read replica.
@@ -50,10 +50,10 @@ func holds(list []Member, n NodeID) bool {
 	return slices.ContainsFunc(list, func(m Member) bool { return m.Node == n })
 }
 
-// All is the members and the read replicas.
+// All returns the members followed by the read replicas.
 func (m *Membership) All() []Member { return slices.Concat(m.Members, m.ReadReplicas) }
 
-// AppendMembership appends the encoding of m. What ParseMembership would refuse is a bug of the caller.
+// AppendMembership appends the encoding of m. It panics if ParseMembership would reject the result.
 func AppendMembership(dst []byte, m *Membership) []byte {
 	at := len(dst)
 	dst = le.AppendUint64(dst, uint64(m.Slot))
@@ -71,8 +71,8 @@ func AppendMembership(dst []byte, m *Membership) []byte {
 	return dst
 }
 
-// ParseMembership decodes the membership at the start of p and returns it with the number of bytes that it takes. What it
-// allocates is bounded by what is there.
+// ParseMembership decodes the membership at the start of p and returns it with its encoded size. Its allocations are
+// proportional to the length of the input.
 func ParseMembership(p []byte) (m Membership, n int, err error) {
 	if n, err = checkMembership(p); err != nil {
 		return m, 0, err
@@ -125,8 +125,8 @@ func checkMembership(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// NewMembersAccept returns an Accept frame, not yet sealed, that carries a change of the membership: at least one member, and
-// Slot and From 0.
+// NewMembersAccept returns an unsealed Accept frame that proposes m as the new membership. m must have at least one
+// member, and its Slot and From must be 0.
 func NewMembersAccept(m *Membership) *Buffer {
 	p := AppendMembership(nil, m)
 	f := NewAccept(BatchHeaderSize + len(p))
@@ -155,7 +155,7 @@ func (b Batch) checkChange() error {
 // IsMembers reports whether the batch changes the membership and carries no blocks.
 func (b Batch) IsMembers() bool { return b.kind == BatchMembers }
 
-// Membership is the change that the batch carries (IsMembers).
+// Membership returns the membership change in the batch. It panics unless IsMembers is true.
 func (b Batch) Membership() Membership {
 	m, _, err := ParseMembership(b.payload)
 	if err != nil || !b.IsMembers() {

@@ -8,42 +8,48 @@ import (
 // Accept and Learn frames continue with a batch, Promise frames with votes, SnapChunk frames with file bytes.
 const MessageSize = 32
 
-// AcceptHeadroom is what precedes the batch in an Accept or Learn frame.
+// AcceptHeadroom is the number of bytes before the batch in an Accept or Learn frame.
 const AcceptHeadroom = HeaderSize + MessageSize
 
-// Message is a decoded frame between replicas. Which fields mean something depends on the kind:
+// Message is a decoded frame sent between replicas. The kind determines which fields are used:
 //
-//	Prepare       Ballot, Slot = first slot asked for (the only one: Scope), Chosen, Scope
-//	Promise       Ballot, Slot as asked, Chosen, Trimmed, Part of Parts, First .. Last = slots covered, Votes
-//	Reject        Ballot = the one refused, Slot, Chosen, Promised = the higher one
-//	Accept        Ballot, Slot, Chosen, Scope, Value
-//	Accepted      Ballot, Slot .. Slot+Count-1, Chosen
-//	Heartbeat     Ballot, Slot = highest that the receiver told a vote for, as far as the sender knows, Chosen, Round; of a
-//	              proposer of independent instances: Slot = highest in use; Span = lease asked for, Stamp = when, by the sender's clock; Chain =
-//	              sum of the values up to Chosen (ChainCRC), 0: not told
-//	HeartbeatAck  Ballot, Slot = last slot voted in; to a leader: for which there is no room (0: not told), Chosen, Round; Span = lease
-//	              granted, Stamp = as asked
-//	Fetch         Slot .. Until = slots asked for, Chosen
-//	Learn         Ballot = of the sender's vote, Slot, Chosen, Value
-//	Probe         Ballot = the one it would prepare, Chosen
-//	ProbeAck      Ballot as asked, Chosen, Granted
-//	SnapChunk     Slot = the snapshot's, Offset, Total, Data
-//	SnapAck       Slot, Offset = received so far, Total
-//	Chosen        Ballot, Slot .. Slot+Count-1 were chosen at it, Chosen
-//	HealRequest   Slot = first slot asked for, Chosen, Incarnations: the sender's own is the one it would live on in
-//	HealReply     Ballot = highest promised, else as Promise
-//	Members       Slot, Chosen, Members = the configuration chosen in that slot
-//	Any           Ballot = the fast one, Slot = first slot that is open to any node's values, Chosen
-//	FastAccepted  as Accepted, at a fast ballot: the vote in Slot+i was for the batch with tag Tag+i
-//	FastChosen    as Chosen, at a fast ballot: the batch with tag Tag+i was chosen in Slot+i
-//	Resign        Ballot = at which the sender led and leads no more, Chosen
-//	Back          Round = number of the sender's start, Chosen
-//	Seen          Round as asked, Ballot = highest that the receiver promised the sender, Slot = highest that it told it a vote for; 0: none
-//	Held          Slot = every node that keeps state holds, durably, what is chosen up to here, Chosen
-//	Sum           Slot, Round = sum of the values up to there (ChainCRC), with 1<<32 added if an answer is wanted, Chosen
-//	Lease         Step, Ballot, Slot = number of the resource, Life = of the asker, Owner, Span, Promised (engine/paxos/lease)
+//   - Prepare asks for a promise of Ballot from Slot on, or only for Slot, depending on Scope.
+//   - Promise answers a Prepare and echoes Ballot and Slot. It is part Part of Parts, and Votes holds the votes in
+//     slots First to Last. It also sets Trimmed.
+//   - Reject rejects Ballot for Slot because the sender has promised the higher ballot Promised.
+//   - Accept proposes Value for Slot at Ballot, with the given Scope.
+//   - Accepted acknowledges votes at Ballot for Count slots starting at Slot.
+//   - Heartbeat carries Ballot and Round. Slot is the highest slot for which the sender has seen a vote from the
+//     receiver or, with independent instances, the highest slot in use. Span is the requested lease duration and Stamp
+//     is the sender's clock. Chain is the log checksum up to Chosen (see ChainCRC), or 0 if omitted.
+//   - HeartbeatAck echoes Ballot, Round and Stamp. Span is the granted lease duration. Slot is the last slot voted in
+//     or, when sent to a leader, the slot for which the sender has no space (0 if omitted).
+//   - Fetch requests the chosen values of slots Slot to Until.
+//   - Learn delivers the chosen Value of Slot. Ballot is the ballot of the sender's vote.
+//   - Probe is a pre-vote request for the Ballot that the sender would prepare.
+//   - ProbeAck answers a Probe. It echoes Ballot and sets Granted.
+//   - SnapChunk carries Data at Offset of the snapshot at Slot, which has Total bytes.
+//   - SnapAck reports that Offset of the Total bytes of the snapshot at Slot have arrived.
+//   - Chosen announces that Count slots starting at Slot were chosen at Ballot.
+//   - HealRequest asks for votes from Slot on, so that the sender can recover votes that it may have lost. The sender's
+//     own entry in Incarnations is the incarnation that it will use afterwards.
+//   - HealReply answers a HealRequest. It is like Promise, but Ballot is the highest ballot promised.
+//   - Members carries, in Members, the configuration chosen in Slot.
+//   - Any opens the slots from Slot on to any node's values, at the fast ballot Ballot.
+//   - FastAccepted is Accepted for a fast ballot. The vote in Slot+i is for the batch with tag Tag+i.
+//   - FastChosen is Chosen for a fast ballot. The batch with tag Tag+i was chosen in Slot+i.
+//   - Resign announces that the sender no longer leads at Ballot.
+//   - Back announces that the sender has restarted. Round identifies this start.
+//   - Seen answers Back and echoes Round. Ballot and Slot are the highest promise and the highest voted slot that the
+//     sender has seen from the restarted node, or 0 if there is none.
+//   - Held announces that every node that keeps state has durably stored the chosen values up to Slot.
+//   - Sum carries the log checksum up to Slot in Round. Bit 32 of Round requests the receiver's checksum.
+//   - Lease uses Step, Ballot, Life, Owner, Span and Promised. Slot identifies the leased resource. See
+//     engine/paxos/lease.
 //
-// Promise, Accepted, FastAccepted, HealRequest, HealReply, Back and Seen may carry the incarnations that the sender knows of. Chosen is always the sender's chosen prefix. Value, Votes and Data are views into Frame.
+// The Chosen field is the sender's chosen prefix. Prepare, Promise, Accepted, FastAccepted, Heartbeat, Probe,
+// HealRequest, HealReply, Back and Seen may carry the incarnations known to the sender. Value, Votes and Data point
+// into Frame.
 type Message struct {
 	Kind   Kind
 	Group  GroupID
@@ -55,22 +61,22 @@ type Message struct {
 	Scope    Scope  // Prepare, Accept
 	Promised Ballot // Reject
 	Count    uint32 // Accepted, Chosen, FastAccepted, FastChosen
-	Tag      uint64 // FastAccepted, FastChosen: of the first slot's batch (Batch.Tag); each slot's is one more
+	Tag      uint64 // FastAccepted, FastChosen: Batch.Tag of the first slot; each later slot adds 1
 	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen
-	Stamp    uint64 // Heartbeat, HeartbeatAck: nanoseconds from any origin
-	Span     uint64 // Heartbeat, HeartbeatAck, Lease: nanoseconds; 0: no lease
+	Stamp    uint64 // Heartbeat, HeartbeatAck: timestamp in nanoseconds, with an arbitrary origin
+	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease
 	Chain    uint32 // Heartbeat
 
 	Step  LeaseStep // Lease
 	Owner NodeID    // Lease
-	Life  uint64    // Lease: which of the asker's lives asks
+	Life  uint64    // Lease: run ID of the requesting process
 
 	Until       Slot   // Fetch
-	Trimmed     Slot   // Promise, HealReply: slots up to here are only in a snapshot
-	Part, Parts uint16 // Promise, HealReply: part Part (from 0) of Parts
-	First, Last Slot   // Promise, HealReply: this part holds every vote the sender has in these slots
+	Trimmed     Slot   // Promise, HealReply: last slot that has been trimmed from the sender's log
+	Part, Parts uint16 // Promise, HealReply: zero-based index of this part, and number of parts
+	First, Last Slot   // Promise, HealReply: this part holds all the sender's votes in this slot range
 	Granted     bool   // ProbeAck
-	Offset      uint64 // SnapChunk, SnapAck: bytes
+	Offset      uint64 // SnapChunk, SnapAck: byte offset in the snapshot file
 	Total       uint64 // SnapChunk, SnapAck: size of the snapshot file in bytes
 
 	Value   Batch  // Accept, Learn
@@ -80,12 +86,12 @@ type Message struct {
 
 	Incarnations []byte // see IterIncarnations
 
-	Frame *Buffer // what Decode was given; not retained by it
+	Frame *Buffer // the buffer passed to DecodeMessage; the message holds no reference to it
 }
 
-// DecodeMessage decodes the frame in f, whose header and CRC have been checked (CheckFrame), into m. m holds views
-// into f; nothing is allocated and no reference taken. An error means a malformed body or fields that no sender can
-// mean: nothing to act upon, and m is not to be used.
+// DecodeMessage decodes the frame in f into m. The frame must have passed CheckFrame. m points into f; DecodeMessage
+// neither allocates nor retains f. It returns an error if the body is malformed or has impossible field values, and m
+// must not be used in that case.
 func DecodeMessage(f *Buffer, m *Message) error {
 	h, err := ParseHeader(f.Bytes())
 	if err != nil {
@@ -97,7 +103,7 @@ func DecodeMessage(f *Buffer, m *Message) error {
 	if f.Len() != h.Size() {
 		return fmt.Errorf("%w: %v frame of %d bytes in %d", ErrFormat, h.Kind, h.Size(), f.Len())
 	}
-	body := f.Bytes()[HeaderSize:] // MessageSize at least: ParseHeader held the length against the kind
+	body := f.Bytes()[HeaderSize:] // ParseHeader guarantees at least MessageSize bytes
 	*m = Message{
 		Kind: h.Kind, Group: h.Group, From: h.From, Frame: f,
 		Ballot: Ballot(le.Uint64(body)),
@@ -116,7 +122,7 @@ func DecodeMessage(f *Buffer, m *Message) error {
 	return m.check()
 }
 
-// decodeWord decodes the fixed part's last word. A kind that has no use for it has zero there.
+// decodeWord decodes the last word of the fixed part. The word must be zero for kinds that do not use it.
 func (m *Message) decodeWord(word uint64) error {
 	switch m.Kind {
 	case KindPromise, KindHealReply:
@@ -131,7 +137,7 @@ func (m *Message) decodeWord(word uint64) error {
 			return nil
 		}
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
-		m.Count = uint32(min(word, 1<<32-1)) // what is cut off is far above the limit that check holds it against
+		m.Count = uint32(min(word, 1<<32-1)) // a clamped count is still far above the limit, so check rejects it
 		return nil
 	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum:
 		m.Round = word
@@ -155,7 +161,7 @@ func (m *Message) decodeWord(word uint64) error {
 	return fmt.Errorf("%w: %v with %d in its last word", ErrFormat, m.Kind, word)
 }
 
-// decodeTail decodes what follows the fixed part. That it is as long as the kind needs, or empty, ParseHeader has seen.
+// decodeTail decodes the bytes after the fixed part. ParseHeader has already checked their length for this kind.
 func (m *Message) decodeTail(tail []byte) (err error) {
 	switch m.Kind {
 	case KindAccept, KindLearn:
@@ -186,9 +192,9 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 	return err
 }
 
-// check refuses field values that no sender can mean, whatever the state of the receiver (docs/faults.md F40): past it, no
-// sum of a slot and a count or of an offset and a length overflows. Whether a ballot jumps too far, belongs to its
-// sender, or a slot lies too far ahead depends on the receiver's state: that is the core's to see.
+// check rejects field values that are invalid regardless of the receiver's state (docs/faults.md F40). Once it passes,
+// neither slot+count nor offset+length can overflow. The Paxos core does the remaining checks: whether a ballot jumps
+// too far or belongs to its sender, and whether a slot is too far ahead.
 func (m *Message) check() error {
 	if m.From == 0 || m.Group == 0 {
 		return fmt.Errorf("%w: %v from node %d for group %d", ErrFormat, m.Kind, m.From, m.Group)
@@ -214,7 +220,7 @@ func (m *Message) check() error {
 	case KindAccepted, KindChosen:
 		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= AcceptedMax && m.Slot+Slot(m.Count-1) <= SlotMax
 	case KindFastAccepted, KindFastChosen:
-		// Of a run no tag is 0, which is none: so the last one must not wrap round.
+		// Tag 0 means "no tag", so the range of tags must neither start at 0 nor wrap around.
 		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= AcceptedMax && m.Slot+Slot(m.Count-1) <= SlotMax &&
 			m.Tag != 0 && m.Tag+uint64(m.Count-1) >= m.Tag
 	case KindAny:
@@ -236,7 +242,7 @@ func (m *Message) check() error {
 	case KindSum:
 		ok = m.Ballot == 0 && m.Slot != 0 && uint32(m.Round) != 0 && m.Round>>33 == 0
 	case KindSnapChunk, KindSnapAck:
-		// Not Offset+len(Data) > Total: with an offset near 2^64 the sum wraps round and passes.
+		// Compare by subtraction, because Offset+len(Data) could overflow for an offset near 2^64.
 		ok = m.Total <= SnapBytesMax && m.Offset <= m.Total && uint64(len(m.Data)) <= m.Total-m.Offset
 	}
 	if !ok {
@@ -246,7 +252,7 @@ func (m *Message) check() error {
 	return nil
 }
 
-// scopeMax is the highest scope that a message of m's kind can have.
+// scopeMax returns the highest scope allowed for m's kind.
 func (m *Message) scopeMax() Scope {
 	switch m.Kind {
 	case KindPrepare:
@@ -257,7 +263,7 @@ func (m *Message) scopeMax() Scope {
 	return ScopeRange
 }
 
-// word is the fixed part's last word.
+// word returns the last word of the fixed part, whose meaning depends on the kind.
 func (m *Message) word() uint64 {
 	switch m.Kind {
 	case KindPromise, KindHealReply:
@@ -282,7 +288,7 @@ func (m *Message) word() uint64 {
 	return 0
 }
 
-// putMessage writes header and fixed part into the first AcceptHeadroom bytes of p, unsealed.
+// putMessage writes the header and the fixed part into the first AcceptHeadroom bytes of p. It does not seal the frame.
 func putMessage(p []byte, c ClusterID, m *Message) {
 	putHeader(p, m.Kind, c, m.Group, m.From)
 	le.PutUint64(p[HeaderSize:], uint64(m.Ballot))
@@ -291,9 +297,9 @@ func putMessage(p []byte, c ClusterID, m *Message) {
 	le.PutUint64(p[HeaderSize+24:], m.word())
 }
 
-// Encode returns m as a frame of cluster c in a new buffer with one reference. For Accept and Learn it copies Value;
-// the hot path of Accept is NewAccept and SealAccept, which do not. Fields that a receiver would refuse are a bug of
-// the caller, and Encode panics: the peer would only count the frame and close the connection.
+// Encode returns m as a frame for cluster c, in a new buffer with one reference. For Accept and Learn it copies Value;
+// the hot path avoids that copy by using NewAccept and SealAccept. Encode panics on fields that a receiver would
+// reject, because the peer would just count the bad frame and close the connection, hiding the bug.
 func (m *Message) Encode(c ClusterID) *Buffer {
 	if m.Kind.IsPeer() {
 		if err := m.check(); err != nil {

@@ -2,8 +2,8 @@
 
 package wire
 
-// invariants turns on the costly checks; see poison_on.go.
+// invariants enables the expensive buffer checks; see poison_on.go.
 const invariants = false
 
-// poison is empty in ordinary builds; see poison_on.go.
+// poison does nothing in normal builds; see poison_on.go.
 func poison(*Buffer) {}

@@ -2,12 +2,12 @@
 
 package wire
 
-// invariants turns on the costly checks: buffers that nobody holds are poisoned, the content of a released buffer
-// cannot be asked for, and a shared buffer cannot be written to.
+// invariants enables the expensive buffer checks. Released buffers are overwritten, and reading a released buffer or
+// writing to a shared one panics.
 const invariants = true
 
-// poison overwrites a released buffer, so that a view kept beyond its buffer's life shows up as nonsense (a bad
-// CRC, a bad length) at once rather than as another message's bytes much later.
+// poison overwrites a released buffer. A use after release then fails at once, with a bad CRC or length, instead of
+// reading another message's bytes much later.
 func poison(b *Buffer) {
 	p := b.b[:cap(b.b)]
 	for i := range p {

@@ -4,8 +4,8 @@ package wire
 
 import "testing"
 
-// TestPoison: under the invariants tag a view that outlives its buffer, a write to a shared buffer and the use of a
-// released one go unnoticed, as without the tag.
+// With the invariants tag, a released buffer must be overwritten, and writing to a shared buffer or reading a released
+// one must panic.
 func TestPoison(t *testing.T) {
 	b := GetCopy([]byte("content"))
 	view := b.Bytes()

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// What can go wrong in all of these: a field is written at one place and read at another, cut to fewer bits, or forgotten
-// by one of the two sides. The golden vectors have one value per field; here each takes any value it may have.
+// These round-trip tests catch a field that is written and read at different offsets, truncated, or omitted by the
+// encoder or the decoder. The golden vectors cover one value per field; these tests cover each field's full range.
 
 func anyBytes(maxLen int) *rapid.Generator[[]byte] {
 	return rapid.SliceOfN(rapid.Byte(), 0, maxLen)
@@ -25,14 +25,14 @@ func anySlot(t *rapid.T, name string, min Slot) Slot {
 	return Slot(rapid.Uint64Range(uint64(min), SlotMax).Draw(t, name))
 }
 
-// genBlock draws a block and the commands in it.
+// genBlock returns a random block and its commands.
 func genBlock(t *rapid.T) (enc []byte, commands [][]byte) {
 	commands = rapid.SliceOfN(anyBytes(300), 0, 20).Draw(t, "commands")
 	first := rapid.Uint64Range(1, 1<<64-1-20).Draw(t, "first")
 	return block(SessionID(rapid.Uint64().Draw(t, "session")), Seq(first), Seq(rapid.Uint64().Draw(t, "acked")), commands...), commands
 }
 
-// genBatch draws a batch: no-op, plain or compressed, and its payload, plain.
+// genBatch returns a random batch (no-op, uncompressed or compressed) and its uncompressed payload.
 func genBatch(t *rapid.T) (enc, payload []byte) {
 	n := rapid.IntRange(0, 5).Draw(t, "blocks")
 	if n == 0 {
@@ -127,7 +127,7 @@ func TestBatchRoundTrip(t *testing.T) {
 	})
 }
 
-// peerKinds is every kind of message.
+// peerKinds returns every kind of message sent between replicas.
 func peerKinds() (all []Kind) {
 	for k := KindPrepare; k.IsPeer(); k++ {
 		if k.known() {
@@ -137,7 +137,7 @@ func peerKinds() (all []Kind) {
 	return all
 }
 
-// genIncarnations draws the incarnations of a message or record.
+// genIncarnations returns random incarnations for a message or record.
 func genIncarnations(t *rapid.T) (p []byte) {
 	node := NodeID(0)
 	for n := rapid.IntRange(0, NodesMax).Draw(t, "incarnations"); n > 0; n-- {
@@ -147,7 +147,7 @@ func genIncarnations(t *rapid.T) (p []byte) {
 	return p
 }
 
-// genMessage draws a message of any kind with every field that its kind carries.
+// genMessage returns a message of a random kind, with random values in all fields that the kind uses.
 func genMessage(t *rapid.T) Message {
 	m := Message{
 		Kind:   rapid.SampledFrom(peerKinds()).Draw(t, "kind"),
@@ -217,7 +217,7 @@ func genMessage(t *rapid.T) Message {
 	return m
 }
 
-// genMembership draws a membership of any size.
+// genMembership returns a random membership of any valid size.
 func genMembership(t *rapid.T) *Membership {
 	m := &Membership{Slot: anySlot(t, "of", 0), From: anySlot(t, "begins", 0), Base: anySlot(t, "base", 0)}
 	for n := rapid.IntRange(0, NodesMax).Draw(t, "members"); n > 0; n-- {
@@ -231,7 +231,8 @@ func genMembership(t *rapid.T) *Membership {
 	return m
 }
 
-// TestMembershipRoundTrip: a node's address or id is lost on the way, and others count a quorum of other nodes.
+// A membership must survive encoding and decoding. If an ID or address were lost, nodes would disagree about who forms
+// a quorum.
 func TestMembershipRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := genMembership(t)
@@ -293,7 +294,8 @@ func TestMessageRoundTrip(t *testing.T) {
 				t.Fatalf("value by AcceptValue %+v, %v; by TrustedValue %+v", v, err, TrustedValue(f))
 			}
 		}
-		got.Frame, got.Value, got.Votes, got.Data, got.Incarnations = nil, m.Value, m.Votes, m.Data, m.Incarnations // compared as bytes
+		// already compared above
+		got.Frame, got.Value, got.Votes, got.Data, got.Incarnations = nil, m.Value, m.Votes, m.Data, m.Incarnations
 		if !reflect.DeepEqual(got, m) {
 			t.Fatalf("sent %+v, decoded %+v", m, got)
 		}
@@ -329,7 +331,7 @@ func TestVotesRoundTrip(t *testing.T) {
 	})
 }
 
-// TestSealAccept: the hot path of Accept and the general encoder make different frames.
+// SealAccept, the hot path, must produce the same frame as Message.Encode.
 func TestSealAccept(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		enc, _ := genBatch(t)
@@ -383,7 +385,7 @@ func TestRecordRoundTrip(t *testing.T) {
 	})
 }
 
-// checkRecord decodes the frame of want, which it releases, and compares.
+// checkRecord checks that want.Frame decodes to want, and then releases the frame.
 func checkRecord(t *rapid.T, want Record) {
 	defer want.Frame.Release()
 	if _, err := CheckFrame(want.Frame.Bytes()); err != nil {
@@ -402,7 +404,7 @@ func TestClientRoundTrip(t *testing.T) {
 		cluster, group, from := ClusterID(rapid.Uint64().Draw(t, "cluster")), GroupID(rapid.Uint32().Draw(t, "group")), NodeID(rapid.Uint32().Draw(t, "from"))
 		request := rapid.Uint64().Draw(t, "request")
 		status := Status(rapid.IntRange(0, int(statusEnd)-1).Draw(t, "status"))
-		frame := func(append func()) []byte { // the frame that append adds, behind others as a server sends them
+		frame := func(append func()) []byte { // returns the frame that append adds to f, after any earlier frames
 			start := f.Len()
 			append()
 			p := f.Bytes()[start:]
@@ -476,7 +478,7 @@ func TestClientRoundTrip(t *testing.T) {
 	})
 }
 
-// genReply draws a reply whose results fit its status.
+// genReply returns a random reply whose results are valid for its status.
 func genReply(t *rapid.T, request uint64, status Status) Reply {
 	r := Reply{
 		Request: request, Status: status, Leader: NodeID(rapid.Uint32().Draw(t, "leader")),

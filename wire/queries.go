@@ -5,20 +5,21 @@ import (
 	"fmt"
 )
 
-// Queries asks a replica's state machine many questions at once. Its answer is an Answers frame. Only nodes that announce it know this
-// kind of frame.
+// Queries carries several queries for a replica's state machine in one frame. The response is an Answers frame. Send it
+// only to nodes that announce support for it in their Welcome frame.
 type Queries struct {
 	Request  uint64
 	Mode     QueryMode
-	Patience uint64 // as in Query
+	Patience uint64 // timeout in nanoseconds from arrival, or 0 for no limit
 	Count    int
-	Body     []byte // the questions, as AppendCommand encodes them. A view.
+	Body     []byte // the queries, encoded with AppendCommand; points into the frame
 }
 
-// Questions iterates over count questions that AppendCommand has encoded. One that is malformed is nil.
+// Questions returns an iterator over count queries that were encoded with AppendCommand. It yields nil for a malformed
+// query.
 func Questions(body []byte, count int) CommandIter { return CommandIter{p: body, left: count} }
 
-// AppendQueries appends q as a frame of cluster c, group g. Body takes up to BlockBytesMax; more is the caller's bug.
+// AppendQueries appends q to f as a frame for cluster c and group g. It panics if q.Body exceeds BlockBytesMax.
 func AppendQueries(f *Buffer, c ClusterID, g GroupID, q *Queries) {
 	start := f.Len()
 	p := f.Extend(HeaderSize + queriesSize + len(q.Body))
@@ -31,7 +32,7 @@ func AppendQueries(f *Buffer, c ClusterID, g GroupID, q *Queries) {
 	seal(f.Bytes()[start:])
 }
 
-// DecodeQueries decodes a Queries frame that passed CheckFrame. Body is a view.
+// DecodeQueries decodes a Queries frame that passed CheckFrame. q.Body points into frame.
 func DecodeQueries(frame []byte, q *Queries) error {
 	body, err := clientBody(frame, KindQueries)
 	if err != nil {
@@ -45,19 +46,21 @@ func DecodeQueries(frame []byte, q *Queries) error {
 	return nil
 }
 
-// Answers answers a Queries frame.
+// Answers is the response to a Queries frame.
 type Answers struct {
-	Answer     // Body holds the answers, as AppendAnswered encodes them
-	Count  int // so many of the questions are answered, from the first on; 0 unless the status is StatusOK. The others are to be asked again.
+	Answer // Body holds the answers, encoded with AppendAnswered
+	// Count is the number of queries answered, starting with the first. The client must resend the others. Count is 0
+	// unless the status is StatusOK.
+	Count int
 }
 
-// AppendAnswered appends the answer to one question to the body of an Answers frame.
+// AppendAnswered appends the answer to one query to the body of an Answers frame.
 func AppendAnswered(dst []byte, s Status, answer []byte) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(1+len(answer))), byte(s))
 	return append(dst, answer...)
 }
 
-// AppendAnswers appends a as a frame of cluster c, group g, from node from.
+// AppendAnswers appends a to f as a frame for cluster c and group g, sent by node from.
 func AppendAnswers(f *Buffer, c ClusterID, g GroupID, from NodeID, a *Answers) {
 	start := f.Len()
 	p := f.Extend(AnswersSize + len(a.Body))
@@ -68,7 +71,7 @@ func AppendAnswers(f *Buffer, c ClusterID, g GroupID, from NodeID, a *Answers) {
 	seal(f.Bytes()[start:])
 }
 
-// DecodeAnswers decodes an Answers frame that passed CheckFrame. Body is a view.
+// DecodeAnswers decodes an Answers frame that passed CheckFrame. a.Body points into frame.
 func DecodeAnswers(frame []byte, a *Answers) error {
 	body, err := clientBody(frame, KindAnswers)
 	if err != nil {
@@ -87,13 +90,14 @@ func DecodeAnswers(frame []byte, a *Answers) error {
 	return nil
 }
 
-// Iter walks the answers.
+// Iter returns an iterator over the answers.
 func (a *Answers) Iter() AnswerIter { return AnswerIter{CommandIter{p: a.Body, left: a.Count}} }
 
-// AnswerIter walks the answers of an Answers frame.
+// AnswerIter iterates over the answers in an Answers frame.
 type AnswerIter struct{ it CommandIter }
 
-// Next returns the next answer, a view. ok is false at the end. A malformed one has StatusInvalid, and no text.
+// Next returns the next answer, which points into the frame. ok is false at the end. For a malformed answer it returns
+// StatusInvalid and nil.
 func (it *AnswerIter) Next() (s Status, answer []byte, ok bool) {
 	p, ok := it.it.Next()
 	if len(p) == 0 || p[0] >= byte(statusEnd) {

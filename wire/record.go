@@ -2,22 +2,24 @@ package wire
 
 import "fmt"
 
-// Record is an entry of a node's log. A record is a frame: Accept and Learn frames stand in the log byte for byte as
-// they crossed the network, so that the acceptor's vote is written without being encoded again; RecPromise, RecTrim,
-// RecMembers and RecVote are made by the node itself.
+// Record is an entry in a node's log. Every record is a frame. Accept and Learn frames are logged exactly as they
+// arrived, so a vote is written without being encoded again. The node itself creates RecPromise, RecTrim, RecMembers
+// and RecVote records.
 type Record struct {
 	Kind   Kind
 	Group  GroupID
-	Ballot Ballot // Accept, Learn, RecVote: of the vote; RecPromise: promised
-	Slot   Slot   // Accept, Learn, RecVote: the slot; RecPromise: the only slot it is for, or 0; RecTrim: slots up to here are only in a snapshot
-	Chosen Slot   // Accept, Learn: the sender's chosen prefix; RecPromise: this replica's own, when it promised
-	Scope  Scope  // Accept: as in the message
+	Ballot Ballot // Accept, Learn, RecVote: the vote's ballot; RecPromise: the promised ballot
+	// Slot is the vote's slot in Accept, Learn and RecVote. In RecPromise it is the only slot promised, or 0 for all
+	// slots. In RecTrim it is the last slot trimmed from the log.
+	Slot   Slot
+	Chosen Slot  // Accept, Learn: the sender's chosen prefix; RecPromise: this replica's chosen prefix
+	Scope  Scope // Accept: the message's scope
 	Frame  *Buffer
 
-	Incarnations []byte // RecPromise: those that this replica knows of; a view into Frame; see IterIncarnations
+	Incarnations []byte // RecPromise: incarnations known to this replica; points into Frame; see IterIncarnations
 }
 
-// DecodeRecord decodes the frame in f, whose header and CRC have been checked, into r. No reference is taken.
+// DecodeRecord decodes the frame in f into r. The frame must have passed CheckFrame. DecodeRecord does not retain f.
 func DecodeRecord(f *Buffer, r *Record) error {
 	h, err := ParseHeader(f.Bytes())
 	if err != nil {
@@ -59,7 +61,8 @@ func DecodeRecord(f *Buffer, r *Record) error {
 	return err
 }
 
-// decodeWord takes the fixed part's last word: an Accept's scope, zero otherwise.
+// decodeWord decodes the last word of the fixed part and reports whether it is valid. The word is the scope in an
+// Accept, and must be zero otherwise.
 func (r *Record) decodeWord(word uint64) bool {
 	if r.Kind == KindAccept && word < uint64(scopeEnd) {
 		r.Scope = Scope(word)
@@ -72,26 +75,26 @@ func (r *Record) malformed(from NodeID) error {
 	return fmt.Errorf("%w: %v record from node %d of group %d at ballot %v, slot %d, chosen %d", ErrFormat, r.Kind, from, r.Group, r.Ballot, r.Slot, r.Chosen)
 }
 
-// PromiseRecord returns the record of a promise: no ballot below b will be voted for in group g. chosen is what the replica
-// had learned by then: of every slot up to it, the last record that stands before this one holds the chosen value. 0 says
-// nothing. incarnations are those that the replica knows of (AppendIncarnation); nil as long as nobody was ever healed.
+// PromiseRecord returns a record of the promise not to vote for any ballot below b in group g. chosen is the replica's
+// chosen prefix, or 0 if not stated: for every slot up to chosen, the latest earlier record holds the chosen value.
+// incarnations lists the incarnations known to the replica (see AppendIncarnation), and is nil if no node has ever
+// recovered lost votes.
 func PromiseRecord(c ClusterID, g GroupID, from NodeID, b Ballot, chosen Slot, incarnations []byte) Record {
 	return localRecord(c, Message{Kind: KindRecPromise, Group: g, From: from, Ballot: b, Chosen: chosen, Incarnations: incarnations})
 }
 
-// VoteRecord returns the record of a vote that another replica cast and that this one adopted when it was healed: it is
-// reported like an own vote, but was never told to anybody as one.
+// VoteRecord returns the record of another replica's vote that this replica adopted during vote recovery. Promises
+// report it like the replica's own vote, but the replica never acknowledged it to a proposer.
 func VoteRecord(c ClusterID, g GroupID, from NodeID, v Vote) Record {
 	return localRecord(c, Message{Kind: KindRecVote, Group: g, From: from, Ballot: v.Ballot, Slot: v.Slot, Value: v.Value})
 }
 
-// SlotPromiseRecord returns the record of a promise for one slot: no ballot below b will be voted for in slot s. chosen
-// and incarnations are as for PromiseRecord.
+// SlotPromiseRecord is like PromiseRecord, but the promise applies only to slot s.
 func SlotPromiseRecord(c ClusterID, g GroupID, from NodeID, b Ballot, s, chosen Slot, incarnations []byte) Record {
 	return localRecord(c, Message{Kind: KindRecPromise, Group: g, From: from, Ballot: b, Slot: s, Chosen: chosen, Incarnations: incarnations})
 }
 
-// TrimRecord returns the record which says that slots up to and including s of group g are only in a snapshot.
+// TrimRecord returns a record stating that the slots of group g up to and including s are now only in a snapshot.
 func TrimRecord(c ClusterID, g GroupID, from NodeID, s Slot) Record {
 	return localRecord(c, Message{Kind: KindRecTrim, Group: g, From: from, Slot: s})
 }
@@ -99,12 +102,13 @@ func TrimRecord(c ClusterID, g GroupID, from NodeID, s Slot) Record {
 func localRecord(c ClusterID, m Message) Record {
 	r := Record{Kind: m.Kind, Group: m.Group, Ballot: m.Ballot, Slot: m.Slot, Chosen: m.Chosen, Frame: m.Encode(c)}
 	if n := len(m.Incarnations); n > 0 {
-		r.Incarnations = r.Frame.Bytes()[r.Frame.Len()-n:] // a view: what the caller passed is his
+		r.Incarnations = r.Frame.Bytes()[r.Frame.Len()-n:] // use the frame's copy; the caller owns its slice
 	}
 	return r
 }
 
-// MembersRecord returns the record of the cluster's nodes: 1 to NodesMax of them, in ascending order without repeats.
+// MembersRecord returns a record that lists the cluster's nodes. members must hold 1 to NodesMax distinct IDs in
+// ascending order.
 func MembersRecord(c ClusterID, from NodeID, members []NodeID) Record {
 	f := Get(HeaderSize + 4*len(members))
 	p := f.Extend(HeaderSize + 4*len(members))
@@ -119,8 +123,7 @@ func MembersRecord(c ClusterID, from NodeID, members []NodeID) Record {
 	return Record{Kind: KindRecMembers, Frame: f}
 }
 
-// ParseMembers decodes the nodes in a RecMembers frame that passed CheckFrame. The frame bounds what it allocates:
-// NodesMax ids.
+// ParseMembers decodes the nodes in a RecMembers frame that passed CheckFrame. It allocates at most NodesMax IDs.
 func ParseMembers(frame []byte) ([]NodeID, error) {
 	h, err := ParseHeader(frame)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// TestBatchRefusals: a batch lies about its blocks, and a follower that voted for it falls over when it is applied; or a
-// few bytes claim gigabytes.
+// ParseBatch must reject a batch whose header does not match its blocks. Otherwise a follower could vote for the batch
+// and crash when applying it, or a few bytes could make it allocate gigabytes.
 func TestBatchRefusals(t *testing.T) {
 	b := fixedBlock(1<<16, 1, 3, 20)
 	good := plainBatch(b, b)
@@ -36,7 +36,7 @@ func TestBatchRefusals(t *testing.T) {
 	}{
 		{"two blocks", good, true},
 		{"no-op", AppendNoop(nil), true},
-		{"compressed", compressed(1, 1, 1000, zeros), true}, // what it decodes to is seen by Plain
+		{"compressed", compressed(1, 1, 1000, zeros), true}, // only Plain checks the decompressed content
 		{"no header", good[:15], false},
 		{"cut", good[:len(good)-1], false},
 		{"longer", append(bytes.Clone(good), 0), false},
@@ -74,8 +74,8 @@ func TestBatchRefusals(t *testing.T) {
 	}
 }
 
-// TestPlainRefusals: a compressed batch is voted for by its header alone. What is inside comes out at Apply, and must
-// come out the same everywhere: as an error, not as half a batch.
+// Acceptors vote for a compressed batch after checking only its header, so bad content is detected at Apply. Plain must
+// then return an error on every replica, never a partial batch.
 func TestPlainRefusals(t *testing.T) {
 	b := fixedBlock(1<<16, 1, 64, 20)
 	raw := append(bytes.Clone(b), b...)
@@ -86,7 +86,8 @@ func TestPlainRefusals(t *testing.T) {
 	if err != nil || !bytes.Equal(plain.Payload(), raw) || plain.Compressed() || plain.Bytes() != nil {
 		t.Fatalf("a right one: %v", err)
 	}
-	// What stands behind the length differs between processors, whose encoders do. All refuse a copy from before the beginning.
+	// The s2 encoder's output differs between CPU architectures, so build the corrupt input by hand. Every decoder
+	// rejects a copy from before the start of the data.
 	damaged := append(binary.AppendUvarint(nil, uint64(len(raw))), bytes.Repeat([]byte{0xff}, 100)...)
 	for what, p := range map[string][]byte{
 		"one block less":    s2Batch(1, 128, len(raw), enc),
@@ -103,8 +104,8 @@ func TestPlainRefusals(t *testing.T) {
 	mustPanic(t, "blocks of a compressed batch", func() { mustBatch(t, s2Batch(2, 128, len(raw), enc)).Blocks() })
 }
 
-// TestCompressInto: the batcher hands over too small a scratch buffer, or bytes that do not shrink, and the batch grows,
-// is cut, or is written into somebody else's memory.
+// CompressInto must leave dst unchanged if dst is too small or the input does not shrink. Otherwise a batch could grow,
+// be truncated or overwrite unrelated memory.
 func TestCompressInto(t *testing.T) {
 	src := bytes.Repeat([]byte("abcd"), 1000)
 	need := s2.MaxEncodedLen(len(src))
@@ -134,8 +135,7 @@ func TestCompressInto(t *testing.T) {
 	}
 }
 
-// TestClientFrameRefusals: a client's, or a false node's, frame makes the other side walk four billion results, take a
-// status or a mode that there is not, or read one kind as another.
+// Client frame decoders must reject impossible counts, unknown statuses and modes, and frames of the wrong kind.
 func TestClientFrameRefusals(t *testing.T) {
 	body := func(status, empty byte, count, length uint32, results int) []byte {
 		p := make([]byte, replySize+results)
@@ -197,7 +197,8 @@ func TestClientFrameRefusals(t *testing.T) {
 		{"queries' patience", KindQueries, 0, set(many(querySize, 2, 0, 0), 23, 1), false},
 		{"queries by a node", KindQueries, 1, many(querySize, 2, 0, 0), false},
 		{"answers", KindAnswers, 1, many(answerSize, 2, 1, 0, 1, 0), true},
-		{"answers that overrun", KindAnswers, 1, many(answerSize, 2, 9, 9, 9, 9), true}, // each is malformed, and there are two
+		// two malformed answers, which the iterator reports
+		{"answers that overrun", KindAnswers, 1, many(answerSize, 2, 9, 9, 9, 9), true},
 		{"no answers", KindAnswers, 1, many(answerSize, 0), false},
 		{"refusal", KindAnswers, 1, set(many(answerSize, 0), 8, byte(StatusBusy)), true},
 		{"refusal with answers", KindAnswers, 1, set(many(answerSize, 1, 1, 0), 8, byte(StatusBusy)), false},
@@ -219,7 +220,7 @@ func TestClientFrameRefusals(t *testing.T) {
 	checkWrongKinds(t)
 }
 
-// checkWrongKinds gives each decoder every frame of another kind, and its own with a byte behind.
+// checkWrongKinds checks that each decoder rejects frames of other kinds, and frames with a trailing byte.
 func checkWrongKinds(t *testing.T) {
 	decoders := map[Kind]func(p []byte) error{
 		KindPropose: func(p []byte) error { _, _, _, err := DecodePropose(p); return err },
@@ -261,7 +262,7 @@ func checkWrongKinds(t *testing.T) {
 	}
 }
 
-// TestTooMuchToReply: a state machine's results fit no frame, and the node falls over instead of telling the client.
+// If a state machine's results do not fit in a frame, the client must get an error status and the node must not crash.
 func TestTooMuchToReply(t *testing.T) {
 	f := Get(0)
 	defer f.Release()
@@ -278,7 +279,7 @@ func TestTooMuchToReply(t *testing.T) {
 	}
 }
 
-// TestRecordRefusals: a record that this build cannot have written is replayed as if it had.
+// DecodeRecord must reject records that this build could not have written, so that they are never replayed.
 func TestRecordRefusals(t *testing.T) {
 	b := NewBallot(5, 2)
 	for _, c := range []struct {

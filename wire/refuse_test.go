@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-// TestDamageIsSeen: one flipped bit, or a cut, goes unnoticed and a replica votes for other bytes than were proposed.
-// Every bit of every golden frame is flipped and every frame is cut at every length.
+// CheckFrame must detect every single-bit flip and every truncation of each golden frame. Otherwise a replica could
+// vote for bytes that were never proposed.
 func TestDamageIsSeen(t *testing.T) {
 	for _, v := range goldenVectors(t) {
 		if _, err := CheckFrame(v.bytes); err != nil {
-			continue // a block or a batch
+			continue // this vector is a block or a batch, not a frame
 		}
 		p := bytes.Clone(v.bytes)
 		for bit := range 8 * len(p) {
@@ -32,8 +32,7 @@ func TestDamageIsSeen(t *testing.T) {
 	}
 }
 
-// TestHeaderRefusals: bytes that are no frame of ours are taken for one, or refused with an error that sends the
-// reader of a log looking in the wrong place.
+// ParseHeader must reject bytes that are not a valid frame, with an error that identifies the actual problem.
 func TestHeaderRefusals(t *testing.T) {
 	good := forge(KindProbe, testCluster, 1, 2, make([]byte, MessageSize))
 	set := func(at int, with ...byte) []byte {
@@ -86,18 +85,18 @@ func TestHeaderRefusals(t *testing.T) {
 	}
 }
 
-// beat is the tail of a Heartbeat.
+// beat encodes the tail of a Heartbeat.
 func beat(stamp, span uint64) []byte {
 	return append(le.AppendUint64(le.AppendUint64(nil, stamp), span), 0, 0, 0, 0)
 }
 
-// lease is the tail of a Lease message.
+// lease encodes the tail of a Lease message.
 func lease(step LeaseStep, span uint64) []byte {
 	p := le.AppendUint32(le.AppendUint32(nil, uint32(step)), 2)
 	return le.AppendUint64(le.AppendUint64(p, 7), span)
 }
 
-// message encodes the fixed part of a message and a tail, unchecked.
+// message encodes the fixed part of a message and a tail, without validation.
 func message(b Ballot, slot, chosen Slot, word uint64, tail ...byte) []byte {
 	p := le.AppendUint64(nil, uint64(b))
 	p = le.AppendUint64(p, uint64(slot))
@@ -113,8 +112,8 @@ func promiseBody(part, parts uint16, first, last Slot, votes ...byte) []byte {
 	return message(NewBallot(5, 2), 10, 9, 0, append(p, votes...)...)
 }
 
-// TestSenselessMessages: a frame with a right CRC carries what no sender means (docs/faults.md F36, F40), and behind the
-// decoder a sum overflows, a ballot without an owner wins, or memory is taken for what is not there.
+// DecodeMessage must reject impossible field values even if the CRC is valid (docs/faults.md F36, F40). Such values
+// could cause an overflow, let a ballot without an owner win, or trigger a huge allocation.
 func TestSenselessMessages(t *testing.T) {
 	b := NewBallot(5, 2)
 	noop := AppendNoop(nil)
@@ -286,8 +285,8 @@ func checkMessage(t *testing.T, what string, p []byte, ok bool) {
 	}
 }
 
-// TestEncodeRefuses: the core builds a message that its peers would count and drop, and nobody finds out why an election
-// never ends.
+// Encoders must panic on a message that peers would drop. Otherwise a bug in the core would show up only as an election
+// that never ends.
 func TestEncodeRefuses(t *testing.T) {
 	base := Message{Kind: KindHeartbeat, Group: 1, From: 1, Ballot: NewBallot(1, 1)}
 	base.Encode(testCluster).Release()
@@ -318,8 +317,8 @@ func TestEncodeRefuses(t *testing.T) {
 	})
 }
 
-// TestBlockRefusals: a client's block claims what it does not have, and the leader puts it into a batch that every
-// replica then chokes on.
+// ParseBlock must reject a block whose header does not match its content. Otherwise the leader would put it in a batch
+// that no replica can apply.
 func TestBlockRefusals(t *testing.T) {
 	header := func(session SessionID, first Seq, count, length uint32, tail int) []byte {
 		return append(AppendBlockHeader(nil, session, first, 0, int(count), int(length)), make([]byte, tail)...)
@@ -352,8 +351,7 @@ func TestBlockRefusals(t *testing.T) {
 	}
 }
 
-// TestCommandLengths: a length is written in one, two or three bytes, and at a boundary the reader takes it for one of
-// the other kind.
+// A command's length prefix takes one, two or three bytes. Lengths at the boundaries must decode correctly.
 func TestCommandLengths(t *testing.T) {
 	var commands [][]byte
 	for _, n := range []int{0, 1, 126, 127, 128, 129, 255, 256, 16383, 16384, 16385, 0, 3} {
@@ -375,14 +373,14 @@ func TestCommandLengths(t *testing.T) {
 	}
 }
 
-// TestMalformedCommands: two replicas see different numbers of commands in the same damaged block and their results no
-// longer line up.
+// A malformed block must still yield exactly Count commands. Otherwise replicas could disagree about which result
+// belongs to which command.
 func TestMalformedCommands(t *testing.T) {
 	for _, body := range [][]byte{
-		{1, 'a', 5, 'b'},          // overruns
-		{1, 'a', 0x80, 0x80},      // a length without an end
-		{1, 'a', 255, 255, 255},   // the same
-		{0x81, 0, 'a', 0xff, 127}, // a long form, then beyond the end
+		{1, 'a', 5, 'b'},          // the second command overruns the block
+		{1, 'a', 0x80, 0x80},      // unterminated length prefix
+		{1, 'a', 255, 255, 255},   // another unterminated length prefix
+		{0x81, 0, 'a', 0xff, 127}, // a non-minimal length prefix, then an overrun
 		bytes.Repeat([]byte{0xff}, 12),
 	} {
 		p := append(AppendBlockHeader(nil, 1, 1, 1, 4, len(body)), body...)
@@ -422,8 +420,8 @@ func TestMalformedCommands(t *testing.T) {
 	}
 }
 
-// TestIncarnationRefusals: a node that was never healed, or twice the same node, is put into a vector that decides whose
-// votes count; or the length of the body is taken for what it is without the incarnations.
+// Incarnations decide whose votes count, so the decoder must reject zero values, duplicate or unsorted nodes, and a
+// count that does not match the body's length.
 func TestIncarnationRefusals(t *testing.T) {
 	in := func(node, number byte) []byte { return []byte{node, 0, 0, 0, number, 0, 0, 0, 0, 0, 0, 0} }
 	for _, c := range []struct {
@@ -470,7 +468,7 @@ func membershipBody(s Slot, last NodeID, nodes ...uint32) []byte {
 	return p
 }
 
-// replicaBody is membershipBody with the last node as a read replica.
+// replicaBody is like membershipBody but makes the last node a read replica.
 func replicaBody(nodes ...uint32) []byte {
 	p := membershipBody(1, 100, nodes...)
 	p[28], p[29] = p[28]-1, 1
@@ -484,7 +482,7 @@ func ascending(n int) (nodes []uint32) {
 	return nodes
 }
 
-// changeBatch is the batch that carries an encoded membership.
+// changeBatch wraps an encoded membership in a batch.
 func changeBatch(p []byte) []byte {
 	var h [BatchHeaderSize]byte
 	PutBatchHeader(h[:], BatchMembers, CompressNone, 0, 0, len(p), len(p))

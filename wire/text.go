@@ -2,7 +2,8 @@ package wire
 
 import "fmt"
 
-// Text prints a message between replicas in a line, as the stories of engine/paxos/testdata do. value prints a batch.
+// Text formats a message as one line, as used in the trace files in engine/paxos/testdata. The value function formats a
+// batch.
 func (m *Message) Text(value func(Batch) string) string {
 	return m.text(value) + LivesText(m.Incarnations)
 }
@@ -77,7 +78,7 @@ func (m *Message) text(value func(Batch) string) string {
 	return m.Kind.String()
 }
 
-// String prints the nodes, and the slot that the configuration was chosen in, if it is known.
+// String lists the nodes and, if it is known, the slot in which the configuration was chosen.
 func (m Membership) String() string {
 	s := listText(m.Members)
 	if s == "" {
@@ -102,7 +103,7 @@ func listText(list []Member) (s string) {
 	return s
 }
 
-// spanText prints the lease that is asked for or granted.
+// spanText formats the requested or granted lease.
 func (m *Message) spanText(verb string) string {
 	if m.Span == 0 {
 		return ""
@@ -110,7 +111,7 @@ func (m *Message) spanText(verb string) string {
 	return fmt.Sprintf(", %s %d from %d", verb, m.Span, m.Stamp)
 }
 
-// LivesText prints incarnations: the counting half, the other is random.
+// LivesText formats encoded incarnations. It prints each one's counter and omits the random half.
 func LivesText(p []byte) (s string) {
 	for it := IterIncarnations(p); ; {
 		in, ok := it.Next()
@@ -121,5 +122,5 @@ func LivesText(p []byte) (s string) {
 	}
 }
 
-// tagText prints a tag: whose it is, and the last digits of its count, which is a number from a random start.
+// tagText formats a tag as its proposer and the last three digits of its counter, which starts at a random value.
 func tagText(tag uint64) string { return fmt.Sprintf("tag %d.%d", tag>>TagNodeShift, tag%1000) }

@@ -18,10 +18,10 @@ const (
 	voteHeaderSize = 20 // slot u64, ballot u64, length u32
 )
 
-// VoteSize is the size in bytes that v takes in a promise.
+// VoteSize returns the encoded size of v in a promise, in bytes.
 func VoteSize(v Vote) int { return voteHeaderSize + len(v.Value.Bytes()) }
 
-// AppendVote appends v to the votes of a promise. The value must be a whole batch, not a run of one.
+// AppendVote appends v to the votes of a promise. The value must be a complete batch, not one made by Run.
 func AppendVote(dst []byte, v Vote) []byte {
 	if len(v.Value.Bytes()) == 0 {
 		panic(fmt.Sprintf("BUG: wire: vote without a value in slot %d at ballot %v", v.Slot, v.Ballot))
@@ -47,8 +47,8 @@ func nextVote(p []byte) (v Vote, rest []byte, err error) {
 	return v, p[end:], err
 }
 
-// checkVotes verifies a promise's votes: well formed, in strictly ascending slot order, and inside the slots that the
-// part covers.
+// checkVotes verifies that a promise's votes are well formed, in strictly ascending slot order and within the slots
+// first to end.
 func checkVotes(p []byte, first, end Slot) error {
 	if first == 0 || first > end {
 		return fmt.Errorf("%w: Promise covers slots %d to %d", ErrFormat, first, end)
@@ -67,13 +67,13 @@ func checkVotes(p []byte, first, end Slot) error {
 	return nil
 }
 
-// VoteIter walks the votes of a decoded promise.
+// VoteIter iterates over the votes of a decoded promise.
 type VoteIter struct{ rest []byte }
 
-// IterVotes walks m.Votes.
+// IterVotes returns an iterator over m.Votes.
 func (m *Message) IterVotes() VoteIter { return VoteIter{m.Votes} }
 
-// Next returns the next vote, a view; ok is false at the end.
+// Next returns the next vote, whose value points into the frame. ok is false at the end.
 func (it *VoteIter) Next() (v Vote, ok bool) {
 	if len(it.rest) == 0 {
 		return v, false

@@ -1,11 +1,12 @@
-// Command keys is a replicated key-value service to copy from. Three processes keep the same keys, and each answers HTTP:
+// Command keys is a replicated key-value service that you can use as a template. Three processes hold the same keys,
+// and each serves HTTP:
 //
 //	go run ./examples/keys -id 1 & go run ./examples/keys -id 2 & go run ./examples/keys -id 3 &
 //	curl -L -X PUT -d green localhost:8001/keys/colour
 //	curl -L localhost:8002/keys/colour
 //
-// A process that does not lead redirects to the one that does, hence curl -L. Any one process may die: the others go on, and the
-// same command brings it back.
+// Followers redirect to the leader, which is why curl needs -L. If any one process dies, the others keep serving. Run
+// the same command again to bring it back.
 package main
 
 import (
@@ -45,7 +46,7 @@ func main() {
 	}
 }
 
-// addresses numbers the addresses of a list from 1.
+// addresses parses a comma-separated list of addresses and assigns them node IDs starting at 1.
 func addresses(list string) map[wire.NodeID]string {
 	all := map[wire.NodeID]string{}
 	for i, addr := range strings.Split(list, ",") {
@@ -54,14 +55,14 @@ func addresses(list string) map[wire.NodeID]string {
 	return all
 }
 
-// service is one process.
+// service holds the state of one process.
 type service struct {
 	id   wire.NodeID
-	http map[wire.NodeID]string // where each process answers HTTP
+	http map[wire.NodeID]string // HTTP address of each node
 	keys *engine.Group
 }
 
-// run serves until a signal comes, and then ends in order: requests first, the node behind them last.
+// run serves until it receives a signal. It then shuts down gracefully: first the HTTP server, then the node.
 func (s *service) run(dir string, peers map[wire.NodeID]string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -98,7 +99,7 @@ func (s *service) put(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
 		return
 	}
-	if !utf8.ValidString(r.PathValue("key")) { // JSON would make other keys of them
+	if !utf8.ValidString(r.PathValue("key")) { // JSON encoding would replace invalid bytes and change the key
 		http.Error(w, "a key is text in UTF-8", http.StatusBadRequest)
 		return
 	}
@@ -125,7 +126,8 @@ func (s *service) get(w http.ResponseWriter, r *http.Request) {
 	w.Write(value)
 }
 
-// fail answers a request that did not succeed. Who leads may change at any time, so a client that is told to come back should.
+// fail sends the HTTP response for a failed request. The leader can change at any time, so clients should follow
+// redirects and retry when asked to.
 func (s *service) fail(w http.ResponseWriter, r *http.Request, err error) {
 	var other *engine.NotLeaderError
 	switch {

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// The test's program is the service itself when it is started with this variable.
+// asService is the environment variable that makes the test binary run as the service.
 const asService = "KEYS_SERVICE"
 
 func TestMain(m *testing.M) {
@@ -27,12 +27,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// cluster is three processes. They have an address of the loopback network for themselves, so that no other test has their ports.
+// cluster runs three service processes. They use a loopback address of their own, so that their ports cannot clash with
+// other tests.
 type cluster struct {
 	t         *testing.T
 	dir       string
 	host      string
-	processes [4]*exec.Cmd // from 1
+	processes [4]*exec.Cmd // indexed by node ID, starting at 1
 	logs      [4]*bytes.Buffer
 }
 
@@ -54,13 +55,14 @@ func (c *cluster) start(id int) {
 	c.processes[id] = cmd
 }
 
-// kill ends a process as a power switch would: it has no time to say goodbye.
+// kill stops a process abruptly, with no chance to shut down cleanly.
 func (c *cluster) kill(id int) {
 	_ = c.processes[id].Process.Kill()
 	_ = c.processes[id].Wait()
 }
 
-// do sends a request until it succeeds, to one process after the other, and returns the answer and who gave it.
+// do retries a request on each process in turn until it succeeds. It returns the response body and the address that
+// served it.
 func (c *cluster) do(method, key, value string) (answer, leader string) {
 	client := http.Client{Timeout: 5 * time.Second}
 	for try := 0; time.Since(started) < 2*time.Minute; try++ {
@@ -68,7 +70,7 @@ func (c *cluster) do(method, key, value string) (answer, leader string) {
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		if response, err := client.Do(r); err == nil { // it follows redirects
+		if response, err := client.Do(r); err == nil { // the client follows redirects
 			body, err := io.ReadAll(response.Body)
 			response.Body.Close()
 			if err == nil && response.StatusCode == http.StatusOK {
@@ -86,8 +88,9 @@ func (c *cluster) do(method, key, value string) (answer, leader string) {
 
 var started = time.Now()
 
-// What can go wrong: a write that was acknowledged is gone after its leader was killed, or a process that came back does not have it.
-// So the leader is killed under load and started again; then another one is killed, so that the first has to be part of the majority.
+// Acknowledged writes must survive the death of the leader, and a restarted process must catch up. The test kills the
+// leader under load and restarts it. It then kills another process, so that every majority must include the restarted
+// one.
 func TestLeaderKilledUnderLoad(t *testing.T) {
 	pid := os.Getpid()
 	c := &cluster{t: t, dir: t.TempDir(), host: fmt.Sprintf("127.%d.%d.%d", 1+pid>>14&0x7f, pid>>7&0x7f, 1+pid&0x7f)}

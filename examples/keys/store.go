@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// write is the one command there is. It says all that its execution depends on, so that every process does the same.
+// write is the only command. It carries every input that its execution needs, so that all replicas reach the same
+// state.
 type write struct {
 	Key   string
 	Value []byte
@@ -17,14 +18,14 @@ type write struct {
 
 var errNoKey = errors.New("there is no such key")
 
-// newStore is the replicated state. The engine calls one of its functions at a time.
+// newStore returns the replicated state machine. The engine never calls its functions concurrently.
 func newStore(wire.GroupID) engine.StateMachine {
 	keys := map[string][]byte{}
 	return engine.Simple{
 		Do: func(cmd []byte) []byte {
 			var w write
 			if err := json.Unmarshal(cmd, &w); err != nil {
-				return []byte(err.Error()) // the same on every process
+				return []byte(err.Error()) // deterministic: every replica returns the same error
 			}
 			keys[w.Key] = w.Value
 			return nil

@@ -1,7 +1,9 @@
-// Package huge asks Linux for huge pages where the engine keeps much memory: the log's buffers, the store's records, and what the disk reads from.
+// Package huge asks Linux for huge pages for the engine's large allocations: log buffers, store records and the buffers
+// used for disk writes.
 //
-// A huge page costs one fault in place of 512, one entry of the processor's address cache, and one piece of a disk request. Many distributions
-// give them only to who asks. The memory stays part of Go's heap. GODEBUG=disablethp=1 turns this off, as it does for the runtime.
+// A huge page costs one page fault instead of 512, one TLB entry and one segment of a disk request. Many distributions
+// provide huge pages only on request. The memory remains part of the Go heap. GODEBUG=disablethp=1 disables the
+// requests, as it does for the runtime.
 package huge
 
 import (
@@ -11,21 +13,22 @@ import (
 	"unsafe"
 )
 
-// PageBytes is the size of a huge page on most processors.
+// PageBytes is the size of a huge page on most CPUs.
 const PageBytes = 2 << 20
 
 const (
-	heapStep = 4 << 20 // by which Go's heap grows
-	modest   = 2 << 20 // so much is made before anything is asked for: an idle node stays small
+	heapStep = 4 << 20 // step by which the Go heap grows
+	modest   = 2 << 20 // bytes allocated before huge pages are requested, so that an idle node stays small
 )
 
 var (
 	off  = strings.Contains(os.Getenv("GODEBUG"), "disablethp=1")
 	made atomic.Int64
-	last atomic.Uintptr // the end of what was asked for last
+	last atomic.Uintptr // end address of the range most recently passed to advise
 )
 
-// Make is make([]T, n). It asks for huge pages for that part of the heap, which helps where the heap has just grown.
+// Make is like make([]T, n), but also requests huge pages for that part of the heap. The request helps when the heap
+// has just grown.
 func Make[T any](n int) []T {
 	s := make([]T, n)
 	at, size := uintptr(unsafe.Pointer(unsafe.SliceData(s))), uintptr(n)*unsafe.Sizeof(s[0])
@@ -39,7 +42,7 @@ func Make[T any](n int) []T {
 	return s
 }
 
-// Page returns PageBytes of aligned memory, which is one huge page if the system has one.
+// Page returns PageBytes of aligned memory, backed by a single huge page if one is available.
 func Page() []byte {
 	raw := make([]byte, 2*PageBytes)
 	skip := int(-uintptr(unsafe.Pointer(&raw[0])) & (PageBytes - 1))

@@ -2,13 +2,13 @@ package huge
 
 import "syscall"
 
-// Advice changes no byte. Where it is refused, the pages stay small.
+// These madvise calls never change the memory's contents. If the kernel rejects them, the memory keeps normal pages.
 
 func advise(at, size uintptr) {
 	_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, at, size, syscall.MADV_HUGEPAGE)
 }
 
-// renew gives up the small pages that p, which is all zeros, may have from an earlier use.
+// renew drops any normal pages that still back p, so that a huge page can replace them. p must be all zeros.
 func renew(p []byte) {
 	_ = syscall.Madvise(p, syscall.MADV_HUGEPAGE)
 	_ = syscall.Madvise(p, syscall.MADV_DONTNEED)

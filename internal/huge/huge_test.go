@@ -7,7 +7,8 @@ import (
 	"unsafe"
 )
 
-// What can go wrong: the memory is not aligned, so direct writes fail; or the advice drops the pages of a neighbour.
+// Page must return aligned memory, or direct I/O would fail. The madvise calls must not discard the contents of
+// neighbouring allocations.
 func TestAdviceChangesNoByte(t *testing.T) {
 	var kept [][]byte
 	for range 8 {

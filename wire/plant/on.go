@@ -7,10 +7,10 @@ import (
 	"math/rand/v2"
 )
 
-// Enabled reports whether this build can hold bugs.
+// Enabled reports whether this build supports planted bugs.
 const Enabled = true
 
-// preset is the name of the bug that this program has from its start; the linker sets it (-X).
+// preset is the name of the bug that is active at startup. It is set with the linker's -X flag.
 var preset = ""
 
 var chosen = named(preset)
@@ -27,14 +27,14 @@ func named(name string) Bug {
 	panic(fmt.Sprintf("plant: there is no bug %q", name))
 }
 
-// Chosen is the planted bug.
+// Chosen returns the planted bug.
 func Chosen() Bug { return chosen }
 
 // Is reports whether bug b is planted.
 func Is(b Bug) bool { return chosen == b }
 
-// Choose plants bug b and no other. Not while anything runs.
+// Choose makes b the only planted bug. It must not be called while any engine code is running.
 func Choose(b Bug) { chosen = b }
 
-// OneIn is true once in n calls, at random, and not by the simulator's seed.
+// OneIn returns true with probability 1/n. It deliberately ignores the simulator's seed.
 func OneIn(n int) bool { return rand.IntN(n) == 0 }

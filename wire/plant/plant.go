@@ -1,5 +1,5 @@
-// Package plant names the bugs that can be planted into the engine, to see whether the simulator finds them. A harness that
-// never found anything proves nothing.
+// Package plant names the bugs that can be planted into the engine, to see whether the simulator finds them. A harness
+// that never found anything proves nothing.
 //
 // In a build without the tag "planted" Is is the constant false, so that the compiler leaves nothing of a plant in the
 // program. With the tag, Choose selects one bug for the whole process:
@@ -14,8 +14,8 @@
 //
 // # Which mistake is which bug, and who finds it
 //
-// "sim" is the schedules of engine/sim, "explore" every state of engine/sim/explore, "core" the schedules and
-// stories of engine/paxos, "conform" the suite of engine/paxos/conform; the others are tests of the package named.
+// "sim" is the schedules of engine/sim, "explore" every state of engine/sim/explore, "core" the schedules and stories
+// of engine/paxos, "conform" the suite of engine/paxos/conform; the others are tests of the package named.
 //
 //	Accepted sent before fsync ends              AckBeforeSync                              sim, explore, conform
 //	promise not persisted                        PromiseNotRecorded, SlotPromiseNotRecorded sim, explore; core
@@ -73,14 +73,14 @@
 //	missing descriptors end the log              DescriptorsEndLog                          sim, wal
 //	a session id given by two foundings          SessionsAlike                              engine
 //
-// Beyond that list, of auxiliary acceptors: AuxiliaryCounted, AuxiliaryVotesIgnored, HeldByOneMain; sim, core. One of our own, which cost an
-// open loop half of its latency: RoomUnnoticed; sim.
+// Beyond that list, of auxiliary acceptors: AuxiliaryCounted, AuxiliaryVotesIgnored, HeldByOneMain; sim, core. One of
+// our own, which cost an open loop half of its latency: RoomUnnoticed; sim.
 package plant
 
-// Bug is a mistake that somebody has made in an engine of this kind.
+// Bug identifies a mistake that has been made in consensus engines like this one.
 type Bug int
 
-// The bugs.
+// The bugs that can be planted. The simulator must find the first group; see All.
 const (
 	None Bug = iota
 	AckBeforeSync
@@ -139,8 +139,8 @@ const (
 	EvictedIsNoVote
 	simulated
 
-	// Those below take a fault that the simulator's disks do not have, or one at the very operation, and are found by the
-	// enumerations of engine/wal and engine/snapshot.
+	// The following bugs need a fault that the simulated disks lack, or a fault at one exact operation. The exhaustive
+	// fault tests in engine/wal and engine/snapshot find them.
 	ZeroIsEnd
 	SegmentNameNotSynced
 	SegmentReusedEarly
@@ -153,17 +153,17 @@ const (
 	RejoinVotes
 	RepairUnproven
 
-	// Those below are found by tests of engine with real nodes and directories.
+	// The engine's tests with real nodes and directories find the following bugs.
 	FoundersAdvised
 	RecordsOfWireVersion
 	SessionsAlike
 
-	// This one is found by the test of engine/transport.
+	// The tests in engine/transport find this bug.
 	LengthBelieved
 
-	// Those below are found by the schedules and stories of engine/paxos.
+	// The random schedules and trace tests in engine/paxos find the following bugs.
 	IncarnationIgnored
-	LeaseWithoutDrift // in the simulator it takes clocks at their bounds and an election at the very end of a lease
+	LeaseWithoutDrift // the simulator would need maximum clock drift and an election just as a lease ends
 	LeftOutBallotsReused
 	BackAtOnce
 	VoteNoPromise
@@ -173,21 +173,21 @@ const (
 	VotesSurviveInstall
 	MostCommonWins
 	PatienceForgotten
-	// Those below are of modes other than multi.
+	// The following bugs affect modes other than Multi-Paxos.
 	SlotPromiseNotRecorded
 	SlotBallotsAnnounce
 	ChosenTakenForAnyVote
 	TrimmedSlotAcked
 	PromiseWithoutVote
 	QuorumsApart
-	// Those below are of changes of the membership.
+	// The following bugs affect membership changes.
 	ConfigAtProposal
 	TodaysQuorum
 	MembersNotInSnapshot
 	ChangeUncovered
 	ChangeFromAnyBase
 	ReadReplicaVotes
-	// Those below are of fast rounds.
+	// The following bugs affect Fast Paxos rounds.
 	FastMajority
 	FastQuorumSmall
 	FastVotesTwice
@@ -232,8 +232,8 @@ var names = [bugs]string{
 	"fast value by a majority of all nodes", "fast quorum is a majority", "two votes at one fast ballot", "any-message before the promises", "fast read confirmed by acks alone",
 }
 
-// SlowApply spends a tenth more processor time, in a busy wait after Apply. Nothing it does is wrong, so it is none of All:
-// it is what `make compare-demo` shows to be found by a comparison of builds.
+// SlowApply uses 10% more CPU time by busy-waiting after Apply. It is not a correctness bug, so All omits it. `make
+// compare-demo` uses it to show that comparing two builds detects a regression.
 const SlowApply = bugs
 
 const slowApply = "slow apply"
@@ -245,7 +245,7 @@ func (b Bug) String() string {
 	return names[b]
 }
 
-// All lists the bugs that the simulator must find.
+// All returns the bugs that the simulator must find.
 func All() (all []Bug) {
 	for b := None + 1; b < simulated; b++ {
 		all = append(all, b)
