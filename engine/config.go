@@ -87,8 +87,8 @@ type Config struct {
 	// default is 1.
 	//
 	// With several groups, leadership is balanced by giving each group a preferred leader. Leadership returns to a
-	// preferred leader after it has been back up for about 10 seconds. The transfer takes tens of milliseconds, during
-	// which proposals and queries may fail with *NotLeaderError, but never with ErrUnknown.
+	// preferred leader after the wait described at Prefer. The transfer takes tens of milliseconds, during which
+	// proposals and queries may fail with *NotLeaderError, but never with ErrUnknown.
 	Groups int
 
 	// NewStateMachine returns an empty state machine for a group. Open calls it once per group, and then brings the
@@ -153,8 +153,9 @@ type Config struct {
 	Auxiliary []wire.NodeID
 
 	// Prefer is the preferred leader, for example the node closest to the clients. Leadership is transferred to that
-	// node once it has been up for about 10 seconds. Zero means no preference. Prefer requires paxos.ModeMulti and must
-	// be the same on every node.
+	// node once it has been up and caught up for 30 to 60 election timeouts, which is 9 to 18 seconds by default. The
+	// wait grows if the node keeps losing leadership. Zero means no preference. Prefer requires paxos.ModeMulti and
+	// must be the same on every node.
 	Prefer wire.NodeID
 
 	// Lease is the duration of the leader lease. For this long after a majority has heard from the leader, the leader
