@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// auxiliaryRun runs three processes of which the third is an auxiliary one, and gives its part of the result.
+// auxiliaryRun runs three processes with node 3 as an auxiliary node. It returns the result and node 3's entry in it.
 func auxiliaryRun(t *testing.T, c Config) (*result.Result, *result.Node) {
 	t.Helper()
 	c.Engine.Auxiliary = "3"
@@ -31,21 +31,20 @@ func auxiliaryRun(t *testing.T, c Config) (*result.Result, *result.Node) {
 	return r, n
 }
 
-// An auxiliary process could write to its disk for every command, although both others are there, or be counted among those
-// that keep the state.
+// TestRunAuxiliary checks that an auxiliary node keeps no state and rarely writes to disk while both main nodes are up.
 func TestRunAuxiliary(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Load.Duration = 2 * time.Second
 	r, n := auxiliaryRun(t, c)
-	// A machine so slow that a main node is taken for dead may have it vote for a moment, each time.
+	// Allow some fsyncs: on a slow machine a main node may briefly appear dead, and the auxiliary node then votes.
 	if main := r.Nodes[0].Fsyncs; main < 10 || n.Fsyncs*2 > main {
 		t.Errorf("%d fsyncs of the auxiliary node, %d of a main one", n.Fsyncs, main)
 	}
 }
 
-// With a main process killed, the leader or the other one, nothing acknowledged may be lost, the auxiliary has to vote meanwhile, and
-// operations go on.
+// TestRunAuxiliaryKilledMain kills the leader and later node 2. Each time the auxiliary node must vote so that
+// operations continue, and no acknowledged write may be lost.
 func TestRunAuxiliaryKilledMain(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -64,7 +63,7 @@ func TestRunAuxiliaryKilledMain(t *testing.T) {
 	if len(r.Faults) != 2 {
 		t.Fatalf("faults: %+v", r.Faults)
 	}
-	for _, f := range r.Faults { // each lasts 5 s, so that a slow machine has time for an election
+	for _, f := range r.Faults { // each fault lasts 5 s, so that even a slow machine can hold an election
 		if f.Unavailable <= 0 || f.Unavailable >= f.Healed-f.At || f.CaughtUp <= 0 {
 			t.Errorf("the auxiliary node did not stand in: %+v", f)
 		}

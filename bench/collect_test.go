@@ -6,8 +6,8 @@ import (
 	"github.com/paxbench/paxbench/engine"
 )
 
-// A restarted node counts from zero again. Plain differences would then be negative, which as unsigned numbers are
-// astronomic costs, or would forget what the first process did.
+// TestTrackOverRestart checks that counters are summed across restarts. A restarted node counts from zero, so a plain
+// difference would underflow or lose the work of the earlier process.
 func TestTrackOverRestart(t *testing.T) {
 	reading := func(uptime, fsyncs uint64) *engine.Metrics {
 		return &engine.Metrics{UptimeNanos: uptime, Fsyncs: fsyncs}
@@ -19,9 +19,9 @@ func TestTrackOverRestart(t *testing.T) {
 	}{
 		{reading(200, 1010), 10},
 		{reading(300, 1030), 30},
-		{reading(50, 5), 35}, // a new process
+		{reading(50, 5), 35}, // the node restarted
 		{reading(150, 25), 55},
-		{reading(20, 1), 56}, // and another
+		{reading(20, 1), 56}, // the node restarted again
 		{reading(30, 1), 56},
 	} {
 		k.add(step.m, 1000)
@@ -32,7 +32,7 @@ func TestTrackOverRestart(t *testing.T) {
 	if n := k.node(1, k.total()); n.Restarts != 2 {
 		t.Errorf("%d restarts, want 2", n.Restarts)
 	}
-	// A node that did not answer when measuring began.
+	// A node that started after measuring began counts from zero.
 	late := track{}
 	if got := late.total(); got != (counts{}) {
 		t.Errorf("nothing read, counted %+v", got)
@@ -41,7 +41,7 @@ func TestTrackOverRestart(t *testing.T) {
 	if got := late.total().fsyncs; got != 7 {
 		t.Errorf("%d fsyncs, want 7", got)
 	}
-	// One that hung then, and had been at work before: what it did until now is not the load's.
+	// A node that was running but hung when measuring began counts from its first reading.
 	hung := track{}
 	hung.add(reading(5000, 900), 200)
 	hung.add(reading(5100, 903), 300)
@@ -50,7 +50,8 @@ func TestTrackOverRestart(t *testing.T) {
 	}
 }
 
-// Costs of no operations must be nothing, not a division by zero in the JSON.
+// TestPerOp checks the cost per operation. With zero operations it must be zero, because JSON cannot encode NaN or
+// infinity.
 func TestPerOp(t *testing.T) {
 	s := spent{counts: counts{cpu: 1000, fsyncs: 4}}
 	if got := s.perOp(0); got.CPU != 0 {

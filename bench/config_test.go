@@ -10,7 +10,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// A setting that lines in Go's benchmark format do not name would be averaged with runs without it.
+// TestRecordedSettingsAreCompared checks that every extra setting appears in the Go benchmark output. Otherwise runs
+// with different settings would be averaged together.
 func TestRecordedSettingsAreCompared(t *testing.T) {
 	t.Parallel()
 	c := DefaultConfig()

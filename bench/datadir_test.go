@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// Whoever removes what killed runs have left must not get the directory of a live run, one that was kept on purpose, or files of
-// his own.
+// TestLeftovers checks that Leftovers returns only the directories of killed runs. It must skip directories that are in
+// use, were kept on purpose, or contain the user's own files.
 func TestLeftovers(t *testing.T) {
-	// Not parallel: a child process of another test would hold these locks between its fork and its exec.
+	// This test is not parallel, because another test's child process would hold these locks between fork and exec.
 	data := t.TempDir()
 	dirs := map[string]*ownDir{}
 	for _, name := range []string{"live", "killed", "kept", "gone", "noted", "probe"} {
@@ -27,7 +27,7 @@ func TestLeftovers(t *testing.T) {
 	if left := Leftovers(data); len(left) != 0 {
 		t.Fatalf("directories of live runs were reported as leftovers: %+v", left)
 	}
-	// What the death of a process does to its locks.
+	// Simulate killed processes by releasing their locks.
 	for _, name := range []string{"killed", "noted", "probe"} {
 		if err := dirs[name].owner.Close(); err != nil {
 			t.Fatal(err)
@@ -37,7 +37,7 @@ func TestLeftovers(t *testing.T) {
 		dirs["kept"].keep(), dirs["gone"].remove(),
 		os.WriteFile(filepath.Join(dirs["noted"].path, "notes"), nil, 0o600),
 		os.Mkdir(filepath.Join(data, "run-mine"), 0o700), os.WriteFile(filepath.Join(data, "run-mine", ownerFile), nil, 0o600),
-		os.Mkdir(filepath.Join(data, "run-20240101-000000-1"), 0o700), // of a build from before there were owners
+		os.Mkdir(filepath.Join(data, "run-20240101-000000-1"), 0o700), // no owner file, as older builds left it
 		os.Symlink(dirs["killed"].path, filepath.Join(data, "run-20240101-000000-2")),
 	); err != nil {
 		t.Fatal(err)

@@ -11,11 +11,12 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// closings tells when each interval of a report was closed, by its start. What was acknowledged since the one before is in it: on
-// a machine so slow that the collector lags, that is later than the interval says.
+// closeTimes maps the start of each interval to the time at which it was actually closed. An interval holds everything
+// acknowledged since the previous one closed, so on a slow machine it can extend past its nominal end.
 type closings map[int64]time.Time
 
-// after is the same in nanoseconds from the end of warm-up, reckoned from the interval that was closed with the least delay.
+// after returns the close times in nanoseconds since the end of warm-up. It estimates the end of warm-up from the
+// interval that was closed with the least delay.
 func (c closings) after(all []result.Interval) []int64 {
 	first := time.Now()
 	for _, i := range all {
@@ -30,7 +31,8 @@ func (c closings) after(all []result.Interval) []int64 {
 	return out
 }
 
-// faulty is a run of real processes with these faults, and what the report says of each.
+// runWithFaults runs real processes with the given faults and checks that each fault was injected, repaired and
+// reported.
 func faulty(t *testing.T, duration time.Duration, specs ...string) (*result.Result, *cluster.Cluster, closings) {
 	t.Helper()
 	c := quick(t)
@@ -65,9 +67,9 @@ func faulty(t *testing.T, duration time.Duration, specs ...string) (*result.Resu
 	return r, started, closed
 }
 
-// cameBack reports whether anything was acknowledged after the heal. On a machine that stands still for seconds, as one does whose
-// disk is flooded, that may be after the next fault has struck, or when the load is over, where the report of this fault
-// does not look. It is no bound on the time: the simulator has those, where a slow machine is not slow.
+// cameBack reports whether any operation was acknowledged after the fault was repaired. If the machine stalls for
+// seconds, that may happen after the next fault or after the load, where this fault's report does not look. It
+// deliberately sets no time bound; the simulator tests those bounds in virtual time.
 func cameBack(r *result.Result, f *result.Fault) bool {
 	if f.UnavailableAfterHeal >= 0 || r.Throughput.Failed+r.Throughput.Unknown+r.Throughput.Unsent == 0 || f.Healed >= r.Throughput.Window {
 		return true
@@ -75,11 +77,12 @@ func cameBack(r *result.Result, f *result.Fault) bool {
 	return slices.ContainsFunc(r.Intervals, func(i result.Interval) bool { return i.Ops > 0 && i.Start >= f.Healed })
 }
 
-// away is how long nothing was acknowledged because of the fault. What was due as it struck may still have been.
+// outage returns how long the fault prevented acknowledgements. It also considers the longest gap, because operations
+// due just as the fault was injected may still have succeeded.
 func away(f *result.Fault) time.Duration { return time.Duration(max(f.Unavailable, f.LongestGap)) }
 
-// moved demands that a fault of the leader had its effect: another node leads, or, if none came forward before the heal, the
-// service was away for as long. The half of it: the fault takes effect a moment after it struck.
+// wantFailover checks that a fault on the leader had an effect: either the leader changed, or the service was
+// unavailable for at least half of the fault's duration. Half is enough because a fault takes a moment to take effect.
 func moved(t *testing.T, f *result.Fault) {
 	t.Helper()
 	if f.LeaderBefore == 0 || f.LeaderBefore == f.LeaderAfter && away(f) < time.Duration(f.Healed-f.At)/2 {
@@ -94,9 +97,9 @@ func noted(t *testing.T, f *result.Fault, want string) {
 	}
 }
 
-// slower demands that nothing was acknowledged faster than least while the fault was in force: physics, whatever else
-// the machine does. The first moments are left out, when what was under way before may be answered, and so is what was
-// counted so late that it may be from after the heal.
+// wantSlower checks that the median latency never fell below least while the fault was active. This lower bound holds
+// on any machine. It ignores intervals near the start of the fault, which may contain earlier operations, and intervals
+// that closed so late that they may contain operations from after the repair.
 func slower(t *testing.T, r *result.Result, closed closings, f *result.Fault, least time.Duration) {
 	t.Helper()
 	looked, from, late := 0, int64(0), int64(0)
@@ -107,7 +110,7 @@ func slower(t *testing.T, r *result.Result, closed closings, f *result.Fault, le
 			continue
 		}
 		looked++
-		if i.P50 < int64(least)*99/100 { // histograms round
+		if i.P50 < int64(least)*99/100 { // allow for histogram rounding
 			t.Errorf("%s: at %s half of the operations took less than %s, at least %s was due", f.Kind, time.Duration(i.Start), time.Duration(i.P50), least)
 		}
 	}
@@ -117,7 +120,8 @@ func slower(t *testing.T, r *result.Result, closed closings, f *result.Fault, le
 	}
 }
 
-// A cut that cuts nothing, the wrong link, or never heals, would be reported as a system that survives cuts.
+// TestRunNetworkFaults checks that each network fault affects the right links and is repaired. A fault without effect
+// would make the cluster look more resilient than it is.
 func TestRunNetworkFaults(t *testing.T) {
 	t.Parallel()
 	r, c, closed := faulty(t, 20*time.Second,
@@ -129,7 +133,7 @@ func TestRunNetworkFaults(t *testing.T) {
 	if f := &r.Faults[3]; away(f) < 600*time.Millisecond {
 		t.Errorf("the leader was cut off from its clients for 700 ms: %+v", f)
 	}
-	slower(t, r, closed, &r.Faults[4], 40*time.Millisecond) // a vote takes a round trip
+	slower(t, r, closed, &r.Faults[4], 40*time.Millisecond) // a vote needs a round trip of 2 x 20 ms
 	noted(t, &r.Faults[5], "connections reset")
 	for i, addr := range c.ClientAddrs() {
 		if addr == c.Addrs()[i] {
@@ -138,7 +142,8 @@ func TestRunNetworkFaults(t *testing.T) {
 	}
 }
 
-// A slow disk that is not slow, a stuck one that lets go, a broken one that is trusted again.
+// TestRunDiskFaults checks that a slow disk raises latency, and that a leader with a hung, failing or full disk stops
+// serving.
 func TestRunDiskFaults(t *testing.T) {
 	t.Parallel()
 	r, _, closed := faulty(t, 20*time.Second,
@@ -154,11 +159,12 @@ func TestRunDiskFaults(t *testing.T) {
 	noted(t, &r.Faults[3], "rejected for lack of space")
 }
 
-// Restarts that restart nothing, or nodes that come back without what they had; a burst that is none.
+// TestRunRestarts checks that the power, restart and rolling faults really restart nodes without losing data, and that
+// the overload fault really raises the rate.
 func TestRunRestarts(t *testing.T) {
 	t.Parallel()
 	r, c, _ := faulty(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s", "rolling@9500ms+3s")
-	// 300 a second for 16 s and 200 ms of warm-up, and 600 more in the burst.
+	// Expect 300 operations per second for 16 s plus 200 ms of warm-up, and 600 extra from the burst.
 	if n := r.Safety.Acked + r.Throughput.Failed + r.Throughput.Unknown + r.Throughput.Unsent; n < 5400 || n > 5500 {
 		t.Errorf("%d operations, want about 5460", n)
 	}
@@ -169,7 +175,7 @@ func TestRunRestarts(t *testing.T) {
 	sum := 0
 	for _, m := range c.Members() {
 		_, starts := m.Running()
-		if starts < 4 { // at first, after the power loss, in turn, and for the audit of the disks
+		if starts < 4 { // initial start, power loss, rolling restart, and disk audit
 			t.Errorf("node %d was started %d times", m.Node(), starts)
 		}
 		sum += starts

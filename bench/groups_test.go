@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// What can go wrong: with several groups a write is lost or looked for in another one, what a group of several generators or a killed node did is
-// missing in the audit, or the record does not say how many groups there were.
+// TestRunGroups checks that a run with several groups passes the audit, both with a killed leader and with several
+// generators, and that the result records the number of groups.
 func TestRunGroups(t *testing.T) {
 	t.Parallel()
 	const groups = 5
@@ -41,7 +41,8 @@ func TestRunGroups(t *testing.T) {
 	}
 }
 
-// What can go wrong: one group of many loses what it has acknowledged, and the audit looks at the others.
+// TestAuditFindsLostWritesOfOneGroup checks that the audit detects lost writes when only one of several groups loses
+// them.
 func TestAuditFindsLostWritesOfOneGroup(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -62,12 +63,13 @@ func TestAuditFindsLostWritesOfOneGroup(t *testing.T) {
 	}
 }
 
-// What can go wrong: a load of a running cluster goes to one of its groups alone, or is let loose on another cluster than was meant.
+// TestRemoteGroups checks that a load uses all groups of a remote cluster, and that it is rejected if --groups does not
+// match the cluster.
 func TestRemoteGroups(t *testing.T) {
 	t.Parallel()
 	cl, c, said := runningWith(t, func(s *cluster.Settings) { s.Groups = 4 })
 	c.Targets = []string{cl.Member(2).Addr()}
-	for range 2 { // the second finds what the first has written
+	for range 2 { // the second run starts with the first run's data in place
 		r, err := Run(t.Context(), c)
 		if err != nil {
 			t.Fatal(err)

@@ -15,8 +15,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: the verdict is made of nothing. Reads in every mode and writes on few keys are recorded, executed again
-// and decided; stale reads are called what they are.
+// TestRunIsLinearizable checks, for every read mode, that the linearizability verdict is based on a real, fully checked
+// history, and that stale reads are reported as stale.
 func TestRunIsLinearizable(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -52,7 +52,7 @@ func TestRunIsLinearizable(t *testing.T) {
 	}
 }
 
-// fibber passes on everything but one outcome in some: the client is told what another one was told.
+// resultCorrupter is a target that corrupts the result of one command and passes all others through.
 type fibber struct {
 	load.Target
 	mu   sync.Mutex
@@ -71,7 +71,7 @@ func (c fib) Complete(r *load.Reply) {
 	c.l.mu.Unlock()
 	if n == 300 && len(r.Result) > 1 {
 		r.Result = append([]byte{}, r.Result...)
-		r.Result[1]++ // the version
+		r.Result[1]++ // change the version
 	}
 	c.done.Complete(r)
 }
@@ -80,8 +80,8 @@ func (l *fibber) Call(cmd []byte, done load.Completion) error {
 	return l.Target.Call(cmd, fib{l, done})
 }
 
-// What can go wrong: one wrong result among thousands, in a state that is all right in the end, passes; or the numbers of
-// such a run are shown.
+// TestWrongResultIsFound checks that a single wrong result among many is reported as a violation even though the final
+// state is correct, and that the history is kept.
 func TestWrongResultIsFound(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -101,7 +101,7 @@ func TestWrongResultIsFound(t *testing.T) {
 	}
 }
 
-// misreader tells one wrong answer among those to many reads.
+// readCorrupter is a target that corrupts the answer to one read and passes all others through.
 type misreader struct {
 	load.ReadTarget
 	seen atomic.Int32
@@ -126,12 +126,13 @@ func (a misread) Next() (answer []byte, slot wire.Slot, ok bool) {
 	answer, slot, ok = a.Answers.Next()
 	if ok && a.m.seen.Add(1) == 300 {
 		answer = append([]byte{}, answer...)
-		answer[1]++ // the version
+		answer[1]++ // change the version
 	}
 	return answer, slot, ok
 }
 
-// What can go wrong: reads that travel together are not in the history, or in the wrong place of it, and a wrong answer passes.
+// TestWrongReadIsFound checks that batched reads are recorded correctly in the history, so that a single wrong answer
+// is detected.
 func TestWrongReadIsFound(t *testing.T) {
 	t.Parallel()
 	c := quick(t)

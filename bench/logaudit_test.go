@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Two logs with different values in one chosen slot are the end of agreement: the audit must see it, whichever logs they
-// are, and must not see it where a log has been trimmed.
+// TestCompareVotes checks that the audit reports two logs with different values in a chosen slot, and does not report
+// slots that a log has trimmed.
 func TestCompareVotes(t *testing.T) {
 	at := func(ballot wire.Ballot, value uint64) vote { return vote{ballot: ballot, value: value} }
 	in := func(slot wire.Slot) logPlace { return logPlace{1, slot} }
@@ -33,7 +33,8 @@ func TestCompareVotes(t *testing.T) {
 	}
 }
 
-// States that differ must be found by hash, and by count where a state machine has no hash.
+// TestDiverged checks that diverged replicas are detected by state hash, and by command count for state machines
+// without a hash.
 func TestDiverged(t *testing.T) {
 	all := []engine.Status{{Node: 1, StateHash: "a", Commands: 5}, {Node: 2, StateHash: "a", Commands: 5}, {Node: 3, StateHash: "a", Commands: 5}}
 	if why := diverged(all); why != nil {
@@ -49,7 +50,7 @@ func TestDiverged(t *testing.T) {
 	}
 }
 
-// A log that is damaged must make the audit fail, not look like one that agrees with everything.
+// TestAuditLogsReadsEveryByte checks that a corrupt log makes the audit fail instead of being treated as consistent.
 func TestAuditLogsReadsEveryByte(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -90,9 +91,9 @@ func flipBit(t *testing.T, file string, offset int64) {
 	}
 }
 
-// What can go wrong: an acknowledged write that was overwritten later is lost, moved or changed, and no state shows it. Each
-// submission of a run must be found at its place; said to be elsewhere, by another session, with another value, or in a slot
-// that no log has, it must be missed.
+// TestAuditFindsEveryBlock checks that the log audit locates every acknowledged submission, and reports one whose
+// position, session, sequence number or value is wrong. The state audit cannot see such errors once a key has been
+// overwritten.
 func TestAuditFindsEveryBlock(t *testing.T) {
 	t.Parallel()
 	for i, api := range []load.API{load.APIBlock, load.APICall} {
@@ -101,7 +102,7 @@ func TestAuditFindsEveryBlock(t *testing.T) {
 		all := slices.Repeat([]wire.Slot{1 << 40}, c.Engine.Groups)
 		c.KeepData, c.Cluster, c.Load.API, c.Load.Reads, c.Load.ReadMode = true, InProc, api, 0.3, load.ReadLog
 		c.Engine.Compress = "s2"
-		c.Load.Ops, c.Load.Inflight, c.Load.Duration = 600, 16, 0 // so many blocks at least, however slow the machine is
+		c.Load.Ops, c.Load.Inflight, c.Load.Duration = 600, 16, 0 // a fixed count gives enough blocks on any machine
 		c.History = filepath.Join(t.TempDir(), "h")
 		r := mustRun(t, c)
 		logs, err := filepath.Glob(filepath.Join(c.DataDir, "run-*", "cluster", "node*", "wal"))
@@ -146,8 +147,8 @@ func TestAuditFindsEveryBlock(t *testing.T) {
 	}
 }
 
-// A restart may bring commands of unknown outcome to light, and nothing else: an audit that calls that a loss cries wolf
-// after each overload, one that lets everything pass does not see a log that forgets.
+// TestRestarted checks that a restart may add only commands whose outcome was unknown. A stricter check would raise
+// false alarms after an overload, and a looser one would miss lost log entries.
 func TestRestarted(t *testing.T) {
 	for _, c := range []struct {
 		before, after, unknown uint64

@@ -11,8 +11,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// A run that had to share its machine, or whose disk keeps nothing, must not pass for a plain valid one; one that had what it
-// needed must not be doubted.
+// TestAssessMachine checks that a busy machine or a non-durable disk produces a note or invalidates the run, and that a
+// run on a healthy machine gets neither.
 func TestAssessMachine(t *testing.T) {
 	t.Parallel()
 	share := func(percent int) time.Duration { return 4 * time.Second * time.Duration(percent) / 100 }

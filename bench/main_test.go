@@ -9,15 +9,16 @@ import (
 	"github.com/paxbench/paxbench/internal/testbin"
 )
 
-// program is the binary that clusters in these tests are started from, without the race detector.
+// program is the binary that runs the nodes in these tests. It is built without the race detector.
 var program string
 
 func TestMain(m *testing.M) { testbin.Main(m, &program) }
 
-// brief are the runs that short mode does not leave out.
+// brief lists the cluster tests that still run in short mode.
 var brief = map[string]bool{"TestRunProcesses": true, "TestRunInProcess": true}
 
-// quick is a small run: a thousand writes on three real processes, at a rate that leaves room for other tests.
+// quick returns the settings for a small run: about a thousand writes on three real processes, at a rate that leaves
+// CPU for other tests. In short mode it skips the test unless brief lists it.
 func quick(t *testing.T) Config {
 	t.Helper()
 	if testing.Short() && !brief[t.Name()] {

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 )
 
-// Nodes that run on more threads than the record says, or fewer, would make two sets of numbers that nobody
-// can tell apart.
+// TestRunProcs checks that the nodes run with the GOMAXPROCS that the result records. Otherwise results with different
+// values could not be told apart.
 func TestRunProcs(t *testing.T) {
 	t.Parallel()
 	for asked, want := range map[int]int{0: runtime.GOMAXPROCS(0), 5: 5} {

@@ -13,12 +13,13 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// running starts three processes that a test breaks, and gives a load of them that begins with the address of one alone.
+// running starts three node processes. It returns the cluster, settings that treat it as a remote cluster, and the
+// run's log. The caller sets Targets.
 func running(t *testing.T) (*cluster.Cluster, Config, *lines) {
 	return runningWith(t, func(*cluster.Settings) {})
 }
 
-// runningWith is running with other settings.
+// runningWith is like running, but lets change modify the nodes' settings.
 func runningWith(t *testing.T, change func(*cluster.Settings)) (*cluster.Cluster, Config, *lines) {
 	t.Helper()
 	c, said := quick(t), &lines{t: t}
@@ -34,7 +35,7 @@ func runningWith(t *testing.T, change func(*cluster.Settings)) (*cluster.Cluster
 	return cl, c, said
 }
 
-// lines is what a run logged.
+// lines collects the log output of a run.
 type lines struct {
 	t    *testing.T
 	hook func(text string) // called with each line
@@ -62,7 +63,7 @@ func (l *lines) want(text string) {
 	}
 }
 
-// leaderOf waits for the leader, and gives a follower as well.
+// leaderOf waits for a leader and returns it together with one follower.
 func leaderOf(t *testing.T, cl *cluster.Cluster) (leader, follower *cluster.Member) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -74,8 +75,8 @@ func leaderOf(t *testing.T, cl *cluster.Cluster) (leader, follower *cluster.Memb
 	return cl.Member(id), cl.Member(id%3 + 1)
 }
 
-// A node that is down, hangs or dies costs the whole result, or is taken for one that was read back. The load is given the address of
-// one node, and has to find the others, dead ones included.
+// TestRemoteDegraded checks that a run still has a result if a node is down, hangs or dies, and that the node is listed
+// as not read back. The run gets one address and must discover the other nodes, including dead ones.
 func TestRemoteNotWhole(t *testing.T) {
 	t.Parallel()
 	cl, c, said := running(t)
@@ -110,7 +111,7 @@ func TestRemoteNotWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// The leader hangs before anybody has noticed. Another one takes over.
+	// The leader hangs just before the run, so another node must take over.
 	c.Targets = []string{follower.Addr()}
 	if err := leader.Pause(); err != nil {
 		t.Fatal(err)
@@ -124,14 +125,15 @@ func TestRemoteNotWhole(t *testing.T) {
 	}
 }
 
-// Without a majority a load waits for minutes, does not say for what, or loses what it had measured.
+// TestRemoteWithoutQuorum checks that a run that loses its quorum keeps its measurements, and that a run without a
+// quorum fails with an error that names the missing nodes.
 func TestRemoteWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	cl, c, said := running(t)
 	leader, follower := leaderOf(t, cl)
 	c.Targets = cl.Addrs()
 	c.Load.Rate, c.Load.Inflight, c.Load.Patience, c.Load.Duration = 0, 16, time.Second, 4*time.Second
-	begun := time.Duration(-1) // when the first writes had been acknowledged
+	begun := time.Duration(-1) // time of the first acknowledged writes
 	var killing sync.WaitGroup
 	kill := func() {
 		killing.Go(func() { leader.Kill() })
@@ -155,7 +157,7 @@ func TestRemoteWithoutQuorum(t *testing.T) {
 	if s := &r.Safety; s.Verdict != result.Unchecked || len(s.Unread) != 3 || r.Validity.Verdict != result.Invalid {
 		t.Errorf("%+v %+v", s, r.Validity)
 	}
-	// The nodes are dead a moment later, and by then the machine may have been slow for a part of the four seconds.
+	// Require only half of the remaining time, because the nodes may take a while to die on a slow machine.
 	if p := &r.Throughput; p.Ops == 0 || time.Duration(p.LongestGap) < (c.Load.Duration-begun)/2 {
 		t.Errorf("the cluster was gone from %s on: %+v", begun, p)
 	}
@@ -172,10 +174,11 @@ func TestRemoteWithoutQuorum(t *testing.T) {
 	}
 }
 
-// A load that does not fit the cluster would measure something else than it says, or fail at the end with an error of decoding.
+// TestRemoteIncompatible checks that a load that does not match the cluster is rejected up front. Otherwise it would
+// measure the wrong thing or fail late with a decoding error.
 func TestRemoteMisfits(t *testing.T) {
 	t.Parallel()
-	quick(t) // in short mode the test ends here
+	quick(t) // skips the test in short mode
 	cl, err := cluster.Start(t.Context(), cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// mustRun runs c and checks what holds for every run that ends well.
+// mustRun runs c and checks the properties that every successful run must have.
 func mustRun(t *testing.T, c Config) *result.Result {
 	t.Helper()
 	r, err := Run(context.Background(), c)
@@ -48,7 +48,7 @@ func mustRun(t *testing.T, c Config) *result.Result {
 	return r
 }
 
-// The whole path could leave a part of the report empty, or count it over the wrong time.
+// TestRunProcesses checks end to end that a run fills in every part of the result with plausible values.
 func TestRunProcesses(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -72,7 +72,8 @@ func TestRunProcesses(t *testing.T) {
 	}
 }
 
-// Each kind of fault could be left out, never healed, hit the wrong node, or cost acknowledged writes.
+// TestRunFaults checks that kill and pause faults hit the right node at the right time, are repaired, and lose no
+// acknowledged writes.
 func TestRunFaults(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -111,8 +112,8 @@ func TestRunFaults(t *testing.T) {
 	}
 }
 
-// In fast rounds, with clients on every node, the leader could be lost for good, values that collided could be lost or doubled, and the
-// report could say nothing of them.
+// TestRunFast checks that mode fast, with clients on every node, neither loses nor duplicates colliding writes,
+// survives the loss of the leader, and reports its statistics.
 func TestRunFast(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
@@ -144,19 +145,20 @@ func TestRunFast(t *testing.T) {
 	}
 }
 
-// A follower that was down for longer than the log is kept must come back by a snapshot, and the audit must see that it
-// has everything; the disk must stay within what the settings allow meanwhile.
+// TestRunCatchUpFromSnapshot checks that a follower that falls behind the retained log catches up from a snapshot and
+// passes the audit, and that disk usage stays bounded.
 func TestRunCatchUpFromSnapshot(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Engine.SnapshotBytes, c.Engine.RetainBytes = 1<<20, 1<<20
 	c.Load.Rate, c.Load.Inflight, c.Load.Values.Sizes = 4000, 1024, load.FixedSize(1000)
-	// The node is away for so many megabytes, not for a time in which a slow machine writes less than what is kept.
+	// Keep the node down for a number of operations rather than a time, so that it falls behind the retained log even
+	// on a slow machine.
 	const away, back = 1000, 8000
 	c.Load.Duration, c.Load.Ops = 0, back+4000
 	var cl *cluster.Cluster
 	c.hooks.cluster = func(started *cluster.Cluster) { cl = started }
-	over := uint64(0) // operations, also those that a slow machine has not answered in time
+	over := uint64(0) // finished operations, including those that timed out
 	gone := make(chan error, 1)
 	c.Progress = func(i load.Interval) {
 		before := over
@@ -174,7 +176,7 @@ func TestRunCatchUpFromSnapshot(t *testing.T) {
 	}
 	var once sync.Once
 	installed := uint64(0)
-	c.hooks.query = func(_ int, answer []byte) []byte { // all have caught up
+	c.hooks.query = func(_ int, answer []byte) []byte { // the audit starts only after all nodes have caught up
 		once.Do(func() {
 			m, err := cl.Nodes().Metrics(t.Context(), 1, false)
 			if installed = m.SnapInstalls; err != nil {
@@ -198,7 +200,7 @@ func TestRunCatchUpFromSnapshot(t *testing.T) {
 	}
 }
 
-// The in-process cluster, the null state machine, the per-command interface and reads go other ways through the code.
+// TestRunInProcess covers the code paths for an in-process cluster, the null state machine, the call API and reads.
 func TestRunInProcess(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -212,8 +214,8 @@ func TestRunInProcess(t *testing.T) {
 	mustRun(t, c)
 }
 
-// Several generators must make one load: each write acknowledged once, audited as a whole, on one clock. One that does not
-// come up must end the run, not leave it waiting.
+// TestRunGenerators checks that several generators produce one combined load, with one audit and one history. It also
+// checks that a generator that fails to start ends the run instead of hanging it.
 func TestRunGenerators(t *testing.T) {
 	t.Parallel()
 	for _, machine := range []load.SM{load.KV, load.Null} {
@@ -241,7 +243,7 @@ func TestRunGenerators(t *testing.T) {
 	}
 }
 
-// Data that is to be kept could be removed.
+// TestRunKeepsData checks that KeepData preserves the nodes' logs.
 func TestRunKeepsData(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -253,7 +255,7 @@ func TestRunKeepsData(t *testing.T) {
 	}
 }
 
-// liar acknowledges every twentieth block without sending it.
+// blockDropper is a target that acknowledges every twentieth block without sending it.
 type liar struct {
 	load.Target
 	blocks int
@@ -267,7 +269,7 @@ func (l *liar) Submit(b load.Block, done load.Completion) error {
 	return nil
 }
 
-// An audit that cannot fail is worth nothing: it must find acknowledged writes that were never made.
+// TestAuditFindsLostWrites checks that the audit detects acknowledged writes that were never executed.
 func TestAuditFindsLostWrites(t *testing.T) {
 	t.Parallel()
 	for _, machine := range []load.SM{load.KV, load.Null} {
@@ -295,7 +297,7 @@ func TestAuditFindsLostWrites(t *testing.T) {
 	}
 }
 
-// stutterer sends every hundredth block twice, as two blocks.
+// blockDuplicator is a target that sends every hundredth block twice, as two separate blocks.
 type stutterer struct {
 	load.Target
 	blocks int
@@ -335,7 +337,8 @@ func (s *stutterer) Submit(b load.Block, done load.Completion) error {
 	return s.Target.Submit(r.Block, done)
 }
 
-// Writes that were executed twice must be found: that is what sessions are there to prevent.
+// TestAuditFindsDuplicatedWrites checks that the audit detects writes that were executed twice, which sessions are
+// meant to prevent.
 func TestAuditFindsDoubledWrites(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -350,8 +353,8 @@ func TestAuditFindsDoubledWrites(t *testing.T) {
 	}
 }
 
-// One replica that lost its state must be found, although the others have everything: an audit of the leader alone, or
-// of the first answer, would miss it.
+// TestAuditReadsEveryReplica checks that the audit detects a single replica that lost its state. Reading only the
+// leader, or only the first replica to answer, would miss it.
 func TestAuditReadsEveryReplica(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -359,7 +362,7 @@ func TestAuditReadsEveryReplica(t *testing.T) {
 		if node != 2 {
 			return answer
 		}
-		return binary.AppendUvarint(binary.AppendUvarint(nil, 0), 0) // the last page of no rows
+		return binary.AppendUvarint(binary.AppendUvarint(nil, 0), 0) // an empty final page
 	}
 	r, err := Run(context.Background(), c)
 	if err != nil {
@@ -370,7 +373,8 @@ func TestAuditReadsEveryReplica(t *testing.T) {
 	}
 }
 
-// A node that dies by itself must end the run with what it said last, not be measured around.
+// TestRunNoticesDeath checks that a node that exits unexpectedly ends the run with an error that points to the node's
+// log.
 func TestRunNoticesDeath(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -388,7 +392,8 @@ func TestRunNoticesDeath(t *testing.T) {
 	}
 }
 
-// A replica that hangs at the end could cost the whole result, be counted as read back, or let the run call itself valid.
+// TestRunReplicaHangs checks that a run with a hung replica still has a result, lists the replica as not read back, and
+// is marked invalid.
 func TestRunReplicaHangs(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -412,8 +417,8 @@ func TestRunReplicaHangs(t *testing.T) {
 	}
 }
 
-// The first ^C must give an honest partial result; before there is anything to report, it must end the run and leave
-// nothing behind.
+// TestRunStopped checks that stopping a run gives a result marked as partial. Stopping it before the load must return
+// ErrInterrupted and leave no data behind.
 func TestRunStopped(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -447,7 +452,8 @@ func closed(c chan struct{}) bool {
 	}
 }
 
-// A second load on the same cluster must not take the first one's writes for its own, nor for doubled ones.
+// TestRemote runs two loads on the same cluster. The second must not mistake the first one's writes for its own or for
+// duplicates.
 func TestRemote(t *testing.T) {
 	t.Parallel()
 	cl, err := cluster.Start(context.Background(), cluster.Config{Nodes: 3, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
@@ -463,7 +469,7 @@ func TestRemote(t *testing.T) {
 	}
 }
 
-// Settings that cannot work must be refused with the flag's name before anything is started.
+// TestValidate checks that invalid settings are rejected with an error that names the flag.
 func TestValidate(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*Config){
@@ -489,7 +495,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// A durable run in memory would report a disk's numbers that no disk has.
+// TestMemoryDiskRefused checks that a run with fsync is rejected on an in-memory file system, where its results would
+// be misleading.
 func TestMemoryDiskRefused(t *testing.T) {
 	t.Parallel()
 	memory, disk := env.Disk{Path: "/x", Type: "tmpfs"}, env.Disk{Path: "/x", Type: "ext4"}

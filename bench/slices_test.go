@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// Slices on one cluster share its sessions and keys: their stamps could collide, so that the audit takes one slice's
-// writes for another's; and an audit that only looks at the last slice would not miss what an earlier one lost.
+// TestSlices checks that the audit covers the writes of all slices and detects lost ones. Slices share sessions and
+// keys, so colliding write stamps would confuse the audit.
 func TestSlices(t *testing.T) {
 	t.Parallel()
 	for _, lossy := range []bool{false, true} {
@@ -42,7 +42,7 @@ func TestSlices(t *testing.T) {
 		var ops uint64
 		for _, s := range told {
 			ops += s.Ops
-			if s.Invalid != "" { // this machine may be busy
+			if s.Invalid != "" { // a slice may be invalid on a busy machine
 				continue
 			}
 			if s.Ops == 0 || s.OpsPerSec <= 0 || s.P99 < s.P50 || s.P50 <= 0 || s.Cost.CPU <= 0 || s.Cost.WALBytes < 16 || s.Cost.WALBytes > 3000 {
@@ -66,7 +66,8 @@ func TestSlices(t *testing.T) {
 	}
 }
 
-// What can go wrong: a pair whose replicas do not agree at the end counts as a measurement, though its logs were never compared.
+// TestSlicesOfAReplicaThatHangs checks that Slices fails if the replicas do not converge, because their logs were then
+// never compared.
 func TestSlicesOfAReplicaThatHangs(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -86,7 +87,8 @@ func TestSlicesOfAReplicaThatHangs(t *testing.T) {
 	}
 }
 
-// What can go wrong: slices ask for reads by lease of nodes that were started without one, and measure quorum reads instead.
+// TestSlicesHaveALease checks that slices with lease reads start the nodes with a lease. Otherwise they would measure
+// quorum reads.
 func TestSlicesHaveALease(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
@@ -96,7 +98,7 @@ func TestSlicesHaveALease(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close(nil, nil)
-	for range 20 { // a busy machine may let the lease lapse
+	for range 20 { // retry, because the lease may expire on a busy machine
 		if _, err := b.Slice(t.Context()); err != nil {
 			t.Fatal(err)
 		}

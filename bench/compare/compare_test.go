@@ -18,7 +18,8 @@ import (
 	"github.com/paxbench/paxbench/bench/table"
 )
 
-// synthetic is a run of a machine whose speed is speed, with the noise of a busy one: 5% between runs, skewed tails.
+// synthetic returns a simulated run on a machine of the given speed, with 5% noise between runs and skewed tail
+// latencies.
 func synthetic(rng *rand.Rand, speed float64) *result.Result {
 	rate := 500_000 * speed * math.Exp(0.05*rng.NormFloat64())
 	p99 := 10e6 / speed * math.Exp(0.15*rng.NormFloat64()+0.05*rng.ExpFloat64())
@@ -36,7 +37,7 @@ func synthetic(rng *rand.Rand, speed float64) *result.Result {
 	}
 }
 
-// locked is a lockstep run.
+// locked returns a simulated lockstep run.
 func locked(rng *rand.Rand) *result.Result {
 	r := synthetic(rng, 1)
 	r.Cost = result.Cost{CPU: 500_000, WALBytes: 419.5 + 0.2*rng.NormFloat64(), NetBytes: 540 + 2*rng.NormFloat64(), Fsyncs: 2.9 + 0.04*rng.NormFloat64(), Messages: 5.08 + 0.02*rng.NormFloat64(), Allocs: 12.5 + 0.2*rng.NormFloat64()}
@@ -44,7 +45,8 @@ func locked(rng *rand.Rand) *result.Result {
 	return r
 }
 
-// drifting is pairs of runs on a machine whose speed wanders by more than what is looked for. B's is slower by slow.
+// drifting returns pairs of simulated runs on a machine whose speed drifts by more than the effect to detect. B is
+// slower than A by the fraction slow.
 func drifting(seed uint64, pairs int, slow float64) Sets {
 	rng := rand.New(rand.NewPCG(seed, 9))
 	s := Sets{Paired: true}
@@ -60,8 +62,8 @@ func drifting(seed uint64, pairs int, slow float64) Sets {
 	return s
 }
 
-// A gate that cries regression at noise is switched off by its users, and one that overlooks a real slowdown need not
-// be there. Pairs vary by 7% here, and the machine drifts by more.
+// TestRates checks that noise is never reported as a regression, and that a real 10% slowdown is nearly always
+// detected. Pairs vary by 7% here, and the machine drifts by more.
 func TestRates(t *testing.T) {
 	cried, found, cheered := 0, 0, 0
 	for seed := range uint64(100) {
@@ -85,7 +87,7 @@ func TestRates(t *testing.T) {
 	t.Logf("10%% found in %d of 100", found)
 }
 
-// find gives a metric.
+// find returns the metric with the given stage and name.
 func find(t *testing.T, r *Report, stage, name string) Metric {
 	t.Helper()
 	for _, m := range r.Metrics {
@@ -97,7 +99,8 @@ func find(t *testing.T, r *Report, stage, name string) Metric {
 	return Metric{}
 }
 
-// Exact counts must fail at a change that noise would hide in times, and must not fail where timing makes them vary.
+// TestExact checks that exact counts detect changes too small to show in timings, and that counts that depend on timing
+// cannot fail the comparison.
 func TestExact(t *testing.T) {
 	s := drifting(1, 10, 0)
 	r := Evaluate(s, DefaultOptions())
@@ -117,7 +120,7 @@ func TestExact(t *testing.T) {
 	if r = Evaluate(s, DefaultOptions()); r.Verdict != Regression || find(t, r, Lockstep, "fsyncs").Verdict != Worse || len(r.Reasons) != 1 || !strings.Contains(r.Reasons[0], "fsyncs per command") {
 		t.Errorf("a third more fsyncs: %s %v", r.Verdict, r.Reasons)
 	}
-	// Even with too few runs for any interval.
+	// An exact count detects the regression even with too few runs for an interval.
 	s.A, s.B = s.A[:1], s.B[:1]
 	if r = Evaluate(s, DefaultOptions()); r.Verdict != Regression {
 		t.Errorf("with one pair: %s", r.Verdict)
@@ -135,8 +138,8 @@ func TestExact(t *testing.T) {
 	}
 }
 
-// When the nodes are asked late, their costs lack what they did until then: divided by the operations of the whole
-// time, a count would seem to have fallen.
+// TestPerCommand checks that costs are divided by the commands in the same reading. If the nodes are first read late,
+// dividing by all operations would understate the cost.
 func TestPerCommand(t *testing.T) {
 	r := &result.Result{
 		Nodes:     []result.Node{{Commands: 950}, {Commands: 970}, {Commands: 960}},
@@ -152,7 +155,7 @@ func TestPerCommand(t *testing.T) {
 	}
 }
 
-// Too few runs must be called so, not ok.
+// TestFew checks that too few runs give the verdict Inconclusive rather than OK.
 func TestFew(t *testing.T) {
 	for n, want := range map[int]string{0: Inconclusive, 5: Inconclusive, 6: OK} {
 		s := drifting(2, n, 0)
@@ -173,7 +176,7 @@ func TestFew(t *testing.T) {
 	}
 }
 
-// What violates safety may not be compared at all.
+// TestViolated checks that no metrics are compared if a run violated safety.
 func TestViolated(t *testing.T) {
 	s := drifting(3, 10, 0)
 	s.B[4].Safety.Verdict = result.Violated
@@ -182,7 +185,8 @@ func TestViolated(t *testing.T) {
 	}
 }
 
-// Without interleaving, a drift of the machine becomes a difference; without repetition, an invalid run a hole.
+// TestRun checks that the runs are interleaved, so that drift does not look like a difference, and that an invalid pair
+// is repeated.
 func TestRun(t *testing.T) {
 	var order strings.Builder
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -223,7 +227,8 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// An interrupted comparison reports what it has; a failed run ends it with the side's name; a violation ends it.
+// TestRunEnds checks how a comparison ends early: an interruption gives a partial report, a failed run gives an error
+// that names the side, and a violation gives the verdict Violated.
 func TestRunEnds(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	run := func(after int, r *result.Result, err error) (*Report, error) {
@@ -251,7 +256,7 @@ func TestRunEnds(t *testing.T) {
 	}
 }
 
-// Recorded sets could be of other machines or settings, and would be compared without a word.
+// TestRecorded checks that recorded sets from different machines are rejected, and that differing settings are noted.
 func TestRecorded(t *testing.T) {
 	s := drifting(4, 8, 0.4)
 	dir := t.TempDir()
@@ -293,8 +298,8 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
-// Records of containers have a host name each; their machines are alike all the same. A file of several records must count with all of
-// them, and what is no record in it must not be passed over.
+// TestRecordedInContainers checks that records that differ only in host name, device number and a little memory count
+// as the same machine. It also checks that all records in a file are read and that trailing garbage is an error.
 func TestRecordedInContainers(t *testing.T) {
 	s := drifting(4, 6, 0)
 	machine := env.Info{OS: "linux", Kernel: "6.1", CPU: "x", Cores: 2, GOMAXPROCS: 2, MemoryBytes: 100 << 30, Disk: env.Disk{Type: "ext4", Device: "/dev/nvme0n1"}}
@@ -351,7 +356,8 @@ func TestRecordedInContainers(t *testing.T) {
 	}
 }
 
-// Records from before nodes' threads were recorded must compare with later ones, and with fewer threads it must be said.
+// TestRecordedProcs checks that old records without Procs are comparable with newer ones, and that a different Procs is
+// reported.
 func TestRecordedProcs(t *testing.T) {
 	old := &result.Result{Config: result.Config{Cluster: "process"}, Env: env.Info{GOMAXPROCS: 2}}
 	for procs, want := range map[int]string{0: "", 2: "", 1: `procs "2" and "1"`} {
@@ -366,7 +372,7 @@ func TestRecordedProcs(t *testing.T) {
 	}
 }
 
-// An improvement must stand first, not in the last column of a table, and a regression elsewhere must come before it.
+// TestBetterFirst checks that the report's title states whether B is better or worse.
 func TestBetterFirst(t *testing.T) {
 	for slow, want := range map[float64]string{-0.5: "paxbench compare: B is better\n", 0.5: "paxbench compare: B is worse\n", 0: "paxbench compare: no regression is shown\n"} {
 		var text bytes.Buffer
@@ -380,7 +386,8 @@ func TestBetterFirst(t *testing.T) {
 	}
 }
 
-// A report that leaves out the interval, or breaks its JSON with an infinite number, is of no use.
+// TestFormats checks that the text and Markdown reports contain the verdict and metrics, and that the JSON is valid
+// even without finite intervals.
 func TestFormats(t *testing.T) {
 	for n, want := range map[int]string{2: "INCONCLUSIVE", 10: "ok: no regression"} {
 		r := Evaluate(drifting(5, n, 0), DefaultOptions())

@@ -13,8 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// machine is what both sides of a live comparison run on: its speed wanders from slice to slice by more than what is
-// looked for.
+// machine simulates the host of a live comparison. Its speed drifts between slices by more than the effect to detect.
 type machine struct {
 	rng     *rand.Rand
 	drift   float64
@@ -22,16 +21,16 @@ type machine struct {
 	opened  []uint64
 	killed  int
 	slices  int
-	invalid map[int]bool // slices, by number
-	ends    int          // the slice that fails; 0: none
+	invalid map[int]bool // numbers of the slices that are invalid
+	ends    int          // number of the slice that fails, or 0
 	stop    chan struct{}
-	stopsAt int // the slice at which stop is closed
+	stopsAt int // number of the slice that closes stop
 	limit   time.Duration
-	noise   float64 // of a slice's speed, besides the usual
+	noise   float64 // extra noise in each slice's speed
 	safety  result.Safety
 }
 
-// liveCluster is a Session.
+// liveCluster is a fake Session.
 type liveCluster struct {
 	on   *machine
 	side int
@@ -75,8 +74,8 @@ func (m *machine) compare(rounds, most int) (*Report, error) {
 	})
 }
 
-// Slices that are not taken in turns would make of the machine's drift a difference of the sides; a first slice that is
-// kept would be one of a cold cache; a slice that says nothing must not count.
+// TestLive checks that slices alternate between the sides, so that drift cancels out, and that warm-up slices and
+// invalid slices are discarded.
 func TestLive(t *testing.T) {
 	m := &machine{invalid: map[int]bool{7: true}}
 	r, err := m.compare(8, 40)
@@ -109,7 +108,7 @@ func TestLive(t *testing.T) {
 	}
 }
 
-// A machine that is too busy for what is to be detected must not keep anybody waiting for hours, and a verdict must still have its
+// TestLiveLimit checks that Limit stops adding pairs on a very noisy machine, but only after the minimum number of
 // pairs.
 func TestLiveLimit(t *testing.T) {
 	r, err := (&machine{limit: time.Nanosecond, noise: 1}).compare(8, 40)
@@ -118,7 +117,8 @@ func TestLiveLimit(t *testing.T) {
 	}
 }
 
-// What goes wrong in a side must end the comparison and leave no cluster behind; too many empty slices void a round.
+// TestLiveEnds checks that a failure on one side ends the comparison and kills both clusters, and that too many invalid
+// slices invalidate a round.
 func TestLiveEnds(t *testing.T) {
 	m := &machine{ends: 4}
 	if _, err := m.compare(6, 6); err == nil || !strings.Contains(err.Error(), "side A: no disk") || m.killed != 2 {
@@ -143,12 +143,13 @@ func TestLiveEnds(t *testing.T) {
 	}
 }
 
-// Whoever stops a comparison must not wait for its last pair, and must see what was measured until then: also of the first pair.
+// TestLiveStopped checks that a stop request ends the current round early and still reports what was measured, even in
+// the first round.
 func TestLiveStopped(t *testing.T) {
 	for _, c := range []struct{ at, slices, pairs int }{
-		{6, 6, 1},   // in the third pair of slices of the first round, of which the first is thrown away
-		{10, 10, 1}, // when the round is over anyway
-		{13, 14, 1}, // with too few slices of a second round to count as much as the first
+		{6, 6, 1},   // in the first round, after the warm-up and two measured pairs of slices
+		{10, 10, 1}, // at the end of the first round
+		{13, 14, 1}, // early in the second round, which is too short to count
 		{18, 18, 2},
 	} {
 		m := &machine{stop: make(chan struct{}), stopsAt: c.at}

@@ -14,7 +14,7 @@ import (
 
 type runner = func(context.Context, bench.Config) (*result.Result, error)
 
-// try runs a plan with invented runs.
+// try runs a plan, using run in place of real benchmark runs.
 func try[R Record](t *testing.T, p Plan, c bench.Config, run runner) (r R, err error) {
 	t.Helper()
 	if _, err := p.First(c); err != nil {
@@ -27,7 +27,7 @@ func try[R Record](t *testing.T, p Plan, c bench.Config, run runner) (r R, err e
 	return r, err
 }
 
-// valid is a run without any trouble.
+// valid returns the result of a successful run.
 func valid() *result.Result {
 	return &result.Result{
 		SchemaVersion: 1, Seed: 7, Config: result.Config{Nodes: 3, Fsync: "always"}, Validity: result.Validity{Verdict: result.Valid},
@@ -35,7 +35,7 @@ func valid() *result.Result {
 	}
 }
 
-// lossy has runs lose three writes.
+// lossy wraps run so that every result reports three lost writes.
 func lossy(run runner) runner {
 	return func(ctx context.Context, c bench.Config) (*result.Result, error) {
 		r, err := run(ctx, c)
@@ -44,7 +44,8 @@ func lossy(run runner) runner {
 	}
 }
 
-// shows checks that a report says the same in every form, and that its record comes back as it was. It returns the text.
+// shows checks that the text and Markdown reports contain wants, and that the record survives a JSON round trip. It
+// returns the text report.
 func shows(t *testing.T, r Record, wants ...string) string {
 	t.Helper()
 	var text, markdown, first, second bytes.Buffer

@@ -16,7 +16,7 @@ func losses() *Failover {
 	return &Failover{Fault: "kill:leader", Kills: 20, Down: 2 * time.Second, Gap: 2 * time.Second}
 }
 
-// Losses that overlap, or that another run with the same seed places elsewhere, are no experiment.
+// TestLosses checks that the scheduled faults do not overlap, have jittered gaps, and are determined by the seed.
 func TestLosses(t *testing.T) {
 	p := losses()
 	faults, length, err := p.schedule(7)
@@ -49,7 +49,8 @@ func TestLosses(t *testing.T) {
 	}
 }
 
-// faulty gives the losses of a config, the i-th unavailable for i+1 ms; the last one of them for ever.
+// faulty simulates a run in which fault i causes i+1 ms of unavailability, and the cluster never recovers from the last
+// fault.
 func faulty(_ context.Context, c bench.Config) (*result.Result, error) {
 	r := valid()
 	r.Config.Rate = c.Load.Rate
@@ -63,8 +64,8 @@ func faulty(_ context.Context, c bench.Config) (*result.Result, error) {
 	return r, nil
 }
 
-// An outage that never ended could fall out of the distribution, which would make it look better. Of a run that lost
-// writes, no number may be shown.
+// TestDistributions checks that an outage that never ended stays in the distribution, and that a run that lost writes
+// shows no measurements.
 func TestDistributions(t *testing.T) {
 	r, err := try[*FailoverRecord](t, losses(), bench.DefaultConfig(), faulty)
 	if err != nil {

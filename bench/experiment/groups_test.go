@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// What can go wrong: one number of groups that fails takes the figures of all others along, or passes for a good one.
+// TestGroupsOfWhichOneFailed checks that a failed row fails the experiment but does not hide the other rows.
 func TestGroupsOfWhichOneFailed(t *testing.T) {
 	r := &GroupsRecord{Rows: []GroupsRow{{Groups: 1, Ops: 5000, Safety: result.OK}, {Groups: 4096, Error: "the disk is full"}}}
 	if verdict, _ := r.Outcome(); verdict != Failed {

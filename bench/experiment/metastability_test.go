@@ -11,13 +11,12 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// system is a cluster as a queue of bounded length: it serves its capacity, and in a bad state, which an overload leads
-// to, less.
+// system models a cluster as a bounded queue. An overload can put it into a degraded state with lower capacity.
 type system struct {
 	capacity float64       // operations per second
-	fails    uint64        // of what is served in an interval, besides
-	broken   float64       // capacity once it was overloaded; 0: the same
-	heals    time.Duration // how long after the overload it is broken; 0: for ever
+	fails    uint64        // additional failed operations per interval
+	broken   float64       // capacity in the degraded state; 0 if it never degrades
+	heals    time.Duration // how long it stays degraded after the overload; 0 means forever
 }
 
 func (s *system) run(_ context.Context, c bench.Config) (*result.Result, error) {
@@ -46,8 +45,8 @@ func (s *system) run(_ context.Context, c bench.Config) (*result.Result, error) 
 	return r, nil
 }
 
-// A cluster that stays down, or that is back for a moment only, must not pass for recovered; one that only needs to
-// work off what piled up must not be called broken.
+// TestRecovery checks that a cluster that stays degraded or relapses is reported as not recovered, and that one that
+// only needs to drain its backlog is reported as recovered.
 func TestRecovery(t *testing.T) {
 	for name, c := range map[string]struct {
 		system  system
@@ -101,7 +100,7 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-// Whoever stops it must see what was measured until then, if only the peak.
+// TestPeakKnown checks that an experiment interrupted after measuring the peak still reports the peak.
 func TestPeakKnown(t *testing.T) {
 	s, runs := &system{capacity: 1000}, 0
 	p := DefaultMetastability()
@@ -116,7 +115,8 @@ func TestPeakKnown(t *testing.T) {
 	}
 }
 
-// The report must say what was found in every form, and nothing of a run that lost writes.
+// TestMetastabilityReport checks that every format shows the verdict, and that a run that lost writes shows no
+// measurements.
 func TestMetastabilityReport(t *testing.T) {
 	s, p := &system{capacity: 1000}, DefaultMetastability()
 	r, err := try[*MetastabilityRecord](t, &p, bench.DefaultConfig(), s.run)

@@ -13,7 +13,7 @@ import (
 
 func nothing(*bench.Config) {}
 
-// ran is what a run of the settings counts, as if it had gone as theory has it.
+// ran returns the result that theory predicts for a run with the settings c.
 func ran(c *bench.Config) *result.Result {
 	r := valid()
 	r.Throughput.OpsPerSec = map[string]float64{"none": 100, "random": 200, "distinguished": 400}[c.Engine.Backoff]
@@ -21,7 +21,7 @@ func ran(c *bench.Config) *result.Result {
 	for n := 1; n <= c.Nodes; n++ {
 		r.Nodes = append(r.Nodes, result.Node{Node: n, Slots: slots})
 	}
-	r.Nodes[0].Slots, r.Nodes[0].Restarts = 3*slots, 1 // it applied its log again
+	r.Nodes[0].Slots, r.Nodes[0].Restarts = 3*slots, 1 // this node restarted and replayed its log
 	if c.Engine.Mode == "basic" {
 		r.Instances = &result.Instances{Ballots: map[string]uint64{"none": 500, "random": 150, "distinguished": 100}[c.Engine.Backoff], Won: slots, Holes: 2, HoleNanos: 4e8}
 		if c.Engine.Backoff != "distinguished" {
@@ -45,8 +45,8 @@ func ran(c *bench.Config) *result.Result {
 	return r
 }
 
-// What can go wrong: a scenario's settings are refused; a run that shows nothing passes, or one that does is not believed; the record
-// does not come back.
+// TestScenarios checks that each scenario's settings are valid, that the verdict is Shown only if the situation
+// occurred, and that the record survives a JSON round trip.
 func TestScenarios(t *testing.T) {
 	for _, c := range []struct {
 		what, name, want string
@@ -105,7 +105,8 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// What can go wrong: a duel that does not end takes the whole scenario with it, or another failure is taken for one.
+// TestEndlessDuel checks that a livelocked duel does not fail the scenario, and that other errors are not mistaken for
+// a livelock.
 func TestEndlessDuel(t *testing.T) {
 	p := &Scenario{Name: Duel, Modes: []string{"basic"}, Rounds: 1, Chosen: nothing}
 	for _, c := range []struct {
@@ -132,7 +133,7 @@ func TestEndlessDuel(t *testing.T) {
 	}
 }
 
-// What can go wrong: ^C between two runs takes the finished ones with it.
+// TestInterrupted checks that an interruption between runs keeps the rows of the finished runs.
 func TestInterrupted(t *testing.T) {
 	runs, p := 0, &Scenario{Name: Duel, Modes: []string{"basic"}, Rounds: 1, Chosen: nothing}
 	rep, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(), func(_ context.Context, bc bench.Config) (*result.Result, error) {
@@ -146,7 +147,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// What can go wrong: what the user has set is overwritten by what the scenario likes.
+// TestGivenSettingsStay checks that the user's explicit settings override the scenario's defaults.
 func TestGivenSettingsStay(t *testing.T) {
 	for _, name := range Scenarios {
 		p := &Scenario{Name: name, Modes: []string{"multi", "basic"}, Rounds: 1, Chosen: func(c *bench.Config) { c.Load.Clients, c.Load.Inflight = 7, 9 }}

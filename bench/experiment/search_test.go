@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// searched gives a plan, and settings with an objective.
+// searched returns a search plan and settings with the given objective.
 func searched(t *testing.T, objective string) (*Search, bench.Config) {
 	slo, err := result.ParseSLO(objective)
 	if err != nil {
@@ -22,12 +22,12 @@ func searched(t *testing.T, objective string) (*Search, bench.Config) {
 	return &Search{From: 1000, Repeats: 3, Precision: 0.05}, c
 }
 
-// loaded is a queue with a capacity: its latency rises as it fills. Above it, runs are invalid. flaky of 100 runs are
-// bad for no reason.
+// loaded models a queue whose latency rises with utilization. Runs above its capacity are invalid. flaky is the
+// percentage of runs that are randomly slow.
 type loaded struct {
 	capacity  float64
 	flaky     int
-	generator bool // it is the generator that cannot do more
+	generator bool // whether the generator, not the cluster, is the bottleneck
 	rng       *rand.Rand
 	runs      int
 	lost      bool
@@ -64,8 +64,8 @@ func newLoaded(capacity float64) *loaded {
 	return &loaded{capacity: capacity, rng: rand.New(rand.NewPCG(1, 1))}
 }
 
-// The search could stop at a rate that one bad run spoilt, or call one good that one good run did. p99 is 5 ms at 80%
-// of the capacity.
+// TestFinds checks that the search finds the right rate despite occasional outliers. The model's p99 reaches 5 ms at
+// 80% of its capacity.
 func TestFinds(t *testing.T) {
 	for _, capacity := range []float64{30, 1250, 5000, 1e6} {
 		for _, flaky := range []int{0, 10} {
@@ -92,9 +92,9 @@ func TestFinds(t *testing.T) {
 	}
 }
 
-// The one run that met could be the exception; the search must then go on below, not give up.
+// TestLucky checks that the search continues at lower rates if the only passing run turns out to be an outlier.
 func TestLucky(t *testing.T) {
-	s, n := newLoaded(1500), 0 // the first rate, 1000, meets at every third run only
+	s, n := newLoaded(1500), 0 // the initial rate, 1000, passes only in the very first run
 	p, c := searched(t, "p99<2ms")
 	r, err := try[*SearchRecord](t, p, c, func(ctx context.Context, c bench.Config) (*result.Result, error) {
 		r, err := s.run(ctx, c)
@@ -108,7 +108,8 @@ func TestLucky(t *testing.T) {
 	}
 }
 
-// Where there is no answer, or not the cluster's, saying a rate would be a lie.
+// TestNoAnswer checks the outcomes in which the search cannot name the cluster's maximum rate: no rate passes, --to or
+// the generator is the limit, runs are invalid or violate safety, or the search is interrupted.
 func TestNoAnswer(t *testing.T) {
 	p, c := searched(t, "p99<5ms")
 	if r, err := try[*SearchRecord](t, p, c, newLoaded(0.5).run); err != nil || r.Verdict != None || r.Best != 0 {
@@ -124,7 +125,7 @@ func TestNoAnswer(t *testing.T) {
 	if r, err := try[*SearchRecord](t, p, c, s.run); err != nil || r.Verdict != Generator || r.Best < 7000 || !strings.Contains(r.Notes[0], "generator is the limit") {
 		t.Errorf("%+v, %v", r, err)
 	}
-	_, always := searched(t, "p99<2s") // what ends the search are runs that are invalid
+	_, always := searched(t, "p99<2s") // with this loose objective, only invalid runs limit the search
 	if r, err := try[*SearchRecord](t, p, always, newLoaded(1e4).run); err != nil || r.Verdict != Found || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "2 of 2 runs were invalid, which counts as not met: saturated") {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -151,7 +152,7 @@ func TestNoAnswer(t *testing.T) {
 	if _, err := stopped(0); !errors.Is(err, bench.ErrInterrupted) {
 		t.Error(err)
 	}
-	// The run under way when it was stopped has measured something, too.
+	// The run that was interrupted is still reported.
 	r, err = try[*SearchRecord](t, p, c, func(ctx context.Context, c bench.Config) (*result.Result, error) {
 		r, err := newLoaded(1e4).run(ctx, c)
 		r.Partial, r.Throughput.Ops = true, 100
@@ -162,7 +163,7 @@ func TestNoAnswer(t *testing.T) {
 	}
 }
 
-// A report whose table and JSON say different things is worse than one alone.
+// TestSearchReport checks that the text, Markdown and JSON reports agree.
 func TestSearchReport(t *testing.T) {
 	p, c := searched(t, "p99<5ms")
 	r, err := try[*SearchRecord](t, p, c, newLoaded(1e4).run)
@@ -172,7 +173,7 @@ func TestSearchReport(t *testing.T) {
 	shows(t, r, "best", result.Count(r.Best), "p99<5ms", "service p99")
 }
 
-// What cannot be searched must be refused with a way out.
+// TestSearchRefuses checks that an invalid plan is rejected with an error that names the flag.
 func TestSearchRefuses(t *testing.T) {
 	for want, change := range map[string]func(*Search, *bench.Config){
 		"--slo": func(_ *Search, c *bench.Config) { c.SLOs = nil }, "--from": func(p *Search, _ *bench.Config) { p.From = 0 }, "--to": func(p *Search, _ *bench.Config) { p.To = 10 },
@@ -186,10 +187,11 @@ func TestSearchRefuses(t *testing.T) {
 	}
 }
 
-// Runs that others on the machine disturbed could count as missed objectives: the rate found would be too low, or none.
+// TestSearchOnABusyMachine checks that runs disturbed by other processes do not count as misses, which would make the
+// reported rate too low.
 func TestSearchOnABusyMachine(t *testing.T) {
 	for _, c := range []struct {
-		from, to int // the runs that are disturbed
+		from, to int // runs in [from, to) are disturbed
 		verdict  string
 		best     float64
 		rates    int
@@ -210,7 +212,8 @@ func TestSearchOnABusyMachine(t *testing.T) {
 	}
 }
 
-// What can go wrong: the rate is found, and called unknown because others disturb the runs that only complete the curve.
+// TestSearchWithABusyEnd checks that the verdict stays Found if only the extra runs that complete the curve are
+// disturbed.
 func TestSearchWithABusyEnd(t *testing.T) {
 	s, disturbed := newLoaded(1e4), 0
 	p, config := searched(t, "p99<5ms")

@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// A combination that is left out, or measured under the name of another, would not be noticed.
+// TestCombine checks that every combination is generated and gets a distinct, safe file name.
 func TestCombine(t *testing.T) {
 	nodes, err := ParseAxis("nodes=1,3,5")
 	if err != nil {
@@ -57,8 +57,8 @@ func TestCombine(t *testing.T) {
 	}
 }
 
-// A sweep that was stopped must go on where it was, with neither gaps nor repetitions, and one bad point must not
-// take the others with it.
+// TestResume checks that an interrupted sweep resumes without skipping or repeating points, and that one failed point
+// does not stop the others.
 func TestResume(t *testing.T) {
 	axis, _ := ParseAxis("window=1,2,3,4")
 	points, _ := Combine([]Axis{axis}, 1)
@@ -95,7 +95,7 @@ func TestResume(t *testing.T) {
 		t.Errorf("ran %v", ran)
 	}
 	shows(t, r, "window", "400", "invalid: for a test")
-	// A file that is cut counts as none; --again measures everything.
+	// A truncated file is treated as missing, and --again measures every point.
 	if err := os.WriteFile(filepath.Join(p.Dir, points[0].File()), []byte("{"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// Of several bad rows of a sweep the gravest must decide.
+// TestSweepOutcome checks that the most severe row determines the sweep's verdict.
 func TestSweepOutcome(t *testing.T) {
 	missed := false
 	rows := []SweepRow{{}, {SLOsMet: &missed}, {Validity: result.Invalid}, {Error: "no disk"}, {Safety: result.Violated}}
