@@ -72,7 +72,7 @@ func (r *run) checkOwn(ctx context.Context) error {
 		}
 		dirs = append(dirs, dir)
 	}
-	r.verdict.log, err = within(ctx, func() (logAudit, error) { return auditLogs(dirs, r.applied(), r.promised()) })
+	r.verdict.log, err = within(ctx, func() (logAudit, error) { return auditLogs(dirs, r.applied(), r.acknowledged()) })
 	return err
 }
 

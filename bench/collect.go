@@ -49,7 +49,7 @@ type track struct {
 	restarts   uint64
 	seen       bool // whether base has been set
 	fresh      bool // whether last was read in the current round
-	silence    silence
+	downtime   downtime
 	heapMax    uint64
 	diskMax    int64
 	samples    []result.NodeSample
@@ -109,15 +109,15 @@ func (c *collector) begin(ctx context.Context) {
 	c.tracks = make([]track, len(c.nodes.Addrs))
 	for i := range c.members {
 		if c.members[i].Err != nil {
-			c.tracks[i].silence.begin(0)
+			c.tracks[i].downtime.begin(0)
 		}
 	}
 	c.each(ctx, lastLimit, true, func(t *track, m *engine.Metrics) { t.base, t.last, t.seen = *m, *m, true })
 	c.cpu, c.steal = env.ProcessCPU(), env.Steal()
 	for i := range c.tracks {
-		if t := &c.tracks[i]; !t.seen && !t.silence.silent { // the node was still answering before the load
-			t.silence.begin(0)
-			c.tell(i)
+		if t := &c.tracks[i]; !t.seen && !t.downtime.silent { // the node was still answering before the load
+			t.downtime.begin(0)
+			c.logDowntime(i)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (c *collector) sample(ctx context.Context, at time.Duration) {
 		if !t.fresh { // the node is down or paused
 			heap, collections, slots, leads = 0, 0, 0, false
 		}
-		c.heard(i, at)
+		c.updateDowntime(i, at)
 		t.fresh = false
 		disk := int64(0)
 		if c.dirs != nil {
@@ -165,7 +165,7 @@ func (c *collector) each(ctx context.Context, limit time.Duration, reset bool, f
 	defer cancel()
 	var wait sync.WaitGroup
 	for i := range c.nodes.Addrs {
-		silent := c.tracks[i].silence.silent
+		silent := c.tracks[i].downtime.silent
 		wait.Go(func() {
 			ctx := ctx
 			if silent {
@@ -176,7 +176,7 @@ func (c *collector) each(ctx context.Context, limit time.Duration, reset bool, f
 			m, err := c.nodes.Metrics(ctx, i, reset)
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if c.tracks[i].silence.err = err; err == nil {
+			if c.tracks[i].downtime.err = err; err == nil {
 				fn(&c.tracks[i], &m)
 			}
 		})
@@ -216,7 +216,7 @@ type spent struct {
 	stolen    time.Duration // CPU time that the hypervisor gave to other guests
 	stages    result.Stages
 	nodes     []result.Node
-	silences  []string // which nodes were unresponsive, and when
+	downtimes []string // which nodes were unresponsive, and when
 }
 
 // end takes a final reading and returns the totals.
@@ -226,8 +226,8 @@ func (c *collector) end(ctx context.Context) spent {
 	lead := &track{}
 	for i := range c.tracks {
 		t := &c.tracks[i]
-		if words := t.silence.words(); words != "" {
-			s.silences = append(s.silences, c.name(i)+" did not answer "+words)
+		if words := t.downtime.words(); words != "" {
+			s.downtimes = append(s.downtimes, c.name(i)+" did not answer "+words)
 		}
 		if !t.seen {
 			continue // the node never answered; zeros would wrongly suggest that it was idle

@@ -13,11 +13,11 @@ import (
 
 // closeTimes maps the start of each interval to the time at which it was actually closed. An interval holds everything
 // acknowledged since the previous one closed, so on a slow machine it can extend past its nominal end.
-type closings map[int64]time.Time
+type closeTimes map[int64]time.Time
 
 // after returns the close times in nanoseconds since the end of warm-up. It estimates the end of warm-up from the
 // interval that was closed with the least delay.
-func (c closings) after(all []result.Interval) []int64 {
+func (c closeTimes) after(all []result.Interval) []int64 {
 	first := time.Now()
 	for _, i := range all {
 		if begin := c[i.Start].Add(-time.Duration(i.Start + i.Length)); begin.Before(first) {
@@ -33,7 +33,7 @@ func (c closings) after(all []result.Interval) []int64 {
 
 // runWithFaults runs real processes with the given faults and checks that each fault was injected, repaired and
 // reported.
-func faulty(t *testing.T, duration time.Duration, specs ...string) (*result.Result, *cluster.Cluster, closings) {
+func runWithFaults(t *testing.T, duration time.Duration, specs ...string) (*result.Result, *cluster.Cluster, closeTimes) {
 	t.Helper()
 	c := quick(t)
 	c.Load.Rate, c.Load.Inflight, c.Load.Duration = 300, 4096, duration
@@ -46,7 +46,7 @@ func faulty(t *testing.T, duration time.Duration, specs ...string) (*result.Resu
 	}
 	var started *cluster.Cluster
 	c.hooks.cluster = func(c *cluster.Cluster) { started = c }
-	closed := closings{}
+	closed := closeTimes{}
 	c.Progress = func(i load.Interval) { closed[i.Start] = time.Now() }
 	r := mustRun(t, c)
 	if len(r.Faults) != len(specs) {
@@ -79,18 +79,18 @@ func cameBack(r *result.Result, f *result.Fault) bool {
 
 // outage returns how long the fault prevented acknowledgements. It also considers the longest gap, because operations
 // due just as the fault was injected may still have succeeded.
-func away(f *result.Fault) time.Duration { return time.Duration(max(f.Unavailable, f.LongestGap)) }
+func outage(f *result.Fault) time.Duration { return time.Duration(max(f.Unavailable, f.LongestGap)) }
 
 // wantFailover checks that a fault on the leader had an effect: either the leader changed, or the service was
 // unavailable for at least half of the fault's duration. Half is enough because a fault takes a moment to take effect.
-func moved(t *testing.T, f *result.Fault) {
+func wantFailover(t *testing.T, f *result.Fault) {
 	t.Helper()
-	if f.LeaderBefore == 0 || f.LeaderBefore == f.LeaderAfter && away(f) < time.Duration(f.Healed-f.At)/2 {
+	if f.LeaderBefore == 0 || f.LeaderBefore == f.LeaderAfter && outage(f) < time.Duration(f.Healed-f.At)/2 {
 		t.Errorf("%s %s had no effect: %+v", f.Kind, f.Target, f)
 	}
 }
 
-func noted(t *testing.T, f *result.Fault, want string) {
+func wantNote(t *testing.T, f *result.Fault, want string) {
 	t.Helper()
 	if notes := strings.Join(f.Notes, "; "); !strings.Contains(notes, want) {
 		t.Errorf("%s: no %q in %q", f.Kind, want, notes)
@@ -100,7 +100,7 @@ func noted(t *testing.T, f *result.Fault, want string) {
 // wantSlower checks that the median latency never fell below least while the fault was active. This lower bound holds
 // on any machine. It ignores intervals near the start of the fault, which may contain earlier operations, and intervals
 // that closed so late that they may contain operations from after the repair.
-func slower(t *testing.T, r *result.Result, closed closings, f *result.Fault, least time.Duration) {
+func wantSlower(t *testing.T, r *result.Result, closed closeTimes, f *result.Fault, least time.Duration) {
 	t.Helper()
 	looked, from, late := 0, int64(0), int64(0)
 	for k, to := range closed.after(r.Intervals) {
@@ -124,17 +124,17 @@ func slower(t *testing.T, r *result.Result, closed closings, f *result.Fault, le
 // would make the cluster look more resilient than it is.
 func TestRunNetworkFaults(t *testing.T) {
 	t.Parallel()
-	r, c, closed := faulty(t, 20*time.Second,
+	r, c, closed := runWithFaults(t, 20*time.Second,
 		"partition:leader@300ms+1s", "asym:leader:dir=out,how=swallow@2800ms+1s", "asym:leader:dir=in,how=refuse,clients=yes@5300ms+1s",
 		"clients:leader@7800ms+700ms", "slow-link:all:latency=20ms,jitter=1ms,bandwidth=1MiB@10s+3s", "slow-link:all:reset=50ms@15s+1s")
 	for i := range 3 {
-		moved(t, &r.Faults[i])
+		wantFailover(t, &r.Faults[i])
 	}
-	if f := &r.Faults[3]; away(f) < 600*time.Millisecond {
+	if f := &r.Faults[3]; outage(f) < 600*time.Millisecond {
 		t.Errorf("the leader was cut off from its clients for 700 ms: %+v", f)
 	}
-	slower(t, r, closed, &r.Faults[4], 40*time.Millisecond) // a vote needs a round trip of 2 x 20 ms
-	noted(t, &r.Faults[5], "connections reset")
+	wantSlower(t, r, closed, &r.Faults[4], 40*time.Millisecond) // a vote needs a round trip of 2 x 20 ms
+	wantNote(t, &r.Faults[5], "connections reset")
 	for i, addr := range c.ClientAddrs() {
 		if addr == c.Addrs()[i] {
 			t.Errorf("clients reach node %d directly", i+1)
@@ -146,32 +146,32 @@ func TestRunNetworkFaults(t *testing.T) {
 // serving.
 func TestRunDiskFaults(t *testing.T) {
 	t.Parallel()
-	r, _, closed := faulty(t, 20*time.Second,
+	r, _, closed := runWithFaults(t, 20*time.Second,
 		"slow-fsync:all:latency=30ms@300ms+3s", "stall-fsync:leader@4500ms+2500ms", "fail-fsync:leader@8500ms+1s", "disk-full:leader@11s+4s")
-	slower(t, r, closed, &r.Faults[0], 30*time.Millisecond)
-	noted(t, &r.Faults[0], "slowed fsyncs")
+	wantSlower(t, r, closed, &r.Faults[0], 30*time.Millisecond)
+	wantNote(t, &r.Faults[0], "slowed fsyncs")
 	for i := 1; i < 4; i++ {
-		moved(t, &r.Faults[i])
+		wantFailover(t, &r.Faults[i])
 	}
-	noted(t, &r.Faults[1], "hung")
-	noted(t, &r.Faults[2], "ended: exit status 1")
-	noted(t, &r.Faults[2], "input/output error")
-	noted(t, &r.Faults[3], "rejected for lack of space")
+	wantNote(t, &r.Faults[1], "hung")
+	wantNote(t, &r.Faults[2], "ended: exit status 1")
+	wantNote(t, &r.Faults[2], "input/output error")
+	wantNote(t, &r.Faults[3], "rejected for lack of space")
 }
 
 // TestRunRestarts checks that the power, restart and rolling faults really restart nodes without losing data, and that
 // the overload fault really raises the rate.
 func TestRunRestarts(t *testing.T) {
 	t.Parallel()
-	r, c, _ := faulty(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s", "rolling@9500ms+3s")
+	r, c, _ := runWithFaults(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s", "rolling@9500ms+3s")
 	// Expect 300 operations per second for 16 s plus 200 ms of warm-up, and 600 extra from the burst.
 	if n := r.Safety.Acked + r.Throughput.Failed + r.Throughput.Unknown + r.Throughput.Unsent; n < 5400 || n > 5500 {
 		t.Errorf("%d operations, want about 5460", n)
 	}
-	if f := &r.Faults[0]; away(f) < 400*time.Millisecond || len(f.Nodes) != 3 {
+	if f := &r.Faults[0]; outage(f) < 400*time.Millisecond || len(f.Nodes) != 3 {
 		t.Errorf("the power was off: %+v", f)
 	}
-	moved(t, &r.Faults[1])
+	wantFailover(t, &r.Faults[1])
 	sum := 0
 	for _, m := range c.Members() {
 		_, starts := m.Running()

@@ -224,7 +224,7 @@ func (r *run) startGenerator(c load.Config, part load.Part, file string, parts i
 	}
 	g := &generator{Piped: p, history: file, messages: gob.NewDecoder(bufio.NewReader(p.Out))}
 	c.Part = part
-	if err := json.NewEncoder(g.In).Encode(generateSpec{uint64(r.nodes.Cluster), r.seen().Addrs, r.credentials, c, file, historyOps / uint64(parts)}); err != nil {
+	if err := json.NewEncoder(g.In).Encode(generateSpec{uint64(r.nodes.Cluster), r.clientView().Addrs, r.credentials, c, file, historyOps / uint64(parts)}); err != nil {
 		g.End()
 		return nil, fmt.Errorf("it ended before it was ready: %w", err)
 	}

@@ -65,16 +65,16 @@ func (b *Bed) Lose(ctx context.Context, silent bool) (Loss, error) {
 			m = o
 		}
 	}
-	strike, heal := m.Kill, func() error { return m.Start(ctx) }
+	inject, repair := m.Kill, func() error { return m.Start(ctx) }
 	if silent {
-		strike, heal = m.Pause, m.Resume
+		inject, repair = m.Pause, m.Resume
 	}
 	waiting, cancel := context.WithTimeout(ctx, convergeLimit)
 	defer cancel()
 	begun := time.Now()
-	err = nodes.LedWithout(waiting, m.Node(), strike)
+	err = nodes.LedWithout(waiting, m.Node(), inject)
 	l := Loss{Led: led[m.Node()], Back: int64(time.Since(begun))}
-	if err = errors.Join(err, heal()); err == nil {
+	if err = errors.Join(err, repair()); err == nil {
 		err = nodes.CaughtUp(waiting, m.Node())
 	}
 	return l, err

@@ -52,7 +52,7 @@ func TestAuditFindsLostWritesOfOneGroup(t *testing.T) {
 		if n++; n%c.Engine.Groups != 2 {
 			return t
 		}
-		return &liar{Target: t}
+		return &blockDropper{Target: t}
 	}
 	r, err := Run(t.Context(), c)
 	if err != nil {

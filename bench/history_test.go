@@ -53,18 +53,18 @@ func TestRunIsLinearizable(t *testing.T) {
 }
 
 // resultCorrupter is a target that corrupts the result of one command and passes all others through.
-type fibber struct {
+type resultCorrupter struct {
 	load.Target
 	mu   sync.Mutex
 	seen int
 }
 
-type fib struct {
-	l    *fibber
+type corruptingCompletion struct {
+	l    *resultCorrupter
 	done load.Completion
 }
 
-func (c fib) Complete(r *load.Reply) {
+func (c corruptingCompletion) Complete(r *load.Reply) {
 	c.l.mu.Lock()
 	c.l.seen++
 	n := c.l.seen
@@ -76,8 +76,8 @@ func (c fib) Complete(r *load.Reply) {
 	c.done.Complete(r)
 }
 
-func (l *fibber) Call(cmd []byte, done load.Completion) error {
-	return l.Target.Call(cmd, fib{l, done})
+func (l *resultCorrupter) Call(cmd []byte, done load.Completion) error {
+	return l.Target.Call(cmd, corruptingCompletion{l, done})
 }
 
 // TestWrongResultIsFound checks that a single wrong result among many is reported as a violation even though the final
@@ -88,7 +88,7 @@ func TestWrongResultIsFound(t *testing.T) {
 	c.Cluster = InProc
 	c.Load.API, c.Load.Clients = load.APICall, 1
 	c.Load.Rate, c.Load.Duration, c.Load.Keys, c.Load.HistoryKeys = 1000, time.Second, 5, 5
-	c.hooks.target = func(t load.Target) load.Target { return &fibber{Target: t} }
+	c.hooks.target = func(t load.Target) load.Target { return &resultCorrupter{Target: t} }
 	r, err := Run(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
@@ -102,27 +102,27 @@ func TestWrongResultIsFound(t *testing.T) {
 }
 
 // readCorrupter is a target that corrupts the answer to one read and passes all others through.
-type misreader struct {
+type readCorrupter struct {
 	load.ReadTarget
 	seen atomic.Int32
 }
 
-func (m *misreader) Ask(q load.Queries, done load.Completion) error {
-	return m.ReadTarget.Ask(q, misread{m: m, done: done})
+func (m *readCorrupter) Ask(q load.Queries, done load.Completion) error {
+	return m.ReadTarget.Ask(q, corruptingAnswers{m: m, done: done})
 }
 
-type misread struct {
-	m    *misreader
+type corruptingAnswers struct {
+	m    *readCorrupter
 	done load.Completion
 	load.Answers
 }
 
-func (a misread) Complete(r *load.Reply) {
+func (a corruptingAnswers) Complete(r *load.Reply) {
 	a.Answers, r.Answers = r.Answers, &a
 	a.done.Complete(r)
 }
 
-func (a misread) Next() (answer []byte, slot wire.Slot, ok bool) {
+func (a corruptingAnswers) Next() (answer []byte, slot wire.Slot, ok bool) {
 	answer, slot, ok = a.Answers.Next()
 	if ok && a.m.seen.Add(1) == 300 {
 		answer = append([]byte{}, answer...)
@@ -138,7 +138,7 @@ func TestWrongReadIsFound(t *testing.T) {
 	c := quick(t)
 	c.Cluster = InProc
 	c.Load.Clients, c.Load.Inflight, c.Load.Rate, c.Load.Reads, c.Load.Duration, c.Load.Keys, c.Load.HistoryKeys = 2, 64, 0, 0.9, time.Second, 5, 5
-	c.hooks.target = func(t load.Target) load.Target { return &misreader{ReadTarget: t.(load.ReadTarget)} }
+	c.hooks.target = func(t load.Target) load.Target { return &readCorrupter{ReadTarget: t.(load.ReadTarget)} }
 	r, err := Run(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ type logPlace struct {
 // even if later writes overwrote them.
 //
 // An unreadable log is an error. An empty string in dirs marks an auxiliary node, which is skipped.
-func auditLogs(dirs []string, applied []wire.Slot, p *promised) (logAudit, error) {
+func auditLogs(dirs []string, applied []wire.Slot, p *acknowledged) (logAudit, error) {
 	seed := maphash.MakeSeed()
 	logs := make([]logRead, len(dirs))
 	errs := make([]error, len(dirs))
@@ -111,7 +111,7 @@ func compareVotes(votes []map[logPlace]vote, groups int) (audit logAudit) {
 }
 
 // readVotes reads the highest-ballot vote for each applied slot from the log in dir.
-func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *promised) (l logRead, err error) {
+func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *acknowledged) (l logRead, err error) {
 	l.votes, l.trimmed = map[logPlace]vote{}, map[wire.GroupID]wire.Slot{}
 	_, err = wal.Inspect(dir, func(e *wal.Entry) error {
 		l.records++

@@ -118,7 +118,7 @@ func TestAuditFindsEveryBlock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &promised{blocks: j.History.Blocks(), values: c.Load.Values, sm: load.KV, groups: c.Engine.Groups}
+		p := &acknowledged{blocks: j.History.Blocks(), values: c.Load.Values, sm: load.KV, groups: c.Engine.Groups}
 		p.values.Seed = r.Seed
 		n := len(p.blocks)
 		audit, err := auditLogs(logs, all, p)

@@ -31,7 +31,7 @@ func (r *run) others() time.Duration {
 }
 
 // assessCPU adds a note, or invalidates the run, if the benchmark had to compete for CPU time.
-func (r *run) assessProcessors(out *result.Result, note func(string, ...any)) {
+func (r *run) assessCPU(out *result.Result, note func(string, ...any)) {
 	s := &r.span
 	if share := s.Share(s.Stolen); share > stolenInvalid {
 		out.Validity.Busy = true

@@ -41,7 +41,7 @@ func TestAssessMachine(t *testing.T) {
 		var notes []string
 		note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 		out := &result.Result{Validity: result.Validity{Verdict: result.Valid}}
-		r.assessProcessors(out, note)
+		r.assessCPU(out, note)
 		r.assessDisk(out, note)
 		reasons := strings.Join(out.Validity.Reasons, "; ")
 		if (out.Validity.Verdict == result.Invalid) != (c.invalid != "") || !strings.Contains(reasons, c.invalid) {

@@ -20,7 +20,7 @@ import (
 // result assembles the measurements and the audit findings.
 func (r *run) result() *result.Result {
 	c := r.config
-	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || r.cluster == nil && len(r.spent.silences) > 0})
+	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || r.cluster == nil && len(r.spent.downtimes) > 0})
 	out.Name = c.Name
 	c.recorded(&out.Config)
 	out.Env = r.env
@@ -101,7 +101,7 @@ func (r *run) assess(out *result.Result) {
 	note := func(format string, args ...any) {
 		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(format, args...))
 	}
-	r.assessProcessors(out, note)
+	r.assessCPU(out, note)
 	r.assessDisk(out, note)
 	if r.cluster != nil && r.config.Engine.Fsync != "always" {
 		note("fsync policy %s: an acknowledged write may not survive a power loss", r.config.Engine.Fsync)
@@ -118,7 +118,7 @@ func (r *run) assess(out *result.Result) {
 			t.Won, t.Prepared, t.Reproposed, t.Holes, (time.Duration(t.FillNanos) / time.Duration(t.Won)).Round(10*time.Microsecond))
 	}
 	if r.cluster == nil {
-		for _, s := range r.spent.silences {
+		for _, s := range r.spent.downtimes {
 			note("%s", s)
 		}
 		if out.Safety.Verdict == result.Unchecked && r.loaded.Ledger.Acked > 0 {

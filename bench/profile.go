@@ -38,7 +38,7 @@ func (c *Config) nodeProfile(node wire.NodeID) string {
 
 // profile captures CPU profiles of the nodes and of this process during the measurement window. A failure is logged but
 // does not fail the run.
-func (b *beside) profile() {
+func (b *background) profile() {
 	c := b.run.config
 	if c.ProfileDir == "" {
 		return
@@ -78,7 +78,7 @@ func (c *Config) keepProfile(file string, capture func() ([]byte, error)) {
 }
 
 // profileSelf returns a function that profiles this process for the given duration, or until the load ends.
-func (b *beside) profileSelf(length time.Duration) func() ([]byte, error) {
+func (b *background) profileSelf(length time.Duration) func() ([]byte, error) {
 	return func() ([]byte, error) {
 		var profile bytes.Buffer
 		if err := pprof.StartCPUProfile(&profile); err != nil {

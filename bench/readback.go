@@ -22,7 +22,7 @@ import (
 const (
 	returnLimit  = 3 * time.Second  // for an unresponsive replica to answer
 	advanceLimit = 10 * time.Second // for a lagging replica to make progress
-	restLimit    = time.Second      // for the replicas to reach the same slot after catching up
+	settleLimit  = time.Second      // for the replicas to reach the same slot after catching up
 )
 
 // readBack audits every replica that has all acknowledged writes, and records why the others could not be read. It
@@ -53,7 +53,7 @@ func (r *run) readBack(ctx context.Context) error {
 		}
 	}
 	wait.Wait()
-	v.diverged = append(v.diverged, divergedGroups(r.atRest(ctx, why))...)
+	v.diverged = append(v.diverged, divergedGroups(r.settledStatuses(ctx, why))...)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -72,7 +72,7 @@ func (r *run) readBack(ctx context.Context) error {
 func (r *run) last(ctx context.Context) ([]wire.Slot, error) {
 	defer r.config.waiting(func() string { return "the nodes to report their last applied slot" })()
 	for begun := time.Now(); ; {
-		r.look(ctx)
+		r.refreshMembers(ctx)
 		if front, err := r.front(ctx); err == nil {
 			last := make([]wire.Slot, len(front))
 			for g, f := range front {
@@ -80,17 +80,17 @@ func (r *run) last(ctx context.Context) ([]wire.Slot, error) {
 			}
 			return last, nil
 		}
-		if time.Since(begun) > r.patience() || pause(ctx, remotePause) != nil {
+		if time.Since(begun) > r.leaderTimeout() || pause(ctx, remotePause) != nil {
 			return nil, errors.New(r.leaderless())
 		}
 	}
 }
 
 // refreshMembers updates the members' statuses. For a remote cluster it also rediscovers the membership.
-func (r *run) look(ctx context.Context) {
+func (r *run) refreshMembers(ctx context.Context) {
 	if r.cluster == nil {
 		if found, err := r.find(ctx, slices.Concat(r.config.Targets, r.nodes.Addrs)); err == nil {
-			r.know(found.Members)
+			r.setMembers(found.Members)
 			return
 		}
 	}
@@ -178,7 +178,7 @@ func (r *run) caughtUp(ctx context.Context, i int, slots []wire.Slot, since time
 
 // settledStatuses returns, for each group, the statuses of the replicas that were read back. It waits only briefly for
 // them to reach the same slot, because other clients may still be writing.
-func (r *run) atRest(ctx context.Context, why []error) [][]engine.Status {
+func (r *run) settledStatuses(ctx context.Context, why []error) [][]engine.Status {
 	for begun := time.Now(); ; {
 		read := make([][]engine.Status, max(r.nodes.Groups, 1))
 		for i := range r.members {
@@ -195,7 +195,7 @@ func (r *run) atRest(ctx context.Context, why []error) [][]engine.Status {
 		moving := slices.ContainsFunc(read, func(all []engine.Status) bool {
 			return slices.ContainsFunc(all, func(s engine.Status) bool { return s.Applied != all[0].Applied })
 		})
-		if !moving || time.Since(begun) > restLimit || pause(ctx, remotePause) != nil {
+		if !moving || time.Since(begun) > settleLimit || pause(ctx, remotePause) != nil {
 			return read
 		}
 	}

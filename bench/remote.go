@@ -45,8 +45,8 @@ func (r *run) reach(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r.know(found.Members)
-		if err := r.share(found.Groups); err != nil {
+		r.setMembers(found.Members)
+		if err := r.useGroups(found.Groups); err != nil {
 			return err
 		}
 		for _, note := range found.Notes {
@@ -63,12 +63,12 @@ func (r *run) reach(ctx context.Context) error {
 				leaders[g] = r.leads(f.at)
 			}
 			r.config.log("nodes up: %s; %s", r.upWords(), leadWords(leaders))
-			return r.fits(ctx, r.members[front[0].at].Addr)
+			return r.checkCompatible(ctx, r.members[front[0].at].Addr)
 		}
-		if time.Since(begun) > r.patience() {
+		if time.Since(begun) > r.leaderTimeout() {
 			return fmt.Errorf("bench: %s", r.leaderless())
 		}
-		say(fmt.Sprintf("no leader answers yet: waiting up to %s for one", r.patience()))
+		say(fmt.Sprintf("no leader answers yet: waiting up to %s for one", r.leaderTimeout()))
 		if err := pause(ctx, remotePause); err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (r *run) reach(ctx context.Context) error {
 }
 
 // setMembers records the cluster's members and their addresses.
-func (r *run) know(members []cluster.Replica) {
+func (r *run) setMembers(members []cluster.Replica) {
 	r.members, r.nodes.Addrs = members, nil
 	for _, m := range members {
 		r.nodes.Addrs = append(r.nodes.Addrs, m.Addr)
@@ -85,7 +85,7 @@ func (r *run) know(members []cluster.Replica) {
 }
 
 // useGroups spreads the load over all of the cluster's groups. It fails if the user asked for a different number.
-func (r *run) share(groups int) error {
+func (r *run) useGroups(groups int) error {
 	l := &r.config.Load
 	if l.Groups != 0 && l.Groups != groups {
 		return fmt.Errorf("bench: --groups %d: the cluster has %d; omit the flag to load all groups", l.Groups, groups)
@@ -95,7 +95,7 @@ func (r *run) share(groups int) error {
 }
 
 // leaderTimeout returns how long to wait for a leader.
-func (r *run) patience() time.Duration {
+func (r *run) leaderTimeout() time.Duration {
 	voters := 0
 	for _, m := range r.members {
 		if m.Err == nil && m.Status.Waiting == "" && m.Status.Suspect == "" {
@@ -224,7 +224,7 @@ func (r *run) find(ctx context.Context, addrs []string) (*cluster.Found, error) 
 func (r *run) leaderless() string {
 	up := r.up()
 	var b strings.Builder
-	if l := r.hidden(); l != nil {
+	if l := r.unreachableLeader(); l != nil {
 		fmt.Fprintf(&b, "the leader is %s, which cannot be reached from here; add a reachable address of that node to --targets", l.Name())
 	} else if 2*up <= len(r.members) {
 		fmt.Fprintf(&b, "the cluster has no leader: a majority of its %d nodes must answer, and only %d can be reached; start the others", len(r.members), up)
@@ -258,14 +258,14 @@ func (r *run) refused(ctx context.Context, err error) error {
 		return err
 	}
 	if found, err := r.find(ctx, r.nodes.Addrs); err == nil {
-		r.know(found.Members)
+		r.setMembers(found.Members)
 	}
 	return fmt.Errorf("%w%s", err, r.states())
 }
 
 // unreachableLeader returns a member that another member reports as leader but that this process cannot reach. It
 // returns nil if there is none.
-func (r *run) hidden() *cluster.Replica {
+func (r *run) unreachableLeader() *cluster.Replica {
 	for _, m := range r.members {
 		if m.Err != nil || m.Status.Leader == 0 {
 			continue
@@ -278,7 +278,7 @@ func (r *run) hidden() *cluster.Replica {
 }
 
 // checkCompatible returns an error if the cluster's state machine or lease settings do not match the load.
-func (r *run) fits(ctx context.Context, leader string) error {
+func (r *run) checkCompatible(ctx context.Context, leader string) error {
 	l := &r.config.Load
 	i := slices.Index(r.nodes.Addrs, leader)
 	r.config.Engine.Mode = r.members[i].Status.Mode
@@ -296,14 +296,14 @@ func (r *run) fits(ctx context.Context, leader string) error {
 	case machine != l.SM:
 		return fmt.Errorf("bench: --sm %s: the nodes of this cluster run the %s state machine; use --sm %s", l.SM, machine, machine)
 	case r.config.byLease():
-		return r.leased(ctx, n)
+		return r.checkLease(ctx, n)
 	}
 	return nil
 }
 
 // checkLease returns an error unless the leader holds a lease. Without one, every lease read would fall back to a
 // quorum, and the run would report quorum reads as lease reads.
-func (r *run) leased(ctx context.Context, n *client.Node) error {
+func (r *run) checkLease(ctx context.Context, n *client.Node) error {
 	if mode := r.config.Engine.Mode; mode != paxos.ModeMulti.String() {
 		return fmt.Errorf("bench: --read-mode lease: this cluster runs in mode %s, which has no leader lease; use quorum, log or stale", mode)
 	}

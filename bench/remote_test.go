@@ -77,7 +77,7 @@ func leaderOf(t *testing.T, cl *cluster.Cluster) (leader, follower *cluster.Memb
 
 // TestRemoteDegraded checks that a run still has a result if a node is down, hangs or dies, and that the node is listed
 // as not read back. The run gets one address and must discover the other nodes, including dead ones.
-func TestRemoteNotWhole(t *testing.T) {
+func TestRemoteDegraded(t *testing.T) {
 	t.Parallel()
 	cl, c, said := running(t)
 	leader, follower := leaderOf(t, cl)
@@ -176,7 +176,7 @@ func TestRemoteWithoutQuorum(t *testing.T) {
 
 // TestRemoteIncompatible checks that a load that does not match the cluster is rejected up front. Otherwise it would
 // measure the wrong thing or fail late with a decoding error.
-func TestRemoteMisfits(t *testing.T) {
+func TestRemoteIncompatible(t *testing.T) {
 	t.Parallel()
 	quick(t) // skips the test in short mode
 	cl, err := cluster.Start(t.Context(), cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})

@@ -138,7 +138,7 @@ func (r *run) connect(ctx context.Context) (base map[uint32]uint64, targets []lo
 	}
 	if r.config.Generators <= 1 { // separate generator processes open their own sessions
 		over := r.config.waiting(func() string { return "the cluster to open the clients' sessions" })
-		targets, err = dial(ctx, r.seen(), r.config.Load)
+		targets, err = dial(ctx, r.clientView(), r.config.Load)
 		if over(); err != nil {
 			return nil, nil, r.refused(ctx, err)
 		}
@@ -156,13 +156,13 @@ func (r *run) connect(ctx context.Context) (base map[uint32]uint64, targets []lo
 
 // clientView returns the nodes at the addresses that the load uses, which may be fault-injecting proxies. The
 // benchmark's own queries bypass the proxies.
-func (r *run) seen() cluster.Nodes {
+func (r *run) clientView() cluster.Nodes {
 	if r.cluster == nil {
 		return r.nodes
 	}
-	seen := r.nodes
-	seen.Addrs = r.cluster.ClientAddrs()
-	return seen
+	clientView := r.nodes
+	clientView.Addrs = r.cluster.ClientAddrs()
+	return clientView
 }
 
 // prepare makes the data directory, reads the environment and probes the limits.
@@ -266,11 +266,11 @@ func leadWords(leaders []wire.NodeID) string {
 
 // drive runs the load and its background tasks, then closes the targets.
 func (r *run) drive(ctx context.Context, targets []load.Target) error {
-	beside := r.beside(ctx)
+	background := r.background(ctx)
 	l := r.config.Load
 	draining, enough := AfterStop(ctx, r.config.Stop, stoppedDrain)
 	defer enough()
-	l.Abort, l.Progress, l.Started = draining.Done(), r.config.Progress, beside.started
+	l.Abort, l.Progress, l.Started = draining.Done(), r.config.Progress, background.started
 	loading, release := UntilStopped(ctx, r.config.Stop)
 	defer release()
 	var err error
@@ -279,8 +279,8 @@ func (r *run) drive(ctx context.Context, targets []load.Target) error {
 	} else {
 		err = r.load(loading, l, targets)
 	}
-	err = errors.Join(err, beside.end(ctx))
-	r.injected, r.spent, r.measuring, r.span = beside.injected, beside.spent, beside.measuring, beside.span
+	err = errors.Join(err, background.end(ctx))
+	r.injected, r.spent, r.measuring, r.span = background.injected, background.spent, background.measuring, background.span
 	err = errors.Join(err, closeTargets(targets))
 	if err == nil && ctx.Err() != nil { // the load does not return an error when it is aborted
 		err = ctx.Err()
@@ -301,7 +301,7 @@ func (r *run) load(ctx context.Context, l load.Config, targets []load.Target) (e
 }
 
 // background runs the tasks that accompany the load after warm-up: fault injection, metrics collection and profiling.
-type beside struct {
+type background struct {
 	run       *run
 	collector collector
 	injector  *cluster.Injector
@@ -319,8 +319,8 @@ type beside struct {
 	span      env.Span  // CPU usage during the measurement window
 }
 
-func (r *run) beside(ctx context.Context) *beside {
-	b := &beside{run: r, hard: ctx, collector: collector{nodes: r.nodes, members: r.members, shared: r.config.Cluster == InProc}}
+func (r *run) background(ctx context.Context) *background {
+	b := &background{run: r, hard: ctx, collector: collector{nodes: r.nodes, members: r.members, shared: r.config.Cluster == InProc}}
 	if r.members != nil {
 		b.collector.log = r.config.log
 	}
@@ -337,7 +337,7 @@ func (r *run) beside(ctx context.Context) *beside {
 }
 
 // started starts the background tasks. It is the load.Config.Started callback.
-func (b *beside) started(measuring time.Time) {
+func (b *background) started(measuring time.Time) {
 	b.measuring = measuring
 	b.wait.Go(func() {
 		// Read the CPU counters a little early, because the reading takes milliseconds and would inflate the first
@@ -364,7 +364,7 @@ func (b *beside) started(measuring time.Time) {
 const usageAhead = 100 * time.Millisecond
 
 // end stops the background tasks after the load and collects their results.
-func (b *beside) end(ctx context.Context) error {
+func (b *background) end(ctx context.Context) error {
 	var usage env.Usage
 	b.wait.Go(func() { usage = env.ReadUsage() })
 	b.over()

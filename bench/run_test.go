@@ -256,12 +256,12 @@ func TestRunKeepsData(t *testing.T) {
 }
 
 // blockDropper is a target that acknowledges every twentieth block without sending it.
-type liar struct {
+type blockDropper struct {
 	load.Target
 	blocks int
 }
 
-func (l *liar) Submit(b load.Block, done load.Completion) error {
+func (l *blockDropper) Submit(b load.Block, done load.Completion) error {
 	if l.blocks++; l.blocks%20 != 10 {
 		return l.Target.Submit(b, done)
 	}
@@ -276,7 +276,7 @@ func TestAuditFindsLostWrites(t *testing.T) {
 		c := quick(t)
 		c.Engine.StateMachine, c.Load.SM = machine.String(), machine
 		c.Cluster, c.Nodes = InProc, 1
-		c.hooks.target = func(t load.Target) load.Target { return &liar{Target: t} }
+		c.hooks.target = func(t load.Target) load.Target { return &blockDropper{Target: t} }
 		r, err := Run(context.Background(), c)
 		if err != nil {
 			t.Fatal(err)
@@ -298,7 +298,7 @@ func TestAuditFindsLostWrites(t *testing.T) {
 }
 
 // blockDuplicator is a target that sends every hundredth block twice, as two separate blocks.
-type stutterer struct {
+type blockDuplicator struct {
 	load.Target
 	blocks int
 }
@@ -316,20 +316,20 @@ func (b *recordedBlock) Add(cmd []byte) bool {
 	return ok
 }
 
-type nobody struct{ done chan struct{} }
+type discardReply struct{ done chan struct{} }
 
-func (n nobody) Complete(*load.Reply) { close(n.done) }
+func (n discardReply) Complete(*load.Reply) { close(n.done) }
 
-func (s *stutterer) NewBlock() load.Block { return &recordedBlock{Block: s.Target.NewBlock()} }
+func (s *blockDuplicator) NewBlock() load.Block { return &recordedBlock{Block: s.Target.NewBlock()} }
 
-func (s *stutterer) Submit(b load.Block, done load.Completion) error {
+func (s *blockDuplicator) Submit(b load.Block, done load.Completion) error {
 	r := b.(*recordedBlock)
 	if s.blocks++; s.blocks%100 == 50 {
 		again := s.Target.NewBlock()
 		for _, cmd := range r.commands {
 			again.Add(cmd)
 		}
-		n := nobody{make(chan struct{})}
+		n := discardReply{make(chan struct{})}
 		if err := s.Target.Submit(again, n); err == nil {
 			<-n.done
 		}
@@ -339,11 +339,11 @@ func (s *stutterer) Submit(b load.Block, done load.Completion) error {
 
 // TestAuditFindsDuplicatedWrites checks that the audit detects writes that were executed twice, which sessions are
 // meant to prevent.
-func TestAuditFindsDoubledWrites(t *testing.T) {
+func TestAuditFindsDuplicatedWrites(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Cluster, c.Nodes = InProc, 1
-	c.hooks.target = func(t load.Target) load.Target { return &stutterer{Target: t} }
+	c.hooks.target = func(t load.Target) load.Target { return &blockDuplicator{Target: t} }
 	r, err := Run(context.Background(), c)
 	if err != nil {
 		t.Fatal(err)

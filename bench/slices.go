@@ -134,7 +134,7 @@ func (b *Bed) slices(ctx context.Context, next <-chan struct{}, told func(Slice)
 }
 
 // applyGrace is how long to wait after a slice for the followers to apply its last commands.
-const rest = 5 * time.Millisecond
+const applyGrace = 5 * time.Millisecond
 
 // slice runs one slice of load.
 func (r *run) slice(ctx context.Context, number int, targets []load.Target) (Slice, error) {
@@ -146,7 +146,7 @@ func (r *run) slice(ctx context.Context, number int, targets []load.Target) (Sli
 	if err != nil {
 		return Slice{}, err
 	}
-	time.Sleep(rest)
+	time.Sleep(applyGrace)
 	spent := c.end(ctx)
 	if r.loaded.Ledger == nil {
 		r.loaded.Ledger = loaded.Ledger

@@ -21,7 +21,7 @@ func TestSlices(t *testing.T) {
 		c := quick(t)
 		c.Load.Duration, c.Cluster, c.Load.Rate, c.Load.Inflight = 300*time.Millisecond, InProc, 0, 16
 		if lossy {
-			c.hooks.target = func(t load.Target) load.Target { return &liar{Target: t} }
+			c.hooks.target = func(t load.Target) load.Target { return &blockDropper{Target: t} }
 		}
 		next := make(chan struct{}, 3)
 		for range cap(next) {

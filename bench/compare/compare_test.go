@@ -65,21 +65,21 @@ func drifting(seed uint64, pairs int, slow float64) Sets {
 // TestRates checks that noise is never reported as a regression, and that a real 10% slowdown is nearly always
 // detected. Pairs vary by 7% here, and the machine drifts by more.
 func TestRates(t *testing.T) {
-	cried, found, cheered := 0, 0, 0
+	falseAlarms, found, fasterFlagged := 0, 0, 0
 	for seed := range uint64(100) {
 		if r := Evaluate(drifting(seed, 10, 0), DefaultOptions()); r.Verdict != OK {
-			cried++
+			falseAlarms++
 			t.Logf("same build, seed %d: %v", seed, r.Reasons)
 		}
 		if Evaluate(drifting(seed, 16, 0.10), DefaultOptions()).Verdict == Regression {
 			found++
 		}
 		if r := Evaluate(drifting(seed, 10, -0.10), DefaultOptions()); r.Verdict != OK {
-			cheered++
+			fasterFlagged++
 		}
 	}
-	if cried != 0 || cheered != 0 {
-		t.Errorf("the same build was called a regression in %d of 100 draws, a faster one in %d", cried, cheered)
+	if falseAlarms != 0 || fasterFlagged != 0 {
+		t.Errorf("the same build was called a regression in %d of 100 draws, a faster one in %d", falseAlarms, fasterFlagged)
 	}
 	if found < 90 {
 		t.Errorf("a slowdown of 10%% was found in %d of 100 draws of 16 pairs", found)

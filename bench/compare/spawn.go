@@ -34,14 +34,14 @@ func named(binary string) string {
 // A process that must stop is signalled every signalInterval, because the second signal makes a run skip its checks and
 // only clean up. After abortWait the process is killed.
 const (
-	insist    = 300 * time.Millisecond
-	abortWait = 10 * time.Second
+	signalInterval = 300 * time.Millisecond
+	abortWait      = 10 * time.Second
 )
 
 // end signals p until it exits. Another goroutine must wait for p.
 func end(p *os.Process) {
 	begin := time.Now()
-	for sig := syscall.SIGINT; p.Signal(sig) == nil; time.Sleep(insist) { // an error means that p has exited
+	for sig := syscall.SIGINT; p.Signal(sig) == nil; time.Sleep(signalInterval) { // an error means that p has exited
 		if sig = syscall.SIGTERM; time.Since(begin) > abortWait {
 			sig = syscall.SIGKILL
 		}

@@ -133,7 +133,7 @@ func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRo
 	beds := [2]*bench.Bed{single, bed}
 	var rates [2][]float64
 	var ratios, cpu []float64
-	for i := 0; len(ratios) < p.Slices && i <= triesMost*p.Slices; i++ {
+	for i := 0; len(ratios) < p.Slices && i <= maxTriesPerPair*p.Slices; i++ {
 		var pair [2]bench.Slice
 		for k := range pair {
 			side := (i + k) % 2
@@ -163,7 +163,7 @@ func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRo
 func median(values []float64) float64 { return stats.Median(slices.Sorted(slices.Values(values))) }
 
 // maxTriesPerPair bounds the number of attempts per usable pair of slices.
-const triesMost = 10
+const maxTriesPerPair = 10
 
 // estimate returns the center of the ratios with its 95% confidence interval. If there are too few ratios for an
 // interval, it uses their range.

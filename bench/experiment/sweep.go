@@ -316,11 +316,11 @@ var sweepWords = map[string]string{
 // Outcome implements Record. It returns the most severe verdict of any row.
 func (r *SweepRecord) Outcome() (verdict string, partial bool) {
 	rank := []string{result.OK, result.Missed, result.Invalid, Failed, result.Violated}
-	gravest := 0
+	worst := 0
 	for i := range r.Rows {
-		gravest = max(gravest, slices.Index(rank, r.Rows[i].outcome()))
+		worst = max(worst, slices.Index(rank, r.Rows[i].outcome()))
 	}
-	return rank[gravest], r.Partial
+	return rank[worst], r.Partial
 }
 
 // Page implements Record.

@@ -13,7 +13,7 @@ import (
 
 // acknowledged lists the submissions that were acknowledged to clients, with their log positions. A nil *acknowledged
 // is an empty list.
-type promised struct {
+type acknowledged struct {
 	blocks []judge.Block // sorted by log position
 	values load.Values
 	sm     load.SM
@@ -21,18 +21,18 @@ type promised struct {
 }
 
 // acknowledged returns the acknowledged submissions in the run's history, or nil if there is no readable history.
-func (r *run) promised() *promised {
+func (r *run) acknowledged() *acknowledged {
 	if r.recording == nil || r.recording.read == nil {
 		return nil
 	}
-	return &promised{blocks: r.recording.read.History.Blocks(), values: r.loaded.Ledger.Values, sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1)}
+	return &acknowledged{blocks: r.recording.read.History.Blocks(), values: r.loaded.Ledger.Values, sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1)}
 }
 
 // placeOf returns the group and slot of a submission.
 func placeOf(b *judge.Block) logPlace { return logPlace{max(b.Group, 1), wire.Slot(b.Slot)} }
 
 // in returns the acknowledged submissions in a slot.
-func (p *promised) in(at logPlace) []judge.Block {
+func (p *acknowledged) in(at logPlace) []judge.Block {
 	if p == nil {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (p *promised) in(at logPlace) []judge.Block {
 }
 
 // missing describes the first acknowledged submission that the slot's value lacks. It returns "" if all are present.
-func (p *promised) missing(at logPlace, value []byte) string {
+func (p *acknowledged) missing(at logPlace, value []byte) string {
 	blocks := p.in(at)
 	if len(blocks) == 0 {
 		return ""
@@ -82,7 +82,7 @@ func (p *promised) missing(at logPlace, value []byte) string {
 
 // compare checks a submission against the block at its log position and describes any mismatch. The submission is
 // either the whole block or, if the client library batched single commands, a part of it.
-func (p *promised) compare(b *judge.Block, in wire.Block) string {
+func (p *acknowledged) compare(b *judge.Block, in wire.Block) string {
 	first, count := uint64(in.First()), uint64(in.Count())
 	if uint64(in.Session()) != b.Session || b.First < first || b.First+uint64(b.Count) > first+count {
 		return fmt.Sprintf("that position holds the block of session %#x with commands %d to %d", uint64(in.Session()), first, first+count-1)
@@ -124,7 +124,7 @@ func blockName(b *judge.Block) string {
 }
 
 // audit counts each acknowledged submission as found, trimmed or lost.
-func (p *promised) audit(audit *logAudit, logs []logRead) {
+func (p *acknowledged) audit(audit *logAudit, logs []logRead) {
 	if p == nil {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 
 // downtime tracks the periods in which a node was unresponsive. Times are relative to the start of the measurement
 // window.
-type silence struct {
+type downtime struct {
 	err    error // error from the most recent reading
 	missed int   // number of consecutive failed readings
 	since  time.Duration
@@ -25,10 +25,10 @@ type silence struct {
 // miss a single reading.
 const silentAfter = 2
 
-func (s *silence) begin(at time.Duration) { s.silent, s.since = true, at }
+func (s *downtime) begin(at time.Duration) { s.silent, s.since = true, at }
 
 // record processes a reading and reports whether the node became unresponsive or started answering again.
-func (s *silence) record(at time.Duration) (changed bool) {
+func (s *downtime) record(at time.Duration) (changed bool) {
 	if s.err == nil {
 		if s.missed = 0; s.silent {
 			s.silent = false
@@ -48,7 +48,7 @@ func (s *silence) record(at time.Duration) (changed bool) {
 }
 
 // words describes when the node was unresponsive. It returns "" if the node always answered.
-func (s *silence) words() string {
+func (s *downtime) words() string {
 	all := s.past
 	switch {
 	case s.silent && s.since == 0:
@@ -62,18 +62,18 @@ func (s *silence) words() string {
 func tenths(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
 
 // updateDowntime processes the latest reading of node i and logs any change. The caller must hold c.mu.
-func (c *collector) heard(i int, at time.Duration) {
-	if c.tracks[i].silence.record(at) {
-		c.tell(i)
+func (c *collector) updateDowntime(i int, at time.Duration) {
+	if c.tracks[i].downtime.record(at) {
+		c.logDowntime(i)
 	}
 }
 
 // logDowntime logs that node i became unresponsive or is answering again.
-func (c *collector) tell(i int) {
+func (c *collector) logDowntime(i int) {
 	if c.log == nil {
 		return
 	}
-	if s := &c.tracks[i].silence; s.silent {
+	if s := &c.tracks[i].downtime; s.silent {
 		c.log("%s does not answer any more: %s", c.name(i), cluster.Why(s.err))
 	} else {
 		c.log("%s answers again", c.name(i))
