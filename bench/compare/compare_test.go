@@ -294,7 +294,7 @@ func TestRecorded(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if _, err := Read(t.TempDir(), false); err == nil {
-		t.Error("an empty folder is a set")
+		t.Error("an empty directory was accepted")
 	}
 }
 
@@ -352,7 +352,7 @@ func TestRecordedInContainers(t *testing.T) {
 	}
 	all.Reset()
 	if _, err := read("", false); err == nil {
-		t.Error("an empty file is a set")
+		t.Error("an empty file was accepted")
 	}
 }
 

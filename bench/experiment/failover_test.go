@@ -35,16 +35,16 @@ func TestLosses(t *testing.T) {
 		}
 	}
 	if len(gaps) < 10 {
-		t.Errorf("losses in step: %v", gaps)
+		t.Errorf("the gaps have too little jitter: %v", gaps)
 	}
 	again, _, _ := p.schedule(7)
 	other, _, _ := p.schedule(8)
 	if !slices.Equal(faults, again) || slices.Equal(faults, other) {
-		t.Error("the seed does not decide")
+		t.Error("the seed does not determine the schedule")
 	}
 	for _, wrong := range []Failover{{Fault: "kill:leader"}, {Fault: "kill:king", Kills: 1, Down: 1, Gap: 1}, {Fault: "kill:leader@1s+1s", Kills: 1, Down: 1, Gap: 1}} {
 		if _, _, err := wrong.schedule(7); err == nil {
-			t.Errorf("%+v is taken", wrong)
+			t.Errorf("%+v was accepted", wrong)
 		}
 	}
 }

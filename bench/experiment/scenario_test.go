@@ -60,7 +60,7 @@ func TestScenarios(t *testing.T) {
 				r.Nodes[0].Samples[i].Slots += uint64(i)
 			}
 		}},
-		{"nobody chooses", SplitBrain, NotShown, func(_ *bench.Config, r *result.Result) {
+		{"no side makes progress", SplitBrain, NotShown, func(_ *bench.Config, r *result.Result) {
 			for n := range r.Nodes {
 				r.Nodes[n].Samples = nil
 			}

@@ -46,14 +46,14 @@ func TestCombine(t *testing.T) {
 	}
 	for _, wrong := range []string{"nodes", "=3", "nodes=", "nodes=3,3"} {
 		if _, err := ParseAxis(wrong); err == nil {
-			t.Errorf("%q is taken", wrong)
+			t.Errorf("%q was accepted", wrong)
 		}
 	}
 	if _, err := Combine([]Axis{nodes, nodes}, 1); err == nil {
-		t.Error("an axis twice is taken")
+		t.Error("a duplicate axis was accepted")
 	}
 	if _, err := Combine([]Axis{nodes, sizes}, pointsMax); err == nil {
-		t.Error("a sweep without end is taken")
+		t.Error("an oversized sweep was accepted")
 	}
 }
 
