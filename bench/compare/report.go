@@ -24,7 +24,7 @@ const (
 
 // Verdicts of a metric.
 const (
-	Worse   = "worse"  // the interval lies entirely beyond the threshold
+	Worse   = "worse"  // the whole interval is worse than the threshold
 	Better  = "better" // the whole interval is better than the threshold
 	Same    = "same"   // the whole interval is within the threshold
 	Unclear = "unclear"

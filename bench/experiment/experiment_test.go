@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"html"
 	"strings"
 	"testing"
 
@@ -53,7 +54,7 @@ func shows(t *testing.T, r Record, wants ...string) string {
 		t.Fatal(err)
 	}
 	for _, want := range wants {
-		if !strings.Contains(text.String(), want) || !strings.Contains(markdown.String(), want) {
+		if !strings.Contains(text.String(), want) || !strings.Contains(html.UnescapeString(markdown.String()), want) {
 			t.Errorf("no %q in\n%s\n%s", want, &text, &markdown)
 		}
 	}
