@@ -29,19 +29,19 @@ type gated struct {
 
 // frames is a simulated network of wire frames. It implements the network methods of conform.Cluster.
 type frames struct {
-	net  []packet
-	hand func(p packet)
-	fast bool              // whether ballots with an even counter are fast ballots
-	tags map[uint64]string // proposed values, by tag
+	net      []packet
+	dispatch func(p packet)
+	fast     bool              // whether ballots with an even counter are fast ballots
+	tags     map[uint64]string // proposed values, by tag
 }
 
 func (f *frames) Deliver(i int) {
 	p := f.net[i]
 	f.Drop(i)
-	f.hand(p)
+	f.dispatch(p)
 }
 func (f *frames) Drop(i int)   { f.net = slices.Delete(f.net, i, i+1) }
-func (f *frames) Repeat(i int) { f.hand(f.net[i]) }
+func (f *frames) Repeat(i int) { f.dispatch(f.net[i]) }
 
 var kinds = map[wire.Kind]conform.Kind{
 	wire.KindPrepare: conform.Prepare, wire.KindPromise: conform.Promise, wire.KindReject: conform.Reject, wire.KindAccept: conform.Accept,
@@ -135,7 +135,7 @@ func newEngine(n int, c paxos.Config) *engine {
 		c.Nodes = append(c.Nodes, wire.NodeID(id))
 	}
 	e := &engine{c: c}
-	e.hand = func(p packet) {
+	e.dispatch = func(p packet) {
 		if nd := e.nodes[p.to-1]; nd.r != nil {
 			decoded(p.frame, nd.r.Step)
 			e.collect(nd)
@@ -208,10 +208,10 @@ func (e *engine) emit(p packet) {
 	switch wire.Kind(p.frame[5]) {
 	case wire.KindProbe:
 		if e.electing == 0 || e.electing == p.from {
-			e.hand(p)
+			e.dispatch(p)
 		}
 	case wire.KindProbeAck:
-		e.hand(p)
+		e.dispatch(p)
 	default:
 		e.net = append(e.net, p)
 	}
@@ -251,7 +251,7 @@ func (e *engine) Propose(id int, value string) {
 }
 
 // ticksBeforeTimeout is the number of ticks that a follower can go without a message before it starts an election.
-const silence = 28
+const ticksBeforeTimeout = 28
 
 // elect makes a replica start phase 1. It first brings the other followers close to their election timeout, so that
 // they grant the pre-vote.
@@ -259,7 +259,7 @@ func (e *engine) elect(nd *member) {
 	e.electing = nd.id
 	defer func() { e.electing = 0 }()
 	for _, other := range e.nodes {
-		for i := 0; other != nd && other.r != nil && other.r.Status().Role == paxos.Follower && i < silence; i++ {
+		for i := 0; other != nd && other.r != nil && other.r.Status().Role == paxos.Follower && i < ticksBeforeTimeout; i++ {
 			e.tick(other)
 		}
 	}
@@ -372,7 +372,7 @@ func newDecree(n int) *decree {
 	for id := 1; id <= n; id++ {
 		d.c.Acceptors = append(d.c.Acceptors, wire.NodeID(id))
 	}
-	d.hand = func(p packet) {
+	d.dispatch = func(p packet) {
 		if nd := d.nodes[p.to-1]; nd != nil {
 			decoded(p.frame, func(m *wire.Message) { d.do(p.to, nd.Step(m)) })
 		}
@@ -405,7 +405,7 @@ func (d *decree) do(id int, o single.Out) {
 
 func (d *decree) emit(p packet) {
 	if p.from == p.to {
-		d.hand(p)
+		d.dispatch(p)
 		return
 	}
 	d.net = append(d.net, p)

@@ -21,8 +21,8 @@ func (e *Error) Error() string {
 // These constants bound one settle command: how many times the clock advances, and how many messages are delivered in
 // total. The second limit stops an implementation that sends messages forever.
 const (
-	settleRounds = 40
-	settleMost   = 20000
+	settleRounds      = 40
+	settleMessagesMax = 20000
 )
 
 // Run runs a case against a new cluster and then closes the cluster. A non-nil error is an *Error. A panic in the
@@ -42,7 +42,7 @@ func Run(c *Case, open func(nodes int) Cluster) (err error) {
 		at = &c.steps[i]
 		what := r.play(at)
 		if what == "" {
-			what = r.look()
+			what = r.checkInvariants()
 		}
 		if what != "" {
 			return r.fail(at, what)
@@ -155,7 +155,7 @@ func (r *runner) move(w []string) string {
 			r.note(&m)
 			r.cluster.Deliver(i)
 		}
-		if what := r.look(); what != "" {
+		if what := r.checkInvariants(); what != "" {
 			return what
 		}
 	}
@@ -176,15 +176,15 @@ func (r *runner) settle() string {
 	delivered := 0
 	for range settleRounds {
 		for len(r.cluster.Net()) > 0 {
-			if delivered++; delivered > settleMost {
-				return fmt.Sprintf("%d messages, and no end", settleMost)
+			if delivered++; delivered > settleMessagesMax {
+				return fmt.Sprintf("%d messages, and no end", settleMessagesMax)
 			}
 			r.note(&r.cluster.Net()[0])
 			r.cluster.Deliver(0)
 			for _, n := range r.nodes("all") {
 				r.cluster.Sync(n)
 			}
-			if what := r.look(); what != "" {
+			if what := r.checkInvariants(); what != "" {
 				return what
 			}
 		}
@@ -193,7 +193,7 @@ func (r *runner) settle() string {
 			r.cluster.Sync(n)
 		}
 	}
-	return r.look()
+	return r.checkInvariants()
 }
 
 func (r *runner) expect(w []string) string {
@@ -244,13 +244,13 @@ func values(slots map[int]string) (all []string) {
 }
 
 // checkInvariants returns a description of the first violated invariant, or "" if all hold.
-func (r *runner) look() string {
+func (r *runner) checkInvariants() string {
 	net := r.cluster.Net()
 	for _, kind := range []Kind{Accept, Accepted} {
 		// Check Accepts first, because a proposer may send its own vote before its Accept.
 		for _, m := range net {
 			if m.Kind == kind {
-				if what := r.lookAt(&m); what != "" {
+				if what := r.checkMessage(&m); what != "" {
 					return what
 				}
 			}
@@ -277,7 +277,7 @@ func (r *runner) look() string {
 	return ""
 }
 
-func (r *runner) lookAt(m *Message) string {
+func (r *runner) checkMessage(m *Message) string {
 	switch m.Kind {
 	case Accept:
 		k := slotRound{m.Slot, m.Round}

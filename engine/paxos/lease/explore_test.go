@@ -33,9 +33,9 @@ func TestRandomSchedules(t *testing.T) {
 	}
 	total := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
-		stats, found := schedule(rules{}, seed)
-		if found != "" {
-			t.Fatalf("seed %d: %s", seed, found)
+		stats, violation := schedule(rules{}, seed)
+		if violation != "" {
+			t.Fatalf("seed %d: %s", seed, violation)
 		}
 		for k, v := range stats {
 			total[k] += v
@@ -56,8 +56,8 @@ func TestBrokenRulesAreFound(t *testing.T) {
 	for _, r := range []rules{{name: "no wait after a restart", noWait: true}, {name: "no drift", noDrift: true}} {
 		t.Run(r.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 20000; seed++ {
-				if _, found := schedule(r, seed); strings.Contains(found, "own the lease") {
-					t.Logf("seed %d: %s", seed, found)
+				if _, violation := schedule(r, seed); strings.Contains(violation, "own the lease") {
+					t.Logf("seed %d: %s", seed, violation)
 					return
 				}
 			}
@@ -68,12 +68,12 @@ func TestBrokenRulesAreFound(t *testing.T) {
 
 // node is a member with its clock.
 type node struct {
-	m     *Member
-	id    wire.NodeID
-	base  int64
-	rate  float64
-	lives uint64
-	owns  bool
+	m    *Member
+	id   wire.NodeID
+	base int64
+	rate float64
+	runs uint64
+	owns bool
 }
 
 type world struct {
@@ -82,12 +82,12 @@ type world struct {
 	now   int64 // real time
 	span  int64
 	nodes []*node
-	net   []parcel
+	net   []envelope
 	last  wire.NodeID // most recent owner of the lease
 	stats map[string]int
 }
 
-type parcel struct {
+type envelope struct {
 	to   wire.NodeID
 	m    wire.Message
 	sent int64
@@ -98,7 +98,7 @@ const ppm = 100_000
 func (w *world) clock(n *node) int64 { return n.base + int64(float64(w.now)*n.rate) }
 
 func (w *world) start(n *node) {
-	n.lives++
+	n.runs++
 	nodes := make([]wire.NodeID, len(w.nodes))
 	for i := range nodes {
 		nodes[i] = wire.NodeID(i + 1)
@@ -106,7 +106,7 @@ func (w *world) start(n *node) {
 	c := Config{
 		// 2 extra units cover the rounding of clock readings
 		Group: 1, Resource: 1, Self: n.id, Nodes: nodes, Span: w.span, Drift: Drift(w.span, ppm) + 2,
-		Retry: 1 + w.span/int64(1+w.rng.IntN(8)), Life: n.lives<<8 | uint64(n.id), Fresh: n.lives == 1 || w.r.noWait,
+		Retry: 1 + w.span/int64(1+w.rng.IntN(8)), Life: n.runs<<8 | uint64(n.id), Fresh: n.runs == 1 || w.r.noWait,
 	}
 	if w.r.noDrift {
 		c.Drift = 1
@@ -115,7 +115,7 @@ func (w *world) start(n *node) {
 }
 
 // schedule runs one random schedule. violation describes the failure, or is "" if there was none.
-func schedule(r rules, seed uint64) (stats map[string]int, found string) {
+func schedule(r rules, seed uint64) (stats map[string]int, violation string) {
 	w := &world{r: r, rng: rand.New(rand.NewPCG(seed, 2)), stats: map[string]int{}}
 	w.span = 50 + w.rng.Int64N(300)
 	w.nodes = make([]*node, 3+2*w.rng.IntN(2))
@@ -129,11 +129,11 @@ func schedule(r rules, seed uint64) (stats map[string]int, found string) {
 	for range 3000 {
 		w.now++
 		w.step(w.nodes[w.rng.IntN(len(w.nodes))], loss, late, crash)
-		if found = w.owners(); found != "" {
-			return w.stats, found
+		if violation = w.owners(); violation != "" {
+			return w.stats, violation
 		}
 	}
-	return w.stats, w.calm()
+	return w.stats, w.checkProgress()
 }
 
 func (w *world) step(n *node, loss, late, crash int) {
@@ -164,7 +164,7 @@ func (w *world) collect(n *node) {
 		return
 	}
 	for _, o := range n.m.Output() {
-		w.net = append(w.net, parcel{o.To, o.M, w.now})
+		w.net = append(w.net, envelope{o.To, o.M, w.now})
 	}
 }
 
@@ -220,7 +220,7 @@ func (w *world) owners() string {
 }
 
 // checkProgress stops the faults and checks that a member can acquire the lease within a few lease periods.
-func (w *world) calm() string {
+func (w *world) checkProgress() string {
 	for _, n := range w.nodes {
 		if n.m == nil {
 			w.start(n)
@@ -228,8 +228,8 @@ func (w *world) calm() string {
 		n.m.Release()
 		w.collect(n)
 	}
-	asker := w.nodes[w.rng.IntN(len(w.nodes))]
-	asker.m.Acquire()
+	proposer := w.nodes[w.rng.IntN(len(w.nodes))]
+	proposer.m.Acquire()
 	for end := w.now + 12*w.span; w.now < end; w.now++ {
 		for len(w.net) > 0 {
 			p := w.net[0]
@@ -243,12 +243,12 @@ func (w *world) calm() string {
 			n.m.Tick(w.clock(n))
 			w.collect(n)
 		}
-		if found := w.owners(); found != "" {
-			return found
+		if violation := w.owners(); violation != "" {
+			return violation
 		}
-		if asker.owns {
+		if proposer.owns {
 			return ""
 		}
 	}
-	return fmt.Sprintf("node %d asks, and nobody owns the lease after %d", asker.id, 12*w.span)
+	return fmt.Sprintf("node %d asks, and nobody owns the lease after %d", proposer.id, 12*w.span)
 }

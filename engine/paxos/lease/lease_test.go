@@ -77,8 +77,8 @@ func TestPublishedFlaw(t *testing.T) {
 	for _, published := range []bool{true, false} {
 		const span = 100
 		nodes := []wire.NodeID{1, 2, 3}
-		start := func(id wire.NodeID, life uint64, fresh bool, now int64) *Member {
-			m := New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: life, Fresh: fresh}, now)
+		start := func(id wire.NodeID, runID uint64, fresh bool, now int64) *Member {
+			m := New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: runID, Fresh: fresh}, now)
 			m.round.published = published
 			return m
 		}
@@ -129,12 +129,12 @@ func TestPublishedFlaw(t *testing.T) {
 // TestRunsAreToldApart checks that a restarted member, which starts again at ballot 1, ignores replies to its previous
 // run. Node 3 promises and accepts node 1's first ballot, and copies of its replies are delayed. Node 1 restarts, node
 // 2 acquires the lease, and node 1 then reuses the same ballot.
-func TestLivesAreToldApart(t *testing.T) {
+func TestRunsAreToldApart(t *testing.T) {
 	for _, again := range []uint64{1, 4} { // reusing run ID 1 shows what happens without run IDs
 		const span = 100
 		nodes := []wire.NodeID{1, 2, 3}
-		start := func(id wire.NodeID, life uint64, fresh bool, now int64) *Member {
-			return New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: life, Fresh: fresh}, now)
+		start := func(id wire.NodeID, runID uint64, fresh bool, now int64) *Member {
+			return New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: runID, Fresh: fresh}, now)
 		}
 		m := map[wire.NodeID]*Member{1: start(1, 1, true, 0), 2: start(2, 2, true, 0), 3: start(3, 3, true, 0)}
 		var slow []Outgoing // delayed replies from node 3 to node 1

@@ -80,12 +80,12 @@ type Member struct {
 
 // round is an attempt to acquire or renew the lease.
 type round struct {
-	ballot   wire.Ballot // 0 if no round is in progress
-	began    int64       // time at which Prepare was sent
-	asks     bool        // whether Propose has been sent
-	proposed int64       // time at which Propose was sent
-	promises map[wire.NodeID]bool
-	votes    map[wire.NodeID]bool
+	ballot      wire.Ballot // 0 if no round is in progress
+	began       int64       // time at which Prepare was sent
+	proposeSent bool        // whether Propose has been sent
+	proposed    int64       // time at which Propose was sent
+	promises    map[wire.NodeID]bool
+	votes       map[wire.NodeID]bool
 
 	published bool // set by tests to count old promises, as the paper does
 }
@@ -142,7 +142,7 @@ func (m *Member) Tick(now int64) {
 		m.giveUp()
 	}
 	if m.wanted && m.round.ballot == 0 && m.now >= m.next && !m.waiting() {
-		m.ask()
+		m.startRound()
 	}
 }
 
@@ -150,7 +150,7 @@ func (m *Member) Tick(now int64) {
 func (m *Member) over() bool {
 	r := &m.round
 	switch {
-	case r.asks:
+	case r.proposeSent:
 		return m.now >= m.end()
 	case r.published:
 		return m.now >= r.began+8*m.c.Span // even the paper's proposer must retry eventually
@@ -163,11 +163,11 @@ func (m *Member) end() int64 { return End(m.round.proposed, m.c.Span, m.c.Drift)
 
 func (m *Member) giveUp() {
 	m.round = round{published: m.round.published}
-	m.later()
+	m.scheduleRetry()
 }
 
 // scheduleRetry schedules the next round after a random delay, so that competing proposers do not collide forever.
-func (m *Member) later() {
+func (m *Member) scheduleRetry() {
 	m.rng += 0x9e3779b97f4a7c15 // splitmix64
 	z := (m.rng ^ m.rng>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
@@ -175,13 +175,13 @@ func (m *Member) later() {
 }
 
 // startRound starts a round with a new ballot.
-func (m *Member) ask() {
+func (m *Member) startRound() {
 	m.counter++
 	m.round = round{
 		ballot: wire.NewBallot(m.counter, m.c.Self), began: m.now, published: m.round.published,
 		promises: map[wire.NodeID]bool{}, votes: map[wire.NodeID]bool{},
 	}
-	m.later()
+	m.scheduleRetry()
 	m.broadcast(wire.Message{Step: wire.LeasePrepare, Ballot: m.round.ballot})
 }
 
@@ -220,7 +220,7 @@ func (m *Member) Step(msg *wire.Message) {
 		}
 	default:
 		m.counter = max(m.counter, msg.Promised.Counter())
-		m.answered(msg)
+		m.handleReply(msg)
 	}
 }
 
@@ -248,7 +248,7 @@ func (m *Member) accept(msg *wire.Message) {
 }
 
 // handleReply handles a reply to the current round.
-func (m *Member) answered(msg *wire.Message) {
+func (m *Member) handleReply(msg *wire.Message) {
 	r := &m.round
 	if r.ballot == 0 || msg.Ballot != r.ballot || msg.Life != m.c.Life || m.over() {
 		return
@@ -257,13 +257,13 @@ func (m *Member) answered(msg *wire.Message) {
 	switch {
 	case msg.Step == wire.LeaseReject && msg.Promised > r.ballot:
 		m.giveUp()
-	case msg.Step == wire.LeasePromise && !r.asks && (msg.Owner == 0 || msg.Owner == m.c.Self):
+	case msg.Step == wire.LeasePromise && !r.proposeSent && (msg.Owner == 0 || msg.Owner == m.c.Self):
 		r.promises[msg.From] = true
 		if len(r.promises) >= majority {
-			r.asks, r.proposed = true, m.now
+			r.proposeSent, r.proposed = true, m.now
 			m.broadcast(wire.Message{Step: wire.LeasePropose, Ballot: r.ballot, Owner: m.c.Self})
 		}
-	case msg.Step == wire.LeaseAccepted && r.asks:
+	case msg.Step == wire.LeaseAccepted && r.proposeSent:
 		r.votes[msg.From] = true
 		if len(r.votes) >= majority {
 			m.until, m.won = m.end(), r.ballot

@@ -8,8 +8,8 @@ import (
 // Acceptor stores the promise and the vote for the decree. It wraps the engine's acceptor state (paxos.Seat) with
 // messages and records.
 type Acceptor struct {
-	c    Config
-	seat paxos.Seat
+	c        Config
+	instance paxos.Seat
 }
 
 // NewAcceptor returns an acceptor that takes ownership of the recovered state st. A nil st means an empty disk.
@@ -17,7 +17,7 @@ func NewAcceptor(c Config, st *paxos.State) *Acceptor {
 	c.check()
 	a := &Acceptor{c: c}
 	if st != nil {
-		a.seat = st.Seat(Slot)
+		a.instance = st.Seat(Slot)
 	}
 	return a
 }
@@ -29,25 +29,25 @@ func (a *Acceptor) Step(m *wire.Message) (o Out) {
 	}
 	switch m.Kind {
 	case wire.KindPrepare:
-		higher, news := a.seat.Prepare(m.Ballot)
+		higher, changed := a.instance.Prepare(m.Ballot)
 		if higher != 0 {
 			return a.reject(m, higher)
 		}
-		if news {
+		if changed {
 			o.Records = append(o.Records, wire.SlotPromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, m.Ballot, Slot, 0, nil))
 		}
 		p := wire.Message{Kind: wire.KindPromise, Ballot: m.Ballot, Parts: 1, First: Slot, Last: Slot}
-		if v, ok := a.seat.Vote(); ok {
+		if v, ok := a.instance.Vote(); ok {
 			v.Slot = Slot
 			p.Votes = wire.AppendVote(nil, v)
 		}
 		o.send(&a.c, p, m.From)
 	case wire.KindAccept:
-		higher, news := a.seat.Accept(m)
+		higher, changed := a.instance.Accept(m)
 		if higher != 0 {
 			return a.reject(m, higher)
 		}
-		if news {
+		if changed {
 			o.Records = append(o.Records, wire.Record{
 				Kind: wire.KindAccept, Group: m.Group, Ballot: m.Ballot, Slot: Slot, Scope: m.Scope, Frame: m.Frame.Retain(),
 			})
@@ -63,4 +63,4 @@ func (a *Acceptor) reject(m *wire.Message, higher wire.Ballot) (o Out) {
 }
 
 // Close releases the vote's frame.
-func (a *Acceptor) Close() { a.seat.Release() }
+func (a *Acceptor) Close() { a.instance.Release() }

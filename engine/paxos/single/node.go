@@ -18,7 +18,7 @@ type Node struct {
 func NewNode(c Config, st *paxos.State) *Node {
 	a := NewAcceptor(c, st)
 	// Propose records each ballot as a promise, so the recovered promise covers every ballot that this node has used.
-	return &Node{Proposer: NewProposer(c, a.seat.Promised()), Acceptor: a, Learner: NewLearner(c)}
+	return &Node{Proposer: NewProposer(c, a.instance.Promised()), Acceptor: a, Learner: NewLearner(c)}
 }
 
 // Recover rebuilds group g's state from a log, for use with NewNode. replay must call its argument for each record, in
@@ -32,8 +32,8 @@ func Recover(g wire.GroupID, replay func(func(*wire.Record) error) error) (*paxo
 		return st.Load(r)
 	})
 	if err != nil {
-		seat := st.Seat(Slot)
-		seat.Release()
+		instance := st.Seat(Slot)
+		instance.Release()
 		return nil, fmt.Errorf("single: recover: %w", err)
 	}
 	return st, nil

@@ -42,16 +42,16 @@ func (t *Toy) Net() (all []conform.Message) {
 func (t *Toy) Deliver(i int) {
 	m := t.net[i]
 	t.Drop(i)
-	t.hand(m)
+	t.dispatch(m)
 }
 
 // Drop implements conform.Cluster.
 func (t *Toy) Drop(i int) { t.net = slices.Delete(t.net, i, i+1) }
 
 // Repeat implements conform.Cluster.
-func (t *Toy) Repeat(i int) { t.hand(t.net[i]) }
+func (t *Toy) Repeat(i int) { t.dispatch(t.net[i]) }
 
-func (t *Toy) hand(m message) {
+func (t *Toy) dispatch(m message) {
 	if n := t.nodes[m.to-1]; n.up {
 		n.step(m)
 	}

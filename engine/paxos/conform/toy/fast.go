@@ -323,16 +323,16 @@ func (t *Fast) Net() (all []conform.Message) {
 func (t *Fast) Deliver(i int) {
 	m := t.net[i]
 	t.Drop(i)
-	t.hand(m)
+	t.dispatch(m)
 }
 
 // Drop implements conform.Cluster.
 func (t *Fast) Drop(i int) { t.net = slices.Delete(t.net, i, i+1) }
 
 // Repeat implements conform.Cluster.
-func (t *Fast) Repeat(i int) { t.hand(t.net[i]) }
+func (t *Fast) Repeat(i int) { t.dispatch(t.net[i]) }
 
-func (t *Fast) hand(m fastMessage) {
+func (t *Fast) dispatch(m fastMessage) {
 	if n := t.nodes[m.to-1]; n.up {
 		n.step(m)
 	}
