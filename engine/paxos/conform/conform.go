@@ -192,7 +192,7 @@ func Parse(name, text string) (*Case, error) {
 		}
 	}
 	if len(c.steps) == 0 || c.About == "" {
-		return nil, fmt.Errorf("conform: %s: a case has a comment that says what it is about, and steps", name)
+		return nil, fmt.Errorf("conform: %s: a case needs a header comment and at least one step", name)
 	}
 	return c, nil
 }
@@ -207,7 +207,7 @@ func number(word string, most int) (n int, err error) {
 // check validates a step's syntax before the case runs.
 func (c *Case) check(s *step) error {
 	if c.Nodes == 0 {
-		return fmt.Errorf("nodes comes first")
+		return fmt.Errorf("the first command must be nodes")
 	}
 	node := func(i int, orAll bool) error {
 		if orAll && s.words[i] == "all" {
@@ -241,7 +241,7 @@ func (c *Case) check(s *step) error {
 		_, err := c.parsePattern(w[1:])
 		return err
 	}
-	return fmt.Errorf("no such command")
+	return fmt.Errorf("unknown command, or wrong number of arguments")
 }
 
 // pattern selects messages. A zero field matches any value.
@@ -257,11 +257,11 @@ func (c *Case) parsePattern(words []string) (p pattern, err error) {
 		p.kind = ""
 	case Prepare, Promise, Reject, Accept, Accepted, Other:
 	default:
-		return p, fmt.Errorf("no kind of message: %q", words[0])
+		return p, fmt.Errorf("unknown message kind %q", words[0])
 	}
 	for w := words[1:]; len(w) > 0; w = w[2:] {
 		if len(w) == 1 {
-			return p, fmt.Errorf("%q of what?", w[0])
+			return p, fmt.Errorf("%q needs an argument", w[0])
 		}
 		switch w[0] {
 		case "from":

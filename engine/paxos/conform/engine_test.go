@@ -224,7 +224,7 @@ func (e *engine) drain(nd *member) {
 	text := nd.want
 	nd.want = ""
 	if _, o := nd.r.Propose(f); o != paxos.Taken {
-		panic("the proposal is not taken: " + o.String())
+		panic("the replica refused the proposal: " + o.String())
 	}
 	if e.fast {
 		e.tags[wire.TrustedValue(f).Tag()] = text
@@ -266,7 +266,7 @@ func (e *engine) elect(nd *member) {
 	ballot := nd.r.Status().Promised
 	for i := 0; nd.r.Status().Role != paxos.Preparing || nd.r.Status().Promised == ballot; i++ {
 		if i > 1000 {
-			panic("it does not prepare")
+			panic("the replica never started phase 1")
 		}
 		e.tick(nd)
 	}
@@ -277,7 +277,7 @@ func (e *engine) elect(nd *member) {
 func (e *engine) hearAll(nd *member) {
 	for i := 0; nd.r.Status().Role != paxos.Proposer; i++ {
 		if i > 100 {
-			panic("it does not take proposals")
+			panic("the replica never accepted proposals")
 		}
 		for _, other := range e.nodes {
 			before := len(e.net)
@@ -304,7 +304,7 @@ func (e *engine) Again(id int) {
 	rounds := nd.r.Status().Basic.Rounds
 	for i := 0; nd.r.Status().Basic.Rounds == rounds; i++ {
 		if i > 1000 {
-			panic("it does not begin again")
+			panic("the replica never started another round")
 		}
 		e.tick(nd)
 	}
@@ -494,7 +494,7 @@ func newFast(n int, learn paxos.Learn) *engine {
 	}
 	for i := 0; !idle(); i++ {
 		if i > 100 {
-			panic("no round is opened")
+			panic("node 1 never opened a fast round")
 		}
 		e.quiet()
 		e.Time()

@@ -46,7 +46,7 @@ func TestPlanted(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("the case %q passes it; failed are %q", p.name, failed)
+			t.Errorf("case %q did not catch the bug; failing cases: %q", p.name, failed)
 		})
 	}
 	for bug, name := range map[plant.Bug]string{
@@ -63,7 +63,7 @@ func TestPlanted(t *testing.T) {
 			if err, ok := failed[name]; ok {
 				t.Log(err)
 			} else {
-				t.Errorf("the case %q passes it; failed are %v", name, failed)
+				t.Errorf("case %q did not catch the bug; failing cases: %v", name, failed)
 			}
 		})
 	}

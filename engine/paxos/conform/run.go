@@ -160,7 +160,7 @@ func (r *runner) move(w []string) string {
 		}
 	}
 	if n == 0 && (w[0] == "deliver" || w[0] == "repeat") {
-		return "there is no such message on the net, which has " + r.show()
+		return "no message matches; the network holds " + r.show()
 	}
 	return ""
 }
@@ -177,7 +177,7 @@ func (r *runner) settle() string {
 	for range settleRounds {
 		for len(r.cluster.Net()) > 0 {
 			if delivered++; delivered > settleMessagesMax {
-				return fmt.Sprintf("%d messages, and no end", settleMessagesMax)
+				return fmt.Sprintf("the cluster did not settle after %d messages", settleMessagesMax)
 			}
 			r.note(&r.cluster.Net()[0])
 			r.cluster.Deliver(0)
@@ -217,7 +217,7 @@ func (r *runner) expect(w []string) string {
 	for _, m := range r.cluster.Net() {
 		if p.matches(&m) {
 			if no {
-				return "on the net is " + text(&m)
+				return "unexpected message on the network: " + text(&m)
 			}
 			return ""
 		}
@@ -225,7 +225,7 @@ func (r *runner) expect(w []string) string {
 	if no {
 		return ""
 	}
-	return "on the net is " + r.show()
+	return "no message matches; the network holds " + r.show()
 }
 
 // values returns the values in slot order, without no-ops.
@@ -260,7 +260,7 @@ func (r *runner) checkInvariants() string {
 		now := r.cluster.Learned(n)
 		for s, v := range now {
 			if !r.proposed[v] {
-				return fmt.Sprintf("node %d has learned %q in slot %d, which nobody proposed", n, v, s)
+				return fmt.Sprintf("node %d has learned %q in slot %d, which was never proposed", n, v, s)
 			}
 			if was, ok := r.chosen[s]; ok && was != v {
 				return fmt.Sprintf("agreement: node %d has learned %q in slot %d, where %q was chosen", n, v, s, was)
@@ -269,7 +269,7 @@ func (r *runner) checkInvariants() string {
 		}
 		for s, v := range r.learned[n] {
 			if now[s] != v {
-				return fmt.Sprintf("node %d had learned %q in slot %d, and now says %q", n, v, s, now[s])
+				return fmt.Sprintf("node %d had learned %q in slot %d, but now reports %q", n, v, s, now[s])
 			}
 		}
 		r.learned[n] = now
@@ -282,20 +282,20 @@ func (r *runner) checkMessage(m *Message) string {
 	case Accept:
 		k := slotRound{m.Slot, m.Round}
 		if was, ok := r.rounds[k]; ok && was != m.Value && !m.Fast {
-			return fmt.Sprintf("round %#x proposes %q in slot %d, and has proposed %q there", m.Round, m.Value, m.Slot, was)
+			return fmt.Sprintf("round %#x proposes %q in slot %d, but already proposed %q there", m.Round, m.Value, m.Slot, was)
 		}
 		r.rounds[k] = m.Value
 		r.asked[ask{k, m.From}] = true
 	case Accepted:
 		for s := m.Slot; s <= max(m.Slot, m.Last); s++ {
 			if !r.asked[ask{slotRound{s, m.Round}, m.From}] {
-				return fmt.Sprintf("node %d tells a vote in slot %d at round %#x, for which it was not asked", m.From, s, m.Round)
+				return fmt.Sprintf("node %d reports a vote in slot %d at round %#x, but received no such Accept", m.From, s, m.Round)
 			}
 		}
 		if m.Fast && m.Value != "" {
 			k := ask{slotRound{m.Slot, m.Round}, m.From}
 			if was, ok := r.votes[k]; ok && was != m.Value {
-				return fmt.Sprintf("node %d tells a vote for %q in slot %d at round %#x, and has told one for %q", m.From, m.Value, m.Slot, m.Round, was)
+				return fmt.Sprintf("node %d reports a vote for %q in slot %d at round %#x, but already voted for %q", m.From, m.Value, m.Slot, m.Round, was)
 			}
 			r.votes[k] = m.Value
 		}

@@ -66,7 +66,7 @@ func TestMistakesAreFound(t *testing.T) {
 				}
 			}
 			if !found {
-				t.Errorf("the case %q passes it; failed are %q", caught[m], failed)
+				t.Errorf("case %q did not catch the bug; failing cases: %q", caught[m], failed)
 			}
 		})
 	}
@@ -104,7 +104,7 @@ func TestFastMistakesAreFound(t *testing.T) {
 			if err, ok := failed[caughtFast[m]]; ok {
 				t.Log(err)
 			} else {
-				t.Errorf("the case %q passes it; failed are %v", caughtFast[m], failed)
+				t.Errorf("case %q did not catch the bug; failing cases: %v", caughtFast[m], failed)
 			}
 		})
 	}

@@ -44,7 +44,7 @@ func TestRandomSchedules(t *testing.T) {
 	t.Log(total)
 	for _, k := range []string{"owners", "renewed", "handed over", "released", "crashes", "late"} {
 		if total[k] == 0 {
-			t.Errorf("in %d schedules there was not one: %s", n, k)
+			t.Errorf("none of the %d schedules exercised %q", n, k)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestBrokenRulesAreFound(t *testing.T) {
 					return
 				}
 			}
-			t.Error("not found")
+			t.Error("no schedule produced two owners")
 		})
 	}
 }
@@ -250,5 +250,5 @@ func (w *world) checkProgress() string {
 			return ""
 		}
 	}
-	return fmt.Sprintf("node %d asks, and nobody owns the lease after %d", proposer.id, 12*w.span)
+	return fmt.Sprintf("node %d did not acquire the lease within %d time units", proposer.id, 12*w.span)
 }

@@ -31,7 +31,7 @@ func TestGrant(t *testing.T) {
 	g.Give(1, b1, 100)
 	g.Give(1, b1, 90) // a delayed, older request
 	if !g.Blocks(99, 2) || g.Blocks(99, 1) || g.Blocks(100, 2) {
-		t.Error("granted to node 1 until 100")
+		t.Error("want a grant to node 1 that blocks other nodes until 100")
 	}
 	g.Give(1, b2, 200)
 	g.Release(1, b1)
@@ -44,26 +44,26 @@ func TestGrant(t *testing.T) {
 	}
 	g.Release(1, b2)
 	if g.Blocks(150, 2) {
-		t.Error("released, and still there")
+		t.Error("the grant still blocks promises after its release")
 	}
 	g.Wait(300)
 	g.Give(1, b2, 250)
 	if !g.Blocks(299, 1) || g.Blocks(300, 1) {
-		t.Error("until 300 nobody is promised anything, whoever is granted something meanwhile")
+		t.Error("Wait(300) must block all promises until exactly 300, even to the holder")
 	}
 }
 
 func TestUntil(t *testing.T) {
 	for need, want := range map[int]int64{1: 9, 2: 7, 3: 3, 4: 0} {
 		if got := Until([]int64{3, 0, 9, 7}, need); got != want {
-			t.Errorf("%d of them reach to %d, want %d", need, got, want)
+			t.Errorf("Until with need %d = %d, want %d", need, got, want)
 		}
 	}
 }
 
 func TestConfigFaults(t *testing.T) {
 	err := Config{Self: 4, Nodes: []wire.NodeID{2, 1}, Span: 1, Drift: 5, Retry: -1}.Validate()
-	for _, want := range []string{"resource 0", "ascending", "not among", "span of 1", "drift of 5", "retries", "no life"} {
+	for _, want := range []string{"resource 0", "ascending", "not among", "span of 1", "drift of 5", "retries", "Life is 0"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in %v", want, err)
 		}
@@ -121,7 +121,7 @@ func TestPublishedFlaw(t *testing.T) {
 			m[1].Step(&o.M)
 		}
 		if both := m[1].Until() > now; both != published {
-			t.Errorf("published %v: both own it: %v", published, both)
+			t.Errorf("with published = %v, two owners = %v", published, both)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func TestRunsAreToldApart(t *testing.T) {
 			t.Fatalf("node 2 owns the lease until %d; %d slow answers", m[2].Until(), len(slow))
 		}
 		if both := m[1].Until() > now; both != (again == 1) {
-			t.Errorf("life %d: both own it: %v", again, both)
+			t.Errorf("with run ID %d, two owners = %v", again, both)
 		}
 	}
 }

@@ -41,13 +41,13 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("lease: "+format, args...))
 		}
 	}
-	fault(c.Group == 0 || c.Resource == 0, "group %d, resource %d: both count from 1", c.Group, c.Resource)
+	fault(c.Group == 0 || c.Resource == 0, "group %d, resource %d: both must be at least 1", c.Group, c.Resource)
 	fault(len(c.Nodes) == 0 || len(c.Nodes) > wire.NodesMax || !slices.IsSorted(c.Nodes), "nodes %v: need 1 to %d in ascending order", c.Nodes, wire.NodesMax)
 	fault(!slices.Contains(c.Nodes, c.Self), "node %d is not among the nodes %v", c.Self, c.Nodes)
 	fault(c.Span < 2 || c.Span > wire.LeaseSpanMax/2, "a span of %d ns: need 2 to %d", c.Span, int64(wire.LeaseSpanMax/2))
-	fault(c.Drift < 0 || c.Drift >= c.Span, "a drift of %d ns in %d: need less", c.Drift, c.Span)
+	fault(c.Drift < 0 || c.Drift >= c.Span, "a drift of %d ns: need at least 0 and less than the span of %d ns", c.Drift, c.Span)
 	fault(c.Retry < 1, "retries after %d ns: need 1 or more", c.Retry)
-	fault(c.Life == 0, "no life: it must be a random number, another one at each start")
+	fault(c.Life == 0, "Config.Life is 0: need a random run ID that differs at each start")
 	return errors.Join(errs...)
 }
 

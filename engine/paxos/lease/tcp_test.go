@@ -127,7 +127,7 @@ func TestOverTCP(t *testing.T) {
 				}
 			}
 		}
-		t.Fatalf("nobody but node %d ever owns the lease", not)
+		t.Fatalf("no node other than %d acquired the lease", not)
 		return 0
 	}
 	// single checks that no two members own the lease at once. It checks a both before and after b, so that a handover
@@ -174,7 +174,7 @@ func TestOverTCP(t *testing.T) {
 			}
 		}
 		if again := owner(0); again == second && time.Since(back) < 2*span {
-			t.Errorf("node %d owns the lease %v after its restart, leases are %v", second, time.Since(back), span)
+			t.Errorf("node %d owns the lease %v after its restart, want a wait of two leases of %v", second, time.Since(back), span)
 		}
 		single()
 	}

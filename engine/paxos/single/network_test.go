@@ -203,7 +203,7 @@ func TestRealNetworkAndLog(t *testing.T) {
 	}
 	decision := d.await(ps[1])
 	if decision != "ayes" && decision != "noes" {
-		t.Fatalf("the decree is %q, which nobody proposed", decision)
+		t.Fatalf("the decree is %q, which was never proposed", decision)
 	}
 	ps[3] = d.start(3, lns[3], true, "")
 	for _, id := range []wire.NodeID{2, 3} {

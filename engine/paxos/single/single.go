@@ -44,7 +44,7 @@ type Config struct {
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Group == 0 || c.Self == 0 {
-		errs = append(errs, fmt.Errorf("single: group %d, node %d: both count from 1", c.Group, c.Self))
+		errs = append(errs, fmt.Errorf("single: group %d, node %d: both must be at least 1", c.Group, c.Self))
 	}
 	if n := len(c.Acceptors); n == 0 || n > wire.NodesMax {
 		errs = append(errs, fmt.Errorf("single: %d acceptors: need 1 to %d", n, wire.NodesMax))
