@@ -1,4 +1,5 @@
-# The image that compose.yaml and kubernetes.yaml run. From the root of the repository: docker build -f deploy/Dockerfile -t paxbench .
+# The image used by compose.yaml and kubernetes.yaml. Build it from the root of the repository:
+#   docker build -f deploy/Dockerfile -t paxbench .
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .

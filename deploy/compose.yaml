@@ -1,5 +1,5 @@
-# A cluster of three on one machine, to try it out: docker compose -f deploy/compose.yaml up -d
-# One machine is one point of failure. For more, see kubernetes.yaml and paxbench.service.
+# A three-node cluster on one machine, for trying paxbench out: docker compose -f deploy/compose.yaml up -d
+# The machine is a single point of failure. To use several machines, see kubernetes.yaml and paxbench.service.
 name: paxbench
 
 x-node: &node

@@ -1,5 +1,5 @@
-# A cluster of three in Kubernetes 1.28 or newer: kubectl apply -f deploy/kubernetes.yaml
-# Each pod has a fixed name and a volume of its own. Its address may change with each start.
+# A three-node cluster for Kubernetes 1.28 or newer: kubectl apply -f deploy/kubernetes.yaml
+# Each pod has a stable name and its own volume. Its IP address may change on every restart.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,14 +7,14 @@ metadata:
   labels: {app: paxbench}
 spec:
   clusterIP: None
-  # The nodes have to find each other before they are ready: they are ready when they have.
+  # Nodes become ready only after they reach each other, so their names must resolve before they are ready.
   publishNotReadyAddresses: true
   selector: {app: paxbench}
   ports:
     - {name: paxbench, port: 7001}
     - {name: http, port: 7002}
 ---
-# One node at a time may be taken away. The next one waits until the last one votes again (/readyz).
+# Evict only one node at a time. The next eviction waits until the previous node is voting again (/readyz).
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -32,9 +32,9 @@ metadata:
 spec:
   serviceName: paxbench
   replicas: 3
-  # Founding a cluster takes all nodes at the same time.
+  # Bootstrapping a cluster requires all nodes to be running at the same time.
   podManagementPolicy: Parallel
-  # Nodes are numbered from 1, as their pods are.
+  # Node IDs start at 1 and are taken from the pod ordinals.
   ordinals: {start: 1}
   selector:
     matchLabels: {app: paxbench}
@@ -45,7 +45,7 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7002"
     spec:
-      # Otherwise a service named paxbench sets variables such as PAXBENCH_PORT, which read like flags.
+      # Service links would set variables such as PAXBENCH_PORT, which look like paxbench flags.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:

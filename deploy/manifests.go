@@ -1,7 +1,7 @@
 //go:build ignore
 
-// Command manifests reads Kubernetes manifests as strictly as the types of k8s.io/api allow: a field that they don't have is an error. It is built with
-// kubernetes.mod, so that nobody else needs those modules:
+// Command manifests validates Kubernetes manifests against the types in k8s.io/api, and treats unknown fields as
+// errors. It is built with kubernetes.mod, which keeps those dependencies out of the main module:
 //
 //	go run -modfile kubernetes.mod manifests.go kubernetes.yaml
 package main
@@ -40,7 +40,7 @@ func main() {
 		}
 		fmt.Println("ok:", kind)
 	}
-	// What the types don't know: the names have to fit together.
+	// The types cannot check that names and labels match across objects.
 	service, set, budget := kinds["v1 Service"].(*core.Service), kinds["apps/v1 StatefulSet"].(*apps.StatefulSet), kinds["policy/v1 PodDisruptionBudget"].(*policy.PodDisruptionBudget)
 	labels := set.Spec.Template.Labels
 	for _, selector := range []map[string]string{service.Spec.Selector, set.Spec.Selector.MatchLabels, budget.Spec.Selector.MatchLabels} {
@@ -54,7 +54,7 @@ func main() {
 		}
 	}
 	if set.Spec.ServiceName != service.Name || service.Spec.ClusterIP != core.ClusterIPNone || !service.Spec.PublishNotReadyAddresses {
-		fail(fmt.Errorf("the StatefulSet needs the headless service, with addresses of pods that are not ready"))
+		fail(fmt.Errorf("the StatefulSet needs a headless service that publishes the addresses of pods that are not ready"))
 	}
 }
 

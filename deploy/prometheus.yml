@@ -1,4 +1,4 @@
-# A configuration for Prometheus that watches a cluster. Put the nodes' --http addresses below.
+# A Prometheus configuration for monitoring a cluster. List the nodes' --http addresses below.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s

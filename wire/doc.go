@@ -1,27 +1,28 @@
-// Package wire is the vocabulary of the system and its bytes: the ids, what replicas and clients say to each other, and
-// what stands in the log. It imports no other package of this module; everything else imports it.
+// Package wire defines the system's IDs and limits, and the binary formats of network messages and log records.
+// Programs that embed the engine mostly need the IDs (NodeID, GroupID, Slot), the limits and Batch.
 //
 // # Rules
 //
-//   - All integers are little endian and unsigned. Lengths and counts are in bytes and pieces, never in words.
-//   - What crosses a network or a disk is a frame. A log record is a frame too, and an Accept frame is the same bytes in
-//     the leader's socket, in its own log and in each follower's log: encoded once, never re-encoded.
-//   - A reader checks in this order: header and length (ParseHeader), CRC (CheckFrame), body (DecodeMessage,
-//     DecodeRecord, DecodePropose ...). A decoder is given a frame whose CRC was checked. It must still survive any bytes:
-//     a CRC is no proof of good faith.
-//   - A decoder allocates nothing (ParseMembers: at most NodesMax ids). No claimed length or count is believed further
-//     than the bytes at hand or a bound of limits.go. A header's length is held against what a frame of its kind can
-//     have, so that a reader never waits for 16 MiB of heartbeat.
-//   - What is decoded is a view into the frame's buffer and dies with it. Whoever keeps it does Buffer.Retain.
-//   - Reserved bytes and words are zero, and a decoder refuses anything else. A frame between replicas, a log record, a
-//     Reply, a Query or an Answer that a decoder accepts is what the encoder would make of the decoded fields, byte by
-//     byte. Two things inside are free: the length prefixes of commands (a uvarint may be longer than it needs to be)
-//     and the s2 form of a batch (one input has many).
-//   - A decoder refuses field values that no sender can mean: slots beyond SlotMax, ballots without an owner, counts that
-//     are not there. What depends on the receiver's state (a ballot that jumps, a slot too far ahead, a ballot that is not
-//     its sender's) is for engine/paxos to refuse.
-//   - A changed layout is a new Version, or, of a frame that may stand in a log, a new RecordVersion. A frame of another version is refused,
-//     naming both; unknown kinds are refused, never skipped. The vectors in testdata hold the layouts still: the tests fail if one byte changes.
+//   - All integers are unsigned and little-endian. Lengths are in bytes and counts are in items.
+//   - Everything sent over the network or written to the log is a frame. An Accept frame is encoded only once: the
+//     leader's socket, the leader's log and each follower's log all get the same bytes.
+//   - A reader checks the header and length (ParseHeader), then the CRC (CheckFrame), then the body (DecodeMessage,
+//     DecodeRecord, DecodePropose and so on). Decoders assume that the CRC has been checked, but must still handle
+//     arbitrary bytes, because a malicious sender can compute a valid CRC.
+//   - Decoders do not allocate, except for lists of at most NodesMax members. They check every length and count against
+//     the available bytes or a limit in limits.go. The header's length is checked against the limit for the frame's
+//     kind, so a reader never waits for a 16 MiB heartbeat.
+//   - Decoded values point into the frame's buffer and become invalid when it is released. To keep them, call
+//     Buffer.Retain.
+//   - Reserved fields must be zero. Encodings are canonical: if a decoder accepts a replica message, a log record, a
+//     Reply, a Query or an Answer, encoding the decoded fields gives the same bytes. There are two exceptions. A
+//     command's uvarint length prefix may be longer than necessary, and one batch has many valid s2 encodings.
+//   - Decoders reject values that are never valid, such as slots beyond SlotMax, ballots without an owner and counts
+//     that exceed the data. Package engine/paxos does the checks that depend on the receiver's state, such as a ballot
+//     that jumps too far or does not belong to its sender, or a slot that is too far ahead.
+//   - A layout change requires a new Version, or a new RecordVersion if the frame can be stored in a log. A frame with
+//     a different version is rejected with an error that names both versions. Unknown kinds are rejected, never
+//     skipped. Golden files in testdata pin every byte of the layouts.
 //
 // # Frame
 //
@@ -31,19 +32,20 @@
 //	magic    u32  "PXB1"
 //	v        u8   RecordVersion in Accept, Learn and log records, or RecordVersionReplicas; Version in all others
 //	k        u8   Kind
-//	n        u16  incarnations at the body's end; 0 in every frame as long as no node was ever healed, and in most kinds
+//	n        u16  number of incarnations at the end of the body; 0 until some node has recovered lost votes
 //	cluster  u64  ClusterID
 //	group    u32  GroupID; 0 in RecMembers and in frames that concern the whole node
-//	from     u32  NodeID of the sender; 0: a client
-//	length   u32  of the body
+//	from     u32  NodeID of the sender, or 0 for a client
+//	length   u32  length of the body
 //	CRC      u32  CRC32C (Castagnoli) over bytes 0..27 and the body
 //
-// An incarnation says which life of a node's memory is meant; they stand in ascending order of nodes, and are not 0:
+// An incarnation is the generation of a node's acceptor state (see Incarnation). Incarnations are non-zero and sorted
+// by node:
 //
 //	0       4               12
 //	| node  | number u64    |
 //
-// # Message: what replicas say (kinds 1 to 26)
+// # Messages between replicas (kinds 1 to 26)
 //
 //	32              40              48              56              64
 //	 | ballot        | slot          | chosen        | word          | tail ...
@@ -59,7 +61,7 @@
 //	 3 Reject        promised ballot  -
 //	 4 Accept        scope 0 to 2     batch
 //	 5 Accepted      count of slots   -
-//	 6 Heartbeat     round            stamp u64 | span u64, both in nanoseconds
+//	 6 Heartbeat     round            stamp u64 | span u64 (both in nanoseconds) | chain u32
 //	 7 HeartbeatAck  round            as Heartbeat
 //	 8 Fetch         until (slot)     -
 //	 9 Learn         0                batch
@@ -75,12 +77,12 @@
 //	20 FastChosen    count of slots   tag u64, of the first slot's batch
 //	21 Resign        0                -
 //	22 Lease         promised ballot  step u32 | owner u32 | life u64 | span u64; chosen 0
-//	23 Back          number of start  -; ballot and slot 0
-//	24 Seen          as in Back       -; ballot 0: none
+//	23 Back          start number     -; ballot and slot 0
+//	24 Seen          as in Back       -; ballot 0 if none was seen
 //	25 Held          0                -; ballot 0
-//	26 Sum           1<<32 asks | sum -; ballot 0
+//	26 Sum           checksum         -; ballot 0; bit 32 of the word requests a reply
 //
-// Votes stand back to back, in strictly ascending slot order, between the part's first and last slot:
+// Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //
 //	0               8               16      20
 //	| slot u64      | ballot u64    | n u32 | batch of n bytes
@@ -90,23 +92,23 @@
 //	 0 1 2   4       8       12      16
 //	 |k|c| b | cmds  | raw   | store | payload
 //
-//	k      u8   0 no-op (everything else is 0 and there is no payload), 1 blocks, 2 blocks and a tag
+//	k      u8   0 no-op (everything else is 0 and there is no payload), 1 blocks, 2 blocks and a tag, 3 membership
 //	c      u8   compression: 0 none, 1 s2
 //	b      u16  blocks, at least one
 //	cmds   u32  commands in all blocks
 //	raw    u32  size of the blocks back to back, at most BatchBytesMax
 //	store  u32  size of the payload: raw, or less when compressed
 //
-// The payload of a plain batch is its blocks back to back; of a compressed batch, one s2 block of that, which begins with
-// the raw size as a uvarint. Behind the payload of a tagged batch stands its tag, u64, which store does not count.
+// The payload of an uncompressed batch is its concatenated blocks. A compressed batch stores them as one s2 block,
+// which begins with the raw size as a uvarint. A tagged batch ends with its tag (u64), which is not included in store.
 //
-// # Block: a client's run of commands
+// # Block: one client's consecutive commands
 //
 //	 0               8               16              24      28      32
 //	 | session       | first         | acked         | count | length| commands
 //
-//	session  u64  SessionID; 0: none
-//	first    u64  Seq of the first command; of a block that opens a session, a nonce
+//	session  u64  SessionID, or 0 for none
+//	first    u64  Seq of the first command; a nonce if the block opens a session
 //	acked    u64  Seq below which the client has every reply
 //	count    u32  commands
 //	length   u32  bytes of the commands
@@ -114,11 +116,11 @@
 //
 // # Log records (kinds 64 to 67; and Accept and Learn, verbatim)
 //
-//	64 RecPromise   the message layout: ballot = promised; slot = the only one it is for, 0: all; chosen = own chosen prefix;
+//	64 RecPromise   the message layout: ballot = promised; slot = the promised slot, or 0 for all; chosen = own prefix;
 //	                word 0
 //	65 RecTrim      the message layout: slot = trimmed up to here; ballot, chosen and word 0
 //	66 RecMembers   group 0; the body is the node ids, u32 each, ascending
-//	67 RecVote      the layout of Accept, chosen 0: a vote of another replica, adopted in healing
+//	67 RecVote      the layout of Accept, chosen 0: another replica's vote, adopted during vote recovery
 //
 // # Client frames (kinds 32 to 41)
 //
@@ -130,24 +132,24 @@
 //
 //	32 Hello        status u64 = 0 | text, which no node reads yet
 //	33 Welcome      status u64 | JSON
-//	34 Propose      patience u64 | one block
+//	34 Propose      timeout u64 | one block
 //	35 Reply        status u8 | empty u8 | 0 u16 | leader u32 | slot u64 | index u32 | count u32 | session u64 | first u64
 //	                | length u32 | 0 u32 | epoch u64 | results: count x (uvarint length | bytes)
-//	36 Query        mode u64 | patience u64 | the question
+//	36 Query        mode u64 | timeout u64 | the query
 //	37 Answer       status u32 | leader u32 | slot u64 | epoch u64 | the answer
 //	38 Admin        status u64 = 0 | the operation's name
 //	39 AdminReply   status u64 | JSON
-//	40 Queries      mode u64 | patience u64 | count u64 | questions: count x (uvarint length | bytes)
+//	40 Queries      mode u64 | timeout u64 | count u64 | queries: count x (uvarint length | bytes)
 //	41 Answers      as Answer up to the epoch | count u64 | answers: count x (uvarint length | status u8 | bytes)
 //
-// Queries go only to nodes that announce in their Welcome that they know them ("queries": true); builds before did not.
+// Clients send Queries frames only to nodes whose Welcome contains "queries": true. Older builds do not support them.
 //
-// Empty says that every result is empty and that none is sent. Patience is in nanoseconds from the frame's arrival, up to
-// PatienceMax; 0: no bound.
+// The empty flag means that all results are empty and are omitted. The timeout (the Patience field) is in nanoseconds
+// from the frame's arrival, up to PatienceMax; 0 means no limit.
 //
 // # Buffers
 //
-// A Buffer is a counted run of bytes from a pool of its size class: Get gives one reference, Retain adds one, Release
-// gives one back. Steady traffic allocates nothing. Built with the tag "invariants", a released buffer is overwritten, so
-// that a view kept too long is nonsense at once, and writing to a shared buffer panics.
+// A Buffer holds reference-counted bytes and comes from a pool for its size class. Get returns one reference, Retain
+// adds one and Release drops one. Steady traffic does not allocate. With the build tag "invariants", released buffers
+// are overwritten so that a use after release fails at once, and writing to a shared buffer panics.
 package wire

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Compares the working tree with another revision on this machine: both are built, the exact counts come first, then the
-# times of both, interleaved. The exit code is that of `paxbench compare`: 4 is a regression.
+# Compares the working tree with another revision on this machine. It builds both, compares their exact counts, and then
+# times them in interleaved runs. It returns the exit code of `paxbench compare`, where 4 means a regression.
 # usage: bench/compare/revisions.sh BASE [FLAGS of compare...]      or: make compare BASE=main
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -14,7 +14,8 @@ remove() {
   rm -rf "$1"
 }
 
-# A comparison holds the lock of its file "running", and so does the program that it starts. The kernel drops it with them.
+# A running comparison and its child process hold a lock on the file "running". The kernel releases the lock when they
+# exit, so a directory with an unlocked file was left behind by a killed comparison.
 left=()
 for old in ./compare.??????; do
   if [ -f "$old/running" ] && flock -n "$old/running" true; then left+=("$old"); fi
@@ -22,7 +23,7 @@ done
 if [ ${#left[@]} -gt 0 ]; then
   echo "killed comparisons have left $(du -shc "${left[@]}" | tail -n 1 | cut -f 1): ${left[*]}" >&2
   answer=
-  if [ -t 0 ] && [ -t 2 ]; then read -r -t 10 -p "Remove it? y: yes (in 10 seconds the comparison begins) " answer || echo >&2; fi
+  if [ -t 0 ] && [ -t 2 ]; then read -r -t 10 -p "Remove it? [y/N] (the comparison starts in 10 seconds) " answer || echo >&2; fi
   case $answer in
     y | Y | yes) for old in "${left[@]}"; do remove "$old"; done ;;
     *) echo "To remove it: rm -r ${left[*]}; git worktree prune" >&2 ;;
@@ -37,7 +38,7 @@ flock 9
 git worktree add --quiet --detach "$dir/tree" "$commit"
 (cd "$dir/tree" && go build -o ../base ./cmd/paxbench)
 go build -o "$dir/head" ./cmd/paxbench
-# The comparison ends by itself when it is told to, and its report must have come before its directory goes.
+# On a signal, wait for the comparison to stop and print its report before removing its directory.
 trap : INT HUP
 trap 'kill -TERM $pid' TERM
 "$dir/head" compare --binary-a "$dir/base" --name-a "base, $base ($(git rev-parse --short "$commit"))" \

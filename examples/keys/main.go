@@ -68,7 +68,7 @@ func (s *service) run(dir string, peers map[wire.NodeID]string) error {
 	defer stop()
 	node, err := engine.Open(engine.Config{
 		Node: s.id, Cluster: 2026, Members: peers, Dir: dir,
-		Unattended:      true, // the same start each time: the data directory says whether the process is new
+		Unattended:      true, // the data directory determines whether this is the first start
 		NewStateMachine: newStore,
 	})
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *service) run(dir string, peers map[wire.NodeID]string) error {
 	server := &http.Server{Addr: s.http[s.id], Handler: mux, ReadTimeout: 10 * time.Second}
 	served := make(chan error, 1)
 	go func() { served <- server.ListenAndServe() }()
-	go func() { _ = node.Wait(); stop() }() // a node ends by itself when its disk fails; Close says why
+	go func() { _ = node.Wait(); stop() }() // a node stops if its disk fails; Close returns the cause
 	select {
 	case err = <-served:
 	case <-ctx.Done():

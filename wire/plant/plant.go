@@ -1,21 +1,22 @@
-// Package plant names the bugs that can be planted into the engine, to see whether the simulator finds them. A harness
-// that never found anything proves nothing.
+// Package plant is plumbing for the engine: it names bugs that can be deliberately compiled in, to prove that the
+// simulator and the tests detect them.
 //
-// In a build without the tag "planted" Is is the constant false, so that the compiler leaves nothing of a plant in the
-// program. With the tag, Choose selects one bug for the whole process:
+// Without the build tag "planted", Is always returns false, so the compiler removes the buggy code. With the tag,
+// Choose selects one bug for the entire process:
 //
 //	go test -tags planted ./engine/sim -run Planted      or: make planted
 //
-// A program with one bug for good, to see what a whole run says of it, is built with its name:
+// To see how a full benchmark run reports a bug, build a binary in which that bug is always active:
 //
 //	go build -tags planted -ldflags "-X 'github.com/paxbench/paxbench/wire/plant.preset=slow apply'" ./cmd/paxbench
 //
-// To add one: a name here, an `if plant.Is(plant.Name)` where the mistake would be made, nothing else.
+// To add a bug, add its constant and name here, and put `if plant.Is(plant.Name)` where the mistake would be made.
 //
-// # Which mistake is which bug, and who finds it
+// # Mistakes, their bugs and the tests that find them
 //
-// "sim" is the schedules of engine/sim, "explore" every state of engine/sim/explore, "core" the schedules and stories
-// of engine/paxos, "conform" the suite of engine/paxos/conform; the others are tests of the package named.
+// In the last column, "sim" is the random schedules of engine/sim, "explore" is the exhaustive search in
+// engine/sim/explore, "core" is the schedules and trace tests of engine/paxos, and "conform" is the suite in
+// engine/paxos/conform. Any other name refers to the tests of that package.
 //
 //	Accepted sent before fsync ends              AckBeforeSync                              sim, explore, conform
 //	promise not persisted                        PromiseNotRecorded, SlotPromiseNotRecorded sim, explore; core
@@ -42,39 +43,40 @@
 //	install races apply, stale snapshot          StaleSnapshotInstalled                     sim
 //	install lowers the promise                   InstallForgetsPromise                      sim
 //	zero length = end of file                    ZeroIsEnd                                  wal
-//	a repair without the sum of the group        RepairUnproven                             wal
+//	repair skips the group's checksum            RepairUnproven                             wal
 //	fsync error retried                          SyncRetried                                sim, wal
 //	wiped acceptor votes as new                  EmptyDirectoryVotes, RejoinVotes           sim, wal; wal
-//	the same of a damaged log, an older copy     SuspectVotes; BackAtOnce, VoteNoPromise    sim, core; core
+//	node votes from a damaged or outdated log    SuspectVotes; BackAtOnce, VoteNoPromise    sim, core; core
 //	configuration active at proposal             ConfigAtProposal                           core
 //	today's quorum for an old slot               TodaysQuorum                               core
 //	configuration missing from the snapshot      MembersNotInSnapshot                       core
 //	two changes at once, both counted            ChangeFromAnyBase                          core
 //	a node without a vote is counted             ReadReplicaVotes                           core
-//	map iteration, time.Now, chance in apply     MapOrderInApply, ClockInApply, RandomInApply  sim
+//	map iteration, time.Now or rand in apply     MapOrderInApply, ClockInApply, RandomInApply  sim
 //	heartbeat independent of the disk            StalledDiskLeads                           sim
 //	idle groups miss a dead leader               RestsBesideDead                            sim
 //	allocation from a length on the wire         LengthBelieved                             transport
 //	promises carried over into the next round    PromisesCarriedOver                        sim, explore, conform
-//	the same of promises from before a healing   PromiseOfEarlierLife                       core
+//	promise from before a recovery counted       PromiseOfEarlierLife                       core
 //	most common value, not highest ballot        LowestVoteWins; MostCommonWins             sim, explore, core; core
 //	a read point older than its read             ReadJoinsEarlier                           sim
-//	a promise leaves out what is only on disk    EvictedIsNoVote                            sim
+//	promise omits votes evicted to disk          EvictedIsNoVote                            sim
 //	old answers confirm a new leader's reads     AcksOfEarlierLead, RoundsOfEarlierLead     core
 //	votes stay when a snapshot replaces them     VotesSurviveInstall                        core
 //	ballot read again when the write ends        BallotReadLate                             sim, explore
 //
-// Those of operators' mistakes:
+// Bugs in handling operator mistakes:
 //
-//	another cluster's node, or founding, counted StrangersCount                             sim
+//	node of another cluster or UUID counted      StrangersCount                             sim
 //	a copy of a node counted in its place        TwinCounts                                 sim
-//	advice by the founding members               FoundersAdvised                            engine
+//	advice based on the initial members          FoundersAdvised                            engine
 //	log records with the network's version       RecordsOfWireVersion                       engine
-//	missing descriptors end the log              DescriptorsEndLog                          sim, wal
-//	a session id given by two foundings          SessionsAlike                              engine
+//	log fails when file descriptors run out      DescriptorsEndLog                          sim, wal
+//	two cluster UUIDs issue the same session ID  SessionsAlike                              engine
 //
-// Beyond that list, of auxiliary acceptors: AuxiliaryCounted, AuxiliaryVotesIgnored, HeldByOneMain; sim, core. One of
-// our own, which cost an open loop half of its latency: RoomUnnoticed; sim.
+// AuxiliaryCounted, AuxiliaryVotesIgnored and HeldByOneMain concern auxiliary acceptors, and are found by sim and core.
+// RoomUnnoticed leaves free space in the window unused until the next tick, which increases open-loop latency; sim
+// finds it.
 package plant
 
 // Bug identifies a mistake that has been made in consensus engines like this one.
