@@ -17,12 +17,12 @@ type Portion struct {
 
 // The initial and the maximum number of commands in a portion.
 const (
-	portionFirst = 128
-	portionMost  = 1 << 24
+	portionInitial = 128
+	portionMax     = 1 << 24
 )
 
 // NewPortion returns a Portion with the given byte budget for results.
-func NewPortion(bytes int) Portion { return Portion{bytes: bytes, count: portionFirst} }
+func NewPortion(bytes int) Portion { return Portion{bytes: bytes, count: portionInitial} }
 
 // Commands returns how many commands should be sent together. It is at least 1.
 func (p *Portion) Commands() int { return p.count }
@@ -38,7 +38,7 @@ func (p *Portion) Learn(commands, bytes int) {
 	}
 	p.size = size
 	if 2*commands >= p.count {
-		p.count = min(2*p.count, portionMost)
+		p.count = min(2*p.count, portionMax)
 	}
 	p.count = min(p.count, max(p.bytes/max(size, 1), 1))
 }

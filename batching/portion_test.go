@@ -10,7 +10,7 @@ func TestPortion(t *testing.T) {
 	for range 1000 {
 		p.Learn(1, 0)
 	}
-	if n := p.Commands(); n != portionFirst {
+	if n := p.Commands(); n != portionInitial {
 		t.Errorf("after single commands without results: %d", n)
 	}
 	steps := 0

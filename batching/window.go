@@ -29,24 +29,24 @@ import "fmt"
 //
 // A Window is not safe for concurrent use.
 type Window struct {
-	most int
-	life shortest // time from proposing a slot until it is chosen, in nanoseconds
-	sync shortest // duration of one write and fsync, in nanoseconds
-	thin int      // number of slots chosen since the last full batch
-	size int
+	limit     int
+	latency   recentMin // time from proposing a slot until it is chosen, in nanoseconds
+	sync      recentMin // duration of one write and fsync, in nanoseconds
+	sinceFull int       // number of slots chosen since the last full batch
+	size      int
 }
 
 // recentMin tracks the minimum of the most recent values. It covers between recentMinSamples and twice that many
 // values, and reports 0 before the first one.
-type shortest struct {
+type recentMin struct {
 	now, before int64
 	n           int
 }
 
-const shortestOf = 32
+const recentMinSamples = 32
 
-func (s *shortest) add(v int64) {
-	if s.n == shortestOf {
+func (s *recentMin) add(v int64) {
+	if s.n == recentMinSamples {
 		s.before, s.now, s.n = s.now, 0, 0
 	}
 	s.n++
@@ -55,7 +55,7 @@ func (s *shortest) add(v int64) {
 	}
 }
 
-func (s *shortest) value() int64 {
+func (s *recentMin) value() int64 {
 	if s.before == 0 {
 		return s.now
 	}
@@ -65,22 +65,22 @@ func (s *shortest) value() int64 {
 // These limits are explained in the comment on Window. The formula for partial batches applies after partialStreak
 // consecutive slots without a full batch.
 const (
-	fullLeast  = 16
-	mixedLeast = 2 // one slot being written and one on its way to the disks
-	thinMost   = 12
-	thinFewer  = 2
-	thinInARow = 32
+	fullMin         = 16
+	mixedMin        = 2 // one slot being written and one on its way to the disks
+	partialMax      = 12
+	partialDiscount = 2
+	partialStreak   = 32
 )
 
 // syncMin is the shortest sync time, in nanoseconds, that counts as waiting for a disk.
-const syncLeast = 20_000
+const syncMin = 20_000
 
 // NewWindow returns a window of at most the given number of slots. It starts at that maximum.
-func NewWindow(most int) Window {
-	if most < 1 {
-		panic(fmt.Sprintf("BUG: batching: a window of %d slots", most))
+func NewWindow(limit int) Window {
+	if limit < 1 {
+		panic(fmt.Sprintf("BUG: batching: a window of %d slots", limit))
 	}
-	return Window{most: most, size: most}
+	return Window{limit: limit, size: limit}
 }
 
 // Size returns how many slots should be in flight now.
@@ -89,24 +89,24 @@ func (w *Window) Size() int { return w.size }
 // Chosen records that a slot was chosen. latency is the time since the slot was proposed. sync is the time that this
 // node's disk takes for one write and fsync, or 0 if nothing waits for the disk. Both are in nanoseconds. full is true
 // if the slot's batch was full, which means that more commands were waiting.
-func (w *Window) Chosen(life, sync int64, full bool) {
-	if w.thin++; full {
-		w.thin = 0
+func (w *Window) Chosen(latency, sync int64, full bool) {
+	if w.sinceFull++; full {
+		w.sinceFull = 0
 	}
-	w.life.add(max(life, 1))
+	w.latency.add(max(latency, 1))
 	if sync > 0 {
 		w.sync.add(sync)
 	}
-	life, sync = w.life.value(), w.sync.value()
-	if sync < syncLeast || sync > life {
-		w.size = w.most
+	latency, sync = w.latency.value(), w.sync.value()
+	if sync < syncMin || sync > latency {
+		w.size = w.limit
 		return
 	}
-	slots := max(life/sync, mixedLeast)
+	slots := max(latency/sync, mixedMin)
 	if full {
-		slots = max(slots, fullLeast)
-	} else if w.thin >= thinInARow {
-		slots = min(max(life/sync-thinFewer, 1), thinMost)
+		slots = max(slots, fullMin)
+	} else if w.sinceFull >= partialStreak {
+		slots = min(max(latency/sync-partialDiscount, 1), partialMax)
 	}
-	w.size = int(min(slots, int64(w.most)))
+	w.size = int(min(slots, int64(w.limit)))
 }

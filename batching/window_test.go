@@ -14,9 +14,9 @@ func TestWindow(t *testing.T) {
 		t.Errorf("%d slots before anything is known, want the bound", w.Size())
 	}
 	for _, c := range []struct {
-		name        string
-		life, sync  int64
-		mixed, want int // expected size just after a full batch, and long after one
+		name          string
+		latency, sync int64
+		mixed, want   int // expected size just after a full batch, and long after one
 	}{
 		{"one machine", 380 * us, 150 * us, 2, 1},
 		{"a network of 1 ms", 1150 * us, 150 * us, 7, 5},
@@ -31,18 +31,18 @@ func TestWindow(t *testing.T) {
 		{"a pause", 1 << 62, 150 * us, 32, 12},
 	} {
 		for range 200 {
-			w.Chosen(c.life, c.sync, false)
+			w.Chosen(c.latency, c.sync, false)
 		}
 		if w.Size() != c.want {
 			t.Errorf("%s: %d slots, want %d", c.name, w.Size(), c.want)
 		}
-		if w.Chosen(c.life, c.sync, true); w.Size() != max(c.mixed, 16) {
+		if w.Chosen(c.latency, c.sync, true); w.Size() != max(c.mixed, 16) {
 			t.Errorf("%s: %d slots for full batches, want %d", c.name, w.Size(), max(c.mixed, 16))
 		}
-		if w.Chosen(c.life, c.sync, false); w.Size() != c.mixed {
+		if w.Chosen(c.latency, c.sync, false); w.Size() != c.mixed {
 			t.Errorf("%s: %d slots after a full batch, want %d", c.name, w.Size(), c.mixed)
 		}
-		if c.life == 1<<62 {
+		if c.latency == 1<<62 {
 			w = NewWindow(32)
 		}
 	}

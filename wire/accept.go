@@ -25,7 +25,7 @@ func SealAccept(f *Buffer, c ClusterID, g GroupID, from NodeID, b Ballot, s, cho
 
 // SealAcceptIn is like SealAccept but takes the scope as a parameter.
 func SealAcceptIn(f *Buffer, c ClusterID, g GroupID, from NodeID, b Ballot, s, chosen Slot, scope Scope) {
-	f.alone("SealAccept")
+	f.assertExclusive("SealAccept")
 	m := Message{Kind: KindAccept, Group: g, From: from, Ballot: b, Slot: s, Chosen: chosen, Scope: scope}
 	putMessage(f.Bytes(), c, &m)
 	seal(f.Bytes())

@@ -111,11 +111,11 @@ func (it *CommandIter) Next() (cmd []byte, ok bool) {
 			return it.p[at+1 : end : end], true
 		}
 	}
-	return it.other()
+	return it.nextSlow()
 }
 
 // nextSlow is the slow path of Next. It handles everything except a well-formed command shorter than 128 bytes.
-func (it *CommandIter) other() (cmd []byte, ok bool) {
+func (it *CommandIter) nextSlow() (cmd []byte, ok bool) {
 	if it.left == 0 {
 		return nil, false
 	}

@@ -83,24 +83,24 @@ func fromPool(n int) *Buffer {
 		b.b = b.b[:0]
 		return b
 	}
-	return makeSome(c)
+	return allocate(c)
 }
 
 // Small buffers are allocated together, in slabs of slabBytes. A buffer counts as small if at least slabBuffersMin of
 // them fit in a slab.
 const (
-	slabBytes = 16 << 10
-	slabLeast = 16
+	slabBytes      = 16 << 10
+	slabBuffersMin = 16
 )
 
 // allocate returns a new buffer of class c. For a small class it allocates an entire slab and puts the other buffers in
 // the pool. The log retains one buffer per vote, usually a small one, so between snapshots every slot needs a new
 // buffer. Without slabs that would cost two allocations per slot on every node. A slab is freed once none of its
 // buffers is referenced.
-func makeSome(c int) *Buffer {
+func allocate(c int) *Buffer {
 	size := classSize(c)
 	n := slabBytes / size
-	if n < slabLeast {
+	if n < slabBuffersMin {
 		return &Buffer{b: huge.Make[byte](size)[:0], class: int8(c)}
 	}
 	buffers, bytes := make([]Buffer, n), make([]byte, n*size)
@@ -131,7 +131,7 @@ func GetCopy(p []byte) *Buffer {
 
 // Bytes returns the content without copying it. The slice is valid until the last Release or until the buffer grows.
 func (b *Buffer) Bytes() []byte {
-	b.alive("Bytes")
+	b.assertLive("Bytes")
 	return b.b
 }
 
@@ -144,7 +144,7 @@ func (b *Buffer) Cap() int { return cap(b.b) }
 // Append appends p, which may point into the buffer itself. Only the owner may call it, before sharing the buffer. If
 // the buffer has to grow, slices obtained earlier become invalid.
 func (b *Buffer) Append(p []byte) {
-	b.alone("Append")
+	b.assertExclusive("Append")
 	if cap(b.b)-len(b.b) >= len(p) {
 		b.b = append(b.b, p...)
 		return
@@ -165,7 +165,7 @@ func (b *Buffer) Extend(n int) []byte {
 
 // Grow ensures capacity for n more bytes. As with Append, slices obtained earlier may become invalid.
 func (b *Buffer) Grow(n int) {
-	b.alone("Grow")
+	b.assertExclusive("Grow")
 	if cap(b.b)-len(b.b) < n {
 		b.enlarge(n).recycle()
 	}
@@ -190,14 +190,14 @@ func (b *Buffer) enlarge(n int) (old *Buffer) {
 
 // SetBytes replaces the content with p, which must be the result of appending to Bytes()[:k] for some k.
 func (b *Buffer) SetBytes(p []byte) {
-	b.alone("SetBytes")
+	b.assertExclusive("SetBytes")
 	b.b = p
-	b.grown()
+	b.unpoolIfReallocated()
 }
 
 // unpoolIfReallocated marks the buffer as not pooled if append has replaced its array. All buffers in a pool must have
 // the same capacity.
-func (b *Buffer) grown() {
+func (b *Buffer) unpoolIfReallocated() {
 	if b.class >= 0 && cap(b.b) != classSize(int(b.class)) {
 		b.class = -1
 	}
@@ -229,7 +229,7 @@ func (b *Buffer) Release() {
 
 // assertLive panics if the buffer has been released. The check runs only with the invariants build tag, because Bytes
 // is called on every hot path.
-func (b *Buffer) alive(what string) {
+func (b *Buffer) assertLive(what string) {
 	if invariants && b.refs.Load() <= 0 {
 		panic("BUG: wire: " + what + " of a released buffer")
 	}
@@ -237,7 +237,7 @@ func (b *Buffer) alive(what string) {
 
 // assertExclusive panics unless the buffer has exactly one reference. Otherwise another goroutine could be reading the
 // bytes that the caller is about to write. The check runs only with the invariants build tag.
-func (b *Buffer) alone(what string) {
+func (b *Buffer) assertExclusive(what string) {
 	if invariants && b.refs.Load() != 1 {
 		panic(fmt.Sprintf("BUG: wire: %s of a buffer with %d references", what, b.refs.Load()))
 	}

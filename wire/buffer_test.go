@@ -103,7 +103,7 @@ func TestOutstanding(t *testing.T) {
 
 // Using a released buffer must panic. A double release would put the buffer in its pool twice, and two owners would
 // then overwrite each other's bytes.
-func TestOneReleaseTooMany(t *testing.T) {
+func TestDoubleRelease(t *testing.T) {
 	b := Get(24<<20 + 1) // too large to be pooled, so the misused buffer cannot affect other tests
 	b.Release()
 	mustPanic(t, "retain after release", func() { b.Retain() })

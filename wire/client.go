@@ -99,16 +99,16 @@ func clientBody(frame []byte, k Kind) ([]byte, error) {
 // SealPropose completes a Propose frame by writing the fields before the block and the CRC. timeout is in nanoseconds
 // from the frame's arrival. If the node has not proposed the block by then, it rejects the block with StatusExpired. A
 // timeout of 0 means no limit.
-func SealPropose(f *Buffer, c ClusterID, g GroupID, request, patience uint64) {
+func SealPropose(f *Buffer, c ClusterID, g GroupID, request, timeout uint64) {
 	p := f.Bytes()
 	putHeader(p, KindPropose, c, g, 0)
 	le.PutUint64(p[HeaderSize:], request)
-	le.PutUint64(p[HeaderSize+requestSize:], patience)
+	le.PutUint64(p[HeaderSize+requestSize:], timeout)
 	seal(p)
 }
 
 // DecodePropose decodes a Propose frame that passed CheckFrame. The block points into frame.
-func DecodePropose(frame []byte) (request, patience uint64, blk Block, err error) {
+func DecodePropose(frame []byte) (request, timeout uint64, blk Block, err error) {
 	body, err := clientBody(frame, KindPropose)
 	if err != nil {
 		return 0, 0, Block{}, err
@@ -117,13 +117,13 @@ func DecodePropose(frame []byte) (request, patience uint64, blk Block, err error
 	if err == nil && n != len(body)-proposeSize {
 		err = fmt.Errorf("%w: %d bytes after the block", ErrFormat, len(body)-proposeSize-n)
 	}
-	if patience = le.Uint64(body[requestSize:]); err == nil && patience > PatienceMax {
-		err = fmt.Errorf("%w: patience of %d ns", ErrFormat, patience)
+	if timeout = le.Uint64(body[requestSize:]); err == nil && timeout > PatienceMax {
+		err = fmt.Errorf("%w: patience of %d ns", ErrFormat, timeout)
 	}
 	if err != nil {
 		return 0, 0, Block{}, err
 	}
-	return le.Uint64(body), patience, blk, nil
+	return le.Uint64(body), timeout, blk, nil
 }
 
 // Reply is the response to a Propose frame. Each block gets one Reply.
@@ -209,7 +209,7 @@ func DecodeReply(frame []byte, r *Reply) error {
 	}
 	switch {
 	case r.Status >= statusEnd, body[9] > 1, body[10] != 0, body[11] != 0, le.Uint32(body[52:]) != 0:
-	case int(le.Uint32(body[48:])) != len(r.Results), r.Slot > SlotMax, r.Index >= BatchBlocksMax, !r.Epoch.sound():
+	case int(le.Uint32(body[48:])) != len(r.Results), r.Slot > SlotMax, r.Index >= BatchBlocksMax, !r.Epoch.valid():
 	case !r.countFits():
 	default:
 		return nil
@@ -262,11 +262,11 @@ func DecodeQuery(frame []byte, q *Query) error {
 	if err != nil {
 		return err
 	}
-	mode, patience := le.Uint64(body[8:]), le.Uint64(body[16:])
-	if mode >= uint64(queryModeEnd) || patience > PatienceMax {
-		return fmt.Errorf("%w: Query mode %d, patience of %d ns", ErrFormat, mode, patience)
+	mode, timeout := le.Uint64(body[8:]), le.Uint64(body[16:])
+	if mode >= uint64(queryModeEnd) || timeout > PatienceMax {
+		return fmt.Errorf("%w: Query mode %d, patience of %d ns", ErrFormat, mode, timeout)
 	}
-	*q = Query{Request: le.Uint64(body), Mode: QueryMode(mode), Patience: patience, Body: body[querySize:]}
+	*q = Query{Request: le.Uint64(body), Mode: QueryMode(mode), Patience: timeout, Body: body[querySize:]}
 	return nil
 }
 
@@ -328,7 +328,7 @@ func DecodeAnswer(frame []byte, a *Answer) error {
 // parseAnswer decodes all fields of an Answer except Body.
 func parseAnswer(body []byte) (Answer, error) {
 	status, slot, epoch := le.Uint32(body[8:]), Slot(le.Uint64(body[16:])), Ballot(le.Uint64(body[24:]))
-	if status >= uint32(statusEnd) || slot > SlotMax || !epoch.sound() {
+	if status >= uint32(statusEnd) || slot > SlotMax || !epoch.valid() {
 		return Answer{}, fmt.Errorf("%w: answer of status %d at slot %d in epoch %v", ErrFormat, status, slot, epoch)
 	}
 	return Answer{Request: le.Uint64(body), Status: Status(status), Leader: NodeID(le.Uint32(body[12:])), Slot: slot, Epoch: epoch}, nil

@@ -27,7 +27,7 @@ func TestUpdateFrameCRC(t *testing.T) {
 }
 
 // If a frame is corrupted in memory after it was sealed, the checksum must not match the corrupt bytes.
-func TestUpdateFrameCRCSignsNoDamage(t *testing.T) {
+func TestUpdateFrameCRCExposesCorruption(t *testing.T) {
 	f := make([]byte, HeaderSize+4000)
 	le.PutUint32(f[HeaderSize-4:], frameCRC(f))
 	f[2000] ^= 4

@@ -267,7 +267,7 @@ func TestGoldenS2(t *testing.T) {
 }
 
 // The encoder must match the diagrams in doc.go. The offsets below are taken from those diagrams.
-func TestLayoutAsDrawn(t *testing.T) {
+func TestLayoutMatchesDoc(t *testing.T) {
 	value := plainBatch(block(3<<16|1, 10, 9, []byte("ab")))
 	m := Message{Kind: KindAccept, Group: testGroup, From: testNode, Ballot: NewBallot(6, 2), Slot: 1001, Chosen: 999, Value: mustBatch(t, value)}
 	f := m.Encode(testCluster)

@@ -91,7 +91,7 @@ func (b Ballot) Counter() uint32 { return uint32(b >> 32) }
 func (b Ballot) Node() NodeID { return NodeID(uint32(b)) }
 
 // valid reports whether b is zero or has an owner.
-func (b Ballot) sound() bool { return b == 0 || b.Node() != 0 }
+func (b Ballot) valid() bool { return b == 0 || b.Node() != 0 }
 
 // String formats the ballot as "counter.node", as in logs and traces. The zero ballot is "-".
 func (b Ballot) String() string {

@@ -202,7 +202,7 @@ func (m *Message) check() error {
 	if m.Slot > SlotMax || m.Chosen > SlotMax || m.Trimmed > SlotMax {
 		return fmt.Errorf("%w: %v of slot %d, chosen %d, trimmed %d, beyond the limit %d", ErrFormat, m.Kind, m.Slot, m.Chosen, m.Trimmed, Slot(SlotMax))
 	}
-	if !m.Ballot.sound() || !m.Promised.sound() {
+	if !m.Ballot.valid() || !m.Promised.valid() {
 		return fmt.Errorf("%w: %v at ballot %v, promised %v: owned by no node", ErrFormat, m.Kind, m.Ballot, m.Promised)
 	}
 	ok := true

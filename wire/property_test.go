@@ -470,9 +470,9 @@ func TestClientRoundTrip(t *testing.T) {
 		propose := NewPropose(rapid.IntRange(0, 2*len(enc)).Draw(t, "size"))
 		defer propose.Release()
 		propose.Append(enc)
-		patience := rapid.Uint64Range(0, PatienceMax).Draw(t, "patience")
-		SealPropose(propose, cluster, group, request, patience)
-		if gotRequest, got, b, err := DecodePropose(propose.Bytes()); err != nil || gotRequest != request || got != patience || !bytes.Equal(b.Bytes(), enc) {
+		timeout := rapid.Uint64Range(0, PatienceMax).Draw(t, "patience")
+		SealPropose(propose, cluster, group, request, timeout)
+		if gotRequest, got, b, err := DecodePropose(propose.Bytes()); err != nil || gotRequest != request || got != timeout || !bytes.Equal(b.Bytes(), enc) {
 			t.Fatalf("proposed request %d, decoded %d, %v", request, gotRequest, err)
 		}
 	})

@@ -40,7 +40,7 @@ func DecodeRecord(f *Buffer, r *Record) error {
 		return err
 	}
 	r.Ballot, r.Slot, r.Chosen = Ballot(le.Uint64(body)), Slot(le.Uint64(body[8:])), Slot(le.Uint64(body[16:]))
-	if h.From == 0 || h.Group == 0 || !r.Ballot.sound() || r.Slot > SlotMax || r.Chosen > SlotMax || !r.decodeWord(le.Uint64(body[24:])) {
+	if h.From == 0 || h.Group == 0 || !r.Ballot.valid() || r.Slot > SlotMax || r.Chosen > SlotMax || !r.decodeWord(le.Uint64(body[24:])) {
 		return r.malformed(h.From)
 	}
 	switch h.Kind {

@@ -263,7 +263,7 @@ func checkWrongKinds(t *testing.T) {
 }
 
 // If a state machine's results do not fit in a frame, the client must get an error status and the node must not crash.
-func TestTooMuchToReply(t *testing.T) {
+func TestOversizedReply(t *testing.T) {
 	f := Get(0)
 	defer f.Release()
 	AppendReply(f, testCluster, 1, 1, &Reply{Request: 7, Count: 1, First: 3, Results: make([]byte, ResultsBytesMax+1)})

@@ -11,7 +11,7 @@ import (
 
 // CheckFrame must detect every single-bit flip and every truncation of each golden frame. Otherwise a replica could
 // vote for bytes that were never proposed.
-func TestDamageIsSeen(t *testing.T) {
+func TestCorruptionIsDetected(t *testing.T) {
 	for _, v := range goldenVectors(t) {
 		if _, err := CheckFrame(v.bytes); err != nil {
 			continue // this vector is a block or a batch, not a frame
@@ -114,7 +114,7 @@ func promiseBody(part, parts uint16, first, last Slot, votes ...byte) []byte {
 
 // DecodeMessage must reject impossible field values even if the CRC is valid (docs/faults.md F36, F40). Such values
 // could cause an overflow, let a ballot without an owner win, or trigger a huge allocation.
-func TestSenselessMessages(t *testing.T) {
+func TestInvalidMessages(t *testing.T) {
 	b := NewBallot(5, 2)
 	noop := AppendNoop(nil)
 	vote := func(s Slot, b Ballot) []byte {

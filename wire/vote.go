@@ -59,7 +59,7 @@ func checkVotes(p []byte, first, end Slot) error {
 		if err != nil {
 			return err
 		}
-		if v.Slot <= last || v.Slot > end || v.Slot > SlotMax || v.Ballot == 0 || !v.Ballot.sound() {
+		if v.Slot <= last || v.Slot > end || v.Slot > SlotMax || v.Ballot == 0 || !v.Ballot.valid() {
 			return fmt.Errorf("%w: vote for slot %d at ballot %v after slot %d", ErrFormat, v.Slot, v.Ballot, last)
 		}
 		last, p = v.Slot, rest

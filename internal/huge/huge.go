@@ -17,14 +17,14 @@ import (
 const PageBytes = 2 << 20
 
 const (
-	heapStep = 4 << 20 // step by which the Go heap grows
-	modest   = 2 << 20 // bytes allocated before huge pages are requested, so that an idle node stays small
+	heapStep        = 4 << 20 // step by which the Go heap grows
+	adviseThreshold = 2 << 20 // bytes allocated before huge pages are requested, so that an idle node stays small
 )
 
 var (
-	off  = strings.Contains(os.Getenv("GODEBUG"), "disablethp=1")
-	made atomic.Int64
-	last atomic.Uintptr // end address of the range most recently passed to advise
+	off       = strings.Contains(os.Getenv("GODEBUG"), "disablethp=1")
+	allocated atomic.Int64
+	last      atomic.Uintptr // end address of the range most recently passed to advise
 )
 
 // Make is like make([]T, n), but also requests huge pages for that part of the heap. The request helps when the heap
@@ -32,7 +32,7 @@ var (
 func Make[T any](n int) []T {
 	s := make([]T, n)
 	at, size := uintptr(unsafe.Pointer(unsafe.SliceData(s))), uintptr(n)*unsafe.Sizeof(s[0])
-	if off || n == 0 || made.Add(int64(size)) <= modest {
+	if off || n == 0 || allocated.Add(int64(size)) <= adviseThreshold {
 		return s
 	}
 	from, to := at&^(heapStep-1), (at+size+heapStep-1)&^(heapStep-1)
