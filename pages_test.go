@@ -63,7 +63,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				target = filepath.Join(filepath.Dir(path), file)
 			}
 			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s: %s leads nowhere", path, link[0])
+				t.Errorf("%s: %s is a broken link", path, link[0])
 			} else if at != "" && anchors[target] != nil && !anchors[target][at] {
 				t.Errorf("%s: %s: there is no such heading", path, link[0])
 			}
@@ -125,6 +125,6 @@ func TestPagesShowCompiledCode(t *testing.T) {
 		}
 	}
 	if found == 0 {
-		t.Error("no code is found")
+		t.Error("no page contains a Go code block")
 	}
 }

@@ -337,7 +337,7 @@ func TestBatcherCompresses(t *testing.T) {
 			defer buf.Release()
 			plain, err := v.Plain(buf)
 			if err != nil || !bytes.Equal(plain.Payload(), raw) {
-				t.Errorf("other blocks come back: %v", err)
+				t.Errorf("decompressed blocks differ from the input: %v", err)
 			}
 		})
 	}
@@ -395,7 +395,7 @@ func TestBatcherConfig(t *testing.T) {
 	err := Config{BytesMax: wire.BatchBytesMax + 1, CommandsMax: -1, BlocksMax: 1 << 20, QueueBytesMax: -5, Delay: -1}.Validate()
 	for _, want := range []string{"BytesMax", "CommandsMax", "BlocksMax", "QueueBytesMax", "Delay"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s is not among the faults: %v", want, err)
+			t.Errorf("%s is missing from the error: %v", want, err)
 		}
 	}
 	if err := (Config{}).Validate(); err != nil {

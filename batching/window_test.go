@@ -27,7 +27,7 @@ func TestWindow(t *testing.T) {
 		{"a quorum without this disk", 300 * us, 10_000 * us, 32, 32},
 		{"no sync", 100 * us, 5 * us, 32, 32},
 		{"back on one machine", 380 * us, 150 * us, 2, 1},
-		{"a clock that stands still", 0, 0, 32, 32},
+		{"a stopped clock", 0, 0, 32, 32},
 		{"a pause", 1 << 62, 150 * us, 32, 12},
 	} {
 		for range 200 {

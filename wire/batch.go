@@ -82,7 +82,7 @@ func ParseBatch(p []byte) (Batch, error) {
 	b := viewBatch(p)
 	raw, stored := int64(le.Uint32(p[8:])), int64(le.Uint32(p[12:]))
 	if stored != int64(len(b.payload)) {
-		return Batch{}, fmt.Errorf("%w: batch says %d bytes, has %d", ErrFormat, stored, len(b.payload))
+		return Batch{}, fmt.Errorf("%w: batch header declares %d bytes, but the payload has %d", ErrFormat, stored, len(b.payload))
 	}
 	if raw > BatchBytesMax {
 		return Batch{}, fmt.Errorf("%w: batch of %d bytes exceeds the limit %d", ErrFormat, raw, BatchBytesMax)
@@ -90,7 +90,7 @@ func ParseBatch(p []byte) (Batch, error) {
 	// Each block needs a header and each command at least one byte, so the uncompressed size limits both counts. That
 	// size is also the most that decompression may allocate.
 	if int64(b.blocks)*BlockHeaderSize+int64(b.commands) > raw {
-		return Batch{}, fmt.Errorf("%w: %d blocks and %d commands in %d bytes", ErrFormat, b.blocks, b.commands, raw)
+		return Batch{}, fmt.Errorf("%w: %d blocks and %d commands cannot fit in %d bytes", ErrFormat, b.blocks, b.commands, raw)
 	}
 	var err error
 	switch compression := p[1]; {
@@ -100,7 +100,7 @@ func ParseBatch(p []byte) (Batch, error) {
 		}
 	case b.kind == BatchMembers:
 		if compression != CompressNone || raw != stored {
-			err = fmt.Errorf("%w: change of the membership of %d bytes in %d", ErrFormat, raw, stored)
+			err = fmt.Errorf("%w: membership change has raw size %d and stored size %d", ErrFormat, raw, stored)
 		} else {
 			err = b.checkChange()
 		}
@@ -108,16 +108,16 @@ func ParseBatch(p []byte) (Batch, error) {
 		err = fmt.Errorf("%w: batch of kind %d with %d blocks", ErrFormat, b.kind, b.blocks)
 	case compression == CompressNone:
 		if raw != stored {
-			err = fmt.Errorf("%w: plain batch of %d bytes stored in %d", ErrFormat, raw, stored)
+			err = fmt.Errorf("%w: uncompressed batch has raw size %d but stored size %d", ErrFormat, raw, stored)
 		} else {
 			err = b.checkBlocks()
 		}
 	case compression == CompressS2:
 		if n, e := s2.DecodedLen(b.payload); e != nil || int64(n) != raw || stored >= raw {
-			err = fmt.Errorf("%w: compressed batch of %d bytes does not say %d bytes", ErrFormat, stored, raw)
+			err = fmt.Errorf("%w: compressed batch of %d bytes does not match its raw size %d", ErrFormat, stored, raw)
 		}
 	default:
-		err = fmt.Errorf("%w: batch compression %d", ErrFormat, compression)
+		err = fmt.Errorf("%w: unknown batch compression %d", ErrFormat, compression)
 	}
 	if err != nil {
 		return Batch{}, err

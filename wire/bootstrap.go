@@ -23,7 +23,7 @@ const FoundingMin = 1 << 63
 // AppendFounding appends the block that announces number, the cluster UUID, to the replicas.
 func AppendFounding(dst []byte, number uint64, step FoundingStep) []byte {
 	if number < FoundingMin || step == 0 || step >= foundingEnd {
-		panic("BUG: wire: a founding's number that may be a session's id, or a step that is none")
+		panic("BUG: wire: cluster UUID is below FoundingMin, or the bootstrap step is invalid")
 	}
 	return AppendBlockHeader(dst, SessionID(number), foundingMark|Seq(step), 0, 0, 0)
 }

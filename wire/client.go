@@ -85,13 +85,13 @@ func clientBody(frame []byte, k Kind) ([]byte, error) {
 		return nil, err
 	}
 	if h.Kind != k {
-		return nil, fmt.Errorf("%w: %v where %v is due", ErrKind, h.Kind, k)
+		return nil, fmt.Errorf("%w: got %v, expected %v", ErrKind, h.Kind, k)
 	}
 	if len(frame) != h.Size() {
-		return nil, fmt.Errorf("%w: %v frame of %d bytes in %d", ErrFormat, k, h.Size(), len(frame))
+		return nil, fmt.Errorf("%w: %v frame declares %d bytes but has %d", ErrFormat, k, h.Size(), len(frame))
 	}
 	if h.From != 0 && (k == KindPropose || k == KindQuery || k == KindQueries) {
-		return nil, fmt.Errorf("%w: %v of a client that calls itself node %d", ErrFormat, k, h.From)
+		return nil, fmt.Errorf("%w: %v from a client has sender ID %d instead of 0", ErrFormat, k, h.From)
 	}
 	return frame[HeaderSize:], nil
 }
@@ -118,7 +118,7 @@ func DecodePropose(frame []byte) (request, timeout uint64, blk Block, err error)
 		err = fmt.Errorf("%w: %d bytes after the block", ErrFormat, len(body)-proposeSize-n)
 	}
 	if timeout = le.Uint64(body[requestSize:]); err == nil && timeout > PatienceMax {
-		err = fmt.Errorf("%w: patience of %d ns", ErrFormat, timeout)
+		err = fmt.Errorf("%w: timeout of %d ns exceeds the limit", ErrFormat, timeout)
 	}
 	if err != nil {
 		return 0, 0, Block{}, err
@@ -264,7 +264,7 @@ func DecodeQuery(frame []byte, q *Query) error {
 	}
 	mode, timeout := le.Uint64(body[8:]), le.Uint64(body[16:])
 	if mode >= uint64(queryModeEnd) || timeout > PatienceMax {
-		return fmt.Errorf("%w: Query mode %d, patience of %d ns", ErrFormat, mode, timeout)
+		return fmt.Errorf("%w: invalid Query mode %d or timeout %d ns", ErrFormat, mode, timeout)
 	}
 	*q = Query{Request: le.Uint64(body), Mode: QueryMode(mode), Patience: timeout, Body: body[querySize:]}
 	return nil

@@ -32,7 +32,7 @@ func TestUpdateFrameCRCExposesCorruption(t *testing.T) {
 	le.PutUint32(f[HeaderSize-4:], frameCRC(f))
 	f[2000] ^= 4
 	if UpdateFrameCRC(7, f) == crc32.Update(7, Castagnoli, f) {
-		t.Error("the sum fits the damaged bytes")
+		t.Error("the checksum matches the corrupt bytes")
 	}
 }
 

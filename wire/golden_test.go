@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the golden vectors anew instead of comparing with them")
+var update = flag.Bool("update", false, "rewrite the golden vectors instead of comparing with them")
 
 // vector is a golden encoding. Its bytes must not change, because all later builds with the same format version must be
 // able to read them.

@@ -41,7 +41,7 @@ func TestChainCRC(t *testing.T) {
 		t.Errorf("%08x, %08x", xy, yx)
 	}
 	if ChainCRC(xy, ChainLength+1, x) != ChainCRC(0, 1, x) || ChainCRC(xy, ChainLength, x) == ChainCRC(0, ChainLength, x) {
-		t.Error("it begins anew at another slot")
+		t.Error("the log checksum restarts at the wrong slot")
 	}
 }
 

@@ -99,7 +99,7 @@ func checkMembership(p []byte) (n int, err error) {
 	members, replicas := int(p[28]), int(p[29])
 	count := members + replicas
 	if slot > SlotMax || from > SlotMax || base > SlotMax || count > NodesMax {
-		return 0, fmt.Errorf("%w: membership of slot %d from slot %d on, made from that of slot %d, of %d nodes", ErrFormat, slot, from, base, count)
+		return 0, fmt.Errorf("%w: membership exceeds the limits: slot %d, from slot %d, base slot %d, %d nodes", ErrFormat, slot, from, base, count)
 	}
 	n, node := membershipSize, uint32(0)
 	voters := [NodesMax]uint32{}
@@ -147,7 +147,7 @@ func (b Batch) checkChange() error {
 		return err
 	}
 	if n != len(b.payload) || b.blocks != 0 || b.commands != 0 || le.Uint64(b.payload) != 0 || le.Uint64(b.payload[8:]) != 0 || b.payload[28] == 0 {
-		return fmt.Errorf("%w: change of the membership of %d bytes in %d", ErrFormat, n, len(b.payload))
+		return fmt.Errorf("%w: invalid membership change (%d bytes in a payload of %d)", ErrFormat, n, len(b.payload))
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func DecodeMessage(f *Buffer, m *Message) error {
 		return fmt.Errorf("%w: %v is not a message between replicas", ErrKind, h.Kind)
 	}
 	if f.Len() != h.Size() {
-		return fmt.Errorf("%w: %v frame of %d bytes in %d", ErrFormat, h.Kind, h.Size(), f.Len())
+		return fmt.Errorf("%w: %v frame declares %d bytes but has %d", ErrFormat, h.Kind, h.Size(), f.Len())
 	}
 	body := f.Bytes()[HeaderSize:] // ParseHeader guarantees at least MessageSize bytes
 	*m = Message{
@@ -179,7 +179,7 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 		var n int
 		m.Members = tail
 		if n, err = checkMembership(tail); err == nil && n != len(tail) {
-			err = fmt.Errorf("%w: membership of %d bytes in %d", ErrFormat, n, len(tail))
+			err = fmt.Errorf("%w: membership takes %d bytes but the message has %d", ErrFormat, n, len(tail))
 		}
 	case KindFastAccepted, KindFastChosen:
 		m.Tag = le.Uint64(tail)

@@ -40,7 +40,7 @@ func DecodeQueries(frame []byte, q *Queries) error {
 	}
 	mode, timeout, count := le.Uint64(body[8:]), le.Uint64(body[16:]), le.Uint64(body[24:])
 	if mode >= uint64(queryModeEnd) || timeout > PatienceMax || count == 0 || count > min(BlockCommandsMax, uint64(len(body)-queriesSize)) {
-		return fmt.Errorf("%w: %d Queries of mode %d in %d bytes, patience of %d ns", ErrFormat, count, mode, len(body)-queriesSize, timeout)
+		return fmt.Errorf("%w: %d Queries of mode %d in %d bytes, timeout %d ns", ErrFormat, count, mode, len(body)-queriesSize, timeout)
 	}
 	*q = Queries{Request: le.Uint64(body), Mode: QueryMode(mode), Patience: timeout, Count: int(count), Body: body[queriesSize:]}
 	return nil

@@ -29,7 +29,7 @@ func DecodeRecord(f *Buffer, r *Record) error {
 		return fmt.Errorf("%w: %v is not a log record", ErrKind, h.Kind)
 	}
 	if f.Len() != h.Size() {
-		return fmt.Errorf("%w: %v record of %d bytes in %d", ErrFormat, h.Kind, h.Size(), f.Len())
+		return fmt.Errorf("%w: %v record declares %d bytes but has %d", ErrFormat, h.Kind, h.Size(), f.Len())
 	}
 	*r = Record{Kind: h.Kind, Group: h.Group, Frame: f}
 	body := f.Bytes()[HeaderSize:]
@@ -130,7 +130,7 @@ func ParseMembers(frame []byte) ([]NodeID, error) {
 		return nil, err
 	}
 	if h.Kind != KindRecMembers || len(frame) != h.Size() {
-		return nil, fmt.Errorf("%w: %v frame of %d bytes is no record of members", ErrFormat, h.Kind, len(frame))
+		return nil, fmt.Errorf("%w: %v frame of %d bytes is not a valid RecMembers record", ErrFormat, h.Kind, len(frame))
 	}
 	body := frame[HeaderSize:]
 	if err := checkMembers(h, body); err != nil {

@@ -131,7 +131,7 @@ func TestCompressInto(t *testing.T) {
 		t.Errorf("noise compressed: %v, %d bytes", ok, len(out))
 	}
 	if _, ok := CompressInto(dst, nil); ok {
-		t.Error("nothing compressed")
+		t.Error("empty input was reported as compressed")
 	}
 }
 
@@ -245,7 +245,7 @@ func checkWrongKinds(t *testing.T) {
 	}
 	for want, decode := range decoders {
 		if decode(nil) == nil {
-			t.Errorf("decoder of %v takes nothing for a frame", want)
+			t.Errorf("decoder of %v accepts empty input", want)
 		}
 		for _, v := range goldenVectors(t) {
 			h, err := CheckFrame(v.bytes)

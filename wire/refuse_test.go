@@ -231,7 +231,7 @@ func TestInvalidMessages(t *testing.T) {
 		{"64 members and a read replica", KindMembers, message(0, 10, 9, 0, replicaBody(append(ascending(64), 65)...)...), false},
 		{"65 members", KindMembers, message(0, 10, 9, 0, membershipBody(1, 100, ascending(65)...)...), false},
 		{"change", KindAccept, message(b, 10, 9, 0, changeBatch(membershipBody(0, 3, 1, 2))...), true},
-		{"change to nobody", KindAccept, message(b, 10, 9, 0, changeBatch(membershipBody(0, 3))...), false},
+		{"change to no members", KindAccept, message(b, 10, 9, 0, changeBatch(membershipBody(0, 3))...), false},
 		{"change that says its slot", KindAccept, message(b, 10, 9, 0, changeBatch(membershipBody(1, 3, 1, 2))...), false},
 		{"change and more", KindAccept, message(b, 10, 9, 0, changeBatch(append(membershipBody(0, 3, 1, 2), 0))...), false},
 		{"change with blocks", KindAccept, message(b, 10, 9, 0, func() []byte {
@@ -281,7 +281,7 @@ func checkMessage(t *testing.T, what string, p []byte, ok bool) {
 		t.Errorf("%s: %v", what, err)
 	}
 	if err != nil && !errors.Is(err, ErrFormat) && !errors.Is(err, ErrKind) {
-		t.Errorf("%s: error of no kind: %v", what, err)
+		t.Errorf("%s: error is neither ErrFormat nor ErrKind: %v", what, err)
 	}
 }
 

@@ -39,7 +39,7 @@ func nextVote(p []byte) (v Vote, rest []byte, err error) {
 	}
 	n := le.Uint32(p[16:])
 	if uint64(n) > uint64(len(p)-voteHeaderSize) {
-		return v, nil, fmt.Errorf("%w: vote of %d bytes in %d", ErrFormat, n, len(p)-voteHeaderSize)
+		return v, nil, fmt.Errorf("%w: vote declares %d bytes but only %d remain", ErrFormat, n, len(p)-voteHeaderSize)
 	}
 	v.Slot, v.Ballot = Slot(le.Uint64(p)), Ballot(le.Uint64(p[8:]))
 	end := voteHeaderSize + int(n)

@@ -29,10 +29,10 @@ import (
 )
 
 func main() {
-	id := flag.Int("id", 1, "number of this process, from 1")
-	dir := flag.String("dir", "", "data directory of this process alone (default keys-ID)")
-	peers := flag.String("peers", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "addresses for the other processes, in the order of their numbers")
-	web := flag.String("http", "127.0.0.1:8001,127.0.0.1:8002,127.0.0.1:8003", "addresses for HTTP, in the same order")
+	id := flag.Int("id", 1, "node ID of this process, starting at 1")
+	dir := flag.String("dir", "", "data directory, not shared with other processes (default keys-ID)")
+	peers := flag.String("peers", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "peer addresses of all nodes, in node ID order")
+	web := flag.String("http", "127.0.0.1:8001,127.0.0.1:8002,127.0.0.1:8003", "HTTP addresses of all nodes, in node ID order")
 	flag.Parse()
 	s := &service{id: wire.NodeID(*id), http: addresses(*web)}
 	if *dir == "" {
@@ -100,7 +100,7 @@ func (s *service) put(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !utf8.ValidString(r.PathValue("key")) { // JSON encoding would replace invalid bytes and change the key
-		http.Error(w, "a key is text in UTF-8", http.StatusBadRequest)
+		http.Error(w, "the key must be valid UTF-8", http.StatusBadRequest)
 		return
 	}
 	cmd, err := json.Marshal(write{r.PathValue("key"), value})
@@ -136,7 +136,7 @@ func (s *service) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.As(err, &other) && other.Leader != s.id && s.http[other.Leader] != "":
 		http.Redirect(w, r, "http://"+s.http[other.Leader]+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 	case errors.Is(err, engine.ErrUnknown):
-		http.Error(w, "it may have been done: repeat the request", http.StatusGatewayTimeout)
+		http.Error(w, "the request may or may not have been executed: retry it", http.StatusGatewayTimeout)
 	default:
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)

@@ -102,7 +102,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 	if r, err := http.NewRequest(http.MethodPut, "http://"+leader+"/keys/%ff", strings.NewReader("2")); err != nil {
 		t.Fatal(err)
 	} else if response, err := http.DefaultClient.Do(r); err != nil || response.StatusCode != http.StatusBadRequest {
-		t.Errorf("a key that is no text: %v, %v", response, err)
+		t.Errorf("PUT with an invalid UTF-8 key: %v, %v", response, err)
 	}
 
 	var acknowledged atomic.Int64
@@ -152,7 +152,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 		}
 		_ = c.processes[id].Process.Signal(syscall.SIGTERM)
 		if err := c.processes[id].Wait(); err != nil {
-			t.Errorf("process %d does not end in order: %v\n%s", id, err, c.logs[id])
+			t.Errorf("process %d did not shut down cleanly: %v\n%s", id, err, c.logs[id])
 		}
 	}
 	t.Logf("%d writes, %v", acknowledged.Load(), time.Since(started))
