@@ -8,17 +8,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The encoding of calls within a frame:
+// coder encodes and decodes the calls in one frame. It holds the previous call's values, which are the base for delta
+// encoding.
 //
-//	call  flags u8: kind | unknown << 2 | operations follow << 3 | group follows << 4 (version 2)
-//	      group uvarint | client, count, reads uvarint | session, first, stamp, invoke varint: differences to the call before
-//	      | return - invoke uvarint | not unknown: slot varint difference, index uvarint
-//	      | operations: their number uvarint, op*
-//	op    kind | status << 4 u8 | position, key uvarint | by kind: argument values, delta varint
-//	      | not unknown: version uvarint, result value; query: slot of the last write uvarint
-//	value size uvarint | size > 0: bits u64
+// A call is encoded as:
 //
-// coder holds what differences are taken to.
+//	u8       flags: kind | unknown<<2 | has operations<<3 | has group<<4 (version 2)
+//	uvarint  group, if flagged
+//	uvarint  client, count, reads
+//	varint   session, first, stamp, invoke, each as a delta from the previous call
+//	uvarint  return - invoke
+//	varint   slot, as a delta, if the outcome is known
+//	uvarint  index, if the outcome is known
+//	uvarint  number of operations, followed by the operations, if flagged
+//
+// An operation is encoded as:
+//
+//	u8       kind | status<<4
+//	uvarint  position, key
+//	...      arguments: a value for put, two values for cas, a varint for incr
+//	uvarint  version, if the outcome is known
+//	value    result, if the outcome is known
+//	uvarint  slot of the last write, for a query whose outcome is known
+//
+// A value is its Size as a uvarint, followed by its Bits as a u64 if Size is nonzero.
 type coder struct {
 	session, first, stamp, slot uint64
 	invoke                      int64
@@ -30,7 +43,7 @@ const (
 	flagGroup   = 1 << 4
 )
 
-// append encodes a call.
+// append appends the encoding of c to p.
 func (d *coder) append(p []byte, c *Call) []byte {
 	flags := byte(c.Kind)
 	if c.Unknown {
@@ -104,7 +117,8 @@ func appendValue(p []byte, v Value) []byte {
 
 var errCoding = errors.New("a call is not well formed")
 
-// cursor takes fields off p. The first error sticks; after it fields are zero.
+// cursor decodes fields from the front of p. After the first error, bad stays set and all further fields decode as
+// zero.
 type cursor struct {
 	p   []byte
 	bad bool
@@ -162,7 +176,7 @@ func (r *cursor) plus(last *uint64) uint64 {
 	return *last
 }
 
-// next decodes a call into c, whose memory is used again, and returns what is left of p.
+// next decodes one call from p into c, reusing c's memory, and returns the remainder of p.
 func (d *coder) next(p []byte, c *Call) ([]byte, error) {
 	r := cursor{p: p}
 	flags := r.byte()

@@ -1,33 +1,45 @@
-// Package history keeps what clients of a cluster did and were told: the record that a claim of linearizability can be
-// checked against. Package judge, below, checks it.
+// Package history is plumbing for the benchmark: it records clients' requests and their results. Package judge checks
+// such a history for linearizability.
 //
 // # What is recorded
 //
-// A Call is one submission: a block of commands, a single command, or a query. Of each call that changes the log there is a
-// short record: client, session, sequence numbers, slot and index of the reply, when it was sent and when its outcome was
-// known. That is enough to hold the order of slots against real time, and to find every acknowledged block in the logs. Of a
-// sample of keys every single operation is recorded with its arguments and its result (Op), whoever did it: enough to
-// execute the key's history again. Values are kept as 8 bytes: themselves, if they are of 8 bytes (so that what incr adds up
-// can be computed), else their hash.
+// A Call is one request: a block of commands, a single command or a query. Every call that changes the log gets a short
+// record with the client, the session, the sequence numbers, the slot and index from the reply, and the start and end
+// times. That is enough to check the slot order against real time, and to find every acknowledged block in the logs.
 //
-// Calls that certainly were not done are left out: they have no effect, and if one shows, it is an effect of nothing that
-// is recorded. Calls of unknown outcome are kept; they may have taken effect at any time after they were sent, or not.
+// For a sample of keys, every operation by any client is also recorded with its arguments and result (see Op), so that
+// the key's history can be replayed. A value is stored in 8 bytes. An 8-byte value is stored as is, so that the result
+// of incr can be computed, and any other value is stored as a hash.
 //
-// # The file
+// Calls that certainly did not execute are omitted. If such a call takes effect anyway, the checker sees an effect that
+// no recorded call explains. Calls with an unknown outcome are recorded, because they may take effect at any time after
+// they were sent.
 //
-//	frame*: kind u8 | 3 zero bytes | payload bytes u32 | plain bytes u32 | calls u32 | CRC32C u32 of all before and the payload
-//	        | payload: the plain bytes, compressed by zstd
-//	kind 1  head: JSON (Head), the first frame
-//	kind 2  calls, in the encoding of codec.go; times, slots and sequence numbers as differences, which begin anew with each
-//	        frame
-//	kind 3  tail: JSON (Tail), the last one: a file without it was cut
+// # File format
 //
-// All integers little endian. Calls of different buffers come in any order.
+// A file is a sequence of frames. All integers are little-endian. Each frame has this layout:
 //
-// # What it costs
+//	u8       kind
+//	3 bytes  zero
+//	u32      payload size
+//	u32      uncompressed size
+//	u32      number of calls
+//	u32      CRC32C of the preceding fields and the payload
+//	payload  compressed with zstd
 //
-// A Buffer belongs to one worker of the load: Add encodes into its memory and takes no lock, no clock reading and no
-// allocation. Full buffers go over a bounded queue to one goroutine that compresses and writes them. If that cannot follow,
-// or if more operations were recorded in full than Limits.Ops, the recording of operations ends at a point in time (Tail.Cut)
-// up to which it is complete; calls that do not fit in the queue are dropped and counted. The load never waits.
+// There are three kinds of frame:
+//
+//   - Kind 1 is the first frame and holds the Head as JSON.
+//   - Kind 2 holds calls, encoded as described in codec.go. Times, slots and sequence numbers are delta-encoded,
+//     starting from zero in each frame. Calls from different buffers appear in no particular order.
+//   - Kind 3 is the last frame and holds the Tail as JSON. A file without it has been truncated.
+//
+// # Cost
+//
+// Recording never blocks the load. Each load worker owns a Buffer, and Buffer.Add encodes into it without locking,
+// reading the clock or allocating. Full buffers pass through a bounded queue to one goroutine, which compresses and
+// writes them. Calls that do not fit in the queue are dropped and counted.
+//
+// If the writer falls behind, or if more than Limits.Ops operations have been recorded, the recording of operations
+// stops. Tail.Cut then holds the time up to which the operations are complete.
 package history

@@ -9,71 +9,74 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Kind is what a call asked for.
+// Kind is the type of a call.
 type Kind uint8
 
-// Kinds.
+// The kinds of call.
 const (
-	Commands Kind = iota // a block of commands of the log
+	Commands Kind = iota // a block of commands that goes through the log
 	Query                // a linearizable query
-	Stale                // a query of what one replica has applied
+	Stale                // a query of one replica's local state, which may be stale
 	kinds
 )
 
-// Call is one submission. Times are nanoseconds from the end of the load's warm-up, by one monotonic clock.
+// Call is one client request. Times are in nanoseconds since the end of the load's warm-up, on a single monotonic
+// clock.
 type Call struct {
 	Client  uint32
 	Kind    Kind
-	Unknown bool // it may be done, at any time after Invoke, or not
+	Unknown bool // the call may have taken effect at any time after Invoke, or not at all
 
-	Invoke int64 // not later than when it was sent
-	Return int64 // not earlier than when the outcome arrived; of an unknown one, when it was given up
+	Invoke int64 // at or before the time when the call was sent
+	Return int64 // at or after the time when the outcome arrived, or when the client gave up
 
-	// Group is whose log and sessions it is about, where there are several (Head.Groups); else 0.
+	// Group is the group that handled the call. It is 0 if the cluster has only one group (see Head.Groups).
 	Group wire.GroupID
 
-	// Where it is in the log; not of unknown ones. Of a query: every slot up to Slot was applied.
+	// Slot is the call's position in the log, and is unset if the outcome is unknown. For a query, it is the last slot
+	// that the replica had applied.
 	Slot  uint64
-	Index uint32 // of the block in the slot's batch
+	Index uint32 // index of the block in the slot's batch
 
-	Session uint64 // 0: not told
+	Session uint64 // 0 if the session is not known
 	First   uint64 // sequence number of the first command
-	Count   uint32 // commands
+	Count   uint32 // number of commands
 
-	// Stamp and Reads say how a load made the commands: the writes have consecutive stamps from Stamp on.
+	// Stamp and Reads describe how the load generated the commands. Reads of them are reads, and the writes carry
+	// consecutive stamps that start at Stamp.
 	Stamp uint64
 	Reads uint32
 
-	Ops []Op // those on sampled keys, in order
+	Ops []Op // the operations on sampled keys, in order
 }
 
-// Op is one operation on a sampled key, and what it was told.
+// Op is one operation on a sampled key, together with its result.
 type Op struct {
 	At   uint32 // position among the commands of the call
-	Kind kv.Op  // a query is an OpGet
+	Kind kv.Op  // OpGet for a query
 	Key  uint64
 
-	Arg   Value // put; cas: the new value
-	Old   Value // cas: the value expected; None: none is
-	Delta int64 // incr
+	Arg   Value // new value, for put and cas
+	Old   Value // expected value for cas, or None if the key is expected to be absent
+	Delta int64 // amount to add, for incr
 
-	// The result; only if the call is acknowledged.
+	// The remaining fields hold the result. They are set only if the call was acknowledged.
 	Status  kv.Status
 	Version uint64
-	Value   Value  // get: the value; cas mismatch: the present one; incr: the new one
-	Wrote   uint64 // query: slot of the key's last write
+	Value   Value  // value read by get, current value after a failed cas, or new value after incr
+	Wrote   uint64 // for a query, the slot of the key's last write
 }
 
-// Value stands for the bytes of a value: equal for equal ones. The zero Value is None.
+// Value is a fixed-size fingerprint of a value. Equal byte strings have equal Values. The zero Value is None.
 type Value struct {
-	Size uint32 // bytes + 1; 0: no value
-	Bits uint64 // 8 bytes: themselves, little endian; others: their hash
+	Size uint32 // length in bytes plus 1, or 0 for None
+	Bits uint64 // the bytes in little-endian order if there are exactly 8, otherwise their hash
 }
 
-// None is the absence of a value.
+// None represents the absence of a value.
 var None = Value{}
 
-// ValueOf is the Value of bytes.
+// ValueOf returns the Value for p.
 func ValueOf(p []byte) Value {
 	if len(p) == 8 {
 		return Value{9, binary.LittleEndian.Uint64(p)}
@@ -81,7 +84,7 @@ func ValueOf(p []byte) Value {
 	return Value{uint32(len(p)) + 1, kv.ValueHash(p)}
 }
 
-// Int is the Value of 8 bytes.
+// Int returns the Value for the 8-byte encoding of v.
 func Int(v uint64) Value { return Value{9, v} }
 
 func (v Value) String() string {
@@ -94,7 +97,7 @@ func (v Value) String() string {
 	return fmt.Sprintf("#%016x (%d bytes)", v.Bits, v.Size-1)
 }
 
-// Take enters the result of a command of KV. ok is false if the bytes are no such result.
+// Take decodes the result of a kv command into o. It returns false if the result is malformed.
 func (o *Op) Take(result []byte) (ok bool) {
 	r, err := kv.DecodeResult(result)
 	if err != nil {
@@ -108,7 +111,7 @@ func (o *Op) Take(result []byte) (ok bool) {
 	return true
 }
 
-// TakeAnswer enters the answer to a get query of KV.
+// TakeAnswer decodes the answer to a kv get query into o. It returns false if the answer is malformed.
 func (o *Op) TakeAnswer(answer []byte) (ok bool) {
 	a, err := kv.DecodeGetAnswer(answer)
 	if err != nil {
@@ -124,23 +127,24 @@ func (o *Op) TakeAnswer(answer []byte) (ok bool) {
 // Writes reports whether the operation could change its key.
 func (o *Op) Writes() bool { return o.Kind != kv.OpGet }
 
-// Head says what a history is of.
+// Head describes the run that a history was recorded from.
 type Head struct {
 	Version  int       `json:"version"`
-	Started  time.Time `json:"started"` // when the recording began; calls count from a later moment
+	Started  time.Time `json:"started"` // start of the recording; call times are relative to a later moment
 	Seed     uint64    `json:"seed"`
 	SM       string    `json:"sm"`
 	ReadMode string    `json:"read_mode"`
-	Keys     int       `json:"keys"`    // of the load
-	Sampled  int       `json:"sampled"` // keys recorded in full; Keys: all
-	Fresh    bool      `json:"fresh"`   // no key was ever written before
+	Keys     int       `json:"keys"`    // number of keys in the load
+	Sampled  int       `json:"sampled"` // number of keys whose operations are recorded
+	Fresh    bool      `json:"fresh"`   // whether all keys were unwritten when the recording began
 	Groups   int       `json:"groups,omitempty"`
 }
 
-// FormatVersion is the newest version of the file format. A history of one group is written in version 1, which every build reads.
+// FormatVersion is the newest version of the file format. A single-group history is written in version 1, which every
+// build can read.
 const FormatVersion = 2
 
-// version is the format that the history needs.
+// version returns the oldest format version that can represent this history.
 func (h *Head) version() int {
 	if h.Groups > 1 {
 		return 2
@@ -148,15 +152,16 @@ func (h *Head) version() int {
 	return 1
 }
 
-// Tail says how a recording ended.
+// Tail summarizes a finished recording.
 type Tail struct {
 	Calls uint64 `json:"calls"`
-	Ops   uint64 `json:"ops"` // on sampled keys
+	Ops   uint64 `json:"ops"` // operations on sampled keys
 
-	// Cut: of operations on sampled keys, those sent before Cut are complete, others may be missing. Never: all are there.
+	// Cut is the time up to which the operations on sampled keys are complete. Operations sent at or after Cut may be
+	// missing. It is Never if none are missing.
 	Cut     int64  `json:"cut"`
-	Dropped uint64 `json:"dropped"` // calls that are missing because writing could not follow
+	Dropped uint64 `json:"dropped"` // calls that were dropped because the writer fell behind
 }
 
-// Never is a Cut that did not happen.
+// Never is the value of Tail.Cut for a recording in which no operations are missing.
 const Never = int64(1<<63 - 1)

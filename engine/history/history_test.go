@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// randomCall is any call that the encoding can hold.
+// randomCall returns a random call that the encoding can represent.
 func randomCall(r *rand.Rand) Call {
 	value := func() Value {
 		if r.IntN(3) == 0 {
@@ -88,12 +88,12 @@ func readAll(p []byte) (h Head, calls []Call, tail Tail, err error) {
 	return r.Head, calls, tail, err
 }
 
-// What can go wrong: what is read back is not what was recorded, in any field of any call.
+// TestRoundTrip checks that every field of every call is read back as it was recorded.
 func TestRoundTrip(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var calls []Call
 	ops := uint64(0)
-	for range 20_000 { // many frames
+	for range 20_000 { // enough calls to fill many frames
 		calls = append(calls, randomCall(r))
 		ops += uint64(len(calls[len(calls)-1].Ops))
 	}
@@ -114,8 +114,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// What can go wrong: of the recordings of several processes some calls go missing or are changed, the bound of one stops all, or
-// what one did not record is taken for recorded.
+// TestMerge checks that merging the recordings of several processes keeps every call intact, ignores the writer's own
+// operation limit, and preserves the cut of an incomplete recording.
 func TestMerge(t *testing.T) {
 	rng := rand.New(rand.NewPCG(8, 9))
 	const slack = 100
@@ -172,8 +172,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// What can go wrong: a damaged file is judged as if it were whole. Every bit flipped and every length cut must be noticed, at
-// the frame it is in.
+// TestDamage checks that the reader detects every flipped bit and every truncation, and reports an offset at or before
+// the damage. Otherwise a damaged file could be checked as if it were intact.
 func TestDamage(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	var calls []Call
@@ -203,7 +203,7 @@ func TestDamage(t *testing.T) {
 	damaged(append(bytes.Clone(file), 0), len(file))
 }
 
-// stuck is a file on a disk that does not answer.
+// stuck is a writer that blocks while mu is held, like a file on a stalled disk.
 type stuck struct {
 	bytes.Buffer
 	mu sync.Mutex
@@ -215,8 +215,8 @@ func (s *stuck) Write(p []byte) (int, error) {
 	return s.Buffer.Write(p)
 }
 
-// What can go wrong: a disk that stalls holds up the load, or calls are lost without a word, and a judge takes the gaps for
-// lost writes.
+// TestStalledDisk checks that a stalled disk does not block the load, and that the tail reports the dropped calls.
+// Otherwise the checker would mistake the gaps for lost writes.
 func TestStalledDisk(t *testing.T) {
 	var file stuck
 	w, err := NewWriter(&file, Head{SM: "kv"}, Limits{Queue: 2})
@@ -257,8 +257,8 @@ func TestStalledDisk(t *testing.T) {
 	}
 }
 
-// What can go wrong: a hot key fills disk and memory. The recording of operations ends at its limit, at a time before which
-// it is whole.
+// TestLimit checks that the recording is cut when it reaches Limits.Ops, so that a hot key cannot fill the disk or
+// memory.
 func TestLimit(t *testing.T) {
 	var calls []Call
 	for i := range int64(1000) {
@@ -279,7 +279,7 @@ func (b *broken) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// What can go wrong: a full disk ends the recording, and nobody is told.
+// TestWriteError checks that Close reports a write error, such as a full disk.
 func TestWriteError(t *testing.T) {
 	w, err := NewWriter(&broken{after: 200}, Head{}, Limits{})
 	if err != nil {
@@ -295,7 +295,8 @@ func TestWriteError(t *testing.T) {
 	}
 }
 
-// What can go wrong: recording makes garbage, and the load pays for it.
+// TestAddAllocatesNothing checks that Buffer.Add does not allocate, because garbage collection would slow down the
+// load.
 func TestAddAllocatesNothing(t *testing.T) {
 	w, err := NewWriter(&bytes.Buffer{}, Head{}, Limits{})
 	if err != nil {
@@ -303,7 +304,7 @@ func TestAddAllocatesNothing(t *testing.T) {
 	}
 	b := w.NewBuffer()
 	c := Call{Client: 3, Session: 1 << 16, Count: 256, Ops: []Op{{Kind: kv.OpPut, Key: 5, Arg: Int(7), Version: 8}}}
-	if n := testing.AllocsPerRun(500, func() { // stays within one buffer
+	if n := testing.AllocsPerRun(500, func() { // few enough calls to fit in one buffer
 		c.Invoke += 1000
 		c.Return, c.Slot, c.First = c.Invoke+700, c.Slot+1, c.First+256
 		b.Add(&c)
@@ -316,7 +317,7 @@ func TestAddAllocatesNothing(t *testing.T) {
 	}
 }
 
-// What can go wrong: a file that somebody made makes the reader panic, or take memory without bound.
+// FuzzReader checks that crafted input cannot make the reader panic or allocate without bound.
 func FuzzReader(f *testing.F) {
 	r := rand.New(rand.NewPCG(7, 8))
 	var plain []byte
@@ -355,7 +356,8 @@ func BenchmarkAdd(b *testing.B) {
 	_, _ = w.Close()
 }
 
-// What can go wrong: a history of a later format, in whose head a field has another type, is called damaged.
+// TestLaterFormat checks that a history in a newer format is reported as too new rather than damaged, even if a field
+// of its head has changed type.
 func TestLaterFormat(t *testing.T) {
 	var b bytes.Buffer
 	w, err := NewWriter(&b, Head{}, Limits{})
@@ -372,8 +374,8 @@ func TestLaterFormat(t *testing.T) {
 	}
 }
 
-// What can go wrong: a later build does not read the histories of several groups, or takes a call of one group for another's. The file was written
-// by the first build that knew them.
+// TestReadsGroups checks that a multi-group history from the first build with format version 2 is still read correctly,
+// including each call's group.
 func TestReadsGroups(t *testing.T) {
 	want := []Call{
 		{Client: 1, Group: 1, Invoke: 5, Return: 9, Slot: 3, Index: 1, Session: 1 << 16, First: 1, Count: 2, Stamp: 7, Ops: []Op{{At: 1, Kind: kv.OpPut, Key: 4, Arg: Int(6), Version: 1}}},

@@ -10,9 +10,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// DamageError: a file is not a whole history.
+// DamageError reports that a file is not an intact history.
 type DamageError struct {
-	Offset int64 // of the frame that is damaged
+	Offset int64 // file offset of the damaged frame
 	Why    string
 }
 
@@ -23,20 +23,20 @@ func (e *DamageError) Error() string {
 	return fmt.Sprintf("history: damaged at offset %d: %s", e.Offset, e.Why)
 }
 
-// Reader reads a history.
+// Reader reads a history file.
 type Reader struct {
 	Head Head
 
 	src    io.Reader
-	offset int64 // of the frame that is read
-	next   int64 // of the one behind it
+	offset int64 // file offset of the current frame
+	next   int64 // file offset of the next frame
 	header [frameHeaderSize]byte
 	packed []byte
 	plain  []byte
 	coder  *zstd.Decoder
 }
 
-// NewReader reads the head of a history.
+// NewReader reads the head of a history from src and returns a Reader for the calls that follow.
 func NewReader(src io.Reader) (*Reader, error) {
 	coder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(plainMax))
 	if err != nil {
@@ -50,7 +50,7 @@ func NewReader(src io.Reader) (*Reader, error) {
 	case kind != frameHead:
 		return nil, r.damage("this is not the beginning of a history")
 	}
-	// The version first: a field of another one may have another type.
+	// Decode the version alone first, because other fields may have different types in another version.
 	var head struct {
 		Version int `json:"version"`
 	}
@@ -67,7 +67,8 @@ func (r *Reader) damage(format string, args ...any) error {
 	return &DamageError{r.offset, fmt.Sprintf(format, args...)}
 }
 
-// All gives every call to fn, which may not keep it, and ends with the tail. An error of fn ends it.
+// All calls fn for each recorded call and then returns the tail. fn must not retain its argument. If fn returns an
+// error, All stops and returns that error.
 func (r *Reader) All(fn func(*Call) error) (Tail, error) {
 	defer r.coder.Close()
 	var c Call

@@ -11,13 +11,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Limits bound a recording. The zero value of a field means its default.
+// Limits bounds a recording. A zero field selects its default.
 type Limits struct {
-	// Ops is how many operations are recorded in full, default 1,000,000: about 30 bytes each in the file, 150 in a
-	// judge's memory. The recording of operations ends there, that of calls does not.
+	// Ops is the maximum number of operations on sampled keys to record. The default is 1,000,000. Each takes about 30
+	// bytes in the file and 150 bytes in the checker's memory. Calls are still recorded after the limit is reached.
 	Ops uint64
 
-	// Queue is how many full buffers of 64 KiB may wait to be written, default 256.
+	// Queue is the number of full 64 KiB buffers that may wait to be written. The default is 256.
 	Queue int
 }
 
@@ -31,17 +31,18 @@ const (
 const (
 	frameHeaderSize = 20
 
-	// bufferBytes is where a buffer is full. A call more fits on top.
+	// bufferBytes is the size at which a buffer is flushed. The last call may take a buffer past this size.
 	bufferBytes = 64 << 10
 
-	// plainMax bounds a frame's plain bytes: a full buffer and the largest call, a block of which every command is on a
-	// sampled key.
+	// plainMax limits a frame's uncompressed size. It allows for a full buffer plus the largest possible call, which is
+	// a block whose commands are all on sampled keys.
 	plainMax = 8 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Writer writes a history. Its buffers belong to one goroutine each; its own methods may be called from any.
+// Writer writes a history file. Its methods may be called from any goroutine, but each Buffer belongs to a single
+// goroutine.
 type Writer struct {
 	limits Limits
 	queue  chan *chunk
@@ -51,15 +52,15 @@ type Writer struct {
 	cut    atomic.Int64
 	drop   atomic.Uint64
 
-	// The rest belongs to the writing goroutine.
+	// The remaining fields are owned by the writing goroutine.
 	dst   io.Writer
 	coder *zstd.Encoder
 	tail  Tail
 	frame []byte
-	err   error // the first one; nothing is written after it
+	err   error // first write error; nothing is written after it
 }
 
-// chunk is a part of a history on its way to the file.
+// chunk holds the encoded calls for one frame that has not been written yet.
 type chunk struct {
 	plain  []byte
 	calls  uint32
@@ -67,7 +68,7 @@ type chunk struct {
 	oldest int64 // lowest Invoke of a call with operations
 }
 
-// NewWriter begins a history in dst.
+// NewWriter writes the head of a history to dst and returns a Writer for the calls.
 func NewWriter(dst io.Writer, h Head, limits Limits) (*Writer, error) {
 	if limits.Ops == 0 {
 		limits.Ops = 1_000_000
@@ -90,11 +91,11 @@ func NewWriter(dst io.Writer, h Head, limits Limits) (*Writer, error) {
 	return w, nil
 }
 
-// Sampling reports whether operations on sampled keys are still recorded. Once it is false it stays so: a client may then
-// leave them out.
+// Sampling reports whether operations on sampled keys are still being recorded. Once it returns false it always does,
+// and callers may leave Call.Ops empty.
 func (w *Writer) Sampling() bool { return w.cut.Load() == Never }
 
-// cutAt ends the recording of operations: those sent before t are complete.
+// cutAt stops the recording of operations and notes that those sent before t are complete.
 func (w *Writer) cutAt(t int64) {
 	for {
 		old := w.cut.Load()
@@ -104,10 +105,13 @@ func (w *Writer) cutAt(t int64) {
 	}
 }
 
-// Merge adds the calls of a whole recording, made by another process on the same clock, and waits for the disk where that is
-// slower. slack nanoseconds is how far the two clocks may be apart: each call is taken to have begun so much earlier and
-// ended so much later, which can only hide a violation, never make one. The bound on operations does not hold for it. An
-// error that is a *DamageError names the place in src; what was before it has been added.
+// Merge adds all calls from src, a complete history that another process recorded with the same time origin. Unlike
+// Buffer.Add, it waits for the disk instead of dropping calls, and it ignores Limits.Ops.
+//
+// slack is the maximum offset between the two processes' clocks, in nanoseconds. Each call is widened by slack at both
+// ends, which can hide a violation but never create one.
+//
+// If src is damaged, Merge adds the calls that precede the damage and returns a *DamageError.
 func (w *Writer) Merge(src io.Reader, slack int64) error {
 	r, err := NewReader(src)
 	if err != nil {
@@ -141,7 +145,7 @@ func (w *Writer) Merge(src io.Reader, slack int64) error {
 	return nil
 }
 
-// Close writes what is left. All buffers have been flushed before, and are not used any more.
+// Close writes the queued calls and the tail. All buffers must be flushed before Close and must not be used afterwards.
 func (w *Writer) Close() (Tail, error) {
 	close(w.queue)
 	<-w.over
@@ -192,24 +196,24 @@ func (w *Writer) write(kind byte, plain []byte, calls uint32) {
 	}
 }
 
-// checksum is over all of a frame but the checksum.
+// checksum returns the CRC of frame f, excluding its checksum field.
 func checksum(f []byte) uint32 {
 	return crc32.Update(crc32.Checksum(f[:16], castagnoli), castagnoli, f[frameHeaderSize:])
 }
 
-// Buffer takes the calls that one goroutine sees the outcome of.
+// Buffer collects the completed calls of one goroutine.
 type Buffer struct {
 	w     *Writer
 	coder coder
 	c     *chunk
 }
 
-// NewBuffer makes a buffer.
+// NewBuffer returns an empty Buffer that feeds w.
 func (w *Writer) NewBuffer() *Buffer { return &Buffer{w: w, c: newChunk()} }
 
 func newChunk() *chunk { return &chunk{plain: make([]byte, 0, bufferBytes+4<<10), oldest: Never} }
 
-// Add records a call; c is the caller's again when it returns.
+// Add records a call. It does not retain c.
 func (b *Buffer) Add(c *Call) {
 	b.c.plain = b.coder.append(b.c.plain, c)
 	b.c.calls++
@@ -217,7 +221,8 @@ func (b *Buffer) Add(c *Call) {
 		b.c.ops += n
 		b.c.oldest = min(b.c.oldest, c.Invoke)
 		if b.w.ops.Add(n) > b.w.limits.Ops {
-			// Who sees this leaves out what is sent from now on, which is after this call's outcome.
+			// Callers that see the cut omit the operations that they send from now on, all of which start after
+			// c.Return.
 			b.w.cutAt(c.Return)
 		}
 	}
@@ -226,7 +231,8 @@ func (b *Buffer) Add(c *Call) {
 	}
 }
 
-// Flush hands over what is in the buffer.
+// Flush queues the buffer's calls for writing. If the queue is full, it drops them and stops the recording of
+// operations.
 func (b *Buffer) Flush() {
 	if b.c.calls == 0 {
 		return
@@ -241,7 +247,7 @@ func (b *Buffer) Flush() {
 		}
 	default:
 		b.w.drop.Add(uint64(b.c.calls))
-		b.w.cutAt(b.c.oldest) // Never if there was no operation in it
+		b.w.cutAt(b.c.oldest) // no effect if the chunk held no operations
 		*b.c = chunk{plain: b.c.plain[:0], oldest: Never}
 	}
 	b.coder = coder{}

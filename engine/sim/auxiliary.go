@@ -7,14 +7,14 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Auxiliary nodes: what is demanded of them in place of what is demanded of nodes that keep the state.
+// This file holds the checks for auxiliary nodes, which vote but keep no state machine.
 
 func (w *world) auxiliary(id wire.NodeID) bool { return slices.Contains(w.k.Auxiliary, id) }
 
 func (p *proc) auxiliary() bool { return p.w.auxiliary(p.id) }
 
-// forgotten is told that an auxiliary forgets its votes up to slot s: each main node that has lost nothing must hold what is chosen there,
-// durably (S6).
+// checkForgotten is called when an auxiliary node discards its votes up to slot s. It checks that every main node that
+// has not lost data holds the chosen values of those slots durably (S6).
 func (o *oracle) forgotten(by wire.NodeID, s wire.Slot) {
 	if s > o.prefix {
 		o.w.fail("S6", by, s, "votes up to slot %d are forgotten, the true chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
@@ -32,7 +32,8 @@ func (o *oracle) forgotten(by wire.NodeID, s wire.Slot) {
 	}
 }
 
-// keptElsewhere is the slot up to which an Accepted of a node needs no vote on its disk: it is known to be chosen, and to be kept elsewhere.
+// keptElsewhere returns the highest slot for which p may send Accepted without having the vote in its log. Such slots
+// are chosen and are stored in p's snapshot or, if p is auxiliary, on the main nodes.
 func (o *oracle) keptElsewhere(p *proc, k *durable) wire.Slot {
 	if p.auxiliary() && p.d != nil {
 		return max(k.trim, p.reps[o.g-1].d.Status().Trimmed)
@@ -40,7 +41,8 @@ func (o *oracle) keptElsewhere(p *proc, k *durable) wire.Slot {
 	return k.snap
 }
 
-// besideAuxiliaries counts a new leader while auxiliaries hold votes.
+// countAuxiliaryVotes is called when group g elects a leader. It counts the election if an auxiliary node holds votes
+// at that time.
 func (w *world) besideAuxiliaries(g wire.GroupID) {
 	for _, p := range w.procs {
 		if p.auxiliary() && p.d != nil && p.reps[g-1].d.Status().LogBytes > 0 {
@@ -50,7 +52,7 @@ func (w *world) besideAuxiliaries(g wire.GroupID) {
 	}
 }
 
-// stateless demands that an auxiliary has executed nothing, and answers nothing.
+// checkStateless checks that an auxiliary node has executed no commands and answers no queries.
 func (w *world) stateless(r *replica) {
 	if g := r.d.Digest(); g.Applied != 0 || g.Commands != 0 {
 		w.fail("S11", r.p.id, g.Applied, "an auxiliary node has executed %d commands up to slot %d", g.Commands, g.Applied)
@@ -62,8 +64,8 @@ func (w *world) stateless(r *replica) {
 	})
 }
 
-// mainLost reports whether a main node is gone for good. Auxiliaries then keep all votes since, and one that has lost them stays suspect if
-// the other main nodes have these slots only in snapshots.
+// mainLost reports whether a main node is permanently down. The auxiliaries then keep all later votes. An auxiliary
+// that loses those votes cannot recover if the remaining main nodes hold the slots only in snapshots.
 func (w *world) mainLost() bool {
 	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost && !p.auxiliary() })
 }

@@ -10,58 +10,64 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Batch is many schedules.
+// Batch describes a run of many schedules with consecutive seeds.
 type Batch struct {
-	First    uint64 // seed of the first; the others follow
-	Seeds    uint64 // how many
-	Nodes    int    // as in Options
-	Beyond   bool   // as in Options
-	Workers  int    // schedules played at a time; 0: one
-	Again    uint64 // every Again-th schedule is played twice and must give the same trace (S16); 0: 100
-	Most     int    // end after so many violations; 0: one
-	Stop     <-chan struct{}
-	Every    time.Duration    // between calls of Progress; 0: 5 s
-	Progress func(s *Summary) // told how it goes, by one goroutine at a time; s is valid until it returns; nil: not
+	First   uint64 // first seed
+	Seeds   uint64 // number of schedules
+	Nodes   int    // see Options
+	Beyond  bool   // see Options
+	Workers int    // number of schedules to run in parallel; the default is 1
+	// Again sets how often determinism is checked (S16): every Again-th schedule runs twice and must produce the same
+	// trace. The default is 100.
+	Again uint64
+	Most  int // number of violations after which to stop; the default is 1
+	Stop  <-chan struct{}
+	Every time.Duration // interval between calls to Progress; the default is 5s
+	// Progress, if not nil, is called periodically, by one goroutine at a time. It must not retain s.
+	Progress func(s *Summary)
 
-	knobs func(*Knobs) // as in Options; for tests
+	knobs func(*Knobs) // see Options.Knobs; set only by tests
 }
 
-// Summary is what became of a batch.
+// Summary is the result of a batch.
 type Summary struct {
 	Schedules uint64
 	Events    uint64
 	SimTime   time.Duration
 	Elapsed   time.Duration
 	Counts    Counts
-	Violation *Violation   // of the lowest seed among those found
-	Found     []*Violation // all, by seed
-	Missing   []string     // counters among Vital that were zero in VitalSpan schedules in a row, or, if there were fewer, in all
-	Next      uint64       // every schedule below this seed was played
+	Violation *Violation   // the violation with the lowest seed
+	Found     []*Violation // all violations, sorted by seed
+	// Missing lists the Vital counters that stayed zero for VitalSpan consecutive schedules, or for the entire batch if
+	// it was shorter.
+	Missing []string
+	Next    uint64 // every seed below Next has been run
 
-	Slowest uint64        // while it goes on: of the schedules being played, the one begun first
-	Since   time.Duration // and how long ago
+	Slowest uint64        // seed of the longest-running schedule; set only for Progress
+	Since   time.Duration // how long that schedule has been running
 }
 
-// VitalSpan is how many schedules must have seen everything that is vital.
+// VitalSpan is the number of consecutive schedules within which every Vital counter must be nonzero.
 const VitalSpan = 10_000
 
-// Rate is schedules per second of real time.
+// Rate returns the number of schedules per second of wall-clock time.
 func (s *Summary) Rate() float64 { return float64(s.Schedules) / max(s.Elapsed.Seconds(), 1e-9) }
 
-// batchRun is a batch being played.
+// batchRun holds the state of a running batch.
 type batchRun struct {
 	b     Batch
 	begin time.Time
 
 	mu      sync.Mutex
 	s       Summary
-	span    Counts // since the last whole VitalSpan
+	span    Counts // counts since the last multiple of VitalSpan schedules
 	next    uint64
-	playing map[uint64]time.Time // by seed: when it began
-	ended   []uint64             // seeds of schedules with a process that stopped itself
+	playing map[uint64]time.Time // start time of each running schedule, by seed
+	ended   []uint64             // seeds of the schedules in which a duplicate process panicked
 }
 
-// Run plays the schedules until all are done, enough are violated, something vital is missing, or Stop is closed.
+// Run runs the schedules and returns a summary. It stops early if it finds b.Most violations, if a Vital counter stays
+// zero, or if b.Stop is closed.
 func (b Batch) Run() *Summary {
 	b.Again, b.Every = cmp.Or(b.Again, 100), cmp.Or(b.Every, 5*time.Second)
 	r := &batchRun{b: b, begin: time.Now(), next: b.First, span: Counts{}, playing: map[uint64]time.Time{}}
@@ -85,7 +91,9 @@ func (b Batch) Run() *Summary {
 	s := &r.s
 	s.Elapsed, s.Next = time.Since(r.begin), r.next
 	left := wire.Outstanding() - held
-	for _, seed := range r.ended { // such a process takes along what it has in hand: as many buffers each time
+	for _, seed := range r.ended {
+		// A process that panics leaks the buffers that it holds. Rerun those schedules to measure the leak, and
+		// subtract it.
 		was := wire.Outstanding()
 		b.play(seed)
 		left -= wire.Outstanding() - was
@@ -100,7 +108,7 @@ func (b Batch) Run() *Summary {
 	return s
 }
 
-// nextSeed gives the next seed.
+// nextSeed returns the next seed to run. It returns false if the batch should stop.
 func (r *batchRun) nextSeed() (seed uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -118,7 +126,7 @@ func (r *batchRun) nextSeed() (seed uint64, ok bool) {
 	return seed, true
 }
 
-// add takes what became of a schedule.
+// add merges the result of one schedule into the summary.
 func (r *batchRun) add(of *Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -143,7 +151,7 @@ func (r *batchRun) add(of *Result) {
 	}
 }
 
-// tell calls Progress until the batch is over.
+// reportProgress calls Progress periodically until over is closed.
 func (r *batchRun) tell(over <-chan struct{}) {
 	tick := time.NewTicker(r.b.Every)
 	defer tick.Stop()
@@ -167,7 +175,8 @@ func (r *batchRun) tell(over <-chan struct{}) {
 	}
 }
 
-// missing are the vital counters that are zero. One node alone has no elections to lose, and two have no majority to spare.
+// missing returns the Vital counters that are zero in c. It returns nil for clusters of one or two nodes, which cannot
+// tolerate a failure and so never produce some of the events.
 func (b *Batch) missing(c Counts) (names []string) {
 	if b.Nodes == 1 || b.Nodes == 2 {
 		return nil
@@ -184,7 +193,7 @@ func (b *Batch) missing(c Counts) (names []string) {
 	return names
 }
 
-// play plays one schedule, and now and then once more (S16).
+// play runs one schedule. For every Again-th seed it runs the schedule twice and compares the traces (S16).
 func (b *Batch) play(seed uint64) *Result {
 	o := Options{Seed: seed, Nodes: b.Nodes, Beyond: b.Beyond, Knobs: b.knobs}
 	r := Run(o)

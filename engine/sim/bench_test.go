@@ -2,8 +2,8 @@ package sim
 
 import "testing"
 
-// BenchmarkSchedule plays schedules of three nodes, one after the other, as a batch does. What counts is schedules/s on one core
-// (GOMAXPROCS=1), and events/s, which does not depend on how long schedules are.
+// BenchmarkSchedule runs three-node schedules one after another, as a Batch does. Run it with GOMAXPROCS=1. It reports
+// schedules/s, and also events/s, which does not depend on the length of the schedules.
 func BenchmarkSchedule(b *testing.B) {
 	events := 0
 	b.ReportAllocs()

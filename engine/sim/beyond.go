@@ -12,16 +12,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Beyond what the protocol promises to survive (Options.Beyond): more disks lose acknowledged records than the others can heal.
-// Then nobody may go on as if nothing had happened. What is chosen stays chosen, whatever else is lost: every property of the
-// oracle that speaks of safety still holds, no-ops over chosen slots included. The nodes that have lost something are refused,
-// with a message that names the file and the offset or the way out, or suspect; and while they are too many, nothing is
-// chosen (docs/faults.md F24, F25).
+// This file implements Options.Beyond, in which more disks lose acknowledged records than the cluster can recover. The
+// cluster must then halt instead of carrying on (docs/faults.md F24, F25):
+//
+//   - All safety properties still hold. For example, no chosen slot is overwritten with a no-op.
+//   - Each node that lost data either stays in recovery or refuses to start, with an error that names the file and
+//     offset or the remedy.
+//   - Nothing new is chosen while too many nodes are affected.
 
-// ruin is a way to lose too much.
+// disaster is a kind of data loss that the cluster cannot survive.
 type ruin struct {
 	name string
-	all  bool // of all nodes; else of so many that the others are no quorum
+	all  bool // if true, hit all nodes; otherwise, enough to leave no intact quorum
 	do   func(w *world, hit []*proc)
 }
 
@@ -46,7 +48,7 @@ var ruinsBeyond = []ruin{
 	}},
 }
 
-// record is where a record stands, and of which slot it is.
+// record describes one log record: its position on disk, its kind and its slot.
 type record struct {
 	file   string
 	offset int64
@@ -56,7 +58,7 @@ type record struct {
 	slot   wire.Slot
 }
 
-// records lists a node's log.
+// records lists the records in p's log.
 func (w *world) records(p *proc) (all []record) {
 	_, err := wal.InspectFS(p.disk.mem, p.disk.walDir(), func(e *wal.Entry) error {
 		r := &e.Record
@@ -69,7 +71,7 @@ func (w *world) records(p *proc) (all []record) {
 	return all
 }
 
-// damageRecord flips a bit in one record of a node that is down.
+// damageRecord flips a bit in one log record of a stopped node.
 func (w *world) damageRecord(p *proc, which func(all []record) int) {
 	if all := w.records(p); len(all) > 0 {
 		w.flip(p, all[which(all)])
@@ -87,7 +89,7 @@ func (w *world) damageEnds(hit []*proc) {
 	}
 }
 
-// damageSlot damages every record of one slot that is in every log, on every node (F25).
+// damageSlot picks a slot that appears in every log and damages all of its records on every node (F25).
 func (w *world) damageSlot(hit []*proc) {
 	type place struct {
 		group wire.GroupID
@@ -109,7 +111,7 @@ func (w *world) damageSlot(hit []*proc) {
 			}
 		}
 	}
-	if len(common) == 0 { // logs that share nothing: the last records are as good
+	if len(common) == 0 { // no slot is in every log, so damage the last records instead
 		w.damageEnds(hit)
 		return
 	}
@@ -123,14 +125,14 @@ func (w *world) damageSlot(hit []*proc) {
 	}
 }
 
-// exchange gives each node the log of the next.
+// exchange gives each node in hit the log of the next node.
 func (w *world) exchange(hit []*proc) {
 	logs := make([]map[string][]byte, len(hit))
 	for i, p := range hit {
 		logs[i] = map[string][]byte{}
 		for _, name := range w.list(p, p.disk.walDir()) {
 			content, err := vfs.ReadFile(p.disk.mem, filepath.Join(p.disk.walDir(), name))
-			if err == nil { // a spare, or what was put aside, may have decayed: the node does without
+			if err == nil { // A spare or set-aside file may be unreadable; the node does not need it.
 				logs[i][name] = content
 			}
 		}
@@ -143,7 +145,8 @@ func (w *world) exchange(hit []*proc) {
 	}
 }
 
-// beyond plays the end of such a schedule.
+// beyond runs the last phase of a schedule with Options.Beyond. It injects a disaster and checks that the cluster
+// halts.
 func (w *world) beyond() {
 	w.calmDown()
 	kind := ruinsBeyond[w.rng.IntN(len(ruinsBeyond))]
@@ -167,10 +170,10 @@ func (w *world) beyond() {
 		p.rejoin, p.stays = false, false
 		p.restartLater()
 	}
-	// What is under way arrives; who leads without a quorum resigns.
+	// Wait until in-flight messages have arrived and any leader without a quorum has resigned.
 	w.runUntil(max(w.net.last, w.now+int64(2*time.Second+3*w.timeout())), nil)
 	if w.healthy() >= w.majority() {
-		w.counts["beyond: survived"]++ // what was damaged was not needed by enough of them
+		w.counts["beyond: survived"]++ // enough nodes did not need the damaged data
 		return
 	}
 	before := w.prefixes()
@@ -184,7 +187,7 @@ func (w *world) beyond() {
 	}
 }
 
-// prefixes is how many slots are chosen without a gap, in all groups.
+// prefixes returns the total length of all groups' chosen prefixes.
 func (w *world) prefixes() (n wire.Slot) {
 	for _, o := range w.oracles {
 		n += o.prefix
@@ -192,7 +195,7 @@ func (w *world) prefixes() (n wire.Slot) {
 	return n
 }
 
-// calmDown ends the faults, and brings everybody up and back to a vote.
+// stabilize stops the faults and waits until every node is up and able to vote.
 func (w *world) calmDown() {
 	w.note(0, 0, "the faults end", 0, 0, 0)
 	w.nemesis.over = true
@@ -208,7 +211,7 @@ func (w *world) calmDown() {
 		}
 		p.acceptTorn = p.acceptTorn || !p.suspicion.rotted && !p.suspicion.lost
 		if p.suspicion.rotted && p.suspicion.groups == 0 && p.d != nil {
-			p.crash(false) // its disk has decayed: it finds out now
+			p.crash(false) // restart the node so that it detects its damaged sector
 			p.restartLater()
 		} else if p.d == nil {
 			p.start(false)
@@ -225,7 +228,7 @@ func (w *world) calmDown() {
 
 func (w *world) majority() int { return w.k.Nodes/2 + 1 }
 
-// healthy is how many nodes are up and may vote.
+// healthy returns the number of nodes that are up and allowed to vote.
 func (w *world) healthy() (n int) {
 	for _, p := range w.procs {
 		if p.d != nil && p.suspicion.groups == 0 && !p.suspicion.rotted {
@@ -235,7 +238,8 @@ func (w *world) healthy() (n int) {
 	return n
 }
 
-// says demands that a node which has lost something says so: by not starting (refusedBeyond has read why), or by its status.
+// checkLossReported checks that a node that lost data reports the loss, either by refusing to start or through its
+// status. refusedBeyond checks the text of a refusal.
 func (w *world) says(p *proc) {
 	switch {
 	case !p.suspicion.rotted:
@@ -253,8 +257,8 @@ func (w *world) says(p *proc) {
 	}
 }
 
-// refusedBeyond reads the message of a refusal. Some operators have the node rejoin, which must not help: there is no majority to give
-// the vote back.
+// refusedBeyond checks the error with which a node refused to start after a disaster. Half of the time it then makes
+// the node rejoin. Rejoining must not restore the node's vote, because no intact majority is left to recover from.
 func (p *proc) refusedBeyond(err error) {
 	if p.d == nil && !refusal(err) {
 		p.w.fail("S15", p.id, 0, "does not start, for a reason of no known type: %v", err)

@@ -11,19 +11,19 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// client is a user of the cluster, with a session, several blocks under way, and retries to any node until it has a reply.
-// Its messages travel like frames: they may be lost, late, or arrive twice.
+// client is a simulated client. It has a session, keeps several blocks in flight, and retries at any node until it gets
+// a reply. Like frames, its messages may be lost, delayed or duplicated.
 type client struct {
 	w       *world
-	o       *oracle // of its group
+	o       *oracle // the oracle of the client's group
 	id      int
 	session wire.SessionID
 	next    wire.Seq
-	blocks  int          // begun
-	ops     []*operation // under way
-	guess   wire.NodeID  // where the leader may be
-	done    int          // operations
-	acts    func()       // act
+	blocks  int          // number of blocks started
+	ops     []*operation // operations in flight
+	guess   wire.NodeID  // presumed leader
+	done    int          // number of completed operations
+	acts    func()       // c.act, cached to avoid allocating a method value
 }
 
 type opKind int
@@ -34,25 +34,25 @@ const (
 	opRead
 )
 
-// operation is a block or a query under way.
+// operation is an in-flight request: a session open, a block of commands or a read.
 type operation struct {
 	c       *client
 	kind    opKind
 	session wire.SessionID
 	first   wire.Seq
 	count   int
-	number  int // among the client's blocks
+	number  int // index among the client's blocks
 	block   []byte
-	keys    []string // to read, in one block of queries if there are several
+	keys    []string // keys to read; several keys are sent as one request
 	mode    wire.QueryMode
-	after   wire.Slot   // known to be done when it was first sent
-	epoch   wire.Ballot // the highest known then
+	after   wire.Slot   // highest slot that any client had seen when the operation was first sent
+	epoch   wire.Ballot // highest epoch that any client had seen at that time
 	since   int64
 	attempt int
 	done    bool
-	gone    bool       // its session was evicted
-	copies  int        // handed to nodes, and not refused there as certainly not done
-	reply   wire.Reply // the first one, its results copied
+	gone    bool       // whether the operation's session was evicted
+	copies  int        // copies that nodes received and did not definitely reject
+	reply   wire.Reply // the first reply, with its own copy of the results
 }
 
 func newClient(w *world, i int) *client {
@@ -61,7 +61,7 @@ func newClient(w *world, i int) *client {
 	return c
 }
 
-// wake has the client look for something to do.
+// wake schedules the client's next action for d from now.
 func (c *client) wake(d time.Duration) { c.w.after(d, c.acts) }
 
 func (c *client) act() {
@@ -83,11 +83,11 @@ func (c *client) act() {
 	c.wake(w.between(w.k.Think/4, 2*w.k.Think))
 }
 
-// windowMax bounds the blocks from the oldest without a reply to the newest, as package client does: replicas keep no more
-// than wire.SessionBlocksMax.
+// windowMax limits the distance between a client's oldest unanswered block and its newest block. Package client has the
+// same limit, because replicas remember at most wire.SessionBlocksMax blocks per session.
 const windowMax = wire.SessionBlocksMax / 2
 
-// oldest is the number of the oldest block without a reply.
+// oldest returns the index of the oldest unanswered block.
 func (c *client) oldest() int {
 	n := c.blocks
 	for _, op := range c.ops {
@@ -126,7 +126,8 @@ func (c *client) read() {
 
 func (c *client) key() string { return fmt.Sprintf("key-%d", c.w.rng.IntN(c.w.k.Keys)) }
 
-// write sends a block of a few commands. Everything below acked has a reply.
+// write sends a block of one to three commands. The block also acknowledges the replies to all sequence numbers below
+// the oldest unanswered block.
 func (c *client) write() {
 	acked := c.next
 	for _, op := range c.ops {
@@ -169,13 +170,13 @@ func (c *client) command(seq wire.Seq) []byte {
 	return kv.AppendPut(nil, key, value)
 }
 
-// send sends the operation to where the leader may be, and again after a while.
+// send sends the operation to the presumed leader, and schedules a retry in case no reply arrives.
 func (op *operation) send() {
 	w := op.c.w
 	op.attempt++
 	attempt, to := op.attempt, op.c.guess
 	if op.kind == opRead && !w.net.calm && w.chance(2) {
-		to = wire.NodeID(1 + w.rng.IntN(len(w.procs))) // somebody may think that he still leads
+		to = wire.NodeID(1 + w.rng.IntN(len(w.procs))) // try to reach a deposed leader that still believes it leads
 	}
 	if w.net.calm || !w.percent(w.k.Drop) {
 		w.net.carry(func() { op.arrive(to) })
@@ -192,7 +193,7 @@ func (op *operation) send() {
 	})
 }
 
-// arrive hands the operation to a node.
+// arrive delivers the operation to a node.
 func (op *operation) arrive(to wire.NodeID) {
 	w, p := op.c.w, op.c.w.procs[to-1]
 	if p.d == nil || p.deaf > w.now {
@@ -243,7 +244,7 @@ func (op *operation) arrive(to wire.NodeID) {
 	p.poke()
 }
 
-// readDone is told the answer to a single read.
+// readDone is a callback that receives the answer to a single read.
 type readDone func(*wire.Answers)
 
 // CommandDone implements engine.CommandDone.
@@ -258,7 +259,7 @@ func (f readDone) CommandDone(r *engine.CommandResult) {
 	f(&a)
 }
 
-// ownRead reads the state itself after a barrier.
+// ownRead reads the state machine directly once a read barrier has completed.
 type ownRead struct {
 	state *kv.KV
 	req   []byte
@@ -273,8 +274,8 @@ func (o ownRead) CommandDone(r *engine.CommandResult) {
 	o.done.CommandDone(r)
 }
 
-// patience is how long the attempt may wait for being proposed. Every third is so impatient that some blocks expire and others
-// just do not; no draw of the schedule depends on it.
+// timeout returns how long this attempt may wait to be proposed, or 0 for no limit. Every third attempt gets a limit so
+// short that some blocks expire and others barely make it. The result does not use the schedule's random stream.
 func (op *operation) patience() time.Duration {
 	if op.kind != opBlock || (uint64(op.first)+uint64(op.attempt))%3 != 0 {
 		return 0
@@ -282,7 +283,7 @@ func (op *operation) patience() time.Duration {
 	return 1 + op.c.w.k.Turn*time.Duration((uint64(op.first)*31+uint64(op.attempt)*17)%64)/16
 }
 
-// notDone says that a reply promises that the copy it answers was not, and will not be, executed.
+// notDone reports whether status s guarantees that this copy of the block was not executed and never will be.
 func notDone(s wire.Status) bool {
 	switch s {
 	case wire.StatusNotLeader, wire.StatusBusy, wire.StatusClosed, wire.StatusDiskFull, wire.StatusExpired, wire.StatusTooLarge:
@@ -291,7 +292,8 @@ func notDone(s wire.Status) bool {
 	return false
 }
 
-// complete is called when a node replies. The reply is checked where it leaves, and again travels like a message.
+// complete is called when a node replies to a block. It checks the reply immediately, and then sends it to the client
+// over the simulated network.
 func (op *operation) complete(by wire.NodeID, r *wire.Reply) {
 	w := op.c.w
 	w.add(entry{node: by, group: op.c.o.g, what: "reply", a: uint64(op.c.id), b: uint64(op.first), c: uint64(r.Status)<<56 | uint64(r.Slot), op: op})
@@ -314,7 +316,7 @@ func (op *operation) complete(by wire.NodeID, r *wire.Reply) {
 	w.net.carry(func() { op.replied(by, &kept) })
 }
 
-// replied is the reply's arrival at the client.
+// replied handles a reply when it arrives at the client.
 func (op *operation) replied(by wire.NodeID, r *wire.Reply) {
 	w := op.c.w
 	switch {
@@ -331,7 +333,7 @@ func (op *operation) replied(by wire.NodeID, r *wire.Reply) {
 		op.recordReply(r)
 		op.finish(r.Slot, r.Epoch)
 	case op.kind == opBlock && r.Status == wire.StatusSessionGone:
-		// The explicit error: whether a block without a reply was executed before is not known any more. A new session.
+		// The session was evicted, so the outcome of this block is unknown. The client opens a new session.
 		w.counts["blocks of evicted sessions refused"]++
 		op.done, op.gone = true, true
 		op.recordUnknown()
@@ -346,7 +348,7 @@ func (op *operation) replied(by wire.NodeID, r *wire.Reply) {
 	}
 }
 
-// finish ends the operation: everybody may know from now on that slot s is done.
+// finish completes the operation. From now on, later operations must observe slot s and epoch e.
 func (op *operation) finish(s wire.Slot, e wire.Ballot) {
 	op.done = true
 	op.c.done++
@@ -358,7 +360,7 @@ func (op *operation) finish(s wire.Slot, e wire.Ballot) {
 	op.c.w.counts["operations"]++
 }
 
-// end takes the operation off the client's list.
+// end removes the operation from the client's in-flight list.
 func (op *operation) end() {
 	ops := op.c.ops[:0]
 	for _, other := range op.c.ops {
@@ -369,7 +371,7 @@ func (op *operation) end() {
 	op.c.ops = ops
 }
 
-// backoff tries again, a little later.
+// backoff retries the operation after a short delay, at the given leader if it is nonzero.
 func (op *operation) backoff(leader wire.NodeID) {
 	w := op.c.w
 	if leader != 0 {
@@ -385,7 +387,7 @@ func (op *operation) backoff(leader wire.NodeID) {
 	})
 }
 
-// countLease counts the answer that a node gives now, if it is given by lease.
+// countLease counts the answer that the node has just given if it was a lease read.
 func (op *operation) countLease(by wire.NodeID) {
 	w := op.c.w
 	r := w.procs[by-1].reps[op.c.o.g-1]

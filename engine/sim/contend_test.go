@@ -7,8 +7,9 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 )
 
-// What can go wrong: proposers of independent instances whose rounds take longer than their back-offs interrupt each other for ever,
-// most easily where all nodes must vote. With back-offs in ticks and not in rounds this took 42 duels a slot, and up to a minute.
+// TestContendedProposers checks that proposers in basic mode do not livelock when a round takes longer than a
+// tick-based backoff. Livelock is most likely when all nodes must vote. A backoff that ignores the round time causes
+// about 42 duels per slot here.
 func TestContendedProposers(t *testing.T) {
 	slots, duels := 0, 0
 	for _, seed := range []uint64{1, 2, 6, 7, 8} {
@@ -30,8 +31,9 @@ func TestContendedProposers(t *testing.T) {
 	}
 }
 
-// What can go wrong: acceptors of fast rounds that have room for the next slot's value only refuse what is offered for later ones, and each
-// slot is settled without its value before that comes again. Every value went from slot to slot, and none was chosen in a minute.
+// TestFastRoundsWithFullBuffers checks that fast mode makes progress when acceptors have buffer space for only the next
+// slot. They reject values for later slots. If those slots are then filled with no-ops before the values are resent,
+// the values move from slot to slot and are never chosen.
 func TestFastRoundsWithoutRoom(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 4, Knobs: func(k *Knobs) {
@@ -47,8 +49,9 @@ func TestFastRoundsWithoutRoom(t *testing.T) {
 	}
 }
 
-// What can go wrong: the same where every slot has a ballot of its own. The others fill the next slot with a no-op before its value comes
-// again. 6000 slots were filled in a minute, and 39 of them had a value.
+// TestProposersWithFullBuffers checks that basic mode makes progress when acceptors have buffer space for only the next
+// slot. If other proposers fill that slot with a no-op before its value is resent, the log fills with thousands of
+// no-ops and hardly any values.
 func TestProposersWithoutRoom(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 5, Knobs: func(k *Knobs) {

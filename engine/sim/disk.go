@@ -16,30 +16,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// disk is a node's disk: it outlives processes. Faults are injected by the hook of vfs.Mem; what a power loss leaves is
-// decided by vfs.Mem. Between the code and the disk stands a witness, diskFS, which knows nothing of the log's or the engine's
-// idea of what is durable: it sees frames being written to files and files being synced.
+// disk is a node's simulated disk, which outlives the node's processes. The underlying vfs.Mem calls hook to inject
+// faults, and decides what survives a power loss. The engine accesses the disk through diskFS, which observes writes
+// and syncs so that the oracle need not trust the engine's view of what is durable.
 type disk struct {
 	w   *world
 	id  wire.NodeID
 	mem *vfs.Mem
 
-	root, wal, snap string // directories
+	root, wal, snap string // directory paths
 
-	armed     int  // Mem's operation at which the process crashes; 0: none
-	failSyncs int  // so many of the next syncs of the log fail
-	fullFor   int  // so many of the next preallocations and writes of the log fail: the disk is full, or its quota used up
-	filesFor  int  // so many of the next operations that take a file descriptor fail, those of snapshots included
-	breaks    int  // so many of the next preallocations are interrupted
-	failSnaps int  // so many of the next writes and syncs of snapshots fail: the node lives on without
-	injected  bool // an error was injected into the present process that ends it
-	held      bool // one was injected that keeps a process from starting, and does not end a running one
+	armed     int  // number of the file operation at which the process crashes, or 0 for no crash
+	failSyncs int  // number of upcoming log syncs that fail
+	fullFor   int  // number of upcoming log writes and preallocations that fail with ENOSPC or EDQUOT
+	filesFor  int  // number of upcoming opens, of log or snapshot files, that fail with EMFILE
+	breaks    int  // number of upcoming preallocations that fail with EINTR
+	failSnaps int  // number of upcoming snapshot writes and syncs that fail; the node survives these
+	injected  bool // a fatal error was injected into the current process
+	held      bool // a transient error was injected, which can fail a start but not a running process
 
-	dirty map[string]bool       // files with content that was not synced
-	named map[string]snapshotID // snapshots renamed to their name, which is not synced
-	known []durable             // by group id - 1
+	dirty map[string]bool       // files with unsynced content
+	named map[string]snapshotID // snapshots whose rename to the final name is not synced yet
+	known []durable             // indexed by group ID - 1
 
-	copied bool // it is a copy of a node's disk
+	copied bool // the disk belongs to a duplicate process
 }
 
 type snapshotID struct {
@@ -47,12 +47,12 @@ type snapshotID struct {
 	slot  wire.Slot
 }
 
-// durable is what a node's synced image holds of a group, as the witness saw it.
+// durable is one group's synced state on a disk, as observed by diskFS.
 type durable struct {
-	promise wire.Ballot                 // highest promised or voted at, for all slots
-	single  map[wire.Slot]wire.Ballot   // the same, for single slots
-	votes   map[wire.Slot][]durableVote // votes and learned values, in the order of writing
-	snap    wire.Slot                   // newest snapshot
+	promise wire.Ballot                 // highest ballot promised or voted at that covers all slots
+	single  map[wire.Slot]wire.Ballot   // highest ballot promised or voted at for individual slots
+	votes   map[wire.Slot][]durableVote // votes and learned values, in write order
+	snap    wire.Slot                   // slot of the newest snapshot
 	trim    wire.Slot                   // highest trim mark
 	lives   lives
 }
@@ -63,10 +63,10 @@ type durableVote struct {
 	learned bool
 }
 
-// promised is the promise that holds in slot s.
+// promised returns the promise that applies to slot s.
 func (d *durable) promised(s wire.Slot) wire.Ballot { return max(d.promise, d.single[s]) }
 
-// highest is the highest of all promises.
+// highest returns the highest promise for any slot.
 func (d *durable) highest() wire.Ballot {
 	b := d.promise
 	for _, s := range d.single {
@@ -84,7 +84,7 @@ func (d *durable) has(s wire.Slot, b wire.Ballot) bool {
 	return false
 }
 
-// voted reports whether the disk holds a vote for a value.
+// voted reports whether the disk holds a vote for the given value at ballot b in slot s.
 func (d *durable) voted(s wire.Slot, b wire.Ballot, hash uint64) bool {
 	for _, v := range d.votes[s] {
 		if v.ballot == b && v.hash == hash {
@@ -113,7 +113,7 @@ func (d *disk) dir() string     { return d.root }
 func (d *disk) walDir() string  { return d.wal }
 func (d *disk) snapDir() string { return d.snap }
 
-// in reports whether a clean path is of a file in a directory without others below.
+// in reports whether the clean path name lies in directory dir.
 func in(name, dir string) bool {
 	return len(name) > len(dir) && name[len(dir)] == '/' && name[:len(dir)] == dir
 }
@@ -127,12 +127,12 @@ var (
 	errBroken = &vfs.PartialError{Bytes: 5000, Err: fmt.Errorf("%w (injected)", syscall.EINTR)}
 )
 
-// mend ends all faults that the disk has been given and not shown.
+// clearFaults cancels all disk faults that are armed but have not fired yet.
 func (d *disk) mend() {
 	d.armed, d.failSyncs, d.fullFor, d.filesFor, d.breaks, d.failSnaps = 0, 0, 0, 0, 0, 0
 }
 
-// hook injects faults. It runs inside vfs.Mem.
+// hook injects errors into file operations. vfs.Mem calls it for each operation.
 func (d *disk) hook(op vfs.Op) error {
 	if d.failSnaps+d.failSyncs+d.fullFor+d.breaks == 0 {
 		return nil
@@ -166,28 +166,29 @@ func (d *disk) hook(op vfs.Op) error {
 	return nil
 }
 
-// witnessed is called by diskFS for a record that became durable.
+// witnessed summarizes a log record that diskFS saw being written.
 type witnessed struct {
 	group  wire.GroupID
 	kind   wire.Kind
 	ballot wire.Ballot
 	slot   wire.Slot
-	chosen wire.Slot // the chosen prefix that the record speaks of
-	single bool      // the ballot is for this slot alone
-	any    bool      // a vote at a fast ballot
-	change []byte    // the value, if it changes the members
+	chosen wire.Slot // chosen prefix stored in the record
+	single bool      // whether the ballot applies to this slot only
+	any    bool      // whether the record is a vote at a fast ballot
+	change []byte    // the value, if it is a membership change
 	hash   uint64
-	tag    uint64 // of the value; 0: it has none
+	tag    uint64 // the value's tag, or 0 if it has none
 
-	incarnations []byte // a copy
+	incarnations []byte // copied from the record
 }
 
-// diskFS is one process's way to the disk. It is both wal's file system and, by snapFS, package snapshot's.
+// diskFS is the file system through which one process accesses its disk. Package wal uses it directly, and package
+// snapshot uses it through snapFS.
 type diskFS struct {
 	*vfs.Mem
 	d    *disk
-	dead bool // the process is gone: whatever its remains still try fails
-	calm bool // it has all descriptors that it wants: it is there to look at a disk
+	dead bool // the process has exited, so all further operations fail
+	calm bool // never inject EMFILE; set when the simulator itself inspects a disk
 }
 
 func (f *diskFS) check() error {
@@ -197,7 +198,7 @@ func (f *diskFS) check() error {
 	return nil
 }
 
-// descriptor is check for what takes a file descriptor.
+// descriptor is like check, but also injects EMFILE. It is called by operations that need a file descriptor.
 func (f *diskFS) descriptor(op, name string) error {
 	if err := f.check(); err != nil {
 		return err
@@ -311,7 +312,7 @@ func (f *diskFS) Lock(name string) (io.Closer, error) {
 	return f.Mem.Lock(name)
 }
 
-// diskFile watches what is written and synced.
+// diskFile wraps a file to observe which records are written and synced.
 type diskFile struct {
 	vfs.File
 	fs      *diskFS
@@ -332,14 +333,15 @@ func (f *diskFile) Writev(bufs [][]byte, off int64) error {
 			f.pending = append(f.pending, r)
 		}
 	}
-	if f.fs.d.w.relaxed() { // what is written may be acted upon, and the machine never loses power
+	if f.fs.d.w.relaxed() {
+		// Under a relaxed fsync policy the machine never loses power, so written records count as durable.
 		f.fs.d.durable(f.pending)
 		f.pending = f.pending[:0]
 	}
 	return nil
 }
 
-// witness recognises a buffer that is one record.
+// witness parses p if it holds exactly one log record.
 func witness(p []byte) (r witnessed, ok bool) {
 	h, err := wire.ParseHeader(p)
 	if err != nil || h.Size() != len(p) || !h.Kind.IsRecord() || h.Kind == wire.KindRecMembers {
@@ -362,7 +364,7 @@ func witness(p []byte) (r witnessed, ok bool) {
 	return r, true
 }
 
-// word is a field of a frame's body.
+// word returns the little-endian uint64 at offset at in the body of frame p.
 func word(p []byte, at int) (v uint64) {
 	for i := 7; i >= 0; i-- {
 		v = v<<8 | uint64(p[wire.HeaderSize+at+i])
@@ -379,7 +381,7 @@ func (f *diskFile) synced(sync func() error) error {
 	}
 	err := sync()
 	pending := f.pending
-	f.pending = f.pending[:0] // a failed sync drops what it was to make durable
+	f.pending = f.pending[:0] // a failed sync loses the pending records
 	if err != nil {
 		return err
 	}
@@ -388,9 +390,9 @@ func (f *diskFile) synced(sync func() error) error {
 	return nil
 }
 
-// durable tells the groups' oracles of records that may be acted upon from now on.
+// durable passes records that have become durable to their groups' oracles.
 func (d *disk) durable(records []witnessed) {
-	if d.copied { // nothing on it is anybody's vote
+	if d.copied { // votes on a duplicate's disk do not count
 		return
 	}
 	for i := range records {
@@ -405,7 +407,7 @@ func (f *diskFile) Preallocate(size int64) error {
 	return f.File.Preallocate(size)
 }
 
-// snapFS gives package snapshot its way to the same disk.
+// snapFS adapts diskFS to the file system interface of package snapshot.
 type snapFS struct{ *diskFS }
 
 type snapFile struct{ vfs.File }

@@ -1,153 +1,201 @@
-// Package sim plays whole clusters in one goroutine, from one seed: a schedule. What runs is the engine's own code, the core,
-// the log, the snapshots and their transfer, sessions, batcher, applier and the kv state machine, driven step by step through
-// engine.Driver. Clock, network and disks are simulated; clients are too, with sessions, several blocks under way, and
-// retries to any node. After the faults a random quorum is left alone and has to get things done.
+// Package sim is plumbing for the engine: it is a deterministic simulator that tests entire clusters under faults.
 //
-// # Where things are
+// One run is called a schedule. It executes in a single goroutine and is determined by one seed. The simulator runs the
+// engine's real code step by step through engine.Driver: the Paxos core, the log, snapshots and their transfer,
+// sessions, the batcher, the applier and the kv state machine. Clocks, the network, disks and clients are simulated.
+// Clients have sessions, keep several blocks in flight and retry at any node. After a fault phase, a random quorum
+// stays up and must make progress.
 //
-//	world.go    events, virtual time, trace         oracle.go   what must hold after every event
-//	knobs.go    what is drawn from the seed         model.go    what the chosen slots mean: the reference
-//	proc.go     a node: process and disk            live.go     the end: progress, equality, final state
-//	replica.go  a group's member on a node          trace.go    what a line of the trace says
-//	net.go      frames under way                    nemesis.go  faults
-//	disk.go     the disk, and its witness           batch.go    many seeds, on several processors
-//	client.go   the users                               history.go  what they were told, judged as real runs are
-//	suspect.go  disks that forget, and what is chosen then      lost.go     disks that rot, directories that are gone
-//	lease.go    leaders' leases in true time                    beyond.go   more losses than can be survived
-//	members.go  nodes that come, go and move          auxiliary.go  acceptors without a state
-//	standing.go who may talk to whom, and operators who mix that up
-//	rollback.go older copies of directories
+// Counter names and trace labels follow the engine's API. In them, "suspect" means recovering, "healed" means
+// recovered, "founded" means bootstrapped and "resting" means quiescent.
 //
-// # How a fault is injected
+// # Files
 //
-// The network's (loss, repetition, delay, damage) are rolled for each frame in net.go, with rates from the knobs; damaged
-// frames meet the CRC check that the transport makes. Everything else is an entry in the list faults of nemesis.go: a
-// weight, and a function that does it to a node. Weights are drawn for each schedule, zero among them, so that
-// some schedules have one kind of fault only. Crashes inside file operations, failed syncs and full disks come from package
-// vfs, which also decides what a power loss leaves (un-synced writes: none, all, a prefix, some sectors, garbage). To add a
-// fault, add a line there and a counter; if no batch may be without it, add the counter to Vital.
+//	world.go      event queue and virtual time
+//	knobs.go      random configuration and counters
+//	batch.go      many seeds in parallel
+//	proc.go       a node: its process and its disk
+//	replica.go    one group's replica on a node
+//	net.go        the network
+//	disk.go       the disk, which observes writes and syncs
+//	client.go     clients
+//	history.go    linearizability check of the clients' history
+//	oracle.go     safety checks, after every event
+//	model.go      reference state machine
+//	liveness.go   last phase: progress and final state
+//	lease.go      lease checks
+//	nemesis.go    faults
+//	recovery.go   nodes that lose votes, and what "chosen" means then
+//	dataloss.go   bad sectors and wiped directories
+//	rollback.go   directories restored from older copies
+//	beyond.go     unsurvivable data loss
+//	identity.go   identity handshake and operator mistakes
+//	members.go    membership changes
+//	auxiliary.go  acceptors without a state machine
+//	trace.go      trace formatting
+//	explain.go    evidence for violation messages
 //
-// Every fault stays within what the protocol promises to survive. Disks may lose what was synced (the end of a log damaged, a sector
-// of a log or a snapshot decayed under a running node, a directory gone), but never so many at a time that the others could not heal
-// them, and nobody votes without his log: the node is suspect, or is refused, and then its operator does what the message says
-// (serve --rejoin). If it was a power loss that tore the end of a log, an operator may come and say so. Some damage is tried on a
-// copy of the disk as well: the node must refuse to start, or do without what is damaged.
+// # Injecting faults
 //
-// Faults last for 0.5 to 4 s of virtual time, mostly short: many short schedules find more in an hour than few long ones. Then
-// nothing new breaks, but some nodes are gone for good, or alive with a disk that finishes nothing any more, or sometimes all are
-// there and only some links are up. What was under way arrives (in half of the schedules with busy clients), and the L properties begin.
+// Network faults (loss, duplication, delay and corruption) are decided for each frame in net.go, at rates that Knobs
+// sets. Corrupted frames go through the same CRC check as in the real transport. Every other fault is an entry in the
+// faults list in nemesis.go, which consists of a weight and a function that applies the fault to a node. Each schedule
+// picks its own weights, including zero, so some schedules see only one kind of fault. Package vfs provides crashes
+// inside file operations, failed syncs and full disks. It also decides which unsynced writes survive a power loss:
+// none, all, a prefix, some sectors, or garbage.
 //
-// With Options.Beyond a schedule ends with more than that (beyond.go): then nothing is chosen any more, nothing chosen is
-// contradicted, and who has lost something says so.
+// To add a fault, add a line to the faults list and increment a counter when the fault fires. If every large batch must
+// exercise the fault, add the counter to Vital.
 //
-// # Which fault is injected where
+// By default, every fault is one that the protocol promises to survive. Disks may lose synced data (a damaged log tail,
+// a bad sector in a log or snapshot, a wiped directory), but never on more nodes at a time than the others can recover.
+// A node that has lost data never votes. It either recovers or refuses to start, in which case the simulated operator
+// follows the error message (serve --rejoin). If a power loss tore the log's tail, the operator may accept the torn
+// tail. Some damage is applied to a copy of the disk, on which the node must either refuse to start or work without the
+// damaged data.
 //
-// The numbers are those of docs/faults.md. "sim" is a schedule of this package, "wal" and "snapshot" the enumerations of these packages, "port" the tests of
-// engine/transport against strangers, "processes" those of cmd/paxbench and bench with real processes and files.
+// The fault phase lasts 0.5 to 4 seconds of virtual time. Short phases are more common, because many short schedules
+// find more bugs per hour than a few long ones. Afterwards no new faults are injected, but a minority of nodes may stay
+// down or keep a hung disk. Sometimes all nodes are up instead, but only some links work. The liveness checks begin
+// once the in-flight messages have arrived. In half of the schedules, clients stay busy during that wait.
 //
-//	F1 F2    loss, order, repeats, late replays, damage       sim; port (BadFrames)
-//	F3 F4    partitions, partial connectivity                 sim (also in the end: L2); processes (partition)
-//	F5 F6    clogged links, RST, reconnect storm              sim (clogged link); port (ReconnectStorm, PeerThatNeverReads)
-//	F7 F8    skew, drift, jumps                               sim (every clock is its own; clock jumps)
-//	F9 F10   pauses, slow machines                            sim; processes (pause)
-//	F11 F12  crash at every operation, what power loss leaves wal, snapshot (each one); sim (at random)
-//	F13      process crash, then power loss                   wal (power lost after recovery), snapshot; sim
-//	F14      fsync error, once                                wal, snapshot; sim; processes (fail-fsync)
-//	F15      EIO, short write, ENOSPC, EDQUOT, EMFILE, EINTR  wal, snapshot (each operation); sim (full disk, descriptors run out, interrupted
-//	                                                          preallocation, snapshots fail); processes
-//	F16-F19  unreadable, flipped, zeroed, stale, misdirected  wal, snapshot (each bit and sector); sim (decayed sector, damaged log)
-//	F20 F32  lost file, lost directory, another node's        wal (each file); sim (directory gone, emptied); processes (ServeRejoin)
-//	F21      directory rolled back                            core (testdata/rollback_detected_by_heartbeat, startup_check, startup_check_finds_lost_promise, startup_check_finds_lost_vote, planted); sim (OlderDirectories)
-//	F22      disk stall                                       sim (disk stall, stalled for ever: L4); processes (stall-fsync)
-//	F23      power loss of all                                sim
-//	F24      other damage on every node                       sim --beyond: refused; wal (Repair); processes (ServeRepair): repaired
-//	F25      the same slot damaged on every node              sim --beyond: refused or suspect, nothing is chosen
-//	F26      two processes on a directory                     wal (InUse); processes (ServeRejoin)
-//	F27      snapshots cut, corrupt, stale, interrupted       snapshot; sim (damaged snapshot, decayed sector); engine (Rotten)
-//	F28      late retries, also to others and after snapshots sim (clients)
-//	F31      another version                                  wal, wire, snapshot: refused, both versions named
-//	F33-F39  strangers on the port                            port (GarbageOnThePort, LyingLength, Slowloris, IdleFlood, ClientThatNeverReads)
-//	F40      senseless content                                sim (senseless frame); wire (fuzz targets, refuse_test)
+// With Options.Beyond, a schedule ends with more data loss than the cluster can survive. The cluster must then choose
+// nothing new and contradict no chosen value, and each affected node must report its loss.
 //
-// # How a property is checked
+// # Where each fault is tested
 //
-// The names are those of docs/faults.md. The oracle believes nobody. Between code and disk stands a witness
-// (diskFS) which sees records being written and files being synced. From it the oracle knows which votes are durable,
-// and a quorum of them at one ballot is what "chosen" means here. Every frame that leaves a node, every slot that is
-// applied and every reply is held against that:
+// The fault numbers come from docs/faults.md. In the list below, "sim" is this package. "wal" and "snapshot" are the
+// tests in those packages that enumerate failure points. "transport" means the tests in engine/transport, and
+// "processes" means the tests in cmd/paxbench and bench that use real processes and files. Parentheses hold the name of
+// a simulated fault or a test.
 //
-//	S1 S2 S4  one value for a slot; one for a ballot; no other at a higher ballot      vote, round
-//	          in fast rounds: by value, with fast quorums; S2 is one vote of each
-//	          acceptor at a fast ballot in a slot, and one value for a tag               durable, tag
-//	S3        Promise, Prepare, Accepted, SnapAck, reply: on the sender's disk before   sent, replied
-//	S5        promises, on disk and in memory, only grow; no ballot is used twice        durable, compare, promised
-//	S6        every quorum's disks hold what is chosen; no trim past a snapshot          holders, durable
-//	S7        nobody says, learns or applies more than the true chosen prefix             sent, delivered
-//	S8 S14    equal state and sessions at equal slots, also when it came by snapshot      applied
-//	S9        once, where and with the result that the reference says, also for retries    replied
-//	S10       a reply, or a linearizable read, is of a slot behind all known done before    replied, answered
-//	S11       at the end every node's state is the reference's                                compareState
-//	S12       in true time one lease at most, nobody elected beside it, no state behind it       oneLease, alone
-//	epoch     an answer is of no earlier leadership than one that was there before the question  inEpoch
-//	S13       a slot's votes are counted by the configuration that decides it, which follows      vote, decides, changeChosen
-//	          from the values chosen before; quorums of neighbours meet; what is done is in force
-//	S15       a restarted node has all that was durable, or says why not                        compare, notStarted
-//	S16       a seed gives one trace                                                              Batch
-//	S17       each queue, buffer and table within its exact bound (GroupDriver.Usage); files   bounded, files
-//	S18       senseless frames change nothing                                                       senseless
-//	L1 L4     something is chosen within 4 election timeouts, also beside a stalled disk    progress, abdicates
-//	L2        the same within 12 when only a star or a chain of links is up                  partial, progress
-//	L3        few ballots are used once the faults are over                                  duels
-//	L5 L6     every request ends, every node catches up                                      equal, replies
-//	L7        transfers end when everybody has caught up; nobody is taught when nothing new is chosen   ends
-//	L8        a change under way ends, and one that is asked for is made                      changesEnd, changesWork
-//	L9        when all nodes are there again auxiliary ones hold no votes, and are asked for none    released
-//	L10       nothing waits for the clock that could be proposed                                     turn
-//	BUG       the code found its own invariant broken, or a node failed without a fault
+//   - F1, F2 (loss, reordering, duplication, late replay, corruption): sim; transport (BadFrames).
+//   - F3, F4 (partitions, partial connectivity): sim, also in the last phase for L2; processes (partition).
+//   - F5, F6 (clogged links, RST, reconnect storms): sim (clogged link); transport (ReconnectStorm,
+//     PeerThatNeverReads).
+//   - F7, F8 (clock skew, drift and jumps): sim, where each node has its own clock (clock jumps).
+//   - F9, F10 (pauses, slow machines): sim; processes (pause).
+//   - F11, F12 (a crash at any operation, data left by a power loss): wal and snapshot, exhaustively; sim, at random.
+//   - F13 (a process crash followed by a power loss): wal (power lost after recovery); snapshot; sim.
+//   - F14 (a single fsync error): wal; snapshot; sim; processes (fail-fsync).
+//   - F15 (EIO, short writes, ENOSPC, EDQUOT, EMFILE, EINTR): wal and snapshot, at each operation; sim (full disk,
+//     descriptors run out, interrupted preallocation, snapshots fail); processes.
+//   - F16-F19 (unreadable, flipped, zeroed, stale or misdirected data): wal and snapshot, at each bit and sector; sim
+//     (decayed sector, damaged log).
+//   - F20, F32 (a lost file, a lost directory, another node's directory): wal, for each file; sim (directory gone,
+//     emptied directory); processes (ServeRejoin).
+//   - F21 (a directory rolled back): engine/paxos (the traces rollback_detected_by_heartbeat and startup_check*, and
+//     planted bugs); sim (OlderDirectories).
+//   - F22 (a disk stall): sim (disk stall, and a permanent stall for L4); processes (stall-fsync).
+//   - F23 (power loss on all nodes): sim.
+//   - F24 (different damage on every node): sim --beyond checks the refusal; wal (Repair) and processes (ServeRepair)
+//     check the repair.
+//   - F25 (the same slot damaged on every node): sim --beyond checks that nodes refuse to start or stay in recovery,
+//     and that nothing is chosen.
+//   - F26 (two processes on one directory): wal (InUse); processes (ServeRejoin).
+//   - F27 (truncated, corrupt, stale or interrupted snapshots): snapshot; sim (damaged snapshot, decayed sector); the
+//     tests of package engine.
+//   - F28 (late retries, also at other nodes and after snapshots): the clients in sim.
+//   - F31 (another format version): wal, wire and snapshot check that the error names both versions.
+//   - F33-F39 (hostile connections): transport (GarbageOnThePort, LyingLength, Slowloris, IdleFlood,
+//     ClientThatNeverReads).
+//   - F40 (frames with impossible content): sim (senseless frame); wire (fuzz targets, refuse_test.go).
 //
-// Under the fsync policies interval and never what is written counts as durable, and the machines keep their power: a process
-// that crashes must lose nothing all the same.
+// # Checking properties
 //
-// After each restart the synced image, read from a copy that has lost everything else, is compared with what the witness
-// remembers: this checks the witness too. To add a property, call world.fail where it can first be seen to be broken.
+// The oracle does not trust the nodes. All disk access goes through diskFS, which observes records being written and
+// files being synced. From that the oracle knows which votes are durable, and it considers a value chosen once a quorum
+// has durably voted for it at one ballot. Every sent frame, applied slot and reply is checked against this knowledge.
 //
-// # How to debug a seed
+// The property numbers come from docs/faults.md. The functions that check each property are in parentheses.
 //
-//	paxbench sim --seed 4711 --trace             every event, then the violation
+//   - S1, S2, S4: a slot has one chosen value, a ballot proposes one value, and higher ballots propose no other value
+//     (vote, round). At a fast ballot, votes are counted per value against the fast quorum, and S2 means that each
+//     acceptor votes once per slot and each tag names one value (durable, tag).
+//   - S3: the data behind a Promise, Prepare, Accepted, SnapAck or reply is durable before the message is sent (sent,
+//     replied).
+//   - S5: promises never decrease, on disk or in memory, and no ballot is used twice (durable, checkRestart, promised).
+//   - S6: every quorum holds each chosen value on disk, and no log is trimmed past its snapshot (checkDurability,
+//     durable).
+//   - S7: no node announces, learns or applies more than the true chosen prefix (sent, delivered).
+//   - S8, S14: replicas have the same state and sessions at the same slot, also after installing a snapshot (applied).
+//   - S9: each block executes once, and every reply to it matches the reference model's slot and result (replied).
+//   - S10: a reply or linearizable read observes every slot that any client had seen before the request (replied,
+//     answered, linearizable).
+//   - S11: every node's final state matches the reference model (compareState).
+//   - S12: at most one node holds a lease at any instant, no other node is elected during the lease, and the holder's
+//     state is current (checkLeases, checkNoOlderLease).
+//   - S13: each slot's votes are counted under the configuration that governs the slot, quorums of consecutive
+//     configurations intersect, and a change that is reported as done is in force (vote, decides, changeChosen).
+//   - S15: a restarted node has all of its durable data, or reports the loss (checkRestart, notStarted).
+//   - S16: a seed always produces the same trace (Batch).
+//   - S17: every queue, buffer and table in GroupDriver.Usage stays within its limit, and no files leak (checkBounds,
+//     checkFiles).
+//   - S18: a frame with impossible content changes nothing (sendBogusFrame).
+//   - epoch: a reply's epoch is at least as high as any that clients had seen before the request (checkEpoch).
+//   - L1, L4: a slot is chosen within 4 election timeouts, even if a disk is stalled (checkProgress,
+//     checkStalledLeader).
+//   - L2: a slot is chosen within 12 election timeouts if only a star or chain of links is up (partial, checkProgress).
+//   - L3: few ballots are used after the faults end (countBallot).
+//   - L5, L6: every node catches up and every request completes (checkCaughtUp, checkReplies).
+//   - L7: snapshot transfers and fetches stop once all nodes have caught up (checkCatchUpEnds).
+//   - L8: a pending membership change ends, and a new one succeeds (checkChangesEnd, checkChangeSucceeds).
+//   - L9: once all nodes are up, auxiliary nodes hold no votes and are not asked to vote (engagedReplica).
+//   - L10: a value that could be proposed now does not wait for the next tick (turn).
+//   - BUG: an internal invariant failed, or a node failed although no fault was injected.
+//
+// Under the fsync policies "interval" and "never", written records count as durable and machines never lose power. A
+// process crash must still lose nothing.
+//
+// After each restart, the simulator reads the synced part of the disk and compares it with the records that diskFS
+// observed. This also verifies diskFS itself. To add a property, call world.fail at the earliest point where a
+// violation is visible.
+//
+// # Debugging a seed
+//
+// Either command prints every event, followed by the violation:
+//
+//	paxbench sim --seed 4711 --trace
 //	go test ./engine/sim -run Schedules -v -sim.seed=4711
 //
-// A violation names property, event, node and slot; the events before it are printed with it. A seed means something for
-// one version of this package and of the engine only: any change of either draws other numbers. So keep what a
-// seed has found as a trace test of the core or a test of the package with its knobs fixed (contend_test.go, stall_test.go), not as a seed.
+// A violation names the property, event, node and slot, and is printed with the preceding events. A seed reproduces a
+// schedule only for one version of this package and the engine, because a change to either can alter the random
+// sequence. So do not use a seed as a regression test. Write a trace test of the core, or a test with fixed knobs like
+// those in contend_test.go and stall_test.go.
 //
-// # Many seeds
+// # Running many seeds
 //
-//	paxbench sim --seeds 1000000 --findings 10       go on after violations
+// This command continues until it has found 10 violations:
 //
-// Every 5 s a line says how far it is, with schedules a second, the heap, which must stay flat, and a schedule that has taken a minute.
-// Each 10,000 schedules must have seen everything in Vital, and one in a hundred is played twice (S16). An interrupted
-// batch prints the command that goes on. BenchmarkSchedule measures how fast it is; run it with GOMAXPROCS=1.
+//	paxbench sim --seeds 1000000 --findings 10
 //
-// # Does it see?
+// Every 5 seconds it prints its progress, the rate, the heap size (which must stay flat) and any schedule that has been
+// running for a minute. Every counter in Vital must be nonzero in each span of 10,000 schedules, and one schedule in a
+// hundred runs twice to check S16. An interrupted batch prints the command that resumes it. BenchmarkSchedule measures
+// the simulator's speed; run it with GOMAXPROCS=1.
 //
-// With the build tag planted one known mistake at a time is put into the engine (package wire/plant), and the test Planted
-// demands that it is found: make planted.
+// # Testing the simulator
 //
-// make planted prints a table: bug, property, seed, event, schedules, and whether a continuous property found it. Which mistake is
-// which bug, and who finds it, stands in package wire/plant.
+// The build tag "planted" compiles known bugs into the engine; package wire/plant lists them and the tests that should
+// find them. "make planted" runs TestPlanted, which enables one bug at a time and requires the simulator to find it. It
+// prints a table with each bug, the violated property, the seed, the event, the number of schedules needed, and whether
+// the bug was caught as soon as it took effect.
 //
-// # What is not here
+// # Limitations
 //
-// Auxiliary nodes: in a quarter of the schedules with a leader, drawn apart from all else, and not with Beyond. They have no state to compare (S11 demands
-// that), forget what each main node holds (S6 demands that), and one link or a star of links is not all that is left at the end (L2): an
-// auxiliary node in the middle leaves the main ones apart.
-//
-// Where members change, no disk loses what was durable, nobody is lost for ever, an operator vouches for every torn log, and all are
-// connected in the end: a suspect node of a changed membership is replaced, not healed. Clocks that run further apart than leases
-// allow for (F8, outside the promise). Power loss under interval and never. Clients are modelled, not package client: it has goroutines.
-// Directories are rolled back only with Knobs.Rollbacks, and only to a copy whose later start all others have met. Whether other copies are found
-// depends on who was told what (engine/paxos/back.go), which the oracle does not follow. Nodes that start do wait here. Damage that each node has elsewhere (F24) is refused here; that it can be repaired is shown by engine/wal. Short writes and every single place of a crash are
-// enumerated by engine/wal.
-// Single steps of a goroutine are atomic: what happens inside one of Turn, Apply or Job is interrupted by crashes at file
-// operations only. Frames are replayed seconds later, not minutes: that is how long a schedule lasts.
+//   - Auxiliary nodes appear in a quarter of the Multi-Paxos schedules, and never with Beyond. For them, S11 checks
+//     that they have no state, and S6 checks that they discard only votes that every main node holds. These schedules
+//     skip L2, because a star centered on an auxiliary node would separate the main nodes.
+//   - In schedules with membership changes, no disk loses durable data, no node stays down permanently, the operator
+//     accepts every torn tail, and all links are up at the end. These schedules do not exercise recovery.
+//   - Clocks never drift more than leases allow for (F8), and machines never lose power under the fsync policies
+//     "interval" and "never". The protocol makes no promise in those cases.
+//   - Clients are a model. Package client is not used, because it starts goroutines.
+//   - Directories are rolled back only with Knobs.Rollbacks, and only if every peer has seen a later start of the node.
+//     Whether the engine detects other rollbacks depends on what each peer has been told (engine/paxos/startup.go),
+//     which the oracle does not track. Starting nodes do wait for their peers' answers.
+//   - When every node has damage in a different place (F24), the simulator only checks the refusal to start. The tests
+//     of engine/wal cover the repair, short writes, and crashes at every single file operation.
+//   - Each step (Turn, Apply, Job and so on) is atomic, except that a crash can interrupt it at a file operation.
+//   - Frames are replayed seconds later, not minutes later, because a schedule lasts only seconds.
 package sim

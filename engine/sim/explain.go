@@ -7,9 +7,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What a violation's message says beside what is wrong: the votes, ballots, quorums and disks that show it.
+// This file formats the evidence that a violation's message includes: votes, ballots, quorums and disk contents.
 
-// ballotsOf lists the ballots of a slot, with each value's hash and who has voted for it, and the quorum that chooses there.
+// ballotsOf describes the ballots of slot s, each with its value's hash and its voters, followed by the quorum size for
+// the slot.
 func (o *oracle) ballotsOf(s wire.Slot) string {
 	var b strings.Builder
 	t := o.slot(s)
@@ -32,7 +33,7 @@ func (o *oracle) ballotsOf(s wire.Slot) string {
 	return b.String()
 }
 
-// disksOf lists what each member's disk holds of a slot.
+// disksOf describes what each member's disk holds for slot s.
 func (o *oracle) disksOf(s wire.Slot, m *wire.Membership) string {
 	var b strings.Builder
 	for i, n := range m.Members {
@@ -44,7 +45,7 @@ func (o *oracle) disksOf(s wire.Slot, m *wire.Membership) string {
 	return b.String()
 }
 
-// diskOf says what a node's disk holds of a slot.
+// diskOf describes what p's disk holds for slot s.
 func (o *oracle) diskOf(p *proc, s wire.Slot) string {
 	var b strings.Builder
 	k := o.known(p.disk)
@@ -68,7 +69,7 @@ func (o *oracle) diskOf(p *proc, s wire.Slot) string {
 	return b.String()
 }
 
-// short is how values are named in messages and traces: enough of the hash to tell them apart.
+// short abbreviates a value's hash for messages and traces.
 func short(hash uint64) string { return fmt.Sprintf("%08x", uint32(hash>>32)) }
 
 func nodesOf(casts []cast) string {

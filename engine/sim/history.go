@@ -11,18 +11,19 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The history of a schedule is what its clients did and were told, and nothing else: S10 once more, by judges that know
-// neither the reference nor the disks. They are the ones that judge real clusters, so each schedule also tests them.
+// This file records the clients' requests and replies as a history and checks it for linearizability. That is a second,
+// independent check of S10, which uses neither the reference model nor the disks. Real clusters are checked by the same
+// package, judge, so every schedule also tests that package.
 
-// recall keeps the history of one group.
+// recorder records the history of one group.
 type recall struct {
 	h *judge.History
 
-	// doctor, if set, changes what a client was told: for tests.
+	// tamper, if not nil, modifies each call before it is recorded. Only tests set it.
 	doctor func(*history.Call)
 }
 
-// porcupineEvery is of how many schedules one is given to porcupine; the other judge sees all of them.
+// One schedule in porcupineEvery is also checked with porcupine. The slot-based check runs on every schedule.
 const porcupineEvery = 8
 
 func newRecall() recall {
@@ -38,12 +39,12 @@ func (v *recall) add(c *history.Call) {
 	v.h.Add(c)
 }
 
-// call is the operation as its client sees it, now.
+// call returns the operation as a history.Call that returns at the current time.
 func (op *operation) call() history.Call {
 	return history.Call{Client: uint32(op.c.id), Invoke: op.since, Return: op.c.w.now, Session: uint64(op.session), First: uint64(op.first), Count: uint32(op.count)}
 }
 
-// commands are the operations of a block.
+// commands decodes the block's commands into history operations.
 func (op *operation) commands() (ops []history.Op) {
 	blk, _, err := wire.ParseBlock(op.block)
 	if err != nil {
@@ -77,7 +78,7 @@ func keyNumber(name string) uint64 {
 	return n
 }
 
-// recordReply records a block's first reply.
+// recordReply records the first reply to a block.
 func (op *operation) recordReply(r *wire.Reply) {
 	c := op.call()
 	c.Slot, c.Index = uint64(r.Slot), r.Index
@@ -93,7 +94,8 @@ func (op *operation) recordReply(r *wire.Reply) {
 	op.c.o.recall.add(&c)
 }
 
-// recordAnswer gives the record of a query's answer, which dies, for the time when it arrives.
+// recordAnswer copies the answer to a read, because a is only valid during the call. It returns a function that records
+// the read, to be called when the answer reaches the client.
 func (op *operation) recordAnswer(a *wire.Answers) (arrived func()) {
 	var ops []history.Op
 	it := a.Iter()
@@ -115,7 +117,7 @@ func (op *operation) recordAnswer(a *wire.Answers) (arrived func()) {
 	}
 }
 
-// recordUnknown records a block without a reply: it may be done.
+// recordUnknown records a block that got no reply and may or may not have executed.
 func (op *operation) recordUnknown() {
 	if op.kind != opBlock {
 		return
@@ -125,7 +127,7 @@ func (op *operation) recordUnknown() {
 	op.c.o.recall.add(&c)
 }
 
-// linearizable judges the histories of all groups (S10).
+// linearizable checks that the history of every group is linearizable (S10).
 func (w *world) linearizable() {
 	for _, c := range w.clients {
 		for _, op := range c.ops {

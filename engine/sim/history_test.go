@@ -7,8 +7,8 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 )
 
-// What can go wrong: the histories are not judged, or not those of the clients. Of schedules that hold, one result among all
-// is told wrong; each time S10 must be found broken, by the judge by slot on every seed.
+// TestHistoryIsJudged checks that the clients' histories really reach the linearizability checker. It falsifies one
+// result in otherwise correct schedules, and expects an S10 violation for every seed.
 func TestHistoryIsJudged(t *testing.T) {
 	found, judged := 0, 0
 	for seed := uint64(1); seed <= 8; seed++ {

@@ -16,29 +16,30 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Knobs is a schedule's configuration, drawn from its seed. Small values are frequent: they are where the corners are.
+// Knobs is a schedule's configuration, which is picked at random from the seed. Small values are common because they
+// reach the corner cases.
 type Knobs struct {
 	Nodes   int
 	Groups  int
 	Clients int
-	Chaos   time.Duration // virtual time with faults
+	Chaos   time.Duration // length of the fault phase, in virtual time
 
-	// The protocol.
+	// Protocol settings.
 	Mode      paxos.Mode
 	Backoff   paxos.Backoff
 	Learn     paxos.Learn
 	HoleTicks int
 	Quorums   paxos.Quorums
 	Alpha     int
-	Changes   bool // of the members
+	Changes   bool // whether the membership changes
 	Auxiliary []wire.NodeID
-	Suspect   int  // ticks, with auxiliary nodes
-	Standing  bool // nodes tell each other their standing; else they are of older builds
-	Upgrade   bool // the nodes begin with such a build, and are replaced one by one
-	Rollbacks bool // operators put older copies of directories back; never drawn, a test sets it
-	Most      int  // nodes, those that join later included
+	Suspect   int  // ticks that the leader waits for an unresponsive node before it uses the auxiliaries
+	Standing  bool // whether nodes perform the identity handshake, which old builds lack
+	Upgrade   bool // whether nodes start on an old build and are upgraded one by one
+	Rollbacks bool // whether directories are rolled back to older copies; set only by tests
+	Most      int  // maximum number of nodes, including those that join later
 
-	// The nodes'.
+	// Node settings.
 	Tick            time.Duration
 	HeartbeatTicks  int
 	ElectionTicks   int
@@ -62,22 +63,22 @@ type Knobs struct {
 	PromiseTotal    int64
 	Limits          engine.Limits
 
-	// The network's: percent of frames, and how long one takes.
+	// Network settings. Drop, Repeat and Corrupt are percentages of all frames.
 	Drop, Repeat, Corrupt int
-	Delay                 time.Duration // at most, usually
-	Late                  int           // percent of frames that take up to LateBy
+	Delay                 time.Duration // maximum delay of a frame that is not late
+	Late                  int           // percentage of frames that are delayed by up to LateBy
 	LateBy                time.Duration
 
-	// The machines': how long a turn, a sync, an applied slot takes at most, usually.
+	// Machine speed: the usual maximum duration of a loop iteration, a disk sync and applying one slot.
 	Turn, Sync, Apply time.Duration
 
-	// The clients'.
+	// Client settings.
 	Pipeline int
 	Keys     int
-	Value    int // bytes, at most
+	Value    int // maximum value size in bytes
 	Think    time.Duration
 
-	// The faults': mean time between two; how much each kind weighs is drawn as well (nemesis).
+	// Every is the mean time between two faults. The nemesis picks a random weight for each kind of fault.
 	Every time.Duration
 }
 
@@ -90,10 +91,12 @@ func drawKnobs(r *rand.Rand, nodes int) Knobs {
 		Nodes:   pick(r, 3, 3, 3, 3, 3, 3, 5, 5, 1),
 		Groups:  pick(r, 1, 1, 1, 1, 1, 1, 2, 3),
 		Clients: 1 + r.IntN(4),
-		Chaos:   time.Duration(500*math.Pow(8, r.Float64())) * time.Millisecond, // mostly short: more schedules see more
+		// Prefer short schedules, because many short ones find more bugs than a few long ones.
+		Chaos: time.Duration(500*math.Pow(8, r.Float64())) * time.Millisecond,
 
-		Mode:      pick(r, paxos.ModeMulti, paxos.ModeMulti, paxos.ModeBasic, paxos.ModeFast),
-		Backoff:   pick(r, paxos.BackoffRandom, paxos.BackoffRandom, paxos.BackoffDistinguished), // without any nothing need ever be chosen
+		Mode: pick(r, paxos.ModeMulti, paxos.ModeMulti, paxos.ModeBasic, paxos.ModeFast),
+		// BackoffNone is left out because it can livelock.
+		Backoff:   pick(r, paxos.BackoffRandom, paxos.BackoffRandom, paxos.BackoffDistinguished),
 		Learn:     pick(r, paxos.LearnOne, paxos.LearnOne, paxos.LearnAll, 1, 2),
 		HoleTicks: 3 + r.IntN(8),
 
@@ -142,7 +145,7 @@ func drawKnobs(r *rand.Rand, nodes int) Knobs {
 		Every:    pick(r, 50*time.Millisecond, 150*time.Millisecond, 400*time.Millisecond),
 	}
 	if k.Mode == paxos.ModeFast && k.Nodes == 3 && r.IntN(2) == 0 {
-		k.Nodes = 4 + r.IntN(2) // of three a fast quorum is everybody, and the choice easy
+		k.Nodes = 4 + r.IntN(2) // With three nodes a fast quorum is all nodes, which makes collision recovery trivial.
 	}
 	if nodes != 0 {
 		k.Nodes = nodes
@@ -156,8 +159,8 @@ func drawKnobs(r *rand.Rand, nodes int) Knobs {
 		k.Quorums.Fast = least + r.IntN(k.Nodes-least+1)
 	}
 	k.Clients = max(k.Clients, k.Groups)
-	// An election cannot succeed, nor a leader keep its place, if a round trip with a sync takes longer than the silence that
-	// both may last: such a configuration promises nothing.
+	// Make the election timeout longer than a round trip that includes a sync. Otherwise no election could succeed and
+	// no leader could stay in office, and the protocol would not promise progress.
 	for time.Duration(k.ElectionTicks)*k.Tick < 4*(2*k.Delay+k.Sync+3*k.Turn) {
 		k.ElectionTicks++
 	}
@@ -173,8 +176,8 @@ func drawKnobs(r *rand.Rand, nodes int) Knobs {
 	return k
 }
 
-// drawAuxiliary makes some nodes of a quarter of the schedules with a leader auxiliary ones, as many as need not vote. It draws from numbers
-// of its own, so that other schedules stay what they are.
+// pickAuxiliary adds auxiliary nodes to a quarter of the Multi-Paxos schedules. Every node that an accept quorum can do
+// without becomes auxiliary. It uses its own random stream so that it does not alter the other schedules.
 func (k *Knobs) drawAuxiliary(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, auxiliaryStream))
 	_, accept := k.quorums()
@@ -189,8 +192,8 @@ func (k *Knobs) drawAuxiliary(seed uint64) {
 	k.Suspect = 2*k.HeartbeatTicks + r.IntN(k.ElectionTicks)
 }
 
-// drawAdaptive lets followers adapt their patience in half of the schedules, logs grow in half of them, and most evict. It draws from numbers of
-// its own, as drawAuxiliary does.
+// pickAdaptive enables adaptive election timeouts in half of the schedules, growing log segments in half of them, and
+// eviction of log values from memory in most. Like pickAuxiliary, it uses its own random stream.
 func (k *Knobs) drawAdaptive(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, adaptiveStream))
 	if least := 3 * k.HeartbeatTicks; r.IntN(2) == 0 {
@@ -202,33 +205,33 @@ func (k *Knobs) drawAdaptive(seed uint64) {
 	k.Limits.TailBytes = pick[int64](r, 1, 1, 1<<10, 2<<20)
 }
 
-// adaptiveStream tells the numbers of drawAdaptive from others of the same seed.
+// adaptiveStream selects the random stream that pickAdaptive uses.
 const adaptiveStream = 0x511e
 
-// auxiliaryStream tells the numbers of drawAuxiliary from others of the same seed.
+// auxiliaryStream selects the random stream that pickAuxiliary uses.
 const auxiliaryStream = 0xa0c
 
-// quorums are the sizes in effect.
+// quorums returns the quorum sizes in effect.
 func (k *Knobs) quorums() (prepare, accept int) {
 	most := k.Nodes/2 + 1
 	return cmp.Or(k.Quorums.Prepare, most), cmp.Or(k.Quorums.Accept, most)
 }
 
-// spare is how many nodes the others can do without, to get things done and to heal them.
+// spare returns how many nodes may fail while the others can still make progress and recover the failed ones.
 func (k *Knobs) spare() int {
 	prepare, accept := k.quorums()
 	return min((k.Nodes-1)/2, k.Nodes-max(prepare, accept), min(prepare, accept)-1)
 }
 
 func (k Knobs) String() string {
-	type plain Knobs // without this method
+	type plain Knobs // drop the String method to avoid recursion
 	return fmt.Sprintf("%+v", plain(k))
 }
 
-// Counts is how often each thing happened. Every value is a sum, so that those of many schedules add up.
+// Counts maps the name of an event to the number of times that it happened. Counts of several schedules can be added.
 type Counts map[string]int
 
-// Add adds o to c.
+// Add adds the counts in o to c.
 func (c Counts) Add(o Counts) {
 	for k, v := range o {
 		c[k] += v
@@ -251,7 +254,8 @@ func (c Counts) String() string {
 	return b.String()
 }
 
-// Vital are the counters of which a batch of schedules must have at least one each, or the harness tests nothing.
+// Vital lists the counters that must be nonzero in a large batch. A zero means that the simulator has stopped
+// exercising that case.
 var Vital = []string{
 	"partial connectivity at the end", "sessions evicted", "blocks of evicted sessions refused", "failed writes of snapshots", "leaders", "leaders with gaps", "votes proposed again", "ballot races", "torn tails", "crashes", "crashes inside a file operation",
 	"power losses of all", "snapshots written", "snapshots installed", "snapshots installed during accepts", "repeats answered from a session", "blocks expired",
@@ -265,7 +269,7 @@ var Vital = []string{
 	"copies of directories started", "nodes of other clusters met", "directories founded again by mistake", "clusters closed", "nodes upgraded", "nodes taken back to the older build",
 }
 
-// VitalBeyond are those of a batch of schedules that end beyond what can be survived.
+// VitalBeyond replaces Vital for batches that set Beyond.
 var VitalBeyond = []string{
 	"beyond: the ends of all logs damaged", "beyond: a quorum's logs damaged", "beyond: a quorum's directories emptied", "beyond: logs exchanged",
 	"beyond: the same slot damaged on all", "beyond: other slots damaged on each",

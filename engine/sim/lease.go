@@ -4,11 +4,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Leases, in true time (S12): a node's clock is what the world's time makes of it, so that whether a lease holds by the clock of
-// the node that looks at it is known for every moment.
+// This file checks leases (S12). Each node's clock is a function of the simulated time, so the simulator knows at every
+// instant which nodes consider their lease valid.
 
-// oneLease demands that at most one node of each group holds a lease, and that it would answer from no state that lacks what anybody
-// outside knows to be done.
+// checkLeases checks that at most one node in each group holds a lease, and that the holder's reads would include every
+// slot that a client has seen.
 func (w *world) oneLease() {
 	if w.k.Lease == 0 {
 		return
@@ -35,7 +35,8 @@ func (w *world) oneLease() {
 	}
 }
 
-// holds reports whether a node may answer reads by lease now, and from which slot on.
+// holdsLease reports whether p may serve lease reads for the group with index g now, and the lowest slot from which it
+// would serve them.
 func (p *proc) holds(g int) (from wire.Slot, holds bool) {
 	if p.d == nil || p.d.Err() != nil {
 		return 0, false
@@ -44,9 +45,9 @@ func (p *proc) holds(g int) (from wire.Slot, holds bool) {
 	return l.From, l.Ballot != 0 && p.clock() < l.Until
 }
 
-// alone demands, when node p has been elected, that nobody holds a lease of a lower ballot any more: what p has chosen from now on nobody
-// else knows. One that holds a lease of a higher ballot was promised that by a quorum, in which somebody refuses whatever p proposes:
-// p won an election that was over before it knew.
+// checkNoOlderLease is called when p wins an election at ballot b. It checks that no other node holds a lease for a
+// lower ballot, because that node would miss the values that p gets chosen from now on. A lease for a higher ballot is
+// harmless: a quorum has promised that ballot, so p cannot get anything chosen.
 func (w *world) alone(p *proc, o *oracle, b wire.Ballot) {
 	for _, q := range w.procs {
 		if q == p {

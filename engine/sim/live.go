@@ -13,9 +13,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The end of a schedule: faults stop, a random quorum stays, and from then on things must get done within bounds.
+// This file runs the last phase of a schedule. The faults stop, a random quorum stays up, and the cluster must make
+// progress within fixed time limits.
 
-// endFaults ends the faults, but for nodes that stay down or whose disk stays stalled for ever: a minority.
+// endFaults stops injecting faults and checks the liveness properties. A minority of nodes may stay down, or keep a
+// stalled disk, for the rest of the schedule.
 func (w *world) endFaults() {
 	w.note(0, 0, "the faults end", 0, 0, 0)
 	w.nemesis.over, w.found = true, true
@@ -24,10 +26,11 @@ func (w *world) endFaults() {
 	lost := max(0, min(w.rng.IntN(w.k.spare()+1), w.k.spare()-w.rotted()))
 	everybody := w.k.Changes || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.asks })
 	if everybody {
-		lost = 0 // a change under way may need everybody, and so may a founder that has missed the founding
+		// A pending membership change may need every node, and so may an initial member that missed the bootstrap.
+		lost = 0
 	}
 	order := w.rng.Perm(len(w.procs))
-	for i, at := range order { // often it is the leader that is lost
+	for i, at := range order { // make the leader a likely victim
 		if p := w.procs[at]; p.leads() && w.chance(2) {
 			order[0], order[i] = order[i], order[0]
 		}
@@ -40,11 +43,11 @@ func (w *world) endFaults() {
 		p.lost = i < lost
 		switch {
 		case i < lost && w.chance(2) && p.d != nil:
-			p.stalledUntil = int64(1 << 62) // alive, but its disk finishes nothing any more
+			p.stalledUntil = int64(1 << 62) // the process stays up, but its disk hangs forever
 			p.pausedUntil, p.slow = 0, 0
 			w.counts["disks stalled for ever"]++
 		case i < lost:
-			p.life++ // nobody restarts it
+			p.life++ // cancel any pending restart
 			if p.d != nil {
 				p.crash(false)
 			}
@@ -54,20 +57,25 @@ func (w *world) endFaults() {
 			if p.suspicion.groups != 0 {
 				p.accept()
 			}
-			p.acceptTorn = p.acceptTorn || !p.suspicion.rotted && !p.suspicion.lost // an operator does not go away before all is well
+			// The operator keeps accepting torn tails until the cluster is healthy.
+			p.acceptTorn = p.acceptTorn || !p.suspicion.rotted && !p.suspicion.lost
 			if p.d == nil {
 				p.start(false)
 			}
 		}
 		p.poke()
 	}
-	partial := lost == 0 && !everybody && len(w.k.Auxiliary) == 0 && // an auxiliary in the middle leaves the main nodes apart
-		w.k.Quorums == (paxos.Quorums{}) && w.rotted() == 0 && w.k.Nodes > 2 && w.chance(3) // damaged logs are healed by a majority of the others
+	// A star centered on an auxiliary node would separate the main nodes.
+	partial := lost == 0 && !everybody && len(w.k.Auxiliary) == 0 &&
+		// A damaged node needs a majority of its peers to recover.
+		w.k.Quorums == (paxos.Quorums{}) && w.rotted() == 0 && w.k.Nodes > 2 && w.chance(3)
 	if partial {
 		w.net.partial()
 	}
-	w.fresh = w.chance(2) // nodes have to be healed also while clients are busy; but that is where most events are
-	// What is still under way belongs to the time of the faults.
+	// Keep the clients busy in half of the schedules. Recovery must work under load, but load produces most of a
+	// schedule's events.
+	w.fresh = w.chance(2)
+	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
 	w.runUntil(w.now+int64(time.Second), w.allUp)
 	w.healed()
@@ -86,7 +94,8 @@ func (w *world) endFaults() {
 	w.ends()
 }
 
-// allUp says that every node runs that has not gone for good: one may have failed just now, of a fault from before the end.
+// allUp reports whether every node is running, except those that are permanently down. A node can still crash shortly
+// after the fault phase, from a fault that was armed earlier.
 func (w *world) allUp() bool {
 	for _, p := range w.procs {
 		if p.d == nil && !p.lost {
@@ -96,8 +105,9 @@ func (w *world) allUp() bool {
 	return true
 }
 
-// partial leaves only some links up, so that at least one node is connected to a quorum: a star with one node in the middle (the
-// others have lost the quorum; if one of them led, it is constrained), perhaps with more links, or a chain (docs/faults.md F4).
+// partial cuts most links but leaves at least one node connected to a quorum (docs/faults.md F4). The remaining links
+// form a star, a star with random extra links, or a chain. In a star only the center reaches a quorum, so a leader on
+// any other node has to step down.
 func (n *network) partial() {
 	size := n.w.k.Nodes
 	order, kind := n.w.rng.Perm(size), n.w.rng.IntN(3)
@@ -107,7 +117,7 @@ func (n *network) partial() {
 			up := j == 0
 			switch kind {
 			case 1:
-				up = i-j <= (size/2+1)/2 // the one in the middle hears a majority
+				up = i-j <= (size/2+1)/2 // the middle node of the chain reaches a majority
 			case 2:
 				up = j == 0 || n.w.chance(3)
 			}
@@ -117,13 +127,14 @@ func (n *network) partial() {
 	}
 }
 
-// timeout is the longest silence before an election, by the slowest clock.
+// timeout returns the longest possible election timeout, as measured by the slowest clock.
 func (w *world) timeout() time.Duration {
 	return time.Duration(float64(2*w.k.ElectionTicks) * float64(w.k.Tick) / 0.95)
 }
 
-// progress demands that within so many election timeouts there is a leader and something was done that was begun after the faults:
-// L1; L2 if not everybody is connected: then a leader that has no quorum, and nodes that are behind, have to get out of the way first.
+// checkProgress checks that every group chooses a new slot within the given number of election timeouts. The property
+// is L1 if all links are up. Otherwise it is L2, which allows more time because a leader without a quorum and lagging
+// nodes have to give way first.
 func (w *world) progress(property string, timeouts int) {
 	begun := w.now
 	for _, o := range w.oracles {
@@ -138,10 +149,10 @@ func (w *world) progress(property string, timeouts int) {
 		return true
 	}
 	limit := time.Duration(timeouts)*w.timeout() + 40*(w.k.Delay+w.k.Sync+w.k.Turn+w.k.Apply)
-	if w.k.Mode == paxos.ModeBasic { // back-offs, of a few proposers one after the other, and slots left open
+	if w.k.Mode == paxos.ModeBasic { // Allow for several proposers backing off in turn, and for filling holes.
 		limit += time.Duration(400+8*w.k.HoleTicks) * w.k.Tick
 	}
-	if w.k.Mode == paxos.ModeFast { // slots left open, one after the other
+	if w.k.Mode == paxos.ModeFast { // allow for filling holes one at a time
 		limit += time.Duration(8*(w.k.HoleTicks+w.k.RetransmitTicks)) * w.k.Tick
 	}
 	if !w.runUntil(w.now+int64(limit), done) {
@@ -153,7 +164,8 @@ func (w *world) progress(property string, timeouts int) {
 	}
 }
 
-// abdicates demands that a leader whose disk finishes nothing any more is replaced, however lively it is (L4).
+// checkStalledLeader checks that a leader whose disk hangs forever loses leadership, even though it still sends
+// heartbeats (L4).
 func (w *world) abdicates() {
 	for _, p := range w.procs {
 		if p.d == nil || w.sound(p) {
@@ -180,7 +192,7 @@ func (w *world) roles() (s string) {
 	return s
 }
 
-// replies demands that every request ends (L6).
+// checkReplies checks that every client request completes (L6).
 func (w *world) replies() {
 	w.fresh = false
 	ended := func() bool {
@@ -201,8 +213,8 @@ func (w *world) replies() {
 	}
 }
 
-// equal demands that every node with a working disk gets to the same slot (L5, L7): also one that is down for a moment, because
-// a fault from before the end became known only after it.
+// checkCaughtUp checks that every node with a working disk reaches the same slot (L5, L7). This includes a node that is
+// briefly down because an earlier fault took effect after the fault phase.
 func (w *world) equal() {
 	same := func() bool {
 		for _, p := range w.procs {
@@ -230,8 +242,8 @@ func (w *world) equal() {
 	}
 }
 
-// released is an auxiliary's replica that still holds votes, or the leader's that asks for them, although every node runs; nil: there is
-// none (L9).
+// engagedReplica returns a replica that violates L9, or nil if there is none. When all nodes are up, an auxiliary
+// replica must not hold votes and the leader must not ask auxiliaries to vote.
 func (w *world) released() *replica {
 	if len(w.k.Auxiliary) == 0 || !w.listens() {
 		return nil
@@ -246,8 +258,8 @@ func (w *world) released() *replica {
 	return nil
 }
 
-// ends demands that nothing goes on for ever (L7): snapshots being sent come to an end, and nodes that have everything ask for
-// nothing. Logs are trimmed meanwhile behind what was installed last.
+// checkCatchUpEnds checks that catch-up traffic stops (L7): snapshot transfers finish, and up-to-date nodes stop
+// fetching slots. The wait also gives nodes time to trim their logs up to the last installed snapshot.
 func (w *world) ends() {
 	sent := func() bool {
 		for _, p := range w.procs {
@@ -264,8 +276,8 @@ func (w *world) ends() {
 	if !w.runUntil(w.now+int64(10*time.Second), sent) {
 		w.fail("L7", 0, 0, "a snapshot is still being sent to a node that has caught up")
 	}
-	// A fetch that does not end is repeated after RetransmitTicks. One that does may still be under way: to a node that was removed, or
-	// for a slot that was opened by a request repeated before its client had the reply.
+	// A stuck fetch repeats every RetransmitTicks, so wait for a longer period without Learn frames. The first periods
+	// may still see legitimate fetches, either by a removed node or for a slot that a client's retry opened.
 	while := 3*time.Duration(float64(w.k.RetransmitTicks)*float64(w.k.Tick)/0.95) + 6*(w.k.Delay+w.k.Turn+w.k.Sync)
 	for until := w.now + max(int64(10*time.Second), 10*int64(while)); ; {
 		taught := w.taught
@@ -279,7 +291,8 @@ func (w *world) ends() {
 	}
 }
 
-// listens says that nobody is down or stalled: to such a node a snapshot may be sent in vain for a while.
+// allWorking reports whether no node is down or has a stalled disk. A leader may keep sending a snapshot to such a node
+// for a while.
 func (w *world) listens() bool {
 	for _, p := range w.procs {
 		if !w.sound(p) {
@@ -301,10 +314,10 @@ func (p *proc) leads() bool {
 	return false
 }
 
-// behind is a replica that has not applied everything chosen; nil: there is none.
+// behind returns a replica of p that has not applied every chosen slot, or nil if there is none.
 func (p *proc) behind() *replica {
 	for _, r := range p.reps {
-		if p.auxiliary() { // it does not learn
+		if p.auxiliary() { // an auxiliary node does not learn values
 			if r.d.Status().Suspect != "" && !p.w.mainLost() {
 				return r
 			}
@@ -314,7 +327,7 @@ func (p *proc) behind() *replica {
 			return r
 		}
 		if st := r.d.Status(); p.w.k.Mode != paxos.ModeMulti && (st.Last > st.Chosen || st.InFlight > 0) {
-			return r // a slot is open, and somebody has to finish it
+			return r // a slot is still undecided
 		}
 	}
 	return nil
@@ -322,7 +335,7 @@ func (p *proc) behind() *replica {
 
 func (w *world) sound(p *proc) bool { return p.d != nil && p.stalledUntil <= w.now }
 
-// checkEnd compares what is left with the reference (S11), and looks at what has been used up (S17).
+// checkEnd compares the final state with the reference model (S11) and checks for leftover files (S17).
 func (w *world) checkEnd() {
 	w.linearizable()
 	for _, o := range w.oracles {
@@ -344,7 +357,7 @@ func (w *world) checkEnd() {
 	}
 }
 
-// compareState reads all of a replica's state and holds it against the reference.
+// compareState scans a replica's entire state and compares it with the reference model.
 func (w *world) compareState(r *replica) {
 	rows, id, m := 0, r.p.id, &r.o.model
 	r.d.Ask(kv.AppendQueryScan(nil, 0, 0, true), wire.QueryStale, func(a *wire.Answer) {
@@ -376,12 +389,15 @@ func (w *world) compareState(r *replica) {
 	}
 }
 
-// files demands that no file is left that nobody needs (S17): the oldest segment holds a slot above its group's trim mark, unless it was
-// still being filled when the last mark was made; of spare segments there are wal.SparesDefault, and as many of one log that was put
-// aside; of each group's snapshots three, and one copy under way.
+// checkFiles checks that a node keeps no unneeded files (S17):
+//
+//   - The oldest log segment must hold a slot above its group's trim mark, unless the segment was still being written
+//     when the last mark was recorded.
+//   - There may be wal.SparesDefault spare segments, and as many again from a log that was set aside.
+//   - Each group may have three snapshots and two partial ones.
 func (w *world) files(p *proc) {
 	d, oldest, needed := p.disk, "", false
-	segments, marked := 0, 0 // so far; when the last mark was made
+	segments, marked := 0, 0 // segments read so far, and the count at the last trim mark
 	marks := make([]wire.Slot, w.k.Groups)
 	last := ""
 	_, err := wal.InspectFS(d.mem, d.walDir(), func(e *wal.Entry) error {
@@ -401,7 +417,7 @@ func (w *world) files(p *proc) {
 		return nil
 	})
 	if err != nil && (p.suspicion.fresh || p.disk.mem.Bad()) {
-		return // it will be, and its operator knows what to do then
+		return // an injected fault damaged the log, so a refusal is expected
 	}
 	if err != nil {
 		w.fail("S15", p.id, 0, "its log would be refused: %v", err)

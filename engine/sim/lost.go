@@ -10,22 +10,25 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// Disks that rot under a running node, directories that are gone, and the operator who has their nodes rejoin. All of it stays
-// within what the others can heal (rotted).
+// This file injects data loss: sectors that go bad under a running node, and directories that are wiped. It also
+// simulates the operator who makes such a node rejoin. No more nodes lose data at a time than the others can recover
+// (see damagedNodes).
 
-// spared says that no more nodes may lose acknowledged records now, or that this one has lost some already.
+// cannotLoseData reports whether a data-loss fault must skip p, because p has already lost data or the cluster could
+// not survive another loss.
 func (n *nemesis) spared(p *proc) bool {
 	return p.suspicion.rotted || p.suspicion.groups != 0 || n.w.rotted() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes
 }
 
-// loses notes that a node's disk may have lost acknowledged records. Nobody takes that for a torn end any more.
+// markDataLoss records that p's disk may have lost acknowledged records. From now on the operator does not accept a
+// torn tail on this node.
 func (p *proc) loses() {
 	p.suspicion.rotted, p.suspicion.fresh = true, true
 	p.acceptTorn = false
 }
 
-// gone empties a node's directory, of its log or of everything (docs/faults.md F20, F32). The node is refused, and its operator has it
-// rejoin.
+// wipeDir deletes a node's log, and sometimes its snapshots too (docs/faults.md F20, F32). The node then refuses to
+// start, and the operator makes it rejoin.
 func (n *nemesis) gone(p *proc) {
 	if n.spared(p) {
 		return
@@ -37,7 +40,7 @@ func (n *nemesis) gone(p *proc) {
 	n.w.counts["directories emptied for good"]++
 }
 
-// empty removes the log of a node that is down, or everything.
+// empty deletes the log of a stopped node. If everything is set, it also deletes the snapshots.
 func (p *proc) empty(everything bool) {
 	dirs := []string{p.disk.walDir()}
 	if everything {
@@ -55,8 +58,8 @@ func (p *proc) empty(everything bool) {
 	}
 }
 
-// decay damages a sector of a node's log or snapshots while it runs (docs/faults.md F16-F19): it is noticed at the next start, or when
-// the snapshot is sent to somebody, or never, because the sector is not needed any more.
+// damageLiveDisk damages one sector of a running node's log or snapshots (docs/faults.md F16-F19). The node notices the
+// damage at its next start or when it sends the snapshot to a peer. It never notices if the sector is no longer needed.
 func (n *nemesis) decay(p *proc) {
 	if n.spared(p) {
 		return
@@ -81,7 +84,9 @@ func (n *nemesis) decay(p *proc) {
 	if n.w.chance(2) {
 		life := p.life
 		n.w.after(n.w.between(0, 300*time.Millisecond), func() {
-			if p.life == life && p.d != nil && !n.w.quiet { // later it may come between the last look at the replicas and their comparison
+			if p.life == life && p.d != nil && !n.w.quiet {
+				// After the fault phase, a crash could fall between the catch-up check and the final comparison of the
+				// replicas.
 				p.crash(n.w.chance(3))
 				p.restartLater()
 			}
@@ -89,7 +94,8 @@ func (n *nemesis) decay(p *proc) {
 	}
 }
 
-// damageSector damages a random sector of a file, among those that are in use or not far behind; false: there is none.
+// damageSector damages a random sector of a file, ignoring any all-zero sectors at its end. It returns false if the
+// file is unreadable or holds no data.
 func (n *nemesis) damageSector(p *proc, name string) bool {
 	mem, rng := p.disk.mem, n.w.rng
 	content, err := vfs.ReadFile(mem, name)
@@ -107,7 +113,7 @@ func (n *nemesis) damageSector(p *proc, name string) bool {
 	switch kind {
 	case 0:
 		clear(sector)
-	case 1: // what belongs elsewhere
+	case 1: // a misdirected write
 		from := rng.Int64N(used) * vfs.SectorSize
 		copy(sector, content[from:])
 	case 2:
@@ -135,8 +141,8 @@ func allZero(p []byte) bool {
 	return true
 }
 
-// rejoins is what an operator does with a node that is refused after its disk has lost something: he has it rejoin, which its directory must
-// allow. false: the refusal has another cause.
+// tryRejoin simulates the operator's response when a node refuses to start after losing data: it arranges for the node
+// to rejoin, and checks that the directory allows this. It returns false if err has another cause.
 func (p *proc) rejoins(err error) bool {
 	if !p.ails() || !refusal(err) {
 		return false
@@ -156,7 +162,8 @@ func (p *proc) rejoins(err error) bool {
 	return true
 }
 
-// refusal says that a start was refused for what the directory holds, or does not hold.
+// isRefusal reports whether err means that the node refused to start because its directory is damaged, incomplete or
+// belongs to another node.
 func refusal(err error) bool {
 	var corrupt *wal.CorruptError
 	var identity *wal.IdentityError

@@ -11,10 +11,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Schedules in which members come and go (Knobs.Changes). The oracle keeps its own list of configurations, from the values that it
-// saw being chosen, and counts each slot's votes under the configuration that decides it.
+// This file simulates membership changes (Knobs.Changes). The oracle derives its own list of configurations from the
+// chosen values, and counts each slot's votes under the configuration that governs the slot.
 
-// founding is the members that a cluster begins with.
+// initialMembers returns the cluster's first configuration.
 func (w *world) founding() wire.Membership {
 	m := wire.Membership{From: 1, Last: wire.NodeID(w.k.Nodes)}
 	for i := range w.k.Nodes {
@@ -24,10 +24,11 @@ func (w *world) founding() wire.Membership {
 	return m
 }
 
-// home is where a node is at first.
+// initialAddr returns the address at which a node first runs.
 func home(id wire.NodeID) string { return fmt.Sprintf("node-%d", id) }
 
-// peers is what a node was told when it was first started: the founders, or, if it joins, one of them.
+// peers returns the addresses that the node is configured with, and whether it joins an existing cluster. An initial
+// member knows all initial members, and a joining node knows one of them.
 func (p *proc) peers() (members map[wire.NodeID]string, join bool) {
 	members = map[wire.NodeID]string{}
 	join = int(p.id) > p.w.k.Nodes
@@ -40,7 +41,7 @@ func (p *proc) peers() (members map[wire.NodeID]string, join bool) {
 	return members, join
 }
 
-// Reach takes where the process calls another one (engine's way to tell a transport).
+// Reach records the addresses at which this process dials a peer. The engine calls it when a peer's address changes.
 func (t *port) Reach(id wire.NodeID, addrs ...string) {
 	if t.calls == nil {
 		t.calls = map[wire.NodeID][]string{}
@@ -48,7 +49,7 @@ func (t *port) Reach(id wire.NodeID, addrs ...string) {
 	t.calls[id] = slices.Clone(addrs)
 }
 
-// looks reports whether the process looks for a node at an address.
+// dials reports whether this process tries to reach node to at addr.
 func (t *port) looks(to wire.NodeID, addr string) bool {
 	if addrs := t.calls[to]; addrs != nil {
 		return slices.Contains(addrs, addr)
@@ -56,12 +57,13 @@ func (t *port) looks(to wire.NodeID, addr string) bool {
 	return addr == home(to)
 }
 
-// reaches reports whether the process calls a node where it is.
+// reaches reports whether this process dials node to at the node's current address.
 func (t *port) reaches(to wire.NodeID) bool {
 	return t.p.w.found || to == 0 || int(to) > len(t.p.w.procs) || t.looks(to, t.p.w.procs[to-1].addr)
 }
 
-// decides is the configuration of slot s; of the slots beyond what is known, the newest.
+// decides returns the configuration that governs slot s. For slots beyond the chosen prefix, that is the newest one
+// known.
 func (o *oracle) decides(s wire.Slot) *wire.Membership {
 	i := len(o.configs) - 1
 	for o.configs[i].From > s {
@@ -72,20 +74,21 @@ func (o *oracle) decides(s wire.Slot) *wire.Membership {
 
 func (o *oracle) newest() *wire.Membership { return &o.configs[len(o.configs)-1] }
 
-// sizes are those of the quorums of a configuration.
+// sizes returns the quorum sizes of a configuration.
 func (o *oracle) sizes(m *wire.Membership) (prepare, accept int) {
 	k := Knobs{Nodes: len(m.Members), Quorums: o.w.k.Quorums}
 	return k.quorums()
 }
 
-// member reports whether a node belongs to the newest configuration, with or without a vote.
+// member reports whether p is a voter or a read replica in the newest configuration.
 func (w *world) member(p *proc) bool { return belongs(w.oracles[0].newest(), p.id) }
 
 func belongs(m *wire.Membership, id wire.NodeID) bool { return m.Has(id) || m.HasReadReplica(id) }
 
-// changeChosen is told of each slot when the prefix of chosen slots has reached it. It judges by itself whether a change counts: the
-// configuration that it was made from must decide its slot, and no other must have been chosen since. So of two leaders' changes, which were made
-// from the same one, the first counts.
+// changeChosen is called when the chosen prefix reaches slot s. If the slot holds a membership change, it decides
+// independently of the engine whether the change takes effect. The change must be based on the newest configuration,
+// and that configuration must govern s. So if two leaders propose changes with the same base, only the first takes
+// effect.
 func (o *oracle) changeChosen(s wire.Slot) {
 	v, ok := o.changes[o.slots[s].hash]
 	if !ok {
@@ -102,7 +105,7 @@ func (o *oracle) changeChosen(s wire.Slot) {
 		return
 	}
 	next.Slot, next.From = s, s+wire.Slot(o.w.k.Alpha)
-	// S13: one node more or less, one vote more, or one address, and quorums that meet those before.
+	// S13: a change may add, remove, promote or move only one node, and the old and new quorums must intersect.
 	apart, was := 0, last.All()
 	for _, x := range was {
 		if !belongs(next, x.Node) {
@@ -117,7 +120,8 @@ func (o *oracle) changeChosen(s wire.Slot) {
 		case last.Has(x.Node) && next.HasReadReplica(x.Node):
 			o.w.fail("S13", 0, s, "node %d has lost its vote: %v follows %v", x.Node, next, last)
 		case i < 0, last.HasReadReplica(x.Node) && next.Has(x.Node),
-			last.Slot != 0 && was[i].Addr != x.Addr: // until then each leader has the addresses that it was started with
+			last.Slot != 0 && was[i].Addr != x.Addr:
+			// Before the first change, each leader uses the addresses from its own settings.
 			apart++
 		}
 	}
@@ -131,7 +135,8 @@ func (o *oracle) changeChosen(s wire.Slot) {
 	o.w.counts["members chosen"]++
 }
 
-// agrees demands that a replica, which has just learned a change of the members, has the configurations that are true (S13).
+// checkMembership checks that a replica that has just learned a membership change has the same configuration as the
+// oracle (S13).
 func (o *oracle) agrees(p *proc, r *replica) {
 	h, chosen := r.d.Memberships(), r.d.Status().Chosen
 	last, true_ := &h[len(h)-1], &o.configs[0]
@@ -145,7 +150,7 @@ func (o *oracle) agrees(p *proc, r *replica) {
 	}
 }
 
-// within are the votes of members.
+// within returns a copy of r that holds only the votes of m's members.
 func (r *round) within(m *wire.Membership) round {
 	in := round{ballot: r.ballot, hash: r.hash}
 	for _, c := range r.casts {
@@ -156,10 +161,11 @@ func (r *round) within(m *wire.Membership) round {
 	return in
 }
 
-// change has a node that takes itself for the leader add a node, remove one, or change the address of one, itself included.
+// change asks a node that believes it is the leader to add, remove, promote or move one node, possibly itself.
 func (n *nemesis) change(*proc) { n.w.change() }
 
-// moves restarts a member at another address, unless one is away already. A later change tells the leader.
+// moves restarts a member at a new address, unless some member already runs at an address that the configuration does
+// not list. A later membership change announces the new address.
 func (n *nemesis) moves(p *proc) {
 	m := n.w.oracles[0].newest()
 	for _, x := range m.All() {
@@ -175,7 +181,7 @@ func (n *nemesis) moves(p *proc) {
 	p.restartWithin(10 * time.Millisecond)
 }
 
-// moved is a member that is not where the members look for it.
+// moved returns a member that no longer runs at the address that m lists, with its new address.
 func (w *world) moved(m *wire.Membership) (wire.Member, bool) {
 	for _, x := range m.All() {
 		if p := w.procs[x.Node-1]; p.addr != x.Addr {
@@ -186,7 +192,7 @@ func (w *world) moved(m *wire.Membership) (wire.Member, bool) {
 }
 
 func (w *world) change() bool {
-	first := w.rng.IntN(len(w.procs)) // two may take themselves for the leader
+	first := w.rng.IntN(len(w.procs)) // start at a random node, because two may believe that they lead
 	for i := range w.procs {
 		p := w.procs[(first+i)%len(w.procs)]
 		if !p.leads() || p.pausedUntil > w.now {
@@ -199,7 +205,7 @@ func (w *world) change() bool {
 		var ch paxos.Change
 		if x, ok := w.moved(m); ok && w.chance(2) {
 			ch.Move = x
-		} else if !w.found && w.chance(8) { // mistyped
+		} else if !w.found && w.chance(8) { // the operator mistypes an address
 			ch.Move = wire.Member{Node: all[w.rng.IntN(len(all))].Node, Addr: "nowhere"}
 		} else if len(m.ReadReplicas) > 0 && !w.chance(4) {
 			ch.Promote = m.ReadReplicas[w.rng.IntN(len(m.ReadReplicas))].Node
@@ -227,7 +233,7 @@ func (w *world) change() bool {
 	return false
 }
 
-// changeEnded is told how a change ended, by the leader that was asked.
+// changeEnded receives the result of a membership change from p, the leader that was asked to make it.
 func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 	w.changing--
 	w.changeErr = err
@@ -264,14 +270,14 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 	}
 }
 
-// changesEnd demands that a change under way is completed or given up (L8).
+// checkChangesEnd checks that every pending membership change completes or is abandoned (L8).
 func (w *world) changesEnd() {
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return w.changing == 0 }) {
 		w.fail("L8", 0, w.oracles[0].prefix, "a change of the members is still under way a minute after the faults stopped: %s", w.roles())
 	}
 }
 
-// changesWork demands that a change that is asked for without faults is made (L8).
+// checkChangeSucceeds checks that a membership change succeeds once the faults have ended (L8).
 func (w *world) changesWork() {
 	if !w.k.Changes || len(w.oracles[0].newest().Members) < 2 && len(w.procs) >= w.k.Most {
 		return
@@ -291,10 +297,10 @@ func (w *world) changesWork() {
 	if !w.runUntil(w.now+int64(time.Minute), done) {
 		w.fail("L8", 0, w.oracles[0].prefix, "no change of the members was made within a minute without faults, the last ended with %v: %s", w.changeErr, w.roles())
 	}
-	w.changesEnd() // another may have been asked for
+	w.changesEnd() // the loop may have requested one more change
 }
 
-// placed demands that in the end all members look for each other where the log says (L8).
+// checkAddresses checks that all members eventually dial each other at the addresses in the newest configuration (L8).
 func (w *world) placed() {
 	if !w.k.Changes {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: two changes that were made at once are both chosen, the engine counts both, and the simulator does not see it, because it asks
-// the engine which of them count.
+// TestTwoChangesAtOnce checks that the oracle decides by itself which of two concurrent membership changes takes
+// effect. An oracle that asked the engine would not notice if the engine applied both.
 func TestTwoChangesAtOnce(t *testing.T) {
 	w := newWorld(Options{Seed: 3, Nodes: 3, Knobs: withChanges})
 	defer w.close()
@@ -42,9 +42,10 @@ func TestTwoChangesAtOnce(t *testing.T) {
 	}
 }
 
-// What can go wrong: a node is added and crashes before a value is on its disk. The members take its log for a lost one, and refuse it for ever.
+// TestNewMemberCrashesWithoutValues crashes a newly added node before any value reaches its disk. The members must not
+// mistake its empty log for a lost one and reject the node forever.
 func TestNewMemberCrashesWithoutValues(t *testing.T) {
-	for _, promised := range []bool{false, true} { // whether its disk has stored its first promise
+	for _, promised := range []bool{false, true} { // whether the node's first promise is durable
 		w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
 			withChanges(k)
 			k.Standing, k.Fsync, k.SnapshotBytes, k.Clients = true, always, 1<<20, 1

@@ -8,21 +8,22 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// model is the reference: what the chosen slots mean, written down again in the plainest way, with every version of every
-// key kept. It shares nothing with the engine's sessions or the kv state machine but the decoding of bytes.
+// model is the reference model: a deliberately simple second implementation of applying chosen slots, which keeps every
+// version of every key. It shares only the decoders with the engine's sessions and the kv state machine.
 type model struct {
-	slot     wire.Slot // every slot up to here was applied
+	slot     wire.Slot // last applied slot
 	keys     map[string][]version
-	sessions map[wire.SessionID]*modelSession  // evicted ones too
-	ids      map[wire.SessionID]wire.SessionID // by that of the slot and block that opened them
-	closed   wire.SessionID                    // number of the founding, once the cluster is closed
-	max      int                               // sessions that live
+	sessions map[wire.SessionID]*modelSession // includes evicted sessions
+	// maps the ID derived from the opening slot and block to the final session ID
+	ids      map[wire.SessionID]wire.SessionID
+	closed   wire.SessionID // the cluster UUID once it is final; XORed into new session IDs
+	max      int            // maximum number of live sessions
 	lives    int
-	blocks   uint64   // so far
-	commands []uint64 // by slot: executed so far
+	blocks   uint64   // number of blocks seen so far
+	commands []uint64 // total number of commands executed up to each slot
 }
 
-// version is a key's state from a slot on.
+// version is the state of a key from a given slot onward.
 type version struct {
 	present bool
 	version uint64
@@ -31,8 +32,8 @@ type version struct {
 }
 
 type modelSession struct {
-	used  uint64    // when it was last used: by the count of blocks
-	gone  wire.Slot // evicted there; 0: it lives
+	used  uint64    // value of model.blocks when the session was last used
+	gone  wire.Slot // slot at which the session was evicted, or 0 if it is live
 	acked wire.Seq
 	done  map[wire.Seq]modelResult
 }
@@ -40,7 +41,7 @@ type modelSession struct {
 type modelResult struct {
 	slot    wire.Slot
 	index   uint32
-	results []byte // as in a reply
+	results []byte // encoded as in a reply
 }
 
 func (m *model) init(sessionsMax int) {
@@ -72,7 +73,8 @@ func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 	m.commands = append(m.commands, n)
 }
 
-// block executes a block, if it is the first of its kind, and returns how many commands that were.
+// block executes a block unless it is a duplicate or its session is unknown. It returns the number of commands
+// executed.
 func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 	m.blocks++
 	if number, step := blk.Founding(); number != 0 {
@@ -118,7 +120,8 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 	return uint64(blk.Count())
 }
 
-// certain checks that a block that is executed was not refused as certainly not done at every node that had it (S9).
+// checkNotRefused is called when a block executes. It fails if every node that received the block has told the client
+// that the block would certainly not execute (S9).
 func (m *model) certain(w *world, s wire.Slot, blk wire.Block) {
 	for _, c := range w.clients {
 		for _, op := range c.ops {
@@ -129,7 +132,7 @@ func (m *model) certain(w *world, s wire.Slot, blk wire.Block) {
 	}
 }
 
-// evict ends the session that was not used for longest.
+// evict evicts the least recently used session.
 func (m *model) evict(w *world, s wire.Slot) {
 	var oldest *modelSession
 	for _, c := range m.sessions {
@@ -167,7 +170,7 @@ func (m *model) command(s wire.Slot, cmd []byte) []byte {
 		write(true, string(c.Value))
 	case c.Op == kv.OpCAS:
 		status, give = kv.StatusMismatch, v.value
-	case !v.present: // get, delete
+	case !v.present: // get or delete of a missing key
 		status = kv.StatusNotFound
 	case c.Op == kv.OpDelete:
 		write(false, "")
@@ -178,7 +181,7 @@ func (m *model) command(s wire.Slot, cmd []byte) []byte {
 	return append(p, give...)
 }
 
-// at is a key's state after slot s.
+// at returns the state of a key after slot s.
 func (m *model) at(key string, s wire.Slot) version {
 	h := m.keys[key]
 	i := sort.Search(len(h), func(i int) bool { return h[i].slot > s })

@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// nemesis breaks things at random times. Every fault is one that the protocol promises to survive: disks lose what was not
-// synced, never what was, and nobody votes without his log.
+// nemesis injects faults at random times. It only injects faults that the protocol promises to survive. In particular,
+// it never lets more disks lose synced data than the remaining nodes can recover.
 type nemesis struct {
 	w      *world
 	faults []fault
@@ -22,14 +22,14 @@ type nemesis struct {
 	over   bool
 }
 
-// fault is a kind of fault with its weight in this schedule.
+// fault is a kind of fault and its weight in this schedule.
 type fault struct {
 	name   string
 	weight int
 	do     func(n *nemesis, p *proc)
 }
 
-// faults is every kind. To add one, add a line.
+// faults lists the faults that any schedule may inject. To add a fault, add a line here.
 var faults = []fault{
 	{"crash", 3, func(n *nemesis, p *proc) { p.crash(false); p.restartLater() }},
 	{"power loss", 3, func(n *nemesis, p *proc) { p.crash(true); p.restartLater() }},
@@ -92,8 +92,9 @@ func (n *nemesis) init(w *world) {
 	n.later()
 }
 
-// forgetful has the leader stand still and restarts all others at once: what they granted it they have forgotten, and it counts on it. (One that
-// is only cut off resigns before they elect another.) Only where there are leases.
+// restartFollowers pauses the leader and restarts all other nodes at once. The followers forget the lease that they
+// granted, while the leader still relies on it. A partition would not test this, because a partitioned leader resigns
+// before the followers elect another. This fault is only injected when leases are enabled.
 func (n *nemesis) forgetful(*proc) {
 	for _, p := range n.w.procs {
 		if !p.leads() {
@@ -135,7 +136,8 @@ func (n *nemesis) act() {
 	n.later()
 }
 
-// arm has the process crash in one of its next file operations; after an orderly restart it may be one of the recovery's.
+// arm makes the process crash in one of its next file operations. Sometimes it restarts the process first, so that the
+// crash happens during log recovery.
 func (n *nemesis) arm(p *proc) {
 	if n.w.chance(3) {
 		p.crash(n.w.chance(2))
@@ -164,20 +166,20 @@ func (n *nemesis) blackout(*proc) {
 	}
 }
 
-// orderly stops the process as an operator does and starts it again.
+// restartCleanly shuts the process down cleanly and starts it again later.
 func (p *proc) orderly() {
 	if p.d.Err() != nil {
 		return
 	}
 	if p.disk.armed > 0 || p.disk.failSyncs > 0 {
-		return // it would not be orderly
+		return // a pending disk fault would spoil the clean shutdown
 	}
 	p.stop()
 	p.restartLater()
 }
 
-// partition cuts directions of links: one node off in both directions or in one, a split, single directions, a chain, or a
-// bridge node that alone sees everybody.
+// partition cuts links, each direction separately. It picks one of these patterns: one node isolated in one or both
+// directions, a split into two sides, random links, a chain, or a star in which only one node reaches all others.
 func (n *nemesis) partition(p *proc) {
 	cut, size := n.w.net.cut, len(n.w.procs)
 	n.w.counts["partitions"]++
@@ -191,9 +193,9 @@ func (n *nemesis) partition(p *proc) {
 			case 0:
 				cut[i][j] = i == me || j == me
 			case 1:
-				cut[i][j] = i == me // it hears and is not heard
+				cut[i][j] = i == me // p can receive but not send
 			case 2:
-				cut[i][j] = j == me // it is heard and hears nothing
+				cut[i][j] = j == me // p can send but not receive
 			case 3:
 				cut[i][j] = side>>i&1 != side>>j&1
 			case 4:
@@ -207,7 +209,8 @@ func (n *nemesis) partition(p *proc) {
 	}
 }
 
-// until sets when something ends that a process suffers. The trace says so then, unless it ended otherwise.
+// until sets *end to the time at which a fault on p expires, d from now. At that time it adds the label over to the
+// trace, unless the fault has already ended in another way.
 func (p *proc) until(end *int64, d time.Duration, over string) {
 	at, life := p.w.now+int64(d), p.life
 	*end = at
@@ -223,8 +226,8 @@ func (n *nemesis) pause(p *proc) {
 	p.until(&p.pausedUntil, n.w.between(10*time.Millisecond, pick(n.w.rng, 100*time.Millisecond, 2*time.Second)), "awake")
 }
 
-// asleep pauses the leader for longer than an election takes and keeps it cut off when it wakes up: it thinks that it still
-// leads, and clients ask it.
+// pauseLeader pauses the leader for longer than an election takes and keeps it partitioned after it resumes. The node
+// then wrongly believes that it still leads, and clients can still reach it.
 func (n *nemesis) asleep(*proc) {
 	for i, p := range n.w.procs {
 		if !p.leads() {
@@ -240,7 +243,7 @@ func (n *nemesis) asleep(*proc) {
 	}
 }
 
-// handOver has the leader hand over to some node, as an operator does before maintenance.
+// transferLeadership makes the leader transfer leadership to a random node, as an operator does before maintenance.
 func (n *nemesis) handOver(*proc) {
 	for _, p := range n.w.procs {
 		if p.leads() {
@@ -253,7 +256,8 @@ func (n *nemesis) handOver(*proc) {
 	}
 }
 
-// unheard cuts the leader off from its clients, not from its peers: it goes on leading, and requests have to find another way.
+// cutOffClients cuts the leader off from its clients but not from its peers. The node remains the leader, so clients
+// have to retry at other nodes.
 func (n *nemesis) unheard(*proc) {
 	for _, p := range n.w.procs {
 		if p.leads() {
@@ -267,8 +271,9 @@ func (n *nemesis) stall(p *proc) {
 	p.until(&p.stalledUntil, n.w.between(50*time.Millisecond, pick(n.w.rng, 500*time.Millisecond, 3*time.Second)), "disk works again")
 }
 
-// senseless gives the node a frame with a good CRC and a content that nobody can mean: a ballot that would use up the
-// counter, a slot beyond reach, a ballot of somebody else. It must change nothing (S18, docs/faults.md F40).
+// sendBogusFrame delivers a frame with a valid CRC but impossible content, such as a ballot that would exhaust the
+// counter, a slot far beyond the log, or a ballot that the sender does not own. The frame must not change the node's
+// state (S18, docs/faults.md F40).
 func (n *nemesis) senseless(p *proc) {
 	if p.pausedUntil > n.w.now || n.w.k.Nodes == 1 {
 		return
@@ -299,7 +304,8 @@ func (n *nemesis) senseless(p *proc) {
 	before.Fast, after.Fast = paxos.FastStats{}, paxos.FastStats{}
 	before.Ignored, after.Ignored, before.Stale, after.Stale = 0, 0, 0, 0
 	before.AheadBytes, after.AheadBytes, before.Reads, after.Reads = 0, 0, 0, 0
-	before.InFlight, after.InFlight, before.Last, after.Last, before.LogBytes, after.LogBytes = 0, 0, 0, 0, 0, 0 // clients may have come in
+	// Client requests may have arrived in the meantime.
+	before.InFlight, after.InFlight, before.Last, after.Last, before.LogBytes, after.LogBytes = 0, 0, 0, 0, 0, 0
 	before.Chosen, before.Applied, before.Trimmed = after.Chosen, after.Applied, after.Trimmed
 	if p.d.Err() == nil && before != after {
 		n.w.fail("S18", p.id, m.Slot, "a senseless %v changed the state: %+v, then %+v", m.Kind, before, after)
@@ -316,8 +322,8 @@ var noop = func() wire.Batch {
 	return b
 }()
 
-// emptied lets somebody start the node on an empty directory, which must be refused (docs/faults.md F32); then its own comes
-// back.
+// tryEmptyDir checks that the node refuses to start on an empty directory (docs/faults.md F32). The node then restarts
+// on its real directory.
 func (n *nemesis) emptied(p *proc) {
 	p.crash(false)
 	empty := vfs.NewMem()
@@ -329,9 +335,9 @@ func (n *nemesis) emptied(p *proc) {
 	p.restartLater()
 }
 
-// damaged damages the log in front of an intact group, in one of the ways of a disk: a flipped bit, a sector that is all zeros, one
-// that holds what belongs elsewhere, one that was never written again. What was there was durable, so this is no torn tail, and the node must
-// refuse to start (docs/faults.md F17, F18, F19). Then the disk is as it was: no node may be lost for good here.
+// tryDamagedLog checks that the node refuses to start if a record in the middle of its log is damaged (docs/faults.md
+// F17, F18, F19). An intact write group follows the record, which proves that the record was durable and is not a torn
+// tail. The damage is applied to a copy of the disk, because this fault must not take a node down permanently.
 func (n *nemesis) damaged(p *proc) {
 	p.crash(false)
 	image := p.disk.mem.Clone()
@@ -339,7 +345,7 @@ func (n *nemesis) damaged(p *proc) {
 		file     string
 		from, to int64
 	}
-	var places []place // records with a group behind them in the same file
+	var places []place // records that are followed by another write group in the same file
 	var last place
 	_, err := wal.InspectFS(image, p.disk.walDir(), func(e *wal.Entry) error {
 		if last.file == e.File && e.Offset > last.to {
@@ -359,7 +365,9 @@ func (n *nemesis) damaged(p *proc) {
 			switch {
 			case errors.As(err, &damage):
 				n.w.counts["damaged logs refused"]++
-			case err == nil && n.w.relaxed() && d.Verdict().Torn: // what was not synced may end anywhere: the log says that it was cut
+			case err == nil && n.w.relaxed() && d.Verdict().Torn:
+				// A log that is not synced on every write may end anywhere, so the node may report the damage as a torn
+				// tail.
 				n.w.counts["damaged logs cut"]++
 			default:
 				n.w.fail("S15", p.id, 0, "starts on a damaged log: %v", err)
@@ -369,7 +377,8 @@ func (n *nemesis) damaged(p *proc) {
 	p.restartLater()
 }
 
-// damage changes bytes from..to of a file: one bit, or the part of one sector that lies within.
+// damage corrupts b[from:to]. It flips one bit, or overwrites the part of one sector that lies in the range with zeros,
+// misplaced data or random bytes.
 func (n *nemesis) damage(b []byte, from, to int64) {
 	bit := from + n.w.rng.Int64N(to-from)
 	first := max(from, bit/vfs.SectorSize*vfs.SectorSize)
@@ -390,8 +399,8 @@ func (n *nemesis) damage(b []byte, from, to int64) {
 	}
 }
 
-// rotten flips a bit in the newest snapshot. The node must pass it over: start from an older one and the log, or say that slots
-// are missing (docs/faults.md F17, F27).
+// tryDamagedSnapshot flips a bit in the newest snapshot on a copy of the disk. The node must skip that snapshot and
+// either start from an older one plus the log, or report that slots are missing (docs/faults.md F17, F27).
 func (n *nemesis) rotten(p *proc) {
 	p.crash(false)
 	image := p.disk.mem.Clone()
@@ -400,14 +409,14 @@ func (n *nemesis) rotten(p *proc) {
 		panic("BUG: sim: " + err.Error())
 	}
 	newest := ""
-	for _, name := range names { // sorted, and so by slot
+	for _, name := range names { // the names are sorted, so the slots ascend
 		if _, _, ok := snapshot.ParseName(name); ok {
 			newest = name
 		}
 	}
 	if newest != "" {
 		image.Corrupt(filepath.Join(p.disk.snapDir(), newest), func(b []byte) []byte {
-			if len(b) > 0 { // a power loss may have left the name only
+			if len(b) > 0 { // a power loss may have left the file empty
 				b[n.w.rng.IntN(len(b))] ^= 1 << n.w.rng.IntN(8)
 			}
 			return b
@@ -420,7 +429,7 @@ func (n *nemesis) rotten(p *proc) {
 				n.recovers(p, d)
 			case errors.As(err, &missing):
 				n.w.counts["damaged snapshots refused"]++
-			case p.ails() && refusal(err): // for what its disk has lost as well
+			case p.ails() && refusal(err): // an earlier fault has also damaged this disk
 				n.w.counts["damaged snapshots beside decayed logs refused"]++
 			default:
 				n.w.fail("S15", p.id, 0, "with its newest snapshot damaged: %v", err)
@@ -430,7 +439,7 @@ func (n *nemesis) rotten(p *proc) {
 	p.restartLater()
 }
 
-// recovers has a node on a copy of its disk apply what it recovered.
+// applyRecovered applies the slots that d recovered from a copy of p's disk, and checks the resulting state.
 func (n *nemesis) recovers(p *proc, d *engine.Driver) {
 	for i, g := range d.Groups() {
 		for at := wire.Slot(0); ; g.Apply() {
@@ -445,7 +454,7 @@ func (n *nemesis) recovers(p *proc, d *engine.Driver) {
 	}
 }
 
-// refused starts the node on another disk, which must fail with an error that is as expected.
+// expectRefusal starts the node on another disk image and checks that it fails with the expected error.
 func (n *nemesis) refused(p *proc, image *vfs.Mem, what string, expected func(error) bool) {
 	n.elsewhere(p, image, func(_ *engine.Driver, err error) {
 		if err == nil || !expected(err) {
@@ -454,7 +463,8 @@ func (n *nemesis) refused(p *proc, image *vfs.Mem, what string, expected func(er
 	})
 }
 
-// elsewhere starts the node on another disk for a moment; nothing it says is heard.
+// startOnImage briefly starts the node on another disk image and passes the result to fn. All frames that the node
+// sends are dropped.
 func (n *nemesis) elsewhere(p *proc, image *vfs.Mem, fn func(d *engine.Driver, err error)) {
 	own, known := p.disk.mem, p.disk.known
 	p.disk.mem, p.disk.known = image, n.w.newDurable()
@@ -465,7 +475,7 @@ func (n *nemesis) elsewhere(p *proc, image *vfs.Mem, fn func(d *engine.Driver, e
 	fn(d, err)
 	p.fs.dead = true
 	if d != nil {
-		_ = d.Close() // its disk is dead: errors are a matter of course
+		_ = d.Close() // errors are expected because the disk is detached
 	}
 	p.disk.mem, p.disk.known = own, known
 }

@@ -7,20 +7,20 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// network carries frames between nodes, and messages between nodes and clients. What a link may do to a frame: lose it,
-// repeat it, keep it for any time (so frames overtake each other), damage it, and give it again much later.
+// network carries frames between nodes, and messages between nodes and clients. It may drop, duplicate, delay, reorder
+// or corrupt a frame, or replay it much later.
 type network struct {
 	w    *world
-	calm bool            // no faults but what cut says
-	cut  [][]bool        // [from-1][to-1]: the direction is down
-	slow []time.Duration // by receiver: added to each frame's way (a clogged link)
-	old  []parcel        // some frames of the past, one reference each, to be replayed
-	idle []*parcel       // that have arrived, to be used again
-	met  [][]meeting     // [from-1][to-1]
-	last int64           // when the last frame or message that is under way arrives
+	calm bool            // if true, the only network faults are the cut links
+	cut  [][]bool        // cut[from-1][to-1] is true if that direction of the link is down
+	slow []time.Duration // extra delay for each receiver, which simulates a clogged link
+	old  []parcel        // past frames that are kept for replay; each holds a reference
+	idle []*parcel       // free list of delivered packets
+	met  [][]meeting     // indexed by [from-1][to-1]
+	last int64           // latest arrival time of any frame or message in flight
 }
 
-// parcel is a frame under way; one reference.
+// packet is a frame in flight. It holds one reference to the frame.
 type parcel struct {
 	from, to wire.NodeID
 	frame    *wire.Buffer
@@ -42,7 +42,7 @@ func (n *network) heal() {
 	clear(n.slow)
 }
 
-// delay draws how long a frame or message takes.
+// delay returns a random transit time for a frame or message.
 func (n *network) delay() time.Duration {
 	k := &n.w.k
 	if !n.calm && n.w.percent(k.Late) {
@@ -51,20 +51,20 @@ func (n *network) delay() time.Duration {
 	return n.w.between(20*time.Microsecond, k.Delay)
 }
 
-// carry has a client's message arrive.
+// carry delivers a message to or from a client by calling arrive after a random delay.
 func (n *network) carry(arrive func()) {
 	way := n.delay()
 	n.last = max(n.last, n.w.now+int64(way))
 	n.w.after(way, arrive)
 }
 
-// send takes over one reference.
+// send sends a frame, subject to the network's faults. It takes over the caller's reference to f.
 func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 	k := &n.w.k
 	if to == 0 || int(to) > len(n.w.procs) || n.cut[from-1][to-1] || !n.calm && n.w.percent(k.Drop) {
 		n.w.counts["frames lost"]++
 		f.Release()
-		return true // the sender does not know
+		return true // the sender does not notice the loss
 	}
 	if !n.calm && (rare(f) || n.w.chance(40)) && len(n.old) < 64 {
 		n.old = append(n.old, parcel{from, to, f.Retain()})
@@ -80,13 +80,14 @@ func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 	return true
 }
 
-// rare reports whether a frame is of an election: those are few, and coming late they hurt most.
+// rare reports whether f is an election message. Such frames are always kept for replay, because they are uncommon and
+// do the most harm when they arrive late.
 func rare(f *wire.Buffer) bool {
 	k := wire.Kind(f.Bytes()[5])
 	return k == wire.KindPrepare || k == wire.KindPromise
 }
 
-// damage returns a damaged copy of f.
+// damage releases f and returns a corrupted copy of it.
 func (n *network) damage(f *wire.Buffer) *wire.Buffer {
 	c := wire.GetCopy(f.Bytes())
 	f.Release()
@@ -96,7 +97,7 @@ func (n *network) damage(f *wire.Buffer) *wire.Buffer {
 		p[n.w.rng.IntN(len(p))] ^= 1 << n.w.rng.IntN(8)
 	case 1:
 		c.SetBytes(p[:n.w.rng.IntN(len(p))])
-	default: // the end of another frame spliced on
+	default: // splice in the end of another frame
 		if len(n.old) > 0 {
 			other := n.old[n.w.rng.IntN(len(n.old))].frame.Bytes()
 			copy(p[len(p)/2:], other[len(other)/2:])
@@ -117,13 +118,14 @@ func (n *network) fly(p parcel) {
 	n.w.schedule(way, event{parcel: at})
 }
 
-// arrive does what the transport's reader does: the CRC is checked before anybody looks at the frame.
+// arrive delivers a packet. Like the real transport, it checks the CRC before the node sees the frame.
 func (n *network) arrive(at *parcel) {
 	p := *at
 	*at = parcel{}
 	n.idle = append(n.idle, at)
 	to := n.w.procs[p.to-1]
-	if to.d == nil || n.cut[p.from-1][p.to-1] || to.suspicion.unaware && !to.suspicion.rolledBack { // which takes nothing yet from anybody with data
+	if to.d == nil || n.cut[p.from-1][p.to-1] || to.suspicion.unaware && !to.suspicion.rolledBack {
+		// A node that was bootstrapped by mistake does not yet accept frames from peers that have data.
 		p.frame.Release()
 		return
 	}
@@ -142,7 +144,7 @@ func (n *network) arrive(at *parcel) {
 	to.poke()
 }
 
-// replay sends a frame of the past once more.
+// replay resends a random past frame.
 func (n *network) replay() {
 	if len(n.old) == 0 {
 		return
@@ -164,16 +166,16 @@ func (n *network) close() {
 	n.old = nil
 }
 
-// port is one process's transport.
+// port is the simulated transport of one process.
 type port struct {
 	p     *proc
-	calls map[wire.NodeID][]string // where it looks for others, if it was told
+	calls map[wire.NodeID][]string // peer addresses set by Reach
 
-	discards int  // how often it was told to drop what waits for a connection
-	dead     bool // the process is gone: what its remains still say is heard by nobody
+	discards int  // number of calls to Discard
+	dead     bool // the process has exited, so its frames are dropped
 }
 
-// RoundTrip is what the transport of a real node measures.
+// RoundTrip returns a fixed estimate of the round-trip time, which a real transport would measure.
 func (t *port) RoundTrip(wire.NodeID) (time.Duration, bool) { return t.p.w.k.Delay, true }
 
 // Send implements transport.Transport.
@@ -188,12 +190,15 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	}
 	discards := t.discards
 	from, stranger := t.p, int(to) <= len(t.p.w.procs) && to != 0 && !t.p.w.net.acquainted(t.p, t.p.w.procs[to-1])
-	if discards != t.discards || stranger && (from.twin || from.suspicion.unaware) { // it may say what nobody should
+	if discards != t.discards || stranger && (from.twin || from.suspicion.unaware) {
+		// Skip the oracle: such a process may send invalid frames, but no peer accepts them.
 		f.Release()
 		return true
 	}
 	if from.twin {
-		from = t.p.w.procs[t.p.id-1] // a planted fault: what it says is taken for the node's word, whose disk knows nothing of it
+		// Only a planted bug gets here. Check the frame as if the real node had sent it, so that the oracle reports a
+		// violation.
+		from = t.p.w.procs[t.p.id-1]
 	}
 	t.p.w.oracles[m.Group-1].sent(from, &m)
 	if stranger {

@@ -13,48 +13,48 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// oracle sees everything of a group: what every disk holds, every frame that leaves a node, every slot that is applied, every
-// reply. It knows what is chosen from the definition, a quorum of durable votes at one ballot, and not from anybody's word.
+// oracle checks the properties of one group. It observes every disk, every frame that a node sends, every applied slot
+// and every reply. It does not trust the nodes' view of what is chosen, and applies the definition instead: a value is
+// chosen once a quorum has durably voted for it at one ballot.
 type oracle struct {
 	w       *world
 	g       wire.GroupID
-	model   model         // what the chosen slots mean
-	slots   []slotTruth   // by slot; [0] is unused
-	prefix  wire.Slot     // every slot up to here is chosen
-	grown   int64         // when the prefix last grew
-	begun   wire.Slot     // the prefix when faults stopped
-	owners  map[owned]int // life of the process that prepares a ballot
+	model   model         // reference state after applying the chosen slots
+	slots   []slotTruth   // indexed by slot; index 0 is unused
+	prefix  wire.Slot     // every slot up to prefix is chosen
+	grown   int64         // time at which prefix last grew
+	begun   wire.Slot     // value of prefix when the current progress check began
+	owners  map[owned]int // run ID of the process that prepared each ballot
 	recall  recall
-	configs []wire.Membership // every one, in the order in which they were chosen
-	changes map[uint64][]byte // values that change the members, by hash
-	ballots int               // prepared since
-	tagged  map[uint64]uint64 // hashes of values by their tags
-	fast    int               // of votes at a fast ballot; 0: no ballot is fast
+	configs []wire.Membership // all configurations, in the order in which they were chosen
+	changes map[uint64][]byte // membership-change values, by hash
+	ballots int               // number of ballots prepared since the faults ended
+	tagged  map[uint64]uint64 // maps a value's tag to its hash
+	fast    int               // size of a fast quorum, or 0 outside fast mode
 
-	// acked is the highest slot that anybody outside knows to be done: of a reply or of a read. What is asked for later
-	// lies behind it.
+	// acked is the highest slot that any client has seen in a reply or a read. Every later request must observe it.
 	acked  wire.Slot
-	epoch  wire.Ballot // the highest that anybody outside was told
-	leased wire.NodeID // the last to have held the lease
+	epoch  wire.Ballot // highest epoch that any client has seen
+	leased wire.NodeID // most recent lease holder
 }
 
-// owned is a ballot that is prepared: for one slot, or, with slot 0, for all.
+// owned identifies a prepared ballot. A slot of 0 means that the ballot was prepared for all slots.
 type owned struct {
 	ballot wire.Ballot
 	slot   wire.Slot
 }
 
-// slotTruth is what is known of a slot.
+// slotTruth holds the oracle's knowledge of one slot.
 type slotTruth struct {
 	rounds []round
 	chosen bool
-	hash   uint64 // of the chosen value
+	hash   uint64 // hash of the chosen value
 	ballot wire.Ballot
-	known  bool // state and sessions are those after the slot
+	known  bool // whether digest is set, which happens when the first replica applies the slot
 	digest engine.Digest
 }
 
-// round is a ballot in a slot; of a fast ballot, one of the values that were offered at it.
+// round holds the votes for one value at one ballot in a slot. A fast ballot has one round per proposed value.
 type round struct {
 	ballot wire.Ballot
 	hash   uint64
@@ -71,7 +71,7 @@ func newOracle(w *world, g wire.GroupID) *oracle {
 	return o
 }
 
-// known is what the disk holds of the group.
+// known returns the group's durable state on disk d.
 func (o *oracle) known(d *disk) *durable { return &d.known[o.g-1] }
 
 func hashBytes(p []byte) uint64 {
@@ -85,11 +85,11 @@ func (o *oracle) slot(s wire.Slot) *slotTruth {
 	return &o.slots[s]
 }
 
-// isFast reports whether several values may be offered at ballot b.
+// isFast reports whether b is a fast ballot, at which several values may be proposed.
 func (o *oracle) isFast(b wire.Ballot) bool { return o.fast != 0 && b.Counter()%2 == 0 }
 
-// round is the round at ballot b, in which only one value may be proposed (S2), unless it is fast. What is offered at a fast ballot is
-// bound by S4 like all else.
+// round returns the round for a value at ballot b in slot s, and creates it if necessary. It checks that a classic
+// ballot proposes only one value (S2), and that no ballot, fast or classic, contradicts a value chosen earlier (S4).
 func (o *oracle) round(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) *round {
 	t := o.slot(s)
 	for i := range t.rounds {
@@ -103,7 +103,7 @@ func (o *oracle) round(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) 
 			return r
 		}
 	}
-	// S4: whatever was chosen at a lower ballot is proposed again.
+	// S4: a value that was chosen at a lower ballot must be proposed again.
 	if t.chosen && b > t.ballot && t.hash != hash {
 		o.w.fail("S4", by, s, "value %s is proposed at ballot %v, and %s was chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
 	}
@@ -111,7 +111,7 @@ func (o *oracle) round(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) 
 	return &t.rounds[len(t.rounds)-1]
 }
 
-// vote counts a durable vote.
+// vote counts a durable vote, and marks the slot as chosen if the vote completes a quorum.
 func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	r := o.round(by, s, b, hash)
 	r.cast(by, o.known(o.w.procs[by-1].disk).lives)
@@ -149,7 +149,7 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	}
 }
 
-// durable is told of each record that was synced.
+// durable checks and records a log record that has just been synced.
 func (o *oracle) durable(d *disk, r *witnessed) {
 	k := o.known(d)
 	if r.any {
@@ -186,7 +186,7 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 	o.remember(d, r)
 }
 
-// tag notes whose value a tag is: of no other (S2).
+// tag records the value that a tag identifies, and checks that no other value has the same tag (S2).
 func (o *oracle) tag(by wire.NodeID, s wire.Slot, tag, hash uint64) {
 	if was, ok := o.tagged[tag]; tag == 0 || ok && was != hash {
 		o.w.fail("S2", by, s, "tag %x of a value at a fast ballot is that of another", tag)
@@ -194,7 +194,7 @@ func (o *oracle) tag(by wire.NodeID, s wire.Slot, tag, hash uint64) {
 	o.tagged[tag] = hash
 }
 
-// remember adds a record to what is durable.
+// remember adds a record to the known durable state of disk d.
 func (o *oracle) remember(d *disk, r *witnessed) {
 	k := o.known(d)
 	if r.change != nil {
@@ -226,7 +226,7 @@ func (o *oracle) remember(d *disk, r *witnessed) {
 	}
 }
 
-// snapshotIn is the slot of the newest good snapshot in an image.
+// snapshotIn returns the slot of the newest intact snapshot in a disk image, or 0 if there is none.
 func (o *oracle) snapshotIn(image *vfs.Mem, d *disk) wire.Slot {
 	f, err := snapshot.Latest(snapFS{&diskFS{Mem: image, d: d, calm: true}}, d.snapDir(), clusterID, o.g)
 	if err != nil {
@@ -235,10 +235,11 @@ func (o *oracle) snapshotIn(image *vfs.Mem, d *disk) wire.Slot {
 	return f.Meta.Slot
 }
 
-// compare reports whether a restarted node's durable state has everything it had (S5, S15), was being what was seen.
+// checkRestart checks that a restarted node still has all of was, its durable state before the restart (S5, S15).
 func (o *oracle) compare(p *proc, was *durable) {
 	k := o.known(p.disk)
-	if p.suspicion.unaware || p.suspicion.fresh && p.suspicion.groups != 0 { // it knows, or will before it votes
+	if p.suspicion.unaware || p.suspicion.fresh && p.suspicion.groups != 0 {
+		// The node lost data, and either knows it or will find out before it votes.
 		o.holders()
 		return
 	}
@@ -250,7 +251,8 @@ func (o *oracle) compare(p *proc, was *durable) {
 			o.w.fail("S5", p.id, s, "restarted with promise %v for this slot, it had made %v durable", k.promised(s), b)
 		}
 	}
-	if k.snap < was.snap && !p.suspicion.fresh { // a damaged snapshot may be passed over if the log reaches back to an older one
+	if k.snap < was.snap && !p.suspicion.fresh {
+		// A node may skip a damaged snapshot if its log reaches back to an older one.
 		o.w.fail("S15", p.id, was.snap, "restarted with a snapshot of slot %d, one of slot %d was durable", k.snap, was.snap)
 	}
 	if k.trim > k.snap && !p.auxiliary() {
@@ -269,7 +271,7 @@ func (o *oracle) compare(p *proc, was *durable) {
 			o.w.fail("S15", p.id, s, "restarted without its durable vote at ballot %v for value %s; its disk holds %s", last.ballot, short(last.hash), o.diskOf(p, s))
 		}
 	}
-	for s, votes := range was.votes { // what a snapshot covers may be gone from the log; it was durable all the same
+	for s, votes := range was.votes { // keep the votes that were trimmed from the log after a snapshot
 		if len(k.votes[s]) == 0 {
 			k.votes[s] = votes
 		}
@@ -277,10 +279,11 @@ func (o *oracle) compare(p *proc, was *durable) {
 	o.holders()
 }
 
-// holders checks that every chosen slot has a durable copy in every quorum of promises, or its holder is suspect (S6).
+// checkDurability checks that, for every chosen slot, each prepare quorum contains a node that has a durable copy or is
+// known to have lost data (S6).
 //
-// The quorums are of the configuration in force, or, as long as its members have not all learned what was decided before them, of the
-// one before.
+// It uses the quorums of the configuration in force. The previous configuration also qualifies, because the new members
+// may not have learned all earlier slots yet.
 func (o *oracle) holders() {
 	force := len(o.configs) - 1
 	for o.configs[force].From > o.prefix+1 {
@@ -297,7 +300,8 @@ func (o *oracle) holders() {
 	}
 }
 
-// held reports whether every quorum of promises of a configuration has a durable copy of a chosen slot, or a suspect member.
+// held reports whether every prepare quorum of m contains a node that has a durable copy of chosen slot s or is known
+// to have lost data.
 func (o *oracle) held(s wire.Slot, m *wire.Membership) bool {
 	without := 0
 	for _, n := range m.Members {
@@ -319,7 +323,7 @@ func (d *durable) holds(s wire.Slot, hash uint64) bool {
 	return false
 }
 
-// sent is told of each frame that leaves a node.
+// sent checks a frame that node p is sending.
 func (o *oracle) sent(p *proc, m *wire.Message) {
 	k := o.known(p.disk)
 	if m.Chosen > o.prefix {
@@ -390,7 +394,8 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 			o.w.fail("S7", p.id, m.Slot, "teaches value %s, which is not chosen: %s", short(hashBytes(m.Value.Bytes())), o.ballotsOf(m.Slot))
 		}
 	case wire.KindSnapAck:
-		if m.Offset == m.Total && k.snap < m.Slot && p.reps[o.g-1].d.Digest().Applied < m.Slot { // it may have come there in this very step
+		if m.Offset == m.Total && k.snap < m.Slot && p.reps[o.g-1].d.Digest().Applied < m.Slot {
+			// the replica may have applied the slot during this very step
 			o.w.fail("S3", p.id, m.Slot, "acknowledges a snapshot that its disk does not hold")
 		}
 	case wire.KindReject:
@@ -398,7 +403,7 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 	}
 }
 
-// chosenAt reports whether slot s was chosen at ballot b, or before, and proposed at b.
+// chosenAt reports whether slot s has a proposal at ballot b and was chosen at b or a lower ballot.
 func (o *oracle) chosenAt(s wire.Slot, b wire.Ballot) bool {
 	t := o.slot(s)
 	for _, r := range t.rounds {
@@ -409,14 +414,14 @@ func (o *oracle) chosenAt(s wire.Slot, b wire.Ballot) bool {
 	return false
 }
 
-// below demands that a leader leaves no hole below what it proposes: the slot before is chosen, or proposed at its ballot (S7; nothing
-// above a hole would ever be applied).
+// checkNoHole checks that the slot below a leader's proposal is either chosen or proposed at the same ballot (S7).
+// Slots above a hole would never be applied.
 func (o *oracle) below(p *proc, m *wire.Message) {
 	if m.Slot-1 <= o.prefix || o.slot(m.Slot-1).chosen {
 		return
 	}
 	if c := o.decides(m.Slot - 1); len(c.Members) == 1 && c.Has(p.id) {
-		return // it decides that one alone: nobody is sent anything
+		return // p is the only member for that slot, so it sends no Accept
 	}
 	for _, r := range o.slots[m.Slot-1].rounds {
 		if r.ballot == m.Ballot {
@@ -426,8 +431,8 @@ func (o *oracle) below(p *proc, m *wire.Message) {
 	o.w.fail("S7", p.id, m.Slot, "proposes at ballot %v above a hole: slot %d is neither chosen nor proposed at this ballot: %s", m.Ballot, m.Slot-1, o.ballotsOf(m.Slot-1))
 }
 
-// duels bounds the ballots that are used once the faults have stopped and their frames have arrived (L3): every node may try a few
-// times, until one has won. A stalled disk costs one election more.
+// countBallot limits the number of ballots that are used after the faults have ended (L3). The limit lets every node
+// try a few times, and allows one more election for a stalled disk.
 func (o *oracle) duels(p *proc, b wire.Ballot) {
 	if o.w.quiet {
 		if o.ballots++; o.ballots > 6*o.w.k.Nodes {
@@ -436,7 +441,7 @@ func (o *oracle) duels(p *proc, b wire.Ballot) {
 	}
 }
 
-// delivered is told of each slot that a node is about to apply (S7).
+// delivered checks a slot that a node is about to apply (S7).
 func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 	t := o.slot(s)
 	switch hash := hashBytes(v.Bytes()); {
@@ -445,7 +450,7 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 	case t.hash != hash:
 		o.w.fail("S1", p.id, s, "learns value %s at ballot %v, and %s is chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
 	}
-	if r := p.reps[o.g-1]; v.IsMembers() && r.d != nil { // else it is a copy of the node, on which damage is tried
+	if r := p.reps[o.g-1]; v.IsMembers() && r.d != nil { // r.d is nil during startup and on a copy of the disk
 		o.agrees(p, r)
 	}
 	if s == o.model.slot+1 {
@@ -453,7 +458,7 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 	}
 }
 
-// applied is told of a node's state whenever it has moved: by one slot, or by a snapshot (S8, S14).
+// applied checks a replica's state each time it advances, whether by one slot (S8) or by a snapshot (S14).
 func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 	if g.Applied > o.prefix {
 		o.w.fail("S7", p.id, g.Applied, "has applied slot %d, the true chosen prefix is %d", g.Applied, o.prefix)
@@ -480,7 +485,7 @@ func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 	o.w.fail(property, p.id, g.Applied, "its %s after slot %d is not that of the node that came there first", what, g.Applied)
 }
 
-// installing counts a snapshot from a peer that got its name.
+// installing counts a snapshot that a node has received from a peer and renamed to its final name.
 func (o *oracle) installing(id wire.NodeID) {
 	o.w.counts["snapshots installed"]++
 	if o.w.now-o.grown < int64(50*time.Millisecond) {
@@ -489,8 +494,8 @@ func (o *oracle) installing(id wire.NodeID) {
 	o.w.note(id, o.g, "snapshot complete", 0, 0, 0)
 }
 
-// inEpoch checks the epoch of an answer: not below that of any answer that had come when the question was first sent, and, if it holds a
-// promise, not 0 where there are leaders.
+// checkEpoch checks the epoch of a reply in Multi-Paxos mode. The epoch must be nonzero, and at least as high as any
+// epoch that clients had seen when the request was first sent. Stale reads are exempt.
 func (o *oracle) inEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire.Slot) {
 	switch {
 	case o.w.k.Mode != paxos.ModeMulti:
@@ -502,7 +507,7 @@ func (o *oracle) inEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire.Sl
 	}
 }
 
-// replied checks a reply against the reference (S3, S9, S10).
+// replied checks a reply against the reference model (S3, S9, S10).
 func (o *oracle) replied(by wire.NodeID, op *operation, r *wire.Reply) {
 	s := r.Slot
 	o.inEpoch(by, op, r.Epoch, s)
@@ -531,7 +536,7 @@ func (o *oracle) replied(by wire.NodeID, op *operation, r *wire.Reply) {
 	}
 }
 
-// refused checks that a session that is said to be gone was evicted before (S9).
+// refused checks that a session that a node reports as gone was really evicted (S9).
 func (o *oracle) refused(by wire.NodeID, op *operation, r *wire.Reply) {
 	if c := o.model.sessions[op.session]; c == nil || c.gone == 0 || r.Slot < c.gone {
 		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused, the session is alive", op.first, op.session)
@@ -541,7 +546,7 @@ func (o *oracle) refused(by wire.NodeID, op *operation, r *wire.Reply) {
 	}
 }
 
-// answered checks the answer to a query for one key (S10).
+// answered checks the answer to a read against the reference model (S10).
 func (o *oracle) answered(by wire.NodeID, op *operation, a *wire.Answers) {
 	if a.Slot > o.prefix {
 		o.w.fail("S7", by, a.Slot, "answers from slot %d, the true chosen prefix is %d", a.Slot, o.prefix)

@@ -12,10 +12,10 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// What can go wrong: the simulator stops seeing. Each mistake that package wire/plant lists for it is planted in
-// turn, and one of the schedules must find it; without it the same schedule must hold.
+// TestPlanted checks that the simulator still detects bugs. It enables each bug of package wire/plant in turn and
+// requires some schedule to report a violation. The same schedule must pass without the bug.
 func TestPlanted(t *testing.T) {
-	const most = 10_000 // as many as make sim plays: two of the bugs show once in some two thousand
+	const most = 10_000 // As many seeds as "make sim" runs. Two of the bugs show up only once in about 2,000 schedules.
 	var found []finding
 	bugs := plant.All()
 	for _, bug := range bugs {
@@ -23,7 +23,7 @@ func TestPlanted(t *testing.T) {
 			plant.Choose(bug)
 			begin := time.Now()
 			var o Options
-			if bug == plant.RestsBesideDead { // groups seldom rest in the usual schedules
+			if bug == plant.RestsBesideDead { // groups rarely quiesce in the default schedules
 				o.Knobs = withRest(3)
 			}
 			s := Batch{knobs: o.Knobs, First: 1, Seeds: min(*seedsFlag, most), Again: 1 << 62}.Run()
@@ -42,22 +42,22 @@ func TestPlanted(t *testing.T) {
 	report(t, found, len(bugs))
 }
 
-// finding is a planted bug and what found it.
+// finding is a planted bug and the violation that exposed it.
 type finding struct {
 	bug       plant.Bug
 	v         *Violation
 	schedules uint64
 }
 
-// continuous says that a property found the bug when it struck, not a look at what is left in the end, nor a crash.
+// continuous reports whether the bug was caught as soon as it took effect, rather than by a final check or a panic.
 func (f *finding) continuous() bool {
 	return !slices.Contains([]string{"S11", "L1", "L2", "L4", "L5", "L6", "L7", "BUG"}, f.v.Property)
 }
 
-// report prints the findings as a table, and demands that most were found when they struck.
+// report prints the findings as a table and checks that most bugs were caught as soon as they took effect.
 func report(t *testing.T, found []finding, bugs int) {
 	if len(found) == 0 {
-		return // -run names one bug of another test
+		return // -run selected none of this test's bugs
 	}
 	var b strings.Builder
 	var needed []uint64

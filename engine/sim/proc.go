@@ -15,45 +15,45 @@ import (
 
 const clusterID = wire.ClusterID(4711)
 
-// proc is a node: its disk, which stays, and the process on it, which comes and goes.
+// proc is a simulated node: a disk, and the process that currently runs on it, if any.
 type proc struct {
 	w    *world
 	id   wire.NodeID
-	addr string // where it is
+	addr string // current address
 	disk *disk
-	rate float64 // of its clock: virtual seconds per second
-	skew int64   // of its clock, nanoseconds; it may jump
+	rate float64 // clock speed relative to virtual time
+	skew int64   // wall-clock offset in nanoseconds; a fault can make it jump
 
-	origin int64 // of its monotonic clock, nanoseconds
+	origin int64 // monotonic clock offset in nanoseconds
 
-	life    int // counts processes: what belongs to an earlier one is dropped
+	life    int // changes at every start and exit, so that events of earlier runs can be dropped
 	d       *engine.Driver
-	reps    []*replica // by group id - 1
+	reps    []*replica // indexed by group ID - 1
 	fs      *diskFS
 	port    *port
 	handler func(from wire.NodeID, f *wire.Buffer)
-	due     [stages]bool // a step of the node is scheduled
+	due     [stages]bool // whether a node-level step is scheduled, by stage
 
 	pausedUntil  int64
-	stalledUntil int64 // the disk finishes nothing before
-	deaf         int64 // no client reaches it before
+	stalledUntil int64 // the disk completes no operation before this time
+	deaf         int64 // clients cannot reach the node before this time
 	slow         time.Duration
-	asks         bool // see engine.Driver.Asks; it needs as many others as a node that is healed
-	lost         bool // stays down, or its disk stalled, for ever
-	acceptTorn   bool // start although the log's end is not whole
-	rejoin       bool // start without a vote: the log is lost or refused
-	stays        bool // down, whoever would start it: it was refused, and nobody has it rejoin
+	asks         bool // last result of engine.Driver.Asks; such a node needs as many peers as a recovering one
+	lost         bool // the node stays down, or its disk stays stalled, until the schedule ends
+	acceptTorn   bool // start with AcceptTornTail
+	rejoin       bool // start with Rejoin, because the log is lost or corrupt
+	stays        bool // the node refused to start, and the operator will not make it rejoin
 	suspicion    suspicion
-	older        bool  // its build tells no standing, as 994317a
-	twin         bool  // it runs on a copy of the node's directory, at another address
-	stranger     bool  // a twin, and of another cluster
-	copy         *proc // its twin; nil: there is none
+	older        bool  // the node runs a build without the identity handshake, such as 994317a
+	twin         bool  // the process runs on a copy of the node's directory, at another address
+	stranger     bool  // the process is a duplicate that belongs to another cluster
+	copy         *proc // the node's running duplicate, or nil
 }
 
-// recheck is how often what waits for the end of a pause or a stall looks again: both may end early.
+// recheck is how often a blocked step checks whether a pause or disk stall is over. Both can end early.
 const recheck = 20 * time.Millisecond
 
-// stage is one of the goroutines of a node.
+// stage identifies one of the goroutines of a real node. The simulator runs each as a series of steps.
 type stage int
 
 const (
@@ -66,7 +66,7 @@ const (
 	stageTransfer
 	stageDeadline
 	stages
-	stageTick // of the clock: not a goroutine
+	stageTick // a clock tick, which has no goroutine of its own
 )
 
 var stageNames = [stages]string{"turn", "write", "sync", "apply", "receive", "snapshot job", "transfer", "batch delay"}
@@ -77,15 +77,15 @@ func newProc(w *world, id wire.NodeID) *proc {
 	}
 }
 
-// clockRate is by how many millionths a node's clock may run fast or slow.
+// clockRate is the maximum clock drift of a node, in parts per million.
 const clockRate = 50_000
 
-// drift is what leases have to allow for.
+// drift returns the clock drift that a lease of the given length must allow for.
 func drift(span time.Duration) time.Duration {
 	return time.Duration(lease.Drift(int64(span), clockRate))
 }
 
-// clock is the monotonic one.
+// clock returns the node's monotonic time.
 func (p *proc) clock() int64 { return p.origin + int64(float64(p.w.now)*p.rate) }
 
 func (p *proc) config(bootstrap bool) engine.Config {
@@ -100,11 +100,12 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		Transport: p.port, FS: p.fs, SnapshotFS: snapFS{p.fs}, SegmentBytes: k.SegmentBytes,
 		Tick: k.Tick, HeartbeatTicks: k.HeartbeatTicks, ElectionTicks: k.ElectionTicks, Seed: p.w.o.Seed + uint64(p.life)<<32 + 1,
 		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease, LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes, BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
-		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) && !p.rejoin, Rejoin: p.rejoin, // a suspect node of a changed membership is not healed
+		// Schedules with membership changes always accept a torn tail, because they do not exercise recovery.
+		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) && !p.rejoin, Rejoin: p.rejoin,
 	}
 }
 
-// start starts a process. It may crash on the way, or refuse.
+// start starts a process on the node. The process may crash during startup or refuse to start.
 func (p *proc) start(bootstrap bool) {
 	w := p.w
 	p.life++
@@ -165,8 +166,10 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			if w.o.Seed%8 == 1 && w.k.Mode == paxos.ModeMulti && !w.auxiliary(1) {
 				c.Prefer = 1
 			}
-			c.Compares = w.o.Seed%4 != 0 // else as long as there are older builds
-			if p.auxiliary() {           // a main node that is lost for ever has it keep every vote: that it stops when it is full is for a test of the core
+			c.Compares = w.o.Seed%4 != 0 // Sometimes disable log checksum comparison, as in a cluster with old builds.
+			if p.auxiliary() {
+				// An auxiliary keeps every vote while a main node is permanently down. Give it enough space; a test of
+				// the core covers the case of a full log.
 				c.LogBytesMax = 1 << 30
 			}
 			c.AheadBytesMax, c.PromiseTotalMax = w.k.AheadBytes, w.k.PromiseTotal
@@ -177,14 +180,15 @@ func (p *proc) driverConfig() engine.DriverConfig {
 	}
 }
 
-// notStarted handles an error of NewDriver: a crash on the way, or an injected fault; anything else is a refusal to
-// start on an intact disk.
+// notStarted handles an error from NewDriver. It reports a violation if no injected fault explains the error, and
+// otherwise schedules a restart.
 func (p *proc) notStarted(err error) {
 	p.fs.dead, p.port.dead = true, true
 	var torn *wal.TornError
 	switch {
 	case errors.As(err, &torn) && p.w.k.Nodes < 3:
-		// There are too few peers to ask: an operator has to say that what was cut was never acknowledged. Here it never was.
+		// There are too few peers to recover from, so the operator must confirm that the torn tail was never
+		// acknowledged. In a simulated cluster of this size that is always true.
 		p.w.counts["torn tails accepted by an operator"]++
 		p.acceptTorn = true
 		p.disk.mem.Reboot()
@@ -195,7 +199,8 @@ func (p *proc) notStarted(err error) {
 		p.disk.mem.Reboot()
 	case p.rejoins(err):
 	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
-		// It was healed, and the mark is still there: its operator cannot know that, and is told to let the others do it.
+		// The node had recovered, but its lost-log marker is still there. The operator could not know that. The error
+		// tells the operator to let the node recover from its peers instead.
 		p.w.counts["operator's word for a lost log refused"]++
 		p.acceptTorn, p.suspicion.lost = false, true
 		p.disk.mem.Reboot()
@@ -205,7 +210,7 @@ func (p *proc) notStarted(err error) {
 	p.restartLater()
 }
 
-// restartLater has the node come back after a while.
+// restartLater restarts the node after a random delay.
 func (p *proc) restartLater() { p.restartWithin(600 * time.Millisecond) }
 
 func (p *proc) restartWithin(most time.Duration) {
@@ -219,8 +224,8 @@ func (p *proc) restartWithin(most time.Duration) {
 	})
 }
 
-// tick is the node's ticker: each group has one in a real node. A paused process finds one tick when it wakes up, however many
-// have passed.
+// tick delivers a clock tick to all groups of the node. As with time.Ticker, a paused process gets only one tick when
+// it resumes, however many it missed.
 func (p *proc) tick(life int) {
 	w := p.w
 	if p.life != life || p.d == nil {
@@ -242,7 +247,7 @@ func (p *proc) tick(life int) {
 	p.poke()
 }
 
-// flush is the background sync of the policy interval.
+// flush runs the periodic background sync of the fsync policy "interval".
 func (p *proc) flush(life int) {
 	w := p.w
 	if p.life != life || p.d == nil {
@@ -256,8 +261,8 @@ func (p *proc) flush(life int) {
 	p.poke()
 }
 
-// poke looks at the node after anything happened to it: it may have failed or crashed; what its goroutines have to do is
-// scheduled.
+// poke must be called after anything happens to the node. It handles a crash or fatal error, and otherwise schedules a
+// step for each stage that has work to do.
 func (p *proc) poke() {
 	d := p.d
 	if d == nil {
@@ -288,7 +293,7 @@ func (p *proc) poke() {
 	}
 }
 
-// arm schedules a step of the node, or of one of its replicas.
+// arm schedules a step of replica r after a random delay, or a step of the node if r is nil.
 func (p *proc) arm(r *replica, s stage, most time.Duration) {
 	if r != nil {
 		r.due[s] = true
@@ -302,7 +307,7 @@ func (p *proc) arm(r *replica, s stage, most time.Duration) {
 	p.w.step(d, action{p: p, r: r, s: s, life: p.life})
 }
 
-// step does one step of one goroutine.
+// step runs one step of one stage, or postpones it if the process is paused or waiting for a stalled disk.
 func (p *proc) step(a action) {
 	w, s := p.w, a.s
 	if s == stageTick {
@@ -332,7 +337,7 @@ func (p *proc) step(a action) {
 	p.poke()
 }
 
-// waitDisk is until when a stalled disk keeps a stage.
+// waitDisk returns the time until which a stalled disk blocks stage s.
 func (p *proc) waitDisk(s stage) int64 {
 	if s == stageSync || s == stageJob || s == stageReceive {
 		return p.stalledUntil
@@ -340,7 +345,7 @@ func (p *proc) waitDisk(s stage) int64 {
 	return 0
 }
 
-// event is told of the core's transitions.
+// event traces and counts an event from the Paxos core.
 func (p *proc) event(g wire.GroupID, e paxos.Event) {
 	c := p.w.counts
 	p.w.add(entry{node: p.id, group: g, what: e.Kind.String(), core: true, a: uint64(e.Slot), b: uint64(e.Ballot), c: uint64(e.Holes)<<32 | uint64(e.Reproposed)})
@@ -369,7 +374,7 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 		c["collisions"]++
 	case paxos.EventFinishing:
 		if p.w.k.Mode == paxos.ModeFast {
-			c["slots settled"]++ // with promises asked for
+			c["slots settled"]++ // in fast mode, the coordinator ran phase 1 for one slot
 		} else {
 			c["slots of others finished"]++
 		}
@@ -378,7 +383,7 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 	}
 }
 
-// failed ends a process whose node has failed, as it ends a real one.
+// failed terminates a process whose node has reported a fatal error, as the real server does.
 func (p *proc) failed(err error) {
 	if !p.disk.injected {
 		p.w.fail("BUG", p.id, 0, "the node failed without a fault: %v", err)
@@ -393,17 +398,17 @@ func (p *proc) failed(err error) {
 	p.restartLater()
 }
 
-// kill ends the process at once: nothing it still does is seen by anybody, disk included.
+// kill terminates the process immediately. Nothing that it does afterwards reaches the network or the disk.
 func (p *proc) kill() {
 	p.fs.dead, p.port.dead = true, true
 	p.life++
 	d := p.d
 	p.d, p.handler = nil, nil
-	_ = d.Close() // its disk is dead: errors are a matter of course
+	_ = d.Close() // errors are expected because the disk is detached
 	p.missed()
 }
 
-// missed has the others hear that a process ended, each perhaps, and perhaps late.
+// announceExit notifies a random subset of the peers that p has exited, each after a random delay.
 func (p *proc) missed() {
 	for _, q := range p.w.procs {
 		if q != p && p.w.chance(2) {
@@ -412,7 +417,7 @@ func (p *proc) missed() {
 	}
 }
 
-// hears tells a process that a peer is gone, which need not be true.
+// notifyDown reports to p that a peer is down. The report may be false.
 func (p *proc) hears(gone wire.NodeID) {
 	if p.d != nil {
 		p.w.counts["peers seen gone"]++
@@ -421,7 +426,7 @@ func (p *proc) hears(gone wire.NodeID) {
 	}
 }
 
-// crash ends the process; power: the machine as well.
+// crash kills the process. If power is true, the machine also loses power.
 func (p *proc) crash(power bool) {
 	p.w.counts["crashes"]++
 	p.w.note(p.id, 0, "crash", 0, 0, 0)
@@ -435,8 +440,8 @@ func (p *proc) crash(power bool) {
 	}
 }
 
-// lose is a power loss: of what was not synced stays what the disk likes. Under the policies that promise nothing for this case the
-// machine keeps its power, and only the process ends.
+// powerLoss simulates a power loss, in which a random part of the unsynced data survives. Relaxed fsync policies
+// promise nothing after a power loss, so under those it only reboots the disk.
 func (p *proc) lose() {
 	p.disk.armed = 0
 	if p.w.relaxed() {
@@ -451,10 +456,10 @@ func (p *proc) lose() {
 	clear(p.disk.named)
 }
 
-// relaxed says that records may be acted upon before they are durable.
+// relaxed reports whether the fsync policy lets nodes act on records before they are synced.
 func (w *world) relaxed() bool { return w.k.Fsync.Mode != wal.Always }
 
-// stop ends the process in order; replies are still delivered.
+// stop shuts the process down cleanly. Pending replies are still delivered.
 func (p *proc) stop() {
 	p.w.note(p.id, 0, "stop", 0, 0, 0)
 	p.w.counts["orderly stops"]++
@@ -463,14 +468,14 @@ func (p *proc) stop() {
 	p.fs.dead, p.port.dead = true, true
 	p.life++
 	p.d, p.handler = nil, nil
-	injected := p.disk.injected // a background sync may have failed that nobody has looked at yet
+	injected := p.disk.injected // a background sync may have failed unnoticed
 	p.disk.mem.Reboot()
 	if err != nil && !injected {
 		p.w.fail("S15", p.id, 0, "does not close: %v", err)
 	}
 }
 
-// discard releases what a process holds, at the end of a schedule.
+// discard releases the process's resources at the end of a schedule.
 func (p *proc) discard() {
 	if p.d == nil {
 		return
@@ -478,11 +483,11 @@ func (p *proc) discard() {
 	p.fs.dead, p.port.dead = true, true
 	d := p.d
 	p.d = nil
-	_ = d.Close() // its disk is dead: errors are a matter of course
+	_ = d.Close() // errors are expected because the disk is detached
 }
 
-// recovered holds the disk's synced image, read by the log's own reader from a copy that has lost everything else, against
-// what the witness had seen being synced before.
+// checkRecovered is called after a start. It copies the disk, drops all unsynced data and reads the result with the
+// log's own reader. It then compares that state with the records that diskFS saw being synced before the restart.
 func (p *proc) recovered() {
 	d := p.disk
 	image := d.mem.Clone()
@@ -506,6 +511,6 @@ func (p *proc) recovered() {
 	}
 	p.suspicion.fresh = false
 	if p.suspicion.groups == 0 && !p.suspicion.unaware {
-		p.suspicion.rotted = false // what was damaged is not needed, or was written anew: nothing is missing
+		p.suspicion.rotted = false // The damaged data was not needed or has been rewritten, so nothing is missing.
 	}
 }

@@ -2,5 +2,5 @@
 
 package sim
 
-// raceEnabled: the race detector makes a schedule take ten times as long.
+// raceEnabled lets tests run fewer schedules under the race detector, which makes them ten times slower.
 const raceEnabled = true

@@ -8,17 +8,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// replica is a group's member on a node, as long as a process runs there.
+// replica is one group's replica on a node. It exists for one process run.
 type replica struct {
 	p       *proc
-	o       *oracle // of its group
+	o       *oracle // the group's oracle
 	d       *engine.GroupDriver
 	state   *kv.KV
-	due     [stages]bool // a step is scheduled
-	applied wire.Slot    // as last seen
-	retries bool         // the timer of transfers runs
+	due     [stages]bool // whether a step is scheduled, by stage
+	applied wire.Slot    // last value read from the driver
+	retries bool         // whether the retry timer for snapshot transfers is running
 
-	leaseReads uint64 // as last seen
+	leaseReads uint64 // last value read from the driver
 }
 
 func (p *proc) newReplicas() (reps []*replica) {
@@ -28,7 +28,7 @@ func (p *proc) newReplicas() (reps []*replica) {
 	return reps
 }
 
-// poke schedules what the replica's goroutines have to do.
+// poke schedules a step for each of the replica's stages that has work to do.
 func (r *replica) poke() {
 	k, d := &r.p.w.k, r.d
 	if !r.due[stageTurn] && d.TurnDue() {
@@ -55,7 +55,7 @@ func (r *replica) poke() {
 	}
 }
 
-// bounded demands that every queue, buffer and table is within its bound (S17).
+// checkBounds checks that every queue, buffer and table is within its limit (S17).
 func (r *replica) bounded() {
 	usage := r.d.Usage()
 	for i := range usage {
@@ -65,7 +65,7 @@ func (r *replica) bounded() {
 	}
 }
 
-// step does one step of one goroutine.
+// step runs one step of stage s.
 func (r *replica) step(s stage) {
 	switch s {
 	case stageTurn, stageDeadline:
@@ -84,7 +84,7 @@ func (r *replica) step(s stage) {
 	}
 }
 
-// turn is one of the loop.
+// turn runs one iteration of the group's event loop.
 func (r *replica) turn(tick bool) {
 	r.d.Turn(tick)
 	r.promised()
@@ -93,7 +93,7 @@ func (r *replica) turn(tick bool) {
 	}
 }
 
-// retryTransfers keeps the timer of transfers going.
+// retryTransfers keeps the retry timer running while snapshot transfers are in progress.
 func (r *replica) retryTransfers() {
 	p, life := r.p, r.p.life
 	if r.retries || r.d.Transfers() == 0 {
@@ -111,7 +111,7 @@ func (r *replica) retryTransfers() {
 	})
 }
 
-// look compares the applied state with what the others had at the same slot.
+// checkApplied compares the replica's state with the state that other replicas had at the same slot.
 func (r *replica) look() {
 	if g := r.d.Digest(); g.Applied != r.applied {
 		r.o.applied(r.p, r.applied, g)
@@ -119,7 +119,7 @@ func (r *replica) look() {
 	}
 }
 
-// promised holds the core's promise against the disk's: it never falls below (S5).
+// promised checks that the core's promise is not lower than the promise on its disk (S5).
 func (r *replica) promised() {
 	if st, k := r.d.Status(), r.o.known(r.p.disk); st.Promised < k.promise {
 		r.p.w.fail("S5", r.p.id, 0, "its promise is %v, its disk holds %v", st.Promised, k.promise)

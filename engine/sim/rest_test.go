@@ -8,7 +8,8 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-// What can go wrong: a group in which nothing happened for a while sleeps through the death of its leader, or leaves a replica behind that was away.
+// TestQuiescentGroupsWake checks that idle groups quiesce and still make progress. It catches a quiescent group that
+// misses the death of its leader, or that never catches up a replica that was down.
 func TestRestingGroupsWake(t *testing.T) {
 	seeds := uint64(400)
 	if !testlong.Enabled() {
@@ -27,7 +28,7 @@ func TestRestingGroupsWake(t *testing.T) {
 	}
 }
 
-// withRest gives schedules in which groups are often idle.
+// withIdleGroups returns a Knobs function for schedules in which groups are often idle.
 func withRest(groups int) func(*Knobs) {
 	return func(k *Knobs) {
 		k.Mode, k.Quorums, k.Lease, k.Changes, k.Most = paxos.ModeMulti, paxos.Quorums{}, 0, false, k.Nodes

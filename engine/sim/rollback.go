@@ -7,8 +7,9 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 )
 
-// rollBack stops a node, copies its directory, and starts it again. Later an operator puts the copy back (docs/faults.md F21). The node has
-// forgotten its votes since then, and must be healed before it votes again.
+// rollBack stops a node, copies its directory and restarts the node. Later it restores the copy, as an operator might
+// restore a backup (docs/faults.md F21). The node has then lost its recent votes and must recover before it votes
+// again.
 func (n *nemesis) rollBack(p *proc) {
 	if n.spared(p) || p.ails() || p.older {
 		return
@@ -30,7 +31,8 @@ func (n *nemesis) rollBack(p *proc) {
 	})
 }
 
-// knownAsOlder reports whether every other node has met a later start of p than the one that was copied. Nothing is promised if nobody has.
+// knownAsOlder reports whether every peer has seen a later start of p than the one in the copy. The engine does not
+// promise to detect a rollback if no peer has.
 func (w *world) knownAsOlder(p *proc, copied transport.Standing) bool {
 	for _, q := range w.procs {
 		if q != p && (q.d == nil || q.older || q.ails() || q.suspicion.groups != 0 || q.d.Tell(p.id, copied).Flags&transport.Older == 0) {

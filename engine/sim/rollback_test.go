@@ -6,7 +6,8 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-// What can go wrong: a node starts on an older copy of its directory, and votes as if it had forgotten nothing.
+// TestOlderDirectories checks that a node that starts on an older copy of its directory does not vote as if it had lost
+// nothing.
 func TestOlderDirectories(t *testing.T) {
 	seeds := uint64(60)
 	if !testlong.Enabled() {

@@ -15,8 +15,8 @@ var (
 	seedsFlag = flag.Uint64("sim.seeds", 300, "number of schedules")
 )
 
-// What can go wrong: any interleaving of crashes, losses and delays in which the whole stack, from the log's bytes to the
-// clients' replies, breaks one of the properties. The oracle says which, where and when; -sim.seed plays it again.
+// TestSchedules searches for an interleaving of crashes, losses and delays that violates a property anywhere in the
+// stack, from the log's bytes to the clients' replies. Use -sim.seed to rerun a failing schedule.
 func TestSchedules(t *testing.T) {
 	if *seedFlag != 0 {
 		r := Run(Options{Seed: *seedFlag, Trace: func(l string) { t.Log(l) }})
@@ -41,13 +41,13 @@ func TestSchedules(t *testing.T) {
 		}
 		t.Fatal(v)
 	}
-	if s.Schedules >= 2000 && len(s.Missing) > 0 { // some of it happens once in a hundred schedules
+	if s.Schedules >= 2000 && len(s.Missing) > 0 { // some vital events occur only once in a hundred schedules
 		t.Errorf("in %d schedules there was not one of %q", s.Schedules, s.Missing)
 	}
 }
 
-// What can go wrong beyond what can be survived: a cluster that has lost too much goes on, with votes that were forgotten or no-ops
-// over what was chosen; or it halts and nobody is told why. -sim.seed plays one again.
+// TestBeyond checks that a cluster halts after unsurvivable data loss and reports why. It catches a cluster that
+// carries on with lost votes or overwrites chosen values with no-ops. Use -sim.seed to rerun a failing schedule.
 func TestBeyond(t *testing.T) {
 	if *seedFlag != 0 {
 		r := Run(Options{Seed: *seedFlag, Beyond: true, Trace: func(l string) { t.Log(l) }})
@@ -76,7 +76,8 @@ func TestBeyond(t *testing.T) {
 	}
 }
 
-// A seed must give one trace: otherwise no failure could be played again, and no fix be shown to be one.
+// TestSameSeedSameTrace checks that schedules are deterministic. Otherwise a failure could not be reproduced, and a fix
+// could not be verified.
 func TestSameSeedSameTrace(t *testing.T) {
 	seeds := uint64(8)
 	if raceEnabled {
@@ -93,8 +94,7 @@ func TestSameSeedSameTrace(t *testing.T) {
 	}
 }
 
-// The knobs a caller sets must reach the nodes, and the trace must name every event: a replay that shows something else
-// than the run helps nobody.
+// TestOptions checks that the caller's options take effect and that Trace is called for every event.
 func TestOptions(t *testing.T) {
 	lines := 0
 	r := Run(Options{Seed: 5, Nodes: 1, Trace: func(string) { lines++ }, Knobs: func(k *Knobs) { k.Chaos = 200 * time.Millisecond }})
@@ -103,8 +103,9 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// What can go wrong: with a number of nodes that no seed draws, the harness demands what the protocol cannot do, and paxbench sim --nodes reports
-// a violation that is none. These seeds have a torn log that one other node cannot heal, and links in which a majority is far apart.
+// TestOtherSizes checks that the simulator reports no false violations for unusual cluster sizes, which "paxbench sim
+// --nodes" allows. The seeds cover a torn log that a single peer cannot recover, and a chain of links in which a
+// majority is far apart.
 func TestOtherSizes(t *testing.T) {
 	for _, o := range []Options{{Nodes: 2, Seed: 27}, {Nodes: 4, Seed: 3}, {Nodes: 7, Seed: 156}} {
 		if r := Run(o); r.Violation != nil {
@@ -113,8 +114,8 @@ func TestOtherSizes(t *testing.T) {
 	}
 }
 
-// A batch that saw nothing of something vital is a broken harness, and must say so, also when it is so long that other parts of it saw
-// it; what is told of its progress must add up to what it says in the end.
+// TestBatch checks that progress reports are consistent with the final summary, and that a batch reports a Vital
+// counter that stays zero for VitalSpan schedules, even if earlier schedules incremented it.
 func TestBatch(t *testing.T) {
 	var seen uint64
 	s := Batch{First: 200, Seeds: 6, Nodes: 3, Workers: 2, Every: time.Millisecond, Progress: func(s *Summary) {
@@ -149,7 +150,8 @@ func TestBatch(t *testing.T) {
 	}
 }
 
-// A violation must end a batch, carry its seed, event and trace, and be told as it was found.
+// TestViolationIsReported checks that a violation keeps its property, node and slot, and carries the seed, event number
+// and trace.
 func TestViolationIsTold(t *testing.T) {
 	var w *world
 	r := func() (r *Result) {
@@ -167,8 +169,8 @@ func TestViolationIsTold(t *testing.T) {
 	w.close()
 }
 
-// What can go wrong: members come and go under every kind of fault, and votes are counted that do not count, somebody is left with
-// the configuration of long ago, or a change never ends. One schedule in nine has changes anyhow; here all have.
+// TestChanges runs schedules that all change the membership under faults; by default only one in nine does. It catches
+// votes from non-members being counted, nodes stuck on an old configuration, and changes that never finish.
 func TestChanges(t *testing.T) {
 	seeds := uint64(200)
 	switch {

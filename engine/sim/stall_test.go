@@ -9,8 +9,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a suspect node asks again and again a node whose disk stalls, and every answer, all votes that it knows, waits for
-// that disk. A disk may stall for ever, and memory does not last that long.
+// TestRecoveryRequestsWithStalledDisk sends many recovery requests to a node whose disk is stalled. Each reply carries
+// all of the node's votes and has to wait for the disk, so the node would run out of memory if it queued one reply per
+// request.
 func TestHealRequestsBesideStalledDisk(t *testing.T) {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
 		k.Mode, k.Learn, k.Quorums, k.Groups, k.Clients, k.Fsync = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}, 1, 1, always
@@ -27,7 +28,7 @@ func TestHealRequestsBesideStalledDisk(t *testing.T) {
 		}
 	}
 	p.stalledUntil = 1 << 62
-	w.runUntil(w.now+int64(200*time.Millisecond), nil) // votes wait for it by now
+	w.runUntil(w.now+int64(200*time.Millisecond), nil) // let votes queue up behind the stalled disk
 	r := p.reps[0]
 	from := wire.NodeID(int(p.id)%3 + 1)
 	waiting := func(asked int) int64 {
@@ -45,7 +46,8 @@ func TestHealRequestsBesideStalledDisk(t *testing.T) {
 	}
 }
 
-// What can go wrong: a process stands still while a peer dies and comes back again and again, and each death waits in its mailbox.
+// TestPeerDeathsWhilePaused checks that a paused node's mailbox stays bounded when the same peer is reported dead many
+// times.
 func TestDeathsBesidePausedNode(t *testing.T) {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) { k.Groups, k.Limits.PeerItems = 1, 256 }})
 	defer w.close()

@@ -16,21 +16,21 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Who may talk to whom, and the operators who mix that up. What connections do in package transport is done here for each pair of processes: they
-// tell each other their standing before a frame passes, and a process counts as the node that it says it is only if it is the one at that node's
-// address.
+// This file simulates the identity handshake, and the operator mistakes that the handshake must detect. As in package
+// transport, two processes exchange their identities (transport.Standing) before any frame passes between them. A
+// process is accepted as a given node only if it runs at that node's address.
 
-// meeting is what became of the introduction of one process to another.
+// handshake is the result of the latest identity handshake from one process to another.
 type meeting struct {
-	from, to int // their lives
+	from, to int // run IDs of the two processes
 	ok       bool
 	at       int64
 }
 
-// introduceAgain is how soon a process that was refused tries again.
+// handshakeRetry is how long a process waits before it retries a rejected handshake.
 const introduceAgain = int64(5 * time.Millisecond)
 
-// acquainted reports whether frames pass from one process to another.
+// connected reports whether frames may pass from one process to another. It performs a handshake if one is due.
 func (n *network) acquainted(from, to *proc) bool {
 	switch {
 	case !n.w.k.Standing:
@@ -40,7 +40,7 @@ func (n *network) acquainted(from, to *proc) bool {
 	}
 	m := &n.met[from.id-1][to.id-1]
 	if from.twin || to.twin {
-		m = new(meeting) // nobody takes it for the node that has its place here
+		m = new(meeting) // do not overwrite the real node's handshake
 	}
 	if m.from == from.life && m.to == to.life && (m.ok || n.w.now < m.at+introduceAgain) {
 		return m.ok
@@ -51,7 +51,8 @@ func (n *network) acquainted(from, to *proc) bool {
 	if !m.ok {
 		n.w.counts["introductions refused"]++
 	}
-	for _, p := range []*proc{from, to} { // what they have learned may be on their disks, or have them do something
+	for _, p := range []*proc{from, to} {
+		// The handshake may have written to either node's disk or given the node work to do.
 		if !p.twin {
 			n.w.after(0, p.poke)
 		}
@@ -59,7 +60,8 @@ func (n *network) acquainted(from, to *proc) bool {
 	return m.ok
 }
 
-// tell is what a process says of itself to another one that has told its standing. Older builds say nothing.
+// identityFor returns the identity that p sends to a peer in response to the peer's identity, asker. An old build sends
+// an empty identity.
 func (p *proc) tell(to *proc, asker transport.Standing) transport.Standing {
 	if p.older {
 		return transport.Standing{}
@@ -67,17 +69,18 @@ func (p *proc) tell(to *proc, asker transport.Standing) transport.Standing {
 	return p.d.Tell(to.id, asker)
 }
 
-// admits reports whether a process takes another one that has told its standing for a member. Older builds do.
+// admits reports whether p accepts q, whose identity is s, as a member. An old build accepts every peer.
 func (p *proc) admits(q *proc, s transport.Standing) bool {
 	return p.older || p.d.Judge(q.id, s) == nil
 }
 
-// part has two processes introduce themselves anew.
+// disconnect forces two processes to repeat their handshake.
 func (n *network) part(a, b wire.NodeID) {
 	n.met[a-1][b-1], n.met[b-1][a-1] = meeting{}, meeting{}
 }
 
-// Life tells the driver that standings are told here.
+// Life returns a number that is unique to this process run. A nonzero result tells the driver that the transport
+// performs identity handshakes.
 func (t *port) Life() uint64 {
 	if !t.p.w.k.Standing || t.p.older {
 		return 0
@@ -85,10 +88,10 @@ func (t *port) Life() uint64 {
 	return uint64(t.p.id)<<32 | uint64(t.p.life)
 }
 
-// Discard tells that the frame which waits for an introduction is not to be sent.
+// Discard drops the frame that is waiting for the current handshake to finish.
 func (t *port) Discard() { t.discards++ }
 
-// inquire is the node's goroutine that asks peers until the cluster is closed.
+// pollPeers stands in for the goroutine that polls a node's peers until the cluster UUID is final.
 func (p *proc) inquire(life, round int) {
 	if p.life != life || p.d == nil || p.older {
 		return
@@ -101,7 +104,7 @@ func (p *proc) inquire(life, round int) {
 		return p.w.procs[id-1].tell(p, p.d.Tell(id, transport.Standing{})), nil
 	}
 	if p.pausedUntil <= p.w.now {
-		for _, q := range p.w.procs { // a node connects to all others at its start
+		for _, q := range p.w.procs { // a node connects to every peer when it starts
 			if q != p && !p.w.net.cut[p.id-1][q.id-1] && !p.w.net.cut[q.id-1][p.id-1] {
 				p.w.net.acquainted(p, q)
 			}
@@ -114,32 +117,36 @@ func (p *proc) inquire(life, round int) {
 	p.w.after(10*time.Millisecond, func() { p.inquire(life, round+1) })
 }
 
-// operatorFaults are what people do to a cluster with standings.
+// operatorFaults lists the operator mistakes that are injected when Knobs.Standing is set.
 var operatorFaults = []fault{
 	{"copy of a directory started", 2, (*nemesis).copied},
 	{"another cluster's node at the address", 2, (*nemesis).crossed},
 	{"founded again by mistake", 2, (*nemesis).foundedAgain},
 }
 
-// copied starts a second process on a copy of a node's directory. It calls the other members, and everything that is sent to the node reaches it as
-// well. Nothing that it says may count.
+// startCopy starts a second process on a copy of a node's directory. The copy dials the other members and also receives
+// every frame that is sent to the real node. The members must ignore all of its messages.
 func (n *nemesis) copied(p *proc) { n.beside(p, false) }
 
-// crossed has a node of another cluster, with the same ids, be where the others call a node: an address was mistyped, or a directory of
-// an earlier founding was forgotten. That cluster was made of a copy of this one, so that its node has all it takes to vote here.
+// startForeignNode places a node of another cluster, with the same node ID, at p's address. This happens when an
+// operator mistypes an address or leaves an earlier cluster's directory in place. The other cluster is a copy of this
+// one, so its node has all the state that it would need to vote here.
 func (n *nemesis) crossed(p *proc) {
 	for _, q := range n.w.procs {
 		if q.d == nil || q.older || q.d.Tell(q.id, transport.Standing{}).Founding == 0 {
-			return // before there is a number the process behind each address is asked whether it is the one that calls: package transport
+			// Until the cluster has a UUID, package transport detects this mistake by dialing the caller's address,
+			// which is not simulated.
+			return
 		}
 	}
 	n.beside(p, true)
 }
 
-// copyStopped counts the copies that find out that they have learned other values than the others, and stop.
+// copyStopped names the counter of duplicate processes that stopped because their log diverged from the cluster's.
 const copyStopped = "copies of directories that stopped themselves"
 
-// beside starts a second process with a node's id on what the node has on its disk.
+// startDuplicate starts a second process with p's node ID on a copy of p's disk. If foreign is set, the copy gets a
+// different cluster UUID.
 func (n *nemesis) beside(p *proc, stranger bool) {
 	w := n.w
 	if p.d == nil || p.older || p.disk.armed > 0 || p.ails() || w.k.Nodes == 1 {
@@ -156,7 +163,7 @@ func (n *nemesis) beside(p *proc, stranger bool) {
 			panic("BUG: sim: " + err.Error())
 		}
 	}
-	q.life = 1 << 20 // it is none of p's lives
+	q.life = 1 << 20 // higher than any run ID of p
 	q.fs = &diskFS{Mem: q.disk.mem, d: q.disk}
 	q.port = &port{p: q}
 	q.reps = q.newReplicas()
@@ -165,7 +172,7 @@ func (n *nemesis) beside(p *proc, stranger bool) {
 	c.Chosen = func(wire.GroupID, wire.Slot, wire.Ballot, wire.Batch) {}
 	d, err := engine.NewDriver(q.config(false), c)
 	if err != nil {
-		return // the copy was made while something was being written
+		return // the disk was copied in the middle of a write
 	}
 	q.d = d
 	if stranger {
@@ -181,11 +188,13 @@ func (n *nemesis) beside(p *proc, stranger bool) {
 			p.copy = nil
 		}
 		stopped, q.fs.dead, q.port.dead = true, true, true
-		_ = q.d.Close() // its disk is dead
+		_ = q.d.Close() // errors are expected because the disk is detached
 	}
 	var step func()
 	step = func() {
-		defer func() { // it hears answers to what the node has said, and may find that it has learned other values: then it stops
+		defer func() {
+			// The duplicate receives replies that were meant for the real node, so its log may diverge. The engine then
+			// panics, which stops the duplicate.
 			if x := recover(); x != nil {
 				if _, ok := x.(*Violation); ok {
 					panic(x)
@@ -216,8 +225,8 @@ func (n *nemesis) beside(p *proc, stranger bool) {
 	step()
 }
 
-// foundedAgain empties a node's directory and starts the node as one that has never run, as a supervisor does that always says --bootstrap.
-// The others remember the directory that it had, and it must be healed before it votes.
+// bootstrapAgain empties a node's directory and bootstraps the node again, as a supervisor that always passes
+// --bootstrap would. The peers remember the node's previous directory, so the node must recover before it votes.
 func (n *nemesis) foundedAgain(p *proc) {
 	if n.spared(p) || len(n.w.procs) < 3 || p.older {
 		return
@@ -244,7 +253,7 @@ func (n *nemesis) foundedAgain(p *proc) {
 	})
 }
 
-// remembers reports whether the process would know that another node's directory was replaced by an empty one.
+// remembers reports whether p would notice that the other node's directory was replaced by an empty one.
 func (p *proc) remembers(other *proc) bool {
 	if p.older {
 		return false
@@ -253,17 +262,18 @@ func (p *proc) remembers(other *proc) bool {
 	return p.d.Tell(other.id, s).Flags&transport.Forgotten != 0
 }
 
-// upgradeStream tells the numbers of drawUpgrade from others of the same seed.
+// upgradeStream selects the random stream that pickUpgrade uses.
 const upgradeStream = 0x094
 
-// drawUpgrade has some clusters begin with a build that tells no standing.
+// pickUpgrade makes some clusters start on an old build, which has no identity handshake.
 func (k *Knobs) drawUpgrade(seed uint64) {
 	k.Upgrade = k.Standing && !k.Changes && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
 }
 
-// upgrade has the node's next start be of this build or of the older one, as an operator does who replaces one node after the other and
-// may change his mind: as long as another node runs the older build there is a way back. A node that has no vote and no value yet is not
-// upgraded: this build would have it wait until the others have said that it never had any.
+// upgrade decides whether the node next starts on the current build or the old one. It simulates a rolling upgrade in
+// which the operator may downgrade a node as long as another node still runs the old build. A node with no votes or
+// values is never upgraded, because the current build would make it wait until its peers confirm that it has never
+// voted.
 func (p *proc) upgrade() {
 	if !p.w.k.Upgrade {
 		return

@@ -12,21 +12,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Disks that lose what was acknowledged, and nodes that are suspect because they may have.
+// This file tracks disks that lose acknowledged records, and nodes that are recovering because they may have lost
+// votes. The engine's API calls such nodes "suspect".
 
-// suspicion is what a node's process is suspect of.
+// lossState tracks whether a node has lost data and how far it has recovered.
 type suspicion struct {
-	groups uint64 // a bit for each group whose replica is suspect
-	rotted bool   // its disk has lost acknowledged records that were not learned again yet
-	fresh  bool   // the same, and no process has started on it since
-	// It was founded again on an empty directory, and finds out by the others that it may have forgotten votes.
+	groups uint64 // one bit for each group whose replica is recovering
+	rotted bool   // the disk lost acknowledged records that have not been recovered yet
+	fresh  bool   // no process has started on the disk since it lost records
+	// unaware means that the node cannot tell from its own disk that it lost votes, and has to learn that from its
+	// peers. This happens after a mistaken bootstrap or a rollback.
 	unaware    bool
-	rolledBack bool // it is unaware on an older copy of its directory, not on an empty one
-	lost       bool // its log was put aside once, and nobody can vouch for it before it is healed
+	rolledBack bool // unaware is set because of a rollback, not a mistaken bootstrap
+	lost       bool // the log was set aside, so the operator cannot accept a torn tail until the node has recovered
 }
 
-// rot damages the last records of a node's log, whether they were acknowledged or not. Never so many nodes at a time that they
-// could not be healed.
+// damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
+// the cluster could not recover another damaged node.
 func (n *nemesis) rot(p *proc) {
 	if n.w.rotted() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes {
 		return
@@ -48,8 +50,8 @@ func (n *nemesis) rot(p *proc) {
 	image := p.disk.mem.Clone()
 	image.Corrupt(name, flip)
 	if rep, err = wal.InspectFS(image, p.disk.walDir(), nil); err != nil {
-		// The group said which segments are not needed any more; without it one of these seems to be missing. The node
-		// would refuse to start, and no node may be lost for good here.
+		// The damaged write group recorded which segments are obsolete, and without it one of them appears to be
+		// missing. The node would refuse to start. Skip the fault, because it must not take a node down permanently.
 		n.w.counts["logs damaged at the end refused"]++
 		return
 	} else if !rep.Verdict.Torn {
@@ -60,7 +62,7 @@ func (n *nemesis) rot(p *proc) {
 	n.w.counts["logs damaged at the end"]++
 }
 
-// rotted is how many nodes ail.
+// damagedNodes returns the number of nodes for which hasDamage is true.
 func (w *world) rotted() (n int) {
 	for _, p := range w.procs {
 		if p.ails() {
@@ -70,18 +72,19 @@ func (w *world) rotted() (n int) {
 	return n
 }
 
-// ails says that the node has lost acknowledged records, or would be refused or have to be healed once more if it started now: a sector
-// that cannot be read may be where the log has not come yet.
+// hasDamage reports whether the node has lost acknowledged records, or would refuse to start or need recovery if it
+// restarted now. An unreadable sector counts even if the log has not reached it yet.
 func (p *proc) ails() bool { return p.suspicion.rotted || p.marked() || p.disk.mem.Bad() }
 
-// marked says that the node's log has the mark of one that was put aside. A node that crashes when it is healed may keep it.
+// hasLostMarker reports whether the log directory has the marker file for a log that was set aside. The marker can
+// remain if the node crashes just as it finishes recovery.
 func (p *proc) marked() bool {
 	mark, err := vfs.ReadFile(p.disk.mem, filepath.Join(p.disk.walDir(), "suspect"))
 	line, _, _ := strings.Cut(string(mark), "\n")
 	return err == nil && strings.HasSuffix(line, " lost")
 }
 
-// suspected is told of a replica's events.
+// onRecoveryEvent counts a replica's recovery and removal events, and updates the node's lossState.
 func (p *proc) suspected(g wire.GroupID, e *paxos.Event) {
 	c, bit := p.w.counts, uint64(1)<<g
 	switch e.Kind {
@@ -104,8 +107,8 @@ func (p *proc) suspected(g wire.GroupID, e *paxos.Event) {
 	}
 }
 
-// vouchLater is called when a process has started. The end of its log may be torn by a power loss: after a while somebody comes who
-// knows that, and says so. Of a disk that has lost something nobody does.
+// acceptTornLater is called after a process starts. If the node is recovering, it schedules an operator's visit. The
+// operator accepts the torn tail if a power loss caused it, but never if the disk lost acknowledged records.
 func (p *proc) vouchLater() {
 	if p.w.k.Nodes > 1 {
 		p.acceptTorn = false
@@ -121,7 +124,8 @@ func (p *proc) vouchLater() {
 	})
 }
 
-// accept is an operator's restart of a suspect node that has lost nothing.
+// acceptTornTail restarts a recovering node with AcceptTornTail, as an operator would. It does nothing if the node has
+// really lost data.
 func (p *proc) accept() {
 	if p.suspicion.rotted || p.suspicion.lost || p.lost {
 		return
@@ -134,7 +138,7 @@ func (p *proc) accept() {
 	p.restartLater()
 }
 
-// healed demands that nodes with damaged logs vote again when enough others are there.
+// awaitRecovery checks that nodes with damaged logs finish recovery once enough peers are up.
 func (w *world) healed() {
 	suspect := func() *proc {
 		for _, p := range w.procs {
@@ -150,11 +154,14 @@ func (w *world) healed() {
 	}
 }
 
-// What is chosen, when votes can be forgotten. A vote that its voter has forgotten counts with the votes of those who did not
-// know yet, when they voted, that the voter lives in another incarnation now; for these its healing has heard of, and
-// adopted. It does not count with later ones: nobody will count it with them, and nobody has to hear of it.
+// The rest of this file defines "chosen" for a cluster in which nodes can lose votes. A node starts a new incarnation
+// each time it recovers. Suppose that node A voted and then lost the vote. That vote still forms a quorum with any vote
+// that was cast before its voter learned of A's new incarnation, because A's recovery saw and adopted those votes. It
+// does not form a quorum with votes that were cast later: no node will count them together, and recovery need not see
+// them.
 
-// lives are incarnations, by node id; nil: nobody was healed. Not changed once made.
+// incarnationMap holds each node's incarnation number, indexed by node ID. It is nil if no node has recovered, and is
+// immutable once created.
 type lives []uint64
 
 func (l lives) of(n wire.NodeID) uint64 {
@@ -164,7 +171,7 @@ func (l lives) of(n wire.NodeID) uint64 {
 	return 0
 }
 
-// with returns l and what a record tells.
+// with returns l merged with the encoded incarnations from a log record.
 func (l lives) with(incarnations []byte) lives {
 	next := l
 	for it := wire.IterIncarnations(incarnations); ; {
@@ -181,14 +188,14 @@ func (l lives) with(incarnations []byte) lives {
 	}
 }
 
-// cast is a vote in a round.
+// cast is one node's vote in a round.
 type cast struct {
 	by    wire.NodeID
-	life  uint64 // the incarnation of the voter in which the vote is known
-	knows lives  // what the voter's disk held of the others' when it voted
+	life  uint64 // latest incarnation of the voter that remembers this vote
+	knows lives  // the incarnations that were on the voter's disk when it voted
 }
 
-// cast adds a vote, once.
+// cast adds a node's vote to the round, unless the node has already voted in it.
 func (r *round) cast(by wire.NodeID, knows lives) {
 	for i := range r.casts {
 		if r.casts[i].by == by {
@@ -198,7 +205,7 @@ func (r *round) cast(by wire.NodeID, knows lives) {
 	r.casts = append(r.casts, cast{by, knows.of(by), knows})
 }
 
-// complete reports whether a quorum of the votes count together.
+// complete reports whether the round has a quorum of votes whose incarnations allow them to count together.
 func (r *round) complete(quorum int) bool {
 	n := len(r.casts)
 	for set := uint(0); n >= quorum && set < 1<<n; set++ {
@@ -220,8 +227,8 @@ func (r *round) together(set uint) bool {
 	return true
 }
 
-// reborn is told that node by lives in a new incarnation: what its disk holds now of its votes, adopted ones included if it
-// had cast them before, it says again in this one.
+// newIncarnation is called when node by starts a new incarnation. Each earlier vote of the node that is on its disk,
+// whether kept or adopted during recovery, now counts as a vote of the new incarnation.
 func (o *oracle) reborn(by wire.NodeID, k *durable) {
 	for s := range o.slots {
 		for i := range o.slots[s].rounds {
@@ -236,8 +243,8 @@ func (o *oracle) reborn(by wire.NodeID, k *durable) {
 	}
 }
 
-// accepted counts what a node says it has voted: usually the vote was counted when it reached the disk, but one that was
-// adopted is a vote only now.
+// accepted counts the vote that a node announces in an Accepted message. Most votes were already counted when they
+// reached the disk, but a vote that was adopted during recovery only counts from now on.
 func (o *oracle) accepted(by wire.NodeID, k *durable, s wire.Slot, b wire.Ballot) {
 	for _, v := range k.votes[s] {
 		if v.ballot == b && !v.learned {

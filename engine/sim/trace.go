@@ -9,26 +9,27 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// entry is one line of the trace, not yet formatted: most are never read.
+// entry is one event of the trace. It is formatted lazily, because most entries are never printed.
 type entry struct {
 	event   int
 	at      int64
 	node    wire.NodeID
-	group   wire.GroupID // 0: of the node
+	group   wire.GroupID // 0 for an event of the node as a whole
 	what    string
 	a, b, c uint64
 
-	core  bool         // an event of the core: a is its slot, b its ballot
-	frame *wire.Buffer // that arrived; one reference; nil: none did
-	op    *operation   // a client's; nil: it is of none
+	core  bool         // whether this is an event of the core, with its slot in a and its ballot in b
+	frame *wire.Buffer // the frame that arrived, or nil; holds a reference
+	op    *operation   // the client operation involved, or nil
 }
 
-// note counts an event, adds it to the trace and to the hash. What a, b and c mean depends on what: see detail.
+// note adds an event to the trace and to the trace's hash. The meaning of a, b and c depends on the label what; see
+// entry.detail.
 func (w *world) note(node wire.NodeID, g wire.GroupID, what string, a, b, c uint64) {
 	w.add(entry{node: node, group: g, what: what, a: a, b: b, c: c})
 }
 
-// add is note for entries with a frame or an operation.
+// add is like note, but takes a complete entry, which may carry a frame or an operation.
 func (w *world) add(e entry) {
 	w.events++
 	e.event, e.at = w.events, w.now
@@ -57,7 +58,7 @@ func (e *entry) String() string {
 	return strings.TrimRight(fmt.Sprintf("%6d %11.6fs %-9s %-18s %s", e.event, float64(e.at)/1e9, where, e.what, e.detail()), " ")
 }
 
-// detail says what the numbers mean.
+// detail formats the entry's arguments.
 func (e *entry) detail() string {
 	if e.frame != nil {
 		return fmt.Sprintf("from node %d: %s", e.a, frameText(e.frame))
@@ -94,7 +95,7 @@ func (e *entry) detail() string {
 	return fmt.Sprint(e.a, " ", e.b, " ", e.c)
 }
 
-// unless formats v, unless n is 0.
+// unless formats v, or returns "" if n is 0.
 func unless(n uint64, format string, v any) string {
 	if n == 0 {
 		return ""
@@ -102,7 +103,7 @@ func unless(n uint64, format string, v any) string {
 	return fmt.Sprintf(format, v)
 }
 
-// frameText is a message with the values in it.
+// frameText formats the message in f, including its values.
 func frameText(f *wire.Buffer) string {
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {
@@ -117,7 +118,7 @@ func frameText(f *wire.Buffer) string {
 	return m.Text(valueText)
 }
 
-// valueText names a value by its hash, as violations do, and says what is in it.
+// valueText formats a value as its short hash, which violations also use, followed by its contents.
 func valueText(b wire.Batch) string {
 	name := short(hashBytes(b.Bytes()))
 	switch {
@@ -142,7 +143,7 @@ func valueText(b wire.Batch) string {
 	}
 }
 
-// blockText names a block by its session and the number of its first command.
+// blockText formats a block as its first sequence number, its session and its commands.
 func blockText(blk wire.Block) string {
 	if blk.Session() == 0 {
 		return "open a session"

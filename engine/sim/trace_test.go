@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: a violation says that something is wrong with a slot, and who wants to know what has to add prints and play the seed
-// again. The message must name the values, ballots, votes and the quorum.
+// TestViolationNamesVotes checks that a violation's message names the values, ballots, votes and quorum. Without them,
+// a developer would have to add print statements and rerun the seed.
 func TestViolationNamesVotes(t *testing.T) {
 	w := newWorld(Options{Seed: 3, Nodes: 3, Knobs: func(k *Knobs) { k.Mode, k.Quorums, k.Fsync = paxos.ModeMulti, paxos.Quorums{}, always }})
 	defer w.close()
@@ -32,7 +32,8 @@ func TestViolationNamesVotes(t *testing.T) {
 	o.vote(3, 5, wire.NewBallot(2, 3), blue)
 }
 
-// What can go wrong: a trace shows that something arrived, and not what. It must show values, what clients ask for, and when a pause ends.
+// TestTraceShowsDetails checks that a trace shows the content of events: values, client requests and the end of a
+// pause.
 func TestTraceShowsWhat(t *testing.T) {
 	var all strings.Builder
 	w := newWorld(Options{Seed: 3, Nodes: 3, Trace: func(l string) { all.WriteString(l + "\n") }, Knobs: func(k *Knobs) {

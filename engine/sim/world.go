@@ -10,38 +10,39 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Options says which schedule to run.
+// Options selects the schedule to run.
 type Options struct {
 	Seed  uint64
-	Nodes int               // 0: drawn from the seed (3, sometimes 1 or 5)
-	Trace func(line string) // told of every event as it happens; nil: only the last ones are kept
-	Knobs func(k *Knobs)    // may change what was drawn; nil: nothing
+	Nodes int               // cluster size; if 0, the seed picks it (usually 3, sometimes 1, 4 or 5)
+	Trace func(line string) // if not nil, called for every event; otherwise only recent events are kept
+	Knobs func(k *Knobs)    // if not nil, may modify the randomly picked configuration
 
-	// Beyond has the schedule end with more losses than the protocol promises to survive (beyond.go). Three nodes at least, fsync always.
+	// Beyond ends the schedule with more data loss than the protocol promises to survive (see beyond.go). It requires
+	// at least three nodes and forces the fsync policy "always".
 	Beyond bool
 }
 
-// Result is what became of one schedule.
+// Result is the outcome of one schedule.
 type Result struct {
 	Seed      uint64
 	Knobs     Knobs
 	Events    int
-	SimTime   time.Duration // virtual
-	Hash      uint64        // of the trace: equal for equal options
+	SimTime   time.Duration // in virtual time
+	Hash      uint64        // hash of the trace; equal options produce equal hashes
 	Counts    Counts
-	Violation *Violation // nil: everything held
+	Violation *Violation // nil if every property held
 }
 
-// Violation is a broken property.
+// Violation describes a property that did not hold.
 type Violation struct {
-	Property string // S1, L5, ...; BUG: the code found its own invariant broken
+	Property string // such as S1 or L5; BUG means that an internal invariant failed
 	Detail   string
 	Seed     uint64
 	Event    int
-	At       time.Duration // virtual
-	Node     wire.NodeID   // 0: the cluster
-	Slot     wire.Slot     // 0: none
-	Trace    []string      // the events up to it
+	At       time.Duration // in virtual time
+	Node     wire.NodeID   // 0 if the violation concerns the entire cluster
+	Slot     wire.Slot     // 0 if no particular slot is involved
+	Trace    []string      // the most recent events before the violation
 }
 
 func (v *Violation) Error() string {
@@ -55,41 +56,41 @@ func (v *Violation) Error() string {
 	return s + ")"
 }
 
-// world is one schedule being played: everything there is, owned by one goroutine.
+// world holds the entire state of one running schedule. A single goroutine owns it.
 type world struct {
 	o     Options
 	k     Knobs
 	rng   *rand.Rand
-	now   int64 // virtual nanoseconds since the start
+	now   int64 // current virtual time in nanoseconds
 	queue timeline
-	seq   uint64 // of the last scheduled event
+	seq   uint64 // sequence number of the most recently scheduled event
 
-	procs     []*proc // by node id - 1
-	changing  int     // changes of the members under way
-	found     bool    // nodes are reached wherever they are: their operator has told all others
-	changeErr error   // of the last that ended
+	procs     []*proc // indexed by node ID - 1
+	changing  int     // number of membership changes in progress
+	found     bool    // if true, frames reach a node even if the sender has a stale address
+	changeErr error   // result of the last completed membership change
 	net       network
 	clients   []*client
-	oracles   []*oracle // by group id - 1
+	oracles   []*oracle // indexed by group ID - 1
 	nemesis   nemesis
 
 	events int
 	hash   uint64
 	ring   [128]entry
 	counts Counts
-	fresh  bool // clients begin new operations
-	quiet  bool // the faults are over, and what they left on the network has arrived
-	ruined bool // more was lost than can be survived (beyond.go)
-	taught int  // Learn frames sent to nodes with a working disk
+	fresh  bool // whether clients start new operations
+	quiet  bool // the fault phase has ended and its in-flight frames have arrived
+	ruined bool // a disaster has been injected (see beyond.go)
+	taught int  // number of Learn frames sent to nodes with a working disk
 }
 
-// Run plays the schedule of o.Seed to its end or to the first violation.
+// Run runs the schedule for o.Seed until it ends or violates a property.
 func Run(o Options) (r *Result) {
 	w := newWorld(o)
 	defer func() {
 		r = w.result()
 		if x := recover(); x != nil {
-			r.Violation = w.violation(x) // what it holds is in any state: nothing is released
+			r.Violation = w.violation(x) // the world may be inconsistent, so do not close it
 			return
 		}
 		w.close()
@@ -110,7 +111,7 @@ func (w *world) result() *Result {
 	return &Result{Seed: w.o.Seed, Knobs: w.k, Events: w.events, SimTime: time.Duration(w.now - epoch), Hash: w.hash, Counts: w.counts}
 }
 
-// violation makes a Violation of what a step panicked with.
+// violation converts a recovered panic value into a Violation.
 func (w *world) violation(x any) *Violation {
 	v, ok := x.(*Violation)
 	if !ok {
@@ -125,12 +126,12 @@ func (w *world) violation(x any) *Violation {
 	return v
 }
 
-// fail ends the schedule: a property is broken.
+// fail reports a violated property and ends the schedule by panicking.
 func (w *world) fail(property string, node wire.NodeID, slot wire.Slot, format string, args ...any) {
 	panic(&Violation{Property: property, Node: node, Slot: slot, Detail: fmt.Sprintf(format, args...)})
 }
 
-// epoch is the virtual time at which schedules begin.
+// epoch is the virtual time at which every schedule starts.
 const epoch = int64(time.Second)
 
 func newWorld(o Options) *world {
@@ -139,7 +140,7 @@ func newWorld(o Options) *world {
 		o.Nodes = 3 + 2*w.rng.IntN(2)
 	}
 	w.k = drawKnobs(w.rng, o.Nodes)
-	if o.Knobs == nil && !o.Beyond { // which go by numbers of nodes and quorums of their own
+	if o.Knobs == nil && !o.Beyond { // custom knobs and Beyond rely on their own node counts and quorums
 		w.k.drawAuxiliary(o.Seed)
 		w.k.drawAdaptive(o.Seed)
 		w.k.drawUpgrade(o.Seed)
@@ -149,7 +150,7 @@ func newWorld(o Options) *world {
 	}
 	if o.Knobs != nil {
 		o.Knobs(&w.k)
-		k := &w.k // what was changed may not go with what was drawn
+		k := &w.k // Make the random settings consistent with the caller's changes.
 		k.Alpha, k.Most = max(k.Alpha, k.Window), max(k.Most, k.Nodes)
 		k.Changes = k.Changes && k.Mode == paxos.ModeMulti && k.Learn == paxos.LearnOne && k.Groups == 1 && k.Quorums == (paxos.Quorums{})
 	}
@@ -169,7 +170,8 @@ func newWorld(o Options) *world {
 	return w
 }
 
-// frameMax is the memory of the largest frame with a batch: a batch is closed by the block that fills it.
+// frameMax returns the buffer capacity of the largest frame that carries a batch. A batch holds up to BatchBytes, or a
+// single block if that is larger.
 func frameMax(k *Knobs) int64 {
 	block := 3*(k.Value+64) + 2*wire.BlockHeaderSize
 	b := wire.Get(wire.AcceptHeadroom + wire.BatchHeaderSize + max(k.BatchBytes, block) + 256)
@@ -177,7 +179,7 @@ func frameMax(k *Knobs) int64 {
 	return int64(b.Cap())
 }
 
-// start brings everything up.
+// start starts the nodes, the clients and the nemesis.
 func (w *world) start() {
 	for _, p := range w.procs {
 		p.start(true)
@@ -189,12 +191,13 @@ func (w *world) start() {
 	w.nemesis.init(w)
 }
 
-// chaos plays until the faults end.
+// chaos runs the fault phase.
 func (w *world) chaos() {
 	w.runUntil(w.now+int64(w.k.Chaos), nil)
 }
 
-// runUntil plays events up to a time, or until done says so.
+// runUntil runs events until virtual time end, or until done returns true. It reports whether done returned true. done
+// may be nil.
 func (w *world) runUntil(end int64, done func() bool) bool {
 	for {
 		if done != nil && done() {
@@ -218,10 +221,11 @@ func (w *world) runUntil(end int64, done func() bool) bool {
 	}
 }
 
-// after schedules fn. Events of equal time run in the order in which they were scheduled.
+// after schedules fn to run d from now. Events that are due at the same time run in the order in which they were
+// scheduled.
 func (w *world) after(d time.Duration, fn func()) { w.schedule(d, event{fn: fn}) }
 
-// step schedules a step of a node.
+// step schedules a step of a node to run d from now.
 func (w *world) step(d time.Duration, a action) { w.schedule(d, event{action: a}) }
 
 func (w *world) schedule(d time.Duration, e event) {
@@ -232,10 +236,11 @@ func (w *world) schedule(d time.Duration, e event) {
 	}
 }
 
-// queueMax bounds the events scheduled at a time: each is a frame, a step or a timer, all of which are bounded.
+// queueMax limits the number of pending events. Each event is a frame, a step or a timer, and all of those are bounded,
+// so exceeding the limit indicates a leak.
 const queueMax = 1 << 16
 
-// between draws a duration.
+// between returns a random duration in [lo, hi).
 func (w *world) between(lo, hi time.Duration) time.Duration {
 	if hi <= lo {
 		return lo
@@ -243,13 +248,13 @@ func (w *world) between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(w.rng.Int64N(int64(hi-lo)))
 }
 
-// chance is true once in n times.
+// chance returns true with probability 1/n.
 func (w *world) chance(n int) bool { return n > 0 && w.rng.IntN(n) == 0 }
 
-// percent is true p times in a hundred.
+// percent returns true with a probability of p percent.
 func (w *world) percent(p int) bool { return w.rng.IntN(100) < p }
 
-// close releases everything, whatever state it is in.
+// close releases all processes and buffers. It may be called at any point in the schedule.
 func (w *world) close() {
 	for _, p := range w.procs {
 		p.discard()
@@ -260,34 +265,35 @@ func (w *world) close() {
 	}
 }
 
-// event is something that will happen: fn, else a parcel's arrival, else a step. The last two are by far the most frequent, and
-// need no closure.
+// event is a scheduled function call, packet arrival or step; exactly one field is set. Arrivals and steps are by far
+// the most frequent, so they have their own fields to avoid allocating a closure.
 type event struct {
 	fn     func()
 	parcel *parcel
 	action action
 }
 
-// action is a step of a process, or of one of its replicas.
+// action identifies one step of a process or of one of its replicas.
 type action struct {
 	p    *proc
-	r    *replica // nil: of the node
+	r    *replica // nil for a step of the node itself
 	s    stage
-	life int // of the process: a later one has nothing to do with it
+	life int // run ID of the process; the step is dropped if the process has restarted
 }
 
-// timeline is a heap of events. What moves in the heap holds no pointer: the collector need not be told of each move.
+// timeline is a min-heap of events, ordered by time. The heap entries hold no pointers, so moving them needs no GC
+// write barriers.
 type timeline struct {
 	h      []due
 	events []event
-	free   []int32 // of events
+	free   []int32 // unused indexes in events
 }
 
-// due says when an event is due.
+// due is a heap entry that records when an event is due.
 type due struct {
 	at  int64
 	seq uint64
-	of  int32 // in events
+	of  int32 // index in timeline.events
 }
 
 func (e *due) before(o *due) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }

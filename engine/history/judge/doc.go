@@ -1,23 +1,27 @@
-// Package judge checks histories for linearizability, in two ways that share the meaning of a single operation (model.go, held
-// against package kv by a test) and nothing else.
+// Package judge is plumbing for the benchmark: it checks histories for linearizability.
 //
-// BySlot trusts the slots that replies carry and checks everything that follows from them, in O(n) once the calls are sorted:
+// It has two independent checkers. They share only the model of a single operation (model.go), which a test compares
+// with package kv.
 //
-//   - order: what was sent after a reply had arrived has a later place in the log, and a linearizable query reads at a slot not
-//     before any that was known when it was sent. A stale query may read at any slot before it was answered; what it was told
-//     must be the state at that slot.
-//   - once: no place and no (session, sequence number) is acknowledged twice.
-//   - results: the operations on a key, executed one after the other in the order of their places, give the results that the
-//     clients were told. A version that is missing between two of them must be explained by an operation of unknown outcome
-//     that was sent before it could be seen; each explains one.
+// BySlot trusts the slot numbers in the replies and checks everything that follows from them, in linear time after
+// sorting:
 //
-// ByKey trusts no slot. It gives each key's operations to porcupine (Anish Athalye; the algorithm of Wing and Gong with
-// Lowe's cache), which looks for any order that agrees with real time and with the results. The search is exponential in the
-// worst case. What keeps it linear here are the versions in the results: a key's operations are cut into windows of
-// consecutive versions, which in every linearization are consecutive pieces of it; that real time does not contradict the order
-// of the pieces is checked apart. An operation of unknown outcome takes part only where a version is missing: anywhere else
-// there is no room for its effect. There is always a time limit, and what was not decided by then is called so.
+//   - Order: a call that was sent after another call's reply must come later in the log. A linearizable query must read
+//     at or after every slot that was known when it was sent. A stale query may read at any slot before it was
+//     answered, and its result must match the state at that slot.
+//   - Once: no log position and no pair of session and sequence number is acknowledged twice.
+//   - Results: replaying a key's operations in log order must give the results that the clients saw. Each missing
+//     version must be explained by a separate operation with an unknown outcome that was sent early enough.
 //
-// Both are sound: what they report is a violation. What they cannot see: of keys that were not sampled only the order and the
-// once, and a violation that lies wholly behind the end of the recording of operations (history.Tail.Cut).
+// ByKey ignores slot numbers. It passes each key's operations to porcupine (by Anish Athalye; the Wing and Gong
+// algorithm with Lowe's cache), which searches for any order that agrees with real time and with the results. That
+// search is exponential in the worst case. To keep it linear, ByKey splits a key's operations into windows of
+// consecutive versions, which must also be consecutive in any linearization. A separate check confirms that real time
+// agrees with the order of the windows. An operation with an unknown outcome is considered only where a version is
+// missing, because it cannot have taken effect anywhere else. ByKey always has a time limit, and reports the keys that
+// it could not decide in time.
+//
+// Both checkers are sound: everything that they report is a real violation. They are not complete. For keys that were
+// not sampled, only the Order and Once rules are checked. A violation among operations after the recording's cut
+// (history.Tail.Cut) goes unnoticed.
 package judge

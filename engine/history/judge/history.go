@@ -12,16 +12,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// History is a history in memory: about 70 bytes a call and 100 bytes an operation on a sampled key.
+// History holds a history in memory. It uses about 70 bytes per call and 100 bytes per operation on a sampled key.
 type History struct {
-	fresh bool // keys begin unwritten
+	fresh bool // whether all keys start out unwritten
 	cut   int64
-	most  int // calls
+	most  int // limit on len(calls)
 	calls []call
 	ops   int // number of events in keys
 	keys  map[uint64][]event
 
-	// Key names a key in findings. Nil: by its number.
+	// Key returns the name of a key for use in findings. If it is nil, keys are printed as numbers.
 	Key func(key uint64) string
 }
 
@@ -33,30 +33,31 @@ type call struct {
 	stamp          uint64
 	count, client  uint32
 	index, reads   uint32
-	group          wire.GroupID // 0: there is only one
+	group          wire.GroupID // 0 if the cluster has only one group
 	kind           history.Kind
 	unknown        bool
 }
 
-// event is an operation with the call that it belongs to.
+// event is an operation together with a reference to its call.
 type event struct {
-	call int32 // in History.calls
+	call int32 // index in History.calls
 	history.Op
 }
 
-// CallsMax bounds the calls of a history in memory.
+// CallsMax is the maximum number of calls that a History holds.
 const CallsMax = 1 << 22
 
 // opsMax limits the operations that a history keeps in memory. A recording stops at a quarter of that by default, but a
 // small compressed file can hold far more.
 const opsMax = 1 << 22
 
-// New makes an empty history. fresh: no key was written before it.
+// New returns an empty History. Set fresh if no key was written before the history began.
 func New(fresh bool) *History {
 	return &History{fresh: fresh, cut: history.Never, most: CallsMax, keys: map[uint64][]event{}}
 }
 
-// Add adds a call. false: there are CallsMax already, and operations sent since are not judged.
+// Add adds a call. It returns false if the history is full, in which case operations sent from that call onward are not
+// checked.
 func (h *History) Add(c *history.Call) bool {
 	if h.ops+len(c.Ops) > opsMax {
 		h.most = len(h.calls) // reject this call and all later ones
@@ -79,15 +80,16 @@ func (h *History) Add(c *history.Call) bool {
 	return true
 }
 
-// Cut says that operations sent from t on may be missing.
+// Cut records that operations sent at or after t may be missing.
 func (h *History) Cut(t int64) { h.cut = min(h.cut, t) }
 
-// Until is the time up to which operations are complete, and so judged; history.Never: all are.
+// Until returns the time up to which operations are complete and therefore checked. It returns history.Never if none
+// are missing.
 func (h *History) Until() int64 { return h.cut }
 
 // Block is an acknowledged block of commands.
 type Block struct {
-	Group          wire.GroupID // 0: there is only one
+	Group          wire.GroupID // 0 if the cluster has only one group
 	Slot           uint64
 	Index          uint32
 	Session, First uint64
@@ -95,7 +97,7 @@ type Block struct {
 	Stamp          uint64
 }
 
-// Blocks gives the acknowledged blocks, by place.
+// Blocks returns the acknowledged blocks, sorted by group and log position.
 func (h *History) Blocks() []Block {
 	var out []Block
 	for i := range h.calls {
@@ -109,17 +111,17 @@ func (h *History) Blocks() []Block {
 	return out
 }
 
-// Report is what a judge found.
+// Report is the result of one checker.
 type Report struct {
-	Calls      int // whose order was judged
-	Ops        int // that were executed again, or given to porcupine
-	Keys       int // decided
-	Undecided  int // keys on which the time ran out
-	Untried    int // keys for which no time was left
+	Calls      int // calls whose order was checked
+	Ops        int // operations that were replayed or passed to porcupine
+	Keys       int // keys that were fully checked
+	Undecided  int // keys whose check ran out of time
+	Untried    int // keys that were skipped because no time was left
 	Stale      int // stale queries
-	Behind     int // of these, those that did not see what was done when they were sent
+	Behind     int // stale queries that missed a slot that was known when they were sent
 	Violations int
-	Findings   []string // the first ones
+	Findings   []string // descriptions of the first few violations
 }
 
 const findingsMax = 20
@@ -131,7 +133,7 @@ func (r *Report) find(format string, args ...any) {
 	}
 }
 
-// place is where in the log a call is. A query is behind everything of its slot.
+// place is a call's position in the log. A query sorts after all blocks of its slot.
 type place struct {
 	slot  uint64
 	index uint32
@@ -148,12 +150,13 @@ func (c *call) place() place {
 	return place{c.slot, c.index}
 }
 
-// lost says that a call's outcome is not known, or not to be used for keys because what came after it is not complete.
+// uncertain reports whether a call's results cannot be used to check a key, because its outcome is unknown or it
+// returned after the cut.
 func (h *History) lost(c *call) bool { return c.unknown || c.ret > h.cut }
 
 func seconds(nanos int64) string { return fmt.Sprintf("%.6fs", time.Duration(nanos).Seconds()) }
 
-// name describes a call to people.
+// name describes a call for use in findings.
 func (c *call) name() string {
 	what := ""
 	switch {
@@ -189,7 +192,7 @@ func (h *History) keyName(key uint64) string {
 	return fmt.Sprintf("key %d", key)
 }
 
-// name describes an operation to people.
+// name describes an operation for use in findings.
 func (h *History) name(e *event) string {
 	c := &h.calls[e.call]
 	s := h.keyName(e.Key) + ": "

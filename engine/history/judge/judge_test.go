@@ -14,15 +14,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// script is a made history: clients whose blocks take effect, in slot order, on the real state machine, at a moment between
-// sending and reply. fault may change the execution or what a client is told.
+// script generates a synthetic history. Each client's blocks execute on the real state machine, in slot order, at some
+// time between the request and the reply. A test can set fault to alter the execution or the result that the client
+// sees.
 type script struct {
-	rng     *rand.Rand
-	kv      *kv.KV
-	slot    wire.Slot
-	calls   []history.Call
-	fault   func(c *history.Call, cmds [][]byte) [][]byte // what is executed in place of cmds
-	unknown int                                           // one block in so many has no known outcome; of those half are executed
+	rng   *rand.Rand
+	kv    *kv.KV
+	slot  wire.Slot
+	calls []history.Call
+	fault func(c *history.Call, cmds [][]byte) [][]byte // returns the commands to execute instead of cmds
+	// one block in this many has an unknown outcome; half of those execute
+	unknown int
 	reads   bool
 }
 
@@ -32,10 +34,10 @@ func newScript(seed uint64) *script {
 	return &script{rng: rand.New(rand.NewPCG(seed, 1)), kv: kv.New()}
 }
 
-// run makes n calls of 8 clients.
+// run generates n calls from 8 clients.
 func (s *script) run(n int) []history.Call {
 	type client struct {
-		free int64 // when its last call ended
+		free int64 // time at which the client's last call ended
 		seq  uint64
 	}
 	clients := make([]client, 8)
@@ -44,7 +46,7 @@ func (s *script) run(n int) []history.Call {
 	}
 	now := int64(0)
 	for len(s.calls) < n {
-		// Executed one after the other, at now; sent before, answered later.
+		// Each call executes at now. It is sent some time before and answered some time after.
 		now += 1 + s.rng.Int64N(100)
 		id := s.rng.IntN(len(clients))
 		cl := &clients[id]
@@ -167,8 +169,8 @@ func judgeBoth(calls []history.Call, fresh bool) (slots, keys *Report) {
 	return h.BySlot(), h.ByKey(20 * time.Second)
 }
 
-// What can go wrong: the judges call a history of the real state machine a violation, because they mean something else by a
-// command than it does, or because an outcome is unknown.
+// TestGoodHistories checks that neither checker rejects a history from the real state machine. A false alarm would mean
+// that the model disagrees with package kv, or mishandles unknown outcomes.
 func TestGoodHistories(t *testing.T) {
 	for seed := range uint64(40) {
 		s := newScript(seed)
@@ -187,7 +189,8 @@ func TestGoodHistories(t *testing.T) {
 	}
 }
 
-// What can go wrong: what was there before the history began, or what is missing behind its cut, is taken for a violation.
+// TestPartsOfHistories checks that no violation is reported when a history starts on keys that were already written, or
+// lacks operations after its cut.
 func TestPartsOfHistories(t *testing.T) {
 	for seed := range uint64(20) {
 		s := newScript(seed)
@@ -200,7 +203,8 @@ func TestPartsOfHistories(t *testing.T) {
 				later = append(later, c)
 			}
 		}
-		// Blocks of before that were still under way take effect in the later part: their outcome is unknown to it.
+		// Earlier blocks that are still in flight may take effect in the later part, so add them with an unknown
+		// outcome.
 		for _, c := range calls {
 			if c.Invoke <= middle && c.Return > middle {
 				c.Unknown = true
@@ -224,8 +228,8 @@ func TestPartsOfHistories(t *testing.T) {
 	}
 }
 
-// What can go wrong: a judge that calls everything fine. Each kind of broken promise must be found by both, and told with
-// the operation that it shows in.
+// TestViolations checks that the checkers detect each kind of violation, and that the finding names the offending
+// operation.
 func TestViolations(t *testing.T) {
 	lose := func(kind kv.Op) func(*script) {
 		return func(s *script) {
@@ -235,7 +239,7 @@ func TestViolations(t *testing.T) {
 					return cmds
 				}
 				done = true
-				// The client is told what it would have been told; the state machine knows nothing of it.
+				// The client gets a normal reply, but the state machine never sees the write.
 				a, _ := s.kv.Query(nil, kv.AppendQueryGet(nil, keyName(c.Ops[0].Key)))
 				g, _ := kv.DecodeGetAnswer(a)
 				c.Ops[0].Status, c.Ops[0].Version = kv.StatusOK, g.Version+1
@@ -247,7 +251,7 @@ func TestViolations(t *testing.T) {
 		name  string
 		plant func(s *script)
 		alter func(calls []history.Call)
-		slots bool // only the judge by slot can see it
+		slots bool // whether only BySlot can detect the violation
 	}{
 		{name: "lost write", plant: lose(kv.OpPut)},
 		{name: "incr executed twice", plant: func(s *script) {
@@ -266,7 +270,7 @@ func TestViolations(t *testing.T) {
 			}
 		}},
 		{name: "stale read", plant: func(s *script) { s.reads = true }, alter: func(calls []history.Call) {
-			// The read is told what a read of the same key was told long before.
+			// Give a late read the result of a much earlier read of the same key.
 			first := map[uint64]history.Op{}
 			for i := range calls {
 				c := &calls[i]
@@ -297,7 +301,7 @@ func TestViolations(t *testing.T) {
 			}, func(o *history.Op) { o.Old.Bits ^= 1 })
 		}},
 		{name: "reordered in time", alter: func(calls []history.Call) {
-			// A write ended before the call that the log has just before it on the same key was sent.
+			// Move a write back in time, so that it ends before an earlier write to the same key is sent.
 			for i := 200; i < len(calls); i++ {
 				for j := i + 1; j < len(calls); j++ {
 					a, b := &calls[i], &calls[j]
@@ -355,7 +359,7 @@ func TestViolations(t *testing.T) {
 	}
 }
 
-// alterFirst changes the first fitting operation of the later half.
+// alterFirst applies change to the first operation in the second half of calls that satisfies fits.
 func alterFirst(calls []history.Call, fits func(*history.Op) bool, change func(*history.Op)) {
 	for i := len(calls) / 2; i < len(calls); i++ {
 		for j := range calls[i].Ops {
@@ -368,7 +372,7 @@ func alterFirst(calls []history.Call, fits func(*history.Op) bool, change func(*
 	panic("nothing to change")
 }
 
-// What can go wrong: a stale read is called a violation for being stale, or one that no state of the past explains is let pass.
+// TestStaleReads checks that a stale read may return any past state, but not a value that never existed.
 func TestStaleReads(t *testing.T) {
 	s := newScript(3)
 	s.reads = true
@@ -380,7 +384,7 @@ func TestStaleReads(t *testing.T) {
 			if i < 60 {
 				was = *c
 			} else if i > 200 {
-				c.Slot, c.Ops = was.Slot, was.Ops // what another replica would have said
+				c.Slot, c.Ops = was.Slot, was.Ops // the answer of a lagging replica
 			}
 		}
 	}
@@ -400,7 +404,8 @@ func TestStaleReads(t *testing.T) {
 	}
 }
 
-// What can go wrong: a history that does not fit in memory is judged as if what is missing had never been done.
+// TestTooManyCalls checks that calls that do not fit in memory are not treated as if they had never happened, which
+// would cause false violations.
 func TestTooManyCalls(t *testing.T) {
 	calls := newScript(11).run(400)
 	h := New(true)
@@ -416,7 +421,8 @@ func TestTooManyCalls(t *testing.T) {
 	}
 }
 
-// What can go wrong: hundreds of reads and writes of one key under way at once, and porcupine tries all orders of them.
+// TestReadsAmongManyWrites checks that porcupine decides a key with hundreds of concurrent reads and writes, instead of
+// trying every order.
 func TestReadsAmongManyWrites(t *testing.T) {
 	s := &script{kv: kv.New()}
 	rng := rand.New(rand.NewPCG(1, 9))
@@ -440,9 +446,8 @@ func TestReadsAmongManyWrites(t *testing.T) {
 	}
 }
 
-// What can go wrong: a key that everybody writes at once, or a time limit that is no limit, and a run waits for its verdict
-// for ever. Hundreds of operations under way on one key, some of unknown outcome, are decided in little time; without
-// time, nothing is.
+// TestManyAtOnce checks that a key with hundreds of concurrent writes, some with unknown outcomes, is decided quickly,
+// and that ByKey respects its time limit. Otherwise a run could wait forever for its verdict.
 func TestManyAtOnce(t *testing.T) {
 	k := kv.New()
 	s := &script{kv: k}
@@ -475,13 +480,13 @@ func TestManyAtOnce(t *testing.T) {
 	}
 }
 
-// What can go wrong: groups count their slots and sessions for themselves, and one group's are held against another's. Or a violation in one
-// group goes unseen.
+// TestGroups checks that slots and sessions are compared only within a group, and that a violation in one group is
+// still detected.
 func TestGroups(t *testing.T) {
 	var calls []history.Call
 	for group := range 3 {
 		s := newScript(uint64(group))
-		for range 50 * group { // its slots lie elsewhere
+		for range 50 * group { // give each group a different range of slots
 			s.slot++
 		}
 		for _, c := range s.run(200) {
@@ -496,7 +501,7 @@ func TestGroups(t *testing.T) {
 		t.Errorf("%d and %d violations on %d keys: %q %q", slots.Violations, keys.Violations, keys.Keys, slots.Findings, keys.Findings)
 	}
 	last := &calls[len(calls)-1]
-	last.Slot, last.Unknown, last.Ops = 1, false, nil // sent last, and before all others in the log of its group
+	last.Slot, last.Unknown, last.Ops = 1, false, nil // the last call claims the first slot of its group
 	if slots, _ := judgeBoth(calls, true); slots.Violations == 0 {
 		t.Error("an order that cannot be is not found")
 	}

@@ -12,11 +12,13 @@ import (
 	"github.com/paxbench/paxbench/engine/history"
 )
 
-// windowOps is how many operations are judged at a time, and more if they are of one version. Porcupine keeps a set of
-// operations per step, so memory and time grow with the square of a window.
+// windowOps is the number of operations that porcupine checks at a time. A window grows beyond it rather than split the
+// operations of one version. Porcupine keeps a set of operations per step, so memory and time are quadratic in the
+// window size.
 const windowOps = 2000
 
-// ByKey judges each key by porcupine, without slots, for at most limit in all.
+// ByKey checks each key's operations with porcupine, without using slot numbers. It spends at most limit on all keys
+// together.
 func (h *History) ByKey(limit time.Duration) *Report {
 	r := &Report{}
 	end := time.Now().Add(limit)
@@ -43,14 +45,15 @@ func (h *History) ByKey(limit time.Duration) *Report {
 	return r
 }
 
-// keyOps are the operations on a key that can be judged without slots.
+// keyOps holds the operations on one key that can be checked without slot numbers.
 type keyOps struct {
-	known []*event // with their results, by the version before them
-	maybe []*event // that may have written
+	known []*event // operations with a known result, sorted by the version in the result
+	maybe []*event // writes whose outcome is unknown
 	fresh bool
 }
 
-// timeless picks a key's operations. Stale queries are none: their place in time is not given.
+// opsWithoutSlots returns the operations on a key that ByKey checks. It omits stale queries, because real time does not
+// constrain their results.
 func (h *History) timeless(key uint64) keyOps {
 	ops := keyOps{fresh: h.fresh}
 	events := h.keys[key]
@@ -71,9 +74,11 @@ func (h *History) timeless(key uint64) keyOps {
 	return ops
 }
 
-// realTime checks that no operation had ended when another was sent whose version is lower.
+// realTime checks that version order agrees with real time: an operation that starts after another has ended must not
+// see a lower version.
 func (h *History) realTime(r *Report, ops *keyOps) {
-	var latest, candidate *event // sent last, of all lower versions; and of the present one as well
+	// latest is the last operation sent among all lower versions. candidate also considers the current version.
+	var latest, candidate *event
 	for i, e := range ops.known {
 		if i > 0 && e.Version != ops.known[i-1].Version {
 			latest = candidate
@@ -87,7 +92,7 @@ func (h *History) realTime(r *Report, ops *keyOps) {
 	}
 }
 
-// windows cuts the operations into runs of versions.
+// windows splits the known operations into windows of consecutive versions.
 func (o *keyOps) windows() (out [][]*event) {
 	from := 0
 	for i, e := range o.known {
@@ -99,13 +104,13 @@ func (o *keyOps) windows() (out [][]*event) {
 	return append(out, o.known[from:])
 }
 
-// input is an operation as the model sees it.
+// input is an operation in the form that the porcupine model takes.
 type input struct {
 	e       *event
 	unknown bool
 }
 
-// window gives a run of versions to porcupine. decided is false if the time ran out.
+// window checks one window of operations with porcupine. It returns false if time ran out.
 func (h *History) window(r *Report, ops *keyOps, known []*event, left time.Duration) (decided bool) {
 	if left <= 0 {
 		return false
@@ -145,7 +150,7 @@ func (h *History) window(r *Report, ops *keyOps, known []*event, left time.Durat
 	return true
 }
 
-// readsFirst reports whether the lowest version of a run is seen by reads alone: it was written by nobody in the run.
+// readsFirst reports whether the window's lowest version was only read, not written, by the window's operations.
 func readsFirst(known []*event) bool {
 	for _, e := range known {
 		if e.Version != known[0].Version {
@@ -158,7 +163,7 @@ func readsFirst(known []*event) bool {
 	return true
 }
 
-// gaps reports whether a version from from on was written by none of the known operations.
+// gaps reports whether some version above from, up to the window's last, was not written by any known operation.
 func gaps(known []*event, from uint64) bool {
 	written, prior := uint64(0), from
 	for _, e := range known {
@@ -170,16 +175,16 @@ func gaps(known []*event, from uint64) bool {
 	return known[len(known)-1].Version-from > written
 }
 
-// model is a key within a run of its versions, for porcupine.
+// model is the porcupine model of one key within one window.
 type model struct {
 	last    uint64
 	written map[uint64]bool // versions written by known operations
-	seen    map[uint64]int  // known operations that saw a version and wrote nothing
+	seen    map[uint64]int  // for each version, the number of known operations that saw it without writing
 }
 
-// moment is the model's state: the key's, and how many of those that see its version have been placed. All of them lie
-// before the next write. Without this rule the search would place the write first, and notice only when the time of a
-// reader that was left behind is over; until then it tries every combination of such mistakes.
+// modelState is the key's state, plus the number of readers of its current version that the search has placed. All of
+// those readers must be placed before the next write. Without this rule, porcupine would place the write first,
+// backtrack only when a skipped reader's interval ended, and try every combination of such mistakes.
 type moment struct {
 	state
 	placed int
@@ -216,8 +221,8 @@ func (m *model) step(now moment, op input) (bool, moment) {
 	return ok && now.placed == m.seen[now.version], moment{state: next}
 }
 
-// maybeStep is a step of an operation of unknown outcome. It has its effect where a version is missing and nowhere else;
-// when all that is known has been seen, it may as well have had none.
+// maybeStep applies an operation whose outcome is unknown. The operation may take effect only where a version is
+// missing. Once the window's last version is reached, it may also have had no effect.
 func (m *model) maybeStep(s moment, e *event) (bool, moment) {
 	switch {
 	case s.version >= m.last:
@@ -235,8 +240,8 @@ func (m *model) maybeStep(s moment, e *event) (bool, moment) {
 	return true, moment{state: next}
 }
 
-// explain reports that a run of versions has no linearization: how far the longest attempt came, and what did not fit
-// behind it.
+// explain reports that a window has no linearization. The finding shows how far the longest partial linearization got,
+// and the operations that could not follow it.
 func (h *History) explain(r *Report, model porcupine.Model, known []*event, start state, info porcupine.LinearizationInfo) {
 	var longest []porcupine.Operation
 	for _, part := range info.PartialLinearizationsOperations() {

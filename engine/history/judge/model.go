@@ -7,10 +7,10 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 )
 
-// state is what is known of a key. The version is always known, the value not always.
+// state is the checker's knowledge of a key. The version is always known, but the value may not be.
 type state struct {
 	version uint64
-	known   bool // the rest means something
+	known   bool // whether present and value are valid
 	present bool
 	value   history.Value
 }
@@ -25,7 +25,7 @@ func (s state) String() string {
 	return fmt.Sprintf("version %d, value %v", s.version, s.value)
 }
 
-// told is a result in the form in which results are compared.
+// outcome is an operation's result, normalized for comparison.
 type told struct {
 	status  kv.Status
 	version uint64
@@ -34,7 +34,7 @@ type told struct {
 
 func result(o *history.Op) told { return told{o.Status, o.Version, nonempty(o.Value)} }
 
-// nonempty makes an empty value and no value the same: results do not tell them apart.
+// nonempty maps an empty value to None, because results do not distinguish the two.
 func nonempty(v history.Value) history.Value {
 	if v.Size <= 1 {
 		return history.None
@@ -50,7 +50,7 @@ func (t told) String() string {
 	return s
 }
 
-// execute is the meaning of an operation on a state whose value is known: the next state, and the result.
+// execute applies an operation to a state whose value is known, and returns the next state and the expected result.
 func execute(s state, o *history.Op) (state, told) {
 	write := func(present bool, v history.Value) state { return state{s.version + 1, true, present, v} }
 	switch o.Kind {
@@ -83,19 +83,19 @@ func execute(s state, o *history.Op) (state, told) {
 	return next, told{kv.StatusOK, next.version, next.value}
 }
 
-// wrote reports whether an operation changed its key, by its result.
+// wrote reports whether an operation's result shows that it changed its key.
 func wrote(o *history.Op) bool { return o.Writes() && o.Status == kv.StatusOK }
 
-// before is the version that the key had before an operation, by its result.
+// before returns the version that the key had before an operation, according to the operation's result.
 func before(o *history.Op) uint64 {
 	if wrote(o) {
-		return o.Version - 1 // a write with version 0 wraps around and fits nowhere
+		return o.Version - 1 // an invalid write with version 0 wraps around and matches no state
 	}
 	return o.Version
 }
 
-// step holds an operation's result against the state before it. ok is false if it contradicts it; want is then what it
-// should have been, as far as that is known.
+// step checks an operation's result against the preceding state s and returns the next state. If the result contradicts
+// s, ok is false and want holds the expected result, as far as it is known.
 func step(s state, o *history.Op) (next state, want told, ok bool) {
 	got := result(o)
 	if !s.known {
@@ -103,12 +103,12 @@ func step(s state, o *history.Op) (next state, want told, ok bool) {
 	}
 	next, want = execute(s, o)
 	if got.status == kv.StatusTooLarge && want.value != history.None && want.version == s.version {
-		got = want // the reply had no room for the value
+		got = want // the value was too large for the reply
 	}
 	return next, want, got == want
 }
 
-// possible reports whether some state leads to an operation's result.
+// possible reports whether the operation's status is valid for its kind in at least one state.
 func possible(o *history.Op) bool {
 	switch o.Status {
 	case kv.StatusOK:
@@ -125,7 +125,7 @@ func possible(o *history.Op) bool {
 	return false
 }
 
-// learn is the state after an operation with this result, as far as the result tells.
+// learn infers the state after an operation from the operation's result alone.
 func learn(s state, o *history.Op) state {
 	next := state{version: o.Version, known: true, present: true}
 	switch {
@@ -134,16 +134,16 @@ func learn(s state, o *history.Op) state {
 	case o.Status == kv.StatusOK && (o.Kind == kv.OpPut || o.Kind == kv.OpCAS):
 		next.value = o.Arg
 	case o.Status == kv.StatusOK:
-		next.value = o.Value // get, incr
+		next.value = o.Value // get or incr
 	case o.Status == kv.StatusMismatch && o.Value.Size > 1:
 		next.value = o.Value
-	default: // an empty value in a mismatch may be no value
+	default: // after a failed cas, an empty value could also mean that the key is absent
 		return state{version: o.Version}
 	}
 	return next
 }
 
-// could reports whether a state with this result of a get may come of the write o.
+// could reports whether a get that directly follows the write o could return got.
 func could(o *history.Op, got told) bool {
 	switch o.Kind {
 	case kv.OpDelete:

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// BySlot judges by the slots of the replies.
+// BySlot checks the history using the slot numbers in the replies.
 func (h *History) BySlot() *Report {
 	r := &Report{}
 	h.order(r)
@@ -30,8 +30,9 @@ func (h *History) sortedKeys() []uint64 {
 	return keys
 }
 
-// order holds the order of places against real time: a sweep over the times of sending, with the highest place in each group's log of
-// everything whose outcome had arrived by then. Linearizable groups make a linearizable whole, because no key is in two.
+// order checks that log order agrees with real time. It visits the calls by send time and tracks, for each group, the
+// highest log position among the calls that had already returned. Checking groups separately is enough, because each
+// key belongs to one group.
 func (h *History) order(r *Report) {
 	var sent []int32
 	for i := range h.calls {
@@ -67,7 +68,7 @@ func (h *History) order(r *Report) {
 	}
 }
 
-// once looks for places and sequence numbers that were acknowledged twice.
+// once checks that no log position or sequence number was acknowledged twice.
 func (h *History) once(r *Report) {
 	var blocks []*call
 	for i := range h.calls {
@@ -77,7 +78,7 @@ func (h *History) once(r *Report) {
 	}
 	slices.SortFunc(blocks, func(a, b *call) int { return cmp.Or(cmp.Compare(a.group, b.group), a.place().compare(b.place())) })
 	for i, c := range blocks[min(1, len(blocks)):] {
-		// The library cuts single commands into blocks by itself: commands of one block share its place.
+		// The client library packs single commands into blocks, so calls of one session may share a position.
 		if last := blocks[i]; c.group == last.group && c.place() == last.place() && (c.session == 0 || c.session != last.session) {
 			r.find("once: {%s} and {%s} have one place in the log", last.name(), c.name())
 		}
@@ -92,19 +93,19 @@ func (h *History) once(r *Report) {
 	}
 }
 
-// chain is the execution of one key's operations in the order of the log.
+// replay replays one key's operations in log order.
 type chain struct {
 	h       *History
 	r       *Report
 	state   state
 	begun   bool
-	last    *event  // that wrote last; nil: nobody, or not known
-	open    []int64 // when operations that may have written were sent, ascending
+	last    *event  // the most recent write, or nil if there is none or it is not known
+	open    []int64 // send times of the writes with an unknown outcome, sorted
 	maybe   []*event
-	missing uint64 // versions that those explain so far
+	missing uint64 // number of missing versions attributed to those writes so far
 }
 
-// execute executes the operations on a key.
+// execute replays the operations on a key and checks their results.
 func (h *History) execute(r *Report, key uint64) {
 	events := h.keys[key]
 	c := chain{h: h, r: r, state: state{known: true}, begun: h.fresh}
@@ -136,14 +137,14 @@ func (h *History) execute(r *Report, key uint64) {
 	}
 }
 
-// step executes the next operation. After a finding it goes on from what the client was told.
+// step checks the next operation. After a violation, it continues from the state that the client saw.
 func (c *chain) step(e *event) {
 	if !c.begun {
 		c.begun, c.state = true, state{version: before(&e.Op)}
 	}
 	had := before(&e.Op)
 	gap := had - c.state.version
-	if gap == 0 || gap > 1<<63 { // in place, or gone back
+	if gap == 0 || gap > 1<<63 { // the version is as expected, or went backwards
 		next, want, ok := step(c.state, &e.Op)
 		if !ok {
 			c.find(e, want)
@@ -154,7 +155,7 @@ func (c *chain) step(e *event) {
 		c.advance(e, next)
 		return
 	}
-	// Versions are missing: operations of unknown outcome may have made them.
+	// Some versions are missing. Writes with an unknown outcome may have created them.
 	ret := c.h.calls[e.call].ret
 	could := uint64(sort.Search(len(c.open), func(i int) bool { return c.open[i] >= ret }))
 	if c.missing += gap; c.missing > could {
@@ -167,7 +168,7 @@ func (c *chain) step(e *event) {
 	}
 	c.advance(e, learn(c.state, &e.Op))
 	if !wrote(&e.Op) {
-		c.last = nil // who wrote last is not known
+		c.last = nil // the last write is one of the missing versions
 	}
 }
 
@@ -178,7 +179,8 @@ func (c *chain) advance(e *event, next state) {
 	}
 }
 
-// explained reports whether a value that was seen behind missing versions is one that an operation of unknown outcome leaves.
+// explained reports whether the value that e read after missing versions could come from a write with an unknown
+// outcome.
 func (c *chain) explained(e *event) bool {
 	if e.Kind != kv.OpGet {
 		return true

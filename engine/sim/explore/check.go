@@ -7,11 +7,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Violation is a property that does not hold.
+// Violation describes a property that does not hold.
 type Violation struct {
 	Property string
-	Node     wire.NodeID // 0: no one node
-	Slot     wire.Slot   // 0: no one slot
+	Node     wire.NodeID // 0 if no particular node is involved
+	Slot     wire.Slot   // 0 if no particular slot is involved
 	Detail   string
 }
 
@@ -26,13 +26,13 @@ func (v *Violation) String() string {
 	return fmt.Sprintf("%s:%s %s", v.Property, where, v.Detail)
 }
 
-// Properties names what is checked. S3, S5, S10, S15, L and BUG are seen in the steps of one node (node.go); the others in the state of the
-// cluster (below); END where no step is left (live.go).
+// Properties returns the names of the checked properties. S3, S5, S10, S15, L and BUG are checked during a node's steps
+// (node.go), END in terminal states (liveness.go), and the others on each cluster state (check.go).
 func Properties() []string {
 	return []string{"S1", "S2", "S3", "S4", "S5", "S7", "S10", "S15", "T", "L", "BUG", "END"}
 }
 
-// round is a ballot in a slot.
+// round holds the votes for one value at one ballot in a slot.
 type round struct {
 	slot   wire.Slot
 	ballot wire.Ballot
@@ -40,17 +40,17 @@ type round struct {
 	voters uint64
 }
 
-// truth is what is so in a state of the cluster, whatever its nodes believe: chosen is what a quorum of durable votes at one
-// ballot says.
+// truth describes what is really chosen in a cluster state, regardless of what the nodes believe. A value is chosen
+// once a quorum has durably voted for it at one ballot.
 type truth struct {
 	v      *vocabulary
 	nodes  []*facts
 	rounds []round
-	chosen []round // by slot; voters 0: nothing
+	chosen []round // indexed by slot; voters is 0 if nothing is chosen
 	prefix wire.Slot
 }
 
-// check holds a state of the cluster, given by its nodes' facts, against the properties.
+// check checks the properties of a cluster state, given the facts of each node.
 func check(v *vocabulary, slots wire.Slot, nodes []*facts) *Violation {
 	t := truth{v: v, nodes: nodes, chosen: make([]round, slots+8)}
 	for i, f := range nodes {
@@ -73,7 +73,7 @@ func check(v *vocabulary, slots wire.Slot, nodes []*facts) *Violation {
 	return nil
 }
 
-// add notes a proposal or a vote (S2: one value for a slot and a ballot).
+// add records a proposal or a vote, and checks that a classic ballot has only one value per slot (S2).
 func (t *truth) add(node int, p vote, voters uint64) *Violation {
 	for i := range t.rounds {
 		r := &t.rounds[i]
@@ -89,7 +89,7 @@ func (t *truth) add(node int, p vote, voters uint64) *Violation {
 	return nil
 }
 
-// agreement: what is chosen in a slot is chosen for ever (S1).
+// agreement checks that at most one value is chosen in each slot (S1).
 func (t *truth) agreement() *Violation {
 	for _, r := range t.rounds {
 		if bits.OnesCount64(r.voters) < t.v.quorum(r.ballot) || int(r.slot) >= len(t.chosen) {
@@ -109,7 +109,8 @@ func (t *truth) agreement() *Violation {
 	return nil
 }
 
-// early: nothing else is proposed at a ballot above that of what is chosen (S4; P2c of Paxos Made Simple, section 2.2).
+// proposals checks that once a value is chosen, no higher ballot proposes another value (S4; P2c in Paxos Made Simple,
+// section 2.2).
 func (t *truth) early() *Violation {
 	for _, r := range t.rounds {
 		if int(r.slot) >= len(t.chosen) {
@@ -122,7 +123,7 @@ func (t *truth) early() *Violation {
 	return nil
 }
 
-// learned: nobody says or learns more than the true chosen prefix, or another value (S7).
+// learned checks that nodes learn and announce only values that are really chosen (S7).
 func (t *truth) learned() *Violation {
 	for i, f := range t.nodes {
 		id := wire.NodeID(i + 1)
@@ -141,7 +142,7 @@ func (t *truth) learned() *Violation {
 	return nil
 }
 
-// tallies: whoever is counted has made durable what he is counted for, at that very ballot (T).
+// tallies checks that every promise or vote that a node has counted is durable on the voter's disk, at that ballot (T).
 func (t *truth) tallies() *Violation {
 	for i, f := range t.nodes {
 		id := wire.NodeID(i + 1)

@@ -1,67 +1,91 @@
-// Package explore visits every state that a small cluster of the real core can reach: 3 nodes, a few elections, values, slots and
-// crashes, and a network that loses, repeats and reorders as it likes. What runs is engine/paxos.Replica, not a model of it.
+// Package explore is plumbing for the engine: it is a model checker that visits every reachable state of a small
+// cluster.
 //
-//	paxbench sim --explore list          the scopes
-//	paxbench sim --explore takeover      one of them
-//	make explore                         the large ones
+// It runs the real paxos.Replica, not a model. A scope bounds the search to 3 nodes and a few elections, values, slots
+// and crashes. The network may drop, duplicate and reorder any message.
+//
+//	paxbench sim --explore list       # list the scopes
+//	paxbench sim --explore takeover   # explore one scope
+//	make explore                      # explore the large scopes
 //
 // # What is enumerated
 //
-//	messages   each one that was sent can be delivered at any time, in any order, any number of times, or never
-//	disk       what was recorded becomes durable at any time, any prefix of it; messages wait for it as the core says
-//	crash      at any time, with any prefix of what was not durable surviving; then a restart from those records
-//	election   started by any node that may, at any time, also by a leader and against a working one
-//	values     proposed by any leader, at any time, one after the other
-//	turns      optionally several messages taken before the output is
-//	more       optionally heartbeats at any time, Fetches, the probe before elections, reads
-//	fast       in scopes of mode fast, values are sent to the acceptors by any node in an open round, and its coordinator settles what is
-//	           open at any time, early or late
+//   - Messages: any sent message can be delivered at any time, in any order, any number of times, or never.
+//   - Disks: any prefix of the unsynced records can become durable at any time. Messages wait for the disk when the
+//     core requires it.
+//   - Crashes: a node can crash at any time and restart with any prefix of its unsynced records.
+//   - Elections: any node that the scope allows can start one at any time, even if it leads or a healthy leader exists.
+//   - Values: any leader can propose its next value at any time.
+//   - Fast mode: any node can send values to the acceptors in an open round, and the coordinator can recover open slots
+//     at any time.
+//   - Optionally: several messages per loop iteration, heartbeats at any time, Fetches, pre-votes and reads.
 //
-// After each step S1, S2, S3, S4, S5, S7, S10 (docs/faults.md) are checked, that whoever is counted in a tally has made durable
-// what he is counted for (T), that nobody becomes suspect whose disk has lost nothing (S15), that a leader leaves no hole (L), and that the core does not stop itself (BUG). A state without a next
-// step is played on with real ticks and no losses: something new must be chosen and learned everywhere (END).
+// After each step, the search checks S1, S2, S3, S4, S5, S7 and S10 from docs/faults.md, and also these properties:
 //
-// # How
+//   - T: every promise or vote that a node has tallied is durable on the voter's disk.
+//   - S15: no node enters recovery unless its disk has lost durable data.
+//   - L: a leader leaves no hole in the log.
+//   - BUG: the core does not panic.
+//   - END: from a terminal state, with ticks and no further losses, a new value is chosen and learned on every node.
 //
-// A step is one node's. It depends on that node's state and on what it takes, on nothing else. So the states of a node are numbered, each
-// step of each is worked out once with a real replica, and a state of the cluster is three numbers: a key of 64 bits which is exact,
-// so that no two states are taken for one. The network is what the nodes have sent, and so a part of their states. A replica in
-// a given state is made by giving a fresh one the inputs that first led there (space.materialize says why it is not copied). Two
-// replicas are in the same state if all their fields are equal but those that encode.go names, with its reasons. The search is
-// breadth-first, so what is found is found by a shortest way, and printed in the form of a story of engine/paxos/testdata (trace.go).
+// # How it works
 //
-// # Recorded
+// Each step belongs to one node, and depends only on that node's state and input. So the search numbers the states of
+// each node, and computes each step once with a real replica. A cluster state is three such numbers in an exact 64-bit
+// key, which cannot collide. The network needs no state of its own, because each node's state includes the messages
+// that it has sent.
 //
-// By paxbench sim --explore SCOPE --explore-ends 300 (full: 1000), GOMAXPROCS=1 on a busy 2-core machine. States and depth are the
-// same everywhere for one version of the core; these are of the one that first had suspect replicas. MiB are those of the set of
-// states; what is known of single nodes comes on top and is not bounded.
+// To put a replica into a given state, the search replays the inputs that first led there on a new replica
+// (space.materialize explains why it does not copy). Two replicas are in the same state if all of their fields are
+// equal, apart from those that encode.go lists. The search is breadth-first, so each counterexample is as short as
+// possible. It is printed in the format of the trace files in engine/paxos/testdata.
 //
-//	takeover    64,453 states     244,765 transitions  depth 24   1.7 s  exhausted
-//	one        376,430 states   1,848,541 transitions  depth 28   3.2 s  exhausted
-//	watermark  445,260 states   1,334,742 transitions  depth 35   6.9 s  exhausted
-//	full    53,426,521 states 314,325,143 transitions  depth 37   319 s  exhausted, 1,124 MiB
-//	collide    463,332 states   2,469,796 transitions  depth 30   2.0 s  exhausted
-//	fast    15,954,039 states  98,512,979 transitions  depth 33    64 s  exhausted, 320 MiB
+// # Size of the scopes
 //
-// Those two are of mode fast, and of a later version, in which a replica remembers more of its peers (takeover has 113,246 states there). The
-// scope successor was stopped, in a version between, after 25,168,527 states at depth 30 (556 MiB), with no new states of single nodes for
-// a long while; rival is larger than memory and there for the mistakes that it finds.
+// These figures come from "paxbench sim --explore SCOPE --explore-ends 300" (1000 for full), with GOMAXPROCS=1 on a
+// busy 2-core machine. All six scopes were exhausted. The memory column covers only the set of cluster states; the
+// states of individual nodes take additional, unbounded memory.
+//
+//	scope          states  transitions  depth   time     memory
+//	takeover       64,453      244,765     24  1.7 s
+//	one           376,430    1,848,541     28  3.2 s
+//	watermark     445,260    1,334,742     35  6.9 s
+//	full       53,426,521  314,325,143     37  319 s  1,124 MiB
+//	collide       463,332    2,469,796     30  2.0 s
+//	fast       15,954,039   98,512,979     33   64 s    320 MiB
+//
+// The counts are the same on every machine but change with the core, so treat them as orders of magnitude. The last two
+// rows come from a later version of the core, in which takeover has 113,246 states. The scope successor has not been
+// exhausted: it was stopped after 25,168,527 states at depth 30 (556 MiB), long after the last new node state had
+// appeared. The scope rival does not fit in memory, and exists because it finds planted bugs early.
 //
 // # What is not enumerated
 //
-// More than 3 nodes, suspect replicas and healing, snapshots and their installation: TestRandomRounds of engine/paxos plays them with five nodes, at
-// random.
+//   - More than 3 nodes, recovery of lost votes, and snapshots. TestRandomRounds in engine/paxos covers these at random
+//     with five nodes.
+//   - Basic mode.
+//   - Reads in fast mode, and fast mode with more than three nodes, where the fast rule differs from a majority.
+//   - Log trimming, and promises that are split into several parts.
+//   - Retransmission after RetransmitTicks. The network duplicates messages anyway.
+//   - Stalled disks, and damage to durable data.
+//   - The engine around the core.
+//   - Slots above the scope's bound. Accepts for them are dropped.
 //
-// Mode basic; fast rounds of more than three nodes, where a majority and the fast rule differ, and reads in them; trimming; promises in several parts; repetition by the core itself after
-// RetransmitTicks (the network repeats anyway) and stalled disks; damage to what was durable; the shell around the core. Scopes are
-// bounded by elections, values, slots and crashes; an Accept for a slot above the bound is lost. There is no symmetry to
-// use: ballots order the nodes, and the two that propose differ from the one that does not.
+// There is no symmetry reduction, because ballots order the nodes and the proposers differ from the other node.
 //
-// # Where things are
+// # Files
 //
-//	scope.go   what the bounds are       space.go   the states of single nodes      encode.go  what a state is
-//	node.go    a replica and its disk    search.go  the states of the cluster       message.go names for messages, records, values
-//	input.go   what can happen to it     check.go   properties                      live.go    END
-//	setup.go   where a scope begins      set.go     the states met                  trace.go   stories
-//	fast.go    what is different in scopes of mode fast
+//	scope.go     bounds of a search
+//	setup.go     initial state of a scope
+//	node.go      a replica and its disk
+//	input.go     steps that a node can take
+//	message.go   numbering of messages, records and values
+//	encode.go    canonical encoding of a replica's state
+//	space.go     states of individual nodes
+//	search.go    breadth-first search over cluster states
+//	set.go       set of visited states
+//	check.go     safety properties
+//	liveness.go  the END property
+//	fast.go      differences in fast mode
+//	trace.go     printing of counterexamples
 package explore

@@ -9,12 +9,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The canonical form of a replica: two replicas with the same form do the same for ever after, given the same inputs. It is made
-// by walking the replica's fields with reflection, and every field counts unless the list below names it. So a field that
-// somebody adds to the core is part of the state from its first day: at worst the search tells states apart that are the same,
-// which costs time; it never takes two for one that are not. A list of the fields that count would fail the other way round.
+// This file computes a canonical encoding of a replica. Two replicas with the same encoding behave identically on all
+// future inputs. The encoder walks the replica by reflection and includes every field that the tables below do not
+// exclude, so a new field in the core is included automatically. At worst, that makes the search distinguish equivalent
+// states, which only costs time. With a list of fields to include, a forgotten field would merge different states and
+// hide bugs.
 
-// leftOut are the fields that cannot matter, each with its reason.
+// leftOut maps each field that cannot affect the search to the reason why it cannot.
 var leftOut = map[string]string{
 	"env.self":                "the same for ever",
 	"env.nodes":               "no scope changes the membership",
@@ -35,8 +36,8 @@ var leftOut = map[string]string{
 	"env.count":               "counters for people",
 	"ballots.jump":            "a budget of a million ballots, refilled each tick: out of reach of any scope",
 
-	// Time. What ticks bring about happens when the search says so, and never else: lateTicks are out of reach, and a
-	// campaign ticks until the election starts, whenever that is. node.tick holds the search to it.
+	// Timers. A timeout fires only when the search picks the corresponding input. No node reaches lateTicks (node.tick
+	// enforces this), and a campaign ticks for as long as the election takes to start.
 	"env.now":            "time",
 	"disk.moved":         "time: compared with StallTicks only, which are out of reach",
 	"election.deadline":  "time: a campaign ticks until it has passed",
@@ -52,7 +53,7 @@ var leftOut = map[string]string{
 	"fetchState.sent":    "time: compared with RetransmitTicks only, which are out of reach",
 	"fetchState.size":    "bounds a Fetch to four slots or more, which is all a scope has",
 
-	// Links between the parts of a replica that isLink cannot tell by their type.
+	// References between the parts of a replica that isLink cannot recognize by their type.
 	"env.prefix":    "learner.chosen",
 	"audit.host":    "the replica itself",
 	"healing.host":  "the replica itself",
@@ -78,36 +79,39 @@ var leftOut = map[string]string{
 	"Output.LastLSN": "for the caller",
 }
 
-// special are the fields whose memory layout says more than they mean.
+// special holds custom encoders for fields whose memory layout can differ between equivalent states.
 var special map[string]func(*encoder, reflect.Value, reflect.Value)
 
-func init() { // not where it is declared: the functions look it up
+func init() { // A plain initializer would cause an initialization cycle.
 	special = map[string]func(*encoder, reflect.Value, reflect.Value){
-		"entry.frame":     (*encoder).valueOf,  // what is voted for; the frame around it is not sent again (RetransmitTicks)
-		"entry.sent":      (*encoder).fresh,    //
-		"offer.frame":     (*encoder).valueOf,  // as entry.frame
-		"slotLog.ring":    (*encoder).ring,     // the slots held, wherever they lie
-		"ownRecords.q":    (*encoder).queue,    // what was popped is gone
-		"ownRecords.head": (*encoder).nothing,  //
-		"slotLog.count":   (*encoder).contents, // empty entries at the end are as good as none
-		"Replica.mode":    (*encoder).rounds,   // of the modes here only fast has a state
+		"entry.frame":     (*encoder).valueOf, // only the value matters, because the frame is never retransmitted
+		"entry.sent":      (*encoder).fresh,
+		"offer.frame":     (*encoder).valueOf, // as for entry.frame
+		"slotLog.ring":    (*encoder).ring,    // the stored slots, regardless of their position in the ring
+		"ownRecords.q":    (*encoder).queue,   // only the records that are still queued
+		"ownRecords.head": (*encoder).nothing,
+		"slotLog.count":   (*encoder).contents, // trailing empty entries do not count
+		"Replica.mode":    (*encoder).rounds,   // fast is the only explored mode that has state
 	}
 }
 
-// idle says in which roles a field is not looked at before it is set anew (Reductions.Stale). startPrepare sets what a candidate
-// needs, and stepDown leaves it as it is. (What a leader needs goes with its leadership.) The tallies in the slots are a leader's: newLeader
-// proposes, and so resets the tally, in every slot above the chosen prefix, and a chosen slot counts no more votes.
+// idle implements Reductions.Stale. For each field it reports the roles in which the field is always overwritten before
+// it is read again, so that the encoding can omit it.
 //
-// Whom a follower follows, and at which ballot, decides whom it asks for what it missed and how it answers a probe, and nothing
-// else; so without Fetches and Probes it does not count.
+// startPrepare sets the candidate's fields, and stepDown leaves them stale. A leader's own state is dropped when it
+// loses leadership. Only a leader uses the per-slot tallies: newLeader resets them by proposing in every slot above the
+// chosen prefix, and a chosen slot counts no more votes.
+//
+// A follower uses its leader's ID and ballot only to send Fetches and to answer pre-votes, so those fields are omitted
+// in scopes that have neither.
 var idle = map[string]func(paxos.Role) bool{
 	"election.leader": following, "election.ballot": following, "learner.fetch": always,
 	"promises.from": notPreparing, "proposer.prepLSN": notPreparing, "proposer.grants": notAsking, "promises.parts": notPreparing,
 	"acceptor.own": notLeading, "peer.round": notLeading, "entry.votes": notLeading,
 }
 
-// everybodys are the fields of that list which are not idle in fast rounds: a follower knows by its leader whether it may propose, and it
-// counts votes, its own among them.
+// usedInFastMode lists the fields in idle that must not be omitted in fast mode. There, a follower needs to know its
+// leader in order to propose, and it counts votes, including its own.
 var everybodys = map[string]bool{
 	"election.leader": true, "election.ballot": true, "acceptor.own": true, "peer.round": true, "entry.votes": true,
 }
@@ -118,22 +122,22 @@ func notPreparing(r paxos.Role) bool { return r != paxos.Preparing }
 func notAsking(r paxos.Role) bool    { return r != paxos.Preparing && r != paxos.Probing }
 func notLeading(r paxos.Role) bool   { return r != paxos.Leader }
 
-// encoder makes canonical forms.
+// encoder computes canonical encodings.
 type encoder struct {
 	words   *vocabulary
-	drop    bool   // Reductions.Stale
-	asks    bool   // there are Fetches or Probes
-	fast    bool   // mode fast
-	led     uint64 // leader.began; 0: it does not lead
+	drop    bool   // whether Reductions.Stale is enabled
+	asks    bool   // whether the scope has Fetches or pre-votes
+	fast    bool   // whether the scope uses fast mode
+	led     uint64 // in fast mode, leader.began, or 0 if the replica does not lead
 	buf     []byte
-	of      reflect.Value // mode fast: the replica's state of it
+	of      reflect.Value // the replica's fast-mode state
 	role    paxos.Role
 	durable uint64
 	plans   map[reflect.Type][]fieldPlan
-	met     map[string]bool // fields named in the lists above that were met
+	met     map[string]bool // entries of the tables above that matched a field
 }
 
-// fieldPlan is what to do with a field of a struct.
+// fieldPlan describes how to encode one field of a struct.
 type fieldPlan struct {
 	index   int
 	idle    func(paxos.Role) bool
@@ -144,7 +148,7 @@ func newEncoder(c *Scope, v *vocabulary, r Reductions) *encoder {
 	return &encoder{words: v, drop: r.Stale, asks: c.Fetches || c.Probes, fast: c.Fast, plans: map[reflect.Type][]fieldPlan{}, met: map[string]bool{}}
 }
 
-// replica appends the canonical form of r.
+// replica appends the canonical encoding of r to buf.
 func (e *encoder) replica(buf []byte, r *paxos.Replica) []byte {
 	v := reflect.ValueOf(r).Elem()
 	e.buf, e.role, e.durable = buf, r.Status().Role, field(r, "env", "disk").FieldByName("durable").Uint()
@@ -190,7 +194,8 @@ func (e *encoder) plan(t reflect.Type) []fieldPlan {
 	return p
 }
 
-// isLink reports whether t points to the replica or to one of its parts. Each part is encoded once, where the replica holds it.
+// isLink reports whether t points to the replica or to one of its parts. Each part is encoded once, where the replica
+// holds it.
 func isLink(t reflect.Type) bool {
 	replica := reflect.TypeFor[paxos.Replica]()
 	for i := range replica.NumField() {
@@ -201,7 +206,7 @@ func isLink(t reflect.Type) bool {
 	return t == reflect.PointerTo(replica)
 }
 
-// field reads a field of one of a replica's parts.
+// field returns the named field of one of the replica's parts.
 func field(r *paxos.Replica, part, name string) reflect.Value {
 	return reflect.ValueOf(r).Elem().FieldByName(part).FieldByName(name)
 }
@@ -213,7 +218,8 @@ var (
 
 func (e *encoder) number(n uint64) { e.buf = binary.AppendUvarint(e.buf, n) }
 
-// value appends v. Record numbers count from the last durable one: how many there were before cannot matter.
+// value appends the encoding of v. LSNs are encoded relative to the last durable record, because their absolute values
+// do not affect behavior.
 func (e *encoder) value(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Bool:
@@ -271,7 +277,7 @@ func (e *encoder) fields(v reflect.Value) {
 
 func bufferBytes(v reflect.Value) []byte { return v.Elem().FieldByName("b").Bytes() }
 
-// rounds is the state of mode fast. The other modes here have none of their own.
+// rounds encodes the fast-mode state. Multi-Paxos mode has no state of its own.
 func (e *encoder) rounds(_, _ reflect.Value) {
 	if e.fast {
 		e.value(e.of)
@@ -288,7 +294,7 @@ func (e *encoder) valueOf(_, frame reflect.Value) {
 	e.number(uint64(e.words.value(viewValue(bufferBytes(frame)))))
 }
 
-// viewValue is the batch in an Accept or Learn frame.
+// viewValue returns the batch in an Accept or Learn frame, without copying it.
 func viewValue(frame []byte) wire.Batch {
 	b, err := wire.ParseBatch(frame[wire.AcceptHeadroom:])
 	if err != nil {
@@ -297,8 +303,9 @@ func viewValue(frame []byte) wire.Batch {
 	return b
 }
 
-// fresh stands for the tick at which a slot was last heard of. RetransmitTicks, with which it is compared, are out of reach; but the coordinator
-// of a fast round recovers a slot after holeTicks, which have passed at the next tick unless they count from it only.
+// sentTick encodes entry.sent, the tick of the last activity in a slot. The tick is normally irrelevant, because
+// RetransmitTicks never elapse. In fast mode, however, the coordinator recovers a slot after holeTicks. So one bit
+// matters: whether that period will have elapsed at the next tick, or only starts then.
 func (e *encoder) fresh(_, sent reflect.Value) {
 	if e.fast {
 		if s := sent.Uint(); s == 0 || s < e.led {
@@ -311,7 +318,7 @@ func (e *encoder) fresh(_, sent reflect.Value) {
 
 func (e *encoder) contents(log, _ reflect.Value) { e.number(uint64(held(log))) }
 
-// held is the number of slots in a log, without the empty ones at its end.
+// held returns the number of slots in a log, excluding trailing empty ones.
 func held(log reflect.Value) int {
 	n := int(log.FieldByName("count").Int())
 	for n > 0 && entryAt(log, n-1).IsZero() {
@@ -320,7 +327,7 @@ func held(log reflect.Value) int {
 	return n
 }
 
-// entryAt is the i-th entry from the base of a log.
+// entryAt returns the i-th entry of a log, counting from its base.
 func entryAt(log reflect.Value, i int) reflect.Value {
 	ring, base := log.FieldByName("ring"), log.FieldByName("base").Uint()
 	return ring.Index(int(base+uint64(i)) & (ring.Len() - 1))
@@ -332,8 +339,8 @@ func (e *encoder) ring(log, _ reflect.Value) {
 	}
 }
 
-// queue appends the own records that are waited for. One that is queued again says nothing new when it is its turn: a repeated Accept queues
-// the vote once more.
+// queue encodes the replica's own records that are waiting to become durable. It skips duplicates, which have no
+// further effect. They arise because a duplicated Accept queues the same vote again.
 func (e *encoder) queue(own, q reflect.Value) {
 	head := int(own.FieldByName("head").Int())
 	same := func(a, b reflect.Value) bool {
@@ -357,18 +364,18 @@ func (e *encoder) queue(own, q reflect.Value) {
 	e.number(0)
 }
 
-// entryView is what the properties need to know of a slot in a replica.
+// entryView holds the parts of a replica's log entry that the properties need.
 type entryView struct {
 	slot   wire.Slot
-	ballot wire.Ballot // of the vote
+	ballot wire.Ballot // ballot of the replica's own vote
 	value  valueID
-	counts wire.Ballot // the ballot of voters
+	counts wire.Ballot // ballot at which voters were counted
 	voters uint64
-	told   bool // by others that it is chosen: voters is everybody
+	told   bool // a peer reported the slot as chosen, so voters contains every node
 	chosen bool
 }
 
-// entries reads the slots that a replica holds a value for.
+// entries returns the slots for which a replica holds a value.
 func entries(v *vocabulary, r *paxos.Replica) (list []entryView) {
 	log := reflect.ValueOf(r).Elem().FieldByName("log")
 	base := wire.Slot(log.FieldByName("base").Uint())
@@ -389,23 +396,24 @@ func entries(v *vocabulary, r *paxos.Replica) (list []entryView) {
 	return list
 }
 
-// grants reads the tally of promises.
+// grants returns a candidate's tally of promises: its ballot and the bit set of nodes that promised.
 func grants(r *paxos.Replica) (b wire.Ballot, nodes uint64) {
 	g := field(r, "proposer", "grants")
 	return wire.Ballot(g.FieldByName("ballot").Uint()), g.FieldByName("nodes").Uint()
 }
 
-// leaderOf reads what a replica has while it leads; not valid: it does not.
+// leaderOf returns the replica's leader state, or the zero Value if the replica does not lead.
 func leaderOf(r *paxos.Replica) reflect.Value {
 	return field(r, "proposer", "leading").Elem()
 }
 
-// nextSlot reads where a leader will propose next.
+// nextSlot returns the slot in which a leader will propose next.
 func nextSlot(r *paxos.Replica) wire.Slot {
 	return wire.Slot(leaderOf(r).FieldByName("next").Uint())
 }
 
-// quiet reports whether a replica would grant a probe as far as its leader's silence goes: what the times in it amount to.
+// leaderTimedOut reports whether the replica's leader has been unresponsive for long enough that the replica would
+// grant a pre-vote. It is the only fact about the election timer that the encoding keeps.
 func quiet(r *paxos.Replica) bool {
 	return field(r, "env", "now").Uint()-field(r, "election", "heard").Uint()+2 >= electionTicks
 }

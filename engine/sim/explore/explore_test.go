@@ -10,9 +10,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What can go wrong: some order of messages, losses, repetitions, syncs and crashes, which no seed happened to draw, makes two nodes
-// disagree, or leads to where nothing can be chosen any more. Here all orders there are in the small scopes are played. And:
-// a scope that is exhausted without a takeover, a vote found, a hole or a restart shows nothing, so they are counted.
+// TestScopes explores the small scopes exhaustively. It catches orderings of messages, losses, duplicates, syncs and
+// crashes that random seeds miss, and that make nodes disagree or stop all progress. It also checks that events such as
+// takeovers, holes and restarts occurred, because a search without them would prove little.
 func TestScopes(t *testing.T) {
 	before := wire.Outstanding()
 	seen := map[string]uint64{}
@@ -54,8 +54,9 @@ func TestScopes(t *testing.T) {
 	}
 }
 
-// What can go wrong: a reduction drops states that matter. Without it the same scope must come to the same verdict, by visiting no
-// fewer states. (TestPlanted has the other half: with all reductions on, the mistakes are found.)
+// TestReductions checks that no reduction drops states that matter. With any one reduction disabled, a scope must reach
+// the same verdict and visit at least as many states. TestPlanted complements it by checking that bugs are still found
+// with all reductions enabled.
 func TestReductions(t *testing.T) {
 	crashes := 1
 	if raceEnabled || !testlong.Enabled() {
@@ -85,8 +86,8 @@ func reductions(t *testing.T, c Scope) {
 	}
 }
 
-// What can go wrong: the core renames a field, and what encode.go says of the old one no longer applies, or quietly applies to
-// nothing. Every name there must be one that the walk meets.
+// TestFieldsAreMet checks that every field named in the tables in encode.go exists in the core. Otherwise, renaming a
+// field would silently disable its entry.
 func TestFieldsAreMet(t *testing.T) {
 	c := Scope{Nodes: 3}
 	v := newVocabulary(&c, AllReductions, nil)
@@ -114,7 +115,7 @@ func TestFieldsAreMet(t *testing.T) {
 	}
 }
 
-// coreTypes lists the structs of the core that hang together with t.
+// coreTypes returns the struct types of package paxos that are reachable from t.
 func coreTypes(t reflect.Type, seen map[reflect.Type]bool) (list []reflect.Type) {
 	if seen[t] {
 		return nil
@@ -135,7 +136,7 @@ func coreTypes(t reflect.Type, seen map[reflect.Type]bool) (list []reflect.Type)
 	return list
 }
 
-// What can go wrong: the same scope explored twice gives different numbers, so that a finding does not come back.
+// TestRepeats checks that exploring a scope twice gives the same counts, so that findings are reproducible.
 func TestRepeats(t *testing.T) {
 	c, err := Find("takeover")
 	if err != nil {
@@ -147,8 +148,8 @@ func TestRepeats(t *testing.T) {
 	}
 }
 
-// What can go wrong: the core begins to read a field that message.go blanks as unread, as it once did with the slot in heartbeats.
-// Wherever a message arrives in the scope, one with something else in those fields must do the same.
+// TestBlankedFieldsAreUnread checks that the core does not read the message fields that message.go clears. It repeats
+// each delivery in a scope with other values in those fields, and expects the same resulting state.
 func TestBlankedFieldsAreUnread(t *testing.T) {
 	c, err := Find("takeover")
 	if err != nil {

@@ -9,15 +9,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// What is different in scopes of mode fast. Ballots come in pairs: an even counter is a fast ballot, at which any node sends a value
-// straight to the acceptors and each of them votes for what comes first; the next counter is the classic ballot of the same owner,
-// which settles single slots of it (Fast Paxos, sections 3.1 and 3.2). So at a fast ballot a slot may have several values,
-// it takes more votes to choose one, and a promise for the classic ballot holds in one slot.
+// This file holds the parts of the search that are specific to fast mode. Ballots come in pairs (Fast Paxos, sections
+// 3.1 and 3.2). An even counter is a fast ballot, at which any node sends values directly to the acceptors, and each
+// acceptor votes for the first value that it receives. The next counter is the same owner's classic ballot, which
+// recovers individual slots. So a slot can have several values at a fast ballot, choosing one takes a larger quorum,
+// and a promise for the classic ballot applies to a single slot.
 
 // fast reports whether b is a fast ballot.
 func (v *vocabulary) fast(b wire.Ballot) bool { return v.scope.Fast && b.Counter()&1 == 0 }
 
-// wide is the ballot that a node which promises b in one slot has promised in all.
+// allSlotsBallot returns the ballot that a promise for b in one slot implies for all slots. In fast mode that is the
+// fast ballot of b's pair; otherwise it is b.
 func (n *node) wide(b wire.Ballot) wire.Ballot {
 	if n.c.Fast {
 		return b &^ (1 << 32)
@@ -25,8 +27,8 @@ func (n *node) wide(b wire.Ballot) wire.Ballot {
 	return b
 }
 
-// quorum is how many votes at ballot b choose: a majority, at a fast ballot three quarters (Fast Paxos, section 3.1). It is worked out here
-// anew: what is checked must not rest on the core's sum.
+// quorum returns the number of votes needed to choose a value at ballot b: a majority, or three quarters at a fast
+// ballot (Fast Paxos, section 3.1). It does not use the core's computation, because that is under test.
 func (v *vocabulary) quorum(b wire.Ballot) int {
 	n := v.scope.Nodes
 	if v.fast(b) {
@@ -35,7 +37,7 @@ func (v *vocabulary) quorum(b wire.Ballot) int {
 	return n/2 + 1
 }
 
-// oneVote: a node votes once in a slot and a ballot (S2; action 2b of Fast Paxos, section 3.1).
+// oneVote checks that each node votes at most once per slot and ballot (S2; action 2b in Fast Paxos, section 3.1).
 func (t *truth) oneVote() *Violation {
 	for i, f := range t.nodes {
 		for k := 1; k < len(f.votes); k++ {
@@ -47,7 +49,7 @@ func (t *truth) oneVote() *Violation {
 	return nil
 }
 
-// fastTally is a node's count of the votes for a value at a fast ballot.
+// fastTally is a node's count of the votes for one value at a fast ballot.
 type fastTally struct {
 	slot   wire.Slot
 	ballot wire.Ballot
@@ -62,8 +64,8 @@ type slotTally struct {
 	nodes  uint64
 }
 
-// fastTallies: who is counted in a fast round has made durable what he is counted for (T): the vote for that very value, the promise for that
-// very slot.
+// fastTallies checks property T in fast mode. Each vote that node i has counted must be durable for that exact value,
+// and each promise must be durable for that exact slot.
 func (t *truth) fastTallies(i int, f *facts) *Violation {
 	for j, other := range t.nodes {
 		for _, c := range f.counted {
@@ -82,7 +84,7 @@ func (t *truth) fastTallies(i int, f *facts) *Violation {
 	return nil
 }
 
-// slotPromise is the durable promise that holds in a slot.
+// slotPromise returns the durable promise that applies to slot s.
 func (f *facts) slotPromise(s wire.Slot) wire.Ballot { return max(f.promise, promiseAt(f.slots, s)) }
 
 func promiseAt(list []wire.Ballot, s wire.Slot) wire.Ballot {
@@ -92,7 +94,7 @@ func promiseAt(list []wire.Ballot, s wire.Slot) wire.Ballot {
 	return 0
 }
 
-// tag is that of a value.
+// tag returns the tag of a value.
 func (v *vocabulary) tag(id valueID) uint64 {
 	b, err := wire.ParseBatch([]byte(v.values[id-1]))
 	if err != nil {
@@ -101,7 +103,7 @@ func (v *vocabulary) tag(id valueID) uint64 {
 	return b.Tag()
 }
 
-// keepSlot notes what a durable record promises in its slot (S5: it only grows).
+// keepSlot tracks the per-slot promise in a durable record, and checks that the promise never decreases (S5).
 func (n *node) keepSlot(r *record) {
 	if !n.c.Fast || r.Slot == 0 {
 		return
@@ -115,7 +117,7 @@ func (n *node) keepSlot(r *record) {
 	n.slots[r.Slot] = max(n.slots[r.Slot], r.Ballot)
 }
 
-// recoveredSlots checks that a restarted node remembers its promises for single slots.
+// recoveredSlots checks that a restarted node remembers its per-slot promises.
 func (n *node) recoveredSlots() {
 	for s, want := range n.slots {
 		if got := promisedIn(n.r, wire.Slot(s)); got < want {
@@ -124,7 +126,7 @@ func (n *node) recoveredSlots() {
 	}
 }
 
-// emitFast is what emit checks of the messages that only this mode has (S3).
+// emitFast checks S3 for the messages that exist only in fast mode.
 func (n *node) emitFast(m *wire.Message) {
 	switch {
 	case m.Scope == wire.ScopeSlot && m.Kind == wire.KindPrepare, m.Kind == wire.KindPromise && m.Ballot != n.wide(m.Ballot):
@@ -142,7 +144,7 @@ func (n *node) emitFast(m *wire.Message) {
 	}
 }
 
-// beyond reports whether m is about a slot above the scope's: then it is lost on the way.
+// beyond reports whether m concerns a slot above the scope's bound. Such messages are dropped.
 func (c *Scope) beyond(m *wire.Message) bool {
 	switch m.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindFetch:
@@ -157,7 +159,7 @@ func (c *Scope) beyond(m *wire.Message) bool {
 	return m.Slot > c.Slots
 }
 
-// isOpen reports whether a coordinator has a slot to recover that nothing yet happens to at its classic ballot.
+// isOpen reports whether the node is a coordinator with an undecided slot whose recovery has not started.
 func (n *node) isOpen(st *paxos.Status) bool {
 	if st.Role != paxos.Leader {
 		return false
@@ -183,8 +185,8 @@ func (n *node) isOpen(st *paxos.Status) bool {
 	return false
 }
 
-// recoverLate lets time pass until the coordinator has recovered what is open, however short a while that has been. The heartbeats of
-// that time are lost, as they may be.
+// recoverLate ticks the coordinator until it starts to recover all open slots, however recently they were opened.
+// Heartbeats from that period are dropped, as the network may always do.
 func (n *node) recoverLate() {
 	n.quietBeats = true
 	for range holeTicks + 1 {
@@ -198,8 +200,8 @@ func (n *node) recoverLate() {
 	n.count("slots settled late")
 }
 
-// counts reports whether a node with this status counts votes at ballot b with Replica's tally for one value: so does everybody at a classic
-// ballot of a fast round, else the leader at its own.
+// counts reports whether a node with status st keeps a single-value tally of the votes at ballot b. In fast mode every
+// node does so at a classic ballot. Otherwise only the leader does, at its own ballot.
 func (n *node) counts(st *paxos.Status, b wire.Ballot) bool {
 	if n.c.Fast {
 		return b != n.wide(b)
@@ -207,12 +209,12 @@ func (n *node) counts(st *paxos.Status, b wire.Ballot) bool {
 	return st.Role == paxos.Leader && b == st.Ballot
 }
 
-// fastOf reads a replica's state of mode fast.
+// fastOf returns the replica's fast-mode state.
 func fastOf(r *paxos.Replica) reflect.Value {
 	return reflect.ValueOf(r).Elem().FieldByName("mode").Elem().Elem()
 }
 
-// fastTallies reads what a replica counts at fast ballots, and the promises that it counts for single slots.
+// fastTallies returns a replica's tallies of fast votes and of per-slot promises.
 func fastTallies(r *paxos.Replica) (votes []fastTally, promises []slotTally) {
 	log := reflect.ValueOf(r).Elem().FieldByName("log")
 	base := wire.Slot(log.FieldByName("base").Uint())
@@ -242,7 +244,7 @@ func fastTallies(r *paxos.Replica) (votes []fastTally, promises []slotTally) {
 	return votes, promises
 }
 
-// promisedIn reads a replica's promise for a slot.
+// promisedIn returns the promise that applies to slot s in a replica.
 func promisedIn(r *paxos.Replica, s wire.Slot) wire.Ballot {
 	v := reflect.ValueOf(r).Elem()
 	all, log := wire.Ballot(v.FieldByName("acceptor").FieldByName("promised").Uint()), v.FieldByName("log")
@@ -253,8 +255,8 @@ func promisedIn(r *paxos.Replica, s wire.Slot) wire.Ballot {
 	return all
 }
 
-// blankFast blanks what nobody reads of the messages of this mode, as vocabulary.message does of the others: the chosen prefix, of which
-// only the coordinator's word counts, and those who ask for what they missed (no such scope has Fetches).
+// blankFast implements Reductions.Unread for fast-mode messages by clearing the chosen prefix where the receiver
+// ignores it. Receivers use only the coordinator's prefix, except to send Fetches, and no fast-mode scope has Fetches.
 func blankFast(m *wire.Message) {
 	switch m.Kind {
 	case wire.KindFastAccepted, wire.KindFastChosen, wire.KindChosen:
@@ -270,8 +272,9 @@ func blankFast(m *wire.Message) {
 	}
 }
 
-// deaf says that this node, while it follows, counts no votes, its own among them: so its memory does not depend on what is durable, which
-// Reductions.Sync takes for granted. In fast rounds who proposes counts, and who may lead.
+// countsNoVotes reports whether this node, as a follower, never counts votes, not even its own. Its memory then does
+// not depend on what is durable, which Reductions.Sync requires. In fast mode, every node that may propose or lead
+// counts votes.
 func (n *node) deaf() bool {
 	return !n.c.Fast || n.i > 0 && of(n.c.Values, n.i) == 0 && of(n.c.Campaigns, n.i) == 0
 }

@@ -7,31 +7,32 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// op is a kind of thing that happens to a node.
+// op is a kind of input to a node.
 type op uint8
 
 const (
-	opDeliver  op = iota + 1 // message arg arrives
-	opSync                   // the first arg records that are not durable become so
-	opCrash                  // it stops, arg of those records survive, and it starts again
-	opCampaign               // time passes until it starts an election, whatever it was before
-	opPropose                // it is given a value
+	opDeliver  op = iota + 1 // message number arg arrives
+	opSync                   // the first arg unsynced records become durable
+	opCrash                  // the node crashes and restarts; the first arg unsynced records survive
+	opCampaign               // time passes until the node starts an election, whatever its role was
+	opPropose                // the node is given a value to propose
 	opBeat                   // the leader sends a heartbeat
-	opFetch                  // time passes until it asks for what it missed
-	opHush                   // time passes until its leader has been silent for too long
-	opRead                   // it is asked for a read, when arg slots were done
-	opLate                   // fast rounds: time passes until the coordinator settles the slots that are open
-	opOutput                 // it puts out what it has
+	opFetch                  // time passes until the follower fetches the slots that it missed
+	opHush                   // time passes until the follower considers its leader unresponsive
+	opRead                   // a read arrives; arg is the highest slot that any node has delivered
+	opLate                   // in fast mode, time passes until the coordinator recovers the open slots
+	opOutput                 // the node's pending output is collected
 )
 
-// input is one step of one node. With open set the node does not put out what comes of it yet: more comes first.
+// input is one step of one node. If open is set, the node's output is not collected yet, so that another input can
+// follow in the same loop iteration.
 type input struct {
 	op   op
 	open bool
 	arg  uint16
 }
 
-// perform applies an input. It returns false if nothing of the kind can happen now.
+// perform applies an input. It returns false if the input is not possible in the node's current state.
 func (n *node) perform(in input) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -83,7 +84,8 @@ func (n *node) perform(in input) (ok bool) {
 	return true
 }
 
-// tick gives the replica a tick. Within a scope nothing is ever repeated or given up because so many have passed.
+// tick ticks the replica. It panics if the tick count reaches lateTicks, because no retransmission or stall timeout may
+// fire within a scope.
 func (n *node) tick() {
 	if n.ticks++; n.ticks >= lateTicks {
 		panic("BUG: explore: lateTicks is too small for this scope")
@@ -91,7 +93,7 @@ func (n *node) tick() {
 	n.r.Tick()
 }
 
-// deliver gives the replica a message.
+// deliver passes a message to the replica.
 func (n *node) deliver(id msgID) {
 	msg := &n.v.messages[id]
 	if n.c.Repeats != Any {
@@ -111,8 +113,8 @@ func (n *node) deliver(id msgID) {
 	n.r.Step(&m)
 }
 
-// crash stops the node and starts it again: the first keep records that were not durable survive, what it had not sent does
-// not. Down for a while is the same as not being chosen for a while.
+// crash restarts the node. The first keep unsynced records survive, and unsent messages are lost. Downtime needs no
+// modeling, because it is equivalent to the search not picking this node for a while.
 func (n *node) crash(keep int) {
 	lost := len(n.disk) - n.synced - keep
 	n.close()
@@ -138,7 +140,7 @@ func (n *node) crash(keep int) {
 	n.start()
 }
 
-// lose runs f and loses what it sends.
+// runMuted runs f and drops all messages that the node sends meanwhile.
 func (n *node) lose(f func()) {
 	n.hushing = true
 	f()
@@ -146,9 +148,11 @@ func (n *node) lose(f func()) {
 	n.hushing = false
 }
 
-// campaign lets time pass until the node starts an election. A leader resigns first. The heartbeats and Fetches of that time are
-// lost, as they may be. Unless the scope plays the probe, one peer grants it unasked: the probe is there to spare the others
-// an election that cannot succeed, changes nothing at the one who grants it, and no safety may rest on it.
+// campaign ticks the node until it starts an election. A leader resigns first. Heartbeats and Fetches from that period
+// are dropped, as the network may always do.
+//
+// Unless Scope.Probes is set, campaign fakes a granted pre-vote from one peer. This is sound because the pre-vote only
+// avoids futile elections: it changes no state on the peer, and safety must not depend on it.
 func (n *node) campaign() bool {
 	n.campaigns++
 	n.led = true
@@ -184,7 +188,8 @@ func (n *node) campaign() bool {
 	return n.electionOn
 }
 
-// propose gives a leader, or a node in an open fast round, its next value, if it would go into one of the scope's slots.
+// propose gives the next value to a leader, or to any node in an open fast round. It reports whether the value was
+// proposed in a slot within the scope.
 func (n *node) propose() bool {
 	f := proposal(n.c.valueName(n.i, n.values))
 	s, outcome := n.r.Propose(f)
@@ -196,7 +201,8 @@ func (n *node) propose() bool {
 	return s <= n.c.Slots
 }
 
-// valueName is the k-th value of node index i: a, b, ... for the first node, and on from there.
+// valueName returns the name of the k-th value of the node with index i. Values are named a, b, c and so on, starting
+// with those of the first node.
 func (c *Scope) valueName(i, k int) string {
 	for j := range i {
 		k += of(c.Values, j)
@@ -204,7 +210,8 @@ func (c *Scope) valueName(i, k int) string {
 	return string(rune('a' + k))
 }
 
-// askMissing lets time pass until a follower asks for the chosen slots it missed.
+// askMissing ticks a follower until it fetches the chosen slots that it missed. It reports whether the follower sent
+// anything.
 func (n *node) askMissing() bool {
 	before := len(n.sent)
 	for range 4 {
@@ -220,12 +227,12 @@ func (n *node) askMissing() bool {
 	return false
 }
 
-// inner lists what can happen to the node by itself, crashes apart.
+// inner returns the inputs that the node can take by itself, which are all inputs except messages, reads and crashes.
 //
-// Reductions.Sync: the disk of a node that was no candidate in this life finishes all or nothing. Such a node's memory does not depend
-// on what is durable, so a part of what is to be written being durable, and what waited for it sent, is met as well in the
-// schedule in which the disk finished before the rest was written; of what one message wrote, nothing is told before all of it is
-// durable; and what a crash leaves is any prefix in any case.
+// With Reductions.Sync, a node that has not been a candidate since its last start syncs all of its records or none.
+// This is sound because such a node's memory does not depend on what is durable. A partial sync is equivalent to a full
+// sync that happened before the remaining records were written. The reply to a message waits for all records that the
+// message caused, and a crash can still keep any prefix.
 func (n *node) inner() (list []input) {
 	if n.open > 0 {
 		return append(list, input{op: opOutput})
@@ -259,7 +266,7 @@ func (n *node) inner() (list []input) {
 	return list
 }
 
-// crashesNow lists the crashes that can happen to the node: with any prefix of what is not yet durable.
+// crashesNow returns the possible crashes of the node, one for each prefix of its unsynced records.
 func (n *node) crashesNow() (list []input) {
 	for keep := 0; keep <= len(n.disk)-n.synced; keep++ {
 		list = append(list, input{op: opCrash, arg: uint16(keep)})
@@ -267,7 +274,7 @@ func (n *node) crashesNow() (list []input) {
 	return list
 }
 
-// deliverable reports whether a message may be delivered, again or for the first time.
+// deliverable reports whether the scope's limit on duplicates allows the message to be delivered.
 func (n *node) deliverable(id msgID) bool {
 	if n.c.Repeats == Any || n.repeats < n.c.Repeats {
 		return true

@@ -7,10 +7,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// end looks at a state in which no step is left within the scope's bounds, because all elections, values and crashes are used up
-// and every message has done what it can. The bounds are the scope's, not the cluster's: without them the real replicas, given
-// time, whole disks and a network that loses nothing, must elect a leader, choose one more value, and learn it everywhere. If
-// they do not, the protocol had come to a dead end.
+// end checks liveness in a terminal state, in which the scope's elections, values and crashes are used up and no
+// message has any further effect. It lifts the scope's bounds and runs the real replicas with working disks and a
+// lossless network. They must elect a leader, choose one more value and learn it on every node. Otherwise the protocol
+// has reached a dead end.
 func (s *search) end(k key) *Violation {
 	s.rep.Ends++
 	if s.o.Ends < 0 || s.o.Ends > 0 && s.rep.EndsTried >= uint64(s.o.Ends) {
@@ -33,21 +33,21 @@ func (s *search) end(k key) *Violation {
 	return nil
 }
 
-// lively is a cluster without faults and without bounds.
+// liveCluster is a cluster that runs without faults and without the scope's bounds.
 type lively struct {
 	s     *space
 	nodes []*liveNode
 	net   []packet
 }
 
-// last is the value that is proposed in the end.
+// last is the value that the liveness check proposes.
 const last = "last"
 
 type liveNode struct {
 	r       *paxos.Replica
 	records uint64
 	learned wire.Slot
-	has     bool // learned the new value
+	has     bool // whether the node has learned the value last
 }
 
 type packet struct {
@@ -55,7 +55,8 @@ type packet struct {
 	frame []byte
 }
 
-// goesOn plays rounds of ticks, deliveries and syncs until a value that the first leader to come proposes is learned everywhere.
+// makesProgress runs rounds of deliveries, syncs and ticks, and has any leader propose a new value. It reports whether
+// every node learns that value within the time limit.
 func (l *lively) goesOn() bool {
 	for range 10 * lateTicks {
 		for len(l.net) > 0 {
@@ -96,7 +97,8 @@ func (l *lively) deliver(p packet) {
 	l.collect(p.to)
 }
 
-// collect takes a node's output. Its disk finishes within the round, so what waits for it is as good as sent.
+// collect processes a node's output. It sends messages without waiting for the disk, because the disk syncs within the
+// same round.
 func (l *lively) collect(i int) {
 	n := l.nodes[i]
 	out := n.r.Output()

@@ -8,39 +8,39 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// msgID names a message: equal frames on the same way have the same number.
+// msgID identifies a message. Identical frames with the same sender and receiver have the same ID.
 type msgID uint16
 
-// message is a frame on its way.
+// message is a frame together with its sender and receiver.
 type message struct {
 	from, to int // node indexes
 	frame    []byte
-	m        wire.Message // views into frame
-	held     *wire.Buffer // of frame, for good
+	m        wire.Message // decoded message, which points into frame
+	held     *wire.Buffer // backs frame until the search ends
 }
 
-// record is a record of a log: equal records have the same number.
+// record is a log record. Identical records have the same recID.
 type record struct {
 	wire.Record
 	value valueID
 	held  *wire.Buffer
 }
 
-// checks reports whether a property is looked at.
+// checks reports whether the given property is being checked.
 func (v *vocabulary) checks(property string) bool {
 	return v.only == nil || property == "BUG" || slices.Contains(v.only, property)
 }
 
 type recID uint16
 
-// valueID names a batch; 0 is none.
+// valueID identifies a batch. Zero means no value.
 type valueID uint8
 
-// vocabulary gives small numbers to messages, records and values, so that sets and sequences of them are short. The numbers
-// are given in the order of first sight, which is the same in every run.
+// interner assigns small IDs to messages, records and values, so that sets and sequences of them are compact. IDs are
+// assigned in order of first appearance, which is the same in every run.
 type vocabulary struct {
-	blank    bool // Reductions.Unread
-	whole    bool // Reductions.Sync
+	blank    bool // whether Reductions.Unread is enabled
+	whole    bool // whether Reductions.Sync is enabled
 	scope    *Scope
 	prelude  []move
 	only     []string
@@ -49,24 +49,25 @@ type vocabulary struct {
 	byFrame  map[string]msgID
 	records  []record
 	byRecord map[string]recID
-	values   []string // by valueID-1: the encoded batches
+	values   []string // encoded batches, indexed by valueID-1
 }
 
 func newVocabulary(c *Scope, r Reductions, only []string) *vocabulary {
 	return &vocabulary{scope: c, whole: r.Sync, only: only, blank: r.Unread, reads: c.Reads > 0, byFrame: map[string]msgID{}, byRecord: map[string]recID{}}
 }
 
-// message returns the number of frame f from node index from to to. ok is false for a message that no receiver acts upon.
+// message returns the ID of frame f, sent between the nodes with indexes from and to. It returns false if the message
+// cannot affect its receiver.
 //
-// What is blanked (Reductions.Unread): the chosen prefix in messages whose receiver does not look at it (only Accept,
-// Heartbeat, Promise, Learn, Probe and ProbeAck are read for it), the slot in Reject, which is there for people
-// who read traces. Two messages that differ in nothing else cause the same at every receiver, so telling them apart would only
-// multiply the states. A HeartbeatAck is read for its round, which only reads use, and as a sign of life; signs of life prolong
-// a leadership, whose end is an action here that may happen at any time.
+// With Reductions.Unread, message clears the fields that the receiver ignores, so that equivalent messages do not
+// multiply the states. These are the slot in a Reject, which only serves traces, and the chosen prefix, which is read
+// only from Accept, Heartbeat, Promise, Learn, Probe and ProbeAck. It also drops two kinds of message:
 //
-// A Reject makes a candidate or leader give up and remember the higher ballot for its next election. One that has no election left
-// in the scope does nothing after giving up that it would not do as well without: it takes what others send in the same way, and a
-// leader that nobody answers any more is one whose answers are lost. So a Reject to such a node is lost.
+//   - A HeartbeatAck, in scopes without reads. Apart from confirming reads, it only extends a leadership, and the
+//     search can end a leadership at any time anyway.
+//   - A Reject to a node that has no election left. A Reject makes a candidate or leader step down and remember the
+//     higher ballot for its next election. Without another election, stepping down enables nothing new: the node
+//     handles messages in the same way, and it looks like a leader whose replies are all lost.
 func (v *vocabulary) message(from, to int, f *wire.Buffer) (id msgID, ok bool) {
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {
@@ -111,7 +112,7 @@ func (v *vocabulary) message(from, to int, f *wire.Buffer) (id msgID, ok bool) {
 	return id, true
 }
 
-// record returns the number of record r.
+// record returns the ID of record r.
 func (v *vocabulary) record(r *wire.Record) recID {
 	key := string(r.Frame.Bytes())
 	if id, ok := v.byRecord[key]; ok {
@@ -128,7 +129,7 @@ func (v *vocabulary) record(r *wire.Record) recID {
 	return id
 }
 
-// value returns the number of a batch.
+// value returns the ID of a batch.
 func (v *vocabulary) value(b wire.Batch) valueID {
 	enc := string(b.Bytes())
 	i := slices.Index(v.values, enc)
@@ -139,7 +140,7 @@ func (v *vocabulary) value(b wire.Batch) valueID {
 	return valueID(i + 1)
 }
 
-// name prints a value.
+// name returns the printable name of a value.
 func (v *vocabulary) name(id valueID) string {
 	if id == 0 {
 		return "nothing"
@@ -160,7 +161,7 @@ func (v *vocabulary) close() {
 	}
 }
 
-// proposal makes an Accept, not yet sealed, of one command that says text.
+// proposal returns an unsealed Accept frame that holds text as its only command.
 func proposal(text string) *wire.Buffer {
 	cmd := wire.AppendCommand(nil, []byte(text))
 	blk := append(wire.AppendBlockHeader(nil, 0, 0, 0, 1, len(cmd)), cmd...)
@@ -170,7 +171,7 @@ func proposal(text string) *wire.Buffer {
 	return f
 }
 
-// payload is the inverse of proposal.
+// payload returns the text of a batch that was built by proposal.
 func payload(b wire.Batch) string {
 	if b.IsNoop() {
 		return "no-op"
@@ -184,16 +185,17 @@ func payload(b wire.Batch) string {
 
 const clusterID = wire.ClusterID(7)
 
-// config is that of a replica in its life-th life. Nothing here happens by itself after so and so many ticks: what time would bring about is an action
-// of the search (campaign, beat, fetch), which gives the ticks it needs, and repeats are the network's.
+// config returns the configuration of node i after the given number of restarts. No timeout fires by itself. Each
+// timeout is an input of the search (campaign, heartbeat, fetch) that delivers the ticks it needs, and the network's
+// duplicates stand in for retransmission.
 func config(c *Scope, i, life int) paxos.Config {
 	cfg := paxos.Config{
 		Cluster: clusterID, Group: 1, Self: wire.NodeID(i + 1), Window: 8,
 		HeartbeatTicks: 1, ElectionTicks: electionTicks, RetransmitTicks: lateTicks, StallTicks: lateTicks, Seed: 1,
-		Fresh: true, // disks keep what was durable, so that nobody has anything to tell a node that starts (engine/paxos/back.go)
+		Fresh: true, // Disks never lose durable data here, so skip the startup check in engine/paxos/startup.go.
 	}
 	if c.Fast {
-		// A tag must not come again after a restart, and follows from the seed. HoleTicks: see recoverLate.
+		// Tags derive from the seed and must not repeat after a restart. For HoleTicks, see recoverLate.
 		cfg.Mode, cfg.HoleTicks, cfg.Seed = paxos.ModeFast, holeTicks, 1+uint64(life)
 	}
 	for id := range c.Nodes {
@@ -202,10 +204,14 @@ func config(c *Scope, i, life int) paxos.Config {
 	return cfg
 }
 
-// electionTicks is small, because a campaign gives three times as many ticks, and larger than the ticks that heartbeats and
-// fetches can take between two signs of life: what each adds to a state is bounded by the slots. lateTicks is more than a node
-// is given in one life within a scope (tick holds it to that), and soon over when a state is tried for liveness. holeTicks is the least
-// there is: a coordinator that recovers a slot late must not resign for the silence that this takes.
+// electionTicks is small because a campaign may take three times as many ticks. It still exceeds the ticks that
+// heartbeats and fetches can consume between two messages from the leader, which the number of slots bounds.
+//
+// lateTicks exceeds the ticks that a node gets between restarts within a scope (node.tick enforces this), yet elapses
+// quickly during a liveness check.
+//
+// holeTicks is as small as possible, so that a coordinator does not time out and resign while it waits to recover a
+// slot.
 const (
 	electionTicks = 8
 	lateTicks     = 80

@@ -9,51 +9,50 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// node is a replica that runs, with its disk and all it ever said. Its state is a function of the inputs it took since the
-// beginning, so a node in any state that was met is made by giving a fresh one the same inputs (space.materialize).
+// node is a running replica, together with its disk and every message that it has sent. Its state is a function of its
+// inputs, so any visited state can be rebuilt by replaying them on a new node (see space.materialize).
 //
-// The network is not a thing of its own. A message that was sent can be delivered at any time, any number of times, or never:
-// that is loss, repetition and any order at once. So what is on the net is what the nodes have sent, and what a node has sent is
-// part of its state.
+// There is no separate network state. A sent message can be delivered at any time, any number of times or never, which
+// models loss, duplication and reordering. So the network's content is simply the union of the nodes' sent messages.
 type node struct {
 	c  *Scope
 	v  *vocabulary
-	i  int // index
+	i  int // node index
 	r  *paxos.Replica
-	fx func(format string, args ...any) // told what happens, for traces; nil: nobody asks
+	fx func(format string, args ...any) // if not nil, receives a line of text for each effect
 
-	disk    []recID // [:synced] survive a crash
+	disk    []recID // log records; disk[:synced] is durable
 	synced  int
-	base    int // records in disk before this life
+	base    int // length of disk at the last start
 	waiting []waiting
-	chosen  wire.Slot // delivered in this life
+	chosen  wire.Slot // highest slot delivered since the last start
 
-	sent  []msgID // in ascending order
-	voted []vote  // every vote that ever became durable, in ascending order
-	got   []msgID // Repeats is limited: what was taken, in ascending order
+	sent  []msgID // sorted
+	voted []vote  // every vote that ever became durable, sorted
+	got   []msgID // messages received, sorted; tracked only if Scope.Repeats is limited
 
-	claimed    wire.Slot     // a prefix that it said was chosen beyond what it had learned itself
+	claimed    wire.Slot     // highest chosen prefix that the node announced without having learned it
 	promise    wire.Ballot   // highest durable promise
-	slots      []wire.Ballot // in fast rounds: the same for single slots
-	spent      []wire.Ballot // ballots prepared in earlier lives
-	reached    wire.Slot     // Reads: highest slot delivered in any life
-	readFloor  wire.Slot     // Reads: what the read under way has to see
+	slots      []wire.Ballot // in fast mode, the highest durable promise for each slot
+	spent      []wire.Ballot // ballots prepared before the last restart
+	reached    wire.Slot     // highest slot ever delivered; tracked only in scopes with reads
+	readFloor  wire.Slot     // lowest slot at which the pending read may be answered
 	campaigns  int
 	values     int
 	crashes    int
 	repeats    int
 	reads      int
-	led        bool // was a candidate in this life
-	ticks      int  // of this life; bookkeeping, no part of the state
-	open       int  // messages taken since the last output
+	led        bool // whether the node has been a candidate since its last start
+	ticks      int  // ticks since the last start; not part of the encoded state
+	open       int  // messages received since the output was last collected
 	fault      *Violation
-	coverage   map[string]uint64 // nil: nobody counts
-	hushing    bool              // what a campaign's ticks put out before it starts is lost
-	quietBeats bool              // what a leader repeats at each tick is lost
+	coverage   map[string]uint64 // event counters, or nil if events are not counted
+	hushing    bool              // drop all outgoing messages
+	quietBeats bool              // drop the messages that a leader repeats on every tick
 	electionOn bool
 }
 
-// waiting is a message that waits for the disk.
+// waiting is an outgoing message that is held back until the log is durable up to gate.
 type waiting struct {
 	id   msgID
 	gate wire.LSN
@@ -78,7 +77,7 @@ func compareVotes(a, b vote) int {
 	return int(a.value) - int(b.value)
 }
 
-// bareNode makes a node that has done nothing yet.
+// bareNode returns a newly started node with an empty disk.
 func bareNode(c *Scope, v *vocabulary, i int) *node {
 	n := &node{c: c, v: v, i: i}
 	n.start()
@@ -87,7 +86,7 @@ func bareNode(c *Scope, v *vocabulary, i int) *node {
 
 func (n *node) id() wire.NodeID { return wire.NodeID(n.i + 1) }
 
-// recovered makes the state that records lead to.
+// recovered returns the state that a replica recovers from the given records.
 func recovered(v *vocabulary, disk []recID) *paxos.State {
 	st := paxos.NewState(0)
 	for _, id := range disk {
@@ -99,7 +98,7 @@ func recovered(v *vocabulary, disk []recID) *paxos.State {
 	return st
 }
 
-// start brings the node up from its disk.
+// start starts the replica from the node's disk.
 func (n *node) start() {
 	n.base, n.synced, n.chosen, n.ticks, n.led = len(n.disk), len(n.disk), 0, 0, false
 	n.r = paxos.New(config(n.c, n.i, n.crashes), recovered(n.v, n.disk))
@@ -128,7 +127,7 @@ func (n *node) say(format string, args ...any) {
 	}
 }
 
-// collect takes the replica's output.
+// collect processes the replica's output.
 func (n *node) collect() {
 	was := n.r.Status().Promised
 	n.open = 0
@@ -165,14 +164,15 @@ func (n *node) collect() {
 	}
 }
 
-// underWay checks that a leader has proposed in every slot between its chosen prefix and the one it will propose in next: it filled
-// the holes that it found (L). A hole left open is safe, and the end of all progress.
+// checkNoHoles checks that a leader has proposed in every slot between its chosen prefix and its next slot (L). A hole
+// does not violate safety, but it blocks all progress.
 func (n *node) underWay() {
 	st := n.r.Status()
 	if st.Role != paxos.Leader {
 		return
 	}
-	next := max(nextSlot(n.r), st.Chosen+1) // in fast rounds others go on
+	// in fast mode, other nodes can advance the chosen prefix past the next slot
+	next := max(nextSlot(n.r), st.Chosen+1)
 	open := next - st.Chosen - 1
 	for _, e := range entries(n.v, n.r) {
 		if e.slot > st.Chosen && e.slot < next && (e.chosen || n.wide(e.ballot) == st.Ballot) {
@@ -184,7 +184,7 @@ func (n *node) underWay() {
 	}
 }
 
-// record appends to the disk.
+// record appends a record to the disk, without syncing it.
 func (n *node) record(r *wire.Record) {
 	id := n.v.record(r)
 	n.disk = append(n.disk, id)
@@ -196,7 +196,8 @@ func (n *node) record(r *wire.Record) {
 	r.Frame.Release()
 }
 
-// message sends what does not wait and keeps what does. A message that waits already gains nothing by waiting twice.
+// message sends an outgoing message, or queues it if it has to wait for the disk. A message that is already queued is
+// not queued again.
 func (n *node) message(m *paxos.Outgoing) {
 	defer m.Frame.Release()
 	id, ok := n.v.message(n.i, int(m.To)-1, m.Frame)
@@ -229,13 +230,13 @@ func (n *node) message(m *paxos.Outgoing) {
 	}
 }
 
-// lost reports whether all messages of a kind are lost now.
+// lost reports whether all messages of kind k are currently dropped.
 func (n *node) lost(k wire.Kind) bool {
 	beat := k == wire.KindHeartbeat || k == wire.KindAny && n.quietBeats
 	return k == wire.KindFetch && !n.c.Fetches || beat && (n.c.Beats == BeatNever || n.quietBeats)
 }
 
-// emit puts a message on the net: what it tells must be on the disk (S3).
+// emit puts a message on the network, after checking that the promise or vote that it announces is durable (S3).
 func (n *node) emit(id msgID) {
 	m := &n.v.messages[id].m
 	switch m.Kind {
@@ -271,7 +272,7 @@ func (n *node) emit(id msgID) {
 	}
 }
 
-// holds reports whether the durable part of the disk has slot s at ballot b.
+// holds reports whether the disk has a durable value for slot s at ballot b.
 func (n *node) holds(s wire.Slot, b wire.Ballot) bool {
 	for _, id := range n.disk[:n.synced] {
 		if r := &n.v.records[id]; r.Slot == s && r.Ballot == b && (r.Kind == wire.KindAccept || r.Kind == wire.KindLearn) {
@@ -281,7 +282,7 @@ func (n *node) holds(s wire.Slot, b wire.Ballot) bool {
 	return false
 }
 
-// durable makes the first k records that are not yet synced durable, and lets go what waited for them.
+// durable syncs the first k unsynced records and sends the messages that were waiting for them.
 func (n *node) durable(k int) {
 	for _, id := range n.disk[n.synced : n.synced+k] {
 		n.keep(&n.v.records[id])
@@ -299,7 +300,7 @@ func (n *node) durable(k int) {
 	}
 }
 
-// keep notes that a record is durable (S5: what it promises only grows).
+// keep tracks the promise and vote in a record that has become durable, and checks that promises never decrease (S5).
 func (n *node) keep(r *record) {
 	switch r.Kind {
 	case wire.KindRecPromise, wire.KindAccept:
@@ -344,7 +345,7 @@ func (n *node) event(e *paxos.Event) {
 	}
 }
 
-// answer takes the answer to a read (S10): the slots that anyone had been handed when it was asked must be in it.
+// answer checks that a read observes every slot that any node had delivered when the read started (S10).
 func (n *node) answer(rd *paxos.ReadReady) {
 	if !rd.OK {
 		return
@@ -356,10 +357,12 @@ func (n *node) answer(rd *paxos.ReadReady) {
 	}
 }
 
-// encode appends the canonical form of the node: everything that its future, and what is checked of it, depends on.
+// encode returns the canonical encoding of the node, which covers everything that affects its future behavior or the
+// checks.
 //
-// The durable part of the disk counts for what a restart would make of it, which is the form of a replica recovered from it; the
-// part that a crash may take counts record by record. Gates count from the last durable record, as record numbers do.
+// The durable records are encoded as the replica that a restart would recover from them. The unsynced records are
+// encoded one by one, because a crash can keep any prefix of them. Gates, like LSNs, are relative to the last durable
+// record.
 func (n *node) encode(e *encoder, disks map[string][]byte) []byte {
 	buf := make([]byte, 0, 512)
 	for _, k := range []int{n.campaigns, n.values, n.crashes, n.repeats, n.reads, n.open} {
@@ -408,7 +411,8 @@ func (n *node) encode(e *encoder, disks map[string][]byte) []byte {
 	return e.replica(buf, n.r)
 }
 
-// recoveredForm is the canonical form of a replica recovered from the durable part of the disk.
+// recoveredForm returns the canonical encoding of a replica that is recovered from the node's durable records. It
+// caches results in disks.
 func (n *node) recoveredForm(e *encoder, disks map[string][]byte) []byte {
 	key := make([]byte, 0, 2*n.synced)
 	for _, id := range n.disk[:n.synced] {

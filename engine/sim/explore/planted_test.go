@@ -12,17 +12,19 @@ import (
 
 var storiesFlag = flag.Bool("explore.stories", false, "print each counterexample")
 
-// What can go wrong: the search visits millions of states and sees nothing, because what it calls a state leaves out what matters,
-// because a reduction drops the schedule that does, or because a property is never false. Each mistake of the core that lies in
-// what is enumerated is planted in turn; a small scope must find it, and by its property. Then again with no property but
-// what users see, agreement on what is chosen and learned and reads that are not stale, where the mistake can break it there.
+// TestPlanted checks that the search can find bugs. It would miss them if the state encoding omitted a relevant field,
+// a reduction dropped a relevant path, or a property could never fail.
+//
+// The test enables one planted bug of the core at a time, and a small scope must report it under the expected property.
+// If the bug can cause user-visible harm in some scope, a second search must find it using only the user-visible
+// properties.
 func TestPlanted(t *testing.T) {
 	for _, c := range []struct {
 		bug   plant.Bug
 		scope string
-		first string   // the property that sees it first
-		only  []string // again with these properties only; nil: not again
-		in    string   // the scope for that
+		first string   // the property that should report the bug
+		only  []string // if not nil, search again with only these properties
+		in    string   // the scope for the second search
 	}{
 		{plant.AckBeforeSync, "one", "S3", harm, "takeover"},
 		{plant.PromiseNotRecorded, "one", "S3", nil, ""},
@@ -39,7 +41,7 @@ func TestPlanted(t *testing.T) {
 		{plant.BallotReadLate, "turns", "S3", nil, ""},
 		{plant.ReadBeforeBarrier, "reads", "S10", harm, "reads"},
 		{plant.ReadUnconfirmed, "reads", "S10", harm, "reads"},
-		// Not FastMajority: of three nodes a majority is what the fast rule asks for as well.
+		// FastMajority is left out because, with three nodes, the correct fast rule also asks for a majority.
 		{plant.FastQuorumSmall, "collide", "S7", harm, "collide"},
 		{plant.FastVotesTwice, "collide", "S2", harm, "collide"},
 		{plant.SlotPromiseNotRecorded, "collide", "S3", nil, ""},
@@ -77,5 +79,6 @@ func TestPlanted(t *testing.T) {
 	}
 }
 
-// harm is what users would see.
+// userVisible lists the properties whose violation users would notice: disagreement on chosen or learned values, and
+// stale reads.
 var harm = []string{"S1", "S7", "S10"}

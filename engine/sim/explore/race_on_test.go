@@ -2,6 +2,6 @@
 
 package explore
 
-// raceEnabled: the race detector makes a scope take ten times as long, and what it looks for, the search's own goroutines, is the
-// same in the smallest.
+// raceEnabled restricts the tests to the smallest scope. The race detector makes a search ten times slower, and larger
+// scopes would exercise no additional concurrency.
 const raceEnabled = true

@@ -7,40 +7,40 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Scope says what is enumerated: everything that can happen within these bounds.
+// Scope sets the bounds of a search, which enumerates everything that can happen within them.
 type Scope struct {
 	Name  string
 	About string
-	Long  bool // minutes and more: not for go test
+	Long  bool // whether the search takes minutes or more, which is too long for go test
 
 	Nodes     int
-	Campaigns []int     // how often node 1, 2, ... may start an election; the others never do
-	Values    []int     // how many values node 1, 2, ... may propose: while it leads, or in fast rounds while one is open
-	Slots     wire.Slot // Accepts for slots above are lost; a leader's barrier takes the first free slot
-	Crashes   int       // crashes, each with its restart, in all
-	Repeats   int       // a node takes messages again up to so often; Any: without limit
-	Turn      int       // messages that a node may take before it puts out what they cause; 0 is 1
-	Reads     int       // linearizable reads that each node which may campaign may ask for
-	Led       bool      // begins with node 1 leading, slot 1 chosen and learned by all, and nothing on the net
-	Beats     Beats     // which heartbeats arrive
-	Fetches   bool      // followers that miss chosen slots ask for them
-	Probes    bool      // the probe before an election is played; else it is granted (see doc.go)
-	Fast      bool      // mode fast, else multi; the coordinator may settle what is open at any time
+	Campaigns []int     // number of elections that each node may start, beginning with node 1
+	Values    []int     // number of values that each node may propose, as leader or in a fast round
+	Slots     wire.Slot // highest slot; a new leader's barrier no-op uses up one slot
+	Crashes   int       // total number of crashes, each followed by a restart
+	Repeats   int       // number of duplicate messages that a node may receive, or Any
+	Turn      int       // messages that a node may receive in one loop iteration; 0 means 1
+	Reads     int       // number of linearizable reads that each leader may serve
+	Led       bool      // start with node 1 as leader, slot 1 learned by all and an empty network
+	Beats     Beats     // which heartbeats are delivered
+	Fetches   bool      // whether followers fetch the chosen slots that they missed
+	Probes    bool      // whether pre-votes are explored; otherwise they always succeed
+	Fast      bool      // use fast mode instead of Multi-Paxos
 }
 
-// Beats says which heartbeats can arrive.
+// Beats selects which heartbeats can be delivered.
 type Beats uint8
 
 const (
-	BeatElected Beats = iota // the one that a new leader sends at once
-	BeatNever                // none: all are lost
-	BeatAlways               // leaders send more at any time
+	BeatElected Beats = iota // only the heartbeat that a leader sends when it is elected
+	BeatNever                // no heartbeats
+	BeatAlways               // leaders may send further heartbeats at any time
 )
 
-// Any says that a message, once sent, can be delivered at any time and any number of times.
+// Any is the value of Scope.Repeats that lets a message be delivered any number of times.
 const Any = -1
 
-// Scopes lists the named scopes, small ones first.
+// Scopes returns the predefined scopes, small ones first.
 func Scopes() []Scope {
 	return []Scope{
 		{Name: "one", About: "one proposer, one election, one crash: the disk's side of it",
@@ -78,7 +78,7 @@ func Scopes() []Scope {
 	}
 }
 
-// Find returns the scope of that name.
+// Find returns the predefined scope with the given name.
 func Find(name string) (Scope, error) {
 	var names []string
 	for _, s := range Scopes() {
@@ -110,7 +110,7 @@ func (s *Scope) String() string {
 	return text
 }
 
-// of is the bound for node index i in a list that may be shorter than the nodes.
+// of returns list[i], or 0 if the list is too short.
 func of(list []int, i int) int {
 	if i < len(list) {
 		return list[i]
@@ -118,13 +118,14 @@ func of(list []int, i int) int {
 	return 0
 }
 
-// Reductions are what the search leaves out because it cannot matter. Each can be switched off, to see on a small scope
-// that the verdict stays: TestReductions. Why each is sound stands where it is made.
+// Reductions selects the optimizations that shrink the state space without changing the verdict. TestReductions
+// disables each in turn to confirm this on a small scope. The soundness argument for each is next to its
+// implementation.
 type Reductions struct {
-	Unread bool // message fields that no receiver looks at are blanked, messages that nobody acts upon dropped: message.go
-	Stale  bool // fields of a replica that its role does not use are not part of its state: encode.go
-	Sync   bool // once no crash is left, a follower's disk finishes at once: search.go
+	Unread bool // clear unread message fields and drop messages that have no effect (message.go)
+	Stale  bool // omit the fields that a replica's current role does not use (encode.go)
+	Sync   bool // sync a follower's disk immediately once no crashes are left (search.go)
 }
 
-// AllReductions is what Options means by its zero value.
+// AllReductions enables every reduction. It is the default.
 var AllReductions = Reductions{Unread: true, Stale: true, Sync: true}

@@ -4,42 +4,42 @@ import (
 	"time"
 )
 
-// Options says what to explore and how.
+// Options configures an exploration.
 type Options struct {
 	Scope      Scope
-	Reductions *Reductions // nil: all
-	Only       []string    // properties to check; nil: all. Others are let pass, to see what comes of them
-	BytesMax   int64       // memory for the states of the cluster; 0: 4 GiB
-	Ends       int         // states without a next step to try for liveness, the first so many; 0: all of them, -1: none
+	Reductions *Reductions // nil means AllReductions
+	Only       []string    // properties to check, or nil for all; the search continues past violations of the others
+	BytesMax   int64       // memory limit for cluster states; the default is 4 GiB
+	Ends       int         // number of terminal states to check for liveness; 0 means all and -1 means none
 	Progress   func(*Report)
 	Stop       <-chan struct{}
 }
 
-// Report is what an exploration found.
+// Report is the result of an exploration.
 type Report struct {
 	Scope       Scope
-	States      uint64 // of the cluster
-	Transitions uint64 // steps taken between them, also to states met before
-	NodeStates  uint64 // of single nodes
-	NodeSteps   uint64 // worked out with a real replica
-	Depth       int    // most steps that a state is away from the beginning
-	Ends        uint64 // states without a next step
-	EndsTried   uint64 // of them, how many were tried for liveness
-	Exhausted   bool   // every state of the scope was visited
-	Why         string // why not
+	States      uint64 // distinct cluster states
+	Transitions uint64 // steps taken, including those that led to a known state
+	NodeStates  uint64 // distinct states of individual nodes
+	NodeSteps   uint64 // steps computed by running a real replica
+	Depth       int    // largest distance of any state from the initial one, in steps
+	Ends        uint64 // terminal states, which have no next step
+	EndsTried   uint64 // terminal states that were checked for liveness
+	Exhausted   bool   // whether every state in the scope was visited
+	Why         string // why the search stopped, if Exhausted is false
 	Elapsed     time.Duration
-	Bytes       int64 // memory for the states of the cluster
+	Bytes       int64 // memory used for cluster states
 	Counts      map[string]uint64
 	Violation   *Violation
-	Trace       []string // to the violation, by a shortest way
-	Steps       int      // of it
+	Trace       []string // a shortest path to the violation, as lines of text
+	Steps       int      // number of steps in that path
 }
 
-// Rate is states for each second.
+// Rate returns the number of states visited per second.
 func (r *Report) Rate() float64 { return float64(r.States) / max(r.Elapsed.Seconds(), 1e-9) }
 
-// A state of the cluster is its nodes' states, nodeBits for each: an exact key, so that no two states are ever taken for one and
-// there are no odds of a collision to state.
+// A cluster state is keyed by its nodes' state numbers, with nodeBits bits for each node. The key is exact rather than
+// a hash, so two different states never collide.
 const (
 	nodeBits  = 21
 	nodesMost = 3
@@ -53,7 +53,7 @@ func (k key) with(i int, at nodeState) key {
 	return k&^((1<<nodeBits-1)<<(nodeBits*i)) | key(at)<<(nodeBits*i)
 }
 
-// search is a breadth-first search: what it finds first is found by a shortest way.
+// search is a breadth-first search, so it reaches each violation by a shortest path.
 type search struct {
 	o     *Options
 	s     *space
@@ -61,18 +61,18 @@ type search struct {
 	rep   *Report
 	begin time.Time
 	last  time.Time
-	holds map[[nodesMost]uint32]bool // facts of the nodes, checked
+	holds map[[nodesMost]uint32]bool // combinations of node facts that have passed the checks
 	next  []move
 }
 
-// move is a step of the cluster: one node's.
+// move is a step of the cluster, in which one node takes one step.
 type move struct {
 	node int
 	edge edge
 	to   key
 }
 
-// Run explores a scope until a property does not hold, or nothing is left, or memory is.
+// Run explores a scope until it finds a violation, has visited every state, or runs out of memory.
 func Run(o Options) *Report {
 	s := &search{o: &o, rep: &Report{Scope: o.Scope}, begin: time.Now(), holds: map[[nodesMost]uint32]bool{}}
 	red := AllReductions
@@ -99,7 +99,7 @@ func Run(o Options) *Report {
 	return s.rep
 }
 
-// first looks at the first state: a scope may begin with steps that were taken already (setup.go).
+// first checks the initial state, which can already be faulty if the scope starts with a prelude (see setup.go).
 func (s *search) first() *Violation {
 	for i := range s.s.locals {
 		if f := s.s.locals[i][0].fault; f != nil {
@@ -109,7 +109,7 @@ func (s *search) first() *Violation {
 	return s.check(0)
 }
 
-// walk visits the states in the order they were found. Those of one depth lie in a row.
+// walk visits the states in the order in which they were discovered, so states of equal depth are adjacent.
 func (s *search) walk() {
 	levelEnd := uint32(1)
 	for at := uint32(0); at < s.set.len(); at++ {
@@ -147,7 +147,7 @@ func (s *search) walk() {
 	s.rep.Exhausted = true
 }
 
-// goOn reports progress and looks at the bounds.
+// withinLimits reports whether the search may continue. It also calls Progress periodically.
 func (s *search) goOn() bool {
 	s.rep.Bytes = s.set.bytes()
 	switch {
@@ -189,16 +189,20 @@ func (s *search) measure() {
 
 func (s *search) finish() { s.measure() }
 
-// moves collects the steps that can be taken in a state.
+// moves collects the steps that are possible in state k into s.next.
 //
-// Reductions.Sync: when no crash is left, a follower's disk that has something to finish finishes all of it before anything else
-// happens. That loses nothing. Whatever else would happen first happens as well after it, with the same result: another
-// node's step does not touch this one; a message that this node takes, or an election that it starts, meets the same replica,
-// because a follower's memory does not depend on what is durable; what waited for the disk and what will are sent in the end
-// either way, and all that is sent earlier is more that can be delivered, never less. What the properties say of votes on the
-// disk stays broken once it is broken; and who claims too much (S7) is caught in a schedule in which this node did not get the
-// message at all. A candidate or a leader is no follower: its own promise and votes count when they are durable, which decides what
-// it does next.
+// It also implements Reductions.Sync: once the scope has no crashes left, a follower with unsynced records syncs them
+// all before any other step. This is sound because any step that could have come first has the same result afterwards:
+//
+//   - Another node's step does not touch this follower.
+//   - A message or an election on this node meets the same replica state, because a follower's memory does not depend
+//     on what is durable.
+//   - Messages that wait for the disk are sent in either order. Sending them earlier only adds possible deliveries.
+//   - A property about durable votes stays violated once it is violated. A node that claims too much as chosen (S7) is
+//     caught on the path on which this follower never received the message.
+//
+// The reduction does not apply to candidates and leaders. Their own promises and votes count only once they are
+// durable, which affects what they do next.
 func (s *search) moves(k key) {
 	s.next = s.next[:0]
 	crashes, active, floor := 0, 0, uint8(0)
@@ -219,7 +223,8 @@ func (s *search) moves(k key) {
 			if at := k.node(i); s.s.locals[i][at].calm {
 				for _, e := range s.s.innerSteps(i, at) {
 					if e.in.op == opSync {
-						s.next = append(s.next[:0], move{i, e, k.with(i, e.to)}) // the last one is for all
+						// the last opSync step syncs all records
+						s.next = append(s.next[:0], move{i, e, k.with(i, e.to)})
 					}
 				}
 				return
@@ -231,7 +236,7 @@ func (s *search) moves(k key) {
 	}
 }
 
-// movesOf collects one node's steps.
+// movesOf appends the steps of node i to s.next.
 func (s *search) movesOf(k key, i int, spent bool, floor uint8) {
 	at := k.node(i)
 	all := func(list []edge) {
@@ -255,7 +260,8 @@ func (s *search) movesOf(k key, i int, spent bool, floor uint8) {
 	}
 }
 
-// check holds a state against the properties. Few combinations of facts occur, however many states there are.
+// check checks the properties in state k. It caches the result by the nodes' facts, of which there are far fewer
+// combinations than states.
 func (s *search) check(k key) *Violation {
 	var ids [nodesMost]uint32
 	for i := range s.o.Scope.Nodes {

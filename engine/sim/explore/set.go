@@ -1,11 +1,11 @@
 package explore
 
-// stateSet is the states met so far, in the order they were met, each with the state that it was first reached from: 12 bytes for
-// a state and 4 to 8 for finding it. The numbers of states are the search's queue as well.
+// stateSet holds the visited states in order of discovery, each with its parent state. It uses 12 bytes per state, plus
+// 4 to 8 for the hash table. Because states are numbered consecutively, the set also serves as the search queue.
 type stateSet struct {
-	keys    [][]key    // chunks, so that growing copies nothing
-	parents [][]uint32 // number of the state before
-	table   []uint32   // open addressing; number+1, 0 is free
+	keys    [][]key    // stored in chunks, so that growing needs no copy
+	parents [][]uint32 // number of the state from which each state was first reached
+	table   []uint32   // open-addressed hash table of state numbers plus 1; 0 marks a free entry
 	n       uint32
 }
 
@@ -30,7 +30,7 @@ func hashKey(k key) uint64 {
 	return h ^ h>>32
 }
 
-// add notes state k, reached from parent, and says whether it is new.
+// add inserts state k with the given parent, and reports whether k is new.
 func (t *stateSet) add(k key, parent uint32) bool {
 	mask := uint64(len(t.table) - 1)
 	at := hashKey(k) & mask
@@ -54,7 +54,7 @@ func (t *stateSet) add(k key, parent uint32) bool {
 }
 
 func (t *stateSet) grow() {
-	t.table = make([]uint32, 2*len(t.table)) // the old one is garbage at once: nothing is read from it
+	t.table = make([]uint32, 2*len(t.table)) // Rehash from keys, so that the old table can be freed at once.
 	mask := uint64(len(t.table) - 1)
 	for n := range t.n {
 		at := hashKey(t.key(n)) & mask

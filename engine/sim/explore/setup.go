@@ -6,16 +6,16 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A scope that is Led begins where node 1 leads, its barrier in slot 1 is chosen, all have learned it, and what was sent
-// before is lost. So two slots are two that clients use, and the search spends nothing on how the first leader came about,
-// which scopes that begin with nothing do.
+// This file builds the initial state for scopes that set Led. Node 1 leads, all nodes have learned its barrier no-op in
+// slot 1, and all earlier messages are lost. The search then spends no effort on the first election, which the other
+// scopes cover.
 
-// prelude is the steps that lead there.
+// prelude returns the steps that lead to the scope's initial state, or nil if the scope does not set Led.
 func prelude(c *Scope, v *vocabulary) (steps []move) {
 	if !c.Led {
 		return nil
 	}
-	all := *c // for this, heartbeats arrive
+	all := *c // the prelude needs heartbeats, whatever the scope says
 	all.Beats = BeatAlways
 	nodes := make([]*node, c.Nodes)
 	for i := range nodes {
@@ -47,12 +47,12 @@ func prelude(c *Scope, v *vocabulary) (steps []move) {
 	}
 	take(0, input{op: opCampaign})
 	settle()
-	take(0, input{op: opBeat}) // tells the others that slot 1 is chosen
+	take(0, input{op: opBeat}) // announce that slot 1 is chosen
 	settle()
 	return steps
 }
 
-// newNode makes a node in the first state of the scope.
+// newNode returns a node in the scope's initial state.
 func newNode(c *Scope, v *vocabulary, i int) *node {
 	all := *c
 	all.Beats = BeatAlways
@@ -66,7 +66,7 @@ func newNode(c *Scope, v *vocabulary, i int) *node {
 	return n
 }
 
-// begin ends the prelude: what was sent is lost, and the scope's bounds count from here.
+// begin ends the prelude. It discards all sent messages and resets the counters that the scope bounds.
 func (n *node) begin(c *Scope) {
 	n.c = c
 	for _, id := range n.sent {

@@ -9,50 +9,50 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// nodeState numbers the states that one node was seen in, from 0, the first one.
+// nodeState identifies a state of one node. The initial state is 0.
 type nodeState uint32
 
-// edge is a step of one node.
+// edge is a step of one node: an input and the resulting state.
 type edge struct {
 	to nodeState
 	in input
 }
 
-// local is a state of one node. What it does next depends on nothing else, so each of its steps is worked out once, with the real
-// replica, however many states of the cluster it occurs in.
+// local describes a state of one node. A node's steps depend only on this state and the input, so each step is computed
+// once with a real replica and reused in all cluster states.
 type local struct {
-	parent  nodeState // the state, and the input, that it was first reached by
+	parent  nodeState // the state from which this one was first reached, by the input in
 	in      input
-	outbox  []uint32 // by node: number of the set of messages sent to it
-	facts   uint32   // number of what the properties need to know
-	inner   []edge   // nil: not worked out
-	crash   []edge   // nil: not worked out
+	outbox  []uint32 // for each receiver, the ID of the set of messages sent to it
+	facts   uint32   // index in space.known
+	inner   []edge   // cached steps, or nil if not computed yet
+	crash   []edge   // cached steps, or nil if not computed yet
 	crashes uint8
-	reads   bool // may ask for a read
+	reads   bool // whether the node may start a read
 	reached uint8
-	active  bool // is a candidate or a leader
-	calm    bool // a follower whose disk has something to finish
+	active  bool // whether the node is a candidate or a leader
+	calm    bool // whether the node is a follower with unsynced records
 	fault   *Violation
 }
 
-// space holds the states of the nodes, each node's apart.
+// space holds the known states and steps of each node.
 type space struct {
 	c       *Scope
 	r       Reductions
 	v       *vocabulary
 	enc     *encoder
-	disks   []map[string][]byte    // by node: canonical forms of recovered replicas
-	locals  [][]local              // by node
-	byForm  []map[string]nodeState // by node
-	taken   []map[uint64]nodeState // by node: state and message to state
-	arrive  []map[uint64][]edge    // by node: state and outbox of another node to the steps of it
-	outbox  map[string]uint32      // sets of messages
+	disks   []map[string][]byte    // per node, a cache for node.recoveredForm
+	locals  [][]local              // indexed by node
+	byForm  []map[string]nodeState // indexed by node
+	taken   []map[uint64]nodeState // per node, maps a state and a message to the next state
+	arrive  []map[uint64][]edge    // per node, maps a state and a peer's outbox to the possible steps
+	outbox  map[string]uint32      // maps a set of messages to its index in boxes
 	boxes   [][]msgID
 	facts   map[string]uint32
 	known   []facts
-	counts  map[string]uint64 // coverage: distinct steps of one node in which something happened
-	steps   uint64            // steps worked out with a real replica
-	replays uint64            // inputs given again to get there
+	counts  map[string]uint64 // number of distinct node steps in which each event occurred
+	steps   uint64            // steps computed with a real replica
+	replays uint64            // inputs replayed by materialize
 }
 
 func newSpace(c *Scope, r Reductions, only []string) *space {
@@ -76,11 +76,11 @@ func newSpace(c *Scope, r Reductions, only []string) *space {
 
 func (s *space) close() { s.v.close() }
 
-// materialize makes a node in a state, by giving a new one the inputs that first led there.
+// materialize returns node i in the given state, by replaying the inputs that first led there on a new node.
 //
-// Why not a copy of a replica: a copy has to know every field, and one that it forgets, or shares with the original, makes the
-// search unsound without a word. Inputs are what the core promises to be a function of. The price is some tens of steps of less
-// than a microsecond each, paid once for each step of a node and not once for each step of the cluster.
+// Copying a replica would be risky: a field that the copy missed or shared with the original would silently make the
+// search unsound. Replay relies only on the core being deterministic. It costs a few dozen inputs of under a
+// microsecond each, once per node step rather than once per cluster step.
 func (s *space) materialize(i int, at nodeState) *node {
 	n := newNode(s.c, s.v, i)
 	for _, in := range s.path(i, at) {
@@ -90,7 +90,7 @@ func (s *space) materialize(i int, at nodeState) *node {
 	return n
 }
 
-// path is the inputs that first led to a state.
+// path returns the inputs that first led node i to the given state.
 func (s *space) path(i int, at nodeState) (inputs []input) {
 	for ; at != 0; at = s.locals[i][at].parent {
 		inputs = append(inputs, s.locals[i][at].in)
@@ -99,7 +99,8 @@ func (s *space) path(i int, at nodeState) (inputs []input) {
 	return inputs
 }
 
-// intern returns the number of the state that n is in, which was reached from parent by in.
+// intern returns the ID of n's current state. If the state is new, intern records that it was reached from parent by
+// the input in.
 func (s *space) intern(n *node, parent nodeState, in input) nodeState {
 	i := n.i
 	var form string
@@ -129,7 +130,7 @@ func (s *space) intern(n *node, parent nodeState, in input) nodeState {
 	return at
 }
 
-// box numbers the set of messages that n has sent to another node.
+// box returns the ID of the set of messages that n has sent to the node with index to.
 func (s *space) box(n *node, to int) uint32 {
 	var ids []msgID
 	key := []byte{}
@@ -148,7 +149,7 @@ func (s *space) box(n *node, to int) uint32 {
 	return b
 }
 
-// step works out what an input makes of a state. ok is false if nothing of the kind can happen.
+// step returns the state that results from applying an input. It returns false if the input is not possible.
 func (s *space) step(i int, at nodeState, in input) (to nodeState, ok bool) {
 	n := s.materialize(i, at)
 	defer n.close()
@@ -160,7 +161,7 @@ func (s *space) step(i int, at nodeState, in input) (to nodeState, ok bool) {
 	return s.intern(n, at, in), true
 }
 
-// innerSteps are the steps of a node by itself, crashes apart.
+// innerSteps returns the steps that a node can take by itself, excluding crashes.
 func (s *space) innerSteps(i int, at nodeState) []edge {
 	if list := s.locals[i][at].inner; list != nil {
 		return list
@@ -183,7 +184,7 @@ func (s *space) edges(i int, at nodeState, inputs []input) []edge {
 	return list
 }
 
-// crashSteps are the crashes of a node.
+// crashSteps returns the steps in which a node crashes and restarts.
 func (s *space) crashSteps(i int, at nodeState) []edge {
 	if list := s.locals[i][at].crash; list != nil {
 		return list
@@ -196,7 +197,8 @@ func (s *space) crashSteps(i int, at nodeState) []edge {
 	return list
 }
 
-// arrivals are the steps that a node can take with the messages of an outbox. Those that change nothing are left out.
+// arrivals returns the steps in which a node receives a message from the given outbox. It omits messages that change
+// nothing.
 func (s *space) arrivals(i int, at nodeState, box uint32) []edge {
 	if len(s.boxes[box]) == 0 {
 		return nil
@@ -206,7 +208,7 @@ func (s *space) arrivals(i int, at nodeState, box uint32) []edge {
 		return list
 	}
 	list := []edge{}
-	var probe *node // in state at, for as long as messages change nothing
+	var probe *node // a node in state at, reused until a message changes it
 	for _, id := range s.boxes[box] {
 		for open := range 2 {
 			in := input{op: opDeliver, arg: uint16(id), open: open == 1}
@@ -226,7 +228,8 @@ func (s *space) arrivals(i int, at nodeState, box uint32) []edge {
 	return list
 }
 
-// arrival is one step of arrivals. probe is a node in state at, or nil; a message that changes nothing leaves it there.
+// arrival computes the step for one message. *scratch is either nil or a node in state at. If the message changes
+// nothing, arrival leaves the node in *scratch for reuse.
 func (s *space) arrival(i int, at nodeState, in input, probe **node) (to nodeState, ok bool) {
 	key := uint64(at)<<32 | uint64(in.arg)<<1
 	if in.open {
@@ -254,7 +257,7 @@ func (s *space) arrival(i int, at nodeState, in input, probe **node) (to nodeSta
 	return to, true
 }
 
-// readStep is a read asked for when slots up to floor were done.
+// readStep returns the step in which a read starts that must observe all slots up to floor.
 func (s *space) readStep(i int, at nodeState, floor uint8) (edge, bool) {
 	key := uint64(at)<<32 | uint64(floor)<<1 | 1<<31
 	in := input{op: opRead, arg: uint16(floor)}
@@ -268,32 +271,32 @@ func (s *space) readStep(i int, at nodeState, floor uint8) (edge, bool) {
 	return edge{to, in}, to != at
 }
 
-// facts is what the properties need to know of a node's state: the votes on its disk, what it proposed, what it takes for chosen
-// and what it counts.
+// facts holds the parts of a node's state that the properties need: its durable votes, its proposals, the values that
+// it has learned and its tallies.
 type facts struct {
 	votes    []vote
 	proposed []vote
 	learned  []vote
-	prefix   wire.Slot   // claimed or learned
-	promise  wire.Ballot // durable
-	counting wire.Ballot // the ballot of promised
+	prefix   wire.Slot   // highest chosen prefix that the node has learned or announced
+	promise  wire.Ballot // durable promise
+	counting wire.Ballot // ballot for which the node is collecting promises
 	promised uint64
 	accepted []tally
 
-	// In fast rounds.
-	slots   []wire.Ballot // durable, by slot
-	counted []fastTally   // by anybody
-	asked   []slotTally   // by a coordinator
+	// The remaining fields are set only in fast mode.
+	slots   []wire.Ballot // durable promise for each slot
+	counted []fastTally   // tallies of fast votes, which any node may keep
+	asked   []slotTally   // the coordinator's tallies of per-slot promises
 }
 
-// tally is a leader's count of votes.
+// tally is a leader's count of the votes in one slot.
 type tally struct {
 	slot   wire.Slot
 	ballot wire.Ballot
 	nodes  uint64
 }
 
-// factsOf numbers the facts of a node.
+// factsOf computes n's facts and returns their index in s.known.
 func (s *space) factsOf(n *node) uint32 {
 	st := n.r.Status()
 	f := facts{votes: slices.Clone(n.voted), prefix: max(st.Chosen, n.claimed), promise: n.promise}

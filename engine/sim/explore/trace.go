@@ -8,11 +8,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// violated ends the search: bad is what is wrong after step m (nil: no step) from state at. The way there becomes a story in the
-// form of engine/paxos/testdata, for people. That package's test does not play it as it stands: it has no command campaign and cannot
-// select a message by its ballot.
+// violated ends the search with violation bad, which was found after step m from state at. m is nil if the state itself
+// is faulty.
+//
+// It formats the path to the violation like the trace files in engine/paxos/testdata. The result is meant for people:
+// the trace tests cannot run it unchanged, because they have no campaign command and cannot select a message by ballot.
 func (s *search) violated(at uint32, m *move, bad *Violation) {
-	if m != nil { // it lies in s.next, which between uses
+	if m != nil { // m points into s.next, which between overwrites
 		last := *m
 		m = &last
 	}
@@ -33,7 +35,7 @@ func (s *search) violated(at uint32, m *move, bad *Violation) {
 	s.rep.Trace = s.s.story(moves)
 }
 
-// between finds the steps that lead from each state to the next.
+// between returns the steps that lead from each state in keys to the next.
 func (s *search) between(keys []key) (moves []move) {
 	for i := 1; i < len(keys); i++ {
 		s.moves(keys[i-1])
@@ -46,7 +48,7 @@ func (s *search) between(keys []key) (moves []move) {
 	return moves
 }
 
-// story plays moves again, from the beginning, and writes down what happens.
+// script replays moves from the start and returns a description of each step and its effects.
 func (s *space) story(moves []move) (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	mode := ""
@@ -79,14 +81,14 @@ func (s *space) story(moves []move) (lines []string) {
 	return lines
 }
 
-// play gives nodes their steps and says what happens.
+// play applies moves to nodes and passes a description of each step to printf.
 func (s *space) play(moves []move, nodes []*node, tell func(string, ...any)) {
 	lines := 0
 	say := func(format string, args ...any) { lines++; tell(format, args...) }
 	for _, n := range nodes {
 		n.fx = say
 	}
-	left := map[uint16]int{} // deliveries to come of each message: the last one takes it off the net
+	left := map[uint16]int{} // remaining deliveries of each message; the last removes it from the network
 	for _, m := range moves {
 		if m.edge.in.op == opDeliver {
 			left[m.edge.in.arg]++
@@ -115,7 +117,7 @@ func (s *space) play(moves []move, nodes []*node, tell func(string, ...any)) {
 	}
 }
 
-// commands is a step as commands of a story.
+// commands formats a step as commands of a trace file.
 func (s *space) commands(m move, last bool, n *node) []string {
 	in, id := m.edge.in, m.node+1
 	more := ""
@@ -158,7 +160,7 @@ func slotOf(m *wire.Message) string {
 	return ""
 }
 
-// describe prints a frame in a line.
+// describe formats a frame as one line.
 func describe(f *wire.Buffer) string {
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {
@@ -167,7 +169,7 @@ func describe(f *wire.Buffer) string {
 	return m.Text(payload)
 }
 
-// String says how it ended in a few lines.
+// String summarizes the report in a few lines.
 func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "scope %s: %v\n", r.Scope.Name, &r.Scope)
