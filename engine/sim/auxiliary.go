@@ -15,13 +15,13 @@ func (p *proc) auxiliary() bool { return p.w.auxiliary(p.id) }
 
 // checkForgotten is called when an auxiliary node discards its votes up to slot s. It checks that every main node that
 // has not lost data holds the chosen values of those slots durably (S6).
-func (o *oracle) forgotten(by wire.NodeID, s wire.Slot) {
+func (o *oracle) checkForgotten(by wire.NodeID, s wire.Slot) {
 	if s > o.prefix {
 		o.w.fail("S6", by, s, "votes up to slot %d are forgotten, the true chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	}
 	for _, p := range o.w.procs {
 		k := o.known(p.disk)
-		if p.auxiliary() || p.suspicion.rotted || p.suspicion.groups != 0 {
+		if p.auxiliary() || p.lossState.lostData || p.lossState.recovering != 0 {
 			continue
 		}
 		for t := k.snap + 1; t <= s; t++ {
@@ -43,7 +43,7 @@ func (o *oracle) keptElsewhere(p *proc, k *durable) wire.Slot {
 
 // countAuxiliaryVotes is called when group g elects a leader. It counts the election if an auxiliary node holds votes
 // at that time.
-func (w *world) besideAuxiliaries(g wire.GroupID) {
+func (w *world) countAuxiliaryVotes(g wire.GroupID) {
 	for _, p := range w.procs {
 		if p.auxiliary() && p.d != nil && p.reps[g-1].d.Status().LogBytes > 0 {
 			w.counts["leaders beside votes of auxiliaries"]++
@@ -53,7 +53,7 @@ func (w *world) besideAuxiliaries(g wire.GroupID) {
 }
 
 // checkStateless checks that an auxiliary node has executed no commands and answers no queries.
-func (w *world) stateless(r *replica) {
+func (w *world) checkStateless(r *replica) {
 	if g := r.d.Digest(); g.Applied != 0 || g.Commands != 0 {
 		w.fail("S11", r.p.id, g.Applied, "an auxiliary node has executed %d commands up to slot %d", g.Commands, g.Applied)
 	}

@@ -58,12 +58,12 @@ type batchRun struct {
 	b     Batch
 	begin time.Time
 
-	mu      sync.Mutex
-	s       Summary
-	span    Counts // counts since the last multiple of VitalSpan schedules
-	next    uint64
-	playing map[uint64]time.Time // start time of each running schedule, by seed
-	ended   []uint64             // seeds of the schedules in which a duplicate process panicked
+	mu       sync.Mutex
+	s        Summary
+	span     Counts // counts since the last multiple of VitalSpan schedules
+	next     uint64
+	playing  map[uint64]time.Time // start time of each running schedule, by seed
+	panicked []uint64             // seeds of the schedules in which a duplicate process panicked
 }
 
 // Run runs the schedules and returns a summary. It stops early if it finds b.Most violations, if a Vital counter stays
@@ -74,9 +74,9 @@ func (b Batch) Run() *Summary {
 	r.s.Counts = Counts{}
 	held := wire.Outstanding()
 	over := make(chan struct{})
-	var told, workers sync.WaitGroup
+	var reporter, workers sync.WaitGroup
 	if b.Progress != nil {
-		told.Go(func() { r.tell(over) })
+		reporter.Go(func() { r.reportProgress(over) })
 	}
 	for range max(b.Workers, 1) {
 		workers.Go(func() {
@@ -87,11 +87,11 @@ func (b Batch) Run() *Summary {
 	}
 	workers.Wait()
 	close(over)
-	told.Wait()
+	reporter.Wait()
 	s := &r.s
 	s.Elapsed, s.Next = time.Since(r.begin), r.next
 	left := wire.Outstanding() - held
-	for _, seed := range r.ended {
+	for _, seed := range r.panicked {
 		// A process that panics leaks the buffers that it holds. Rerun those schedules to measure the leak, and
 		// subtract it.
 		was := wire.Outstanding()
@@ -138,7 +138,7 @@ func (r *batchRun) add(of *Result) {
 	s.Counts.Add(of.Counts)
 	r.span.Add(of.Counts)
 	if of.Counts[copyStopped] > 0 {
-		r.ended = append(r.ended, of.Seed)
+		r.panicked = append(r.panicked, of.Seed)
 	}
 	if s.Schedules%VitalSpan == 0 {
 		s.Missing = r.b.missing(r.span)
@@ -152,7 +152,7 @@ func (r *batchRun) add(of *Result) {
 }
 
 // reportProgress calls Progress periodically until over is closed.
-func (r *batchRun) tell(over <-chan struct{}) {
+func (r *batchRun) reportProgress(over <-chan struct{}) {
 	tick := time.NewTicker(r.b.Every)
 	defer tick.Stop()
 	for {

@@ -21,13 +21,13 @@ import (
 //   - Nothing new is chosen while too many nodes are affected.
 
 // disaster is a kind of data loss that the cluster cannot survive.
-type ruin struct {
+type disaster struct {
 	name string
 	all  bool // if true, hit all nodes; otherwise, enough to leave no intact quorum
 	do   func(w *world, hit []*proc)
 }
 
-var ruinsBeyond = []ruin{
+var disasters = []disaster{
 	{"the ends of all logs damaged", true, (*world).damageEnds},
 	{"a quorum's logs damaged", false, func(w *world, hit []*proc) {
 		for _, p := range hit {
@@ -148,8 +148,8 @@ func (w *world) exchange(hit []*proc) {
 // beyond runs the last phase of a schedule with Options.Beyond. It injects a disaster and checks that the cluster
 // halts.
 func (w *world) beyond() {
-	w.calmDown()
-	kind := ruinsBeyond[w.rng.IntN(len(ruinsBeyond))]
+	w.stabilize()
+	kind := disasters[w.rng.IntN(len(disasters))]
 	hit := w.procs
 	if !kind.all {
 		order := w.rng.Perm(len(w.procs))
@@ -164,10 +164,10 @@ func (w *world) beyond() {
 		p.crash(w.chance(2))
 	}
 	kind.do(w, hit)
-	w.ruined = true
+	w.unsurvivable = true
 	for _, p := range hit {
-		p.loses()
-		p.rejoin, p.stays = false, false
+		p.markDataLoss()
+		p.rejoin, p.staysDown = false, false
 		p.restartLater()
 	}
 	// Wait until in-flight messages have arrived and any leader without a quorum has resigned.
@@ -183,7 +183,7 @@ func (w *world) beyond() {
 	}
 	w.counts["beyond: halted"]++
 	for _, p := range hit {
-		w.says(p)
+		w.checkLossReported(p)
 	}
 }
 
@@ -196,21 +196,21 @@ func (w *world) prefixes() (n wire.Slot) {
 }
 
 // stabilize stops the faults and waits until every node is up and able to vote.
-func (w *world) calmDown() {
+func (w *world) stabilize() {
 	w.note(0, 0, "the faults end", 0, 0, 0)
 	w.nemesis.over = true
 	w.net.calm = true
 	w.net.heal()
 	for _, p := range w.procs {
-		p.disk.mend()
-		p.deaf = 0
+		p.disk.clearFaults()
+		p.clientsCutUntil = 0
 		p.disk.mem.CrashAt(0)
 		p.pausedUntil, p.stalledUntil, p.slow = 0, 0, 0
-		if p.suspicion.groups != 0 {
-			p.accept()
+		if p.lossState.recovering != 0 {
+			p.acceptTornTail()
 		}
-		p.acceptTorn = p.acceptTorn || !p.suspicion.rotted && !p.suspicion.lost
-		if p.suspicion.rotted && p.suspicion.groups == 0 && p.d != nil {
+		p.acceptTorn = p.acceptTorn || !p.lossState.lostData && !p.lossState.logSetAside
+		if p.lossState.lostData && p.lossState.recovering == 0 && p.d != nil {
 			p.crash(false) // restart the node so that it detects its damaged sector
 			p.restartLater()
 		} else if p.d == nil {
@@ -220,9 +220,9 @@ func (w *world) calmDown() {
 	}
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
 	w.runUntil(w.now+int64(time.Minute), func() bool {
-		return !slices.ContainsFunc(w.procs, func(p *proc) bool { return p.suspicion.rotted }) && w.allUp()
+		return !slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lossState.lostData }) && w.allUp()
 	})
-	w.healed()
+	w.awaitRecovery()
 	w.runUntil(w.now+int64(w.between(0, time.Second)), nil)
 }
 
@@ -231,7 +231,7 @@ func (w *world) majority() int { return w.k.Nodes/2 + 1 }
 // healthy returns the number of nodes that are up and allowed to vote.
 func (w *world) healthy() (n int) {
 	for _, p := range w.procs {
-		if p.d != nil && p.suspicion.groups == 0 && !p.suspicion.rotted {
+		if p.d != nil && p.lossState.recovering == 0 && !p.lossState.lostData {
 			n++
 		}
 	}
@@ -240,10 +240,10 @@ func (w *world) healthy() (n int) {
 
 // checkLossReported checks that a node that lost data reports the loss, either by refusing to start or through its
 // status. refusedBeyond checks the text of a refusal.
-func (w *world) says(p *proc) {
+func (w *world) checkLossReported(p *proc) {
 	switch {
-	case !p.suspicion.rotted:
-	case p.d == nil && p.stays:
+	case !p.lossState.lostData:
+	case p.d == nil && p.staysDown:
 		w.counts["beyond: nodes refused"]++
 	case p.d == nil:
 		w.fail("S15", p.id, 0, "neither up nor refused")
@@ -260,7 +260,7 @@ func (w *world) says(p *proc) {
 // refusedBeyond checks the error with which a node refused to start after a disaster. Half of the time it then makes
 // the node rejoin. Rejoining must not restore the node's vote, because no intact majority is left to recover from.
 func (p *proc) refusedBeyond(err error) {
-	if p.d == nil && !refusal(err) {
+	if p.d == nil && !isRefusal(err) {
 		p.w.fail("S15", p.id, 0, "does not start, for a reason of no known type: %v", err)
 	}
 	var corrupt *wal.CorruptError
@@ -273,5 +273,5 @@ func (p *proc) refusedBeyond(err error) {
 	p.w.counts["beyond: refusals"]++
 	p.disk.mem.Reboot()
 	p.rejoin = !foreign && p.w.chance(2)
-	p.stays = !p.rejoin
+	p.staysDown = !p.rejoin
 }

@@ -66,7 +66,7 @@ func (c *client) wake(d time.Duration) { c.w.after(d, c.acts) }
 
 func (c *client) act() {
 	w := c.w
-	if w.fresh {
+	if w.clientsActive {
 		switch {
 		case c.session == 0:
 			if len(c.ops) == 0 {
@@ -184,8 +184,8 @@ func (op *operation) send() {
 	if !w.net.calm && w.percent(w.k.Repeat) {
 		w.net.carry(func() { op.arrive(to) })
 	}
-	patience := 2*time.Duration(w.k.ElectionTicks)*w.k.Tick + 4*w.k.Delay
-	w.after(w.between(patience/2, patience), func() {
+	timeout := 2*time.Duration(w.k.ElectionTicks)*w.k.Tick + 4*w.k.Delay
+	w.after(w.between(timeout/2, timeout), func() {
 		if !op.done && op.attempt == attempt {
 			op.c.guess = wire.NodeID(1 + w.rng.IntN(len(w.procs)))
 			op.send()
@@ -196,7 +196,7 @@ func (op *operation) send() {
 // arrive delivers the operation to a node.
 func (op *operation) arrive(to wire.NodeID) {
 	w, p := op.c.w, op.c.w.procs[to-1]
-	if p.d == nil || p.deaf > w.now {
+	if p.d == nil || p.clientsCutUntil > w.now {
 		return
 	}
 	if p.pausedUntil > w.now {
@@ -231,7 +231,7 @@ func (op *operation) arrive(to wire.NodeID) {
 	} else {
 		gone := p.port
 		op.copies++
-		err := r.d.Group().ProposeBlockWithin(wire.GetCopy(op.block), op.patience(), engine.CompletionFunc(func(res *engine.Result) {
+		err := r.d.Group().ProposeBlockWithin(wire.GetCopy(op.block), op.timeout(), engine.CompletionFunc(func(res *engine.Result) {
 			if !gone.dead {
 				op.complete(to, &res.Reply)
 			}
@@ -276,7 +276,7 @@ func (o ownRead) CommandDone(r *engine.CommandResult) {
 
 // timeout returns how long this attempt may wait to be proposed, or 0 for no limit. Every third attempt gets a limit so
 // short that some blocks expire and others barely make it. The result does not use the schedule's random stream.
-func (op *operation) patience() time.Duration {
+func (op *operation) timeout() time.Duration {
 	if op.kind != opBlock || (uint64(op.first)+uint64(op.attempt))%3 != 0 {
 		return 0
 	}
@@ -310,7 +310,7 @@ func (op *operation) complete(by wire.NodeID, r *wire.Reply) {
 	}
 	kept := *r
 	kept.Results = bytes.Clone(r.Results)
-	if !w.net.calm && (w.percent(w.k.Drop) || w.procs[by-1].deaf > w.now) {
+	if !w.net.calm && (w.percent(w.k.Drop) || w.procs[by-1].clientsCutUntil > w.now) {
 		return
 	}
 	w.net.carry(func() { op.replied(by, &kept) })

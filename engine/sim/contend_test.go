@@ -34,7 +34,7 @@ func TestContendedProposers(t *testing.T) {
 // TestFastRoundsWithFullBuffers checks that fast mode makes progress when acceptors have buffer space for only the next
 // slot. They reject values for later slots. If those slots are then filled with no-ops before the values are resent,
 // the values move from slot to slot and are never chosen.
-func TestFastRoundsWithoutRoom(t *testing.T) {
+func TestFastRoundsWithFullBuffers(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 4, Knobs: func(k *Knobs) {
 			k.Mode, k.Learn, k.Lease, k.Groups, k.AheadBytes = paxos.ModeFast, 2, 0, 1, 1
@@ -52,7 +52,7 @@ func TestFastRoundsWithoutRoom(t *testing.T) {
 // TestProposersWithFullBuffers checks that basic mode makes progress when acceptors have buffer space for only the next
 // slot. If other proposers fill that slot with a no-op before its value is resent, the log fills with thousands of
 // no-ops and hardly any values.
-func TestProposersWithoutRoom(t *testing.T) {
+func TestProposersWithFullBuffers(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 5, Knobs: func(k *Knobs) {
 			k.Mode, k.Backoff, k.Learn, k.Lease, k.Groups, k.AheadBytes = paxos.ModeBasic, paxos.BackoffRandom, 2, 0, 1, 1

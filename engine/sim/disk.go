@@ -26,14 +26,14 @@ type disk struct {
 
 	root, wal, snap string // directory paths
 
-	armed     int  // number of the file operation at which the process crashes, or 0 for no crash
-	failSyncs int  // number of upcoming log syncs that fail
-	fullFor   int  // number of upcoming log writes and preallocations that fail with ENOSPC or EDQUOT
-	filesFor  int  // number of upcoming opens, of log or snapshot files, that fail with EMFILE
-	breaks    int  // number of upcoming preallocations that fail with EINTR
-	failSnaps int  // number of upcoming snapshot writes and syncs that fail; the node survives these
-	injected  bool // a fatal error was injected into the current process
-	held      bool // a transient error was injected, which can fail a start but not a running process
+	armed      int  // number of the file operation at which the process crashes, or 0 for no crash
+	failSyncs  int  // number of upcoming log syncs that fail
+	fullFor    int  // number of upcoming log writes and preallocations that fail with ENOSPC or EDQUOT
+	filesFor   int  // number of upcoming opens, of log or snapshot files, that fail with EMFILE
+	interrupts int  // number of upcoming preallocations that fail with EINTR
+	failSnaps  int  // number of upcoming snapshot writes and syncs that fail; the node survives these
+	injected   bool // a fatal error was injected into the current process
+	held       bool // a transient error was injected, which can fail a start but not a running process
 
 	dirty map[string]bool       // files with unsynced content
 	named map[string]snapshotID // snapshots whose rename to the final name is not synced yet
@@ -49,12 +49,12 @@ type snapshotID struct {
 
 // durable is one group's synced state on a disk, as observed by diskFS.
 type durable struct {
-	promise wire.Ballot                 // highest ballot promised or voted at that covers all slots
-	single  map[wire.Slot]wire.Ballot   // highest ballot promised or voted at for individual slots
-	votes   map[wire.Slot][]durableVote // votes and learned values, in write order
-	snap    wire.Slot                   // slot of the newest snapshot
-	trim    wire.Slot                   // highest trim mark
-	lives   lives
+	promise        wire.Ballot                 // highest ballot promised or voted at that covers all slots
+	single         map[wire.Slot]wire.Ballot   // highest ballot promised or voted at for individual slots
+	votes          map[wire.Slot][]durableVote // votes and learned values, in write order
+	snap           wire.Slot                   // slot of the newest snapshot
+	trim           wire.Slot                   // highest trim mark
+	incarnationMap incarnationMap
 }
 
 type durableVote struct {
@@ -128,13 +128,13 @@ var (
 )
 
 // clearFaults cancels all disk faults that are armed but have not fired yet.
-func (d *disk) mend() {
-	d.armed, d.failSyncs, d.fullFor, d.filesFor, d.breaks, d.failSnaps = 0, 0, 0, 0, 0, 0
+func (d *disk) clearFaults() {
+	d.armed, d.failSyncs, d.fullFor, d.filesFor, d.interrupts, d.failSnaps = 0, 0, 0, 0, 0, 0
 }
 
 // hook injects errors into file operations. vfs.Mem calls it for each operation.
 func (d *disk) hook(op vfs.Op) error {
-	if d.failSnaps+d.failSyncs+d.fullFor+d.breaks == 0 {
+	if d.failSnaps+d.failSyncs+d.fullFor+d.interrupts == 0 {
 		return nil
 	}
 	inLog, inSnaps := in(op.Name, d.wal), in(op.Name, d.snap)
@@ -157,8 +157,8 @@ func (d *disk) hook(op vfs.Op) error {
 			return errQuota
 		}
 		return errFull
-	case d.breaks > 0 && is("preallocate"):
-		d.breaks--
+	case d.interrupts > 0 && is("preallocate"):
+		d.interrupts--
 		d.w.counts["interrupted preallocations"]++
 		d.held = true
 		return errBroken

@@ -63,7 +63,7 @@ func (o *oracle) diskOf(p *proc, s wire.Slot) string {
 	if len(k.votes[s]) == 0 {
 		b.WriteString(", no vote")
 	}
-	if p.suspicion.rotted {
+	if p.lossState.lostData {
 		b.WriteString(", known to have lost something")
 	}
 	return b.String()
@@ -79,8 +79,8 @@ func nodesOf(casts []cast) string {
 	ids := make([]string, len(casts))
 	for i := range casts {
 		ids[i] = fmt.Sprint(casts[i].by)
-		if casts[i].life != 0 {
-			ids[i] += fmt.Sprintf("(incarnation %d)", casts[i].life)
+		if casts[i].incarnation != 0 {
+			ids[i] += fmt.Sprintf("(incarnation %d)", casts[i].incarnation)
 		}
 	}
 	return "nodes " + strings.Join(ids, " ")

@@ -16,25 +16,25 @@ import (
 // package, judge, so every schedule also tests that package.
 
 // recorder records the history of one group.
-type recall struct {
+type recorder struct {
 	h *judge.History
 
 	// tamper, if not nil, modifies each call before it is recorded. Only tests set it.
-	doctor func(*history.Call)
+	tamper func(*history.Call)
 }
 
 // One schedule in porcupineEvery is also checked with porcupine. The slot-based check runs on every schedule.
 const porcupineEvery = 8
 
-func newRecall() recall {
+func newRecorder() recorder {
 	h := judge.New(true)
 	h.Key = func(key uint64) string { return "key-" + strconv.FormatUint(key, 10) }
-	return recall{h: h}
+	return recorder{h: h}
 }
 
-func (v *recall) add(c *history.Call) {
-	if v.doctor != nil {
-		v.doctor(c)
+func (v *recorder) add(c *history.Call) {
+	if v.tamper != nil {
+		v.tamper(c)
 	}
 	v.h.Add(c)
 }
@@ -91,7 +91,7 @@ func (op *operation) recordReply(r *wire.Reply) {
 			}
 		}
 	}
-	op.c.o.recall.add(&c)
+	op.c.o.recorder.add(&c)
 }
 
 // recordAnswer copies the answer to a read, because a is only valid during the call. It returns a function that records
@@ -113,7 +113,7 @@ func (op *operation) recordAnswer(a *wire.Answers) (arrived func()) {
 			c.Kind = history.Stale
 		}
 		c.Slot, c.Ops = slot, ops
-		op.c.o.recall.add(&c)
+		op.c.o.recorder.add(&c)
 	}
 }
 
@@ -124,7 +124,7 @@ func (op *operation) recordUnknown() {
 	}
 	c := op.call()
 	c.Unknown, c.Ops = true, op.commands()
-	op.c.o.recall.add(&c)
+	op.c.o.recorder.add(&c)
 }
 
 // linearizable checks that the history of every group is linearizable (S10).
@@ -135,10 +135,10 @@ func (w *world) linearizable() {
 		}
 	}
 	for _, o := range w.oracles {
-		reports := []*judge.Report{o.recall.h.BySlot()}
+		reports := []*judge.Report{o.recorder.h.BySlot()}
 		w.counts["operations judged by slot"] += reports[0].Ops
 		if w.o.Seed%porcupineEvery == 0 {
-			r := o.recall.h.ByKey(10 * time.Second)
+			r := o.recorder.h.ByKey(10 * time.Second)
 			reports = append(reports, r)
 			w.counts["keys judged by porcupine"] += r.Keys
 		}

@@ -14,7 +14,7 @@ func TestHistoryIsJudged(t *testing.T) {
 	for seed := uint64(1); seed <= 8; seed++ {
 		w := newWorld(Options{Seed: seed, Nodes: 3})
 		done := false
-		w.oracles[0].recall.doctor = func(c *history.Call) {
+		w.oracles[0].recorder.tamper = func(c *history.Call) {
 			for i := range c.Ops {
 				if o := &c.Ops[i]; !done && w.events > 1000 && o.Kind == kv.OpPut && o.Version > 2 {
 					o.Version--

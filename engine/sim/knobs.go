@@ -86,7 +86,7 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 var always = wal.Policy{Mode: wal.Always}
 
-func drawKnobs(r *rand.Rand, nodes int) Knobs {
+func pickKnobs(r *rand.Rand, nodes int) Knobs {
 	k := Knobs{
 		Nodes:   pick(r, 3, 3, 3, 3, 3, 3, 5, 5, 1),
 		Groups:  pick(r, 1, 1, 1, 1, 1, 1, 2, 3),
@@ -178,7 +178,7 @@ func drawKnobs(r *rand.Rand, nodes int) Knobs {
 
 // pickAuxiliary adds auxiliary nodes to a quarter of the Multi-Paxos schedules. Every node that an accept quorum can do
 // without becomes auxiliary. It uses its own random stream so that it does not alter the other schedules.
-func (k *Knobs) drawAuxiliary(seed uint64) {
+func (k *Knobs) pickAuxiliary(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, auxiliaryStream))
 	_, accept := k.quorums()
 	if r.IntN(4) > 0 || k.Mode != paxos.ModeMulti || accept == 1 || accept == k.Nodes {
@@ -194,7 +194,7 @@ func (k *Knobs) drawAuxiliary(seed uint64) {
 
 // pickAdaptive enables adaptive election timeouts in half of the schedules, growing log segments in half of them, and
 // eviction of log values from memory in most. Like pickAuxiliary, it uses its own random stream.
-func (k *Knobs) drawAdaptive(seed uint64) {
+func (k *Knobs) pickAdaptive(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, adaptiveStream))
 	if least := 3 * k.HeartbeatTicks; r.IntN(2) == 0 {
 		k.SilenceTicks = least + r.IntN(k.ElectionTicks-least+1)

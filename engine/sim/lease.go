@@ -9,14 +9,14 @@ import (
 
 // checkLeases checks that at most one node in each group holds a lease, and that the holder's reads would include every
 // slot that a client has seen.
-func (w *world) oneLease() {
+func (w *world) checkLeases() {
 	if w.k.Lease == 0 {
 		return
 	}
 	for g, o := range w.oracles {
 		holder := wire.NodeID(0)
 		for _, p := range w.procs {
-			from, holds := p.holds(g)
+			from, holds := p.holdsLease(g)
 			if !holds {
 				continue
 			}
@@ -37,7 +37,7 @@ func (w *world) oneLease() {
 
 // holdsLease reports whether p may serve lease reads for the group with index g now, and the lowest slot from which it
 // would serve them.
-func (p *proc) holds(g int) (from wire.Slot, holds bool) {
+func (p *proc) holdsLease(g int) (from wire.Slot, holds bool) {
 	if p.d == nil || p.d.Err() != nil {
 		return 0, false
 	}
@@ -48,12 +48,12 @@ func (p *proc) holds(g int) (from wire.Slot, holds bool) {
 // checkNoOlderLease is called when p wins an election at ballot b. It checks that no other node holds a lease for a
 // lower ballot, because that node would miss the values that p gets chosen from now on. A lease for a higher ballot is
 // harmless: a quorum has promised that ballot, so p cannot get anything chosen.
-func (w *world) alone(p *proc, o *oracle, b wire.Ballot) {
+func (w *world) checkNoOlderLease(p *proc, o *oracle, b wire.Ballot) {
 	for _, q := range w.procs {
 		if q == p {
 			continue
 		}
-		if _, holds := q.holds(int(o.g) - 1); !holds {
+		if _, holds := q.holdsLease(int(o.g) - 1); !holds {
 			continue
 		}
 		if held := q.reps[o.g-1].d.Lease().Ballot; held < b {

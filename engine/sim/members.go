@@ -15,17 +15,17 @@ import (
 // chosen values, and counts each slot's votes under the configuration that governs the slot.
 
 // initialMembers returns the cluster's first configuration.
-func (w *world) founding() wire.Membership {
+func (w *world) initialMembers() wire.Membership {
 	m := wire.Membership{From: 1, Last: wire.NodeID(w.k.Nodes)}
 	for i := range w.k.Nodes {
 		id := wire.NodeID(i + 1)
-		m.Members = append(m.Members, wire.Member{Node: id, Addr: home(id)})
+		m.Members = append(m.Members, wire.Member{Node: id, Addr: initialAddr(id)})
 	}
 	return m
 }
 
 // initialAddr returns the address at which a node first runs.
-func home(id wire.NodeID) string { return fmt.Sprintf("node-%d", id) }
+func initialAddr(id wire.NodeID) string { return fmt.Sprintf("node-%d", id) }
 
 // peers returns the addresses that the node is configured with, and whether it joins an existing cluster. An initial
 // member knows all initial members, and a joining node knows one of them.
@@ -34,7 +34,7 @@ func (p *proc) peers() (members map[wire.NodeID]string, join bool) {
 	join = int(p.id) > p.w.k.Nodes
 	for i := range p.w.k.Nodes {
 		if id := wire.NodeID(i + 1); !join || i == int(p.id)%p.w.k.Nodes {
-			members[id] = home(id)
+			members[id] = initialAddr(id)
 		}
 	}
 	members[p.id] = p.addr
@@ -50,16 +50,16 @@ func (t *port) Reach(id wire.NodeID, addrs ...string) {
 }
 
 // dials reports whether this process tries to reach node to at addr.
-func (t *port) looks(to wire.NodeID, addr string) bool {
+func (t *port) dials(to wire.NodeID, addr string) bool {
 	if addrs := t.calls[to]; addrs != nil {
 		return slices.Contains(addrs, addr)
 	}
-	return addr == home(to)
+	return addr == initialAddr(to)
 }
 
 // reaches reports whether this process dials node to at the node's current address.
 func (t *port) reaches(to wire.NodeID) bool {
-	return t.p.w.found || to == 0 || int(to) > len(t.p.w.procs) || t.looks(to, t.p.w.procs[to-1].addr)
+	return t.p.w.allReachable || to == 0 || int(to) > len(t.p.w.procs) || t.dials(to, t.p.w.procs[to-1].addr)
 }
 
 // decides returns the configuration that governs slot s. For slots beyond the chosen prefix, that is the newest one
@@ -137,16 +137,16 @@ func (o *oracle) changeChosen(s wire.Slot) {
 
 // checkMembership checks that a replica that has just learned a membership change has the same configuration as the
 // oracle (S13).
-func (o *oracle) agrees(p *proc, r *replica) {
+func (o *oracle) checkMembership(p *proc, r *replica) {
 	h, chosen := r.d.Memberships(), r.d.Status().Chosen
-	last, true_ := &h[len(h)-1], &o.configs[0]
+	last, want := &h[len(h)-1], &o.configs[0]
 	for i := range o.configs {
 		if c := &o.configs[i]; c.Slot <= chosen {
-			true_ = c
+			want = c
 		}
 	}
-	if last.Slot != true_.Slot || last.From != true_.From || last.Slot != 0 && (!slices.Equal(last.Members, true_.Members) || !slices.Equal(last.ReadReplicas, true_.ReadReplicas)) {
-		o.w.fail("S13", p.id, chosen, "goes by configuration %v, true is %v", last, true_)
+	if last.Slot != want.Slot || last.From != want.From || last.Slot != 0 && (!slices.Equal(last.Members, want.Members) || !slices.Equal(last.ReadReplicas, want.ReadReplicas)) {
+		o.w.fail("S13", p.id, chosen, "goes by configuration %v, true is %v", last, want)
 	}
 }
 
@@ -176,7 +176,7 @@ func (n *nemesis) moves(p *proc) {
 	if !belongs(m, p.id) || len(m.Members) < 3 {
 		return
 	}
-	p.addr = fmt.Sprintf("%s-%c", home(p.id), 'a'+rune(n.w.rng.IntN(3)))
+	p.addr = fmt.Sprintf("%s-%c", initialAddr(p.id), 'a'+rune(n.w.rng.IntN(3)))
 	p.crash(false)
 	p.restartWithin(10 * time.Millisecond)
 }
@@ -205,7 +205,7 @@ func (w *world) change() bool {
 		var ch paxos.Change
 		if x, ok := w.moved(m); ok && w.chance(2) {
 			ch.Move = x
-		} else if !w.found && w.chance(8) { // the operator mistypes an address
+		} else if !w.allReachable && w.chance(8) { // the operator mistypes an address
 			ch.Move = wire.Member{Node: all[w.rng.IntN(len(all))].Node, Addr: "nowhere"}
 		} else if len(m.ReadReplicas) > 0 && !w.chance(4) {
 			ch.Promote = m.ReadReplicas[w.rng.IntN(len(m.ReadReplicas))].Node
@@ -215,7 +215,7 @@ func (w *world) change() bool {
 				w.procs = append(w.procs, q)
 				q.start(true)
 			}
-			ch.Add, ch.ReadReplica = wire.Member{Node: next, Addr: home(next)}, w.chance(2)
+			ch.Add, ch.ReadReplica = wire.Member{Node: next, Addr: initialAddr(next)}, w.chance(2)
 		} else if len(all) > 1 {
 			ch.Remove = all[w.rng.IntN(len(all))].Node
 		} else {
@@ -271,14 +271,14 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 }
 
 // checkChangesEnd checks that every pending membership change completes or is abandoned (L8).
-func (w *world) changesEnd() {
+func (w *world) checkChangesEnd() {
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return w.changing == 0 }) {
 		w.fail("L8", 0, w.oracles[0].prefix, "a change of the members is still under way a minute after the faults stopped: %s", w.roles())
 	}
 }
 
 // checkChangeSucceeds checks that a membership change succeeds once the faults have ended (L8).
-func (w *world) changesWork() {
+func (w *world) checkChangeSucceeds() {
 	if !w.k.Changes || len(w.oracles[0].newest().Members) < 2 && len(w.procs) >= w.k.Most {
 		return
 	}
@@ -297,11 +297,11 @@ func (w *world) changesWork() {
 	if !w.runUntil(w.now+int64(time.Minute), done) {
 		w.fail("L8", 0, w.oracles[0].prefix, "no change of the members was made within a minute without faults, the last ended with %v: %s", w.changeErr, w.roles())
 	}
-	w.changesEnd() // the loop may have requested one more change
+	w.checkChangesEnd() // the loop may have requested one more change
 }
 
 // checkAddresses checks that all members eventually dial each other at the addresses in the newest configuration (L8).
-func (w *world) placed() {
+func (w *world) checkAddresses() {
 	if !w.k.Changes {
 		return
 	}
@@ -309,7 +309,7 @@ func (w *world) placed() {
 	known := func() bool {
 		for _, x := range m.All() {
 			for _, y := range m.All() {
-				if p := w.procs[x.Node-1]; x != y && (p.d == nil || !p.port.looks(y.Node, y.Addr)) {
+				if p := w.procs[x.Node-1]; x != y && (p.d == nil || !p.port.dials(y.Node, y.Addr)) {
 					return false
 				}
 			}

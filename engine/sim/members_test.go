@@ -18,7 +18,7 @@ func TestTwoChangesAtOnce(t *testing.T) {
 	chosen := func(s wire.Slot, base wire.Slot, ids ...wire.NodeID) wire.Slot {
 		m := wire.Membership{Base: base, Last: 3}
 		for _, id := range ids {
-			m.Members = append(m.Members, wire.Member{Node: id, Addr: home(id)})
+			m.Members = append(m.Members, wire.Member{Node: id, Addr: initialAddr(id)})
 		}
 		f := wire.NewMembersAccept(&m)
 		defer f.Release()
@@ -61,7 +61,7 @@ func TestNewMemberCrashesWithoutValues(t *testing.T) {
 		q.start(true)
 		for _, p := range w.procs {
 			if p.leads() {
-				if err := p.reps[0].d.ChangeMembers(paxos.Change{Add: wire.Member{Node: 4, Addr: home(4)}}, func(error) {}); err != nil {
+				if err := p.reps[0].d.ChangeMembers(paxos.Change{Add: wire.Member{Node: 4, Addr: initialAddr(4)}}, func(error) {}); err != nil {
 					t.Fatal(err)
 				}
 				p.poke()

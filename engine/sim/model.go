@@ -15,12 +15,12 @@ type model struct {
 	keys     map[string][]version
 	sessions map[wire.SessionID]*modelSession // includes evicted sessions
 	// maps the ID derived from the opening slot and block to the final session ID
-	ids      map[wire.SessionID]wire.SessionID
-	closed   wire.SessionID // the cluster UUID once it is final; XORed into new session IDs
-	max      int            // maximum number of live sessions
-	lives    int
-	blocks   uint64   // number of blocks seen so far
-	commands []uint64 // total number of commands executed up to each slot
+	ids          map[wire.SessionID]wire.SessionID
+	closed       wire.SessionID // the cluster UUID once it is final; XORed into new session IDs
+	max          int            // maximum number of live sessions
+	liveSessions int
+	blocks       uint64   // number of blocks seen so far
+	commands     []uint64 // total number of commands executed up to each slot
 }
 
 // version is the state of a key from a given slot onward.
@@ -85,10 +85,10 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 		return 0
 	}
 	if blk.Session() == 0 {
-		if m.lives >= m.max {
+		if m.liveSessions >= m.max {
 			m.evict(w, s)
 		}
-		m.lives++
+		m.liveSessions++
 		id := wire.NewSessionID(s, i)
 		m.ids[id] = id ^ m.closed
 		m.sessions[m.ids[id]] = &modelSession{used: m.blocks, done: map[wire.Seq]modelResult{}}
@@ -107,7 +107,7 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 		w.counts["repeats answered from a session"]++
 		return 0
 	}
-	m.certain(w, s, blk)
+	m.checkNotRefused(w, s, blk)
 	r := modelResult{slot: s, index: uint32(i)}
 	for it := blk.Commands(); ; {
 		cmd, ok := it.Next()
@@ -122,7 +122,7 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 
 // checkNotRefused is called when a block executes. It fails if every node that received the block has told the client
 // that the block would certainly not execute (S9).
-func (m *model) certain(w *world, s wire.Slot, blk wire.Block) {
+func (m *model) checkNotRefused(w *world, s wire.Slot, blk wire.Block) {
 	for _, c := range w.clients {
 		for _, op := range c.ops {
 			if &c.o.model == m && op.kind == opBlock && op.session == blk.Session() && op.first == blk.First() && op.copies == 0 {
@@ -141,7 +141,7 @@ func (m *model) evict(w *world, s wire.Slot) {
 		}
 	}
 	oldest.gone = s
-	m.lives--
+	m.liveSessions--
 	w.counts["sessions evicted"]++
 }
 

@@ -35,31 +35,31 @@ var faults = []fault{
 	{"power loss", 3, func(n *nemesis, p *proc) { p.crash(true); p.restartLater() }},
 	{"crash in a file operation", 4, (*nemesis).arm},
 	{"power loss of all", 1, (*nemesis).blackout},
-	{"orderly stop", 1, func(n *nemesis, p *proc) { p.orderly() }},
+	{"orderly stop", 1, func(n *nemesis, p *proc) { p.restartCleanly() }},
 	{"partition", 4, (*nemesis).partition},
 	{"heal", 4, func(n *nemesis, _ *proc) { n.w.net.heal() }},
 	{"clogged link", 1, func(n *nemesis, p *proc) { n.w.net.slow[p.id-1] = n.w.between(0, 300*time.Millisecond) }},
 	{"pause", 3, (*nemesis).pause},
-	{"leader asleep", 3, (*nemesis).asleep},
+	{"leader asleep", 3, (*nemesis).pauseLeader},
 	{"failed sync", 2, func(n *nemesis, p *proc) { p.disk.failSyncs++ }},
 	{"snapshots fail", 2, func(n *nemesis, p *proc) { p.disk.failSnaps += 1 + n.w.rng.IntN(5) }},
 	{"clock jumps", 1, func(n *nemesis, p *proc) { p.skew += int64(n.w.between(0, 30*time.Second)) }},
-	{"lead handed over", 2, (*nemesis).handOver},
-	{"leader's clients cut off", 1, (*nemesis).unheard},
+	{"lead handed over", 2, (*nemesis).transferLeadership},
+	{"leader's clients cut off", 1, (*nemesis).cutOffClients},
 	{"full disk", 1, func(n *nemesis, p *proc) { p.disk.fullFor += 1 + n.w.rng.IntN(30) }},
 	{"descriptors run out", 2, func(n *nemesis, p *proc) { p.disk.filesFor += 1 + n.w.rng.IntN(20) }},
-	{"interrupted preallocation", 1, func(n *nemesis, p *proc) { p.disk.breaks++ }},
+	{"interrupted preallocation", 1, func(n *nemesis, p *proc) { p.disk.interrupts++ }},
 	{"disk stall", 2, (*nemesis).stall},
 	{"slow machine", 1, func(n *nemesis, p *proc) { p.slow = n.w.between(0, 10*time.Millisecond) }},
-	{"false report of a death", 1, func(n *nemesis, p *proc) { p.hears(n.w.procs[n.w.rng.IntN(len(n.w.procs))].id) }},
+	{"false report of a death", 1, func(n *nemesis, p *proc) { p.notifyDown(n.w.procs[n.w.rng.IntN(len(n.w.procs))].id) }},
 	{"late replay", 6, func(n *nemesis, _ *proc) { n.w.net.replay() }},
-	{"senseless frame", 3, (*nemesis).senseless},
-	{"emptied directory", 1, (*nemesis).emptied},
-	{"damaged log", 1, (*nemesis).damaged},
-	{"damaged snapshot", 1, (*nemesis).rotten},
-	{"damaged end of the log", 3, (*nemesis).rot},
-	{"directory gone", 1, (*nemesis).gone},
-	{"decayed sector", 3, (*nemesis).decay},
+	{"senseless frame", 3, (*nemesis).sendBogusFrame},
+	{"emptied directory", 1, (*nemesis).tryEmptyDir},
+	{"damaged log", 1, (*nemesis).tryDamagedLog},
+	{"damaged snapshot", 1, (*nemesis).tryDamagedSnapshot},
+	{"damaged end of the log", 3, (*nemesis).damageLogTail},
+	{"directory gone", 1, (*nemesis).wipeDir},
+	{"decayed sector", 3, (*nemesis).damageLiveDisk},
 }
 
 func (n *nemesis) init(w *world) {
@@ -85,7 +85,7 @@ func (n *nemesis) init(w *world) {
 		n.total += 10
 	}
 	if w.k.Lease > 0 {
-		f := fault{"forgetful followers", pick(w.rng, 0, 2, 6), (*nemesis).forgetful}
+		f := fault{"forgetful followers", pick(w.rng, 0, 2, 6), (*nemesis).restartFollowers}
 		n.total += f.weight
 		n.faults = append(n.faults, f)
 	}
@@ -95,7 +95,7 @@ func (n *nemesis) init(w *world) {
 // restartFollowers pauses the leader and restarts all other nodes at once. The followers forget the lease that they
 // granted, while the leader still relies on it. A partition would not test this, because a partitioned leader resigns
 // before the followers elect another. This fault is only injected when leases are enabled.
-func (n *nemesis) forgetful(*proc) {
+func (n *nemesis) restartFollowers(*proc) {
 	for _, p := range n.w.procs {
 		if !p.leads() {
 			continue
@@ -141,9 +141,9 @@ func (n *nemesis) act() {
 func (n *nemesis) arm(p *proc) {
 	if n.w.chance(3) {
 		p.crash(n.w.chance(2))
-		life := p.life
+		runID := p.runID
 		n.w.after(n.w.between(time.Millisecond, 200*time.Millisecond), func() {
-			if p.life == life && p.d == nil {
+			if p.runID == runID && p.d == nil {
 				p.disk.armed = 1 + n.w.rng.IntN(20)
 				p.start(false)
 			}
@@ -160,14 +160,14 @@ func (n *nemesis) blackout(*proc) {
 		if p.d != nil {
 			p.crash(true)
 		} else {
-			p.lose()
+			p.powerLoss()
 		}
 		p.restartLater()
 	}
 }
 
 // restartCleanly shuts the process down cleanly and starts it again later.
-func (p *proc) orderly() {
+func (p *proc) restartCleanly() {
 	if p.d.Err() != nil {
 		return
 	}
@@ -212,10 +212,10 @@ func (n *nemesis) partition(p *proc) {
 // until sets *end to the time at which a fault on p expires, d from now. At that time it adds the label over to the
 // trace, unless the fault has already ended in another way.
 func (p *proc) until(end *int64, d time.Duration, over string) {
-	at, life := p.w.now+int64(d), p.life
+	at, runID := p.w.now+int64(d), p.runID
 	*end = at
 	p.w.after(d, func() {
-		if p.life == life && *end == at {
+		if p.runID == runID && *end == at {
 			p.w.note(p.id, 0, over, 0, 0, 0)
 		}
 	})
@@ -228,7 +228,7 @@ func (n *nemesis) pause(p *proc) {
 
 // pauseLeader pauses the leader for longer than an election takes and keeps it partitioned after it resumes. The node
 // then wrongly believes that it still leads, and clients can still reach it.
-func (n *nemesis) asleep(*proc) {
+func (n *nemesis) pauseLeader(*proc) {
 	for i, p := range n.w.procs {
 		if !p.leads() {
 			continue
@@ -244,7 +244,7 @@ func (n *nemesis) asleep(*proc) {
 }
 
 // transferLeadership makes the leader transfer leadership to a random node, as an operator does before maintenance.
-func (n *nemesis) handOver(*proc) {
+func (n *nemesis) transferLeadership(*proc) {
 	for _, p := range n.w.procs {
 		if p.leads() {
 			to := n.w.procs[n.w.rng.IntN(len(n.w.procs))].id
@@ -258,10 +258,10 @@ func (n *nemesis) handOver(*proc) {
 
 // cutOffClients cuts the leader off from its clients but not from its peers. The node remains the leader, so clients
 // have to retry at other nodes.
-func (n *nemesis) unheard(*proc) {
+func (n *nemesis) cutOffClients(*proc) {
 	for _, p := range n.w.procs {
 		if p.leads() {
-			p.until(&p.deaf, n.w.between(10*time.Millisecond, time.Second), "clients reach it")
+			p.until(&p.clientsCutUntil, n.w.between(10*time.Millisecond, time.Second), "clients reach it")
 		}
 	}
 }
@@ -274,7 +274,7 @@ func (n *nemesis) stall(p *proc) {
 // sendBogusFrame delivers a frame with a valid CRC but impossible content, such as a ballot that would exhaust the
 // counter, a slot far beyond the log, or a ballot that the sender does not own. The frame must not change the node's
 // state (S18, docs/faults.md F40).
-func (n *nemesis) senseless(p *proc) {
+func (n *nemesis) sendBogusFrame(p *proc) {
 	if p.pausedUntil > n.w.now || n.w.k.Nodes == 1 {
 		return
 	}
@@ -324,13 +324,13 @@ var noop = func() wire.Batch {
 
 // tryEmptyDir checks that the node refuses to start on an empty directory (docs/faults.md F32). The node then restarts
 // on its real directory.
-func (n *nemesis) emptied(p *proc) {
+func (n *nemesis) tryEmptyDir(p *proc) {
 	p.crash(false)
 	empty := vfs.NewMem()
 	if err := empty.MkdirAll(p.disk.snapDir()); err != nil {
 		panic("BUG: sim: " + err.Error())
 	}
-	n.refused(p, empty, "an emptied directory", func(err error) bool { return errors.Is(err, wal.ErrNotBootstrapped) })
+	n.expectRefusal(p, empty, "an emptied directory", func(err error) bool { return errors.Is(err, wal.ErrNotBootstrapped) })
 	n.w.counts["emptied directories refused"]++
 	p.restartLater()
 }
@@ -338,7 +338,7 @@ func (n *nemesis) emptied(p *proc) {
 // tryDamagedLog checks that the node refuses to start if a record in the middle of its log is damaged (docs/faults.md
 // F17, F18, F19). An intact write group follows the record, which proves that the record was durable and is not a torn
 // tail. The damage is applied to a copy of the disk, because this fault must not take a node down permanently.
-func (n *nemesis) damaged(p *proc) {
+func (n *nemesis) tryDamagedLog(p *proc) {
 	p.crash(false)
 	image := p.disk.mem.Clone()
 	type place struct {
@@ -360,7 +360,7 @@ func (n *nemesis) damaged(p *proc) {
 			n.damage(b, at.from, at.to)
 			return b
 		})
-		n.elsewhere(p, image, func(d *engine.Driver, err error) {
+		n.startOnImage(p, image, func(d *engine.Driver, err error) {
 			var damage *wal.CorruptError
 			switch {
 			case errors.As(err, &damage):
@@ -401,7 +401,7 @@ func (n *nemesis) damage(b []byte, from, to int64) {
 
 // tryDamagedSnapshot flips a bit in the newest snapshot on a copy of the disk. The node must skip that snapshot and
 // either start from an older one plus the log, or report that slots are missing (docs/faults.md F17, F27).
-func (n *nemesis) rotten(p *proc) {
+func (n *nemesis) tryDamagedSnapshot(p *proc) {
 	p.crash(false)
 	image := p.disk.mem.Clone()
 	names, err := image.List(p.disk.snapDir())
@@ -421,15 +421,15 @@ func (n *nemesis) rotten(p *proc) {
 			}
 			return b
 		})
-		n.elsewhere(p, image, func(d *engine.Driver, err error) {
+		n.startOnImage(p, image, func(d *engine.Driver, err error) {
 			var missing *engine.MissingError
 			switch {
 			case err == nil:
 				n.w.counts["damaged snapshots passed over"]++
-				n.recovers(p, d)
+				n.applyRecovered(p, d)
 			case errors.As(err, &missing):
 				n.w.counts["damaged snapshots refused"]++
-			case p.ails() && refusal(err): // an earlier fault has also damaged this disk
+			case p.hasDamage() && isRefusal(err): // an earlier fault has also damaged this disk
 				n.w.counts["damaged snapshots beside decayed logs refused"]++
 			default:
 				n.w.fail("S15", p.id, 0, "with its newest snapshot damaged: %v", err)
@@ -440,7 +440,7 @@ func (n *nemesis) rotten(p *proc) {
 }
 
 // applyRecovered applies the slots that d recovered from a copy of p's disk, and checks the resulting state.
-func (n *nemesis) recovers(p *proc, d *engine.Driver) {
+func (n *nemesis) applyRecovered(p *proc, d *engine.Driver) {
 	for i, g := range d.Groups() {
 		for at := wire.Slot(0); ; g.Apply() {
 			if digest := g.Digest(); digest.Applied != at {
@@ -455,8 +455,8 @@ func (n *nemesis) recovers(p *proc, d *engine.Driver) {
 }
 
 // expectRefusal starts the node on another disk image and checks that it fails with the expected error.
-func (n *nemesis) refused(p *proc, image *vfs.Mem, what string, expected func(error) bool) {
-	n.elsewhere(p, image, func(_ *engine.Driver, err error) {
+func (n *nemesis) expectRefusal(p *proc, image *vfs.Mem, what string, expected func(error) bool) {
+	n.startOnImage(p, image, func(_ *engine.Driver, err error) {
 		if err == nil || !expected(err) {
 			n.w.fail("S15", p.id, 0, "starts on %s: %v", what, err)
 		}
@@ -465,7 +465,7 @@ func (n *nemesis) refused(p *proc, image *vfs.Mem, what string, expected func(er
 
 // startOnImage briefly starts the node on another disk image and passes the result to fn. All frames that the node
 // sends are dropped.
-func (n *nemesis) elsewhere(p *proc, image *vfs.Mem, fn func(d *engine.Driver, err error)) {
+func (n *nemesis) startOnImage(p *proc, image *vfs.Mem, fn func(d *engine.Driver, err error)) {
 	own, known := p.disk.mem, p.disk.known
 	p.disk.mem, p.disk.known = image, n.w.newDurable()
 	p.fs = &diskFS{Mem: image, d: p.disk, calm: true}

@@ -10,18 +10,18 @@ import (
 // network carries frames between nodes, and messages between nodes and clients. It may drop, duplicate, delay, reorder
 // or corrupt a frame, or replay it much later.
 type network struct {
-	w    *world
-	calm bool            // if true, the only network faults are the cut links
-	cut  [][]bool        // cut[from-1][to-1] is true if that direction of the link is down
-	slow []time.Duration // extra delay for each receiver, which simulates a clogged link
-	old  []parcel        // past frames that are kept for replay; each holds a reference
-	idle []*parcel       // free list of delivered packets
-	met  [][]meeting     // indexed by [from-1][to-1]
-	last int64           // latest arrival time of any frame or message in flight
+	w          *world
+	calm       bool            // if true, the only network faults are the cut links
+	cut        [][]bool        // cut[from-1][to-1] is true if that direction of the link is down
+	slow       []time.Duration // extra delay for each receiver, which simulates a clogged link
+	old        []packet        // past frames that are kept for replay; each holds a reference
+	idle       []*packet       // free list of delivered packets
+	handshakes [][]handshake   // indexed by [from-1][to-1]
+	last       int64           // latest arrival time of any frame or message in flight
 }
 
 // packet is a frame in flight. It holds one reference to the frame.
-type parcel struct {
+type packet struct {
 	from, to wire.NodeID
 	frame    *wire.Buffer
 }
@@ -31,7 +31,7 @@ func (n *network) init(w *world) {
 	n.slow = make([]time.Duration, w.k.Most)
 	for range w.k.Most {
 		n.cut = append(n.cut, make([]bool, w.k.Most))
-		n.met = append(n.met, make([]meeting, w.k.Most))
+		n.handshakes = append(n.handshakes, make([]handshake, w.k.Most))
 	}
 }
 
@@ -53,9 +53,9 @@ func (n *network) delay() time.Duration {
 
 // carry delivers a message to or from a client by calling arrive after a random delay.
 func (n *network) carry(arrive func()) {
-	way := n.delay()
-	n.last = max(n.last, n.w.now+int64(way))
-	n.w.after(way, arrive)
+	transit := n.delay()
+	n.last = max(n.last, n.w.now+int64(transit))
+	n.w.after(transit, arrive)
 }
 
 // send sends a frame, subject to the network's faults. It takes over the caller's reference to f.
@@ -67,16 +67,16 @@ func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 		return true // the sender does not notice the loss
 	}
 	if !n.calm && (rare(f) || n.w.chance(40)) && len(n.old) < 64 {
-		n.old = append(n.old, parcel{from, to, f.Retain()})
+		n.old = append(n.old, packet{from, to, f.Retain()})
 	}
 	if !n.calm && n.w.percent(k.Repeat) {
 		n.w.counts["frames repeated"]++
-		n.fly(parcel{from, to, f.Retain()})
+		n.transmit(packet{from, to, f.Retain()})
 	}
 	if !n.calm && n.w.percent(k.Corrupt) {
 		f = n.damage(f)
 	}
-	n.fly(parcel{from, to, f})
+	n.transmit(packet{from, to, f})
 	return true
 }
 
@@ -107,24 +107,24 @@ func (n *network) damage(f *wire.Buffer) *wire.Buffer {
 	return c
 }
 
-func (n *network) fly(p parcel) {
-	way := n.delay() + n.slow[p.to-1]
-	n.last = max(n.last, n.w.now+int64(way))
-	at := new(parcel)
+func (n *network) transmit(p packet) {
+	transit := n.delay() + n.slow[p.to-1]
+	n.last = max(n.last, n.w.now+int64(transit))
+	at := new(packet)
 	if k := len(n.idle); k > 0 {
 		at, n.idle = n.idle[k-1], n.idle[:k-1]
 	}
 	*at = p
-	n.w.schedule(way, event{parcel: at})
+	n.w.schedule(transit, event{packet: at})
 }
 
 // arrive delivers a packet. Like the real transport, it checks the CRC before the node sees the frame.
-func (n *network) arrive(at *parcel) {
+func (n *network) arrive(at *packet) {
 	p := *at
-	*at = parcel{}
+	*at = packet{}
 	n.idle = append(n.idle, at)
 	to := n.w.procs[p.to-1]
-	if to.d == nil || n.cut[p.from-1][p.to-1] || to.suspicion.unaware && !to.suspicion.rolledBack {
+	if to.d == nil || n.cut[p.from-1][p.to-1] || to.lossState.unaware && !to.lossState.rolledBack {
 		// A node that was bootstrapped by mistake does not yet accept frames from peers that have data.
 		p.frame.Release()
 		return
@@ -137,7 +137,7 @@ func (n *network) arrive(at *parcel) {
 		return
 	}
 	n.w.add(entry{node: p.to, group: h.Group, what: "<", a: uint64(p.from), b: word(p.frame.Bytes(), 0), c: word(p.frame.Bytes(), 8) ^ uint64(h.Kind)<<56, frame: p.frame.Retain()})
-	if c := to.copy; c != nil && c.d.Err() == nil && (!c.stranger || n.acquainted(n.w.procs[p.from-1], c)) {
+	if c := to.copy; c != nil && c.d.Err() == nil && (!c.foreign || n.connected(n.w.procs[p.from-1], c)) {
 		c.handler(p.from, p.frame.Retain())
 	}
 	to.handler(p.from, p.frame)
@@ -151,13 +151,13 @@ func (n *network) replay() {
 	}
 	p := n.old[n.w.rng.IntN(len(n.old))]
 	n.w.counts["frames replayed late"]++
-	n.fly(parcel{p.from, p.to, p.frame.Retain()})
+	n.transmit(packet{p.from, p.to, p.frame.Retain()})
 }
 
 func (n *network) close() {
 	for _, e := range n.w.queue.events {
-		if e.parcel != nil {
-			e.parcel.frame.Release()
+		if e.packet != nil {
+			e.packet.frame.Release()
 		}
 	}
 	for _, p := range n.old {
@@ -189,24 +189,24 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		t.p.w.fail("S18", t.p.id, 0, "sends a malformed frame: %v", err)
 	}
 	discards := t.discards
-	from, stranger := t.p, int(to) <= len(t.p.w.procs) && to != 0 && !t.p.w.net.acquainted(t.p, t.p.w.procs[to-1])
-	if discards != t.discards || stranger && (from.twin || from.suspicion.unaware) {
+	from, rejected := t.p, int(to) <= len(t.p.w.procs) && to != 0 && !t.p.w.net.connected(t.p, t.p.w.procs[to-1])
+	if discards != t.discards || rejected && (from.duplicate || from.lossState.unaware) {
 		// Skip the oracle: such a process may send invalid frames, but no peer accepts them.
 		f.Release()
 		return true
 	}
-	if from.twin {
+	if from.duplicate {
 		// Only a planted bug gets here. Check the frame as if the real node had sent it, so that the oracle reports a
 		// violation.
 		from = t.p.w.procs[t.p.id-1]
 	}
 	t.p.w.oracles[m.Group-1].sent(from, &m)
-	if stranger {
+	if rejected {
 		f.Release()
 		return true
 	}
-	if m.Kind == wire.KindLearn && t.p.w.sound(t.p.w.procs[to-1]) {
-		t.p.w.taught++
+	if m.Kind == wire.KindLearn && t.p.w.working(t.p.w.procs[to-1]) {
+		t.p.w.learnFrames++
 	}
 	if !t.reaches(to) {
 		t.p.w.counts["frames sent to an old address"]++

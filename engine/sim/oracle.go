@@ -17,20 +17,20 @@ import (
 // and every reply. It does not trust the nodes' view of what is chosen, and applies the definition instead: a value is
 // chosen once a quorum has durably voted for it at one ballot.
 type oracle struct {
-	w       *world
-	g       wire.GroupID
-	model   model         // reference state after applying the chosen slots
-	slots   []slotTruth   // indexed by slot; index 0 is unused
-	prefix  wire.Slot     // every slot up to prefix is chosen
-	grown   int64         // time at which prefix last grew
-	begun   wire.Slot     // value of prefix when the current progress check began
-	owners  map[owned]int // run ID of the process that prepared each ballot
-	recall  recall
-	configs []wire.Membership // all configurations, in the order in which they were chosen
-	changes map[uint64][]byte // membership-change values, by hash
-	ballots int               // number of ballots prepared since the faults ended
-	tagged  map[uint64]uint64 // maps a value's tag to its hash
-	fast    int               // size of a fast quorum, or 0 outside fast mode
+	w        *world
+	g        wire.GroupID
+	model    model         // reference state after applying the chosen slots
+	slots    []slotTruth   // indexed by slot; index 0 is unused
+	prefix   wire.Slot     // every slot up to prefix is chosen
+	grown    int64         // time at which prefix last grew
+	begun    wire.Slot     // value of prefix when the current progress check began
+	owners   map[owned]int // run ID of the process that prepared each ballot
+	recorder recorder
+	configs  []wire.Membership // all configurations, in the order in which they were chosen
+	changes  map[uint64][]byte // membership-change values, by hash
+	ballots  int               // number of ballots prepared since the faults ended
+	tagged   map[uint64]uint64 // maps a value's tag to its hash
+	fast     int               // size of a fast quorum, or 0 outside fast mode
 
 	// acked is the highest slot that any client has seen in a reply or a read. Every later request must observe it.
 	acked  wire.Slot
@@ -62,8 +62,8 @@ type round struct {
 }
 
 func newOracle(w *world, g wire.GroupID) *oracle {
-	o := &oracle{w: w, g: g, owners: map[owned]int{}, recall: newRecall()}
-	o.configs, o.changes = []wire.Membership{w.founding()}, map[uint64][]byte{}
+	o := &oracle{w: w, g: g, owners: map[owned]int{}, recorder: newRecorder()}
+	o.configs, o.changes = []wire.Membership{w.initialMembers()}, map[uint64][]byte{}
 	if w.k.Mode == paxos.ModeFast {
 		o.fast, o.tagged = w.k.Quorums.Of(w.k.Nodes).Fast, map[uint64]uint64{}
 	}
@@ -114,7 +114,7 @@ func (o *oracle) round(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) 
 // vote counts a durable vote, and marks the slot as chosen if the vote completes a quorum.
 func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	r := o.round(by, s, b, hash)
-	r.cast(by, o.known(o.w.procs[by-1].disk).lives)
+	r.cast(by, o.known(o.w.procs[by-1].disk).incarnationMap)
 	m := o.decides(s)
 	_, quorum := o.sizes(m)
 	if o.isFast(b) {
@@ -178,7 +178,7 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 		}
 	case wire.KindRecTrim:
 		if o.w.auxiliary(d.id) {
-			o.forgotten(d.id, r.slot)
+			o.checkForgotten(d.id, r.slot)
 		} else if r.slot > k.snap {
 			o.w.fail("S6", d.id, r.slot, "the log is trimmed up to slot %d, the durable snapshot holds slot %d", r.slot, k.snap)
 		}
@@ -207,11 +207,11 @@ func (o *oracle) remember(d *disk, r *witnessed) {
 	}
 	switch r.kind {
 	case wire.KindRecPromise:
-		if l := k.lives.with(r.incarnations); l.of(d.id) > k.lives.of(d.id) {
-			k.lives = l
-			o.reborn(d.id, k)
+		if l := k.incarnationMap.with(r.incarnations); l.of(d.id) > k.incarnationMap.of(d.id) {
+			k.incarnationMap = l
+			o.newIncarnation(d.id, k)
 		} else {
-			k.lives = l
+			k.incarnationMap = l
 		}
 	case wire.KindRecVote:
 		o.round(d.id, r.slot, r.ballot, r.hash)
@@ -236,11 +236,11 @@ func (o *oracle) snapshotIn(image *vfs.Mem, d *disk) wire.Slot {
 }
 
 // checkRestart checks that a restarted node still has all of was, its durable state before the restart (S5, S15).
-func (o *oracle) compare(p *proc, was *durable) {
+func (o *oracle) checkRestart(p *proc, was *durable) {
 	k := o.known(p.disk)
-	if p.suspicion.unaware || p.suspicion.fresh && p.suspicion.groups != 0 {
+	if p.lossState.unaware || p.lossState.newLoss && p.lossState.recovering != 0 {
 		// The node lost data, and either knows it or will find out before it votes.
-		o.holders()
+		o.checkDurability()
 		return
 	}
 	if k.promise < was.promise {
@@ -251,7 +251,7 @@ func (o *oracle) compare(p *proc, was *durable) {
 			o.w.fail("S5", p.id, s, "restarted with promise %v for this slot, it had made %v durable", k.promised(s), b)
 		}
 	}
-	if k.snap < was.snap && !p.suspicion.fresh {
+	if k.snap < was.snap && !p.lossState.newLoss {
 		// A node may skip a damaged snapshot if its log reaches back to an older one.
 		o.w.fail("S15", p.id, was.snap, "restarted with a snapshot of slot %d, one of slot %d was durable", k.snap, was.snap)
 	}
@@ -276,7 +276,7 @@ func (o *oracle) compare(p *proc, was *durable) {
 			k.votes[s] = votes
 		}
 	}
-	o.holders()
+	o.checkDurability()
 }
 
 // checkDurability checks that, for every chosen slot, each prepare quorum contains a node that has a durable copy or is
@@ -284,7 +284,7 @@ func (o *oracle) compare(p *proc, was *durable) {
 //
 // It uses the quorums of the configuration in force. The previous configuration also qualifies, because the new members
 // may not have learned all earlier slots yet.
-func (o *oracle) holders() {
+func (o *oracle) checkDurability() {
 	force := len(o.configs) - 1
 	for o.configs[force].From > o.prefix+1 {
 		force--
@@ -306,7 +306,7 @@ func (o *oracle) held(s wire.Slot, m *wire.Membership) bool {
 	without := 0
 	for _, n := range m.Members {
 		p := o.w.procs[n.Node-1]
-		if k := o.known(p.disk); !p.suspicion.rotted && k.snap < s && !k.holds(s, o.slots[s].hash) {
+		if k := o.known(p.disk); !p.lossState.lostData && k.snap < s && !k.holds(s, o.slots[s].hash) {
 			without++
 		}
 	}
@@ -337,7 +337,7 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 			o.tag(p.id, m.Slot, m.Value.Tag(), hash)
 		}
 		if m.Scope == wire.ScopeRange {
-			o.below(p, m)
+			o.checkNoHole(p, m)
 		}
 	case wire.KindPrepare:
 		own := owned{m.Ballot, 0}
@@ -347,13 +347,13 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 		if k.promised(own.slot) < m.Ballot {
 			o.w.fail("S3", p.id, own.slot, "Prepare at ballot %v leaves, its disk holds promise %v", m.Ballot, k.promised(own.slot))
 		}
-		if life, ok := o.owners[own]; ok && life != p.life {
+		if runID, ok := o.owners[own]; ok && runID != p.runID {
 			o.w.fail("S5", p.id, own.slot, "ballot %v is prepared again after a restart", m.Ballot)
 		}
 		if _, ok := o.owners[own]; !ok && own.slot == 0 {
-			o.duels(p, m.Ballot)
+			o.countBallot(p, m.Ballot)
 		}
-		o.owners[own] = p.life
+		o.owners[own] = p.runID
 	case wire.KindHealReply:
 		if k.highest() < m.Ballot {
 			o.w.fail("S3", p.id, 0, "HealReply of ballot %v leaves, its disk holds no promise above %v", m.Ballot, k.highest())
@@ -416,7 +416,7 @@ func (o *oracle) chosenAt(s wire.Slot, b wire.Ballot) bool {
 
 // checkNoHole checks that the slot below a leader's proposal is either chosen or proposed at the same ballot (S7).
 // Slots above a hole would never be applied.
-func (o *oracle) below(p *proc, m *wire.Message) {
+func (o *oracle) checkNoHole(p *proc, m *wire.Message) {
 	if m.Slot-1 <= o.prefix || o.slot(m.Slot-1).chosen {
 		return
 	}
@@ -433,8 +433,8 @@ func (o *oracle) below(p *proc, m *wire.Message) {
 
 // countBallot limits the number of ballots that are used after the faults have ended (L3). The limit lets every node
 // try a few times, and allows one more election for a stalled disk.
-func (o *oracle) duels(p *proc, b wire.Ballot) {
-	if o.w.quiet {
+func (o *oracle) countBallot(p *proc, b wire.Ballot) {
+	if o.w.faultsOver {
 		if o.ballots++; o.ballots > 6*o.w.k.Nodes {
 			o.w.fail("L3", p.id, o.prefix, "group %d: ballot %v is the %dth since the faults stopped: %s", o.g, b, o.ballots, o.w.roles())
 		}
@@ -451,7 +451,7 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 		o.w.fail("S1", p.id, s, "learns value %s at ballot %v, and %s is chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
 	}
 	if r := p.reps[o.g-1]; v.IsMembers() && r.d != nil { // r.d is nil during startup and on a copy of the disk
-		o.agrees(p, r)
+		o.checkMembership(p, r)
 	}
 	if s == o.model.slot+1 {
 		o.model.apply(o.w, s, v)
@@ -496,7 +496,7 @@ func (o *oracle) installing(id wire.NodeID) {
 
 // checkEpoch checks the epoch of a reply in Multi-Paxos mode. The epoch must be nonzero, and at least as high as any
 // epoch that clients had seen when the request was first sent. Stale reads are exempt.
-func (o *oracle) inEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire.Slot) {
+func (o *oracle) checkEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire.Slot) {
 	switch {
 	case o.w.k.Mode != paxos.ModeMulti:
 	case op.mode == wire.QueryStale:
@@ -510,7 +510,7 @@ func (o *oracle) inEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire.Sl
 // replied checks a reply against the reference model (S3, S9, S10).
 func (o *oracle) replied(by wire.NodeID, op *operation, r *wire.Reply) {
 	s := r.Slot
-	o.inEpoch(by, op, r.Epoch, s)
+	o.checkEpoch(by, op, r.Epoch, s)
 	if s > o.prefix {
 		o.w.fail("S3", by, s, "a reply leaves before its slot is chosen: %s", o.ballotsOf(s))
 	}
@@ -551,7 +551,7 @@ func (o *oracle) answered(by wire.NodeID, op *operation, a *wire.Answers) {
 	if a.Slot > o.prefix {
 		o.w.fail("S7", by, a.Slot, "answers from slot %d, the true chosen prefix is %d", a.Slot, o.prefix)
 	}
-	o.inEpoch(by, op, a.Epoch, a.Slot)
+	o.checkEpoch(by, op, a.Epoch, a.Slot)
 	if op.mode != wire.QueryStale && a.Slot < op.after {
 		o.w.fail("S10", by, a.Slot, "a linearizable read answers from slot %d, slot %d was known to be done when it was asked", a.Slot, op.after)
 	}

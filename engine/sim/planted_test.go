@@ -24,7 +24,7 @@ func TestPlanted(t *testing.T) {
 			begin := time.Now()
 			var o Options
 			if bug == plant.RestsBesideDead { // groups rarely quiesce in the default schedules
-				o.Knobs = withRest(3)
+				o.Knobs = withIdleGroups(3)
 			}
 			s := Batch{knobs: o.Knobs, First: 1, Seeds: min(*seedsFlag, most), Again: 1 << 62}.Run()
 			plant.Choose(plant.None)

@@ -26,7 +26,7 @@ type proc struct {
 
 	origin int64 // monotonic clock offset in nanoseconds
 
-	life    int // changes at every start and exit, so that events of earlier runs can be dropped
+	runID   int // changes at every start and exit, so that events of earlier runs can be dropped
 	d       *engine.Driver
 	reps    []*replica // indexed by group ID - 1
 	fs      *diskFS
@@ -34,20 +34,20 @@ type proc struct {
 	handler func(from wire.NodeID, f *wire.Buffer)
 	due     [stages]bool // whether a node-level step is scheduled, by stage
 
-	pausedUntil  int64
-	stalledUntil int64 // the disk completes no operation before this time
-	deaf         int64 // clients cannot reach the node before this time
-	slow         time.Duration
-	asks         bool // last result of engine.Driver.Asks; such a node needs as many peers as a recovering one
-	lost         bool // the node stays down, or its disk stays stalled, until the schedule ends
-	acceptTorn   bool // start with AcceptTornTail
-	rejoin       bool // start with Rejoin, because the log is lost or corrupt
-	stays        bool // the node refused to start, and the operator will not make it rejoin
-	suspicion    suspicion
-	older        bool  // the node runs a build without the identity handshake, such as 994317a
-	twin         bool  // the process runs on a copy of the node's directory, at another address
-	stranger     bool  // the process is a duplicate that belongs to another cluster
-	copy         *proc // the node's running duplicate, or nil
+	pausedUntil     int64
+	stalledUntil    int64 // the disk completes no operation before this time
+	clientsCutUntil int64 // clients cannot reach the node before this time
+	slow            time.Duration
+	awaitsPeers     bool // last result of engine.Driver.Asks; such a node needs as many peers as a recovering one
+	lost            bool // the node stays down, or its disk stays stalled, until the schedule ends
+	acceptTorn      bool // start with AcceptTornTail
+	rejoin          bool // start with Rejoin, because the log is lost or corrupt
+	staysDown       bool // the node refused to start, and the operator will not make it rejoin
+	lossState       lossState
+	oldBuild        bool  // the node runs a build without the identity handshake, such as 994317a
+	duplicate       bool  // the process runs on a copy of the node's directory, at another address
+	foreign         bool  // the process is a duplicate that belongs to another cluster
+	copy            *proc // the node's running duplicate, or nil
 }
 
 // recheck is how often a blocked step checks whether a pause or disk stall is over. Both can end early.
@@ -73,7 +73,7 @@ var stageNames = [stages]string{"turn", "write", "sync", "apply", "receive", "sn
 
 func newProc(w *world, id wire.NodeID) *proc {
 	return &proc{
-		w: w, id: id, addr: home(id), disk: newDisk(w, id), rate: 1 + clockRate/1e6*(2*w.rng.Float64()-1), skew: w.rng.Int64N(int64(time.Hour)), origin: w.rng.Int64N(int64(time.Hour)),
+		w: w, id: id, addr: initialAddr(id), disk: newDisk(w, id), rate: 1 + clockRate/1e6*(2*w.rng.Float64()-1), skew: w.rng.Int64N(int64(time.Hour)), origin: w.rng.Int64N(int64(time.Hour)),
 	}
 }
 
@@ -98,7 +98,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 			return p.reps[g-1].state
 		},
 		Transport: p.port, FS: p.fs, SnapshotFS: snapFS{p.fs}, SegmentBytes: k.SegmentBytes,
-		Tick: k.Tick, HeartbeatTicks: k.HeartbeatTicks, ElectionTicks: k.ElectionTicks, Seed: p.w.o.Seed + uint64(p.life)<<32 + 1,
+		Tick: k.Tick, HeartbeatTicks: k.HeartbeatTicks, ElectionTicks: k.ElectionTicks, Seed: p.w.o.Seed + uint64(p.runID)<<32 + 1,
 		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease, LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes, BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		// Schedules with membership changes always accept a torn tail, because they do not exercise recovery.
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) && !p.rejoin, Rejoin: p.rejoin,
@@ -108,9 +108,9 @@ func (p *proc) config(bootstrap bool) engine.Config {
 // start starts a process on the node. The process may crash during startup or refuse to start.
 func (p *proc) start(bootstrap bool) {
 	w := p.w
-	p.life++
+	p.runID++
 	p.due = [stages]bool{}
-	p.suspicion.groups = 0
+	p.lossState.recovering = 0
 	p.pausedUntil, p.stalledUntil, p.slow = 0, 0, 0
 	p.reps = p.newReplicas()
 	p.disk.injected, p.disk.held = false, false
@@ -123,7 +123,7 @@ func (p *proc) start(bootstrap bool) {
 	}
 	p.disk.mem.SetHook(p.disk.hook)
 	p.disk.mem.CrashAt(p.disk.armed)
-	w.note(p.id, 0, "start", uint64(p.life), uint64(p.disk.armed), 0)
+	w.note(p.id, 0, "start", uint64(p.runID), uint64(p.disk.armed), 0)
 	d, err := engine.NewDriver(p.config(bootstrap), p.driverConfig())
 	if err != nil {
 		p.notStarted(err)
@@ -137,18 +137,18 @@ func (p *proc) start(bootstrap bool) {
 		w.counts["torn tails"]++
 	}
 	p.rejoin = false
-	p.recovered()
-	p.vouchLater()
+	p.checkRecovered()
+	p.acceptTornLater()
 	for _, r := range p.reps {
-		r.look()
+		r.checkApplied()
 	}
-	life := p.life
-	w.step(w.between(0, w.k.Tick), action{p: p, s: stageTick, life: life})
+	runID := p.runID
+	w.step(w.between(0, w.k.Tick), action{p: p, s: stageTick, runID: runID})
 	if w.k.Fsync.Mode == wal.Interval {
-		w.after(w.between(0, w.k.Fsync.Every), func() { p.flush(life) })
+		w.after(w.between(0, w.k.Fsync.Every), func() { p.flush(runID) })
 	}
 	if w.k.Standing {
-		p.inquire(p.life, 1)
+		p.pollPeers(p.runID, 1)
 	}
 	p.poke()
 }
@@ -194,15 +194,15 @@ func (p *proc) notStarted(err error) {
 		p.disk.mem.Reboot()
 	case errors.Is(err, vfs.ErrCrashed):
 		p.w.counts["crashes while starting"]++
-		p.lose()
+		p.powerLoss()
 	case p.disk.injected || p.disk.held:
 		p.disk.mem.Reboot()
-	case p.rejoins(err):
+	case p.tryRejoin(err):
 	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
 		// The node had recovered, but its lost-log marker is still there. The operator could not know that. The error
 		// tells the operator to let the node recover from its peers instead.
 		p.w.counts["operator's word for a lost log refused"]++
-		p.acceptTorn, p.suspicion.lost = false, true
+		p.acceptTorn, p.lossState.logSetAside = false, true
 		p.disk.mem.Reboot()
 	default:
 		p.w.fail("S15", p.id, 0, "does not start: %v", err)
@@ -214,9 +214,9 @@ func (p *proc) notStarted(err error) {
 func (p *proc) restartLater() { p.restartWithin(600 * time.Millisecond) }
 
 func (p *proc) restartWithin(most time.Duration) {
-	life := p.life
+	runID := p.runID
 	p.w.after(p.w.between(time.Millisecond, most), func() {
-		if p.life == life && p.d == nil && !p.stays && !p.lost {
+		if p.runID == runID && p.d == nil && !p.staysDown && !p.lost {
 			p.disk.armed = 0
 			p.upgrade()
 			p.start(false)
@@ -226,13 +226,13 @@ func (p *proc) restartWithin(most time.Duration) {
 
 // tick delivers a clock tick to all groups of the node. As with time.Ticker, a paused process gets only one tick when
 // it resumes, however many it missed.
-func (p *proc) tick(life int) {
+func (p *proc) tick(runID int) {
 	w := p.w
-	if p.life != life || p.d == nil {
+	if p.runID != runID || p.d == nil {
 		return
 	}
 	if p.pausedUntil > w.now {
-		w.step(min(time.Duration(p.pausedUntil-w.now), recheck), action{p: p, s: stageTick, life: life})
+		w.step(min(time.Duration(p.pausedUntil-w.now), recheck), action{p: p, s: stageTick, runID: runID})
 		return
 	}
 	w.note(p.id, 0, "tick", 0, 0, 0)
@@ -243,21 +243,21 @@ func (p *proc) tick(life int) {
 		}
 		r.turn(true)
 	}
-	w.step(time.Duration(float64(w.k.Tick)/p.rate), action{p: p, s: stageTick, life: life})
+	w.step(time.Duration(float64(w.k.Tick)/p.rate), action{p: p, s: stageTick, runID: runID})
 	p.poke()
 }
 
 // flush runs the periodic background sync of the fsync policy "interval".
-func (p *proc) flush(life int) {
+func (p *proc) flush(runID int) {
 	w := p.w
-	if p.life != life || p.d == nil {
+	if p.runID != runID || p.d == nil {
 		return
 	}
 	if p.pausedUntil <= w.now && p.stalledUntil <= w.now {
 		w.note(p.id, 0, "flush", 0, 0, 0)
 		p.d.Flush()
 	}
-	w.after(w.k.Fsync.Every, func() { p.flush(life) })
+	w.after(w.k.Fsync.Every, func() { p.flush(runID) })
 	p.poke()
 }
 
@@ -272,7 +272,7 @@ func (p *proc) poke() {
 		p.w.counts["crashes inside a file operation"]++
 		p.w.note(p.id, 0, "crash in file op", uint64(p.disk.armed), 0, 0)
 		p.kill()
-		p.lose()
+		p.powerLoss()
 		p.restartLater()
 		return
 	}
@@ -288,7 +288,7 @@ func (p *proc) poke() {
 		p.arm(nil, stageSync, k.Sync)
 	}
 	for _, r := range p.reps {
-		r.bounded()
+		r.checkBounds()
 		r.poke()
 	}
 }
@@ -304,17 +304,17 @@ func (p *proc) arm(r *replica, s stage, most time.Duration) {
 	if !p.w.net.calm && p.w.chance(50) {
 		d *= 8
 	}
-	p.w.step(d, action{p: p, r: r, s: s, life: p.life})
+	p.w.step(d, action{p: p, r: r, s: s, runID: p.runID})
 }
 
 // step runs one step of one stage, or postpones it if the process is paused or waiting for a stalled disk.
 func (p *proc) step(a action) {
 	w, s := p.w, a.s
 	if s == stageTick {
-		p.tick(a.life)
+		p.tick(a.runID)
 		return
 	}
-	if p.life != a.life || p.d == nil {
+	if p.runID != a.runID || p.d == nil {
 		return
 	}
 	if wait := max(p.pausedUntil, p.waitDisk(s)) - w.now; wait > 0 {
@@ -356,8 +356,8 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 			c["leaders with gaps"]++
 		}
 		c["votes proposed again"] += e.Reproposed
-		p.w.alone(p, p.w.oracles[g-1], e.Ballot)
-		p.w.besideAuxiliaries(g)
+		p.w.checkNoOlderLease(p, p.w.oracles[g-1], e.Ballot)
+		p.w.countAuxiliaryVotes(g)
 	case paxos.EventEngaged:
 		c["auxiliaries engaged"]++
 	case paxos.EventReleased:
@@ -379,7 +379,7 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 			c["slots of others finished"]++
 		}
 	default:
-		p.suspected(g, &e)
+		p.onRecoveryEvent(g, &e)
 	}
 }
 
@@ -391,7 +391,7 @@ func (p *proc) failed(err error) {
 	p.w.note(p.id, 0, "failed", 0, 0, 0)
 	p.kill()
 	if p.w.chance(2) {
-		p.lose()
+		p.powerLoss()
 	} else {
 		p.disk.mem.Reboot()
 	}
@@ -401,24 +401,24 @@ func (p *proc) failed(err error) {
 // kill terminates the process immediately. Nothing that it does afterwards reaches the network or the disk.
 func (p *proc) kill() {
 	p.fs.dead, p.port.dead = true, true
-	p.life++
+	p.runID++
 	d := p.d
 	p.d, p.handler = nil, nil
 	_ = d.Close() // errors are expected because the disk is detached
-	p.missed()
+	p.announceExit()
 }
 
 // announceExit notifies a random subset of the peers that p has exited, each after a random delay.
-func (p *proc) missed() {
+func (p *proc) announceExit() {
 	for _, q := range p.w.procs {
 		if q != p && p.w.chance(2) {
-			p.w.after(p.w.between(0, 20*time.Millisecond), func() { q.hears(p.id) })
+			p.w.after(p.w.between(0, 20*time.Millisecond), func() { q.notifyDown(p.id) })
 		}
 	}
 }
 
 // notifyDown reports to p that a peer is down. The report may be false.
-func (p *proc) hears(gone wire.NodeID) {
+func (p *proc) notifyDown(gone wire.NodeID) {
 	if p.d != nil {
 		p.w.counts["peers seen gone"]++
 		p.d.Gone(gone)
@@ -434,7 +434,7 @@ func (p *proc) crash(power bool) {
 		p.kill()
 	}
 	if power {
-		p.lose()
+		p.powerLoss()
 	} else {
 		p.disk.mem.Reboot()
 	}
@@ -442,7 +442,7 @@ func (p *proc) crash(power bool) {
 
 // powerLoss simulates a power loss, in which a random part of the unsynced data survives. Relaxed fsync policies
 // promise nothing after a power loss, so under those it only reboots the disk.
-func (p *proc) lose() {
+func (p *proc) powerLoss() {
 	p.disk.armed = 0
 	if p.w.relaxed() {
 		p.disk.mem.Reboot()
@@ -466,7 +466,7 @@ func (p *proc) stop() {
 	d := p.d
 	err := d.Close()
 	p.fs.dead, p.port.dead = true, true
-	p.life++
+	p.runID++
 	p.d, p.handler = nil, nil
 	injected := p.disk.injected // a background sync may have failed unnoticed
 	p.disk.mem.Reboot()
@@ -488,7 +488,7 @@ func (p *proc) discard() {
 
 // checkRecovered is called after a start. It copies the disk, drops all unsynced data and reads the result with the
 // log's own reader. It then compares that state with the records that diskFS saw being synced before the restart.
-func (p *proc) recovered() {
+func (p *proc) checkRecovered() {
 	d := p.disk
 	image := d.mem.Clone()
 	image.PowerLoss(vfs.LoseAll, 0)
@@ -507,10 +507,10 @@ func (p *proc) recovered() {
 		p.w.fail("S15", p.id, 0, "what is durable after the start would be refused: %v", err)
 	}
 	for i, o := range p.w.oracles {
-		o.compare(p, &was[i])
+		o.checkRestart(p, &was[i])
 	}
-	p.suspicion.fresh = false
-	if p.suspicion.groups == 0 && !p.suspicion.unaware {
-		p.suspicion.rotted = false // The damaged data was not needed or has been rewritten, so nothing is missing.
+	p.lossState.newLoss = false
+	if p.lossState.recovering == 0 && !p.lossState.unaware {
+		p.lossState.lostData = false // The damaged data was not needed or has been rewritten, so nothing is missing.
 	}
 }

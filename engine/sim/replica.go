@@ -50,13 +50,13 @@ func (r *replica) poke() {
 		if at, ok := d.Deadline(); ok {
 			wait := float64(at-r.p.skew)/r.p.rate - float64(r.p.w.now)
 			r.due[stageDeadline] = true
-			r.p.w.step(time.Duration(max(wait, 0))+1, action{p: r.p, r: r, s: stageDeadline, life: r.p.life})
+			r.p.w.step(time.Duration(max(wait, 0))+1, action{p: r.p, r: r, s: stageDeadline, runID: r.p.runID})
 		}
 	}
 }
 
 // checkBounds checks that every queue, buffer and table is within its limit (S17).
-func (r *replica) bounded() {
+func (r *replica) checkBounds() {
 	usage := r.d.Usage()
 	for i := range usage {
 		if u := &usage[i]; u.Used > u.Max || u.Used < 0 {
@@ -72,10 +72,10 @@ func (r *replica) step(s stage) {
 		r.turn(false)
 	case stageApply:
 		r.d.Apply()
-		r.look()
+		r.checkApplied()
 	case stageReceive:
 		r.d.Receive()
-		r.look()
+		r.checkApplied()
 	case stageJob:
 		r.d.Job()
 	case stageTransfer:
@@ -95,14 +95,14 @@ func (r *replica) turn(tick bool) {
 
 // retryTransfers keeps the retry timer running while snapshot transfers are in progress.
 func (r *replica) retryTransfers() {
-	p, life := r.p, r.p.life
+	p, runID := r.p, r.p.runID
 	if r.retries || r.d.Transfers() == 0 {
 		return
 	}
 	r.retries = true
 	p.w.after(time.Duration(engine.TransferRetry), func() {
 		r.retries = false
-		if p.life == life && p.d != nil && p.d.Err() == nil {
+		if p.runID == runID && p.d != nil && p.d.Err() == nil {
 			p.w.note(p.id, r.o.g, "transfer retry", 0, 0, 0)
 			r.d.Transfer(true)
 			r.retryTransfers()
@@ -112,7 +112,7 @@ func (r *replica) retryTransfers() {
 }
 
 // checkApplied compares the replica's state with the state that other replicas had at the same slot.
-func (r *replica) look() {
+func (r *replica) checkApplied() {
 	if g := r.d.Digest(); g.Applied != r.applied {
 		r.o.applied(r.p, r.applied, g)
 		r.applied = g.Applied

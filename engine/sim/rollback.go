@@ -11,7 +11,7 @@ import (
 // restore a backup (docs/faults.md F21). The node has then lost its recent votes and must recover before it votes
 // again.
 func (n *nemesis) rollBack(p *proc) {
-	if n.spared(p) || p.ails() || p.older {
+	if n.cannotLoseData(p) || p.hasDamage() || p.oldBuild {
 		return
 	}
 	copied := p.d.Tell(p.id, transport.Standing{})
@@ -19,13 +19,13 @@ func (n *nemesis) rollBack(p *proc) {
 	image, dirty, named := p.disk.mem.Clone(), maps.Clone(p.disk.dirty), maps.Clone(p.disk.named)
 	p.restartWithin(50 * time.Millisecond)
 	n.w.after(n.w.between(100*time.Millisecond, time.Second), func() {
-		if n.over || p.d == nil || n.spared(p) || !n.w.knownAsOlder(p, copied) {
+		if n.over || p.d == nil || n.cannotLoseData(p) || !n.w.knownAsOlder(p, copied) {
 			return
 		}
 		p.crash(false)
 		p.disk.mem, p.disk.dirty, p.disk.named = image, dirty, named
-		p.loses()
-		p.suspicion.unaware, p.suspicion.rolledBack = true, true
+		p.markDataLoss()
+		p.lossState.unaware, p.lossState.rolledBack = true, true
 		n.w.counts["directories rolled back"]++
 		p.restartWithin(100 * time.Millisecond)
 	})
@@ -35,7 +35,7 @@ func (n *nemesis) rollBack(p *proc) {
 // promise to detect a rollback if no peer has.
 func (w *world) knownAsOlder(p *proc, copied transport.Standing) bool {
 	for _, q := range w.procs {
-		if q != p && (q.d == nil || q.older || q.ails() || q.suspicion.groups != 0 || q.d.Tell(p.id, copied).Flags&transport.Older == 0) {
+		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() || q.lossState.recovering != 0 || q.d.Tell(p.id, copied).Flags&transport.Older == 0) {
 			return false
 		}
 	}

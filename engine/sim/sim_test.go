@@ -152,7 +152,7 @@ func TestBatch(t *testing.T) {
 
 // TestViolationIsReported checks that a violation keeps its property, node and slot, and carries the seed, event number
 // and trace.
-func TestViolationIsTold(t *testing.T) {
+func TestViolationIsReported(t *testing.T) {
 	var w *world
 	r := func() (r *Result) {
 		w = newWorld(Options{Seed: 3, Nodes: 3})

@@ -12,7 +12,7 @@ import (
 // TestRecoveryRequestsWithStalledDisk sends many recovery requests to a node whose disk is stalled. Each reply carries
 // all of the node's votes and has to wait for the disk, so the node would run out of memory if it queued one reply per
 // request.
-func TestHealRequestsBesideStalledDisk(t *testing.T) {
+func TestRecoveryRequestsWithStalledDisk(t *testing.T) {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
 		k.Mode, k.Learn, k.Quorums, k.Groups, k.Clients, k.Fsync = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}, 1, 1, always
 		k.Limits.SyncBacklog, k.Drop, k.Corrupt, k.Late, k.Think = 1<<10, 0, 0, 0, time.Millisecond
@@ -48,14 +48,14 @@ func TestHealRequestsBesideStalledDisk(t *testing.T) {
 
 // TestPeerDeathsWhilePaused checks that a paused node's mailbox stays bounded when the same peer is reported dead many
 // times.
-func TestDeathsBesidePausedNode(t *testing.T) {
+func TestPeerDeathsWhilePaused(t *testing.T) {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) { k.Groups, k.Limits.PeerItems = 1, 256 }})
 	defer w.close()
 	w.start()
 	for range 1000 {
 		w.procs[0].d.Gone(2)
 	}
-	w.procs[0].reps[0].bounded()
+	w.procs[0].reps[0].checkBounds()
 }
 
 func used(t *testing.T, usage []engine.Usage, name string) int64 {

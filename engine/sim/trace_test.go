@@ -34,7 +34,7 @@ func TestViolationNamesVotes(t *testing.T) {
 
 // TestTraceShowsDetails checks that a trace shows the content of events: values, client requests and the end of a
 // pause.
-func TestTraceShowsWhat(t *testing.T) {
+func TestTraceShowsDetails(t *testing.T) {
 	var all strings.Builder
 	w := newWorld(Options{Seed: 3, Nodes: 3, Trace: func(l string) { all.WriteString(l + "\n") }, Knobs: func(k *Knobs) {
 		k.Mode, k.Quorums, k.Fsync, k.Groups, k.Chaos, k.Changes = paxos.ModeMulti, paxos.Quorums{}, always, 1, 2*time.Second, false

@@ -65,23 +65,23 @@ type world struct {
 	queue timeline
 	seq   uint64 // sequence number of the most recently scheduled event
 
-	procs     []*proc // indexed by node ID - 1
-	changing  int     // number of membership changes in progress
-	found     bool    // if true, frames reach a node even if the sender has a stale address
-	changeErr error   // result of the last completed membership change
-	net       network
-	clients   []*client
-	oracles   []*oracle // indexed by group ID - 1
-	nemesis   nemesis
+	procs        []*proc // indexed by node ID - 1
+	changing     int     // number of membership changes in progress
+	allReachable bool    // if true, frames reach a node even if the sender has a stale address
+	changeErr    error   // result of the last completed membership change
+	net          network
+	clients      []*client
+	oracles      []*oracle // indexed by group ID - 1
+	nemesis      nemesis
 
-	events int
-	hash   uint64
-	ring   [128]entry
-	counts Counts
-	fresh  bool // whether clients start new operations
-	quiet  bool // the fault phase has ended and its in-flight frames have arrived
-	ruined bool // a disaster has been injected (see beyond.go)
-	taught int  // number of Learn frames sent to nodes with a working disk
+	events        int
+	hash          uint64
+	ring          [128]entry
+	counts        Counts
+	clientsActive bool // whether clients start new operations
+	faultsOver    bool // the fault phase has ended and its in-flight frames have arrived
+	unsurvivable  bool // a disaster has been injected (see beyond.go)
+	learnFrames   int  // number of Learn frames sent to nodes with a working disk
 }
 
 // Run runs the schedule for o.Seed until it ends or violates a property.
@@ -139,11 +139,11 @@ func newWorld(o Options) *world {
 	if o.Beyond && o.Nodes == 0 {
 		o.Nodes = 3 + 2*w.rng.IntN(2)
 	}
-	w.k = drawKnobs(w.rng, o.Nodes)
+	w.k = pickKnobs(w.rng, o.Nodes)
 	if o.Knobs == nil && !o.Beyond { // custom knobs and Beyond rely on their own node counts and quorums
-		w.k.drawAuxiliary(o.Seed)
-		w.k.drawAdaptive(o.Seed)
-		w.k.drawUpgrade(o.Seed)
+		w.k.pickAuxiliary(o.Seed)
+		w.k.pickAdaptive(o.Seed)
+		w.k.pickUpgrade(o.Seed)
 	}
 	if o.Beyond {
 		w.k.Fsync, w.k.Quorums, w.k.Changes = always, paxos.Quorums{}, false
@@ -162,7 +162,7 @@ func newWorld(o Options) *world {
 	w.net.init(w)
 	for i := range w.k.Nodes {
 		w.procs = append(w.procs, newProc(w, wire.NodeID(i+1)))
-		w.procs[i].older = w.k.Upgrade
+		w.procs[i].oldBuild = w.k.Upgrade
 	}
 	for i := range w.k.Clients {
 		w.clients = append(w.clients, newClient(w, i))
@@ -184,7 +184,7 @@ func (w *world) start() {
 	for _, p := range w.procs {
 		p.start(true)
 	}
-	w.fresh = true
+	w.clientsActive = true
 	for _, c := range w.clients {
 		c.wake(w.between(0, 50*time.Millisecond))
 	}
@@ -212,12 +212,12 @@ func (w *world) runUntil(end int64, done func() bool) bool {
 		switch {
 		case ev.fn != nil:
 			ev.fn()
-		case ev.parcel != nil:
-			w.net.arrive(ev.parcel)
+		case ev.packet != nil:
+			w.net.arrive(ev.packet)
 		default:
 			ev.action.p.step(ev.action)
 		}
-		w.oneLease()
+		w.checkLeases()
 	}
 }
 
@@ -269,16 +269,16 @@ func (w *world) close() {
 // the most frequent, so they have their own fields to avoid allocating a closure.
 type event struct {
 	fn     func()
-	parcel *parcel
+	packet *packet
 	action action
 }
 
 // action identifies one step of a process or of one of its replicas.
 type action struct {
-	p    *proc
-	r    *replica // nil for a step of the node itself
-	s    stage
-	life int // run ID of the process; the step is dropped if the process has restarted
+	p     *proc
+	r     *replica // nil for a step of the node itself
+	s     stage
+	runID int // run ID of the process; the step is dropped if the process has restarted
 }
 
 // timeline is a min-heap of events, ordered by time. The heap entries hold no pointers, so moving them needs no GC

@@ -14,12 +14,12 @@ import (
 
 // History holds a history in memory. It uses about 70 bytes per call and 100 bytes per operation on a sampled key.
 type History struct {
-	fresh bool // whether all keys start out unwritten
-	cut   int64
-	most  int // limit on len(calls)
-	calls []call
-	ops   int // number of events in keys
-	keys  map[uint64][]event
+	fresh    bool // whether all keys start out unwritten
+	cut      int64
+	maxCalls int // limit on len(calls)
+	calls    []call
+	ops      int // number of events in keys
+	keys     map[uint64][]event
 
 	// Key returns the name of a key for use in findings. If it is nil, keys are printed as numbers.
 	Key func(key uint64) string
@@ -53,16 +53,16 @@ const opsMax = 1 << 22
 
 // New returns an empty History. Set fresh if no key was written before the history began.
 func New(fresh bool) *History {
-	return &History{fresh: fresh, cut: history.Never, most: CallsMax, keys: map[uint64][]event{}}
+	return &History{fresh: fresh, cut: history.Never, maxCalls: CallsMax, keys: map[uint64][]event{}}
 }
 
 // Add adds a call. It returns false if the history is full, in which case operations sent from that call onward are not
 // checked.
 func (h *History) Add(c *history.Call) bool {
 	if h.ops+len(c.Ops) > opsMax {
-		h.most = len(h.calls) // reject this call and all later ones
+		h.maxCalls = len(h.calls) // reject this call and all later ones
 	}
-	if len(h.calls) >= h.most {
+	if len(h.calls) >= h.maxCalls {
 		if len(c.Ops) > 0 {
 			h.Cut(c.Invoke)
 		}
@@ -152,7 +152,7 @@ func (c *call) place() place {
 
 // uncertain reports whether a call's results cannot be used to check a key, because its outcome is unknown or it
 // returned after the cut.
-func (h *History) lost(c *call) bool { return c.unknown || c.ret > h.cut }
+func (h *History) uncertain(c *call) bool { return c.unknown || c.ret > h.cut }
 
 func seconds(nanos int64) string { return fmt.Sprintf("%.6fs", time.Duration(nanos).Seconds()) }
 

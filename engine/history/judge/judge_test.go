@@ -409,7 +409,7 @@ func TestStaleReads(t *testing.T) {
 func TestTooManyCalls(t *testing.T) {
 	calls := newScript(11).run(400)
 	h := New(true)
-	h.most = 150
+	h.maxCalls = 150
 	refused := 0
 	for i := range calls {
 		if !h.Add(&calls[i]) {

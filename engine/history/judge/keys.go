@@ -23,7 +23,7 @@ func (h *History) ByKey(limit time.Duration) *Report {
 	r := &Report{}
 	end := time.Now().Add(limit)
 	for _, key := range h.sortedKeys() {
-		ops := h.timeless(key)
+		ops := h.opsWithoutSlots(key)
 		if len(ops.known) == 0 {
 			continue
 		}
@@ -54,7 +54,7 @@ type keyOps struct {
 
 // opsWithoutSlots returns the operations on a key that ByKey checks. It omits stale queries, because real time does not
 // constrain their results.
-func (h *History) timeless(key uint64) keyOps {
+func (h *History) opsWithoutSlots(key uint64) keyOps {
 	ops := keyOps{fresh: h.fresh}
 	events := h.keys[key]
 	for i := range events {
@@ -62,7 +62,7 @@ func (h *History) timeless(key uint64) keyOps {
 		c := &h.calls[e.call]
 		switch {
 		case c.kind == history.Stale:
-		case h.lost(c):
+		case h.uncertain(c):
 			if e.Writes() {
 				ops.maybe = append(ops.maybe, e)
 			}
@@ -185,7 +185,7 @@ type model struct {
 // modelState is the key's state, plus the number of readers of its current version that the search has placed. All of
 // those readers must be placed before the next write. Without this rule, porcupine would place the write first,
 // backtrack only when a skipped reader's interval ended, and try every combination of such mistakes.
-type moment struct {
+type modelState struct {
 	state
 	placed int
 }
@@ -200,30 +200,30 @@ func newModel(start state, known []*event) porcupine.Model {
 		}
 	}
 	return porcupine.Model{
-		Init:  func() any { return moment{state: start} },
-		Step:  func(s, in, _ any) (bool, any) { return m.step(s.(moment), in.(input)) },
-		Equal: func(a, b any) bool { return a.(moment) == b.(moment) },
+		Init:  func() any { return modelState{state: start} },
+		Step:  func(s, in, _ any) (bool, any) { return m.step(s.(modelState), in.(input)) },
+		Equal: func(a, b any) bool { return a.(modelState) == b.(modelState) },
 		Hash: func(s any) uint64 {
-			v := s.(moment)
+			v := s.(modelState)
 			return (v.version*0x9e3779b97f4a7c15^v.value.Bits)*0x9e3779b97f4a7c15 + uint64(v.placed)
 		},
 	}
 }
 
-func (m *model) step(now moment, op input) (bool, moment) {
+func (m *model) step(now modelState, op input) (bool, modelState) {
 	if op.unknown {
 		return m.maybeStep(now, op.e)
 	}
 	next, _, ok := step(now.state, &op.e.Op)
 	if !wrote(&op.e.Op) {
-		return ok, moment{next, now.placed + 1}
+		return ok, modelState{next, now.placed + 1}
 	}
-	return ok && now.placed == m.seen[now.version], moment{state: next}
+	return ok && now.placed == m.seen[now.version], modelState{state: next}
 }
 
 // maybeStep applies an operation whose outcome is unknown. The operation may take effect only where a version is
 // missing. Once the window's last version is reached, it may also have had no effect.
-func (m *model) maybeStep(s moment, e *event) (bool, moment) {
+func (m *model) maybeStep(s modelState, e *event) (bool, modelState) {
 	switch {
 	case s.version >= m.last:
 		return true, s
@@ -231,13 +231,13 @@ func (m *model) maybeStep(s moment, e *event) (bool, moment) {
 		return false, s
 	case s.known:
 		next, _ := execute(s.state, &e.Op)
-		return next.version != s.version, moment{state: next}
+		return next.version != s.version, modelState{state: next}
 	}
 	next := state{version: s.version + 1}
 	if e.Arg != history.None {
 		next.known, next.present, next.value = true, true, e.Arg
 	}
-	return true, moment{state: next}
+	return true, modelState{state: next}
 }
 
 // explain reports that a window has no linearization. The finding shows how far the longest partial linearization got,
@@ -252,7 +252,7 @@ func (h *History) explain(r *Report, model porcupine.Model, known []*event, star
 		}
 	}
 	in := map[*event]bool{}
-	s := any(moment{state: start})
+	s := any(modelState{state: start})
 	for _, op := range longest {
 		in[op.Input.(input).e] = true
 		_, s = model.Step(s, op.Input, nil)
@@ -273,5 +273,5 @@ func (h *History) explain(r *Report, model porcupine.Model, known []*event, star
 		behind = fmt.Sprintf("%d operations, the last {%s},", n, h.name(longest[n-1].Input.(input).e))
 	}
 	r.find("porcupine: no order of the operations on %s agrees with real time and results: after %s which leave %v, there is no place for %s",
-		h.keyName(known[0].Key), behind, s.(moment).state, strings.Join(names, ", "))
+		h.keyName(known[0].Key), behind, s.(modelState).state, strings.Join(names, ", "))
 }

@@ -26,13 +26,13 @@ func (s state) String() string {
 }
 
 // outcome is an operation's result, normalized for comparison.
-type told struct {
+type outcome struct {
 	status  kv.Status
 	version uint64
 	value   history.Value
 }
 
-func result(o *history.Op) told { return told{o.Status, o.Version, nonempty(o.Value)} }
+func result(o *history.Op) outcome { return outcome{o.Status, o.Version, nonempty(o.Value)} }
 
 // nonempty maps an empty value to None, because results do not distinguish the two.
 func nonempty(v history.Value) history.Value {
@@ -42,7 +42,7 @@ func nonempty(v history.Value) history.Value {
 	return v
 }
 
-func (t told) String() string {
+func (t outcome) String() string {
 	s := fmt.Sprintf("%v, version %d", t.status, t.version)
 	if t.value != history.None {
 		s += fmt.Sprintf(", value %v", t.value)
@@ -51,36 +51,36 @@ func (t told) String() string {
 }
 
 // execute applies an operation to a state whose value is known, and returns the next state and the expected result.
-func execute(s state, o *history.Op) (state, told) {
+func execute(s state, o *history.Op) (state, outcome) {
 	write := func(present bool, v history.Value) state { return state{s.version + 1, true, present, v} }
 	switch o.Kind {
 	case kv.OpPut:
 		next := write(true, o.Arg)
-		return next, told{kv.StatusOK, next.version, history.None}
+		return next, outcome{kv.StatusOK, next.version, history.None}
 	case kv.OpGet:
 		if !s.present {
-			return s, told{kv.StatusNotFound, s.version, history.None}
+			return s, outcome{kv.StatusNotFound, s.version, history.None}
 		}
-		return s, told{kv.StatusOK, s.version, nonempty(s.value)}
+		return s, outcome{kv.StatusOK, s.version, nonempty(s.value)}
 	case kv.OpDelete:
 		if !s.present {
-			return s, told{kv.StatusNotFound, s.version, history.None}
+			return s, outcome{kv.StatusNotFound, s.version, history.None}
 		}
 		next := write(false, history.None)
-		return next, told{kv.StatusOK, next.version, history.None}
+		return next, outcome{kv.StatusOK, next.version, history.None}
 	case kv.OpCAS:
 		expect := o.Old != history.None
 		if s.present == expect && (!expect || s.value == o.Old) {
 			next := write(true, o.Arg)
-			return next, told{kv.StatusOK, next.version, history.None}
+			return next, outcome{kv.StatusOK, next.version, history.None}
 		}
-		return s, told{kv.StatusMismatch, s.version, nonempty(s.value)}
+		return s, outcome{kv.StatusMismatch, s.version, nonempty(s.value)}
 	}
 	if s.present && s.value.Size != 9 {
-		return s, told{kv.StatusBadValue, s.version, history.None}
+		return s, outcome{kv.StatusBadValue, s.version, history.None}
 	}
 	next := write(true, history.Int(s.value.Bits+uint64(o.Delta)))
-	return next, told{kv.StatusOK, next.version, next.value}
+	return next, outcome{kv.StatusOK, next.version, next.value}
 }
 
 // wrote reports whether an operation's result shows that it changed its key.
@@ -96,10 +96,10 @@ func before(o *history.Op) uint64 {
 
 // step checks an operation's result against the preceding state s and returns the next state. If the result contradicts
 // s, ok is false and want holds the expected result, as far as it is known.
-func step(s state, o *history.Op) (next state, want told, ok bool) {
+func step(s state, o *history.Op) (next state, want outcome, ok bool) {
 	got := result(o)
 	if !s.known {
-		return learn(s, o), told{version: s.version}, before(o) == s.version && possible(o)
+		return learn(s, o), outcome{version: s.version}, before(o) == s.version && possible(o)
 	}
 	next, want = execute(s, o)
 	if got.status == kv.StatusTooLarge && want.value != history.None && want.version == s.version {
@@ -144,7 +144,7 @@ func learn(s state, o *history.Op) state {
 }
 
 // could reports whether a get that directly follows the write o could return got.
-func could(o *history.Op, got told) bool {
+func could(o *history.Op, got outcome) bool {
 	switch o.Kind {
 	case kv.OpDelete:
 		return got.status == kv.StatusNotFound

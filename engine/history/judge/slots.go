@@ -94,7 +94,7 @@ func (h *History) once(r *Report) {
 }
 
 // replay replays one key's operations in log order.
-type chain struct {
+type replay struct {
 	h       *History
 	r       *Report
 	state   state
@@ -108,13 +108,13 @@ type chain struct {
 // execute replays the operations on a key and checks their results.
 func (h *History) execute(r *Report, key uint64) {
 	events := h.keys[key]
-	c := chain{h: h, r: r, state: state{known: true}, begun: h.fresh}
+	c := replay{h: h, r: r, state: state{known: true}, begun: h.fresh}
 	var known []*event
 	for i := range events {
 		e := &events[i]
 		of := &h.calls[e.call]
 		switch {
-		case h.lost(of):
+		case h.uncertain(of):
 			if e.Writes() {
 				c.maybe = append(c.maybe, e)
 				c.open = append(c.open, of.invoke)
@@ -138,7 +138,7 @@ func (h *History) execute(r *Report, key uint64) {
 }
 
 // step checks the next operation. After a violation, it continues from the state that the client saw.
-func (c *chain) step(e *event) {
+func (c *replay) step(e *event) {
 	if !c.begun {
 		c.begun, c.state = true, state{version: before(&e.Op)}
 	}
@@ -172,7 +172,7 @@ func (c *chain) step(e *event) {
 	}
 }
 
-func (c *chain) advance(e *event, next state) {
+func (c *replay) advance(e *event, next state) {
 	c.state = next
 	if wrote(&e.Op) {
 		c.last = e
@@ -181,7 +181,7 @@ func (c *chain) advance(e *event, next state) {
 
 // explained reports whether the value that e read after missing versions could come from a write with an unknown
 // outcome.
-func (c *chain) explained(e *event) bool {
+func (c *replay) explained(e *event) bool {
 	if e.Kind != kv.OpGet {
 		return true
 	}
@@ -189,7 +189,7 @@ func (c *chain) explained(e *event) bool {
 	return slices.ContainsFunc(c.maybe, func(m *event) bool { return could(&m.Op, got) })
 }
 
-func (c *chain) find(e *event, want told) {
+func (c *replay) find(e *event, want outcome) {
 	after := "the beginning"
 	if c.last != nil {
 		after = "{" + c.h.name(c.last) + "}"

@@ -43,7 +43,7 @@ type round struct {
 // truth describes what is really chosen in a cluster state, regardless of what the nodes believe. A value is chosen
 // once a quorum has durably voted for it at one ballot.
 type truth struct {
-	v      *vocabulary
+	v      *interner
 	nodes  []*facts
 	rounds []round
 	chosen []round // indexed by slot; voters is 0 if nothing is chosen
@@ -51,7 +51,7 @@ type truth struct {
 }
 
 // check checks the properties of a cluster state, given the facts of each node.
-func check(v *vocabulary, slots wire.Slot, nodes []*facts) *Violation {
+func check(v *interner, slots wire.Slot, nodes []*facts) *Violation {
 	t := truth{v: v, nodes: nodes, chosen: make([]round, slots+8)}
 	for i, f := range nodes {
 		for _, p := range f.proposed {
@@ -65,7 +65,7 @@ func check(v *vocabulary, slots wire.Slot, nodes []*facts) *Violation {
 			}
 		}
 	}
-	for _, rule := range []func() *Violation{t.oneVote, t.agreement, t.early, t.learned, t.tallies} {
+	for _, rule := range []func() *Violation{t.oneVote, t.agreement, t.proposals, t.learned, t.tallies} {
 		if bad := rule(); bad != nil {
 			return bad
 		}
@@ -111,7 +111,7 @@ func (t *truth) agreement() *Violation {
 
 // proposals checks that once a value is chosen, no higher ballot proposes another value (S4; P2c in Paxos Made Simple,
 // section 2.2).
-func (t *truth) early() *Violation {
+func (t *truth) proposals() *Violation {
 	for _, r := range t.rounds {
 		if int(r.slot) >= len(t.chosen) {
 			continue

@@ -85,7 +85,7 @@ var special map[string]func(*encoder, reflect.Value, reflect.Value)
 func init() { // A plain initializer would cause an initialization cycle.
 	special = map[string]func(*encoder, reflect.Value, reflect.Value){
 		"entry.frame":     (*encoder).valueOf, // only the value matters, because the frame is never retransmitted
-		"entry.sent":      (*encoder).fresh,
+		"entry.sent":      (*encoder).sentTick,
 		"offer.frame":     (*encoder).valueOf, // as for entry.frame
 		"slotLog.ring":    (*encoder).ring,    // the stored slots, regardless of their position in the ring
 		"ownRecords.q":    (*encoder).queue,   // only the records that are still queued
@@ -112,7 +112,7 @@ var idle = map[string]func(paxos.Role) bool{
 
 // usedInFastMode lists the fields in idle that must not be omitted in fast mode. There, a follower needs to know its
 // leader in order to propose, and it counts votes, including its own.
-var everybodys = map[string]bool{
+var usedInFastMode = map[string]bool{
 	"election.leader": true, "election.ballot": true, "acceptor.own": true, "peer.round": true, "entry.votes": true,
 }
 
@@ -124,7 +124,7 @@ func notLeading(r paxos.Role) bool   { return r != paxos.Leader }
 
 // encoder computes canonical encodings.
 type encoder struct {
-	words   *vocabulary
+	ids     *interner
 	drop    bool   // whether Reductions.Stale is enabled
 	asks    bool   // whether the scope has Fetches or pre-votes
 	fast    bool   // whether the scope uses fast mode
@@ -144,8 +144,8 @@ type fieldPlan struct {
 	special func(*encoder, reflect.Value, reflect.Value)
 }
 
-func newEncoder(c *Scope, v *vocabulary, r Reductions) *encoder {
-	return &encoder{words: v, drop: r.Stale, asks: c.Fetches || c.Probes, fast: c.Fast, plans: map[reflect.Type][]fieldPlan{}, met: map[string]bool{}}
+func newEncoder(c *Scope, v *interner, r Reductions) *encoder {
+	return &encoder{ids: v, drop: r.Stale, asks: c.Fetches || c.Probes, fast: c.Fast, plans: map[reflect.Type][]fieldPlan{}, met: map[string]bool{}}
 }
 
 // replica appends the canonical encoding of r to buf.
@@ -179,7 +179,7 @@ func (e *encoder) plan(t reflect.Type) []fieldPlan {
 			continue
 		}
 		f := fieldPlan{index: i, special: special[name]}
-		if e.drop && !(e.fast && everybodys[name]) {
+		if e.drop && !(e.fast && usedInFastMode[name]) {
 			f.idle = idle[name]
 		}
 		if e.asks && (name == "election.leader" || name == "election.ballot" || name == "learner.fetch") {
@@ -291,7 +291,7 @@ func (e *encoder) valueOf(_, frame reflect.Value) {
 		e.number(0)
 		return
 	}
-	e.number(uint64(e.words.value(viewValue(bufferBytes(frame)))))
+	e.number(uint64(e.ids.value(viewValue(bufferBytes(frame)))))
 }
 
 // viewValue returns the batch in an Accept or Learn frame, without copying it.
@@ -306,7 +306,7 @@ func viewValue(frame []byte) wire.Batch {
 // sentTick encodes entry.sent, the tick of the last activity in a slot. The tick is normally irrelevant, because
 // RetransmitTicks never elapse. In fast mode, however, the coordinator recovers a slot after holeTicks. So one bit
 // matters: whether that period will have elapsed at the next tick, or only starts then.
-func (e *encoder) fresh(_, sent reflect.Value) {
+func (e *encoder) sentTick(_, sent reflect.Value) {
 	if e.fast {
 		if s := sent.Uint(); s == 0 || s < e.led {
 			e.number(1)
@@ -376,7 +376,7 @@ type entryView struct {
 }
 
 // entries returns the slots for which a replica holds a value.
-func entries(v *vocabulary, r *paxos.Replica) (list []entryView) {
+func entries(v *interner, r *paxos.Replica) (list []entryView) {
 	log := reflect.ValueOf(r).Elem().FieldByName("log")
 	base := wire.Slot(log.FieldByName("base").Uint())
 	for i := range held(log) {
@@ -414,6 +414,6 @@ func nextSlot(r *paxos.Replica) wire.Slot {
 
 // leaderTimedOut reports whether the replica's leader has been unresponsive for long enough that the replica would
 // grant a pre-vote. It is the only fact about the election timer that the encoding keeps.
-func quiet(r *paxos.Replica) bool {
+func leaderTimedOut(r *paxos.Replica) bool {
 	return field(r, "env", "now").Uint()-field(r, "election", "heard").Uint()+2 >= electionTicks
 }

@@ -90,7 +90,7 @@ func reductions(t *testing.T, c Scope) {
 // field would silently disable its entry.
 func TestFieldsAreMet(t *testing.T) {
 	c := Scope{Nodes: 3}
-	v := newVocabulary(&c, AllReductions, nil)
+	v := newInterner(&c, AllReductions, nil)
 	e := newEncoder(&c, v, AllReductions)
 	replica := paxos.New(paxos.Config{Cluster: 1, Group: 1, Self: 1, Nodes: []wire.NodeID{1, 2, 3}, Mode: paxos.ModeFast}, nil)
 	defer replica.Close()
@@ -155,7 +155,7 @@ func TestBlankedFieldsAreUnread(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &search{o: &Options{Scope: c, Ends: -1, BytesMax: 1 << 30}, rep: &Report{}, holds: map[[nodesMost]uint32]bool{}}
+	s := &search{o: &Options{Scope: c, Ends: -1, BytesMax: 1 << 30}, rep: &Report{}, holds: map[[maxNodes]uint32]bool{}}
 	s.s = newSpace(&c, AllReductions, nil)
 	defer s.s.close()
 	s.set.init()

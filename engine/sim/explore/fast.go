@@ -16,11 +16,11 @@ import (
 // and a promise for the classic ballot applies to a single slot.
 
 // fast reports whether b is a fast ballot.
-func (v *vocabulary) fast(b wire.Ballot) bool { return v.scope.Fast && b.Counter()&1 == 0 }
+func (v *interner) fast(b wire.Ballot) bool { return v.scope.Fast && b.Counter()&1 == 0 }
 
 // allSlotsBallot returns the ballot that a promise for b in one slot implies for all slots. In fast mode that is the
 // fast ballot of b's pair; otherwise it is b.
-func (n *node) wide(b wire.Ballot) wire.Ballot {
+func (n *node) allSlotsBallot(b wire.Ballot) wire.Ballot {
 	if n.c.Fast {
 		return b &^ (1 << 32)
 	}
@@ -29,7 +29,7 @@ func (n *node) wide(b wire.Ballot) wire.Ballot {
 
 // quorum returns the number of votes needed to choose a value at ballot b: a majority, or three quarters at a fast
 // ballot (Fast Paxos, section 3.1). It does not use the core's computation, because that is under test.
-func (v *vocabulary) quorum(b wire.Ballot) int {
+func (v *interner) quorum(b wire.Ballot) int {
 	n := v.scope.Nodes
 	if v.fast(b) {
 		return (3*n + 3) / 4
@@ -95,7 +95,7 @@ func promiseAt(list []wire.Ballot, s wire.Slot) wire.Ballot {
 }
 
 // tag returns the tag of a value.
-func (v *vocabulary) tag(id valueID) uint64 {
+func (v *interner) tag(id valueID) uint64 {
 	b, err := wire.ParseBatch([]byte(v.values[id-1]))
 	if err != nil {
 		panic("BUG: explore: " + err.Error())
@@ -129,7 +129,7 @@ func (n *node) recoveredSlots() {
 // emitFast checks S3 for the messages that exist only in fast mode.
 func (n *node) emitFast(m *wire.Message) {
 	switch {
-	case m.Scope == wire.ScopeSlot && m.Kind == wire.KindPrepare, m.Kind == wire.KindPromise && m.Ballot != n.wide(m.Ballot):
+	case m.Scope == wire.ScopeSlot && m.Kind == wire.KindPrepare, m.Kind == wire.KindPromise && m.Ballot != n.allSlotsBallot(m.Ballot):
 		if got := max(n.promise, promiseAt(n.slots, m.Slot)); got < m.Ballot {
 			n.fail("S3", m.Slot, "%v at ballot %v leaves, its disk holds promise %v", m.Kind, m.Ballot, got)
 		}
@@ -204,7 +204,7 @@ func (n *node) recoverLate() {
 // node does so at a classic ballot. Otherwise only the leader does, at its own ballot.
 func (n *node) counts(st *paxos.Status, b wire.Ballot) bool {
 	if n.c.Fast {
-		return b != n.wide(b)
+		return b != n.allSlotsBallot(b)
 	}
 	return st.Role == paxos.Leader && b == st.Ballot
 }
@@ -275,6 +275,6 @@ func blankFast(m *wire.Message) {
 // countsNoVotes reports whether this node, as a follower, never counts votes, not even its own. Its memory then does
 // not depend on what is durable, which Reductions.Sync requires. In fast mode, every node that may propose or lead
 // counts votes.
-func (n *node) deaf() bool {
+func (n *node) countsNoVotes() bool {
 	return !n.c.Fast || n.i > 0 && of(n.c.Values, n.i) == 0 && of(n.c.Campaigns, n.i) == 0
 }

@@ -18,7 +18,7 @@ const (
 	opPropose                // the node is given a value to propose
 	opBeat                   // the leader sends a heartbeat
 	opFetch                  // time passes until the follower fetches the slots that it missed
-	opHush                   // time passes until the follower considers its leader unresponsive
+	opTimeout                // time passes until the follower considers its leader unresponsive
 	opRead                   // a read arrives; arg is the highest slot that any node has delivered
 	opLate                   // in fast mode, time passes until the coordinator recovers the open slots
 	opOutput                 // the node's pending output is collected
@@ -63,9 +63,9 @@ func (n *node) perform(in input) (ok bool) {
 		return n.askMissing()
 	case opLate:
 		n.recoverLate()
-	case opHush:
-		for n.r.Status().Role == paxos.Follower && !quiet(n.r) {
-			n.lose(n.tick)
+	case opTimeout:
+		for n.r.Status().Role == paxos.Follower && !leaderTimedOut(n.r) {
+			n.runMuted(n.tick)
 		}
 		return n.r.Status().Role == paxos.Follower
 	case opRead:
@@ -141,11 +141,11 @@ func (n *node) crash(keep int) {
 }
 
 // runMuted runs f and drops all messages that the node sends meanwhile.
-func (n *node) lose(f func()) {
-	n.hushing = true
+func (n *node) runMuted(f func()) {
+	n.muted = true
 	f()
 	n.collect()
-	n.hushing = false
+	n.muted = false
 }
 
 // campaign ticks the node until it starts an election. A leader resigns first. Heartbeats and Fetches from that period
@@ -166,13 +166,13 @@ func (n *node) campaign() bool {
 		if st.Role == paxos.Probing {
 			break
 		}
-		n.lose(func() {})
+		n.runMuted(func() {})
 	}
 	if n.c.Probes {
 		n.collect()
 		return true
 	}
-	n.lose(func() {})
+	n.runMuted(func() {})
 	peer := wire.NodeID(1)
 	if n.i == 0 {
 		peer = 2
@@ -239,7 +239,7 @@ func (n *node) inner() (list []input) {
 	}
 	st := n.r.Status()
 	from := 1
-	if n.v.whole && !n.led && n.deaf() {
+	if n.v.syncAll && !n.led && n.countsNoVotes() {
 		from = max(from, len(n.disk)-n.synced)
 	}
 	for k := from; k <= len(n.disk)-n.synced; k++ {
@@ -260,8 +260,8 @@ func (n *node) inner() (list []input) {
 	if st.Role == paxos.Follower && n.c.Fetches && st.Leader != 0 {
 		list = append(list, input{op: opFetch})
 	}
-	if st.Role == paxos.Follower && n.c.Probes && st.Leader != 0 && !quiet(n.r) {
-		list = append(list, input{op: opHush})
+	if st.Role == paxos.Follower && n.c.Probes && st.Leader != 0 && !leaderTimedOut(n.r) {
+		list = append(list, input{op: opTimeout})
 	}
 	return list
 }

@@ -27,7 +27,7 @@ type record struct {
 }
 
 // checks reports whether the given property is being checked.
-func (v *vocabulary) checks(property string) bool {
+func (v *interner) checks(property string) bool {
 	return v.only == nil || property == "BUG" || slices.Contains(v.only, property)
 }
 
@@ -38,9 +38,9 @@ type valueID uint8
 
 // interner assigns small IDs to messages, records and values, so that sets and sequences of them are compact. IDs are
 // assigned in order of first appearance, which is the same in every run.
-type vocabulary struct {
+type interner struct {
 	blank    bool // whether Reductions.Unread is enabled
-	whole    bool // whether Reductions.Sync is enabled
+	syncAll  bool // whether Reductions.Sync is enabled
 	scope    *Scope
 	prelude  []move
 	only     []string
@@ -52,8 +52,8 @@ type vocabulary struct {
 	values   []string // encoded batches, indexed by valueID-1
 }
 
-func newVocabulary(c *Scope, r Reductions, only []string) *vocabulary {
-	return &vocabulary{scope: c, whole: r.Sync, only: only, blank: r.Unread, reads: c.Reads > 0, byFrame: map[string]msgID{}, byRecord: map[string]recID{}}
+func newInterner(c *Scope, r Reductions, only []string) *interner {
+	return &interner{scope: c, syncAll: r.Sync, only: only, blank: r.Unread, reads: c.Reads > 0, byFrame: map[string]msgID{}, byRecord: map[string]recID{}}
 }
 
 // message returns the ID of frame f, sent between the nodes with indexes from and to. It returns false if the message
@@ -68,7 +68,7 @@ func newVocabulary(c *Scope, r Reductions, only []string) *vocabulary {
 //   - A Reject to a node that has no election left. A Reject makes a candidate or leader step down and remember the
 //     higher ballot for its next election. Without another election, stepping down enables nothing new: the node
 //     handles messages in the same way, and it looks like a leader whose replies are all lost.
-func (v *vocabulary) message(from, to int, f *wire.Buffer) (id msgID, ok bool) {
+func (v *interner) message(from, to int, f *wire.Buffer) (id msgID, ok bool) {
 	var m wire.Message
 	if err := wire.DecodeMessage(f, &m); err != nil {
 		panic(fmt.Sprintf("BUG: explore: node %d sends a malformed frame: %v", from+1, err))
@@ -113,7 +113,7 @@ func (v *vocabulary) message(from, to int, f *wire.Buffer) (id msgID, ok bool) {
 }
 
 // record returns the ID of record r.
-func (v *vocabulary) record(r *wire.Record) recID {
+func (v *interner) record(r *wire.Record) recID {
 	key := string(r.Frame.Bytes())
 	if id, ok := v.byRecord[key]; ok {
 		return id
@@ -130,7 +130,7 @@ func (v *vocabulary) record(r *wire.Record) recID {
 }
 
 // value returns the ID of a batch.
-func (v *vocabulary) value(b wire.Batch) valueID {
+func (v *interner) value(b wire.Batch) valueID {
 	enc := string(b.Bytes())
 	i := slices.Index(v.values, enc)
 	if i < 0 {
@@ -141,7 +141,7 @@ func (v *vocabulary) value(b wire.Batch) valueID {
 }
 
 // name returns the printable name of a value.
-func (v *vocabulary) name(id valueID) string {
+func (v *interner) name(id valueID) string {
 	if id == 0 {
 		return "nothing"
 	}
@@ -152,7 +152,7 @@ func (v *vocabulary) name(id valueID) string {
 	return payload(b)
 }
 
-func (v *vocabulary) close() {
+func (v *interner) close() {
 	for i := range v.messages {
 		v.messages[i].held.Release()
 	}
@@ -188,7 +188,7 @@ const clusterID = wire.ClusterID(7)
 // config returns the configuration of node i after the given number of restarts. No timeout fires by itself. Each
 // timeout is an input of the search (campaign, heartbeat, fetch) that delivers the ticks it needs, and the network's
 // duplicates stand in for retransmission.
-func config(c *Scope, i, life int) paxos.Config {
+func config(c *Scope, i, restarts int) paxos.Config {
 	cfg := paxos.Config{
 		Cluster: clusterID, Group: 1, Self: wire.NodeID(i + 1), Window: 8,
 		HeartbeatTicks: 1, ElectionTicks: electionTicks, RetransmitTicks: lateTicks, StallTicks: lateTicks, Seed: 1,
@@ -196,7 +196,7 @@ func config(c *Scope, i, life int) paxos.Config {
 	}
 	if c.Fast {
 		// Tags derive from the seed and must not repeat after a restart. For HoleTicks, see recoverLate.
-		cfg.Mode, cfg.HoleTicks, cfg.Seed = paxos.ModeFast, holeTicks, 1+uint64(life)
+		cfg.Mode, cfg.HoleTicks, cfg.Seed = paxos.ModeFast, holeTicks, 1+uint64(restarts)
 	}
 	for id := range c.Nodes {
 		cfg.Nodes = append(cfg.Nodes, wire.NodeID(id+1))

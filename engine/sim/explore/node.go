@@ -15,11 +15,11 @@ import (
 // There is no separate network state. A sent message can be delivered at any time, any number of times or never, which
 // models loss, duplication and reordering. So the network's content is simply the union of the nodes' sent messages.
 type node struct {
-	c  *Scope
-	v  *vocabulary
-	i  int // node index
-	r  *paxos.Replica
-	fx func(format string, args ...any) // if not nil, receives a line of text for each effect
+	c     *Scope
+	v     *interner
+	i     int // node index
+	r     *paxos.Replica
+	trace func(format string, args ...any) // if not nil, receives a line of text for each effect
 
 	disk    []recID // log records; disk[:synced] is durable
 	synced  int
@@ -47,7 +47,7 @@ type node struct {
 	open       int  // messages received since the output was last collected
 	fault      *Violation
 	coverage   map[string]uint64 // event counters, or nil if events are not counted
-	hushing    bool              // drop all outgoing messages
+	muted      bool              // drop all outgoing messages
 	quietBeats bool              // drop the messages that a leader repeats on every tick
 	electionOn bool
 }
@@ -78,7 +78,7 @@ func compareVotes(a, b vote) int {
 }
 
 // bareNode returns a newly started node with an empty disk.
-func bareNode(c *Scope, v *vocabulary, i int) *node {
+func bareNode(c *Scope, v *interner, i int) *node {
 	n := &node{c: c, v: v, i: i}
 	n.start()
 	return n
@@ -87,7 +87,7 @@ func bareNode(c *Scope, v *vocabulary, i int) *node {
 func (n *node) id() wire.NodeID { return wire.NodeID(n.i + 1) }
 
 // recovered returns the state that a replica recovers from the given records.
-func recovered(v *vocabulary, disk []recID) *paxos.State {
+func recovered(v *interner, disk []recID) *paxos.State {
 	st := paxos.NewState(0)
 	for _, id := range disk {
 		rec := v.records[id].Record
@@ -121,9 +121,9 @@ func (n *node) count(what string) {
 	}
 }
 
-func (n *node) say(format string, args ...any) {
-	if n.fx != nil {
-		n.fx(format, args...)
+func (n *node) logf(format string, args ...any) {
+	if n.trace != nil {
+		n.trace(format, args...)
 	}
 }
 
@@ -144,7 +144,7 @@ func (n *node) collect() {
 			n.fail("S7", ch.Slot, "slot %d is handed out after slot %d", ch.Slot, n.chosen)
 		}
 		n.chosen = ch.Slot
-		n.say("  %d: chosen slot %d at %v: %s", n.id(), ch.Slot, ch.Ballot, payload(ch.Value))
+		n.logf("  %d: chosen slot %d at %v: %s", n.id(), ch.Slot, ch.Ballot, payload(ch.Value))
 		n.count("slots learned")
 		ch.Frame.Release()
 	}
@@ -158,7 +158,7 @@ func (n *node) collect() {
 		n.reached = max(n.reached, n.chosen)
 	}
 	n.r.Applied(n.chosen)
-	n.underWay()
+	n.checkNoHoles()
 	if now := n.r.Status().Promised; now < was {
 		n.fail("S5", 0, "its promise falls from %v to %v", was, now)
 	}
@@ -166,7 +166,7 @@ func (n *node) collect() {
 
 // checkNoHoles checks that a leader has proposed in every slot between its chosen prefix and its next slot (L). A hole
 // does not violate safety, but it blocks all progress.
-func (n *node) underWay() {
+func (n *node) checkNoHoles() {
 	st := n.r.Status()
 	if st.Role != paxos.Leader {
 		return
@@ -175,7 +175,7 @@ func (n *node) underWay() {
 	next := max(nextSlot(n.r), st.Chosen+1)
 	open := next - st.Chosen - 1
 	for _, e := range entries(n.v, n.r) {
-		if e.slot > st.Chosen && e.slot < next && (e.chosen || n.wide(e.ballot) == st.Ballot) {
+		if e.slot > st.Chosen && e.slot < next && (e.chosen || n.allSlotsBallot(e.ballot) == st.Ballot) {
 			open--
 		}
 	}
@@ -189,9 +189,9 @@ func (n *node) record(r *wire.Record) {
 	id := n.v.record(r)
 	n.disk = append(n.disk, id)
 	if rec := &n.v.records[id]; r.Kind == wire.KindRecPromise {
-		n.say("  %d: records promise %v", n.id(), r.Ballot)
+		n.logf("  %d: records promise %v", n.id(), r.Ballot)
 	} else {
-		n.say("  %d: records %v slot %d at %v: %s", n.id(), r.Kind, r.Slot, r.Ballot, n.v.name(rec.value))
+		n.logf("  %d: records %v slot %d at %v: %s", n.id(), r.Kind, r.Slot, r.Ballot, n.v.name(rec.value))
 	}
 	r.Frame.Release()
 }
@@ -201,15 +201,15 @@ func (n *node) record(r *wire.Record) {
 func (n *node) message(m *paxos.Outgoing) {
 	defer m.Frame.Release()
 	id, ok := n.v.message(n.i, int(m.To)-1, m.Frame)
-	if n.hushing || ok && n.lost(n.v.messages[id].m.Kind) {
+	if n.muted || ok && n.lost(n.v.messages[id].m.Kind) {
 		return
 	}
-	if n.fx != nil {
+	if n.trace != nil {
 		wait := ""
 		if m.Gate != 0 {
 			wait = " (waits for the disk)"
 		}
-		n.say("  %d: to %d %s%s", n.id(), m.To, describe(m.Frame), wait)
+		n.logf("  %d: to %d %s%s", n.id(), m.To, describe(m.Frame), wait)
 	}
 	if !ok {
 		return
@@ -246,11 +246,11 @@ func (n *node) emit(id msgID) {
 		}
 		fallthrough
 	case wire.KindPromise:
-		if n.promise < n.wide(m.Ballot) {
+		if n.promise < n.allSlotsBallot(m.Ballot) {
 			n.fail("S3", 0, "%v at ballot %v leaves, its disk holds promise %v", m.Kind, m.Ballot, n.promise)
 		}
 	case wire.KindAccepted:
-		if n.promise < n.wide(m.Ballot) {
+		if n.promise < n.allSlotsBallot(m.Ballot) {
 			n.fail("S3", m.Slot, "Accepted at ballot %v leaves, its disk holds promise %v", m.Ballot, n.promise)
 		}
 		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
@@ -304,10 +304,10 @@ func (n *node) durable(k int) {
 func (n *node) keep(r *record) {
 	switch r.Kind {
 	case wire.KindRecPromise, wire.KindAccept:
-		if n.wide(r.Ballot) < n.promise {
+		if n.allSlotsBallot(r.Ballot) < n.promise {
 			n.fail("S5", r.Slot, "%v at ballot %v is recorded after a promise of ballot %v", r.Kind, r.Ballot, n.promise)
 		}
-		n.promise = max(n.promise, n.wide(r.Ballot))
+		n.promise = max(n.promise, n.allSlotsBallot(r.Ballot))
 		n.keepSlot(r)
 	}
 	if r.Kind == wire.KindAccept {
@@ -328,10 +328,10 @@ func (n *node) event(e *paxos.Event) {
 		if e.Holes > 0 {
 			n.count("holes filled")
 		}
-		n.say("  %d: leading at %v, barrier slot %d, %d reproposed, %d holes", n.id(), e.Ballot, e.Slot, e.Reproposed, e.Holes)
+		n.logf("  %d: leading at %v, barrier slot %d, %d reproposed, %d holes", n.id(), e.Ballot, e.Slot, e.Reproposed, e.Holes)
 	case paxos.EventLost:
 		n.count("leaderships lost")
-		n.say("  %d: lost leadership at %v: %s", n.id(), e.Ballot, e.Reason)
+		n.logf("  %d: lost leadership at %v: %s", n.id(), e.Ballot, e.Reason)
 	case paxos.EventSuspect:
 		n.fail("S15", 0, "is suspect, its disk has lost nothing that was durable: %s", e.Reason)
 	case paxos.EventPreparing:
@@ -351,7 +351,7 @@ func (n *node) answer(rd *paxos.ReadReady) {
 		return
 	}
 	n.count("reads answered")
-	n.say("  %d: read %d may be answered at slot %d", n.id(), rd.Token, rd.Slot)
+	n.logf("  %d: read %d may be answered at slot %d", n.id(), rd.Token, rd.Slot)
 	if rd.Slot < n.readFloor {
 		n.fail("S10", rd.Slot, "a read asked for when slot %d was done is answered at slot %d", n.readFloor, rd.Slot)
 	}
@@ -405,7 +405,7 @@ func (n *node) encode(e *encoder, disks map[string][]byte) []byte {
 	for _, b := range n.spent {
 		buf = binary.AppendUvarint(buf, uint64(b))
 	}
-	if n.c.Probes && quiet(n.r) {
+	if n.c.Probes && leaderTimedOut(n.r) {
 		buf = append(buf, 1)
 	}
 	return e.replica(buf, n.r)

@@ -26,29 +26,29 @@ func TestPlanted(t *testing.T) {
 		only  []string // if not nil, search again with only these properties
 		in    string   // the scope for the second search
 	}{
-		{plant.AckBeforeSync, "one", "S3", harm, "takeover"},
+		{plant.AckBeforeSync, "one", "S3", userVisible, "takeover"},
 		{plant.PromiseNotRecorded, "one", "S3", nil, ""},
 		{plant.BallotNotRecorded, "one", "S3", nil, ""},
 		{plant.AcceptKeepsPromise, "elections", "S5", nil, ""},
-		{plant.TieWithoutNode, "contest", "S5", harm, "contest"},
-		{plant.VotesCountedTwice, "one", "S7", harm, "one"},
-		{plant.PromisesCarriedOver, "one", "T", harm, "takeover"},
+		{plant.TieWithoutNode, "contest", "S5", userVisible, "contest"},
+		{plant.VotesCountedTwice, "one", "S7", userVisible, "one"},
+		{plant.PromisesCarriedOver, "one", "T", userVisible, "takeover"},
 		{plant.GapsSkipped, "gap", "L", nil, ""},
-		{plant.AnnouncedBeyondPrefix, "one", "S7", harm, "one"},
-		{plant.LearnsOtherBallots, "watermark", "BUG", harm, "watermark"},
-		{plant.LowestVoteWins, "back", "S4", harm, "back"},
-		{plant.BarrierOverVotes, "takeover", "S4", harm, "takeover"},
+		{plant.AnnouncedBeyondPrefix, "one", "S7", userVisible, "one"},
+		{plant.LearnsOtherBallots, "watermark", "BUG", userVisible, "watermark"},
+		{plant.LowestVoteWins, "back", "S4", userVisible, "back"},
+		{plant.BarrierOverVotes, "takeover", "S4", userVisible, "takeover"},
 		{plant.BallotReadLate, "turns", "S3", nil, ""},
-		{plant.ReadBeforeBarrier, "reads", "S10", harm, "reads"},
-		{plant.ReadUnconfirmed, "reads", "S10", harm, "reads"},
+		{plant.ReadBeforeBarrier, "reads", "S10", userVisible, "reads"},
+		{plant.ReadUnconfirmed, "reads", "S10", userVisible, "reads"},
 		// FastMajority is left out because, with three nodes, the correct fast rule also asks for a majority.
-		{plant.FastQuorumSmall, "collide", "S7", harm, "collide"},
-		{plant.FastVotesTwice, "collide", "S2", harm, "collide"},
+		{plant.FastQuorumSmall, "collide", "S7", userVisible, "collide"},
+		{plant.FastVotesTwice, "collide", "S2", userVisible, "collide"},
 		{plant.SlotPromiseNotRecorded, "collide", "S3", nil, ""},
 		{plant.AnyBeforePromises, "rival", "S4", nil, ""},
-		{plant.AckBeforeSync, "collide", "S3", harm, "fast"},
-		{plant.VotesCountedTwice, "collide", "S7", harm, "collide"},
-		{plant.LowestVoteWins, "rival", "S4", harm, "rival"},
+		{plant.AckBeforeSync, "collide", "S3", userVisible, "fast"},
+		{plant.VotesCountedTwice, "collide", "S7", userVisible, "collide"},
+		{plant.LowestVoteWins, "rival", "S4", userVisible, "rival"},
 	} {
 		t.Run(c.bug.String(), func(t *testing.T) {
 			find := func(scope string, only []string) {
@@ -81,4 +81,4 @@ func TestPlanted(t *testing.T) {
 
 // userVisible lists the properties whose violation users would notice: disagreement on chosen or learned values, and
 // stale reads.
-var harm = []string{"S1", "S7", "S10"}
+var userVisible = []string{"S1", "S7", "S10"}

@@ -41,8 +41,8 @@ func (r *Report) Rate() float64 { return float64(r.States) / max(r.Elapsed.Secon
 // A cluster state is keyed by its nodes' state numbers, with nodeBits bits for each node. The key is exact rather than
 // a hash, so two different states never collide.
 const (
-	nodeBits  = 21
-	nodesMost = 3
+	nodeBits = 21
+	maxNodes = 3
 )
 
 type key uint64
@@ -61,7 +61,7 @@ type search struct {
 	rep   *Report
 	begin time.Time
 	last  time.Time
-	holds map[[nodesMost]uint32]bool // combinations of node facts that have passed the checks
+	holds map[[maxNodes]uint32]bool // combinations of node facts that have passed the checks
 	next  []move
 }
 
@@ -74,7 +74,7 @@ type move struct {
 
 // Run explores a scope until it finds a violation, has visited every state, or runs out of memory.
 func Run(o Options) *Report {
-	s := &search{o: &o, rep: &Report{Scope: o.Scope}, begin: time.Now(), holds: map[[nodesMost]uint32]bool{}}
+	s := &search{o: &o, rep: &Report{Scope: o.Scope}, begin: time.Now(), holds: map[[maxNodes]uint32]bool{}}
 	red := AllReductions
 	if o.Reductions != nil {
 		red = *o.Reductions
@@ -82,7 +82,7 @@ func Run(o Options) *Report {
 	if o.BytesMax == 0 {
 		o.BytesMax = 4 << 30
 	}
-	if o.Scope.Nodes > nodesMost {
+	if o.Scope.Nodes > maxNodes {
 		panic("BUG: explore: a key holds three nodes")
 	}
 	s.s = newSpace(&o.Scope, red, o.Only)
@@ -117,7 +117,7 @@ func (s *search) walk() {
 			s.rep.Depth++
 			levelEnd = s.set.len()
 		}
-		if at&0xfff == 0 && !s.goOn() {
+		if at&0xfff == 0 && !s.withinLimits() {
 			return
 		}
 		k := s.set.key(at)
@@ -148,7 +148,7 @@ func (s *search) walk() {
 }
 
 // withinLimits reports whether the search may continue. It also calls Progress periodically.
-func (s *search) goOn() bool {
+func (s *search) withinLimits() bool {
 	s.rep.Bytes = s.set.bytes()
 	switch {
 	case s.rep.Bytes > s.o.BytesMax:
@@ -220,7 +220,7 @@ func (s *search) moves(k key) {
 	spent := crashes >= s.o.Scope.Crashes
 	if s.s.r.Sync && spent && s.o.Scope.Reads == 0 {
 		for i := range s.o.Scope.Nodes {
-			if at := k.node(i); s.s.locals[i][at].calm {
+			if at := k.node(i); s.s.locals[i][at].pendingSync {
 				for _, e := range s.s.innerSteps(i, at) {
 					if e.in.op == opSync {
 						// the last opSync step syncs all records
@@ -263,7 +263,7 @@ func (s *search) movesOf(k key, i int, spent bool, floor uint8) {
 // check checks the properties in state k. It caches the result by the nodes' facts, of which there are far fewer
 // combinations than states.
 func (s *search) check(k key) *Violation {
-	var ids [nodesMost]uint32
+	var ids [maxNodes]uint32
 	for i := range s.o.Scope.Nodes {
 		ids[i] = s.s.locals[i][k.node(i)].facts
 	}

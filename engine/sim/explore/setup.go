@@ -11,7 +11,7 @@ import (
 // scopes cover.
 
 // prelude returns the steps that lead to the scope's initial state, or nil if the scope does not set Led.
-func prelude(c *Scope, v *vocabulary) (steps []move) {
+func prelude(c *Scope, v *interner) (steps []move) {
 	if !c.Led {
 		return nil
 	}
@@ -53,7 +53,7 @@ func prelude(c *Scope, v *vocabulary) (steps []move) {
 }
 
 // newNode returns a node in the scope's initial state.
-func newNode(c *Scope, v *vocabulary, i int) *node {
+func newNode(c *Scope, v *interner, i int) *node {
 	all := *c
 	all.Beats = BeatAlways
 	n := bareNode(&all, v, i)

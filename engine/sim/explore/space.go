@@ -21,25 +21,25 @@ type edge struct {
 // local describes a state of one node. A node's steps depend only on this state and the input, so each step is computed
 // once with a real replica and reused in all cluster states.
 type local struct {
-	parent  nodeState // the state from which this one was first reached, by the input in
-	in      input
-	outbox  []uint32 // for each receiver, the ID of the set of messages sent to it
-	facts   uint32   // index in space.known
-	inner   []edge   // cached steps, or nil if not computed yet
-	crash   []edge   // cached steps, or nil if not computed yet
-	crashes uint8
-	reads   bool // whether the node may start a read
-	reached uint8
-	active  bool // whether the node is a candidate or a leader
-	calm    bool // whether the node is a follower with unsynced records
-	fault   *Violation
+	parent      nodeState // the state from which this one was first reached, by the input in
+	in          input
+	outbox      []uint32 // for each receiver, the ID of the set of messages sent to it
+	facts       uint32   // index in space.known
+	inner       []edge   // cached steps, or nil if not computed yet
+	crash       []edge   // cached steps, or nil if not computed yet
+	crashes     uint8
+	reads       bool // whether the node may start a read
+	reached     uint8
+	active      bool // whether the node is a candidate or a leader
+	pendingSync bool // whether the node is a follower with unsynced records
+	fault       *Violation
 }
 
 // space holds the known states and steps of each node.
 type space struct {
 	c       *Scope
 	r       Reductions
-	v       *vocabulary
+	v       *interner
 	enc     *encoder
 	disks   []map[string][]byte    // per node, a cache for node.recoveredForm
 	locals  [][]local              // indexed by node
@@ -57,7 +57,7 @@ type space struct {
 
 func newSpace(c *Scope, r Reductions, only []string) *space {
 	s := &space{
-		c: c, r: r, v: newVocabulary(c, r, only), outbox: map[string]uint32{}, facts: map[string]uint32{}, counts: map[string]uint64{},
+		c: c, r: r, v: newInterner(c, r, only), outbox: map[string]uint32{}, facts: map[string]uint32{}, counts: map[string]uint64{},
 	}
 	s.enc = newEncoder(c, s.v, r)
 	s.v.prelude = prelude(c, s.v)
@@ -118,7 +118,7 @@ func (s *space) intern(n *node, parent nodeState, in input) nodeState {
 	if n.fault == nil {
 		st := n.r.Status()
 		l.active = st.Role == paxos.Leader || st.Role == paxos.Preparing
-		l.calm = st.Role == paxos.Follower && n.deaf() && n.open == 0 && n.synced < len(n.disk)
+		l.pendingSync = st.Role == paxos.Follower && n.countsNoVotes() && n.open == 0 && n.synced < len(n.disk)
 		l.reads = st.Role == paxos.Leader && n.reads < s.c.Reads
 		l.reached = uint8(n.reached)
 		l.facts = s.factsOf(n)
@@ -208,21 +208,21 @@ func (s *space) arrivals(i int, at nodeState, box uint32) []edge {
 		return list
 	}
 	list := []edge{}
-	var probe *node // a node in state at, reused until a message changes it
+	var scratch *node // a node in state at, reused until a message changes it
 	for _, id := range s.boxes[box] {
 		for open := range 2 {
 			in := input{op: opDeliver, arg: uint16(id), open: open == 1}
 			if in.open && s.c.Turn < 2 {
 				continue
 			}
-			to, ok := s.arrival(i, at, in, &probe)
+			to, ok := s.arrival(i, at, in, &scratch)
 			if ok && to != at {
 				list = append(list, edge{to, in})
 			}
 		}
 	}
-	if probe != nil {
-		probe.close()
+	if scratch != nil {
+		scratch.close()
 	}
 	s.arrive[i][key] = list
 	return list
@@ -230,7 +230,7 @@ func (s *space) arrivals(i int, at nodeState, box uint32) []edge {
 
 // arrival computes the step for one message. *scratch is either nil or a node in state at. If the message changes
 // nothing, arrival leaves the node in *scratch for reuse.
-func (s *space) arrival(i int, at nodeState, in input, probe **node) (to nodeState, ok bool) {
+func (s *space) arrival(i int, at nodeState, in input, scratch **node) (to nodeState, ok bool) {
 	key := uint64(at)<<32 | uint64(in.arg)<<1
 	if in.open {
 		key |= 1
@@ -238,10 +238,10 @@ func (s *space) arrival(i int, at nodeState, in input, probe **node) (to nodeSta
 	if to, ok := s.taken[i][key]; ok {
 		return to, true
 	}
-	if *probe == nil {
-		*probe = s.materialize(i, at)
+	if *scratch == nil {
+		*scratch = s.materialize(i, at)
 	}
-	n := *probe
+	n := *scratch
 	if !n.deliverable(msgID(in.arg)) || in.open && n.open+1 >= s.c.Turn {
 		return 0, false
 	}
@@ -251,7 +251,7 @@ func (s *space) arrival(i int, at nodeState, in input, probe **node) (to nodeSta
 	to = s.intern(n, at, in)
 	if to != at || n.fault != nil {
 		n.close()
-		*probe = nil
+		*scratch = nil
 	}
 	s.taken[i][key] = to
 	return to, true

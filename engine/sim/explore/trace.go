@@ -32,7 +32,7 @@ func (s *search) violated(at uint32, m *move, bad *Violation) {
 		moves = append(moves, *m)
 	}
 	s.rep.Steps = len(moves)
-	s.rep.Trace = s.s.story(moves)
+	s.rep.Trace = s.s.script(moves)
 }
 
 // between returns the steps that lead from each state in keys to the next.
@@ -49,44 +49,44 @@ func (s *search) between(keys []key) (moves []move) {
 }
 
 // script replays moves from the start and returns a description of each step and its effects.
-func (s *space) story(moves []move) (lines []string) {
-	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+func (s *space) script(moves []move) (lines []string) {
+	logf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	mode := ""
 	if s.c.Fast {
 		mode = " mode=fast"
 	}
-	say("cluster nodes=%d%s window=8", s.c.Nodes, mode)
-	say("----")
-	say("ok")
+	logf("cluster nodes=%d%s window=8", s.c.Nodes, mode)
+	logf("----")
+	logf("ok")
 	nodes := make([]*node, s.c.Nodes)
 	for i := range nodes {
 		all := *s.c
 		all.Beats = BeatAlways
 		nodes[i] = bareNode(&all, s.v, i)
-		nodes[i].fx = say
+		nodes[i].trace = logf
 		defer nodes[i].close()
 	}
-	s.play(s.v.prelude, nodes, say)
+	s.play(s.v.prelude, nodes, logf)
 	if len(s.v.prelude) > 0 {
-		say("")
-		say("# So far the beginning of the scope. What may still be on the net is lost.")
-		say("drop")
-		say("----")
-		say("nothing matches")
+		logf("")
+		logf("# So far the beginning of the scope. What may still be on the net is lost.")
+		logf("drop")
+		logf("----")
+		logf("nothing matches")
 	}
 	for _, n := range nodes {
 		n.begin(s.c)
 	}
-	s.play(moves, nodes, say)
+	s.play(moves, nodes, logf)
 	return lines
 }
 
 // play applies moves to nodes and passes a description of each step to printf.
-func (s *space) play(moves []move, nodes []*node, tell func(string, ...any)) {
+func (s *space) play(moves []move, nodes []*node, printf func(string, ...any)) {
 	lines := 0
-	say := func(format string, args ...any) { lines++; tell(format, args...) }
+	logf := func(format string, args ...any) { lines++; printf(format, args...) }
 	for _, n := range nodes {
-		n.fx = say
+		n.trace = logf
 	}
 	left := map[uint16]int{} // remaining deliveries of each message; the last removes it from the network
 	for _, m := range moves {
@@ -96,23 +96,23 @@ func (s *space) play(moves []move, nodes []*node, tell func(string, ...any)) {
 	}
 	for _, m := range moves {
 		in := m.edge.in
-		say("")
+		logf("")
 		last := false
 		if in.op == opDeliver {
 			left[in.arg]--
 			last = left[in.arg] == 0
 		}
 		for _, line := range s.commands(m, last, nodes[m.node]) {
-			say("%s", line)
+			logf("%s", line)
 		}
 		before := lines
 		if in.op == opDeliver {
 			msg := &s.v.messages[in.arg]
-			say("%d->%d %s", msg.from+1, msg.to+1, msg.m.Text(payload))
+			logf("%d->%d %s", msg.from+1, msg.to+1, msg.m.Text(payload))
 		}
 		nodes[m.node].perform(in)
 		if lines == before {
-			say("ok")
+			logf("ok")
 		}
 	}
 }

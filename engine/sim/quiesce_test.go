@@ -10,26 +10,26 @@ import (
 
 // TestQuiescentGroupsWake checks that idle groups quiesce and still make progress. It catches a quiescent group that
 // misses the death of its leader, or that never catches up a replica that was down.
-func TestRestingGroupsWake(t *testing.T) {
+func TestQuiescentGroupsWake(t *testing.T) {
 	seeds := uint64(400)
 	if !testlong.Enabled() {
 		seeds = 60
 	}
-	rested := uint64(0)
+	skipped := uint64(0)
 	for seed := range seeds {
-		r := Run(Options{Seed: seed, Knobs: withRest(2 + int(seed%3))})
+		r := Run(Options{Seed: seed, Knobs: withIdleGroups(2 + int(seed%3))})
 		if r.Violation != nil {
 			t.Fatalf("seed %d: %v", seed, r.Violation)
 		}
-		rested += uint64(r.Counts["ticks of resting groups left out"])
+		skipped += uint64(r.Counts["ticks of resting groups left out"])
 	}
-	if rested < 100*seeds {
-		t.Errorf("in %d schedules only %d ticks were left out", seeds, rested)
+	if skipped < 100*seeds {
+		t.Errorf("in %d schedules only %d ticks were left out", seeds, skipped)
 	}
 }
 
 // withIdleGroups returns a Knobs function for schedules in which groups are often idle.
-func withRest(groups int) func(*Knobs) {
+func withIdleGroups(groups int) func(*Knobs) {
 	return func(k *Knobs) {
 		k.Mode, k.Quorums, k.Lease, k.Changes, k.Most = paxos.ModeMulti, paxos.Quorums{}, 0, false, k.Nodes
 		k.Groups = groups

@@ -20,12 +20,12 @@ import (
 // stalled disk, for the rest of the schedule.
 func (w *world) endFaults() {
 	w.note(0, 0, "the faults end", 0, 0, 0)
-	w.nemesis.over, w.found = true, true
+	w.nemesis.over, w.allReachable = true, true
 	w.net.calm = true
 	w.net.heal()
-	lost := max(0, min(w.rng.IntN(w.k.spare()+1), w.k.spare()-w.rotted()))
-	everybody := w.k.Changes || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.asks })
-	if everybody {
+	lost := max(0, min(w.rng.IntN(w.k.spare()+1), w.k.spare()-w.damagedNodes()))
+	needAll := w.k.Changes || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.awaitsPeers })
+	if needAll {
 		// A pending membership change may need every node, and so may an initial member that missed the bootstrap.
 		lost = 0
 	}
@@ -37,8 +37,8 @@ func (w *world) endFaults() {
 	}
 	for i, at := range order {
 		p := w.procs[at]
-		p.disk.mend()
-		p.deaf = 0
+		p.disk.clearFaults()
+		p.clientsCutUntil = 0
 		p.disk.mem.CrashAt(0)
 		p.lost = i < lost
 		switch {
@@ -47,18 +47,18 @@ func (w *world) endFaults() {
 			p.pausedUntil, p.slow = 0, 0
 			w.counts["disks stalled for ever"]++
 		case i < lost:
-			p.life++ // cancel any pending restart
+			p.runID++ // cancel any pending restart
 			if p.d != nil {
 				p.crash(false)
 			}
 			w.counts["nodes lost for ever"]++
 		default:
 			p.pausedUntil, p.stalledUntil, p.slow = 0, 0, 0
-			if p.suspicion.groups != 0 {
-				p.accept()
+			if p.lossState.recovering != 0 {
+				p.acceptTornTail()
 			}
 			// The operator keeps accepting torn tails until the cluster is healthy.
-			p.acceptTorn = p.acceptTorn || !p.suspicion.rotted && !p.suspicion.lost
+			p.acceptTorn = p.acceptTorn || !p.lossState.lostData && !p.lossState.logSetAside
 			if p.d == nil {
 				p.start(false)
 			}
@@ -66,32 +66,32 @@ func (w *world) endFaults() {
 		p.poke()
 	}
 	// A star centered on an auxiliary node would separate the main nodes.
-	partial := lost == 0 && !everybody && len(w.k.Auxiliary) == 0 &&
+	partial := lost == 0 && !needAll && len(w.k.Auxiliary) == 0 &&
 		// A damaged node needs a majority of its peers to recover.
-		w.k.Quorums == (paxos.Quorums{}) && w.rotted() == 0 && w.k.Nodes > 2 && w.chance(3)
+		w.k.Quorums == (paxos.Quorums{}) && w.damagedNodes() == 0 && w.k.Nodes > 2 && w.chance(3)
 	if partial {
 		w.net.partial()
 	}
 	// Keep the clients busy in half of the schedules. Recovery must work under load, but load produces most of a
 	// schedule's events.
-	w.fresh = w.chance(2)
+	w.clientsActive = w.chance(2)
 	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
 	w.runUntil(w.now+int64(time.Second), w.allUp)
-	w.healed()
-	w.quiet, w.fresh = true, true
+	w.awaitRecovery()
+	w.faultsOver, w.clientsActive = true, true
 	if partial {
-		w.progress("L2", 12)
+		w.checkProgress("L2", 12)
 		w.net.heal()
 	}
-	w.progress("L1", 4)
-	w.changesEnd()
-	w.changesWork()
-	w.abdicates()
-	w.replies()
-	w.equal()
-	w.placed()
-	w.ends()
+	w.checkProgress("L1", 4)
+	w.checkChangesEnd()
+	w.checkChangeSucceeds()
+	w.checkStalledLeader()
+	w.checkReplies()
+	w.checkCaughtUp()
+	w.checkAddresses()
+	w.checkCatchUpEnds()
 }
 
 // allUp reports whether every node is running, except those that are permanently down. A node can still crash shortly
@@ -135,7 +135,7 @@ func (w *world) timeout() time.Duration {
 // checkProgress checks that every group chooses a new slot within the given number of election timeouts. The property
 // is L1 if all links are up. Otherwise it is L2, which allows more time because a leader without a quorum and lagging
 // nodes have to give way first.
-func (w *world) progress(property string, timeouts int) {
+func (w *world) checkProgress(property string, timeouts int) {
 	begun := w.now
 	for _, o := range w.oracles {
 		o.begun = o.prefix
@@ -166,9 +166,9 @@ func (w *world) progress(property string, timeouts int) {
 
 // checkStalledLeader checks that a leader whose disk hangs forever loses leadership, even though it still sends
 // heartbeats (L4).
-func (w *world) abdicates() {
+func (w *world) checkStalledLeader() {
 	for _, p := range w.procs {
-		if p.d == nil || w.sound(p) {
+		if p.d == nil || w.working(p) {
 			continue
 		}
 		limit := 2*w.timeout() + time.Duration(float64(w.k.StallTicks)*float64(w.k.Tick)/0.95) + 2*w.k.Think
@@ -193,8 +193,8 @@ func (w *world) roles() (s string) {
 }
 
 // checkReplies checks that every client request completes (L6).
-func (w *world) replies() {
-	w.fresh = false
+func (w *world) checkReplies() {
+	w.clientsActive = false
 	ended := func() bool {
 		for _, c := range w.clients {
 			if len(c.ops) > 0 {
@@ -215,18 +215,18 @@ func (w *world) replies() {
 
 // checkCaughtUp checks that every node with a working disk reaches the same slot (L5, L7). This includes a node that is
 // briefly down because an earlier fault took effect after the fault phase.
-func (w *world) equal() {
+func (w *world) checkCaughtUp() {
 	same := func() bool {
 		for _, p := range w.procs {
-			if sound := w.sound(p); !sound && !p.lost || sound && w.member(p) && p.behind() != nil {
+			if working := w.working(p); !working && !p.lost || working && w.member(p) && p.behind() != nil {
 				return false
 			}
 		}
-		return w.released() == nil
+		return w.engagedReplica() == nil
 	}
 	if !w.runUntil(w.now+int64(time.Minute), same) {
 		for _, p := range w.procs {
-			if !w.sound(p) {
+			if !w.working(p) {
 				if !p.lost {
 					w.fail("L5", p.id, 0, "does not come back: %s", w.roles())
 				}
@@ -236,7 +236,7 @@ func (w *world) equal() {
 				w.fail("L5", p.id, r.applied, "group %d is still at slot %d, chosen is %d: %s %+v", r.o.g, r.applied, r.o.prefix, w.roles(), r.d.Status())
 			}
 		}
-		if r := w.released(); r != nil {
+		if r := w.engagedReplica(); r != nil {
 			w.fail("L9", r.p.id, r.o.prefix, "group %d: all nodes are there, and auxiliaries still hold votes, or are asked for some: %s %+v", r.o.g, w.roles(), r.d.Status())
 		}
 	}
@@ -244,8 +244,8 @@ func (w *world) equal() {
 
 // engagedReplica returns a replica that violates L9, or nil if there is none. When all nodes are up, an auxiliary
 // replica must not hold votes and the leader must not ask auxiliaries to vote.
-func (w *world) released() *replica {
-	if len(w.k.Auxiliary) == 0 || !w.listens() {
+func (w *world) engagedReplica() *replica {
+	if len(w.k.Auxiliary) == 0 || !w.allWorking() {
 		return nil
 	}
 	for _, p := range w.procs {
@@ -260,12 +260,12 @@ func (w *world) released() *replica {
 
 // checkCatchUpEnds checks that catch-up traffic stops (L7): snapshot transfers finish, and up-to-date nodes stop
 // fetching slots. The wait also gives nodes time to trim their logs up to the last installed snapshot.
-func (w *world) ends() {
+func (w *world) checkCatchUpEnds() {
 	sent := func() bool {
 		for _, p := range w.procs {
-			if w.sound(p) {
+			if w.working(p) {
 				for _, r := range p.reps {
-					if r.d.Transfers() > 0 && w.listens() {
+					if r.d.Transfers() > 0 && w.allWorking() {
 						return false
 					}
 				}
@@ -280,22 +280,22 @@ func (w *world) ends() {
 	// may still see legitimate fetches, either by a removed node or for a slot that a client's retry opened.
 	while := 3*time.Duration(float64(w.k.RetransmitTicks)*float64(w.k.Tick)/0.95) + 6*(w.k.Delay+w.k.Turn+w.k.Sync)
 	for until := w.now + max(int64(10*time.Second), 10*int64(while)); ; {
-		taught := w.taught
+		learnFrames := w.learnFrames
 		w.runUntil(w.now+int64(while), nil)
-		if w.taught == taught {
+		if w.learnFrames == learnFrames {
 			return
 		}
 		if w.now > until {
-			w.fail("L7", 0, 0, "everybody has caught up, and %d slots were taught in the last %v", w.taught-taught, while)
+			w.fail("L7", 0, 0, "everybody has caught up, and %d slots were taught in the last %v", w.learnFrames-learnFrames, while)
 		}
 	}
 }
 
 // allWorking reports whether no node is down or has a stalled disk. A leader may keep sending a snapshot to such a node
 // for a while.
-func (w *world) listens() bool {
+func (w *world) allWorking() bool {
 	for _, p := range w.procs {
-		if !w.sound(p) {
+		if !w.working(p) {
 			return false
 		}
 	}
@@ -333,27 +333,27 @@ func (p *proc) behind() *replica {
 	return nil
 }
 
-func (w *world) sound(p *proc) bool { return p.d != nil && p.stalledUntil <= w.now }
+func (w *world) working(p *proc) bool { return p.d != nil && p.stalledUntil <= w.now }
 
 // checkEnd compares the final state with the reference model (S11) and checks for leftover files (S17).
 func (w *world) checkEnd() {
 	w.linearizable()
 	for _, o := range w.oracles {
-		o.holders()
+		o.checkDurability()
 		w.counts["slots"] += int(o.prefix)
 	}
 	for _, p := range w.procs {
-		if !w.sound(p) || !w.member(p) {
+		if !w.working(p) || !w.member(p) {
 			continue
 		}
 		for _, r := range p.reps {
 			if p.auxiliary() {
-				w.stateless(r)
+				w.checkStateless(r)
 			} else {
 				w.compareState(r)
 			}
 		}
-		w.files(p)
+		w.checkFiles(p)
 	}
 }
 
@@ -395,7 +395,7 @@ func (w *world) compareState(r *replica) {
 //     when the last mark was recorded.
 //   - There may be wal.SparesDefault spare segments, and as many again from a log that was set aside.
 //   - Each group may have three snapshots and two partial ones.
-func (w *world) files(p *proc) {
+func (w *world) checkFiles(p *proc) {
 	d, oldest, needed := p.disk, "", false
 	segments, marked := 0, 0 // segments read so far, and the count at the last trim mark
 	marks := make([]wire.Slot, w.k.Groups)
@@ -416,7 +416,7 @@ func (w *world) files(p *proc) {
 		}
 		return nil
 	})
-	if err != nil && (p.suspicion.fresh || p.disk.mem.Bad()) {
+	if err != nil && (p.lossState.newLoss || p.disk.mem.Bad()) {
 		return // an injected fault damaged the log, so a refusal is expected
 	}
 	if err != nil {

@@ -21,39 +21,39 @@ import (
 // process is accepted as a given node only if it runs at that node's address.
 
 // handshake is the result of the latest identity handshake from one process to another.
-type meeting struct {
+type handshake struct {
 	from, to int // run IDs of the two processes
 	ok       bool
 	at       int64
 }
 
 // handshakeRetry is how long a process waits before it retries a rejected handshake.
-const introduceAgain = int64(5 * time.Millisecond)
+const handshakeRetry = int64(5 * time.Millisecond)
 
 // connected reports whether frames may pass from one process to another. It performs a handshake if one is due.
-func (n *network) acquainted(from, to *proc) bool {
+func (n *network) connected(from, to *proc) bool {
 	switch {
 	case !n.w.k.Standing:
 		return true
-	case from.d == nil || to.d == nil, from.twin && !from.stranger && !plant.Is(plant.TwinCounts):
+	case from.d == nil || to.d == nil, from.duplicate && !from.foreign && !plant.Is(plant.TwinCounts):
 		return false
 	}
-	m := &n.met[from.id-1][to.id-1]
-	if from.twin || to.twin {
-		m = new(meeting) // do not overwrite the real node's handshake
+	m := &n.handshakes[from.id-1][to.id-1]
+	if from.duplicate || to.duplicate {
+		m = new(handshake) // do not overwrite the real node's handshake
 	}
-	if m.from == from.life && m.to == to.life && (m.ok || n.w.now < m.at+introduceAgain) {
+	if m.from == from.runID && m.to == to.runID && (m.ok || n.w.now < m.at+handshakeRetry) {
 		return m.ok
 	}
-	*m = meeting{from: from.life, to: to.life, at: n.w.now}
-	hello := from.tell(to, transport.Standing{})
-	m.ok = from.admits(to, to.tell(from, hello)) && to.admits(from, hello)
+	*m = handshake{from: from.runID, to: to.runID, at: n.w.now}
+	hello := from.identityFor(to, transport.Standing{})
+	m.ok = from.admits(to, to.identityFor(from, hello)) && to.admits(from, hello)
 	if !m.ok {
 		n.w.counts["introductions refused"]++
 	}
 	for _, p := range []*proc{from, to} {
 		// The handshake may have written to either node's disk or given the node work to do.
-		if !p.twin {
+		if !p.duplicate {
 			n.w.after(0, p.poke)
 		}
 	}
@@ -62,8 +62,8 @@ func (n *network) acquainted(from, to *proc) bool {
 
 // identityFor returns the identity that p sends to a peer in response to the peer's identity, asker. An old build sends
 // an empty identity.
-func (p *proc) tell(to *proc, asker transport.Standing) transport.Standing {
-	if p.older {
+func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standing {
+	if p.oldBuild {
 		return transport.Standing{}
 	}
 	return p.d.Tell(to.id, asker)
@@ -71,75 +71,75 @@ func (p *proc) tell(to *proc, asker transport.Standing) transport.Standing {
 
 // admits reports whether p accepts q, whose identity is s, as a member. An old build accepts every peer.
 func (p *proc) admits(q *proc, s transport.Standing) bool {
-	return p.older || p.d.Judge(q.id, s) == nil
+	return p.oldBuild || p.d.Judge(q.id, s) == nil
 }
 
 // disconnect forces two processes to repeat their handshake.
-func (n *network) part(a, b wire.NodeID) {
-	n.met[a-1][b-1], n.met[b-1][a-1] = meeting{}, meeting{}
+func (n *network) disconnect(a, b wire.NodeID) {
+	n.handshakes[a-1][b-1], n.handshakes[b-1][a-1] = handshake{}, handshake{}
 }
 
 // Life returns a number that is unique to this process run. A nonzero result tells the driver that the transport
 // performs identity handshakes.
 func (t *port) Life() uint64 {
-	if !t.p.w.k.Standing || t.p.older {
+	if !t.p.w.k.Standing || t.p.oldBuild {
 		return 0
 	}
-	return uint64(t.p.id)<<32 | uint64(t.p.life)
+	return uint64(t.p.id)<<32 | uint64(t.p.runID)
 }
 
 // Discard drops the frame that is waiting for the current handshake to finish.
 func (t *port) Discard() { t.discards++ }
 
 // pollPeers stands in for the goroutine that polls a node's peers until the cluster UUID is final.
-func (p *proc) inquire(life, round int) {
-	if p.life != life || p.d == nil || p.older {
+func (p *proc) pollPeers(runID, round int) {
+	if p.runID != runID || p.d == nil || p.oldBuild {
 		return
 	}
-	p.asks = p.d.Asks()
+	p.awaitsPeers = p.d.Asks()
 	ask := func(id wire.NodeID) (transport.Standing, error) {
 		if int(id) > len(p.w.procs) || p.w.procs[id-1].d == nil || p.w.net.cut[p.id-1][id-1] || p.w.net.cut[id-1][p.id-1] {
 			return transport.Standing{}, errors.New("no answer")
 		}
-		return p.w.procs[id-1].tell(p, p.d.Tell(id, transport.Standing{})), nil
+		return p.w.procs[id-1].identityFor(p, p.d.Tell(id, transport.Standing{})), nil
 	}
 	if p.pausedUntil <= p.w.now {
 		for _, q := range p.w.procs { // a node connects to every peer when it starts
 			if q != p && !p.w.net.cut[p.id-1][q.id-1] && !p.w.net.cut[q.id-1][p.id-1] {
-				p.w.net.acquainted(p, q)
+				p.w.net.connected(p, q)
 			}
 		}
 		if round%10 == 0 {
-			p.d.Inquire(round/10, ask, func(id wire.NodeID) { p.w.net.part(p.id, id) })
+			p.d.Inquire(round/10, ask, func(id wire.NodeID) { p.w.net.disconnect(p.id, id) })
 		}
 		p.poke()
 	}
-	p.w.after(10*time.Millisecond, func() { p.inquire(life, round+1) })
+	p.w.after(10*time.Millisecond, func() { p.pollPeers(runID, round+1) })
 }
 
 // operatorFaults lists the operator mistakes that are injected when Knobs.Standing is set.
 var operatorFaults = []fault{
-	{"copy of a directory started", 2, (*nemesis).copied},
-	{"another cluster's node at the address", 2, (*nemesis).crossed},
-	{"founded again by mistake", 2, (*nemesis).foundedAgain},
+	{"copy of a directory started", 2, (*nemesis).startCopy},
+	{"another cluster's node at the address", 2, (*nemesis).startForeignNode},
+	{"founded again by mistake", 2, (*nemesis).bootstrapAgain},
 }
 
 // startCopy starts a second process on a copy of a node's directory. The copy dials the other members and also receives
 // every frame that is sent to the real node. The members must ignore all of its messages.
-func (n *nemesis) copied(p *proc) { n.beside(p, false) }
+func (n *nemesis) startCopy(p *proc) { n.startDuplicate(p, false) }
 
 // startForeignNode places a node of another cluster, with the same node ID, at p's address. This happens when an
 // operator mistypes an address or leaves an earlier cluster's directory in place. The other cluster is a copy of this
 // one, so its node has all the state that it would need to vote here.
-func (n *nemesis) crossed(p *proc) {
+func (n *nemesis) startForeignNode(p *proc) {
 	for _, q := range n.w.procs {
-		if q.d == nil || q.older || q.d.Tell(q.id, transport.Standing{}).Founding == 0 {
+		if q.d == nil || q.oldBuild || q.d.Tell(q.id, transport.Standing{}).Founding == 0 {
 			// Until the cluster has a UUID, package transport detects this mistake by dialing the caller's address,
 			// which is not simulated.
 			return
 		}
 	}
-	n.beside(p, true)
+	n.startDuplicate(p, true)
 }
 
 // copyStopped names the counter of duplicate processes that stopped because their log diverged from the cluster's.
@@ -147,23 +147,23 @@ const copyStopped = "copies of directories that stopped themselves"
 
 // startDuplicate starts a second process with p's node ID on a copy of p's disk. If foreign is set, the copy gets a
 // different cluster UUID.
-func (n *nemesis) beside(p *proc, stranger bool) {
+func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	w := n.w
-	if p.d == nil || p.older || p.disk.armed > 0 || p.ails() || w.k.Nodes == 1 {
+	if p.d == nil || p.oldBuild || p.disk.armed > 0 || p.hasDamage() || w.k.Nodes == 1 {
 		return
 	}
 	q := newProc(w, p.id)
-	q.twin, q.stranger, q.disk = true, stranger, newDisk(w, p.id)
+	q.duplicate, q.foreign, q.disk = true, foreign, newDisk(w, p.id)
 	q.disk.mem, q.disk.copied = p.disk.mem.Clone(), true
 	q.disk.mem.Reboot()
-	if stranger {
+	if foreign {
 		s := fmt.Sprintf("paxbench-standing 1\nfounding %016x closed\ndirectory %016x\nstarts 3\ncleared\n", w.rng.Uint64(), w.rng.Uint64())
 		s += fmt.Sprintf("crc32c %08x\n", crc32.Checksum([]byte(s), wire.Castagnoli))
 		if err := vfs.ReplaceSmall(q.disk.mem, filepath.Join(q.disk.dir(), "standing"), []byte(s)); err != nil {
 			panic("BUG: sim: " + err.Error())
 		}
 	}
-	q.life = 1 << 20 // higher than any run ID of p
+	q.runID = 1 << 20 // higher than any run ID of p
 	q.fs = &diskFS{Mem: q.disk.mem, d: q.disk}
 	q.port = &port{p: q}
 	q.reps = q.newReplicas()
@@ -175,7 +175,7 @@ func (n *nemesis) beside(p *proc, stranger bool) {
 		return // the disk was copied in the middle of a write
 	}
 	q.d = d
-	if stranger {
+	if foreign {
 		w.counts["nodes of other clusters met"]++
 	} else {
 		w.counts["copies of directories started"]++
@@ -206,7 +206,7 @@ func (n *nemesis) beside(p *proc, stranger bool) {
 		if stopped {
 			return
 		}
-		if w.now < end && q.d.Err() == nil && !w.quiet {
+		if w.now < end && q.d.Err() == nil && !w.faultsOver {
 			for _, g := range q.d.Groups() {
 				g.Turn(true)
 			}
@@ -227,12 +227,12 @@ func (n *nemesis) beside(p *proc, stranger bool) {
 
 // bootstrapAgain empties a node's directory and bootstraps the node again, as a supervisor that always passes
 // --bootstrap would. The peers remember the node's previous directory, so the node must recover before it votes.
-func (n *nemesis) foundedAgain(p *proc) {
-	if n.spared(p) || len(n.w.procs) < 3 || p.older {
+func (n *nemesis) bootstrapAgain(p *proc) {
+	if n.cannotLoseData(p) || len(n.w.procs) < 3 || p.oldBuild {
 		return
 	}
 	for _, q := range n.w.procs {
-		if q != p && (q.d == nil || q.ails() || q.suspicion.groups != 0 || !q.remembers(p)) {
+		if q != p && (q.d == nil || q.hasDamage() || q.lossState.recovering != 0 || !q.remembers(p)) {
 			return
 		}
 	}
@@ -241,12 +241,12 @@ func (n *nemesis) foundedAgain(p *proc) {
 	if err := p.disk.mem.Remove(filepath.Join(p.disk.dir(), "standing")); err != nil {
 		panic("BUG: sim: " + err.Error())
 	}
-	p.loses()
-	p.suspicion.unaware = true
+	p.markDataLoss()
+	p.lossState.unaware = true
 	n.w.counts["directories founded again by mistake"]++
-	life := p.life
+	runID := p.runID
 	n.w.after(n.w.between(time.Millisecond, 100*time.Millisecond), func() {
-		if p.life == life && p.d == nil {
+		if p.runID == runID && p.d == nil {
 			p.disk.armed = 0
 			p.start(true)
 		}
@@ -255,7 +255,7 @@ func (n *nemesis) foundedAgain(p *proc) {
 
 // remembers reports whether p would notice that the other node's directory was replaced by an empty one.
 func (p *proc) remembers(other *proc) bool {
-	if p.older {
+	if p.oldBuild {
 		return false
 	}
 	s := transport.Standing{Directory: 1, Starts: 1, Life: 1, Flags: transport.Empty}
@@ -266,7 +266,7 @@ func (p *proc) remembers(other *proc) bool {
 const upgradeStream = 0x094
 
 // pickUpgrade makes some clusters start on an old build, which has no identity handshake.
-func (k *Knobs) drawUpgrade(seed uint64) {
+func (k *Knobs) pickUpgrade(seed uint64) {
 	k.Upgrade = k.Standing && !k.Changes && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
 }
 
@@ -278,19 +278,19 @@ func (p *proc) upgrade() {
 	if !p.w.k.Upgrade {
 		return
 	}
-	older := p.older
+	oldBuild := p.oldBuild
 	k := &p.disk.known[0]
-	p.older = p.older && (p.w.chance(2) || len(k.votes) == 0 && k.snap == 0)
+	p.oldBuild = p.oldBuild && (p.w.chance(2) || len(k.votes) == 0 && k.snap == 0)
 	for _, q := range p.w.procs {
-		if q != p && q.older && !older && p.w.chance(4) {
-			p.older = true
+		if q != p && q.oldBuild && !oldBuild && p.w.chance(4) {
+			p.oldBuild = true
 			break
 		}
 	}
 	switch {
-	case older && !p.older:
+	case oldBuild && !p.oldBuild:
 		p.w.counts["nodes upgraded"]++
-	case p.older && !older:
+	case p.oldBuild && !oldBuild:
 		p.w.counts["nodes taken back to the older build"]++
 	}
 }

@@ -16,27 +16,27 @@ import (
 
 // cannotLoseData reports whether a data-loss fault must skip p, because p has already lost data or the cluster could
 // not survive another loss.
-func (n *nemesis) spared(p *proc) bool {
-	return p.suspicion.rotted || p.suspicion.groups != 0 || n.w.rotted() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes
+func (n *nemesis) cannotLoseData(p *proc) bool {
+	return p.lossState.lostData || p.lossState.recovering != 0 || n.w.damagedNodes() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes
 }
 
 // markDataLoss records that p's disk may have lost acknowledged records. From now on the operator does not accept a
 // torn tail on this node.
-func (p *proc) loses() {
-	p.suspicion.rotted, p.suspicion.fresh = true, true
+func (p *proc) markDataLoss() {
+	p.lossState.lostData, p.lossState.newLoss = true, true
 	p.acceptTorn = false
 }
 
 // wipeDir deletes a node's log, and sometimes its snapshots too (docs/faults.md F20, F32). The node then refuses to
 // start, and the operator makes it rejoin.
-func (n *nemesis) gone(p *proc) {
-	if n.spared(p) {
+func (n *nemesis) wipeDir(p *proc) {
+	if n.cannotLoseData(p) {
 		return
 	}
 	p.crash(n.w.chance(2))
 	p.restartLater()
 	p.empty(n.w.chance(2))
-	p.loses()
+	p.markDataLoss()
 	n.w.counts["directories emptied for good"]++
 }
 
@@ -60,8 +60,8 @@ func (p *proc) empty(everything bool) {
 
 // damageLiveDisk damages one sector of a running node's log or snapshots (docs/faults.md F16-F19). The node notices the
 // damage at its next start or when it sends the snapshot to a peer. It never notices if the sector is no longer needed.
-func (n *nemesis) decay(p *proc) {
-	if n.spared(p) {
+func (n *nemesis) damageLiveDisk(p *proc) {
+	if n.cannotLoseData(p) {
 		return
 	}
 	var files []string
@@ -80,11 +80,11 @@ func (n *nemesis) decay(p *proc) {
 		return
 	}
 	n.w.counts["sectors decayed under a running node"]++
-	p.loses()
+	p.markDataLoss()
 	if n.w.chance(2) {
-		life := p.life
+		runID := p.runID
 		n.w.after(n.w.between(0, 300*time.Millisecond), func() {
-			if p.life == life && p.d != nil && !n.w.quiet {
+			if p.runID == runID && p.d != nil && !n.w.faultsOver {
 				// After the fault phase, a crash could fall between the catch-up check and the final comparison of the
 				// replicas.
 				p.crash(n.w.chance(3))
@@ -143,12 +143,12 @@ func allZero(p []byte) bool {
 
 // tryRejoin simulates the operator's response when a node refuses to start after losing data: it arranges for the node
 // to rejoin, and checks that the directory allows this. It returns false if err has another cause.
-func (p *proc) rejoins(err error) bool {
-	if !p.ails() || !refusal(err) {
+func (p *proc) tryRejoin(err error) bool {
+	if !p.hasDamage() || !isRefusal(err) {
 		return false
 	}
-	p.loses()
-	if p.w.ruined {
+	p.markDataLoss()
+	if p.w.unsurvivable {
 		p.refusedBeyond(err)
 		return true
 	}
@@ -164,7 +164,7 @@ func (p *proc) rejoins(err error) bool {
 
 // isRefusal reports whether err means that the node refused to start because its directory is damaged, incomplete or
 // belongs to another node.
-func refusal(err error) bool {
+func isRefusal(err error) bool {
 	var corrupt *wal.CorruptError
 	var identity *wal.IdentityError
 	var missing *engine.MissingError

@@ -16,21 +16,21 @@ import (
 // votes. The engine's API calls such nodes "suspect".
 
 // lossState tracks whether a node has lost data and how far it has recovered.
-type suspicion struct {
-	groups uint64 // one bit for each group whose replica is recovering
-	rotted bool   // the disk lost acknowledged records that have not been recovered yet
-	fresh  bool   // no process has started on the disk since it lost records
+type lossState struct {
+	recovering uint64 // one bit for each group whose replica is recovering
+	lostData   bool   // the disk lost acknowledged records that have not been recovered yet
+	newLoss    bool   // no process has started on the disk since it lost records
 	// unaware means that the node cannot tell from its own disk that it lost votes, and has to learn that from its
 	// peers. This happens after a mistaken bootstrap or a rollback.
-	unaware    bool
-	rolledBack bool // unaware is set because of a rollback, not a mistaken bootstrap
-	lost       bool // the log was set aside, so the operator cannot accept a torn tail until the node has recovered
+	unaware     bool
+	rolledBack  bool // unaware is set because of a rollback, not a mistaken bootstrap
+	logSetAside bool // the log was set aside, so the operator cannot accept a torn tail until the node has recovered
 }
 
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
 // the cluster could not recover another damaged node.
-func (n *nemesis) rot(p *proc) {
-	if n.w.rotted() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes {
+func (n *nemesis) damageLogTail(p *proc) {
+	if n.w.damagedNodes() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes {
 		return
 	}
 	p.crash(false)
@@ -58,14 +58,14 @@ func (n *nemesis) rot(p *proc) {
 		n.w.fail("S15", p.id, 0, "a bit flipped in the last record of the log is not seen: %v", rep.Verdict)
 	}
 	p.disk.mem.Corrupt(name, flip)
-	p.suspicion.rotted, p.suspicion.fresh = true, true
+	p.lossState.lostData, p.lossState.newLoss = true, true
 	n.w.counts["logs damaged at the end"]++
 }
 
 // damagedNodes returns the number of nodes for which hasDamage is true.
-func (w *world) rotted() (n int) {
+func (w *world) damagedNodes() (n int) {
 	for _, p := range w.procs {
-		if p.ails() {
+		if p.hasDamage() {
 			n++
 		}
 	}
@@ -74,60 +74,60 @@ func (w *world) rotted() (n int) {
 
 // hasDamage reports whether the node has lost acknowledged records, or would refuse to start or need recovery if it
 // restarted now. An unreadable sector counts even if the log has not reached it yet.
-func (p *proc) ails() bool { return p.suspicion.rotted || p.marked() || p.disk.mem.Bad() }
+func (p *proc) hasDamage() bool { return p.lossState.lostData || p.hasLostMarker() || p.disk.mem.Bad() }
 
 // hasLostMarker reports whether the log directory has the marker file for a log that was set aside. The marker can
 // remain if the node crashes just as it finishes recovery.
-func (p *proc) marked() bool {
+func (p *proc) hasLostMarker() bool {
 	mark, err := vfs.ReadFile(p.disk.mem, filepath.Join(p.disk.walDir(), "suspect"))
 	line, _, _ := strings.Cut(string(mark), "\n")
 	return err == nil && strings.HasSuffix(line, " lost")
 }
 
 // onRecoveryEvent counts a replica's recovery and removal events, and updates the node's lossState.
-func (p *proc) suspected(g wire.GroupID, e *paxos.Event) {
+func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 	c, bit := p.w.counts, uint64(1)<<g
 	switch e.Kind {
 	case paxos.EventRemoved:
 		c["nodes told that they were removed"]++
 	case paxos.EventSuspect:
 		c["suspects"]++
-		p.suspicion.unaware, p.suspicion.rolledBack = false, false
-		p.suspicion.groups |= bit
+		p.lossState.unaware, p.lossState.rolledBack = false, false
+		p.lossState.recovering |= bit
 	case paxos.EventCannotHeal:
 		c["suspects that cannot heal"]++
 	case paxos.EventHealed:
-		p.suspicion.groups &^= bit
-		p.suspicion.lost = p.suspicion.lost && p.suspicion.groups != 0
+		p.lossState.recovering &^= bit
+		p.lossState.logSetAside = p.lossState.logSetAside && p.lossState.recovering != 0
 		c["suspects healed"]++
-		if p.suspicion.rotted {
+		if p.lossState.lostData {
 			c["damaged logs healed"]++
-			p.suspicion.rotted = p.suspicion.groups != 0
+			p.lossState.lostData = p.lossState.recovering != 0
 		}
 	}
 }
 
 // acceptTornLater is called after a process starts. If the node is recovering, it schedules an operator's visit. The
 // operator accepts the torn tail if a power loss caused it, but never if the disk lost acknowledged records.
-func (p *proc) vouchLater() {
+func (p *proc) acceptTornLater() {
 	if p.w.k.Nodes > 1 {
 		p.acceptTorn = false
 	}
-	if p.suspicion.groups == 0 {
+	if p.lossState.recovering == 0 {
 		return
 	}
-	life := p.life
+	runID := p.runID
 	p.w.after(p.w.between(100*time.Millisecond, time.Second), func() {
-		if p.life == life && p.d != nil && p.suspicion.groups != 0 {
-			p.accept()
+		if p.runID == runID && p.d != nil && p.lossState.recovering != 0 {
+			p.acceptTornTail()
 		}
 	})
 }
 
 // acceptTornTail restarts a recovering node with AcceptTornTail, as an operator would. It does nothing if the node has
 // really lost data.
-func (p *proc) accept() {
-	if p.suspicion.rotted || p.suspicion.lost || p.lost {
+func (p *proc) acceptTornTail() {
+	if p.lossState.lostData || p.lossState.logSetAside || p.lost {
 		return
 	}
 	p.w.counts["torn tails accepted by an operator"]++
@@ -139,17 +139,17 @@ func (p *proc) accept() {
 }
 
 // awaitRecovery checks that nodes with damaged logs finish recovery once enough peers are up.
-func (w *world) healed() {
-	suspect := func() *proc {
+func (w *world) awaitRecovery() {
+	recoveringNode := func() *proc {
 		for _, p := range w.procs {
-			if w.sound(p) && p.suspicion.groups != 0 && !(p.auxiliary() && w.mainLost()) {
+			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) {
 				return p
 			}
 		}
 		return nil
 	}
-	if !w.runUntil(w.now+int64(time.Minute), func() bool { return suspect() == nil }) {
-		p := suspect()
+	if !w.runUntil(w.now+int64(time.Minute), func() bool { return recoveringNode() == nil }) {
+		p := recoveringNode()
 		w.fail("L5", p.id, 0, "is still suspect: %s %+v", w.roles(), p.reps[0].d.Status())
 	}
 }
@@ -162,9 +162,9 @@ func (w *world) healed() {
 
 // incarnationMap holds each node's incarnation number, indexed by node ID. It is nil if no node has recovered, and is
 // immutable once created.
-type lives []uint64
+type incarnationMap []uint64
 
-func (l lives) of(n wire.NodeID) uint64 {
+func (l incarnationMap) of(n wire.NodeID) uint64 {
 	if int(n) < len(l) {
 		return l[n]
 	}
@@ -172,7 +172,7 @@ func (l lives) of(n wire.NodeID) uint64 {
 }
 
 // with returns l merged with the encoded incarnations from a log record.
-func (l lives) with(incarnations []byte) lives {
+func (l incarnationMap) with(incarnations []byte) incarnationMap {
 	next := l
 	for it := wire.IterIncarnations(incarnations); ; {
 		in, ok := it.Next()
@@ -180,7 +180,7 @@ func (l lives) with(incarnations []byte) lives {
 			return next
 		}
 		if next.of(in.Node) < in.Number {
-			grown := make(lives, max(len(next), int(in.Node)+1))
+			grown := make(incarnationMap, max(len(next), int(in.Node)+1))
 			copy(grown, next)
 			grown[in.Node] = in.Number
 			next = grown
@@ -190,13 +190,13 @@ func (l lives) with(incarnations []byte) lives {
 
 // cast is one node's vote in a round.
 type cast struct {
-	by    wire.NodeID
-	life  uint64 // latest incarnation of the voter that remembers this vote
-	knows lives  // the incarnations that were on the voter's disk when it voted
+	by          wire.NodeID
+	incarnation uint64         // latest incarnation of the voter that remembers this vote
+	knows       incarnationMap // the incarnations that were on the voter's disk when it voted
 }
 
 // cast adds a node's vote to the round, unless the node has already voted in it.
-func (r *round) cast(by wire.NodeID, knows lives) {
+func (r *round) cast(by wire.NodeID, knows incarnationMap) {
 	for i := range r.casts {
 		if r.casts[i].by == by {
 			return
@@ -219,7 +219,7 @@ func (r *round) complete(quorum int) bool {
 func (r *round) together(set uint) bool {
 	for i := range r.casts {
 		for j := range r.casts {
-			if a, b := &r.casts[i], &r.casts[j]; set>>i&set>>j&1 == 1 && a.knows.of(b.by) > b.life {
+			if a, b := &r.casts[i], &r.casts[j]; set>>i&set>>j&1 == 1 && a.knows.of(b.by) > b.incarnation {
 				return false
 			}
 		}
@@ -229,13 +229,13 @@ func (r *round) together(set uint) bool {
 
 // newIncarnation is called when node by starts a new incarnation. Each earlier vote of the node that is on its disk,
 // whether kept or adopted during recovery, now counts as a vote of the new incarnation.
-func (o *oracle) reborn(by wire.NodeID, k *durable) {
+func (o *oracle) newIncarnation(by wire.NodeID, k *durable) {
 	for s := range o.slots {
 		for i := range o.slots[s].rounds {
 			r := &o.slots[s].rounds[i]
 			for j := range r.casts {
 				if c := &r.casts[j]; c.by == by && k.voted(wire.Slot(s), r.ballot, r.hash) {
-					c.life = k.lives.of(by)
+					c.incarnation = k.incarnationMap.of(by)
 					o.vote(by, wire.Slot(s), r.ballot, r.hash)
 				}
 			}

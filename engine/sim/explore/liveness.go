@@ -17,7 +17,7 @@ func (s *search) end(k key) *Violation {
 		return nil
 	}
 	s.rep.EndsTried++
-	l := &lively{s: s.s}
+	l := &liveCluster{s: s.s}
 	for i := range s.o.Scope.Nodes {
 		n := s.s.materialize(i, k.node(i))
 		defer n.close()
@@ -27,14 +27,14 @@ func (s *search) end(k key) *Violation {
 			l.net = append(l.net, packet{m.to, m.frame})
 		}
 	}
-	if !l.goesOn() {
+	if !l.makesProgress() {
 		return &Violation{Property: "END", Detail: "no new value is chosen and learned everywhere, though nothing is lost any more"}
 	}
 	return nil
 }
 
 // liveCluster is a cluster that runs without faults and without the scope's bounds.
-type lively struct {
+type liveCluster struct {
 	s     *space
 	nodes []*liveNode
 	net   []packet
@@ -57,7 +57,7 @@ type packet struct {
 
 // makesProgress runs rounds of deliveries, syncs and ticks, and has any leader propose a new value. It reports whether
 // every node learns that value within the time limit.
-func (l *lively) goesOn() bool {
+func (l *liveCluster) makesProgress() bool {
 	for range 10 * lateTicks {
 		for len(l.net) > 0 {
 			p := l.net[0]
@@ -86,7 +86,7 @@ func (l *lively) goesOn() bool {
 	return false
 }
 
-func (l *lively) deliver(p packet) {
+func (l *liveCluster) deliver(p packet) {
 	f := wire.GetCopy(p.frame)
 	defer f.Release()
 	var m wire.Message
@@ -99,7 +99,7 @@ func (l *lively) deliver(p packet) {
 
 // collect processes a node's output. It sends messages without waiting for the disk, because the disk syncs within the
 // same round.
-func (l *lively) collect(i int) {
+func (l *liveCluster) collect(i int) {
 	n := l.nodes[i]
 	out := n.r.Output()
 	for _, rec := range out.Records {
