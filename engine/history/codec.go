@@ -115,7 +115,7 @@ func appendValue(p []byte, v Value) []byte {
 	return p
 }
 
-var errCoding = errors.New("a call is not well formed")
+var errCoding = errors.New("malformed call")
 
 // cursor decodes fields from the front of p. After the first error, bad stays set and all further fields decode as
 // zero.

@@ -145,7 +145,7 @@ func TestMerge(t *testing.T) {
 		}
 	}
 	if !w.Sampling() {
-		t.Error("the bound of one recording is taken for that of all")
+		t.Error("Merge applied Limits.Ops to the merged operations")
 	}
 	if err := w.Merge(bytes.NewReader(limited), slack); err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestMerge(t *testing.T) {
 	}
 	head, got, _, err := readAll(b.Bytes())
 	if err != nil || !head.Fresh || len(got) < len(want)+50 {
-		t.Fatalf("%d calls, at least %d are due, %v", len(got), len(want)+50, err)
+		t.Fatalf("%d calls, want at least %d, %v", len(got), len(want)+50, err)
 	}
 	for i := range want {
 		if !reflect.DeepEqual(got[i], want[i]) {
@@ -168,7 +168,7 @@ func TestMerge(t *testing.T) {
 		}
 	}
 	if stopped.Cut == Never || tail.Cut != stopped.Cut-slack {
-		t.Errorf("operations are complete up to %d, the part that stopped says %d", tail.Cut, stopped.Cut)
+		t.Errorf("operations are complete up to %d, but the incomplete part was cut at %d", tail.Cut, stopped.Cut)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestDamage(t *testing.T) {
 			t.Fatalf("damaged at %d of %d: %v", at, len(file), err)
 		}
 		if d.Offset > int64(at) {
-			t.Fatalf("damaged at %d, said to be at %d", at, d.Offset)
+			t.Fatalf("damaged at %d, reported at %d", at, d.Offset)
 		}
 	}
 	for at := range file {

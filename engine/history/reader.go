@@ -48,7 +48,7 @@ func NewReader(src io.Reader) (*Reader, error) {
 	case err != nil:
 		return nil, err
 	case kind != frameHead:
-		return nil, r.damage("this is not the beginning of a history")
+		return nil, r.damage("the first frame is not a history head")
 	}
 	// Decode the version alone first, because other fields may have different types in another version.
 	var head struct {
@@ -58,7 +58,7 @@ func NewReader(src io.Reader) (*Reader, error) {
 		return nil, fmt.Errorf("history: format version %d: this program reads up to %d: use the one that recorded it", head.Version, FormatVersion)
 	}
 	if err := json.Unmarshal(r.plain, &r.Head); err != nil {
-		return nil, r.damage("its head is not readable: %v", err)
+		return nil, r.damage("cannot decode the head: %v", err)
 	}
 	return r, nil
 }
@@ -83,7 +83,7 @@ func (r *Reader) All(fn func(*Call) error) (Tail, error) {
 			return r.tail(seen)
 		case frameCalls:
 		default:
-			return Tail{}, r.damage("a frame of kind %d does not belong here", kind)
+			return Tail{}, r.damage("unexpected frame of kind %d", kind)
 		}
 		var d coder
 		rest := r.plain
@@ -96,7 +96,7 @@ func (r *Reader) All(fn func(*Call) error) (Tail, error) {
 			}
 		}
 		if len(rest) > 0 {
-			return Tail{}, r.damage("%d bytes follow its last call", len(rest))
+			return Tail{}, r.damage("%d extra bytes follow the frame's last call", len(rest))
 		}
 		seen += uint64(calls)
 	}
@@ -104,14 +104,14 @@ func (r *Reader) All(fn func(*Call) error) (Tail, error) {
 
 func (r *Reader) tail(seen uint64) (t Tail, err error) {
 	if err := json.Unmarshal(r.plain, &t); err != nil {
-		return t, r.damage("its tail is not readable: %v", err)
+		return t, r.damage("cannot decode the tail: %v", err)
 	}
 	if t.Calls != seen {
-		return t, r.damage("%d calls were written, %d are there", t.Calls, seen)
+		return t, r.damage("the tail lists %d calls, but the file holds %d", t.Calls, seen)
 	}
 	r.offset = r.next
 	if n, _ := io.ReadFull(r.src, r.header[:1]); n > 0 {
-		return t, r.damage("bytes follow its end")
+		return t, r.damage("extra bytes follow the tail")
 	}
 	return t, nil
 }
@@ -126,26 +126,26 @@ func (r *Reader) frame() (kind byte, calls uint32, err error) {
 	size, plain := binary.LittleEndian.Uint32(h[4:]), binary.LittleEndian.Uint32(h[8:])
 	calls = binary.LittleEndian.Uint32(h[12:])
 	if h[0] < frameHead || h[0] > frameTail || h[1]|h[2]|h[3] != 0 || size > plainMax || plain > plainMax || calls > plain {
-		return 0, 0, r.damage("this is not the header of a frame")
+		return 0, 0, r.damage("invalid frame header")
 	}
 	r.packed = append(append(r.packed[:0], h[:]...), make([]byte, size)...)
 	if _, err := io.ReadFull(r.src, r.packed[frameHeaderSize:]); err != nil {
 		return 0, 0, r.cut(err)
 	}
 	if checksum(r.packed) != binary.LittleEndian.Uint32(h[16:]) {
-		return 0, 0, r.damage("the checksum of its frame of %d bytes is wrong", size)
+		return 0, 0, r.damage("checksum mismatch in a frame of %d bytes", size)
 	}
 	r.next += frameHeaderSize + int64(size)
 	r.plain, err = r.coder.DecodeAll(r.packed[frameHeaderSize:], r.plain[:0])
 	if err != nil || len(r.plain) != int(plain) {
-		return 0, 0, r.damage("its frame does not decompress to %d bytes: %v", plain, err)
+		return 0, 0, r.damage("the frame does not decompress to %d bytes: %v", plain, err)
 	}
 	return h[0], calls, nil
 }
 
 func (r *Reader) cut(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return r.damage("it ends here, before its end mark: the recording or a copy of it was cut")
+		return r.damage("the file is truncated: the recording or a later copy was interrupted")
 	}
 	return fmt.Errorf("history: %w", err)
 }

@@ -17,7 +17,7 @@ func (p *proc) auxiliary() bool { return p.w.auxiliary(p.id) }
 // has not lost data holds the chosen values of those slots durably (S6).
 func (o *oracle) checkForgotten(by wire.NodeID, s wire.Slot) {
 	if s > o.prefix {
-		o.w.fail("S6", by, s, "votes up to slot %d are forgotten, the true chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S6", by, s, "votes up to slot %d are forgotten, but the chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	}
 	for _, p := range o.w.procs {
 		k := o.known(p.disk)
@@ -26,7 +26,7 @@ func (o *oracle) checkForgotten(by wire.NodeID, s wire.Slot) {
 		}
 		for t := k.snap + 1; t <= s; t++ {
 			if !k.holds(t, o.slots[t].hash) {
-				o.w.fail("S6", by, t, "votes up to slot %d are forgotten, node %d does not hold slot %d: %s", s, p.id, t, o.diskOf(p, t))
+				o.w.fail("S6", by, t, "votes up to slot %d are forgotten, but node %d does not hold slot %d: %s", s, p.id, t, o.diskOf(p, t))
 			}
 		}
 	}

@@ -66,7 +66,7 @@ func (w *world) records(p *proc) (all []record) {
 		return nil
 	})
 	if err != nil {
-		w.fail("S15", p.id, 0, "before anything was damaged its log would be refused: %v", err)
+		w.fail("S15", p.id, 0, "the log is unreadable before any damage was injected: %v", err)
 	}
 	return all
 }
@@ -179,7 +179,7 @@ func (w *world) beyond() {
 	before := w.prefixes()
 	w.runUntil(w.now+int64(2*time.Second), nil)
 	if after := w.prefixes(); after != before {
-		w.fail("S15", 0, 0, "%d of %d nodes have all they promised and voted, and slots are chosen all the same: %s", w.healthy(), w.k.Nodes, w.roles())
+		w.fail("S15", 0, 0, "only %d of %d nodes have intact logs, but slots are still being chosen: %s", w.healthy(), w.k.Nodes, w.roles())
 	}
 	w.counts["beyond: halted"]++
 	for _, p := range hit {
@@ -246,11 +246,11 @@ func (w *world) checkLossReported(p *proc) {
 	case p.d == nil && p.staysDown:
 		w.counts["beyond: nodes refused"]++
 	case p.d == nil:
-		w.fail("S15", p.id, 0, "neither up nor refused")
+		w.fail("S15", p.id, 0, "is down although it did not refuse to start")
 	default:
 		for _, r := range p.reps {
 			if why := r.d.Status().Suspect; why == "" {
-				w.fail("S15", p.id, 0, "has lost what it had promised, and group %d does not say that it is suspect", r.o.g)
+				w.fail("S15", p.id, 0, "has lost promises, but group %d does not report that it is recovering", r.o.g)
 			}
 		}
 		w.counts["beyond: nodes suspect"]++
@@ -261,14 +261,14 @@ func (w *world) checkLossReported(p *proc) {
 // the node rejoin. Rejoining must not restore the node's vote, because no intact majority is left to recover from.
 func (p *proc) refusedBeyond(err error) {
 	if p.d == nil && !isRefusal(err) {
-		p.w.fail("S15", p.id, 0, "does not start, for a reason of no known type: %v", err)
+		p.w.fail("S15", p.id, 0, "failed to start with an unexpected type of error: %v", err)
 	}
 	var corrupt *wal.CorruptError
 	var identity *wal.IdentityError
 	text := err.Error()
 	foreign := errors.As(err, &identity) && strings.Contains(text, "not of node")
 	if errors.As(err, &corrupt) && !(strings.Contains(text, corrupt.File) && strings.Contains(text, "offset")) {
-		p.w.fail("S15", p.id, 0, "refused, and file and offset are not named: %v", err)
+		p.w.fail("S15", p.id, 0, "refused to start, but the error does not name the file and offset: %v", err)
 	}
 	p.w.counts["beyond: refusals"]++
 	p.disk.mem.Reboot()

@@ -157,7 +157,7 @@ func (p *proc) tryRejoin(err error) bool {
 	p.disk.mem.Reboot()
 	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk}
 	if s := engine.Examine(p.config(false)); !s.CanRejoin() {
-		p.w.fail("S15", p.id, 0, "refused, and it may not rejoin: %+v: %v", s, err)
+		p.w.fail("S15", p.id, 0, "refused to start, and its directory does not allow a rejoin: %+v: %v", s, err)
 	}
 	return true
 }

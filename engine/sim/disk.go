@@ -268,7 +268,7 @@ func (f *diskFS) Rename(from, to string) error {
 	}
 	if g, s, ok := snapshot.ParseName(filepath.Base(to)); ok && !f.d.copied {
 		if f.d.dirty[filepath.Clean(from)] {
-			f.d.w.fail("S3", f.d.id, s, "snapshot gets its name before its content is synced")
+			f.d.w.fail("S3", f.d.id, s, "a snapshot was renamed before its content was synced")
 		}
 		f.d.named[filepath.Clean(to)] = snapshotID{g, s}
 		if filepath.Ext(from) == ".part" {

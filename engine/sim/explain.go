@@ -22,11 +22,11 @@ func (o *oracle) ballotsOf(s wire.Slot) string {
 		if i > 0 {
 			b.WriteString("; ")
 		}
-		fmt.Fprintf(&b, "ballot %v value %s votes of %s", r.ballot, short(r.hash), nodesOf(r.casts))
+		fmt.Fprintf(&b, "ballot %v value %s voted by %s", r.ballot, short(r.hash), nodesOf(r.casts))
 	}
 	m := o.decides(s)
 	_, quorum := o.sizes(m)
-	fmt.Fprintf(&b, "; %d of %v choose", quorum, memberIDs(m))
+	fmt.Fprintf(&b, "; quorum is %d of %v", quorum, memberIDs(m))
 	if o.fast != 0 {
 		fmt.Fprintf(&b, ", %d at a fast ballot", o.fast)
 	}
@@ -64,7 +64,7 @@ func (o *oracle) diskOf(p *proc, s wire.Slot) string {
 		b.WriteString(", no vote")
 	}
 	if p.lossState.lostData {
-		b.WriteString(", known to have lost something")
+		b.WriteString(", known to have lost data")
 	}
 	return b.String()
 }
@@ -74,7 +74,7 @@ func short(hash uint64) string { return fmt.Sprintf("%08x", uint32(hash>>32)) }
 
 func nodesOf(casts []cast) string {
 	if len(casts) == 0 {
-		return "nobody"
+		return "no node"
 	}
 	ids := make([]string, len(casts))
 	for i := range casts {

@@ -87,7 +87,7 @@ func (op *operation) recordReply(r *wire.Reply) {
 		results := r.Iter()
 		for i := range c.Ops {
 			if result, _ := results.Next(); !c.Ops[i].Take(result) {
-				op.c.w.fail("S10", 0, r.Slot, "the result of command %d of block %d of session %d is no result: %x", i, op.first, op.session, result)
+				op.c.w.fail("S10", 0, r.Slot, "the result of command %d of block %d of session %d is malformed: %x", i, op.first, op.session, result)
 			}
 		}
 	}
@@ -102,7 +102,7 @@ func (op *operation) recordAnswer(a *wire.Answers) (arrived func()) {
 	for i, key := range op.keys {
 		o := history.Op{At: uint32(i), Kind: kv.OpGet, Key: keyNumber(key)}
 		if _, body, _ := it.Next(); !o.TakeAnswer(body) {
-			op.c.w.fail("S10", 0, a.Slot, "the answer to a read is none: %x", body)
+			op.c.w.fail("S10", 0, a.Slot, "the answer to a read is malformed: %x", body)
 		}
 		ops = append(ops, o)
 	}

@@ -37,7 +37,7 @@ func TestHistoryIsJudged(t *testing.T) {
 		if done {
 			judged++
 			if v == nil || v.Property != "S10" {
-				t.Errorf("seed %d: a wrong version was told: %v", seed, v)
+				t.Errorf("seed %d: got %v for a falsified version, want an S10 violation", seed, v)
 			} else {
 				found++
 			}
@@ -48,6 +48,6 @@ func TestHistoryIsJudged(t *testing.T) {
 	}
 	t.Logf("%d of %d found", found, judged)
 	if judged < 3 {
-		t.Errorf("only %d schedules had something to change", judged)
+		t.Errorf("only %d schedules had a result to falsify", judged)
 	}
 }

@@ -21,10 +21,10 @@ func (w *world) checkLeases() {
 				continue
 			}
 			if from < o.acked {
-				w.fail("S12", p.id, from, "would answer from slot %d on by its lease in group %d, slot %d is known to be done", from, o.g, o.acked)
+				w.fail("S12", p.id, from, "would serve a lease read at slot %d in group %d, but clients have seen slot %d", from, o.g, o.acked)
 			}
 			if holder != 0 {
-				w.fail("S12", p.id, 0, "holds a lease in group %d while node %d does", o.g, holder)
+				w.fail("S12", p.id, 0, "holds a lease in group %d while node %d also holds one", o.g, holder)
 			}
 			holder = p.id
 			if o.leased != p.id {

@@ -228,16 +228,16 @@ func (w *world) checkCaughtUp() {
 		for _, p := range w.procs {
 			if !w.working(p) {
 				if !p.lost {
-					w.fail("L5", p.id, 0, "does not come back: %s", w.roles())
+					w.fail("L5", p.id, 0, "did not restart: %s", w.roles())
 				}
 				continue
 			}
 			if r := p.behind(); r != nil && w.member(p) {
-				w.fail("L5", p.id, r.applied, "group %d is still at slot %d, chosen is %d: %s %+v", r.o.g, r.applied, r.o.prefix, w.roles(), r.d.Status())
+				w.fail("L5", p.id, r.applied, "group %d is still at slot %d, but the chosen prefix is %d: %s %+v", r.o.g, r.applied, r.o.prefix, w.roles(), r.d.Status())
 			}
 		}
 		if r := w.engagedReplica(); r != nil {
-			w.fail("L9", r.p.id, r.o.prefix, "group %d: all nodes are there, and auxiliaries still hold votes, or are asked for some: %s %+v", r.o.g, w.roles(), r.d.Status())
+			w.fail("L9", r.p.id, r.o.prefix, "group %d: all nodes are up, but auxiliaries still hold votes or are asked to vote: %s %+v", r.o.g, w.roles(), r.d.Status())
 		}
 	}
 }
@@ -286,7 +286,7 @@ func (w *world) checkCatchUpEnds() {
 			return
 		}
 		if w.now > until {
-			w.fail("L7", 0, 0, "everybody has caught up, and %d slots were taught in the last %v", w.learnFrames-learnFrames, while)
+			w.fail("L7", 0, 0, "all nodes have caught up, but %d Learn frames were sent in the last %v", w.learnFrames-learnFrames, while)
 		}
 	}
 }
@@ -378,7 +378,7 @@ func (w *world) compareState(r *replica) {
 			w.fail("S11", id, a.Slot, "scan: %v %v", a.Status, err)
 		}
 		if a.Slot < r.o.acked {
-			w.fail("S11", id, a.Slot, "slot %d was acknowledged", r.o.acked)
+			w.fail("S11", id, a.Slot, "the final state lacks acknowledged slot %d", r.o.acked)
 		}
 	})
 	for r.d.ApplyDue() {
@@ -423,7 +423,7 @@ func (w *world) checkFiles(p *proc) {
 		w.fail("S15", p.id, 0, "its log would be refused: %v", err)
 	}
 	if marked > 2 && !needed {
-		w.fail("S17", p.id, 0, "%s is still there, and nothing in it is needed", oldest)
+		w.fail("S17", p.id, 0, "segment %s is obsolete but was not removed", oldest)
 	}
 	spares, aside, snaps, copies := 0, 0, 0, 0
 	names := append(w.list(p, d.walDir()), w.list(p, d.snapDir())...)
@@ -441,7 +441,8 @@ func (w *world) checkFiles(p *proc) {
 		}
 	}
 	if g := w.k.Groups; max(spares, aside) > wal.SparesDefault || snaps > 3*g || copies > 2*g {
-		w.fail("S17", p.id, 0, "%d spare segments and %d put aside (%d each are allowed), %d snapshots (%d), %d copies under way (%d): %q",
+		w.fail("S17", p.id, 0, "%d spare segments and %d set aside (limit %d each), %d snapshots (limit %d), "+
+			"%d partial snapshots (limit %d): %q",
 			spares, aside, wal.SparesDefault, snaps, 3*g, copies, 2*g, names)
 	}
 }

@@ -128,7 +128,7 @@ func (o *oracle) changeChosen(s wire.Slot) {
 	p1, a1 := o.sizes(last)
 	p2, a2 := o.sizes(next)
 	if all := max(len(last.Members), len(next.Members)); apart > 1 || next.Last < last.Last || p1+a2 <= all || p2+a1 <= all {
-		o.w.fail("S13", 0, s, "configuration %v follows %v", next, last)
+		o.w.fail("S13", 0, s, "configuration %v cannot safely follow %v", next, last)
 	}
 	o.configs = append(o.configs, *next)
 	o.w.note(0, o.g, "members chosen", uint64(s), uint64(next.From), uint64(len(next.Members)))
@@ -146,7 +146,7 @@ func (o *oracle) checkMembership(p *proc, r *replica) {
 		}
 	}
 	if last.Slot != want.Slot || last.From != want.From || last.Slot != 0 && (!slices.Equal(last.Members, want.Members) || !slices.Equal(last.ReadReplicas, want.ReadReplicas)) {
-		o.w.fail("S13", p.id, chosen, "goes by configuration %v, true is %v", last, want)
+		o.w.fail("S13", p.id, chosen, "uses configuration %v, expected %v", last, want)
 	}
 }
 
@@ -260,7 +260,7 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 				return
 			}
 		}
-		w.fail("S13", p.id, o.prefix, "says that the change %+v is done, and no configuration in force has it", ch)
+		w.fail("S13", p.id, o.prefix, "reports change %+v as done, but no configuration in force includes it", ch)
 	case errors.Is(err, engine.ErrMembers), errors.Is(err, engine.ErrBusy), errors.Is(err, engine.ErrNotLeader), errors.Is(err, engine.ErrClosed):
 		w.counts["changes refused or given up"]++
 	case errors.Is(err, engine.ErrUnknown):
@@ -273,7 +273,7 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 // checkChangesEnd checks that every pending membership change completes or is abandoned (L8).
 func (w *world) checkChangesEnd() {
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return w.changing == 0 }) {
-		w.fail("L8", 0, w.oracles[0].prefix, "a change of the members is still under way a minute after the faults stopped: %s", w.roles())
+		w.fail("L8", 0, w.oracles[0].prefix, "a membership change is still pending a minute after the faults stopped: %s", w.roles())
 	}
 }
 
@@ -295,7 +295,7 @@ func (w *world) checkChangeSucceeds() {
 		return false
 	}
 	if !w.runUntil(w.now+int64(time.Minute), done) {
-		w.fail("L8", 0, w.oracles[0].prefix, "no change of the members was made within a minute without faults, the last ended with %v: %s", w.changeErr, w.roles())
+		w.fail("L8", 0, w.oracles[0].prefix, "no membership change succeeded in a minute without faults; the last failed with %v: %s", w.changeErr, w.roles())
 	}
 	w.checkChangesEnd() // the loop may have requested one more change
 }
@@ -317,6 +317,6 @@ func (w *world) checkAddresses() {
 		return true
 	}
 	if !w.runUntil(w.now+int64(10*time.Second), known) {
-		w.fail("L8", 0, w.oracles[0].prefix, "some members look for others elsewhere than the log says: %v", m)
+		w.fail("L8", 0, w.oracles[0].prefix, "some members dial addresses that differ from the configuration: %v", m)
 	}
 }

@@ -29,16 +29,16 @@ func TestTwoChangesAtOnce(t *testing.T) {
 		return o.newest().Slot
 	}
 	if s := chosen(5, 0, 1, 2); s != 5 {
-		t.Errorf("the first change does not count: the newest configuration is that of slot %d", s)
+		t.Errorf("the first change did not take effect: the newest configuration is from slot %d", s)
 	}
 	if s := chosen(6, 0, 2, 3); s != 5 {
-		t.Errorf("a second change, made from the same configuration, counts: the newest one is that of slot %d", s)
+		t.Errorf("a second change with the same base took effect: the newest configuration is from slot %d", s)
 	}
 	if s := chosen(7, 5, 1); s != 5 {
-		t.Errorf("a change counts that was made before the last one was in force: the newest one is that of slot %d", s)
+		t.Errorf("a change took effect before the previous one was in force: the newest configuration is from slot %d", s)
 	}
 	if s := chosen(o.newest().From, 5, 1); s == 5 {
-		t.Error("the next change does not count")
+		t.Error("a valid later change did not take effect")
 	}
 }
 
@@ -83,10 +83,10 @@ func TestNewMemberCrashesWithoutValues(t *testing.T) {
 		second(nil)
 		q.start(false)
 		if q.reps[0].d.Status().Voted {
-			t.Fatal("a value has reached its disk")
+			t.Fatal("a value reached the new node's disk, so the test proves nothing")
 		}
 		if second(nil); q.reps[0].d.Status().Chosen == 0 {
-			t.Error("the members refuse it")
+			t.Error("the members reject the new node")
 		}
 	}
 }

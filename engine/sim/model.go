@@ -126,7 +126,7 @@ func (m *model) checkNotRefused(w *world, s wire.Slot, blk wire.Block) {
 	for _, c := range w.clients {
 		for _, op := range c.ops {
 			if &c.o.model == m && op.kind == opBlock && op.session == blk.Session() && op.first == blk.First() && op.copies == 0 {
-				w.fail("S9", 0, s, "block %d of session %d is executed, and everybody who had it has said that it never would be", op.first, op.session)
+				w.fail("S9", 0, s, "block %d of session %d was executed after every node that received it had rejected it", op.first, op.session)
 			}
 		}
 	}

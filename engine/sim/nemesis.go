@@ -308,7 +308,7 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	before.InFlight, after.InFlight, before.Last, after.Last, before.LogBytes, after.LogBytes = 0, 0, 0, 0, 0, 0
 	before.Chosen, before.Applied, before.Trimmed = after.Chosen, after.Applied, after.Trimmed
 	if p.d.Err() == nil && before != after {
-		n.w.fail("S18", p.id, m.Slot, "a senseless %v changed the state: %+v, then %+v", m.Kind, before, after)
+		n.w.fail("S18", p.id, m.Slot, "a bogus %v changed the state from %+v to %+v", m.Kind, before, after)
 	}
 }
 
@@ -370,7 +370,7 @@ func (n *nemesis) tryDamagedLog(p *proc) {
 				// tail.
 				n.w.counts["damaged logs cut"]++
 			default:
-				n.w.fail("S15", p.id, 0, "starts on a damaged log: %v", err)
+				n.w.fail("S15", p.id, 0, "did not report a damaged log as corrupt; the start returned %v", err)
 			}
 		})
 	}
@@ -432,7 +432,7 @@ func (n *nemesis) tryDamagedSnapshot(p *proc) {
 			case p.hasDamage() && isRefusal(err): // an earlier fault has also damaged this disk
 				n.w.counts["damaged snapshots beside decayed logs refused"]++
 			default:
-				n.w.fail("S15", p.id, 0, "with its newest snapshot damaged: %v", err)
+				n.w.fail("S15", p.id, 0, "unexpected error when starting with a damaged snapshot: %v", err)
 			}
 		})
 	}
@@ -458,7 +458,7 @@ func (n *nemesis) applyRecovered(p *proc, d *engine.Driver) {
 func (n *nemesis) expectRefusal(p *proc, image *vfs.Mem, what string, expected func(error) bool) {
 	n.startOnImage(p, image, func(_ *engine.Driver, err error) {
 		if err == nil || !expected(err) {
-			n.w.fail("S15", p.id, 0, "starts on %s: %v", what, err)
+			n.w.fail("S15", p.id, 0, "did not refuse %s as expected; the start returned %v", what, err)
 		}
 	})
 }

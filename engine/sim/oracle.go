@@ -130,7 +130,7 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	t := o.slot(s)
 	if t.chosen {
 		if t.hash != hash {
-			o.w.fail("S1", by, s, "a second value, %s, is chosen at ballot %v, and %s was at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
+			o.w.fail("S1", by, s, "a second value, %s, is chosen at ballot %v, but %s was chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
 		}
 		t.ballot = min(t.ballot, b)
 	} else {
@@ -161,7 +161,7 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 		}
 	}
 	if r.chosen > o.prefix {
-		o.w.fail("S7", d.id, r.chosen, "%v records that slots up to %d are chosen, true is %d; slot %d: %s", r.kind, r.chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S7", d.id, r.chosen, "%v records slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s", r.kind, r.chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	}
 	switch r.kind {
 	case wire.KindAccept, wire.KindRecPromise:
@@ -174,13 +174,13 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 		}
 	case wire.KindLearn:
 		if t := o.slot(r.slot); !t.chosen || t.hash != r.hash {
-			o.w.fail("S7", d.id, r.slot, "records as learned value %s, which is not chosen: %s", short(r.hash), o.ballotsOf(r.slot))
+			o.w.fail("S7", d.id, r.slot, "records that it learned value %s, which is not chosen: %s", short(r.hash), o.ballotsOf(r.slot))
 		}
 	case wire.KindRecTrim:
 		if o.w.auxiliary(d.id) {
 			o.checkForgotten(d.id, r.slot)
 		} else if r.slot > k.snap {
-			o.w.fail("S6", d.id, r.slot, "the log is trimmed up to slot %d, the durable snapshot holds slot %d", r.slot, k.snap)
+			o.w.fail("S6", d.id, r.slot, "the log is trimmed up to slot %d, but the durable snapshot holds slot %d", r.slot, k.snap)
 		}
 	}
 	o.remember(d, r)
@@ -189,7 +189,7 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 // tag records the value that a tag identifies, and checks that no other value has the same tag (S2).
 func (o *oracle) tag(by wire.NodeID, s wire.Slot, tag, hash uint64) {
 	if was, ok := o.tagged[tag]; tag == 0 || ok && was != hash {
-		o.w.fail("S2", by, s, "tag %x of a value at a fast ballot is that of another", tag)
+		o.w.fail("S2", by, s, "tag %x at a fast ballot is zero or already identifies another value", tag)
 	}
 	o.tagged[tag] = hash
 }
@@ -244,19 +244,19 @@ func (o *oracle) checkRestart(p *proc, was *durable) {
 		return
 	}
 	if k.promise < was.promise {
-		o.w.fail("S5", p.id, 0, "restarted with promise %v, it had made %v durable", k.promise, was.promise)
+		o.w.fail("S5", p.id, 0, "restarted with promise %v, but promise %v was durable", k.promise, was.promise)
 	}
 	for s, b := range was.single {
 		if s > k.trim && k.promised(s) < b {
-			o.w.fail("S5", p.id, s, "restarted with promise %v for this slot, it had made %v durable", k.promised(s), b)
+			o.w.fail("S5", p.id, s, "restarted with promise %v for this slot, but promise %v was durable", k.promised(s), b)
 		}
 	}
 	if k.snap < was.snap && !p.lossState.newLoss {
 		// A node may skip a damaged snapshot if its log reaches back to an older one.
-		o.w.fail("S15", p.id, was.snap, "restarted with a snapshot of slot %d, one of slot %d was durable", k.snap, was.snap)
+		o.w.fail("S15", p.id, was.snap, "restarted with a snapshot of slot %d, but a snapshot of slot %d was durable", k.snap, was.snap)
 	}
 	if k.trim > k.snap && !p.auxiliary() {
-		o.w.fail("S6", p.id, k.trim, "the log is trimmed up to slot %d, the durable snapshot holds slot %d", k.trim, k.snap)
+		o.w.fail("S6", p.id, k.trim, "the log is trimmed up to slot %d, but the durable snapshot holds slot %d", k.trim, k.snap)
 	}
 	kept := k.snap
 	if p.auxiliary() {
@@ -327,7 +327,7 @@ func (d *durable) holds(s wire.Slot, hash uint64) bool {
 func (o *oracle) sent(p *proc, m *wire.Message) {
 	k := o.known(p.disk)
 	if m.Chosen > o.prefix {
-		o.w.fail("S7", p.id, m.Chosen, "%v says that slots up to %d are chosen, true is %d; slot %d: %s", m.Kind, m.Chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S7", p.id, m.Chosen, "%v reports slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s", m.Kind, m.Chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	}
 	switch m.Kind {
 	case wire.KindAccept:
@@ -345,7 +345,7 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 			own.slot = m.Slot
 		}
 		if k.promised(own.slot) < m.Ballot {
-			o.w.fail("S3", p.id, own.slot, "Prepare at ballot %v leaves, its disk holds promise %v", m.Ballot, k.promised(own.slot))
+			o.w.fail("S3", p.id, own.slot, "sends Prepare at ballot %v, but its disk holds promise %v", m.Ballot, k.promised(own.slot))
 		}
 		if runID, ok := o.owners[own]; ok && runID != p.runID {
 			o.w.fail("S5", p.id, own.slot, "ballot %v is prepared again after a restart", m.Ballot)
@@ -356,42 +356,42 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 		o.owners[own] = p.runID
 	case wire.KindHealReply:
 		if k.highest() < m.Ballot {
-			o.w.fail("S3", p.id, 0, "HealReply of ballot %v leaves, its disk holds no promise above %v", m.Ballot, k.highest())
+			o.w.fail("S3", p.id, 0, "sends HealReply at ballot %v, but its disk holds no promise above %v", m.Ballot, k.highest())
 		}
 	case wire.KindPromise:
 		if k.promised(m.Slot) < m.Ballot && m.Trimmed < m.Slot {
-			o.w.fail("S3", p.id, m.Slot, "Promise of ballot %v leaves, its disk holds promise %v", m.Ballot, k.promised(m.Slot))
+			o.w.fail("S3", p.id, m.Slot, "sends Promise at ballot %v, but its disk holds promise %v", m.Ballot, k.promised(m.Slot))
 		}
 	case wire.KindChosen:
 		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
 			if !o.chosenAt(s, m.Ballot) {
-				o.w.fail("S7", p.id, s, "says that it was chosen at ballot %v, which it was not: %s", m.Ballot, o.ballotsOf(s))
+				o.w.fail("S7", p.id, s, "wrongly reports the slot as chosen at ballot %v: %s", m.Ballot, o.ballotsOf(s))
 			}
 		}
 	case wire.KindFastChosen:
 		for i := range m.Count {
 			s, hash := m.Slot+wire.Slot(i), o.tagged[m.Tag+uint64(i)]
 			if t := o.slot(s); !t.chosen || t.hash != hash || t.ballot > m.Ballot {
-				o.w.fail("S7", p.id, s, "says that tag %x, value %s, was chosen at fast ballot %v, which it was not: %s", m.Tag+uint64(i), short(hash), m.Ballot, o.ballotsOf(s))
+				o.w.fail("S7", p.id, s, "wrongly reports tag %x, value %s, as chosen at fast ballot %v: %s", m.Tag+uint64(i), short(hash), m.Ballot, o.ballotsOf(s))
 			}
 		}
 	case wire.KindFastAccepted:
 		for i := range m.Count {
 			s, hash := m.Slot+wire.Slot(i), o.tagged[m.Tag+uint64(i)]
 			if s > k.snap && !k.voted(s, m.Ballot, hash) {
-				o.w.fail("S3", p.id, s, "FastAccepted at ballot %v for value %s leaves before the vote is on its disk, which holds %s", m.Ballot, short(hash), o.diskOf(p, s))
+				o.w.fail("S3", p.id, s, "sends FastAccepted at ballot %v for value %s before the vote is on its disk, which holds %s", m.Ballot, short(hash), o.diskOf(p, s))
 			}
 		}
 	case wire.KindAccepted:
 		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
 			if s > o.keptElsewhere(p, k) && !k.has(s, m.Ballot) {
-				o.w.fail("S3", p.id, s, "Accepted at ballot %v leaves before the vote is on its disk, which holds %s", m.Ballot, o.diskOf(p, s))
+				o.w.fail("S3", p.id, s, "sends Accepted at ballot %v before the vote is on its disk, which holds %s", m.Ballot, o.diskOf(p, s))
 			}
 			o.accepted(p.id, k, s, m.Ballot)
 		}
 	case wire.KindLearn:
 		if t := o.slot(m.Slot); !t.chosen || t.hash != hashBytes(m.Value.Bytes()) {
-			o.w.fail("S7", p.id, m.Slot, "teaches value %s, which is not chosen: %s", short(hashBytes(m.Value.Bytes())), o.ballotsOf(m.Slot))
+			o.w.fail("S7", p.id, m.Slot, "sends Learn for value %s, which is not chosen: %s", short(hashBytes(m.Value.Bytes())), o.ballotsOf(m.Slot))
 		}
 	case wire.KindSnapAck:
 		if m.Offset == m.Total && k.snap < m.Slot && p.reps[o.g-1].d.Digest().Applied < m.Slot {
@@ -446,7 +446,7 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 	t := o.slot(s)
 	switch hash := hashBytes(v.Bytes()); {
 	case s > o.prefix:
-		o.w.fail("S7", p.id, s, "learns slot %d, the true chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S7", p.id, s, "learns slot %d, but the chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	case t.hash != hash:
 		o.w.fail("S1", p.id, s, "learns value %s at ballot %v, and %s is chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
 	}
@@ -461,13 +461,13 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 // applied checks a replica's state each time it advances, whether by one slot (S8) or by a snapshot (S14).
 func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 	if g.Applied > o.prefix {
-		o.w.fail("S7", p.id, g.Applied, "has applied slot %d, the true chosen prefix is %d", g.Applied, o.prefix)
+		o.w.fail("S7", p.id, g.Applied, "has applied slot %d, but the chosen prefix is %d", g.Applied, o.prefix)
 	}
 	t := o.slot(g.Applied)
 	if !t.known {
 		t.known, t.digest = true, g
 		if g.Commands != o.model.commandsAt(g.Applied) {
-			o.w.fail("S9", p.id, g.Applied, "%d commands executed, the log holds %d fresh ones", g.Commands, o.model.commandsAt(g.Applied))
+			o.w.fail("S9", p.id, g.Applied, "executed %d commands, but the log holds %d without duplicates", g.Commands, o.model.commandsAt(g.Applied))
 		}
 		return
 	}
@@ -482,7 +482,7 @@ func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 	if t.digest.State == g.State {
 		what = "session table"
 	}
-	o.w.fail(property, p.id, g.Applied, "its %s after slot %d is not that of the node that came there first", what, g.Applied)
+	o.w.fail(property, p.id, g.Applied, "its %s after slot %d differs from the first node that applied the slot", what, g.Applied)
 }
 
 // installing counts a snapshot that a node has received from a peer and renamed to its final name.
@@ -501,9 +501,9 @@ func (o *oracle) checkEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire
 	case o.w.k.Mode != paxos.ModeMulti:
 	case op.mode == wire.QueryStale:
 	case e == 0:
-		o.w.fail("epoch", by, s, "an answer has none")
+		o.w.fail("epoch", by, s, "an answer has no epoch")
 	case e < op.epoch:
-		o.w.fail("epoch", by, s, "an answer is of epoch %v, one of epoch %v had come before it was asked for", e, op.epoch)
+		o.w.fail("epoch", by, s, "an answer has epoch %v, but clients had seen epoch %v before the request", e, op.epoch)
 	}
 }
 
@@ -512,14 +512,14 @@ func (o *oracle) replied(by wire.NodeID, op *operation, r *wire.Reply) {
 	s := r.Slot
 	o.checkEpoch(by, op, r.Epoch, s)
 	if s > o.prefix {
-		o.w.fail("S3", by, s, "a reply leaves before its slot is chosen: %s", o.ballotsOf(s))
+		o.w.fail("S3", by, s, "sends a reply before its slot is chosen: %s", o.ballotsOf(s))
 	}
 	if s > o.model.slot {
-		o.w.fail("S3", by, s, "a reply leaves before its slot is applied anywhere")
+		o.w.fail("S3", by, s, "sends a reply before its slot is applied anywhere")
 	}
 	if op.kind == opOpen {
 		if r.Session != o.model.ids[wire.NewSessionID(s, int(r.Index))] || o.model.sessions[r.Session] == nil {
-			o.w.fail("S9", by, s, "session %d was opened nowhere", r.Session)
+			o.w.fail("S9", by, s, "the reply names session %d, which this block did not open", r.Session)
 		}
 		return
 	}
@@ -530,30 +530,30 @@ func (o *oracle) replied(by wire.NodeID, op *operation, r *wire.Reply) {
 	case e.slot != s || e.index != r.Index:
 		o.w.fail("S9", by, s, "block %d of session %d was executed in slot %d.%d, the reply says %d.%d", op.first, op.session, e.slot, e.index, s, r.Index)
 	case int(r.Count) != op.count || !bytes.Equal(e.results, r.Results):
-		o.w.fail("S9", by, s, "block %d of session %d: another result than the one it had: %x, expected %x", op.first, op.session, r.Results, e.results)
+		o.w.fail("S9", by, s, "block %d of session %d: the reply has result %x, expected %x", op.first, op.session, r.Results, e.results)
 	case s <= op.after:
-		o.w.fail("S10", by, s, "block %d of session %d was executed before it was sent: slot %d was known to be done", op.first, op.session, op.after)
+		o.w.fail("S10", by, s, "block %d of session %d was executed before it was sent: clients had already seen slot %d", op.first, op.session, op.after)
 	}
 }
 
 // refused checks that a session that a node reports as gone was really evicted (S9).
 func (o *oracle) refused(by wire.NodeID, op *operation, r *wire.Reply) {
 	if c := o.model.sessions[op.session]; c == nil || c.gone == 0 || r.Slot < c.gone {
-		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused, the session is alive", op.first, op.session)
+		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused although the session is live", op.first, op.session)
 	}
 	if e, ok := o.model.result(op.session, op.first); ok && e.slot == r.Slot && e.index == r.Index {
-		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused where it was executed", op.first, op.session)
+		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused in the slot that executed it", op.first, op.session)
 	}
 }
 
 // answered checks the answer to a read against the reference model (S10).
 func (o *oracle) answered(by wire.NodeID, op *operation, a *wire.Answers) {
 	if a.Slot > o.prefix {
-		o.w.fail("S7", by, a.Slot, "answers from slot %d, the true chosen prefix is %d", a.Slot, o.prefix)
+		o.w.fail("S7", by, a.Slot, "answers from slot %d, but the chosen prefix is %d", a.Slot, o.prefix)
 	}
 	o.checkEpoch(by, op, a.Epoch, a.Slot)
 	if op.mode != wire.QueryStale && a.Slot < op.after {
-		o.w.fail("S10", by, a.Slot, "a linearizable read answers from slot %d, slot %d was known to be done when it was asked", a.Slot, op.after)
+		o.w.fail("S10", by, a.Slot, "a linearizable read answers from slot %d, but clients had seen slot %d before the request", a.Slot, op.after)
 	}
 	if a.Count != len(op.keys) {
 		o.w.fail("S10", by, a.Slot, "%d answers to %d reads", a.Count, len(op.keys))

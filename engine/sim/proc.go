@@ -504,7 +504,7 @@ func (p *proc) checkRecovered() {
 		return nil
 	})
 	if err != nil {
-		p.w.fail("S15", p.id, 0, "what is durable after the start would be refused: %v", err)
+		p.w.fail("S15", p.id, 0, "the synced part of the log is unreadable after the start: %v", err)
 	}
 	for i, o := range p.w.oracles {
 		o.checkRestart(p, &was[i])

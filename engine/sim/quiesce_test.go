@@ -24,7 +24,7 @@ func TestQuiescentGroupsWake(t *testing.T) {
 		skipped += uint64(r.Counts["ticks of resting groups left out"])
 	}
 	if skipped < 100*seeds {
-		t.Errorf("in %d schedules only %d ticks were left out", seeds, skipped)
+		t.Errorf("in %d schedules only %d ticks of quiescent groups were skipped", seeds, skipped)
 	}
 }
 

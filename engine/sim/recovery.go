@@ -55,7 +55,7 @@ func (n *nemesis) damageLogTail(p *proc) {
 		n.w.counts["logs damaged at the end refused"]++
 		return
 	} else if !rep.Verdict.Torn {
-		n.w.fail("S15", p.id, 0, "a bit flipped in the last record of the log is not seen: %v", rep.Verdict)
+		n.w.fail("S15", p.id, 0, "a flipped bit in the last log record was not detected: %v", rep.Verdict)
 	}
 	p.disk.mem.Corrupt(name, flip)
 	p.lossState.lostData, p.lossState.newLoss = true, true
@@ -150,7 +150,7 @@ func (w *world) awaitRecovery() {
 	}
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return recoveringNode() == nil }) {
 		p := recoveringNode()
-		w.fail("L5", p.id, 0, "is still suspect: %s %+v", w.roles(), p.reps[0].d.Status())
+		w.fail("L5", p.id, 0, "is still recovering: %s %+v", w.roles(), p.reps[0].d.Status())
 	}
 }
 

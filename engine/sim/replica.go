@@ -89,7 +89,7 @@ func (r *replica) turn(tick bool) {
 	r.d.Turn(tick)
 	r.promised()
 	if r.p.d.Err() == nil && r.d.Overlooked() {
-		r.p.w.fail("L10", r.p.id, 0, "group %d: something could be proposed, and waits for the next tick", r.o.g)
+		r.p.w.fail("L10", r.p.id, 0, "group %d: a value could be proposed now but waits for the next tick", r.o.g)
 	}
 }
 
@@ -122,6 +122,6 @@ func (r *replica) checkApplied() {
 // promised checks that the core's promise is not lower than the promise on its disk (S5).
 func (r *replica) promised() {
 	if st, k := r.d.Status(), r.o.known(r.p.disk); st.Promised < k.promise {
-		r.p.w.fail("S5", r.p.id, 0, "its promise is %v, its disk holds %v", st.Promised, k.promise)
+		r.p.w.fail("S5", r.p.id, 0, "the promise in memory, %v, is lower than the promise on disk, %v", st.Promised, k.promise)
 	}
 }

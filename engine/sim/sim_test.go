@@ -42,7 +42,7 @@ func TestSchedules(t *testing.T) {
 		t.Fatal(v)
 	}
 	if s.Schedules >= 2000 && len(s.Missing) > 0 { // some vital events occur only once in a hundred schedules
-		t.Errorf("in %d schedules there was not one of %q", s.Schedules, s.Missing)
+		t.Errorf("in %d schedules these events never occurred: %q", s.Schedules, s.Missing)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestBeyond(t *testing.T) {
 		t.Fatal(v)
 	}
 	if s.Schedules >= 300 && len(s.Missing) > 0 {
-		t.Errorf("in %d schedules there was not one of %q", s.Schedules, s.Missing)
+		t.Errorf("in %d schedules these events never occurred: %q", s.Schedules, s.Missing)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestBatch(t *testing.T) {
 	var seen uint64
 	s := Batch{First: 200, Seeds: 6, Nodes: 3, Workers: 2, Every: time.Millisecond, Progress: func(s *Summary) {
 		if s.Schedules < seen || s.Next < 200 || s.Since > 0 && s.Slowest < 200 {
-			t.Errorf("%d schedules after %d, %d and all before were played, %d for %v", s.Schedules, seen, s.Next, s.Slowest, s.Since)
+			t.Errorf("inconsistent progress: Schedules %d (previously %d), Next %d, Slowest %d, Since %v", s.Schedules, seen, s.Next, s.Slowest, s.Since)
 		}
 		seen = s.Schedules
 	}}.Run()
@@ -138,7 +138,7 @@ func TestBatch(t *testing.T) {
 		r.add(&Result{})
 	}
 	if _, ok := r.nextSeed(); !ok || len(r.s.Missing) > 0 {
-		t.Errorf("after schedules that saw everything: %q", r.s.Missing)
+		t.Errorf("counters reported as missing although all were nonzero: %q", r.s.Missing)
 	}
 	delete(all, "duels")
 	r.add(&Result{Counts: all})
@@ -191,7 +191,7 @@ func TestChanges(t *testing.T) {
 	for _, name := range []string{"changes of members", "changes refused or given up", "leaders that removed themselves", "nodes told that they were removed", "members that moved",
 		"read replicas added", "read replicas promoted"} {
 		if total[name] == 0 && seeds >= 40 {
-			t.Errorf("in %d schedules there was not one of %q", seeds, name)
+			t.Errorf("in %d schedules these events never occurred: %q", seeds, name)
 		}
 	}
 }

@@ -64,6 +64,6 @@ func used(t *testing.T, usage []engine.Usage, name string) int64 {
 			return usage[i].Used
 		}
 	}
-	t.Fatalf("nothing is called %q", name)
+	t.Fatalf("no usage entry is named %q", name)
 	return 0
 }

@@ -79,11 +79,11 @@ func (e *entry) detail() string {
 	case "reply", "answer":
 		return fmt.Sprintf("client %d, %v, slot %d: %v", e.a, wire.Status(e.c>>56), e.c&wire.SlotMax, e.op)
 	case "start":
-		return fmt.Sprintf("life %d", e.a) + unless(e.b, ", crashes in file operation %v", e.b)
+		return fmt.Sprintf("run %d", e.a) + unless(e.b, ", crashes in file operation %v", e.b)
 	case "damaged frame":
 		return fmt.Sprintf("from node %d, %d bytes", e.a, e.b)
 	case "power loss":
-		return fmt.Sprintf("of what was not synced stays: %v", vfs.Loss(e.a))
+		return fmt.Sprintf("unsynced data that survives: %v", vfs.Loss(e.a))
 	case "change":
 		return strings.TrimPrefix(unless(e.a, " add node %v", e.a)+unless(e.b, " remove node %v", e.b), " ")
 	case "members chosen":

@@ -23,9 +23,9 @@ func TestViolationNamesVotes(t *testing.T) {
 		if v == nil || v.Property != "S4" {
 			t.Fatalf("%v", v)
 		}
-		for _, part := range []string{"value bbbbbbbb is proposed at ballot 2.3", "ballot 1.1 value aaaaaaaa votes of nodes 1 2", "2 of [1 2 3] choose"} {
+		for _, part := range []string{"value bbbbbbbb is proposed at ballot 2.3", "ballot 1.1 value aaaaaaaa voted by nodes 1 2", "quorum is 2 of [1 2 3]"} {
 			if !strings.Contains(v.Detail, part) {
-				t.Errorf("%q does not say %q", v.Detail, part)
+				t.Errorf("%q does not contain %q", v.Detail, part)
 			}
 		}
 	}()
@@ -46,7 +46,7 @@ func TestTraceShowsDetails(t *testing.T) {
 	w.chaos()
 	for _, part := range []string{"awake", "Accept ", " of session ", ": put key-", ": read key-", ", linearizable", "open a session", "(no-op)"} {
 		if !strings.Contains(all.String(), part) {
-			t.Errorf("the trace has nothing like %q", part)
+			t.Errorf("the trace does not contain %q", part)
 		}
 	}
 }

@@ -346,7 +346,7 @@ func TestViolations(t *testing.T) {
 					t.Fatalf("seed %d: %d found by slot, %d by key", seed, slots.Violations, keys.Violations)
 				}
 				if text := slots.Findings[0]; !strings.Contains(text, "sent 0.") || !strings.Contains(text, "slot") {
-					t.Errorf("nobody understands %q", text)
+					t.Errorf("finding %q lacks the send time or the slot", text)
 				}
 				if seed == 0 {
 					t.Log(slots.Findings[0])
@@ -400,7 +400,7 @@ func TestStaleReads(t *testing.T) {
 		}
 	}
 	if slots, _ := judgeBoth(calls, true); slots.Violations == 0 {
-		t.Error("a value that never was passes as stale")
+		t.Error("a stale read of a value that never existed was accepted")
 	}
 }
 
@@ -503,6 +503,6 @@ func TestGroups(t *testing.T) {
 	last := &calls[len(calls)-1]
 	last.Slot, last.Unknown, last.Ops = 1, false, nil // the last call claims the first slot of its group
 	if slots, _ := judgeBoth(calls, true); slots.Violations == 0 {
-		t.Error("an order that cannot be is not found")
+		t.Error("an impossible order was not detected")
 	}
 }

@@ -84,7 +84,7 @@ func (h *History) realTime(r *Report, ops *keyOps) {
 			latest = candidate
 		}
 		if latest != nil && h.calls[e.call].ret < h.calls[latest.call].invoke {
-			r.find("versions: {%s} had ended when {%s} was sent, which saw an older version", h.name(e), h.name(latest))
+			r.find("versions: {%s} ended before {%s} was sent, but the later operation saw an older version", h.name(e), h.name(latest))
 		}
 		if candidate == nil || h.calls[e.call].invoke > h.calls[candidate.call].invoke {
 			candidate = e
@@ -272,6 +272,7 @@ func (h *History) explain(r *Report, model porcupine.Model, known []*event, star
 	if n := len(longest); n > 0 {
 		behind = fmt.Sprintf("%d operations, the last {%s},", n, h.name(longest[n-1].Input.(input).e))
 	}
-	r.find("porcupine: no order of the operations on %s agrees with real time and results: after %s which leave %v, there is no place for %s",
+	r.find("porcupine: no order of the operations on %s agrees with real time and results: "+
+		"after %s the key has %v, and none of these can come next: %s",
 		h.keyName(known[0].Key), behind, s.(modelState).state, strings.Join(names, ", "))
 }

@@ -80,7 +80,7 @@ func (h *History) once(r *Report) {
 	for i, c := range blocks[min(1, len(blocks)):] {
 		// The client library packs single commands into blocks, so calls of one session may share a position.
 		if last := blocks[i]; c.group == last.group && c.place() == last.place() && (c.session == 0 || c.session != last.session) {
-			r.find("once: {%s} and {%s} have one place in the log", last.name(), c.name())
+			r.find("once: {%s} and {%s} have the same position in the log", last.name(), c.name())
 		}
 	}
 	slices.SortFunc(blocks, func(a, b *call) int {
@@ -150,7 +150,7 @@ func (c *replay) step(e *event) {
 			c.find(e, want)
 			next = learn(c.state, &e.Op)
 		} else if e.Wrote != 0 && c.last != nil && e.Wrote != c.h.calls[c.last.call].slot {
-			c.r.find("results: {%s} was told that slot %d wrote last, but {%s} did", c.h.name(e), e.Wrote, c.h.name(c.last))
+			c.r.find("results: {%s} reports slot %d as the last write, but the last write was {%s}", c.h.name(e), e.Wrote, c.h.name(c.last))
 		}
 		c.advance(e, next)
 		return
@@ -195,8 +195,8 @@ func (c *replay) find(e *event, want outcome) {
 		after = "{" + c.h.name(c.last) + "}"
 	}
 	if c.state.known {
-		c.r.find("results: {%s} after %s, which left %v: it should be (%v)", c.h.name(e), after, c.state, want)
+		c.r.find("results: {%s} after %s, which left %v: expected (%v)", c.h.name(e), after, c.state, want)
 		return
 	}
-	c.r.find("results: {%s} after %s, which left version %d: that cannot be", c.h.name(e), after, c.state.version)
+	c.r.find("results: {%s} after %s, which left version %d: this result is impossible", c.h.name(e), after, c.state.version)
 }

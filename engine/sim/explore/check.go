@@ -117,7 +117,7 @@ func (t *truth) proposals() *Violation {
 			continue
 		}
 		if c := &t.chosen[r.slot]; c.voters != 0 && r.ballot > c.ballot && r.value != c.value {
-			return &Violation{"S4", r.ballot.Node(), r.slot, fmt.Sprintf("proposes %s at ballot %v, %s is chosen at ballot %v", t.v.name(r.value), r.ballot, t.v.name(c.value), c.ballot)}
+			return &Violation{"S4", r.ballot.Node(), r.slot, fmt.Sprintf("proposes %s at ballot %v, but %s is chosen at ballot %v", t.v.name(r.value), r.ballot, t.v.name(c.value), c.ballot)}
 		}
 	}
 	return nil
@@ -130,13 +130,13 @@ func (t *truth) learned() *Violation {
 		for _, l := range f.learned {
 			switch c := &t.chosen[l.slot]; {
 			case c.voters == 0:
-				return &Violation{"S7", id, l.slot, fmt.Sprintf("takes %s for chosen, nothing is", t.v.name(l.value))}
+				return &Violation{"S7", id, l.slot, fmt.Sprintf("believes that %s is chosen, but nothing is chosen", t.v.name(l.value))}
 			case c.value != l.value:
-				return &Violation{"S7", id, l.slot, fmt.Sprintf("takes %s for chosen, %s is", t.v.name(l.value), t.v.name(c.value))}
+				return &Violation{"S7", id, l.slot, fmt.Sprintf("believes that %s is chosen, but %s is chosen", t.v.name(l.value), t.v.name(c.value))}
 			}
 		}
 		if f.prefix > t.prefix {
-			return &Violation{"S7", id, f.prefix, fmt.Sprintf("says that slots up to %d are chosen, true is %d", f.prefix, t.prefix)}
+			return &Violation{"S7", id, f.prefix, fmt.Sprintf("reports slots up to %d as chosen, but the chosen prefix is %d", f.prefix, t.prefix)}
 		}
 	}
 	return nil

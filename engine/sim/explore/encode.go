@@ -17,10 +17,10 @@ import (
 
 // leftOut maps each field that cannot affect the search to the reason why it cannot.
 var leftOut = map[string]string{
-	"env.self":                "the same for ever",
+	"env.self":                "constant",
 	"env.nodes":               "no scope changes the membership",
-	"env.c":                   "the same for ever",
-	"Replica.members":         "the same for ever: no scope changes the membership",
+	"env.c":                   "constant",
+	"Replica.members":         "constant: no scope changes the membership",
 	"leader.change":           "no scope changes the membership",
 	"leader.inherited":        "no scope changes the membership",
 	"leader.inheritMark":      "no scope changes the membership",
@@ -28,12 +28,12 @@ var leftOut = map[string]string{
 	"leader.pending":          "no scope goes beyond the first slots",
 	"leader.ends":             "scratch",
 	"leader.followers":        "time, and followers with full logs, leases or auxiliaries: no scope has these",
-	"incarnations.remembered": "of contacts that do not come",
+	"incarnations.remembered": "concerns peer contacts that no scope has",
 	"incarnations.order":      "scratch",
-	"peer.heard":              "among independent instances, where the membership is changed, and for Fetches in fast rounds: no scope has any of these",
+	"peer.heard":              "used only in basic mode, membership changes and fast-mode Fetches: no scope has these",
 	"peer.prefix":             "as peer.heard",
 	"peer.chosen":             "as peer.heard",
-	"env.count":               "counters for people",
+	"env.count":               "statistics",
 	"ballots.jump":            "a budget of a million ballots, refilled each tick: out of reach of any scope",
 
 	// Timers. A timeout fires only when the search picks the corresponding input. No node reaches lateTicks (node.tick
@@ -41,15 +41,15 @@ var leftOut = map[string]string{
 	"env.now":            "time",
 	"disk.moved":         "time: compared with StallTicks only, which are out of reach",
 	"election.deadline":  "time: a campaign ticks until it has passed",
-	"election.heard":     "time: compared when a probe is answered; see quiet",
-	"env.rng":            "draws deadlines only",
+	"election.heard":     "time: compared when a pre-vote is answered; see leaderTimedOut",
+	"env.rng":            "only randomizes deadlines",
 	"election.silence":   "time: SilenceTicks are 0, so ElectionTicks count",
-	"election.doubted":   "for Restful alone, which no search asks",
+	"election.doubted":   "read only by Restful, which the search never calls",
 	"election.beat":      "time: HeartbeatTicks is 1, so each tick is late enough",
-	"leader.began":       "time: see fresh",
+	"leader.began":       "time: see sentTick",
 	"promiseParts.asked": "time: compared with RetransmitTicks only, which are out of reach",
 	"fetchState.since":   "time: the action fetch ticks until the follower asks",
-	"fetchState.stuck":   "time: since which slot since counts",
+	"fetchState.stuck":   "time: the slot to which fetchState.since refers",
 	"fetchState.sent":    "time: compared with RetransmitTicks only, which are out of reach",
 	"fetchState.size":    "bounds a Fetch to four slots or more, which is all a scope has",
 
@@ -67,15 +67,15 @@ var leftOut = map[string]string{
 
 	"fast.noted":      "no scope goes beyond the first slots",
 	"fast.spare":      "tallies for reuse",
-	"fast.stats":      "counters for people",
-	"fast.asked":      "time: of reads, which no scope with fast rounds has",
-	"fast.kept":       "the sum of what is there",
+	"fast.stats":      "statistics",
+	"fast.asked":      "time: used only for reads, which no fast-mode scope has",
+	"fast.kept":       "derived from the stored values",
 	"offer.at":        "time: compared with RetransmitTicks only, which are out of reach",
 	"recovery.at":     "time: compared with RetransmitTicks only, which are out of reach",
-	"recovery.began":  "a counter for people begins with it",
-	"recovery.frames": "what found has views into",
+	"recovery.began":  "used only for statistics",
+	"recovery.frames": "backing buffers of recovery.found",
 
-	"slotLog.bytes":  "the sum of what is there",
+	"slotLog.bytes":  "derived from the stored values",
 	"Output.LastLSN": "for the caller",
 }
 
@@ -259,7 +259,7 @@ func (e *encoder) value(v reflect.Value) {
 	case reflect.Struct:
 		e.fields(v)
 	default:
-		panic(fmt.Sprintf("BUG: explore: the core holds a %v: say what it means in encode.go", v.Type()))
+		panic(fmt.Sprintf("BUG: explore: the core holds a %v: add an encoding for it to encode.go", v.Type()))
 	}
 }
 

@@ -46,7 +46,7 @@ func TestScopes(t *testing.T) {
 		"collisions", "slots settled late", "slots promised alone", "values displaced",
 	} {
 		if seen[what] == 0 && !few {
-			t.Errorf("there was not one of: %s", what)
+			t.Errorf("event %q never occurred", what)
 		}
 	}
 	if left := wire.Outstanding() - before; left != 0 {
@@ -100,17 +100,17 @@ func TestFieldsAreMet(t *testing.T) {
 	}
 	for name := range leftOut {
 		if !e.met[name] {
-			t.Errorf("%s is left out, and is no field of the core", name)
+			t.Errorf("leftOut lists %s, which is not a field of the core", name)
 		}
 	}
 	for name := range idle {
 		if !e.met[name] {
-			t.Errorf("%s is idle in some role, and is no field of the core", name)
+			t.Errorf("idle lists %s, which is not a field of the core", name)
 		}
 	}
 	for name := range special {
 		if !e.met[name] {
-			t.Errorf("%s is treated in a special way, and is no field of the core", name)
+			t.Errorf("special lists %s, which is not a field of the core", name)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func TestBlankedFieldsAreUnread(t *testing.T) {
 			other.r.Step(&m)
 			other.collect()
 			if string(n.encode(s.s.enc, s.s.disks[i])) != string(other.encode(s.s.enc, s.s.disks[i])) {
-				t.Errorf("node %d: %s does something else with another chosen prefix or slot in it", i+1, m.Text(payload))
+				t.Errorf("node %d: %s has a different effect when its chosen prefix or slot is changed", i+1, m.Text(payload))
 			}
 			f.Release()
 			n.close()
@@ -192,7 +192,7 @@ func TestBlankedFieldsAreUnread(t *testing.T) {
 		}
 	}
 	if tried == 0 {
-		t.Error("no such message arrived")
+		t.Error("no message with cleared fields was delivered")
 	}
 	t.Logf("%d arrivals", tried)
 }

@@ -121,7 +121,7 @@ func (n *node) keepSlot(r *record) {
 func (n *node) recoveredSlots() {
 	for s, want := range n.slots {
 		if got := promisedIn(n.r, wire.Slot(s)); got < want {
-			n.fail("S5", wire.Slot(s), "restarted with promise %v in the slot, its disk had made %v durable", got, want)
+			n.fail("S5", wire.Slot(s), "restarted with promise %v in the slot, but promise %v was durable", got, want)
 		}
 	}
 }
@@ -131,14 +131,14 @@ func (n *node) emitFast(m *wire.Message) {
 	switch {
 	case m.Scope == wire.ScopeSlot && m.Kind == wire.KindPrepare, m.Kind == wire.KindPromise && m.Ballot != n.allSlotsBallot(m.Ballot):
 		if got := max(n.promise, promiseAt(n.slots, m.Slot)); got < m.Ballot {
-			n.fail("S3", m.Slot, "%v at ballot %v leaves, its disk holds promise %v", m.Kind, m.Ballot, got)
+			n.fail("S3", m.Slot, "sends %v at ballot %v, but its disk holds promise %v", m.Kind, m.Ballot, got)
 		}
 	case m.Kind == wire.KindFastAccepted:
 		for i := range m.Count {
 			if s := m.Slot + wire.Slot(i); !slices.ContainsFunc(n.voted, func(v vote) bool {
 				return v.slot == s && v.ballot == m.Ballot && n.v.tag(v.value) == m.Tag+uint64(i)
 			}) {
-				n.fail("S3", s, "FastAccepted at ballot %v for tag %x leaves, its disk does not hold the vote", m.Ballot, m.Tag+uint64(i))
+				n.fail("S3", s, "sends FastAccepted at ballot %v for tag %x, but its disk does not hold the vote", m.Ballot, m.Tag+uint64(i))
 			}
 		}
 	}

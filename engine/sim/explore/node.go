@@ -104,7 +104,7 @@ func (n *node) start() {
 	n.r = paxos.New(config(n.c, n.i, n.crashes), recovered(n.v, n.disk))
 	n.recoveredSlots()
 	if got := n.r.Status().Promised; got < n.promise {
-		n.fail("S5", 0, "restarted with promise %v, its disk had made %v durable", got, n.promise)
+		n.fail("S5", 0, "restarted with promise %v, but promise %v was durable", got, n.promise)
 	}
 	n.collect()
 }
@@ -141,7 +141,7 @@ func (n *node) collect() {
 	for i := range out.Chosen {
 		ch := &out.Chosen[i]
 		if ch.Slot != n.chosen+1 {
-			n.fail("S7", ch.Slot, "slot %d is handed out after slot %d", ch.Slot, n.chosen)
+			n.fail("S7", ch.Slot, "slot %d is delivered after slot %d", ch.Slot, n.chosen)
 		}
 		n.chosen = ch.Slot
 		n.logf("  %d: chosen slot %d at %v: %s", n.id(), ch.Slot, ch.Ballot, payload(ch.Value))
@@ -247,15 +247,15 @@ func (n *node) emit(id msgID) {
 		fallthrough
 	case wire.KindPromise:
 		if n.promise < n.allSlotsBallot(m.Ballot) {
-			n.fail("S3", 0, "%v at ballot %v leaves, its disk holds promise %v", m.Kind, m.Ballot, n.promise)
+			n.fail("S3", 0, "sends %v at ballot %v, but its disk holds promise %v", m.Kind, m.Ballot, n.promise)
 		}
 	case wire.KindAccepted:
 		if n.promise < n.allSlotsBallot(m.Ballot) {
-			n.fail("S3", m.Slot, "Accepted at ballot %v leaves, its disk holds promise %v", m.Ballot, n.promise)
+			n.fail("S3", m.Slot, "sends Accepted at ballot %v, but its disk holds promise %v", m.Ballot, n.promise)
 		}
 		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
 			if !n.holds(s, m.Ballot) {
-				n.fail("S3", s, "Accepted at ballot %v leaves, its disk does not hold the vote", m.Ballot)
+				n.fail("S3", s, "sends Accepted at ballot %v, but its disk does not hold the vote", m.Ballot)
 			}
 		}
 	case wire.KindReject:
@@ -333,7 +333,7 @@ func (n *node) event(e *paxos.Event) {
 		n.count("leaderships lost")
 		n.logf("  %d: lost leadership at %v: %s", n.id(), e.Ballot, e.Reason)
 	case paxos.EventSuspect:
-		n.fail("S15", 0, "is suspect, its disk has lost nothing that was durable: %s", e.Reason)
+		n.fail("S15", 0, "entered recovery although its disk lost no durable data: %s", e.Reason)
 	case paxos.EventPreparing:
 		n.electionOn = true
 	case paxos.EventCollision:
@@ -353,7 +353,7 @@ func (n *node) answer(rd *paxos.ReadReady) {
 	n.count("reads answered")
 	n.logf("  %d: read %d may be answered at slot %d", n.id(), rd.Token, rd.Slot)
 	if rd.Slot < n.readFloor {
-		n.fail("S10", rd.Slot, "a read asked for when slot %d was done is answered at slot %d", n.readFloor, rd.Slot)
+		n.fail("S10", rd.Slot, "a read that started after slot %d was delivered is answered at slot %d", n.readFloor, rd.Slot)
 	}
 }
 

@@ -43,21 +43,21 @@ const Any = -1
 // Scopes returns the predefined scopes, small ones first.
 func Scopes() []Scope {
 	return []Scope{
-		{Name: "one", About: "one proposer, one election, one crash: the disk's side of it",
+		{Name: "one", About: "one proposer, one election, one crash: tests durability",
 			Nodes: 3, Campaigns: []int{1}, Values: []int{1}, Slots: 2, Crashes: 1, Repeats: Any},
-		{Name: "elections", About: "two proposers and one crash around one slot: promises, ballots, votes found",
+		{Name: "elections", About: "two proposers and one crash in one slot: tests promises, ballots and earlier votes",
 			Nodes: 3, Campaigns: []int{1, 1}, Slots: 1, Crashes: 1, Repeats: Any},
-		{Name: "turns", About: "one message after the other before anything is put out",
+		{Name: "turns", About: "a node handles two messages before its output is collected",
 			Nodes: 3, Campaigns: []int{1, 1}, Slots: 1, Repeats: 0, Turn: 2, Beats: BeatNever},
-		{Name: "probes", About: "the probe before an election is played, not granted",
+		{Name: "probes", About: "elections with real pre-votes",
 			Nodes: 3, Campaigns: []int{1, 1}, Slots: 1, Repeats: Any, Probes: true},
 		{Name: "reads", About: "reads at an old and a new leader",
 			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Led: true, Reads: 1},
-		{Name: "fetch", About: "a follower that missed what was chosen asks for it",
+		{Name: "fetch", About: "a follower fetches the chosen slots that it missed",
 			Nodes: 3, Campaigns: []int{1}, Values: []int{1}, Slots: 2, Repeats: Any, Beats: BeatAlways, Fetches: true},
-		{Name: "takeover", About: "a leader with a value under way, another that takes over, and a crash",
+		{Name: "takeover", About: "a leader with a value in flight, another node that takes over, and a crash",
 			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1, 1}, Slots: 2, Repeats: Any, Crashes: 1, Led: true},
-		{Name: "watermark", About: "an old vote, and word from a new leader that its slot is chosen",
+		{Name: "watermark", About: "a node holds an old vote when a new leader announces the slot as chosen",
 			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Led: true, Beats: BeatAlways},
 		{Name: "gap", About: "two values in flight when another takes over: a hole below a vote",
 			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{2}, Slots: 3, Repeats: Any, Led: true},
@@ -65,15 +65,15 @@ func Scopes() []Scope {
 			Nodes: 3, Values: []int{1, 1}, Slots: 2, Repeats: Any, Led: true, Fast: true},
 		{Name: "back", About: "the first leader takes over again: votes at several ballots in a slot",
 			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1, 1}, Slots: 2, Repeats: Any, Led: true, Long: true},
-		{Name: "contest", About: "two proposers from nothing, one contested slot, no crash",
+		{Name: "contest", About: "two proposers in a new cluster, one contested slot, no crash",
 			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Long: true},
 		{Name: "full", About: "two proposers, two slots, loss, repetition, any order, and a crash at any moment",
 			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{2, 1}, Slots: 3, Crashes: 1, Repeats: Any, Led: true, Long: true},
-		{Name: "fast", About: "a fast round: two values collide, are settled, and a crash at any moment",
+		{Name: "fast", About: "a fast round: two values collide and are recovered, with a crash at any moment",
 			Nodes: 3, Values: []int{1, 1}, Slots: 2, Crashes: 1, Repeats: Any, Led: true, Fast: true, Long: true},
 		{Name: "successor", About: "a fast round with a value in flight, and another coordinator that takes over",
 			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Led: true, Fast: true, Beats: BeatNever, Long: true},
-		{Name: "rival", About: "the same with two values: larger than memory, but what is wrong lies near its beginning",
+		{Name: "rival", About: "successor with two values: too large for memory, but finds bugs early",
 			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1, 0, 1}, Slots: 2, Repeats: Any, Led: true, Fast: true, Beats: BeatNever, Long: true},
 	}
 }
@@ -87,7 +87,7 @@ func Find(name string) (Scope, error) {
 		}
 		names = append(names, s.Name)
 	}
-	return Scope{}, fmt.Errorf("explore: no scope is called %q; there are %s", name, strings.Join(names, ", "))
+	return Scope{}, fmt.Errorf("explore: unknown scope %q; choose from %s", name, strings.Join(names, ", "))
 }
 
 func (s *Scope) String() string {
@@ -100,8 +100,8 @@ func (s *Scope) String() string {
 		on   bool
 		what string
 	}{
-		{s.Fast, "mode fast"}, {s.Led, "node 1 leads"}, {s.Turn > 1, fmt.Sprintf("turns of %d", s.Turn)}, {s.Reads > 0, fmt.Sprintf("%d reads", s.Reads)},
-		{s.Beats == BeatAlways, "heartbeats at any time"}, {s.Beats == BeatNever, "heartbeats lost"}, {s.Fetches, "fetches"}, {s.Probes, "probes"},
+		{s.Fast, "mode fast"}, {s.Led, "node 1 leads"}, {s.Turn > 1, fmt.Sprintf("%d messages per loop iteration", s.Turn)}, {s.Reads > 0, fmt.Sprintf("%d reads", s.Reads)},
+		{s.Beats == BeatAlways, "heartbeats at any time"}, {s.Beats == BeatNever, "heartbeats lost"}, {s.Fetches, "fetches"}, {s.Probes, "pre-votes"},
 	} {
 		if more.on {
 			text += ", " + more.what

@@ -83,7 +83,7 @@ func Run(o Options) *Report {
 		o.BytesMax = 4 << 30
 	}
 	if o.Scope.Nodes > maxNodes {
-		panic("BUG: explore: a key holds three nodes")
+		panic("BUG: explore: a state key holds at most three nodes")
 	}
 	s.s = newSpace(&o.Scope, red, o.Only)
 	defer s.s.close()
@@ -155,7 +155,7 @@ func (s *search) withinLimits() bool {
 		s.rep.Why = "out of memory for states"
 		return false
 	case s.set.len() > 1<<32-1<<26:
-		s.rep.Why = "more states than there are numbers for them"
+		s.rep.Why = "too many states for 32-bit state numbers"
 		return false
 	}
 	for i := range s.s.locals {

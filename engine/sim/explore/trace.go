@@ -69,7 +69,7 @@ func (s *space) script(moves []move) (lines []string) {
 	s.play(s.v.prelude, nodes, logf)
 	if len(s.v.prelude) > 0 {
 		logf("")
-		logf("# So far the beginning of the scope. What may still be on the net is lost.")
+		logf("# The scope starts here. All messages in flight are dropped.")
 		logf("drop")
 		logf("----")
 		logf("nothing matches")
@@ -122,7 +122,7 @@ func (s *space) commands(m move, last bool, n *node) []string {
 	in, id := m.edge.in, m.node+1
 	more := ""
 	if in.open {
-		more = " # nothing is put out before the next"
+		more = " # output is not collected until the next step"
 	}
 	switch in.op {
 	case opDeliver:
@@ -149,7 +149,7 @@ func (s *space) commands(m move, last bool, n *node) []string {
 	case opRead:
 		return []string{fmt.Sprintf("read node=%d", id), "----"}
 	}
-	return []string{fmt.Sprintf("# node %d: its leader is silent, or its output is taken", id), "----"}
+	return []string{fmt.Sprintf("# node %d: its leader times out, or its output is collected", id), "----"}
 }
 
 func slotOf(m *wire.Message) string {
@@ -179,8 +179,8 @@ func (r *Report) String() string {
 	}
 	fmt.Fprintf(&b, "%d states, %d transitions, depth %d, %s\n", r.States, r.Transitions, r.Depth, verdict)
 	fmt.Fprintf(&b, "%v, %.0f states/s, %d MiB for states (exact keys: no collisions)\n", r.Elapsed.Round(1e7), r.Rate(), r.Bytes>>20)
-	fmt.Fprintf(&b, "%d states of single nodes, %d steps of them worked out with the real core\n", r.NodeStates, r.NodeSteps)
-	fmt.Fprintf(&b, "%d ends without a next step, %d of them tried for progress\n", r.Ends, r.EndsTried)
+	fmt.Fprintf(&b, "%d node states, %d node steps computed with the real core\n", r.NodeStates, r.NodeSteps)
+	fmt.Fprintf(&b, "%d terminal states, %d of them checked for progress\n", r.Ends, r.EndsTried)
 	names := make([]string, 0, len(r.Counts))
 	for name := range r.Counts {
 		names = append(names, name)
