@@ -67,7 +67,7 @@ var rooms = map[string]room{
 // room is what the packages of a directory may import.
 type room struct {
 	imports []string // other rooms
-	std     []string // packages of the standard library; nil: all
+	std     []string // allowed standard library packages, or nil to allow all
 	closed  bool     // nothing of other modules
 }
 
@@ -203,8 +203,8 @@ func mayImport(u unit, from, to string) bool {
 	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || from == "bench" || from == "cmd") && (inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
 }
 
-// roomOf returns the innermost room that directory dir lies in. A new directory below engine is in none: it is a room of
-// its own, and somebody has to say what it may import.
+// roomOf returns the innermost directory with import rules that contains dir. A new directory below engine inherits no
+// rules, so its author must list what it may import.
 func roomOf(dir string) (string, bool) {
 	for ; dir != "."; dir = path.Dir(dir) {
 		if _, ok := rooms[dir]; ok {

@@ -10,8 +10,9 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-// Kubernetes drops a field that it doesn't know, or refuses the manifest when somebody needs it. So the manifests are read into its own types,
-// strictly. Those have many dependencies, which kubernetes.mod keeps apart from ours.
+// TestKubernetes decodes the manifests strictly into the Kubernetes API types. Otherwise an unknown field would go
+// unnoticed until a deployment drops the field or rejects the manifest. The API types have many dependencies, which
+// kubernetes.mod keeps separate from ours.
 func TestKubernetes(t *testing.T) {
 	testlong.Only(t)
 	if out, err := exec.Command("go", "mod", "download", "-modfile=kubernetes.mod").CombinedOutput(); err != nil {

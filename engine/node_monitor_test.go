@@ -158,9 +158,9 @@ func TestQuiescentFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 	}
 }
 
-// TestQuiescentFollowerAsksMajorityAboutChecksums checks that a quiescent follower notices that the cluster UUID is
-// confirmed, which enables checksum comparison with a majority. Otherwise one wrong checksum from the leader would make
-// it stop voting.
+// TestQuiescentFollowerAsksMajorityAboutChecksums checks that one wrong log checksum from the leader does not stop a
+// quiescent follower from voting. Once the cluster UUID is confirmed, a follower must first compare its checksum with a
+// majority. The test fails if the follower misses that confirmation while it is quiescent.
 func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
 	closing := wire.GetCopy(wire.AppendFounding(nil, wire.FoundingMin, wire.FoundingClosed))

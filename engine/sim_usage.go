@@ -5,8 +5,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Usage reports how full a bounded queue, buffer or table is. Name says whether the unit is items or bytes. It is for
-// simulators.
+// Usage reports how full a bounded queue, buffer or table is. Name includes the unit, items or bytes. Usage is meant
+// for simulators.
 type Usage struct {
 	Name string
 	Used int64
@@ -76,8 +76,9 @@ func (d *GroupDriver) bound() {
 	frame := l.Frame
 	promise := frame + 2*int64(pc.PromiseBytes) // each part of a promise carries at least one vote
 
-	// A backlog can overshoot by one loop iteration. That is a full mailbox of frames, a leader's window of proposals,
-	// and either a burst of promises to each peer or the values that a new leader proposes again.
+	// A backlog can exceed its limit by the bytes that one loop iteration adds. At most, an iteration adds a full
+	// mailbox of frames, a leader's window of proposals, and either a burst of promises to each peer or the values that
+	// a new leader proposes again.
 	iteration := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise, pc.PromiseTotalMax) + 2*frame
 	log := pc.LogBytesBound(frame)
 	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }

@@ -56,8 +56,8 @@ func TestOwnProcesses(t *testing.T) {
 	}
 }
 
-// TestQuota checks that a CPU quota is found on any ancestor cgroup, in v1 and v2, and inside a container. A missed
-// quota would present throttled results as those of the full machine.
+// TestQuota checks that a CPU quota is found on any ancestor cgroup, in v1 and v2, and inside a container. If a quota
+// were missed, throttled results would appear to come from the full machine.
 func TestQuota(t *testing.T) {
 	for name, c := range map[string]struct {
 		files map[string]string

@@ -60,7 +60,7 @@ type Block interface {
 	Add(cmd []byte) bool
 }
 
-// Outcome says whether an operation was executed.
+// Outcome indicates whether an operation was executed.
 type Outcome uint8
 
 const (

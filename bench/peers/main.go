@@ -22,7 +22,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/node"
 )
 
-// The exit codes match those of paxbench.
+// The exit codes are the same as paxbench's.
 const (
 	exitError   = 1
 	exitUsage   = 2

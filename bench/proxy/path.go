@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Cut says whether a path is cut and, if so, what happens to its bytes.
+// Cut specifies whether a path is cut and, if so, what happens to its bytes.
 type Cut uint8
 
 // The values of Cut.

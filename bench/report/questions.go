@@ -168,7 +168,8 @@ func (p Peers) headline(b *strings.Builder, where string, plots map[string]strin
 	fmt.Fprintf(b, "\n[Full tables](%s/%s)\n\n", plaintext.Path(where), peersPage)
 }
 
-// rates returns a table that compares our throughput with the fastest other engine, for the main cells only.
+// rates returns a table that compares our throughput with the fastest other engine. It includes only the workloads with
+// commands of 16 or 1024 bytes and with 1, 256 or 16384 operations in flight.
 func (r PeersRun) rates() *table.Table {
 	t := &table.Table{Head: []string{"Workload", "operations/s", "fastest other engine", "throughput vs. that engine"}, Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {

@@ -54,8 +54,8 @@ var freeFormValues = map[string][]string{
 	"dist":      {"uniform", "zipf", "hotspot"},
 }
 
-// completeFlag returns the candidates for the value of f, of which the user has entered typed. The caller may modify the
-// returned slice.
+// completeFlag returns the shell completions for the value of flag f. typed is the text that the user has entered so
+// far. The caller may modify the returned slice.
 func completeFlag(f *pflag.Flag, typed string) ([]string, cobra.ShellCompDirective) {
 	const (
 		whole   = cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder

@@ -65,7 +65,7 @@ type membersAnswer struct {
 	// describe group 1, and Outcome may be "partly done".
 	Groups     int            `json:"groups,omitempty"`
 	GroupsDone int            `json:"groups_done,omitempty"` // number of groups in which the change is done
-	Unfinished []wire.GroupID `json:"unfinished,omitempty"`  // groups whose members differ from those of most groups
+	Unfinished []wire.GroupID `json:"unfinished,omitempty"`  // groups with a different membership than most groups
 }
 
 // retryInterval is the pause between attempts to reach a leader.

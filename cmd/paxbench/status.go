@@ -75,7 +75,7 @@ type statusMember struct {
 type statusGroups struct {
 	Count      int            `json:"count"`
 	Leaderless []wire.GroupID `json:"leaderless"` // groups without a leader, whose keys cannot be written
-	// Unfinished lists the groups whose members differ from those of most groups, because a membership change was
+	// Unfinished lists the groups that have a different membership than most groups, because a membership change was
 	// interrupted.
 	Unfinished []wire.GroupID `json:"unfinished"`
 	Fewer      []wire.NodeID  `json:"fewer,omitempty"` // nodes that were bootstrapped with fewer groups than the others

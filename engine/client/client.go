@@ -268,8 +268,8 @@ func (c *Client) failClusterChanged() {
 	lost.finish(c)
 }
 
-// failAll moves every pending request to lost. A request gets the error sent if it may have been executed, and cause
-// otherwise. mu must be held.
+// failAll fails every pending request and adds it to the list lost. The error is cause, unless the request may have
+// been executed; such a request fails with the error in the sent parameter. mu must be held.
 func (c *Client) failAll(lost *failures, cause, sent error) {
 	for i := range c.window.count {
 		if b := c.window.at(i); b != nil {

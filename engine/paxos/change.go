@@ -233,8 +233,8 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	return next, nil
 }
 
-// adjacent checks that the quorums of n nodes intersect those of the next configuration, which has one node more or
-// less. The error shows the arithmetic.
+// adjacent checks that every quorum of n nodes intersects the quorums of the next configuration, which has one node
+// more or less. The error shows the arithmetic.
 func (q Quorums) adjacent(n, next int) error {
 	if err := q.Check(next); err != nil {
 		return err

@@ -18,7 +18,7 @@ type election struct {
 	heard           uint64      // tick of the last message from the leader
 	deadline        uint64      // tick at which the election timeout expires
 	beat            uint64      // tick of our last heartbeat, beacon or pre-vote request
-	leaderUncertain bool        // a message since the leader's last one suggests that it no longer leads (quiesce.go)
+	leaderUncertain bool        // the leader may have stepped down; prevents quiescing until we hear from it again
 	adaptiveTimeout adaptiveTimeout
 	balancing       balancing
 }

@@ -208,7 +208,8 @@ func (r *fast) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	}
 }
 
-// endOffer ends our offer in slot s, which is now chosen. If another value won, ours moves to another slot.
+// endOffer stops tracking the value that we proposed at a fast ballot in slot s, which is now chosen. If a different
+// value was chosen, endOffer passes ours to displace, which retries it in another slot.
 func (r *fast) endOffer(s wire.Slot, e *entry) {
 	i, ok := r.find(s)
 	if !ok {

@@ -55,8 +55,8 @@ func (ins *incarnations) isCurrent(m *wire.Message, from int) bool {
 	return true
 }
 
-// counterTaken reports whether m is a recovery request for an incarnation whose counter (the high 32 bits) equals that
-// of the sender's known incarnation. Either the sender already recovered with that counter and forgot it, or the
+// counterTaken reports whether m is a recovery request for an incarnation whose counter (the high 32 bits) matches
+// the sender's known incarnation. Either the sender already recovered with that counter and forgot it, or the
 // request is a delayed one from an earlier process run. The incarnation that we knew first wins. Our reply names it,
 // and a sender that is still waiting retries with a higher counter.
 func (ins *incarnations) counterTaken(m *wire.Message, in wire.Incarnation) bool {

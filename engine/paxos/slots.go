@@ -24,7 +24,7 @@ func newPerSlot(r *Replica) perSlot {
 }
 
 // tagBits is the number of bits in a tag that count a node's proposals. The count starts at a random value, so that
-// tags differ from those of earlier process runs.
+// a restarted process does not reuse earlier tags.
 const tagBits = 56
 
 // roundBits is the size of the random number at which read rounds start. A reply to a round of an earlier process run
@@ -32,7 +32,7 @@ const tagBits = 56
 // ballot serves this purpose.)
 const roundBits = 60
 
-// randomizeCounters makes the tags and read rounds of this process run differ from those of earlier runs.
+// randomizeCounters starts tags and read rounds at random values, so that a restarted process does not reuse them.
 func (r *perSlot) randomizeCounters() {
 	r.tag = r.rng.below(1 << tagBits)
 	r.readRound = r.rng.below(1 << roundBits)

@@ -51,7 +51,7 @@ type operation struct {
 	attempt int
 	done    bool
 	gone    bool       // whether the operation's session was evicted
-	copies  int        // copies that nodes received and did not definitely reject
+	copies  int        // number of times a node received this request, minus definite rejections
 	reply   wire.Reply // the first reply, with its own copy of the results
 }
 

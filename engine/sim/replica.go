@@ -15,7 +15,7 @@ type replica struct {
 	d       *engine.GroupDriver
 	state   *kv.KV
 	due     [stages]bool // whether a step is scheduled, by stage
-	applied wire.Slot    // last value read from the driver
+	applied wire.Slot    // highest applied slot, as last read from d
 	retries bool         // whether the retry timer for snapshot transfers is running
 
 	leaseReads uint64 // last value read from the driver

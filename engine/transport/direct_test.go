@@ -79,7 +79,7 @@ func testPartialDirectWrite(t *testing.T, more int) {
 			t.Fatal("the socket is still not full after 150 MB")
 		}
 	}
-	for range more { // these queue up behind the remainder
+	for range more { // these frames queue up behind the partly written one
 		send(300)
 	}
 	eventually(t, "the worker has the token", func() bool { return l.slot.armed.Load() })

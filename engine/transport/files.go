@@ -85,7 +85,7 @@ func (t *TCP) undecidedMax(raw net.Conn) int {
 // line per client would let clients flood the log.
 type refusalLog struct {
 	mu    sync.Mutex
-	count int         // refusals in the current period, or 0 outside a period
+	count int         // clients refused since the start line was logged; 0 once the end line is logged
 	over  *time.Timer // logs the end of the period
 }
 

@@ -133,13 +133,14 @@ func (f *filler) lost() int64 {
 	return int64(f.proof.first - f.w.next)
 }
 
-// search reports whether it found the content of the damaged range. It makes several passes and relaxes four
-// restrictions in turn, listed here from the outermost loop to the innermost:
+// search tries to reconstruct the records in the damaged range, and reports whether it succeeded. It makes one pass for
+// each combination of four settings, starting with the most restrictive. From the slowest-changing to the fastest, the
+// settings are:
 //
-//   - tight: the slots must connect to those after the range without a gap.
-//   - width: only the one or two most likely records are tried at each position.
-//   - derived: at first only records found in a log are used, and later up to two constructed ones.
-//   - strict: intact records inside the range must be kept.
+//   - tight: whether the votes in the range must lead up to the first slot after the range without a gap.
+//   - width: how many candidate records are tried at each position (one, two or all).
+//   - derived: how many records may be constructed instead of copied from a log (zero, one or two).
+//   - strict: whether intact records inside the range must be kept.
 func (f *filler) search() bool {
 	begin := cursor{start: f.w.off, pos: f.w.off + groupHeaderSize, body: f.w.seed, next: f.w.next, chain: f.w.chain, oldest: f.w.oldest, prev: f.r.prev}
 	if begin.pos > f.end {

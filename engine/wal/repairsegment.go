@@ -212,12 +212,12 @@ func (m *segmentRepairer) fillBefore() bool {
 	return false
 }
 
-// proof describes an intact header that follows a range whose own headers are lost. It stores the CRC of the range's
-// last header, and since the CRCs are chained, that one value verifies the entire range.
+// proof describes an intact header that follows a damaged range whose own headers are lost. Each header stores the CRC
+// of the header before it, so this one intact header can verify a reconstruction of the entire range.
 type proof struct {
 	to     int64    // offset of the header, or -1 if it is the next segment's header
 	first  wire.LSN // the LSN that follows the last record in the range
-	prev   uint32   // CRC of the range's last header, or of the seal if to is -1
+	prev   uint32   // expected CRC of the range's last header or, at a segment's end (to == -1), of its seal
 	oldest uint64
 	at     *groupHeader
 }

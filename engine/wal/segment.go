@@ -53,7 +53,7 @@ func newImage(h segmentHeader, opening []wire.Record, size int64, need int) *ima
 
 func (img *image) writeTo(f vfs.File) error { return f.Writev([][]byte{img.bytes}, 0) }
 
-// next returns the LSN that follows the opening group's last record.
+// next returns the LSN that follows the last record in the image.
 func (img *image) next() wire.LSN { return img.group.First + wire.LSN(img.group.Count) }
 
 // createZeroed creates a file of the given size that reads as zeros, and reserves its disk space.

@@ -202,7 +202,7 @@ func (n *node) propose() bool {
 }
 
 // valueName returns the name of the k-th value of the node with index i. Values are named a, b, c and so on, starting
-// with those of the first node.
+// with the first node's values.
 func (c *Scope) valueName(i, k int) string {
 	for j := range i {
 		k += of(c.Values, j)
