@@ -27,7 +27,7 @@ import (
 // restored node accepts writes without the nodes of the old cluster.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
-	c := found(t, 4)
+	c := bootstrapThree(t, 4)
 	l := c.load()
 	l.goesOn(t)
 	l.mu.Lock()
@@ -79,16 +79,16 @@ func TestBackupAndRestore(t *testing.T) {
 		// the target directory exists and is empty
 		t.Errorf("restore --to .: exit %d\n%s%s", code, out, errs)
 	}
-	holds(t, file, before)
+	checkRestored(t, file, before)
 }
 
-// holds restores a backup as a one-node cluster, and checks that the cluster has the given keys and accepts a new
-// write.
-func holds(t *testing.T, file string, keys []string) {
+// checkRestored restores a backup as a one-node cluster, and checks that the cluster has the given keys and accepts a
+// new write.
+func checkRestored(t *testing.T, file string, keys []string) {
 	t.Helper()
 	restored := founders(t, 1, 1)
 	code, out, errs := spawn(t, "restore", file, "--to", restored.dirs[1]+"/", "--node", "1")
-	if code != exitOK || !strings.Contains(out, "everything up to slot") {
+	if code != exitOK || !strings.Contains(out, "restored up to slot") {
 		t.Fatalf("restore: exit %d\n%s%s", code, out, errs)
 	}
 	restored.start(1)
@@ -137,7 +137,7 @@ func TestBackupAfterFailover(t *testing.T) {
 	l := c.load()
 	for round := range 2 {
 		l.goesOn(t)
-		leader := c.led().Leader
+		leader := c.waitLeader().Leader
 		slow(200 * time.Millisecond)
 		c.kill(leader)
 		l.mu.Lock()
@@ -160,7 +160,7 @@ func TestBackupAfterFailover(t *testing.T) {
 			t.Fatal(err)
 		}
 		slow(0)
-		holds(t, name, before)
+		checkRestored(t, name, before)
 		c.start(leader, "--with-parent", "--with-disk-control")
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// comparing runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for each progress line
-// that begins with mark.
-func comparing(t *testing.T, program, mark string, at func(*os.Process), more ...string) (code int, stdout, stderr string) {
+// runCompareProcess runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for each
+// progress line that begins with mark.
+func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process), more ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	cmd := exec.Command(program, append([]string{
 		"compare", "--a", "--window=1", "--b", "--window=2", "--nodes", "1", "--keys", "100", "--segment-bytes", "1MiB", "--data-dir", t.TempDir(), "--allow-tmpfs",
@@ -50,7 +50,7 @@ func TestCompareRebuilt(t *testing.T) {
 	if err := errors.Join(err, os.WriteFile(own, text, 0o755), os.WriteFile(other, text, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	code, out, errs := comparing(t, own, "lockstep 1/2", func(*os.Process) {
+	code, out, errs := runCompareProcess(t, own, "lockstep 1/2", func(*os.Process) {
 		for _, path := range []string{own, other} {
 			if err := errors.Join(os.Remove(path), os.WriteFile(path, []byte("#!/bin/sh\nexit 9\n"), 0o755)); err != nil {
 				t.Error(err)
@@ -66,7 +66,7 @@ func TestCompareRebuilt(t *testing.T) {
 // 1000 pairs ran.
 func TestCompareInterrupted(t *testing.T) {
 	t.Parallel()
-	code, out, errs := comparing(t, program, "pair 1:", func(p *os.Process) { p.Signal(os.Interrupt) }, "--lockstep", "0", "--rounds", "1000")
+	code, out, errs := runCompareProcess(t, program, "pair 1:", func(p *os.Process) { p.Signal(os.Interrupt) }, "--lockstep", "0", "--rounds", "1000")
 	if code != exitInterrupted || !strings.Contains(out, `"partial": true`) || strings.Contains(out, `"runs_a": 0`) {
 		t.Errorf("exit %d\n%s%s", code, errs, out)
 	}

@@ -141,7 +141,7 @@ func TestDeployedMonitoring(t *testing.T) {
 	})
 	l := c.load()
 	l.goesOn(t)
-	c.kill(c.led().Leader%3 + 1)
+	c.kill(c.waitLeader().Leader%3 + 1)
 	l.goesOn(t)
 
 	empty := map[string]bool{"Connections refused A": true} // this test causes no refused connections
@@ -162,8 +162,8 @@ func TestDeployedMonitoring(t *testing.T) {
 			return p.Status == "success" && (len(p.Data.Result) > 0 || empty[panel])
 		})
 	}
-	// alarmed reports whether the named alert is pending or firing, once Prometheus has evaluated every rule.
-	alarmed := func(name string) bool {
+	// alertActive reports whether the named alert is pending or firing, once Prometheus has evaluated every rule.
+	alertActive := func(name string) bool {
 		p.ask(t, listen, "rules")
 		down, seen := false, 0
 		for _, g := range p.Data.Groups {
@@ -179,15 +179,15 @@ func TestDeployedMonitoring(t *testing.T) {
 		}
 		return down && seen == strings.Count(string(alerts), "- alert: ")
 	}
-	until("a node is down", func() bool { return alarmed("PaxbenchNodeDown") })
-	until("there is a leader", func() bool { return !alarmed("PaxbenchNoLeader") })
+	until("a node is down", func() bool { return alertActive("PaxbenchNodeDown") })
+	until("there is a leader", func() bool { return !alertActive("PaxbenchNoLeader") })
 	for id := range c.servers {
 		c.kill(id)
 		break
 	}
-	until("no leader", func() bool { return alarmed("PaxbenchNoLeader") })
+	until("no leader", func() bool { return alertActive("PaxbenchNoLeader") })
 	for id := range c.servers {
 		c.kill(id)
 	}
-	until("no node answers", func() bool { return alarmed("PaxbenchAllDown") })
+	until("no node answers", func() bool { return alertActive("PaxbenchAllDown") })
 }

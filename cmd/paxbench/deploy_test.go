@@ -27,8 +27,8 @@ type deployment struct {
 
 var peersFlag = regexp.MustCompile(`1=([^:,]+):7001,2=([^:,]+):7001,3=([^:,]+):7001`)
 
-// deployed parses a systemd, Compose or Kubernetes file in deploy/.
-func deployed(t *testing.T, file string) (d deployment) {
+// readDeployment parses a systemd, Compose or Kubernetes file in deploy/.
+func readDeployment(t *testing.T, file string) (d deployment) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("../../deploy", file))
 	if err != nil {
@@ -110,7 +110,7 @@ func newNetwork(t *testing.T) *network {
 	t.Helper()
 	runtime.LockOSThread() // never unlocked, so that the thread exits with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Skipf("SKIPPED: it takes root to make networks: %v", err)
+		t.Skipf("SKIPPED: creating network namespaces requires root: %v", err)
 	}
 	n := &network{t: t, hosts: filepath.Join(t.TempDir(), "hosts")}
 	n.names(nil)
@@ -158,7 +158,7 @@ func (n *network) machine(addr string, env []string, args ...string) *exec.Cmd {
 		n.t.Fatal(err)
 	}
 	if err := cmd.Start(); err != nil {
-		n.t.Skipf("SKIPPED: it takes root to make networks: %v", err)
+		n.t.Skipf("SKIPPED: creating network namespaces requires root: %v", err)
 	}
 	n.t.Cleanup(func() {
 		cmd.Process.Kill()
@@ -176,8 +176,8 @@ func (n *network) machine(addr string, env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// well waits until "paxbench status" reports a healthy cluster.
-func (n *network) well(target string) {
+// waitHealthy waits until "paxbench status" reports a healthy cluster.
+func (n *network) waitHealthy(target string) {
 	n.t.Helper()
 	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(100 * time.Millisecond) {
 		cmd := exec.Command("sh", "-c", `mount --bind `+n.hosts+` /etc/hosts && exec "$0" status --cluster-id 7 --targets `+target, program)
@@ -205,7 +205,7 @@ func TestDeployedCommandLines(t *testing.T) {
 	for _, file := range []string{"paxbench.service", "compose.yaml", "kubernetes.yaml"} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
-			d := deployed(t, file)
+			d := readDeployment(t, file)
 			n := newNetwork(t)
 			at, nodes, dirs := map[string]string{}, [3]*exec.Cmd{}, [3]string{}
 			last := 0
@@ -238,12 +238,12 @@ func TestDeployedCommandLines(t *testing.T) {
 			}
 			time.Sleep(time.Second) // let the nodes run while no name resolves
 			n.names(at)
-			n.well("10.77.0.1:7001")
+			n.waitHealthy("10.77.0.1:7001")
 			stop(1)
 			start(1)
 			time.Sleep(time.Second) // let the node run while its name resolves to its old address
 			n.names(at)
-			n.well(at[d.hosts[0]] + ":7001")
+			n.waitHealthy(at[d.hosts[0]] + ":7001")
 			for i := range nodes {
 				stop(i)
 			}
@@ -251,7 +251,7 @@ func TestDeployedCommandLines(t *testing.T) {
 				start(i)
 			}
 			n.names(at)
-			n.well(at[d.hosts[0]] + ":7001")
+			n.waitHealthy(at[d.hosts[0]] + ":7001")
 			for i := range nodes {
 				stop(i)
 			}
@@ -285,7 +285,7 @@ func TestDeployedUnit(t *testing.T) {
 		t.Error(said)
 	}
 	if said := verify(strings.Replace(string(text), "RestartSec=", "RestartSecs=", 1)); !strings.Contains(said, "RestartSecs") {
-		t.Errorf("a mistake is not found: %q", said)
+		t.Errorf("systemd-analyze missed a misspelled key: %q", said)
 	}
 }
 

@@ -15,10 +15,10 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 )
 
-// TestServeWithoutFiles checks how a node handles the limit on open files. It must reject new clients before they use
+// TestServeAtFileLimit checks how a node handles the limit on open files. It must reject new clients before they use
 // up its file descriptors. If it runs out anyway, it must log the cause and resume once descriptors are available,
 // instead of exiting as it does on a disk failure.
-func TestServeWithoutFiles(t *testing.T) {
+func TestServeAtFileLimit(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
 	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap")...)
@@ -53,7 +53,7 @@ func TestServeWithoutFiles(t *testing.T) {
 	}
 	for range 40 { // enough to fill more than two log segments
 		if err := put(); err != nil {
-			t.Fatalf("with as many clients as are served: %v", err)
+			t.Fatalf("write at the client limit: %v", err)
 		}
 	}
 	limit(8) // fewer files than the node already has open
@@ -62,17 +62,17 @@ func TestServeWithoutFiles(t *testing.T) {
 		err = put()
 	}
 	if !errors.Is(err, client.ErrTooManyFiles) && !strings.Contains(err.Error(), "too many files open") {
-		t.Errorf("without files: %v", err)
+		t.Errorf("write without file descriptors: %v", err)
 	}
 	limit(1024)
 	for err != nil && ctx.Err() == nil {
 		err = put()
 	}
 	if err != nil {
-		t.Errorf("with files again: %v", err)
+		t.Errorf("write after raising the limit: %v", err)
 	}
 	s.end(t)
-	if log := s.log.String(); strings.Count(log, "clients are turned away") != 1 || strings.Count(log, "too many files are open: nothing is voted") != 1 {
-		t.Errorf("not told once each:\n%s", log)
+	if log := s.log.String(); strings.Count(log, "clients are turned away") != 1 || strings.Count(log, "too many files are open: this node does not vote") != 1 {
+		t.Errorf("want each of the two warnings exactly once:\n%s", log)
 	}
 }

@@ -39,7 +39,7 @@ func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("not after two minutes: %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -84,11 +84,11 @@ func TestServeGroups(t *testing.T) {
 	c.servers[2].end(t)
 	for _, other := range []string{"1", "5"} {
 		code, _, errs := spawn(t, c.args(2, "--groups", other)...)
-		if code != exitRuntime || !strings.Contains(errs, "founded with 6 groups, and is started with "+other+" group") || !strings.Contains(errs, "start it with --groups 6") {
+		if code != exitRuntime || !strings.Contains(errs, "bootstrapped with 6 groups, but is started with "+other+" group") || !strings.Contains(errs, "start it with --groups 6") {
 			t.Errorf("--groups %s: exit %d\n%s", other, code, errs)
 		}
 	}
-	await(t, "the others lead all", func() bool { n := c.leads(1, groups); return n[1]+n[3] == groups })
+	await(t, "the other nodes lead all groups", func() bool { n := c.leads(1, groups); return n[1]+n[3] == groups })
 	c.start(2, "--groups", "6")
 	await(t, "each node leads a third again", even)
 	each(func(g wire.GroupID, cl *client.Client) {
@@ -105,7 +105,7 @@ func TestServeGroups(t *testing.T) {
 
 	alone := serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--start", "alone")
 	startServer(t, alone...).end(t) // one group, like the directories that older releases created
-	if code, _, errs := spawn(t, append(alone, "--groups", "4")...); code != exitRuntime || !strings.Contains(errs, "founded with 1 group, and is started with 4 groups") {
+	if code, _, errs := spawn(t, append(alone, "--groups", "4")...); code != exitRuntime || !strings.Contains(errs, "bootstrapped with 1 group, but is started with 4 groups") {
 		t.Errorf("a directory of one group, started with 4: exit %d\n%s", code, errs)
 	}
 }
@@ -146,7 +146,7 @@ func TestMembersOfAllGroups(t *testing.T) {
 	add := []string{"add", "4=" + joins}
 	// simulates a command that was killed after changing one group
 	c.change("[1 2 3 4]", append(add, "--group", "3")...)
-	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(s.text(), "group 3 is with other members than the rest") {
+	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(s.text(), "group 3 is configured with different members than the rest") {
 		t.Errorf("%s", s.text())
 	}
 	every := func(outcome string, args ...string) {

@@ -17,8 +17,8 @@ func commandLine(cmd *cobra.Command, more ...string) []string {
 	return append(strings.Fields(cmd.CommandPath())[1:], more...)
 }
 
-// TestEveryFlagHasAGroup fails if a flag is added to a large command but not to helpLayouts, or if a layout names a flag
-// that no longer exists.
+// TestEveryFlagHasAGroup fails if a flag is added to a large command but not to helpLayouts, or if a layout names a
+// flag that no longer exists.
 func TestEveryFlagHasAGroup(t *testing.T) {
 	t.Parallel()
 	const ungroupedMax = 10
@@ -136,7 +136,8 @@ func TestCompletion(t *testing.T) {
 				t.Errorf("%s --%s %s completes to %v", cmd.CommandPath(), f.Name, kind, values)
 			}
 			for _, v := range values {
-				if err := f.Value.Set(v); err != nil && f.Name != "fault" && f.Name != "vary" { // those two are prefixes
+				if err := f.Value.Set(v); err != nil && f.Name != "fault" && f.Name != "vary" {
+					// those two are prefixes
 					t.Errorf("%s --%s completes to %q, which it rejects: %v", cmd.CommandPath(), f.Name, v, err)
 				}
 			}

@@ -50,10 +50,10 @@ func TestServeHTTP(t *testing.T) {
 		c.start(id+1, "--start", "auto", "--http", "127.0.0.1:0")
 		if id == 0 {
 			if code, body := get(t, c.servers[1].ready.HTTP, "/readyz"); code != http.StatusServiceUnavailable {
-				t.Errorf("alone of three: %d %s", code, body)
+				t.Errorf("with one of three nodes running: %d %s", code, body)
 			}
 			if code, body := get(t, c.servers[1].ready.HTTP, "/healthz"); code != http.StatusOK {
-				t.Errorf("alone of three: %d %s", code, body)
+				t.Errorf("with one of three nodes running: %d %s", code, body)
 			}
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 )
 
-// TestServeWarnsOfItsDisk checks that a node warns at startup if its data directory is in memory. Otherwise the
+// TestServeWarnsAboutTmpfs checks that a node warns at startup if its data directory is in memory. Otherwise the
 // operator would only find out after a power loss. With --fsync never the node promises no durability, so it must not
 // warn.
-func TestServeWarnsOfItsDisk(t *testing.T) {
+func TestServeWarnsAboutTmpfs(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("/dev/shm", "paxbench-test-*")
 	if err != nil {

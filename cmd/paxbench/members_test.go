@@ -35,9 +35,9 @@ type memberCluster struct {
 	certs   string                 // certificate directory, or empty without TLS
 }
 
-// found bootstraps a cluster of nodes 1 to 3. It reserves addresses for the given number of nodes, so that more can
-// join.
-func found(t *testing.T, nodes int) *memberCluster {
+// bootstrapThree bootstraps a cluster of nodes 1 to 3. It reserves addresses for the given number of nodes, so that
+// more can join.
+func bootstrapThree(t *testing.T, nodes int) *memberCluster {
 	t.Helper()
 	c := founders(t, nodes, 3)
 	for id := range wire.NodeID(3) {
@@ -127,8 +127,8 @@ func (c *memberCluster) kill(id wire.NodeID) {
 	delete(c.servers, id)
 }
 
-// healed waits until a node that lost its data directory has recovered and votes again.
-func (c *memberCluster) healed(id wire.NodeID) {
+// waitRecovered waits until a node that lost its data directory has recovered and votes again.
+func (c *memberCluster) waitRecovered(id wire.NodeID) {
 	c.t.Helper()
 	nodes := cluster.Nodes{Cluster: 7, Addrs: []string{c.addrs[id]}}
 	var s engine.Status
@@ -168,8 +168,8 @@ func (c *memberCluster) until(ok func(code int, m *membersAnswer, errs string) b
 	}
 }
 
-// led waits for a leader and returns the membership as the leader reports it.
-func (c *memberCluster) led() membersAnswer {
+// waitLeader waits for a leader and returns the membership as the leader reports it.
+func (c *memberCluster) waitLeader() membersAnswer {
 	c.t.Helper()
 	m, _ := c.until(func(code int, m *membersAnswer, _ string) bool {
 		return code == exitOK && m.Leader != 0 && m.Leader == m.Node
@@ -193,7 +193,7 @@ func (c *memberCluster) change(ids string, args ...string) {
 		}
 		unknown = unknown || m.Outcome == outcomeUnknown
 		if unknown {
-			now := c.led()
+			now := c.waitLeader()
 			return len(now.Configurations) == 1 && memberIDs(now) == ids
 		}
 		return false
@@ -369,7 +369,7 @@ func (c *memberCluster) audit(l *ledger, ids ...wire.NodeID) {
 // membership instead of the initial one. The test also checks that the members command reports each outcome correctly.
 func TestMembersReplaceDead(t *testing.T) {
 	t.Parallel()
-	c := found(t, 4)
+	c := bootstrapThree(t, 4)
 	l := c.load()
 	l.goesOn(t)
 	c.kill(3)
@@ -424,19 +424,19 @@ func TestMembersReplaceDead(t *testing.T) {
 	if !strings.Contains(errs, "MAY BE DONE") {
 		t.Errorf("%+v\n%s", m, errs)
 	}
-	if m := c.led(); m.Outcome != "" || len(m.Configurations) != 1 || memberIDs(m) != "[1 2 4]" {
+	if m := c.waitLeader(); m.Outcome != "" || len(m.Configurations) != 1 || memberIDs(m) != "[1 2 4]" {
 		t.Errorf("list: %+v", m)
 	}
 	code, out, errs := spawn(t, "members", "list", "--targets", c.addrs[4], "--cluster-id", "7")
-	if code != exitOK || !strings.Contains(out, "3 members, in force") || !strings.Contains(out, "  node 4  "+c.addrs[4]) || strings.Count(out, "leader") != 1 {
+	if code != exitOK || !strings.Contains(out, "3 members, in effect") || !strings.Contains(out, "  node 4  "+c.addrs[4]) || strings.Count(out, "leader") != 1 {
 		t.Errorf("as text: exit %d\n%s%s", code, out, errs)
 	}
 	for _, s := range c.servers {
 		s.end(t)
 	}
 	if code, m, errs := c.members("remove", "4", "--timeout", "300ms"); code != exitRuntime || m.Outcome != outcomeNotDone ||
-		!strings.Contains(errs, "certainly not done: given up: no node of cluster 7 answers") || !strings.Contains(errs, "check --targets and --cluster-id") {
-		t.Errorf("nobody runs: %+v\n%s", m, errs)
+		!strings.Contains(errs, "certainly not done: gave up: no node of cluster 7 answers") || !strings.Contains(errs, "check --targets and --cluster-id") {
+		t.Errorf("with all nodes stopped: %+v\n%s", m, errs)
 	}
 }
 
@@ -444,7 +444,7 @@ func TestMembersReplaceDead(t *testing.T) {
 // cluster must keep accepting writes and lose none, and a removed node must stop leading.
 func TestMembersGrowAndShrink(t *testing.T) {
 	t.Parallel()
-	c := found(t, 5)
+	c := bootstrapThree(t, 5)
 	l := c.load()
 	l.goesOn(t)
 	c.join("[1 2 3 4]", 4, 1, 2, 3)
@@ -453,7 +453,7 @@ func TestMembersGrowAndShrink(t *testing.T) {
 	l.goesOn(t)
 	left := []wire.NodeID{1, 2, 3, 4, 5}
 	for range 2 { // remove the current leader twice
-		gone := c.led().Leader
+		gone := c.waitLeader().Leader
 		at := slices.Index(left, gone)
 		if at < 0 {
 			t.Fatalf("node %d leads, the members are %v", gone, left)
@@ -466,7 +466,7 @@ func TestMembersGrowAndShrink(t *testing.T) {
 		})
 		c.servers[gone].end(t)
 		if log := c.servers[gone].log.String(); !strings.Contains(log, "no member any more") {
-			t.Errorf("node %d was not told:\n%s", gone, log)
+			t.Errorf("node %d did not log its removal:\n%s", gone, log)
 		}
 		delete(c.servers, gone)
 		l.goesOn(t)
@@ -489,7 +489,7 @@ func TestMembersGrowAndShrink(t *testing.T) {
 // is not listed as a member by status. It must also come back after losing its data, and vote once it is promoted.
 func TestMembersReadReplica(t *testing.T) {
 	t.Parallel()
-	c := found(t, 4)
+	c := bootstrapThree(t, 4)
 	l := c.load()
 	l.goesOn(t)
 	c.peers[4] = c.format(1, 4)
@@ -500,7 +500,7 @@ func TestMembersReadReplica(t *testing.T) {
 	if len(s.Members) != 3 || len(s.ReadReplicas) != 1 || s.ReadReplicas[0].Status.Role != "replica" {
 		t.Errorf("%+v", s)
 	}
-	if code, out, errs := spawn(t, "members", "--targets", c.addrs[4], "--cluster-id", "7"); code != exitOK || !strings.Contains(out, "3 members, in force") ||
+	if code, out, errs := spawn(t, "members", "--targets", c.addrs[4], "--cluster-id", "7"); code != exitOK || !strings.Contains(out, "3 members, in effect") ||
 		!strings.Contains(out, "  node 4  "+c.addrs[4]+"  read replica\n") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
@@ -544,7 +544,7 @@ func TestMembersReadReplica(t *testing.T) {
 	if code, _, errs := c.members("add", "5=127.0.0.1:1", "--replica", "--timeout", "1ms"); code != exitRuntime {
 		t.Errorf("exit %d: %s", code, errs)
 	}
-	if code, _, errs := spawn(t, "members", "remove", "4", "--replica", "--targets", c.addrs[4], "--cluster-id", "7"); code != exitUsage || !strings.Contains(errs, "--replica is for members add") {
+	if code, _, errs := spawn(t, "members", "remove", "4", "--replica", "--targets", c.addrs[4], "--cluster-id", "7"); code != exitUsage || !strings.Contains(errs, "--replica only applies to members add") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 }
@@ -572,10 +572,10 @@ func TestMembersText(t *testing.T) {
 	founders := engine.Membership{From: 1, Members: map[wire.NodeID]string{1: "a:1", 2: "b:22"}}
 	after := engine.Membership{Slot: 9, From: 1033, Members: map[wire.NodeID]string{2: "b:22", 10: "c:3"}}
 	for want, m := range map[string]membersAnswer{
-		"remove 1: done\n2 members, in force, since the founding\n  node 1  a:1\n  node 2  b:22  leader\n2 members, chosen, not in force yet, for slots from 1033 on, chosen in slot 9\n" +
+		"remove 1: done\n2 members, in effect, since bootstrap\n  node 1  a:1\n  node 2  b:22  leader\n2 members, chosen, not in effect yet, for slots from 1033 on, chosen in slot 9\n" +
 			"  node 2   b:22  leader\n  node 10  c:3\n": {Change: "remove 1", Node: 2, Leader: 2, Configurations: []engine.Membership{founders, after}},
-		"no leader was found; this is what node 7 knows\nit joins, and does not know the members yet\n": {Node: 7, Configurations: []engine.Membership{{From: 1}}},
-		"no leader was found; this is what node 2 knows\n2 members, in force, for slots from 1033 on, chosen in slot 9\n  node 2   b:22\n  node 10  c:3\n": {
+		"no leader was found; this is node 7's view\nthe node is joining and does not know the members yet\n": {Node: 7, Configurations: []engine.Membership{{From: 1}}},
+		"no leader was found; this is node 2's view\n2 members, in effect, for slots from 1033 on, chosen in slot 9\n  node 2   b:22\n  node 10  c:3\n": {
 			Node: 2, Configurations: []engine.Membership{after}},
 	} {
 		var b strings.Builder
@@ -642,11 +642,11 @@ func TestMembersMayBeDone(t *testing.T) {
 //   - the member list marks a dead member.
 func TestMembersMove(t *testing.T) {
 	t.Parallel()
-	c := found(t, 5)
+	c := bootstrapThree(t, 5)
 	l := c.load()
 	l.goesOn(t)
 	follower := wire.NodeID(1)
-	if c.led().Leader == follower {
+	if c.waitLeader().Leader == follower {
 		follower = 2
 	}
 	there := c.addrs[5]
@@ -671,7 +671,7 @@ func TestMembersMove(t *testing.T) {
 		c.start(id + 1)
 		l.goesOn(t)
 	}
-	if m := c.led(); m.Configurations[0].Members[4] != there {
+	if m := c.waitLeader(); m.Configurations[0].Members[4] != there {
 		t.Errorf("%+v", m)
 	}
 	c.audit(l, 1, 2, 3, 4)
@@ -689,12 +689,12 @@ func TestMembersMove(t *testing.T) {
 	}
 }
 
-// TestFoundersMoveByPeers checks that the initial members find each other after they are restarted one at a time with
-// new addresses in --peers. It also checks that a subscriber gets an error, instead of waiting forever, when its node
-// is removed.
-func TestFoundersMoveByPeers(t *testing.T) {
+// TestInitialMembersMoveByPeers checks that the initial members find each other after they are restarted one at a time
+// with new addresses in --peers. It also checks that a subscriber gets an error, instead of waiting forever, when its
+// node is removed.
+func TestInitialMembersMoveByPeers(t *testing.T) {
 	t.Parallel()
-	c := found(t, 6)
+	c := bootstrapThree(t, 6)
 	for id := range wire.NodeID(3) {
 		c.addrs[id+1] = c.addrs[id+4]
 		delete(c.addrs, id+4)
@@ -710,7 +710,7 @@ func TestFoundersMoveByPeers(t *testing.T) {
 	l.goesOn(t)
 	l.goesOn(t)
 	c.audit(l, 1, 2, 3)
-	leader := c.led().Leader
+	leader := c.waitLeader().Leader
 	gone := leader%3 + 1
 	n, err := client.DialNode(t.Context(), c.addrs[gone], 7, 1)
 	if err != nil {
@@ -727,6 +727,6 @@ func TestFoundersMoveByPeers(t *testing.T) {
 	}()
 	c.until(func(code int, _ *membersAnswer, _ string) bool { return code == exitOK }, "remove", strconv.Itoa(int(gone)))
 	if err := <-ended; !errors.Is(err, client.ErrRemoved) {
-		t.Errorf("its subscriber is told: %v", err)
+		t.Errorf("the subscriber of the removed node got %v, want ErrRemoved", err)
 	}
 }

@@ -20,8 +20,8 @@ import (
 // files unchanged.
 func TestNewerDirectory(t *testing.T) {
 	t.Parallel()
-	sealed := func(p []byte, version uint32, end int) []byte {
-		// sealed sets the version in a header and updates the header's checksum, which is at offset end.
+	setVersion := func(p []byte, version uint32, end int) []byte {
+		// setVersion sets the version in a header and updates the header's checksum, which is at offset end.
 		binary.LittleEndian.PutUint32(p[8:], version)
 		binary.LittleEndian.PutUint32(p[end:], crc32.Checksum(p[:end], wire.Castagnoli))
 		return p
@@ -32,11 +32,11 @@ func TestNewerDirectory(t *testing.T) {
 		name, file, says string
 		change           func(p []byte) []byte
 	}{
-		{"log", segment, "format version 3, this build reads version 2", func(p []byte) []byte { return sealed(p, 3, 508) }},
+		{"log", segment, "format version 3, this build reads version 2", func(p []byte) []byte { return setVersion(p, 3, 508) }},
 		{"identity", filepath.Join("wal", "identity"), "format version 3, this build reads version 2", func(p []byte) []byte {
 			return []byte(strings.Replace(string(p), "paxbench-log 2", "paxbench-log 3", 1))
 		}},
-		{"snapshot", snap, "version 2, this build reads 1", func(p []byte) []byte { return sealed(p, 2, 60) }},
+		{"snapshot", snap, "version 2, this build reads 1", func(p []byte) []byte { return setVersion(p, 2, 60) }},
 		{"content of a snapshot", snap, "its layout is 9, this build reads", nil},
 		{"standing", "standing", "format version 2, this build reads version 1", func([]byte) []byte { return []byte("paxbench-standing 2\nanything\n") }},
 	} {

@@ -37,11 +37,11 @@ func TestOutputsRefused(t *testing.T) {
 		"sweep --vary nodes=1,3 --profile /proc/x":             "--profile /proc/x: ",
 		"report " + record + " -o /proc/x":                     "--output /proc/x: ",
 
-		"run -o " + at("x") + " --history " + at("x"):                      "are one file",
-		"run -o " + at("link") + " --history " + dir + "/./x":              "are one file",
-		"replay " + record + " -o " + at("x") + " --history " + at("link"): "are one file",
-		"run --profile " + dir + " -o " + at("node2.pprof"):                "are one file",
-		"failover --profile " + dir + " --output " + at("generator.pprof"): "are one file",
+		"run -o " + at("x") + " --history " + at("x"):                      "are the same file",
+		"run -o " + at("link") + " --history " + dir + "/./x":              "are the same file",
+		"replay " + record + " -o " + at("x") + " --history " + at("link"): "are the same file",
+		"run --profile " + dir + " -o " + at("node2.pprof"):                "are the same file",
+		"failover --profile " + dir + " --output " + at("generator.pprof"): "are the same file",
 
 		"report --format html " + record + " -o " + record:   "it would replace the record",
 		"compare " + record + " " + record + " -o " + record: "it would replace the record",
@@ -57,19 +57,19 @@ func TestOutputsRefused(t *testing.T) {
 	defer f.Close()
 	var errs strings.Builder
 	a := &app{in: strings.NewReader(""), out: f, err: &errs}
-	if code := execute(a, []string{"run", "-o", f.Name()}); code != exitUsage || !strings.Contains(errs.String(), "the report goes there, too") {
+	if code := execute(a, []string{"run", "-o", f.Name()}); code != exitUsage || !strings.Contains(errs.String(), "the report is also written there") {
 		t.Errorf("the record over the report: exit %d, %s", code, &errs)
 	}
 	if code, _, errs := call(nil, "report", "--format", "json", record, "-o", record); code != exitOK {
-		t.Errorf("a record written anew: exit %d, %s", code, errs)
+		t.Errorf("rewriting a record in place: exit %d, %s", code, errs)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 3 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 }
 
-// full creates a private copy of /dev/full, a device on which every write fails, and returns its path.
-func full(t *testing.T) string {
+// fullDevice creates a private copy of /dev/full, a device on which every write fails, and returns its path.
+func fullDevice(t *testing.T) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "full")
 	if err := unix.Mknod(name, unix.S_IFCHR|0o666, int(unix.Mkdev(1, 7))); err != nil {
@@ -87,7 +87,7 @@ func full(t *testing.T) string {
 // code is not 0. The report is then the only record of the run.
 func TestOutputFails(t *testing.T) {
 	t.Parallel()
-	device := full(t)
+	device := fullDevice(t)
 	for flag, args := range map[string][]string{
 		"--output":  small(t, "--nodes", "1", "--duration", "300ms", "-o", device),
 		"--history": small(t, "--nodes", "1", "--duration", "300ms", "--history", device),

@@ -23,7 +23,7 @@ func TestPortTaken(t *testing.T) {
 	defer conn.Close()
 	for addr, want := range map[string]string{
 		listener.Addr().String():  "another process listens there",
-		conn.LocalAddr().String(): "nobody listens there, but a connection has port",
+		conn.LocalAddr().String(): "no process listens there, but a connection uses",
 	} {
 		_, err := net.Listen("tcp", addr)
 		if err == nil {

@@ -80,7 +80,7 @@ func TestRunCommand(t *testing.T) {
 	code, out, errs := spawn(t, small(t, "--fault", "kill:leader@200ms+300ms", "--slo", "p50<1ns", "-o", record)...)
 	r := decode(t, code, out, errs)
 	if errs != "" {
-		t.Errorf("quiet, and yet: %s", errs)
+		t.Errorf("output on stderr despite -q: %s", errs)
 	}
 	// On a slow machine the run may end before a new leader is elected. Unavailable is then result.Never, which passes
 	// too.
@@ -136,9 +136,9 @@ func TestSaturatedGenerator(t *testing.T) {
 	}
 }
 
-// TestEnvironmentStaysHere checks that run does not pass its PAXBENCH_ variables on to its child processes. For
+// TestEnvironmentIsNotInherited checks that run does not pass its PAXBENCH_ variables on to its child processes. For
 // example, a configuration file for run would be invalid for serve.
-func TestEnvironmentStaysHere(t *testing.T) {
+func TestEnvironmentIsNotInherited(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "run.yaml")
 	if err := os.WriteFile(config, []byte("keys: 100\nbatch-delay: 1ms\n"), 0o644); err != nil {
@@ -169,9 +169,9 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// started starts a run of 60 seconds and waits until it is measuring. It returns the command, its stdout, the PIDs of
-// its children, and a channel that is closed when the run reports an interrupt.
-func started(t *testing.T, args ...string) (cmd *exec.Cmd, out *bytes.Buffer, children []int, told <-chan struct{}) {
+// startLongRun starts a run of 60 seconds and waits until it is measuring. It returns the command, its stdout, the PIDs
+// of its children, and a channel that is closed when the run reports an interrupt.
+func startLongRun(t *testing.T, args ...string) (cmd *exec.Cmd, out *bytes.Buffer, children []int, told <-chan struct{}) {
 	t.Helper()
 	long(t)
 	cmd = exec.Command(program, args...)
@@ -244,7 +244,7 @@ func TestInterrupt(t *testing.T) {
 	long := func() []string { return small(t, "--duration", "60s", "-q=false") }
 	t.Run("once", func(t *testing.T) {
 		t.Parallel()
-		cmd, out, children, _ := started(t, long()...)
+		cmd, out, children, _ := startLongRun(t, long()...)
 		cmd.Process.Signal(os.Interrupt)
 		cmd.Wait()
 		if r := decode(t, cmd.ProcessState.ExitCode(), out.String(), ""); !r.Partial {
@@ -255,7 +255,7 @@ func TestInterrupt(t *testing.T) {
 	t.Run("twice", func(t *testing.T) {
 		t.Parallel()
 		args := long()
-		cmd, out, children, told := started(t, args...)
+		cmd, out, children, told := startLongRun(t, args...)
 		if len(children) != 3 {
 			t.Errorf("children %v", children)
 		}
@@ -282,7 +282,7 @@ func TestInterrupt(t *testing.T) {
 	})
 	t.Run("killed", func(t *testing.T) {
 		t.Parallel()
-		cmd, _, children, _ := started(t, long()...)
+		cmd, _, children, _ := startLongRun(t, long()...)
 		cmd.Process.Kill()
 		cmd.Wait()
 		if len(children) != 3 {
@@ -387,7 +387,7 @@ func TestServeAndLoad(t *testing.T) {
 		}
 		servers = append(servers, s)
 	}
-	strangers(t, addrs[0])
+	sendGarbage(t, addrs[0])
 	code, out, errs := spawn(t, "load", "--targets", strings.Join(addrs, ","), "--cluster-id", "7", "--clients", "2", "--inflight", "64",
 		"--rate", "1000", "--keys", "100", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")
 	if r := decode(t, code, out, errs); r.Safety.Replicas != 3 || r.Name != "load" {
@@ -406,8 +406,8 @@ func TestServeAndLoad(t *testing.T) {
 	}
 }
 
-// strangers sends invalid data to a node's port, and checks that the node closes each connection without replying.
-func strangers(t *testing.T, addr string) {
+// sendGarbage sends invalid data to a node's port, and checks that the node closes each connection without replying.
+func sendGarbage(t *testing.T, addr string) {
 	t.Helper()
 	overlong := make([]byte, 32)
 	binary.LittleEndian.PutUint32(overlong, wire.Magic)

@@ -10,7 +10,7 @@ import (
 // TestRefound checks that refound, which recovers a surviving node as a new cluster, refuses to run while other old
 // members answer or without the operator's confirmation. The new cluster must contain the survivor's writes.
 func TestRefound(t *testing.T) {
-	c := found(t, 3)
+	c := bootstrapThree(t, 3)
 	l := c.load()
 	c.audit(l, 1, 2, 3)
 	c.servers[1].end(t)
@@ -26,7 +26,7 @@ func TestRefound(t *testing.T) {
 	refused("nodes [2 3] answer", "--yes")
 	c.kill(2)
 	c.kill(3)
-	refused("only the answer yes")
+	refused("the answer was not yes")
 	if code, out, errs := spawn(t, append(args, "--yes")...); code != exitOK || !strings.Contains(out, "MAY BE MISSING") {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}

@@ -84,7 +84,7 @@ func TestRollingRestartAndReplacement(t *testing.T) {
 		l.gap = 0
 		l.mu.Unlock()
 		order := slices.Clone(members)
-		if i := slices.Index(order, c.led().Leader); i >= 0 {
+		if i := slices.Index(order, c.waitLeader().Leader); i >= 0 {
 			order[i], order[2] = order[2], order[i] // handle the leader last
 		}
 		for _, id := range order {
@@ -108,7 +108,7 @@ func TestRollingRestartAndReplacement(t *testing.T) {
 		start(id)
 		c.change(fmt.Sprint(members), "add", fmt.Sprintf("%d=%s", id, c.addrs[id]))
 		ready()
-		if c.led().Leader == old {
+		if c.waitLeader().Leader == old {
 			// On a slow machine another node may win the election. Removing the old node is still safe, and
 			// TestTransfer covers the command, so a failure is only logged.
 			if code, _, errs := c.admin("transfer", "--to", fmt.Sprint(id)); code != exitOK {

@@ -19,15 +19,15 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// TestEndedFromOutside checks that a run still prints its report after SIGHUP or SIGTERM. The test closes the run's
+// TestReportAfterSignal checks that a run still prints its report after SIGHUP or SIGTERM. The test closes the run's
 // stderr first, as happens when a terminal closes, and sends the signal twice, as timeout(1) and shells do.
-func TestEndedFromOutside(t *testing.T) {
+func TestReportAfterSignal(t *testing.T) {
 	t.Parallel()
 	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGTERM} {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()
 			if signal.Ignored(sig) {
-				t.Skip("whoever started the tests has it ignored, as nohup does")
+				t.Skip("the signal is ignored in this process, as under nohup")
 			}
 			progress, theirs, err := os.Pipe()
 			if err != nil {
@@ -54,21 +54,21 @@ func TestEndedFromOutside(t *testing.T) {
 			}
 			for _, name := range []string{"generator", "node1", "node2", "node3"} {
 				if profile, err := os.ReadFile(filepath.Join(profiles, name+".pprof")); err != nil || len(profile) == 0 {
-					t.Errorf("the profile until then: %d bytes, %v", len(profile), err)
+					t.Errorf("partial profile: %d bytes, %v", len(profile), err)
 				}
 			}
 		})
 	}
 }
 
-// TestEndedWithoutAnswers checks that a run exits promptly with a partial result on SIGTERM, even if its nodes hang. A
+// TestSignalWithHungNodes checks that a run exits promptly with a partial result on SIGTERM, even if its nodes hang. A
 // supervisor follows SIGTERM with SIGKILL, which would lose the measurements.
-func TestEndedWithoutAnswers(t *testing.T) {
+func TestSignalWithHungNodes(t *testing.T) {
 	t.Parallel()
 	for name, more := range map[string][]string{"profile": {"--profile", t.TempDir()}, "generators": {"--generators", "2"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cmd, out, children, _ := started(t, small(t, append(more, "--duration", "60s", "-q=false")...)...)
+			cmd, out, children, _ := startLongRun(t, small(t, append(more, "--duration", "60s", "-q=false")...)...)
 			for _, pid := range children {
 				if text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err == nil && strings.Contains(string(text), "serve") {
 					syscall.Kill(pid, syscall.SIGSTOP)

@@ -37,7 +37,7 @@ func TestServeStartAuto(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(id+1, "--start", "auto")
-		c.healed(id + 1) // wait, so that only one node has lost its votes at a time
+		c.waitRecovered(id + 1) // wait, so that only one node has lost its votes at a time
 		l.goesOn(t)
 	}
 	c.audit(l, 1, 2, 3)

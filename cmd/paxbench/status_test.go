@@ -38,7 +38,7 @@ func statusUntil(t *testing.T, target string, want int) (s statusAnswer) {
 // node, and suggests valid commands. It must also report that a cluster without a majority accepts no writes.
 func TestStatus(t *testing.T) {
 	t.Parallel()
-	c := found(t, 3)
+	c := bootstrapThree(t, 3)
 	s := statusUntil(t, c.addrs[2], exitOK)
 	// A new cluster can be healthy before its followers learn that the first slot is chosen, so wait for that.
 	early := func(m statusMember) bool { return m.Answers && m.Status.Heard == 0 }
@@ -84,13 +84,13 @@ func TestStatus(t *testing.T) {
 		t.Errorf("another cluster: exit %d, %s", code, errs)
 	}
 	if code, _, errs := spawn(t, "status", "--targets", c.addrs[dead], "--cluster-id", "7"); code != exitRuntime || !strings.Contains(errs, "connection refused") {
-		t.Errorf("nobody there: exit %d, %s", code, errs)
+		t.Errorf("a dead target: exit %d, %s", code, errs)
 	}
 }
 
-// TestStatusRemarks checks that status reports each kind of problem, and reports nothing for a healthy cluster. A false
-// alarm would page an operator.
-func TestStatusRemarks(t *testing.T) {
+// TestStatusFindings checks that status reports each kind of problem, and reports nothing for a healthy cluster. A
+// false alarm would page an operator.
+func TestStatusFindings(t *testing.T) {
 	members := func(change func(m []cluster.Replica)) *cluster.Found {
 		f := &cluster.Found{}
 		for id := range wire.NodeID(3) {
@@ -107,7 +107,7 @@ func TestStatusRemarks(t *testing.T) {
 		state, want string
 		change      func(m []cluster.Replica)
 	}{
-		"well":         {stateOK, "", func([]cluster.Replica) {}},
+		"healthy":      {stateOK, "", func([]cluster.Replica) {}},
 		"older builds": {stateOK, "", func(m []cluster.Replica) { m[1].Status.Heard, m[1].Status.NodeStatus = 0, engine.NodeStatus{} }},
 		"a busy moment": {stateOK, "", func(m []cluster.Replica) {
 			m[0].Status.Chosen, m[0].Status.Heard, m[0].Status.Applied = 90000, 90000, 90000
@@ -119,20 +119,20 @@ func TestStatusRemarks(t *testing.T) {
 		"an old certificate": {stateAttention, "has a certificate that expires on", func(m []cluster.Replica) {
 			m[1].Status.CertificateFrom, m[1].Status.CertificateUntil = time.Now().Unix()-36000, time.Now().Unix()+3600
 		}},
-		"suspect": {stateAttention, "what they know: torn; 1 of 2", func(m []cluster.Replica) {
+		"suspect": {stateAttention, "until it has recovered: torn; 1 of 2", func(m []cluster.Replica) {
 			m[1].Status.Role, m[1].Status.Suspect, m[1].Status.Healing, m[1].Status.HealQuorum = "suspect", "torn", 1, 2
 		}},
-		"full disk":     {stateAttention, "does not vote: the disk is full", func(m []cluster.Replica) { m[1].Status.Waiting = "the disk is full" }},
-		"still disk":    {stateAttention, "has not finished a write for 7.00 s", func(m []cluster.Replica) { m[1].Status.WriteNanos = 7e9 }},
-		"little room":   {stateAttention, "has 1.00 MiB left on its disk", func(m []cluster.Replica) { m[1].Status.DiskFree = 1 << 20 }},
-		"snapshots":     {stateAttention, "cannot write a snapshot: why", func(m []cluster.Replica) { m[1].Status.SnapshotError = "why" }},
-		"log full":      {stateNoWrites, "accepts no command", func(m []cluster.Replica) { m[0].Status.LogFull = true }},
-		"state machine": {stateAttention, "StateMachine.Apply", func(m []cluster.Replica) { m[1].Status.Busy = "StateMachine.Apply" }},
+		"full disk":      {stateAttention, "does not vote: the disk is full", func(m []cluster.Replica) { m[1].Status.Waiting = "the disk is full" }},
+		"hung disk":      {stateAttention, "has not finished a write for 7.00 s", func(m []cluster.Replica) { m[1].Status.WriteNanos = 7e9 }},
+		"low disk space": {stateAttention, "has 1.00 MiB left on its disk", func(m []cluster.Replica) { m[1].Status.DiskFree = 1 << 20 }},
+		"snapshots":      {stateAttention, "cannot write a snapshot: why", func(m []cluster.Replica) { m[1].Status.SnapshotError = "why" }},
+		"log full":       {stateNoWrites, "accepts no command", func(m []cluster.Replica) { m[0].Status.LogFull = true }},
+		"state machine":  {stateAttention, "StateMachine.Apply", func(m []cluster.Replica) { m[1].Status.Busy = "StateMachine.Apply" }},
 		"two lost nodes": {stateAttention, "members add 7=HOST:PORT --targets n1:7001 --cluster-id 7\n      paxbench members remove 3", func(m []cluster.Replica) {
 			m[0].Status.LastID = 5
 			m[1].Err, m[2].Err = errors.New("no"), errors.New("no")
 		}},
-		"fixed members": {stateAttention, "--rejoin, once", func(m []cluster.Replica) { m[0].Status.FixedMembers, m[2].Err = true, errors.New("no") }},
+		"fixed members": {stateAttention, "once with --rejoin", func(m []cluster.Replica) { m[0].Status.FixedMembers, m[2].Err = true, errors.New("no") }},
 		"a large quorum": {stateNoWrites, "2 of 3 members can vote, and 3 are needed", func(m []cluster.Replica) {
 			for i := range m {
 				m[i].Status.Role, m[i].Status.Leader, m[i].Status.Needed = "probing", 0, 3
@@ -144,7 +144,7 @@ func TestStatusRemarks(t *testing.T) {
 		"cut off from the leader": {stateAttention, "does not follow the leader", func(m []cluster.Replica) {
 			m[1].Status.Leader, m[1].Status.Heard, m[1].Status.Applied = 0, 100, 100
 		}},
-		"leader not reached":  {stateAttention, "node 1 leads, as the others say", func(m []cluster.Replica) { m[0].Err, m[0].Status = errors.New("no"), engine.Status{} }},
+		"leader not reached":  {stateAttention, "node 1 is the leader according to the others", func(m []cluster.Replica) { m[0].Err, m[0].Status = errors.New("no"), engine.Status{} }},
 		"only leader reached": {stateAttention, "node 2 does not answer", func(m []cluster.Replica) { m[1].Err, m[2].Err = errors.New("no"), errors.New("no") }},
 		"not yet with TLS": {stateAttention, "leave the certificate out (--tls), or give the node one\n    it runs", func(m []cluster.Replica) {
 			m[1].Err = fmt.Errorf("n2:7001 %w", transport.ErrNoTLS)
@@ -159,13 +159,13 @@ func TestStatusRemarks(t *testing.T) {
 				m[i].Status.Groups, m[i].Groups = 3, &engine.GroupsStatus{Node: m[i].Node, Leaders: []wire.NodeID{1, 2, 0}}
 			}
 		}},
-		"another number of groups": {stateAttention, "node 2 was founded with fewer groups", func(m []cluster.Replica) {
+		"another number of groups": {stateAttention, "node 2 was bootstrapped with fewer groups", func(m []cluster.Replica) {
 			for i := range m {
 				m[i].Status.Groups, m[i].Groups = 3, &engine.GroupsStatus{Node: m[i].Node, Leaders: []wire.NodeID{1, 3, 3}}
 			}
 			m[1].Status.Groups, m[1].Groups = 1, nil
 		}},
-		"election": {stateNoWrites, "an election is under way", func(m []cluster.Replica) {
+		"election": {stateNoWrites, "an election is in progress", func(m []cluster.Replica) {
 			for i := range m {
 				m[i].Status.Role, m[i].Status.Leader = "probing", 0
 			}

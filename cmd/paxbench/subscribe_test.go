@@ -214,10 +214,10 @@ func TestSubscribeToTrimmedLog(t *testing.T) {
 			break
 		}
 	}
-	if !strings.Contains(trimmed, "does not hold slot 1 any more") || !strings.Contains(trimmed, "--from") {
+	if !strings.Contains(trimmed, "no longer has slot 1,") || !strings.Contains(trimmed, "--from") {
 		t.Fatalf("from slot 1: %q", trimmed)
 	}
-	if code, out, errs := subscribe(); code != exitOK || strings.Count(out, "\n") != 1 || !strings.Contains(errs, "beginning there") {
+	if code, out, errs := subscribe(); code != exitOK || strings.Count(out, "\n") != 1 || !strings.Contains(errs, "starting at that slot") {
 		t.Errorf("without --from: exit %d, %q, %s", code, out, errs)
 	}
 }
@@ -282,7 +282,7 @@ func TestSubscribeToPausedNode(t *testing.T) {
 	for _, c := range []struct {
 		signal syscall.Signal
 		want   string
-	}{{syscall.SIGSTOP, "does not answer any more"}, {syscall.SIGCONT, "answers again"}} {
+	}{{syscall.SIGSTOP, "has stopped answering"}, {syscall.SIGCONT, "answers again"}} {
 		if err := node.cmd.Process.Signal(c.signal); err != nil {
 			t.Fatal(err)
 		}

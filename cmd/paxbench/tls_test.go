@@ -85,7 +85,7 @@ func TestMoveToTLS(t *testing.T) {
 		// without sending a request.
 		code, _, errs := spawn(t, slices.Concat([]string{"transfer", "--to", "4", "--timeout", "10m"}, targets, as("client-write"))...)
 		if code != exitRuntime || !strings.Contains(errs, "role admin") { // must fail at once, without retrying
-			t.Errorf("a client that may write hands over the lead: exit %d\n%s", code, errs)
+			t.Errorf("leadership transfer by a client with the write role: exit %d\n%s", code, errs)
 		}
 		break
 	}

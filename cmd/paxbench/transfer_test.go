@@ -13,13 +13,13 @@ import (
 // It also checks that ^C ends the command when the cluster has no majority.
 func TestTransfer(t *testing.T) {
 	t.Parallel()
-	c := found(t, 3)
+	c := bootstrapThree(t, 3)
 	l := c.load()
 	l.goesOn(t)
 	args := func(to any) []string {
 		return []string{"transfer", "--to", fmt.Sprint(to), "--targets", c.addrs[1] + "," + c.addrs[2], "--cluster-id", "7", "--timeout", "10m"}
 	}
-	from := c.led().Leader
+	from := c.waitLeader().Leader
 	to := from%3 + 1
 	if code, out, errs := spawn(t, args(to)...); code != exitOK || out != fmt.Sprintf("node %d leads\n", to) {
 		t.Errorf("exit %d\n%s%s", code, out, errs)

@@ -11,9 +11,9 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 )
 
-// madeHistory writes a history of n sequential writes to one key and returns the file's path. If wrong is true, the
-// last write returns an incorrect version.
-func madeHistory(t *testing.T, n int, wrong bool) string {
+// writeTestHistory writes a history of n sequential writes to one key and returns the file's path. If wrong is true,
+// the last write returns an incorrect version.
+func writeTestHistory(t *testing.T, n int, wrong bool) string {
 	t.Helper()
 	var b bytes.Buffer
 	w, err := history.NewWriter(&b, history.Head{SM: "kv", Keys: 1, Sampled: 1, Fresh: true, Seed: 9}, history.Limits{})
@@ -42,7 +42,7 @@ func madeHistory(t *testing.T, n int, wrong bool) string {
 // TestVerify checks that verify gives different exit codes for a correct history, a violation, a truncated file and a
 // usage error.
 func TestVerify(t *testing.T) {
-	good, bad := madeHistory(t, 50, false), madeHistory(t, 50, true)
+	good, bad := writeTestHistory(t, 50, false), writeTestHistory(t, 50, true)
 	if code, out, errs := call(nil, "verify", good); code != exitOK || !strings.Contains(out, good+": ok") || !strings.Contains(out, "50 calls in order") || errs != "" {
 		t.Errorf("good: exit %d, %s%s", code, out, errs)
 	}

@@ -14,10 +14,11 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestServeSuspect kills a real node and corrupts the last record of its log, so that the node may have lost a vote.
-// The node's log messages and "wal verify" must report this. The node must not vote (its role is "suspect") while only
-// one of its two peers is up, and must recover by itself once both are. No acknowledged write may be lost.
-func TestServeSuspect(t *testing.T) {
+// TestServeRecoversFromTornLog kills a real node and corrupts the last record of its log, so that the node may have
+// lost a vote. The node's log messages and "wal verify" must report this. The node must not vote (its role is
+// "suspect") while only one of its two peers is up, and must recover by itself once both are. No acknowledged write may
+// be lost.
+func TestServeRecoversFromTornLog(t *testing.T) {
 	t.Parallel()
 	c, dirs, servers, peers := startThree(t)
 	load := c.load
@@ -35,17 +36,17 @@ func TestServeSuspect(t *testing.T) {
 	servers[1] = startServer(t, serveArgs(2, dirs[1], peers)...)
 	for range 20 {
 		if role := status(); role != "suspect" {
-			t.Fatalf("with one of two others up its role is %s", role)
+			t.Fatalf("with one of two peers up, the node's role is %s, want suspect", role)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 	if code, out, errs := spawn(t, "wal", "verify", dirs[1]); !strings.Contains(out, "suspect: its log ended at LSN") {
-		t.Errorf("wal verify of the suspect: exit %d\n%s%s", code, out, errs)
+		t.Errorf("wal verify of the recovering node: exit %d\n%s%s", code, out, errs)
 	}
 	servers[2] = startServer(t, serveArgs(3, dirs[2], peers)...)
 	for deadline := time.Now().Add(30 * time.Second); status() == "suspect"; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("not healed:\n%s", servers[1].log)
+			t.Fatalf("the node did not recover:\n%s", servers[1].log)
 		}
 	}
 	load()
@@ -56,7 +57,7 @@ func TestServeSuspect(t *testing.T) {
 		t.Errorf("its log does not say what happened:\n%s", log)
 	}
 	if code, out, errs := spawn(t, "wal", "verify", dirs[1]); code != 0 || strings.Contains(out, "suspect") {
-		t.Errorf("wal verify of the healed: exit %d\n%s%s", code, out, errs)
+		t.Errorf("wal verify of the recovered node: exit %d\n%s%s", code, out, errs)
 	}
 }
 
@@ -96,14 +97,14 @@ func TestServeRejoin(t *testing.T) {
 		servers[1] = startServer(t, serveArgs(2, dirs[1], peers, "--rejoin")...)
 		for range 20 {
 			if role := c.role(1); role != "suspect" {
-				t.Fatalf("%s: with one of two others up its role is %s", what, role)
+				t.Fatalf("%s: with one of two peers up, the node's role is %s, want suspect", what, role)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
 		servers[2] = startServer(t, serveArgs(3, dirs[2], peers)...)
 		for deadline := time.Now().Add(30 * time.Second); c.role(1) == "suspect"; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s: not healed:\n%s", what, servers[1].log)
+				t.Fatalf("%s: the node did not recover:\n%s", what, servers[1].log)
 			}
 		}
 		c.load()
@@ -115,19 +116,19 @@ func TestServeRejoin(t *testing.T) {
 		s.end(t)
 	}
 	if code, out, errs := spawn(t, "wal", "verify", dirs[1]); code != 0 || strings.Contains(out, "suspect") {
-		t.Errorf("wal verify of the healed: exit %d\n%s%s", code, out, errs)
+		t.Errorf("wal verify of the recovered node: exit %d\n%s%s", code, out, errs)
 	}
 }
 
-// suspectCluster is the three-node cluster that the recovery tests use.
-type suspectCluster struct {
+// recoveryCluster is the three-node cluster that the recovery tests use.
+type recoveryCluster struct {
 	t     *testing.T
 	addrs []string
 	nodes cluster.Nodes
 }
 
 // load runs "paxbench load" against the cluster and checks that its safety check covered all three nodes.
-func (c *suspectCluster) load() {
+func (c *recoveryCluster) load() {
 	c.t.Helper()
 	code, out, errs := spawn(c.t, "load", "--targets", strings.Join(c.addrs, ","), "--cluster-id", "7", "--clients", "2", "--rate", "500",
 		"--keys", "50", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")
@@ -136,7 +137,7 @@ func (c *suspectCluster) load() {
 	}
 }
 
-func (c *suspectCluster) role(i int) string {
+func (c *recoveryCluster) role(i int) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	s, err := c.nodes.Status(ctx, i)
@@ -193,7 +194,7 @@ func damage(t *testing.T, dir string, which func(all []place) place) {
 }
 
 // startThree bootstraps a cluster of three processes. The result peers is the value of their --peers flag.
-func startThree(t *testing.T) (c *suspectCluster, dirs []string, servers []*server, peers string) {
+func startThree(t *testing.T) (c *recoveryCluster, dirs []string, servers []*server, peers string) {
 	addrs := freeAddrs(t, 3)
 	peers = fmt.Sprintf("1=%s,2=%s,3=%s", addrs[0], addrs[1], addrs[2])
 	dirs, servers = make([]string, 3), make([]*server, 3)
@@ -201,5 +202,5 @@ func startThree(t *testing.T) (c *suspectCluster, dirs []string, servers []*serv
 		dirs[i] = filepath.Join(t.TempDir(), "data")
 		servers[i] = startServer(t, serveArgs(i+1, dirs[i], peers, "--bootstrap")...)
 	}
-	return &suspectCluster{t: t, addrs: addrs, nodes: cluster.Nodes{Cluster: 7, Addrs: addrs}}, dirs, servers, peers
+	return &recoveryCluster{t: t, addrs: addrs, nodes: cluster.Nodes{Cluster: 7, Addrs: addrs}}, dirs, servers, peers
 }
