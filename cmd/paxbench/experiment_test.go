@@ -31,11 +31,11 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"compare", "--threshold", "300%"}, "a share below 100%"},
 		{[]string{"compare", "--gate", "p99,thruput"}, `did you mean "throughput"`},
 		{[]string{"compare", "one.json"}, "two recorded files"},
-		{[]string{"compare", empty, empty}, "there is no *.json"},
+		{[]string{"compare", empty, empty}, "the directory has no *.json file"},
 		{[]string{"compare", "--rounds", "3", empty, empty}, "--rounds cannot be used when comparing recorded files"},
 		{[]string{"metastability", "--rate", "5"}, "use --peak"},
 		{[]string{"metastability", "--overload", "0.5"}, "--overload 0.5"},
-		{[]string{"metastability", "--after", "1s"}, "5s after"},
+		{[]string{"metastability", "--after", "1s"}, "--after at least 5s"},
 		{[]string{"compare", "--slice", "1ms", "--a", "", "--b", ""}, "slices of at least 50ms"},
 		{[]string{"compare", "--rounds", "0", "--a", "", "--b", ""}, "--rounds 0"},
 		{[]string{"failover", "--kills", "0"}, "--kills 0"},
@@ -47,7 +47,7 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"groups", "--counts", "16,16"}, "16 is listed twice"},
 		{[]string{"groups", "--groups", "4"}, "use --counts"},
 		{[]string{"groups", "--clients", "17"}, "want 1 to 16"},
-		{[]string{"groups", "--rest", "0s"}, "some rest"},
+		{[]string{"groups", "--rest", "0s"}, "--rest must be positive"},
 		{[]string{"scenario"}, "split-brain, holes, duel"},
 		{[]string{"scenario", "dual"}, `did you mean "duel"`},
 		{[]string{"scenario", "duel", "--nodes", "2"}, "--nodes 2"},
@@ -129,7 +129,7 @@ func TestScenarios(t *testing.T) {
 			Metrics       []struct{ Name string }
 		}
 		if err := json.Unmarshal([]byte(out), &compared); err != nil || code != exitInvalid || compared.Verdict != "inconclusive" || compared.LabelB != "--window 8" ||
-			len(compared.Metrics) == 0 && !strings.Contains(out, "left out with their pairs as invalid") {
+			len(compared.Metrics) == 0 && !strings.Contains(out, "invalid runs left out with their pairs") {
 			// a busy machine can invalidate a run
 			t.Errorf("compare %s: exit %d, %v\n%s%s", pairs, code, err, out, errs)
 		}

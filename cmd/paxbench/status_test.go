@@ -146,7 +146,7 @@ func TestStatusFindings(t *testing.T) {
 		}},
 		"leader not reached":  {stateAttention, "node 1 is the leader according to the others", func(m []cluster.Replica) { m[0].Err, m[0].Status = errors.New("no"), engine.Status{} }},
 		"only leader reached": {stateAttention, "node 2 does not answer", func(m []cluster.Replica) { m[1].Err, m[2].Err = errors.New("no"), errors.New("no") }},
-		"not yet with TLS": {stateAttention, "leave the certificate out (--tls), or give the node one\n    it runs", func(m []cluster.Replica) {
+		"not yet with TLS": {stateAttention, "leave the certificate out (--tls), or give the node one\n    the node is running", func(m []cluster.Replica) {
 			m[1].Err = fmt.Errorf("n2:7001 %w", transport.ErrNoTLS)
 		}},
 		"groups": {stateOK, "", func(m []cluster.Replica) {

@@ -107,7 +107,7 @@ func TestUsageErrors(t *testing.T) {
 		{"run --reads 1.5", "--reads"},
 		{"run --reads 0.5 --sm null", "--reads"},
 		{"run --read-mode lent", "want one of quorum, log, lease, stale"},
-		{"run --mode basic --reads 0.5 --read-mode lease", "there is nobody to hold a lease; use quorum"},
+		{"run --mode basic --reads 0.5 --read-mode lease", "this mode has no leader to hold a lease; use quorum"},
 		{"run --lease 2m", "--lease 2m0s: it must be 0s to 1m0s"},
 		{"run --sm redis", "choose from kv, null"},
 		{"run --slo p99", "paxbench: run: --slo p99: want a metric, a comparison and a bound, as in p99<5ms"},
