@@ -115,7 +115,7 @@ func TestOps(t *testing.T) {
 	}
 	code, out, errs = spawn(t, "run", "--nodes", "1", "--clients", "1", "--inflight", "8", "--ops", "100", "--fault", "kill:1@1m+1s",
 		"--segment-bytes", "1MiB", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q")
-	if r := decode(t, code, out, errs); code != exitInvalid || !strings.Contains(strings.Join(r.Validity.Reasons, " "), "faults had struck") {
+	if r := decode(t, code, out, errs); code != exitInvalid || !strings.Contains(strings.Join(r.Validity.Reasons, " "), "faults had been injected") {
 		t.Errorf("exit %d, %+v", code, r.Validity)
 	}
 }
