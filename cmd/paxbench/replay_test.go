@@ -37,7 +37,7 @@ func TestReplay(t *testing.T) {
 	if len(a.run.Faults) != 1 || len(b.run.Faults) != 1 {
 		t.Errorf("faults %+v and %+v", a.run.Faults, b.run.Faults)
 	}
-	for _, want := range []string{"recorded", "operations/s", "log bytes", "linearizable", "unavailable", "the same", "not the same"} {
+	for _, want := range []string{"recorded", "operations/s", "log bytes", "linearizable", "unavailable", "reproduced: the settings", "not reproduced: "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in:\n%s", want, out)
 		}
