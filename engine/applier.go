@@ -305,8 +305,8 @@ func (a *applier) execute(slot wire.Slot, batch wire.Batch, waiters []Completion
 	a.g.count.blocks.Add(uint64(i))
 }
 
-// block adds block i of the batch to the current run, or answers it directly if it must not be executed. The block
-// starts at offset at in the payload.
+// block adds block i of the batch to the current run, or answers it directly if it must not be executed. The last
+// argument is the block's byte offset in the payload.
 func (a *applier) block(i int, blk wire.Block, at int) {
 	id := blk.Session()
 	switch {
@@ -326,7 +326,7 @@ func (a *applier) block(i int, blk wire.Block, at int) {
 	// A run must be contiguous in the payload, so a skipped block ends it.
 	if len(a.run.blocks) > 0 {
 		a.flush()
-		// the run just executed may have contained the original block
+		// look again: the block may be a retry of one in the run that was just executed
 		v, kept, refused = a.sessions.Admit(blk, a.run.slot, i)
 	}
 	a.g.skips.add(a.run.slot, uint32(i))

@@ -17,11 +17,14 @@ import (
 //
 //	version u32 | length u32 | [cluster UUID u64] | count u32 | memberships (wire.AppendMembership)
 //
-// Version 2 has no UUID and is used until the cluster UUID is confirmed. Version 3 adds the UUID. Builds that predate
-// cluster UUIDs reject it, and they can no longer be members at that point. Version 4 is used when there are read
-// replicas. It always has the UUID field, which is 0 if the UUID is not confirmed.
+// The versions differ as follows:
 //
-// Version 1 had no configurations. It started with the session table, whose first word is the table's own version.
+//   - Version 1 had no configurations. It started with the session table, whose first word is the table's own version.
+//   - Version 2 has no UUID field, and is used until the cluster UUID is confirmed.
+//   - Version 3 adds the UUID. Builds that predate cluster UUIDs cannot read it. That is safe, because such builds
+//     cannot be members once the UUID is confirmed.
+//   - Version 4 is used when there are read replicas. It always has the UUID field, which is 0 until the UUID is
+//     confirmed.
 const (
 	membersPlain    = 2
 	membersUUID     = 3

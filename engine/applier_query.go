@@ -189,8 +189,8 @@ func (a *applier) reuse(body []byte) {
 // queries.
 const panicLogPause = int64(time.Second)
 
-// query calls the state machine's Query method. A panic fails only this query: queries don't modify the state, so it is
-// still valid. Crashing instead would take down every node in turn as the client retries.
+// query calls the state machine's Query method. A panic fails only this query, because queries don't modify the state
+// and so cannot corrupt it. If the node crashed instead, the client's retries would take down every node in turn.
 func (a *applier) query(req []byte) (body []byte, err error) {
 	a.enter(callQuery)
 	defer func() {

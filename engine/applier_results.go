@@ -25,8 +25,9 @@ func (a *applier) keep(i int) bool {
 	return a.run.waiters != nil
 }
 
-// fits implements resultKeeper. The results kept by a session are replicated state, so for those the decision must not
-// depend on local waiters or on the space left in Replies.
+// fits implements resultKeeper. For a block in a session, the answer depends only on the block's own size. The
+// session's results are replicated state, so every replica must decide alike, whatever its waiting clients or its space
+// in Replies.
 func (a *applier) fits(i int, size, total int) bool {
 	switch {
 	case a.run.blocks[i].session != 0:

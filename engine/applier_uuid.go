@@ -14,8 +14,9 @@ type clusterUUID struct {
 }
 
 // session returns the ID of the session opened by block i of slot s. Once the cluster UUID is confirmed, it is mixed
-// into the ID, so that a client that outlives its cluster cannot collide with a session in the next one. Before that,
-// older builds may be executing the same slots and must compute the same IDs.
+// into the ID. A client left over from an earlier cluster then cannot collide with a session of this cluster.
+//
+// The UUID is not mixed in before it is confirmed, because members that run older builds must compute the same IDs.
 func (f clusterUUID) session(s wire.Slot, i int) wire.SessionID {
 	id := wire.NewSessionID(s, i)
 	if f.confirmed && !plant.Is(plant.SessionsAlike) {
@@ -24,9 +25,9 @@ func (f clusterUUID) session(s wire.Slot, i int) wire.SessionID {
 	return max(id, 1)
 }
 
-// applyUUID applies a cluster UUID read from the log or a snapshot. The first UUID stays in effect unless a different
-// one is confirmed, which means that every member has that one. If newCluster is set, the log continues as a new
-// cluster and all sessions of the old cluster end.
+// applyUUID applies a cluster UUID read from the log or a snapshot. The first UUID stays in effect, unless it is
+// unconfirmed and f is confirmed: every member has stored f in that case. If newCluster is set, f always takes effect,
+// the log continues as a new cluster, and all sessions of the old cluster end.
 func (a *applier) applyUUID(f clusterUUID, newCluster bool) {
 	switch {
 	case newCluster:

@@ -190,12 +190,12 @@ type Config struct {
 	// QueueBytes limits the total size of the blocks waiting to be batched. The default is 64 MiB.
 	QueueBytes int
 
-	// SnapshotBytes is how much the log grows between snapshots. The interval stretches up to 4 times if snapshots are
-	// large. The default is 64 MiB.
+	// SnapshotBytes is how much the log grows between snapshots. If snapshots are large, the engine lets the log grow
+	// by up to 4 times this amount. The default is 64 MiB.
 	SnapshotBytes int64
 
-	// RetainBytes is how much log is kept before a snapshot, so that lagging peers can catch up from the log. It
-	// stretches along with SnapshotBytes. The default is 64 MiB.
+	// RetainBytes is how much of the log is kept even though a snapshot covers it, so that lagging peers can catch up
+	// from the log. As with SnapshotBytes, the amount grows if snapshots are large. The default is 64 MiB.
 	RetainBytes int64
 
 	// SnapshotMaxSize is the size in bytes of the largest snapshot accepted from a peer. The default is 1 TiB.
@@ -334,14 +334,14 @@ func (c *Config) wal() wal.Config {
 	return wal.Config{
 		Dir: c.walDir(), Cluster: c.Cluster, Node: c.Node, Members: c.nodes(), Bootstrap: c.Bootstrap,
 		Protocol: c.protocol(), SegmentBytes: c.SegmentBytes, Policy: c.Fsync, FS: c.FS,
-		// Node.openAs adds the check that recovery is possible
+		// Node.openAs also sets Heals, which checks that the node can recover from its peers.
 		SuspectTorn: c.Fsync.Mode == wal.Always && !c.AcceptTornTail,
 		HoldMax:     c.holdMax(),
 	}
 }
 
-// holdMax returns how many full log segments to expect at most when all groups are equally busy. More segments than
-// that mean that quiet groups are keeping old segments alive.
+// holdMax returns the most full log segments that the node should have if all groups are equally busy. If there are
+// more, groups with few writes are preventing old segments from being deleted.
 func (c *Config) holdMax() int {
 	if c.Groups == 1 {
 		return 0

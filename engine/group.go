@@ -43,11 +43,11 @@ type Group struct {
 	applied         aligned.Uint64 // last applied slot (applier)
 	commands        aligned.Uint64 // commands executed up to the applied slot (applier)
 	sessions        aligned.Int64  // open sessions (applier)
-	portion         aligned.Int64  // Group.Go commands per slot that keep the results small enough (applier)
+	portion         aligned.Int64  // how many Group.Go commands to put in a slot; see slotResultBytes (applier)
 	logBytes        aligned.Int64  // size of the untrimmed log (loop, every tick)
 	nudged          atomic.Bool    // a nudge is in the mailbox
 	tickDue         atomic.Bool    // the loop owes the core a tick (monitor)
-	awaitsPreferred atomic.Bool    // quiescent, and leading although the preferred leader is back (loop)
+	awaitsPreferred atomic.Bool    // this quiescent leader is waiting to transfer to the preferred leader (loop)
 	wantApplied     atomic.Bool    // the loop wants a nudge when the applier makes progress
 	window          aligned.Int64  // see SetWindow
 	windowNow       aligned.Int64  // current limit on slots in flight (loop, every tick)
@@ -91,7 +91,7 @@ func newGroup(n *Node, id wire.GroupID, sm StateMachine) *Group {
 }
 
 // spawn runs fn in a background goroutine that node shutdown waits for. It returns false without running fn if shutdown
-// is already past that point.
+// no longer allows new goroutines.
 func (g *Group) spawn(fn func()) bool {
 	if g.driver != nil {
 		g.driver.jobs = append(g.driver.jobs, fn)
@@ -142,7 +142,8 @@ func (g *Group) publish(st paxos.Status) {
 	}
 	g.leader.Store(uint32(leader))
 	g.alone.Store(st.Alone)
-	// A joining node can become a member with only a promise on its disk, so for such a node a promise counts too.
+	// Record in the node's identity that it has voted. For a joining node, a promise counts as a vote, because such a
+	// node can become a member with only a promise on its disk.
 	if reg := g.node.registry.Load(); reg != nil && !g.voted && (st.Voted || g.node.c.Join && st.Promised != 0) {
 		g.voted = true
 		reg.Voted()

@@ -111,7 +111,7 @@ func (q *query) seal() {
 	a.mu.Unlock()
 }
 
-// askAgain resubmits the queries from index first on. They were left unanswered because the block hit its time or size
+// askAgain resubmits the queries in q.dones[first:]. They were left unanswered because the block hit its time or size
 // limit.
 func (q *queryBlock) askAgain(first int) {
 	reqs := wire.Questions(q.req, q.count)

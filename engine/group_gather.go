@@ -98,8 +98,8 @@ func (g *Group) Go(cmd []byte, done CommandDone) error {
 	return nil
 }
 
-// add appends a command. first reports whether the gatherer was empty, in which case the caller must notify the loop.
-// ok is false if the gatherer is closed.
+// add appends a command. It returns first = true if the gatherer was empty, in which case the caller must notify the
+// loop. It returns ok = false if the gatherer is closed.
 func (q *gatherer) add(cmd []byte, done CommandDone, cost int64) (first, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -21,11 +21,12 @@ import (
 // the client was waiting.
 
 // leaseState is the lease as published by the loop. The loop publishes it in every iteration before sending any
-// message. Local readers therefore see a change before another node can be elected with this node's promise or learn of
-// a new slot.
+// message. Local readers therefore see a change to the lease before any message can elect another leader or announce a
+// new slot.
 //
-// The loop stores until = 0, from, ballot and until, in that order. Readers load ballot before from, and until before
-// ballot. A reader that sees the same ballot as at its start has therefore loaded the expiry time of that ballot's
+// The fields need no lock because of the order of access. When the ballot changes, the loop first sets s.until to 0. It
+// then stores s.from, s.ballot and s.until, in that order. A reader loads s.ballot and then s.from when it starts, and
+// s.until and then s.ballot when it finishes. If both ballots are equal, the expiry time belongs to that ballot's
 // lease.
 type leaseState struct {
 	ballot aligned.Uint64 // the leader's ballot, or 0 if there is no lease

@@ -8,8 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame and calls
-// done later. Otherwise the caller keeps both. The timeout is in nanoseconds, and 0 means none.
+// propose queues blk, which points into frame. If it returns StatusOK, it takes over the reference to frame, and done
+// is completed later. Otherwise the caller keeps the reference, and done is not called. The timeout is in nanoseconds,
+// and 0 means none.
 func (g *Group) propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
 	cost := clientCost(frame)
 	if g.clientBytes.Add(cost) > g.node.limits.ClientBytes {

@@ -17,7 +17,8 @@ type query struct {
 	until   int64       // deadline in nanotime, or 0 for none
 	many    *queryBlock // the enclosing block of GoQuery calls, or nil
 
-	// For a lease read, ballot is the lease's ballot and from is the slot that must be applied first. See leaseState.
+	// These fields are set for a lease read: the lease's ballot, and the slot that must be applied before the read. See
+	// leaseState.
 	ballot wire.Ballot
 	from   wire.Slot
 }
@@ -28,7 +29,7 @@ type answerer interface {
 	answered(a *wire.Answer, addr string)
 }
 
-// answers wraps a as the answer to a block of queries.
+// answers converts the wire.Answer for a block of queries to a wire.Answers.
 func (q *query) answers(a *wire.Answer) wire.Answers {
 	all := wire.Answers{Answer: *a}
 	if a.Status == wire.StatusOK {

@@ -121,10 +121,10 @@ func (g *Group) readStatus(fn func(Status)) {
 	}
 	a.status.add(q)
 	a.put(applyItem{kind: applyStatus, status: q})
-	q.timer.Reset(statusTimeout / 2) // arm the timer only now that its callback can find the request
+	q.timer.Reset(statusTimeout / 2) // arm the timer last, so that its callback can find the request
 }
 
-// statusNow builds the group's status without blocking. a is the applier's part, or nil if that is not available.
+// statusNow builds the group's status without blocking. The applyState is nil if the applier's state is not available.
 func (g *Group) statusNow(a *applyState, busy string) Status {
 	g.statusMu.Lock()
 	c := g.status

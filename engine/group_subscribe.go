@@ -137,7 +137,7 @@ func (f *feed) deliverOne(c paxos.Chosen, yield func(*Delivery, error) bool) boo
 	return yield(&d, nil)
 }
 
-// feed is a subscriber's request for the slots starting at next.
+// feed is a subscriber's request for slots, starting at feed.next.
 type feed struct {
 	next  wire.Slot
 	state atomic.Uint32 // decides the race between the loop serving and the subscriber cancelling
@@ -151,7 +151,7 @@ type feed struct {
 	skipped map[wire.Slot][]uint32
 }
 
-// end notifies the subscriber that held and err are set.
+// end notifies the subscriber that f.held and f.err are set.
 func (f *feed) end() {
 	if f.then != nil {
 		f.then()
@@ -166,8 +166,8 @@ const (
 	feedAbandoned
 )
 
-// heldFrom waits until slot next is applied and returns a feed with that slot and possibly later ones. The caller must
-// release the frames in held.
+// heldFrom waits until the given slot is applied, and returns a feed with that slot and possibly later ones. The caller
+// must release the frames in feed.held.
 func (g *Group) heldFrom(ctx context.Context, next wire.Slot) (*feed, error) {
 	f := &feed{next: next, done: make(chan struct{})}
 	if !g.mailbox.PutUrgent(event{kind: eventFeed, feed: f}) {

@@ -89,7 +89,7 @@ type loop struct {
 	missedSlot   wire.Slot
 
 	lossReports        uint64 // how many of Group.lossReports have been passed to the core
-	lossReportsAtStart uint64 // lossReports at the start of the iteration; its messages may predate later reports
+	lossReportsAtStart uint64 // lossReports when this iteration began; a later report invalidates its messages
 
 	reloads reloads
 
@@ -209,8 +209,8 @@ func (l *loop) iterate(tick bool) {
 	for i := range l.events {
 		l.handle(&l.events[i])
 	}
-	// Read tickDue only after handling the nudge. Otherwise a tick set in between would be delayed until the next
-	// nudge.
+	// Read tickDue only after the events, which include any nudge. If it were read earlier, the monitor could set it
+	// while the old nudge was still pending, and that tick would be delayed until the next nudge.
 	tick = (l.g.tickDue.Swap(false) || tick) && !l.quiescent
 	l.notices()
 	if tick {
@@ -224,9 +224,9 @@ func (l *loop) iterate(tick bool) {
 	l.publishLease()
 	l.dispatch(out)
 	if freed && l.waits() && !plant.Is(plant.RoomUnnoticed) {
-		// This iteration freed space in the window, and no other event may arrive to trigger the next one. The waiting
-		// blocks are not proposed right here, because the clients being answered will send more commands that can share
-		// the batch (see awaitBurst).
+		// This iteration freed space in the window, so schedule another iteration in case no event arrives. Proposing
+		// the waiting blocks right here would make a smaller batch: the clients being answered are about to send more
+		// commands (see awaitBurst).
 		l.g.nudge()
 	}
 	if tick {
@@ -327,8 +327,8 @@ func (l *loop) step(f *wire.Buffer) {
 }
 
 // addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
-// messages, except for the one with the next slot's value. Later slots are useless without that value, and it might
-// never get through if it had to compete with the rest of each retransmitted burst.
+// messages, except for the one with the next slot's value. Later slots cannot be applied without that value, and
+// without the exception it might be dropped from every retransmission.
 func (l *loop) addsBacklog() bool {
 	switch l.msg.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindPrepare, wire.KindHealRequest:
@@ -355,9 +355,9 @@ func (l *loop) next() bool {
 	return (l.msg.Kind == wire.KindAccept || l.msg.Kind == wire.KindLearn) && l.msg.Slot == l.core.Status().Chosen+1
 }
 
-// notices passes the progress published by the syncer and the applier to the core. The order of the loads matters: the
-// applier stores installed before the applied slot that results from the snapshot, and the core must see them in that
-// order too.
+// notices passes the progress published by the syncer and the applier to the core. The core must learn of an installed
+// snapshot before it learns that the snapshot's slot is applied. The applier stores Group.installed before
+// Group.applied, so notices loads them in the opposite order.
 func (l *loop) notices() {
 	if lsn := wire.LSN(l.g.durable.Load()); lsn > l.durable {
 		l.durable = lsn

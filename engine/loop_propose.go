@@ -36,8 +36,8 @@ func (l *loop) pump() {
 	if l.held == nil {
 		l.gatherSlot()
 	}
-	// Reject expired blocks before cutting a batch, so that they are certain never to execute. A held batch is exempt
-	// because it was cut before its deadline.
+	// Reject expired blocks before cutting a batch, so that they are certain never to execute. The blocks in l.held are
+	// exempt, because that batch was cut before their deadlines.
 	l.batcher.Expire(l.now, l.late)
 	if l.core.Yielding() {
 		return // a leadership transfer is in progress
@@ -105,8 +105,8 @@ func (l *loop) propose(accept *wire.Buffer, f *inflight) bool {
 	panic("BUG: engine: outcome of Propose: " + outcome.String())
 }
 
-// lost fails all pending blocks when this node stops leading. Blocks already proposed may still be chosen and get the
-// status proposed. Blocks still queued will never execute and get the status waiting.
+// lost fails all pending blocks when this node stops leading. The first status goes to blocks that were already
+// proposed, which may still be chosen. The second goes to blocks that are still queued, which will never be executed.
 func (l *loop) lost(proposed, waiting wire.Status) {
 	l.leading = false
 	for l.inflights.len() > 0 {

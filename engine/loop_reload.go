@@ -16,7 +16,7 @@ type reloads struct {
 	parked    []parked
 	keep      int       // ticks left during which nothing is evicted
 	failed    wire.Slot // the last slot that could not be read
-	pause     int       // ticks left before slots up to failed may be read again
+	pause     int       // ticks left before retrying a read at or below the failed slot
 	warnAfter int64     // nanotime before which further failures are not logged
 }
 
@@ -29,8 +29,8 @@ type parked struct {
 
 func (r *reloads) tick() { r.keep, r.pause = max(r.keep-1, 0), max(r.pause-1, 0) }
 
-// reloadsTick reports whether a reload countdown needs ticks. The keep countdown does not while subscribers are
-// waiting, because they keep resetting it.
+// reloadsTick reports whether the group needs ticks to count down reloads.pause or reloads.keep. Waiting subscribers
+// reset reloads.keep in every iteration, so ticks would not advance it while there are any.
 func (l *loop) reloadsTick() bool {
 	return l.reloads.pause > 0 || l.reloads.keep > 0 && len(l.feeds) == 0
 }
@@ -57,8 +57,8 @@ func (l *loop) evict() {
 	}
 }
 
-// park holds f, the frame of l.msg, until the evicted slot s has been reloaded. A new request replaces an earlier one
-// from the same sender, because every response is large.
+// park holds f, the frame of l.msg, until the evicted slot s has been reloaded. A new request replaces a parked one of
+// the same kind from the same sender, so that the large response is sent only once.
 func (l *loop) park(f *wire.Buffer, s wire.Slot) {
 	l.reload(s)
 	r, m, bytes := &l.reloads, &l.msg, 0

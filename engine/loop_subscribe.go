@@ -9,7 +9,7 @@ func (l *loop) feedAll() {
 	if len(l.feeds) == 0 {
 		return
 	}
-	// Set wantApplied before reading applied, so that the applier nudges the loop for any later slot.
+	// Set Group.wantApplied before loading Group.applied, so that the applier nudges the loop for any later slot.
 	l.g.wantApplied.Store(true)
 	l.notices()
 	l.reloads.keep = keepTicks
@@ -35,8 +35,9 @@ func (l *loop) feedAll() {
 	})
 }
 
-// fill fills f with applied slots from the core. The core may still have slots that an installed snapshot covers. They
-// are treated as trimmed, because they were not executed here and so their duplicate commands are unknown.
+// fill fills f with applied slots from the core. It treats slots covered by an installed snapshot as trimmed, even if
+// the core still has them. This replica did not execute those slots, so it cannot tell which of their commands are
+// duplicates.
 func (l *loop) fill(f *feed) {
 	bytes := 0
 	for s := f.next; s > l.installed && s <= l.applied && len(f.held) < feedSlots && bytes < feedBytes; s++ {

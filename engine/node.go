@@ -54,7 +54,7 @@ type Node struct {
 	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
 	stopping     chan struct{}
 	stopped      chan struct{}
-	closeTimeout time.Duration  // closeTimeout, except in tests
+	closeTimeout time.Duration  // the closeTimeout constant, unless a test overrides it
 	dropQueued   atomic.Bool    // shutdown is taking long, so appliers drop their queued items
 	background   sync.WaitGroup // background goroutines; none is added once noNewWork is set
 
@@ -271,7 +271,7 @@ func (n *Node) down() bool {
 	}
 }
 
-// within returns a context that is cancelled after limit or when the node stops.
+// within returns a context that is cancelled after the given duration or when the node stops.
 func (n *Node) within(limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	go func() {
@@ -321,8 +321,8 @@ func (n *Node) supervise() {
 }
 
 // awaitGoroutines waits until only the syncer and the transport are running, or until the close timeout. A goroutine
-// stuck in application code cannot be killed and is left behind. When the call returns, that goroutine exits without
-// touching the disk or the network.
+// stuck in application code cannot be killed and is left behind. If the application code ever returns, the goroutine
+// exits without touching the disk or the network.
 func (n *Node) awaitGoroutines() error {
 	drain := time.AfterFunc(n.closeTimeout/5, func() { n.dropQueued.Store(true) })
 	defer drain.Stop()

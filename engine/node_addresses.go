@@ -176,7 +176,8 @@ func canonicalAddr(addr string) string {
 const addrCheckTimeout = time.Second
 
 // checkNewAddr returns an error if a node answers at its current address but not at the new one, which suggests a typo.
-// The core would detect this too, but meanwhile it would dial only the new address and lose the node's vote.
+// The core would detect the typo too, but it dials only the new address while it checks, and so would lose the node's
+// vote during that time.
 func (n *Node) checkNewAddr(m wire.Member) error {
 	if m.Node == n.c.Node {
 		return nil

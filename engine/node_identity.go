@@ -88,9 +88,11 @@ func (n *Node) anyMembership(is func(*wire.Membership) bool) bool {
 	return false
 }
 
-// startRecovery puts every group into recovery before it handles another frame, because this node may have lost votes.
-// It also drops the messages still waiting for a sync or a connection. The peer that detected the loss is about to be
-// connected, and would mistake them for messages from a healthy member.
+// startRecovery is called when this node may have lost votes. It puts every group into recovery before the group
+// handles another frame.
+//
+// It also drops the outgoing messages that are waiting for a sync or a connection. Otherwise they would reach the peer
+// that detected the loss, which would mistake them for messages from a healthy member.
 func (n *Node) startRecovery(why string) {
 	for _, g := range n.groups {
 		g.lossReports.Inc()

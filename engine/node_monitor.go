@@ -25,9 +25,9 @@ import (
 //     would overload the node and none would finish.
 type monitor struct {
 	on         bool // the node has more than one group
-	canQuiesce bool // groups may quiesce: needs multi mode, and no leases since they need heartbeats
+	canQuiesce bool // groups may quiesce; false with leases (they need heartbeats) or outside multi mode
 
-	mu            sync.Mutex                      // serializes additions to all
+	mu            sync.Mutex                      // serializes additions to the peer list below
 	all           atomic.Pointer[[]*peerLiveness] // every peer that has ever sent a frame
 	up            atomic.Pointer[[]wire.NodeID]
 	beacon        atomic.Uint32 // ID of the beacon group, or 0 if this node leads no group
@@ -162,8 +162,9 @@ const (
 	vacateMax   = 16
 )
 
-// vacate asks the groups that still have records in the oldest log segment to take a snapshot. A quiet group would
-// otherwise take a long time to do so, and until then all later segments would stay on disk too.
+// vacate asks the groups that still have records in the oldest log segment to take a snapshot, so that the segment can
+// be deleted. A group with few writes might otherwise not take one for a long time, and all later segments would stay
+// on disk too.
 func (n *Node) vacate() {
 	asked := 0
 	for _, id := range n.wal.Holders() {

@@ -196,8 +196,8 @@ func TestQuiescentReplicaReportsFullLog(t *testing.T) {
 }
 
 // TestQuiescentLeaderTransfersToPreferred checks that a leader quiesces while it waits to transfer leadership to the
-// preferred leader, and still makes the transfer. Quiescent time must count as elapsed, or the backoff would grow with
-// every round.
+// preferred leader, and still makes the transfer. Time spent quiescent must count as elapsed time. Otherwise the wait
+// before a transfer would grow with every round of the test.
 func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
 	for round := range 4 {
@@ -217,7 +217,8 @@ func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
 }
 
 // TestQuiescentFollowersReplacePreferredSoon checks that followers that have been quiescent since startup promptly
-// replace a failed preferred leader. Nodes that believe they have just started would leave the election to that leader.
+// replace a failed preferred leader. A node that has just started gives the preferred leader time to win the election,
+// so the followers would wait if quiescent time did not count as uptime.
 func TestQuiescentFollowersReplacePreferredSoon(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
 	c.cut = 2

@@ -127,8 +127,9 @@ func (n *Node) load(recs []loadedGroup) error {
 	return n.applyRecoveryMark(recs)
 }
 
-// relyOnSnapshots writes trim records for the snapshots' slots into a log that replaces a lost one. Otherwise, if a
-// snapshot were damaged later, the node would not notice the gap and would start without its votes for those slots.
+// relyOnSnapshots records, in a log that replaces a lost one, that the slots covered by each snapshot are trimmed. If a
+// snapshot is damaged later, these records let the node notice that slots are missing. Without them, it would start and
+// vote in those slots as if for the first time.
 func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
 	for i := range recs {
 		if r := &recs[i]; r.slot > r.trimmed {

@@ -17,7 +17,7 @@ import (
 // directory is an outdated copy, which the node cannot detect locally.
 const rejoinWhy = "it was told to rejoin"
 
-// rejoinMinMembers is the smallest number of initial members with which one of them can recover from the others.
+// rejoinMinMembers is the size of the smallest cluster in which a node can recover from its peers.
 const rejoinMinMembers = 3
 
 // rejoin prepares the data directory for Config.Rejoin. If the log is incomplete or corrupt, it moves the log aside.

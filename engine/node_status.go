@@ -59,7 +59,8 @@ func (f *fileFacts) read(c *Config, s *NodeStatus) {
 		}
 	}
 	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
-	s.CertificateUntil, s.CertificateFrom = f.until.Load(), f.from.Load() // load until first, because it is stored last
+	// load in the opposite order of the stores in ask
+	s.CertificateUntil, s.CertificateFrom = f.until.Load(), f.from.Load()
 }
 
 func (f *fileFacts) ask(c *Config) {

@@ -114,7 +114,7 @@ func (l *port) backup(g *Group, op string, reply func(wire.Status, any), chunk f
 	}
 }
 
-// copyOf opens a snapshot that covers at least slot at, writing a new one if necessary.
+// copyOf opens a snapshot that covers at least the given slot, writing a new one if necessary.
 func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 	if g.node.c.auxiliary() {
 		return nil, errors.New("this auxiliary node keeps no state: use another node")

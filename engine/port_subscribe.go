@@ -63,7 +63,7 @@ func (l *port) deliver(g *Group, args string, answer func(wire.Status, any)) {
 		return
 	}
 	f := &feed{next: max(from, 1)}
-	f.then = func() { // runs on the loop, so shutdown has not yet disabled spawn
+	f.then = func() { // runs on the loop; spawn cannot fail while the loop is running
 		l.feed.CompareAndSwap(f, nil)
 		g.spawn(func() { f.answer(after, answer) })
 	}

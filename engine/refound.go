@@ -42,7 +42,7 @@ type Refounding struct {
 	Members wire.Membership // the newest configuration in the directories, with any known addresses
 	From    []wire.NodeID   // the nodes whose directories were read
 	Groups  []RefoundedGroup
-	Fixed   int // the number of groups with Config.GroupsFixed, and 1 otherwise
+	Fixed   int // the number of groups if Config.GroupsFixed was set, or else 1
 
 	// Missing describes the acknowledged writes that may be in none of the directories. If it is empty, nothing is
 	// missing, provided that the directories are not outdated copies.
@@ -301,8 +301,8 @@ func (p *Refounding) plan() error {
 // for.
 func (p *Refounding) MayBeInForce() []wire.Membership { return p.force }
 
-// missing describes the writes that configuration in could have acknowledged without a vote from any surviving node. It
-// returns "" if every quorum includes a survivor.
+// missing describes the writes that the given configuration could have acknowledged without a vote from any surviving
+// node. It returns "" if every quorum includes a survivor.
 func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 	n, have := len(in.Members), 0
 	if n == 0 {

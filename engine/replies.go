@@ -48,8 +48,8 @@ type replyMark struct {
 type resultKeeper interface {
 	// keep receives the results of the completed block i and reports whether they must also stay in Replies.
 	keep(i int) bool
-	// fits reports whether the results of the incomplete block i may grow to size bytes, and all results to total
-	// bytes.
+	// fits reports whether the results of the incomplete block i may grow. The size argument is the block's new size in
+	// bytes, and total is the new size of all results.
 	fits(i int, size, total int) bool
 }
 

@@ -137,8 +137,8 @@ func (b *Registry) identity() transport.Standing {
 	return s
 }
 
-// IdentityFor returns the identity to present to a peer. If the peer has already presented its own identity, asker, the
-// result also says whether the peer's directory looks wiped or outdated.
+// IdentityFor returns the identity to present to a peer. The asker argument is the peer's own identity, if it has
+// presented one. In that case, the result also reports whether the peer's directory looks wiped or outdated.
 func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -226,7 +226,8 @@ func (b *Registry) SetRecovering(on bool) error {
 const startsSkipped = 1 << 20
 
 // Learned records a cluster UUID read from the log, and returns once it is durable. If newCluster is set, the UUID
-// replaces the old cluster's. When the old UUID is replayed from earlier in the log after a restart, it is ignored.
+// replaces the old cluster's. The log still contains the old UUID, so Learned ignores that one when it is replayed
+// after a restart.
 func (b *Registry) Learned(uuid uint64, confirmed, newCluster bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -368,8 +369,9 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	})
 }
 
-// recordPeer stores the identity that a peer presented. If s contains no verdict on this node, an earlier verdict from
-// the same process run is kept.
+// recordPeer stores the identity that a peer presented. An identity may include the peer's verdict on whether this
+// node's directory is wiped or outdated. If s has no verdict, an earlier one from the same run of the peer's process is
+// kept.
 func (b *Registry) recordPeer(peer wire.NodeID, s transport.Standing) transport.Standing {
 	const answers = transport.Judges | transport.Forgotten | transport.Older
 	if old := b.heard[peer]; s.Flags&transport.Judges == 0 && old.Life == s.Life {
@@ -407,8 +409,9 @@ func (b *Registry) missing() (ids []wire.NodeID) {
 	return ids
 }
 
-// witness reports whether this node, whose directory is empty, can vouch for other empty nodes. It can if some peers
-// have data and all of those have confirmed that they don't remember it on a different directory.
+// witness reports whether this node, whose directory is empty, is known not to have lost data, so that other empty
+// nodes can trust its response. That requires at least one peer with data. Every such peer must also have confirmed
+// that it does not remember this node on a different directory.
 func (b *Registry) witness() (aware bool) {
 	for _, s := range b.heard {
 		if hasData(s) {
@@ -435,8 +438,8 @@ func (b *Registry) mayBeLate(s transport.Standing) bool {
 	return hasData(s) || b.knowsOfData(b.c.InitialMembers != nil)
 }
 
-// knowsOfData reports whether any peer has data. Peers that remember this node on a different directory count only if
-// remembered is set.
+// knowsOfData reports whether any peer has data. If the argument is false, it ignores peers that remember this node on
+// a different directory.
 func (b *Registry) knowsOfData(remembered bool) bool {
 	for _, s := range b.heard {
 		if hasData(s) && (remembered || s.Flags&transport.Forgotten == 0) {
@@ -446,13 +449,14 @@ func (b *Registry) knowsOfData(remembered bool) bool {
 	return false
 }
 
-// checkEmpty determines whether a node with an empty directory has ever voted. Any peer that counted one of its votes
-// has met it, so it waits until Config.RecoveryQuorum peers have responded. An empty peer counts while no node has
-// data, and after that only if it is a witness, which has not lost data itself.
+// checkEmpty determines whether this node, whose directory is empty, has ever voted. Any peer that counted one of its
+// votes would remember it, so nothing is decided until Config.RecoveryQuorum peers have responded. If no node has data,
+// responses from empty peers count. Otherwise an empty peer counts only if it is known not to have lost data itself
+// (see witness).
 //
-// If a peer remembers this node on a different directory, the node enters recovery, but only once Config.RecoveryQuorum
-// peers with data have responded. With fewer, the cluster may be being bootstrapped again, and that peer would be left
-// over from the old one.
+// If a peer remembers this node on a different directory, this node enters recovery, but only once
+// Config.RecoveryQuorum peers with data have responded. If fewer have data, the operator may be bootstrapping the
+// cluster again, and that peer may be left over from the old cluster.
 func (b *Registry) checkEmpty(uuid uint64) error {
 	responded, withData, forgotten := 0, 0, wire.NodeID(0)
 	data := b.knowsOfData(true)
@@ -507,8 +511,9 @@ func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
 	return nil
 }
 
-// startRecovery puts this node into recovery. It saves the reason before any peer can see the new state, because peers
-// then record the new directory and would not report the loss again.
+// startRecovery puts this node into recovery. It saves the reason before any peer can see that the node is recovering.
+// Peers that see this record the node's new directory and never report the loss again, so after a crash only the saved
+// reason would keep the node from voting.
 func (b *Registry) startRecovery(why string) error {
 	if err := b.put(func(r *record) { r.recoveryReason = why }); err != nil {
 		return err
@@ -531,9 +536,11 @@ func (b *Registry) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
 	return 0
 }
 
-// Next returns the cluster UUID step that the leader should propose now. If there is no UUID and every member has
-// presented its identity, that is a new UUID. Once every member has the UUID, it is the confirmation
-// (wire.FoundingClosed). Otherwise the returned UUID is 0.
+// Next returns what the leader should propose now to establish the cluster UUID:
+//
+//   - a new UUID, if there is none yet and every member has presented its identity;
+//   - the UUID's confirmation (wire.FoundingClosed), once every member has the UUID;
+//   - otherwise nothing, and the returned UUID is 0.
 func (b *Registry) Next(members []wire.NodeID) (uuid uint64, step wire.FoundingStep) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -76,8 +76,8 @@ func (w *testNet) meet(all ...*testNode) {
 	}
 }
 
-// together checks that handshakes between a and b succeed in both directions if want is set, and fail in both
-// otherwise.
+// together checks that handshakes between nodes a and b succeed in both directions, or, if want is false, that they
+// fail in both.
 func (w *testNet) together(a, b *testNode, want bool) {
 	w.t.Helper()
 	for _, pair := range [][2]*testNode{{a, b}, {b, a}} {
