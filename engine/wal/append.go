@@ -71,7 +71,8 @@ func (l *Log) fit(recs []wire.Record) (n int, bytes int) {
 	return n, bytes
 }
 
-// write appends recs to the open commit group, or starts a new one. The caller has checked that they fit.
+// write appends recs to the open commit group (see openGroup), or starts a new commit group if none is open. The caller
+// must have checked that the records fit into the active segment.
 func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	a := &l.active
 	h := a.open.header
@@ -142,7 +143,8 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	return nil
 }
 
-// The next spare segment is requested once 1/spareShare of the active segment is used, so an idle log creates none.
+// spareShare determines when the file for the next segment is requested: once 1/spareShare of the active segment is
+// used. An idle log therefore creates no extra file.
 const spareShare = 4
 
 // These constants tune zerosAhead.
@@ -153,12 +155,12 @@ const (
 	aheadMax    = largeWrite * aheadWrites
 )
 
-// zerosAhead returns how many zero bytes to add to a write that ends at offset end and carries the given number of
-// record bytes.
+// zerosAhead returns how many zero bytes to add to a write that ends at file offset end. The bytes argument is the
+// total size of the records in the write.
 //
-// The first write into a reserved block forces fdatasync to write file metadata too. To amortize that cost, a small
-// write also zeroes the blocks that the next writes will use. For a large write, the zeros would cost more than the
-// metadata does.
+// A segment's disk blocks are preallocated. The first write into such a block changes the file's metadata, which the
+// next fdatasync must then write too. To pay that cost less often, a small write also zeroes the blocks that the next
+// writes will use. For a large write, the zeros would cost more than the metadata does.
 func (l *Log) zerosAhead(end int64, bytes int) int64 {
 	a := &l.active
 	if end <= a.filled || bytes >= largeWrite || l.c.Policy.Mode != Always {

@@ -338,8 +338,8 @@ func TestFramesAreReturned(t *testing.T) {
 	}
 }
 
-// TestZerosAhead checks that small writes zero the following blocks and large writes do not. Without the zeros, every
-// small write would wait for a metadata update. With them, the throughput of large writes would be halved.
+// TestZerosAhead checks that small writes zero the following blocks and large writes do not. If small writes did not,
+// each one would wait for a file metadata update. If large writes did, their throughput would be halved.
 func TestZerosAhead(t *testing.T) {
 	for _, c := range []struct{ size, withZeros int }{{16, 1}, {largeWrite, 0}} {
 		m := vfs.NewMem()

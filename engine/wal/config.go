@@ -53,25 +53,26 @@ type Config struct {
 	// the previous one, up to SegmentBytes. The default is 512 KiB.
 	FirstBytes int64
 
-	// RefuseTorn makes Replay return a *TornError instead of truncating a torn tail. It is meant for single-node
-	// clusters, where no peer can restore acknowledged records that the tail may have held (see docs/faults.md).
+	// RefuseTorn makes Replay return a *TornError instead of truncating a torn tail (an incomplete write at the end of
+	// the log). Such a tail may have held acknowledged records, and in a single-node cluster no peer can restore them.
+	// RefuseTorn is meant for those clusters (see docs/faults.md).
 	RefuseTorn bool
 
 	// SuspectTorn makes Replay durably record that the log may have lost votes (see Log.Suspect) before it truncates a
 	// torn tail. It is meant for nodes that can recover the lost records from their peers.
 	SuspectTorn bool
 
-	// Heals, if set, reports whether the node can recover lost records from its peers. Replay calls it after delivering
-	// every record, if the tail is torn and SuspectTorn is set. If it returns false, Replay refuses the log as with
-	// RefuseTorn, because Repair may still be able to restore the tail as long as it has not been truncated.
+	// Heals, if set, reports whether the node can recover lost records from its peers. Replay calls Heals after
+	// delivering every record, if the tail is torn and SuspectTorn is set. If Heals returns false, Replay returns a
+	// *TornError, as with RefuseTorn. This leaves the tail on disk, where Repair may still be able to restore it.
 	Heals func() bool
 
 	// SparesMax is the maximum number of obsolete segments that are kept for reuse. Any others are removed. The default
 	// is 8. Disk use is at most (segments in use + SparesMax) * SegmentBytes.
 	SparesMax int
 
-	// HoldMax is the threshold for Log.Holders. Once the sealed segments take more than HoldMax * SegmentBytes, Holders
-	// returns the Paxos groups that still need the oldest one. If HoldMax is 0, Holders always returns nil.
+	// HoldMax is the log size, in full segments, above which Log.Holders names the Paxos groups that still need the
+	// oldest segment. The active segment does not count toward this size. If HoldMax is 0, Holders always returns nil.
 	HoldMax int
 
 	// Policy is the fsync policy. The default is Always.

@@ -185,7 +185,7 @@ func (r *run) survive(all *tally, row string, m *vfs.Mem, salt uint64, what stri
 	f.again(all, "  used after recovery, power lost again", m, salt+2, what)
 }
 
-// again replays the log on m after its final crash, and records the outcome.
+// The again method replays the log on m after its final crash, and records the outcome.
 func (r *run) again(all *tally, row string, m *vfs.Mem, salt uint64, what string) {
 	l, rec, err := openReplay(r.configOn(m, salt))
 	if err != nil {
@@ -257,8 +257,9 @@ func traced(t testing.TB, script []string) []vfs.Op {
 	return ops
 }
 
-// failing runs the script and makes operation number at fail with answer. The next times-1 operations for which also
-// returns true fail in the same way.
+// failing runs the script and injects an error into a series of file system operations. The series starts at the
+// operation with index "at", and continues with later operations that the "also" filter accepts. At most "times"
+// operations fail.
 func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) bool, answer error) (r *run, err error) {
 	n, left := 0, times
 	r = newRun(t, vfs.NewMem(), 1, Policy{})
@@ -332,9 +333,9 @@ func enumerateFailure(t testing.TB, all *tally, script []string, f failure, row 
 	return r, err
 }
 
-// finished returns an error if the log handled the injected failure f incorrectly. err is the script's result, which
-// must be nil or the injected error. After a fatal failure every later call must return that error, and after a
-// transient one the log must still work.
+// finished returns an error if the log handled the injected failure f incorrectly. err is the script's result, and must
+// be nil or the injected error. After a fatal failure, every later call must return that error. After a transient
+// failure, the log must still work.
 func (r *run) finished(err error, f failure) error {
 	if err == nil {
 		return nil

@@ -63,8 +63,9 @@ func (r *run) files(t testing.TB) []string {
 	return names
 }
 
-// damaged applies do to a copy of the log and replays it. Replay may refuse the log or report a torn tail, but must
-// never lose acknowledged records silently. Unless wide is set, the torn tail may include only the last commit group.
+// damaged copies the log, damages the copy with the given function, and replays it. Replay may refuse the log or report
+// a torn tail, but must never lose acknowledged records silently. If the wide argument is false, the torn tail may
+// include only the last commit group.
 func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Mem)) outcome {
 	m := r.m.Clone()
 	do(m)
@@ -231,7 +232,8 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 	r.refusesBootstrap(all, "bootstrap over another node's directory", "all files", theirs)
 }
 
-// replayed applies do to a copy of the log, replays it, and checks that the outcome is one of allowed.
+// replayed copies the log, changes the copy with the given function, and replays it. It checks that the result is one
+// of the allowed outcomes.
 func (r *run) replayed(all *tally, row, what string, do func(m *vfs.Mem), allowed ...outcome) {
 	m := r.m.Clone()
 	do(m)
@@ -244,7 +246,8 @@ func (r *run) replayed(all *tally, row, what string, do func(m *vfs.Mem), allowe
 	all.note(row, o, bad, fmt.Sprintf("%s: %v %v", what, v, err), allowed...)
 }
 
-// refusesBootstrap applies do to a copy of the log, and checks that Open with Bootstrap returns ErrHistory.
+// refusesBootstrap copies the log, changes the copy with the given function, and checks that Open with Bootstrap
+// returns ErrHistory.
 func (r *run) refusesBootstrap(all *tally, row, what string, do func(m *vfs.Mem)) {
 	m := r.m.Clone()
 	do(m)

@@ -90,8 +90,7 @@ func TestForeignSegments(t *testing.T) {
 	}
 }
 
-// badSector is a file system on which reading a segment beyond offset from fails, as it would with an unreadable
-// sector.
+// badSector is a file system that simulates an unreadable sector: reading a segment fails beyond a given offset.
 type badSector struct {
 	FS
 	from int64

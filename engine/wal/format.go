@@ -134,8 +134,9 @@ const (
 	flagEnd                        // an end marker: the log ends here
 )
 
-// groupHeader is the header of a commit group. Seals and end markers use the same structure, with no records. The
-// package comment shows its layout.
+// groupHeader is the header of a commit group, which is a batch of records that were written together. The seal that
+// ends a full segment and the marker that ends the log use the same structure, with no records. The package comment
+// shows the layout.
 type groupHeader struct {
 	Flags   uint16
 	Segment uint64
@@ -197,8 +198,8 @@ func sealOf(segment uint64, next wire.LSN, oldest uint64, chain uint32) groupHea
 	return groupHeader{Flags: flagSeal, Segment: segment, First: next, Durable: next - 1, Oldest: oldest, Prev: chain}
 }
 
-// endMark returns the end marker for the commit group with header h. The marker is written together with the commit
-// group, in the sector where the next commit group will start and overwrite it. Without an explicit marker, an
+// endMark returns the end marker that follows the commit group with header h. The marker shows that the log ends there.
+// It is written together with the commit group, and the next commit group overwrites it. Without a marker, an
 // acknowledged commit group that was zeroed or never reached the disk would look like a clean end of the log.
 func (h *groupHeader) endMark() groupHeader {
 	return groupHeader{
@@ -206,8 +207,8 @@ func (h *groupHeader) endMark() groupHeader {
 	}
 }
 
-// versionsAhead limits which version numbers are plausible. A header with a bad checksum is attributed to a newer
-// format only if its version is less than this far ahead of ours. Otherwise it is reported as damaged.
+// versionsAhead helps to tell a newer format from a damaged version field when a segment header fails its CRC check. A
+// version between Version and Version+versionsAhead may be a newer format. Any higher version is reported as damage.
 const versionsAhead = 1000
 
 // versionDamaged reports whether the segment header at the start of p is a valid header of the current format in which
@@ -218,7 +219,7 @@ func versionDamaged(p []byte) bool {
 	return crc32.Checksum(head, wire.Castagnoli) == le.Uint32(p[segmentHeaderSize-4:])
 }
 
-// alignUp rounds n up to a multiple of to, a power of two.
+// alignUp rounds n up to a multiple of the second argument, which must be a power of two.
 func alignUp(n, to int64) int64 { return (n + to - 1) &^ (to - 1) }
 
 func randomSalt() uint64 {

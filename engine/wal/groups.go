@@ -13,8 +13,8 @@ type groupState struct {
 	promised wire.Ballot // the highest ballot promised for a range of slots, explicitly or by a vote
 	trimmed  wire.Slot   // slots up to and including this one are trimmed
 	slotMax  wire.Slot   // highest slot with a vote or single-slot promise in the active segment, or 0
-	// asked is the highest slot that Trim was asked to trim. It exceeds trimmed if the trim record could not be written
-	// yet.
+	// asked is the highest slot that a call to Trim has covered. It exceeds the trimmed field while the trim record for
+	// that call has not been written.
 	asked wire.Slot
 
 	incarnations []byte // the node incarnations from the latest promise record that had any
@@ -50,9 +50,11 @@ func (s *groupSet) get(id wire.GroupID) *groupState {
 	return g
 }
 
-// note updates the state of r's Paxos group. An Accept also counts as a promise, because an acceptor that voted at a
-// ballot never votes at a lower one (Paxos Made Simple, section 2.2). A Learn records a value that was chosen elsewhere
-// and promises nothing. A promise for a single slot keeps its segment alive for as long as a vote in that slot would.
+// note updates the state of r's Paxos group.
+//
+// An Accept also counts as a promise, because an acceptor that voted at a ballot never votes at a lower one (Paxos Made
+// Simple, section 2.2). A Learn records a value that was chosen elsewhere and promises nothing. A promise for a single
+// slot raises slotMax, as a vote does, so that its segment is kept until the slot is trimmed.
 func (s *groupSet) note(r *wire.Record) {
 	g := s.get(r.Group)
 	switch r.Kind {

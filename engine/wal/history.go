@@ -60,7 +60,8 @@ type historyVisitor struct {
 	end    func(w *walker, e ending) // called after a segment's last commit group
 }
 
-// readHistory reads the log in dir, oldest segment first, and checks that every segment belongs to owner.
+// readHistory reads the log in dir, oldest segment first. It checks that every segment belongs to the given node and
+// cluster.
 func readHistory(fsys FS, dir string, owner Identity, v historyVisitor) (*history, error) {
 	h, err := readSegments(fsys, dir, owner, v)
 	if err != nil {
@@ -108,7 +109,7 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 	return h, nil
 }
 
-// of adapts v to the visitor type that the walker w calls.
+// The of method converts v to the visitor type that w.walk takes.
 func (v historyVisitor) of(w *walker) visitor {
 	wv := visitor{group: v.group}
 	if v.record != nil {
@@ -141,9 +142,9 @@ func (h *history) list(fsys FS, dir string) ([]uint64, error) {
 	return ids, nil
 }
 
-// neededOf returns the IDs of the segments that the log still needs, or an error if one of them is missing. The newest
-// segment records which is the oldest needed one. Files of older segments may still exist but are ignored. The caller
-// may reuse buf to read the next segment.
+// neededOf returns the IDs of the segments that the log still needs, or an error if one of them is missing. It reads
+// the ID of the oldest needed segment from the newest segment, and ignores any older files. The caller may reuse buf to
+// read the next segment.
 func (h *history) neededOf(fsys FS, dir string, owner Identity, ids []uint64) (needed []uint64, buf []byte, err error) {
 	newest := ids[len(ids)-1]
 	w, err := openWalker(fsys, filepath.Join(dir, segmentName(newest)), newest, owner, nil)
@@ -157,7 +158,8 @@ func (h *history) neededOf(fsys FS, dir string, owner Identity, ids []uint64) (n
 	for i := range ids {
 		if want := w.oldest + uint64(i); ids[i] != want {
 			if damage != nil {
-				// Report the damage instead, since the unreadable part may have marked the missing segment obsolete.
+				// Report the damage instead. The missing segment may have been removed on purpose, and the header that
+				// says so may be in the damaged part.
 				return nil, nil, damage
 			}
 			return nil, nil, &CorruptError{
@@ -169,9 +171,10 @@ func (h *history) neededOf(fsys FS, dir string, owner Identity, ids []uint64) (n
 	return ids, w.p, nil
 }
 
-// link checks that the next segment continues the one that w has just read. It recomputes the seal from w's contents
-// and compares it with the CRC in the next segment's header. If they match, no data is missing even if the seal itself
-// is not on disk. In that case a crash interrupted the rotation, and Replay writes the seal.
+// link checks that the next segment continues the one that w has just read. It recomputes the seal (the header that
+// ends a full segment) from w's contents, and compares the seal's CRC with the copy in the next segment's header. If
+// they match, no data is missing, even if the seal itself is not on disk. A missing seal then only means that a crash
+// interrupted the switch to the next segment, and Replay writes the seal.
 func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	name := filepath.Join(dir, segmentName(w.header.ID+1))
 	p, err := readSmall(fsys, name, segmentHeaderSize)

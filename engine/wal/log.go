@@ -85,9 +85,9 @@ type active struct {
 	filled int64 // blocks from this offset on may never have been written; see zerosAhead
 }
 
-// openGroup is the commit group that was written since the last sync, under the Always policy. Further Appends extend
-// it until the next Sync, so at most one commit group is ever unsynced. Replay relies on this: if a damaged commit
-// group is followed by another one, the damaged one must have been durable.
+// openGroup is the commit group (batch of records) that was written since the last sync, under the Always policy.
+// Further Appends extend it until the next Sync, so a new commit group starts only after the previous one is durable.
+// Replay relies on this: if a damaged commit group is followed by another one, the damaged one must have been durable.
 type openGroup struct {
 	start  int64
 	header groupHeader // header.Count is 0 if no commit group is open
@@ -163,9 +163,9 @@ func lockDir(c *Config) (io.Closer, error) {
 // openIdentity checks the identity of the existing log, or creates a new log.
 //
 // With Bootstrap it also accepts an existing log that was never written to, which happens if the node was stopped right
-// after its first start. This is safe because a node sends no promise or vote until the record is durable, so a node
-// without records has never sent one. Such a node starts as it would without Bootstrap and asks its peers what they
-// have seen from it. That check detects a log that is in fact an old copy.
+// after its first start. This is safe because a node logs each promise or vote before sending it, so a node with an
+// empty log has sent none. The empty log could also be an old copy of a log that was used later. To detect this, the
+// node starts as it would without Bootstrap, and asks its peers what they have received from it.
 func openIdentity(c *Config) (id Identity, made bool, err error) {
 	id, ok, err := readIdentity(c.FS, c.Dir)
 	if err != nil {

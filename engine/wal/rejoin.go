@@ -18,13 +18,13 @@ const lostSuffix = ".lost"
 
 // Rejoin replaces a lost or corrupt log with an empty one that is marked as having lost records (see Log.Suspect and
 // Log.Lost). The node then restarts under its old ID, but does not vote until it has recovered its state from a
-// majority of the other nodes. why is stored as the reason, and c.Members is required. The old files are kept with the
-// suffix .lost, replacing any files from an earlier Rejoin.
+// majority of the other nodes. The why argument is the reason that Log.Suspect will return. c.Members is required. The
+// old files are kept with the suffix .lost, replacing any files from an earlier Rejoin.
 //
-// The order of the steps makes Rejoin crash-safe. First the suspect file is made durable, so that any log opened later
-// is marked. Then the identity file is moved aside before the segments, so that a partial log is never mistaken for a
-// complete one. The new identity file is written last. After an interrupted Rejoin, Open either refuses the directory
-// or finds the suspect file, and Rejoin can be run again.
+// The order of the steps makes Rejoin crash-safe. First the mark (a file named "suspect") is made durable, so that it
+// applies to any log opened later. Then the identity file is moved aside before the segments, so that a partial log is
+// never mistaken for a complete one. The new identity file is written last. After an interrupted Rejoin, Open either
+// refuses the directory or finds the mark, and Rejoin can be run again.
 //
 // Rejoin can fail with ErrInUse, an *IdentityError if the directory belongs to another node or cluster, a
 // *VersionError, or a file system error.

@@ -40,7 +40,7 @@ func (r *run) peersOf(t testing.TB, script []string) (dirs []string) {
 	return dirs
 }
 
-// copyLog copies the files in directory dir of from to directory as of to.
+// copyLog copies the files of a log directory to a directory on another in-memory file system.
 func copyLog(t testing.TB, from *vfs.Mem, dir string, to *vfs.Mem, as string) {
 	t.Helper()
 	if err := to.MkdirAll(as); err != nil {
@@ -135,8 +135,8 @@ func (r *run) used(t testing.TB) map[string][]byte {
 	return all
 }
 
-// repairs applies do to a copy of the log and runs Repair on it. Repair must either restore the original bytes or
-// change nothing.
+// repairs copies the log, damages the copy with the given function, and runs Repair on it. Repair must either restore
+// the original bytes or change nothing.
 func (r *run) repairs(n *repairTally, row, what string, from []string, used map[string][]byte, do func(m *vfs.Mem)) {
 	m := r.m.Clone()
 	do(m)
@@ -195,7 +195,7 @@ func (r *run) repairs(n *repairTally, row, what string, from []string, used map[
 	}
 }
 
-// differs returns the first offset in want at which got differs from it, or -1 if there is none.
+// differs returns the offset of the first expected byte that got does not match, or -1 if there is none.
 func differs(got, want []byte) int {
 	for i := range want {
 		if i >= len(got) || got[i] != want[i] {

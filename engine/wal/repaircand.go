@@ -25,13 +25,13 @@ const (
 type candidateKey struct {
 	pos     int64
 	prev    frameKey
-	opens   uint32 // 1 + the number of records placed so far in the opening group, or 0 elsewhere
+	opens   uint32 // in a segment's first commit group, 1 + the number of records placed so far; otherwise 0
 	strict  bool
 	derived bool
 	last    uint64 // a hash of each Paxos group's last slot
 }
 
-// candidates returns the result of list and caches it, because the search visits the same positions many times.
+// candidates returns f.list(c). It caches the result, because the search visits the same positions many times.
 func (f *filler) candidates(c *cursor) []candidate {
 	t := candidateKey{pos: c.pos, prev: c.prev, strict: f.strict, derived: c.derived > 0}
 	if c.start == segmentHeaderSize {
@@ -54,8 +54,8 @@ func (f *filler) candidates(c *cursor) []candidate {
 // candidateCacheMax is the maximum number of cached candidate lists.
 const candidateCacheMax = 1 << 10
 
-// list returns the records that may belong at c, most likely first. In a strict pass, if the damaged record's frame
-// header is still readable and a candidate matches it, list returns only that candidate.
+// list returns the records that may belong at c, most likely first. If f.strict is set and a candidate matches the
+// damaged record's frame header, list returns only that candidate.
 func (f *filler) list(c *cursor) (all []candidate) {
 	seen := map[frameKey]bool{}
 	add := func(frame []byte, derived int) {
@@ -141,9 +141,9 @@ func (f *filler) near(c *cursor, groups []wire.GroupID, add func([]byte, int)) {
 	}
 }
 
-// wanted returns the candidate that matches the frame header of the damaged record at c. If there is none and add is
-// not nil, it also tries to combine the damaged record's fixed-size fields with each candidate's value. It returns nil
-// if nothing matches, if the frame header is unreadable, or if the pass is not strict.
+// wanted returns the candidate that matches the frame header of the damaged record at c. If no candidate matches and
+// the add argument is not nil, it also tries to combine the damaged record's fixed-size fields with each candidate's
+// value. It returns nil if nothing matches, if the frame header is unreadable, or if f.strict is false.
 func (f *filler) wanted(c *cursor, all []candidate, add func([]byte, int)) *candidate {
 	p := f.w.at(c.pos)
 	h, err := wire.ParseHeader(p)
@@ -201,7 +201,8 @@ func (f *filler) derive(c *cursor, groups []wire.GroupID, exact []candidate, add
 	}
 }
 
-// ballots returns the ballots at or above promised that occur in group g's promises or in its votes for nearby slots.
+// ballots returns the ballots that occur in group g's promises or in its votes for nearby slots. It omits ballots below
+// the one already promised.
 func (f *filler) ballots(g wire.GroupID, promised wire.Ballot) (all []wire.Ballot) {
 	pool, last := &f.r.pool, f.last[g]
 	for _, i := range pool.slots(g, last-min(last, nearSlots), last+nearSlots*8) {
@@ -217,9 +218,9 @@ func (f *filler) ballots(g wire.GroupID, promised wire.Ballot) (all []wire.Ballo
 	return all[:min(len(all), ballotsMax)]
 }
 
-// asOwn re-encodes a vote from another log in the forms in which this node may have logged it, and passes each form to
-// give. One form is a RecVote record. The others copy the kind, ballot and sender of this node's previous vote, and try
-// a few values for the chosen prefix.
+// asOwn re-encodes a vote from another node's log in each form that this node may have logged, and calls the give
+// callback with each result. One form is a RecVote record. The other forms copy the kind, ballot and sender of this
+// node's previous vote, and differ in the value of Message.Chosen.
 func (f *filler) asOwn(frame []byte, give func(wire.Record)) {
 	kind := wire.Kind(frame[5])
 	if kind != wire.KindAccept && kind != wire.KindLearn && kind != wire.KindRecVote {

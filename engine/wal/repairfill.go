@@ -12,7 +12,7 @@ import (
 // These constants bound one search. It checks at most 2^14 guesses against a 32-bit CRC, so the probability of
 // accepting a wrong guess is below four in a million.
 const (
-	passes    = 36      // 2 values of tight x 3 of width x 3 of derived x 2 of strict
+	passes    = 36      // one pass per combination of settings (2 x 3 x 3 x 2); see filler.search
 	proofsMax = 450     // per pass
 	stepsMax  = 1 << 13 // per pass
 )
@@ -24,16 +24,16 @@ type filler struct {
 	r     *repair
 	w     *walker
 	head  *groupHeader // the damaged commit group's header, if it is intact
-	proof proof        // if head is nil, the intact header at which the range ends
+	proof proof        // if f.head is nil, the intact header that follows the range
 	end   int64        // the offset that the records must not extend beyond
 
 	last   map[wire.GroupID]wire.Slot // each Paxos group's last voted slot so far
 	after  map[wire.GroupID]wire.Slot // each Paxos group's first voted slot after the range
 	intact map[int64]int              // caches the length of the intact record at an offset, or 0
-	tight  bool                       // require the slots to connect to those in after without a gap
+	tight  bool                       // require each group's slots to lead up to f.after without a gap
 	next   map[int64]int64            // caches the offset of the next intact record after an offset
 	strict bool                       // keep the intact records in the range instead of replacing them
-	width  int                        // candidates to try per position, not counting derived ones
+	width  int                        // candidates to try per position, not counting those that derive constructs
 	first  [][]byte                   // the expected records, if the range is the segment's opening group
 
 	cache map[candidateKey][]candidate
@@ -59,7 +59,7 @@ type cursor struct {
 	chain      uint32
 	oldest     uint64
 	prev       frameKey
-	derived    int // how many more derived records the search may use
+	derived    int // how many more records constructed by derive the search may use
 }
 
 func newFiller(m *segmentRepairer, head *groupHeader, p proof) *filler {
@@ -156,7 +156,7 @@ func (f *filler) search() bool {
 	return false
 }
 
-// from continues the search at c, and reports whether it found a solution.
+// The from method continues the search at c, and reports whether it found a solution.
 func (f *filler) from(c cursor) bool {
 	if f.steps++; f.steps > stepsMax || f.proofs >= proofsMax {
 		return false
@@ -193,8 +193,8 @@ func (f *filler) at(off int64) int {
 	return n
 }
 
-// stretch returns the offset that a replacement record at off must not extend beyond. In a strict pass this is the
-// start of the next intact record. Otherwise it is the end of the range.
+// stretch returns the offset by which a replacement record at off must end. If f.strict is set, this is the start of
+// the next intact record. Otherwise it is the end of the damaged range.
 func (f *filler) stretch(off int64) int64 {
 	if !f.strict {
 		return f.end
@@ -222,8 +222,8 @@ func (f *filler) more(c *cursor) bool {
 	return c.next+wire.LSN(c.count) < f.proof.first
 }
 
-// push appends a record to the current guess. It saves the old value of f.last in was, so that the caller can
-// backtrack.
+// push appends a record to the current guess. It saves the entry of f.last that it overwrites in the map argument, so
+// that the caller can backtrack.
 func (f *filler) push(c *cursor, frame []byte, found bool, was map[wire.GroupID]wire.Slot) {
 	f.picks = append(f.picks, pick{frame: frame, found: found})
 	if g, slot, ok := voteIn(frame); ok {
@@ -298,8 +298,8 @@ func (f *filler) close(c cursor) bool {
 	return false
 }
 
-// fits reports whether the guessed votes connect without a gap to the votes after the range. It always returns true if
-// the pass is not tight.
+// fits reports whether the guessed votes connect without a gap to the votes after the range. It skips the check and
+// returns true if f.tight is false.
 func (f *filler) fits() bool {
 	if !f.tight {
 		return true
@@ -329,7 +329,8 @@ func (f *filler) closeKnown(c cursor) bool {
 	return true
 }
 
-// proved reports whether the guessed header h matches the chained CRC stored in the intact header after the range.
+// proved reports whether the guessed header h is correct. The intact header after the damaged range stores its
+// predecessor's CRC, and the guess must reproduce that CRC.
 func (f *filler) proved(h *groupHeader, next wire.LSN) bool {
 	if f.proof.to >= 0 {
 		return h.CRC == f.proof.prev
@@ -339,8 +340,8 @@ func (f *filler) proved(h *groupHeader, next wire.LSN) bool {
 	return seal.CRC == f.proof.prev
 }
 
-// headers returns the possible headers for the commit group that ends at c. Under the Always policy the header follows
-// from the preceding data, unless a segment became obsolete in the meantime.
+// headers returns the possible headers for the commit group that ends at c. Under the Always policy, the preceding data
+// determines every field except Oldest, which grows when Trim frees a segment.
 func (f *filler) headers(c *cursor) (all []groupHeader) {
 	h := groupHeader{Segment: f.w.header.ID, First: c.next, Durable: c.next - 1, Oldest: c.oldest, Count: c.count,
 		Length: uint32(c.pos - c.start - groupHeaderSize), Prev: c.chain, Body: c.body}

@@ -25,7 +25,7 @@ type pool struct {
 	byKey  []int32     // indexes of all frames, sorted by key
 	own    []int32     // indexes of this node's records that are not votes, newest first
 	bytes  map[int32][]byte
-	held   int // total size of the frames cached in bytes
+	held   int // total size of the frames in the p.bytes cache
 }
 
 // frameKey identifies a frame by its length and CRC.
@@ -154,7 +154,7 @@ func (p *pool) index() {
 	slices.Reverse(p.own)
 }
 
-// slots returns the indexes of group g's votes in the slots from through to.
+// slots returns the indexes of group g's votes in the slot range [from, to].
 func (p *pool) slots(g wire.GroupID, from, to wire.Slot) []int32 {
 	lo := sort.Search(len(p.bySlot), func(i int) bool {
 		f := &p.frames[p.bySlot[i]]

@@ -121,8 +121,11 @@ func (m *segmentRepairer) run() error {
 	}
 }
 
-// ends checks whether the walk stopped at the real end of the segment, and returns a nil fault if so. If done is true
-// and fault is not nil, the log has a torn tail, which is acceptable even if it cannot be restored.
+// ends checks whether the walk stopped at the real end of the segment. There are three results:
+//
+//   - (true, nil): the walk reached the real end.
+//   - (true, error): the log ends with an incomplete write, which is acceptable even if it cannot be restored.
+//   - (false, error): the segment is damaged and must be restored.
 func (m *segmentRepairer) ends(end ending, err error) (done bool, fault error) {
 	if m.i == len(m.r.segs)-1 {
 		if err != nil {
@@ -192,8 +195,8 @@ func (m *segmentRepairer) fill() bool {
 	return false
 }
 
-// fillBefore is like fill, but starts at the previous commit group. That commit group may look intact and yet be a
-// stale version from before it was extended.
+// fillBefore is like fill, but starts at the previous commit group. Append can extend a commit group and rewrite its
+// header. If the disk lost that rewrite, the old, shorter commit group looks intact, although the damage starts there.
 func (m *segmentRepairer) fillBefore() bool {
 	if m.before.off == 0 || m.before.off >= m.w.off {
 		return false

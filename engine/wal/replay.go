@@ -73,8 +73,8 @@ func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) e
 // recover makes the replayed records durable, erases any torn tail, and positions the log for appending.
 func (l *Log) recover(h *history) error {
 	fsys, dir, w := l.c.FS, l.c.Dir, h.tail
-	// Sync the directory first. If the seal became durable before the next segment's name, a power loss could make that
-	// segment appear lost.
+	// Sync the directory before writing the seal, which states that the next segment exists. If the seal became durable
+	// first, a power loss could undo that segment's rename, and the log would be refused as incomplete.
 	if err := fsys.SyncDir(dir); err != nil {
 		return fmt.Errorf("wal: sync directory %s: %w", dir, err)
 	}
@@ -176,7 +176,8 @@ func (l *Log) cleanUp(h *history) error {
 	for _, n := range h.tmps {
 		err := fsys.Remove(filepath.Join(dir, n))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			// checkSuspect may already have renamed or removed its temporary file.
+			// A missing file is not an error, because checkSuspect may already have renamed or removed its temporary
+			// file.
 			return fmt.Errorf("wal: remove: %w", err)
 		}
 	}

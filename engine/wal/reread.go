@@ -64,12 +64,12 @@ func (l *Log) notePlaces(recs []wire.Record, offset int64) {
 	}
 }
 
-// Reread returns Paxos group g's latest vote for each slot from first through last. It omits slots that are trimmed, or
-// for which no vote was appended since Replay. The caller must release the returned frames, even after an error. An
-// error does not fail the log.
+// Reread returns Paxos group g's latest vote for each slot in the range [first, last]. It omits slots that are trimmed,
+// or for which no vote was appended since Replay. The caller must release the returned frames, even after an error. The
+// log remains usable after an error.
 //
-// Only the owner goroutine may call Reread, because a read that runs concurrently with a direct I/O write could leave a
-// stale page in the page cache.
+// Reread must be called on the same goroutine as Append, because a read that runs concurrently with a direct I/O write
+// could leave a stale page in the page cache.
 func (l *Log) Reread(g wire.GroupID, first, last wire.Slot) (recs []wire.Record, err error) {
 	if err := l.ready(); err != nil {
 		return nil, err

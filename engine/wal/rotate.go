@@ -10,15 +10,16 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// rotate seals the active segment and starts a new one that has space for a record of need bytes. The steps are:
+// rotate ends the active segment and starts a new one that has space for a record of the given size in bytes. The steps
+// are:
 //
 //  1. Sync the active segment.
-//  2. Write the new segment's header and opening group into a spare file, and sync it.
+//  2. Write the new segment's header and first commit group into a spare file, and sync it.
 //  3. Rename the spare and sync the directory. The new segment now exists.
-//  4. Write the seal into the old segment, and sync it. From now on, replay requires the new segment to exist.
+//  4. End the old segment with a seal, a header which states that the next segment exists, and sync it.
 //  5. Switch appends to the new segment.
 //
-// The seal is written after the new segment exists, so that a crash between the two steps does not look like a lost
+// The seal is written after the new segment exists, so that a crash between steps 3 and 4 does not look like a lost
 // segment. The seal must be durable before any record is appended to the new segment, so that replay notices if that
 // segment is lost.
 func (l *Log) rotate(need int) error {

@@ -26,7 +26,8 @@ type walker struct {
 	mark   groupHeader // the end marker to expect at off if the log ends there
 	groups int
 
-	// unproven lists the commit groups that no later header in this segment shows to be durable, oldest first.
+	// unproven lists the commit groups that may not be durable, oldest first. A commit group is removed from the list
+	// once the Durable field of a later header in this segment covers it.
 	unproven []groupPos
 }
 
@@ -50,8 +51,8 @@ type ending struct {
 	claims int64  // the estimated size of the invalid data in bytes
 }
 
-// openWalker loads the named file and checks that it is segment id of the node owner. It reads into buf if that is
-// large enough. buf may be nil.
+// openWalker loads the named file and checks that it has the given segment ID and belongs to the given node. It reads
+// into buf if buf is large enough. buf may be nil.
 func openWalker(fsys FS, name string, id uint64, owner Identity, buf []byte) (*walker, error) {
 	f, err := fsys.OpenRead(name)
 	if err != nil {

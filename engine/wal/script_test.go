@@ -31,7 +31,7 @@ type run struct {
 	items    []item
 	returned int // number of items whose call has returned; these must survive a process crash
 	acked    int // number of items covered by the last successful sync
-	before   int // the previous value of acked; items between the two are in the last commit group
+	before   int // the previous value of r.acked; items[before:acked] are in the last commit group
 
 	slots  map[wire.GroupID]wire.Slot
 	asked  map[wire.GroupID]wire.Slot // trim points that could not be written because the disk was full
@@ -41,10 +41,10 @@ type run struct {
 	found []item // the items as the last replay found them
 
 	restarting bool // the log is being closed and reopened
-	// unsure is 1 + the index of a trim item that failed with a FullError, or 0 if there is none. Its record may be on
-	// disk partly, or even completely except for the end marker.
+	// unsure is 1 + the index of a trim item that failed with a FullError, or 0 if there is none. The model cannot tell
+	// whether replay will find this trim, because the failed write may have stored part or all of its record.
 	unsure  int
-	instead []item // later failed trims, which were written at the same offset as the unsure one
+	instead []item // later failed trims, which were written at the same offset as the trim in r.unsure
 }
 
 // newRun creates a log for the given node on m and returns a run for it.
@@ -141,7 +141,8 @@ func (r *run) give(recs ...wire.Record) error {
 	return err
 }
 
-// overwritten removes the unsure trim from the model, because a later write has overwritten its record.
+// overwritten removes the failed trim (see run.unsure) from the model, because a later write has overwritten its
+// record.
 func (r *run) overwritten() {
 	if r.unsure > 0 {
 		r.items, r.unsure, r.instead = slices.Delete(r.items, r.unsure-1, r.unsure), 0, nil
@@ -160,7 +161,7 @@ func (r *run) sync(sync func() (wire.LSN, error), durable bool) error {
 	return err
 }
 
-// ack marks all items as acknowledged, except for an unsure trim.
+// ack marks all items as acknowledged, except for a failed trim (see run.unsure).
 func (r *run) ack() {
 	sure := len(r.items)
 	if r.unsure > 0 {
@@ -242,7 +243,8 @@ func stateOf(items []item) summary {
 	return s
 }
 
-// is reports whether the replayed state r equals s. Leading votes may be missing from r if they were trimmed.
+// The is method reports whether the replayed state r equals s. Leading votes may be missing from r if they were
+// trimmed.
 func (s *summary) is(r *recovered) bool {
 	missing := len(s.votes) - len(r.votes)
 	if missing < 0 || r.members == 0 || !slices.Equal(s.votes[missing:], r.votes) ||
@@ -257,8 +259,9 @@ func (s *summary) is(r *recovered) bool {
 	return true
 }
 
-// reached returns the length of the prefix of items that matches the replayed state, or false if no prefix matches. If
-// a trim is unsure, reached tries each record that could be at its offset. It stores the matching items in r.found.
+// reached returns the length of the prefix of r.items that matches the replayed state, or false if no prefix matches.
+// If a trim failed (see run.unsure), it tries each record that could be at that trim's offset. It stores the matching
+// items in r.found.
 func (r *run) reached(rec *recovered) (int, bool) {
 	r.found = r.items
 	n, ok := prefix(r.found, rec)
@@ -302,8 +305,8 @@ var outcomeNames = [outcomes]string{"complete", "torn tail", "refused", "ambiguo
 
 func (o outcome) String() string { return outcomeNames[o] }
 
-// outcome classifies a replay that returned rec and v, or failed with err. n is the number of items that survived. bad
-// is non-nil if the result violates the log's guarantees.
+// outcome classifies a replay that returned rec and v, or failed with err. It also returns the number of items that
+// survived, and an error if the result violates the log's guarantees.
 func (r *run) outcome(rec *recovered, v Verdict, err error) (o outcome, n int, bad error) {
 	if err != nil {
 		return refused, 0, namesFile(err)
@@ -346,8 +349,8 @@ func (r *run) fork(m *vfs.Mem, l *Log, c Config, n int) *run {
 	return f
 }
 
-// configOn returns the run's configuration with m as the file system. salt makes the salts of new segments differ from
-// earlier ones.
+// configOn returns the run's configuration with m as the file system. The salt argument makes the CRC seeds of new
+// segments differ from earlier ones.
 func (r *run) configOn(m *vfs.Mem, salt uint64) Config {
 	c := r.c
 	c.FS = m
@@ -366,8 +369,8 @@ type tally struct {
 
 func newTally() *tally { return &tally{counts: map[string]*[outcomes]int{}} }
 
-// note counts an outcome in the given row. It records a failure, described by what, if bad is non-nil or the outcome is
-// not in allowed.
+// note counts outcome o in the given row. If the error argument is non-nil or o is not an allowed outcome, it also
+// records a test failure with the given description.
 func (t *tally) note(row string, o outcome, bad error, what string, allowed ...outcome) {
 	c := t.counts[row]
 	if c == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// image is the initial content of a segment: the segment header and the opening group.
+// image is the initial content of a segment: the segment header and the first commit group (see Log.opening).
 type image struct {
 	header segmentHeader
 	group  groupHeader
@@ -18,8 +18,8 @@ type image struct {
 	pos    int64  // offset of the next commit group
 }
 
-// newImage builds the initial content of a segment. It sets the header's Size to size, or to more if that is necessary
-// to fit one more record of need bytes.
+// newImage builds the initial content of a segment. The segment gets the requested size, unless it must be larger to
+// fit one more record. The need argument is that record's size in bytes.
 func newImage(h segmentHeader, opening []wire.Record, size int64, need int) *image {
 	img := &image{header: h}
 	length := 0

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// spareManager manages the spare segment files. It creates a spare in advance when the log asks for one, and turns
-// obsolete segments into spares. Creating and removing files is slow, so a background goroutine does it, and appends
-// wait only if they fill segments faster than spares can be created. With Config.Foreground, the log's owner goroutine
-// does this work.
+// spareManager manages the spares, which are files that are ready to become the next segment. It creates a spare in
+// advance when the log asks for one, and turns segments that are no longer needed into spares. Creating and removing
+// files is slow, so a background goroutine does this work. Appends wait only if they fill segments faster than spares
+// can be created. With Config.Foreground, the goroutine that calls the log does the work instead.
 //
 // Spares are only an optimization. A transient error, such as a full disk, therefore does not fail the log, and the
 // operation is retried later.

@@ -6,14 +6,14 @@ import (
 )
 
 // Trim tells the log that a durable snapshot covers Paxos group g's slots below the given one. Segments that no group
-// needs any more become spares or are removed, oldest first.
+// needs any more are then obsolete. They are kept for reuse or removed, oldest first.
 //
 // Trim appends a trim record, which normally becomes durable with the next Sync. If the record makes a segment
-// obsolete, Trim syncs it under every policy before touching that segment. The record's commit group names the oldest
-// segment still needed, which lets replay tell an obsolete segment from a lost one.
+// obsolete, Trim syncs the record first, whatever the fsync policy. The header written with the record names the oldest
+// segment still needed, which lets replay tell a removed segment from a lost one.
 //
-// After a *FullError, no trim record was written and no segment was freed. The group's next Trim makes up for the
-// failed one, whichever slot it is called with.
+// After a *FullError, no trim record was written and no segment was freed. The log remembers the requested slot, so the
+// group's next Trim also does the work of the failed one.
 func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	if err := l.ready(); err != nil {
 		return err
@@ -52,8 +52,8 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 }
 
 // writeMark writes a trim record in a commit group that names the oldest segment still needed, and returns the number
-// of segments that became obsolete. If the write fails, it rolls back s.trimmed and l.oldest. Otherwise the next commit
-// group would declare segments obsolete although no trim record covers their votes.
+// of segments that became obsolete. If the write fails, it rolls back s.trimmed and l.oldest. Without the rollback, the
+// next commit group would declare segments obsolete although no trim record covers their votes.
 func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
 	recs := []wire.Record{rec}
 	if fits, _ := l.fit(recs); fits == 0 {
@@ -77,8 +77,9 @@ func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
 	return n, err
 }
 
-// unneeded returns the number of sealed segments, counting from the oldest, that no Paxos group needs any more.
-// Segments must be freed oldest first, because each one passes its promises and trim points on to the segment after it.
+// unneeded returns the number of sealed segments, counting from the oldest, that no Paxos group needs any more. It
+// stops at the first segment that is still needed, because the log must have no gaps: each segment passes its promises
+// and trim points on to the next one.
 func (l *Log) unneeded() (n int) {
 	for n < len(l.sealed) && !l.groups.needed(l.sealed[n].max) {
 		n++
@@ -105,9 +106,9 @@ func (l *Log) noteHolders() {
 	l.holders.Store(&ids)
 }
 
-// Holders returns the Paxos groups whose votes keep the oldest segment alive, or nil if the log is within
-// Config.HoldMax. A group that rarely writes can otherwise pin all the segments that other groups have filled since.
-// Holders is safe to call from any goroutine.
+// Holders returns the Paxos groups that still have untrimmed votes in the oldest segment, or nil if the log's size is
+// within Config.HoldMax. Segments are freed oldest first, so until these groups are trimmed, no later segment can be
+// freed either. This typically happens with a group that rarely writes. Holders is safe to call from any goroutine.
 func (l *Log) Holders() []wire.GroupID {
 	if ids := l.holders.Load(); ids != nil {
 		return *ids

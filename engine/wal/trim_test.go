@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fill appends and syncs votes of Paxos group g, starting at slot, until segment id is the active one. It returns the
-// next unused slot.
+// fill appends and syncs votes of Paxos group g, starting at the given slot, until the active segment has the given ID.
+// It returns the next unused slot.
 func fill(t testing.TB, l *Log, g wire.GroupID, slot wire.Slot, id uint64) wire.Slot {
 	t.Helper()
 	for ; l.active.id < id; slot++ {
