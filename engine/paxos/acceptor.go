@@ -41,7 +41,7 @@ func (a *acceptor) admits(m *wire.Message, b wire.Ballot) bool {
 // refuses reports whether this acceptor has promised a ballot above b for all slots.
 func (a *acceptor) refuses(b wire.Ballot) bool { return refuses(a.promised, b) }
 
-// reject tells the sender of m that its ballot b was refused and that it must exceed the ballot promised.
+// reject tells the sender of m that its ballot b was refused. promised is the ballot that the sender must exceed.
 func (a *acceptor) reject(m *wire.Message, b, promised wire.Ballot) {
 	a.count.stale++
 	a.send(m.From, &wire.Message{Kind: wire.KindReject, Ballot: b, Slot: m.Slot, Promised: promised}, 0)
@@ -64,12 +64,13 @@ func (a *acceptor) promise(b wire.Ballot) wire.LSN {
 // renew records the current promise again in order to persist the chosen prefix and the incarnations stored with it.
 func (a *acceptor) renew() wire.LSN { return a.promise(a.promised) }
 
-// report sends all votes in slots >= from to a candidate or to a recovering replica. One reply is a burst of a few
-// parts, and the receiver sends another request for the remaining slots. Each part covers a range of slots and the
-// ranges must join without gaps, so combining parts of different replies can never omit a slot.
+// report sends this acceptor's votes in slots >= from to a candidate or to a recovering replica. One reply consists of
+// at most PromiseBurst messages, called parts, and the receiver sends another request for the remaining slots. Each
+// part names the range of slots that it covers. The receiver joins only ranges without a gap between them, so it cannot
+// miss a slot even if it combines parts of different replies.
 //
-// Bursts are needed because, with a window of large batches, a complete promise is larger than the queues between two
-// nodes. The queues would drop its tail every time, and no node would ever be elected.
+// Replies are limited because a complete promise for many large batches would overflow the queues between two nodes.
+// The queues would drop its tail every time, and no node would ever be elected.
 func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot) {
 	if a.reported.has(to) {
 		return // reply once per Output: a promise is large, and a repeated request would get the same reply

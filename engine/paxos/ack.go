@@ -8,8 +8,8 @@ import (
 // This file delivers the acceptor's votes to the learners: to other nodes in an Accepted message, and to the local
 // learner through a queue. In both cases delivery waits until the vote is durable.
 
-// acknowledge queues the Accepted message for a vote that the node with index from requested. tag identifies the value
-// at a fast ballot and is 0 otherwise.
+// acknowledge queues the Accepted message for our vote in slot s at ballot b. from is the index of the node that
+// requested the vote. tag identifies the value at a fast ballot and is 0 otherwise.
 func (a *acceptor) acknowledge(from int, b wire.Ballot, s wire.Slot, tag uint64) {
 	to := a.audience(from, tag)
 	if to.has(a.self) {
@@ -31,8 +31,8 @@ func (a *acceptor) hasCounted(s wire.Slot, b wire.Ballot) bool {
 	return e != nil && (e.votes.ballot == b && e.votes.nodes.has(a.self) || e.votersAt(b).has(a.self))
 }
 
-// audience returns the nodes to notify of a vote that the node with index from requested. At a fast ballot they include
-// the coordinator.
+// audience returns the nodes to notify of a vote. from is the index of the node that requested the vote. At a fast
+// ballot (tag != 0), the coordinator is notified too.
 func (a *acceptor) audience(from int, tag uint64) nodeSet {
 	to := a.members.learners(from)
 	if i := a.index(a.promised.Node()); tag != 0 && i >= 0 {

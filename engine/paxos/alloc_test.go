@@ -66,8 +66,8 @@ func (h *hotPath) step(r *Replica, f *wire.Buffer) {
 	f.Release()
 }
 
-// drain takes r's output and marks its records durable. It stores in keep the first frame with the given kind and
-// destination, and releases all other frames.
+// drain takes r's output and marks its records durable. The first frame with the given kind and destination is stored
+// in *keep, and all other frames are released.
 func (h *hotPath) drain(r *Replica, kind wire.Kind, to wire.NodeID, keep **wire.Buffer) {
 	out := r.Output()
 	for _, rec := range out.Records {
@@ -126,7 +126,8 @@ func newFastPath(t testing.TB, batchBytes int) *fastPath {
 	return p
 }
 
-// slot proposes one value on the node with index at, and has every node vote for it, learn it, apply it and trim it.
+// slot proposes one value and has every node vote for it, learn it, apply it and trim it. The parameter at is the index
+// of the proposing node.
 func (p *fastPath) slot(t testing.TB, at int) {
 	f := wire.NewAccept(len(p.batch) + wire.TagSize)
 	f.Append(p.batch)

@@ -82,7 +82,7 @@ type standby struct {
 	goal         wire.Slot // the chosen prefix at tick healthySince
 	chosen       wire.Slot // the chosen prefix as of the last tick
 	moved        uint64    // last tick at which the chosen prefix grew or no slot was open
-	own          wire.Slot // this replica durably holds the slots up to own once the record at mark is durable
+	own          wire.Slot // our chosen prefix when the mark field was set; durable once that LSN is durable
 	mark         wire.LSN
 }
 
@@ -245,7 +245,8 @@ func (r *Replica) onHeld(m *wire.Message) {
 	}
 }
 
-// heldHere marks the values that this main node holds in slots up to s as chosen (A3).
+// heldHere handles a peer's report that every main node holds the chosen values up to slot s. It marks our values in
+// those slots as chosen, and starts recovery if one is missing (A3).
 func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
 	for t := rc.learner.chosen + 1; t <= min(s, rc.log.last()); t++ {
 		if e := rc.log.get(t); e.frame != nil && !e.chosen {
@@ -310,9 +311,9 @@ func (l *learner) forgetTo(s wire.Slot) bool {
 	return true
 }
 
-// reaches reports whether m.Slot is close enough for an auxiliary to vote in it. An auxiliary knows the leader's
-// progress only from m, and its log begins at the first slot in which it was asked to vote. The limit is therefore
-// measured from m.Chosen and from the slots that it already holds.
+// reaches reports whether m.Slot is within the range of slots that this auxiliary can store. An auxiliary's own chosen
+// prefix may be far behind the leader's, so the range is not measured from that prefix. Instead, m.Slot must be within
+// wire.SlotsAheadMax of both m.Chosen and the slots already in the log.
 func (a *acceptor) reaches(m *wire.Message) bool {
 	if m.Slot == 0 || m.Slot <= m.Chosen || m.Slot-m.Chosen > wire.SlotsAheadMax {
 		return false
@@ -320,9 +321,10 @@ func (a *acceptor) reaches(m *wire.Message) bool {
 	return a.log.count == 0 || m.Slot+wire.SlotsAheadMax >= a.log.base && m.Slot <= a.log.last()+wire.SlotsAheadMax
 }
 
-// worthLearning returns the last slot that this replica should fetch, given that the leader has the slots up to upTo.
-// An auxiliary fetches only the gap between T and the slots it voted in, so that it can serve all of them to other
-// nodes. It fetches nothing if the gap is larger than the number of slots chosen between two Held messages.
+// worthLearning returns the last slot that this replica should fetch. upTo is the last slot that the leader can supply,
+// and a main node fetches all of them. An auxiliary fetches only the gap between the slots it has discarded and the
+// slots it voted in, so that it can serve a contiguous range to other nodes. It fetches nothing if the gap is larger
+// than the number of slots chosen between two Held messages.
 func (l *learner) worthLearning(upTo wire.Slot) wire.Slot {
 	if !l.aux.self {
 		return upTo

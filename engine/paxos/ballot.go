@@ -20,7 +20,8 @@ const ballotRefill = 8
 
 func (bs *ballots) tick() { bs.jump = min(bs.jump+ballotRefill, wire.BallotJumpMax) }
 
-// tooHigh reports whether b would use up the counter too fast.
+// tooHigh reports whether b would raise the ballot counter by more than is currently allowed. The limit keeps a faulty
+// peer from exhausting the counter.
 func (bs *ballots) tooHigh(b wire.Ballot) bool {
 	return b.Counter() > bs.counter && b.Counter()-bs.counter > bs.jump
 }
@@ -75,7 +76,8 @@ func (bs *ballots) classic(b wire.Ballot) wire.Ballot {
 	return b
 }
 
-// rule returns the parameters for picking a value once reporters have reported their votes in configuration c.
+// rule returns the parameters that choice.pick needs for a slot decided by configuration c. reporters is the set of
+// nodes that have reported their votes.
 func (bs *ballots) rule(c *configuration, reporters nodeSet) rule {
 	if !bs.pairs {
 		return rule{}

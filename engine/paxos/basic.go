@@ -28,7 +28,7 @@ type basic struct {
 	since   uint64
 	timeout uint64
 
-	above uint32 // highest ballot counter in any Reject; a recovered node refuses lower ones in all slots
+	above uint32 // highest ballot counter in any Reject; applies to all slots, as a recovered node's promise does
 	pace  uint64 // estimated ticks per round, used as the unit of back-off
 
 	stats BasicStats
@@ -43,9 +43,9 @@ type run struct {
 	ballot wire.Ballot
 	grants tally        // promises received at ballot
 	found  wire.Vote    // the highest vote among those promises and our own log
-	from   *wire.Buffer // the frame that found points into (one reference), or nil if no vote was found
+	from   *wire.Buffer // the frame that holds found.Value (one reference), or nil if there is no vote
 	value  *wire.Buffer // the value from Propose (one reference), or nil if we are only finishing the slot
-	sent   wire.Ballot  // last ballot at which value was sent; 0 if never sent, so it cannot be chosen
+	sent   wire.Ballot  // last ballot at which we sent run.value; 0 if unsent, so it cannot be chosen here
 	above  uint32       // highest ballot counter seen in the slot; our next ballot exceeds it
 	lost   int          // number of ballots abandoned
 	at     uint64       // tick of the last transmission or, while waiting, of the next attempt
@@ -317,9 +317,9 @@ func (r *basic) endRun(s wire.Slot, e *entry) {
 	r.remove(u, i)
 }
 
-// displace moves u's value to another slot, while u continues in order to finish its own slot. A replica that is not
-// accepting proposals does not start another slot, because it would keep leaving slots for other nodes to finish. In
-// that case the value's outcome is reported as unknown.
+// displace moves u's value to another slot. The run u continues without a value, in order to finish its own slot. If
+// this replica has stopped accepting proposals, displace instead reports the value's outcome as unknown. Such a replica
+// would only keep opening slots that other nodes have to finish.
 func (r *basic) displace(u *run) {
 	f := u.value
 	if r.election.role != Proposer {
@@ -438,8 +438,8 @@ func (r *basic) listen(m *wire.Message) {
 	}
 }
 
-// rejoin returns one of our own ballots. Each slot has its own promise in this mode, so other nodes do not rely on a
-// promise for all slots.
+// rejoin returns the ballot to promise for all slots after recovery. It can be one of our own ballots, because in this
+// mode other nodes rely only on per-slot promises.
 func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.ballots.counter, r.c.Self) }
 
 func (r *basic) uncount(i int) {

@@ -18,9 +18,9 @@ func (r *basic) tick() {
 		case u.phase == preparing && r.now-u.at >= uint64(r.c.RetransmitTicks):
 			r.askSlot(u)
 		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) || u.tight && u.slot == r.learner.chosen+1):
-			// Every node has space for the value of the next slot, so a tight run resends as soon as its slot is next.
-			// If the value arrived too late, other nodes would fill the slot with a no-op, the value would move to
-			// another slot, and the same would happen there.
+			// If u.tight is set, the peers probably refused the value for lack of space. They always have space for the
+			// slot just above the chosen prefix, so resend as soon as u.slot is that slot. Otherwise they would fill
+			// the slot with a no-op, the value would move to another slot, and the same would happen there.
 			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
 			e := r.log.get(u.slot)
 			r.resendFrame(e.frame, r.members.configOf(u.slot).nodes&^e.votes.nodes)
@@ -44,8 +44,8 @@ func (r *basic) hearsQuorum() bool {
 }
 
 // qualify decides whether this replica accepts proposals, which it does only while it hears from a quorum. With
-// BackoffDistinguished, only the first node that hears from a quorum accepts them. If two nodes both believe they are
-// first, they merely compete for slots, which is safe.
+// BackoffDistinguished, it must also have the lowest ID among the nodes that hear from a quorum. If two nodes both
+// believe that they do, they merely compete for slots, which is safe.
 func (r *basic) qualify() {
 	eligible := r.hearsQuorum()
 	role, leader := Follower, wire.NodeID(0)
@@ -82,8 +82,9 @@ func (r *basic) retire(why string) {
 	r.event(Event{Kind: EventResting, Reason: why})
 }
 
-// sendBeacon broadcasts this replica's progress. The ballot's counter is 1 if the replica hears from a quorum and 0
-// otherwise. While reads are pending, the beacon also asks the peers for their highest voted slot.
+// sendBeacon broadcasts this replica's progress in a Heartbeat message. The message uses its ballot counter as a flag:
+// 1 if this replica hears from a quorum, and 0 otherwise. While reads are pending, the beacon also asks the peers for
+// their highest voted slot.
 func (r *basic) sendBeacon() {
 	r.election.beat = r.now
 	m := wire.Message{

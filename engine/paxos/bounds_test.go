@@ -21,7 +21,7 @@ func feed(r *Replica, m wire.Message) []wire.Record {
 // frames.
 func drain(r *Replica) []wire.Record { return drainSeeing(r, func(*wire.Message) {}) }
 
-// drainSeeing is like drain, but also passes each outgoing message to see.
+// drainSeeing is like drain, but also calls the see function for each outgoing message.
 func drainSeeing(r *Replica, see func(*wire.Message)) []wire.Record {
 	out := r.Output()
 	recs := append([]wire.Record(nil), out.Records...)

@@ -65,7 +65,8 @@ type changing struct {
 	round      catchUp
 }
 
-// catchUp is one catch-up round. The future members must learn the slots that were chosen at its start before it ends.
+// catchUp is one catch-up round. To pass the round, the future members must learn every slot up to goal, the chosen
+// prefix at the start of the round, before the round ends.
 type catchUp struct {
 	goal  wire.Slot
 	began uint64    // tick at which the round began
@@ -338,8 +339,8 @@ func (l *leader) stallReason(next *configuration) string {
 		next.accept, len(next.Members), l.nodes[last], l.peers[last].chosen, l.learner.chosen)
 }
 
-// learned returns the nodes that have durably learned every slot up to s. This replica is included once the record at
-// mark is durable.
+// learned returns the nodes that have durably learned every slot up to s. This replica is included once its records up
+// to the LSN mark are durable.
 func (l *leader) learned(s wire.Slot, mark wire.LSN) (set nodeSet) {
 	for i := range l.peers {
 		if i == l.self && l.disk.durable >= mark || i != l.self && l.followers[i].learned >= s {
@@ -349,8 +350,9 @@ func (l *leader) learned(s wire.Slot, mark wire.LSN) (set nodeSet) {
 	return set
 }
 
-// askLate asks nodes for a promise that covers only slots beyond those proposed, at most once per RetransmitTicks.
-// Their replies also show how much they have durably learned. It skips nodes that have not learned slot s yet.
+// askLate sends a Prepare to the given nodes after this replica has already become leader. The Prepare covers only
+// slots that have not been proposed yet. Each reply carries a promise and the node's durable chosen prefix. askLate
+// skips nodes that have not learned slot s yet, and sends at most once per RetransmitTicks.
 func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	for i := range l.peers {
 		if l.peers[i].chosen < s {

@@ -29,22 +29,24 @@ type gated struct {
 }
 
 type testNode struct {
-	id             wire.NodeID
-	r              *Replica      // nil while the node is down
-	disk           [][]byte      // encoded records; disk[:synced] always survives a crash
-	said           []wire.Record // disk, decoded and without frames; at a fast ballot, Chosen holds the value's tag
-	synced         int
-	base           int // number of records on disk when the node last started
-	lsn            wire.LSN
-	waiting        []gated
-	applied        wire.Slot
-	snapshot       wire.Slot
-	forgot         wire.Slot              // auxiliary only: votes up to this slot are durably discarded
-	forgets        wire.Slot              // the value that forgot takes after the next sync
-	members        Memberships            // configurations as of the applied slot
-	snapped        Memberships            // configurations as of the snapshot
-	joined         bool                   // the node is not an initial member
-	knows          wire.NodeID            // the only member that a joining node knows, or 0 if it knows all initial members
+	id   wire.NodeID
+	r    *Replica // nil while the node is down
+	disk [][]byte // encoded records; disk[:synced] always survives a crash
+	// the records in disk, decoded and without frames; for a fast vote, Chosen holds the tag
+	said     []wire.Record
+	synced   int
+	base     int // number of records on disk when the node last started
+	lsn      wire.LSN
+	waiting  []gated
+	applied  wire.Slot
+	snapshot wire.Slot
+	forgot   wire.Slot   // auxiliary only: votes up to this slot are durably discarded
+	forgets  wire.Slot   // the value of the forgot field after the next sync
+	members  Memberships // configurations as of the applied slot
+	snapped  Memberships // configurations as of the snapshot
+	joined   bool        // the node is not an initial member
+	// the only member that a joining node knows, or 0 if it knows all initial members
+	knows          wire.NodeID
 	addr           string                 // the address that the node listens on
 	calls          map[wire.NodeID]string // the address at which the node dials each peer
 	recoveryReason string                 // why the node is recovering, or "" if it is not
@@ -285,7 +287,7 @@ func (c *simCluster) start(nd *testNode) {
 // auxiliary reports whether the node is an auxiliary.
 func (nd *testNode) auxiliary(c *simCluster) bool { return slices.Contains(c.cfg.Auxiliary, nd.id) }
 
-// told returns the slot up to which the node may send Accepted without having a vote on disk.
+// told returns the highest slot for which the node may send Accepted without having a vote on disk.
 func (nd *testNode) told(c *simCluster) wire.Slot {
 	if nd.auxiliary(c) {
 		return nd.r.learner.trimmed
@@ -306,7 +308,7 @@ func (c *simCluster) forgetVotes(nd *testNode, s wire.Slot) {
 	}
 }
 
-// crash stops a node. The first keep unsynced records survive.
+// crash stops a node. keep is the number of unsynced records that survive, oldest first.
 func (c *simCluster) crash(nd *testNode, keep int) {
 	nd.r.Close()
 	nd.r = nil
@@ -754,8 +756,8 @@ func (c *simCluster) install(from, to *testNode) {
 	c.stats["installs"]++
 }
 
-// settle delivers, syncs and ticks without faults for at most the given number of rounds. It stops early, and returns
-// true, when done returns true.
+// settle delivers, syncs and ticks without faults for at most the given number of rounds. It stops early and returns
+// true as soon as done() is true.
 func (c *simCluster) settle(rounds int, done func() bool) bool {
 	for range rounds {
 		c.time += 20

@@ -23,14 +23,14 @@ type slotRecovery struct {
 	slot   wire.Slot
 	grants tally
 	found  choice
-	frames []*wire.Buffer // the frames that found points into; one reference each
+	frames []*wire.Buffer // the frames that hold the values in slotRecovery.found; one reference each
 	lsn    wire.LSN       // LSN of our own promise
 	at     uint64         // tick of the last Prepare
 	began  uint64         // tick of the last activity in the slot before recovery began
 }
 
-// lead finishes the slots found in phase 1 at the classic ballot, and then opens all later slots to values from any
-// node.
+// lead completes phase 1. At the classic ballot, it finishes the slots for which votes were reported. It then opens all
+// later slots to values from any node.
 func (r *fast) lead(found []foundVote) {
 	l := r.proposer.newLeader(len(found))
 	l.finish(found, func(s wire.Slot, f *wire.Buffer) {
@@ -285,8 +285,8 @@ func (r *fast) recoverOpen() {
 			}
 		default:
 			if e.sent < r.proposer.leading.began || e.sent == 0 || e.frame == nil && r.learner.full(s) {
-				// Restart the timer. Either this leader has only just seen the slot, or we have no space for its value
-				// until the slot is the next one.
+				// Restart the slot's timer. Either this leader has only just seen the slot, or we have no space for the
+				// slot's value until all earlier slots are chosen.
 				e.sent = r.now
 			}
 			if r.now-e.sent >= uint64(r.c.HoleTicks) {

@@ -33,7 +33,7 @@ func (e *election) beatDue() bool { return e.now-e.beat >= uint64(e.c.HeartbeatT
 // starting competing elections.
 func (e *election) restart() { e.waitFor(uint64(e.c.ElectionTicks), uint64(e.c.ElectionTicks)) }
 
-// waitFor schedules an election after ticks plus a random delay of less than jitter.
+// waitFor sets the election deadline to now + ticks, plus a random delay in [0, jitter).
 func (e *election) waitFor(ticks, jitter uint64) { e.deadline = e.now + ticks + e.rng.below(jitter) }
 
 // letOthersLead delays our next election, so that another node wins first.
@@ -96,7 +96,8 @@ func (e *election) leaderGone(n wire.NodeID) {
 func (e *election) onResign(m *wire.Message) {
 	e.lease.release(m.From, m.Ballot)
 	if m.Ballot == e.ballot && e.leader == m.From {
-		late := e.now-e.heard >= resignDelayTicks // a delayed Resign means that the leader notified its successor first
+		// in a leadership transfer, all nodes but the successor get the Resign late
+		late := e.now-e.heard >= resignDelayTicks
 		e.leaderGone(m.From)
 		if f := e.members.preferredLeader(); late || f != 0 && f != m.From && f != e.c.Self {
 			e.deadline += 4 * uint64(e.c.HeartbeatTicks) // give the successor a head start

@@ -16,7 +16,7 @@ type env struct {
 	rng rng
 
 	self  int           // this replica's index in nodes
-	nodes []wire.NodeID // the contacts: current, former and possibly future members; nodeSet uses these indexes
+	nodes []wire.NodeID // known nodes ("contacts"): past, current and future members; nodeSet indexes this slice
 	peers []peer        // indexed like nodes; our own entry is unused
 	aux   auxiliaries
 
@@ -80,8 +80,9 @@ func (x *env) record(rec wire.Record) wire.LSN {
 // send queues a message to one peer. gate is the LSN that must be durable before the message is sent, or 0.
 func (x *env) send(to wire.NodeID, m *wire.Message, gate wire.LSN) {
 	if x.c.Join && x.disk.durable == 0 && gate == 0 {
-		// The leader may add this joining node because of this message, and a member that restarts with an empty log is
-		// treated as having lost its data. So wait until the first records are durable.
+		// This message may lead the leader to make this joining node a member. If the node then crashed with its log
+		// still empty, it would be treated as having lost its data. So hold the message until the first records are
+		// durable.
 		gate = x.disk.lsn
 	}
 	x.sign(m)

@@ -25,8 +25,9 @@ type eviction struct {
 	bytes int64
 }
 
-// Evict releases the values of applied slots, except for the most recent keep bytes. The caller must be able to read
-// back the records that it received from Output (see Lacks). Only ModeMulti evicts.
+// Evict releases the values of applied slots from memory. keep is the number of bytes of the most recent values to
+// retain. The caller must be able to read back the records that it received from Output (see Lacks). Only ModeMulti
+// evicts.
 func (r *Replica) Evict(keep int64) {
 	l, ev := &r.log, &r.log.eviction
 	end := l.get(r.learner.applied)
@@ -85,8 +86,9 @@ func (r *Replica) lacksForFetch(first, until wire.Slot) wire.Slot {
 	return r.Evicted(first, r.learner.lastInReply(first, until))
 }
 
-// lacksToReport returns the first evicted slot that a promise starting at first may include, or 0. It scans at least as
-// far as cutPromise does, where each part holds PromiseBytes of votes or a single larger vote.
+// lacksToReport returns the first evicted slot that a promise for the slots >= first may include, or 0 if there is
+// none. It must scan at least as far as cutPromise does. cutPromise fills PromiseBurst parts, each with up to
+// PromiseBytes of votes or with a single larger vote.
 func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
 	budget := PromiseBurst * r.c.PromiseBytes
 	for s := max(first, r.log.base); s <= r.log.eviction.last && budget >= 0; s++ {
@@ -112,7 +114,8 @@ func (r *Replica) Evicted(first, last wire.Slot) wire.Slot {
 // reloadSlots is the maximum number of slots in a run returned by EvictedRun. fetchBytes limits the run's size.
 const reloadSlots = 1024
 
-// EvictedRun returns the last slot that is worth reloading together with the evicted slot first.
+// EvictedRun returns the end of a run of consecutive evicted slots that is worth reloading in one read. first is the
+// evicted slot at which the run starts.
 func (r *Replica) EvictedRun(first wire.Slot) (last wire.Slot) {
 	bytes := 0
 	for last = first; ; last++ {

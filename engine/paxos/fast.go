@@ -271,9 +271,9 @@ func (r *fast) resendOffers() {
 		if next := o.tight && o.slot == r.learner.chosen+1; !next && r.now-o.at < uint64(r.c.RetransmitTicks) || e.ballot > o.ballot {
 			continue
 		}
-		// Every node has space for the value of the next slot, so a tight offer is resent as soon as its slot is next.
-		// If it waited for the timeout, the slot would be recovered without the value, and the same would happen in the
-		// next slot.
+		// If o.tight is set, the peers probably refused the value for lack of space. They always have space for the
+		// slot just above the chosen prefix, so resend as soon as o.slot is that slot. If we waited for the timeout,
+		// the coordinator would recover the slot without the value, and the same would happen in the value's next slot.
 		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
 		r.resendFrame(o.frame, r.members.configOf(o.slot).nodes&^e.votersAt(o.ballot))
 	}
@@ -311,8 +311,8 @@ func (r *fast) askVoted() {
 	}, 0)
 }
 
-// fromCoordinator reports whether a single-slot Prepare comes from the coordinator that this replica has promised or
-// from a later one. If so, the replica follows that coordinator.
+// fromCoordinator reports whether the single-slot Prepare m comes from a coordinator whose fast ballot is at least our
+// promise. If so, this replica follows that coordinator.
 func (r *fast) fromCoordinator(m *wire.Message) bool {
 	base := fastOf(m.Ballot)
 	if !r.acceptor.admits(m, base) {

@@ -123,8 +123,8 @@ func (r *fast) voteFast(e *entry, s wire.Slot, b wire.Ballot, frame *wire.Buffer
 	}
 }
 
-// onAccept handles phase 2 at either the fast or the classic ballot. A proposer's Accept at a fast ballot is as good as
-// the coordinator's Any, because the proposer only uses the ballot after receiving Any.
+// onAccept handles phase 2 at either the fast or the classic ballot. It may vote at a fast ballot even if it missed the
+// coordinator's Any message, because a proposer uses that ballot only after receiving Any itself.
 func (r *fast) onAccept(m *wire.Message, from int) {
 	base := fastOf(m.Ballot)
 	if r.acceptor.refuses(base) {

@@ -84,7 +84,7 @@ func (l *learner) sendFetch() {
 	l.ask(from, l.fetch.until)
 }
 
-// ask asks node n for the slots above the chosen prefix, up to and including until.
+// ask sends node n a Fetch for the slots in the range (l.chosen, until].
 func (l *learner) ask(n wire.NodeID, until wire.Slot) {
 	l.send(n, &wire.Message{Kind: wire.KindFetch, Slot: l.chosen + 1, Until: until}, 0)
 }
@@ -117,8 +117,8 @@ func (l *learner) onFetch(m *wire.Message, from int) (sent int, ok bool) {
 	return sent, true
 }
 
-// lastInReply returns the last slot to include in the reply to a Fetch of the slots first through until. first must not
-// be trimmed.
+// lastInReply returns the last slot to include in the reply to a Fetch for the range [first, until]. The range must not
+// start in a trimmed slot.
 func (l *learner) lastInReply(first, until wire.Slot) wire.Slot {
 	s := first
 	for bytes := 0; s <= min(until, l.chosen, first+fetchSlots) && bytes < 2*fetchBytes; s++ {

@@ -17,7 +17,7 @@ type incarnations struct {
 	remembered map[wire.NodeID]uint64 // incarnations loaded from disk, for nodes that become contacts later
 	stamp      []byte                 // numbers, encoded for messages and records; empty if all are 0
 	recorded   bool                   // whether the latest promise record contains the current stamp
-	order      []int                  // scratch space for ascending
+	order      []int                  // scratch space for the ascending method
 }
 
 // recall sets node i's incarnation to the one loaded from disk. i may be a new index.
@@ -55,10 +55,10 @@ func (ins *incarnations) isCurrent(m *wire.Message, from int) bool {
 	return true
 }
 
-// counterTaken reports whether m is a recovery request for an incarnation whose counter (the high 32 bits) matches
-// the sender's known incarnation. Either the sender already recovered with that counter and forgot it, or the
-// request is a delayed one from an earlier process run. The incarnation that we knew first wins. Our reply names it,
-// and a sender that is still waiting retries with a higher counter.
+// counterTaken reports whether m is a recovery request that reuses an incarnation counter, which is the high 32 bits of
+// an incarnation number. This happens if the sender already recovered with that counter and forgot doing so, or if the
+// request was delayed from an earlier process run. We keep the incarnation that we saw first and include it in our
+// reply. If the sender is still recovering, it then retries with a higher counter.
 func (ins *incarnations) counterTaken(m *wire.Message, in wire.Incarnation) bool {
 	known := ins.numbers[ins.index(in.Node)]
 	return m.Kind == wire.KindHealRequest && in.Node == m.From && known != 0 && in.Number>>32 == known>>32
@@ -74,7 +74,7 @@ func incarnationOf(m *wire.Message, of wire.NodeID) uint64 {
 	}
 }
 
-// encode encodes the known incarnations, with own as this replica's number.
+// encode appends the known incarnations to dst. own is the incarnation number to list for this replica.
 func (ins *incarnations) encode(dst []byte, own uint64) []byte {
 	for _, i := range ins.ascending() {
 		n, number := ins.nodes[i], ins.numbers[i]

@@ -23,12 +23,13 @@ func refuses(promised, b wire.Ballot) bool {
 	return b < promised
 }
 
-// promisedUnder returns the promise that applies to the slot, which is the higher of the slot's own promise and all,
-// the promise for all slots.
+// promisedUnder returns the promise that applies to e's slot: max(e.promised, all). The parameter all is the acceptor's
+// promise for all slots.
 func (e *entry) promisedUnder(all wire.Ballot) wire.Ballot { return max(all, e.promised) }
 
-// prepare decides phase 1 at ballot b. If higher is 0, the acceptor may promise, and mustRecord reports whether it has
-// to record the promise first. Otherwise higher is the ballot that the proposer must exceed.
+// prepare decides how to answer a Prepare at ballot b; all is the acceptor's promise for all slots. If the result
+// higher is 0, the acceptor may promise, and mustRecord reports whether it has to record the promise first. Otherwise
+// higher is the ballot that the proposer must exceed.
 func (e *entry) prepare(b, all wire.Ballot) (higher wire.Ballot, mustRecord bool) {
 	if p := e.promisedUnder(all); refuses(p, b) {
 		return p, false

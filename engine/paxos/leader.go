@@ -13,14 +13,15 @@ import (
 type leader struct {
 	*proposer
 
-	next         wire.Slot      // the next slot to propose in
-	pending      []*wire.Buffer // phase 1 values for slots >= next, awaiting their configuration; nil for a chosen slot
-	barrier      wire.Slot      // slot of this leader's first own no-op; reads wait until it is chosen
-	began        uint64         // tick at which this leadership began
-	round        uint64         // current heartbeat round, used to confirm reads; always 0 in ModeFast
-	readQuorum   nodeSet        // first quorum to confirm a read since the last tick, or empty
-	partialRound bool           // the last heartbeat round went only to readQuorum
-	logFullSince uint64         // tick since which our log has been full, or 0 if it is not full
+	next wire.Slot // the next slot to propose in
+	// values from phase 1 whose slot's configuration is not known yet; nil for a chosen slot
+	pending      []*wire.Buffer
+	barrier      wire.Slot // slot of this leader's first own no-op; reads wait until it is chosen
+	began        uint64    // tick at which this leadership began
+	round        uint64    // current heartbeat round, used to confirm reads; always 0 in ModeFast
+	readQuorum   nodeSet   // first quorum to confirm a read since the last tick, or empty
+	partialRound bool      // the last heartbeat round went only to readQuorum
+	logFullSince uint64    // tick since which our log has been full, or 0 if it is not full
 	followers    [wire.NodesMax]follower
 
 	change      changing // the membership change in progress
@@ -45,9 +46,11 @@ type follower struct {
 }
 
 // finish completes phase 1. For each slot that the promises report, it learns the value if it is known to be chosen,
-// and otherwise proposes the highest-ballot vote again (P2c). It fills holes with no-ops. It then proposes a no-op of
-// its own, called the barrier. put must propose the frame in the given slot; a nil frame means that the slot is already
-// chosen.
+// and otherwise proposes the highest-ballot vote again (P2c). It fills holes with no-ops. It then proposes one more
+// no-op, called the barrier.
+//
+// finish calls the put function for each slot in order, with the frame to propose there. A nil frame means that the
+// slot is already chosen.
 func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
 	ev := Event{Kind: EventLeading, Ballot: l.election.ballot}
 	for i := range found {
@@ -202,9 +205,9 @@ func (l *leader) heardWithin(ticks int) nodeSet {
 // keeps leading, but clients should try other nodes as well.
 const aloneBeats = 4
 
-// tick sends heartbeats and reports whether this replica still leads. It steps down if no quorum replies, because a
-// partitioned leader must neither keep its clients waiting forever nor prevent a returning node from electing a
-// connected leader.
+// tick sends heartbeats and reports whether this replica still leads. The leader steps down if no quorum replies.
+// Otherwise a partitioned leader would keep its clients waiting forever, and could prevent the other nodes from
+// electing a leader that can reach a quorum.
 func (l *leader) tick() bool {
 	if !l.members.canChoose(l.alive()) {
 		l.stepDown("no quorum answers")
@@ -271,8 +274,8 @@ func (l *leader) sendHeartbeat() {
 	l.tellHeld()
 }
 
-// heartbeatTo sends a heartbeat to the given peers. Each peer gets its own frame, because the frame includes that
-// peer's highest known vote (see recovery.checkVote).
+// heartbeatTo sends a heartbeat to the given peers. Each peer gets its own frame, which names the highest slot in which
+// that peer has acknowledged a vote. The peer uses it to detect lost votes (see recovery.checkVote).
 func (l *leader) heartbeatTo(to nodeSet) {
 	for i, n := range l.nodes {
 		if to.has(i) && i != l.self {

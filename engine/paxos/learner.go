@@ -164,7 +164,7 @@ func (l *learner) advance() {
 }
 
 // extendPrefix extends the chosen prefix and returns its new end. A slot joins the prefix if it is already marked as
-// chosen, or if announcement a covers it and this replica voted in it at a's ballot.
+// chosen, or if the leader's announcement covers the slot and our vote there is at a.ballot.
 //
 // The ballots must match because a vote at a lower ballot may be for a value that lost. A vote at the leader's own
 // ballot is for the value that the leader proposed, and in a chosen slot that is always the chosen value (P2c).
@@ -242,8 +242,8 @@ func (l *learner) skipTo(s wire.Slot) {
 func (l *learner) hasSpace() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
 
 // full reports whether the log has no space for a value in slot s. LogBytesMax limits the untrimmed chosen slots, and
-// AheadBytesMax limits the slots above the chosen prefix. The second limit is waived for the next slot and raised for
-// replies to a Fetch, because those values extend the prefix. A refused value is later resent or fetched.
+// AheadBytesMax limits the slots above the chosen prefix. AheadBytesMax does not apply to slot l.chosen+1 and is raised
+// for replies to a Fetch, because those values let the prefix grow. A refused value is later resent or fetched.
 func (l *learner) full(s wire.Slot) bool {
 	if l.onlyVotes() { // an auxiliary has a single limit, whether or not its slots are chosen
 		return l.log.bytes > l.c.LogBytesMax

@@ -8,7 +8,7 @@ import (
 
 // entry is what a replica knows about one slot.
 type entry struct {
-	frame    *wire.Buffer // Accept or Learn frame with the value (one reference), evicted, or nil if no vote
+	frame    *wire.Buffer // Accept or Learn frame (one reference); the evicted placeholder; or nil if no vote
 	ballot   wire.Ballot  // ballot of the vote in frame
 	promised wire.Ballot  // the promise for this slot only; see promisedUnder
 	votes    tally        // nodes that have voted at the highest ballot seen
@@ -78,8 +78,8 @@ func (l *slotLog) get(s wire.Slot) *entry {
 	return &l.ring[int(s)&(len(l.ring)-1)]
 }
 
-// ensure returns the entry for slot s, adding empty entries up to it if necessary. s must be at least base, unless the
-// log floats, in which case it also grows downward.
+// ensure returns the entry for slot s, adding empty entries up to it if necessary. s must be at least l.base, except in
+// an auxiliary's log (l.floats), which can also grow downward.
 func (l *slotLog) ensure(s wire.Slot) *entry {
 	if l.floats {
 		l.float(s)

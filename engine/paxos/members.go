@@ -231,7 +231,7 @@ func (ms *membership) broadcast(m *wire.Message, gate wire.LSN) {
 	ms.sendTo(ms.voters.without(ms.self), m, gate)
 }
 
-// learners returns the nodes that acceptors notify of a vote requested by the node with index owner.
+// learners returns the nodes that acceptors notify of a vote. owner is the index of the node that requested the vote.
 func (ms *membership) learners(owner int) nodeSet {
 	switch n := len(ms.nodes); {
 	case ms.c.Learn == LearnOne:
@@ -250,9 +250,9 @@ func (ms *membership) learners(owner int) nodeSet {
 // changed reports whether the members differ, or may differ, from the initial members.
 func (ms *membership) changed() bool { return ms.others || !ms.c.Founded(&ms.newest().Membership) }
 
-// Founded reports whether m and all configurations before it have exactly the initial members as voters. This is true
-// if every other node ID ever used belongs to a current read replica, because a member never loses its vote while it
-// stays and a removed node never returns. Addresses may differ.
+// Founded reports whether the voters in m, and in every earlier configuration, are exactly the initial members. It
+// checks that every node ID assigned since bootstrap belongs to a current read replica. That is sufficient because a
+// voter is never demoted and a removed node never returns. Addresses may differ.
 func (c Config) Founded(m *wire.Membership) bool {
 	return !c.Join && len(m.Members) == len(c.Nodes) && m.Last == c.Nodes[len(c.Nodes)-1]+wire.NodeID(len(m.ReadReplicas))
 }
@@ -363,9 +363,9 @@ func (ms *membership) propose(c configuration) {
 	ms.updateNodeSets()
 }
 
-// findChanges adds the membership changes found in phase 1 to the proposed configurations and reports whether there are
-// any. found starts at slot first. The candidate needs promises in these configurations too, because they may have
-// decided slots.
+// findChanges adds the membership changes that phase 1 reported to the proposed configurations, and reports whether
+// there are any. found[i] is the result for slot first+i. The candidate needs promises in these configurations too,
+// because they may have decided slots.
 func (ms *membership) findChanges(found []foundVote, first, chosen wire.Slot) bool {
 	h := ms.chosen()
 	for i := range found {
@@ -434,11 +434,12 @@ func (ms *membership) tell(to wire.NodeID) {
 	ms.send(to, &wire.Message{Kind: wire.KindMembers, Slot: c.Slot, Members: wire.AppendMembership(nil, &c.Membership)}, 0)
 }
 
-// introduce sends the newest configuration to the nodes in to that may not have learned it. Otherwise a node that was
-// down while all other members were replaced would accept messages from none of them.
+// introduce sends the newest configuration to each node in the set to that may not have learned it yet. Otherwise a
+// node that was down while all other members were replaced would accept messages from none of them.
 //
-// Non-voting nodes in silent also receive it. A joining node, or a read replica with an empty data directory, may not
-// know this replica, and this message is its only way to learn the initial configuration.
+// silent is the set of nodes that have not replied recently. Those without a vote get the configuration in any case. A
+// joining node, or a read replica with an empty data directory, may not know this replica, and this message is its only
+// way to learn the initial configuration.
 func (ms *membership) introduce(to, silent nodeSet) {
 	silent &^= ms.voters
 	for i, n := range ms.nodes {

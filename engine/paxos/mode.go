@@ -26,7 +26,7 @@ type mode interface {
 	// may have learned wrong values (divergence.go).
 	suspend()               // ends our proposals when the replica becomes passive
 	listen(m *wire.Message) // replaces step while passive, and only learns chosen values
-	// returns the ballot to promise after recovery, given the peers' highest promise
+	// rejoin returns the ballot to promise after recovery, given the peers' highest promise.
 	rejoin(promised wire.Ballot) wire.Ballot
 	uncount(i int) // discards the promises and votes of node i, which has lost them
 

@@ -69,7 +69,7 @@ func (r multi) onAccept(m *wire.Message, from int) {
 	// Advance the chosen prefix before voting, because that frees space for the vote.
 	r.learner.noteChosen(m.Ballot, m.Chosen)
 	if r.acceptor.vote(m) && !r.members.configOf(m.Slot).replicas.has(r.self) {
-		// A read replica stores the value but does not get here, so it never acknowledges a vote.
+		// A read replica stores the value above, but never acknowledges it as a vote.
 		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
 	}
 }
@@ -151,7 +151,8 @@ func (r multi) read(token uint64) Outcome {
 	return Taken
 }
 
-// confirms requires a phase 2 quorum. While these nodes follow us, no other leader can complete phase 1.
+// confirms reports whether the nodes that answered form a phase 2 quorum. While such a quorum follows us, no other
+// leader can complete phase 1.
 func (r multi) confirms(answered nodeSet) bool { return r.members.canChoose(answered) }
 
 // readSlot is only a fallback, because read assigns each read its slot when it is queued.

@@ -25,7 +25,7 @@ type Outgoing struct {
 // Chosen is a slot and its chosen value. Value points into Frame.
 type Chosen struct {
 	Slot   wire.Slot
-	Ballot wire.Ballot // ballot of this replica's vote; the proposer of that ballot proposed Value in this slot
+	Ballot wire.Ballot // ballot of our vote in Slot; that ballot's owner proposed Value there
 	Own    bool        // ModeBasic and ModeFast: Value came from our own Propose; in ModeMulti, check Ballot instead
 	Value  wire.Batch
 	Frame  *wire.Buffer

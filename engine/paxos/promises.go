@@ -79,10 +79,10 @@ type foundVote struct {
 // so far above the chosen prefix that this replica must catch up first. Such a vote cannot be ignored, because its
 // value may be chosen.
 //
-// With fast ballots the set of reporting nodes affects the result, and a node may count as a reporter only if its
-// promise is durable. Our own votes therefore count only if ownDurable is set. Otherwise we could crash, lose the
-// promise, and vote at a ballot that we appeared to have left. Our own votes also do not count during recovery, when
-// some of them may have been lost.
+// In ModeFast, the value picked depends on which nodes have reported, and each of them must be unable to vote at a
+// lower ballot. This replica therefore counts as one of them only if ownDurable is set, meaning that its own promise is
+// durable. Otherwise it could crash, lose the promise, and still vote at a lower ballot. Recovery passes false, because
+// some of our votes may have been lost.
 func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 	own := !ps.ballots.pairs || ownDurable
 	add := func(v wire.Vote, chosen bool) {

@@ -62,7 +62,7 @@ func (p *proposer) startPreVote() {
 	p.members.checkRemoved(&p.members.newest().Membership)
 	next := p.ballots.next()
 	p.election.giveUpLeader()
-	if p.members.onlyReads(p.self) { // a read replica sends no pre-vote, so wake a quiescent leader with Back
+	if p.members.onlyReads(p.self) { // a read replica has no pre-vote to wake a quiescent leader, so send KindBack
 		p.sendTo(p.members.voters, &wire.Message{Kind: wire.KindBack, Incarnations: p.incarnations.stamp}, 0)
 	}
 	if p.disk.busy() && p.disk.stalled || next == 0 || !p.members.mayLead() {
@@ -87,8 +87,9 @@ func (p *proposer) onPreVoteAck(m *wire.Message, from int) {
 		p.countPreVote(m.Ballot, from)
 		return
 	}
-	// A node that is ahead of us refused, perhaps because we are too far behind. We may be the only node that can reach
-	// a quorum (docs/faults.md F4), so catch up from that node. Each further refusal fetches more slots.
+	// The node that refused our pre-vote is ahead of us, so we may be too far behind to be elected. Catch up from that
+	// node, because we may be the only node that can reach a quorum (docs/faults.md F4). Each further refusal fetches
+	// more slots.
 	if p.election.role == Probing && m.Ballot == p.election.ballot && m.Chosen > p.learner.chosen {
 		p.learner.ask(m.From, min(m.Chosen, p.learner.chosen+fetchSlots))
 	}

@@ -72,9 +72,12 @@ func (r *Replica) AwaitsFavourite() bool {
 	return r.proposer.leading != nil && r.proposer.leading.leaderTransfer.readySince != 0
 }
 
-// Rested tells the replica how many ticks it skipped while quiescent. They count toward the wait for the preferred
-// leader, provided that this node is in up. If thousands of groups had to stay awake for that wait, their nodes would
-// be so busy that no preferred leader would ever appear stable.
+// Rested tells the replica how many ticks it skipped while quiescent. up lists the peers that are known to be up. If it
+// includes the preferred leader, the skipped ticks count toward the wait before leadership is transferred to that node.
+// Otherwise the wait starts over.
+//
+// Counting skipped ticks lets a group stay quiescent during the wait. Thousands of awake groups would keep the nodes so
+// busy that no preferred leader would ever appear stable.
 func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
 	r.election.balancing.quiescedTicks += ticks
 	if l := r.proposer.leading; l != nil && ticks > 0 {

@@ -91,7 +91,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 	c.randomClocks(rng)
 	c.randomAuxiliary(seed)
 	if alpha != 0 && c.cfg.Fixed() == "" {
-		c.readReplica() // it only syncs from here on, and must not prevent members from recovering
+		c.readReplica() // the read replica only syncs from here on, and must not block a member's recovery
 	}
 	c.onEvent = func(nd *testNode, e Event) {
 		if e.Kind == EventPeerBehind && rng.IntN(3) == 0 && c.node(e.Peer).r != nil {

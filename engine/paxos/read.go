@@ -15,7 +15,7 @@ type reads struct {
 	roundOpen bool // the current Output already contains a round, which further reads can share
 }
 
-// readMode is the part of the mode that reads uses.
+// readMode is the part of the mode that the reads type uses.
 type readMode interface {
 	confirms(answered nodeSet) bool // reports whether replies from these nodes confirm a read
 	readSlot() wire.Slot            // returns the slot for a confirmed read that has none yet
@@ -24,7 +24,7 @@ type readMode interface {
 // pendingRead is a read that is waiting for a quorum to answer its confirmation round.
 type pendingRead struct {
 	token uint64
-	slot  wire.Slot // slot that must be applied before the read; if 0, readSlot decides on confirmation
+	slot  wire.Slot // slot to apply before serving the read; if 0, readSlot picks it after confirmation
 	round uint64    // the confirmation round that the read waits for
 }
 

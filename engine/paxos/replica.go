@@ -12,8 +12,8 @@ import (
 type Replica struct {
 	env
 
-	// Each part holds pointers only to the parts above it in this list. It calls the other parts through a small
-	// interface that it defines.
+	// To avoid cycles, each part holds pointers only to parts listed above it. To call a part listed below it, a part
+	// defines a small interface.
 	log          slotLog
 	ballots      ballots
 	members      membership
@@ -210,10 +210,12 @@ func (r *Replica) Installed(s wire.Slot, h Memberships) {
 	r.learner.sendFetch()
 }
 
-// Missed tells the replica that incoming frames with values were dropped and that there is space again. The frames were
-// proposals at ballot b up to slot s or, if s is 0, only chosen values. The replica then soon fetches the values it
-// lacks. Without this call, a follower that is needed for the quorum would receive only one slot per retransmission,
-// which takes seconds after an election with many open slots.
+// Missed tells the replica that the caller dropped incoming frames for lack of space, and now has space again. The
+// dropped frames were proposals at ballot b in slots up to s. If s is 0, they held only chosen values. The replica soon
+// fetches the values that it lacks.
+//
+// Without this call, a follower that is needed for the quorum would receive only one slot per retransmission. After an
+// election with many open slots, catching up would then take seconds.
 func (r *Replica) Missed(b wire.Ballot, s wire.Slot) {
 	r.begin()
 	r.learner.missed(b, s)

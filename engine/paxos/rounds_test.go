@@ -80,8 +80,8 @@ func (r *rounds) some(nd *testNode) (others []wire.NodeID) {
 // one returns a random node among those that run for leader.
 func (r *rounds) one() *testNode { return r.candidates[r.rng.IntN(len(r.candidates))] }
 
-// exchange delivers nd's requests to others. Three times out of four it also delivers their replies; otherwise the
-// replies stay on the network.
+// exchange delivers nd's requests to the given nodes. Three times out of four it also delivers their replies; otherwise
+// the replies stay on the network.
 func (r *rounds) exchange(nd *testNode, others []wire.NodeID, ask, answer wire.Kind) {
 	late := r.rng.IntN(4) == 0
 	for _, o := range others {

@@ -27,9 +27,9 @@ func newPerSlot(r *Replica) perSlot {
 // a restarted process does not reuse earlier tags.
 const tagBits = 56
 
-// roundBits is the size of the random number at which read rounds start. A reply to a round of an earlier process run
-// does not reflect later writes, and must not be mistaken for a reply to a current round. (In ModeMulti the leader's
-// ballot serves this purpose.)
+// roundBits is the number of random bits in the first read round number. The random start keeps a late reply to an
+// earlier process run from matching a current round. Such a reply would not reflect later writes. (In ModeMulti the
+// leader's ballot serves this purpose.)
 const roundBits = 60
 
 // randomizeCounters starts tags and read rounds at random values, so that a restarted process does not reuse them.
@@ -66,7 +66,8 @@ func (r *perSlot) announce(s wire.Slot, b wire.Ballot) {
 	r.tellChosen(r.members.learners(owner), b, s, 0)
 }
 
-// tellChosen queues an announcement that slot s was chosen, for all voters that are not in learners.
+// tellChosen queues an announcement that slot s was chosen. It goes to every voter outside the set learners, whose
+// nodes count the votes themselves.
 func (r *perSlot) tellChosen(learners nodeSet, b wire.Ballot, s wire.Slot, tag uint64) {
 	to := r.members.voters &^ learners
 	if t := &r.announced; !t.add(to, b, s, tag) {
@@ -89,8 +90,8 @@ func (r *perSlot) flushChosen() {
 	r.sendTo(t.to, &wire.Message{Kind: kind, Ballot: t.ballot, Slot: t.first, Count: t.count, Tag: t.tag}, 0)
 }
 
-// onChosen notes that slots were chosen at a ballot. This replica knows the value if it voted at that ballot or a
-// higher one. Otherwise it asks for the value once the slot is the next one.
+// onChosen handles an announcement that slots were chosen at m.Ballot. This replica knows a slot's value if it voted
+// there at that ballot or a higher one. Otherwise it fetches the value once all earlier slots are learned.
 func (r *perSlot) onChosen(m *wire.Message) {
 	for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
 		if s <= r.learner.trimmed {
@@ -127,7 +128,7 @@ func (r *perSlot) readSlot() wire.Slot {
 	return s
 }
 
-// confirms requires a phase 1 quorum, which intersects every phase 2 quorum.
+// confirms reports whether the nodes that answered form a phase 1 quorum, which intersects every phase 2 quorum.
 func (r *perSlot) confirms(answered nodeSet) bool { return r.members.canPromise(answered) }
 
 // source returns the leader if it has slots that we lack, and otherwise any node that is ahead of us.

@@ -116,7 +116,8 @@ type trace struct {
 	quiet bool
 }
 
-// runOrStop runs a command. If the command has the argument stops, it recovers from the panic and prints it.
+// runOrStop runs a command. If the command has the argument "stops", runOrStop recovers from the expected panic and
+// prints its message.
 func (tr *trace) runOrStop(t *testing.T, d *datadriven.TestData) {
 	if d.HasArg("stops") {
 		defer func() { fmt.Fprintf(&tr.out, "stops: %v\n", recover()) }()

@@ -70,8 +70,8 @@ func TestLeadersAreBalanced(t *testing.T) {
 	}
 }
 
-// TestTransfersBackOff checks that a preferred leader which keeps losing leadership gets it back less and less often,
-// because each transfer costs the group an election.
+// TestTransfersBackOff checks that leadership is transferred less and less often to a preferred leader that keeps
+// losing it. The back-off matters because each transfer costs the group an election.
 func TestTransfersBackOff(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()

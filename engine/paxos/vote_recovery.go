@@ -108,9 +108,9 @@ type recoveryState struct {
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
 func (rc *recovery) start(st *State) {
 	if rc.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
-		// This replica has recovered before and skipped ballots then. The skip is on disk only if the replica has used
-		// a higher ballot since, so repeat it. Each recovery skipped a further range, above the ballots that may have
-		// been used since the previous one.
+		// This replica has recovered before, and skipped a range of ballots that it might already have used. That skip
+		// is on disk only if the replica has used a higher ballot since, so repeat it. Each recovery skipped a range of
+		// its own, so skip once per recovery.
 		for range min(max(recoveryCount(rc.incarnations.own()), 1), recoveryCountMax) {
 			rc.ballots.skipAhead(rc.ballots.counter)
 		}
@@ -135,10 +135,11 @@ func recoveryCount(incarnation uint64) uint64 { return incarnation % vouchJump >
 // next ballot so high that peers would drop it as invalid.
 const recoveryCountMax = wire.BallotJumpMax / recoverySkip / 4
 
-// vouched acts on an operator's assertion that the disk has lost nothing. The replica keeps its state and picks a new
-// incarnation by itself. It needs a new one because it may have requested recovery in incarnations that it no longer
-// remembers, in which case its peers would ignore messages from the current one. It votes again once the new
-// incarnation is durable.
+// vouched acts on an operator's assertion that the disk has lost nothing. The replica keeps its state, picks a new
+// incarnation without asking its peers, and votes again once that incarnation is durable.
+//
+// A new incarnation is needed because the replica may have sent recovery requests that it no longer remembers. Peers
+// that received one know a higher incarnation and would ignore messages from the current one.
 func (rc *recovery) vouched() {
 	rc.incarnations.set(rc.self, rc.incarnations.own()+vouchJump)
 	rc.state = recoveryState{on: true, why: "an operator has vouched for this node's disk, and the record of that is not durable yet", lsn: rc.acceptor.renew()}
@@ -177,11 +178,12 @@ func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
 	}
 }
 
-// adoptIncarnation switches to another incarnation number with the same counter as ours. This replica requested that
-// number in a process run before the one in which it recovered, and the request arrived late at a node that did not
-// know our current number. No recovery ever completed with that number, because any two recovery quorums share a node
-// and that node keeps the first number it saw (counterTaken). So nothing was lost and the number is safe to use. We
-// must use it, because peers that know it no longer count the lower one.
+// adoptIncarnation switches to a higher incarnation number that has the same counter as ours. Such a number comes from
+// an unfinished recovery attempt in an earlier process run, whose request arrived late at a node that did not know our
+// current number. We must switch, because peers that know the higher number no longer count our messages.
+//
+// Switching is safe because no recovery ever completed with that number. Its quorum would have shared a node with the
+// quorum of our own recovery, and a node accepts only one number per counter (counterTaken).
 func (rc *recovery) adoptIncarnation(number uint64) {
 	rc.incarnations.set(rc.self, number)
 	lsn := rc.acceptor.renew()
@@ -289,8 +291,8 @@ func (rc *recovery) tick() {
 	}
 }
 
-// beginAttempt sends a recovery request to all peers, with an incarnation above all known ones. above is an incarnation
-// of ours that a peer has reported, or 0.
+// beginAttempt sends a recovery request to all peers, with an incarnation higher than all known ones. The parameter
+// above is an incarnation of ours that a peer has reported, or 0 if there is none.
 func (rc *recovery) beginAttempt(above uint64) {
 	counter := max(above, rc.state.attempt, rc.incarnations.own())>>32 + 1
 	rc.state.attempt = counter<<32 | rc.rng.below(math.MaxUint32)
