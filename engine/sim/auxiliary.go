@@ -64,8 +64,9 @@ func (w *world) checkStateless(r *replica) {
 	})
 }
 
-// mainLost reports whether a main node is permanently down. The auxiliaries then keep all later votes. An auxiliary
-// that loses those votes cannot recover if the remaining main nodes hold the slots only in snapshots.
+// mainLost reports whether a main node is permanently down. From then on, the auxiliaries cannot discard their votes.
+// If an auxiliary then loses its votes, it may be unable to recover them, because the remaining main nodes may have
+// replaced those slots with a snapshot.
 func (w *world) mainLost() bool {
 	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost && !p.auxiliary() })
 }

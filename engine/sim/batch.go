@@ -17,8 +17,8 @@ type Batch struct {
 	Nodes   int    // see Options
 	Beyond  bool   // see Options
 	Workers int    // number of schedules to run in parallel; the default is 1
-	// Again sets how often determinism is checked (S16): every Again-th schedule runs twice and must produce the same
-	// trace. The default is 100.
+	// Again is the interval, in schedules, between determinism checks (S16). A checked schedule runs twice and must
+	// produce the same trace both times. The default is 100.
 	Again uint64
 	Most  int // number of violations after which to stop; the default is 1
 	Stop  <-chan struct{}
@@ -151,7 +151,7 @@ func (r *batchRun) add(of *Result) {
 	}
 }
 
-// reportProgress calls Progress periodically until over is closed.
+// reportProgress calls Progress periodically until the channel is closed.
 func (r *batchRun) reportProgress(over <-chan struct{}) {
 	tick := time.NewTicker(r.b.Every)
 	defer tick.Stop()
@@ -193,7 +193,8 @@ func (b *Batch) missing(c Counts) (names []string) {
 	return names
 }
 
-// play runs one schedule. For every Again-th seed it runs the schedule twice and compares the traces (S16).
+// play runs one schedule. If the seed is a multiple of b.Again, play runs the schedule twice and compares the traces
+// (S16).
 func (b *Batch) play(seed uint64) *Result {
 	o := Options{Seed: seed, Nodes: b.Nodes, Beyond: b.Beyond, Knobs: b.knobs}
 	r := Run(o)

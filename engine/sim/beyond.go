@@ -125,7 +125,7 @@ func (w *world) damageSlot(hit []*proc) {
 	}
 }
 
-// exchange gives each node in hit the log of the next node.
+// exchange rotates the logs of the given nodes, so that each node gets the log of the next one.
 func (w *world) exchange(hit []*proc) {
 	logs := make([]map[string][]byte, len(hit))
 	for i, p := range hit {
@@ -239,7 +239,7 @@ func (w *world) healthy() (n int) {
 }
 
 // checkLossReported checks that a node that lost data reports the loss, either by refusing to start or through its
-// status. refusedBeyond checks the text of a refusal.
+// status. The text of a refusal is checked separately, by refusedBeyond.
 func (w *world) checkLossReported(p *proc) {
 	switch {
 	case !p.lossState.lostData:
@@ -257,8 +257,9 @@ func (w *world) checkLossReported(p *proc) {
 	}
 }
 
-// refusedBeyond checks the error with which a node refused to start after a disaster. Half of the time it then makes
-// the node rejoin. Rejoining must not restore the node's vote, because no intact majority is left to recover from.
+// refusedBeyond checks the error with which a node refused to start after a disaster. Half of the time, the simulated
+// operator then restarts the node with Rejoin. The node must still not vote, because no intact majority is left to
+// recover from.
 func (p *proc) refusedBeyond(err error) {
 	if p.d == nil && !isRefusal(err) {
 		p.w.fail("S15", p.id, 0, "failed to start with an unexpected type of error: %v", err)

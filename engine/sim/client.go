@@ -11,8 +11,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// client is a simulated client. It has a session, keeps several blocks in flight, and retries at any node until it gets
-// a reply. Like frames, its messages may be lost, delayed or duplicated.
+// client is a simulated client. It has a session, keeps several blocks (runs of consecutively numbered commands) in
+// flight, and retries at any node until it gets a reply. Like frames between nodes, its messages may be lost, delayed
+// or duplicated.
 type client struct {
 	w       *world
 	o       *oracle // the oracle of the client's group
@@ -275,7 +276,8 @@ func (o ownRead) CommandDone(r *engine.CommandResult) {
 }
 
 // timeout returns how long this attempt may wait to be proposed, or 0 for no limit. Every third attempt gets a limit so
-// short that some blocks expire and others barely make it. The result does not use the schedule's random stream.
+// short that some blocks expire and others are proposed just in time. The limit is computed without w.rng, so it does
+// not shift the schedule's other random choices.
 func (op *operation) timeout() time.Duration {
 	if op.kind != opBlock || (uint64(op.first)+uint64(op.attempt))%3 != 0 {
 		return 0
@@ -387,7 +389,8 @@ func (op *operation) backoff(leader wire.NodeID) {
 	})
 }
 
-// countLease counts the answer that the node has just given if it was a lease read.
+// countLease is called after a node answers a read. It increments the "reads by lease" counter if the node served the
+// read under its lease.
 func (op *operation) countLease(by wire.NodeID) {
 	w := op.c.w
 	r := w.procs[by-1].reps[op.c.o.g-1]

@@ -7,9 +7,9 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 )
 
-// TestContendedProposers checks that proposers in basic mode do not livelock when a round takes longer than a
-// tick-based backoff. Livelock is most likely when all nodes must vote. A backoff that ignores the round time causes
-// about 42 duels per slot here.
+// TestContendedProposers checks that competing proposers in basic mode do not livelock when a Paxos round lasts many
+// ticks. Livelock is most likely when all nodes must vote. If the backoff ignored the length of a round, proposers
+// would preempt each other (a "duel") about 42 times per slot here.
 func TestContendedProposers(t *testing.T) {
 	slots, duels := 0, 0
 	for _, seed := range []uint64{1, 2, 6, 7, 8} {
@@ -32,8 +32,8 @@ func TestContendedProposers(t *testing.T) {
 }
 
 // TestFastRoundsWithFullBuffers checks that fast mode makes progress when acceptors have buffer space for only the next
-// slot. They reject values for later slots. If those slots are then filled with no-ops before the values are resent,
-// the values move from slot to slot and are never chosen.
+// slot, and so reject values for later slots. It catches a livelock in which those slots are filled with no-ops before
+// the values are resent, so that the values move from slot to slot and are never chosen.
 func TestFastRoundsWithFullBuffers(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 4, Knobs: func(k *Knobs) {

@@ -11,8 +11,8 @@ import (
 )
 
 // This file injects data loss: sectors that go bad under a running node, and directories that are wiped. It also
-// simulates the operator who makes such a node rejoin. No more nodes lose data at a time than the others can recover
-// (see damagedNodes).
+// simulates the operator who makes such a node rejoin. The number of damaged nodes is limited, so that the intact nodes
+// can always restore the lost data (see damagedNodes).
 
 // cannotLoseData reports whether a data-loss fault must skip p, because p has already lost data or the cluster could
 // not survive another loss.
@@ -40,7 +40,7 @@ func (n *nemesis) wipeDir(p *proc) {
 	n.w.counts["directories emptied for good"]++
 }
 
-// empty deletes the log of a stopped node. If everything is set, it also deletes the snapshots.
+// empty deletes the log of a stopped node. If its argument is true, it also deletes the snapshots.
 func (p *proc) empty(everything bool) {
 	dirs := []string{p.disk.walDir()}
 	if everything {
@@ -85,8 +85,8 @@ func (n *nemesis) damageLiveDisk(p *proc) {
 		runID := p.runID
 		n.w.after(n.w.between(0, 300*time.Millisecond), func() {
 			if p.runID == runID && p.d != nil && !n.w.faultsOver {
-				// After the fault phase, a crash could fall between the catch-up check and the final comparison of the
-				// replicas.
+				// The crash is skipped once the fault phase is over, because it could fall between the catch-up check
+				// and the final comparison of the replicas.
 				p.crash(n.w.chance(3))
 				p.restartLater()
 			}

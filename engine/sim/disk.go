@@ -49,8 +49,8 @@ type snapshotID struct {
 
 // durable is one group's synced state on a disk, as observed by diskFS.
 type durable struct {
-	promise        wire.Ballot                 // highest ballot promised or voted at that covers all slots
-	single         map[wire.Slot]wire.Ballot   // highest ballot promised or voted at for individual slots
+	promise        wire.Ballot                 // highest ballot in any promise or vote that covers all slots
+	single         map[wire.Slot]wire.Ballot   // per slot, the highest ballot in any single-slot promise or vote
 	votes          map[wire.Slot][]durableVote // votes and learned values, in write order
 	snap           wire.Slot                   // slot of the newest snapshot
 	trim           wire.Slot                   // highest trim mark
@@ -113,7 +113,7 @@ func (d *disk) dir() string     { return d.root }
 func (d *disk) walDir() string  { return d.wal }
 func (d *disk) snapDir() string { return d.snap }
 
-// in reports whether the clean path name lies in directory dir.
+// in reports whether a file lies under directory dir. The file's path must be clean (see filepath.Clean).
 func in(name, dir string) bool {
 	return len(name) > len(dir) && name[len(dir)] == '/' && name[:len(dir)] == dir
 }
@@ -364,7 +364,7 @@ func witness(p []byte) (r witnessed, ok bool) {
 	return r, true
 }
 
-// word returns the little-endian uint64 at offset at in the body of frame p.
+// word returns the little-endian uint64 at the given offset in the body of frame p.
 func word(p []byte, at int) (v uint64) {
 	for i := 7; i >= 0; i-- {
 		v = v<<8 | uint64(p[wire.HeaderSize+at+i])

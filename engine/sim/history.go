@@ -12,8 +12,8 @@ import (
 )
 
 // This file records the clients' requests and replies as a history and checks it for linearizability. That is a second,
-// independent check of S10, which uses neither the reference model nor the disks. Real clusters are checked by the same
-// package, judge, so every schedule also tests that package.
+// independent check of S10, which uses neither the reference model nor the disks. The checker is package judge, which
+// also checks the histories of real clusters, so every schedule tests that package too.
 
 // recorder records the history of one group.
 type recorder struct {
@@ -39,7 +39,7 @@ func (v *recorder) add(c *history.Call) {
 	v.h.Add(c)
 }
 
-// call returns the operation as a history.Call that returns at the current time.
+// call converts the operation to a history.Call whose return time is now.
 func (op *operation) call() history.Call {
 	return history.Call{Client: uint32(op.c.id), Invoke: op.since, Return: op.c.w.now, Session: uint64(op.session), First: uint64(op.first), Count: uint32(op.count)}
 }
@@ -94,8 +94,8 @@ func (op *operation) recordReply(r *wire.Reply) {
 	op.c.o.recorder.add(&c)
 }
 
-// recordAnswer copies the answer to a read, because a is only valid during the call. It returns a function that records
-// the read, to be called when the answer reaches the client.
+// recordAnswer returns a function that adds a read to the history. The caller runs that function when the answer
+// reaches the client. The answer is copied, because *a is valid only until recordAnswer returns.
 func (op *operation) recordAnswer(a *wire.Answers) (arrived func()) {
 	var ops []history.Op
 	it := a.Iter()

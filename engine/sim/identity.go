@@ -60,8 +60,8 @@ func (n *network) connected(from, to *proc) bool {
 	return m.ok
 }
 
-// identityFor returns the identity that p sends to a peer in response to the peer's identity, asker. An old build sends
-// an empty identity.
+// identityFor returns the identity that p sends to a peer. The asker argument is the identity that the peer sent, or
+// zero if p sends first. An old build sends an empty identity.
 func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standing {
 	if p.oldBuild {
 		return transport.Standing{}
@@ -88,7 +88,7 @@ func (t *port) Life() uint64 {
 	return uint64(t.p.id)<<32 | uint64(t.p.runID)
 }
 
-// Discard drops the frame that is waiting for the current handshake to finish.
+// Discard makes Send drop the frame for which it is currently performing a handshake.
 func (t *port) Discard() { t.discards++ }
 
 // pollPeers stands in for the goroutine that polls a node's peers until the cluster UUID is final.
@@ -134,8 +134,8 @@ func (n *nemesis) startCopy(p *proc) { n.startDuplicate(p, false) }
 func (n *nemesis) startForeignNode(p *proc) {
 	for _, q := range n.w.procs {
 		if q.d == nil || q.oldBuild || q.d.Tell(q.id, transport.Standing{}).Founding == 0 {
-			// Until the cluster has a UUID, package transport detects this mistake by dialing the caller's address,
-			// which is not simulated.
+			// Skip the fault until the cluster has a UUID. Before that, the real transport detects a foreign node by
+			// dialing back the claimed node's address, and the simulator does not model this.
 			return
 		}
 	}
@@ -271,9 +271,10 @@ func (k *Knobs) pickUpgrade(seed uint64) {
 }
 
 // upgrade decides whether the node next starts on the current build or the old one. It simulates a rolling upgrade in
-// which the operator may downgrade a node as long as another node still runs the old build. A node with no votes or
-// values is never upgraded, because the current build would make it wait until its peers confirm that it has never
-// voted.
+// which the operator may downgrade a node as long as another node still runs the old build.
+//
+// A node with no votes or values is never upgraded. The current build would take its directory for a new one, and make
+// the node wait until its peers confirm that it has never voted.
 func (p *proc) upgrade() {
 	if !p.w.k.Upgrade {
 		return

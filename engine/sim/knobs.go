@@ -176,8 +176,9 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 	return k
 }
 
-// pickAuxiliary adds auxiliary nodes to a quarter of the Multi-Paxos schedules. Every node that an accept quorum can do
-// without becomes auxiliary. It uses its own random stream so that it does not alter the other schedules.
+// pickAuxiliary adds auxiliary nodes to a quarter of the Multi-Paxos schedules. Just enough nodes for an accept quorum
+// remain main nodes, and the others become auxiliary. pickAuxiliary uses its own random stream, so that it does not
+// shift the schedule's other random choices.
 func (k *Knobs) pickAuxiliary(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, auxiliaryStream))
 	_, accept := k.quorums()
@@ -192,8 +193,9 @@ func (k *Knobs) pickAuxiliary(seed uint64) {
 	k.Suspect = 2*k.HeartbeatTicks + r.IntN(k.ElectionTicks)
 }
 
-// pickAdaptive enables adaptive election timeouts in half of the schedules, growing log segments in half of them, and
-// eviction of log values from memory in most. Like pickAuxiliary, it uses its own random stream.
+// pickAdaptive picks three settings. It enables adaptive election timeouts in half of the schedules. Independently, it
+// makes log segments start small and grow in half of them. In most schedules, it also sets TailBytes so low that log
+// values are evicted from memory. Like pickAuxiliary, it uses its own random stream.
 func (k *Knobs) pickAdaptive(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, adaptiveStream))
 	if least := 3 * k.HeartbeatTicks; r.IntN(2) == 0 {

@@ -35,8 +35,8 @@ func (w *world) checkLeases() {
 	}
 }
 
-// holdsLease reports whether p may serve lease reads for the group with index g now, and the lowest slot from which it
-// would serve them.
+// holdsLease reports whether p may currently serve lease reads for the group with index g. It also returns the lowest
+// slot that such a read could observe.
 func (p *proc) holdsLease(g int) (from wire.Slot, holds bool) {
 	if p.d == nil || p.d.Err() != nil {
 		return 0, false
@@ -46,8 +46,8 @@ func (p *proc) holdsLease(g int) (from wire.Slot, holds bool) {
 }
 
 // checkNoOlderLease is called when p wins an election at ballot b. It checks that no other node holds a lease for a
-// lower ballot, because that node would miss the values that p gets chosen from now on. A lease for a higher ballot is
-// harmless: a quorum has promised that ballot, so p cannot get anything chosen.
+// lower ballot, because that node's reads would miss the values chosen under p. A lease for a higher ballot is
+// harmless: a quorum has promised that ballot, so none of p's proposals can be chosen.
 func (w *world) checkNoOlderLease(p *proc, o *oracle, b wire.Ballot) {
 	for _, q := range w.procs {
 		if q == p {

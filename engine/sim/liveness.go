@@ -26,7 +26,8 @@ func (w *world) endFaults() {
 	lost := max(0, min(w.rng.IntN(w.k.spare()+1), w.k.spare()-w.damagedNodes()))
 	needAll := w.k.Changes || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.awaitsPeers })
 	if needAll {
-		// A pending membership change may need every node, and so may an initial member that missed the bootstrap.
+		// Keep all nodes up. A pending membership change may need every node. An initial member that missed the
+		// bootstrap may also need an answer from every peer.
 		lost = 0
 	}
 	order := w.rng.Perm(len(w.procs))
@@ -65,9 +66,9 @@ func (w *world) endFaults() {
 		}
 		p.poke()
 	}
-	// A star centered on an auxiliary node would separate the main nodes.
+	// Skip partial connectivity if there are auxiliaries, because a star centered on one would separate the main nodes.
 	partial := lost == 0 && !needAll && len(w.k.Auxiliary) == 0 &&
-		// A damaged node needs a majority of its peers to recover.
+		// Also skip it if a node is damaged, because that node must reach a majority of its peers to recover.
 		w.k.Quorums == (paxos.Quorums{}) && w.damagedNodes() == 0 && w.k.Nodes > 2 && w.chance(3)
 	if partial {
 		w.net.partial()
@@ -133,8 +134,8 @@ func (w *world) timeout() time.Duration {
 }
 
 // checkProgress checks that every group chooses a new slot within the given number of election timeouts. The property
-// is L1 if all links are up. Otherwise it is L2, which allows more time because a leader without a quorum and lagging
-// nodes have to give way first.
+// is L1 if all links are up, and L2 otherwise. L2 allows more time, because leadership may first have to move to a node
+// that is up to date and can reach a quorum.
 func (w *world) checkProgress(property string, timeouts int) {
 	begun := w.now
 	for _, o := range w.oracles {
@@ -276,8 +277,9 @@ func (w *world) checkCatchUpEnds() {
 	if !w.runUntil(w.now+int64(10*time.Second), sent) {
 		w.fail("L7", 0, 0, "a snapshot is still being sent to a node that has caught up")
 	}
-	// A stuck fetch repeats every RetransmitTicks, so wait for a longer period without Learn frames. The first periods
-	// may still see legitimate fetches, either by a removed node or for a slot that a client's retry opened.
+	// A stuck fetch would cause Learn frames every RetransmitTicks, so look for a longer period without any. Several
+	// periods may be needed, because legitimate fetches can still occur: a removed node may fetch, and a client's retry
+	// may open a new slot.
 	while := 3*time.Duration(float64(w.k.RetransmitTicks)*float64(w.k.Tick)/0.95) + 6*(w.k.Delay+w.k.Turn+w.k.Sync)
 	for until := w.now + max(int64(10*time.Second), 10*int64(while)); ; {
 		learnFrames := w.learnFrames
@@ -291,8 +293,8 @@ func (w *world) checkCatchUpEnds() {
 	}
 }
 
-// allWorking reports whether no node is down or has a stalled disk. A leader may keep sending a snapshot to such a node
-// for a while.
+// allWorking reports whether every node is up and has a working disk. If not, a snapshot transfer to the failed node
+// may legitimately stay pending for a while.
 func (w *world) allWorking() bool {
 	for _, p := range w.procs {
 		if !w.working(p) {

@@ -49,7 +49,7 @@ func (t *port) Reach(id wire.NodeID, addrs ...string) {
 	t.calls[id] = slices.Clone(addrs)
 }
 
-// dials reports whether this process tries to reach node to at addr.
+// dials reports whether addr is one of the addresses at which this process dials the given node.
 func (t *port) dials(to wire.NodeID, addr string) bool {
 	if addrs := t.calls[to]; addrs != nil {
 		return slices.Contains(addrs, addr)
@@ -57,7 +57,7 @@ func (t *port) dials(to wire.NodeID, addr string) bool {
 	return addr == initialAddr(to)
 }
 
-// reaches reports whether this process dials node to at the node's current address.
+// reaches reports whether this process dials the given node at that node's current address.
 func (t *port) reaches(to wire.NodeID) bool {
 	return t.p.w.allReachable || to == 0 || int(to) > len(t.p.w.procs) || t.dials(to, t.p.w.procs[to-1].addr)
 }
@@ -85,10 +85,10 @@ func (w *world) member(p *proc) bool { return belongs(w.oracles[0].newest(), p.i
 
 func belongs(m *wire.Membership, id wire.NodeID) bool { return m.Has(id) || m.HasReadReplica(id) }
 
-// changeChosen is called when the chosen prefix reaches slot s. If the slot holds a membership change, it decides
-// independently of the engine whether the change takes effect. The change must be based on the newest configuration,
-// and that configuration must govern s. So if two leaders propose changes with the same base, only the first takes
-// effect.
+// changeChosen is called when the chosen prefix reaches slot s. If the slot holds a membership change, changeChosen
+// decides whether the change takes effect, without consulting the engine. The change must be based on the newest
+// configuration, and that configuration must govern s. So if two leaders propose changes with the same base, only the
+// first takes effect.
 func (o *oracle) changeChosen(s wire.Slot) {
 	v, ok := o.changes[o.slots[s].hash]
 	if !ok {
@@ -121,7 +121,8 @@ func (o *oracle) changeChosen(s wire.Slot) {
 			o.w.fail("S13", 0, s, "node %d has lost its vote: %v follows %v", x.Node, next, last)
 		case i < 0, last.HasReadReplica(x.Node) && next.Has(x.Node),
 			last.Slot != 0 && was[i].Addr != x.Addr:
-			// Before the first change, each leader uses the addresses from its own settings.
+			// An address difference counts as a move only after the first change. Until then, each leader uses the
+			// addresses from its own settings.
 			apart++
 		}
 	}
@@ -164,8 +165,8 @@ func (r *round) within(m *wire.Membership) round {
 // change asks a node that believes it is the leader to add, remove, promote or move one node, possibly itself.
 func (n *nemesis) change(*proc) { n.w.change() }
 
-// moves restarts a member at a new address, unless some member already runs at an address that the configuration does
-// not list. A later membership change announces the new address.
+// moves restarts member p at a new address, which a later membership change announces. It does nothing if an earlier
+// move has not been announced yet.
 func (n *nemesis) moves(p *proc) {
 	m := n.w.oracles[0].newest()
 	for _, x := range m.All() {

@@ -14,7 +14,7 @@ type model struct {
 	slot     wire.Slot // last applied slot
 	keys     map[string][]version
 	sessions map[wire.SessionID]*modelSession // includes evicted sessions
-	// maps the ID derived from the opening slot and block to the final session ID
+	// ids maps wire.NewSessionID(slot, block index) to the ID that the client receives, which is XORed with m.closed.
 	ids          map[wire.SessionID]wire.SessionID
 	closed       wire.SessionID // the cluster UUID once it is final; XORed into new session IDs
 	max          int            // maximum number of live sessions

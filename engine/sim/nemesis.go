@@ -93,8 +93,8 @@ func (n *nemesis) init(w *world) {
 }
 
 // restartFollowers pauses the leader and restarts all other nodes at once. The followers forget the lease that they
-// granted, while the leader still relies on it. A partition would not test this, because a partitioned leader resigns
-// before the followers elect another. This fault is only injected when leases are enabled.
+// granted, while the leader still relies on that lease. A partition would not test this, because a partitioned leader
+// resigns before the followers elect a new one. This fault is injected only when leases are enabled.
 func (n *nemesis) restartFollowers(*proc) {
 	for _, p := range n.w.procs {
 		if !p.leads() {
@@ -209,8 +209,8 @@ func (n *nemesis) partition(p *proc) {
 	}
 }
 
-// until sets *end to the time at which a fault on p expires, d from now. At that time it adds the label over to the
-// trace, unless the fault has already ended in another way.
+// until makes a fault on p last for duration d, by storing its expiry time in *end. When the fault expires, the given
+// label is added to the trace, unless the fault has already ended in another way.
 func (p *proc) until(end *int64, d time.Duration, over string) {
 	at, runID := p.w.now+int64(d), p.runID
 	*end = at
@@ -304,7 +304,7 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	before.Fast, after.Fast = paxos.FastStats{}, paxos.FastStats{}
 	before.Ignored, after.Ignored, before.Stale, after.Stale = 0, 0, 0, 0
 	before.AheadBytes, after.AheadBytes, before.Reads, after.Reads = 0, 0, 0, 0
-	// Client requests may have arrived in the meantime.
+	// Ignore the fields that client requests may have changed in the meantime.
 	before.InFlight, after.InFlight, before.Last, after.Last, before.LogBytes, after.LogBytes = 0, 0, 0, 0, 0, 0
 	before.Chosen, before.Applied, before.Trimmed = after.Chosen, after.Applied, after.Trimmed
 	if p.d.Err() == nil && before != after {
@@ -336,8 +336,10 @@ func (n *nemesis) tryEmptyDir(p *proc) {
 }
 
 // tryDamagedLog checks that the node refuses to start if a record in the middle of its log is damaged (docs/faults.md
-// F17, F18, F19). An intact write group follows the record, which proves that the record was durable and is not a torn
-// tail. The damage is applied to a copy of the disk, because this fault must not take a node down permanently.
+// F17, F18, F19). It picks a record that is followed by an intact write group (a set of records written together). The
+// later write proves that the record was durable, so the damage cannot be a torn tail.
+//
+// The damage is applied to a copy of the disk, because this fault must not take a node down permanently.
 func (n *nemesis) tryDamagedLog(p *proc) {
 	p.crash(false)
 	image := p.disk.mem.Clone()

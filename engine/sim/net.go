@@ -125,7 +125,8 @@ func (n *network) arrive(at *packet) {
 	n.idle = append(n.idle, at)
 	to := n.w.procs[p.to-1]
 	if to.d == nil || n.cut[p.from-1][p.to-1] || to.lossState.unaware && !to.lossState.rolledBack {
-		// A node that was bootstrapped by mistake does not yet accept frames from peers that have data.
+		// The third condition covers a node that was bootstrapped by mistake. Until it learns of the mistake, it
+		// accepts no frames from peers that have data.
 		p.frame.Release()
 		return
 	}
@@ -191,7 +192,8 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	discards := t.discards
 	from, rejected := t.p, int(to) <= len(t.p.w.procs) && to != 0 && !t.p.w.net.connected(t.p, t.p.w.procs[to-1])
 	if discards != t.discards || rejected && (from.duplicate || from.lossState.unaware) {
-		// Skip the oracle: such a process may send invalid frames, but no peer accepts them.
+		// The frame was discarded, or it comes from a process that the peer rejects as a duplicate or as having lost
+		// votes. Such a frame may be invalid, but it is never delivered, so the oracle must not check it.
 		f.Release()
 		return true
 	}

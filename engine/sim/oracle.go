@@ -235,7 +235,8 @@ func (o *oracle) snapshotIn(image *vfs.Mem, d *disk) wire.Slot {
 	return f.Meta.Slot
 }
 
-// checkRestart checks that a restarted node still has all of was, its durable state before the restart (S5, S15).
+// checkRestart checks that a restarted node still has everything that was durable before the restart (S5, S15). The
+// second argument is that earlier state.
 func (o *oracle) checkRestart(p *proc, was *durable) {
 	k := o.known(p.disk)
 	if p.lossState.unaware || p.lossState.newLoss && p.lossState.recovering != 0 {
@@ -282,8 +283,8 @@ func (o *oracle) checkRestart(p *proc, was *durable) {
 // checkDurability checks that, for every chosen slot, each prepare quorum contains a node that has a durable copy or is
 // known to have lost data (S6).
 //
-// It uses the quorums of the configuration in force. The previous configuration also qualifies, because the new members
-// may not have learned all earlier slots yet.
+// A slot passes if this holds for the configuration in force or for the previous one. The previous one is allowed
+// because new members may not have learned all earlier slots yet.
 func (o *oracle) checkDurability() {
 	force := len(o.configs) - 1
 	for o.configs[force].From > o.prefix+1 {

@@ -38,13 +38,13 @@ type proc struct {
 	stalledUntil    int64 // the disk completes no operation before this time
 	clientsCutUntil int64 // clients cannot reach the node before this time
 	slow            time.Duration
-	awaitsPeers     bool // last result of engine.Driver.Asks; such a node needs as many peers as a recovering one
+	awaitsPeers     bool // the node started empty and is waiting for peers to confirm that it has never voted
 	lost            bool // the node stays down, or its disk stays stalled, until the schedule ends
 	acceptTorn      bool // start with AcceptTornTail
 	rejoin          bool // start with Rejoin, because the log is lost or corrupt
 	staysDown       bool // the node refused to start, and the operator will not make it rejoin
 	lossState       lossState
-	oldBuild        bool  // the node runs a build without the identity handshake, such as 994317a
+	oldBuild        bool  // the node runs an old build, which has no identity handshake
 	duplicate       bool  // the process runs on a copy of the node's directory, at another address
 	foreign         bool  // the process is a duplicate that belongs to another cluster
 	copy            *proc // the node's running duplicate, or nil
@@ -168,8 +168,8 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			}
 			c.Compares = w.o.Seed%4 != 0 // Sometimes disable log checksum comparison, as in a cluster with old builds.
 			if p.auxiliary() {
-				// An auxiliary keeps every vote while a main node is permanently down. Give it enough space; a test of
-				// the core covers the case of a full log.
+				// An auxiliary keeps every vote while a main node is permanently down, so give its log enough space. A
+				// full log is covered by a test of the core instead.
 				c.LogBytesMax = 1 << 30
 			}
 			c.AheadBytesMax, c.PromiseTotalMax = w.k.AheadBytes, w.k.PromiseTotal
@@ -199,8 +199,9 @@ func (p *proc) notStarted(err error) {
 		p.disk.mem.Reboot()
 	case p.tryRejoin(err):
 	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
-		// The node had recovered, but its lost-log marker is still there. The operator could not know that. The error
-		// tells the operator to let the node recover from its peers instead.
+		// The operator asked to accept a torn tail, but the directory still has the lost-log marker from an earlier
+		// recovery (see hasLostMarker), so the node refused. Do as the error says, and let the node recover from its
+		// peers instead.
 		p.w.counts["operator's word for a lost log refused"]++
 		p.acceptTorn, p.lossState.logSetAside = false, true
 		p.disk.mem.Reboot()

@@ -28,7 +28,7 @@ type lossState struct {
 }
 
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
-// the cluster could not recover another damaged node.
+// one more damaged node would be more than the cluster can recover from.
 func (n *nemesis) damageLogTail(p *proc) {
 	if n.w.damagedNodes() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes {
 		return
@@ -50,8 +50,9 @@ func (n *nemesis) damageLogTail(p *proc) {
 	image := p.disk.mem.Clone()
 	image.Corrupt(name, flip)
 	if rep, err = wal.InspectFS(image, p.disk.walDir(), nil); err != nil {
-		// The damaged write group recorded which segments are obsolete, and without it one of them appears to be
-		// missing. The node would refuse to start. Skip the fault, because it must not take a node down permanently.
+		// The last write group recorded that a deleted segment was obsolete. With that group damaged, the segment
+		// appears to be missing, and the node would refuse to start. Skip the fault, because it must not take a node
+		// down permanently.
 		n.w.counts["logs damaged at the end refused"]++
 		return
 	} else if !rep.Verdict.Torn {
@@ -107,8 +108,9 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 	}
 }
 
-// acceptTornLater is called after a process starts. If the node is recovering, it schedules an operator's visit. The
-// operator accepts the torn tail if a power loss caused it, but never if the disk lost acknowledged records.
+// acceptTornLater is called after a process starts. If the node is recovering, acceptTornLater simulates an operator
+// who intervenes after a random delay. The operator accepts the torn tail if a power loss caused it, but never if the
+// disk lost acknowledged records.
 func (p *proc) acceptTornLater() {
 	if p.w.k.Nodes > 1 {
 		p.acceptTorn = false
@@ -155,10 +157,15 @@ func (w *world) awaitRecovery() {
 }
 
 // The rest of this file defines "chosen" for a cluster in which nodes can lose votes. A node starts a new incarnation
-// each time it recovers. Suppose that node A voted and then lost the vote. That vote still forms a quorum with any vote
-// that was cast before its voter learned of A's new incarnation, because A's recovery saw and adopted those votes. It
-// does not form a quorum with votes that were cast later: no node will count them together, and recovery need not see
-// them.
+// each time it recovers.
+//
+// Suppose that node A voted, lost the vote and recovered. Whether the lost vote counts toward a quorum together with a
+// vote of node B depends on when B voted:
+//
+//   - If B voted before it learned of A's new incarnation, the two count together, because A's recovery saw and adopted
+//     B's vote.
+//   - If B voted afterwards, they do not. A's recovery need not have seen B's vote, and no node will count the two
+//     together.
 
 // incarnationMap holds each node's incarnation number, indexed by node ID. It is nil if no node has recovered, and is
 // immutable once created.
@@ -227,7 +234,7 @@ func (r *round) together(set uint) bool {
 	return true
 }
 
-// newIncarnation is called when node by starts a new incarnation. Each earlier vote of the node that is on its disk,
+// newIncarnation is called when a node starts a new incarnation. Each earlier vote of the node that is on its disk,
 // whether kept or adopted during recovery, now counts as a vote of the new incarnation.
 func (o *oracle) newIncarnation(by wire.NodeID, k *durable) {
 	for s := range o.slots {

@@ -18,7 +18,7 @@ type replica struct {
 	applied wire.Slot    // highest applied slot, as last read from d
 	retries bool         // whether the retry timer for snapshot transfers is running
 
-	leaseReads uint64 // last value read from the driver
+	leaseReads uint64 // value of d.LeaseReads when it was last read
 }
 
 func (p *proc) newReplicas() (reps []*replica) {

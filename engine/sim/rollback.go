@@ -31,8 +31,8 @@ func (n *nemesis) rollBack(p *proc) {
 	})
 }
 
-// knownAsOlder reports whether every peer has seen a later start of p than the one in the copy. The engine does not
-// promise to detect a rollback if no peer has.
+// knownAsOlder reports whether every peer would recognize the copy as outdated, because the peer has seen p start since
+// the copy was made. The engine does not promise to detect a rollback if no peer has seen such a start.
 func (w *world) knownAsOlder(p *proc, copied transport.Standing) bool {
 	for _, q := range w.procs {
 		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() || q.lossState.recovering != 0 || q.d.Tell(p.id, copied).Flags&transport.Older == 0) {

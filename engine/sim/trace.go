@@ -18,13 +18,13 @@ type entry struct {
 	what    string
 	a, b, c uint64
 
-	core  bool         // whether this is an event of the core, with its slot in a and its ballot in b
+	core  bool         // whether the Paxos core emitted the event; if so, e.a is its slot and e.b its ballot
 	frame *wire.Buffer // the frame that arrived, or nil; holds a reference
 	op    *operation   // the client operation involved, or nil
 }
 
-// note adds an event to the trace and to the trace's hash. The meaning of a, b and c depends on the label what; see
-// entry.detail.
+// note adds an event to the trace and to the trace's hash. The string is the event's label, which determines the
+// meaning of the three numbers; see entry.detail.
 func (w *world) note(node wire.NodeID, g wire.GroupID, what string, a, b, c uint64) {
 	w.add(entry{node: node, group: g, what: what, a: a, b: b, c: c})
 }

@@ -196,8 +196,8 @@ func (w *world) chaos() {
 	w.runUntil(w.now+int64(w.k.Chaos), nil)
 }
 
-// runUntil runs events until virtual time end, or until done returns true. It reports whether done returned true. done
-// may be nil.
+// runUntil runs events until the given virtual time, or until done() returns true. It reports whether done() returned
+// true. The function may be nil.
 func (w *world) runUntil(end int64, done func() bool) bool {
 	for {
 		if done != nil && done() {

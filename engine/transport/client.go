@@ -121,7 +121,7 @@ func (c *ClientConn) fail(err error) {
 	})
 }
 
-// start starts the reader and the writer. gone is called after the handler's Closed.
+// start starts the reader and the writer. When the connection has ended, it calls the handler's Closed and then gone().
 func (c *ClientConn) start(serve func(*ClientConn) ClientHandler, gone func()) {
 	c.handler = serve(c)
 	written := make(chan struct{})
@@ -199,9 +199,9 @@ func (c *ClientConn) check(h wire.Header) *rejection {
 	return nil
 }
 
-// refuse answers the client's first frame with a denial. It bypasses the send queue, which is empty at that point
-// unless the handler has sent something unprompted. In that case the client may see a corrupt frame, which also ends
-// the connection.
+// refuse answers the client's first frame with a denial, which it writes directly instead of through the send queue.
+// The queue is normally empty at this point. If the handler has already sent something, the two writes may interleave.
+// The client then sees a corrupt frame, which also ends the connection.
 func (c *ClientConn) refuse(why Reject) {
 	c.closing.Store(true)
 	deny(c.raw, why)

@@ -350,7 +350,7 @@ func TestDialClientErrors(t *testing.T) {
 	}
 }
 
-// dialRaw opens a plain TCP connection to n and writes the string first.
+// dialRaw opens a plain TCP connection to n and writes the given string to it.
 func dialRaw(tb testing.TB, n *TCP, first string) net.Conn {
 	tb.Helper()
 	c, err := net.Dial("tcp", n.Addr().String())

@@ -31,9 +31,9 @@ type Config struct {
 	// its port refuses a new one. It may be called late, twice, or after the peer has already restarted. It must not
 	// block.
 	PeerGone func(wire.NodeID)
-	// Standing returns the node identity to send to a peer in the identity handshake. asker is the identity that the
-	// peer sent, or zero if it has not sent one yet. The transport fills in Life. If Standing is nil, there is no
-	// identity handshake.
+	// Standing returns the node identity to send to a peer in the identity handshake. Its second argument is the
+	// identity that the peer sent, or zero if the peer has not sent one yet. The transport fills in the result's Life
+	// field. If this function is nil, there is no identity handshake.
 	Standing func(peer wire.NodeID, asker Standing) Standing
 	// Admit accepts or rejects a peer based on its node identity, before any frame is exchanged with it. Use Refuse to
 	// create an error with a specific reason. s is zero if the peer's build has no identity handshake. Admit may be
@@ -46,8 +46,9 @@ type Config struct {
 	// Plain also allows connections without TLS, in both directions. It is meant for migrating a running cluster to
 	// TLS.
 	Plain bool
-	// Gather optimizes for many goroutines sending to each peer. Their frames are combined into fewer writes, at the
-	// cost of a goroutine wake-up for a single frame.
+	// Gather optimizes for many goroutines sending to each peer. Send then always leaves the write to a background
+	// goroutine, which combines frames into fewer writes. The cost is that even a lone frame has to wake that
+	// goroutine.
 	Gather bool
 	// Logger receives connection state changes, and at most one line per second about rejected connections. The default
 	// is slog.Default().
@@ -75,8 +76,8 @@ type Config struct {
 	UndecidedMax int
 
 	// FilesKept is the number of file descriptors that the program needs for purposes other than connections. The
-	// transport reserves that many, plus those for its peers, below RLIMIT_NOFILE, and never gives them to clients. It
-	// also raises the soft limit to the hard limit.
+	// transport rejects clients before they use up these descriptors, or the ones that peer connections need. It also
+	// raises the soft RLIMIT_NOFILE to the hard limit.
 	FilesKept int
 
 	// DialTimeout limits one attempt to connect to a peer, including the handshake. Name resolution has a separate
@@ -174,9 +175,9 @@ func (c Config) withDefaults() Config {
 
 // Buffer sizes and limits of a connection.
 const (
-	// readBuffer is the size of a connection's bufio.Reader. Bytes that pass through it are copied once more, whereas
-	// the rest of a large frame is read directly into the frame's buffer. A larger size would thus copy more, and a
-	// smaller one would need more reads.
+	// readBuffer is the size of a connection's bufio.Reader. Bytes that pass through this buffer have to be copied into
+	// their frame, whereas the rest of a large frame is read into place. A larger buffer would thus cause more copying,
+	// and a smaller one more reads.
 	readBuffer = 16 << 10
 	// writeBuffer is the largest batch of frames that is copied into one buffer for writing. Larger batches use a
 	// vectored write, without copying.

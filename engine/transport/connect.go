@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// connect dials the address end, and reports a connection to itself as refused.
+// connect dials one resolved ip:port address. If the socket connects to itself, connect returns ECONNREFUSED.
 //
 // When the target is a stopped node on this machine, the kernel may pick the target port as the source port. The socket
 // then connects to itself (simultaneous open, RFC 9293, section 3.5), appears to be up, and keeps the node from binding

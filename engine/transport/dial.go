@@ -78,8 +78,8 @@ func (l *link) dialOnce(r *route) (*peerOut, error) {
 	return nil, err
 }
 
-// resolve returns the ip:port addresses for addr. If the lookup takes longer than DialTimeout, it marks the link as
-// down while it keeps waiting.
+// resolve returns the ip:port addresses for addr. If the lookup takes longer than DialTimeout, resolve marks the link
+// as down, so that frames do not pile up, and keeps waiting for the result.
 func (l *link) resolve(r *route, addr string) (ends []string, err error) {
 	done := make(chan struct{})
 	go func() {
@@ -98,8 +98,8 @@ func (l *link) resolve(r *route, addr string) (ends []string, err error) {
 }
 
 // resolve resolves one of the route's addresses, using a cache. A result is cached for as long as its lookup took, so a
-// fast lookup is repeated for each connection but a slow one does not delay every attempt. If old is true, an expired
-// result is acceptable.
+// fast lookup is repeated for each connection but a slow one does not delay every attempt. If the last argument is
+// true, an expired result is acceptable.
 func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old bool) ([]string, error) {
 	begin := monotonic()
 	r.mu.Lock()
@@ -151,8 +151,8 @@ func systemLookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
-// dialEnd connects to end, which is one resolved ip:port of addr, and runs the handshake. If the peer rejects the
-// handshake's version, dialEnd redials with the older version.
+// dialEnd connects to one resolved ip:port of addr and runs the handshake. If the peer rejects the handshake's version,
+// dialEnd redials with the older version.
 func (l *link) dialEnd(r *route, addr, end string) (*peerOut, error) {
 	c, err := l.dialAs(r, addr, end, false)
 	var refusal *DeniedError

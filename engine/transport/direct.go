@@ -8,27 +8,27 @@ import (
 )
 
 // direct is a connection's state for direct writes, which bypass fastrpc's worker. When little data is queued, the
-// goroutine that calls Send writes it with one non-blocking write. Going through the worker would wake another
-// goroutine, and usually another thread, for every frame. Over a round trip, those wake-ups are a third of a command's
-// cost, excluding the disk.
+// goroutine that calls Send writes the data itself, with one non-blocking write. Going through the worker would wake
+// another goroutine, and usually another thread, for every frame. Those wake-ups would make up a third of the cost of a
+// command's round trip, not counting the disk.
 //
-// Bytes that the kernel does not accept are saved in remainder, and the slot's token is armed to write them before
-// anything else.
+// Bytes that the kernel does not accept are saved in the remainder field. The sender then arms the token (see slot), so
+// that fastrpc writes those bytes before anything else.
 //
 // Invariant: only the holder of link.writing writes to the connection, and messages are never interleaved. fastrpc
-// itself writes nothing: peerOut.Write discards its handshake, and its request ID stays in its buffered writer until
-// link.write flushes it.
+// itself writes nothing: peerOut.Write discards fastrpc's handshake, and the request ID that fastrpc adds to a message
+// stays buffered until link.write flushes it.
 type direct struct {
 	flat      []byte      // buffer for the encoded message
 	remainder []byte      // unwritten tail of flat; guarded by link.writing
 	behind    atomic.Bool // true while remainder is not empty
 }
 
-// flatMax is the largest buffer that a connection keeps for flat or remainder.
+// flatMax is the maximum capacity that a connection retains for direct.flat or direct.remainder.
 const flatMax = 4 * writeBuffer
 
 // writeDirect tries to write the queued frames on the calling goroutine. If it returns false, data remains to be
-// written and the caller must arm the token.
+// written, and the caller must call slot.arm so that fastrpc writes it.
 func (l *link) writeDirect() bool {
 	c := l.slot.conn.Load() // may belong to another link if l has been closed
 	if c == nil || c.link != l || c.out.socket == nil || c.direct.behind.Load() {

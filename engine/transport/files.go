@@ -15,7 +15,7 @@ import (
 // descriptors above the threshold. Unlike counting clients, this works without knowing what else the process has open.
 
 const (
-	peerFiles      = 3 // per peer: two connections being replaced, and one for an identity check
+	peerFiles      = 3 // per peer: replacements for its two connections, and one identity check
 	undecidedFiles = 8 // for connections that have not identified themselves yet
 	clientsLeast   = 4 // number of clients that are served however low the limit is
 	nodeFiles      = 5 // for what a node keeps open: the log's lock, its last segment (twice), and spares
@@ -38,14 +38,14 @@ func fileNumber(raw any) (number int) {
 	return number
 }
 
-// clientFileLimit returns the lowest descriptor that a client connection may not have.
+// clientFileLimit returns the first reserved descriptor. A client whose descriptor is at or above it is rejected.
 func (t *TCP) clientFileLimit() int {
 	kept, least := t.filesKept()
 	return max(t.fileLimit()-kept, least)
 }
 
-// filesKept returns the number of reserved descriptors. Clients may use the descriptors below least regardless of that
-// reservation.
+// filesKept returns two values: the number of reserved descriptors, and a lower bound for clientFileLimit. The bound
+// lets a few clients connect even if the reservation would leave them no descriptors.
 func (t *TCP) filesKept() (kept, least int) {
 	peers := len(*t.links.Load())
 	return t.c.FilesKept + peerFiles*peers + undecidedFiles, fileNumber(t.listener) + nodeFiles + 2*peers + clientsLeast
@@ -61,9 +61,11 @@ func (t *TCP) warnLowFileLimit() {
 	}
 }
 
-// undecidedMax returns the limit on unidentified connections that applies when raw is accepted. The limit is lower if
-// raw uses a reserved descriptor. If the limit has been reached, undecidedMax waits until the oldest connection has had
-// decideTime to identify itself, so that a burst of well-behaved clients does not cause evictions.
+// undecidedMax returns how many unidentified connections are allowed, given the newly accepted connection raw. The
+// limit is lower if raw uses a reserved descriptor.
+//
+// If the limit has been reached, undecidedMax first waits until the oldest connection is decideTime old. That gives the
+// connection time to identify itself, so that a burst of well-behaved clients does not cause evictions.
 func (t *TCP) undecidedMax(raw net.Conn) int {
 	most := t.c.UndecidedMax
 	if fileNumber(raw) >= t.clientFileLimit()+undecidedFiles {
@@ -81,8 +83,8 @@ func (t *TCP) undecidedMax(raw net.Conn) int {
 	return most
 }
 
-// refusalLog logs a period in which clients are refused with just two lines, one at its start and one at its end. A
-// line per client would let clients flood the log.
+// refusalLog tracks a period in which clients are refused. Only the start and the end of the period are logged, because
+// a line per client would let clients flood the log.
 type refusalLog struct {
 	mu    sync.Mutex
 	count int         // clients refused since the start line was logged; 0 once the end line is logged

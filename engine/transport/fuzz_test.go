@@ -73,8 +73,8 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// readAll reads frames from r until it fails, checks them against p, which holds the bytes that r yields, and returns
-// their total size.
+// readAll reads frames from r until an error occurs, and returns their total size. It checks each frame against p,
+// which must hold the same bytes as r.
 func readAll(t *testing.T, r io.Reader, p []byte) (used int) {
 	const step = 256
 	in := input{raw: deadConn{r: r}, timeout: time.Hour}

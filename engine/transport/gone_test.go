@@ -8,8 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestPeerGone checks that PeerGone reports a peer that exits, which spares its followers the election timeout. It must
-// not report a peer that has never started, which would cause needless elections.
+// TestPeerGone checks that PeerGone reports a peer that exits. The report lets followers replace a dead leader without
+// waiting for the election timeout. PeerGone must not report a peer that has never started, because that would cause
+// needless elections.
 func TestPeerGone(t *testing.T) {
 	lns, addrs := bind(t, 3)
 	lns[2].Close() // node 3 never starts

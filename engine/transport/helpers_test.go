@@ -131,8 +131,8 @@ func eventually(tb testing.TB, what string, cond func() bool) {
 	}
 }
 
-// noneOutstanding waits until the number of outstanding buffers is back at mark, and fails the test if a buffer has
-// leaked.
+// noneOutstanding waits until wire.Outstanding has returned to the given earlier value. It fails the test if that does
+// not happen, which means that a buffer has leaked.
 func noneOutstanding(tb testing.TB, mark int64) {
 	tb.Helper()
 	eventually(tb, "all buffers released", func() bool { return wire.Outstanding() == mark })

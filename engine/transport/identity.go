@@ -20,7 +20,7 @@ import (
 // As a result, only one of two processes with the same node ID is accepted, and two clusters with mixed-up addresses
 // keep their own members. A restarted node answers at its usual address, so it is never mistaken for a copy.
 
-// Refuse returns an error that rejects a connection. The other side is sent the reason why.
+// Refuse returns an error that rejects a connection. The Reject code is sent to the other side.
 func Refuse(why Reject, format string, args ...any) error {
 	return &rejection{why, fmt.Errorf(format, args...)}
 }
@@ -64,8 +64,9 @@ func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
 	return t.c.Admit(o.from, o.identity)
 }
 
-// verifyRunID rejects a process that claims to be peer id but is not the process that answers at that peer's address.
-// Nodes that are not peers are accepted unchecked, because their messages decide nothing.
+// verifyRunID rejects a process that claims to be peer id but is not the process that answers at that peer's address. A
+// node that is not a peer (see Config.Strangers) has no known address to check. It is accepted, because its messages
+// cannot decide anything.
 func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	l := t.link(id)
 	runID := s.Life

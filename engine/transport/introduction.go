@@ -70,7 +70,7 @@ const (
 	Joining                   // the node is not an initial member of the cluster
 	// every member is known to have the cluster UUID, so a node without it is not a member
 	Closed
-	// the node is empty, knows that others have data, and none of them remembers it with another directory
+	// the node is Empty, it knows that other nodes have data, and none of those remembers it with another directory
 	Witness
 	Judges       // the answering node has compared the asker's identity with its records
 	Forgotten    // the asker has taken part before, with another data directory
@@ -125,8 +125,8 @@ type opening struct {
 	identity Standing
 }
 
-// readOpening reads and validates the first bytes of a connection. known reports whether a node may connect as a peer.
-// Errors are of type *rejection, unless reading fails before the first byte.
+// readOpening reads and validates the first bytes of a connection. It calls known() to decide whether a node may
+// connect as a peer. Errors are of type *rejection, unless reading fails before the first byte.
 func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wire.NodeID) bool) (opening, error) {
 	var p [identitySize]byte
 	if n, err := io.ReadFull(r, p[:8]); err != nil {

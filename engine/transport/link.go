@@ -123,8 +123,8 @@ func (l *link) wake() {
 	}
 }
 
-// write is called when fastrpc processes the token. It writes the remainder of a direct write, if any, and then all
-// queued frames as one message:
+// write is called when fastrpc processes the link's token (see slot). It writes the remainder of a direct write, if
+// any, and then all queued frames as one message:
 //
 //	request id u32 = 0 (written by fastrpc) | count u32 | count frames
 //
@@ -226,9 +226,9 @@ func (l *link) connect() *peerOut {
 	}
 }
 
-// backoff sleeps for a random time between half of l.pause and all of it, so that peers do not retry in lockstep. A
-// call to wake ends the sleep, unless the last connection was short-lived. Otherwise two nodes that keep closing each
-// other's connections would wake each other forever.
+// backoff sleeps for a random time between l.pause/2 and l.pause, so that peers do not retry in lockstep. A call to
+// wake normally ends the sleep. It is ignored if the last connection was short-lived, because two nodes that keep
+// closing each other's connections would otherwise wake each other forever.
 func (l *link) backoff() {
 	kick := l.kick
 	if l.since != 0 {
@@ -286,10 +286,12 @@ func (l *link) close() {
 	putSlot(l.slot)
 }
 
-// peerOut is the net.Conn that fastrpc's client uses for a connection to a peer. Our handshake, which includes
-// fastrpc's, is complete before fastrpc gets the connection, so peerOut replays fastrpc's part of it. peerOut ignores
-// fastrpc's deadlines and sets its own, because fastrpc's have a resolution of one second, and an error in setting one
-// would make fastrpc sleep for 1 s.
+// peerOut is the net.Conn that fastrpc's client uses for a connection to a peer. Our handshake includes fastrpc's, and
+// is complete before fastrpc gets the connection. When fastrpc then runs its handshake, peerOut discards what fastrpc
+// writes and replays the peer's saved answer.
+//
+// peerOut ignores fastrpc's deadlines and sets its own. fastrpc's have a resolution of one second, and an error in
+// setting one would make fastrpc sleep for 1 s.
 type peerOut struct {
 	link *link
 	addr string // the route's address, before name resolution
@@ -299,8 +301,8 @@ type peerOut struct {
 	tail []*wire.Buffer // frames that the next Write sends along, without copying
 
 	answer  [handshakeSize]byte // the peer's fastrpc handshake
-	toRead  int                 // bytes of answer that fastrpc has not read yet
-	toWrite int                 // bytes of its own handshake that fastrpc has not written yet
+	toRead  int                 // bytes of c.answer that fastrpc has not read yet
+	toWrite int                 // bytes of fastrpc's handshake that Write has yet to discard
 	closed  atomic.Bool
 	direct  direct
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fakePeer accepts connections on ln until the test ends, and passes each one to treat. It returns a counter of the
-// accepted connections.
+// fakePeer accepts connections on ln until the test ends, and calls the given function for each one. It returns a
+// counter of the accepted connections.
 func fakePeer(t *testing.T, ln net.Listener, treat func(net.Conn)) *atomic.Int64 {
 	t.Helper()
 	calls := new(atomic.Int64)

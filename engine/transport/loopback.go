@@ -76,8 +76,8 @@ type loopNode struct {
 	start uint64
 	count counters
 
-	// handling is read-locked during each call to the handler and write-locked by Close, so that no call outlives
-	// Close.
+	// The handling lock is held for reading during each call to the handler. Close takes it for writing, so that no
+	// call outlives Close.
 	handling sync.RWMutex
 	handler  func(from wire.NodeID, f *wire.Buffer)
 	stopped  bool // set by Close; guarded by handling

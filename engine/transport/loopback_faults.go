@@ -46,7 +46,7 @@ func (l *Loopback) SetFault(f Fault) {
 	})
 }
 
-// SetLink sets the fault of the direction from -> to.
+// SetLink sets the fault for frames that the first node sends to the second.
 func (l *Loopback) SetLink(from, to wire.NodeID, f Fault) {
 	l.change(func() {
 		r := l.ruleOf(linkKey{from, to})
@@ -55,7 +55,8 @@ func (l *Loopback) SetLink(from, to wire.NodeID, f Fault) {
 	})
 }
 
-// Cut cuts the direction from -> to, or restores it if cut is false.
+// Cut drops all frames that the first node sends to the second. If the last argument is false, it restores that
+// direction instead.
 func (l *Loopback) Cut(from, to wire.NodeID, cut bool) {
 	l.change(func() { l.cut(from, to, cut) })
 }

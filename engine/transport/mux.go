@@ -118,8 +118,8 @@ func (t *TCP) markDecided(u *undecided) bool {
 	return !u.evicted
 }
 
-// refuse closes a connection that failed its handshake. If the other side speaks our protocol, it is sent the reason,
-// and the connection counts as undecided until that is done.
+// refuse closes a connection that failed its handshake. If the other side speaks our protocol, refuse first sends it
+// the reason. The connection counts toward UndecidedMax until the reason has been sent.
 func (t *TCP) refuse(u *undecided, err error) {
 	addr := addrOf(u.raw)
 	r, blame := err.(*rejection)

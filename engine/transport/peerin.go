@@ -32,7 +32,7 @@ type peerIn struct {
 	from   wire.NodeID
 	in     input
 	replay [handshakeSize]byte
-	toRead int // bytes of replay that fastrpc has not read yet
+	toRead int // bytes of c.replay that fastrpc has not read yet
 
 	reading sync.Mutex // held while a batch of frames is read and delivered
 	ended   bool       // set by Close; guarded by reading

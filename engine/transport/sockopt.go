@@ -15,8 +15,8 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interva
 const peerUserTimeout = 5 * time.Second
 
 // clientUserTimeout returns how long bytes on a client connection may stay unacknowledged, given the write timeout d.
-// The kernel applies this timeout also when the receiver stops reading. In that case the write deadline, which fires
-// after d to 2d, should come first, because it gives a more precise error.
+// The kernel also applies this limit when the receiver stops reading. Our write deadline reports that case with a more
+// precise error, but takes between d and 2d to fire, so the kernel's limit must be longer.
 func clientUserTimeout(d time.Duration) time.Duration { return 3 * d }
 
 // tuneSocket sets the socket options of an accepted connection. It ignores errors, which mean that the connection is

@@ -27,9 +27,10 @@ func (r *rejection) Unwrap() error { return r.err }
 
 // input is the receiving half of a connection. It reads and validates frames, and is used by one goroutine.
 //
-// Once a frame has started, it must be complete within timeout. Between frames, a connection may be idle indefinitely.
-// Setting and clearing the deadline for every frame would cost two timer updates, so input leaves the deadline set and
-// extends it when a quarter of it has passed. Read ignores a timeout that fires between frames.
+// Once a frame has started, it must be complete within in.timeout. Between frames, a connection may be idle
+// indefinitely. Setting and clearing the deadline for every frame would cost two timer updates, so input leaves the
+// deadline set and extends it only after a quarter of the timeout has passed. If the deadline expires between frames,
+// Read ignores it.
 type input struct {
 	raw      net.Conn
 	socket   *socket // fast path for raw, or nil
@@ -170,7 +171,8 @@ type output struct {
 	rest     net.Buffers // the part of vectors that has not been written yet
 }
 
-// arm extends the write deadline if a quarter of it has passed, or if again is true.
+// arm resets the write deadline to o.timeout from now. To save timer updates, it does so only after a quarter of the
+// timeout has passed, unless its argument is true.
 func (o *output) arm(again bool) error {
 	now := monotonic()
 	if !again && o.deadline-now >= int64(o.timeout)*3/4 {
@@ -256,8 +258,8 @@ func (e *DeniedError) Error() string {
 // the size of a frame header.
 const denial = "PAXDENY1"
 
-// Older builds don't know RejectFiles and RejectPlain. These reasons are therefore sent as an older reason, followed by
-// a marker byte.
+// Older builds don't know RejectFiles and RejectPlain. Each of these is therefore sent as a reason that older builds do
+// know, followed by a marker byte that tells newer builds the real reason.
 const (
 	filesDenied = 1 // after RejectTotal, means RejectFiles
 	plainDenied = 1 // after RejectNoServer, means RejectPlain

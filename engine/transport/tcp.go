@@ -281,14 +281,14 @@ type rateLogger struct {
 	logged map[string]int64 // when warnOnce last logged each key, on the monotonic clock
 }
 
-// warnOnce repeats a message after againAfter, and remembers up to loggedMax keys.
+// The limits of warnOnce: the time after which a message may be logged again, and the number of keys remembered.
 const (
 	againAfter = int64(time.Minute)
 	loggedMax  = 256
 )
 
-// warnOnce is like warn, but logs at most once per minute for each key what. It is for problems that persist until an
-// operator fixes them.
+// warnOnce is like warn, but logs at most once per minute for each key, which is its first argument. It is for problems
+// that persist until an operator fixes them.
 func (n *rateLogger) warnOnce(what, msg string, args ...any) {
 	now := monotonic()
 	n.mu.Lock()

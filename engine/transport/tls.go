@@ -82,8 +82,8 @@ func (u *undecided) authorize(o *opening) error {
 	return nil
 }
 
-// dialPeer connects to the address end and, if TLS is on, verifies that the certificate there belongs to node id. With
-// Config.Plain, it falls back to plain TCP if the peer does not use TLS.
+// dialPeer connects to one resolved ip:port address. If TLS is on, it verifies that the other side's certificate
+// belongs to the given node. With Config.Plain, it falls back to plain TCP if the peer does not use TLS.
 func (t *TCP) dialPeer(ctx context.Context, d *net.Dialer, end string, id wire.NodeID) (net.Conn, error) {
 	raw, err := connect(ctx, d, end)
 	if err != nil || t.c.TLS == nil {
