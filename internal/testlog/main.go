@@ -1,6 +1,7 @@
-// Command testlog makes the output of `go test -json` readable while it comes: a line for each package that has ended, a failed test's
-// output at once, and every ten quiet seconds what still runs. At the end it repeats what failed: of a long log often the end alone is
-// shown. `make test` and `make quick` use it; -v names each test.
+// Command testlog makes the output of 'go test -json' readable as it arrives. It prints a line for each finished
+// package, a failed test's assertions followed by the end of its log, and the running tests after ten quiet seconds.
+// At the end it repeats the failures, because CI systems often show only the end of a long log. The flag -v names
+// every test.
 package main
 
 import (
@@ -19,7 +20,7 @@ import (
 func main() {
 	verbose := flag.Bool("v", false, "name each test")
 	flag.Parse()
-	signal.Ignore(os.Interrupt) // it ends go test, whose end is told here
+	signal.Ignore(os.Interrupt) // ^C stops go test, and we must still report its results
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -38,10 +39,7 @@ func main() {
 	newReport(os.Stdout, *verbose).follow(lines, tick.C)
 }
 
-// tailLines is how much is shown of what a failed test printed.
-const tailLines = 40
-
-// quiet is how long nothing may be said.
+// quiet is how long the output may pause before a progress line is printed.
 const quiet = 10 * time.Second
 
 // event is a line of `go test -json` (go doc test2json, go help buildjson).
@@ -50,26 +48,26 @@ type event struct {
 	Elapsed                                                float64 // seconds
 }
 
-// report is what is known of the packages so far.
+// report tracks the running and finished packages.
 type report struct {
 	w       io.Writer
 	verbose bool
 	begin   time.Time
-	said    time.Time // something was printed
+	said    time.Time // when the last line was printed
 
 	running                        []*unit // packages, in the order of their start
 	failed                         strings.Builder
-	names                          strings.Builder // of what failed
+	names                          strings.Builder // a line for each failed package
 	builds                         []*unit
 	packages, broken, tests, fails int
 }
 
-// unit is a package, a test of the top level, or a build, that has not ended.
+// unit is a running package, top-level test or build.
 type unit struct {
 	name  string
 	since time.Time
-	lines []string // the last of its output
-	tests []*unit  // that have not ended
+	output
+	tests []*unit // a package's running tests
 	fails []string
 
 	paused bool // a parallel test waits for its turn
@@ -91,7 +89,7 @@ func (r *report) follow(lines <-chan string, tick <-chan time.Time) {
 			}
 			var e event
 			if json.Unmarshal([]byte(line), &e) != nil || e.Action == "" {
-				r.say("%s\n", line) // of the go command itself
+				r.say("%s\n", line) // a message from the go command itself
 				continue
 			}
 			r.take(&e)
@@ -160,14 +158,14 @@ func (r *report) takePackage(p *unit, e *event) {
 	case "skip":
 		drop(&r.running, p)
 	case "fail":
-		for _, t := range slices.Clone(p.tests) { // it ended in the middle of them: a panic, a signal or the time limit
+		for _, t := range slices.Clone(p.tests) { // interrupted by a panic, a signal or the time limit
 			r.fail(p, t)
 		}
 		if e.FailedBuild != "" {
-			p.lines = find(&r.builds, e.FailedBuild).lines
+			p.output = find(&r.builds, e.FailedBuild).output
 		}
 		if len(p.fails) == 0 {
-			r.failed.WriteString("\n" + p.name + "\n" + strings.Join(p.lines, ""))
+			r.failed.WriteString("\n" + p.name + "\n" + p.text())
 		}
 		r.broken++
 		fmt.Fprintf(&r.names, "  %s %s\n", p.name, strings.Join(p.fails, " "))
@@ -175,16 +173,16 @@ func (r *report) takePackage(p *unit, e *event) {
 	}
 }
 
-// fail shows what a failed test has printed, now and at the end again.
+// fail prints a failed test's output, and saves it for the summary.
 func (r *report) fail(p, t *unit) {
 	r.fails++
 	p.fails = append(p.fails, t.name)
-	text := fmt.Sprintf("\n%s %s\n%s", p.name, t.name, strings.Join(t.lines, ""))
+	text := fmt.Sprintf("\n%s %s\n%s", p.name, t.name, t.text())
 	r.failed.WriteString(text)
 	r.say("%s\n", text)
 }
 
-// progress says what runs now, the longest first.
+// progress prints the running packages, oldest first.
 func (r *report) progress(now time.Time) {
 	var all []string
 	for _, p := range r.running {
@@ -207,13 +205,7 @@ func (r *report) end() {
 	r.say("\n%d packages passed, %d failed; %d tests passed, %d failed\n%s", r.packages, r.broken, r.tests, r.fails, r.names.String())
 }
 
-func (u *unit) add(line string) {
-	if u.lines = append(u.lines, line); len(u.lines) > tailLines {
-		u.lines = u.lines[1:]
-	}
-}
-
-// find returns the unit of this name, which begins now if there is none.
+// find returns the unit with the given name, and starts it if there is none.
 func find(all *[]*unit, name string) *unit {
 	for _, u := range *all {
 		if u.name == name {
@@ -229,7 +221,7 @@ func drop(all *[]*unit, u *unit) {
 	*all = slices.DeleteFunc(*all, func(o *unit) bool { return o == u })
 }
 
-// short is a package's name without the module's.
+// short returns a package's path without the module path.
 func short(name string) string {
 	if parts := strings.SplitN(name, "/", 4); len(parts) == 4 {
 		return parts[3]

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Nothing could be seen for minutes, a failure could be shown too late or without its output, and the end could leave one out: a test that
-// failed, one that ran when its process died, a package that does not compile.
+// TestReport checks that progress lines appear, and that every kind of failure is shown at once and again at the end:
+// a failed test, a test whose process died, and a package that does not compile.
 func TestReport(t *testing.T) {
 	var out strings.Builder
 	r := newReport(&out, false)
@@ -83,5 +83,17 @@ panic: oh
 `
 	if got := out.String(); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+// TestAssertionComesFirst checks that hundreds of log lines, before and after it, do not hide an assertion.
+func TestAssertionComesFirst(t *testing.T) {
+	const assertion, logLine = "    x_test.go:9: got 1\n        want 2\n", "    level=INFO msg=leading\n"
+	var o output
+	for line := range strings.Lines(strings.Repeat(logLine, 300) + assertion + strings.Repeat(logLine, 300)) {
+		o.add(line)
+	}
+	if got := o.text(); !strings.HasPrefix(got, assertion) || strings.Count(got, logLine) != tailLines {
+		t.Errorf("got:\n%s", got)
 	}
 }
