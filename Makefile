@@ -31,7 +31,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long compat race invariants lint actionlint staticcheck compare compare-demo fuzz sim planted upgrade-test explore bench run check results report groups peers peers-quick peers-failover curve clean
+.PHONY: help build cross test quick long compat race invariants lint actionlint compare compare-demo fuzz sim planted upgrade-test explore bench run check results report groups peers peers-vet peers-quick peers-failover curve clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -40,7 +40,7 @@ build: ## compile everything; the command becomes ./paxbench
 	$(GO) build ./...
 	$(GO) build -buildvcs=true -o paxbench ./cmd/paxbench
 
-# Nobody runs these builds, and without optimisation they take half the time.
+# These builds are never run, and they take half the time without optimisation.
 cross: ## compile library and command for Linux on arm, arm64 and 386, and for macOS
 	@for target in linux/arm linux/arm64 linux/386 darwin/amd64 darwin/arm64; do \
 	  echo "== $$target"; GOOS=$${target%/*} GOARCH=$${target#*/} CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./... || exit 1; \
@@ -48,16 +48,19 @@ cross: ## compile library and command for Linux on arm, arm64 and 386, and for m
 
 # gotest runs go test with the given arguments, and prints progress and failures (internal/testlog). The command is
 # linked once for all packages. Most tests wait more than they compute, so more of them run at a time than there are
-# cores. 'make lint' vets. A larger GOGC saves the compiler a quarter of its CPU time.
+# cores. 'make lint' vets. The larger GOGC is for the compiler, which makes much garbage and keeps little.
 define gotest
 @export GOGC=$${GOGC:-400} TEST_BINARY=$(CURDIR)/.test/paxbench; \
 echo 'compiling (about a minute the first time)'; \
 $(GO) build -ldflags=-w -o .test/ ./cmd/paxbench ./internal/testlog; \
-$(GO) test -json -count 1 -vet=off -timeout 20m -p 4 -parallel 6 $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | .test/testlog $(filter -v,$(TESTFLAGS))
+$(GO) test -json -count 1 -vet=off -exec 'env -u GOGC' -timeout 20m -p 4 -parallel 6 $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | .test/testlog $(filter -v,$(TESTFLAGS))
 endef
 
+# These packages take the longest, so they start first.
+SLOWEST := ./cmd/paxbench ./engine
+
 test: ## all tests but the long ones (TESTFLAGS=-v names each)
-	$(call gotest,./...)
+	$(call gotest,$(SLOWEST) ./...)
 
 quick: ## what to run while working, under a minute: skips most tests that start processes
 	$(call gotest,-short ./...)
@@ -86,13 +89,15 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not gofmt'ed:"; echo "$$files"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) vet -tags invariants $(CORE)
+	$(GO) vet -tags compat ./internal/compat
 	$(STATICCHECK) ./...
+
+peers-vet: ## build and vet the module bench/peers and its nested module
+	cd bench/peers && $(GO) build ./... && $(GO) vet ./...
+	cd bench/peers/etcdraft37 && $(GO) vet ./...
 
 actionlint: ## the workflows of .github (pinned; fetched on first use)
 	$(ACTIONLINT)
-
-staticcheck:
-	@echo '$(STATICCHECK)'
 
 # Before Go 1.27 the end of -fuzztime itself may be reported as a failure, "context deadline exceeded"
 # (go.dev/issue/75804). A finding always names the file that the failing input was written to.
@@ -127,9 +132,9 @@ bench: ## Go benchmarks of the library: throughput and allocations (BENCH=regexp
 run: ## a cluster of three processes under load (RUNFLAGS='--nodes 5 ...')
 	$(GO) run -buildvcs=true ./cmd/paxbench run $(RUNFLAGS)
 
-# A run that calls itself invalid (exit 6) is tried again, three times in all, and then left out; a record replaces the
-# one of the same name only when it is whole. Everything else that goes wrong ends it.
-results: build ## record the runs of results/matrix.txt anew, about 20 minutes (ONLY=regexp of names, RESULTFLAGS=more flags)
+# An invalid run (exit code 6) gets three tries and is then left out. A record replaces the old one only when it is
+# complete. Any other failure stops the target.
+results: build ## record the runs of results/matrix.txt again, about 20 minutes (ONLY=regexp of names, RESULTFLAGS=more flags)
 	@grep -vE '^(#|$$)' $(RESULTS)/matrix.txt | grep -E '^($(ONLY))[^ ]* ' | while read -r name flags; do \
 	  for try in 1 2 3; do \
 	    echo "== $$name: run $$flags $(RESULTFLAGS)"; code=0; \
@@ -144,7 +149,7 @@ results: build ## record the runs of results/matrix.txt anew, about 20 minutes (
 report: ## BENCHMARKS.md, its plots, and the figures in README.md and docs/, made of the records in results/
 	$(GO) run ./cmd/paxbench benchmarks $(RESULTS) -o $(BENCHMARKS) --readme README.md --readme docs/benchmarking.md --family docs/protocol.md
 
-# make itself ends with 2 whatever a recipe ends with.
+# make exits with 2 for any failed recipe, so the message names the real exit code.
 compare: ## this tree against BASE=revision: exact counts, then times interleaved (COMPAREFLAGS=more flags); bench/compare/revisions.sh BASE does the same and returns the exit code: 4 is a regression
 	@bench/compare/revisions.sh '$(BASE)' $(COMPAREFLAGS) || { code=$$?; \
 	  echo "exit code $$code of paxbench compare (4: regression, 5: safety violated, 6: inconclusive, 130: interrupted); for a script: bench/compare/revisions.sh '$(BASE)'" >&2; exit $$code; }

@@ -3,6 +3,8 @@ name: test
 on:
   push:
   pull_request:
+  schedule:
+    - cron: "17 3 * * *"
 
 permissions:
   contents: read
@@ -14,29 +16,21 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # TestUpgrade builds the released commits
+          fetch-depth: 0 # the upgrade and compatibility tests build the released commits
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
       - run: sudo apt-get update && sudo apt-get install -y prometheus # for TestDeployedMonitoring
       - run: make check
 
-  cross:
+  # These are too slow to run for every change.
+  nightly:
+    if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 15
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
-      - run: make cross
-
-  run:
-    runs-on: ubuntu-latest
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: go.mod
-      - run: go run ./cmd/paxbench run
+      - run: make race invariants fuzz FUZZTIME=10s
