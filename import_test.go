@@ -14,11 +14,12 @@ import (
 	"testing"
 )
 
-// Who may import whom: cmd -> bench -> engine -> {commit, session, snapshotter} -> {paxos, wal, snapshot, transport} -> batching -> wire.
-// Every import of every package is held against this table, so what a package depends on indirectly follows from it.
+// layers lists the allowed imports: cmd -> bench -> engine -> {commit, session, snapshotter} -> {paxos, wal, snapshot,
+// transport} -> batching -> wire. Every import of every package is checked against this table.
 //
-// A room is a directory and what lies below it, up to the next room. Entries are rooms; a room may always import itself.
-var rooms = map[string]room{
+// A layer is a directory with its subdirectories, except those that are layers themselves. Packages in the same layer
+// may always import each other.
+var layers = map[string]layer{
 	"internal/huge":    {closed: true},
 	"internal/testbin": {closed: true},
 	"wire":             {imports: []string{"internal/huge"}},
@@ -61,35 +62,36 @@ var rooms = map[string]room{
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/plaintext"}},
 
 	"deploy":   {},                                                  // manifests.go has modules of its own
-	"examples": {imports: []string{"engine", "wire"}, closed: true}, // what people copy needs nothing else
+	"examples": {imports: []string{"engine", "wire"}, closed: true}, // users copy these, so they must be self-contained
 }
 
-// room is what the packages of a directory may import.
-type room struct {
-	imports []string // other rooms
+// layer lists what the packages in a directory may import.
+type layer struct {
+	imports []string // other layers
 	std     []string // allowed standard library packages, or nil to allow all
-	closed  bool     // nothing of other modules
+	closed  bool     // forbids imports from other modules
 }
 
-// pure is what the core may use of the standard library: functions of their arguments. Not time, os, net, sync,
-// math/rand, log or context: with one of them the core would no longer be a function of its inputs, and a run of the
-// simulator would not repeat. Tests of the core are free of this.
+// pure lists the standard library packages that the core may use. It excludes time, os, net, sync, math/rand, log and
+// context. With any of them the core would no longer be a function of its inputs, and a simulator run could not be
+// replayed. The core's tests are exempt.
 var pure = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps", "math", "math/bits", "slices", "sort",
 	"strconv", "strings", "unicode", "unicode/utf8",
 }
 
-// monitors are the rooms that may import the library for Prometheus. Who embeds the engine registers its values with a library of their choice.
+// monitors lists the layers that may import the Prometheus client. Programs that embed the engine choose their own
+// metrics library.
 var monitors = []string{"engine/prom", "cmd"}
 
-// unit is the imports of one package's code or of its tests.
+// unit holds the imports of one package's code, or of its tests.
 type unit struct {
-	dir     string // within the module
+	dir     string // relative to the module root
 	test    bool
 	imports []string
 }
 
-// TestImportRules: the layers of the design erode one convenient import at a time.
+// TestImportRules checks every import against the table of layers, which would otherwise erode one import at a time.
 //
 // The sources are parsed, and "go list -deps" is not asked: so files of other systems and build tags are seen too, and
 // the test's result is not taken from the cache after an import has changed.
@@ -104,8 +106,8 @@ func TestImportRules(t *testing.T) {
 	}
 }
 
-// TestImportRulesCanFail: the matcher lets everything pass. One made-up import breaks each rule; the allowed ones beside
-// it must pass.
+// TestImportRulesCanFail checks the checker. A made-up import breaks each rule, and the allowed imports next to it must
+// pass.
 func TestImportRulesCanFail(t *testing.T) {
 	const m = "example.org/m"
 	for _, c := range []struct {
@@ -123,7 +125,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"the core uses another module", unit{"engine/paxos", false, []string{"example.org/sets"}}, 1},
 		{"the core batches", unit{"engine/paxos", false, []string{m + "/batching"}}, 1},
 		{"the log knows Paxos", unit{"engine/wal", false, []string{m + "/wire", m + "/engine/paxos"}}, 1},
-		{"below a room", unit{"engine/wal/vfs", false, []string{m + "/engine/wal", m + "/engine/snapshot"}}, 1},
+		{"below a layer", unit{"engine/wal/vfs", false, []string{m + "/engine/wal", m + "/engine/snapshot"}}, 1},
 		{"the sessions read a clock", unit{"engine/internal/session", false, []string{"io", "time", m + "/wire", m + "/engine/wal"}}, 2},
 		{"the group commit knows Paxos", unit{"engine/internal/commit", false, []string{"sync", m + "/engine/wal", m + "/engine/paxos"}}, 1},
 		{"siblings", unit{"engine/snapshot", false, []string{m + "/engine/wal", m + "/engine/transport"}}, 2},
@@ -138,9 +140,9 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"the bench imports the command", unit{"bench", false, []string{m + "/cmd/paxbench"}}, 1},
 		{"the command", unit{"cmd/paxbench", false, []string{m + "/bench/load", m + "/engine/sim", "example.org/cli"}}, 0},
 		{"the command reaches into the core", unit{"cmd/paxbench", false, []string{m + "/engine/paxos"}}, 1},
-		{"a new room of the engine", unit{"engine/lease", false, []string{m + "/wire"}}, 1},
-		{"a room without a rule", unit{"util", false, []string{m + "/wire"}}, 1},
-		{"an import of a room without a rule", unit{"bench", false, []string{m + "/util"}}, 1},
+		{"a new layer of the engine", unit{"engine/lease", false, []string{m + "/wire"}}, 1},
+		{"a layer without a rule", unit{"util", false, []string{m + "/wire"}}, 1},
+		{"an import of a layer without a rule", unit{"bench", false, []string{m + "/util"}}, 1},
 		{"the module's root", unit{".", true, []string{"go/parser"}}, 0},
 	} {
 		if got := violations(m, []unit{c.u}); len(got) != c.bad {
@@ -162,19 +164,19 @@ func violations(module string, units []unit) (lines []string) {
 		if u.dir == "." {
 			continue
 		}
-		name, ok := roomOf(u.dir)
+		name, ok := layerOf(u.dir)
 		if !ok {
-			bad(u, "belongs to no room; add a rule for it")
+			bad(u, "belongs to no layer; add a rule for it")
 			continue
 		}
-		r := rooms[name]
+		r := layers[name]
 		for _, imp := range u.imports {
 			dir, inside := strings.CutPrefix(imp, module+"/")
 			first, _, _ := strings.Cut(imp, "/")
 			switch {
 			case inside:
-				if to, ok := roomOf(dir); !ok {
-					bad(u, "imports %s, which belongs to no room", imp)
+				if to, ok := layerOf(dir); !ok {
+					bad(u, "imports %s, which belongs to no layer", imp)
 				} else if !mayImport(u, name, to) {
 					bad(u, "imports %s", imp)
 				}
@@ -193,21 +195,21 @@ func violations(module string, units []unit) (lines []string) {
 	return lines
 }
 
-// mayImport reports whether u, which lies in room from, may import room to. Tests of the engine's packages may use all of the
-// engine (a transport is tested with a client), the leaf and the test clusters, but nothing may reach up into bench or cmd.
+// mayImport reports whether u, which is in layer from, may import layer to. Tests may also import the test helpers and
+// any engine package, for example to test a transport with a client. The engine may never import bench or cmd.
 func mayImport(u unit, from, to string) bool {
-	if from == to || slices.Contains(rooms[from].imports, to) {
+	if from == to || slices.Contains(layers[from].imports, to) {
 		return true
 	}
 	inEngine := func(name string) bool { return name == "engine" || strings.HasPrefix(name, "engine/") }
 	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || from == "bench" || from == "cmd") && (inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
 }
 
-// roomOf returns the innermost directory with import rules that contains dir. A new directory below engine inherits no
+// layerOf returns the innermost directory with import rules that contains dir. A new directory below engine inherits no
 // rules, so its author must list what it may import.
-func roomOf(dir string) (string, bool) {
+func layerOf(dir string) (string, bool) {
 	for ; dir != "."; dir = path.Dir(dir) {
-		if _, ok := rooms[dir]; ok {
+		if _, ok := layers[dir]; ok {
 			return dir, true
 		}
 		if path.Dir(dir) == "engine" {
@@ -217,8 +219,7 @@ func roomOf(dir string) (string, bool) {
 	return "", false
 }
 
-// readUnits parses the imports of every Go file of the module, whatever its build tags. Modules inside the module have
-// rules of their own.
+// readUnits parses the imports of every Go file in the module, regardless of build tags. It skips nested modules.
 func readUnits(t *testing.T) []unit {
 	byKey := map[string]*unit{}
 	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {

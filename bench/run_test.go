@@ -324,7 +324,7 @@ func (s *blockDuplicator) NewBlock() load.Block { return &recordedBlock{Block: s
 
 func (s *blockDuplicator) Submit(b load.Block, done load.Completion) error {
 	r := b.(*recordedBlock)
-	if s.blocks++; s.blocks%100 == 50 {
+	if s.blocks++; s.blocks%10 == 1 { // a busy machine sends only a few, large blocks
 		again := s.Target.NewBlock()
 		for _, cmd := range r.commands {
 			again.Add(cmd)

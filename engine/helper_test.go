@@ -124,7 +124,7 @@ func newCluster(t testing.TB, size int, tcp bool, config func(*Config)) *cluster
 	return c
 }
 
-func (c *cluster) boot(s testcluster.Seat) (*Node, error) {
+func (c *cluster) boot(s testcluster.NodeConfig) (*Node, error) {
 	cfg := Config{
 		Node: s.Node, Cluster: 77, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
 		NewStateMachine: newTally, Logger: c.logger, Listener: s.Listener, Transport: s.Transport, SegmentBytes: 1 << 20,

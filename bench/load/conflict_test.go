@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // counted is a target that records the time and size of each submitted block.
@@ -34,9 +36,7 @@ func (c *counted) ops() (n int) {
 // TestConflictShare checks that the requested fraction of operations has a rival, that rivals submit only at the same
 // moment as their steady client and never a larger block, and that the load ends normally.
 func TestConflictShare(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates 100 seconds of load")
-	}
+	testlong.Only(t)
 	for _, share := range []float64{0, 0.02, 0.1, 0.5, 1} {
 		targets := make([]*counted, 4)
 		var out *Result

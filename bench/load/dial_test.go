@@ -20,7 +20,7 @@ import (
 // realNode starts a single-node cluster with fsync disabled.
 func realNode(t testing.TB, sm SM) (addr string, node *engine.Node) {
 	t.Helper()
-	c := testcluster.New(t, 1, true, func(s testcluster.Seat) (*engine.Node, error) {
+	c := testcluster.New(t, 1, true, func(s testcluster.NodeConfig) (*engine.Node, error) {
 		return engine.Open(engine.Config{
 			Node: s.Node, Cluster: 7, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap, Listener: s.Listener,
 			Fsync: wal.Policy{Mode: wal.Never}, Logger: slog.New(slog.DiscardHandler), SegmentBytes: 4 << 20,

@@ -8,8 +8,9 @@ func TestStretches(t *testing.T) {
 	for _, n := range []int{1, 9, 10, 11, 640, 641, 650, 1281, 10_000} {
 		var s stretches
 		const width = int64(100e6)
+		h := NewHistogram()
 		for i := range n {
-			h := NewHistogram()
+			h.Reset()
 			put(h, int64(i+1)*1000, 3)
 			s.add(Interval{Start: int64(i) * width, Length: width}, h)
 		}

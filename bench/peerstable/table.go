@@ -211,8 +211,11 @@ func (r *Record) against(at int, most bool, what func(Sample) float64) (ratio fl
 func (r *Record) byRound(engine, other string, at int, what func(Sample) float64) float64 {
 	var ratios []float64
 	for _, a := range r.Samples {
+		if a.Engine != engine || a.Engine == other || a.Cell != at {
+			continue
+		}
 		for _, b := range r.Samples {
-			if a.Engine == engine && b.Engine == other && a.Engine != b.Engine && a.Cell == at && b.Cell == at && a.Round == b.Round && what(b) > 0 {
+			if b.Engine == other && b.Cell == at && b.Round == a.Round && what(b) > 0 {
 				ratios = append(ratios, what(a)/what(b))
 			}
 		}

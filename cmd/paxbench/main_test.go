@@ -10,12 +10,12 @@ import (
 	"github.com/paxbench/paxbench/internal/testbin"
 )
 
-// program is this command as a binary, without the race detector: what real processes in these tests are.
+// program is the path of the paxbench binary that these tests start. It is built without the race detector.
 var program string
 
 func TestMain(m *testing.M) { testbin.Main(m, &program) }
 
-// call runs a command line in this process, with nothing in its environment but what env holds.
+// call runs a command line in this process, with env as its entire environment.
 func call(env []string, args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	a := &app{in: strings.NewReader(""), out: &out, err: &errs, environ: env}
@@ -23,10 +23,10 @@ func call(env []string, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// brief are the tests with real processes that run in short mode, too: the main way through run, serve and load.
+// brief lists the tests that start processes even in short mode. They cover the basic use of run, serve and load.
 var brief = map[string]bool{"TestOps": true, "TestServeAndLoad": true}
 
-// long leaves a test with real processes out in short mode.
+// long skips a test that starts processes in short mode, unless brief lists it.
 func long(t *testing.T) {
 	t.Helper()
 	if testing.Short() && !brief[t.Name()] {
@@ -34,7 +34,7 @@ func long(t *testing.T) {
 	}
 }
 
-// spawn runs the binary to its end.
+// spawn runs the binary and waits for it to exit.
 func spawn(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	long(t)

@@ -24,17 +24,17 @@ func plantedProgram(t *testing.T, bug string) string {
 	return bin
 }
 
-// number is what a performance number looks like in a report.
+// number matches a performance figure in a report.
 var number = regexp.MustCompile(`operations/s[^,]|p99|fsyncs`)
 
-// What can go wrong: an engine that loses acknowledged writes gets numbers. With a bug planted into real processes (an applier
-// that answers one write in a while without executing it), the run must end with exit 5, say what is missing, keep the
-// history, and show no number: neither as text nor in the JSON.
+// TestLossyEngine checks that an engine that loses acknowledged writes gets no figures. The planted bug makes the
+// applier occasionally acknowledge a write without executing it. The run must exit with code 5, say what is missing,
+// keep the history, and show no figure in the text or the JSON.
 func TestLossyEngine(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
 	bin, record := plantedProgram(t, "write lost"), filepath.Join(t.TempDir(), "r.json")
-	// The bug strikes one slot in 64: there are some hundreds, however long this machine takes for them.
+	// The bug affects one slot in 64. These settings produce hundreds of slots, however slow the machine is.
 	args := append(small(t), "--rate", "0", "--duration", "0s", "--ops", "2500", "--batch-bytes", "256B", "--warmup", "0s", "--keys", "500", "--format", "text", "--slo", "p99<1s", "-o", record)
 	cmd := exec.Command(bin, args...)
 	var out, errs bytes.Buffer

@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-// shown are the commands of a document: the lines of its blocks of shell.
+// shown returns the commands in a document's sh code blocks.
 func shown(t *testing.T, file string) (lines []string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -35,8 +35,8 @@ func shown(t *testing.T, file string) (lines []string) {
 	return lines
 }
 
-// What can go wrong: docs/protocol.md names a command that does not run, or that does not show what stands there. Of a measurement that this
-// machine is too busy for (6) only safety is asked.
+// TestProtocolCommands runs every command in docs/protocol.md. A benchmark run may be invalid (exit code 6) on a busy
+// machine, but it must pass its safety check.
 func TestProtocolCommands(t *testing.T) {
 	testlong.Only(t)
 	root, err := filepath.Abs("../..")

@@ -22,28 +22,28 @@ var upgradeLong = flag.Bool("upgrade.long", false, "upgrade clusters of every mo
 // beforeReadReplicas is a commit that shares this build's identity handshake but does not support read replicas.
 const beforeReadReplicas = "76e9426"
 
-// upgradeCluster is a cluster of which each node runs one build or another.
+// upgradeCluster is a cluster whose nodes may run different builds.
 type upgradeCluster struct {
 	*memberCluster
 	old   string   // the released build
-	flags []string // of every node
+	flags []string // passed to every node
 }
 
-// run starts a node, which is down, with a build.
+// run starts a stopped node with the given binary.
 func (c *upgradeCluster) run(binary string, id wire.NodeID, more ...string) {
 	c.t.Helper()
 	c.servers[id] = startBuild(c.t, binary, nil, append(c.args(id, more...), c.flags...)...)
 }
 
-// swap ends a node in good order and starts it with a build.
+// swap stops a node gracefully and starts it with the given binary.
 func (c *upgradeCluster) swap(binary string, id wire.NodeID, more ...string) {
 	c.t.Helper()
 	c.servers[id].end(c.t)
 	c.run(binary, id, more...)
 }
 
-// foundOld starts three nodes of the released build, and a load.
-func (c *upgradeCluster) foundOld() *ledger {
+// bootstrapOld bootstraps three nodes of the released build and starts a load.
+func (c *upgradeCluster) bootstrapOld() *ledger {
 	c.t.Helper()
 	for _, id := range []wire.NodeID{1, 2, 3} {
 		c.run(c.old, id, "--bootstrap")
@@ -53,8 +53,8 @@ func (c *upgradeCluster) foundOld() *ledger {
 	return l
 }
 
-// What can go wrong: a node of this build does not read what a released one wrote, or the other way round; or the two do not understand
-// each other, so that a cluster stands still, loses acknowledged writes or does them twice while its nodes are replaced.
+// TestUpgrade replaces the nodes of a released build one at a time, under load, and rolls some back. If the builds
+// cannot read each other's files or messages, the cluster hangs, or loses or duplicates acknowledged writes.
 func TestUpgrade(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -73,14 +73,14 @@ func TestUpgrade(t *testing.T) {
 			for _, flags := range modes {
 				t.Run(strings.Join(flags, " "), func(t *testing.T) {
 					c := &upgradeCluster{founders(t, 3, 3), old, flags}
-					l := c.foundOld()
+					l := c.bootstrapOld()
 					for _, id := range []wire.NodeID{1, 2, 3} {
 						c.swap(program, id)
 						l.goesOn(t)
 						if id == 3 || id == 1 && !*upgradeLong { // once every node runs this build there is no way back
 							continue
 						}
-						c.kill(id) // back, after a crash, and forth
+						c.kill(id) // roll back after a crash, then upgrade again
 						c.run(c.old, id)
 						l.goesOn(t)
 						c.swap(program, id)
@@ -101,7 +101,7 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// loadOld drives the cluster with the clients of the released build, which audit what they wrote.
+// loadOld runs the released build's load generator against the cluster, including its audit.
 func (c *upgradeCluster) loadOld() {
 	c.t.Helper()
 	cmd := exec.Command(c.old, "load", "--targets", strings.Join(slices.Collect(maps.Values(c.addrs)), ","), "--cluster-id", "7", "--clients", "2", "--rate", "500",
@@ -114,8 +114,8 @@ func (c *upgradeCluster) loadOld() {
 	decode(c.t, cmd.ProcessState.ExitCode(), out.String(), errs.String())
 }
 
-// What can go wrong: a read replica is added while a member runs a build that knows none; or such a build is started later on a log that it cannot
-// read whole, and takes it for damaged, or counts the read replica.
+// TestUpgradeReadReplica checks that a read replica cannot be added while a member's build lacks support for it. It
+// also checks that such a build later refuses the log, instead of calling it corrupt or counting the replica's vote.
 func TestUpgradeReadReplica(t *testing.T) {
 	if !*upgradeLong {
 		t.Skip("make upgrade-test runs it")
@@ -123,7 +123,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 	t.Parallel()
 	old := testrelease.Build(t, beforeReadReplicas)
 	c := &upgradeCluster{memberCluster: founders(t, 4, 3), old: old}
-	l := c.foundOld()
+	l := c.bootstrapOld()
 	for _, id := range []wire.NodeID{1, 2} {
 		c.swap(program, id)
 		l.goesOn(t)
@@ -131,7 +131,7 @@ func TestUpgradeReadReplica(t *testing.T) {
 	c.peers[4] = c.format(1, 4)
 	c.start(4, "--join", "--bootstrap")
 	add := []string{"add", "4=" + c.addrs[4], "--replica"}
-	c.until(func(code int, m *membersAnswer, errs string) bool { // whoever leads
+	c.until(func(code int, m *membersAnswer, errs string) bool { // the answer must not depend on which node leads
 		if code == exitOK {
 			t.Fatalf("node 3 does not know read replicas, and node 4 has become one: %+v", m)
 		}
@@ -152,8 +152,8 @@ func TestUpgradeReadReplica(t *testing.T) {
 	c.audit(l, 1, 2, 3)
 }
 
-// What can go wrong in a cluster of two builds: a node that has lost its votes is not given them back by the others, or a new node is not fed,
-// or a snapshot of one build is refused by the other.
+// TestUpgradeRepairs checks, in a cluster of two builds, that a node recovers its lost votes and that a new node
+// catches up. It fails if one build refuses the other's recovery messages or snapshots.
 func TestUpgradeRepairs(t *testing.T) {
 	if !*upgradeLong {
 		t.Skip("make upgrade-test runs it")
@@ -167,7 +167,7 @@ func TestUpgradeRepairs(t *testing.T) {
 		} {
 			t.Run(commit+" "+what, func(t *testing.T) {
 				c := &upgradeCluster{memberCluster: founders(t, 4, 3), old: old}
-				l := c.foundOld()
+				l := c.bootstrapOld()
 				for _, id := range []wire.NodeID{1, 2, 3} {
 					if builds[id] != old {
 						c.swap(builds[id], id)
@@ -193,7 +193,7 @@ func TestUpgradeRepairs(t *testing.T) {
 				c.run(builds[4], 4, "--join", "--bootstrap")
 				c.change("[1 2 3 4]", "add", "4="+c.addrs[4])
 				l.goesOn(t)
-				c.kill(1) // three of four are needed: each of those left votes
+				c.kill(1) // a quorum is three of four, so every remaining node must vote
 				l.goesOn(t)
 				c.audit(l, 2, 3, 4)
 				for _, s := range c.servers {

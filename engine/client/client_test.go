@@ -28,7 +28,9 @@ func TestMain(m *testing.M) {
 // receives its own result.
 func TestConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 	f := newFakeCluster(t, 3)
-	c := dial(t, testConfig(f))
+	cfg := testConfig(f)
+	cfg.AttemptTimeout = cfg.Timeout // a slow reply must not start a second leader search
+	c := dial(t, cfg)
 	x := newCollector()
 	var wg sync.WaitGroup
 	for g := range 8 {

@@ -36,7 +36,7 @@ func newClusterWith(t testing.TB, n int, null bool, config func(*engine.Config))
 	return c
 }
 
-func (c *cluster) boot(s testcluster.Seat) (*engine.Node, error) {
+func (c *cluster) boot(s testcluster.NodeConfig) (*engine.Node, error) {
 	cfg := engine.Config{
 		Node: s.Node, Cluster: clusterID, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap, Listener: s.Listener,
 		SegmentBytes: 1 << 20, SnapshotBytes: 64 << 10, RetainBytes: 64 << 10,

@@ -72,14 +72,15 @@ func TestReadsDoNotAllocate(t *testing.T) {
 			}
 		}
 		allocated, sent := int64(math.MaxInt64), uint64(math.MaxUint64)
-		for range 8 {
+		tooMany := func() bool { return allocated > rounds*keys/1000 || sent > rounds*keys/100 }
+		for try := 0; try < 8 && tooMany(); try++ {
 			messages := leader.Group(1).Metrics().MessagesSent
 			readAll() // also warms the pools for Count
 			sent = min(sent, leader.Group(1).Metrics().MessagesSent-messages)
 			allocated = min(allocated, testalloc.Count(readAll))
 		}
 		t.Logf("mode %d: %d allocations and %d messages for %d lists of %d reads", mode, allocated, sent, rounds, keys)
-		if allocated > rounds*keys/1000 || sent > rounds*keys/100 {
+		if tooMany() {
 			t.Errorf("mode %d: %d allocations and %d messages for %d reads", mode, allocated, sent, rounds*keys)
 		}
 	}

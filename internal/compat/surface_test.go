@@ -209,7 +209,7 @@ func (s *surface) addStruct(name string, named bool, typ types.Type) {
 	}
 }
 
-// jsonFields returns the fields that encoding/json writes for a struct, including those of embedded structs. It also
+// jsonFields returns the fields that encoding/json writes for a struct, including embedded fields. It also
 // reports whether any of them has a json tag.
 func jsonFields(typ types.Type) (fields []string, tagged bool) {
 	if p, ok := typ.Underlying().(*types.Pointer); ok {

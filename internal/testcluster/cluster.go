@@ -1,6 +1,6 @@
 // Package testcluster starts the nodes of a cluster in a test's process, stops them, and starts them again.
 //
-// It does not import package engine, whose own tests use it as well: the test says how a node is opened.
+// It does not import package engine, whose own tests use it as well: each test supplies the function that opens a node.
 package testcluster
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Long leaves a test that takes seconds out of 'make quick'.
+// Long skips a test that takes seconds when it runs under 'make quick'.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -32,28 +32,28 @@ type Node interface {
 	Err() error
 }
 
-// Seat is a node's place in the cluster, for its configuration.
-type Seat struct {
+// NodeConfig holds the settings that the cluster chooses for one node.
+type NodeConfig struct {
 	Node      wire.NodeID
 	Members   map[wire.NodeID]string
 	Dir       string
 	Bootstrap bool
-	Listener  net.Listener        // nil: the node listens at its own address
-	Transport transport.Transport // nil: TCP
+	Listener  net.Listener        // if nil, the node listens at its own address
+	Transport transport.Transport // nil for TCP
 }
 
 // Cluster has real nodes, with real files, over TCP or a network in memory.
 type Cluster[N Node] struct {
 	T       testing.TB
-	Dir     string                 // each node's directory is in it, under the node's id
-	Net     *transport.Loopback    // nil: TCP
-	Members map[wire.NodeID]string // nodes that are started from now on are told these
-	Nodes   map[wire.NodeID]N      // that run
-	Boot    func(Seat) (N, error)  // opens a node
+	Dir     string                      // each node's directory is in it, under the node's id
+	Net     *transport.Loopback         // nil for TCP
+	Members map[wire.NodeID]string      // the addresses given to each node when it starts
+	Nodes   map[wire.NodeID]N           // the running nodes
+	Boot    func(NodeConfig) (N, error) // opens a node
 }
 
 // New starts nodes 1 to size, over TCP or in memory. They are closed when the test ends.
-func New[N Node](t testing.TB, size int, tcp bool, boot func(Seat) (N, error)) *Cluster[N] {
+func New[N Node](t testing.TB, size int, tcp bool, boot func(NodeConfig) (N, error)) *Cluster[N] {
 	t.Helper()
 	c := &Cluster[N]{T: t, Dir: t.TempDir(), Members: map[wire.NodeID]string{}, Nodes: map[wire.NodeID]N{}, Boot: boot}
 	if !tcp {
@@ -78,7 +78,7 @@ func New[N Node](t testing.TB, size int, tcp bool, boot func(Seat) (N, error)) *
 
 // Open starts a node, with a listener if it already has one.
 func (c *Cluster[N]) Open(id wire.NodeID, bootstrap bool, ln net.Listener) (N, error) {
-	s := Seat{Node: id, Members: c.Members, Dir: filepath.Join(c.Dir, fmt.Sprint(id)), Bootstrap: bootstrap, Listener: ln}
+	s := NodeConfig{Node: id, Members: c.Members, Dir: filepath.Join(c.Dir, fmt.Sprint(id)), Bootstrap: bootstrap, Listener: ln}
 	if c.Net != nil {
 		s.Transport = c.Net.Node(id)
 	}
@@ -108,7 +108,7 @@ func (c *Cluster[N]) Stop(id wire.NodeID) {
 	delete(c.Nodes, id)
 }
 
-// Close closes all nodes that run. One that has failed has told why.
+// Close closes all running nodes. It ignores the error of a node that has already failed.
 func (c *Cluster[N]) Close() {
 	for id, n := range maps.Clone(c.Nodes) {
 		if err := n.Close(); err != nil && n.Err() == nil {
@@ -140,16 +140,16 @@ func Eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// CheckReleased fails the test if it leaves buffers behind. Call it before New: the nodes are closed by the time it looks.
+// CheckReleased fails the test if it leaves buffers behind. Call it before New: the check then runs after the nodes are closed.
 func CheckReleased(t testing.TB) {
 	held := wire.Outstanding()
 	t.Cleanup(func() {
-		// Frames on their way in a socket or to a closed client are released a moment later.
+		// Frames in flight in a socket or to a closed client are released a moment later.
 		Eventually(t, "every buffer is released", func() bool { return wire.Outstanding() == held })
 	})
 }
 
-// Logger keeps what is logged, and shows it if the test fails.
+// Logger returns a logger whose output is shown only if the test fails.
 func Logger(t testing.TB) *slog.Logger {
 	l := &lines{}
 	t.Cleanup(func() {
