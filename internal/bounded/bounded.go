@@ -11,11 +11,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 )
 
 // The limits apply to each file. The record of a typical run has less than 200 kB and a few thousand items, and is
-// nested 5 levels deep.
+// nested 5 levels deep. LimitVariable raises all of them except MaxDepth.
 const (
 	MaxBytes   = 64 << 20
 	MaxDepth   = 32     // levels of nested JSON objects and lists
@@ -26,22 +27,58 @@ const (
 	MaxItems = 1_000_000
 )
 
-var errTooLarge = fmt.Errorf("the input is larger than the limit of %d MiB; check that it is the right file", MaxBytes>>20)
+// LimitVariable is the environment variable that raises the size limit, in MiB. The limits on items and records grow in
+// proportion. The record of a very long run, or a file that joins many records, can exceed the defaults.
+const LimitVariable = "PAXBENCH_MAX_INPUT_MIB"
 
-// ReadAll reads src to the end. It fails after MaxBytes, so an endless pipe or device is rejected too. A regular file
-// that is too large is rejected without being read.
-func ReadAll(src io.Reader) ([]byte, error) {
-	if f, ok := src.(fs.File); ok {
-		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > MaxBytes {
-			return nil, errTooLarge
-		}
+const (
+	defaultMiB = MaxBytes >> 20
+	highestMiB = 1 << 20 // keeps the scaled limits far from overflow
+
+	raiseAdvice = "set " + LimitVariable + " to a higher number of MiB"
+	splitAdvice = "if it joins many records, use a directory with one record per file"
+)
+
+// limitMiB returns the size limit in effect.
+func limitMiB() (int64, error) {
+	value := os.Getenv(LimitVariable)
+	if value == "" {
+		return defaultMiB, nil
 	}
-	data, err := io.ReadAll(io.LimitReader(src, MaxBytes+1))
+	mib, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || mib < defaultMiB || mib > highestMiB {
+		return 0, fmt.Errorf("environment variable %s: %.40q is not a whole number from %d to %d",
+			LimitVariable, value, defaultMiB, highestMiB)
+	}
+	return mib, nil
+}
+
+// tooLargeError reports that the input exceeds the size limit, which is its value in MiB.
+type tooLargeError int64
+
+func (mib tooLargeError) Error() string {
+	return fmt.Sprintf("the input is larger than the limit of %d MiB; check that it is the right file. If it is, %s; %s",
+		int64(mib), raiseAdvice, splitAdvice)
+}
+
+// ReadAll reads src to the end. It fails at the size limit, so an endless pipe or device is rejected too. A regular
+// file that is too large is rejected without being read.
+func ReadAll(src io.Reader) ([]byte, error) {
+	mib, err := limitMiB()
 	if err != nil {
 		return nil, err
 	}
-	if len(data) > MaxBytes {
-		return nil, errTooLarge
+	if f, ok := src.(fs.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > mib<<20 {
+			return nil, tooLargeError(mib)
+		}
+	}
+	data, err := io.ReadAll(io.LimitReader(src, mib<<20+1))
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(data)) > mib<<20 {
+		return nil, tooLargeError(mib)
 	}
 	return data, nil
 }
@@ -75,7 +112,7 @@ func ReadFS(dir fs.FS, name string) ([]byte, error) {
 func readAndClose(f fs.File, name string) ([]byte, error) {
 	defer f.Close()
 	data, err := ReadAll(f)
-	if errors.Is(err, errTooLarge) { // other read errors already name the file
+	if errors.As(err, new(tooLargeError)) { // other read errors already name the file
 		err = fmt.Errorf("%s: %w", name, err)
 	}
 	return data, err
@@ -103,11 +140,15 @@ func Files(dir, suffix string) (paths []string, err error) {
 	return paths, nil
 }
 
-// CheckJSON returns an error if text exceeds MaxBytes, MaxDepth, MaxItems or MaxRecords. It leaves syntax errors to the
+// CheckJSON returns an error if text exceeds the limit on size, depth, items or records. It leaves syntax errors to the
 // decoder, and its memory use does not depend on text.
 func CheckJSON(text []byte) error {
-	if len(text) > MaxBytes {
-		return errTooLarge
+	mib, err := limitMiB()
+	if err != nil {
+		return err
+	}
+	if int64(len(text)) > mib<<20 {
+		return tooLargeError(mib)
 	}
 	var open [MaxDepth]byte // the brackets that are not closed yet
 	depth, items, records, inString := 0, 0, 0, false
@@ -135,11 +176,15 @@ func CheckJSON(text []byte) error {
 			items++
 		}
 	}
-	switch {
-	case records > MaxRecords:
-		return fmt.Errorf("the input has %d records, and the limit is %d", records, MaxRecords)
-	case items > MaxItems:
-		return fmt.Errorf("the JSON has %d objects, lists and list elements, and the limit is %d", items, MaxItems)
+	advice := fmt.Sprintf("to raise it, set %s above %d", LimitVariable, mib)
+	if records > 1 {
+		advice += ", or use a directory with one record per file"
+	}
+	switch maxRecords, maxItems := MaxRecords*mib/defaultMiB, MaxItems*mib/defaultMiB; {
+	case int64(records) > maxRecords:
+		return fmt.Errorf("the input has %d records, and the limit is %d; %s", records, maxRecords, advice)
+	case int64(items) > maxItems:
+		return fmt.Errorf("the JSON has %d objects, lists and list elements, and the limit is %d; %s", items, maxItems, advice)
 	}
 	return nil
 }

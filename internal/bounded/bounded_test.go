@@ -35,7 +35,7 @@ func TestSizeLimit(t *testing.T) {
 		t.Errorf("ReadFS: %v, want %q", err, want)
 	}
 	var src endless
-	if _, err := ReadAll(&src); err != errTooLarge || src.n != MaxBytes+1 {
+	if _, err := ReadAll(&src); err != tooLargeError(defaultMiB) || src.n != MaxBytes+1 {
 		t.Errorf("ReadAll read %d bytes of an endless stream and returned %v", src.n, err)
 	}
 }
