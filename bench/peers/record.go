@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/peerstable"
+	"github.com/paxbench/paxbench/internal/bounded"
 )
 
 // The record types are defined in the main module, which also renders them as tables.
@@ -36,7 +37,7 @@ func newSample(round int, engine string, at int, r peer.Result, used usage) samp
 }
 
 func readRecord(path string) (*record, error) {
-	b, err := os.ReadFile(path)
+	b, err := bounded.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}

@@ -134,7 +134,7 @@ func replace(name, kind string, data []byte, mode fs.FileMode) error {
 }
 
 func readPEM(name string) ([]byte, error) {
-	text, err := os.ReadFile(name)
+	text, err := readFile(name)
 	if err != nil {
 		return nil, fmt.Errorf("certs: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -78,14 +79,14 @@ func (s *source) current() *tls.Config {
 }
 
 func (s *source) read() (*tls.Config, error) {
-	cert, err := tls.LoadX509KeyPair(s.files.Cert, s.files.Key)
+	cert, err := loadKeyPair(s.files.Cert, s.files.Key)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("certs: %w; 'paxbench cert' makes certificates", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("certs: %s: %w", s.files.Cert, err)
 	}
-	text, err := os.ReadFile(s.files.Authority)
+	text, err := readFile(s.files.Authority)
 	if err != nil {
 		return nil, fmt.Errorf("certs: %w", err)
 	}
@@ -94,6 +95,40 @@ func (s *source) read() (*tls.Config, error) {
 		return nil, fmt.Errorf("certs: %s has no certificate", s.files.Authority)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: pool, ClientCAs: pool}, nil
+}
+
+// maxFileBytes limits the size of a PEM file, so that a wrong path cannot exhaust memory.
+const maxFileBytes = 1 << 20
+
+// readFile is like os.ReadFile, but fails if the file is larger than maxFileBytes.
+func readFile(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > maxFileBytes {
+		return nil, fmt.Errorf("%s is larger than the limit of %d MiB for a PEM file; check that it is the right file",
+			name, maxFileBytes>>20)
+	}
+	return text, nil
+}
+
+// loadKeyPair is like tls.LoadX509KeyPair, with the size limit of readFile.
+func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := readFile(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := readFile(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }
 
 // Own returns the identity in the first certificate of c. Nodes and clients use it to check their own certificate at
