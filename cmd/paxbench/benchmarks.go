@@ -26,7 +26,7 @@ func newBenchmarks(a *app) *cobra.Command {
 		Hidden: true,
 		Args:   oneArg("the directory that holds the records"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return printable(a.writeBenchmarks(args[0], file, append(pages, more...)))
+			return a.writeBenchmarks(args[0], file, append(pages, more...))
 		},
 	}
 	cmd.Flags().StringVarP(&file, "output", "o", file, "path of the document; the plots are written to DIRECTORY/plots")

@@ -19,7 +19,7 @@ func configFlags(cmd *cobra.Command, a *app, run func() error) {
 				return usagef("environment variable %s: %v", name, err)
 			}
 		}
-		from, err := resolve(cmd.Flags(), a.environ, *file)
+		from, err := resolve(cmd, a.environ, *file)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
@@ -32,14 +33,14 @@ func envName(flag string) string {
 type sources map[string]string
 
 // resolve sets the flags that were not given on the command line from the environment and the configuration file.
-func resolve(flags *pflag.FlagSet, environ []string, configFile string) (sources, error) {
-	from := sources{}
+func resolve(cmd *cobra.Command, environ []string, configFile string) (sources, error) {
+	flags, from := cmd.Flags(), sources{}
 	flags.Visit(func(f *pflag.Flag) { from[f.Name] = "flag" })
 	if err := fromEnv(flags, environ, from); err != nil {
 		return nil, err
 	}
 	if configFile != "" {
-		if err := fromFile(flags, configFile, from); err != nil {
+		if err := fromFile(cmd, configFile, from); err != nil {
 			return nil, err
 		}
 	}
@@ -115,8 +116,11 @@ func isServiceVariable(name, value string) bool {
 	return serviceVariable.MatchString(name) || strings.HasSuffix(name, "_PORT") && servicePort.MatchString(value)
 }
 
+// readsRunConfig lists the commands that accept the output of "run --print-config".
+var readsRunConfig = []string{"compare", "failover", "groups", "metastability", "scenario", "search", "sweep"}
+
 // fromFile applies the settings in a YAML file. An unknown key is an error that names its line.
-func fromFile(flags *pflag.FlagSet, path string, from sources) error {
+func fromFile(cmd *cobra.Command, path string, from sources) error {
 	text, err := readConfig(path)
 	if err != nil {
 		return usagef("configuration file: %v", err)
@@ -130,7 +134,11 @@ func fromFile(flags *pflag.FlagSet, path string, from sources) error {
 		}
 		return usagef("configuration file %s: %v", path, err)
 	}
-	run := newRun(&app{}).Flags()
+	flags := cmd.Flags()
+	var run *pflag.FlagSet // nil unless cmd accepts the settings of run
+	if slices.Contains(readsRunConfig, cmd.Name()) {
+		run = newRun(&app{}).Flags()
+	}
 	for _, doc := range file.Docs {
 		pairs, err := pairsOf(doc.Body)
 		if err != nil {
@@ -139,14 +147,34 @@ func fromFile(flags *pflag.FlagSet, path string, from sources) error {
 		for _, pair := range pairs {
 			number := pair.Key.GetToken().Position.Line
 			key, line := pair.Key.GetToken().Value, lines[min(number, len(lines))-1]
-			if from[key] == "" && (isDefault(flags, key, line) || isDefault(run, key, line)) {
+			if from[key] == "" && (isDefault(flags, key, line) || run != nil && isDefault(run, key, line)) {
 				from[key] = "default"
 				continue
 			}
-			if err := fromPair(flags, pair, from); err != nil {
+			var err error
+			if run != nil && from[key] == "" {
+				err = checkRunOutput(cmd.Name(), key, pair.Value.GetToken().Value)
+			}
+			if err == nil {
+				err = fromPair(flags, pair, from)
+			}
+			if err != nil {
 				return usagef("configuration file %s, line %d: %v", path, number, err)
 			}
 		}
+	}
+	return nil
+}
+
+// checkRunOutput rejects an output setting in a configuration file that suits run but not the given experiment.
+func checkRunOutput(command, key, value string) error {
+	switch {
+	case key == "format" && slices.Contains(formats, value) && !slices.Contains(pageFormats, value):
+		return fmt.Errorf("format: run has the format %s, but %s does not; remove the line, or override it with --format (%s)",
+			value, command, strings.Join(pageFormats, ", "))
+	case key == "output" && command == "sweep" && strings.HasSuffix(strings.ToLower(value), ".json"):
+		return fmt.Errorf("output: %.80q looks like the record file of a run, but sweep writes to a directory; remove the "+
+			"line, or override it with --output DIRECTORY", value)
 	}
 	return nil
 }
@@ -155,8 +183,8 @@ func fromFile(flags *pflag.FlagSet, path string, from sources) error {
 // not count as given, because commands choose better values for unset settings and reject some explicit ones. If this
 // build has a different default, the line does count as given.
 //
-// fromFile also applies this test with the flags of the run command, so that sweep and the other experiments can read
-// the output of "run --print-config" although their flags and defaults differ.
+// For the commands in readsRunConfig, fromFile also applies this test with the flags of the run command, whose flags
+// and defaults differ from theirs.
 func isDefault(flags *pflag.FlagSet, key, line string) bool {
 	f := flags.Lookup(key)
 	return f != nil && !f.Changed && strings.HasPrefix(line, configLine(f, "default"))

@@ -28,6 +28,8 @@ All three accept the same values:
 
 --print-config prints the effective settings as a file for --config. Lines that end in '# default' count as not set, as
 long as you do not change their values. sweep and the other experiments can read the output of 'run --print-config'.
+Remove or override its output settings first: the experiments refuse 'format: go', and sweep, which writes to a
+directory, refuses an 'output' that ends in .json.
 
 A --config file may have at most %d KiB, %d YAML tokens and %d levels of nesting. YAML anchors, aliases and tags are not
 supported.`, configBytesMax>>10, configTokensMax, configDepthMax),

@@ -104,7 +104,7 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 130 i
 		Args:          noSuchCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
-			known := []string{"config"}
+			known := []string{"config", "max-input-mib"} // the second is bounded.LimitVariable
 			for _, sub := range cmd.Root().Commands() {
 				known = append(known, settingNames(sub.Flags())...)
 			}

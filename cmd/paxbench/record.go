@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 )
@@ -19,24 +17,16 @@ type record struct {
 	experiment experiment.Record // nil for the record of a plain run
 }
 
-// readAny reads the record of a run or of any experiment.
+// readAny reads a file that holds exactly one record, of a run or of any experiment.
 func readAny(file string) (*record, error) {
-	text, err := input.ReadFile(file)
+	records, err := readRecords(file, "")
 	if err != nil {
-		return nil, usagef("%v", err)
+		return nil, err
 	}
-	r, err := experiment.Decode(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+	if len(records) > 1 {
+		return nil, fmt.Errorf("%s: the file holds %d records; give each a file of its own", file, len(records))
 	}
-	if r != nil {
-		return &record{run: experiment.RunOf(r), experiment: r}, nil
-	}
-	run, err := result.Decode(bytes.NewReader(text))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	return &record{run: run}, nil
+	return records[0], nil
 }
 
 // writePage writes a report to w. format must be an element of pageFormats.

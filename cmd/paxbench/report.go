@@ -14,7 +14,6 @@ import (
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/bounded"
-	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/spf13/cobra"
 )
 
@@ -46,7 +45,8 @@ among those commands they work only for failover and metastability.
   hlog                 the histograms of one result, for HdrHistogram's log tools
   junit                the safety, validity and objectives of each result as test cases
 
-A file may hold several records. It must be uncompressed and no larger than 64 MiB.`,
+A file may hold several records. It must be uncompressed and no larger than 64 MiB. To read a larger file,
+set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 		Example: `  paxbench report run.json
   paxbench report --format go w8-*.json > w8.txt && benchstat -col window w8.txt w32.txt
   paxbench report --format html -o report.html before.json after.json
@@ -57,7 +57,7 @@ A file may hold several records. It must be uncompressed and no larger than 64 M
 			}
 			return c.checkCount(len(args))
 		},
-		RunE: func(_ *cobra.Command, files []string) error { return printable(a.runReport(c, files)) },
+		RunE: func(_ *cobra.Command, files []string) error { return a.runReport(c, files) },
 	}
 	fs := cmd.Flags()
 	fs.Var(&choice{value: &c.format, choices: reportFormats}, "format", "output format")
@@ -65,20 +65,6 @@ A file may hold several records. It must be uncompressed and no larger than 64 M
 	fs.Var(&choice{value: &c.series, choices: result.Series}, "series", "latency distribution to write with --format hgrm")
 	fs.BoolVar(&c.noColor, "no-color", false, "disable colored output")
 	return cmd
-}
-
-// printableError is an error whose message is safe for a terminal, although it may quote file names and records.
-type printableError struct{ error }
-
-func (e printableError) Error() string { return plaintext.Lines(e.error.Error()) }
-func (e printableError) Unwrap() error { return e.error }
-
-// printable wraps a non-nil err in a printableError.
-func printable(err error) error {
-	if err == nil {
-		return nil
-	}
-	return printableError{err}
 }
 
 // checkCount returns a usage error if the chosen format cannot hold n results.
