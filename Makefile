@@ -51,27 +51,27 @@ cross: ## compile library and command for Linux on arm, arm64 and 386, and for m
 # cores. 'make lint' vets. The larger GOGC is for the compiler, which makes much garbage and keeps little.
 define gotest
 @export GOGC=$${GOGC:-400} TEST_BINARY=$(CURDIR)/.test/paxbench; \
-echo 'compiling (about a minute the first time)'; \
+echo 'compiling (about two minutes the first time)'; \
 $(GO) build -ldflags=-w -o .test/ ./cmd/paxbench ./internal/testlog; \
-$(GO) test -json -count 1 -vet=off -exec 'env -u GOGC' -timeout 20m -p 4 -parallel 6 $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | .test/testlog $(filter -v,$(TESTFLAGS))
+$(GO) test -json -count 1 -vet=off -exec 'env -u GOGC' -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | .test/testlog $(filter -v,$(TESTFLAGS))
 endef
 
 # These packages take the longest, so they start first.
 SLOWEST := ./cmd/paxbench ./engine
 
 test: ## all tests but the long ones (TESTFLAGS=-v names each)
-	$(call gotest,$(SLOWEST) ./...)
+	$(call gotest,-p 3 -parallel 4 $(SLOWEST) ./...)
 
 quick: ## what to run while working, under a minute: skips most tests that start processes
-	$(call gotest,-short ./...)
+	$(call gotest,-p 4 -short $(SLOWEST) ./...)
 
 # The tests that use internal/testlong, and their packages.
 LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
 LONG_TESTS = $(shell awk -F '[ (]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
 
 long: export TEST_LONG := 1
-long: ## the long tests: exhaustive searches, and upgrades from the releases; needs the repository's history
-	$(call gotest,-run '^($(LONG_TESTS))$$' $(sort $(dir $(LONG_FILES))))
+long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history
+	$(call gotest,-p 2 -parallel 3 -run '^($(LONG_TESTS))$$' $(sort $(dir $(LONG_FILES))))
 
 compat: ## compare the API, commands, flags, JSON fields and metrics with the releases; needs the repository's history
 	$(GO) test -count 1 -trimpath -tags compat -v ./internal/compat

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // auxiliaryRun runs three processes with node 3 as an auxiliary node. It returns the result and node 3's entry in it.
@@ -46,6 +47,7 @@ func TestRunAuxiliary(t *testing.T) {
 // TestRunAuxiliaryKilledMain kills the leader and later node 2. Each time the auxiliary node must vote so that
 // operations continue, and no acknowledged write may be lost.
 func TestRunAuxiliaryKilledMain(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	c := quick(t)
 	c.Load.Rate, c.Load.Duration = 300, 15*time.Second

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // closeTimes maps the start of each interval to the time at which it was actually closed. An interval holds everything
@@ -123,6 +124,7 @@ func wantSlower(t *testing.T, r *result.Result, closed closeTimes, f *result.Fau
 // TestRunNetworkFaults checks that each network fault affects the right links and is repaired. A fault without effect
 // would make the cluster look more resilient than it is.
 func TestRunNetworkFaults(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	r, c, closed := runWithFaults(t, 20*time.Second,
 		"partition:leader@300ms+1s", "asym:leader:dir=out,how=swallow@2800ms+1s", "asym:leader:dir=in,how=refuse,clients=yes@5300ms+1s",
@@ -145,6 +147,7 @@ func TestRunNetworkFaults(t *testing.T) {
 // TestRunDiskFaults checks that a slow disk raises latency, and that a leader with a hung, failing or full disk stops
 // serving.
 func TestRunDiskFaults(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	r, _, closed := runWithFaults(t, 20*time.Second,
 		"slow-fsync:all:latency=30ms@300ms+3s", "stall-fsync:leader@4500ms+2500ms", "fail-fsync:leader@8500ms+1s", "disk-full:leader@11s+4s")
@@ -162,6 +165,7 @@ func TestRunDiskFaults(t *testing.T) {
 // TestRunRestarts checks that the power, restart and rolling faults really restart nodes without losing data, and that
 // the overload fault really raises the rate.
 func TestRunRestarts(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	r, c, _ := runWithFaults(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s", "rolling@9500ms+3s")
 	// Expect 300 operations per second for 16 s plus 200 ms of warm-up, and 600 extra from the burst.

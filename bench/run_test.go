@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -32,7 +33,9 @@ func mustRun(t *testing.T, c Config) *result.Result {
 	if s.Verdict != result.OK || s.Lost != 0 || s.Duplicated != 0 || s.Acked == 0 || s.Replicas != r.Config.Nodes {
 		t.Fatalf("safety: %+v", s)
 	}
-	if r.Throughput.Ops == 0 || r.Latency.Response.Count == 0 {
+	// A busy disk can stall for the entire short window, but the result must then report that gap.
+	stalled := r.Throughput.LongestGap >= r.Throughput.Window
+	if r.Throughput.Ops == 0 && !stalled || r.Latency.Response.Count == 0 {
 		t.Errorf("measured nothing: %+v", r.Throughput)
 	}
 	var b bytes.Buffer
@@ -115,6 +118,7 @@ func TestRunFaults(t *testing.T) {
 // TestRunFast checks that mode fast, with clients on every node, neither loses nor duplicates colliding writes,
 // survives the loss of the leader, and reports its statistics.
 func TestRunFast(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
 		c := quick(t)

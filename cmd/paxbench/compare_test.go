@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // runCompareProcess runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for each
@@ -42,6 +44,7 @@ func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process),
 // TestCompareRebuilt checks that a comparison keeps using the original binaries if they are overwritten while it runs.
 // A result that mixed runs of two different builds would describe neither.
 func TestCompareRebuilt(t *testing.T) {
+	testlong.Only(t)
 	long(t)
 	t.Parallel()
 	dir := t.TempDir()

@@ -15,6 +15,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"golang.org/x/sys/unix"
+
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // deployment describes how one of the files in deploy/ starts the nodes of a cluster.
@@ -199,6 +201,7 @@ func (n *network) waitHealthy(target string) {
 //   - a node that restarts at a new IP address, as pods do, is found again;
 //   - a node stops well within the grace period.
 func TestDeployedCommandLines(t *testing.T) {
+	testlong.Only(t)
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("SKIPPED: no 'ip' on this machine: 'apt install iproute2' has it")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/spf13/cobra"
 )
 
@@ -120,6 +121,7 @@ func smallLoad(t *testing.T, more ...string) []string {
 // TestScenarios runs compare, sweep and search with real clusters. The packages' own tests use fake runs, so they
 // cannot show that the parts work together.
 func TestScenarios(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	for _, pairs := range []string{"--slices=0", "--slices=2"} {
 		code, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "--window 8", "--rounds", "1", "--lockstep", "0", pairs}, smallLoad(t)...)...)
@@ -158,6 +160,7 @@ func TestScenarios(t *testing.T) {
 // TestFailover runs the failover command, which kills a real leader twice, and checks that both failovers are measured
 // and no write is lost.
 func TestFailover(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "failover", "--kills", "2", "--down", "500ms", "--gap", "1s", "--rate", "300", "--clients", "2", "--keys", "200", "--warmup", "200ms",
 		"--segment-bytes", "1MiB", "--seed", "7", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q")

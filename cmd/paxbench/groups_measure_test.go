@@ -8,11 +8,13 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // TestGroupsAreMeasured runs the groups command with real processes. It checks that every column of the result is
 // filled in and that a node comes back after each injected fault.
 func TestGroupsAreMeasured(t *testing.T) {
+	testlong.Only(t)
 	testcluster.Long(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "groups.json")

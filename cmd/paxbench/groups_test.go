@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -48,6 +49,7 @@ func await(t *testing.T, what string, ok func() bool) {
 // and that each key stays in the group it was written to. A node must refuse to start with a different number of
 // groups, because it would look for keys in the wrong group.
 func TestServeGroups(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	const groups = 6
 	c := founders(t, 3, 3)

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/testlong"
 )
 
 // TestReadsByLease checks that a leader does not serve stale reads after its lease has expired. Half of the operations
@@ -10,6 +12,7 @@ import (
 // peers but not from its clients, or killed. The history must be linearizable. Some reads must have used the lease, or
 // the run would prove nothing.
 func TestReadsByLease(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	for _, fault := range []string{"", "pause:leader@500ms+1s", "partition:leader@500ms+1s", "kill:leader@500ms+700ms"} {
 		t.Run("fault="+fault, func(t *testing.T) {

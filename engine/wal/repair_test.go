@@ -286,6 +286,7 @@ func enumerateRepair(t testing.TB, n *repairTally, script []string) {
 // TestRepairVotedOtherwise gives Repair a peer that voted for the same slots at a different ballot. The peer's records
 // have the right lengths but the wrong content, so Repair must not use them unchanged.
 func TestRepairVotedOtherwise(t *testing.T) {
+	testlong.Only(t)
 	var n repairTally
 	enumerateRepairOthers(t, &n)
 	n.report(t)
