@@ -25,24 +25,31 @@ var layers = map[string]layer{
 	"wire":             {imports: []string{"internal/huge"}},
 	"batching":         {imports: []string{"wire"}},
 
-	"engine/paxos":                {imports: []string{"wire"}, std: pure, closed: true},
-	"engine/paxos/conform":        {closed: true},
-	"engine/internal/transient":   {closed: true},
-	"engine/internal/unlink":      {},
-	"engine/wal":                  {imports: []string{"internal/huge", "engine/internal/transient", "engine/internal/unlink", "batching", "wire"}},
-	"engine/snapshot":             {imports: []string{"engine/internal/transient", "engine/internal/unlink", "batching", "wire"}},
-	"engine/transport":            {imports: []string{"batching", "wire"}},
-	"engine/internal":             {imports: []string{"engine/transport", "engine/wal", "wire"}},
-	"engine/internal/commit":      {imports: []string{"engine/wal", "batching", "wire"}, closed: true},
-	"engine/internal/snapshotter": {imports: []string{"engine/internal/transient", "engine/snapshot", "batching", "wire"}, closed: true},
-	"engine/internal/session":     {imports: []string{"wire"}, std: slices.Concat(pure, []string{"bufio", "io"}), closed: true},
-	"engine":                      {imports: []string{"engine/internal", "engine/internal/commit", "engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/internal/transient", "batching", "wire"}},
-	"engine/kv":                   {imports: []string{"internal/huge", "engine", "batching", "wire"}},
-	"engine/prom":                 {imports: []string{"engine"}},
-	"engine/client":               {imports: []string{"engine/transport", "batching", "wire"}},
-	"engine/history":              {imports: []string{"engine/kv", "wire"}},
+	"engine/paxos":              {imports: []string{"wire"}, std: pure, closed: true},
+	"engine/paxos/conform":      {closed: true},
+	"engine/internal/transient": {closed: true},
+	"engine/internal/unlink":    {},
+	"engine/wal": {imports: []string{"internal/huge", "engine/internal/transient",
+		"engine/internal/unlink", "batching", "wire"}},
+	"engine/snapshot": {imports: []string{"engine/internal/transient", "engine/internal/unlink", "batching",
+		"wire"}},
+	"engine/transport":       {imports: []string{"batching", "wire"}},
+	"engine/internal":        {imports: []string{"engine/transport", "engine/wal", "wire"}},
+	"engine/internal/commit": {imports: []string{"engine/wal", "batching", "wire"}, closed: true},
+	"engine/internal/snapshotter": {imports: []string{"engine/internal/transient", "engine/snapshot", "batching",
+		"wire"}, closed: true},
+	"engine/internal/session": {imports: []string{"wire"}, std: slices.Concat(pure, []string{"bufio", "io"}),
+		closed: true},
+	"engine": {imports: []string{"engine/internal", "engine/internal/commit",
+		"engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot",
+		"engine/transport", "engine/internal/transient", "batching", "wire"}},
+	"engine/kv":      {imports: []string{"internal/huge", "engine", "batching", "wire"}},
+	"engine/prom":    {imports: []string{"engine"}},
+	"engine/client":  {imports: []string{"engine/transport", "batching", "wire"}},
+	"engine/history": {imports: []string{"engine/kv", "wire"}},
 	"engine/sim": {imports: []string{
-		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client", "engine/history",
+		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
+		"engine/history",
 		"batching", "wire"}},
 
 	"internal/compat":      {imports: []string{"internal/testrelease"}, closed: true},
@@ -55,10 +62,12 @@ var layers = map[string]layer{
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
 
 	"bench": {imports: []string{
-		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client", "engine/history",
+		"engine", "engine/paxos", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client",
+		"engine/history",
 		"batching", "wire", "internal/bounded", "internal/plaintext"}},
 	"cmd": {imports: []string{
-		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv", "engine/client", "engine/history",
+		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
+		"engine/client", "engine/history",
 		"engine/sim", "batching", "wire", "internal/bounded", "internal/plaintext"}},
 
 	"deploy":   {},                                                  // manifests.go has modules of its own
@@ -76,7 +85,8 @@ type layer struct {
 // context. With any of them the core would no longer be a function of its inputs, and a simulator run could not be
 // replayed. The core's tests are exempt.
 var pure = []string{
-	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps", "math", "math/bits", "slices", "sort",
+	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps", "math", "math/bits",
+	"slices", "sort",
 	"strconv", "strings", "unicode", "unicode/utf8",
 }
 
@@ -115,19 +125,25 @@ func TestImportRulesCanFail(t *testing.T) {
 		u    unit
 		bad  int
 	}{
-		{"the leaf imports upwards", unit{"wire", false, []string{"sync", "github.com/klauspost/compress/s2", m + "/batching"}}, 1},
-		{"the engine needs a monitoring system", unit{"engine", false, []string{"github.com/prometheus/client_golang/prometheus", "golang.org/x/sys/unix"}}, 1},
+		{"the leaf imports upwards",
+			unit{"wire", false, []string{"sync", "github.com/klauspost/compress/s2", m + "/batching"}}, 1},
+		{"the engine needs a monitoring system", unit{"engine", false,
+			[]string{"github.com/prometheus/client_golang/prometheus", "golang.org/x/sys/unix"}}, 1},
 		{"the leaf's test imports upwards", unit{"wire", true, []string{"testing", m + "/wire", m + "/engine"}}, 1},
 		{"batching imports the engine", unit{"batching", false, []string{m + "/wire", "time", m + "/engine"}}, 1},
 		{"the core asks the time", unit{"engine/paxos", false, []string{"fmt", "time", m + "/wire"}}, 1},
-		{"the core does all that it must not", unit{"engine/paxos", false, []string{"os", "net", "sync", "math/rand/v2", "log/slog", "context", "sync/atomic"}}, 7},
-		{"the core's tests may", unit{"engine/paxos", true, []string{"os", "testing", "example.org/datadriven", m + "/engine/sim"}}, 0},
+		{"the core does all that it must not", unit{"engine/paxos", false,
+			[]string{"os", "net", "sync", "math/rand/v2", "log/slog", "context", "sync/atomic"}}, 7},
+		{"the core's tests may", unit{"engine/paxos", true,
+			[]string{"os", "testing", "example.org/datadriven", m + "/engine/sim"}}, 0},
 		{"the core uses another module", unit{"engine/paxos", false, []string{"example.org/sets"}}, 1},
 		{"the core batches", unit{"engine/paxos", false, []string{m + "/batching"}}, 1},
 		{"the log knows Paxos", unit{"engine/wal", false, []string{m + "/wire", m + "/engine/paxos"}}, 1},
 		{"below a layer", unit{"engine/wal/vfs", false, []string{m + "/engine/wal", m + "/engine/snapshot"}}, 1},
-		{"the sessions read a clock", unit{"engine/internal/session", false, []string{"io", "time", m + "/wire", m + "/engine/wal"}}, 2},
-		{"the group commit knows Paxos", unit{"engine/internal/commit", false, []string{"sync", m + "/engine/wal", m + "/engine/paxos"}}, 1},
+		{"the sessions read a clock",
+			unit{"engine/internal/session", false, []string{"io", "time", m + "/wire", m + "/engine/wal"}}, 2},
+		{"the group commit knows Paxos",
+			unit{"engine/internal/commit", false, []string{"sync", m + "/engine/wal", m + "/engine/paxos"}}, 1},
 		{"siblings", unit{"engine/snapshot", false, []string{m + "/engine/wal", m + "/engine/transport"}}, 2},
 		{"the engine knows its load", unit{"engine", false, []string{m + "/engine/wal", m + "/bench/load"}}, 1},
 		{"the engine starts test clusters", unit{"engine", false, []string{m + "/internal/testcluster"}}, 1},
@@ -135,10 +151,13 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"the engine's test knows its load", unit{"engine", true, []string{m + "/engine/kv", m + "/bench/load"}}, 1},
 		{"the engine knows its state machine", unit{"engine", false, []string{m + "/engine/kv"}}, 1},
 		{"the client is linked with the engine", unit{"engine/client", false, []string{m + "/engine"}}, 1},
-		{"the bench runs the simulator", unit{"bench/load", false, []string{m + "/bench/env", m + "/engine/kv", m + "/engine/sim"}}, 1},
-		{"the history's judge knows the simulator", unit{"engine/history/judge", false, []string{m + "/engine/history", m + "/engine/sim"}}, 1},
+		{"the bench runs the simulator",
+			unit{"bench/load", false, []string{m + "/bench/env", m + "/engine/kv", m + "/engine/sim"}}, 1},
+		{"the history's judge knows the simulator",
+			unit{"engine/history/judge", false, []string{m + "/engine/history", m + "/engine/sim"}}, 1},
 		{"the bench imports the command", unit{"bench", false, []string{m + "/cmd/paxbench"}}, 1},
-		{"the command", unit{"cmd/paxbench", false, []string{m + "/bench/load", m + "/engine/sim", "example.org/cli"}}, 0},
+		{"the command", unit{"cmd/paxbench", false,
+			[]string{m + "/bench/load", m + "/engine/sim", "example.org/cli"}}, 0},
 		{"the command reaches into the core", unit{"cmd/paxbench", false, []string{m + "/engine/paxos"}}, 1},
 		{"a new layer of the engine", unit{"engine/lease", false, []string{m + "/wire"}}, 1},
 		{"a layer without a rule", unit{"util", false, []string{m + "/wire"}}, 1},
@@ -202,7 +221,8 @@ func mayImport(u unit, from, to string) bool {
 		return true
 	}
 	inEngine := func(name string) bool { return name == "engine" || strings.HasPrefix(name, "engine/") }
-	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || from == "bench" || from == "cmd") && (inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
+	return u.test && to == "internal/testlong" || u.test && (inEngine(from) || from == "bench" || from == "cmd") &&
+		(inEngine(to) || to == "wire" || strings.HasPrefix(to, "internal/test"))
 }
 
 // layerOf returns the innermost directory with import rules that contains dir. A new directory below engine inherits no

@@ -101,7 +101,8 @@ func TestBatcherCloses(t *testing.T) {
 				if got := firsts(t, v); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(waiters, want) {
 					t.Errorf("batch of blocks %v, waiters %v, want %v", got, waiters, want)
 				}
-				if v.Commands() != 10*n || v.RawLen() != n*blockBytes || f.Len() != wire.AcceptHeadroom+wire.BatchHeaderSize+n*blockBytes {
+				if v.Commands() != 10*n || v.RawLen() != n*blockBytes ||
+					f.Len() != wire.AcceptHeadroom+wire.BatchHeaderSize+n*blockBytes {
 					t.Errorf("%d commands, %d bytes, frame of %d", v.Commands(), v.RawLen(), f.Len())
 				}
 				f.Release()
@@ -207,7 +208,8 @@ func TestBatcherReady(t *testing.T) {
 		},
 		"delay": {
 			Config{Delay: delay}, 1,
-			[]when{{0, 0, 8}, {delay, 1, 8}, {delay + 1, 7, 8}}, []when{{0, 1, 8}, {delay - 1, 7, 8}, {delay, 8, 8}, {delay, 0, 0}},
+			[]when{{0, 0, 8}, {delay, 1, 8}, {delay + 1, 7, 8}},
+			[]when{{0, 1, 8}, {delay - 1, 7, 8}, {delay, 8, 8}, {delay, 0, 0}},
 		},
 		"bytes suffice":    {Config{Delay: delay, BytesMax: 2 * 132}, 2, []when{{0, 1, 8}}, []when{{0, 8, 8}}},
 		"bytes do not":     {Config{Delay: delay, BytesMax: 2*132 + 1}, 2, nil, []when{{0, 1, 8}}},
@@ -392,7 +394,8 @@ func TestBatcherRandomly(t *testing.T) {
 
 // Validate must report every invalid field, not just the first.
 func TestBatcherConfig(t *testing.T) {
-	err := Config{BytesMax: wire.BatchBytesMax + 1, CommandsMax: -1, BlocksMax: 1 << 20, QueueBytesMax: -5, Delay: -1}.Validate()
+	err := Config{BytesMax: wire.BatchBytesMax + 1, CommandsMax: -1, BlocksMax: 1 << 20, QueueBytesMax: -5,
+		Delay: -1}.Validate()
 	for _, want := range []string{"BytesMax", "CommandsMax", "BlocksMax", "QueueBytesMax", "Delay"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s is missing from the error: %v", want, err)

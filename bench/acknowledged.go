@@ -25,7 +25,8 @@ func (r *run) acknowledged() *acknowledged {
 	if r.recording == nil || r.recording.read == nil {
 		return nil
 	}
-	return &acknowledged{blocks: r.recording.read.History.Blocks(), values: r.loaded.Ledger.Values, sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1)}
+	return &acknowledged{blocks: r.recording.read.History.Blocks(), values: r.loaded.Ledger.Values,
+		sm: r.config.Load.SM, groups: max(r.config.Load.Groups, 1)}
 }
 
 // placeOf returns the group and slot of a submission.
@@ -85,7 +86,8 @@ func (p *acknowledged) missing(at logPlace, value []byte) string {
 func (p *acknowledged) compare(b *judge.Block, in wire.Block) string {
 	first, count := uint64(in.First()), uint64(in.Count())
 	if uint64(in.Session()) != b.Session || b.First < first || b.First+uint64(b.Count) > first+count {
-		return fmt.Sprintf("that position holds the block of session %#x with commands %d to %d", uint64(in.Session()), first, first+count-1)
+		return fmt.Sprintf("that position holds the block of session %#x with commands %d to %d", uint64(in.Session()),
+			first, first+count-1)
 	}
 	stamp := load.Stamp(b.Stamp)
 	it := in.Commands()
@@ -107,7 +109,8 @@ func (p *acknowledged) compare(b *judge.Block, in wire.Block) string {
 		}
 		if write {
 			if !p.values.Is(stamp, value) {
-				return fmt.Sprintf("command %d does not have the value that was sent (client %d, write %d)", n, stamp.ClientIn(p.groups), stamp.Number())
+				return fmt.Sprintf("command %d does not have the value that was sent (client %d, write %d)", n,
+					stamp.ClientIn(p.groups), stamp.Number())
 			}
 			stamp++
 		}
@@ -120,7 +123,8 @@ func blockName(b *judge.Block) string {
 	if b.Group != 0 {
 		place = fmt.Sprintf(" of group %d", b.Group)
 	}
-	return fmt.Sprintf("commands %d to %d of session %#x, acknowledged in slot %d.%d%s", b.First, b.First+uint64(b.Count)-1, b.Session, b.Slot, b.Index, place)
+	return fmt.Sprintf("commands %d to %d of session %#x, acknowledged in slot %d.%d%s", b.First,
+		b.First+uint64(b.Count)-1, b.Session, b.Slot, b.Index, place)
 }
 
 // audit counts each acknowledged submission as found, trimmed or lost.
@@ -149,7 +153,8 @@ func (p *acknowledged) audit(audit *logAudit, logs []logRead) {
 			audit.Trimmed += n
 		default:
 			audit.Lost += n
-			audit.find("slot %d is in no log and no snapshot covers it; it should hold %s", place.slot, blockName(&p.blocks[at]))
+			audit.find("slot %d is in no log and no snapshot covers it; it should hold %s", place.slot,
+				blockName(&p.blocks[at]))
 		}
 		at += n
 	}

@@ -53,7 +53,8 @@ func (r *run) checkOwn(ctx context.Context) error {
 	if r.final, err = r.nodes.ConvergedGroups(waiting); err != nil {
 		return err
 	}
-	r.config.log("audit: %d acknowledged writes, replicas: %d, at slot %s", r.loaded.Ledger.Acked, len(r.final[0]), slotWords(r.applied()))
+	r.config.log("audit: %d acknowledged writes, replicas: %d, at slot %s", r.loaded.Ledger.Acked, len(r.final[0]),
+		slotWords(r.applied()))
 	if r.verdict.findings, err = r.auditStates(ctx); err != nil {
 		return err
 	}
@@ -164,10 +165,12 @@ func diverged(all []engine.Status) (why []string) {
 		}
 		first := all[at]
 		if s.StateHash != first.StateHash {
-			why = append(why, fmt.Sprintf("at slot %d node %d has state hash %s, but node %d has %s", s.Applied, first.Node, first.StateHash, s.Node, s.StateHash))
+			why = append(why, fmt.Sprintf("at slot %d node %d has state hash %s, but node %d has %s", s.Applied,
+				first.Node, first.StateHash, s.Node, s.StateHash))
 		}
 		if s.Commands != first.Commands {
-			why = append(why, fmt.Sprintf("at slot %d node %d has executed %d commands, but node %d has executed %d", s.Applied, first.Node, first.Commands, s.Node, s.Commands))
+			why = append(why, fmt.Sprintf("at slot %d node %d has executed %d commands, but node %d has executed %d",
+				s.Applied, first.Node, first.Commands, s.Node, s.Commands))
 		}
 	}
 	return why

@@ -26,7 +26,8 @@ func auxiliaryRun(t *testing.T, c Config) (*result.Result, *result.Node) {
 	if !n.Auxiliary || n.Commands != 0 || n.Snapshots != 0 || n.Elections != 0 || r.Nodes[0].Auxiliary {
 		t.Errorf("nodes: %+v", r.Nodes)
 	}
-	if r.Config.Extra["auxiliary"] != "3" || !strings.Contains(strings.Join(r.Validity.Notes, "\n"), "node 3 is an auxiliary node") {
+	if r.Config.Extra["auxiliary"] != "3" ||
+		!strings.Contains(strings.Join(r.Validity.Notes, "\n"), "node 3 is an auxiliary node") {
 		t.Errorf("the report does not mention the auxiliary node: %+v, %q", r.Config.Extra, r.Validity.Notes)
 	}
 	return r, n

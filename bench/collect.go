@@ -60,7 +60,8 @@ const samplesMax = 256
 
 // counts holds the counters from which costs are computed.
 type counts struct {
-	cpu, walBytes, netBytes, fsyncs, messages, allocs, gc, commands, elections, snapshots, installs, leaseReads, leaseLapses uint64
+	cpu, walBytes, netBytes, fsyncs, messages, allocs, gc, commands, elections, snapshots, installs, leaseReads,
+	leaseLapses uint64
 
 	instances engine.Instances // used in leaderless modes
 	takeovers engine.Takeovers // used in modes with a leader
@@ -72,7 +73,8 @@ type counts struct {
 func countsOf(m *engine.Metrics) counts {
 	c := counts{
 		cpu: m.CPUNanos, walBytes: m.WALBytes, netBytes: m.NetBytesSent, fsyncs: m.Fsyncs, messages: m.MessagesSent,
-		allocs: m.Mallocs, gc: m.GCCount, commands: m.Commands, elections: m.Elections, snapshots: m.Snapshots, installs: m.SnapInstalls,
+		allocs: m.Mallocs, gc: m.GCCount, commands: m.Commands, elections: m.Elections, snapshots: m.Snapshots,
+		installs:   m.SnapInstalls,
 		leaseReads: m.LeaseReads, leaseLapses: m.LeaseLapses,
 	}
 	if m.Instances != nil {
@@ -88,7 +90,8 @@ func countsOf(m *engine.Metrics) counts {
 func (c counts) plus(o counts) counts {
 	return counts{
 		c.cpu + o.cpu, c.walBytes + o.walBytes, c.netBytes + o.netBytes, c.fsyncs + o.fsyncs, c.messages + o.messages,
-		c.allocs + o.allocs, c.gc + o.gc, c.commands + o.commands, c.elections + o.elections, c.snapshots + o.snapshots, c.installs + o.installs,
+		c.allocs + o.allocs, c.gc + o.gc, c.commands + o.commands, c.elections + o.elections, c.snapshots + o.snapshots,
+		c.installs + o.installs,
 		c.leaseReads + o.leaseReads, c.leaseLapses + o.leaseLapses, c.instances.Plus(o.instances),
 		c.takeovers.Plus(o.takeovers), c.stale + o.stale, c.slots + o.slots, c.engaged + o.engaged,
 	}
@@ -97,7 +100,8 @@ func (c counts) plus(o counts) counts {
 func (c counts) minus(o counts) counts {
 	return counts{
 		c.cpu - o.cpu, c.walBytes - o.walBytes, c.netBytes - o.netBytes, c.fsyncs - o.fsyncs, c.messages - o.messages,
-		c.allocs - o.allocs, c.gc - o.gc, c.commands - o.commands, c.elections - o.elections, c.snapshots - o.snapshots, c.installs - o.installs,
+		c.allocs - o.allocs, c.gc - o.gc, c.commands - o.commands, c.elections - o.elections, c.snapshots - o.snapshots,
+		c.installs - o.installs,
 		c.leaseReads - o.leaseReads, c.leaseLapses - o.leaseLapses, c.instances.Minus(o.instances),
 		c.takeovers.Minus(o.takeovers), c.stale - o.stale, c.slots - o.slots, c.engaged - o.engaged,
 	}
@@ -154,7 +158,8 @@ func (c *collector) sample(ctx context.Context, at time.Duration) {
 			disk, _ = env.Bytes(c.dirs[i]) // a concurrent rename may fail this sample; the next one will work
 		}
 		t.heapMax, t.diskMax = max(t.heapMax, heap), max(t.diskMax, disk)
-		t.samples = append(t.samples, result.NodeSample{At: int64(at), HeapBytes: heap, GCCount: collections, DiskBytes: disk, Slots: slots, Leads: leads})
+		t.samples = append(t.samples, result.NodeSample{At: int64(at), HeapBytes: heap, GCCount: collections,
+			DiskBytes: disk, Slots: slots, Leads: leads})
 	}
 }
 
@@ -278,8 +283,10 @@ func (t *track) node(id int, n counts) result.Node {
 		thin = half
 	}
 	return result.Node{
-		Node: id, CPU: int64(n.cpu), Restarts: t.restarts, Commands: n.commands, Slots: n.slots, Fsyncs: n.fsyncs, WALBytes: n.walBytes, Elections: n.elections,
-		Learn: result.Latency(t.last.Learn), Snapshots: n.snapshots, SnapInstalls: n.installs, GCCount: n.gc, HeapBytesMax: t.heapMax, DiskBytesMax: t.diskMax, Samples: thin,
+		Node: id, CPU: int64(n.cpu), Restarts: t.restarts, Commands: n.commands, Slots: n.slots, Fsyncs: n.fsyncs,
+		WALBytes: n.walBytes, Elections: n.elections,
+		Learn: result.Latency(t.last.Learn), Snapshots: n.snapshots, SnapInstalls: n.installs, GCCount: n.gc,
+		HeapBytesMax: t.heapMax, DiskBytesMax: t.diskMax, Samples: thin,
 	}
 }
 

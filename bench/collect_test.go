@@ -26,7 +26,8 @@ func TestTrackOverRestart(t *testing.T) {
 	} {
 		k.add(step.m, 1000)
 		if got := k.total().fsyncs; got != step.want {
-			t.Errorf("after %d fsyncs at uptime %d: %d in all, want %d", step.m.Fsyncs, step.m.UptimeNanos, got, step.want)
+			t.Errorf("after %d fsyncs at uptime %d: %d in all, want %d", step.m.Fsyncs, step.m.UptimeNanos, got,
+				step.want)
 		}
 	}
 	if n := k.node(1, k.total()); n.Restarts != 2 {

@@ -105,8 +105,9 @@ func DefaultConfig() Config {
 	return Config{
 		Cluster: Process, Nodes: 3, Engine: cluster.DefaultSettings(), DataDir: DefaultDataDir,
 		Load: load.Config{
-			Clients: 4, Inflight: 1024, Duration: 15 * time.Second, Warmup: 3 * time.Second, Keys: 100_000, HistoryKeys: HistoryKeysDefault,
-			Values: load.Values{Sizes: load.FixedSize(16), Ratio: 1},
+			Clients: 4, Inflight: 1024, Duration: 15 * time.Second, Warmup: 3 * time.Second, Keys: 100_000,
+			HistoryKeys: HistoryKeysDefault,
+			Values:      load.Values{Sizes: load.FixedSize(16), Ratio: 1},
 		},
 	}
 }
@@ -119,31 +120,42 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	bad(c.Nodes < 1 || c.Nodes > wire.NodesMax, "--nodes %d: there can be 1 to %d (1, 3, 5 and 7 are typical)", c.Nodes, wire.NodesMax)
-	bad(c.Procs < 0 || c.Procs > cluster.ProcsMax, "--procs %d: there can be 1 to %d, or 0 for the runtime's choice", c.Procs, cluster.ProcsMax)
+	bad(c.Nodes < 1 || c.Nodes > wire.NodesMax, "--nodes %d: there can be 1 to %d (1, 3, 5 and 7 are typical)", c.Nodes,
+		wire.NodesMax)
+	bad(c.Procs < 0 || c.Procs > cluster.ProcsMax, "--procs %d: there can be 1 to %d, or 0 for the runtime's choice",
+		c.Procs, cluster.ProcsMax)
 	bad(c.Load.Duration <= 0 && c.Load.Ops == 0, "--duration %s: give how long to measure, or --ops", c.Load.Duration)
-	bad(c.Generators < 0 || c.Generators > GeneratorsMax || c.Generators > max(c.Load.Clients, 1), "--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, GeneratorsMax)
-	bad(c.Generators > 1 && c.Load.Settle > 0, "--settle: several generators cannot see each other's rate; use a longer --warmup")
+	bad(c.Generators < 0 || c.Generators > GeneratorsMax || c.Generators > max(c.Load.Clients, 1),
+		"--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, GeneratorsMax)
+	bad(c.Generators > 1 && c.Load.Settle > 0,
+		"--settle: several generators cannot see each other's rate; use a longer --warmup")
 	if c.Cluster == Remote {
 		bad(len(c.Targets) == 0, "--targets: give the cluster's addresses, host:port,...")
 		bad(c.ClusterID == 0, "--cluster-id: give the id that the cluster's nodes were started with")
 		bad(len(c.Faults) > 0, "--fault: faults can only be injected into a cluster that paxbench started; use paxbench run")
 	} else {
-		bad(c.Cluster == InProc && c.Procs > 0, "--procs with --cluster inproc: the nodes share this process with the load; use --cluster process, or set GOMAXPROCS")
-		bad(c.Cluster == InProc && len(c.Faults) > 0, "--fault with --cluster inproc: a node that shares this process cannot be killed or paused; use --cluster process")
+		bad(c.Cluster == InProc && c.Procs > 0,
+			"--procs with --cluster inproc: the nodes share this process with the load; use --cluster process, or set GOMAXPROCS")
+		bad(c.Cluster == InProc && len(c.Faults) > 0,
+			"--fault with --cluster inproc: a node that shares this process cannot be killed or paused; use --cluster process")
 		if err := cluster.CheckFaults(c.Faults, c.Nodes, c.Load.Duration); err != nil {
 			errs = append(errs, fmt.Errorf("--fault: %w", err))
 		}
-		bad(c.Encrypt && cluster.NeedNetwork(c.Faults), "--encrypt: network faults are injected by a proxy, which must be able to read the traffic")
-		bad(cluster.Bursts(c.Faults) != nil && c.Load.Rate == 0, "--fault overload: a closed loop has no rate to raise; give --rate")
+		bad(c.Encrypt && cluster.NeedNetwork(c.Faults),
+			"--encrypt: network faults are injected by a proxy, which must be able to read the traffic")
+		bad(cluster.Bursts(c.Faults) != nil &&
+			c.Load.Rate == 0, "--fault overload: a closed loop has no rate to raise; give --rate")
 		if err := c.Engine.Check(c.Nodes); err != nil && c.Nodes > 0 && c.Nodes <= wire.NodesMax {
 			errs = append(errs, fmt.Errorf("--quorum: %w", err))
 		}
 		if err := c.Engine.CheckAuxiliary(c.Nodes); err != nil && c.Nodes > 0 && c.Nodes <= wire.NodesMax {
 			errs = append(errs, fmt.Errorf("--auxiliary: %w", err))
 		}
-		bad(c.byLease() && len(c.Engine.AuxiliaryNodes()) > 0, "--read-mode lease with --auxiliary: not supported together; use quorum, log or stale")
-		bad(c.byLease() && c.Engine.Mode != "multi" && c.Engine.Mode != "", "--read-mode lease with --mode %s: this mode has no leader to hold a lease; use quorum, log or stale", c.Engine.Mode)
+		bad(c.byLease() && len(c.Engine.AuxiliaryNodes()) > 0,
+			"--read-mode lease with --auxiliary: not supported together; use quorum, log or stale")
+		bad(c.byLease() && c.Engine.Mode != "multi" && c.Engine.Mode != "",
+			"--read-mode lease with --mode %s: this mode has no leader to hold a lease; use quorum, log or stale",
+			c.Engine.Mode)
 		bad((c.Engine.StateMachine == "null") != (c.Load.SM == load.Null), "--sm: the load and the nodes disagree")
 	}
 	l := c.Load
@@ -213,7 +225,8 @@ func (c *Config) recorded(r *result.Config) {
 		return
 	}
 	e := &c.Engine
-	r.Fsync, r.BatchBytes, r.BatchDelay, r.Window, r.Compress = e.Fsync, e.BatchBytes, int64(e.BatchDelay), e.Window, e.Compress
+	r.Fsync, r.BatchBytes, r.BatchDelay, r.Window, r.Compress = e.Fsync, e.BatchBytes, int64(e.BatchDelay), e.Window,
+		e.Compress
 	r.SnapshotBytes, r.RetainBytes = e.SnapshotBytes, e.RetainBytes
 	r.Extra = map[string]string{"segment_bytes": strconv.FormatInt(e.SegmentBytes, 10)}
 	if c.Encrypt {
@@ -232,7 +245,8 @@ func (c *Config) recorded(r *result.Config) {
 		r.Extra["lease"] = e.Lease.String()
 	}
 	if r.Mode != "multi" || e.Learn != "one" {
-		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn, strconv.FormatBool(c.Load.OneNode)
+		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn,
+			strconv.FormatBool(c.Load.OneNode)
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 func TestRecordedSettingsAreCompared(t *testing.T) {
 	t.Parallel()
 	c := DefaultConfig()
-	c.Nodes, c.Engine.Quorums, c.Engine.Auxiliary, c.Engine.Lease, c.Engine.Learn = 5, "p1=4,p2=2", "4,5", time.Second, "all"
+	c.Nodes, c.Engine.Quorums, c.Engine.Auxiliary, c.Engine.Lease, c.Engine.Learn = 5, "p1=4,p2=2", "4,5",
+		time.Second, "all"
 	c.Load.Conflict, _ = load.ParseConflict("10%")
 	remote := Config{Cluster: Remote, Targets: []string{"127.0.0.1:1"}}
 	for _, c := range []*Config{&c, &remote} {

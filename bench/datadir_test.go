@@ -19,7 +19,8 @@ func TestLeftovers(t *testing.T) {
 			pattern = "paxbench-load-*"
 		}
 		d, err := makeOwnDir(data, pattern)
-		if err := errors.Join(err, os.MkdirAll(filepath.Join(d.path, clusterDir, "node1"), 0o700), os.WriteFile(filepath.Join(d.path, "history"), make([]byte, 1<<16), 0o600)); err != nil {
+		if err := errors.Join(err, os.MkdirAll(filepath.Join(d.path, clusterDir, "node1"), 0o700),
+			os.WriteFile(filepath.Join(d.path, "history"), make([]byte, 1<<16), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		dirs[name] = d
@@ -36,14 +37,16 @@ func TestLeftovers(t *testing.T) {
 	if err := errors.Join(
 		dirs["kept"].keep(), dirs["gone"].remove(),
 		os.WriteFile(filepath.Join(dirs["noted"].path, "notes"), nil, 0o600),
-		os.Mkdir(filepath.Join(data, "run-mine"), 0o700), os.WriteFile(filepath.Join(data, "run-mine", ownerFile), nil, 0o600),
+		os.Mkdir(filepath.Join(data, "run-mine"), 0o700),
+		os.WriteFile(filepath.Join(data, "run-mine", ownerFile), nil, 0o600),
 		os.Mkdir(filepath.Join(data, "run-20240101-000000-1"), 0o700), // no owner file, as older builds left it
 		os.Symlink(dirs["killed"].path, filepath.Join(data, "run-20240101-000000-2")),
 	); err != nil {
 		t.Fatal(err)
 	}
 	left := Leftovers(data)
-	if len(left) != 2 || left[0].Dir != dirs["probe"].path || left[1].Dir != dirs["killed"].path || left[1].Bytes < 1<<16 {
+	if len(left) != 2 || left[0].Dir != dirs["probe"].path || left[1].Dir != dirs["killed"].path ||
+		left[1].Bytes < 1<<16 {
 		t.Fatalf("%+v", left)
 	}
 	if again := Leftovers(data); len(again) != 0 {
@@ -62,7 +65,8 @@ func TestLeftovers(t *testing.T) {
 	if left := Leftovers(data); len(left) != 0 {
 		t.Errorf("after they were removed and kept: %+v", left)
 	}
-	for name, there := range map[string]bool{"live": true, "killed": true, "kept": true, "gone": false, "noted": true, "probe": false} {
+	for name, there := range map[string]bool{"live": true, "killed": true, "kept": true, "gone": false, "noted": true,
+		"probe": false} {
 		if _, err := os.Stat(filepath.Join(dirs[name].path, "history")); (err == nil) != there {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -72,7 +72,8 @@ func runWithFaults(t *testing.T, duration time.Duration, specs ...string) (*resu
 // seconds, that may happen after the next fault or after the load, where this fault's report does not look. It
 // deliberately sets no time bound; the simulator tests those bounds in virtual time.
 func cameBack(r *result.Result, f *result.Fault) bool {
-	if f.UnavailableAfterHeal >= 0 || r.Throughput.Failed+r.Throughput.Unknown+r.Throughput.Unsent == 0 || f.Healed >= r.Throughput.Window {
+	if f.UnavailableAfterHeal >= 0 || r.Throughput.Failed+r.Throughput.Unknown+r.Throughput.Unsent == 0 ||
+		f.Healed >= r.Throughput.Window {
 		return true
 	}
 	return slices.ContainsFunc(r.Intervals, func(i result.Interval) bool { return i.Ops > 0 && i.Start >= f.Healed })
@@ -112,10 +113,12 @@ func wantSlower(t *testing.T, r *result.Result, closed closeTimes, f *result.Fau
 		}
 		looked++
 		if i.P50 < int64(least)*99/100 { // allow for histogram rounding
-			t.Errorf("%s: at %s half of the operations took less than %s, at least %s was due", f.Kind, time.Duration(i.Start), time.Duration(i.P50), least)
+			t.Errorf("%s: at %s half of the operations took less than %s, at least %s was due", f.Kind,
+				time.Duration(i.Start), time.Duration(i.P50), least)
 		}
 	}
-	t.Logf("%s: %d intervals of %d looked at, closed up to %s late", f.Kind, looked, len(r.Intervals), time.Duration(late))
+	t.Logf("%s: %d intervals of %d looked at, closed up to %s late", f.Kind, looked, len(r.Intervals),
+		time.Duration(late))
 	if looked == 0 {
 		t.Errorf("%s: nothing was acknowledged meanwhile", f.Kind)
 	}
@@ -127,8 +130,10 @@ func TestRunNetworkFaults(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
 	r, c, closed := runWithFaults(t, 20*time.Second,
-		"partition:leader@300ms+1s", "asym:leader:dir=out,how=swallow@2800ms+1s", "asym:leader:dir=in,how=refuse,clients=yes@5300ms+1s",
-		"clients:leader@7800ms+700ms", "slow-link:all:latency=20ms,jitter=1ms,bandwidth=1MiB@10s+3s", "slow-link:all:reset=50ms@15s+1s")
+		"partition:leader@300ms+1s", "asym:leader:dir=out,how=swallow@2800ms+1s",
+		"asym:leader:dir=in,how=refuse,clients=yes@5300ms+1s",
+		"clients:leader@7800ms+700ms", "slow-link:all:latency=20ms,jitter=1ms,bandwidth=1MiB@10s+3s",
+		"slow-link:all:reset=50ms@15s+1s")
 	for i := range 3 {
 		wantFailover(t, &r.Faults[i])
 	}
@@ -150,7 +155,8 @@ func TestRunDiskFaults(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
 	r, _, closed := runWithFaults(t, 20*time.Second,
-		"slow-fsync:all:latency=30ms@300ms+3s", "stall-fsync:leader@4500ms+2500ms", "fail-fsync:leader@8500ms+1s", "disk-full:leader@11s+4s")
+		"slow-fsync:all:latency=30ms@300ms+3s", "stall-fsync:leader@4500ms+2500ms", "fail-fsync:leader@8500ms+1s",
+		"disk-full:leader@11s+4s")
 	wantSlower(t, r, closed, &r.Faults[0], 30*time.Millisecond)
 	wantNote(t, &r.Faults[0], "slowed fsyncs")
 	for i := 1; i < 4; i++ {
@@ -167,7 +173,8 @@ func TestRunDiskFaults(t *testing.T) {
 func TestRunRestarts(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
-	r, c, _ := runWithFaults(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s", "rolling@9500ms+3s")
+	r, c, _ := runWithFaults(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s",
+		"rolling@9500ms+3s")
 	// Expect 300 operations per second for 16 s plus 200 ms of warm-up, and 600 extra from the burst.
 	if n := r.Safety.Acked + r.Throughput.Failed + r.Throughput.Unknown + r.Throughput.Unsent; n < 5400 || n > 5500 {
 		t.Errorf("%d operations, want about 5460", n)

@@ -184,7 +184,8 @@ func (rec *recording) merge(all []*generator) {
 	for _, g := range all {
 		f, err := os.Open(g.history)
 		if err == nil {
-			err = errors.Join(rec.writer.Merge(bufio.NewReaderSize(f, 1<<20), int64(load.ClockSlack)), f.Close(), os.Remove(g.history))
+			err = errors.Join(rec.writer.Merge(bufio.NewReaderSize(f, 1<<20), int64(load.ClockSlack)), f.Close(),
+				os.Remove(g.history))
 		}
 		rec.err = errors.Join(rec.err, err)
 	}
@@ -224,7 +225,8 @@ func (r *run) startGenerator(c load.Config, part load.Part, file string, parts i
 	}
 	g := &generator{Piped: p, history: file, messages: gob.NewDecoder(bufio.NewReader(p.Out))}
 	c.Part = part
-	if err := json.NewEncoder(g.In).Encode(generateSpec{uint64(r.nodes.Cluster), r.clientView().Addrs, r.credentials, c, file, historyOps / uint64(parts)}); err != nil {
+	if err := json.NewEncoder(g.In).Encode(generateSpec{uint64(r.nodes.Cluster), r.clientView().Addrs, r.credentials, c,
+		file, historyOps / uint64(parts)}); err != nil {
 		g.End()
 		return nil, fmt.Errorf("it ended before it was ready: %w", err)
 	}

@@ -65,7 +65,8 @@ const privateMode = 0o600
 // historyHead returns the history header that describes the load l.
 func historyHead(l *load.Config) history.Head {
 	h := history.Head{
-		Started: time.Now(), Seed: l.Seed, SM: l.SM.String(), ReadMode: l.ReadMode.String(), Keys: l.Keys, Sampled: min(l.HistoryKeys, l.Keys),
+		Started: time.Now(), Seed: l.Seed, SM: l.SM.String(), ReadMode: l.ReadMode.String(), Keys: l.Keys,
+		Sampled: min(l.HistoryKeys, l.Keys),
 	}
 	if l.Groups > 1 {
 		h.Groups = l.Groups
@@ -221,8 +222,11 @@ func (r *run) historyVerdict(out *result.Result) {
 	if s.Linearizable == result.Violated {
 		h.File, s.Verdict = file, result.Violated
 		all := j.Slots.Violations + j.Keys.Violations
-		shown := slices.Concat(j.Slots.Findings[:min(shownMax, len(j.Slots.Findings))], j.Keys.Findings[:min(shownMax, len(j.Keys.Findings))])
+		shown := slices.Concat(j.Slots.Findings[:min(shownMax, len(j.Slots.Findings))],
+			j.Keys.Findings[:min(shownMax, len(j.Keys.Findings))])
 		s.Details = append(s.Details, shown...)
-		s.Details = append(s.Details, fmt.Sprintf("%d of %d findings in the history are shown; for more: paxbench verify %s", len(shown), all, file))
+		s.Details = append(s.Details,
+			fmt.Sprintf("%d of %d findings in the history are shown; for more: paxbench verify %s", len(shown),
+				all, file))
 	}
 }

@@ -24,7 +24,8 @@ func TestRunIsLinearizable(t *testing.T) {
 		mode load.ReadMode
 		api  load.API
 		want string
-	}{{load.ReadLog, load.APIBlock, result.OK}, {load.ReadQuorum, load.APICall, result.OK}, {load.ReadLease, load.APIBlock, result.OK}, {load.ReadStale, load.APIBlock, result.Stale}} {
+	}{{load.ReadLog, load.APIBlock, result.OK}, {load.ReadQuorum, load.APICall, result.OK},
+		{load.ReadLease, load.APIBlock, result.OK}, {load.ReadStale, load.APIBlock, result.Stale}} {
 		t.Run(fmt.Sprint(c.mode), func(t *testing.T) {
 			t.Parallel()
 			cfg := quick(t)
@@ -34,7 +35,8 @@ func TestRunIsLinearizable(t *testing.T) {
 			cfg.Load.Rate, cfg.Load.Duration, cfg.Load.Keys, cfg.Load.HistoryKeys = 2000, time.Second, 20, 10
 			r := mustRun(t, cfg)
 			h := r.Safety.History
-			if r.Safety.Linearizable != c.want || h == nil || h.Keys != 10 || h.Ops < 500 || h.Calls == 0 || h.Undecided > 0 || h.Dropped > 0 || h.Cut != nil {
+			if r.Safety.Linearizable != c.want || h == nil || h.Keys != 10 || h.Ops < 500 || h.Calls == 0 ||
+				h.Undecided > 0 || h.Dropped > 0 || h.Cut != nil {
 				t.Fatalf("%+v %+v", r.Safety, h)
 			}
 			if (h.Stale > 0) != (c.mode == load.ReadStale) {
@@ -94,7 +96,8 @@ func TestWrongResultIsFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Safety.Verdict != result.Violated || r.Safety.Linearizable != result.Violated || !strings.Contains(strings.Join(r.Safety.Details, "\n"), "results: ") {
+	if r.Safety.Verdict != result.Violated || r.Safety.Linearizable != result.Violated ||
+		!strings.Contains(strings.Join(r.Safety.Details, "\n"), "results: ") {
 		t.Errorf("%+v", r.Safety)
 	}
 	if kept, _ := filepath.Glob(filepath.Join(c.DataDir, "*", "history")); len(kept) != 1 {
@@ -139,13 +142,15 @@ func TestWrongReadIsFound(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Cluster = InProc
-	c.Load.Clients, c.Load.Inflight, c.Load.Rate, c.Load.Reads, c.Load.Duration, c.Load.Keys, c.Load.HistoryKeys = 2, 64, 0, 0.9, time.Second, 5, 5
+	c.Load.Clients, c.Load.Inflight, c.Load.Rate, c.Load.Reads, c.Load.Duration, c.Load.Keys, c.Load.HistoryKeys = 2,
+		64, 0, 0.9, time.Second, 5, 5
 	c.hooks.target = func(t load.Target) load.Target { return &readCorrupter{ReadTarget: t.(load.ReadTarget)} }
 	r, err := Run(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Safety.Linearizable != result.Violated || !strings.Contains(strings.Join(r.Safety.Details, "\n"), "results: ") {
+	if r.Safety.Linearizable != result.Violated ||
+		!strings.Contains(strings.Join(r.Safety.Details, "\n"), "results: ") {
 		t.Errorf("%+v", r.Safety)
 	}
 }

@@ -103,7 +103,9 @@ func compareVotes(votes []map[logPlace]vote, groups int) (audit logAudit) {
 				audit.Slots++
 			}
 			if h.value != v.value {
-				audit.find("%s", inGroup(int(at.group)-1, groups, fmt.Sprintf("slot %d: the logs of node %d (ballot %s) and node %d (ballot %s) hold different values", at.slot, h.node, h.ballot, i+1, v.ballot)))
+				audit.find("%s", inGroup(int(at.group)-1, groups,
+					fmt.Sprintf("slot %d: the logs of node %d (ballot %s) and node %d (ballot %s) hold different values",
+						at.slot, h.node, h.ballot, i+1, v.ballot)))
 			}
 		}
 	}
@@ -125,7 +127,8 @@ func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *acknowledg
 			return nil
 		}
 		at := logPlace{r.Group, r.Slot}
-		if old, ok := l.votes[at]; int(r.Group) > len(applied) || r.Slot > applied[r.Group-1] || ok && old.ballot > r.Ballot {
+		if old, ok := l.votes[at]; int(r.Group) > len(applied) || r.Slot > applied[r.Group-1] ||
+			ok && old.ballot > r.Ballot {
 			return nil
 		}
 		value := r.Frame.Bytes()[wire.AcceptHeadroom:]

@@ -36,7 +36,8 @@ func TestCompareVotes(t *testing.T) {
 // TestDiverged checks that diverged replicas are detected by state hash, and by command count for state machines
 // without a hash.
 func TestDiverged(t *testing.T) {
-	all := []engine.Status{{Node: 1, StateHash: "a", Commands: 5}, {Node: 2, StateHash: "a", Commands: 5}, {Node: 3, StateHash: "a", Commands: 5}}
+	all := []engine.Status{{Node: 1, StateHash: "a", Commands: 5}, {Node: 2, StateHash: "a", Commands: 5},
+		{Node: 3, StateHash: "a", Commands: 5}}
 	if why := diverged(all); why != nil {
 		t.Errorf("equal replicas: %v", why)
 	}
@@ -153,7 +154,8 @@ func TestRestarted(t *testing.T) {
 	for _, c := range []struct {
 		before, after, unknown uint64
 		ok                     bool
-	}{{10, 10, 0, true}, {10, 12, 2, true}, {10, 12, 5, true}, {10, 13, 2, false}, {10, 9, 0, false}, {10, 9, 5, false}} {
+	}{{10, 10, 0, true}, {10, 12, 2, true}, {10, 12, 5, true}, {10, 13, 2, false}, {10, 9, 0, false},
+		{10, 9, 5, false}} {
 		if why := restarted(c.before, c.after, c.unknown); (why == "") != c.ok {
 			t.Errorf("%+v: %q", c, why)
 		}

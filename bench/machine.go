@@ -48,7 +48,8 @@ func (r *run) assessCPU(out *result.Result, note func(string, ...any)) {
 		note("other processes used %.0f%% of the CPU time during the run; %.0f%% was idle", 100*others, 100*idle)
 	}
 	if quota := r.env.CPUQuota; quota > 0 && quota < float64(s.Cores) {
-		note("a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores", quota, s.Cores, s.Throttled.Round(time.Millisecond))
+		note("a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores",
+			quota, s.Cores, s.Throttled.Round(time.Millisecond))
 	}
 }
 

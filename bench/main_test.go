@@ -29,8 +29,9 @@ func quick(t *testing.T) Config {
 	c.Log = log.New(t.Output(), "", 0).Printf
 	c.Engine.SegmentBytes = 1 << 20
 	c.Load = load.Config{
-		Clients: 2, Inflight: 64, Rate: 2000, Keys: 200, Seed: 1, Warmup: 200 * time.Millisecond, Duration: 600 * time.Millisecond,
-		Values: load.Values{Sizes: load.FixedSize(16), Ratio: 1},
+		Clients: 2, Inflight: 64, Rate: 2000, Keys: 200, Seed: 1, Warmup: 200 * time.Millisecond,
+		Duration: 600 * time.Millisecond,
+		Values:   load.Values{Sizes: load.FixedSize(16), Ratio: 1},
 	}
 	return c
 }

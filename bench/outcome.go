@@ -20,13 +20,16 @@ import (
 // result assembles the measurements and the audit findings.
 func (r *run) result() *result.Result {
 	c := r.config
-	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || r.cluster == nil && len(r.spent.downtimes) > 0})
+	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 ||
+		r.cluster == nil && len(r.spent.downtimes) > 0})
 	out.Name = c.Name
 	c.recorded(&out.Config)
 	out.Env = r.env
-	out.Env.StealNanos, out.Env.OthersNanos, out.Env.ThrottledNanos = int64(r.spent.stolen), int64(r.others()), int64(r.span.Throttled)
+	out.Env.StealNanos, out.Env.OthersNanos, out.Env.ThrottledNanos = int64(r.spent.stolen), int64(r.others()),
+		int64(r.span.Throttled)
 	out.Limits = result.Limits{
-		FsyncP50: r.limits.Fsync.P50, FsyncP99: r.limits.Fsync.P99, LoopbackRTTP50: r.limits.LoopbackRTT.P50, PipeOpsPerSec: r.limits.Pipe.OpsPerSecond,
+		FsyncP50: r.limits.Fsync.P50, FsyncP99: r.limits.Fsync.P99, LoopbackRTTP50: r.limits.LoopbackRTT.P50,
+		PipeOpsPerSec: r.limits.Pipe.OpsPerSecond,
 	}
 	out.Stages = r.spent.stages
 	out.Throughput.Resent, out.Throughput.Busy = r.resent, r.busy
@@ -66,7 +69,8 @@ func (r *run) counted() (n uint64) {
 
 func (r *run) faults(out *result.Result) {
 	for _, i := range r.injected {
-		f := result.Fault{Kind: string(i.Kind), Target: i.Target, At: int64(i.Struck.Sub(r.measuring)), Healed: result.Never, CaughtUp: result.Never}
+		f := result.Fault{Kind: string(i.Kind), Target: i.Target, At: int64(i.Struck.Sub(r.measuring)),
+			Healed: result.Never, CaughtUp: result.Never}
 		if !i.Healed.IsZero() {
 			f.Healed = int64(i.Healed.Sub(r.measuring))
 		}
@@ -76,7 +80,8 @@ func (r *run) faults(out *result.Result) {
 		for _, node := range i.Nodes {
 			f.Nodes = append(f.Nodes, int(node))
 		}
-		f.Params, f.LeaderBefore, f.LeaderAfter, f.Notes = i.Params.String(), int(i.LeaderBefore), int(i.LeaderAfter), i.Notes
+		f.Params, f.LeaderBefore, f.LeaderAfter, f.Notes = i.Params.String(), int(i.LeaderBefore),
+			int(i.LeaderAfter), i.Notes
 		out.Faults = append(out.Faults, f)
 	}
 	result.MeasureFaults(out.Faults, r.loaded)
@@ -111,28 +116,33 @@ func (r *run) assess(out *result.Result) {
 			i.Won, i.Fast, i.Collisions, i.Recovered, i.Ballots, i.Holes, i.Displaced)
 	} else if i.Won > 0 {
 		note("every slot was a separate Paxos instance: %d ballots for %d batches (%.2f each), %d duels, %d batches displaced to another slot, %d abandoned slots finished, on average %s after their last activity",
-			i.Ballots, i.Won, float64(i.Ballots)/float64(i.Won), i.Duels, i.Displaced, i.Holes, (time.Duration(i.HoleNanos) / time.Duration(max(i.Holes, 1))).Round(time.Millisecond))
+			i.Ballots, i.Won, float64(i.Ballots)/float64(i.Won), i.Duels, i.Displaced, i.Holes,
+			(time.Duration(i.HoleNanos) / time.Duration(max(i.Holes, 1))).Round(time.Millisecond))
 	}
 	if t := r.spent.takeovers; t.Won > 0 {
 		note("leaders: %d elections won in %d ballots; new leaders re-proposed %d slots and filled %d holes with no-ops, in %s per takeover",
-			t.Won, t.Prepared, t.Reproposed, t.Holes, (time.Duration(t.FillNanos) / time.Duration(t.Won)).Round(10*time.Microsecond))
+			t.Won, t.Prepared, t.Reproposed, t.Holes,
+			(time.Duration(t.FillNanos) / time.Duration(t.Won)).Round(10*time.Microsecond))
 	}
 	if r.cluster == nil {
 		for _, s := range r.spent.downtimes {
 			note("%s", s)
 		}
 		if out.Safety.Verdict == result.Unchecked && r.loaded.Ledger.Acked > 0 {
-			out.Invalidate("no replica could be read back: it is unknown whether the %d acknowledged writes survived", r.loaded.Ledger.Acked)
+			out.Invalidate("no replica could be read back: it is unknown whether the %d acknowledged writes survived",
+				r.loaded.Ledger.Acked)
 		}
 	}
 	for _, n := range out.Nodes {
 		if ops := r.counted(); n.Auxiliary && ops > 0 {
 			note("node %d is an auxiliary node: %d fsyncs and %s of log while %d operations were acknowledged (%.4f fsyncs each); leaders engaged auxiliary nodes %d times",
-				n.Node, n.Fsyncs, result.Bytes(float64(n.WALBytes)), ops, float64(n.Fsyncs)/float64(ops), r.spent.engaged)
+				n.Node, n.Fsyncs, result.Bytes(float64(n.WALBytes)), ops, float64(n.Fsyncs)/float64(ops),
+				r.spent.engaged)
 		}
 	}
 	if r.config.byLease() {
-		note("%d reads were answered by lease; %d times the lease expired during the read, which then fell back to a quorum", r.spent.leaseReads, r.spent.leaseLapses)
+		note("%d reads were answered by lease; %d times the lease expired during the read, which then fell back to a quorum",
+			r.spent.leaseReads, r.spent.leaseLapses)
 	}
 	if why := r.verdict.unfinished; why != "" {
 		out.Partial = true
@@ -144,7 +154,8 @@ func (r *run) assess(out *result.Result) {
 			r.verdict.log.Slots, r.verdict.log.Blocks, r.verdict.log.Trimmed)
 	}
 	if missed := len(r.config.Faults) - len(r.injected); missed > 0 && !out.Partial {
-		out.Invalidate("the load ended before %d of %d faults had been injected and repaired; run longer", missed, len(r.config.Faults))
+		out.Invalidate("the load ended before %d of %d faults had been injected and repaired; run longer", missed,
+			len(r.config.Faults))
 	}
 	if r.cluster != nil && cluster.NeedNetwork(r.config.Faults) {
 		note("all links went through proxies in the generator's process to inject network faults, which adds latency")
@@ -153,7 +164,8 @@ func (r *run) assess(out *result.Result) {
 		if i.CaughtUp.IsZero() {
 			out.Invalidate("after %s %s did not catch up", i.Fault, nodeNames(i.Nodes))
 		} else {
-			note("%s: %s had caught up %s after the repair, %s", i.Fault, nodeNames(i.Nodes), i.CaughtUp.Sub(i.Healed).Round(time.Millisecond), caughtUpFrom(out.Nodes, i.Nodes))
+			note("%s: %s had caught up %s after the repair, %s", i.Fault, nodeNames(i.Nodes),
+				i.CaughtUp.Sub(i.Healed).Round(time.Millisecond), caughtUpFrom(out.Nodes, i.Nodes))
 		}
 	}
 	if r.cluster != nil && !r.cluster.InProcess() && r.loaded.Window > 0 {
@@ -164,7 +176,8 @@ func (r *run) assess(out *result.Result) {
 		note("generator's CPU time: %.2f cores of %d", used.Seconds()/r.loaded.Window.Seconds(), r.env.Cores)
 	}
 	for i, g := range r.loaded.Generators {
-		note("generator %d of %d: %d clients, %d operations, %.2f cores, own lag p99 %s", i+1, len(r.loaded.Generators), g.Clients, g.Ops, g.CPU.Seconds()/max(r.loaded.Window.Seconds(), 1e-9),
+		note("generator %d of %d: %d clients, %d operations, %.2f cores, own lag p99 %s", i+1, len(r.loaded.Generators),
+			g.Clients, g.Ops, g.CPU.Seconds()/max(r.loaded.Window.Seconds(), 1e-9),
 			time.Duration(g.OwnLag).Round(time.Microsecond))
 	}
 }
@@ -213,7 +226,8 @@ func (r *run) clean(remove bool) error {
 	}
 	err = errors.Join(err, r.own.remove())
 	// Also remove the parent if it is the default directory. This fails harmlessly if the parent is not empty.
-	if r.config.Cluster != Remote && filepath.Base(r.config.DataDir) == DefaultDataDir && !strings.Contains(r.config.DataDir, "..") {
+	if r.config.Cluster != Remote && filepath.Base(r.config.DataDir) == DefaultDataDir &&
+		!strings.Contains(r.config.DataDir, "..") {
 		_ = os.Remove(r.config.DataDir)
 	}
 	return err

@@ -45,8 +45,9 @@ type ProbeConfig struct {
 type probeTimes struct{ fsync, rtt, bandwidth, memory, pipe time.Duration }
 
 var (
-	quickProbe = probeTimes{250 * time.Millisecond, 100 * time.Millisecond, 100 * time.Millisecond, 20 * time.Millisecond, 600 * time.Millisecond}
-	fullProbe  = probeTimes{3 * time.Second, 2 * time.Second, time.Second, 200 * time.Millisecond, 4 * time.Second}
+	quickProbe = probeTimes{250 * time.Millisecond, 100 * time.Millisecond, 100 * time.Millisecond,
+		20 * time.Millisecond, 600 * time.Millisecond}
+	fullProbe = probeTimes{3 * time.Second, 2 * time.Second, time.Second, 200 * time.Millisecond, 4 * time.Second}
 )
 
 // Probe measures the machine's limits, one after the other.
@@ -121,7 +122,8 @@ func probePipe(ctx context.Context, dir, binary string, length time.Duration) (e
 	}
 	defer listener.Close() // the leader takes over the listener once it is open
 	at, id := listener.Addr().String(), newClusterID()
-	leader := env.PipeConfig{Node: 1, Cluster: id, Listener: listener, Peers: map[wire.NodeID]string{1: at}, Dir: filepath.Join(dir, "pipe1")}
+	leader := env.PipeConfig{Node: 1, Cluster: id, Listener: listener, Peers: map[wire.NodeID]string{1: at},
+		Dir: filepath.Join(dir, "pipe1")}
 	for node := wire.NodeID(2); node <= pipeNodes; node++ {
 		p, err := cluster.StartSelf(binary, PipePeerCommand)
 		if err != nil {
@@ -129,7 +131,8 @@ func probePipe(ctx context.Context, dir, binary string, length time.Duration) (e
 		}
 		defer p.End()
 		defer context.AfterFunc(ctx, func() { _ = p.Kill() })()
-		c := env.PipeConfig{Node: node, Cluster: id, Listen: "127.0.0.1:0", Peers: map[wire.NodeID]string{1: at, node: "127.0.0.1:0"}, Dir: filepath.Join(dir, fmt.Sprintf("pipe%d", node))}
+		c := env.PipeConfig{Node: node, Cluster: id, Listen: "127.0.0.1:0", Peers: map[wire.NodeID]string{1: at,
+			node: "127.0.0.1:0"}, Dir: filepath.Join(dir, fmt.Sprintf("pipe%d", node))}
 		var reached string
 		if err := errors.Join(json.NewEncoder(p.In).Encode(c), json.NewDecoder(p.Out).Decode(&reached)); err != nil {
 			return env.PipeResult{}, fmt.Errorf("bench: pipe: node %d ended before it was ready: %w", node, err)

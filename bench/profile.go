@@ -59,7 +59,8 @@ func (b *background) profile() {
 	for _, m := range b.run.cluster.Members() {
 		if addr := m.Pprof(); addr != "" {
 			b.wait.Go(func() {
-				c.keepProfile(c.nodeProfile(m.Node()), func() ([]byte, error) { return profileNode(b.ctx, addr, length) })
+				c.keepProfile(c.nodeProfile(m.Node()),
+					func() ([]byte, error) { return profileNode(b.ctx, addr, length) })
 			})
 		}
 	}
@@ -106,7 +107,8 @@ func profileNode(ctx context.Context, addr string, length time.Duration) ([]byte
 		_ = conn.SetDeadline(time.Now().Add(profileLate))
 		_ = conn.(*net.TCPConn).CloseWrite()
 	})()
-	req, err := http.NewRequest(http.MethodGet, fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", addr, int(length.Seconds())), nil)
+	req, err := http.NewRequest(http.MethodGet, fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", addr,
+		int(length.Seconds())), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -89,7 +89,8 @@ func TestRemoteDegraded(t *testing.T) {
 			t.Fatalf("%s: %v", what, err)
 		}
 		s := &r.Safety
-		if s.Verdict != result.OK || s.Replicas != 2 || s.Acked == 0 || len(s.Unread) != 1 || s.Unread[0].Node != int(lost.Node()) || s.Unread[0].Addr != lost.Addr() {
+		if s.Verdict != result.OK || s.Replicas != 2 || s.Acked == 0 || len(s.Unread) != 1 ||
+			s.Unread[0].Node != int(lost.Node()) || s.Unread[0].Addr != lost.Addr() {
 			t.Errorf("%s: %+v", what, s)
 		}
 		if r.Config.Nodes != 3 || r.Throughput.Ops == 0 {
@@ -179,7 +180,8 @@ func TestRemoteWithoutQuorum(t *testing.T) {
 func TestRemoteIncompatible(t *testing.T) {
 	t.Parallel()
 	quick(t) // skips the test in short mode
-	cl, err := cluster.Start(t.Context(), cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
+	cl, err := cluster.Start(t.Context(),
+		cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -280,7 +280,8 @@ func (r *run) drive(ctx context.Context, targets []load.Target) error {
 		err = r.load(loading, l, targets)
 	}
 	err = errors.Join(err, background.end(ctx))
-	r.injected, r.spent, r.measuring, r.span = background.injected, background.spent, background.measuring, background.span
+	r.injected, r.spent, r.measuring, r.span = background.injected, background.spent, background.measuring,
+		background.span
 	err = errors.Join(err, closeTargets(targets))
 	if err == nil && ctx.Err() != nil { // the load does not return an error when it is aborted
 		err = ctx.Err()
@@ -320,7 +321,8 @@ type background struct {
 }
 
 func (r *run) background(ctx context.Context) *background {
-	b := &background{run: r, hard: ctx, collector: collector{nodes: r.nodes, members: r.members, shared: r.config.Cluster == InProc}}
+	b := &background{run: r, hard: ctx,
+		collector: collector{nodes: r.nodes, members: r.members, shared: r.config.Cluster == InProc}}
 	if r.members != nil {
 		b.collector.log = r.config.log
 	}
@@ -330,7 +332,8 @@ func (r *run) background(ctx context.Context) *background {
 			b.collector.dirs = append(b.collector.dirs, m.Dir())
 		}
 		if len(r.config.Faults) > 0 {
-			b.injector = &cluster.Injector{Cluster: r.cluster, Faults: r.config.Faults, Seed: r.config.Load.Seed, Log: r.config.log}
+			b.injector = &cluster.Injector{Cluster: r.cluster, Faults: r.config.Faults, Seed: r.config.Load.Seed,
+				Log: r.config.log}
 		}
 	}
 	return b

@@ -155,7 +155,8 @@ func (r *run) slice(ctx context.Context, number int, targets []load.Target) (Sli
 	}
 	r.loaded.Intervals = loaded.Intervals
 	s := Slice{
-		Ops: loaded.Ops, OpsPerSec: loaded.OpsPerSecond, P50: loaded.Response.ValueAtQuantile(50), P99: loaded.Response.ValueAtQuantile(99),
+		Ops: loaded.Ops, OpsPerSec: loaded.OpsPerSecond, P50: loaded.Response.ValueAtQuantile(50),
+		P99:  loaded.Response.ValueAtQuantile(99),
 		Cost: spent.perOp(r.counted()),
 	}
 	if reasons, _ := loaded.Judge(load.Limits{Samples: 100}); len(reasons) > 0 {

@@ -45,7 +45,8 @@ func TestSlices(t *testing.T) {
 			if s.Invalid != "" { // a slice may be invalid on a busy machine
 				continue
 			}
-			if s.Ops == 0 || s.OpsPerSec <= 0 || s.P99 < s.P50 || s.P50 <= 0 || s.Cost.CPU <= 0 || s.Cost.WALBytes < 16 || s.Cost.WALBytes > 3000 {
+			if s.Ops == 0 || s.OpsPerSec <= 0 || s.P99 < s.P50 || s.P50 <= 0 || s.Cost.CPU <= 0 ||
+				s.Cost.WALBytes < 16 || s.Cost.WALBytes > 3000 {
 				t.Errorf("%+v", s)
 			}
 		}

@@ -20,11 +20,13 @@ func TestKubernetes(t *testing.T) {
 	}
 	program := filepath.Join(t.TempDir(), "manifests")
 	// Optimising Kubernetes' generated code would take most of this test's time.
-	build := exec.Command("go", "build", "-modfile=kubernetes.mod", "-gcflags=k8s.io/...=-N -l -dwarf=false", "-o", program, "manifests.go")
+	build := exec.Command("go", "build", "-modfile=kubernetes.mod", "-gcflags=k8s.io/...=-N -l -dwarf=false", "-o",
+		program, "manifests.go")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if out, err := exec.Command(program, "kubernetes.yaml").CombinedOutput(); err != nil || strings.Count(string(out), "ok: ") != 3 {
+	if out, err := exec.Command(program, "kubernetes.yaml").CombinedOutput(); err != nil ||
+		strings.Count(string(out), "ok: ") != 3 {
 		t.Errorf("%v\n%s", err, out)
 	}
 	text, err := os.ReadFile("kubernetes.yaml")
@@ -32,10 +34,12 @@ func TestKubernetes(t *testing.T) {
 		t.Fatal(err)
 	}
 	wrong := filepath.Join(t.TempDir(), "wrong.yaml")
-	if err := os.WriteFile(wrong, []byte(strings.Replace(string(text), "podManagementPolicy", "podManagmentPolicy", 1)), 0o644); err != nil {
+	if err := os.WriteFile(wrong, []byte(strings.Replace(string(text), "podManagementPolicy", "podManagmentPolicy", 1)),
+		0o644); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command(program, wrong).CombinedOutput(); err == nil || !strings.Contains(string(out), "podManagmentPolicy") {
+	if out, err := exec.Command(program, wrong).CombinedOutput(); err == nil ||
+		!strings.Contains(string(out), "podManagmentPolicy") {
 		t.Errorf("a misspelt field is not found: %v\n%s", err, out)
 	}
 }

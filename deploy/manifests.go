@@ -23,7 +23,8 @@ func main() {
 		fail(err)
 	}
 	kinds := map[string]any{
-		"v1 Service": &core.Service{}, "policy/v1 PodDisruptionBudget": &policy.PodDisruptionBudget{}, "apps/v1 StatefulSet": &apps.StatefulSet{},
+		"v1 Service": &core.Service{}, "policy/v1 PodDisruptionBudget": &policy.PodDisruptionBudget{},
+		"apps/v1 StatefulSet": &apps.StatefulSet{},
 	}
 	for _, document := range bytes.Split(text, []byte("\n---\n")) {
 		var head struct{ APIVersion, Kind string }
@@ -41,9 +42,11 @@ func main() {
 		fmt.Println("ok:", kind)
 	}
 	// The types cannot check that names and labels match across objects.
-	service, set, budget := kinds["v1 Service"].(*core.Service), kinds["apps/v1 StatefulSet"].(*apps.StatefulSet), kinds["policy/v1 PodDisruptionBudget"].(*policy.PodDisruptionBudget)
+	service, set, budget := kinds["v1 Service"].(*core.Service), kinds["apps/v1 StatefulSet"].(*apps.StatefulSet),
+		kinds["policy/v1 PodDisruptionBudget"].(*policy.PodDisruptionBudget)
 	labels := set.Spec.Template.Labels
-	for _, selector := range []map[string]string{service.Spec.Selector, set.Spec.Selector.MatchLabels, budget.Spec.Selector.MatchLabels} {
+	for _, selector := range []map[string]string{service.Spec.Selector, set.Spec.Selector.MatchLabels,
+		budget.Spec.Selector.MatchLabels} {
 		if len(selector) == 0 {
 			fail(fmt.Errorf("a selector is empty"))
 		}
@@ -53,7 +56,8 @@ func main() {
 			}
 		}
 	}
-	if set.Spec.ServiceName != service.Name || service.Spec.ClusterIP != core.ClusterIPNone || !service.Spec.PublishNotReadyAddresses {
+	if set.Spec.ServiceName != service.Name || service.Spec.ClusterIP != core.ClusterIPNone ||
+		!service.Spec.PublishNotReadyAddresses {
 		fail(fmt.Errorf("the StatefulSet needs a headless service that publishes the addresses of pods that are not ready"))
 	}
 }

@@ -96,7 +96,8 @@ func TestClientAllocs(t *testing.T) {
 	c := newCluster(t, 3, true, steady)
 	id := c.openSession()
 	r := &replies{t, make(chan struct{}, 1)}
-	conn, err := transport.DialClient(context.Background(), c.leader().Addr().String(), transport.ClientConfig{Cluster: 77},
+	conn, err := transport.DialClient(context.Background(), c.leader().Addr().String(),
+		transport.ClientConfig{Cluster: 77},
 		func(*transport.ClientConn) transport.ClientHandler { return r })
 	if err != nil {
 		t.Fatal(err)

@@ -287,7 +287,8 @@ func (a *applier) execute(slot wire.Slot, batch wire.Batch, waiters []Completion
 		batch = plain
 	}
 	if waiters != nil && len(waiters) != batch.BlockCount() {
-		panic(fmt.Sprintf("BUG: engine: %d waiters for the %d blocks of slot %d", len(waiters), batch.BlockCount(), slot))
+		panic(fmt.Sprintf("BUG: engine: %d waiters for the %d blocks of slot %d", len(waiters),
+			batch.BlockCount(), slot))
 	}
 	r := &a.run
 	r.slot, r.waiters, r.payload = slot, waiters, batch.Payload()
@@ -339,7 +340,8 @@ func (a *applier) block(i int, blk wire.Block, at int) {
 		a.g.count.refused.Inc()
 		r.Status, r.Slot, r.Index = refused, a.run.slot, uint32(i)
 	default:
-		panic(fmt.Sprintf("BUG: engine: block %d of session %d judged %d after its run was executed", blk.First(), id, v))
+		panic(fmt.Sprintf("BUG: engine: block %d of session %d judged %d after its run was executed",
+			blk.First(), id, v))
 	}
 	a.complete(i)
 }

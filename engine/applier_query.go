@@ -238,7 +238,8 @@ func (a *applier) panicked(method string, v any) {
 		return
 	}
 	a.panicAt = now
-	a.g.log.Error("the state machine panicked; the node keeps running", "method", method, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+	a.g.log.Error("the state machine panicked; the node keeps running", "method", method, "panic", fmt.Sprint(v),
+		"stack", string(debug.Stack()))
 }
 
 // byLease answers a query from the current state, provided that the lease still holds after the state has been read.

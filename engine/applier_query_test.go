@@ -116,7 +116,8 @@ func TestFaultsAmongQueries(t *testing.T) {
 	cl := dialRaw(t, c.leader().Addr().String())
 	for _, mode := range []wire.QueryMode{wire.QueryLinearizable, wire.QueryLease, wire.QueryStale} {
 		a, told := cl.queries(1, wire.Queries{Mode: mode}, "a", "panic", "", "error", "a", "panic", "b")
-		want := []string{"ok 1", "invalid engine: the state machine panicked in Qu", "ok 0", "invalid page 7: no such page", "ok 1", "invalid engine: the state machine panicked in Qu", "ok 0"}
+		want := []string{"ok 1", "invalid engine: the state machine panicked in Qu", "ok 0",
+			"invalid page 7: no such page", "ok 1", "invalid engine: the state machine panicked in Qu", "ok 0"}
 		if a.Status != wire.StatusOK || a.Slot == 0 || a.Epoch == 0 || !slices.Equal(told, want) {
 			t.Errorf("mode %d: %+v %q", mode, a, told)
 		}
@@ -213,7 +214,8 @@ func TestGoQuery(t *testing.T) {
 // TestSlowGoQueries checks that queries left over when a block hits its time limit are resubmitted, and that each is
 // answered once.
 func TestSlowGoQueries(t *testing.T) {
-	c := newCluster(t, 1, false, func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &slowReader{} } })
+	c := newCluster(t, 1, false,
+		func(c *Config) { c.NewStateMachine = func(wire.GroupID) StateMachine { return &slowReader{} } })
 	g := c.leader().Group(1)
 	told := make(chan error, 300)
 	for range cap(told) {
@@ -251,7 +253,8 @@ func (c slotOf) CommandDone(r *CommandResult) { c <- r.Slot }
 func TestGoQueryByLeaseJoins(t *testing.T) {
 	waits := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
-		c.Lease, c.NewStateMachine = 50*time.Millisecond, func(wire.GroupID) StateMachine { return &occupied{waits: waits} }
+		c.Lease, c.NewStateMachine = 50*time.Millisecond,
+			func(wire.GroupID) StateMachine { return &occupied{waits: waits} }
 	})
 	g := c.leader().Group(1)
 	eventually(t, "there is a lease", func() bool { return g.lease.holds(g.node, wire.Ballot(g.lease.ballot.Load())) })

@@ -85,7 +85,8 @@ const (
 	callRestore
 )
 
-var callNames = [...]string{"a callback of a command, block or query", "StateMachine.Apply", "StateMachine.Query", "Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore"}
+var callNames = [...]string{"a callback of a command, block or query", "StateMachine.Apply", "StateMachine.Query",
+	"Hasher.StateHash", "StateMachine.Snapshot", "StateMachine.Restore"}
 
 // busyWith returns the name of the application call that the applier is running.
 func (a *applier) busyWith() string { return callNames[a.calling.Load()] }

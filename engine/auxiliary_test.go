@@ -23,7 +23,8 @@ func TestAuxiliary(t *testing.T) {
 		st := aux.Status()
 		return st.Trimmed >= 20 && st.LogBytes == 0 && !c.leader().Group(1).Status().Engaged
 	})
-	if st := aux.Status(); st.Role != "auxiliary" || !st.Auxiliary || st.Applied != 0 || st.Commands != 0 || st.LogBytes != 0 {
+	if st := aux.Status(); st.Role != "auxiliary" || !st.Auxiliary || st.Applied != 0 || st.Commands != 0 ||
+		st.LogBytes != 0 {
 		t.Errorf("%+v", st)
 	}
 	engaged := func() (n uint64) {

@@ -259,19 +259,27 @@ func (c *Config) validate() error {
 	fault(c.Dir == "", "no data directory")
 	fault(c.NewStateMachine == nil, "no state machine")
 	fault(c.Groups < 1 || c.Groups > GroupsMax, "%d groups: need 1 to %d", c.Groups, GroupsMax)
-	fault(c.Rejoin && c.Bootstrap, "Rejoin and Bootstrap are both set: use Bootstrap for a node's first start, Rejoin after data loss")
-	fault(c.Rejoin && c.AcceptTornTail, "Rejoin and AcceptTornTail are both set: use Rejoin if the log may have lost acknowledged data, "+
-		"AcceptTornTail if it has not")
-	fault(c.Unattended && c.Rejoin, "Unattended and Rejoin are both set: remove Rejoin, Unattended rejoins automatically")
-	fault(c.Unattended && c.Bootstrap && len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
+	fault(c.Rejoin && c.Bootstrap,
+		"Rejoin and Bootstrap are both set: use Bootstrap for a node's first start, Rejoin after data loss")
+	fault(c.Rejoin && c.AcceptTornTail,
+		"Rejoin and AcceptTornTail are both set: use Rejoin if the log may have lost acknowledged data, "+
+			"AcceptTornTail if it has not")
+	fault(c.Unattended && c.Rejoin,
+		"Unattended and Rejoin are both set: remove Rejoin, Unattended rejoins automatically")
+	fault(c.Unattended && c.Bootstrap &&
+		len(c.Members) > 1, "Unattended with Bootstrap is only for a single-node cluster: remove Bootstrap in a cluster of %d", len(c.Members))
 	fault(c.Unattended && c.Transport != nil, "Unattended needs the TCP transport: remove Transport")
-	fault(c.Rejoin && len(c.Members) < rejoinMinMembers, "Rejoin in a cluster of %d: recovery needs at least 3 nodes, so that the others form a majority", len(c.Members))
+	fault(c.Rejoin && len(c.Members) < rejoinMinMembers,
+		"Rejoin in a cluster of %d: recovery needs at least 3 nodes, so that the others form a majority",
+		len(c.Members))
 	fault(c.Tick < time.Millisecond || c.Tick > time.Minute, "tick of %v: need 1ms to 1m", c.Tick)
 	beat := time.Duration(c.HeartbeatTicks) * c.Tick
 	fault(c.Lease != 0 && c.Mode != paxos.ModeMulti, "Lease is set in mode %v: leases need mode multi", c.Mode)
 	fault(c.Lease != 0 && c.Lease < 3*beat, "lease of %v: need at least three heartbeats (%v)", c.Lease, 3*beat)
-	fault(c.Prefer != 0 && c.Mode != paxos.ModeMulti, "Prefer is set in mode %v: a preferred leader needs mode multi", c.Mode)
-	fault(c.Prefer != 0 && slices.Contains(c.Auxiliary, c.Prefer), "Prefer names node %d, which is auxiliary and never leads", c.Prefer)
+	fault(c.Prefer != 0 && c.Mode != paxos.ModeMulti,
+		"Prefer is set in mode %v: a preferred leader needs mode multi", c.Mode)
+	fault(c.Prefer != 0 && slices.Contains(c.Auxiliary, c.Prefer),
+		"Prefer names node %d, which is auxiliary and never leads", c.Prefer)
 	fault(c.SnapshotBytes < 0, "SnapshotBytes %d is negative", c.SnapshotBytes)
 	fault(c.RetainBytes < 0, "RetainBytes %d is negative", c.RetainBytes)
 	if c.TLS != nil {
@@ -289,7 +297,8 @@ func (c *Config) validate() error {
 		for id, addr := range c.PeerAddrs {
 			_, _, err := net.SplitHostPort(addr)
 			fault(err != nil, "peer address %q of node %d: %v", addr, id, err)
-			fault(c.Members[id] == "" && !c.changeable(), "peer address %q is for node %d, which is not a member", addr, id)
+			fault(c.Members[id] == "" && !c.changeable(), "peer address %q is for node %d, which is not a member",
+				addr, id)
 		}
 	}
 	errs = append(errs, c.paxos(1).Validate(), c.batching().Validate())
@@ -314,8 +323,10 @@ func (c *Config) paxos(g wire.GroupID) paxos.Config {
 	}
 	return paxos.Config{
 		Cluster: c.Cluster, Group: g, Self: c.Node, Nodes: nodes, Addrs: addrs, Join: c.Join,
-		Mode: c.Mode, Backoff: c.Backoff, Learn: c.Learn, Quorums: c.Quorums, Auxiliary: slices.Sorted(slices.Values(c.Auxiliary)),
-		Window: c.Window, HeartbeatTicks: c.HeartbeatTicks, ElectionTicks: c.ElectionTicks, SilenceTicks: c.minElectionTicks, StallTicks: c.stallTicks,
+		Mode: c.Mode, Backoff: c.Backoff, Learn: c.Learn, Quorums: c.Quorums,
+		Auxiliary: slices.Sorted(slices.Values(c.Auxiliary)),
+		Window:    c.Window, HeartbeatTicks: c.HeartbeatTicks, ElectionTicks: c.ElectionTicks,
+		SilenceTicks: c.minElectionTicks, StallTicks: c.stallTicks,
 		Lease: int64(c.Lease), LeaseDrift: int64(c.LeaseDrift), Fresh: c.Bootstrap,
 		Spread: c.Groups > 1 && c.Mode == paxos.ModeMulti, Prefer: c.Prefer,
 		Seed: c.Seed ^ uint64(g)*0x9e3779b97f4a7c15,
@@ -323,7 +334,8 @@ func (c *Config) paxos(g wire.GroupID) paxos.Config {
 }
 
 func (c *Config) batching() batching.Config {
-	return batching.Config{BytesMax: c.BatchBytes, Delay: c.BatchDelay, Compress: c.Compress, QueueBytesMax: c.QueueBytes}
+	return batching.Config{BytesMax: c.BatchBytes, Delay: c.BatchDelay, Compress: c.Compress,
+		QueueBytesMax: c.QueueBytes}
 }
 
 func (c *Config) walDir() string { return filepath.Join(c.Dir, "wal") }
@@ -346,7 +358,8 @@ func (c *Config) holdMax() int {
 	if c.Groups == 1 {
 		return 0
 	}
-	return 2 + int(int64(c.Groups)*snapshotStretch*(c.SnapshotBytes+c.RetainBytes)/cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault))
+	return 2 + int(int64(c.Groups)*snapshotStretch*(c.SnapshotBytes+c.RetainBytes)/cmp.Or(c.SegmentBytes,
+		wal.SegmentBytesDefault))
 }
 
 // changeable reports whether this configuration allows membership changes.
@@ -401,7 +414,8 @@ func (c *Config) tcp() transport.Config {
 	peers := maps.Clone(c.Members)
 	maps.Copy(peers, c.PeerAddrs)
 	return transport.Config{
-		Self: c.Node, Cluster: c.Cluster, Addr: c.Listen, Listener: c.Listener, Peers: peers, Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,
+		Self: c.Node, Cluster: c.Cluster, Addr: c.Listen, Listener: c.Listener, Peers: peers,
+		Strangers: c.Mode == paxos.ModeMulti && c.Learn == paxos.LearnOne, Logger: c.Logger,
 		FilesKept: c.filesKept(), TLS: c.TLS, Plain: c.PlainToo, Gather: c.Groups > 1,
 	}
 }

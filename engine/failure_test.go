@@ -172,7 +172,8 @@ func TestFullDisk(t *testing.T) {
 		}
 	})
 	for errno, want := range map[syscall.Errno]error{
-		syscall.ENOSPC: ErrDiskFull, syscall.EDQUOT: ErrDiskFull, syscall.EMFILE: ErrTooManyFiles, syscall.ENFILE: ErrTooManyFiles, syscall.ENOMEM: ErrBusy,
+		syscall.ENOSPC: ErrDiskFull, syscall.EDQUOT: ErrDiskFull, syscall.EMFILE: ErrTooManyFiles,
+		syscall.ENFILE: ErrTooManyFiles, syscall.ENOMEM: ErrBusy,
 	} {
 		t.Run("one node, "+errno.Error(), func(t *testing.T) {
 			disk := vfs.NewMem()
@@ -197,7 +198,8 @@ func TestFullDisk(t *testing.T) {
 			if p, err := n.Group(1).Query(context.Background(), []byte("before")); err != nil || string(p) != "1" {
 				t.Errorf("%q %v", p, err)
 			}
-			if s, m := n.Group(1).Status(), n.Group(1).Metrics(); s.Waiting != "" || m.LogWaits == 0 || m.LogWaitNanos == 0 {
+			if s, m := n.Group(1).Status(), n.Group(1).Metrics(); s.Waiting != "" || m.LogWaits == 0 ||
+				m.LogWaitNanos == 0 {
 				t.Errorf("afterwards: waiting %q, waited %d times, %d ns", s.Waiting, m.LogWaits, m.LogWaitNanos)
 			}
 		})
@@ -226,7 +228,8 @@ func TestFullDisk(t *testing.T) {
 // TestStartNamesWhatIsMissing checks that Open suggests a remedy when it runs out of disk space or file descriptors,
 // and that the interrupted bootstrap can be repeated afterwards.
 func TestStartNamesWhatIsMissing(t *testing.T) {
-	for errno, want := range map[syscall.Errno]string{syscall.ENOSPC: "free space", syscall.EDQUOT: "quota", syscall.EMFILE: "ulimit -n"} {
+	for errno, want := range map[syscall.Errno]string{syscall.ENOSPC: "free space", syscall.EDQUOT: "quota",
+		syscall.EMFILE: "ulimit -n"} {
 		disk, dir := vfs.NewMem(), t.TempDir()
 		start := func() error {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -234,7 +237,8 @@ func TestStartNamesWhatIsMissing(t *testing.T) {
 				t.Fatal(err)
 			}
 			n, err := Open(Config{
-				Node: 1, Cluster: 77, Members: map[wire.NodeID]string{1: l.Addr().String()}, Listener: l, Dir: dir, Bootstrap: true,
+				Node: 1, Cluster: 77, Members: map[wire.NodeID]string{1: l.Addr().String()}, Listener: l, Dir: dir,
+				Bootstrap:       true,
 				NewStateMachine: newTally, FS: disk, SegmentBytes: 1 << 16, Logger: testLogger(t),
 			})
 			if err == nil {

@@ -57,7 +57,8 @@ func TestGoKeepsOrderAndResults(t *testing.T) {
 func TestGoTakesEverySize(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) { c.Fsync = wal.Policy{Mode: wal.Never} })
 	g := c.leader().Group(1)
-	sizes := []int{0, 1, 127, 128, gatherBytes - 100, gatherBytes - 1, gatherBytes, gatherBytes + 1, wire.CommandBytesMax}
+	sizes := []int{0, 1, 127, 128, gatherBytes - 100, gatherBytes - 1, gatherBytes, gatherBytes + 1,
+		wire.CommandBytesMax}
 	var o outcomes
 	for _, n := range sizes {
 		o.left.Add(1)
@@ -84,7 +85,8 @@ func TestGoIsRefused(t *testing.T) {
 		if n == leader {
 			continue
 		}
-		eventually(t, "the follower knows the leader", func() bool { return n.Group(1).Status().Leader == leader.c.Node })
+		eventually(t, "the follower knows the leader",
+			func() bool { return n.Group(1).Status().Leader == leader.c.Node })
 		eventually(t, "it has heard of the leader", func() bool { return n.Group(1).Status().Leader == leader.c.Node })
 		var o outcomes
 		o.left.Add(1)

@@ -9,9 +9,11 @@ import (
 // different cache lines.
 type counters struct {
 	// Written by the loop.
-	peerFrames, peerInvalid, elections, losses, engaged, busyLoop, recoveriesStarted, recoveriesDone, expired aligned.Uint64
-	_                                                                                                         [64]byte
-	prepared, reproposed, holes, fillNanos, reloaded                                                          aligned.Uint64
+	peerFrames, peerInvalid, elections, losses, engaged, busyLoop, recoveriesStarted, recoveriesDone,
+	expired aligned.Uint64
+	_ [64]byte
+	prepared, reproposed, holes, fillNanos,
+	reloaded aligned.Uint64
 
 	// Written by the applier.
 	slots, noops, blocks, commands, repeats, refused, malformed, queries, leaseReads, leaseLapses aligned.Uint64
@@ -80,11 +82,16 @@ func (m *Metrics) add(o Metrics) {
 		to *uint64
 		n  uint64
 	}{
-		{&m.Slots, o.Slots}, {&m.Noops, o.Noops}, {&m.Blocks, o.Blocks}, {&m.Commands, o.Commands}, {&m.LeaseReads, o.LeaseReads},
-		{&m.LeaseLapses, o.LeaseLapses}, {&m.Repeats, o.Repeats}, {&m.Refused, o.Refused}, {&m.Malformed, o.Malformed}, {&m.Queries, o.Queries},
-		{&m.Busy, o.Busy}, {&m.Expired, o.Expired}, {&m.PeerFrames, o.PeerFrames}, {&m.PeerDropped, o.PeerDropped}, {&m.PeerInvalid, o.PeerInvalid},
-		{&m.Elections, o.Elections}, {&m.LossesOfLead, o.LossesOfLead}, {&m.Engaged, o.Engaged}, {&m.Suspicions, o.Suspicions}, {&m.Heals, o.Heals},
-		{&m.Snapshots, o.Snapshots}, {&m.SnapInstalls, o.SnapInstalls}, {&m.SnapSent, o.SnapSent}, {&m.Stale, o.Stale}, {&m.Reloaded, o.Reloaded},
+		{&m.Slots, o.Slots}, {&m.Noops, o.Noops}, {&m.Blocks, o.Blocks}, {&m.Commands, o.Commands},
+		{&m.LeaseReads, o.LeaseReads},
+		{&m.LeaseLapses, o.LeaseLapses}, {&m.Repeats, o.Repeats}, {&m.Refused, o.Refused}, {&m.Malformed, o.Malformed},
+		{&m.Queries, o.Queries},
+		{&m.Busy, o.Busy}, {&m.Expired, o.Expired}, {&m.PeerFrames, o.PeerFrames}, {&m.PeerDropped, o.PeerDropped},
+		{&m.PeerInvalid, o.PeerInvalid},
+		{&m.Elections, o.Elections}, {&m.LossesOfLead, o.LossesOfLead}, {&m.Engaged, o.Engaged},
+		{&m.Suspicions, o.Suspicions}, {&m.Heals, o.Heals},
+		{&m.Snapshots, o.Snapshots}, {&m.SnapInstalls, o.SnapInstalls}, {&m.SnapSent, o.SnapSent}, {&m.Stale, o.Stale},
+		{&m.Reloaded, o.Reloaded},
 	} {
 		*c.to += c.n
 	}
@@ -105,8 +112,10 @@ func (g *Group) counts() Metrics {
 		Slots: c.slots.Load(), Noops: c.noops.Load(), Blocks: c.blocks.Load(), Commands: c.commands.Load(),
 		LeaseReads: c.leaseReads.Load(), LeaseLapses: c.leaseLapses.Load(), Reloaded: c.reloaded.Load(),
 		Repeats: c.repeats.Load(), Refused: c.refused.Load(), Malformed: c.malformed.Load(), Queries: c.queries.Load(),
-		Busy: c.busy.Load() + c.busyLoop.Load(), Expired: c.expired.Load(), PeerFrames: c.peerFrames.Load(), PeerDropped: c.peerDropped.Load() + s.Dropped.Load(),
-		PeerInvalid: c.peerInvalid.Load(), Elections: c.elections.Load(), LossesOfLead: c.losses.Load(), Engaged: c.engaged.Load(),
+		Busy: c.busy.Load() + c.busyLoop.Load(), Expired: c.expired.Load(), PeerFrames: c.peerFrames.Load(),
+		PeerDropped: c.peerDropped.Load() + s.Dropped.Load(),
+		PeerInvalid: c.peerInvalid.Load(), Elections: c.elections.Load(), LossesOfLead: c.losses.Load(),
+		Engaged:    c.engaged.Load(),
 		Suspicions: c.recoveriesStarted.Load(), Heals: c.recoveriesDone.Load(),
 		Snapshots: s.Written.Load(), SnapInstalls: s.Installed.Load(), SnapSent: s.Sent.Load(),
 	}
@@ -119,7 +128,8 @@ func (g *Group) counts() Metrics {
 		m.Instances = fastRounds(&g.status.Fast, g.node.c.Tick)
 	}
 	if g.node.c.Mode != paxos.ModeBasic {
-		m.Takeovers = &Takeovers{c.prepared.Load(), m.Elections, c.reproposed.Load(), c.holes.Load(), c.fillNanos.Load()}
+		m.Takeovers = &Takeovers{c.prepared.Load(), m.Elections, c.reproposed.Load(), c.holes.Load(),
+			c.fillNanos.Load()}
 	}
 	g.statusMu.Unlock()
 	return m

@@ -41,7 +41,8 @@ func TestReadReplica(t *testing.T) {
 	if _, err := replica.Query(t.Context(), []byte("a")); !errors.As(err, &other) || other.Leader != c.leader().c.Node {
 		t.Errorf("a linearizable read at the read replica: %v", err)
 	}
-	if err := c.leader().Group(1).Transfer(t.Context(), 4); !errors.Is(err, ErrTransfer) || !strings.Contains(err.Error(), "promote") {
+	if err := c.leader().Group(1).Transfer(t.Context(), 4); !errors.Is(err, ErrTransfer) ||
+		!strings.Contains(err.Error(), "promote") {
 		t.Errorf("leadership transfer to the read replica: %v", err)
 	}
 
@@ -88,7 +89,8 @@ func TestReadReplica(t *testing.T) {
 // TestReadReplicasSection checks that read replicas round-trip through a snapshot, under a version that older builds
 // reject.
 func TestReadReplicasSection(t *testing.T) {
-	h := paxos.Memberships{{Slot: 9, From: 20, Last: 4, Members: []wire.Member{{Node: 1, Addr: "a:1"}}, ReadReplicas: []wire.Member{{Node: 4, Addr: "b:2"}}}}
+	h := paxos.Memberships{{Slot: 9, From: 20, Last: 4, Members: []wire.Member{{Node: 1, Addr: "a:1"}},
+		ReadReplicas: []wire.Member{{Node: 4, Addr: "b:2"}}}}
 	for _, f := range []clusterUUID{{}, {wire.FoundingMin, true}} {
 		enc := appendMembers(nil, h, f)
 		if enc[0] != membersReplicas {

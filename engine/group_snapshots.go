@@ -13,7 +13,8 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 	c, l := &g.node.c, &g.node.limits
 	return snapshotter.New(snapshotter.Config{
 		FS: c.SnapshotFS, Dir: c.snapDir(), Cluster: c.Cluster, Group: g.id, SizeMax: c.SnapshotMaxSize,
-		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes, PinMax: pinFactor * c.RetainBytes,
+		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes,
+		PinMax:     pinFactor * c.RetainBytes,
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, Log: g.log,
 	}, snapshotHost{g})
 }

@@ -132,10 +132,12 @@ func (g *Group) statusNow(a *applyState, busy string) Status {
 	s := Status{
 		Node: g.node.c.Node, Group: g.id, Role: c.Role.String(), Leader: c.Leader, Ballot: c.Ballot,
 		Promised: c.Promised, Chosen: c.Chosen, Applied: wire.Slot(g.applied.Load()), Trimmed: c.Trimmed,
-		LastSlot: c.Last, Snapshot: g.snapshots.Newest(), InFlight: c.InFlight, Window: int(g.windowNow.Load()), LogBytes: c.LogBytes,
-		Ignored: c.Ignored, Stale: c.Stale, Resent: c.Resent, Mode: g.node.c.Mode.String(),
-		Auxiliary: c.Auxiliary, Engaged: c.Engaged, Waiting: g.node.waiting.String(), Removed: c.Removed, ReadReplica: c.Replica,
-		Suspect: c.Suspect, Healing: c.Healing, HealQuorum: c.HealQuorum, Incarnation: uint32(c.Incarnation >> 32),
+		LastSlot: c.Last, Snapshot: g.snapshots.Newest(), InFlight: c.InFlight, Window: int(g.windowNow.Load()),
+		LogBytes: c.LogBytes,
+		Ignored:  c.Ignored, Stale: c.Stale, Resent: c.Resent, Mode: g.node.c.Mode.String(),
+		Auxiliary: c.Auxiliary, Engaged: c.Engaged, Waiting: g.node.waiting.String(), Removed: c.Removed,
+		ReadReplica: c.Replica,
+		Suspect:     c.Suspect, Healing: c.Healing, HealQuorum: c.HealQuorum, Incarnation: uint32(c.Incarnation >> 32),
 		Commands: g.commands.Load(), Sessions: int(g.sessions.Load()), Busy: busy,
 		SnapshotError: g.snapshots.Fault(), LogFull: g.logFull.Load(),
 	}

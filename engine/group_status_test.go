@@ -27,7 +27,8 @@ func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	tokens <- struct{}{}
 	c.propose("first")
 	g := c.leader().Group(1)
-	eventually(t, "the leader proposes nothing of its own any more", func() bool { return g.node.registry.Load() == nil || g.uuidConfirmed.Load() })
+	eventually(t, "the leader proposes nothing of its own any more",
+		func() bool { return g.node.registry.Load() == nil || g.uuidConfirmed.Load() })
 	before := learned(g)
 	for i := range count {
 		if err := g.ProposeBlock(encodeBlock(0, 0, 0, fmt.Sprint(i)), CompletionFunc(func(*Result) {})); err != nil {

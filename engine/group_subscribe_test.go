@@ -238,7 +238,8 @@ func TestSlotsOfAnInstalledSnapshotAreNotDelivered(t *testing.T) {
 		run()
 	}
 	propose := func(id wire.SessionID, first wire.Seq, cmds ...string) (r wire.Reply) {
-		if err := g.Group().ProposeBlock(encodeBlock(id, first, 0, cmds...), CompletionFunc(func(o *Result) { r = o.Reply })); err != nil {
+		if err := g.Group().ProposeBlock(encodeBlock(id, first, 0, cmds...),
+			CompletionFunc(func(o *Result) { r = o.Reply })); err != nil {
 			t.Fatal(err)
 		}
 		run()
@@ -286,10 +287,12 @@ func soleDriver(t *testing.T) *Driver {
 	now := int64(0)
 	clock := func() int64 { now += int64(1e6); return now }
 	d, err := NewDriver(Config{
-		Node: 1, Cluster: 77, Members: map[wire.NodeID]string{1: "node-1"}, Dir: t.TempDir(), Bootstrap: true, NewStateMachine: newTally,
-		Transport: silent{}, FS: vfs.NewMem(), Fsync: wal.Policy{Mode: wal.Always},
+		Node: 1, Cluster: 77, Members: map[wire.NodeID]string{1: "node-1"}, Dir: t.TempDir(), Bootstrap: true,
+		NewStateMachine: newTally,
+		Transport:       silent{}, FS: vfs.NewMem(), Fsync: wal.Policy{Mode: wal.Always},
 	}, DriverConfig{
-		Now: clock, Clock: clock, Salt: func() uint64 { return 1 }, Core: func(*paxos.Config) {}, Event: func(wire.GroupID, paxos.Event) {},
+		Now: clock, Clock: clock, Salt: func() uint64 { return 1 }, Core: func(*paxos.Config) {},
+		Event:  func(wire.GroupID, paxos.Event) {},
 		Chosen: func(wire.GroupID, wire.Slot, wire.Ballot, wire.Batch) {},
 	})
 	if err != nil {

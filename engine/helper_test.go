@@ -127,8 +127,9 @@ func newCluster(t testing.TB, size int, tcp bool, config func(*Config)) *cluster
 func (c *cluster) boot(s testcluster.NodeConfig) (*Node, error) {
 	cfg := Config{
 		Node: s.Node, Cluster: 77, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
-		NewStateMachine: newTally, Logger: c.logger, Listener: s.Listener, Transport: s.Transport, SegmentBytes: 1 << 20,
-		Tick: 4 * time.Millisecond, ElectionTicks: 20, Seed: uint64(s.Node),
+		NewStateMachine: newTally, Logger: c.logger, Listener: s.Listener, Transport: s.Transport,
+		SegmentBytes: 1 << 20,
+		Tick:         4 * time.Millisecond, ElectionTicks: 20, Seed: uint64(s.Node),
 	}
 	if c.config != nil {
 		c.config(&cfg)
@@ -208,7 +209,8 @@ func (c *cluster) equal(g wire.GroupID) (s Status) {
 			if first {
 				s, first = st, false
 			}
-			if st.Applied != s.Applied || st.StateHash != s.StateHash || st.Commands != s.Commands || st.Sessions != s.Sessions {
+			if st.Applied != s.Applied || st.StateHash != s.StateHash || st.Commands != s.Commands ||
+				st.Sessions != s.Sessions {
 				return false
 			}
 		}

@@ -110,7 +110,8 @@ func (l *asyncLogger) write() {
 		_ = line.to.Handle(line.ctx, line.rec)
 		close(line.done)
 		if dropped > 0 {
-			r := slog.NewRecord(time.Now(), slog.LevelWarn, "lines are missing here: they were dropped while the logger was blocked", 0)
+			r := slog.NewRecord(time.Now(), slog.LevelWarn,
+				"lines are missing here: they were dropped while the logger was blocked", 0)
 			r.AddAttrs(slog.Int("lines", dropped))
 			_ = line.to.Handle(line.ctx, r)
 		}

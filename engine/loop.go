@@ -121,8 +121,10 @@ type loop struct {
 
 func newLoop(g *Group, core *paxos.Replica) *loop {
 	l := &loop{
-		g: g, node: g.node, core: core, batcher: batching.New[Completion](g.node.c.batching()), autoWindow: batching.NewWindow(g.node.c.Window),
-		inflights: newInflightQueue(g.node.c.Window), reads: make(map[uint64]*readBatch), voted: make([]voteTime, 2*g.node.c.Window),
+		g: g, node: g.node, core: core, batcher: batching.New[Completion](g.node.c.batching()),
+		autoWindow: batching.NewWindow(g.node.c.Window),
+		inflights:  newInflightQueue(g.node.c.Window), reads: make(map[uint64]*readBatch),
+		voted: make([]voteTime, 2*g.node.c.Window),
 	}
 	l.late = func(c Completion) {
 		g.count.expired.Inc()

@@ -172,7 +172,8 @@ func (l *loop) event(e *paxos.Event) {
 		if l.filling = 0; e.Holes+e.Reproposed > 0 {
 			l.filling, l.fillSince = e.Slot, g.node.nanotime()
 		}
-		log.Log(context.Background(), g.node.routine, "leading", "slot", uint64(e.Slot), "holes", e.Holes, "reproposed", e.Reproposed)
+		log.Log(context.Background(), g.node.routine, "leading", "slot", uint64(e.Slot), "holes", e.Holes, "reproposed",
+			e.Reproposed)
 	case paxos.EventLost:
 		g.count.losses.Inc()
 		log.Log(context.Background(), g.node.routine, "lost leadership", "reason", e.Reason)
@@ -228,7 +229,8 @@ func (l *loop) recoveryEvent(e *paxos.Event) {
 		g.log.Warn("log divergence: another node has different chosen values; "+
 			"this node does not vote until a majority confirms which are right", "slot", uint64(e.Slot))
 	case paxos.EventAstray:
-		g.log.Error("log divergence: a node's chosen values differ from the majority's, so it stops: "+l.core.Afresh(), "peer", uint32(e.Peer), "slot", uint64(e.Slot))
+		g.log.Error("log divergence: a node's chosen values differ from the majority's, so it stops: "+l.core.Afresh(),
+			"peer", uint32(e.Peer), "slot", uint64(e.Slot))
 	case paxos.EventCannotHeal:
 		remedy := "bring the other nodes back; if that is impossible and the logs were torn by a power loss, not damaged, " +
 			"start the affected nodes once with AcceptTornTail (serve --accept-torn-tail); " +

@@ -75,7 +75,8 @@ func (l *loop) membersEvent(e *paxos.Event) bool {
 	case paxos.EventChanging:
 		g.log.Info("changing members", "slot", uint64(e.Slot))
 	case paxos.EventMembers:
-		g.log.Info("members chosen", "slot", uint64(e.Slot), "from", uint64(e.To), "members", membersText(l.core.Memberships()))
+		g.log.Info("members chosen", "slot", uint64(e.Slot), "from", uint64(e.To), "members",
+			membersText(l.core.Memberships()))
 	case paxos.EventInForce:
 		g.log.Info("members in force", "slot", uint64(e.Slot), "from", uint64(e.To))
 	case paxos.EventChanged:
@@ -88,7 +89,8 @@ func (l *loop) membersEvent(e *paxos.Event) bool {
 			l.changed(&MembersError{e.Reason})
 		}
 	case paxos.EventRemoved:
-		g.log.Warn("removed from the cluster: this node is no member any more and can be stopped", "slot", uint64(e.Slot), "from", uint64(e.To))
+		g.log.Warn("removed from the cluster: this node is no member any more and can be stopped", "slot",
+			uint64(e.Slot), "from", uint64(e.To))
 	default:
 		return false
 	}

@@ -175,7 +175,8 @@ func (l *loop) add(e *event) {
 			l.late(e.done)
 			e.done, e.until = CompletionFunc(func(*Result) {}), 0
 		}
-		if l.batcher.Add(e.at, batching.Item[Completion]{Frame: e.frame, Block: e.block, Waiter: e.done, Expires: e.until}) {
+		if l.batcher.Add(e.at, batching.Item[Completion]{Frame: e.frame, Block: e.block, Waiter: e.done,
+			Expires: e.until}) {
 			return
 		}
 		l.g.count.busyLoop.Inc()

@@ -39,7 +39,8 @@ func (l *loop) idle() bool {
 		return false
 	}
 	if l.leading {
-		if b := wire.GroupID(w.beacon.Load()); b == 0 || b == l.g.id || l.g.id == 1 || w.uuidConfirmed.Load() && !l.g.uuidConfirmed.Load() {
+		if b := wire.GroupID(w.beacon.Load()); b == 0 || b == l.g.id || l.g.id == 1 || w.uuidConfirmed.Load() &&
+			!l.g.uuidConfirmed.Load() {
 			return false
 		}
 	}

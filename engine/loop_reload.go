@@ -125,7 +125,8 @@ func (l *loop) unreadable(s wire.Slot, err error) {
 	}
 	if l.now >= r.warnAfter {
 		r.warnAfter = l.now + reloadWarnPause
-		l.g.log.Error("the log on disk is corrupt or unreadable; replacing it with a snapshot: check the disk", "slot", uint64(s), "err", err)
+		l.g.log.Error("the log on disk is corrupt or unreadable; replacing it with a snapshot: check the disk", "slot",
+			uint64(s), "err", err)
 	}
 	if newest := l.g.snapshots.Newest(); newest >= s {
 		l.trim(min(newest, l.applied))

@@ -93,7 +93,8 @@ func TestCatchUpFromDisk(t *testing.T) {
 			disk.spoil.Store(&x.spoil)
 			g := c.Start(away).Group(1)
 			c.equal(1)
-			eventually(t, "a snapshot exactly if the log is damaged", func() bool { return g.Metrics().SnapInstalls > 0 == x.snapshot })
+			eventually(t, "a snapshot exactly if the log is damaged",
+				func() bool { return g.Metrics().SnapInstalls > 0 == x.snapshot })
 			if !x.snapshot {
 				c.evicted()
 			}

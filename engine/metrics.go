@@ -93,12 +93,14 @@ type Takeovers struct {
 
 // Plus returns the field-wise sum, for combining nodes or intervals.
 func (t Takeovers) Plus(o Takeovers) Takeovers {
-	return Takeovers{t.Prepared + o.Prepared, t.Won + o.Won, t.Reproposed + o.Reproposed, t.Holes + o.Holes, t.FillNanos + o.FillNanos}
+	return Takeovers{t.Prepared + o.Prepared, t.Won + o.Won, t.Reproposed + o.Reproposed, t.Holes + o.Holes,
+		t.FillNanos + o.FillNanos}
 }
 
 // Minus returns the increase since the earlier reading o.
 func (t Takeovers) Minus(o Takeovers) Takeovers {
-	return Takeovers{t.Prepared - o.Prepared, t.Won - o.Won, t.Reproposed - o.Reproposed, t.Holes - o.Holes, t.FillNanos - o.FillNanos}
+	return Takeovers{t.Prepared - o.Prepared, t.Won - o.Won, t.Reproposed - o.Reproposed, t.Holes - o.Holes,
+		t.FillNanos - o.FillNanos}
 }
 
 // Instances counts the outcomes of the Paxos instances that this node proposed in or completed, in the modes where any
@@ -120,18 +122,21 @@ type Instances struct {
 
 // Plus returns the field-wise sum, for combining nodes or intervals.
 func (i Instances) Plus(o Instances) Instances {
-	return Instances{i.Ballots + o.Ballots, i.Duels + o.Duels, i.Won + o.Won, i.Displaced + o.Displaced, i.Holes + o.Holes, i.HoleNanos + o.HoleNanos,
+	return Instances{i.Ballots + o.Ballots, i.Duels + o.Duels, i.Won + o.Won, i.Displaced + o.Displaced,
+		i.Holes + o.Holes, i.HoleNanos + o.HoleNanos,
 		i.Fast + o.Fast, i.Collisions + o.Collisions, i.Recovered + o.Recovered}
 }
 
 // Minus returns the increase since the earlier reading o.
 func (i Instances) Minus(o Instances) Instances {
-	return Instances{i.Ballots - o.Ballots, i.Duels - o.Duels, i.Won - o.Won, i.Displaced - o.Displaced, i.Holes - o.Holes, i.HoleNanos - o.HoleNanos,
+	return Instances{i.Ballots - o.Ballots, i.Duels - o.Duels, i.Won - o.Won, i.Displaced - o.Displaced,
+		i.Holes - o.Holes, i.HoleNanos - o.HoleNanos,
 		i.Fast - o.Fast, i.Collisions - o.Collisions, i.Recovered - o.Recovered}
 }
 
 func instances(s *paxos.BasicStats, tick time.Duration) *Instances {
-	return &Instances{Ballots: s.Rounds, Duels: s.Duels, Won: s.Won, Displaced: s.Displaced, Holes: s.Holes, HoleNanos: s.HoleTicks * uint64(tick)}
+	return &Instances{Ballots: s.Rounds, Duels: s.Duels, Won: s.Won, Displaced: s.Displaced, Holes: s.Holes,
+		HoleNanos: s.HoleTicks * uint64(tick)}
 }
 
 func fastRounds(s *paxos.FastStats, tick time.Duration) *Instances {

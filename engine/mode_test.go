@@ -158,7 +158,8 @@ func proposerDies(t *testing.T, mode paxos.Mode) {
 		id := wire.NodeID(round%3 + 1)
 		g := c.Nodes[id].Group(1)
 		for i := range 20 {
-			if err := g.ProposeBlock(encodeBlock(0, 0, 0, fmt.Sprint("doomed ", round, ".", i)), CompletionFunc(func(*Result) {})); err != nil {
+			if err := g.ProposeBlock(encodeBlock(0, 0, 0, fmt.Sprint("doomed ", round, ".", i)),
+				CompletionFunc(func(*Result) {})); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -82,7 +82,8 @@ func Open(c Config) (*Node, error) {
 	c = c.withDefaults()
 	c.Logger = PatientLogger(c.Logger)
 	n := &Node{
-		c: c, log: c.Logger.With("node", uint32(c.Node)), fsync: newHistogram(), started: time.Now(), limits: c.limits.withDefaults(),
+		c: c, log: c.Logger.With("node", uint32(c.Node)), fsync: newHistogram(), started: time.Now(),
+		limits:   c.limits.withDefaults(),
 		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
 	}
 	n.monitor.start(&c)

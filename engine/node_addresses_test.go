@@ -63,13 +63,15 @@ func TestJoinWithoutLeaderAddress(t *testing.T) {
 	nobody := testcluster.Listen(t)
 	nobody.Close()
 	add := func(addr string) error { return c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: addr}}) }
-	if err := add(nobody.Addr().String()); !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "node 4 does not answer at") {
+	if err := add(nobody.Addr().String()); !errors.Is(err, ErrMembers) ||
+		!strings.Contains(err.Error(), "node 4 does not answer at") {
 		t.Fatalf("with an unreachable address: %v", err)
 	}
 	_, port, _ := net.SplitHostPort(c.Members[2])
 	start := time.Now()
 	for _, addr := range []string{c.Members[2], "localhost:" + port} {
-		if err := add(addr); !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "node 2 is at") || time.Since(start) > time.Minute/2 {
+		if err := add(addr); !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "node 2 is at") ||
+			time.Since(start) > time.Minute/2 {
 			t.Errorf("%s is node 2's: %v", addr, err)
 		}
 	}
@@ -110,7 +112,8 @@ func TestMemberMoves(t *testing.T) {
 	nobody.Close()
 	leader := c.leader()
 	lost := leader.tcp.Stats().Disconnects
-	if err := move(4, nobody.Addr().String()); !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "node 4 does not answer at") {
+	if err := move(4, nobody.Addr().String()); !errors.Is(err, ErrMembers) ||
+		!strings.Contains(err.Error(), "node 4 does not answer at") {
 		t.Errorf("with an unreachable address: %v", err)
 	}
 	if now := leader.tcp.Stats().Disconnects; now != lost {

@@ -46,8 +46,10 @@ func (n *Node) openIdentity() error {
 		initialMembers = pc.Nodes
 	}
 	c := identity.Config{
-		Node: n.c.Node, Joining: n.c.Join, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1), FS: fsys, File: filepath.Join(n.c.Dir, identityFile),
-		InitialMembers: initialMembers, Member: n.isMember, ReadReplicas: n.hasReadReplicas, StartRecovery: n.startRecovery,
+		Node: n.c.Node, Joining: n.c.Join, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1), FS: fsys,
+		File:           filepath.Join(n.c.Dir, identityFile),
+		InitialMembers: initialMembers, Member: n.isMember, ReadReplicas: n.hasReadReplicas,
+		StartRecovery: n.startRecovery,
 	}
 	if n.driver != nil {
 		c.Random = n.driver.c.Salt
@@ -158,7 +160,8 @@ func (n *Node) pollIdentities() {
 // pollIdentitiesOnce runs one round of pollIdentities. It queries the peers whose identity may have changed and
 // disconnects those that are no longer acceptable. It reports whether the cluster UUID is confirmed, in which case
 // polling can stop.
-func (n *Node) pollIdentitiesOnce(round int, ask func(wire.NodeID) (transport.Standing, error), part func(wire.NodeID)) (closed bool) {
+func (n *Node) pollIdentitiesOnce(round int, ask func(wire.NodeID) (transport.Standing, error),
+	part func(wire.NodeID)) (closed bool) {
 	reg := n.registry.Load()
 	if reg.RetrySave() {
 		return true

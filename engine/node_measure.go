@@ -43,8 +43,10 @@ type Distribution struct {
 // bucketBounds holds the upper bounds of a Distribution's buckets. They range from a fast disk's fsync to a stall.
 var bucketBounds = [...]time.Duration{
 	50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
-	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
-	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second,
+	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
+	50 * time.Millisecond,
+	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond,
+	5 * time.Second, 10 * time.Second,
 }
 
 // totals holds a histogram's bucket counts since the node started. Unlike the quantiles in Latency, they are never
@@ -134,7 +136,8 @@ func (n *Node) measureGroups(m *measurements) {
 		count(&removed, s.Removed)
 		count(&unsaved, s.SnapshotError != "")
 		count(&full, s.LogFull)
-		inFlight, window, sessions = inFlight+float64(s.InFlight), window+float64(s.Window), sessions+float64(s.Sessions)
+		inFlight, window, sessions = inFlight+float64(s.InFlight), window+float64(s.Window),
+			sessions+float64(s.Sessions)
 		epoch = max(epoch, float64(s.Ballot.Counter()))
 		heard, applied, snapshots, lag = heard+s.Heard, applied+s.Applied, snapshots+s.Snapshot, lag+s.lag()
 		logMemory, snapshotBytes = logMemory+s.LogBytes-s.EvictedBytes, snapshotBytes+g.snapshots.Size()
@@ -151,7 +154,8 @@ func (n *Node) measureGroups(m *measurements) {
 	m.gauge("groups", float64(len(n.groups)), "Replicated logs of the node.")
 	m.gauge("groups_led", led, "Groups that this node leads.")
 	m.gauge("groups_without_leader", leaderless, "Groups with no leader known to this node.")
-	m.gauge("groups_suspect", recovering, "Groups in which this node is recovering: it may have lost votes and does not vote.")
+	m.gauge("groups_suspect", recovering,
+		"Groups in which this node is recovering: it may have lost votes and does not vote.")
 	m.gauge("groups_read_replica", replicas, "Groups in which this node is a read replica, and so has no vote.")
 	m.gauge("groups_removed", removed, "Groups from which this node has been removed.")
 	m.gauge("groups_snapshot_failing", unsaved, "Groups whose last snapshot could not be written.")
@@ -189,26 +193,39 @@ var groupCounters = []struct {
 }{
 	{"slots_total", func(g *Group) uint64 { return g.count.slots.Load() }, "Slots applied since the start."},
 	{"commands_total", func(g *Group) uint64 { return g.count.commands.Load() }, "Commands executed since the start."},
-	{"repeats_total", func(g *Group) uint64 { return g.count.repeats.Load() }, "Duplicate blocks of commands answered from the session table."},
-	{"refused_total", func(g *Group) uint64 { return g.count.refused.Load() }, "Blocks that were chosen and not executed: their session is gone, or they are invalid."},
+	{"repeats_total", func(g *Group) uint64 { return g.count.repeats.Load() },
+		"Duplicate blocks of commands answered from the session table."},
+	{"refused_total", func(g *Group) uint64 { return g.count.refused.Load() },
+		"Blocks that were chosen and not executed: their session is gone, or they are invalid."},
 	{"queries_total", func(g *Group) uint64 { return g.count.queries.Load() }, "Reads answered."},
-	{"lease_reads_total", func(g *Group) uint64 { return g.count.leaseReads.Load() }, "Reads answered by the leader's lease."},
-	{"busy_total", func(g *Group) uint64 { return g.count.busy.Load() + g.count.busyLoop.Load() }, "Commands and reads rejected because a queue was full."},
-	{"expired_total", func(g *Group) uint64 { return g.count.expired.Load() }, "Commands and reads rejected because their deadline had passed."},
-	{"elections_won_total", func(g *Group) uint64 { return g.count.elections.Load() }, "Elections that this node has won."},
-	{"leads_lost_total", func(g *Group) uint64 { return g.count.losses.Load() }, "Times that this node has lost leadership."},
-	{"suspicions_total", func(g *Group) uint64 { return g.count.recoveriesStarted.Load() }, "Recoveries started because this node may have lost votes."},
-	{"heals_total", func(g *Group) uint64 { return g.count.recoveriesDone.Load() }, "Recoveries completed, after which this node votes again."},
+	{"lease_reads_total", func(g *Group) uint64 { return g.count.leaseReads.Load() },
+		"Reads answered by the leader's lease."},
+	{"busy_total", func(g *Group) uint64 { return g.count.busy.Load() + g.count.busyLoop.Load() },
+		"Commands and reads rejected because a queue was full."},
+	{"expired_total", func(g *Group) uint64 { return g.count.expired.Load() },
+		"Commands and reads rejected because their deadline had passed."},
+	{"elections_won_total", func(g *Group) uint64 { return g.count.elections.Load() },
+		"Elections that this node has won."},
+	{"leads_lost_total", func(g *Group) uint64 { return g.count.losses.Load() },
+		"Times that this node has lost leadership."},
+	{"suspicions_total", func(g *Group) uint64 { return g.count.recoveriesStarted.Load() },
+		"Recoveries started because this node may have lost votes."},
+	{"heals_total", func(g *Group) uint64 { return g.count.recoveriesDone.Load() },
+		"Recoveries completed, after which this node votes again."},
 	{"snapshots_total", func(g *Group) uint64 { return g.snapshots.Count.Written.Load() }, "Snapshots written."},
-	{"snapshots_received_total", func(g *Group) uint64 { return g.snapshots.Count.Installed.Load() }, "Snapshots received from another node and installed."},
-	{"snapshots_sent_total", func(g *Group) uint64 { return g.snapshots.Count.Sent.Load() }, "Snapshots sent to another node."},
-	{"peer_frames_lost_total", func(g *Group) uint64 { return g.count.peerDropped.Load() + g.snapshots.Count.Dropped.Load() }, "Messages from other nodes dropped because this one is too busy."},
+	{"snapshots_received_total", func(g *Group) uint64 { return g.snapshots.Count.Installed.Load() },
+		"Snapshots received from another node and installed."},
+	{"snapshots_sent_total", func(g *Group) uint64 { return g.snapshots.Count.Sent.Load() },
+		"Snapshots sent to another node."},
+	{"peer_frames_lost_total", func(g *Group) uint64 { return g.count.peerDropped.Load() + g.snapshots.Count.Dropped.Load() },
+		"Messages from other nodes dropped because this one is too busy."},
 }
 
 // measureNode appends the node-wide metrics.
 func (n *Node) measureNode(m *measurements) {
 	about, files, net := n.about(nil), n.wal.Stats(), n.net.Stats()
-	*m = append(*m, Measurement{Name: "build_info", Help: "The program's build; always 1.", Kind: Gauge, Label: "version", LabelValue: about.Version, Value: 1})
+	*m = append(*m, Measurement{Name: "build_info", Help: "The program's build; always 1.", Kind: Gauge,
+		Label: "version", LabelValue: about.Version, Value: 1})
 	ready, waits := 0.0, 0.0
 	if n.Ready() == nil {
 		ready = 1
@@ -217,16 +234,21 @@ func (n *Node) measureNode(m *measurements) {
 		waits = 1
 	}
 	m.gauge("ready", ready, "1 if the node is ready: Node.Ready.")
-	m.gauge("log_waiting", waits, "1 while the log waits for disk space or file descriptors; the node does not vote then.")
-	m.gauge("log_write_seconds", time.Duration(about.WriteNanos).Seconds(), "Duration so far of the current log write; it keeps growing if the disk hangs.")
+	m.gauge("log_waiting", waits,
+		"1 while the log waits for disk space or file descriptors; the node does not vote then.")
+	m.gauge("log_write_seconds", time.Duration(about.WriteNanos).Seconds(),
+		"Duration so far of the current log write; it keeps growing if the disk hangs.")
 	m.gauge("log_disk_bytes", float64(about.LogDiskBytes), "Size of the log's files.")
 	m.gauge("disk_free_bytes", float64(about.DiskFree), "Free space on the file system of the data directory.")
 	m.gauge("disk_size_bytes", float64(about.DiskSize), "Size of the file system of the data directory.")
-	m.gauge("certificate_from_seconds", float64(about.CertificateFrom), "Unix time at which the node's certificate became valid; 0 without TLS.")
-	m.gauge("certificate_until_seconds", float64(about.CertificateUntil), "Unix time at which the node's certificate expires; 0 without TLS.")
+	m.gauge("certificate_from_seconds", float64(about.CertificateFrom),
+		"Unix time at which the node's certificate became valid; 0 without TLS.")
+	m.gauge("certificate_until_seconds", float64(about.CertificateUntil),
+		"Unix time at which the node's certificate expires; 0 without TLS.")
 	m.gauge("peers", float64(net.PeersIn), "Other nodes that are connected to this one.")
 	m.gauge("clients", float64(net.Clients), "Clients that are connected.")
-	m.counter("log_waits_total", n.waiting.times.Load(), "Times that the log had to wait for disk space or file descriptors.")
+	m.counter("log_waits_total", n.waiting.times.Load(),
+		"Times that the log had to wait for disk space or file descriptors.")
 	m.counter("log_written_bytes_total", files.Bytes, "Bytes of records written to the log.")
 	m.counter("sent_bytes_total", net.BytesSent, "Bytes sent to other nodes.")
 	m.counter("received_bytes_total", net.BytesReceived, "Bytes received from other nodes.")
@@ -235,13 +257,15 @@ func (n *Node) measureNode(m *measurements) {
 	m.counter("dial_errors_total", net.DialErrors, "Connections to other nodes that could not be made.")
 	m.counter("malformed_total", n.clientInvalid.Load()+n.invalid.Load(), "Malformed or misaddressed messages.")
 	by := func(name, reason string, v uint64, help string) {
-		*m = append(*m, Measurement{Name: name, Help: help, Kind: Counter, Label: "reason", LabelValue: reason, Value: float64(v)})
+		*m = append(*m, Measurement{Name: name, Help: help, Kind: Counter, Label: "reason", LabelValue: reason,
+			Value: float64(v)})
 	}
 	for i, v := range net.Dropped {
 		by("frames_dropped_total", transport.Drop(i).String(), v, "Messages that were not sent.")
 	}
 	for i, v := range net.Rejected {
-		by("connections_rejected_total", transport.Reject(i).String(), v, "Connections that were rejected or closed by this node.")
+		by("connections_rejected_total", transport.Reject(i).String(), v,
+			"Connections that were rejected or closed by this node.")
 	}
 	m.histogram("fsync_seconds", n.fsync.sinceStart(), "Duration of the system call that makes the log durable.")
 }

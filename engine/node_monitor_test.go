@@ -39,8 +39,9 @@ func newQuiescentCluster(t *testing.T, logBytesMax int64) *quiescentCluster {
 	members := map[wire.NodeID]string{1: "node-1", 2: "node-2", 3: "node-3", 4: "node-4"}
 	for id := wire.NodeID(1); int(id) <= len(members); id++ {
 		d, err := NewDriver(Config{
-			Node: id, Cluster: 77, Members: members, Groups: len(members), Dir: t.TempDir(), Bootstrap: true, NewStateMachine: newTally,
-			Transport: directLink{c: c, from: id}, FS: vfs.NewMem(), SegmentBytes: 1 << 20,
+			Node: id, Cluster: 77, Members: members, Groups: len(members), Dir: t.TempDir(), Bootstrap: true,
+			NewStateMachine: newTally,
+			Transport:       directLink{c: c, from: id}, FS: vfs.NewMem(), SegmentBytes: 1 << 20,
 		}, DriverConfig{
 			Now: clock, Clock: clock, Salt: func() uint64 { return 1 }, Event: func(wire.GroupID, paxos.Event) {},
 			Core:   func(pc *paxos.Config) { pc.Seed, pc.LogBytesMax = uint64(id), logBytesMax },

@@ -17,7 +17,8 @@ func TestFirstStartCutShort(t *testing.T) {
 	c.propose("a")
 	for _, join := range []bool{false, true} {
 		cfg := c.Nodes[1].c
-		cfg.Members, cfg.Bootstrap, cfg.Dir, cfg.Listener, cfg.Listen = map[wire.NodeID]string{1: c.Members[1], 4: "127.0.0.1:0"}, true, t.TempDir(), nil, ""
+		cfg.Members, cfg.Bootstrap, cfg.Dir, cfg.Listener,
+			cfg.Listen = map[wire.NodeID]string{1: c.Members[1], 4: "127.0.0.1:0"}, true, t.TempDir(), nil, ""
 		cfg.Node, cfg.Join = 4, join
 		log, err := wal.Open(cfg.wal()) // simulate a start that only got as far as creating the log
 		if err != nil {
@@ -55,7 +56,8 @@ func TestUnattended(t *testing.T) {
 			}
 		}
 		c.Start(id)
-		eventually(t, "the node has caught up and votes", func() bool { s := c.Nodes[id].Group(1).Status(); return s.Applied > 0 && s.Suspect == "" })
+		eventually(t, "the node has caught up and votes",
+			func() bool { s := c.Nodes[id].Group(1).Status(); return s.Applied > 0 && s.Suspect == "" })
 		if lost != "" && c.Nodes[id].Group(1).Status().Incarnation == 0 {
 			t.Errorf("without %q node %d votes without having recovered", lost, id)
 		}
@@ -64,7 +66,8 @@ func TestUnattended(t *testing.T) {
 	}
 
 	alone := c.Nodes[1].c
-	alone.Members, alone.Dir, alone.Listen, alone.Bootstrap, alone.Listener = map[wire.NodeID]string{1: "127.0.0.1:0"}, t.TempDir(), "", false, nil
+	alone.Members, alone.Dir, alone.Listen, alone.Bootstrap, alone.Listener = map[wire.NodeID]string{1: "127.0.0.1:0"},
+		t.TempDir(), "", false, nil
 	alone.Rejoin = false // Open has set Rejoin if node 1 was the one that lost its log
 	if _, err := Open(alone); !errors.Is(err, ErrAlone) {
 		t.Errorf("alone, with an empty directory: %v", err)

@@ -58,7 +58,8 @@ func (n *Node) recover() ([]*core, error) {
 		}
 		cores[i] = paxos.New(n.paxos(wire.GroupID(i+1)), recs[i].state)
 		if h := cores[i].Memberships(); h[len(h)-1].Slot > 0 && n.c.Learn != paxos.LearnOne && err == nil {
-			err = fmt.Errorf("engine: group %d has had a membership change, which needs learners %v, but %v is configured", i+1, paxos.LearnOne, n.c.Learn)
+			err = fmt.Errorf("engine: group %d has had a membership change, which needs learners %v, but %v is configured",
+				i+1, paxos.LearnOne, n.c.Learn)
 		}
 	}
 	if err != nil {
@@ -276,7 +277,8 @@ func (n *Node) replay(recs []loadedGroup) error {
 			return nil
 		}
 		if rec.Group == 0 || int64(rec.Group) > int64(len(recs)) {
-			return fmt.Errorf("engine: the log has records of group %d, this node is configured with %d groups", rec.Group, len(recs))
+			return fmt.Errorf("engine: the log has records of group %d, this node is configured with %d groups",
+				rec.Group, len(recs))
 		}
 		r := &recs[rec.Group-1]
 		if rec.Kind == wire.KindRecTrim {

@@ -78,7 +78,8 @@ func (n *Node) unusableLog(wc *wal.Config) (why string, err error) {
 	switch {
 	case errors.As(err, &version):
 		return "", err
-	case errors.As(err, &corrupt), errors.As(err, &identity), errors.Is(err, wal.ErrNotBootstrapped), errors.Is(err, fs.ErrNotExist):
+	case errors.As(err, &corrupt), errors.As(err, &identity), errors.Is(err, wal.ErrNotBootstrapped),
+		errors.Is(err, fs.ErrNotExist):
 		return err.Error(), nil
 	case err != nil:
 		return "", err
@@ -111,5 +112,6 @@ var ErrMembersChanged = errors.New("the membership has changed since bootstrap")
 var ErrLogLost = errors.New("AcceptTornTail (--accept-torn-tail) cannot be used on a log that is known to have lost data")
 
 func errLostAccepted(why string) error {
-	return fmt.Errorf("engine: %w (%s): start the node without it, so that it recovers from the other nodes", ErrLogLost, why)
+	return fmt.Errorf("engine: %w (%s): start the node without it, so that it recovers from the other nodes",
+		ErrLogLost, why)
 }

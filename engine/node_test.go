@@ -48,7 +48,8 @@ func TestProposeAndQuery(t *testing.T) {
 						t.Errorf("stale query: %q %v", p, err)
 					}
 				}
-				if _, err := g.Query(ctx, []byte("fail")); err == nil || !strings.Contains(err.Error(), "told to fail") {
+				if _, err := g.Query(ctx, []byte("fail")); err == nil ||
+					!strings.Contains(err.Error(), "told to fail") {
 					t.Errorf("a state machine's error: %v", err)
 				}
 				m := g.Metrics()
@@ -75,7 +76,8 @@ func TestPeerAddrs(t *testing.T) {
 	f := c.followers(leader)[0].Group(1)
 	eventually(t, "the follower knows the leader", func() bool { return f.Status().Leader == leader.c.Node })
 	var nl *NotLeaderError
-	if _, err := f.Propose(context.Background(), []byte("two")); !errors.As(err, &nl) || nl.Addr != public(leader.c.Node) {
+	if _, err := f.Propose(context.Background(), []byte("two")); !errors.As(err, &nl) ||
+		nl.Addr != public(leader.c.Node) {
 		t.Errorf("%v, want the address for clients", err)
 	}
 	for _, wrong := range []map[wire.NodeID]string{{9: "192.0.2.9:1"}, {1: "nowhere"}} {
@@ -97,7 +99,8 @@ func TestNotLeader(t *testing.T) {
 	eventually(t, "the follower knows the leader", func() bool { return f.Status().Leader == leader.c.Node })
 	_, err := f.Propose(context.Background(), []byte("two"))
 	var nl *NotLeaderError
-	if !errors.As(err, &nl) || nl.Leader != leader.c.Node || nl.Addr != c.Members[leader.c.Node] || !errors.Is(err, ErrNotLeader) {
+	if !errors.As(err, &nl) || nl.Leader != leader.c.Node || nl.Addr != c.Members[leader.c.Node] ||
+		!errors.Is(err, ErrNotLeader) {
 		t.Errorf("Propose: %v", err)
 	}
 	if _, err := f.Query(context.Background(), []byte("one")); !errors.Is(err, ErrNotLeader) {
@@ -134,9 +137,11 @@ func TestExactlyOnceAcrossLeaders(t *testing.T) {
 				}
 				first := wire.Seq(1 + i*size)
 				for {
-					o := proposeBlock(t, current(), id, first, 0, fmt.Sprint("k", first), fmt.Sprint("k", first+1), fmt.Sprint("k", first+2))
+					o := proposeBlock(t, current(), id, first, 0, fmt.Sprint("k", first), fmt.Sprint("k", first+1),
+						fmt.Sprint("k", first+2))
 					if o.Status == wire.StatusOK {
-						if want := fmt.Sprintf("k%d:1 k%d:1 k%d:1", first, first+1, first+2); strings.Join(o.texts, " ") != want {
+						if want := fmt.Sprintf("k%d:1 k%d:1 k%d:1", first, first+1, first+2); strings.Join(o.texts,
+							" ") != want {
 							t.Errorf("block at %d: %v, want %s", first, o, want)
 						}
 						break
@@ -211,7 +216,8 @@ func TestSessionClose(t *testing.T) {
 	if o := proposeBlock(t, g, id, 0, 0); o.Status != wire.StatusOK {
 		t.Fatal(o)
 	}
-	for _, o := range []outcome{proposeBlock(t, g, id, 2, 0, "x"), proposeBlock(t, g, id, 0, 0), proposeBlock(t, g, id+1, 1, 0, "x")} {
+	for _, o := range []outcome{proposeBlock(t, g, id, 2, 0, "x"), proposeBlock(t, g, id, 0, 0),
+		proposeBlock(t, g, id+1, 1, 0, "x")} {
 		if o.Status != wire.StatusSessionGone {
 			t.Error(o)
 		}
@@ -307,7 +313,8 @@ func TestRefusedDirectories(t *testing.T) {
 	if _, err := c.tryOpen(func(cfg *Config) { cfg.Dir = filepath.Join(c.Dir, "2") }); !errors.As(err, &id) {
 		t.Errorf("another node's: %v", err)
 	}
-	if _, err := c.tryOpen(func(cfg *Config) { cfg.Dir = filepath.Join(c.Dir, "absent") }); !errors.Is(err, wal.ErrNotBootstrapped) {
+	if _, err := c.tryOpen(func(cfg *Config) { cfg.Dir = filepath.Join(c.Dir, "absent") }); !errors.Is(err,
+		wal.ErrNotBootstrapped) {
 		t.Errorf("absent: %v", err)
 	}
 	if err := os.RemoveAll(filepath.Join(c.Dir, "1", "wal")); err != nil {
@@ -363,7 +370,8 @@ func TestUsedPort(t *testing.T) {
 // TestConfigFaults checks that Open reports all configuration errors at once.
 func TestConfigFaults(t *testing.T) {
 	_, err := Open(Config{Node: 9, Members: map[wire.NodeID]string{1: "nonsense", 2: "b:1"}, Tick: time.Nanosecond})
-	for _, want := range []string{"cluster id 0", "no data directory", "no state machine", "tick", "nonsense", "node 9 is not among"} {
+	for _, want := range []string{"cluster id 0", "no data directory", "no state machine", "tick", "nonsense",
+		"node 9 is not among"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in: %v", want, err)
 		}
@@ -386,7 +394,8 @@ func TestCloseAnswersAllRequests(t *testing.T) {
 	const blocks = 200
 	var answers [blocks]atomic.Int32
 	for i := range blocks {
-		if err := g.ProposeBlock(encodeBlock(0, 0, 0, "x"), CompletionFunc(func(*Result) { answers[i].Add(1) })); err != nil {
+		if err := g.ProposeBlock(encodeBlock(0, 0, 0, "x"),
+			CompletionFunc(func(*Result) { answers[i].Add(1) })); err != nil {
 			t.Fatal(err)
 		}
 		if err := g.GoQuery([]byte("x"), wire.QueryLinearizable, &queryCall{done: make(chan struct{})}); err != nil {

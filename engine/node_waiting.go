@@ -56,7 +56,8 @@ func (n *Node) logBlocked(err error) {
 	}
 	if w.logged != s.cause {
 		w.logged = s.cause
-		n.log.Error(s.cause.String()+": this node does not vote or accept commands until that is fixed", "dir", n.c.walDir(), "err", err, "do", s.cause.Remedy())
+		n.log.Error(s.cause.String()+": this node does not vote or accept commands until that is fixed", "dir",
+			n.c.walDir(), "err", err, "do", s.cause.Remedy())
 	}
 }
 
@@ -79,7 +80,8 @@ func (n *Node) logResumed() {
 		defer w.mu.Unlock()
 		if w.now.Load() == nil && w.logged != transient.None {
 			w.logged = transient.None
-			n.log.Info("the log can be written again", "dir", n.c.walDir(), "was", s.cause.String(), "waited", time.Duration(took).Round(time.Millisecond))
+			n.log.Info("the log can be written again", "dir", n.c.walDir(), "was", s.cause.String(), "waited",
+				time.Duration(took).Round(time.Millisecond))
 		}
 	})
 }

@@ -43,7 +43,8 @@ func TestWaitingIsLoggedOnce(t *testing.T) {
 		n.logBlocked(full)
 		n.logResumed()
 	}
-	if lines := log.lines(); len(lines) != 1 || !strings.Contains(lines[0], "the disk is full") || !strings.Contains(lines[0], "dir=/data/n1/wal") ||
+	if lines := log.lines(); len(lines) != 1 || !strings.Contains(lines[0], "the disk is full") ||
+		!strings.Contains(lines[0], "dir=/data/n1/wal") ||
 		!strings.Contains(lines[0], "seg-2") || !strings.Contains(lines[0], "free space") {
 		t.Fatalf("%q", lines)
 	}

@@ -55,7 +55,8 @@ func TestPlantedMistakes(t *testing.T) {
 	} {
 		for _, planted := range []plant.Bug{bug, plant.None} {
 			t.Run(test+"/"+planted.String(), func(t *testing.T) {
-				out, err := exec.Command(os.Args[0], "-test.run=^"+test+"$", "-plant="+planted.String()).CombinedOutput()
+				out, err := exec.Command(os.Args[0], "-test.run=^"+test+"$",
+					"-plant="+planted.String()).CombinedOutput()
 				var failed *exec.ExitError
 				if found := errors.As(err, &failed); found != (planted != plant.None) || err != nil && !found {
 					t.Errorf("%v\n%s", err, out)

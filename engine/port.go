@@ -147,7 +147,8 @@ func (l *port) queries(g *Group, group wire.GroupID, f *wire.Buffer) {
 		l.cut(f)
 		return
 	}
-	l.ask(g, group, m.Request, m.Mode, query{frame: f, req: m.Body, count: m.Count, until: until(l.node.nanotime(), m.Patience)})
+	l.ask(g, group, m.Request, m.Mode,
+		query{frame: f, req: m.Body, count: m.Count, until: until(l.node.nanotime(), m.Patience)})
 }
 
 // ask submits a client's query to g, which is nil if the group does not exist.
@@ -195,7 +196,8 @@ func (l *port) control(g *Group, id wire.GroupID, f *wire.Buffer) {
 	request := m.Request
 	raw := func(kind wire.Kind, s wire.Status, text []byte) {
 		b := wire.Get(wire.HeaderSize + 16 + len(text))
-		wire.AppendControl(b, l.node.c.Cluster, id, l.node.c.Node, &wire.Control{Kind: kind, Request: request, Status: s, Text: text})
+		wire.AppendControl(b, l.node.c.Cluster, id, l.node.c.Node,
+			&wire.Control{Kind: kind, Request: request, Status: s, Text: text})
 		l.conn.Send(b)
 	}
 	answer := func(kind wire.Kind, s wire.Status, v any) {
@@ -206,7 +208,8 @@ func (l *port) control(g *Group, id wire.GroupID, f *wire.Buffer) {
 		raw(kind, s, text)
 	}
 	if m.Kind == wire.KindHello {
-		w := Welcome{Node: l.node.c.Node, Cluster: l.node.c.Cluster, Members: l.node.c.Members, Groups: l.node.c.Groups, Queries: true}
+		w := Welcome{Node: l.node.c.Node, Cluster: l.node.c.Cluster, Members: l.node.c.Members, Groups: l.node.c.Groups,
+			Queries: true}
 		if g != nil {
 			w.Members = g.addresses()
 			if !g.alone.Load() {
@@ -218,11 +221,15 @@ func (l *port) control(g *Group, id wire.GroupID, f *wire.Buffer) {
 		return
 	}
 	if g == nil {
-		answer(wire.KindAdminReply, wire.StatusInvalid, map[string]string{"error": fmt.Sprintf("there is no group %d: node %d has groups 1 to %d", id, l.node.c.Node, l.node.c.Groups)})
+		answer(wire.KindAdminReply, wire.StatusInvalid,
+			map[string]string{"error": fmt.Sprintf("there is no group %d: node %d has groups 1 to %d", id,
+				l.node.c.Node, l.node.c.Groups)})
 		return
 	}
 	if need := roleFor(string(m.Text)); l.conn.Role() < need {
-		answer(wire.KindAdminReply, wire.StatusForbidden, map[string]string{"error": fmt.Sprintf("%.40q needs a client certificate with role %v, this one has %v", m.Text, need, l.conn.Role())})
+		answer(wire.KindAdminReply, wire.StatusForbidden,
+			map[string]string{"error": fmt.Sprintf("%.40q needs a client certificate with role %v, this one has %v",
+				m.Text, need, l.conn.Role())})
 		return
 	}
 	switch op := string(m.Text); op {
@@ -244,14 +251,16 @@ func (l *port) control(g *Group, id wire.GroupID, f *wire.Buffer) {
 			return
 		}
 		if arg, ok := backupOp(op); ok {
-			l.backup(g, arg, func(s wire.Status, v any) { answer(wire.KindAdminReply, s, v) }, func(p []byte) { raw(wire.KindAdminReply, wire.StatusOK, p) })
+			l.backup(g, arg, func(s wire.Status, v any) { answer(wire.KindAdminReply, s, v) },
+				func(p []byte) { raw(wire.KindAdminReply, wire.StatusOK, p) })
 			return
 		}
 		if f := strings.Fields(op); len(f) > 0 && f[0] == "members" {
 			l.members(g, f[1:], func(s wire.Status, v any) { answer(wire.KindAdminReply, s, v) })
 			return
 		}
-		answer(wire.KindAdminReply, wire.StatusInvalid, map[string]string{"error": fmt.Sprintf("unknown operation %.40q", op)})
+		answer(wire.KindAdminReply, wire.StatusInvalid,
+			map[string]string{"error": fmt.Sprintf("unknown operation %.40q", op)})
 	}
 }
 

@@ -105,7 +105,8 @@ func (l *port) backup(g *Group, op string, reply func(wire.Status, any), chunk f
 		l.copies.open(s)
 		c := &l.node.c
 		reply(wire.StatusOK, Backup{
-			Cluster: c.Cluster, Group: g.id, Groups: c.Groups, Node: c.Node, Mode: c.Mode.String(), Founders: c.nodes(), Slot: s.Slot(), Size: s.Total(),
+			Cluster: c.Cluster, Group: g.id, Groups: c.Groups, Node: c.Node, Mode: c.Mode.String(), Founders: c.nodes(),
+			Slot: s.Slot(), Size: s.Total(),
 			GroupsFixed: c.GroupsFixed,
 		})
 	}
@@ -121,7 +122,8 @@ func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 	}
 	for begun := time.Now(); wire.Slot(g.applied.Load()) < at; {
 		if time.Since(begun) > backupTimeout {
-			return nil, fmt.Errorf("this node is at slot %d, behind the requested slot %d: use another node", g.applied.Load(), at)
+			return nil, fmt.Errorf("this node is at slot %d, behind the requested slot %d: use another node",
+				g.applied.Load(), at)
 		}
 		if !g.node.sleep(backupPollInterval) {
 			return nil, ErrClosed

@@ -78,7 +78,8 @@ func parseChange(args []string) (ch paxos.Change, err error) {
 			ch.Move = m
 		}
 	default:
-		err = fmt.Errorf("members %s: need add ID=HOST:PORT [replica], promote ID, remove ID or move ID=HOST:PORT", strings.Join(args, " "))
+		err = fmt.Errorf("members %s: need add ID=HOST:PORT [replica], promote ID, remove ID or move ID=HOST:PORT",
+			strings.Join(args, " "))
 	}
 	return ch, err
 }

@@ -34,7 +34,8 @@ func TestMembersAdmin(t *testing.T) {
 	leader := c.leader()
 	cl := dialRaw(t, leader.Addr().String())
 	a, s := cl.members("members")
-	if s != wire.StatusOK || a.Leader != leader.c.Node || len(a.Configurations) != 1 || len(a.Configurations[0].Members) != 3 ||
+	if s != wire.StatusOK || a.Leader != leader.c.Node || len(a.Configurations) != 1 ||
+		len(a.Configurations[0].Members) != 3 ||
 		a.Configurations[0].From != 1 || a.Configurations[0].Members[2] != c.Members[2] {
 		t.Errorf("members: %v %+v", s, a)
 	}
@@ -49,32 +50,37 @@ func TestMembersAdmin(t *testing.T) {
 		"members remove x":             "node id",
 		"members remove 9":             "not a member",
 	} {
-		if a, s := cl.members(op); s != wire.StatusInvalid || !strings.Contains(a.Error, says) || a.Configurations != nil {
+		if a, s := cl.members(op); s != wire.StatusInvalid || !strings.Contains(a.Error, says) ||
+			a.Configurations != nil {
 			t.Errorf("%s: %v %+v", op, s, a)
 		}
 	}
 	follower := c.followers(leader)[0]
-	if a, s := dialRaw(t, follower.Addr().String()).members("members remove 1"); s != wire.StatusNotLeader || a.Error == "" {
+	if a, s := dialRaw(t, follower.Addr().String()).members("members remove 1"); s != wire.StatusNotLeader ||
+		a.Error == "" {
 		t.Errorf("asked of a follower: %v %+v", s, a)
 	}
 
 	// The response to an add must show the new configuration in effect.
 	ln := testcluster.Listen(t)
 	initialMembers := c.Members
-	c.Members = map[wire.NodeID]string{1: initialMembers[1], 2: initialMembers[2], 3: initialMembers[3], 4: ln.Addr().String()}
+	c.Members = map[wire.NodeID]string{1: initialMembers[1], 2: initialMembers[2], 3: initialMembers[3],
+		4: ln.Addr().String()}
 	c.config = func(cfg *Config) { patient(cfg); cfg.Join = true }
 	if _, err := c.Open(4, true, ln); err != nil {
 		t.Fatal(err)
 	}
 	four := fmt.Sprintf("members add 4=%s", ln.Addr())
-	if a, s = cl.members(four); s != wire.StatusOK || len(a.Configurations) != 1 || len(a.Configurations[0].Members) != 4 || a.Configurations[0].Slot == 0 {
+	if a, s = cl.members(four); s != wire.StatusOK || len(a.Configurations) != 1 ||
+		len(a.Configurations[0].Members) != 4 || a.Configurations[0].Slot == 0 {
 		t.Fatalf("%s: %v %+v", four, s, a)
 	}
 	if a, s := cl.members(four); s != wire.StatusInvalid || !strings.Contains(a.Error, "member already") {
 		t.Errorf("added twice: %v %+v", s, a)
 	}
 	// A leader that removes itself responds once the change is in effect, and then steps down.
-	if a, s = cl.members(fmt.Sprintf("members remove %d", leader.c.Node)); s != wire.StatusOK || a.Configurations[0].Members[leader.c.Node] != "" || len(a.Configurations[0].Members) != 3 {
+	if a, s = cl.members(fmt.Sprintf("members remove %d", leader.c.Node)); s != wire.StatusOK ||
+		a.Configurations[0].Members[leader.c.Node] != "" || len(a.Configurations[0].Members) != 3 {
 		t.Fatalf("the leader removed: %v %+v", s, a)
 	}
 	eventually(t, "the removed leader leads no more", func() bool { return leader.Group(1).Status().Role != "leader" })
@@ -99,7 +105,8 @@ func TestMembersAdminModes(t *testing.T) {
 			c := newCluster(t, 3, true, func(cfg *Config) { cfg.Mode = mode })
 			for _, n := range c.Nodes {
 				a, s := dialRaw(t, n.Addr().String()).members("members remove 3")
-				if s != wire.StatusInvalid || !strings.Contains(a.Error, fmt.Sprintf("mode %v has a fixed membership", mode)) {
+				if s != wire.StatusInvalid ||
+					!strings.Contains(a.Error, fmt.Sprintf("mode %v has a fixed membership", mode)) {
 					t.Errorf("%v: %v %+v", mode, s, a)
 				}
 			}

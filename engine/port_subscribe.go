@@ -54,7 +54,8 @@ const (
 func (l *port) deliver(g *Group, args string, answer func(wire.Status, any)) {
 	var from wire.Slot
 	var after int
-	if _, err := fmt.Sscanf(args, "from=%d&after=%d", &from, &after); err != nil || after < 0 || fmt.Sprintf("from=%d&after=%d", from, after) != args {
+	if _, err := fmt.Sscanf(args, "from=%d&after=%d", &from, &after); err != nil || after < 0 ||
+		fmt.Sprintf("from=%d&after=%d", from, after) != args {
 		answer(wire.StatusInvalid, NotHeld{Error: fmt.Sprintf("deliver?%.60s: need from=SLOT&after=N", args)})
 		return
 	}

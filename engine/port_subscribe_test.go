@@ -14,7 +14,8 @@ import (
 // that every response fits in a frame.
 func TestDeliverCutsSlots(t *testing.T) {
 	const commands, size = 60, 100 << 10 // needs six responses
-	slots := []paxos.Chosen{chosenSlot(1, 3, 10), chosenSlot(2, commands, size), chosenSlot(3, 2, 10), chosenSlot(4, 20000, 1), chosenSlot(5, 1, wire.CommandBytesMax)}
+	slots := []paxos.Chosen{chosenSlot(1, 3, 10), chosenSlot(2, commands, size), chosenSlot(3, 2, 10),
+		chosenSlot(4, 20000, 1), chosenSlot(5, 1, wire.CommandBytesMax)}
 	var got []string
 	from, after, answers := wire.Slot(1), 0, 0
 	for from <= 5 {
@@ -82,7 +83,8 @@ func TestDeliverRefuses(t *testing.T) {
 	}
 	replies := make(chan reply, 4)
 	ask := func(args string) { l.deliver(g, args, func(s wire.Status, v any) { replies <- reply{s, v} }) }
-	for _, bad := range []string{"", "from=1", "from=1&after=-1", "from=x&after=0", "from=1&after=0&more=1", "from=01&after=0"} {
+	for _, bad := range []string{"", "from=1", "from=1&after=-1", "from=x&after=0", "from=1&after=0&more=1",
+		"from=01&after=0"} {
 		ask(bad)
 		if r := <-replies; r.s != wire.StatusInvalid || r.v.(NotHeld).Oldest != 0 {
 			t.Errorf("%q: %v %+v", bad, r.s, r.v)

@@ -125,7 +125,8 @@ func TestExpiredIsNotProposed(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	answer := make(chan error, 1)
-	err := leader.Group(1).ProposeBlockWithin(late, time.Nanosecond, CompletionFunc(func(r *Result) { answer <- r.Err() }))
+	err := leader.Group(1).ProposeBlockWithin(late, time.Nanosecond,
+		CompletionFunc(func(r *Result) { answer <- r.Err() }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +169,8 @@ func TestClientProtocol(t *testing.T) {
 	cl := dialRaw(t, leader.Addr().String())
 
 	var w Welcome
-	if cl.control(wire.KindHello, wire.KindWelcome, 1, "", &w); w.Node != leader.c.Node || w.Leader != leader.c.Node || len(w.Members) != 3 || w.Groups != 1 {
+	if cl.control(wire.KindHello, wire.KindWelcome, 1, "", &w); w.Node != leader.c.Node || w.Leader != leader.c.Node ||
+		len(w.Members) != 3 || w.Groups != 1 {
 		t.Errorf("%+v", w)
 	}
 	opened := cl.propose(1, 1, 0, 99)
@@ -177,10 +179,12 @@ func TestClientProtocol(t *testing.T) {
 	}
 	r := cl.propose(1, 2, opened.Session, 1, "a", "b")
 	it := r.Iter()
-	if p, _ := it.Next(); r.Status != wire.StatusOK || r.Request != 2 || r.Count != 2 || r.First != 1 || r.Session != opened.Session || r.Slot == 0 || string(p) != "a:1" {
+	if p, _ := it.Next(); r.Status != wire.StatusOK || r.Request != 2 || r.Count != 2 || r.First != 1 ||
+		r.Session != opened.Session || r.Slot == 0 || string(p) != "a:1" {
 		t.Fatalf("%+v", r)
 	}
-	if again := cl.propose(1, 3, opened.Session, 1, "a", "b"); again.Request != 3 || again.Slot != r.Slot || again.Index != r.Index || string(again.Results) != string(r.Results) {
+	if again := cl.propose(1, 3, opened.Session, 1, "a", "b"); again.Request != 3 || again.Slot != r.Slot ||
+		again.Index != r.Index || string(again.Results) != string(r.Results) {
 		t.Errorf("retry: %+v, first %+v", again, r)
 	}
 	if g := cl.propose(2, 4, 0, 0, "x"); g.Status != wire.StatusInvalid || g.Request != 4 {
@@ -189,7 +193,8 @@ func TestClientProtocol(t *testing.T) {
 	if g := cl.propose(1, 5, opened.Session+1, 1, "x"); g.Status != wire.StatusSessionGone {
 		t.Errorf("no such session: %+v", g)
 	}
-	if a := cl.query(1, wire.QueryLinearizable, "a"); a.Status != wire.StatusOK || string(a.Body) != "1" || a.Slot < r.Slot {
+	if a := cl.query(1, wire.QueryLinearizable, "a"); a.Status != wire.StatusOK || string(a.Body) != "1" ||
+		a.Slot < r.Slot {
 		t.Errorf("query: %+v", a)
 	}
 	if a := cl.query(1, wire.QueryStale, "fail"); a.Status != wire.StatusInvalid || string(a.Body) != "told to fail" {
@@ -199,7 +204,8 @@ func TestClientProtocol(t *testing.T) {
 		t.Errorf("query of group 9: %+v", a)
 	}
 	var s Status
-	if st := cl.control(wire.KindAdmin, wire.KindAdminReply, 1, "status", &s); st != wire.StatusOK || s.Role != "leader" || s.Commands != 2 || s.Sessions != 1 || s.StateHash == "" {
+	if st := cl.control(wire.KindAdmin, wire.KindAdminReply, 1, "status", &s); st != wire.StatusOK ||
+		s.Role != "leader" || s.Commands != 2 || s.Sessions != 1 || s.StateHash == "" {
 		t.Errorf("%v %+v", st, s)
 	}
 	var m Metrics
@@ -213,7 +219,8 @@ func TestClientProtocol(t *testing.T) {
 		t.Errorf("after the reset: %+v", m.Quorum)
 	}
 	var e map[string]string
-	if st := cl.control(wire.KindAdmin, wire.KindAdminReply, 1, "explode", &e); st != wire.StatusInvalid || e["error"] == "" {
+	if st := cl.control(wire.KindAdmin, wire.KindAdminReply, 1, "explode", &e); st != wire.StatusInvalid ||
+		e["error"] == "" {
 		t.Errorf("%v %v", st, e)
 	}
 	if st := cl.control(wire.KindAdmin, wire.KindAdminReply, 8, "status", &e); st != wire.StatusInvalid {
@@ -221,7 +228,8 @@ func TestClientProtocol(t *testing.T) {
 	}
 
 	fc := dialRaw(t, follower.Addr().String())
-	if r := fc.propose(1, 7, 0, 0, "x"); r.Status != wire.StatusNotLeader || r.Leader != leader.c.Node || r.Request != 7 {
+	if r := fc.propose(1, 7, 0, 0, "x"); r.Status != wire.StatusNotLeader || r.Leader != leader.c.Node ||
+		r.Request != 7 {
 		t.Errorf("follower: %+v", r)
 	}
 	if a := fc.query(1, wire.QueryLinearizable, "a"); a.Status != wire.StatusNotLeader || a.Leader != leader.c.Node {

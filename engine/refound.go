@@ -96,12 +96,14 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) {
 	first := p.dirs[0].id
 	p.From = append(p.From, first.Node)
 	for _, s := range p.dirs[1:] {
-		if s.id.Cluster != first.Cluster || !slices.Equal(s.id.Members, first.Members) && !joined(s.id) && !joined(first) {
+		if s.id.Cluster != first.Cluster || !slices.Equal(s.id.Members, first.Members) && !joined(s.id) &&
+			!joined(first) {
 			return p, fmt.Errorf("engine: %s and %s are from different clusters: %x with initial members %v, %x with %v",
 				p.dirs[0].dir, s.dir, uint64(first.Cluster), first.Members, uint64(s.id.Cluster), s.id.Members)
 		}
 		if slices.Contains(p.From, s.id.Node) {
-			return p, fmt.Errorf("engine: %s is another directory of node %d: pass only the newer one", s.dir, s.id.Node)
+			return p, fmt.Errorf("engine: %s is another directory of node %d: pass only the newer one", s.dir,
+				s.id.Node)
 		}
 		p.From = append(p.From, s.id.Node)
 	}
@@ -371,7 +373,8 @@ func (p *Refounding) Write() error {
 	// Create the log last. A directory without a log identity cannot be started, so an interruption before this point
 	// does not leave something that looks like a cluster.
 	log, err := wal.Open(wal.Config{
-		Dir: c.walDir(), Cluster: p.Cluster, Node: p.Node, Members: []wire.NodeID{p.Node}, Protocol: p.protocol(), Bootstrap: true, SegmentBytes: 4 << 20,
+		Dir: c.walDir(), Cluster: p.Cluster, Node: p.Node, Members: []wire.NodeID{p.Node}, Protocol: p.protocol(),
+		Bootstrap: true, SegmentBytes: 4 << 20,
 	})
 	if err != nil {
 		return err
@@ -453,9 +456,11 @@ func (p *Refounding) writeLog(log *wal.Log, g *RefoundedGroup, number uint64) er
 		}
 	}
 	learn := func(slot wire.Slot, b wire.Ballot, value wire.Batch) error {
-		m := wire.Message{Kind: wire.KindLearn, Group: g.Group, From: p.Node, Ballot: b, Slot: slot, Chosen: slot - 1, Value: value}
+		m := wire.Message{Kind: wire.KindLearn, Group: g.Group, From: p.Node, Ballot: b, Slot: slot, Chosen: slot - 1,
+			Value: value}
 		f := m.Encode(p.Cluster)
-		recs = append(recs, wire.Record{Kind: wire.KindLearn, Group: g.Group, Ballot: b, Slot: slot, Chosen: slot - 1, Frame: f})
+		recs = append(recs, wire.Record{Kind: wire.KindLearn, Group: g.Group, Ballot: b, Slot: slot, Chosen: slot - 1,
+			Frame: f})
 		if size += f.Len(); size < refoundBytes {
 			return nil
 		}

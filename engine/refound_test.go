@@ -41,7 +41,8 @@ func (c *cluster) refounded(from ...wire.NodeID) (*cluster, *Refounding) {
 		}
 	}}
 	d.Cluster = &testcluster.Cluster[*Node]{
-		T: c.T, Dir: filepath.Dir(to), Members: map[wire.NodeID]string{from[0]: ln.Addr().String()}, Nodes: map[wire.NodeID]*Node{}, Boot: d.boot,
+		T: c.T, Dir: filepath.Dir(to), Members: map[wire.NodeID]string{from[0]: ln.Addr().String()},
+		Nodes: map[wire.NodeID]*Node{}, Boot: d.boot,
 	}
 	c.T.Cleanup(d.Close)
 	if _, err := d.Open(from[0], false, ln); err != nil {
@@ -65,7 +66,8 @@ func TestRefounding(t *testing.T) {
 			before := c.equal(1)
 			c.Close()
 			d, p := c.refounded(2, 3)
-			if p.Missing != "" || p.Groups[0].Last < before.Applied || (p.Groups[0].Snapshot > 0) != (snapshots == 4<<10) {
+			if p.Missing != "" || p.Groups[0].Last < before.Applied ||
+				(p.Groups[0].Snapshot > 0) != (snapshots == 4<<10) {
 				t.Errorf("missing %q, groups %+v, applied before %d", p.Missing, p.Groups, before.Applied)
 			}
 			for _, cmd := range []string{"a", "17", "99"} {
@@ -82,7 +84,8 @@ func TestRefounding(t *testing.T) {
 			after := d.Nodes[2].Group(1).Status()
 			d.Stop(2)
 			d.Start(2)
-			eventually(t, "the log is applied again", func() bool { return d.Nodes[2].Group(1).Status().Applied >= after.Applied })
+			eventually(t, "the log is applied again",
+				func() bool { return d.Nodes[2].Group(1).Status().Applied >= after.Applied })
 			if again := d.equal(1); again.StateHash != after.StateHash {
 				t.Errorf("after a restart the state is %s, was %s", again.StateHash, after.StateHash)
 			}
@@ -117,7 +120,8 @@ func (c *cluster) grow(id wire.NodeID) {
 		c.T.Fatal(err)
 	}
 	eventually(c.T, "a node is added", func() bool {
-		err := c.leader().Group(1).ChangeMembers(context.Background(), paxos.Change{Add: wire.Member{Node: id, Addr: ln.Addr().String()}})
+		err := c.leader().Group(1).ChangeMembers(context.Background(),
+			paxos.Change{Add: wire.Member{Node: id, Addr: ln.Addr().String()}})
 		return err == nil || strings.Contains(err.Error(), "member already")
 	})
 }
@@ -209,7 +213,8 @@ func TestRefoundingOfChangedMembers(t *testing.T) {
 	if err := log.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if p := plan(c, 1); len(p.MayBeInForce()) != 2 || len(p.Members.Members) != 1 || !strings.Contains(p.Missing, "2, 3") {
+	if p := plan(c, 1); len(p.MayBeInForce()) != 2 || len(p.Members.Members) != 1 ||
+		!strings.Contains(p.Missing, "2, 3") {
 		t.Errorf("may be in force %v, missing %q", p.MayBeInForce(), p.Missing)
 	}
 }
@@ -228,14 +233,16 @@ func TestTwinCountsNowhere(t *testing.T) {
 	c.propose("b")
 	ln := testcluster.Listen(t)
 	n, err := Open(Config{
-		Node: 3, Cluster: 77, Members: c.Members, Dir: twin, NewStateMachine: newTally, Logger: c.logger, Listener: ln, SegmentBytes: 1 << 20,
+		Node: 3, Cluster: 77, Members: c.Members, Dir: twin, NewStateMachine: newTally, Logger: c.logger, Listener: ln,
+		SegmentBytes: 1 << 20,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
 	for _, id := range []wire.NodeID{1, 2} {
-		eventually(t, "the copy is refused", func() bool { return c.Nodes[id].tcp.Stats().Rejected[transport.RejectTwin] > 0 })
+		eventually(t, "the copy is refused",
+			func() bool { return c.Nodes[id].tcp.Stats().Rejected[transport.RejectTwin] > 0 })
 	}
 	c.propose("c")
 	c.equal(1)

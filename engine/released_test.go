@@ -36,7 +36,8 @@ import (
 // These tests check the data directories written by released builds, in testdata/released. The script
 // testdata/released/make generates that data by compiling this file in a released commit's tree, so the file may use
 // only the public API.
-var releasedWrite = flag.String("released.write", "", "make the data of TestReleased with this build, and write it into this file")
+var releasedWrite = flag.String("released.write", "",
+	"make the data of TestReleased with this build, and write it into this file")
 
 // releasedClusters lists the scenarios. Each produces log records or snapshots that the others don't.
 var releasedClusters = []releasedCluster{
@@ -146,9 +147,11 @@ func newReleasedRun(t *testing.T, of releasedCluster, dir string) *releasedRun {
 func (c *releasedRun) open(id wire.NodeID, bootstrap bool) *engine.Node {
 	c.t.Helper()
 	cfg := engine.Config{
-		Node: id, Cluster: 7, Members: map[wire.NodeID]string{}, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Bootstrap: bootstrap,
+		Node: id, Cluster: 7, Members: map[wire.NodeID]string{}, Dir: filepath.Join(c.dir, fmt.Sprint(id)),
+		Bootstrap:       bootstrap,
 		NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }, Transport: c.net.Node(id),
-		SegmentBytes: 16 << 10, SnapshotBytes: 8 << 10, RetainBytes: 4 << 10, Logger: slog.New(slog.DiscardHandler), Rejoin: id == c.rejoin,
+		SegmentBytes: 16 << 10, SnapshotBytes: 8 << 10, RetainBytes: 4 << 10, Logger: slog.New(slog.DiscardHandler),
+		Rejoin: id == c.rejoin,
 	}
 	for n := range c.of.initialMembers() {
 		cfg.Members[n+1] = fmt.Sprintf("node-%d", n+1)
@@ -213,7 +216,8 @@ func (c *releasedRun) block(first wire.Seq, commands ...[]byte) (r wire.Reply) {
 		body = wire.AppendCommand(body, cmd)
 	}
 	// Leave the last 16 replies unacknowledged, so that they stay cached.
-	block := append(wire.AppendBlockHeader(nil, c.facts.Session, first, max(first, 17)-16, len(commands), len(body)), body...)
+	block := append(wire.AppendBlockHeader(nil, c.facts.Session, first, max(first, 17)-16, len(commands), len(body)),
+		body...)
 	c.do("a block is answered", func(g *engine.Group) bool {
 		done := make(chan wire.Reply, 1)
 		if err := g.ProposeBlock(wire.GetCopy(block), engine.CompletionFunc(func(r *engine.Result) {
@@ -392,11 +396,13 @@ func TestReleasedNextWireVersion(t *testing.T) {
 	}
 	other, overlay := filepath.Join(t.TempDir(), "frame.go"), filepath.Join(t.TempDir(), "overlay.json")
 	text, err := json.Marshal(map[string]map[string]string{"Replace": {frame: other}})
-	if err := errors.Join(err, os.WriteFile(other, []byte(next), 0o644), os.WriteFile(overlay, text, 0o644)); err != nil {
+	if err := errors.Join(err, os.WriteFile(other, []byte(next), 0o644),
+		os.WriteFile(overlay, text, 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	// Compilation dominates this test's time, so turn off optimization and vet.
-	args := []string{"test", "-count", "1", "-vet=off", "-gcflags=-N -l -dwarf=false", "-overlay", overlay, "-run", "^TestReleased$", "."}
+	args := []string{"test", "-count", "1", "-vet=off", "-gcflags=-N -l -dwarf=false", "-overlay", overlay, "-run",
+		"^TestReleased$", "."}
 	if plant.Enabled {
 		args = append(args, "-tags", "planted", "-args", "-plant", plant.Chosen().String())
 	}

@@ -225,6 +225,7 @@ func (o *Replies) finish(s wire.Slot) {
 		for _, m := range o.blocks {
 			want += m.count
 		}
-		panic(fmt.Sprintf("BUG: engine: the state machine gave %d results for the %d commands of a run in slot %d", o.Len(), want, s))
+		panic(fmt.Sprintf("BUG: engine: the state machine gave %d results for the %d commands of a run in slot %d",
+			o.Len(), want, s))
 	}
 }

@@ -15,7 +15,8 @@ import (
 // commands.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
 	if len(backups) == 0 || len(backups) != len(files) || len(backups) != backups[0].Groups {
-		return nil, fmt.Errorf("engine: got %d backup descriptions and %d files: need one of each for every group", len(backups), len(files))
+		return nil, fmt.Errorf("engine: got %d backup descriptions and %d files: need one of each for every group",
+			len(backups), len(files))
 	}
 	of := &backups[0]
 	s := &source{

@@ -74,7 +74,8 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	c = c.withDefaults()
 	d := &Driver{c: dc}
 	d.n = &Node{
-		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d, limits: dc.Limits.withDefaults(), stopping: make(chan struct{}), stopped: make(chan struct{}),
+		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d, limits: dc.Limits.withDefaults(),
+		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	d.n.monitor.start(&c)
 	if err := c.validate(); err != nil {

@@ -79,7 +79,8 @@ func (d *GroupDriver) bound() {
 	// A backlog can exceed its limit by the bytes that one loop iteration adds. At most, an iteration adds a full
 	// mailbox of frames, a leader's window of proposals, and either a burst of promises to each peer or the values that
 	// a new leader proposes again.
-	iteration := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise, pc.PromiseTotalMax) + 2*frame
+	iteration := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise,
+		pc.PromiseTotalMax) + 2*frame
 	log := pc.LogBytesBound(frame)
 	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }
 	// The mailbox holds peer frames and client requests, plus at most one nudge, one trim and one eventGathered.

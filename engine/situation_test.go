@@ -29,10 +29,14 @@ func TestSituation(t *testing.T) {
 		{"two", 2, nil, 2, Situation{Node: 2, Members: ids(1, 2)}, false},
 		{"three", 3, nil, 2, Situation{Node: 2, Members: ids(1, 2, 3)}, true},
 		{"five", 5, nil, 5, Situation{Node: 5, Members: ids(1, 2, 3, 4, 5)}, true},
-		{"three with a read replica", 3, func(c *cluster) { c.must(c.join(4, paxos.Change{ReadReplica: true})) }, 2, Situation{Node: 2, Members: ids(1, 2, 3)}, true},
-		{"grown", 1, func(c *cluster) { c.must(c.add(2)); c.must(c.add(3)) }, 1, Situation{Node: 1, Members: ids(1, 2, 3), Changed: true}, false},
-		{"joined", 1, func(c *cluster) { c.must(c.add(2)) }, 2, Situation{Node: 2, Members: ids(1, 2), Changed: true}, false},
-		{"shrunk", 2, func(c *cluster) { c.must(c.change(paxos.Change{Remove: 2})); c.Stop(2) }, 1, Situation{Node: 1, Members: ids(1), Changed: true}, false},
+		{"three with a read replica", 3, func(c *cluster) { c.must(c.join(4, paxos.Change{ReadReplica: true})) }, 2,
+			Situation{Node: 2, Members: ids(1, 2, 3)}, true},
+		{"grown", 1, func(c *cluster) { c.must(c.add(2)); c.must(c.add(3)) }, 1,
+			Situation{Node: 1, Members: ids(1, 2, 3), Changed: true}, false},
+		{"joined", 1, func(c *cluster) { c.must(c.add(2)) }, 2,
+			Situation{Node: 2, Members: ids(1, 2), Changed: true}, false},
+		{"shrunk", 2, func(c *cluster) { c.must(c.change(paxos.Change{Remove: 2})); c.Stop(2) }, 1,
+			Situation{Node: 1, Members: ids(1), Changed: true}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newCluster(t, test.initialMembers, true, nil)
@@ -52,7 +56,8 @@ func TestSituation(t *testing.T) {
 				if damaged {
 					c.damageTail(test.node)
 				}
-				if s := Examine(dir); s.Node != test.want.Node || s.Changed != test.want.Changed || !s.Whole || !slices.Equal(s.Members, test.want.Members) {
+				if s := Examine(dir); s.Node != test.want.Node || s.Changed != test.want.Changed || !s.Whole ||
+					!slices.Equal(s.Members, test.want.Members) {
 					t.Errorf("damaged %v: %+v, want %+v", damaged, s, test.want)
 				}
 			}

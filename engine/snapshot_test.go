@@ -408,7 +408,8 @@ func TestFailingSnapshotsAreNamed(t *testing.T) {
 			t.Errorf("node %d: %v", id, err)
 		}
 	}
-	if bad, good := log.with("snapshots fail"), log.with("snapshots no longer fail"); bad != 1 || good != 1 || log.with(cause) != 1 {
+	if bad, good := log.with("snapshots fail"), log.with("snapshots no longer fail"); bad != 1 || good != 1 ||
+		log.with(cause) != 1 {
 		t.Errorf("the log says %d times that they fail, and %d times that they no longer do", bad, good)
 	}
 }

@@ -52,7 +52,8 @@ func ask(addr string, c *tls.Config, frame func(f *wire.Buffer)) (wire.Status, e
 	answers := &firstAnswer{frames: make(chan wire.Status, 1), closed: make(chan error, 1)}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	conn, err := transport.DialClient(ctx, addr, transport.ClientConfig{Cluster: 77, TLS: c, DialTimeout: 5 * time.Second},
+	conn, err := transport.DialClient(ctx, addr,
+		transport.ClientConfig{Cluster: 77, TLS: c, DialTimeout: 5 * time.Second},
 		func(*transport.ClientConn) transport.ClientHandler { return answers })
 	if err != nil {
 		return 0, err
@@ -125,7 +126,8 @@ func TestTLSRoles(t *testing.T) {
 	c.equal(1)
 	addr := c.leader().Addr().String()
 	as := func(r certs.Role) *tls.Config { return a.holds(certs.Identity{Role: r}, time.Hour) }
-	operations := []func(f *wire.Buffer){queryFrame, adminFrame("status"), openFrame, adminFrame("metrics?reset=1"), adminFrame("members remove 9")}
+	operations := []func(f *wire.Buffer){queryFrame, adminFrame("status"), openFrame, adminFrame("metrics?reset=1"),
+		adminFrame("members remove 9")}
 	for role, allowed := range map[certs.Role]int{certs.Read: 2, certs.Write: 4, certs.Admin: 5} {
 		for i, op := range operations {
 			s, err := ask(addr, as(role), op)
@@ -137,11 +139,12 @@ func TestTLSRoles(t *testing.T) {
 	nobody := as(certs.Write).Clone()
 	nobody.GetConfigForClient, nobody.Certificates = nil, nil
 	for reason, config := range map[transport.Reject]*tls.Config{
-		transport.RejectPlain:     nil,
-		transport.RejectNoCert:    nobody,
-		transport.RejectExpired:   a.holds(certs.Identity{Role: certs.Write}, -time.Minute),
-		transport.RejectAuthority: withRoots(newAuthority(t).holds(certs.Identity{Role: certs.Write}, time.Hour), as(certs.Write)),
-		transport.RejectIdentity:  a.holds(certs.Identity{Node: 2}, time.Hour),
+		transport.RejectPlain:   nil,
+		transport.RejectNoCert:  nobody,
+		transport.RejectExpired: a.holds(certs.Identity{Role: certs.Write}, -time.Minute),
+		transport.RejectAuthority: withRoots(newAuthority(t).holds(certs.Identity{Role: certs.Write}, time.Hour),
+			as(certs.Write)),
+		transport.RejectIdentity: a.holds(certs.Identity{Node: 2}, time.Hour),
 	} {
 		_, err := ask(addr, config, adminFrame("status"))
 		var denied *transport.DeniedError
@@ -149,7 +152,8 @@ func TestTLSRoles(t *testing.T) {
 			t.Errorf("%v: %v", reason, err)
 		}
 	}
-	if _, err := ask(addr, newAuthority(t).holds(certs.Identity{Role: certs.Write}, time.Hour), adminFrame("status")); !errors.Is(err, certs.ErrAuthority) {
+	if _, err := ask(addr, newAuthority(t).holds(certs.Identity{Role: certs.Write}, time.Hour),
+		adminFrame("status")); !errors.Is(err, certs.ErrAuthority) {
 		t.Errorf("a client trusts a node of another authority: %v", err)
 	}
 }
@@ -159,7 +163,8 @@ func TestTLSWithPlainNode(t *testing.T) {
 	c := newCluster(t, 1, true, nil)
 	c.propose("a")
 	own := newAuthority(t).holds(certs.Identity{Role: certs.Write}, time.Hour)
-	if _, err := ask(c.leader().Addr().String(), own, adminFrame("status")); err == nil || !strings.Contains(err.Error(), "does not use TLS") {
+	if _, err := ask(c.leader().Addr().String(), own, adminFrame("status")); err == nil ||
+		!strings.Contains(err.Error(), "does not use TLS") {
 		t.Errorf("%v", err)
 	}
 }
@@ -186,20 +191,24 @@ func TestTLSPeers(t *testing.T) {
 			return n
 		}
 		before := count()
-		impostor, err := transport.Listen(transport.Config{Self: 3, Cluster: 77, Addr: "127.0.0.1:0", Peers: c.Members, TLS: a.holds(who, time.Hour), Logger: c.logger})
+		impostor, err := transport.Listen(transport.Config{Self: 3, Cluster: 77, Addr: "127.0.0.1:0", Peers: c.Members,
+			TLS: a.holds(who, time.Hour), Logger: c.logger})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := impostor.Serve(func(_ wire.NodeID, f *wire.Buffer) { f.Release() }); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, fmt.Sprintf("a certificate %v does not speak for node 3", who), func() bool { return count() >= before+2 })
+		eventually(t, fmt.Sprintf("a certificate %v does not speak for node 3", who),
+			func() bool { return count() >= before+2 })
 		if s := impostor.Stats(); s.Connects != 0 {
 			t.Errorf("%v: connected %d times", who, s.Connects)
 		}
 		impostor.Close()
 	}
-	if _, err := Open(Config{Node: 1, Cluster: 77, Members: c.Members, Dir: t.TempDir(), Bootstrap: true, NewStateMachine: newTally, TLS: a.holds(certs.Identity{Node: 2}, time.Hour)}); err == nil || !strings.Contains(err.Error(), "node 1 has a certificate of node 2") {
+	if _, err := Open(Config{Node: 1, Cluster: 77, Members: c.Members, Dir: t.TempDir(), Bootstrap: true,
+		NewStateMachine: newTally, TLS: a.holds(certs.Identity{Node: 2}, time.Hour)}); err == nil ||
+		!strings.Contains(err.Error(), "node 1 has a certificate of node 2") {
 		t.Errorf("a node starts with another one's certificate: %v", err)
 	}
 	c.Start(3)

@@ -98,7 +98,8 @@ func TestDamagedTailIsRecovered(t *testing.T) {
 		n := c.Start(victim)
 		for range 20 {
 			for g := wire.GroupID(1); g <= 2; g++ {
-				if s := n.Group(g).Status(); s.Role != "suspect" || s.Suspect == "" || s.HealQuorum != 2 || s.Healing > 1 {
+				if s := n.Group(g).Status(); s.Role != "suspect" || s.Suspect == "" || s.HealQuorum != 2 ||
+					s.Healing > 1 {
 					t.Fatalf("with one of two others up: %+v", s)
 				}
 			}

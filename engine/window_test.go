@@ -68,7 +68,8 @@ func TestWindowOverANetwork(t *testing.T) {
 	for from := wire.NodeID(1); from <= 3; from++ {
 		for to := wire.NodeID(1); to <= 3; to++ {
 			if from != to {
-				c.Net.SetLink(from, to, transport.Fault{DelayMin: 20 * time.Millisecond, DelayMax: 20 * time.Millisecond})
+				c.Net.SetLink(from, to, transport.Fault{DelayMin: 20 * time.Millisecond,
+					DelayMax: 20 * time.Millisecond})
 			}
 		}
 	}

@@ -56,7 +56,8 @@ func TagBatch(f *Buffer, tag uint64) {
 // sizes before and after compression, excluding the header.
 func PutBatchHeader(p []byte, kind, compression uint8, blocks, commands, raw, stored int) {
 	_ = p[BatchHeaderSize-1]
-	if uint(blocks) > BatchBlocksMax || uint(commands) > BatchBytesMax || uint(raw) > BatchBytesMax || uint(stored) > uint(raw) {
+	if uint(blocks) > BatchBlocksMax || uint(commands) > BatchBytesMax || uint(raw) > BatchBytesMax ||
+		uint(stored) > uint(raw) {
 		panic(fmt.Sprintf("BUG: wire: batch of %d blocks, %d commands, %d bytes in %d", blocks, commands, raw, stored))
 	}
 	p[0], p[1] = kind, compression
@@ -82,7 +83,8 @@ func ParseBatch(p []byte) (Batch, error) {
 	b := viewBatch(p)
 	raw, stored := int64(le.Uint32(p[8:])), int64(le.Uint32(p[12:]))
 	if stored != int64(len(b.payload)) {
-		return Batch{}, fmt.Errorf("%w: batch header declares %d bytes, but the payload has %d", ErrFormat, stored, len(b.payload))
+		return Batch{}, fmt.Errorf("%w: batch header declares %d bytes, but the payload has %d", ErrFormat, stored,
+			len(b.payload))
 	}
 	if raw > BatchBytesMax {
 		return Batch{}, fmt.Errorf("%w: batch of %d bytes exceeds the limit %d", ErrFormat, raw, BatchBytesMax)
@@ -90,7 +92,8 @@ func ParseBatch(p []byte) (Batch, error) {
 	// Each block needs a header and each command at least one byte, so the uncompressed size limits both counts. That
 	// size is also the most that decompression may allocate.
 	if int64(b.blocks)*BlockHeaderSize+int64(b.commands) > raw {
-		return Batch{}, fmt.Errorf("%w: %d blocks and %d commands cannot fit in %d bytes", ErrFormat, b.blocks, b.commands, raw)
+		return Batch{}, fmt.Errorf("%w: %d blocks and %d commands cannot fit in %d bytes", ErrFormat, b.blocks,
+			b.commands, raw)
 	}
 	var err error
 	switch compression := p[1]; {

@@ -48,7 +48,8 @@ func ParseBlock(p []byte) (Block, int, error) {
 	}
 	count, length := le.Uint32(p[24:]), le.Uint32(p[28:])
 	if count > BlockCommandsMax || length > BlockBytesMax {
-		return Block{}, 0, fmt.Errorf("%w: block of %d commands, %d bytes exceeds the limits %d, %d", ErrFormat, count, length, BlockCommandsMax, BlockBytesMax)
+		return Block{}, 0, fmt.Errorf("%w: block of %d commands, %d bytes exceeds the limits %d, %d", ErrFormat, count,
+			length, BlockCommandsMax, BlockBytesMax)
 	}
 	if count > length || count == 0 && length != 0 {
 		return Block{}, 0, fmt.Errorf("%w: block of %d commands in %d bytes", ErrFormat, count, length)

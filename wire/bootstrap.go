@@ -32,7 +32,8 @@ func AppendFounding(dst []byte, number uint64, step FoundingStep) []byte {
 // including all client blocks.
 func (b Block) Founding() (number uint64, step FoundingStep) {
 	step = FoundingStep(b.First())
-	if b.Count() != 0 || b.Session() < FoundingMin || b.First()&^0xff != foundingMark || step == 0 || step >= foundingEnd {
+	if b.Count() != 0 || b.Session() < FoundingMin || b.First()&^0xff != foundingMark || step == 0 ||
+		step >= foundingEnd {
 		return 0, 0
 	}
 	return uint64(b.Session()), step

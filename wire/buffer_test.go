@@ -206,7 +206,8 @@ func TestNames(t *testing.T) {
 		}
 		seen[s] = true
 		if k.known() != (k.IsPeer() || k.IsClient() || k.IsRecord()) || k.known() == (s[len(s)-1] == ')') {
-			t.Errorf("kind %d: known %v, peer %v, client %v, record %v, name %s", k, k.known(), k.IsPeer(), k.IsClient(), k.IsRecord(), s)
+			t.Errorf("kind %d: known %v, peer %v, client %v, record %v, name %s", k, k.known(), k.IsPeer(),
+				k.IsClient(), k.IsRecord(), s)
 		}
 	}
 	if s := Kind(200).String(); s != "Kind(200)" {
@@ -216,7 +217,8 @@ func TestNames(t *testing.T) {
 		t.Error(s)
 	}
 	b := NewBallot(7, 3)
-	if s := b.String() + Ballot(0).String(); s != "7.3-" || b.Counter() != 7 || b.Node() != 3 || NewBallot(7, 4) < b || NewBallot(8, 1) < b {
+	if s := b.String() + Ballot(0).String(); s != "7.3-" || b.Counter() != 7 || b.Node() != 3 || NewBallot(7, 4) < b ||
+		NewBallot(8, 1) < b {
 		t.Errorf("ballot %s", s)
 	}
 	if id := NewSessionID(5, 2); id != 5<<16|2 {

@@ -28,7 +28,8 @@ const (
 	statusEnd
 )
 
-var statusNames = [statusEnd]string{"ok", "not leader", "busy", "closed", "session gone", "invalid", "too large", "unknown", "disk full", "expired", "forbidden"}
+var statusNames = [statusEnd]string{"ok", "not leader", "busy", "closed", "session gone", "invalid", "too large",
+	"unknown", "disk full", "expired", "forbidden"}
 
 func (s Status) String() string {
 	if s < statusEnd {
@@ -331,7 +332,8 @@ func parseAnswer(body []byte) (Answer, error) {
 	if status >= uint32(statusEnd) || slot > SlotMax || !epoch.valid() {
 		return Answer{}, fmt.Errorf("%w: answer of status %d at slot %d in epoch %v", ErrFormat, status, slot, epoch)
 	}
-	return Answer{Request: le.Uint64(body), Status: Status(status), Leader: NodeID(le.Uint32(body[12:])), Slot: slot, Epoch: epoch}, nil
+	return Answer{Request: le.Uint64(body), Status: Status(status), Leader: NodeID(le.Uint32(body[12:])), Slot: slot,
+		Epoch: epoch}, nil
 }
 
 // Control represents Hello, Welcome, Admin and AdminReply frames. They are rare, so they share one layout. Text is

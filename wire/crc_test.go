@@ -9,7 +9,8 @@ import (
 // UpdateFrameCRC must agree with crc32.Update at every length. Otherwise a valid log would appear corrupt.
 func TestUpdateFrameCRC(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	lengths := []int{0, 1, shiftMin - 1, shiftMin, shiftMin + 1, 4096, 65535, 65536, 65537, 1<<20 - 1, 1 << 20, 3<<20 + 5}
+	lengths := []int{0, 1, shiftMin - 1, shiftMin, shiftMin + 1, 4096, 65535, 65536, 65537, 1<<20 - 1, 1 << 20,
+		3<<20 + 5}
 	for range 200 {
 		lengths = append(lengths, shiftMin+rng.IntN(1<<14))
 	}

@@ -85,13 +85,15 @@ func ParseHeader(p []byte) (Header, error) {
 	}
 	k := &kinds[h.Kind]
 	if h.Incarnations = int(le.Uint16(p[6:])); h.Incarnations > NodesMax || h.Incarnations > 0 && !k.incarnations {
-		return Header{}, fmt.Errorf("%w: %d incarnations in a %v frame: reserved bytes are not zero", ErrFormat, h.Incarnations, h.Kind)
+		return Header{}, fmt.Errorf("%w: %d incarnations in a %v frame: reserved bytes are not zero", ErrFormat,
+			h.Incarnations, h.Kind)
 	}
 	extra := uint32(incarnationSize * h.Incarnations)
 	if h.Length > k.max+extra {
 		return Header{}, fmt.Errorf("%w: %v body of %d bytes, limit %d", ErrTooLong, h.Kind, h.Length, k.max+extra)
 	} else if h.Length < k.min+extra {
-		return Header{}, fmt.Errorf("%w: %v body of %d bytes, at least %d are needed", ErrFormat, h.Kind, h.Length, k.min+extra)
+		return Header{}, fmt.Errorf("%w: %v body of %d bytes, at least %d are needed", ErrFormat, h.Kind, h.Length,
+			k.min+extra)
 	}
 	return h, nil
 }
@@ -130,8 +132,10 @@ func putHeader(p []byte, k Kind, c ClusterID, g GroupID, from NodeID) {
 func seal(frame []byte) {
 	k, n := Kind(frame[5]), len(frame)-HeaderSize
 	extra := incarnationSize * int(le.Uint16(frame[6:]))
-	if limits := &kinds[k]; n < int(limits.min)+extra || n > int(limits.max)+extra || extra > 0 && !limits.incarnations {
-		panic(fmt.Sprintf("BUG: wire: %v body of %d bytes, %d of incarnations, is outside %d..%d", k, n, extra, limits.min, limits.max))
+	if limits := &kinds[k]; n < int(limits.min)+extra || n > int(limits.max)+extra ||
+		extra > 0 && !limits.incarnations {
+		panic(fmt.Sprintf("BUG: wire: %v body of %d bytes, %d of incarnations, is outside %d..%d", k, n, extra,
+			limits.min, limits.max))
 	}
 	if k.hasValue() {
 		frame[4] = valueVersion(frame)
@@ -143,7 +147,8 @@ func seal(frame []byte) {
 // valueVersion returns the version for a frame that ends with a slot's value. The version depends on whether the value
 // has read replicas.
 func valueVersion(frame []byte) byte {
-	if value := frame[AcceptHeadroom:]; value[0] == BatchMembers && len(value) >= BatchHeaderSize+membershipSize && value[BatchHeaderSize+29] != 0 {
+	if value := frame[AcceptHeadroom:]; value[0] == BatchMembers && len(value) >= BatchHeaderSize+membershipSize &&
+		value[BatchHeaderSize+29] != 0 {
 		return RecordVersionReplicas
 	}
 	return Kind(frame[5]).version()
@@ -152,7 +157,8 @@ func valueVersion(frame []byte) byte {
 // parseValue decodes the value at the end of a frame and checks that the frame has the version that the value requires.
 func parseValue(frame []byte) (b Batch, err error) {
 	if b, err = ParseBatch(frame[AcceptHeadroom:]); err == nil && frame[4] != valueVersion(frame) {
-		return b, fmt.Errorf("%w: %v of version %d with a value of version %d", ErrFormat, Kind(frame[5]), frame[4], valueVersion(frame))
+		return b, fmt.Errorf("%w: %v of version %d with a value of version %d", ErrFormat, Kind(frame[5]), frame[4],
+			valueVersion(frame))
 	}
 	return b, err
 }

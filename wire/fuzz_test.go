@@ -69,7 +69,8 @@ func fuzzBodies(f *testing.F, kinds ...Kind) {
 
 func FuzzDecodeMessage(f *testing.F) {
 	fuzzBodies(f, KindPrepare, KindPromise, KindReject, KindAccept, KindAccepted, KindHeartbeat, KindHeartbeatAck,
-		KindFetch, KindLearn, KindProbe, KindProbeAck, KindSnapChunk, KindSnapAck, KindHealRequest, KindHealReply, KindMembers,
+		KindFetch, KindLearn, KindProbe, KindProbeAck, KindSnapChunk, KindSnapAck, KindHealRequest, KindHealReply,
+		KindMembers,
 		KindAny, KindFastAccepted, KindFastChosen, KindResign, KindLease, KindBack, KindSeen, KindHeld, KindSum)
 }
 
@@ -137,7 +138,8 @@ func FuzzVotes(f *testing.F) {
 				if !ok {
 					break
 				}
-				if v.Slot <= prev || v.Slot < Slot(first) || v.Slot > Slot(last) || v.Ballot == 0 || !inside(v.Value.Bytes(), p) {
+				if v.Slot <= prev || v.Slot < Slot(first) || v.Slot > Slot(last) || v.Ballot == 0 ||
+					!inside(v.Value.Bytes(), p) {
 					t.Fatalf("vote %+v after slot %d", v, prev)
 				}
 				prev = v.Slot

@@ -48,8 +48,10 @@ func peerVectors(t testing.TB) []vector {
 	votes := AppendVote(nil, Vote{Slot: 1001, Ballot: NewBallot(3, 1), Value: value})
 	votes = AppendVote(votes, Vote{Slot: 1003, Ballot: NewBallot(4, 3), Value: noop})
 	incarnations := goldenIncarnations()
-	request := Message{Kind: KindHealRequest, Group: testGroup, From: testNode, Slot: 1001, Chosen: 999, Incarnations: incarnations}
-	back := Message{Kind: KindBack, Group: testGroup, From: testNode, Chosen: 999, Round: 258, Incarnations: incarnations}
+	request := Message{Kind: KindHealRequest, Group: testGroup, From: testNode, Slot: 1001, Chosen: 999,
+		Incarnations: incarnations}
+	back := Message{Kind: KindBack, Group: testGroup, From: testNode, Chosen: 999, Round: 258,
+		Incarnations: incarnations}
 	vs := []vector{
 		frameVector("heal-request", "HealRequest from slot 1001", request.Encode(testCluster)),
 		frameVector("back", "Back of start 258", back.Encode(testCluster)),
@@ -60,49 +62,65 @@ func peerVectors(t testing.TB) []vector {
 	}{
 		{"prepare", "Prepare ballot 16909060.2 from slot 1001", Message{Kind: KindPrepare, Slot: 1001}},
 		{"promise", "Promise part 1 of 3 with two votes", Message{
-			Kind: KindPromise, Slot: 1001, Trimmed: 900, Part: 1, Parts: 3, First: 1001, Last: 1<<64 - 1, Votes: votes}},
-		{"reject", "Reject naming ballot 16909061.3", Message{Kind: KindReject, Slot: 1001, Promised: NewBallot(0x01020305, 3)}},
+			Kind: KindPromise, Slot: 1001, Trimmed: 900, Part: 1, Parts: 3, First: 1001, Last: 1<<64 - 1,
+			Votes: votes}},
+		{"reject", "Reject naming ballot 16909061.3",
+			Message{Kind: KindReject, Slot: 1001, Promised: NewBallot(0x01020305, 3)}},
 		{"accept", "Accept of a batch of two blocks", Message{Kind: KindAccept, Slot: 1001, Value: value}},
 		{"accept-noop", "Accept of a no-op", Message{Kind: KindAccept, Slot: 1002, Value: noop}},
 		{"accepted", "Accepted for slots 1001 to 1007", Message{Kind: KindAccepted, Slot: 1001, Count: 7}},
 		{"heartbeat", "Heartbeat of round 258", Message{Kind: KindHeartbeat, Slot: 1007, Round: 258}},
 		{"heartbeat-ack", "HeartbeatAck of round 258", Message{Kind: KindHeartbeatAck, Round: 258}},
-		{"heartbeat-lease", "Heartbeat that asks for a lease of 200 ms", Message{Kind: KindHeartbeat, Slot: 1007, Stamp: 0x0102030405060708, Span: 200_000_000}},
-		{"heartbeat-ack-lease", "HeartbeatAck that grants a lease of 200 ms", Message{Kind: KindHeartbeatAck, Stamp: 0x0102030405060708, Span: 200_000_000}},
-		{"heartbeat-chain", "Heartbeat that tells the sum of the values", Message{Kind: KindHeartbeat, Slot: 1007, Chain: 0x01020304}},
+		{"heartbeat-lease", "Heartbeat that asks for a lease of 200 ms",
+			Message{Kind: KindHeartbeat, Slot: 1007, Stamp: 0x0102030405060708, Span: 200_000_000}},
+		{"heartbeat-ack-lease", "HeartbeatAck that grants a lease of 200 ms",
+			Message{Kind: KindHeartbeatAck, Stamp: 0x0102030405060708, Span: 200_000_000}},
+		{"heartbeat-chain", "Heartbeat that tells the sum of the values",
+			Message{Kind: KindHeartbeat, Slot: 1007, Chain: 0x01020304}},
 		{"resign", "Resign of ballot 16909060.2", Message{Kind: KindResign}},
-		{"seen", "Seen: a promise of ballot 16909060.2 and a vote for slot 1007, asked for by start 258", Message{Kind: KindSeen, Slot: 1007, Round: 258}},
-		{"seen-incarnations", "the same, by a node that knows of incarnations", Message{Kind: KindSeen, Slot: 1007, Round: 258, Incarnations: incarnations}},
+		{"seen", "Seen: a promise of ballot 16909060.2 and a vote for slot 1007, asked for by start 258",
+			Message{Kind: KindSeen, Slot: 1007, Round: 258}},
+		{"seen-incarnations", "the same, by a node that knows of incarnations",
+			Message{Kind: KindSeen, Slot: 1007, Round: 258, Incarnations: incarnations}},
 		{"fetch", "Fetch of slots 950 to 1001", Message{Kind: KindFetch, Slot: 950, Until: 1001}},
 		{"learn", "Learn of a batch of two blocks", Message{Kind: KindLearn, Slot: 950, Value: value}},
 		{"probe", "Probe", Message{Kind: KindProbe}},
 		{"probe-ack", "ProbeAck, granted", Message{Kind: KindProbeAck, Granted: true}},
 		{"probe-nack", "ProbeAck, not granted", Message{Kind: KindProbeAck}},
-		{"snap-chunk", "SnapChunk of 5 bytes at 258 of 66051", Message{Kind: KindSnapChunk, Slot: 900, Offset: 258, Total: 66051, Data: []byte("bytes")}},
-		{"prepare-slot", "Prepare ballot 16909060.2 for slot 1001 alone", Message{Kind: KindPrepare, Slot: 1001, Scope: ScopeSlot}},
-		{"accept-slot", "Accept of a no-op, its ballot for slot 1002 alone", Message{Kind: KindAccept, Slot: 1002, Scope: ScopeSlot, Value: noop}},
-		{"accept-any", "Accept of a batch of two blocks at a fast ballot", Message{Kind: KindAccept, Slot: 1001, Scope: ScopeAny, Value: value}},
+		{"snap-chunk", "SnapChunk of 5 bytes at 258 of 66051",
+			Message{Kind: KindSnapChunk, Slot: 900, Offset: 258, Total: 66051, Data: []byte("bytes")}},
+		{"prepare-slot", "Prepare ballot 16909060.2 for slot 1001 alone",
+			Message{Kind: KindPrepare, Slot: 1001, Scope: ScopeSlot}},
+		{"accept-slot", "Accept of a no-op, its ballot for slot 1002 alone",
+			Message{Kind: KindAccept, Slot: 1002, Scope: ScopeSlot, Value: noop}},
+		{"accept-any", "Accept of a batch of two blocks at a fast ballot",
+			Message{Kind: KindAccept, Slot: 1001, Scope: ScopeAny, Value: value}},
 		{"chosen", "Chosen of slots 1001 to 1003", Message{Kind: KindChosen, Slot: 1001, Count: 3}},
 		{"any", "Any from slot 1001", Message{Kind: KindAny, Slot: 1001}},
 		{"fast-accepted", "FastAccepted for slots 1001 to 1007, tags from 0x0200000000000005", Message{
 			Kind: KindFastAccepted, Slot: 1001, Count: 7, Tag: 0x0200000000000005}},
-		{"fast-accepted-incarnations", "FastAccepted for slot 1001 that knows of incarnations of nodes 2 and 3", Message{
-			Kind: KindFastAccepted, Slot: 1001, Count: 1, Tag: 0x0200000000000005, Incarnations: incarnations}},
+		{"fast-accepted-incarnations", "FastAccepted for slot 1001 that knows of incarnations of nodes 2 and 3",
+			Message{
+				Kind: KindFastAccepted, Slot: 1001, Count: 1, Tag: 0x0200000000000005, Incarnations: incarnations}},
 		{"fast-chosen", "FastChosen of slots 1001 to 1003, tags from 0x0200000000000005", Message{
 			Kind: KindFastChosen, Slot: 1001, Count: 3, Tag: 0x0200000000000005}},
 		{"snap-ack", "SnapAck of 263 of 66051 bytes", Message{Kind: KindSnapAck, Slot: 900, Offset: 263, Total: 66051}},
 		{"accepted-incarnations", "Accepted for slot 1001 that knows of incarnations of nodes 2 and 3", Message{
 			Kind: KindAccepted, Slot: 1001, Count: 1, Incarnations: incarnations}},
 		{"promise-incarnations", "Promise with a vote and incarnations of nodes 2 and 3", Message{
-			Kind: KindPromise, Slot: 1001, Parts: 1, First: 1001, Last: 1<<64 - 1, Votes: votes, Incarnations: incarnations}},
+			Kind: KindPromise, Slot: 1001, Parts: 1, First: 1001, Last: 1<<64 - 1, Votes: votes,
+			Incarnations: incarnations}},
 		{"heal-reply", "HealReply with two votes and incarnations of nodes 2 and 3", Message{
-			Kind: KindHealReply, Slot: 1001, Trimmed: 900, Parts: 1, First: 1001, Last: 1<<64 - 1, Votes: votes, Incarnations: incarnations}},
+			Kind: KindHealReply, Slot: 1001, Trimmed: 900, Parts: 1, First: 1001, Last: 1<<64 - 1, Votes: votes,
+			Incarnations: incarnations}},
 	} {
 		v.m.Group, v.m.From, v.m.Ballot, v.m.Chosen = testGroup, testNode, b, 999
 		vs = append(vs, frameVector(v.name, v.about, v.m.Encode(testCluster)))
 	}
-	members := Message{Kind: KindMembers, Group: testGroup, From: testNode, Slot: 900, Chosen: 999, Members: AppendMembership(nil, goldenMembership())}
-	vs = append(vs, frameVector("members", "Members 1 and 4, chosen in slot 900, from slot 1924 on", members.Encode(testCluster)))
+	members := Message{Kind: KindMembers, Group: testGroup, From: testNode, Slot: 900, Chosen: 999,
+		Members: AppendMembership(nil, goldenMembership())}
+	vs = append(vs, frameVector("members", "Members 1 and 4, chosen in slot 900, from slot 1924 on",
+		members.Encode(testCluster)))
 	held := Message{Kind: KindHeld, Group: testGroup, From: testNode, Slot: 900, Chosen: 999}
 	vs = append(vs, frameVector("held", "Held up to slot 900", held.Encode(testCluster)))
 	sum := Message{Kind: KindSum, Group: testGroup, From: testNode, Slot: 1024, Chosen: 1030, Round: 1<<32 | 0xa1a2a3a4}
@@ -115,16 +133,20 @@ func peerVectors(t testing.TB) []vector {
 	change.ReadReplicas = []Member{{2, "10.0.0.2:7001"}}
 	f = NewMembersAccept(change)
 	SealAccept(f, testCluster, testGroup, testNode, b, 1001, 999)
-	vs = append(vs, frameVector("accept-read-replica", "Accept of a change of the membership to 1 and 4, and read replica 2", f))
-	lease := Message{Kind: KindLease, Step: LeasePropose, Group: testGroup, From: testNode, Ballot: b, Slot: 3, Owner: 2, Life: 0x1112131415161718, Span: 200_000_000}
+	vs = append(vs, frameVector("accept-read-replica",
+		"Accept of a change of the membership to 1 and 4, and read replica 2", f))
+	lease := Message{Kind: KindLease, Step: LeasePropose, Group: testGroup, From: testNode, Ballot: b, Slot: 3,
+		Owner: 2, Life: 0x1112131415161718, Span: 200_000_000}
 	vs = append(vs, frameVector("lease", "Lease: propose owner 2 of resource 3 for 200 ms", lease.Encode(testCluster)))
 	compressed, _ := goldenS2()
-	m := Message{Kind: KindAccept, Group: testGroup, From: testNode, Ballot: b, Slot: 1003, Chosen: 999, Value: mustBatch(t, compressed)}
+	m := Message{Kind: KindAccept, Group: testGroup, From: testNode, Ballot: b, Slot: 1003, Chosen: 999,
+		Value: mustBatch(t, compressed)}
 	return append(vs, frameVector("accept-s2", "Accept of a compressed batch", m.Encode(testCluster)))
 }
 
 func goldenMembership() *Membership {
-	return &Membership{Slot: 900, From: 1924, Base: 17, Last: 5, Members: []Member{{1, "10.0.0.1:7001"}, {4, "[::1]:7004"}}}
+	return &Membership{Slot: 900, From: 1924, Base: 17, Last: 5,
+		Members: []Member{{1, "10.0.0.1:7001"}, {4, "[::1]:7004"}}}
 }
 
 func goldenIncarnations() []byte {
@@ -134,7 +156,8 @@ func goldenIncarnations() []byte {
 func clientVectors() []vector {
 	control := func(k Kind, from NodeID, s Status, text string) *Buffer {
 		f := Get(0)
-		AppendControl(f, testCluster, testGroup, from, &Control{Kind: k, Request: 0xa1a2a3a4a5a6a7a8, Status: s, Text: []byte(text)})
+		AppendControl(f, testCluster, testGroup, from,
+			&Control{Kind: k, Request: 0xa1a2a3a4a5a6a7a8, Status: s, Text: []byte(text)})
 		return f
 	}
 	propose := NewPropose(100)
@@ -147,21 +170,27 @@ func clientVectors() []vector {
 		return f
 	}
 	query, answer := Get(0), Get(0)
-	AppendQuery(query, testCluster, testGroup, &Query{Request: 5, Mode: QueryStale, Patience: 0x3b3a3938_3736, Body: []byte("get a")})
-	AppendAnswer(answer, testCluster, testGroup, testNode, &Answer{Request: 5, Status: StatusOK, Leader: 2, Slot: 1001, Epoch: NewBallot(7, 2), Body: []byte("1")})
+	AppendQuery(query, testCluster, testGroup, &Query{Request: 5, Mode: QueryStale, Patience: 0x3b3a3938_3736,
+		Body: []byte("get a")})
+	AppendAnswer(answer, testCluster, testGroup, testNode, &Answer{Request: 5, Status: StatusOK, Leader: 2, Slot: 1001,
+		Epoch: NewBallot(7, 2), Body: []byte("1")})
 	queries, answers := Get(0), Get(0)
-	AppendQueries(queries, testCluster, testGroup, &Queries{Request: 5, Mode: QueryLease, Patience: 0x3b3a3938_3736, Count: 2, Body: AppendCommand(AppendCommand(nil, []byte("get a")), nil)})
+	AppendQueries(queries, testCluster, testGroup, &Queries{Request: 5, Mode: QueryLease, Patience: 0x3b3a3938_3736,
+		Count: 2, Body: AppendCommand(AppendCommand(nil, []byte("get a")), nil)})
 	AppendAnswers(answers, testCluster, testGroup, testNode, &Answers{
-		Answer{Request: 5, Leader: 2, Slot: 1001, Epoch: NewBallot(7, 2), Body: AppendAnswered(AppendAnswered(nil, StatusOK, []byte("1")), StatusInvalid, []byte("no"))}, 2})
+		Answer{Request: 5, Leader: 2, Slot: 1001, Epoch: NewBallot(7, 2),
+			Body: AppendAnswered(AppendAnswered(nil, StatusOK, []byte("1")), StatusInvalid, []byte("no"))}, 2})
 	return []vector{
 		frameVector("hello", "Hello", control(KindHello, 0, StatusOK, "")),
 		frameVector("welcome", "Welcome", control(KindWelcome, testNode, StatusOK, `{"node":1}`)),
 		frameVector("propose", "Propose of a block of two commands, with a patience", propose),
 		frameVector("reply", "Reply with two results", reply(Reply{
-			Slot: 1001, Index: 1, Count: 2, Session: 3<<16 | 1, First: 10, Epoch: NewBallot(7, 2), Results: AppendCommand(AppendCommand(nil, []byte("ok")), nil)})),
+			Slot: 1001, Index: 1, Count: 2, Session: 3<<16 | 1, First: 10, Epoch: NewBallot(7, 2),
+			Results: AppendCommand(AppendCommand(nil, []byte("ok")), nil)})),
 		frameVector("reply-empty", "Reply with 4096 empty results", reply(Reply{
 			Empty: true, Slot: 1001, Index: 65534, Count: 4096, Session: 3<<16 | 1, First: 10})),
-		frameVector("reply-not-leader", "Reply naming the leader", reply(Reply{Status: StatusNotLeader, Leader: 3, Count: 2, First: 10})),
+		frameVector("reply-not-leader", "Reply naming the leader",
+			reply(Reply{Status: StatusNotLeader, Leader: 3, Count: 2, First: 10})),
 		frameVector("query", "Query, stale", query),
 		frameVector("answer", "Answer", answer),
 		frameVector("queries", "Queries of two questions, by lease", queries),
@@ -174,7 +203,8 @@ func clientVectors() []vector {
 func recordVectors() []vector {
 	noopBatch, _ := ParseBatch(AppendNoop(nil))
 	return []vector{
-		frameVector("rec-promise", "RecPromise of ballot 77.2, chosen 1233", PromiseRecord(testCluster, testGroup, testNode, NewBallot(77, 2), 1233, nil).Frame),
+		frameVector("rec-promise", "RecPromise of ballot 77.2, chosen 1233",
+			PromiseRecord(testCluster, testGroup, testNode, NewBallot(77, 2), 1233, nil).Frame),
 		frameVector("rec-promise-slot", "RecPromise of ballot 77.2 for slot 1235 alone, chosen 1233",
 			SlotPromiseRecord(testCluster, testGroup, testNode, NewBallot(77, 2), 1235, 1233, nil).Frame),
 		frameVector("rec-promise-incarnations", "RecPromise of ballot 77.2 with incarnations of nodes 2 and 3",
@@ -182,7 +212,8 @@ func recordVectors() []vector {
 		frameVector("rec-vote", "RecVote for a no-op in slot 1001 at ballot 77.2",
 			VoteRecord(testCluster, testGroup, testNode, Vote{1001, NewBallot(77, 2), noopBatch}).Frame),
 		frameVector("rec-trim", "RecTrim up to slot 900", TrimRecord(testCluster, testGroup, testNode, 900).Frame),
-		frameVector("rec-members", "RecMembers 1, 2, 300", MembersRecord(testCluster, testNode, []NodeID{1, 2, 300}).Frame),
+		frameVector("rec-members", "RecMembers 1, 2, 300",
+			MembersRecord(testCluster, testNode, []NodeID{1, 2, 300}).Frame),
 	}
 }
 
@@ -191,13 +222,16 @@ func valueVectors() []vector {
 	long := bytes.Repeat([]byte("long"), 50) // long enough to need a two-byte length prefix
 	s2, _ := goldenS2()
 	return []vector{
-		{"block", "block of session 196609 with commands of 7, 0 and 200 bytes", block(3<<16|1, 10, 9, []byte("put a 1"), nil, long)},
+		{"block", "block of session 196609 with commands of 7, 0 and 200 bytes",
+			block(3<<16|1, 10, 9, []byte("put a 1"), nil, long)},
 		{"block-anonymous", "anonymous block", block(0, 1, 0, []byte("x"))},
 		{"block-open", "block that opens a session", block(0, 0xc1c2c3c4c5c6c7c8, 0)},
 		{"block-close", "block that closes a session", block(3<<16|1, 12, 12)},
 		{"batch-noop", "no-op batch", AppendNoop(nil)},
-		{"batch", "batch of two blocks", plainBatch(block(3<<16|1, 10, 9, []byte("put a 1")), block(0, 1, 0, []byte("x")))},
-		{"batch-tagged", "batch of one block with a tag", taggedBatch(plainBatch(block(3<<16|1, 10, 9, []byte("put a 1"))), 0x0102030405060708)},
+		{"batch", "batch of two blocks",
+			plainBatch(block(3<<16|1, 10, 9, []byte("put a 1")), block(0, 1, 0, []byte("x")))},
+		{"batch-tagged", "batch of one block with a tag",
+			taggedBatch(plainBatch(block(3<<16|1, 10, 9, []byte("put a 1"))), 0x0102030405060708)},
 		{"batch-s2", "compressed batch of two blocks", s2},
 	}
 }
@@ -269,7 +303,8 @@ func TestGoldenS2(t *testing.T) {
 // The encoder must match the diagrams in doc.go. The offsets below are taken from those diagrams.
 func TestLayoutMatchesDoc(t *testing.T) {
 	value := plainBatch(block(3<<16|1, 10, 9, []byte("ab")))
-	m := Message{Kind: KindAccept, Group: testGroup, From: testNode, Ballot: NewBallot(6, 2), Slot: 1001, Chosen: 999, Value: mustBatch(t, value)}
+	m := Message{Kind: KindAccept, Group: testGroup, From: testNode, Ballot: NewBallot(6, 2), Slot: 1001, Chosen: 999,
+		Value: mustBatch(t, value)}
 	f := m.Encode(testCluster)
 	defer f.Release()
 	p := f.Bytes()
@@ -284,7 +319,8 @@ func TestLayoutMatchesDoc(t *testing.T) {
 		{"ballot", 32, 8, 6<<32 | 2}, {"slot", 40, 8, 1001}, {"chosen", 48, 8, 999}, {"word", 56, 8, 0},
 		{"batch kind", 64, 1, 1}, {"compression", 65, 1, 0}, {"blocks", 66, 2, 1}, {"commands", 68, 4, 1},
 		{"raw", 72, 4, 35}, {"stored", 76, 4, 35},
-		{"session", 80, 8, 3<<16 | 1}, {"first", 88, 8, 10}, {"acked", 96, 8, 9}, {"count", 104, 4, 1}, {"block length", 108, 4, 3},
+		{"session", 80, 8, 3<<16 | 1}, {"first", 88, 8, 10}, {"acked", 96, 8, 9}, {"count", 104, 4, 1},
+		{"block length", 108, 4, 3},
 		{"command length", 112, 1, 2}, {"command", 113, 2, 'a' | 'b'<<8},
 	} {
 		var b [8]byte

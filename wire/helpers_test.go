@@ -118,7 +118,8 @@ func encodeRecord(h Header, r *Record) (*Buffer, error) {
 	case KindRecPromise:
 		return SlotPromiseRecord(h.Cluster, r.Group, h.From, r.Ballot, r.Slot, r.Chosen, r.Incarnations).Frame, nil
 	case KindRecVote:
-		return VoteRecord(h.Cluster, r.Group, h.From, Vote{Slot: r.Slot, Ballot: r.Ballot, Value: TrustedValue(r.Frame)}).Frame, nil
+		return VoteRecord(h.Cluster, r.Group, h.From,
+			Vote{Slot: r.Slot, Ballot: r.Ballot, Value: TrustedValue(r.Frame)}).Frame, nil
 	case KindRecTrim:
 		return TrimRecord(h.Cluster, r.Group, h.From, r.Slot).Frame, nil
 	}

@@ -26,7 +26,8 @@ func hotBatch(blocks, commands int) []byte {
 		body := make([]byte, 0, commands*(hotCommand+1))
 		for j := range commands {
 			x = x*6364136223846793005 + 1442695040888963407
-			cmd := le.AppendUint64(append(make([]byte, 0, hotCommand), fmt.Sprintf("key%05d", (i*commands+j)%100000)...), x)
+			cmd := le.AppendUint64(append(make([]byte, 0, hotCommand),
+				fmt.Sprintf("key%05d", (i*commands+j)%100000)...), x)
 			body = AppendCommand(body, cmd)
 		}
 		bs = append(bs, append(AppendBlockHeader(nil, SessionID(i+1)<<16, 1, 1, commands, len(body)), body...))
@@ -203,7 +204,8 @@ func addSmall(tb testing.TB, add addPath, hold holdBuffer) {
 			panic(n)
 		}
 	})
-	add("RecPromise", AcceptHeadroom, func() { PromiseRecord(testCluster, 1, 2, NewBallot(3, 1), 4, nil).Frame.Release() })
+	add("RecPromise", AcceptHeadroom,
+		func() { PromiseRecord(testCluster, 1, 2, NewBallot(3, 1), 4, nil).Frame.Release() })
 	add("BufferGetRelease", 0, func() { Get(1 << 16).Release() })
 	piece := make([]byte, 1<<10)
 	add("BufferGrow", 1<<20, func() {

@@ -60,7 +60,8 @@ func cutIncarnations(body []byte, n int) (rest, incarnations []byte, err error) 
 			return rest, incarnations, nil
 		}
 		if in.Node <= last || in.Number == 0 {
-			return nil, nil, fmt.Errorf("%w: incarnation %d of node %d after node %d", ErrFormat, in.Number, in.Node, last)
+			return nil, nil, fmt.Errorf("%w: incarnation %d of node %d after node %d", ErrFormat, in.Number,
+				in.Node, last)
 		}
 		last = in.Node
 	}

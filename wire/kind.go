@@ -75,15 +75,17 @@ type kindInfo struct {
 
 // kinds is an array instead of a map because it is consulted for every frame.
 var kinds = [kindRecEnd]kindInfo{
-	KindPrepare:      {"Prepare", MessageSize, MessageSize, true},
-	KindPromise:      {"Promise", MessageSize + promiseTail, FrameMax - HeaderSize - incarnationsMax, true},
-	KindReject:       {"Reject", MessageSize, MessageSize, false},
-	KindAccept:       {"Accept", MessageSize + BatchHeaderSize, MessageSize + BatchHeaderSize + BatchBytesMax + TagSize, false},
+	KindPrepare: {"Prepare", MessageSize, MessageSize, true},
+	KindPromise: {"Promise", MessageSize + promiseTail, FrameMax - HeaderSize - incarnationsMax, true},
+	KindReject:  {"Reject", MessageSize, MessageSize, false},
+	KindAccept: {"Accept", MessageSize + BatchHeaderSize,
+		MessageSize + BatchHeaderSize + BatchBytesMax + TagSize, false},
 	KindAccepted:     {"Accepted", MessageSize, MessageSize, true},
 	KindHeartbeat:    {"Heartbeat", MessageSize + beatTail, MessageSize + beatTail, true},
 	KindHeartbeatAck: {"HeartbeatAck", MessageSize + beatTail, MessageSize + beatTail, false},
 	KindFetch:        {"Fetch", MessageSize, MessageSize, false},
-	KindLearn:        {"Learn", MessageSize + BatchHeaderSize, MessageSize + BatchHeaderSize + BatchBytesMax + TagSize, false},
+	KindLearn: {"Learn", MessageSize + BatchHeaderSize,
+		MessageSize + BatchHeaderSize + BatchBytesMax + TagSize, false},
 	KindProbe:        {"Probe", MessageSize, MessageSize, true},
 	KindProbeAck:     {"ProbeAck", MessageSize, MessageSize, false},
 	KindSnapChunk:    {"SnapChunk", MessageSize + snapTail, MessageSize + snapTail + SnapChunkBytes, false},
@@ -116,7 +118,8 @@ var kinds = [kindRecEnd]kindInfo{
 	KindRecPromise: {"RecPromise", MessageSize, MessageSize, true},
 	KindRecTrim:    {"RecTrim", MessageSize, MessageSize, false},
 	KindRecMembers: {"RecMembers", 4, 4 * NodesMax, false},
-	KindRecVote:    {"RecVote", MessageSize + BatchHeaderSize, MessageSize + BatchHeaderSize + BatchBytesMax + TagSize, false},
+	KindRecVote: {"RecVote", MessageSize + BatchHeaderSize,
+		MessageSize + BatchHeaderSize + BatchBytesMax + TagSize, false},
 }
 
 // known reports whether this build supports frames of kind k.

@@ -29,6 +29,7 @@ func valueCRC(frame []byte) uint32 {
 	if len(value) < shiftMin {
 		return crc32.Checksum(value, Castagnoli)
 	}
-	before := crc32.Update(crc32.Checksum(frame[:HeaderSize-4], Castagnoli), Castagnoli, frame[HeaderSize:AcceptHeadroom])
+	before := crc32.Update(crc32.Checksum(frame[:HeaderSize-4], Castagnoli), Castagnoli,
+		frame[HeaderSize:AcceptHeadroom])
 	return shiftCRC(before, len(value)) ^ le.Uint32(frame[HeaderSize-4:])
 }

@@ -21,7 +21,8 @@ func TestChainCRC(t *testing.T) {
 		m := Message{Kind: KindLearn, Group: testGroup, From: 3, Ballot: NewBallot(9, 3), Slot: 5, Value: b}
 		g := m.Encode(testCluster)
 		if valueCRC(f.Bytes()) != crc32.Checksum(b.Bytes(), Castagnoli) || valueCRC(g.Bytes()) != valueCRC(f.Bytes()) {
-			t.Errorf("%d bytes: %08x and %08x, want %08x", size, valueCRC(f.Bytes()), valueCRC(g.Bytes()), crc32.Checksum(b.Bytes(), Castagnoli))
+			t.Errorf("%d bytes: %08x and %08x, want %08x", size, valueCRC(f.Bytes()), valueCRC(g.Bytes()),
+				crc32.Checksum(b.Bytes(), Castagnoli))
 		}
 		f.Release()
 		g.Release()
@@ -40,7 +41,8 @@ func TestChainCRC(t *testing.T) {
 	if xy == yx || xy == ChainCRC(ChainCRC(0, 1, x), 2, x) {
 		t.Errorf("%08x, %08x", xy, yx)
 	}
-	if ChainCRC(xy, ChainLength+1, x) != ChainCRC(0, 1, x) || ChainCRC(xy, ChainLength, x) == ChainCRC(0, ChainLength, x) {
+	if ChainCRC(xy, ChainLength+1, x) != ChainCRC(0, 1, x) ||
+		ChainCRC(xy, ChainLength, x) == ChainCRC(0, ChainLength, x) {
 		t.Error("the log checksum restarts at the wrong slot")
 	}
 }

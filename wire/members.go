@@ -77,7 +77,8 @@ func ParseMembership(p []byte) (m Membership, n int, err error) {
 	if n, err = checkMembership(p); err != nil {
 		return m, 0, err
 	}
-	m = Membership{Slot: Slot(le.Uint64(p)), From: Slot(le.Uint64(p[8:])), Base: Slot(le.Uint64(p[16:])), Last: NodeID(le.Uint32(p[24:]))}
+	m = Membership{Slot: Slot(le.Uint64(p)), From: Slot(le.Uint64(p[8:])), Base: Slot(le.Uint64(p[16:])),
+		Last: NodeID(le.Uint32(p[24:]))}
 	for at := membershipSize; at < n; {
 		end := at + memberSize + int(p[at+4])
 		list := &m.Members
@@ -99,7 +100,8 @@ func checkMembership(p []byte) (n int, err error) {
 	members, replicas := int(p[28]), int(p[29])
 	count := members + replicas
 	if slot > SlotMax || from > SlotMax || base > SlotMax || count > NodesMax {
-		return 0, fmt.Errorf("%w: membership exceeds the limits: slot %d, from slot %d, base slot %d, %d nodes", ErrFormat, slot, from, base, count)
+		return 0, fmt.Errorf("%w: membership exceeds the limits: slot %d, from slot %d, base slot %d, %d nodes",
+			ErrFormat, slot, from, base, count)
 	}
 	n, node := membershipSize, uint32(0)
 	voters := [NodesMax]uint32{}
@@ -112,7 +114,8 @@ func checkMembership(p []byte) (n int, err error) {
 		}
 		next := le.Uint32(p[n:])
 		if next <= node || next > last {
-			return 0, fmt.Errorf("%w: members not in ascending order, or above the highest id %d: %d after %d", ErrFormat, last, next, node)
+			return 0, fmt.Errorf("%w: members not in ascending order, or above the highest id %d: %d after %d",
+				ErrFormat, last, next, node)
 		}
 		if i < members {
 			voters[i] = next
@@ -146,7 +149,8 @@ func (b Batch) checkChange() error {
 	if err != nil {
 		return err
 	}
-	if n != len(b.payload) || b.blocks != 0 || b.commands != 0 || le.Uint64(b.payload) != 0 || le.Uint64(b.payload[8:]) != 0 || b.payload[28] == 0 {
+	if n != len(b.payload) || b.blocks != 0 || b.commands != 0 || le.Uint64(b.payload) != 0 ||
+		le.Uint64(b.payload[8:]) != 0 || b.payload[28] == 0 {
 		return fmt.Errorf("%w: invalid membership change (%d bytes in a payload of %d)", ErrFormat, n, len(b.payload))
 	}
 	return nil

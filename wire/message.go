@@ -200,7 +200,8 @@ func (m *Message) check() error {
 		return fmt.Errorf("%w: %v from node %d for group %d", ErrFormat, m.Kind, m.From, m.Group)
 	}
 	if m.Slot > SlotMax || m.Chosen > SlotMax || m.Trimmed > SlotMax {
-		return fmt.Errorf("%w: %v of slot %d, chosen %d, trimmed %d, beyond the limit %d", ErrFormat, m.Kind, m.Slot, m.Chosen, m.Trimmed, Slot(SlotMax))
+		return fmt.Errorf("%w: %v of slot %d, chosen %d, trimmed %d, beyond the limit %d", ErrFormat, m.Kind, m.Slot,
+			m.Chosen, m.Trimmed, Slot(SlotMax))
 	}
 	if !m.Ballot.valid() || !m.Promised.valid() {
 		return fmt.Errorf("%w: %v at ballot %v, promised %v: owned by no node", ErrFormat, m.Kind, m.Ballot, m.Promised)
@@ -221,14 +222,16 @@ func (m *Message) check() error {
 		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= AcceptedMax && m.Slot+Slot(m.Count-1) <= SlotMax
 	case KindFastAccepted, KindFastChosen:
 		// Tag 0 means "no tag", so the range of tags must neither start at 0 nor wrap around.
-		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= AcceptedMax && m.Slot+Slot(m.Count-1) <= SlotMax &&
+		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= AcceptedMax &&
+			m.Slot+Slot(m.Count-1) <= SlotMax &&
 			m.Tag != 0 && m.Tag+uint64(m.Count-1) >= m.Tag
 	case KindAny:
 		ok = m.Ballot != 0 && m.Slot != 0
 	case KindHeartbeat, KindHeartbeatAck:
 		ok = m.Ballot != 0 && m.Stamp <= StampMax && m.Span <= LeaseSpanMax
 	case KindLease:
-		ok = m.Ballot != 0 && m.Slot != 0 && m.Chosen == 0 && m.Step < leaseStepEnd && m.Span <= LeaseSpanMax && (m.Step == LeaseReject) == (m.Promised != 0)
+		ok = m.Ballot != 0 && m.Slot != 0 && m.Chosen == 0 && m.Step < leaseStepEnd && m.Span <= LeaseSpanMax &&
+			(m.Step == LeaseReject) == (m.Promised != 0)
 	case KindProbe, KindProbeAck, KindResign:
 		ok = m.Ballot != 0
 	case KindFetch:

@@ -29,7 +29,8 @@ func anySlot(t *rapid.T, name string, min Slot) Slot {
 func genBlock(t *rapid.T) (enc []byte, commands [][]byte) {
 	commands = rapid.SliceOfN(anyBytes(300), 0, 20).Draw(t, "commands")
 	first := rapid.Uint64Range(1, 1<<64-1-20).Draw(t, "first")
-	return block(SessionID(rapid.Uint64().Draw(t, "session")), Seq(first), Seq(rapid.Uint64().Draw(t, "acked")), commands...), commands
+	return block(SessionID(rapid.Uint64().Draw(t, "session")), Seq(first), Seq(rapid.Uint64().Draw(t, "acked")),
+		commands...), commands
 }
 
 // genBatch returns a random batch (no-op, uncompressed or compressed) and its uncompressed payload.
@@ -100,7 +101,8 @@ func TestBatchRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		enc, payload := genBatch(t)
 		b, err := ParseBatch(enc)
-		if err != nil || !bytes.Equal(b.Bytes(), enc) || b.RawLen() != len(payload) || b.IsNoop() != (payload == nil) || b.IsZero() {
+		if err != nil || !bytes.Equal(b.Bytes(), enc) || b.RawLen() != len(payload) || b.IsNoop() != (payload == nil) ||
+			b.IsZero() {
 			t.Fatalf("%+v, %v", b, err)
 		}
 		plain, err := b.Plain(buf)
@@ -121,7 +123,8 @@ func TestBatchRoundTrip(t *testing.T) {
 			t.Fatalf("walked %d blocks, %d commands of %+v", blocks, commands, b)
 		}
 		run := Run(payload, blocks, commands)
-		if run.BlockCount() != blocks || run.Commands() != commands || run.RawLen() != len(payload) || run.Bytes() != nil {
+		if run.BlockCount() != blocks || run.Commands() != commands || run.RawLen() != len(payload) ||
+			run.Bytes() != nil {
 			t.Fatalf("run %+v", run)
 		}
 	})
@@ -246,10 +249,12 @@ func TestMembershipRoundTrip(t *testing.T) {
 			defer f.Release()
 			SealAccept(f, 1, 1, 1, NewBallot(1, 1), 1, 0)
 			if newer := f.Bytes()[4] == RecordVersionReplicas; newer != (len(m.ReadReplicas) > 0) {
-				t.Fatalf("version %d with %d read replicas: only a build that knows them may read it", f.Bytes()[4], len(m.ReadReplicas))
+				t.Fatalf("version %d with %d read replicas: only a build that knows them may read it", f.Bytes()[4],
+					len(m.ReadReplicas))
 			}
 			b, err := AcceptValue(f)
-			if err != nil || !b.IsMembers() || b.IsNoop() || b.BlockCount() != 0 || !reflect.DeepEqual(b.Membership(), *m) {
+			if err != nil || !b.IsMembers() || b.IsNoop() || b.BlockCount() != 0 ||
+				!reflect.DeepEqual(b.Membership(), *m) {
 				t.Fatalf("%+v, %v", b, err)
 			}
 		}
@@ -275,7 +280,8 @@ func TestMessageRoundTrip(t *testing.T) {
 		f := m.Encode(cluster)
 		defer f.Release()
 		h, err := CheckFrame(f.Bytes())
-		if err != nil || h.Cluster != cluster || h.Group != m.Group || h.From != m.From || h.Kind != m.Kind || h.Size() != f.Len() {
+		if err != nil || h.Cluster != cluster || h.Group != m.Group || h.From != m.From || h.Kind != m.Kind ||
+			h.Size() != f.Len() {
 			t.Fatalf("header %+v, %v", h, err)
 		}
 		var got Message
@@ -285,12 +291,14 @@ func TestMessageRoundTrip(t *testing.T) {
 		if got.Frame != f {
 			t.Fatal("decoded message names another frame")
 		}
-		if !bytes.Equal(got.Value.Bytes(), m.Value.Bytes()) || !bytes.Equal(got.Votes, m.Votes) || !bytes.Equal(got.Data, m.Data) ||
+		if !bytes.Equal(got.Value.Bytes(), m.Value.Bytes()) || !bytes.Equal(got.Votes, m.Votes) ||
+			!bytes.Equal(got.Data, m.Data) ||
 			!bytes.Equal(got.Incarnations, m.Incarnations) {
 			t.Fatalf("value, votes or data differ: %+v", got)
 		}
 		if m.Kind == KindAccept || m.Kind == KindLearn {
-			if v, err := AcceptValue(f); err != nil || !reflect.DeepEqual(v, TrustedValue(f)) || !reflect.DeepEqual(v, got.Value) {
+			if v, err := AcceptValue(f); err != nil || !reflect.DeepEqual(v, TrustedValue(f)) ||
+				!reflect.DeepEqual(v, got.Value) {
 				t.Fatalf("value by AcceptValue %+v, %v; by TrustedValue %+v", v, err, TrustedValue(f))
 			}
 		}
@@ -321,7 +329,8 @@ func TestVotesRoundTrip(t *testing.T) {
 		}
 		it := (&Message{Votes: enc}).IterVotes()
 		for i, want := range votes {
-			if got, ok := it.Next(); !ok || got.Slot != want.Slot || got.Ballot != want.Ballot || !bytes.Equal(got.Value.Bytes(), want.Value.Bytes()) {
+			if got, ok := it.Next(); !ok || got.Slot != want.Slot || got.Ballot != want.Ballot ||
+				!bytes.Equal(got.Value.Bytes(), want.Value.Bytes()) {
 				t.Fatalf("vote %d is %+v, want %+v", i, got, want)
 			}
 		}
@@ -361,8 +370,10 @@ func TestRecordRoundTrip(t *testing.T) {
 		cluster := ClusterID(rapid.Uint64().Draw(t, "cluster"))
 		for _, want := range []Record{
 			PromiseRecord(cluster, group, from, anyBallot(t, "promised"), 7, genIncarnations(t)),
-			SlotPromiseRecord(cluster, group, from, anyBallot(t, "slot promised"), anySlot(t, "slot", 1), 7, genIncarnations(t)),
-			VoteRecord(cluster, group, from, Vote{Slot: anySlot(t, "slot", 1), Ballot: anyBallot(t, "vote"), Value: drawBatch(t)}),
+			SlotPromiseRecord(cluster, group, from, anyBallot(t, "slot promised"), anySlot(t, "slot", 1), 7,
+				genIncarnations(t)),
+			VoteRecord(cluster, group, from, Vote{Slot: anySlot(t, "slot", 1), Ballot: anyBallot(t, "vote"),
+				Value: drawBatch(t)}),
 			TrimRecord(cluster, group, from, anySlot(t, "trimmed", 0)),
 		} {
 			checkRecord(t, want)
@@ -381,7 +392,8 @@ func TestRecordRoundTrip(t *testing.T) {
 		if m.Kind != KindAccept && m.Kind != KindLearn {
 			return
 		}
-		checkRecord(t, Record{Kind: m.Kind, Group: m.Group, Ballot: m.Ballot, Slot: m.Slot, Chosen: m.Chosen, Scope: m.Scope, Frame: m.Encode(cluster)})
+		checkRecord(t, Record{Kind: m.Kind, Group: m.Group, Ballot: m.Ballot, Slot: m.Slot, Chosen: m.Chosen,
+			Scope: m.Scope, Frame: m.Encode(cluster)})
 	})
 }
 
@@ -401,7 +413,8 @@ func TestClientRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := Get(0)
 		defer f.Release()
-		cluster, group, from := ClusterID(rapid.Uint64().Draw(t, "cluster")), GroupID(rapid.Uint32().Draw(t, "group")), NodeID(rapid.Uint32().Draw(t, "from"))
+		cluster, group, from := ClusterID(rapid.Uint64().Draw(t, "cluster")), GroupID(rapid.Uint32().Draw(t, "group")),
+			NodeID(rapid.Uint32().Draw(t, "from"))
 		request := rapid.Uint64().Draw(t, "request")
 		status := Status(rapid.IntRange(0, int(statusEnd)-1).Draw(t, "status"))
 		frame := func(append func()) []byte { // returns the frame that append adds to f, after any earlier frames
@@ -415,19 +428,26 @@ func TestClientRoundTrip(t *testing.T) {
 		}
 		reply := genReply(t, request, status)
 		var gotReply Reply
-		if err := DecodeReply(frame(func() { AppendReply(f, cluster, group, from, &reply) }), &gotReply); err != nil || !sameReply(reply, gotReply) {
+		if err := DecodeReply(frame(func() { AppendReply(f, cluster, group, from, &reply) }), &gotReply); err != nil ||
+			!sameReply(reply, gotReply) {
 			t.Fatalf("sent %+v, decoded %+v, %v", reply, gotReply, err)
 		}
-		query := Query{Request: request, Mode: QueryMode(rapid.IntRange(0, int(queryModeEnd)-1).Draw(t, "mode")), Patience: rapid.Uint64Range(0, PatienceMax).Draw(t, "query patience"), Body: anyBytes(300).Draw(t, "query")}
+		query := Query{Request: request, Mode: QueryMode(rapid.IntRange(0, int(queryModeEnd)-1).Draw(t, "mode")),
+			Patience: rapid.Uint64Range(0, PatienceMax).Draw(t, "query patience"), Body: anyBytes(300).Draw(t, "query")}
 		var gotQuery Query
 		if err := DecodeQuery(frame(func() { AppendQuery(f, cluster, group, &query) }), &gotQuery); err != nil ||
-			gotQuery.Request != query.Request || gotQuery.Mode != query.Mode || !bytes.Equal(gotQuery.Body, query.Body) {
+			gotQuery.Request != query.Request || gotQuery.Mode != query.Mode ||
+			!bytes.Equal(gotQuery.Body, query.Body) {
 			t.Fatalf("sent %+v, decoded %+v, %v", query, gotQuery, err)
 		}
-		answer := Answer{Request: request, Status: status, Leader: from, Slot: anySlot(t, "slot", 0), Epoch: anyBallot(t, "epoch"), Body: anyBytes(300).Draw(t, "answer")}
+		answer := Answer{Request: request, Status: status, Leader: from, Slot: anySlot(t, "slot", 0),
+			Epoch: anyBallot(t, "epoch"), Body: anyBytes(300).Draw(t, "answer")}
 		var gotAnswer Answer
-		if err := DecodeAnswer(frame(func() { AppendAnswer(f, cluster, group, from, &answer) }), &gotAnswer); err != nil ||
-			gotAnswer.Request != request || gotAnswer.Status != status || gotAnswer.Leader != from || gotAnswer.Slot != answer.Slot || gotAnswer.Epoch != answer.Epoch || !bytes.Equal(gotAnswer.Body, answer.Body) {
+		if err := DecodeAnswer(frame(func() { AppendAnswer(f, cluster, group, from, &answer) }),
+			&gotAnswer); err != nil ||
+			gotAnswer.Request != request || gotAnswer.Status != status || gotAnswer.Leader != from ||
+			gotAnswer.Slot != answer.Slot || gotAnswer.Epoch != answer.Epoch ||
+			!bytes.Equal(gotAnswer.Body, answer.Body) {
 			t.Fatalf("sent %+v, decoded %+v, %v", answer, gotAnswer, err)
 		}
 		answers := Answers{Answer: Answer{Request: request, Slot: answer.Slot, Epoch: answer.Epoch}}
@@ -438,7 +458,8 @@ func TestClientRoundTrip(t *testing.T) {
 			queries.Count, answers.Count = queries.Count+1, answers.Count+1
 		}
 		var gotQueries Queries
-		if err := DecodeQueries(frame(func() { AppendQueries(f, cluster, group, &queries) }), &gotQueries); err != nil || !reflect.DeepEqual(queries, gotQueries) {
+		if err := DecodeQueries(frame(func() { AppendQueries(f, cluster, group, &queries) }),
+			&gotQueries); err != nil || !reflect.DeepEqual(queries, gotQueries) {
 			t.Fatalf("sent %+v, decoded %+v, %v", queries, gotQueries, err)
 		}
 		asked := Questions(gotQueries.Body, gotQueries.Count)
@@ -448,7 +469,8 @@ func TestClientRoundTrip(t *testing.T) {
 			}
 		}
 		var gotAnswers Answers
-		if err := DecodeAnswers(frame(func() { AppendAnswers(f, cluster, group, from, &answers) }), &gotAnswers); err != nil || !reflect.DeepEqual(answers, gotAnswers) {
+		if err := DecodeAnswers(frame(func() { AppendAnswers(f, cluster, group, from, &answers) }),
+			&gotAnswers); err != nil || !reflect.DeepEqual(answers, gotAnswers) {
 			t.Fatalf("sent %+v, decoded %+v, %v", answers, gotAnswers, err)
 		}
 		told := gotAnswers.Iter()
@@ -462,8 +484,10 @@ func TestClientRoundTrip(t *testing.T) {
 			Request: request, Status: status, Text: anyBytes(300).Draw(t, "text"),
 		}
 		var gotControl Control
-		if err := DecodeControl(frame(func() { AppendControl(f, cluster, group, from, &control) }), &gotControl); err != nil ||
-			gotControl.Kind != control.Kind || gotControl.Request != request || gotControl.Status != status || !bytes.Equal(gotControl.Text, control.Text) {
+		if err := DecodeControl(frame(func() { AppendControl(f, cluster, group, from, &control) }),
+			&gotControl); err != nil ||
+			gotControl.Kind != control.Kind || gotControl.Request != request || gotControl.Status != status ||
+			!bytes.Equal(gotControl.Text, control.Text) {
 			t.Fatalf("sent %+v, decoded %+v, %v", control, gotControl, err)
 		}
 		enc, _ := genBlock(t)
@@ -472,7 +496,8 @@ func TestClientRoundTrip(t *testing.T) {
 		propose.Append(enc)
 		timeout := rapid.Uint64Range(0, PatienceMax).Draw(t, "patience")
 		SealPropose(propose, cluster, group, request, timeout)
-		if gotRequest, got, b, err := DecodePropose(propose.Bytes()); err != nil || gotRequest != request || got != timeout || !bytes.Equal(b.Bytes(), enc) {
+		if gotRequest, got, b, err := DecodePropose(propose.Bytes()); err != nil || gotRequest != request ||
+			got != timeout || !bytes.Equal(b.Bytes(), enc) {
 			t.Fatalf("proposed request %d, decoded %d, %v", request, gotRequest, err)
 		}
 	})

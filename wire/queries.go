@@ -39,10 +39,13 @@ func DecodeQueries(frame []byte, q *Queries) error {
 		return err
 	}
 	mode, timeout, count := le.Uint64(body[8:]), le.Uint64(body[16:]), le.Uint64(body[24:])
-	if mode >= uint64(queryModeEnd) || timeout > PatienceMax || count == 0 || count > min(BlockCommandsMax, uint64(len(body)-queriesSize)) {
-		return fmt.Errorf("%w: %d Queries of mode %d in %d bytes, timeout %d ns", ErrFormat, count, mode, len(body)-queriesSize, timeout)
+	if mode >= uint64(queryModeEnd) || timeout > PatienceMax || count == 0 ||
+		count > min(BlockCommandsMax, uint64(len(body)-queriesSize)) {
+		return fmt.Errorf("%w: %d Queries of mode %d in %d bytes, timeout %d ns", ErrFormat, count, mode,
+			len(body)-queriesSize, timeout)
 	}
-	*q = Queries{Request: le.Uint64(body), Mode: QueryMode(mode), Patience: timeout, Count: int(count), Body: body[queriesSize:]}
+	*q = Queries{Request: le.Uint64(body), Mode: QueryMode(mode), Patience: timeout, Count: int(count),
+		Body: body[queriesSize:]}
 	return nil
 }
 
@@ -83,7 +86,8 @@ func DecodeAnswers(frame []byte, a *Answers) error {
 	}
 	head.Body = body[answersSize:]
 	count := le.Uint64(body[answerSize:])
-	if count > min(BlockCommandsMax, uint64(len(head.Body)/2)) || (count > 0) != (head.Status == StatusOK) || count == 0 && len(head.Body) > 0 {
+	if count > min(BlockCommandsMax, uint64(len(head.Body)/2)) || (count > 0) != (head.Status == StatusOK) ||
+		count == 0 && len(head.Body) > 0 {
 		return fmt.Errorf("%w: %d Answers of status %v in %d bytes", ErrFormat, count, head.Status, len(head.Body))
 	}
 	*a = Answers{head, int(count)}

@@ -40,7 +40,8 @@ func DecodeRecord(f *Buffer, r *Record) error {
 		return err
 	}
 	r.Ballot, r.Slot, r.Chosen = Ballot(le.Uint64(body)), Slot(le.Uint64(body[8:])), Slot(le.Uint64(body[16:]))
-	if h.From == 0 || h.Group == 0 || !r.Ballot.valid() || r.Slot > SlotMax || r.Chosen > SlotMax || !r.decodeWord(le.Uint64(body[24:])) {
+	if h.From == 0 || h.Group == 0 || !r.Ballot.valid() || r.Slot > SlotMax || r.Chosen > SlotMax ||
+		!r.decodeWord(le.Uint64(body[24:])) {
 		return r.malformed(h.From)
 	}
 	switch h.Kind {
@@ -72,7 +73,8 @@ func (r *Record) decodeWord(word uint64) bool {
 }
 
 func (r *Record) malformed(from NodeID) error {
-	return fmt.Errorf("%w: %v record from node %d of group %d at ballot %v, slot %d, chosen %d", ErrFormat, r.Kind, from, r.Group, r.Ballot, r.Slot, r.Chosen)
+	return fmt.Errorf("%w: %v record from node %d of group %d at ballot %v, slot %d, chosen %d", ErrFormat, r.Kind,
+		from, r.Group, r.Ballot, r.Slot, r.Chosen)
 }
 
 // PromiseRecord returns a record of the promise not to vote for any ballot below b in group g. chosen is the replica's
@@ -80,18 +82,21 @@ func (r *Record) malformed(from NodeID) error {
 // incarnations lists the incarnations known to the replica (see AppendIncarnation), and is nil if no node has ever
 // recovered lost votes.
 func PromiseRecord(c ClusterID, g GroupID, from NodeID, b Ballot, chosen Slot, incarnations []byte) Record {
-	return localRecord(c, Message{Kind: KindRecPromise, Group: g, From: from, Ballot: b, Chosen: chosen, Incarnations: incarnations})
+	return localRecord(c, Message{Kind: KindRecPromise, Group: g, From: from, Ballot: b, Chosen: chosen,
+		Incarnations: incarnations})
 }
 
 // VoteRecord returns the record of another replica's vote that this replica adopted during vote recovery. Promises
 // report it like the replica's own vote, but the replica never acknowledged it to a proposer.
 func VoteRecord(c ClusterID, g GroupID, from NodeID, v Vote) Record {
-	return localRecord(c, Message{Kind: KindRecVote, Group: g, From: from, Ballot: v.Ballot, Slot: v.Slot, Value: v.Value})
+	return localRecord(c, Message{Kind: KindRecVote, Group: g, From: from, Ballot: v.Ballot, Slot: v.Slot,
+		Value: v.Value})
 }
 
 // SlotPromiseRecord is like PromiseRecord, but the promise applies only to slot s.
 func SlotPromiseRecord(c ClusterID, g GroupID, from NodeID, b Ballot, s, chosen Slot, incarnations []byte) Record {
-	return localRecord(c, Message{Kind: KindRecPromise, Group: g, From: from, Ballot: b, Slot: s, Chosen: chosen, Incarnations: incarnations})
+	return localRecord(c, Message{Kind: KindRecPromise, Group: g, From: from, Ballot: b, Slot: s, Chosen: chosen,
+		Incarnations: incarnations})
 }
 
 // TrimRecord returns a record stating that the slots of group g up to and including s are now only in a snapshot.
@@ -130,7 +135,8 @@ func ParseMembers(frame []byte) ([]NodeID, error) {
 		return nil, err
 	}
 	if h.Kind != KindRecMembers || len(frame) != h.Size() {
-		return nil, fmt.Errorf("%w: %v frame of %d bytes is not a valid RecMembers record", ErrFormat, h.Kind, len(frame))
+		return nil, fmt.Errorf("%w: %v frame of %d bytes is not a valid RecMembers record", ErrFormat, h.Kind,
+			len(frame))
 	}
 	body := frame[HeaderSize:]
 	if err := checkMembers(h, body); err != nil {

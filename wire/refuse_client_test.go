@@ -45,7 +45,8 @@ func TestBatchRefusals(t *testing.T) {
 		{"no-op with blocks", set(0, BatchNoop), false},
 		{"compressed no-op", append([]byte{0, CompressS2}, make([]byte, 14)...), false},
 		{"tagged", taggedBatch(plainBatch(block(1, 1, 0, []byte("x"))), 7), true},
-		{"tagged with 0", append([]byte{BatchTagged}, append(plainBatch(block(1, 1, 0, []byte("x")))[1:], make([]byte, 8)...)...), false},
+		{"tagged with 0", append([]byte{BatchTagged},
+			append(plainBatch(block(1, 1, 0, []byte("x")))[1:], make([]byte, 8)...)...), false},
 		{"tagged without a tag", append([]byte{BatchTagged}, plainBatch(block(1, 1, 0, []byte("x")))[1:]...), false},
 		{"tagged no-op", append([]byte{BatchTagged}, make([]byte, 23)...), false},
 		{"tagged and cut", append([]byte{BatchTagged}, make([]byte, 22)...), false},
@@ -64,7 +65,8 @@ func TestBatchRefusals(t *testing.T) {
 		{"compressed beyond the limit", compressed(1, 1, BatchBytesMax+1, bomb), false},
 		{"compressed, more blocks than fit", compressed(32, 1, 1000, zeros), false},
 		{"compressed, more commands than fit", compressed(1, 969, 1000, zeros), false},
-		{"compressed to more than it was", compressed(1, 0, 40, s2.Encode(nil, []byte("0123456789abcdefghijklmnopqrstuvwxyzABCD"))), false},
+		{"compressed to more than it was",
+			compressed(1, 0, 40, s2.Encode(nil, []byte("0123456789abcdefghijklmnopqrstuvwxyzABCD"))), false},
 		{"compressed nothing", compressed(1, 1, 1000, nil), false},
 	} {
 		got, err := ParseBatch(c.p)
@@ -268,13 +270,15 @@ func TestOversizedReply(t *testing.T) {
 	defer f.Release()
 	AppendReply(f, testCluster, 1, 1, &Reply{Request: 7, Count: 1, First: 3, Results: make([]byte, ResultsBytesMax+1)})
 	var r Reply
-	if err := DecodeReply(f.Bytes(), &r); err != nil || r.Status != StatusUnknown || r.Request != 7 || len(r.Results) != 0 {
+	if err := DecodeReply(f.Bytes(), &r); err != nil || r.Status != StatusUnknown || r.Request != 7 ||
+		len(r.Results) != 0 {
 		t.Errorf("reply %+v, %v", r, err)
 	}
 	f.SetBytes(f.Bytes()[:0])
 	AppendAnswer(f, testCluster, 1, 1, &Answer{Request: 7, Slot: 3, Body: make([]byte, QueryBytesMax+1)})
 	var a Answer
-	if err := DecodeAnswer(f.Bytes(), &a); err != nil || a.Status != StatusTooLarge || a.Request != 7 || len(a.Body) != 0 {
+	if err := DecodeAnswer(f.Bytes(), &a); err != nil || a.Status != StatusTooLarge || a.Request != 7 ||
+		len(a.Body) != 0 {
 		t.Errorf("answer %+v, %v", a, err)
 	}
 }

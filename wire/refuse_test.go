@@ -57,14 +57,16 @@ func TestHeaderRefusals(t *testing.T) {
 		{"kind 31", set(5, 31), ErrKind, "31"},
 		{"kind 255", set(5, 255), ErrKind, "255"},
 		{"reserved", set(7, 1), ErrFormat, "reserved"},
-		{"incarnations where none belong", forge(KindReject, 1, 1, 1, make([]byte, MessageSize+12))[:32], ErrTooLong, "44"},
+		{"incarnations where none belong", forge(KindReject, 1, 1, 1, make([]byte, MessageSize+12))[:32],
+			ErrTooLong, "44"},
 		{"incarnations that are not there", set(6, 1), ErrFormat, "at least 44"},
 		{"more incarnations than nodes", set(6, NodesMax+1), ErrFormat, "65 incarnations"},
 		{"length of 4 GiB", set(24, 255, 255, 255, 255), ErrTooLong, "Probe body of 4294967295 bytes, limit 32"},
 		{"length of one more", set(24, MessageSize+1), ErrTooLong, "33"},
 		{"length of one less", set(24, MessageSize-1), ErrFormat, "31"},
 		{"length 0", set(24, 0, 0, 0, 0), ErrFormat, "0 bytes"},
-		{"a first frame of 16 MiB", forge(KindHello, 1, 0, 0, make([]byte, controlSize+HelloBytesMax+1)), ErrTooLong, "Hello"},
+		{"a first frame of 16 MiB", forge(KindHello, 1, 0, 0, make([]byte, controlSize+HelloBytesMax+1)), ErrTooLong,
+			"Hello"},
 	} {
 		h, err := ParseHeader(c.p)
 		if !errors.Is(err, c.want) || !strings.Contains(fmt.Sprint(err), c.says) {
@@ -169,18 +171,23 @@ func TestInvalidMessages(t *testing.T) {
 		{"any with a word", KindAny, message(b, 10, 9, 1), false},
 		{"fast accepted", KindFastAccepted, message(b, 10, 9, AcceptedMax, 1, 0, 0, 0, 0, 0, 0, 1), true},
 		{"fast accepted of nothing", KindFastAccepted, message(b, 10, 9, 0, 1, 0, 0, 0, 0, 0, 0, 1), false},
-		{"fast accepted of too many", KindFastAccepted, message(b, 10, 9, AcceptedMax+1, 1, 0, 0, 0, 0, 0, 0, 1), false},
+		{"fast accepted of too many", KindFastAccepted,
+			message(b, 10, 9, AcceptedMax+1, 1, 0, 0, 0, 0, 0, 0, 1), false},
 		{"fast accepted without a tag", KindFastAccepted, message(b, 10, 9, 1, 0, 0, 0, 0, 0, 0, 0, 0), false},
-		{"fast accepted with the last tag", KindFastAccepted, message(b, 10, 9, 1, 255, 255, 255, 255, 255, 255, 255, 255), true},
-		{"fast accepted beyond the last tag", KindFastAccepted, message(b, 10, 9, 2, 255, 255, 255, 255, 255, 255, 255, 255), false},
-		{"fast accepted beyond the last slot", KindFastAccepted, message(b, SlotMax-1, 9, 3, 1, 0, 0, 0, 0, 0, 0, 1), false},
+		{"fast accepted with the last tag", KindFastAccepted,
+			message(b, 10, 9, 1, 255, 255, 255, 255, 255, 255, 255, 255), true},
+		{"fast accepted beyond the last tag", KindFastAccepted,
+			message(b, 10, 9, 2, 255, 255, 255, 255, 255, 255, 255, 255), false},
+		{"fast accepted beyond the last slot", KindFastAccepted,
+			message(b, SlotMax-1, 9, 3, 1, 0, 0, 0, 0, 0, 0, 1), false},
 		{"fast chosen", KindFastChosen, message(b, 10, 9, 3, 1, 0, 0, 0, 0, 0, 0, 1), true},
 		{"fast chosen at no ballot", KindFastChosen, message(0, 10, 9, 3, 1, 0, 0, 0, 0, 0, 0, 1), false},
 
 		{"heartbeat", KindHeartbeat, message(b, 0, 0, top, beat(StampMax, LeaseSpanMax)...), true},
 		{"heartbeat without a ballot", KindHeartbeat, message(0, 0, 0, 1, beat(0, 0)...), false},
 		{"heartbeat for too long a lease", KindHeartbeat, message(b, 0, 0, 1, beat(0, LeaseSpanMax+1)...), false},
-		{"heartbeat ack of a time that overflows", KindHeartbeatAck, message(b, 0, 0, 1, beat(StampMax+1, 1)...), false},
+		{"heartbeat ack of a time that overflows", KindHeartbeatAck,
+			message(b, 0, 0, 1, beat(StampMax+1, 1)...), false},
 		{"heartbeat without its tail", KindHeartbeat, message(b, 0, 0, 1), false},
 		{"lease", KindLease, message(b, 3, 0, 0, lease(LeasePropose, LeaseSpanMax)...), true},
 		{"lease of nothing", KindLease, message(b, 0, 0, 0, lease(LeasePropose, 1)...), false},
@@ -219,21 +226,26 @@ func TestInvalidMessages(t *testing.T) {
 		{"members", KindMembers, message(0, 10, 9, 0, AppendMembership(nil, goldenMembership())...), true},
 		{"members, none known", KindMembers, message(0, 0, 9, 0, AppendMembership(nil, &Membership{})...), true},
 		{"members at a ballot", KindMembers, message(b, 10, 9, 0, AppendMembership(nil, goldenMembership())...), false},
-		{"members and more", KindMembers, message(0, 10, 9, 0, append(AppendMembership(nil, goldenMembership()), 0)...), false},
+		{"members and more", KindMembers,
+			message(0, 10, 9, 0, append(AppendMembership(nil, goldenMembership()), 0)...), false},
 		{"members cut", KindMembers, message(0, 10, 9, 0, AppendMembership(nil, goldenMembership())[:50]...), false},
-		{"members beyond the last slot", KindMembers, message(0, 10, 9, 0, membershipBody(SlotMax+1, 3, 1, 2)...), false},
+		{"members beyond the last slot", KindMembers,
+			message(0, 10, 9, 0, membershipBody(SlotMax+1, 3, 1, 2)...), false},
 		{"members in disorder", KindMembers, message(0, 10, 9, 0, membershipBody(1, 3, 2, 1)...), false},
 		{"a member twice", KindMembers, message(0, 10, 9, 0, membershipBody(1, 3, 2, 2)...), false},
 		{"member 0", KindMembers, message(0, 10, 9, 0, membershipBody(1, 3, 0, 1)...), false},
 		{"a member above the highest id", KindMembers, message(0, 10, 9, 0, membershipBody(1, 3, 1, 4)...), false},
 		{"members and a read replica", KindMembers, message(0, 10, 9, 0, replicaBody(1, 2, 4, 3)...), true},
 		{"a member that is a read replica", KindMembers, message(0, 10, 9, 0, replicaBody(1, 2, 4, 2)...), false},
-		{"64 members and a read replica", KindMembers, message(0, 10, 9, 0, replicaBody(append(ascending(64), 65)...)...), false},
+		{"64 members and a read replica", KindMembers,
+			message(0, 10, 9, 0, replicaBody(append(ascending(64), 65)...)...), false},
 		{"65 members", KindMembers, message(0, 10, 9, 0, membershipBody(1, 100, ascending(65)...)...), false},
 		{"change", KindAccept, message(b, 10, 9, 0, changeBatch(membershipBody(0, 3, 1, 2))...), true},
 		{"change to no members", KindAccept, message(b, 10, 9, 0, changeBatch(membershipBody(0, 3))...), false},
-		{"change that says its slot", KindAccept, message(b, 10, 9, 0, changeBatch(membershipBody(1, 3, 1, 2))...), false},
-		{"change and more", KindAccept, message(b, 10, 9, 0, changeBatch(append(membershipBody(0, 3, 1, 2), 0))...), false},
+		{"change that says its slot", KindAccept,
+			message(b, 10, 9, 0, changeBatch(membershipBody(1, 3, 1, 2))...), false},
+		{"change and more", KindAccept,
+			message(b, 10, 9, 0, changeBatch(append(membershipBody(0, 3, 1, 2), 0))...), false},
 		{"change with blocks", KindAccept, message(b, 10, 9, 0, func() []byte {
 			p := changeBatch(membershipBody(0, 3, 1, 2))
 			p[2] = 1
@@ -307,8 +319,10 @@ func TestEncodeRefuses(t *testing.T) {
 	mustPanic(t, "members in disorder", func() { MembersRecord(testCluster, 1, []NodeID{2, 1}) })
 	mustPanic(t, "no members", func() { MembersRecord(testCluster, 1, nil) })
 	mustPanic(t, "member 0", func() { MembersRecord(testCluster, 1, []NodeID{0, 1}) })
-	mustPanic(t, "batch of 65536 blocks", func() { PutBatchHeader(make([]byte, 16), BatchBlocks, CompressNone, 1<<16, 0, 1<<22, 1<<22) })
-	mustPanic(t, "batch that compression made longer", func() { PutBatchHeader(make([]byte, 16), BatchBlocks, CompressS2, 1, 1, 40, 41) })
+	mustPanic(t, "batch of 65536 blocks",
+		func() { PutBatchHeader(make([]byte, 16), BatchBlocks, CompressNone, 1<<16, 0, 1<<22, 1<<22) })
+	mustPanic(t, "batch that compression made longer",
+		func() { PutBatchHeader(make([]byte, 16), BatchBlocks, CompressS2, 1, 1, 40, 41) })
 	mustPanic(t, "session in slot 2^48", func() { NewSessionID(SlotMax+1, 0) })
 	mustPanic(t, "query beyond its limit", func() {
 		f := Get(0)
@@ -345,7 +359,8 @@ func TestBlockRefusals(t *testing.T) {
 		{"numbers that wrap round", header(1, 1<<64-1, 2, 2, 2), false},
 	} {
 		b, n, err := ParseBlock(c.p)
-		if (err == nil) != c.ok || err == nil && n != len(b.Bytes()) || err != nil && (n != 0 || !errors.Is(err, ErrFormat)) {
+		if (err == nil) != c.ok || err == nil && n != len(b.Bytes()) ||
+			err != nil && (n != 0 || !errors.Is(err, ErrFormat)) {
 			t.Errorf("%s: %d, %v", c.what, n, err)
 		}
 	}

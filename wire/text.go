@@ -18,7 +18,8 @@ func (m *Message) text(value func(Batch) string) string {
 	case KindHealRequest:
 		return fmt.Sprintf("HealRequest from slot %d", m.Slot)
 	case KindPromise, KindHealReply:
-		s := fmt.Sprintf("%v %v from slot %d, part %d of %d, chosen %d, votes [", m.Kind, m.Ballot, m.Slot, m.Part+1, m.Parts, m.Chosen)
+		s := fmt.Sprintf("%v %v from slot %d, part %d of %d, chosen %d, votes [", m.Kind, m.Ballot, m.Slot, m.Part+1,
+			m.Parts, m.Chosen)
 		if m.First == m.Slot && m.Last == m.Slot && m.Parts == 1 {
 			s = fmt.Sprintf("%v %v in slot %d, votes [", m.Kind, m.Ballot, m.Slot)
 		}

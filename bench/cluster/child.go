@@ -25,11 +25,12 @@ func startChild(ctx context.Context, m *Member, nc NodeConfig) (runner, error) {
 		args = append(args, "--pprof", "127.0.0.1:0")
 	}
 	name := fmt.Sprintf("node %d", m.node)
-	p, err := startProcess(name, m.cluster.config.Binary, args, WithProcs(ChildEnv(os.Environ()), m.cluster.config.Procs), logPath(m), func(p *process) {
-		if p.exitedUnexpectedly() {
-			m.cluster.fail(p.exitError())
-		}
-	})
+	p, err := startProcess(name, m.cluster.config.Binary, args,
+		WithProcs(ChildEnv(os.Environ()), m.cluster.config.Procs), logPath(m), func(p *process) {
+			if p.exitedUnexpectedly() {
+				m.cluster.fail(p.exitError())
+			}
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +47,8 @@ func startChild(ctx context.Context, m *Member, nc NodeConfig) (runner, error) {
 // ChildEnv returns environ without the PAXBENCH_ variables. Those settings are meant for the parent process; a child
 // receives its settings as flags.
 func ChildEnv(environ []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return strings.HasPrefix(entry, "PAXBENCH_") })
+	return slices.DeleteFunc(slices.Clone(environ),
+		func(entry string) bool { return strings.HasPrefix(entry, "PAXBENCH_") })
 }
 
 func (c child) kill() error                    { return c.p.kill() }

@@ -98,7 +98,8 @@ func StartHelpers(ctx context.Context, binary, dir string, n int, args func(i in
 	}
 	for i := range n {
 		name, log := fmt.Sprintf("helper %d", i+1), filepath.Join(dir, fmt.Sprintf("helper%d.log", i+1))
-		p, err := startProcess(name, cmp.Or(binary, SelfBinary), args(i, h.Addrs()), ChildEnv(os.Environ()), log, func(*process) {})
+		p, err := startProcess(name, cmp.Or(binary, SelfBinary), args(i, h.Addrs()), ChildEnv(os.Environ()), log,
+			func(*process) {})
 		if err != nil {
 			return nil, errors.Join(err, h.Close())
 		}

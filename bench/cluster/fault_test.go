@@ -17,25 +17,32 @@ import (
 // fault would run a different experiment from the one reported.
 func TestParseFault(t *testing.T) {
 	for spec, want := range map[string]Fault{
-		"kill:leader@10s+5s":       {Kind: Kill, Target: "leader", At: 10 * time.Second, For: 5 * time.Second},
-		"kill@10s+5s":              {Kind: Kill, Target: "leader", At: 10 * time.Second, For: 5 * time.Second},
-		"pause:follower@0s+250ms":  {Kind: Pause, Target: "follower", For: 250 * time.Millisecond},
-		"kill:node2@1m+1s":         {Kind: Kill, Target: "node2", At: time.Minute, For: time.Second},
-		"kill:2@1m+1s":             {Kind: Kill, Target: "node2", At: time.Minute, For: time.Second},
-		"kill:node3/1/3@1m+1s":     {Kind: Kill, Target: "node1/node3", At: time.Minute, For: time.Second},
-		"kill:all@1s+1s":           {Kind: Kill, Target: "all", At: time.Second, For: time.Second},
-		"power@1s+1s":              {Kind: Power, At: time.Second, For: time.Second},
-		"restart:follower@1s":      {Kind: Restart, Target: "follower", At: time.Second},
-		"rolling@1s+9s":            {Kind: Rolling, Target: "all", At: time.Second, For: 9 * time.Second},
-		"partition:minority@1s+1s": {Kind: Partition, Target: "minority", Params: Params{How: proxy.Hold}, At: time.Second, For: time.Second},
-		"partition:how=swallow,clients=yes@1s+1s": {Kind: Partition, Target: "leader", Params: Params{How: proxy.Swallow, Clients: true},
+		"kill:leader@10s+5s":      {Kind: Kill, Target: "leader", At: 10 * time.Second, For: 5 * time.Second},
+		"kill@10s+5s":             {Kind: Kill, Target: "leader", At: 10 * time.Second, For: 5 * time.Second},
+		"pause:follower@0s+250ms": {Kind: Pause, Target: "follower", For: 250 * time.Millisecond},
+		"kill:node2@1m+1s":        {Kind: Kill, Target: "node2", At: time.Minute, For: time.Second},
+		"kill:2@1m+1s":            {Kind: Kill, Target: "node2", At: time.Minute, For: time.Second},
+		"kill:node3/1/3@1m+1s":    {Kind: Kill, Target: "node1/node3", At: time.Minute, For: time.Second},
+		"kill:all@1s+1s":          {Kind: Kill, Target: "all", At: time.Second, For: time.Second},
+		"power@1s+1s":             {Kind: Power, At: time.Second, For: time.Second},
+		"restart:follower@1s":     {Kind: Restart, Target: "follower", At: time.Second},
+		"rolling@1s+9s":           {Kind: Rolling, Target: "all", At: time.Second, For: 9 * time.Second},
+		"partition:minority@1s+1s": {Kind: Partition, Target: "minority", Params: Params{How: proxy.Hold},
 			At: time.Second, For: time.Second},
-		"asym:2:dir=in@1s+1s": {Kind: Asym, Target: "node2", Params: Params{How: proxy.Hold, Dir: "in"}, At: time.Second, For: time.Second},
+		"partition:how=swallow,clients=yes@1s+1s": {Kind: Partition, Target: "leader",
+			Params: Params{How: proxy.Swallow, Clients: true},
+			At:     time.Second, For: time.Second},
+		"asym:2:dir=in@1s+1s": {Kind: Asym, Target: "node2", Params: Params{How: proxy.Hold, Dir: "in"},
+			At: time.Second, For: time.Second},
 		"slow-link:latency=5ms,jitter=2ms,bandwidth=1MiB,reset=1s@1s+1s": {Kind: SlowLink, Target: "all",
-			Params: Params{Latency: 5 * time.Millisecond, Jitter: 2 * time.Millisecond, Bandwidth: 1 << 20, Reset: time.Second}, At: time.Second, For: time.Second},
-		"slow-fsync:all:latency=7ms@1s+1s": {Kind: SlowFsync, Target: "all", Params: Params{Latency: 7 * time.Millisecond}, At: time.Second, For: time.Second},
-		"disk-full:full=grow@1s+1s":        {Kind: DiskFull, Target: "leader", Params: Params{Full: disk.FullGrow}, At: time.Second, For: time.Second},
-		"overload:x=2.5@1s+1s":             {Kind: Overload, Params: Params{Factor: 2.5}, At: time.Second, For: time.Second},
+			Params: Params{Latency: 5 * time.Millisecond, Jitter: 2 * time.Millisecond, Bandwidth: 1 << 20,
+				Reset: time.Second}, At: time.Second, For: time.Second},
+		"slow-fsync:all:latency=7ms@1s+1s": {Kind: SlowFsync, Target: "all",
+			Params: Params{Latency: 7 * time.Millisecond}, At: time.Second, For: time.Second},
+		"disk-full:full=grow@1s+1s": {Kind: DiskFull, Target: "leader", Params: Params{Full: disk.FullGrow},
+			At: time.Second, For: time.Second},
+		"overload:x=2.5@1s+1s": {Kind: Overload, Params: Params{Factor: 2.5}, At: time.Second,
+			For: time.Second},
 	} {
 		got, err := ParseFault(spec)
 		if err != nil || got != want {
@@ -72,7 +79,8 @@ func TestParseFault(t *testing.T) {
 		"overload:x=NaN@1s+1s":             "above 0",
 		"disk-full:full=half@1s+1s":        "there are write, grow",
 	} {
-		if _, err := ParseFault(spec); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), faultForm) {
+		if _, err := ParseFault(spec); err == nil || !strings.Contains(err.Error(), want) ||
+			!strings.Contains(err.Error(), faultForm) {
 			t.Errorf("%q: error %v, want one with %q and the form", spec, err, want)
 		}
 	}
@@ -200,7 +208,8 @@ func TestInjectorGivesUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer port.Release()
-	i := Injector{Cluster: &Cluster{id: 7, members: []*Member{{node: 1, addr: port.Addr}}}, Faults: []Fault{{Kind: Overload, For: time.Millisecond}}}
+	i := Injector{Cluster: &Cluster{id: 7, members: []*Member{{node: 1, addr: port.Addr}}},
+		Faults: []Fault{{Kind: Overload, For: time.Millisecond}}}
 	if err := i.Run(t.Context(), time.Now(), nil); err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,8 @@ func Why(err error) string {
 		return transport.ErrNoTLS.Error()
 	case errors.As(err, &dial) && dial.Op == "dial" && dial.Timeout():
 		return "no connection in time"
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) &&
+		timeout.Timeout():
 		return "connected, but no answer in time"
 	case errors.As(err, &lookup):
 		return lookup.Err
@@ -361,7 +362,8 @@ func (s *search) found() *Found {
 		case i < 0:
 			f.Notes = append(f.Notes, fmt.Sprintf("%s is node %d, which is not a member of the cluster", addr, a.node))
 		default:
-			f.Notes = append(f.Notes, fmt.Sprintf("%s is node %d, the same node as %s; it is counted once", addr, a.node, all[i].Addr))
+			f.Notes = append(f.Notes, fmt.Sprintf("%s is node %d, the same node as %s; it is counted once", addr,
+				a.node, all[i].Addr))
 		}
 	}
 	return f

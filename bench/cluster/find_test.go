@@ -43,7 +43,8 @@ func TestFind(t *testing.T) {
 			t.Errorf("%+v", m)
 		}
 	}
-	if len(f.Members) != 3 || len(f.Notes) != 2 || !strings.Contains(f.Notes[0], "localhost") || !strings.Contains(f.Notes[1], deadAddr) {
+	if len(f.Members) != 3 || len(f.Notes) != 2 || !strings.Contains(f.Notes[0], "localhost") ||
+		!strings.Contains(f.Notes[1], deadAddr) {
 		t.Errorf("%d members, notes %q", len(f.Members), f.Notes)
 	}
 
@@ -53,13 +54,15 @@ func TestFind(t *testing.T) {
 	if f, err = Find(t.Context(), c.ID(), []string{c.Member(2).Addr()}); err != nil {
 		t.Fatal(err)
 	}
-	if m := f.Members[2]; len(f.Members) != 3 || m.Err == nil || m.Node != 3 || m.Addr != c.Member(3).Addr() || m.Why() != "connection refused" {
+	if m := f.Members[2]; len(f.Members) != 3 || m.Err == nil || m.Node != 3 || m.Addr != c.Member(3).Addr() ||
+		m.Why() != "connection refused" {
 		t.Errorf("down: %+v", f.Members)
 	}
 	if slices.ContainsFunc(f.Members[:2], func(m Replica) bool { return m.Err != nil }) {
 		t.Errorf("up: %+v", f.Members)
 	}
-	if _, err := Find(t.Context(), c.ID(), []string{deadAddr}); err == nil || !strings.Contains(err.Error(), deadAddr+": connection refused") {
+	if _, err := Find(t.Context(), c.ID(), []string{deadAddr}); err == nil ||
+		!strings.Contains(err.Error(), deadAddr+": connection refused") {
 		t.Errorf("no node at the address: %v", err)
 	}
 }
@@ -76,7 +79,8 @@ func TestFindTwoClusters(t *testing.T) {
 		}
 		defer port.Release()
 		n, err := NodeConfig{
-			Node: 1, Cluster: 7, Listen: port.Addr, Peers: map[wire.NodeID]string{1: port.Addr}, Dir: t.TempDir(), Bootstrap: true, Settings: Settings{SegmentBytes: 1 << 20},
+			Node: 1, Cluster: 7, Listen: port.Addr, Peers: map[wire.NodeID]string{1: port.Addr}, Dir: t.TempDir(),
+			Bootstrap: true, Settings: Settings{SegmentBytes: 1 << 20},
 		}.Open(slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
@@ -84,7 +88,8 @@ func TestFindTwoClusters(t *testing.T) {
 		defer n.Close()
 		addrs = append(addrs, port.Addr)
 	}
-	if _, err := Find(t.Context(), 7, addrs); err == nil || !strings.Contains(err.Error(), "two clusters have this id") {
+	if _, err := Find(t.Context(), 7, addrs); err == nil ||
+		!strings.Contains(err.Error(), "two clusters have this id") {
 		t.Errorf("%v", err)
 	}
 }

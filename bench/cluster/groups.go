@@ -22,7 +22,8 @@ func (n Nodes) AllGroups() []wire.GroupID {
 }
 
 // EachGroup dials addr once and calls fn for each of the groups, with bounded concurrency. It stops at the first error.
-func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID, fn func(ctx context.Context, at int, node *client.Node) error) error {
+func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID,
+	fn func(ctx context.Context, at int, node *client.Node) error) error {
 	dialing, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	node, err := n.Dial(dialing, addr, 0)
@@ -30,7 +31,8 @@ func (n Nodes) EachGroup(ctx context.Context, addr string, groups []wire.GroupID
 		return err
 	}
 	defer node.Close()
-	return EachOf(ctx, len(groups), maxConcurrentQueries, func(ctx context.Context, at int) error { return fn(ctx, at, node) })
+	return EachOf(ctx, len(groups), maxConcurrentQueries,
+		func(ctx context.Context, at int) error { return fn(ctx, at, node) })
 }
 
 // maxConcurrentQueries limits the number of requests in flight to one node.
@@ -141,7 +143,8 @@ func (n Nodes) Leaders(ctx context.Context) ([]wire.NodeID, error) {
 			return leaders, nil
 		}
 		if waited := pause(ctx, pollEvery); waited != nil {
-			return leaders, fmt.Errorf("cluster: %d of %d groups have no leader: %w", missing, n.Groups, errors.Join(err, waited))
+			return leaders, fmt.Errorf("cluster: %d of %d groups have no leader: %w", missing, n.Groups,
+				errors.Join(err, waited))
 		}
 	}
 }
@@ -212,7 +215,8 @@ func (n Nodes) LedWithout(ctx context.Context, gone wire.NodeID, remove func() e
 			return nil
 		}
 		if waited := pause(ctx, pollEvery); waited != nil {
-			return fmt.Errorf("cluster: without node %d, %d of %d groups have no leader: %w", gone, max(n.Groups, 1)-len(led), max(n.Groups, 1), errors.Join(err, waited))
+			return fmt.Errorf("cluster: without node %d, %d of %d groups have no leader: %w", gone,
+				max(n.Groups, 1)-len(led), max(n.Groups, 1), errors.Join(err, waited))
 		}
 	}
 }

@@ -79,7 +79,8 @@ func (i *Injector) one(ctx, watching context.Context, f Fault, rng *rand.Rand, s
 	if err != nil {
 		return err
 	}
-	done := Injected{Fault: f, Nodes: f.victims(leader, len(i.Cluster.members), rng), LeaderBefore: leader, Struck: time.Now()}
+	done := Injected{Fault: f, Nodes: f.victims(leader, len(i.Cluster.members), rng), LeaderBefore: leader,
+		Struck: time.Now()}
 	n := &activeFault{Injected: &done, i: i, ctx: ctx, loadDone: stop, rng: rng}
 	if k.inject != nil {
 		if err := k.inject(n); err != nil {

@@ -63,7 +63,8 @@ func (m *Member) Start(ctx context.Context) error {
 	}
 	nc := NodeConfig{
 		Node: m.node, Cluster: m.cluster.id, Listen: m.addr, Dir: m.dir, Bootstrap: !m.booted,
-		Peers: map[wire.NodeID]string{}, PeerAddrs: m.cluster.peerAddrs(m.node), Settings: m.cluster.config.Settings, TLS: m.tls,
+		Peers: map[wire.NodeID]string{}, PeerAddrs: m.cluster.peerAddrs(m.node), Settings: m.cluster.config.Settings,
+		TLS: m.tls,
 	}
 	for i, addr := range m.cluster.ClientAddrs() {
 		nc.Peers[wire.NodeID(i+1)] = addr

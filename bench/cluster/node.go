@@ -48,7 +48,8 @@ type Settings struct {
 // so that a recorded configuration still says what ran after those defaults change.
 func DefaultSettings() Settings {
 	return Settings{
-		Mode: "multi", Backoff: "random", Learn: "one", Quorums: "majority", Auxiliary: "none", StateMachine: "kv", Fsync: "always", BatchBytes: 1 << 20, Window: 32, Compress: "none",
+		Mode: "multi", Backoff: "random", Learn: "one", Quorums: "majority", Auxiliary: "none", StateMachine: "kv",
+		Fsync: "always", BatchBytes: 1 << 20, Window: 32, Compress: "none",
 		SnapshotBytes: 64 << 20, RetainBytes: 64 << 20, SegmentBytes: 64 << 20,
 	}
 }
@@ -244,11 +245,14 @@ func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
 		return nil, err
 	}
 	config := engine.Config{
-		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir, Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join, Unattended: c.Unattended, Prefer: c.Prefer,
+		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir,
+		Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join,
+		Unattended: c.Unattended, Prefer: c.Prefer,
 		NewStateMachine: machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
 		BatchDelay: c.Settings.BatchDelay, Compress: c.Settings.Compress == "s2",
-		SnapshotBytes: c.Settings.share(c.Settings.SnapshotBytes), RetainBytes: c.Settings.share(c.Settings.RetainBytes),
-		Groups: c.Settings.Groups, GroupsFixed: true,
+		SnapshotBytes: c.Settings.share(c.Settings.SnapshotBytes),
+		RetainBytes:   c.Settings.share(c.Settings.RetainBytes),
+		Groups:        c.Settings.Groups, GroupsFixed: true,
 		SegmentBytes: c.Settings.SegmentBytes, Lease: c.Settings.Lease, Logger: logger, Version: version(),
 	}
 	if err := c.Settings.protocol(&config); err != nil {

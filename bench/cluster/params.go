@@ -78,8 +78,11 @@ var params = []param{
 			p.Clients = v == "yes"
 			return nil
 		}},
-	{"latency", "the delay to add, as in 5ms", durationGet(func(p *Params) *time.Duration { return &p.Latency }), durationSet(func(p *Params) *time.Duration { return &p.Latency })},
-	{"jitter", "the maximum additional random delay, as in 2ms", durationGet(func(p *Params) *time.Duration { return &p.Jitter }), durationSet(func(p *Params) *time.Duration { return &p.Jitter })},
+	{"latency", "the delay to add, as in 5ms", durationGet(func(p *Params) *time.Duration { return &p.Latency }),
+		durationSet(func(p *Params) *time.Duration { return &p.Latency })},
+	{"jitter", "the maximum additional random delay, as in 2ms",
+		durationGet(func(p *Params) *time.Duration { return &p.Jitter }),
+		durationSet(func(p *Params) *time.Duration { return &p.Jitter })},
 	{"bandwidth", "bytes per second in each direction, as in 1MiB",
 		func(p *Params) string {
 			if p.Bandwidth == 0 {
@@ -95,7 +98,9 @@ var params = []param{
 			p.Bandwidth = n
 			return err
 		}},
-	{"reset", "the mean time between connection resets on each link, as in 500ms", durationGet(func(p *Params) *time.Duration { return &p.Reset }), durationSet(func(p *Params) *time.Duration { return &p.Reset })},
+	{"reset", "the mean time between connection resets on each link, as in 500ms",
+		durationGet(func(p *Params) *time.Duration { return &p.Reset }),
+		durationSet(func(p *Params) *time.Duration { return &p.Reset })},
 	{"full", "write (all writes fail) or grow (only writes that need new space fail)",
 		func(p *Params) string { return string(p.Full) },
 		func(p *Params, v string) error {

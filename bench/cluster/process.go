@@ -69,7 +69,8 @@ func startProcess(name, binary string, args, env []string, logPath string, onExi
 	if err != nil {
 		return nil, fmt.Errorf("cluster: %s: %w", name, err)
 	}
-	p := &process{name: name, cmd: cmd, control: piped.In, logPath: logPath, ready: make(chan Ready, 1), answers: make(chan disk.Answer, 1), exited: make(chan struct{})}
+	p := &process{name: name, cmd: cmd, control: piped.In, logPath: logPath, ready: make(chan Ready, 1),
+		answers: make(chan disk.Answer, 1), exited: make(chan struct{})}
 	go p.readOutput(piped.Out)
 	go p.reap(piped.Ended, onExit)
 	return p, nil

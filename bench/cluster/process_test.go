@@ -239,7 +239,8 @@ func TestBrokenDiskEndsNodeAtOnce(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%+v: %v", conditions, err)
 		}
-		if _, words, err := c.Member(1).MendDisk(context.Background(), 30*time.Second); err != nil || !strings.Contains(words, "the disk is on fire") {
+		if _, words, err := c.Member(1).MendDisk(context.Background(), 30*time.Second); err != nil ||
+			!strings.Contains(words, "the disk is on fire") {
 			t.Errorf("exit message %q, error %v", words, err)
 		}
 		select {

@@ -24,6 +24,7 @@ func WithProcs(environ []string, n int) []string {
 	if n == 0 {
 		return environ
 	}
-	environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return strings.HasPrefix(entry, ProcsVariable+"=") })
+	environ = slices.DeleteFunc(slices.Clone(environ),
+		func(entry string) bool { return strings.HasPrefix(entry, ProcsVariable+"=") })
 	return append(environ, fmt.Sprintf("%s=%d", ProcsVariable, n))
 }

@@ -241,9 +241,11 @@ func (n Nodes) CaughtUp(ctx context.Context, node wire.NodeID) error {
 		}
 		if waited := pause(ctx, pollEvery); waited != nil {
 			if errs[0] != nil {
-				return fmt.Errorf("cluster: node %d could not be confirmed as caught up in %d groups: %w", node, late, errors.Join(errs[0], waited))
+				return fmt.Errorf("cluster: node %d could not be confirmed as caught up in %d groups: %w", node, late,
+					errors.Join(errs[0], waited))
 			}
-			return fmt.Errorf("cluster: node %d has applied slot %d of %d in group %d: %w", node, all[0].Applied, targets[0], open[0], waited)
+			return fmt.Errorf("cluster: node %d has applied slot %d of %d in group %d: %w", node, all[0].Applied,
+				targets[0], open[0], waited)
 		}
 	}
 }

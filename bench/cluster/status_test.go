@@ -21,12 +21,17 @@ func TestLeaderOf(t *testing.T) {
 		errs []error
 		want wire.NodeID
 	}{
-		"steady":        {[]engine.Status{node(1, 2, "follower", 0), node(2, 2, "leader", 3), node(3, 2, "follower", 0)}, ok, 2},
-		"two claims":    {[]engine.Status{node(1, 1, "leader", 3), node(2, 2, "leader", 4), node(3, 2, "follower", 0)}, ok, 2},
-		"no majority":   {[]engine.Status{node(1, 1, "leader", 3), node(2, 0, "follower", 0), node(3, 0, "follower", 0)}, ok, 0},
-		"leader down":   {[]engine.Status{node(1, 2, "follower", 0), {}, node(3, 2, "follower", 0)}, []error{nil, gone, nil}, 0},
-		"follower down": {[]engine.Status{{}, node(2, 2, "leader", 3), node(3, 2, "follower", 0)}, []error{gone, nil, nil}, 2},
-		"alone":         {[]engine.Status{node(1, 1, "leader", 1)}, []error{nil}, 1},
+		"steady": {[]engine.Status{node(1, 2, "follower", 0), node(2, 2, "leader", 3),
+			node(3, 2, "follower", 0)}, ok, 2},
+		"two claims": {[]engine.Status{node(1, 1, "leader", 3), node(2, 2, "leader", 4),
+			node(3, 2, "follower", 0)}, ok, 2},
+		"no majority": {[]engine.Status{node(1, 1, "leader", 3), node(2, 0, "follower", 0),
+			node(3, 0, "follower", 0)}, ok, 0},
+		"leader down": {[]engine.Status{node(1, 2, "follower", 0), {}, node(3, 2, "follower", 0)},
+			[]error{nil, gone, nil}, 0},
+		"follower down": {[]engine.Status{{}, node(2, 2, "leader", 3), node(3, 2, "follower", 0)},
+			[]error{gone, nil, nil}, 2},
+		"alone": {[]engine.Status{node(1, 1, "leader", 1)}, []error{nil}, 1},
 	} {
 		if got := leaderOf(c.all, c.errs); got != c.want {
 			t.Errorf("%s: node %d, want %d", name, got, c.want)

@@ -107,7 +107,8 @@ func (f Fault) checkTarget(nodes int) error {
 
 // byRole reports whether the target depends on which node is the leader.
 func (f Fault) byRole() bool {
-	return slices.Contains([]string{TargetLeader, TargetFollower, TargetFollowers, TargetMinority, TargetHalf}, f.Target)
+	return slices.Contains([]string{TargetLeader, TargetFollower, TargetFollowers, TargetMinority, TargetHalf},
+		f.Target)
 }
 
 // victims resolves the target to nodes, given the current leader. Followers are picked using rng, so the same seed

@@ -27,10 +27,13 @@ func synthetic(rng *rand.Rand, speed float64) *result.Result {
 		SchemaVersion: 1, Validity: result.Validity{Verdict: result.Valid},
 		Safety:     result.Safety{Verdict: result.OK, Linearizable: result.Unchecked},
 		Throughput: result.Throughput{OpsPerSec: rate, Ops: uint64(rate)},
-		Latency:    result.Latencies{Response: result.Latency{P50: int64(2e9 / rate), P90: int64(p99), P99: int64(p99), P999: int64(p99), Max: int64(p99), Count: 1000}},
+		Latency: result.Latencies{Response: result.Latency{P50: int64(2e9 / rate), P90: int64(p99), P99: int64(p99),
+			P999: int64(p99), Max: int64(p99), Count: 1000}},
 		Cost: result.Cost{
-			CPU: 2000 / speed * math.Exp(0.03*rng.NormFloat64()), WALBytes: 84.5 + 0.02*rng.NormFloat64(), NetBytes: 60 + 0.2*rng.NormFloat64(),
-			Fsyncs: 0.002 * math.Exp(0.1*rng.NormFloat64()), Messages: 0.008 * math.Exp(0.05*rng.NormFloat64()), Allocs: 0.03 * math.Exp(0.5*rng.NormFloat64()),
+			CPU: 2000 / speed * math.Exp(0.03*rng.NormFloat64()), WALBytes: 84.5 + 0.02*rng.NormFloat64(),
+			NetBytes: 60 + 0.2*rng.NormFloat64(),
+			Fsyncs:   0.002 * math.Exp(0.1*rng.NormFloat64()), Messages: 0.008 * math.Exp(0.05*rng.NormFloat64()),
+			Allocs: 0.03 * math.Exp(0.5*rng.NormFloat64()),
 		},
 		Nodes:  []result.Node{{Node: 1, Commands: uint64(rate)}},
 		Stages: result.Stages{Batch: result.Latency{Count: int64(rate / 900 * math.Exp(0.03*rng.NormFloat64()))}},
@@ -40,7 +43,9 @@ func synthetic(rng *rand.Rand, speed float64) *result.Result {
 // locked returns a simulated lockstep run.
 func locked(rng *rand.Rand) *result.Result {
 	r := synthetic(rng, 1)
-	r.Cost = result.Cost{CPU: 500_000, WALBytes: 419.5 + 0.2*rng.NormFloat64(), NetBytes: 540 + 2*rng.NormFloat64(), Fsyncs: 2.9 + 0.04*rng.NormFloat64(), Messages: 5.08 + 0.02*rng.NormFloat64(), Allocs: 12.5 + 0.2*rng.NormFloat64()}
+	r.Cost = result.Cost{CPU: 500_000, WALBytes: 419.5 + 0.2*rng.NormFloat64(), NetBytes: 540 + 2*rng.NormFloat64(),
+		Fsyncs: 2.9 + 0.04*rng.NormFloat64(), Messages: 5.08 + 0.02*rng.NormFloat64(),
+		Allocs: 12.5 + 0.2*rng.NormFloat64()}
 	r.Nodes[0].Commands, r.Stages.Batch.Count = 1000, 1000
 	return r
 }
@@ -79,7 +84,8 @@ func TestRates(t *testing.T) {
 		}
 	}
 	if falseAlarms != 0 || fasterFlagged != 0 {
-		t.Errorf("the same build was called a regression in %d of 100 draws, a faster one in %d", falseAlarms, fasterFlagged)
+		t.Errorf("the same build was called a regression in %d of 100 draws, a faster one in %d", falseAlarms,
+			fasterFlagged)
 	}
 	if found < 90 {
 		t.Errorf("a slowdown of 10%% was found in %d of 100 draws of 16 pairs", found)
@@ -105,11 +111,14 @@ func TestExact(t *testing.T) {
 	s := drifting(1, 10, 0)
 	r := Evaluate(s, DefaultOptions())
 	for stage, want := range map[string]map[string]bool{
-		Lockstep: {"fsyncs": true, "messages": true, "log bytes": true, "network bytes": true, "allocations": true, "batch occupancy": true},
-		Load:     {"fsyncs": false, "messages": false, "log bytes": true, "network bytes": true, "allocations": false, "batch occupancy": false},
+		Lockstep: {"fsyncs": true, "messages": true, "log bytes": true, "network bytes": true, "allocations": true,
+			"batch occupancy": true},
+		Load: {"fsyncs": false, "messages": false, "log bytes": true, "network bytes": true, "allocations": false,
+			"batch occupancy": false},
 	} {
 		for name, exact := range want {
-			if m := find(t, r, stage, name); m.Exact != exact || m.Gate != exact || exact && m.Verdict != Same || !exact && m.Verdict != Info {
+			if m := find(t, r, stage, name); m.Exact != exact || m.Gate != exact || exact && m.Verdict != Same ||
+				!exact && m.Verdict != Info {
 				t.Errorf("%s %s: %+v", stage, name, m)
 			}
 		}
@@ -117,7 +126,8 @@ func TestExact(t *testing.T) {
 	for _, b := range s.LockB {
 		b.Cost.Fsyncs++
 	}
-	if r = Evaluate(s, DefaultOptions()); r.Verdict != Regression || find(t, r, Lockstep, "fsyncs").Verdict != Worse || len(r.Reasons) != 1 || !strings.Contains(r.Reasons[0], "fsyncs per command") {
+	if r = Evaluate(s, DefaultOptions()); r.Verdict != Regression || find(t, r, Lockstep, "fsyncs").Verdict != Worse ||
+		len(r.Reasons) != 1 || !strings.Contains(r.Reasons[0], "fsyncs per command") {
 		t.Errorf("a third more fsyncs: %s %v", r.Verdict, r.Reasons)
 	}
 	// An exact count detects the regression even with too few runs for an interval.
@@ -126,7 +136,8 @@ func TestExact(t *testing.T) {
 		t.Errorf("with one pair: %s", r.Verdict)
 	}
 	s.LockA, s.LockB = s.LockB, s.LockA
-	if r = Evaluate(s, DefaultOptions()); r.Verdict != Inconclusive || find(t, r, Lockstep, "fsyncs").Verdict != Better {
+	if r = Evaluate(s, DefaultOptions()); r.Verdict != Inconclusive ||
+		find(t, r, Lockstep, "fsyncs").Verdict != Better {
 		t.Errorf("a third fewer: %s", r.Verdict)
 	}
 	// Occupancy is better when higher.
@@ -168,7 +179,8 @@ func TestFew(t *testing.T) {
 	}
 	r := Evaluate(drifting(2, 6, 0), DefaultOptions())
 	m := find(t, r, Load, "throughput")
-	if m.Lo == nil || m.Confidence != 1-2.0/64 || m.Detectable == nil || *m.Detectable <= 0.03 || *m.Detectable >= 1 || m.P == nil || !m.Gate {
+	if m.Lo == nil || m.Confidence != 1-2.0/64 || m.Detectable == nil || *m.Detectable <= 0.03 || *m.Detectable >= 1 ||
+		m.P == nil || !m.Gate {
 		t.Errorf("%+v", m)
 	}
 	if find(t, r, Load, "p50").Gate {
@@ -180,7 +192,8 @@ func TestFew(t *testing.T) {
 func TestViolated(t *testing.T) {
 	s := drifting(3, 10, 0)
 	s.B[4].Safety.Verdict = result.Violated
-	if r := Evaluate(s, DefaultOptions()); r.Verdict != Violated || len(r.Metrics) != 0 || !strings.Contains(r.Reasons[0], "side B") {
+	if r := Evaluate(s, DefaultOptions()); r.Verdict != Violated || len(r.Metrics) != 0 ||
+		!strings.Contains(r.Reasons[0], "side B") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -217,7 +230,8 @@ func TestRun(t *testing.T) {
 	if want := "AB" + "abba" + "ABBAABBAABBAAB"; order.String() != want {
 		t.Errorf("order %s, want %s", order.String(), want)
 	}
-	if r.RunsA != 6 || r.RunsB != 6 || r.Verdict != OK || probes != 1 || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "for a test") {
+	if r.RunsA != 6 || r.RunsB != 6 || r.Verdict != OK || probes != 1 || len(r.Notes) != 1 ||
+		!strings.Contains(r.Notes[0], "for a test") {
 		t.Errorf("%+v, %d probes", r, probes)
 	}
 	for i := range seeds[0] {
@@ -233,14 +247,16 @@ func TestRunEnds(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	run := func(after int, r *result.Result, err error) (*Report, error) {
 		n := 0
-		return Run(context.Background(), Config{Options: DefaultOptions(), Rounds: 6, Run: func(context.Context, <-chan struct{}, Order) (*result.Result, error) {
-			if n++; n > after {
-				return r, err
-			}
-			return synthetic(rng, 1), nil
-		}})
+		return Run(context.Background(), Config{Options: DefaultOptions(), Rounds: 6,
+			Run: func(context.Context, <-chan struct{}, Order) (*result.Result, error) {
+				if n++; n > after {
+					return r, err
+				}
+				return synthetic(rng, 1), nil
+			}})
 	}
-	if r, err := run(7, nil, bench.ErrInterrupted); err != nil || !r.Partial || r.RunsA != 2 || r.Verdict != Inconclusive {
+	if r, err := run(7, nil, bench.ErrInterrupted); err != nil || !r.Partial || r.RunsA != 2 ||
+		r.Verdict != Inconclusive {
 		t.Errorf("%+v, %v", r, err)
 	}
 	if r, err := run(1, nil, bench.ErrInterrupted); r != nil || !errors.Is(err, bench.ErrInterrupted) {
@@ -281,16 +297,19 @@ func TestRecorded(t *testing.T) {
 		r.Config.Window = 7
 	}
 	var unlike *HostError
-	if _, err := Recorded(read, s.B, false, DefaultOptions()); !errors.As(err, &unlike) || !strings.Contains(err.Error(), `host "" and "other"`) {
+	if _, err := Recorded(read, s.B, false, DefaultOptions()); !errors.As(err, &unlike) ||
+		!strings.Contains(err.Error(), `host "" and "other"`) {
 		t.Errorf("%v", err)
 	}
 	s.B[0].Invalidate("for a test")
 	r, err := Recorded(read, s.B, true, DefaultOptions())
 	notes := strings.Join(r.Notes, "\n")
-	if err != nil || r.RunsB != 7 || !strings.Contains(notes, `window "0" and "7"`) || !strings.Contains(notes, "--force") || !strings.Contains(notes, "for a test") {
+	if err != nil || r.RunsB != 7 || !strings.Contains(notes, `window "0" and "7"`) ||
+		!strings.Contains(notes, "--force") || !strings.Contains(notes, "for a test") {
 		t.Errorf("%v: %s", err, notes)
 	}
-	if err := oneConfig("x", []*result.Result{s.A[0], s.B[0]}); err == nil || !strings.Contains(err.Error(), "different settings") {
+	if err := oneConfig("x", []*result.Result{s.A[0], s.B[0]}); err == nil ||
+		!strings.Contains(err.Error(), "different settings") {
 		t.Errorf("%v", err)
 	}
 	if _, err := Read(t.TempDir(), false); err == nil {
@@ -302,11 +321,13 @@ func TestRecorded(t *testing.T) {
 // as the same machine. It also checks that all records in a file are read and that trailing garbage is an error.
 func TestRecordedInContainers(t *testing.T) {
 	s := drifting(4, 6, 0)
-	machine := env.Info{OS: "linux", Kernel: "6.1", CPU: "x", Cores: 2, GOMAXPROCS: 2, MemoryBytes: 100 << 30, Disk: env.Disk{Type: "ext4", Device: "/dev/nvme0n1"}}
+	machine := env.Info{OS: "linux", Kernel: "6.1", CPU: "x", Cores: 2, GOMAXPROCS: 2, MemoryBytes: 100 << 30,
+		Disk: env.Disk{Type: "ext4", Device: "/dev/nvme0n1"}}
 	var all bytes.Buffer
 	for i, r := range append(s.A, s.B...) {
 		r.Env = machine
-		r.Env.Host, r.Env.MemoryBytes, r.Env.Disk.Device = string(rune('a'+i)), machine.MemoryBytes-int64(i)<<20, "/dev/nvme"+string(rune('0'+i%9))+"n1"
+		r.Env.Host, r.Env.MemoryBytes, r.Env.Disk.Device = string(rune('a'+i)), machine.MemoryBytes-int64(i)<<20,
+			"/dev/nvme"+string(rune('0'+i%9))+"n1"
 		if i < len(s.A) {
 			if err := r.Encode(&all); err != nil {
 				t.Fatal(err)
@@ -374,13 +395,15 @@ func TestRecordedProcs(t *testing.T) {
 
 // TestBetterFirst checks that the report's title states whether B is better or worse.
 func TestBetterFirst(t *testing.T) {
-	for slow, want := range map[float64]string{-0.5: "paxbench compare: B is better\n", 0.5: "paxbench compare: B is worse\n", 0: "paxbench compare: no regression is shown\n"} {
+	for slow, want := range map[float64]string{-0.5: "paxbench compare: B is better\n",
+		0.5: "paxbench compare: B is worse\n", 0: "paxbench compare: no regression is shown\n"} {
 		var text bytes.Buffer
 		r := Evaluate(drifting(5, 10, slow), DefaultOptions())
 		if err := r.Page().Text(&text, false); err != nil || !strings.HasPrefix(text.String(), want) {
 			t.Errorf("slower by %v: %v, no %q in\n%s", slow, err, want, &text)
 		}
-		if slow < 0 && !strings.Contains(text.String(), "VERDICT   B is better, and nothing is worse:\n          throughput: B/A is") {
+		if slow < 0 && !strings.Contains(text.String(),
+			"VERDICT   B is better, and nothing is worse:\n          throughput: B/A is") {
 			t.Errorf("got\n%s", &text)
 		}
 	}
@@ -393,7 +416,8 @@ func TestFormats(t *testing.T) {
 		r := Evaluate(drifting(5, n, 0), DefaultOptions())
 		r.LabelA, r.LabelB = "--window 8", "--window 16"
 		var text, markdown, encoded bytes.Buffer
-		if err := errors.Join(r.Page().Text(&text, false), r.Page().Markdown(&markdown), table.JSON(&encoded, r)); err != nil {
+		if err := errors.Join(r.Page().Text(&text, false), r.Page().Markdown(&markdown),
+			table.JSON(&encoded, r)); err != nil {
 			t.Fatal(err)
 		}
 		for _, s := range []string{want, "throughput (gate)", "log bytes", "--window 16"} {
@@ -402,7 +426,8 @@ func TestFormats(t *testing.T) {
 			}
 		}
 		var back Report
-		if err := json.Unmarshal(encoded.Bytes(), &back); err != nil || back.Verdict != r.Verdict || len(back.Metrics) != len(r.Metrics) {
+		if err := json.Unmarshal(encoded.Bytes(), &back); err != nil || back.Verdict != r.Verdict ||
+			len(back.Metrics) != len(r.Metrics) {
 			t.Errorf("%v\n%s", err, &encoded)
 		}
 		if n == 10 {

@@ -53,7 +53,8 @@ type Sets struct {
 // must remove invalid runs first.
 func Evaluate(s Sets, o Options) *Report {
 	r := &Report{
-		SchemaVersion: SchemaVersion, Kind: Kind, Threshold: o.Threshold, Paired: s.Paired, RunsA: len(s.A), RunsB: len(s.B), Verdict: OK,
+		SchemaVersion: SchemaVersion, Kind: Kind, Threshold: o.Threshold, Paired: s.Paired, RunsA: len(s.A),
+		RunsB: len(s.B), Verdict: OK,
 		Reasons: []string{}, Metrics: []Metric{},
 	}
 	for i, all := range [][]*result.Result{s.A, s.LockA, s.B, s.LockB} {

@@ -90,8 +90,10 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 	if err := d.violated(name, pair); err != nil {
 		return pair, err
 	}
-	d.log("%s: A %s ops/s, cpu %s; B %s ops/s, cpu %s; B/A %.3f and %.3f", name, result.Count(pair[0].Throughput.OpsPerSec), result.Duration(int64(pair[0].Cost.CPU)),
-		result.Count(pair[1].Throughput.OpsPerSec), result.Duration(int64(pair[1].Cost.CPU)), pair[1].Throughput.OpsPerSec/pair[0].Throughput.OpsPerSec, pair[1].Cost.CPU/pair[0].Cost.CPU)
+	d.log("%s: A %s ops/s, cpu %s; B %s ops/s, cpu %s; B/A %.3f and %.3f", name,
+		result.Count(pair[0].Throughput.OpsPerSec), result.Duration(int64(pair[0].Cost.CPU)),
+		result.Count(pair[1].Throughput.OpsPerSec), result.Duration(int64(pair[1].Cost.CPU)),
+		pair[1].Throughput.OpsPerSec/pair[0].Throughput.OpsPerSec, pair[1].Cost.CPU/pair[0].Cost.CPU)
 	return pair, nil
 }
 
@@ -165,16 +167,20 @@ func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 		to(pair[0], a)
 		to(pair[1], a*ratio)
 	}
-	set(func(s *bench.Slice) float64 { return s.OpsPerSec }, func(r *result.Result, v float64) { r.Throughput.OpsPerSec = v })
-	set(func(s *bench.Slice) float64 { return float64(s.P50) }, func(r *result.Result, v float64) { r.Latency.Response.P50 = int64(v) })
-	set(func(s *bench.Slice) float64 { return float64(s.P99) }, func(r *result.Result, v float64) { r.Latency.Response.P99 = int64(v) })
+	set(func(s *bench.Slice) float64 { return s.OpsPerSec },
+		func(r *result.Result, v float64) { r.Throughput.OpsPerSec = v })
+	set(func(s *bench.Slice) float64 { return float64(s.P50) },
+		func(r *result.Result, v float64) { r.Latency.Response.P50 = int64(v) })
+	set(func(s *bench.Slice) float64 { return float64(s.P99) },
+		func(r *result.Result, v float64) { r.Latency.Response.P99 = int64(v) })
 	set(func(s *bench.Slice) float64 { return s.Cost.CPU }, func(r *result.Result, v float64) { r.Cost.CPU = v })
 	for _, cost := range []func(*result.Cost) *float64{
 		func(c *result.Cost) *float64 { return &c.Fsyncs }, func(c *result.Cost) *float64 { return &c.Messages },
 		func(c *result.Cost) *float64 { return &c.WALBytes }, func(c *result.Cost) *float64 { return &c.NetBytes },
 		func(c *result.Cost) *float64 { return &c.Allocs },
 	} {
-		set(func(s *bench.Slice) float64 { return *cost(&s.Cost) }, func(r *result.Result, v float64) { *cost(&r.Cost) = v })
+		set(func(s *bench.Slice) float64 { return *cost(&s.Cost) },
+			func(r *result.Result, v float64) { *cost(&r.Cost) = v })
 	}
 	return pair
 }
@@ -206,7 +212,8 @@ func Open(binary string, args, env []string) (Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("compare: %w", err)
 	}
-	s.binary, s.cmd, s.orders, s.out, s.answers, s.ended = named(binary), cmd, p.In, p.Out, bufio.NewReader(p.Out), p.Ended
+	s.binary, s.cmd, s.orders, s.out, s.answers, s.ended = named(binary), cmd, p.In, p.Out,
+		bufio.NewReader(p.Out), p.Ended
 	return s, nil
 }
 
@@ -252,7 +259,8 @@ func (s *spawned) answer() (a Answer, err error) {
 	line, err := s.answers.ReadBytes('\n')
 	if err != nil { // the process has exited
 		s.over = true
-		return a, fmt.Errorf("compare: %s slices: %w\n%s", s.binary, errors.Join(<-s.ended, errNoResult), strings.TrimSpace(s.stderr.String()))
+		return a, fmt.Errorf("compare: %s slices: %w\n%s", s.binary, errors.Join(<-s.ended, errNoResult),
+			strings.TrimSpace(s.stderr.String()))
 	}
 	if err := json.Unmarshal(line, &a); err != nil {
 		return a, fmt.Errorf("compare: %s slices: %w", s.binary, err)

@@ -54,7 +54,8 @@ func (c *liveCluster) Slice() (bench.Slice, error) {
 	}
 	m.drift = 0.95*m.drift + 0.05*m.rng.NormFloat64()
 	speed := (1 - c.slow) * math.Exp(m.drift+(0.05+m.noise)*m.rng.NormFloat64())
-	s := bench.Slice{Ops: 1000, OpsPerSec: 1e5 * speed, P50: int64(1e6 / speed), P99: int64(5e6 / speed), Cost: result.Cost{CPU: 2000 / speed, WALBytes: 84}}
+	s := bench.Slice{Ops: 1000, OpsPerSec: 1e5 * speed, P50: int64(1e6 / speed), P99: int64(5e6 / speed),
+		Cost: result.Cost{CPU: 2000 / speed, WALBytes: 84}}
 	if m.invalid[m.slices] {
 		s.Invalid, s.OpsPerSec = "for a test", 1
 	}
@@ -70,7 +71,8 @@ func (m *machine) compare(rounds, most int) (*Report, error) {
 		m.safety.Verdict = result.OK
 	}
 	return Run(context.Background(), Config{
-		Options: DefaultOptions(), Rounds: rounds, RoundsMax: most, Detect: 0.07, Limit: m.limit, Seed: 40, Live: m.open, Slices: 4, Stop: m.stop,
+		Options: DefaultOptions(), Rounds: rounds, RoundsMax: most, Detect: 0.07, Limit: m.limit, Seed: 40,
+		Live: m.open, Slices: 4, Stop: m.stop,
 	})
 }
 
@@ -129,15 +131,17 @@ func TestLiveEnds(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	m = &machine{invalid: map[int]bool{3: true, 5: true}}
-	if r, err := m.compare(6, 6); err != nil || r.RunsA != 6 || len(m.opened) != 14 || len(r.Notes) != 1 || !strings.Contains(r.Notes[0], "2 of 4 slices") {
+	if r, err := m.compare(6, 6); err != nil || r.RunsA != 6 || len(m.opened) != 14 || len(r.Notes) != 1 ||
+		!strings.Contains(r.Notes[0], "2 of 4 slices") {
 		t.Errorf("%+v, %v, opened %v", r, err, m.opened)
 	}
 	stopped := make(chan struct{})
 	close(stopped)
-	_, err := Run(context.Background(), Config{Options: DefaultOptions(), Rounds: 6, Slices: 1, Stop: stopped, Live: func(ctx context.Context, _ int, _ uint64) (Session, error) {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}})
+	_, err := Run(context.Background(), Config{Options: DefaultOptions(), Rounds: 6, Slices: 1, Stop: stopped,
+		Live: func(ctx context.Context, _ int, _ uint64) (Session, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}})
 	if !errors.Is(err, bench.ErrInterrupted) {
 		t.Error(err)
 	}

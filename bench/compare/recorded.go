@@ -55,7 +55,8 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 		return runs, err
 	}
 	if d := unlike(runs[0], runs); len(d) > 0 && !slices.Contains(force, true) {
-		return runs, fmt.Errorf("%s: its runs come from different machines (%s); --force compares them anyway", path, strings.Join(d, ", "))
+		return runs, fmt.Errorf("%s: its runs come from different machines (%s); --force compares them anyway", path,
+			strings.Join(d, ", "))
 	}
 	return runs, nil
 }
@@ -64,7 +65,8 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 func oneConfig(path string, runs []*result.Result) error {
 	for _, r := range runs[1:] {
 		if d := settingsDiffer(runs[0], r); len(d) > 0 {
-			return fmt.Errorf("%s: its runs have different settings (%s); keep the repetitions of one configuration in a folder of their own", path, strings.Join(d, ", "))
+			return fmt.Errorf("%s: its runs have different settings (%s); keep the repetitions of one configuration in a folder of their own",
+				path, strings.Join(d, ", "))
 		}
 	}
 	return nil
@@ -121,7 +123,8 @@ func valid(runs []*result.Result, side string, notes *[]string) []*result.Result
 		case r.Violates():
 			out = append(out, r)
 		case r.Validity.Verdict == result.Invalid:
-			*notes = append(*notes, fmt.Sprintf("an invalid run of %s is left out: %s", side, strings.Join(r.Validity.Reasons, "; ")))
+			*notes = append(*notes, fmt.Sprintf("an invalid run of %s is left out: %s", side,
+				strings.Join(r.Validity.Reasons, "; ")))
 		case r.Partial:
 			*notes = append(*notes, fmt.Sprintf("an interrupted run of %s is left out", side))
 		default:
@@ -135,15 +138,18 @@ func valid(runs []*result.Result, side string, notes *[]string) []*result.Result
 // unless a record has no CPU information.
 func hostsDiffer(a, b *env.Info) []string {
 	fields := [][]string{
-		{"system", a.OS + " " + a.Kernel, b.OS + " " + b.Kernel}, {"processor", a.CPU + " " + a.Arch, b.CPU + " " + b.Arch},
+		{"system", a.OS + " " + a.Kernel, b.OS + " " + b.Kernel},
+		{"processor", a.CPU + " " + a.Arch, b.CPU + " " + b.Arch},
 		{"cores", fmt.Sprint(a.Cores, "/", a.GOMAXPROCS), fmt.Sprint(b.Cores, "/", b.GOMAXPROCS)},
 		{"disk", a.Disk.Type + " on " + diskKind(a.Disk.Device), b.Disk.Type + " on " + diskKind(b.Disk.Device)},
 	}
 	if a.CPU == "" || b.CPU == "" {
 		fields = append(fields, []string{"host", a.Host, b.Host})
 	}
-	if more, less := max(a.MemoryBytes, b.MemoryBytes), min(a.MemoryBytes, b.MemoryBytes); float64(more) > memorySlack*float64(less) {
-		fields = append(fields, []string{"memory", result.Bytes(float64(a.MemoryBytes)), result.Bytes(float64(b.MemoryBytes))})
+	if more, less := max(a.MemoryBytes, b.MemoryBytes),
+		min(a.MemoryBytes, b.MemoryBytes); float64(more) > memorySlack*float64(less) {
+		fields = append(fields, []string{"memory", result.Bytes(float64(a.MemoryBytes)),
+			result.Bytes(float64(b.MemoryBytes))})
 	}
 	return differ(fields)
 }

@@ -22,7 +22,8 @@ type Replay struct {
 func Replayed(recorded, again *result.Result, notReproduced []string) *Replay {
 	r := &Replay{Again: again, NotReproduced: notReproduced, Recorded: recorded}
 	for _, d := range result.Differences(recorded, again) {
-		r.Differences = append(r.Differences, fmt.Sprintf("%s: recorded %s, again %s", strings.TrimPrefix(d[0], "env."), d[1], d[2]))
+		r.Differences = append(r.Differences, fmt.Sprintf("%s: recorded %s, again %s", strings.TrimPrefix(d[0], "env."),
+			d[1], d[2]))
 	}
 	return r
 }

@@ -95,7 +95,8 @@ func (r *Report) Outcome() (verdict string, partial bool) { return r.Verdict, r.
 
 // Page returns the human-readable report.
 func (r *Report) Page() *table.Page {
-	p := &table.Page{Name: "paxbench compare", Title: r.title(), Setup: []table.Line{{Name: "A", Text: r.LabelA}, {Name: "B", Text: r.LabelB}, {Text: r.design()}}}
+	p := &table.Page{Name: "paxbench compare", Title: r.title(),
+		Setup: []table.Line{{Name: "A", Text: r.LabelA}, {Name: "B", Text: r.LabelB}, {Text: r.design()}}}
 	r.tables(p)
 	p.Say("VERDICT", "%s", r.sentence())
 	for _, reason := range append(slices.Clone(r.Reasons), r.better()...) {
@@ -116,7 +117,8 @@ func (r *Report) design() string {
 	if r.RunsA == 1 {
 		noun = "pair"
 	}
-	return fmt.Sprintf("%d %s, interleaved A B, B A, ..., the same seed within a pair, threshold %.3g%%", r.RunsA, noun, 100*r.Threshold)
+	return fmt.Sprintf("%d %s, interleaved A B, B A, ..., the same seed within a pair, threshold %.3g%%", r.RunsA, noun,
+		100*r.Threshold)
 }
 
 // title returns a short summary of the outcome.
@@ -160,7 +162,8 @@ func (r *Report) sentence() string {
 // tables adds three tables to p: exact counts, counts under load, and timings.
 func (r *Report) tables(p *table.Page) {
 	locked, loaded := countTable(), countTable()
-	times := table.Table{Head: []string{"", "A", "B", "B/A", "interval", "confidence", "p", "detects", "verdict"}, Left: map[int]bool{8: true}}
+	times := table.Table{Head: []string{"", "A", "B", "B/A", "interval", "confidence", "p", "detects", "verdict"},
+		Left: map[int]bool{8: true}}
 	for i := range r.Metrics {
 		m := &r.Metrics[i]
 		switch {
@@ -189,11 +192,13 @@ func (m *Metric) timeRow() []string {
 	if m.Detectable != nil {
 		detects = fmt.Sprintf("%.1f%%", 100**m.Detectable)
 	}
-	return []string{name, show(m.Name, m.A.Center), show(m.Name, m.B.Center), decimals(m.Ratio, 3), interval, confidence, decimals(m.P, 3), detects, m.Verdict}
+	return []string{name, show(m.Name, m.A.Center), show(m.Name, m.B.Center), decimals(m.Ratio, 3), interval,
+		confidence, decimals(m.P, 3), detects, m.Verdict}
 }
 
 func countTable() table.Table {
-	return table.Table{Head: []string{"", "A", "range", "B", "range", "B/A", "tolerance", "verdict"}, Left: map[int]bool{7: true}}
+	return table.Table{Head: []string{"", "A", "range", "B", "range", "B/A", "tolerance", "verdict"},
+		Left: map[int]bool{7: true}}
 }
 
 func (m *Metric) countRow() []string {

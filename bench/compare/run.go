@@ -87,7 +87,8 @@ func (d *driver) all(ctx context.Context) error {
 	d.sets.Paired = true
 	err := d.pairs(ctx)
 	if d.invalid != [2]int{} {
-		d.notes = append(d.notes, fmt.Sprintf("invalid runs left out with their pairs: %d of A, %d of B; last reason: %s", d.invalid[0], d.invalid[1], d.why))
+		d.notes = append(d.notes, fmt.Sprintf("invalid runs left out with their pairs: %d of A, %d of B; last reason: %s",
+			d.invalid[0], d.invalid[1], d.why))
 	}
 	if errors.Is(err, errViolated) {
 		return nil
@@ -116,7 +117,8 @@ func (d *driver) pairs(ctx context.Context) error {
 			return bench.ErrInterrupted
 		}
 		if len(d.sets.A) >= d.Rounds && d.late(begun) {
-			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; the time limit was reached before they could detect a change of %.3g%%", len(d.sets.A), time.Since(begun).Round(time.Second), 100*d.Detect))
+			d.notes = append(d.notes, fmt.Sprintf("%d pairs were made in %s; the time limit was reached before they could detect a change of %.3g%%",
+				len(d.sets.A), time.Since(begun).Round(time.Second), 100*d.Detect))
 			break
 		}
 		name := fmt.Sprintf("pair %d", len(d.sets.A)+1)
@@ -203,9 +205,11 @@ func (d *driver) pair(ctx context.Context, name string, round int, lockstep bool
 	}
 	a, b := pair[0], pair[1]
 	if lockstep {
-		d.log("%s: A %.3g fsyncs and %.4g log bytes per command, B %.3g and %.4g", name, a.Cost.Fsyncs, a.Cost.WALBytes, b.Cost.Fsyncs, b.Cost.WALBytes)
+		d.log("%s: A %.3g fsyncs and %.4g log bytes per command, B %.3g and %.4g", name, a.Cost.Fsyncs, a.Cost.WALBytes,
+			b.Cost.Fsyncs, b.Cost.WALBytes)
 	} else {
-		d.log("%s: A %s ops/s, p99 %s; B %s ops/s, p99 %s", name, result.Count(a.Throughput.OpsPerSec), result.Duration(a.Latency.Response.P99),
+		d.log("%s: A %s ops/s, p99 %s; B %s ops/s, p99 %s", name, result.Count(a.Throughput.OpsPerSec),
+			result.Duration(a.Latency.Response.P99),
 			result.Count(b.Throughput.OpsPerSec), result.Duration(b.Latency.Response.P99))
 	}
 	return pair, nil

@@ -86,7 +86,8 @@ func read(binary string, err error, stdout []byte, stderr string) (*result.Resul
 	if errors.As(err, &exit) && exit.ExitCode() == exitInterrupted {
 		return nil, bench.ErrInterrupted
 	}
-	return nil, fmt.Errorf("compare: %s run: %w\n%s", named(binary), errors.Join(err, errNoResult), strings.TrimSpace(stderr))
+	return nil, fmt.Errorf("compare: %s run: %w\n%s", named(binary), errors.Join(err, errNoResult),
+		strings.TrimSpace(stderr))
 }
 
 var errNoResult = errors.New("no result")

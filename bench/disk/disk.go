@@ -49,7 +49,8 @@ func (c Counts) Minus(o Counts) Counts {
 		}
 		return now - then
 	}
-	return Counts{since(c.Slowed, o.Slowed), since(c.Stalled, o.Stalled), since(c.Failed, o.Failed), since(c.Refused, o.Refused)}
+	return Counts{since(c.Slowed, o.Slowed), since(c.Stalled, o.Stalled), since(c.Failed, o.Failed),
+		since(c.Refused, o.Refused)}
 }
 
 // Disk holds the current conditions of a node's file systems. It is safe for concurrent use.

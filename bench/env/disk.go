@@ -45,7 +45,8 @@ func (d Disk) Forgets(syncs Times) string {
 	case d.Volatile:
 		return fmt.Sprintf("fsync does nothing here: %s at %s is mounted with the volatile option, as in some containers", d.Type, d.Mount)
 	case syncs.Count > 0 && syncs.P50 < int64(SyncTooFast):
-		return fmt.Sprintf("fdatasync takes %s here, too fast to be real: %s would lose data in a power loss", time.Duration(syncs.P50), where)
+		return fmt.Sprintf("fdatasync takes %s here, too fast to be real: %s would lose data in a power loss",
+			time.Duration(syncs.P50), where)
 	}
 	return ""
 }

@@ -91,7 +91,8 @@ type pipeAck struct {
 // OpenPipe starts a node of the pipe.
 func OpenPipe(c PipeConfig) (*PipeNode, error) {
 	log, err := wal.Open(wal.Config{
-		Dir: c.Dir, Cluster: c.Cluster, Node: c.Node, Members: slices.Sorted(maps.Keys(c.Peers)), Bootstrap: true, SegmentBytes: pipeSegmentBytes,
+		Dir: c.Dir, Cluster: c.Cluster, Node: c.Node, Members: slices.Sorted(maps.Keys(c.Peers)), Bootstrap: true,
+		SegmentBytes: pipeSegmentBytes,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("env: pipe: %w", err)
@@ -204,7 +205,8 @@ func (n *PipeNode) acknowledge(events []pipeEvent) {
 		if events[i].from == n.config.Node {
 			n.acks.PutUrgent(ack)
 		} else {
-			m := wire.Message{Kind: wire.KindAccepted, Group: pipeGroup, From: n.config.Node, Ballot: pipeBallot, Slot: ack.first, Count: uint32(j - i)}
+			m := wire.Message{Kind: wire.KindAccepted, Group: pipeGroup, From: n.config.Node, Ballot: pipeBallot,
+				Slot: ack.first, Count: uint32(j - i)}
 			n.net.Send(events[i].from, m.Encode(n.config.Cluster))
 		}
 		i = j
@@ -249,7 +251,8 @@ func (n *PipeNode) Run(ctx context.Context, load PipeLoad) (PipeResult, error) {
 		return PipeResult{}, fmt.Errorf("env: pipe: invalid load %+v", load)
 	}
 	first := n.next + 1
-	r := &pipeRun{n: n, load: load, batch: pipeBatch(load), majority: len(n.config.Peers)/2 + 1, slots: map[wire.Slot]pipeSlot{}, next: first, lowest: first}
+	r := &pipeRun{n: n, load: load, batch: pipeBatch(load), majority: len(n.config.Peers)/2 + 1,
+		slots: map[wire.Slot]pipeSlot{}, next: first, lowest: first}
 	if err := r.connect(ctx); err != nil {
 		return PipeResult{}, err
 	}

@@ -23,7 +23,8 @@ func TestPipe(t *testing.T) {
 		}
 		id := wire.NodeID(i + 1)
 		peers[id] = l.Addr().String()
-		configs[i] = PipeConfig{Node: id, Cluster: 7, Listener: l, Peers: peers, Dir: filepath.Join(base, fmt.Sprint(id))}
+		configs[i] = PipeConfig{Node: id, Cluster: 7, Listener: l, Peers: peers,
+			Dir: filepath.Join(base, fmt.Sprint(id))}
 	}
 	var nodes []*PipeNode
 	for _, c := range configs {
@@ -34,14 +35,16 @@ func TestPipe(t *testing.T) {
 		nodes = append(nodes, n)
 	}
 	for _, load := range []PipeLoad{
-		{512, 16, 32, 200 * time.Millisecond}, {1, 16, 1, 100 * time.Millisecond}, {32, 1024, 8, 100 * time.Millisecond},
+		{512, 16, 32, 200 * time.Millisecond}, {1, 16, 1, 100 * time.Millisecond},
+		{32, 1024, 8, 100 * time.Millisecond},
 	} {
 		result, err := nodes[0].Run(context.Background(), load)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("%+v", result)
-		if result.Frames == 0 || result.OpsPerSecond <= 0 || result.FrameBytes < load.Commands*load.CommandBytes || result.Latency.P50 <= 0 {
+		if result.Frames == 0 || result.OpsPerSecond <= 0 || result.FrameBytes < load.Commands*load.CommandBytes ||
+			result.Latency.P50 <= 0 {
 			t.Errorf("measured nothing: %+v", result)
 		}
 	}

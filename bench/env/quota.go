@@ -63,7 +63,8 @@ func (q *Quota) addHierarchy(mount, below string, v2 bool) {
 			limit, period, _ = strings.Cut(readLine(filepath.Join(dir, "cpu.max")), " ") // for example "max 100000"
 		} else {
 			// the quota is -1 if there is no limit
-			limit, period = readLine(filepath.Join(dir, "cpu.cfs_quota_us")), readLine(filepath.Join(dir, "cpu.cfs_period_us"))
+			limit, period = readLine(filepath.Join(dir, "cpu.cfs_quota_us")),
+				readLine(filepath.Join(dir, "cpu.cfs_period_us"))
 		}
 		allowed, err1 := strconv.ParseFloat(limit, 64)
 		every, err2 := strconv.ParseFloat(period, 64)

@@ -52,7 +52,8 @@ func ReadUsage() Usage {
 // Since returns the breakdown of CPU time between the earlier snapshot from and u.
 func (u Usage) Since(from Usage) Span {
 	s := Span{
-		Length: u.at.Sub(from.at), Cores: u.cores, Idle: u.idle - from.idle, Stolen: u.stolen - from.stolen, Throttled: u.throttled - from.throttled,
+		Length: u.at.Sub(from.at), Cores: u.cores, Idle: u.idle - from.idle, Stolen: u.stolen - from.stolen,
+		Throttled: u.throttled - from.throttled,
 	}
 	if u.found && from.found {
 		s.Others = max((u.busy-from.busy)-(u.own-from.own)-(u.kernel-from.kernel), 0)

@@ -24,7 +24,8 @@ func checkComplete(r Record) error {
 	case *compare.Report:
 		for i, m := range r.Metrics {
 			hasInterval := m.Lo != nil && m.Hi != nil
-			if m.Lo != nil && !hasInterval || !m.Exact && m.Verdict == compare.Better && (!hasInterval || m.Ratio == nil) {
+			if m.Lo != nil && !hasInterval || !m.Exact && m.Verdict == compare.Better &&
+				(!hasInterval || m.Ratio == nil) {
 				return fmt.Errorf("metrics[%d] lacks its ratio or its interval", i)
 			}
 		}

@@ -74,7 +74,8 @@ func Decode(text []byte) (Record, error) {
 	case !known:
 		return nil, fmt.Errorf("this build does not know records of kind %q: use the build that recorded it", head.Kind)
 	case head.SchemaVersion > schemaVersion: // check first: a newer schema may change field types
-		return nil, fmt.Errorf("schema_version %d, and this build reads %d: use the build that recorded it", head.SchemaVersion, schemaVersion)
+		return nil, fmt.Errorf("schema_version %d, and this build reads %d: use the build that recorded it",
+			head.SchemaVersion, schemaVersion)
 	}
 	r := empty()
 	if err := json.Unmarshal(text, r); err != nil {

@@ -31,8 +31,10 @@ func try[R Record](t *testing.T, p Plan, c bench.Config, run runner) (r R, err e
 // valid returns the result of a successful run.
 func valid() *result.Result {
 	return &result.Result{
-		SchemaVersion: 1, Seed: 7, Config: result.Config{Nodes: 3, Fsync: "always"}, Validity: result.Validity{Verdict: result.Valid},
-		Safety: result.Safety{Verdict: result.OK, Linearizable: result.Unchecked, Acked: 10, Replicas: 3}, Throughput: result.Throughput{Ops: 10},
+		SchemaVersion: 1, Seed: 7, Config: result.Config{Nodes: 3, Fsync: "always"},
+		Validity:   result.Validity{Verdict: result.Valid},
+		Safety:     result.Safety{Verdict: result.OK, Linearizable: result.Unchecked, Acked: 10, Replicas: 3},
+		Throughput: result.Throughput{Ops: 10},
 	}
 }
 
@@ -50,7 +52,8 @@ func lossy(run runner) runner {
 func shows(t *testing.T, r Record, wants ...string) string {
 	t.Helper()
 	var text, markdown, first, second bytes.Buffer
-	if err := errors.Join(r.Page().Text(&text, false), r.Page().Markdown(&markdown), table.JSON(&first, r)); err != nil {
+	if err := errors.Join(r.Page().Text(&text, false), r.Page().Markdown(&markdown),
+		table.JSON(&first, r)); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range wants {

@@ -118,7 +118,8 @@ const unknown = math.MinInt64
 // record computes the distributions from the run's faults.
 func (p *Failover) record(r *result.Result) *FailoverRecord {
 	out := &FailoverRecord{
-		Head: Head{schemaVersion, KindFailover}, Fault: p.Fault, Seed: r.Seed, Asked: p.Kills, Losses: len(r.Faults), Distributions: []Distribution{}, Run: r,
+		Head: Head{schemaVersion, KindFailover}, Fault: p.Fault, Seed: r.Seed, Asked: p.Kills, Losses: len(r.Faults),
+		Distributions: []Distribution{}, Run: r,
 	}
 	if r.Violates() {
 		return out
@@ -144,12 +145,16 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 			return value(f.FaultCost)
 		}
 	}
-	of("cut", "from the fault until an operation due after it is acknowledged", func(f *result.Fault) int64 { return f.Unavailable })
+	of("cut", "from the fault until an operation due after it is acknowledged",
+		func(f *result.Fault) int64 { return f.Unavailable })
 	of("heal", "the same, measured from the repair", func(f *result.Fault) int64 { return f.UnavailableAfterHeal })
 	of("longest_gap", "longest time without an acknowledgement", func(f *result.Fault) int64 { return f.LongestGap })
-	of("recovered_95pct", "from the fault until throughput is back to 95%", func(f *result.Fault) int64 { return f.Recovered })
-	of("recovered_after_heal_95pct", "the same, measured from the repair; 0 if it recovered earlier", cost(func(c *result.FaultCost) int64 { return c.RecoveredAfterHeal }))
-	of("extra_latency", "added latency, summed over all operations", cost(func(c *result.FaultCost) int64 { return c.ExtraLatency }))
+	of("recovered_95pct", "from the fault until throughput is back to 95%",
+		func(f *result.Fault) int64 { return f.Recovered })
+	of("recovered_after_heal_95pct", "the same, measured from the repair; 0 if it recovered earlier",
+		cost(func(c *result.FaultCost) int64 { return c.RecoveredAfterHeal }))
+	of("extra_latency", "added latency, summed over all operations",
+		cost(func(c *result.FaultCost) int64 { return c.ExtraLatency }))
 	of("caught_up", "from the repair until the node has caught up", func(f *result.Fault) int64 {
 		switch {
 		case f.CaughtUp == 0:
@@ -160,7 +165,9 @@ func (p *Failover) record(r *result.Result) *FailoverRecord {
 		return f.CaughtUp - f.Healed
 	})
 	if len(r.Faults) < LossesMin {
-		out.Notes = append(out.Notes, fmt.Sprintf("%d losses: the p90 of fewer than %d depends on only one or two samples", len(r.Faults), LossesMin))
+		out.Notes = append(out.Notes,
+			fmt.Sprintf("%d losses: the p90 of fewer than %d depends on only one or two samples", len(r.Faults),
+				LossesMin))
 	}
 	return out
 }
@@ -178,7 +185,8 @@ func distribution(name, words string, values []float64) Distribution {
 		d.Values = append(d.Values, nanos(v))
 	}
 	least, most := values[0], values[len(values)-1]
-	d.Min, d.P50, d.P90, d.Max = nanos(least), nanos(stats.Median(values)), nanos(stats.Quantile(values, 0.9)), nanos(most)
+	d.Min, d.P50, d.P90, d.Max = nanos(least), nanos(stats.Median(values)), nanos(stats.Quantile(values, 0.9)),
+		nanos(most)
 	median := benchmath.AssumeNothing.Summary(benchmath.NewSample(values, &benchmath.DefaultThresholds), 0.95)
 	d.Lo, d.Hi = nanos(max(median.Lo, least)), nanos(min(median.Hi, most))
 	return d
@@ -200,8 +208,9 @@ func (r *FailoverRecord) Outcome() (verdict string, partial bool) {
 // Page implements Record.
 func (r *FailoverRecord) Page() *table.Page {
 	c := &r.Run.Config
-	p := &table.Page{Name: "paxbench failover", Title: fmt.Sprintf("%d of %d x %s on %d nodes, %s operations/s open loop, fsync %s, seed %d",
-		r.Losses, r.Asked, r.Fault, c.Nodes, result.Count(c.Rate), c.Fsync, r.Seed)}
+	p := &table.Page{Name: "paxbench failover",
+		Title: fmt.Sprintf("%d of %d x %s on %d nodes, %s operations/s open loop, fsync %s, seed %d",
+			r.Losses, r.Asked, r.Fault, c.Nodes, result.Count(c.Rate), c.Fsync, r.Seed)}
 	p.Add("", "", r.table())
 	p.Say("OPS", "%s", r.Run.Throughput.Outcomes())
 	r.Run.Say(p)
@@ -212,13 +221,16 @@ func (r *FailoverRecord) Page() *table.Page {
 }
 
 func (r *FailoverRecord) table() table.Table {
-	t := table.Table{Head: []string{"unavailable", "min", "p50", "95% interval of p50", "p90", "max", "count", "never", ""}, Left: map[int]bool{8: true}}
+	t := table.Table{Head: []string{"unavailable", "min", "p50", "95% interval of p50", "p90", "max", "count", "never",
+		""}, Left: map[int]bool{8: true}}
 	for i := range r.Distributions {
 		d := &r.Distributions[i]
 		if d.Count == 0 {
 			continue
 		}
-		t.Add(strings.ReplaceAll(strings.TrimSuffix(d.Name, "_95pct"), "_", " "), result.Duration(d.Min), result.Duration(d.P50), result.Duration(d.Lo)+" to "+result.Duration(d.Hi), result.Duration(d.P90), result.Duration(d.Max),
+		t.Add(strings.ReplaceAll(strings.TrimSuffix(d.Name, "_95pct"), "_", " "), result.Duration(d.Min),
+			result.Duration(d.P50), result.Duration(d.Lo)+" to "+result.Duration(d.Hi), result.Duration(d.P90),
+			result.Duration(d.Max),
 			fmt.Sprint(d.Count), fmt.Sprint(d.Never), d.Words)
 	}
 	return t

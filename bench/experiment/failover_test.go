@@ -42,7 +42,8 @@ func TestLosses(t *testing.T) {
 	if !slices.Equal(faults, again) || slices.Equal(faults, other) {
 		t.Error("the seed does not determine the schedule")
 	}
-	for _, wrong := range []Failover{{Fault: "kill:leader"}, {Fault: "kill:king", Kills: 1, Down: 1, Gap: 1}, {Fault: "kill:leader@1s+1s", Kills: 1, Down: 1, Gap: 1}} {
+	for _, wrong := range []Failover{{Fault: "kill:leader"}, {Fault: "kill:king", Kills: 1, Down: 1, Gap: 1},
+		{Fault: "kill:leader@1s+1s", Kills: 1, Down: 1, Gap: 1}} {
 		if _, _, err := wrong.schedule(7); err == nil {
 			t.Errorf("%+v was accepted", wrong)
 		}
@@ -59,7 +60,8 @@ func faulty(_ context.Context, c bench.Config) (*result.Result, error) {
 		if i == len(c.Faults)-1 {
 			d = result.Never
 		}
-		r.Faults = append(r.Faults, result.Fault{Kind: "kill", Target: "leader", At: int64(f.At), Healed: int64(f.At + f.For), CaughtUp: int64(f.At+f.For) + 5e6, Unavailable: d, UnavailableAfterHeal: 2e6})
+		r.Faults = append(r.Faults, result.Fault{Kind: "kill", Target: "leader", At: int64(f.At),
+			Healed: int64(f.At + f.For), CaughtUp: int64(f.At+f.For) + 5e6, Unavailable: d, UnavailableAfterHeal: 2e6})
 	}
 	return r, nil
 }
@@ -72,7 +74,8 @@ func TestDistributions(t *testing.T) {
 		t.Fatal(err)
 	}
 	cut := r.Distributions[0]
-	if cut.Count != 20 || cut.Never != 1 || cut.Min != 1e6 || cut.P50 != 10.5e6 || cut.P90 != 18e6 || cut.Max != result.Never || cut.Lo < 4e6 || cut.Hi > 16e6 || cut.Lo >= cut.Hi {
+	if cut.Count != 20 || cut.Never != 1 || cut.Min != 1e6 || cut.P50 != 10.5e6 || cut.P90 != 18e6 ||
+		cut.Max != result.Never || cut.Lo < 4e6 || cut.Hi > 16e6 || cut.Lo >= cut.Hi {
 		t.Errorf("%+v", cut)
 	}
 	if heal := r.Distributions[1]; heal.Name != "heal" || heal.P50 != 2e6 || heal.Never != 0 {

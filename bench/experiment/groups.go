@@ -34,7 +34,8 @@ func (p *Groups) First(c bench.Config) (bench.Config, error) {
 		return c, errors.New("--counts: give numbers of groups, as in 1,16,256")
 	}
 	if p.Slices < 1 || p.Rest <= 0 || p.Calm < 0 {
-		return c, fmt.Errorf("--slices %d --rest %s --calm %s: --slices and --rest must be positive, and --calm must not be negative", p.Slices, p.Rest, p.Calm)
+		return c, fmt.Errorf("--slices %d --rest %s --calm %s: --slices and --rest must be positive, and --calm must not be negative",
+			p.Slices, p.Rest, p.Calm)
 	}
 	if c.Cluster != bench.Process {
 		return c, fmt.Errorf("--cluster %s: resource usage can only be measured for separate processes; use --cluster process", c.Cluster)
@@ -48,7 +49,8 @@ func (p *Groups) Run(ctx context.Context, l *Lab) (Record, error) {
 	ctx, release := bench.UntilStopped(ctx, l.Config.Stop)
 	defer release()
 	r := &GroupsRecord{
-		Head: Head{schemaVersion, KindGroups}, Started: time.Now(), Seed: l.Config.Load.Seed, Config: l.Config.Recorded(), Env: env.Collect(l.Config.DataDir), Rows: []GroupsRow{},
+		Head: Head{schemaVersion, KindGroups}, Started: time.Now(), Seed: l.Config.Load.Seed,
+		Config: l.Config.Recorded(), Env: env.Collect(l.Config.DataDir), Rows: []GroupsRow{},
 	}
 	usage := env.ReadUsage()
 	for _, n := range p.Counts {
@@ -148,7 +150,8 @@ func (p *Groups) load(ctx context.Context, l *Lab, bed *bench.Bed, row *GroupsRo
 		for side, s := range pair {
 			rates[side] = append(rates[side], s.OpsPerSec)
 		}
-		ratios, cpu = append(ratios, pair[1].OpsPerSec/pair[0].OpsPerSec), append(cpu, pair[1].Cost.CPU/pair[0].Cost.CPU)
+		ratios, cpu = append(ratios, pair[1].OpsPerSec/pair[0].OpsPerSec),
+			append(cpu, pair[1].Cost.CPU/pair[0].Cost.CPU)
 	}
 	if row.Pairs = len(ratios); row.Pairs == 0 {
 		return fmt.Errorf("nothing was acknowledged within --duration %s", l.Config.Load.Duration)
@@ -242,9 +245,11 @@ func (r *GroupsRecord) Outcome() (verdict string, partial bool) {
 
 // Page implements Record.
 func (r *GroupsRecord) Page() *table.Page {
-	p := &table.Page{Name: "paxbench groups", Title: fmt.Sprintf("%d nodes on one machine, seed %d", r.Config.Nodes, r.Seed)}
+	p := &table.Page{Name: "paxbench groups", Title: fmt.Sprintf("%d nodes on one machine, seed %d", r.Config.Nodes,
+		r.Seed)}
 	facts := (&result.Result{Config: r.Config, Env: r.Env}).Facts()
-	p.Setup = append(p.Setup, table.Line{Name: "load", Text: facts[0][1]}, table.Line{Name: "machine", Text: facts[len(facts)-1][1]})
+	p.Setup = append(p.Setup, table.Line{Name: "load", Text: facts[0][1]},
+		table.Line{Name: "machine", Text: facts[len(facts)-1][1]})
 	t := table.Table{Head: GroupsHead}
 	for i := range r.Rows {
 		t.Add(r.Rows[i].Cells()...)
@@ -262,11 +267,13 @@ func (r *GroupsRow) Cells() []string {
 	case r.Error != "":
 		return append([]string{fmt.Sprint(r.Groups), "FAILED"}, slices.Repeat([]string{"-"}, len(GroupsHead)-2)...)
 	case r.Safety == result.Violated:
-		return append([]string{fmt.Sprint(r.Groups), "SAFETY VIOLATED"}, slices.Repeat([]string{"-"}, len(GroupsHead)-2)...)
+		return append([]string{fmt.Sprint(r.Groups), "SAFETY VIOLATED"},
+			slices.Repeat([]string{"-"}, len(GroupsHead)-2)...)
 	}
 	back := func(l bench.Loss) string { return fmt.Sprintf("%s (%d)", result.Duration(l.Back), l.Led) }
 	return []string{
-		fmt.Sprint(r.Groups), result.Bytes(float64(r.Rest.Memory)), fmt.Sprintf("%.3f", r.Rest.Cores), result.Count(r.Ops), r.Ratio.String(), r.CPURatio.String(),
+		fmt.Sprint(r.Groups), result.Bytes(float64(r.Rest.Memory)), fmt.Sprintf("%.3f", r.Rest.Cores),
+		result.Count(r.Ops), r.Ratio.String(), r.CPURatio.String(),
 		back(r.Killed), back(r.Silent),
 	}
 }

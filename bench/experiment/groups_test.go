@@ -9,7 +9,8 @@ import (
 
 // TestGroupsOfWhichOneFailed checks that a failed row fails the experiment but does not hide the other rows.
 func TestGroupsOfWhichOneFailed(t *testing.T) {
-	r := &GroupsRecord{Rows: []GroupsRow{{Groups: 1, Ops: 5000, Safety: result.OK}, {Groups: 4096, Error: "the disk is full"}}}
+	r := &GroupsRecord{Rows: []GroupsRow{{Groups: 1, Ops: 5000, Safety: result.OK},
+		{Groups: 4096, Error: "the disk is full"}}}
 	if verdict, _ := r.Outcome(); verdict != Failed {
 		t.Errorf("the verdict is %s", verdict)
 	}

@@ -31,7 +31,8 @@ type Metastability struct {
 // after.
 func DefaultMetastability() Metastability {
 	return Metastability{
-		Usual: 0.8, Overload: 2, Before: 8 * time.Second, For: 10 * time.Second, After: 30 * time.Second, Patience: time.Second,
+		Usual: 0.8, Overload: 2, Before: 8 * time.Second, For: 10 * time.Second, After: 30 * time.Second,
+		Patience: time.Second,
 	}
 }
 
@@ -54,7 +55,8 @@ func (p *Metastability) First(c bench.Config) (bench.Config, error) {
 	case !(p.Overload > p.Usual && p.Overload <= 100):
 		return c, fmt.Errorf("--overload %v: it must be a multiple of the peak above --usual, at most 100", p.Overload)
 	case p.Before < beforeMin || p.For <= 0 || p.After < afterMin:
-		return c, fmt.Errorf("--before %s --for %s --after %s: --for must be positive, --before at least %s, and --after at least %s", p.Before, p.For, p.After, beforeMin, afterMin)
+		return c, fmt.Errorf("--before %s --for %s --after %s: --for must be positive, --before at least %s, and --after at least %s",
+			p.Before, p.For, p.After, beforeMin, afterMin)
 	case p.Patience < 0:
 		return c, fmt.Errorf("--patience %s: it must be a duration, or 0 for no deadline", p.Patience)
 	}
@@ -146,7 +148,8 @@ const (
 // record summarizes the phases of a run and decides whether the cluster recovered.
 func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 	out := &MetastabilityRecord{
-		Head: Head{schemaVersion, KindMetastability}, Partial: r.Partial, Seed: r.Seed, Peak: p.Peak, Usual: p.Usual, Overload: p.Overload,
+		Head: Head{schemaVersion, KindMetastability}, Partial: r.Partial, Seed: r.Seed, Peak: p.Peak, Usual: p.Usual,
+		Overload:  p.Overload,
 		Recovered: result.Never, Phases: []Phase{}, Run: r,
 	}
 	if r.Violates() {
@@ -156,7 +159,8 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 	begin, end := int64(p.Before), int64(p.Before+p.For)
 	over := int64(p.Before + p.For + p.After)
 	out.Phases = []Phase{
-		phase("before", r, 0, begin, p.Usual*p.Peak), phase("overload", r, begin, end, p.Overload*p.Peak), phase("after", r, end, over, p.Usual*p.Peak),
+		phase("before", r, 0, begin, p.Usual*p.Peak), phase("overload", r, begin, end, p.Overload*p.Peak),
+		phase("after", r, end, over, p.Usual*p.Peak),
 		// The final third of the last phase distinguishes late recovery from no recovery.
 		phase("end", r, over-int64(p.After)/3, over, p.Usual*p.Peak),
 	}
@@ -172,9 +176,11 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 	case r.Partial:
 		return invalid(0, "it was interrupted")
 	case before.Rate < rateBack*before.Offered:
-		return invalid(before.Rate, "before the overload %s of %s operations/s were served: %s", result.Count(before.Rate), result.Count(before.Offered), tooHigh)
+		return invalid(before.Rate, "before the overload %s of %s operations/s were served: %s",
+			result.Count(before.Rate), result.Count(before.Offered), tooHigh)
 	case float64(lost) > lostUsual*float64(before.ops):
-		return invalid(min(before.Rate, rateBack*p.Peak), "before the overload %s operations failed or are of unknown outcome, of %s: %s",
+		return invalid(min(before.Rate, rateBack*p.Peak),
+			"before the overload %s operations failed or are of unknown outcome, of %s: %s",
 			result.Count(float64(lost)), result.Count(float64(before.ops)), tooHigh)
 	case burst.Rate >= rateBack*burst.Offered:
 		return invalid(burst.Rate, "the cluster was not overloaded: %s of %s operations/s were served in the overload phase; give a higher --overload, or --peak",
@@ -192,10 +198,14 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 	switch {
 	case out.Recovered == result.Never:
 		out.Verdict = NotRecovered
-		out.Reasons = append(out.Reasons, fmt.Sprintf("in %s after the overload there was no second with a p99 below %s and %.0f%% of the rate", p.After, result.Duration(out.Bound), 100*rateBack))
+		out.Reasons = append(out.Reasons,
+			fmt.Sprintf("in %s after the overload there was no second with a p99 below %s and %.0f%% of the rate",
+				p.After, result.Duration(out.Bound), 100*rateBack))
 	case last.Rate < rateBack*last.Offered || last.P99 > out.Bound:
 		out.Verdict = NotRecovered
-		out.Reasons = append(out.Reasons, fmt.Sprintf("the cluster recovered briefly, but in the last third %s of %s operations/s were served, at a p99 of %s", result.Count(last.Rate), result.Count(last.Offered), result.Duration(last.P99)))
+		out.Reasons = append(out.Reasons,
+			fmt.Sprintf("the cluster recovered briefly, but in the last third %s of %s operations/s were served, at a p99 of %s",
+				result.Count(last.Rate), result.Count(last.Offered), result.Duration(last.P99)))
 	case r.Safety.Apart != "":
 		out.Verdict = NotRecovered
 		out.Reasons = append(out.Reasons, r.Safety.Apart)
@@ -239,7 +249,8 @@ func phase(name string, r *result.Result, from, to int64, offered float64) Phase
 	for _, i := range between(r, from, to) {
 		length, p.ops = length+i.Length, p.ops+i.Ops
 		p.Failed, p.Unknown = p.Failed+i.Failed, p.Unknown+i.Unknown
-		p.Max, p.Outstanding, p.Waiting = max(p.Max, i.Max), max(p.Outstanding, i.Outstanding), max(p.Waiting, i.Waiting)
+		p.Max, p.Outstanding, p.Waiting = max(p.Max, i.Max), max(p.Outstanding, i.Outstanding),
+			max(p.Waiting, i.Waiting)
 		if i.Ops > 0 {
 			p50, p99 = append(p50, i.P50), append(p99, i.P99)
 		}
@@ -321,8 +332,9 @@ func (r *MetastabilityRecord) Outcome() (verdict string, partial bool) {
 // Page implements Record.
 func (r *MetastabilityRecord) Page() *table.Page {
 	c := &r.Run.Config
-	p := &table.Page{Name: "paxbench metastability", Title: fmt.Sprintf("peak %s operations/s, overload at %.3g x, usual load at %.3g x, %d nodes, fsync %s, seed %d",
-		result.Count(r.Peak), r.Overload, r.Usual, c.Nodes, c.Fsync, r.Seed)}
+	p := &table.Page{Name: "paxbench metastability",
+		Title: fmt.Sprintf("peak %s operations/s, overload at %.3g x, usual load at %.3g x, %d nodes, fsync %s, seed %d",
+			result.Count(r.Peak), r.Overload, r.Usual, c.Nodes, c.Fsync, r.Seed)}
 	p.Add("", "", r.table())
 	if r.Verdict == result.Violated {
 		r.Run.Say(p)
@@ -330,7 +342,8 @@ func (r *MetastabilityRecord) Page() *table.Page {
 	}
 	switch r.Verdict {
 	case Recovered:
-		p.Say("VERDICT", "recovered: %s after the overload the p99 was below %s again, and stayed there", time.Duration(r.Recovered), result.Duration(r.Bound))
+		p.Say("VERDICT", "recovered: %s after the overload the p99 was below %s again, and stayed there",
+			time.Duration(r.Recovered), result.Duration(r.Bound))
 	case NotRecovered:
 		p.Say("VERDICT", "NOT RECOVERED:")
 	default:
@@ -348,11 +361,14 @@ func (r *MetastabilityRecord) Page() *table.Page {
 }
 
 func (r *MetastabilityRecord) table() table.Table {
-	t := table.Table{Head: []string{"", "offered/s", "served/s", "p50", "p99", "max", "failed", "unknown", "in flight", "not sent", "heap per node"}}
+	t := table.Table{Head: []string{"", "offered/s", "served/s", "p50", "p99", "max", "failed", "unknown", "in flight",
+		"not sent", "heap per node"}}
 	for i := range r.Phases {
 		p := &r.Phases[i]
-		t.Add(p.Name, result.Count(p.Offered), result.Count(p.Rate), result.Duration(p.P50), result.Duration(p.P99), result.Duration(p.Max), result.Count(float64(p.Failed)),
-			result.Count(float64(p.Unknown)), result.Count(float64(p.Outstanding)), result.Count(float64(p.Waiting)), result.Bytes(float64(p.HeapMax)))
+		t.Add(p.Name, result.Count(p.Offered), result.Count(p.Rate), result.Duration(p.P50), result.Duration(p.P99),
+			result.Duration(p.Max), result.Count(float64(p.Failed)),
+			result.Count(float64(p.Unknown)), result.Count(float64(p.Outstanding)), result.Count(float64(p.Waiting)),
+			result.Bytes(float64(p.HeapMax)))
 	}
 	return t
 }

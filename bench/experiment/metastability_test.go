@@ -40,7 +40,8 @@ func (s *system) run(_ context.Context, c bench.Config) (*result.Result, error) 
 		done := min(queue, capacity*step.Seconds())
 		queue = min(queue-done, s.capacity*c.Load.Patience.Seconds())
 		p99 := int64(2*time.Millisecond) + int64(queue/capacity*1e9)
-		r.Intervals = append(r.Intervals, result.Interval{Start: int64(at), Length: int64(step), Ops: uint64(done + 0.5), Failed: s.fails, P50: p99 / 2, P99: p99, Max: p99})
+		r.Intervals = append(r.Intervals, result.Interval{Start: int64(at), Length: int64(step),
+			Ops: uint64(done + 0.5), Failed: s.fails, P50: p99 / 2, P99: p99, Max: p99})
 	}
 	return r, nil
 }
@@ -55,8 +56,9 @@ func TestRecovery(t *testing.T) {
 		from    time.Duration
 		to      time.Duration
 	}{
-		"bounded queue":            {system{capacity: 1000}, 0, Recovered, 3 * time.Second, 6 * time.Second},
-		"late":                     {system{capacity: 1000, broken: 500, heals: 10 * time.Second}, 0, Recovered, 12 * time.Second, 16 * time.Second},
+		"bounded queue": {system{capacity: 1000}, 0, Recovered, 3 * time.Second, 6 * time.Second},
+		"late": {system{capacity: 1000, broken: 500, heals: 10 * time.Second}, 0, Recovered,
+			12 * time.Second, 16 * time.Second},
 		"never":                    {system{capacity: 1000, broken: 700}, 0, NotRecovered, result.Never, result.Never},
 		"the peak was understated": {system{capacity: 1000}, 400, result.Invalid, result.Never, result.Never},
 		"failures all the time":    {system{capacity: 1000, fails: 3}, 0, result.Invalid, result.Never, result.Never},
@@ -78,24 +80,27 @@ func TestRecovery(t *testing.T) {
 	}
 	lasting := &system{capacity: 1000}
 	apart := DefaultMetastability()
-	a, err := try[*MetastabilityRecord](t, &apart, bench.DefaultConfig(), func(ctx context.Context, c bench.Config) (*result.Result, error) {
-		r, err := lasting.run(ctx, c)
-		r.Safety.Apart = "node 1 lags"
-		return r, err
-	})
+	a, err := try[*MetastabilityRecord](t, &apart, bench.DefaultConfig(),
+		func(ctx context.Context, c bench.Config) (*result.Result, error) {
+			r, err := lasting.run(ctx, c)
+			r.Safety.Apart = "node 1 lags"
+			return r, err
+		})
 	if err != nil || a.Verdict != NotRecovered || !slices.Contains(a.Reasons, "node 1 lags") {
 		t.Errorf("%+v, %v", a, err)
 	}
 	relapse := &system{capacity: 1000}
 	p := DefaultMetastability()
-	r, err := try[*MetastabilityRecord](t, &p, bench.DefaultConfig(), func(ctx context.Context, c bench.Config) (*result.Result, error) {
-		r, err := relapse.run(ctx, c)
-		for i := len(r.Intervals) * 3 / 4; i < len(r.Intervals); i++ {
-			r.Intervals[i].Ops = 0
-		}
-		return r, err
-	})
-	if err != nil || r.Verdict != NotRecovered || r.Recovered == result.Never || !strings.Contains(strings.Join(r.Reasons, ""), "recovered briefly") {
+	r, err := try[*MetastabilityRecord](t, &p, bench.DefaultConfig(),
+		func(ctx context.Context, c bench.Config) (*result.Result, error) {
+			r, err := relapse.run(ctx, c)
+			for i := len(r.Intervals) * 3 / 4; i < len(r.Intervals); i++ {
+				r.Intervals[i].Ops = 0
+			}
+			return r, err
+		})
+	if err != nil || r.Verdict != NotRecovered || r.Recovered == result.Never ||
+		!strings.Contains(strings.Join(r.Reasons, ""), "recovered briefly") {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -104,13 +109,15 @@ func TestRecovery(t *testing.T) {
 func TestPeakKnown(t *testing.T) {
 	s, runs := &system{capacity: 1000}, 0
 	p := DefaultMetastability()
-	r, err := try[*MetastabilityRecord](t, &p, bench.DefaultConfig(), func(ctx context.Context, c bench.Config) (*result.Result, error) {
-		if runs++; runs > 2 {
-			return nil, bench.ErrInterrupted
-		}
-		return s.run(ctx, c)
-	})
-	if err != nil || !r.Partial || r.Peak != 1000 || r.Verdict != result.Invalid || strings.Join(r.Reasons, "") != "it was interrupted" {
+	r, err := try[*MetastabilityRecord](t, &p, bench.DefaultConfig(),
+		func(ctx context.Context, c bench.Config) (*result.Result, error) {
+			if runs++; runs > 2 {
+				return nil, bench.ErrInterrupted
+			}
+			return s.run(ctx, c)
+		})
+	if err != nil || !r.Partial || r.Peak != 1000 || r.Verdict != result.Invalid ||
+		strings.Join(r.Reasons, "") != "it was interrupted" {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -23,7 +23,8 @@ func ran(c *bench.Config) *result.Result {
 	}
 	r.Nodes[0].Slots, r.Nodes[0].Restarts = 3*slots, 1 // this node restarted and replayed its log
 	if c.Engine.Mode == "basic" {
-		r.Instances = &result.Instances{Ballots: map[string]uint64{"none": 500, "random": 150, "distinguished": 100}[c.Engine.Backoff], Won: slots, Holes: 2, HoleNanos: 4e8}
+		r.Instances = &result.Instances{Ballots: map[string]uint64{"none": 500, "random": 150,
+			"distinguished": 100}[c.Engine.Backoff], Won: slots, Holes: 2, HoleNanos: 4e8}
 		if c.Engine.Backoff != "distinguished" {
 			r.Instances.Duels = 50
 		}
@@ -31,7 +32,8 @@ func ran(c *bench.Config) *result.Result {
 		r.Takeovers = &result.Takeovers{Prepared: 5, Won: 4, Reproposed: 8, Holes: 2, FillNanos: 8e6}
 	}
 	for _, f := range c.Faults {
-		r.Faults = append(r.Faults, result.Fault{Kind: string(f.Kind), Target: f.Target, Nodes: []int{1}, At: int64(f.At), Healed: int64(f.At + f.For)})
+		r.Faults = append(r.Faults, result.Fault{Kind: string(f.Kind), Target: f.Target, Nodes: []int{1},
+			At: int64(f.At), Healed: int64(f.At + f.For)})
 		for n := range r.Nodes {
 			for at := f.At; f.Kind == "partition" && at < f.At+f.For; at += f.For / 8 {
 				s := result.NodeSample{At: int64(at), HeapBytes: 1, Slots: 7}
@@ -75,26 +77,30 @@ func TestScenarios(t *testing.T) {
 				r.Instances.Ballots, r.Instances.Duels = 100, 0
 			}
 		}},
-		{"no agreement", SplitBrain, NotShown, func(_ *bench.Config, r *result.Result) { r.Safety.Apart = "node 1 lags" }},
+		{"no agreement", SplitBrain, NotShown,
+			func(_ *bench.Config, r *result.Result) { r.Safety.Apart = "node 1 lags" }},
 		{"distinguished duels", Duel, NotShown, func(c *bench.Config, r *result.Result) {
 			if c.Engine.Mode == "basic" && c.Engine.Backoff == "distinguished" {
 				r.Instances.Ballots = 149
 			}
 		}},
-		{"something is lost", Duel, result.Violated, func(_ *bench.Config, r *result.Result) { r.Safety.Verdict, r.Safety.Lost = result.Violated, 1 }},
-		{"something is lost", Holes, result.Violated, func(_ *bench.Config, r *result.Result) { r.Safety.Verdict, r.Safety.Lost = result.Violated, 1 }},
+		{"something is lost", Duel, result.Violated,
+			func(_ *bench.Config, r *result.Result) { r.Safety.Verdict, r.Safety.Lost = result.Violated, 1 }},
+		{"something is lost", Holes, result.Violated,
+			func(_ *bench.Config, r *result.Result) { r.Safety.Verdict, r.Safety.Lost = result.Violated, 1 }},
 	} {
 		p := &Scenario{Name: c.name, Modes: []string{"multi", "basic"}, Rounds: DefaultRounds(c.name), Chosen: nothing}
-		r, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(), func(_ context.Context, bc bench.Config) (*result.Result, error) {
-			if err := bc.Validate(); err != nil {
-				t.Errorf("%s: %v", c.name, err)
-			}
-			r := ran(&bc)
-			if c.spoil != nil {
-				c.spoil(&bc, r)
-			}
-			return r, nil
-		})
+		r, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(),
+			func(_ context.Context, bc bench.Config) (*result.Result, error) {
+				if err := bc.Validate(); err != nil {
+					t.Errorf("%s: %v", c.name, err)
+				}
+				r := ran(&bc)
+				if c.spoil != nil {
+					c.spoil(&bc, r)
+				}
+				return r, nil
+			})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -113,17 +119,18 @@ func TestEndlessDuel(t *testing.T) {
 		err  error
 		fine bool
 	}{{fmt.Errorf("load: %w", client.ErrTimeout), true}, {nil, true}, {fmt.Errorf("no disk"), false}} {
-		rep, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(), func(_ context.Context, bc bench.Config) (*result.Result, error) {
-			if bc.Engine.Backoff == "none" {
-				if c.err != nil {
-					return nil, c.err
+		rep, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(),
+			func(_ context.Context, bc bench.Config) (*result.Result, error) {
+				if bc.Engine.Backoff == "none" {
+					if c.err != nil {
+						return nil, c.err
+					}
+					r := ran(&bc)
+					r.Safety.Verdict, r.Safety.Apart = result.Unchecked, "there is no end to it"
+					return r, nil
 				}
-				r := ran(&bc)
-				r.Safety.Verdict, r.Safety.Apart = result.Unchecked, "there is no end to it"
-				return r, nil
-			}
-			return ran(&bc), nil
-		})
+				return ran(&bc), nil
+			})
 		if (err == nil) != c.fine {
 			t.Fatalf("%v: %v", c.err, err)
 		}
@@ -136,12 +143,13 @@ func TestEndlessDuel(t *testing.T) {
 // TestInterrupted checks that an interruption between runs keeps the rows of the finished runs.
 func TestInterrupted(t *testing.T) {
 	runs, p := 0, &Scenario{Name: Duel, Modes: []string{"basic"}, Rounds: 1, Chosen: nothing}
-	rep, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(), func(_ context.Context, bc bench.Config) (*result.Result, error) {
-		if runs++; runs > 2 {
-			return nil, bench.ErrInterrupted
-		}
-		return ran(&bc), nil
-	})
+	rep, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(),
+		func(_ context.Context, bc bench.Config) (*result.Result, error) {
+			if runs++; runs > 2 {
+				return nil, bench.ErrInterrupted
+			}
+			return ran(&bc), nil
+		})
 	if err != nil || !rep.Partial || len(rep.Rows) != 2 {
 		t.Errorf("%+v, %v", rep, err)
 	}
@@ -150,13 +158,15 @@ func TestInterrupted(t *testing.T) {
 // TestGivenSettingsStay checks that the user's explicit settings override the scenario's defaults.
 func TestGivenSettingsStay(t *testing.T) {
 	for _, name := range Scenarios {
-		p := &Scenario{Name: name, Modes: []string{"multi", "basic"}, Rounds: 1, Chosen: func(c *bench.Config) { c.Load.Clients, c.Load.Inflight = 7, 9 }}
-		_, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(), func(_ context.Context, bc bench.Config) (*result.Result, error) {
-			if bc.Load.Clients != 7 || bc.Load.Inflight != 9 {
-				t.Errorf("%s: %d clients, %d in flight", name, bc.Load.Clients, bc.Load.Inflight)
-			}
-			return ran(&bc), nil
-		})
+		p := &Scenario{Name: name, Modes: []string{"multi", "basic"}, Rounds: 1,
+			Chosen: func(c *bench.Config) { c.Load.Clients, c.Load.Inflight = 7, 9 }}
+		_, err := try[*ScenarioRecord](t, p, bench.DefaultConfig(),
+			func(_ context.Context, bc bench.Config) (*result.Result, error) {
+				if bc.Load.Clients != 7 || bc.Load.Inflight != 9 {
+					t.Errorf("%s: %d clients, %d in flight", name, bc.Load.Clients, bc.Load.Inflight)
+				}
+				return ran(&bc), nil
+			})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,14 +176,16 @@ func TestGivenSettingsStay(t *testing.T) {
 func TestScenarioRefuses(t *testing.T) {
 	c := bench.DefaultConfig()
 	for want, p := range map[string]*Scenario{
-		"there are split-brain, holes, duel": {Name: "dual", Rounds: 1}, "--rounds 0": {Name: Duel}, "multi and basic": {Name: Duel, Modes: []string{"fast"}, Rounds: 1},
+		"there are split-brain, holes, duel": {Name: "dual", Rounds: 1}, "--rounds 0": {Name: Duel},
+		"multi and basic": {Name: Duel, Modes: []string{"fast"}, Rounds: 1},
 	} {
 		if _, err := p.First(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", p, err, want)
 		}
 	}
 	c.Nodes = 2
-	if _, err := (&Scenario{Name: Duel, Rounds: 1}).First(c); err == nil || !strings.Contains(err.Error(), "--nodes 2") {
+	if _, err := (&Scenario{Name: Duel, Rounds: 1}).First(c); err == nil ||
+		!strings.Contains(err.Error(), "--nodes 2") {
 		t.Error(err)
 	}
 }

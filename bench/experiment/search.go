@@ -35,7 +35,8 @@ func (p *Search) First(c bench.Config) (bench.Config, error) {
 	case len(c.SLOs) == 0:
 		return c, fmt.Errorf("search needs an objective, as in --slo 'p99<5ms'")
 	case !(p.From >= rateMin) || p.From > rateMax:
-		return c, fmt.Errorf("--from %v: it must be operations per second, from %d to %.0f", p.From, rateMin, float64(rateMax))
+		return c, fmt.Errorf("--from %v: it must be operations per second, from %d to %.0f", p.From, rateMin,
+			float64(rateMax))
 	case p.To != 0 && p.To < p.From:
 		return c, fmt.Errorf("--to %v is below --from %v", p.To, p.From)
 	case p.Repeats < 1 || p.Repeats%2 == 0:
@@ -58,7 +59,8 @@ func (p *Search) Run(ctx context.Context, l *Lab) (Record, error) {
 		s.plan.To = rateMax
 	}
 	err := s.all()
-	if err != nil && (!errors.Is(err, errEnd) && !errors.Is(err, errBusy) && !errors.Is(err, bench.ErrInterrupted) || len(s.points) == 0) {
+	if err != nil && (!errors.Is(err, errEnd) && !errors.Is(err, errBusy) && !errors.Is(err, bench.ErrInterrupted) ||
+		len(s.points) == 0) {
 		return nil, err
 	}
 	return s.record(errors.Is(err, bench.ErrInterrupted)), nil
@@ -353,7 +355,8 @@ func (p *SearchPoint) count(is func(*Measured) bool) (n int) {
 }
 
 func (m *Measured) words() string {
-	s := fmt.Sprintf("%s ops/s, p50 %s, p99 %s: ", result.Count(m.OpsPerSec), result.Duration(m.Response.P50), result.Duration(m.Response.P99))
+	s := fmt.Sprintf("%s ops/s, p50 %s, p99 %s: ", result.Count(m.OpsPerSec), result.Duration(m.Response.P50),
+		result.Duration(m.Response.P99))
 	switch {
 	case m.Met:
 		return s + "met"
@@ -372,7 +375,8 @@ func (p *SearchPoint) Middle() *Measured {
 
 func (s *search) record(partial bool) *SearchRecord {
 	r := &SearchRecord{
-		Head: Head{schemaVersion, KindSearch}, Partial: partial, Verdict: Found, Seed: s.lab.Config.Load.Seed, Curve: []*SearchPoint{},
+		Head: Head{schemaVersion, KindSearch}, Partial: partial, Verdict: Found, Seed: s.lab.Config.Load.Seed,
+		Curve: []*SearchPoint{},
 	}
 	for _, slo := range s.lab.Config.SLOs {
 		r.SLOs = append(r.SLOs, slo.Text)
@@ -443,18 +447,21 @@ func (r *SearchRecord) sentence() string {
 	}
 	switch {
 	case r.Verdict == result.Violated:
-		return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d duplicated, %d otherwise wrong; performance numbers are withheld", r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong)
+		return fmt.Sprintf("SAFETY VIOLATED: %d lost, %d duplicated, %d otherwise wrong; performance numbers are withheld",
+			r.Violation.Lost, r.Violation.Duplicated, r.Violation.Wrong)
 	case r.Best == 0:
 		return "no rate was found that meets the objectives" + tail
 	case r.Missed == 0:
 		return fmt.Sprintf("%s operations/s or more meet the objectives%s", result.Count(r.Best), tail)
 	}
-	return fmt.Sprintf("%s operations/s meet the objectives, %s do not%s", result.Count(r.Best), result.Count(r.Missed), tail)
+	return fmt.Sprintf("%s operations/s meet the objectives, %s do not%s", result.Count(r.Best),
+		result.Count(r.Missed), tail)
 }
 
 // table returns the latency-throughput curve. For each rate it shows the run with the median p99.
 func (r *SearchRecord) table() table.Table {
-	t := table.Table{Head: []string{"rate", "ops/s", "p50", "p90", "p99", "p99.9", "service p99", "met", ""}, Left: map[int]bool{8: true}}
+	t := table.Table{Head: []string{"rate", "ops/s", "p50", "p90", "p99", "p99.9", "service p99", "met", ""},
+		Left: map[int]bool{8: true}}
 	for _, p := range r.Curve {
 		m, mark := p.Middle(), ""
 		if p.Rate == r.Best {
@@ -463,7 +470,8 @@ func (r *SearchRecord) table() table.Table {
 			mark = fmt.Sprintf("%d invalid", n)
 		}
 		l := &m.Response
-		t.Add(result.Count(p.Rate), result.Count(m.OpsPerSec), result.Duration(l.P50), result.Duration(l.P90), result.Duration(l.P99), result.Duration(l.P999),
+		t.Add(result.Count(p.Rate), result.Count(m.OpsPerSec), result.Duration(l.P50), result.Duration(l.P90),
+			result.Duration(l.P99), result.Duration(l.P999),
 			result.Duration(m.Service.P99), fmt.Sprintf("%d of %d", p.met(), len(p.Runs)), mark)
 	}
 	return t

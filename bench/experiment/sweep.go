@@ -201,7 +201,8 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 	l.Log("%s", name)
 	debug.FreeOSMemory() // release the previous run's memory
 	c := p.Config
-	c.Stop, c.Log, c.Debug, c.Progress, c.Unwritten = l.Config.Stop, l.Config.Log, l.Config.Debug, l.Config.Progress, l.Config.Unwritten
+	c.Stop, c.Log, c.Debug, c.Progress, c.Unwritten = l.Config.Stop, l.Config.Log, l.Config.Debug, l.Config.Progress,
+		l.Config.Unwritten
 	c.NoProbe = c.NoProbe || i > 0 // probe the machine only once
 	if c.ProfileDir != "" {        // give each point its own directory, so that profiles are not overwritten
 		c.ProfileDir = filepath.Join(c.ProfileDir, strings.TrimSuffix(row.File, ".json"))
@@ -287,7 +288,8 @@ func (r *SweepRow) summary() string {
 	if r.outcome() == result.Violated {
 		return "SAFETY VIOLATED"
 	}
-	return fmt.Sprintf("%s ops/s, p99 %s, %s", result.Count(r.Ops), result.Duration(r.Response.P99), sweepWords[r.outcome()])
+	return fmt.Sprintf("%s ops/s, p99 %s, %s", result.Count(r.Ops), result.Duration(r.Response.P99),
+		sweepWords[r.outcome()])
 }
 
 // Failed is the outcome of a point without a measurement.
@@ -310,7 +312,8 @@ func (r *SweepRow) outcome() string {
 
 // sweepWords maps each outcome to its label in the table.
 var sweepWords = map[string]string{
-	Failed: "FAILED", result.Violated: "SAFETY VIOLATED", result.Invalid: "invalid", result.Missed: "SLO missed", result.OK: "ok",
+	Failed: "FAILED", result.Violated: "SAFETY VIOLATED", result.Invalid: "invalid", result.Missed: "SLO missed",
+	result.OK: "ok",
 }
 
 // Outcome implements Record. It returns the most severe verdict of any row.
@@ -369,7 +372,8 @@ func (r *SweepRecord) table() table.Table {
 		if l, c := &row.Response, &row.Cost; l.Count == 0 {
 			cells = append(cells, slices.Repeat([]string{"-"}, 7)...)
 		} else {
-			cells = append(cells, result.Count(row.Ops), result.Duration(l.P50), result.Duration(l.P99), result.Duration(l.P999),
+			cells = append(cells, result.Count(row.Ops), result.Duration(l.P50), result.Duration(l.P99),
+				result.Duration(l.P999),
 				result.Duration(int64(c.CPU+0.5)), fmt.Sprintf("%.3g", c.Fsyncs), result.Bytes(c.WALBytes))
 		}
 		t.Add(append(cells, sweepWords[row.outcome()])...)

@@ -31,7 +31,8 @@ func TestCombine(t *testing.T) {
 	for i := range points {
 		files[points[i].File()] = true
 	}
-	if len(files) != 12 || points[0].String() != "nodes=1 value-size=list:16,64" || points[3].String() != "nodes=1 value-size=128 repeat 2" {
+	if len(files) != 12 || points[0].String() != "nodes=1 value-size=list:16,64" ||
+		points[3].String() != "nodes=1 value-size=128 repeat 2" {
 		t.Errorf("%v", files)
 	}
 	for name := range files {
@@ -71,7 +72,8 @@ func TestResume(t *testing.T) {
 	run := func(_ context.Context, c bench.Config) (*result.Result, error) {
 		ran = append(ran, c.Engine.Window)
 		r := valid()
-		r.Throughput.OpsPerSec, r.Latency.Response = float64(100*c.Engine.Window), result.Latency{P50: 1, P90: 1, P99: 1, P999: 1, Max: 1, Count: 10}
+		r.Throughput.OpsPerSec, r.Latency.Response = float64(100*c.Engine.Window),
+			result.Latency{P50: 1, P90: 1, P99: 1, P999: 1, Max: 1, Count: 10}
 		switch {
 		case c.Engine.Window == 2 && len(ran) < 4:
 			return nil, errors.New("no ports left")
@@ -112,7 +114,8 @@ func TestResume(t *testing.T) {
 // TestSweepOutcome checks that the most severe row determines the sweep's verdict.
 func TestSweepOutcome(t *testing.T) {
 	missed := false
-	rows := []SweepRow{{}, {SLOsMet: &missed}, {Validity: result.Invalid}, {Error: "no disk"}, {Safety: result.Violated}}
+	rows := []SweepRow{{}, {SLOsMet: &missed}, {Validity: result.Invalid}, {Error: "no disk"},
+		{Safety: result.Violated}}
 	for i, want := range []string{result.OK, result.Missed, result.Invalid, Failed, result.Violated} {
 		reversed := slices.Clone(rows[:i+1])
 		slices.Reverse(reversed)

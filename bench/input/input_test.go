@@ -23,7 +23,8 @@ func TestText(t *testing.T) {
 		"a mark and nothing more": "\xef\xbb\xbf",
 	} {
 		text, err := Text([]byte(raw))
-		refused := map[string]string{"Windows-1252": "line 2: byte 0xE9 is not UTF-8", "UTF-16 without a mark": "zero bytes", "UTF-32": "zero bytes"}[name]
+		refused := map[string]string{"Windows-1252": "line 2: byte 0xE9 is not UTF-8",
+			"UTF-16 without a mark": "zero bytes", "UTF-32": "zero bytes"}[name]
 		empty := name == "nothing" || name == "a mark and nothing more"
 		switch {
 		case refused != "":

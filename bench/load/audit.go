@@ -135,7 +135,8 @@ func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 	if extra == 0 && extraSum != 0 {
 		f.Lost++
 		f.Duplicated++
-		f.note("session %d: %d commands were both acknowledged and executed, but not the same ones", st.Session, st.Count)
+		f.note("session %d: %d commands were both acknowledged and executed, but not the same ones", st.Session,
+			st.Count)
 		return
 	}
 	if !complete {
@@ -148,7 +149,8 @@ func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 	switch {
 	case extra > open:
 		f.Duplicated += extra - open
-		f.note("session %d: %d commands were acknowledged and %d have an unknown outcome, but %d were executed", st.Session, s.count, open, st.Count)
+		f.note("session %d: %d commands were acknowledged and %d have an unknown outcome, but %d were executed",
+			st.Session, s.count, open, st.Count)
 	case !explains(s.open, extra, extraSum):
 		f.Wrong++
 		f.note("session %d: %d unacknowledged commands were executed, and their sequence numbers match "+
@@ -219,13 +221,15 @@ func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 	acked, slot := uint64(e.acked), e.place>>16
 	if row.Version < base+acked {
 		f.Lost += base + acked - row.Version
-		f.note("key %d: %d writes were acknowledged, but only %d were executed", key, acked, max(row.Version, base)-base)
+		f.note("key %d: %d writes were acknowledged, but only %d were executed", key, acked,
+			max(row.Version, base)-base)
 		return
 	}
 	extra := row.Version - base - acked
 	if extra > uint64(len(open)) && l.overflow == 0 {
 		f.Duplicated += extra - uint64(len(open))
-		f.note("key %d: %d writes were acknowledged and %d have an unknown outcome, but %d were executed", key, acked, len(open), row.Version-base)
+		f.note("key %d: %d writes were acknowledged and %d have an unknown outcome, but %d were executed", key, acked,
+			len(open), row.Version-base)
 		return
 	}
 	if row.Version == base {

@@ -183,31 +183,42 @@ func (c Config) Validate() error {
 	}
 	check(c.Clients >= 1 && c.Clients <= ClientsMax, "clients", c.Clients, "want 1 to %d", ClientsMax)
 	check(c.Groups >= 0 && c.Groups <= engine.GroupsMax, "groups", c.Groups, "want 1 to %d", engine.GroupsMax)
-	check(c.Groups <= 1 || c.Clients*c.Groups <= ClientsMax, "clients", c.Clients, "each client needs a session in each of the %d groups, and the limit is %d sessions: want 1 to %d", c.Groups, ClientsMax, ClientsMax/max(c.Groups, 1))
-	check(c.Inflight >= 1 && c.Inflight <= inflightMax, "inflight", c.Inflight, "want 1 to %d operations per client", inflightMax)
-	check(c.Rate >= 0 && c.Rate <= 1e9 && !math.IsNaN(c.Rate), "rate", c.Rate, "want operations per second, or 0 for a closed loop")
+	check(c.Groups <= 1 || c.Clients*c.Groups <= ClientsMax, "clients", c.Clients,
+		"each client needs a session in each of the %d groups, and the limit is %d sessions: want 1 to %d", c.Groups,
+		ClientsMax, ClientsMax/max(c.Groups, 1))
+	check(c.Inflight >= 1 && c.Inflight <= inflightMax, "inflight", c.Inflight, "want 1 to %d operations per client",
+		inflightMax)
+	check(c.Rate >= 0 && c.Rate <= 1e9 && !math.IsNaN(c.Rate), "rate", c.Rate,
+		"want operations per second, or 0 for a closed loop")
 	check(len(c.Bursts) == 0 || c.Rate > 0, "rate", c.Rate, "bursts need an open loop: give a rate above 0")
 	for i, b := range c.Bursts {
 		apart := i == 0 || b.At >= c.Bursts[i-1].At+c.Bursts[i-1].For
-		check(b.At >= 0 && b.For > 0 && apart && b.Factor > 0 && b.Factor <= 1000, "burst", b, "want bursts in chronological order that do not overlap, each with a factor above 0 and at most 1000")
+		check(b.At >= 0 && b.For > 0 && apart && b.Factor > 0 && b.Factor <= 1000, "burst", b,
+			"want bursts in chronological order that do not overlap, each with a factor above 0 and at most 1000")
 	}
 	check(c.Settle >= 0, "settle", c.Settle, "want a duration such as 20s, or 0")
-	check(c.Settle == 0 || c.Ops == 0 && len(c.Bursts) == 0 && c.Part.Clients == 0, "settle", c.Settle, "it needs --duration and cannot be combined with --ops, bursts or --generators")
+	check(c.Settle == 0 || c.Ops == 0 && len(c.Bursts) == 0 && c.Part.Clients == 0, "settle", c.Settle,
+		"it needs --duration and cannot be combined with --ops, bursts or --generators")
 	check(c.Patience >= 0, "patience", c.Patience, "want a duration such as 1s, or 0 for no limit")
 	check(c.Warmup >= 0, "warmup", c.Warmup, "want a duration such as 2s, or 0")
 	check(c.Duration >= 0, "duration", c.Duration, "want a duration such as 10s")
-	check(c.Keys >= 1 && c.Keys <= KeysMax, "keys", c.Keys, "want 1 to %d: the record of acknowledged writes takes memory per key", KeysMax)
+	check(c.Keys >= 1 && c.Keys <= KeysMax, "keys", c.Keys,
+		"want 1 to %d: the record of acknowledged writes takes memory per key", KeysMax)
 	check(c.Reads >= 0 && c.Reads <= 1, "reads", c.Reads, "want a share from 0 (writes only) to 1 (reads only)")
-	check(c.Reads == 0 || c.SM == KV, "reads", c.Reads, "the null state machine has nothing to read: add --sm kv or leave out --reads")
+	check(c.Reads == 0 || c.SM == KV, "reads", c.Reads,
+		"the null state machine has nothing to read: add --sm kv or leave out --reads")
 	check(c.HistoryKeys >= 0, "history-keys", c.HistoryKeys, "want a number of keys, or 0")
-	check(c.Values.Ratio >= 0 && c.Values.Ratio <= 1, "value-ratio", c.Values.Ratio, "want the incompressible fraction of a value, above 0 and at most 1")
+	check(c.Values.Ratio >= 0 && c.Values.Ratio <= 1, "value-ratio", c.Values.Ratio,
+		"want the incompressible fraction of a value, above 0 and at most 1")
 	size := c.Values.Sizes.Max()
 	check(size >= 1 && size <= ValueBytesMax, "value-size", size, "a value has 1 to %d bytes", ValueBytesMax)
 	check(c.Blocks >= 1 && c.Blocks <= blocksMax, "blocks", c.Blocks, "want 1 to %d blocks per client", blocksMax)
-	check(c.BlockCommands >= 1 && c.BlockCommands <= wire.BlockCommandsMax, "block-commands", c.BlockCommands, "want 1 to %d", wire.BlockCommandsMax)
+	check(c.BlockCommands >= 1 && c.BlockCommands <= wire.BlockCommandsMax, "block-commands", c.BlockCommands,
+		"want 1 to %d", wire.BlockCommandsMax)
 	check(c.Interval >= time.Millisecond, "interval", c.Interval, "want at least 1ms")
 	check(c.Drain > 0, "drain", c.Drain, "want a duration such as 10s")
-	check(c.Part.First >= 0 && c.Part.First+c.Own() <= c.Clients, "generators", c.Part, "the part selects clients outside the %d configured", c.Clients)
+	check(c.Part.First >= 0 && c.Part.First+c.Own() <= c.Clients, "generators", c.Part,
+		"the part selects clients outside the %d configured", c.Clients)
 	check(c.Series >= 0 && c.Series < seriesMax, "series", c.Series, "want 0 to %d", seriesMax-1)
 	check(c.Workers >= 0, "workers", c.Workers, "want a number of goroutines, or 0 for one per core")
 	errs = append(errs, c.checkConflict())

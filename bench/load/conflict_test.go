@@ -40,7 +40,8 @@ func TestConflictShare(t *testing.T) {
 	for _, share := range []float64{0, 0.02, 0.1, 0.5, 1} {
 		targets := make([]*counted, 4)
 		var out *Result
-		c := Config{Clients: 4, Inflight: 40, Blocks: 4, Duration: 20 * time.Second, Conflict: Conflict{true, share}, Seed: 5}
+		c := Config{Clients: 4, Inflight: 40, Blocks: 4, Duration: 20 * time.Second, Conflict: Conflict{true, share},
+			Seed: 5}
 		synctest.Test(t, func(t *testing.T) {
 			cluster := newFakeCluster(Null, time.Millisecond)
 			c.SM, c.timers, c.Workers, c.Interval = Null, true, 2, time.Second
@@ -65,7 +66,8 @@ func TestConflictShare(t *testing.T) {
 			}
 			for k, when := range rival.at {
 				if at[when] < rival.blocks[k] {
-					t.Fatalf("%g: a rival's block of %d operations at a moment at which the steady client submitted %d", share, rival.blocks[k], at[when])
+					t.Fatalf("%g: a rival's block of %d operations at a moment at which the steady client submitted %d",
+						share, rival.blocks[k], at[when])
 				}
 			}
 		}
@@ -113,7 +115,8 @@ func TestConflictSettings(t *testing.T) {
 		t.Error(err)
 	}
 	for what, spoil := range map[string]func(*Config){
-		"rate": func(c *Config) { c.Rate = 100 }, "odd": func(c *Config) { c.Clients = 3 }, "ops": func(c *Config) { c.Ops = 10 },
+		"rate": func(c *Config) { c.Rate = 100 }, "odd": func(c *Config) { c.Clients = 3 },
+		"ops":  func(c *Config) { c.Ops = 10 },
 		"call": func(c *Config) { c.API = APICall }, "one node": func(c *Config) { c.OneNode = true },
 	} {
 		c := fine

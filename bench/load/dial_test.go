@@ -58,7 +58,8 @@ func TestAgainstEngine(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := uint64(r.Response.TotalCount()); got != c.Ops || r.Failed+r.Unknown+r.Unsent+r.Refused != 0 {
-			t.Errorf("%+v: %d acknowledged, %d failed, %d unknown, %d refused, %v", c, got, r.Failed, r.Unknown, r.Refused, r.Errors)
+			t.Errorf("%+v: %d acknowledged, %d failed, %d unknown, %d refused, %v", c, got, r.Failed, r.Unknown,
+				r.Refused, r.Errors)
 		}
 		n, err := client.DialNode(ctx, addr, 7, 1)
 		if err != nil {
@@ -93,7 +94,8 @@ func TestNodeDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r.Ledger.Acked == 0 || r.Ledger.Unknown+r.Ledger.Failed != 2000 {
-		t.Errorf("%d acknowledged, %d unknown, %d failed of 2000 in flight", r.Ledger.Acked, r.Ledger.Unknown, r.Ledger.Failed)
+		t.Errorf("%d acknowledged, %d unknown, %d failed of 2000 in flight", r.Ledger.Acked, r.Ledger.Unknown,
+			r.Ledger.Failed)
 	}
 	if err := Close(targets); err != nil {
 		t.Error(err)

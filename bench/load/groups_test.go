@@ -40,7 +40,8 @@ func fakeGroups(sm SM, n int) (groups []*fakeCluster) {
 // auditGroups audits the state of the fakes against the ledger.
 func auditGroups(t *testing.T, l *Ledger, groups []*fakeCluster) *Findings {
 	t.Helper()
-	f, err := l.AuditGroups(len(groups), func(g wire.GroupID, _ []byte) ([]byte, error) { return groups[g-1].scan(), nil })
+	f, err := l.AuditGroups(len(groups),
+		func(g wire.GroupID, _ []byte) ([]byte, error) { return groups[g-1].scan(), nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +120,8 @@ func TestGroupWithoutLeaderHoldsUpNoOther(t *testing.T) {
 		if lag := time.Duration(r.Lag.Max()); lag > time.Millisecond {
 			t.Errorf("operations were held back for up to %v", lag)
 		}
-		if p90, most := time.Duration(r.Response.ValueAtQuantile(90)), time.Duration(r.Response.Max()); p90 > 2*time.Millisecond || most < 290*time.Millisecond {
+		if p90, most := time.Duration(r.Response.ValueAtQuantile(90)),
+			time.Duration(r.Response.Max()); p90 > 2*time.Millisecond || most < 290*time.Millisecond {
 			t.Errorf("response p90 %v, max %v", p90, most)
 		}
 	})

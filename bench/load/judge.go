@@ -56,11 +56,13 @@ func (r *Result) Judge(l Limits) (reasons, notes []string) {
 	add(&reasons, r.late(l))
 	for i, g := range r.Generators {
 		if used := g.CPU.Seconds() / r.Window.Seconds(); r.Window > 0 && used > busyCores*float64(g.Cores) {
-			add(&reasons, fmt.Sprintf("generator saturated: process %d of %d used %.2f of its %d cores; use more --generators or lower --rate", i+1, len(r.Generators), used, g.Cores))
+			add(&reasons, fmt.Sprintf("generator saturated: process %d of %d used %.2f of its %d cores; use more --generators or lower --rate",
+				i+1, len(r.Generators), used, g.Cores))
 		}
 	}
 	if r.OutOfRange > 0 {
-		add(&reasons, fmt.Sprintf("%d latencies were outside the range of the histograms (%v) and were clamped", r.OutOfRange, time.Duration(latencyMax)))
+		add(&reasons, fmt.Sprintf("%d latencies were outside the range of the histograms (%v) and were clamped",
+			r.OutOfRange, time.Duration(latencyMax)))
 	}
 	if r.Refused > 0 {
 		add(&reasons, fmt.Sprintf("the state machine did not execute %d acknowledged commands: the load does not match --sm", r.Refused))
@@ -73,7 +75,8 @@ func (r *Result) Judge(l Limits) (reasons, notes []string) {
 	}
 	if r.Unsettled {
 		add(&notes, fmt.Sprintf("the rate was not steady after %v of warm-up: "+
-			"the last two seconds still differed by more than %.0f%%", r.Config.Warmup+r.Config.Settle, 100*settleShare))
+			"the last two seconds still differed by more than %.0f%%", r.Config.Warmup+r.Config.Settle,
+			100*settleShare))
 	} else if r.Settled > 0 {
 		add(&notes, fmt.Sprintf("the rate was steady after %v of warm-up", r.Settled.Round(100*time.Millisecond)))
 	}
@@ -153,7 +156,8 @@ func (r *Result) little(l Limits) string {
 		if r.OutstandingMean < 16 || len(r.Intervals) < 20 || math.Abs(through/r.OutstandingMean-1) <= l.Little {
 			return "" // the law holds, or the numbers are too small to tell
 		}
-		return fmt.Sprintf("Little's law does not hold: throughput x mean service time is %.0f, but %.0f operations were in flight", through, r.OutstandingMean)
+		return fmt.Sprintf("Little's law does not hold: throughput x mean service time is %.0f, but %.0f operations were in flight",
+			through, r.OutstandingMean)
 	}
 	asked := float64(r.Config.Clients * r.Config.Inflight)
 	if uint64(asked)*4 > r.Ops || math.Abs(through/asked-1) <= l.Little {

@@ -47,7 +47,8 @@ func TestJudge(t *testing.T) {
 		prepare func(*Result)
 	}{
 		{"closed loop", "", false, closed},
-		{"nothing acknowledged", "no operation was acknowledged", false, func(r *Result) { r.Response = NewHistogram() }},
+		{"nothing acknowledged", "no operation was acknowledged", false,
+			func(r *Result) { r.Response = NewHistogram() }},
 		{"few samples", "too few samples: 999", false, func(r *Result) { r.Response = filled(time.Millisecond, 999) }},
 		{"unsent", "never sent", false, func(r *Result) { r.Unsent = 1 }},
 		{"backlog", "had no outcome", false, func(r *Result) { r.BacklogPeak = r.Config.BacklogMax + 1 }},
@@ -67,14 +68,16 @@ func TestJudge(t *testing.T) {
 			r.Config.Bursts = []Burst{{At: time.Second, For: time.Second, Factor: 3}}
 			r.OutstandingMean, r.BacklogEnd = 60, 10_001
 		}},
-		{"Little, closed, too few", "generator saturated: it should have kept 40", false, func(r *Result) { closed(r); r.Config.Inflight = 20 }},
+		{"Little, closed, too few", "generator saturated: it should have kept 40", false,
+			func(r *Result) { closed(r); r.Config.Inflight = 20 }},
 		{"Little, closed, too many", "Little's law", false, func(r *Result) { closed(r); r.Config.Inflight = 5 }},
 		{"Little, after failures", "", false, func(r *Result) { closed(r); r.Config.Inflight = 5; r.Failed = 2000 }},
 	} {
 		r := validResult()
 		c.prepare(r)
 		reasons, _ := r.Judge(Limits{Faults: c.faults})
-		if c.want == "" && len(reasons) > 0 || c.want != "" && (len(reasons) != 1 || !strings.Contains(reasons[0], c.want)) {
+		if c.want == "" && len(reasons) > 0 ||
+			c.want != "" && (len(reasons) != 1 || !strings.Contains(reasons[0], c.want)) {
 			t.Errorf("%s: %q, want %q", c.name, reasons, c.want)
 		}
 	}

@@ -133,7 +133,8 @@ func (l *Ledger) AuditGroups(groups int, query func(group wire.GroupID, req []by
 }
 
 // rows iterates over the rows of all pages and yields each with its group.
-func rows[R any](pages iter.Seq2[wire.GroupID, *kv.ScanPage], next func(*kv.ScanPage) (R, bool), failed *error) iter.Seq2[wire.GroupID, R] {
+func rows[R any](pages iter.Seq2[wire.GroupID, *kv.ScanPage], next func(*kv.ScanPage) (R, bool),
+	failed *error) iter.Seq2[wire.GroupID, R] {
 	return func(yield func(wire.GroupID, R) bool) {
 		for group, page := range pages {
 			for {

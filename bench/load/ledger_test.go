@@ -86,7 +86,8 @@ func TestAuditKeys(t *testing.T) {
 	for seed := range uint64(5) {
 		r, cluster := virtual(t, KV, time.Millisecond, c, flaky(seed))
 		for _, values := range []bool{true, false} {
-			if f := r.Ledger.AuditKeys(cluster.keyRows(values)); !f.OK() || !f.Complete || f.Acked == 0 || f.Unknown == 0 {
+			if f := r.Ledger.AuditKeys(cluster.keyRows(values)); !f.OK() || !f.Complete || f.Acked == 0 ||
+				f.Unknown == 0 {
 				t.Fatalf("seed %d: %+v", seed, f)
 			}
 		}
@@ -124,12 +125,13 @@ func TestAuditKeys(t *testing.T) {
 
 // TestBaseline checks that the audit accounts for the data that a cluster held before the run.
 func TestBaseline(t *testing.T) {
-	r, cluster := virtual(t, KV, time.Millisecond, Config{Clients: 1, Inflight: 1, Ops: 10, Keys: 2}, func(c *fakeCluster) {
-		for i := range uint32(2) {
-			name := string(AppendKey(nil, i))
-			c.rows[name] = &kv.Row{Key: []byte(name), Present: true, Version: 7, Slot: 0, Value: []byte("old")}
-		}
-	})
+	r, cluster := virtual(t, KV, time.Millisecond, Config{Clients: 1, Inflight: 1, Ops: 10, Keys: 2},
+		func(c *fakeCluster) {
+			for i := range uint32(2) {
+				name := string(AppendKey(nil, i))
+				c.rows[name] = &kv.Row{Key: []byte(name), Present: true, Version: 7, Slot: 0, Value: []byte("old")}
+			}
+		})
 	if f := r.Ledger.AuditKeys(cluster.keyRows(true)); f.Duplicated == 0 {
 		t.Error("earlier writes are not seen at all")
 	}
@@ -204,7 +206,8 @@ func TestLedgerMerge(t *testing.T) {
 		for place := range uint64(500) {
 			who := rng.IntN(2)
 			n := 1 + rng.Uint64N(4)
-			f := submission{outcome: Outcome(rng.IntN(3)), count: int(n), session: uint64(who + 1), first: next[who], place: place << 16, stamp: NewStamp(who, next[who])}
+			f := submission{outcome: Outcome(rng.IntN(3)), count: int(n), session: uint64(who + 1), first: next[who],
+				place: place << 16, stamp: NewStamp(who, next[who])}
 			next[who] += n
 			if sm == KV {
 				for range n {
@@ -220,8 +223,10 @@ func TestLedgerMerge(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if merged.Acked != all.Acked || merged.Unknown != all.Unknown || merged.Failed != all.Failed || !slices.Equal(merged.keys, all.keys) {
-			t.Errorf("%v: merged %d/%d/%d, want %d/%d/%d", sm, merged.Acked, merged.Failed, merged.Unknown, all.Acked, all.Failed, all.Unknown)
+		if merged.Acked != all.Acked || merged.Unknown != all.Unknown || merged.Failed != all.Failed ||
+			!slices.Equal(merged.keys, all.keys) {
+			t.Errorf("%v: merged %d/%d/%d, want %d/%d/%d", sm, merged.Acked, merged.Failed, merged.Unknown, all.Acked,
+				all.Failed, all.Unknown)
 		}
 		for id, s := range all.sessions {
 			if m := merged.sessions[id]; m.count != s.count || m.sum != s.sum || !slices.Equal(m.acked, s.acked) {

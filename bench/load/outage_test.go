@@ -158,7 +158,8 @@ func TestTimelineCollects(t *testing.T) {
 	tl.due(at, at+5*ms)
 	out := tl.export(10 * ms)
 	n := timelineChunk - 1
-	if out.Done[n] != 3 || out.Done[n+1] != 4 || out.First[n] != at+2*ms-10*ms || out.First[n+1] != NoSuccess || out.Start != -10*ms {
+	if out.Done[n] != 3 || out.Done[n+1] != 4 || out.First[n] != at+2*ms-10*ms || out.First[n+1] != NoSuccess ||
+		out.Start != -10*ms {
 		t.Errorf("%d %d %d", out.Done[n], out.Done[n+1], out.First[n])
 	}
 	if w := newTimeline(24 * time.Hour).width; w != 10*ms {

@@ -116,11 +116,14 @@ func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 		return nil, err
 	}
 	return &Share{
-		Partial: r.Partial, Window: r.Window, Ops: r.Ops, Failed: r.Failed, Unknown: r.Unknown, Unsent: r.Unsent, Expired: r.Expired,
+		Partial: r.Partial, Window: r.Window, Ops: r.Ops, Failed: r.Failed, Unknown: r.Unknown, Unsent: r.Unsent,
+		Expired:  r.Expired,
 		OutRange: r.OutOfRange, Refused: r.Refused,
-		Response: Pack(r.Response), Service: Pack(r.Service), Lag: Pack(r.Lag), Reads: Pack(r.Reads), OwnLag: Pack(r.OwnLag),
-		Timeline: *r.Timeline, Ledger: ledger, Outstanding: r.OutstandingMean, BacklogPeak: r.BacklogPeak, BacklogEnd: r.BacklogEnd,
-		Errors: r.Errors, CPU: cpu, Cores: cores,
+		Response: Pack(r.Response), Service: Pack(r.Service), Lag: Pack(r.Lag), Reads: Pack(r.Reads),
+		OwnLag:   Pack(r.OwnLag),
+		Timeline: *r.Timeline, Ledger: ledger, Outstanding: r.OutstandingMean, BacklogPeak: r.BacklogPeak,
+		BacklogEnd: r.BacklogEnd,
+		Errors:     r.Errors, CPU: cpu, Cores: cores,
 	}, nil
 }
 
@@ -158,16 +161,19 @@ func NewGather(c Config, parts []Part, started time.Time) *Gather {
 	return &Gather{
 		config: c, parts: parts,
 		out: &Result{
-			Config: c, Started: started, Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(), Reads: NewHistogram(), OwnLag: NewHistogram(),
+			Config: c, Started: started, Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(),
+			Reads: NewHistogram(), OwnLag: NewHistogram(),
 		},
 	}
 }
 
 // Pulse adds one part's report for an interval. Each part's reports must arrive in order.
 func (g *Gather) Pulse(p *Pulse) error {
-	i, found := slices.BinarySearchFunc(g.open, p.Interval.Start, func(o gathered, start int64) int { return cmp.Compare(o.interval.Start, start) })
+	i, found := slices.BinarySearchFunc(g.open, p.Interval.Start,
+		func(o gathered, start int64) int { return cmp.Compare(o.interval.Start, start) })
 	if !found {
-		g.open = slices.Insert(g.open, i, gathered{interval: Interval{Start: p.Interval.Start}, response: NewHistogram()})
+		g.open = slices.Insert(g.open, i,
+			gathered{interval: Interval{Start: p.Interval.Start}, response: NewHistogram()})
 	}
 	o := &g.open[i]
 	o.reported++
@@ -228,13 +234,15 @@ func (g *Gather) add(i int, s *Share) error {
 	out := g.out
 	out.Partial = out.Partial || s.Partial
 	out.Window = max(out.Window, s.Window)
-	out.Ops, out.Failed, out.Unknown, out.Unsent, out.Expired = out.Ops+s.Ops, out.Failed+s.Failed, out.Unknown+s.Unknown, out.Unsent+s.Unsent, out.Expired+s.Expired
+	out.Ops, out.Failed, out.Unknown, out.Unsent, out.Expired = out.Ops+s.Ops, out.Failed+s.Failed,
+		out.Unknown+s.Unknown, out.Unsent+s.Unsent, out.Expired+s.Expired
 	out.OutOfRange, out.Refused = out.OutOfRange+s.OutRange, out.Refused+s.Refused
 	out.OutstandingMean, out.BacklogEnd = out.OutstandingMean+s.Outstanding, out.BacklogEnd+s.BacklogEnd
 	for _, h := range []struct {
 		packed Packed
 		into   *hdrhistogram.Histogram
-	}{{s.Response, out.Response}, {s.Service, out.Service}, {s.Lag, out.Lag}, {s.Reads, out.Reads}, {s.OwnLag, out.OwnLag}} {
+	}{{s.Response, out.Response}, {s.Service, out.Service}, {s.Lag, out.Lag}, {s.Reads, out.Reads},
+		{s.OwnLag, out.OwnLag}} {
 		if err := h.packed.unpackInto(h.into); err != nil {
 			return err
 		}
@@ -243,7 +251,8 @@ func (g *Gather) add(i int, s *Share) error {
 	if err := s.OwnLag.unpackInto(own); err != nil {
 		return err
 	}
-	out.Generators = append(out.Generators, Generator{Clients: g.parts[i].Clients, Ops: s.Ops, CPU: s.CPU, Cores: s.Cores, OwnLag: own.ValueAtQuantile(99)})
+	out.Generators = append(out.Generators, Generator{Clients: g.parts[i].Clients, Ops: s.Ops, CPU: s.CPU,
+		Cores: s.Cores, OwnLag: own.ValueAtQuantile(99)})
 	if out.Timeline == nil {
 		t := s.Timeline
 		out.Timeline = &t
@@ -296,7 +305,8 @@ type packedKey struct {
 }
 
 func (l *Ledger) pack() ([]byte, error) {
-	p := packedLedger{Acked: l.Acked, Failed: l.Failed, Unknown: l.Unknown, Untold: l.Untold, Overflow: l.overflow, OpenSum: l.openSum, Faults: l.faults}
+	p := packedLedger{Acked: l.Acked, Failed: l.Failed, Unknown: l.Unknown, Untold: l.Untold, Overflow: l.overflow,
+		OpenSum: l.openSum, Faults: l.faults}
 	flat := func(runs []seqRange) (out []uint64) {
 		for _, r := range runs {
 			out = append(out, r.first, r.count)
@@ -304,7 +314,8 @@ func (l *Ledger) pack() ([]byte, error) {
 		return out
 	}
 	for id, s := range l.sessions {
-		p.Sessions = append(p.Sessions, packedSession{id.group, id.session, s.count, s.sum, flat(s.acked), flat(s.open)})
+		p.Sessions = append(p.Sessions, packedSession{id.group, id.session, s.count, s.sum, flat(s.acked),
+			flat(s.open)})
 	}
 	for k := range l.keys {
 		e, open := &l.keys[k], l.open[uint32(k)]
@@ -325,7 +336,8 @@ func unpackLedger(text []byte, c *Config) (*Ledger, error) {
 		return nil, fmt.Errorf("load: ledger of a generator: %w", err)
 	}
 	l := NewLedger(c.SM, c.Values, c.Keys)
-	l.Acked, l.Failed, l.Unknown, l.Untold, l.overflow, l.openSum, l.faults = p.Acked, p.Failed, p.Unknown, p.Untold, p.Overflow, p.OpenSum, p.Faults
+	l.Acked, l.Failed, l.Unknown, l.Untold, l.overflow, l.openSum, l.faults = p.Acked, p.Failed, p.Unknown, p.Untold,
+		p.Overflow, p.OpenSum, p.Faults
 	runs := func(flat []uint64) (out []seqRange) {
 		for i := 0; i+1 < len(flat); i += 2 {
 			out = append(out, seqRange{flat[i], flat[i+1]})
@@ -333,7 +345,8 @@ func unpackLedger(text []byte, c *Config) (*Ledger, error) {
 		return out
 	}
 	for _, s := range p.Sessions {
-		l.sessions[sessionID{s.Group, s.ID}] = &sessionAccount{count: s.Count, sum: s.Sum, acked: runs(s.Acked), open: runs(s.Open)}
+		l.sessions[sessionID{s.Group, s.ID}] = &sessionAccount{count: s.Count, sum: s.Sum, acked: runs(s.Acked),
+			open: runs(s.Open)}
 	}
 	for _, k := range p.Keys {
 		if uint64(k.Key) >= uint64(len(l.keys)) {

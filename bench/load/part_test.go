@@ -30,7 +30,8 @@ func TestMergeIsLossless(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !reflect.DeepEqual(one.Export().Counts, merged.Export().Counts) || one.TotalCount() != merged.TotalCount() || one.Max() != merged.Max() || one.Min() != merged.Min() {
+	if !reflect.DeepEqual(one.Export().Counts, merged.Export().Counts) || one.TotalCount() != merged.TotalCount() ||
+		one.Max() != merged.Max() || one.Min() != merged.Min() {
 		t.Error("the merged histogram differs from the single one")
 	}
 	for _, bad := range []Packed{{1}, Packed("nonsense"), Pack(one)[:100]} {
@@ -45,7 +46,8 @@ func TestMergeIsLossless(t *testing.T) {
 func TestPartsAreTheWhole(t *testing.T) {
 	for _, sm := range []SM{Null, KV} {
 		c := Config{
-			Clients: 5, Inflight: 100, Rate: 3000, Arrival: Poisson, Warmup: time.Second, Duration: 4 * time.Second, Keys: 300, Reads: 0.2, ReadMode: ReadLog, Seed: 3,
+			Clients: 5, Inflight: 100, Rate: 3000, Arrival: Poisson, Warmup: time.Second, Duration: 4 * time.Second,
+			Keys: 300, Reads: 0.2, ReadMode: ReadLog, Seed: 3,
 			Interval: 500 * time.Millisecond,
 		}
 		if sm == Null {
@@ -66,10 +68,14 @@ func TestPartsAreTheWhole(t *testing.T) {
 		if len(merged.Generators) != 3 || merged.Generators[0].Clients != 2 || merged.Generators[2].Clients != 1 {
 			t.Errorf("%+v", merged.Generators)
 		}
-		if merged.Ops != whole.Ops || merged.Window != whole.Window || merged.OpsPerSecond != whole.OpsPerSecond || merged.Failed+merged.Unknown+merged.Unsent != 0 {
-			t.Errorf("%v: %d operations in %v, but a single process had %d in %v", sm, merged.Ops, merged.Window, whole.Ops, whole.Window)
+		if merged.Ops != whole.Ops || merged.Window != whole.Window || merged.OpsPerSecond != whole.OpsPerSecond ||
+			merged.Failed+merged.Unknown+merged.Unsent != 0 {
+			t.Errorf("%v: %d operations in %v, but a single process had %d in %v", sm, merged.Ops, merged.Window,
+				whole.Ops, whole.Window)
 		}
-		for _, h := range [][2][]int64{{merged.Response.Export().Counts, whole.Response.Export().Counts}, {merged.Lag.Export().Counts, whole.Lag.Export().Counts}, {merged.Reads.Export().Counts, whole.Reads.Export().Counts}} {
+		for _, h := range [][2][]int64{{merged.Response.Export().Counts, whole.Response.Export().Counts},
+			{merged.Lag.Export().Counts, whole.Lag.Export().Counts},
+			{merged.Reads.Export().Counts, whole.Reads.Export().Counts}} {
 			if !slices.Equal(h[0], h[1]) {
 				t.Errorf("%v: histograms differ", sm)
 			}
@@ -78,13 +84,16 @@ func TestPartsAreTheWhole(t *testing.T) {
 			t.Errorf("%v: intervals\n%+v\n%+v", sm, merged.Intervals, whole.Intervals)
 		}
 		if len(progress) != len(merged.Intervals)+2 {
-			t.Errorf("%v: %d intervals were reported, %d measured after two of warm-up", sm, len(progress), len(merged.Intervals))
+			t.Errorf("%v: %d intervals were reported, %d measured after two of warm-up", sm, len(progress),
+				len(merged.Intervals))
 		}
-		if !slices.Equal(merged.Timeline.Done[:4000], whole.Timeline.Done[:4000]) || !slices.Equal(merged.Timeline.First[:4000], whole.Timeline.First[:4000]) {
+		if !slices.Equal(merged.Timeline.Done[:4000], whole.Timeline.Done[:4000]) ||
+			!slices.Equal(merged.Timeline.First[:4000], whole.Timeline.First[:4000]) {
 			t.Errorf("%v: timelines differ", sm)
 		}
 		if merged.Ledger.Acked != whole.Ledger.Acked {
-			t.Errorf("%v: %d acknowledged writes, but a single process had %d", sm, merged.Ledger.Acked, whole.Ledger.Acked)
+			t.Errorf("%v: %d acknowledged writes, but a single process had %d", sm, merged.Ledger.Acked,
+				whole.Ledger.Acked)
 		}
 		if sm == KV {
 			for k := range whole.Ledger.keys {
@@ -153,7 +162,8 @@ func runParts(t *testing.T, c Config, sm SM) (*Result, []Interval) {
 // TestGeneratorsAreJudged checks that a single late or CPU-bound generator process invalidates the run, even if the
 // others are fine.
 func TestGeneratorsAreJudged(t *testing.T) {
-	r, _ := virtual(t, Null, time.Millisecond, Config{Clients: 2, Inflight: 100, Rate: 2000, Duration: 4 * time.Second}, nil)
+	r, _ := virtual(t, Null, time.Millisecond,
+		Config{Clients: 2, Inflight: 100, Rate: 2000, Duration: 4 * time.Second}, nil)
 	for _, c := range []struct {
 		generators []Generator
 		valid      bool

@@ -44,7 +44,8 @@ func TestSwapLosesNothing(t *testing.T) {
 	close(stop)
 	done.Wait()
 	if want := uint64(rounds * 3); ops != want || samples != want || uint64(rec.response.TotalCount()) != want {
-		t.Errorf("intervals hold %d operations and %d samples, the run %d; want %d", ops, samples, rec.response.TotalCount(), want)
+		t.Errorf("intervals hold %d operations and %d samples, the run %d; want %d", ops, samples,
+			rec.response.TotalCount(), want)
 	}
 }
 
@@ -86,7 +87,8 @@ func TestWorkersAddUp(t *testing.T) {
 		for _, n := range r.Timeline.Done {
 			done += uint64(n)
 		}
-		if got := uint64(r.Response.TotalCount()); got != c.Ops || acked != c.Ops || shown != c.Ops || done != c.Ops || r.Ops != c.Ops {
+		if got := uint64(r.Response.TotalCount()); got != c.Ops || acked != c.Ops || shown != c.Ops || done != c.Ops ||
+			r.Ops != c.Ops {
 			t.Errorf("%+v: of %d operations %d have a latency, %d are in the ledger, %d in the intervals, %d in the timeline, %d in the throughput",
 				c, c.Ops, got, acked, shown, done, r.Ops)
 		}
@@ -171,7 +173,8 @@ func TestOpenLoopRealTime(t *testing.T) {
 
 func openLoopLag(t *testing.T) time.Duration {
 	t.Helper()
-	r, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 200, Duration: 300 * time.Millisecond}, []Target{NewDiscard(), NewDiscard()})
+	r, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 200, Duration: 300 * time.Millisecond},
+		[]Target{NewDiscard(), NewDiscard()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +186,8 @@ func openLoopLag(t *testing.T) time.Duration {
 
 // TestGeneratorTooSlow checks that a run is invalid if the generator cannot produce the requested rate.
 func TestGeneratorTooSlow(t *testing.T) {
-	r, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 1e9, Duration: 5 * time.Millisecond, Drain: 10 * time.Millisecond, Workers: 1},
+	r, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 1e9, Duration: 5 * time.Millisecond,
+		Drain: 10 * time.Millisecond, Workers: 1},
 		[]Target{NewDiscard(), NewDiscard()})
 	if err != nil {
 		t.Fatal(err)
@@ -198,7 +202,8 @@ func TestGeneratorTooSlow(t *testing.T) {
 func TestRunLeavesNothing(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for range 20 {
-		if _, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 1000, Ops: 10}, []Target{NewDiscard(), NewDiscard()}); err != nil {
+		if _, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 1000, Ops: 10},
+			[]Target{NewDiscard(), NewDiscard()}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -246,7 +251,8 @@ func BenchmarkOpenNull(b *testing.B) {
 func TestLateIntervalsCatchUp(t *testing.T) {
 	r := &run{config: &Config{Interval: 100}, known: true}
 	r.measureFrom(1050)
-	for _, c := range []struct{ begun, now, want int64 }{{0, 110, 100}, {0, 730, 700}, {0, 5000, 1050}, {1000, 1060, 1050}, {1050, 1500, 1450}} {
+	for _, c := range []struct{ begun, now, want int64 }{{0, 110, 100}, {0, 730, 700}, {0, 5000, 1050},
+		{1000, 1060, 1050}, {1050, 1500, 1450}} {
 		r.begun = c.begun
 		if got := r.lastBoundary(r.boundary(), c.now); got != c.want {
 			t.Errorf("an interval from %d, closed at %d, ends at %d; want %d", c.begun, c.now, got, c.want)

@@ -79,8 +79,10 @@ func (r *run) result() *Result {
 	out := &Result{
 		Config: *r.config, Partial: r.partial, Started: r.base.Add(time.Duration(r.measure.Load())),
 		Settled: r.settling.after, Unsettled: r.config.Settle > 0 && r.settling.after == 0,
-		Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(), Reads: NewHistogram(), OwnLag: NewHistogram(),
-		Intervals: r.intervals, Stretches: r.stretches.done, Timeline: r.timeline.export(r.measure.Load()), Ledger: r.ledger,
+		Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(), Reads: NewHistogram(),
+		OwnLag:    NewHistogram(),
+		Intervals: r.intervals, Stretches: r.stretches.done, Timeline: r.timeline.export(r.measure.Load()),
+		Ledger:          r.ledger,
 		OutstandingMean: r.outstanding.value(), BacklogPeak: max(r.backlogPeak, r.backlogEnd), BacklogEnd: r.backlogEnd,
 	}
 	errs := make(map[string]uint64)

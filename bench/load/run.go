@@ -108,8 +108,9 @@ func newRun(c *Config, targets []Target) *run {
 	}
 	r := &run{
 		config: c, origin: int64(c.Warmup + c.Settle), open: c.Rate > 0, limited: c.Ops > 0,
-		blockSize: c.blockSize(), blockLimit: c.blockLimit(), minRefill: c.minRefill(), answersFit: max(wire.AnswersBytes/(c.Values.Sizes.Max()+32), 1),
-		timeline: newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: NewLedger(c.SM, c.Values, c.Keys),
+		blockSize: c.blockSize(), blockLimit: c.blockLimit(), minRefill: c.minRefill(),
+		answersFit: max(wire.AnswersBytes/(c.Values.Sizes.Max()+32), 1),
+		timeline:   newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: NewLedger(c.SM, c.Values, c.Keys),
 		aborted: make(chan struct{}), over: make(chan struct{}), spare: newIntervalStats(), sum: newIntervalStats(),
 	}
 	r.measureFrom(r.origin)
@@ -297,7 +298,8 @@ type Interval struct {
 // describe sets the interval's response time statistics from h.
 func (i *Interval) describe(h *hdrhistogram.Histogram) {
 	if i.Ops > 0 {
-		i.P50, i.P99, i.Max, i.Mean = h.ValueAtQuantile(50), h.ValueAtQuantile(99), h.ValueAtQuantile(100), int64(h.Mean())
+		i.P50, i.P99, i.Max, i.Mean = h.ValueAtQuantile(50), h.ValueAtQuantile(99), h.ValueAtQuantile(100),
+			int64(h.Mean())
 	}
 }
 

@@ -122,7 +122,8 @@ func TestOpenLoopExact(t *testing.T) {
 				t.Errorf("%d operations due in 3 s at 700/s", due)
 			}
 		}
-		if n := uint64(r.Response.TotalCount()); n != due || uint64(r.Lag.TotalCount()) != due || uint64(r.Service.TotalCount()) != due {
+		if n := uint64(r.Response.TotalCount()); n != due || uint64(r.Lag.TotalCount()) != due ||
+			uint64(r.Service.TotalCount()) != due {
 			t.Errorf("%+v: %d latencies, want %d", c, n, due)
 		}
 		if lag := time.Duration(r.Lag.Max()); lag > 2*quantum {
@@ -142,7 +143,8 @@ func TestOpenLoopExact(t *testing.T) {
 func TestClosedLoop(t *testing.T) {
 	for _, api := range []API{APIBlock, APICall} {
 		r, c := virtual(t, Null, 10*time.Millisecond, Config{
-			Clients: 2, Inflight: 100, Warmup: 100 * time.Millisecond, Duration: time.Second, Interval: 100 * time.Millisecond, API: api,
+			Clients: 2, Inflight: 100, Warmup: 100 * time.Millisecond, Duration: time.Second,
+			Interval: 100 * time.Millisecond, API: api,
 		}, nil)
 		if r.OpsPerSecond < 19_750 || r.OpsPerSecond > 20_000 {
 			t.Errorf("%v: %.0f/s, want 200 in flight / 10 ms", api, r.OpsPerSecond)
@@ -198,7 +200,8 @@ func TestWindowEndsWithOps(t *testing.T) {
 		{Clients: 2, Inflight: 100, Rate: 20_000, Ops: 20_000, Warmup: time.Second, Duration: 100 * time.Second},
 	} {
 		r, _ := virtual(t, Null, time.Millisecond, c, nil)
-		if r.Response.TotalCount() != int64(c.Ops) || r.Window > 1010*time.Millisecond || math.Abs(r.OpsPerSecond/20_000-1) > 0.01 {
+		if r.Response.TotalCount() != int64(c.Ops) || r.Window > 1010*time.Millisecond ||
+			math.Abs(r.OpsPerSecond/20_000-1) > 0.01 {
 			t.Errorf("%+v: %d operations in %v, %.0f/s, want 20,000/s", c, r.Ops, r.Window, r.OpsPerSecond)
 		}
 		c.Ops, c.Duration = 1<<40, 500*time.Millisecond
@@ -236,7 +239,8 @@ func TestWarmupExcluded(t *testing.T) {
 // TestSaturationIsFlagged runs a target that cannot keep up with the rate. The backlog must be counted and must
 // invalidate the run, the drain must end on time, and unsent operations must be reported.
 func TestSaturationIsFlagged(t *testing.T) {
-	c := Config{Clients: 2, Inflight: 1, Blocks: 1, Rate: 1000, Duration: 2 * time.Second, BlockCommands: 1, BacklogMax: 1000, Drain: time.Second}
+	c := Config{Clients: 2, Inflight: 1, Blocks: 1, Rate: 1000, Duration: 2 * time.Second, BlockCommands: 1,
+		BacklogMax: 1000, Drain: time.Second}
 	r, _ := virtual(t, Null, 10*time.Millisecond, c, nil) // the target handles 200 operations per second
 	if r.Unsent == 0 {
 		t.Error("operations that were never sent are not reported")
@@ -273,7 +277,8 @@ func TestBursts(t *testing.T) {
 			Clients: 3, Inflight: 1000, Rate: 2000, Arrival: arrival, Warmup: time.Second, Duration: 10 * time.Second,
 			Bursts: []Burst{{2 * time.Second, 3 * time.Second, 2.5}, {7 * time.Second, time.Second, 0.5}},
 		}, nil)
-		want := map[int]float64{0: 2000, 1: 2000, 2: 5000, 3: 5000, 4: 5000, 5: 2000, 6: 2000, 7: 1000, 8: 2000, 9: 2000}
+		want := map[int]float64{0: 2000, 1: 2000, 2: 5000, 3: 5000, 4: 5000, 5: 2000, 6: 2000, 7: 1000, 8: 2000,
+			9: 2000}
 		slack := 5.0
 		if arrival == Poisson {
 			slack = 350 // five standard deviations
@@ -289,12 +294,14 @@ func TestBursts(t *testing.T) {
 		}
 	}
 	r, _ := virtual(t, Null, 10*time.Millisecond, Config{ // the target handles 200 operations per second
-		Clients: 2, Inflight: 1, Rate: 100, Warmup: time.Second, Duration: 20 * time.Second, Patience: 300 * time.Millisecond,
-		Bursts: []Burst{{2 * time.Second, 5 * time.Second, 10}},
+		Clients: 2, Inflight: 1, Rate: 100, Warmup: time.Second, Duration: 20 * time.Second,
+		Patience: 300 * time.Millisecond,
+		Bursts:   []Burst{{2 * time.Second, 5 * time.Second, 10}},
 	}, nil)
 	due := uint64(r.Response.TotalCount()) + r.Expired
 	if due != 100*15+1000*5 || r.Expired < 3800 || r.Expired > 4000 || r.Unsent+r.Failed+r.Unknown != 0 {
-		t.Errorf("%d operations accounted for, 6500 were due; %d expired, about 3900 could not be served", due, r.Expired)
+		t.Errorf("%d operations accounted for, 6500 were due; %d expired, about 3900 could not be served", due,
+			r.Expired)
 	}
 	if max := time.Duration(r.Response.Max()); max > 330*time.Millisecond {
 		t.Errorf("response max %v: sent after users had given up", max)
@@ -308,17 +315,18 @@ func TestBursts(t *testing.T) {
 // TestFailuresApart checks that failed and unknown operations are counted separately and have no latency, and that a
 // closed loop backs off after failures.
 func TestFailuresApart(t *testing.T) {
-	r, c := virtual(t, Null, time.Millisecond, Config{Clients: 1, Inflight: 4, Duration: 2 * time.Second}, func(c *fakeCluster) {
-		c.verdict = func(n int) (Outcome, bool) {
-			switch {
-			case n < 500:
-				return Done, true
-			case n < 600:
-				return Unknown, n%2 == 0
+	r, c := virtual(t, Null, time.Millisecond, Config{Clients: 1, Inflight: 4, Duration: 2 * time.Second},
+		func(c *fakeCluster) {
+			c.verdict = func(n int) (Outcome, bool) {
+				switch {
+				case n < 500:
+					return Done, true
+				case n < 600:
+					return Unknown, n%2 == 0
+				}
+				return Failed, false
 			}
-			return Failed, false
-		}
-	})
+		})
 	if r.Response.TotalCount() != 500 || r.Unknown != 100 {
 		t.Errorf("%d latencies, %d unknown; want 500 and 100", r.Response.TotalCount(), r.Unknown)
 	}
@@ -361,7 +369,8 @@ func TestAbort(t *testing.T) {
 			abort := make(chan struct{})
 			time.AfterFunc(time.Second, func() { close(abort) })
 			c := newFakeCluster(sm, time.Hour)
-			r := runVirtual(t, context.Background(), Config{Clients: 2, Inflight: 8, Duration: time.Hour, Keys: 10, Abort: abort}, c)
+			r := runVirtual(t, context.Background(), Config{Clients: 2, Inflight: 8, Duration: time.Hour, Keys: 10,
+				Abort: abort}, c)
 			if !r.Partial || r.Unknown != 16 || r.Ledger.Unknown != 16 {
 				t.Errorf("partial %t, %d unknown, %d in the ledger", r.Partial, r.Unknown, r.Ledger.Unknown)
 			}
@@ -383,7 +392,8 @@ func TestAbortOpenLoop(t *testing.T) {
 		abort := make(chan struct{})
 		time.AfterFunc(time.Second-time.Nanosecond, func() { close(abort) })
 		c := newFakeCluster(Null, time.Hour)
-		r := runVirtual(t, context.Background(), Config{Clients: 2, Inflight: 5, Rate: 100, Duration: time.Hour, Abort: abort}, c)
+		r := runVirtual(t, context.Background(), Config{Clients: 2, Inflight: 5, Rate: 100, Duration: time.Hour,
+			Abort: abort}, c)
 		if r.Unknown != 10 || r.Unsent != 90 {
 			t.Errorf("%d unknown, %d unsent of 100 due", r.Unknown, r.Unsent)
 		}
@@ -457,7 +467,8 @@ func TestSeedReproduces(t *testing.T) {
 func TestProgress(t *testing.T) {
 	var got []Interval
 	r, _ := virtual(t, Null, time.Millisecond, Config{
-		Clients: 1, Inflight: 10, Warmup: 250 * time.Millisecond, Duration: time.Second, Interval: 100 * time.Millisecond,
+		Clients: 1, Inflight: 10, Warmup: 250 * time.Millisecond, Duration: time.Second,
+		Interval: 100 * time.Millisecond,
 		Progress: func(i Interval) { got = append(got, i) },
 	}, nil)
 	var ops uint64
@@ -481,7 +492,8 @@ func TestProgress(t *testing.T) {
 func TestIntervalsClosedLate(t *testing.T) {
 	closed := 0
 	r, _ := virtual(t, Null, time.Millisecond, Config{
-		Clients: 1, Inflight: 10, Rate: 1000, Warmup: 250 * time.Millisecond, Duration: 3 * time.Second, Interval: 100 * time.Millisecond,
+		Clients: 1, Inflight: 10, Rate: 1000, Warmup: 250 * time.Millisecond, Duration: 3 * time.Second,
+		Interval: 100 * time.Millisecond,
 		Progress: func(i Interval) {
 			if closed++; i.Start >= 0 && i.Start < int64(2*time.Second) {
 				time.Sleep(350 * time.Millisecond)
@@ -497,7 +509,8 @@ func TestIntervalsClosedLate(t *testing.T) {
 		// The tolerance is one interval's worth of operations, because an interval is closed less than one interval
 		// late.
 		if want := float64(i.Length) / 1e6; math.Abs(float64(i.Ops)-want) > 100 {
-			t.Errorf("%d operations in %v from %v on, of 1000 a second", i.Ops, time.Duration(i.Length), time.Duration(i.Start))
+			t.Errorf("%d operations in %v from %v on, of 1000 a second", i.Ops, time.Duration(i.Length),
+				time.Duration(i.Start))
 		}
 	}
 	if len(r.Intervals) > 20 || closed < len(r.Intervals) {

@@ -21,9 +21,12 @@ func TestSettle(t *testing.T) {
 		settled bool
 	}{
 		{[2]time.Duration{}, 0, 10 * time.Second, 2 * time.Second, 2500 * time.Millisecond, true},
-		{[2]time.Duration{500 * time.Millisecond, 2600 * time.Millisecond}, 0, 10 * time.Second, 4600 * time.Millisecond, 5 * time.Second, true},
-		{[2]time.Duration{500 * time.Millisecond, 2600 * time.Millisecond}, 2000, 20 * time.Second, 4600 * time.Millisecond, 6 * time.Second, true},
-		{[2]time.Duration{time.Second, 2500 * time.Millisecond}, 0, 2900 * time.Millisecond, 3 * time.Second, 3 * time.Second, false},
+		{[2]time.Duration{500 * time.Millisecond, 2600 * time.Millisecond}, 0, 10 * time.Second,
+			4600 * time.Millisecond, 5 * time.Second, true},
+		{[2]time.Duration{500 * time.Millisecond, 2600 * time.Millisecond}, 2000, 20 * time.Second,
+			4600 * time.Millisecond, 6 * time.Second, true},
+		{[2]time.Duration{time.Second, 2500 * time.Millisecond}, 0, 2900 * time.Millisecond, 3 * time.Second,
+			3 * time.Second, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := newFakeCluster(Null, time.Millisecond)
@@ -33,7 +36,8 @@ func TestSettle(t *testing.T) {
 			var announced time.Time
 			start := time.Now()
 			config := Config{
-				SM: Null, Clients: 2, Inflight: 10, Rate: c.rate, Warmup: 100 * time.Millisecond, Settle: c.settle, Duration: 2 * time.Second, Seed: 1, timers: true,
+				SM: Null, Clients: 2, Inflight: 10, Rate: c.rate, Warmup: 100 * time.Millisecond, Settle: c.settle,
+				Duration: 2 * time.Second, Seed: 1, timers: true,
 				Started: func(measuring time.Time) {
 					if !announced.IsZero() {
 						t.Error("Started was called twice")
@@ -48,11 +52,14 @@ func TestSettle(t *testing.T) {
 				t.Fatal(err)
 			}
 			at := r.Started.Sub(start)
-			if at < c.from || at > c.to || r.Unsettled == c.settled || (r.Settled > 0) != c.settled || !announced.Equal(r.Started) {
-				t.Errorf("%+v: measured from %v, settled after %v, unsettled %v, announced %v", c, at, r.Settled, r.Unsettled, announced.Sub(start))
+			if at < c.from || at > c.to || r.Unsettled == c.settled || (r.Settled > 0) != c.settled ||
+				!announced.Equal(r.Started) {
+				t.Errorf("%+v: measured from %v, settled after %v, unsettled %v, announced %v", c, at, r.Settled,
+					r.Unsettled, announced.Sub(start))
 			}
 			if r.Window != 2*time.Second || r.Intervals[0].Start != 0 || r.Timeline.Start != -int64(at) {
-				t.Errorf("%+v: window %v, first interval at %d, timeline from %d", c, r.Window, r.Intervals[0].Start, r.Timeline.Start)
+				t.Errorf("%+v: window %v, first interval at %d, timeline from %d", c, r.Window, r.Intervals[0].Start,
+					r.Timeline.Start)
 			}
 			want := 20_000.0 * 2
 			if c.rate > 0 {

@@ -50,10 +50,12 @@ func TestParseSizes(t *testing.T) {
 	if z := (Sizes{}); z.Max() != 16 || z.Fixed() != 16 || z.String() != "16" {
 		t.Errorf("the zero value is %v", z)
 	}
-	for _, spec := range []string{"", "x", "0", "-1", "1.5", "uniform:", "uniform:5", "uniform:9..3", "uniform:a..b", "list:", "list:1,,2", "2MiB", "NaN", "1e99"} {
+	for _, spec := range []string{"", "x", "0", "-1", "1.5", "uniform:", "uniform:5", "uniform:9..3", "uniform:a..b",
+		"list:", "list:1,,2", "2MiB", "NaN", "1e99"} {
 		_, err := ParseSizes(spec)
 		var bad *SpecError
-		if !errors.As(err, &bad) || bad.Flag != "value-size" || bad.Given != spec || !strings.Contains(err.Error(), "--value-size") {
+		if !errors.As(err, &bad) || bad.Flag != "value-size" || bad.Given != spec ||
+			!strings.Contains(err.Error(), "--value-size") {
 			t.Errorf("%q: %v", spec, err)
 		}
 	}
@@ -61,7 +63,8 @@ func TestParseSizes(t *testing.T) {
 
 func TestBytes(t *testing.T) {
 	for text, want := range map[string]int64{
-		"0": 0, "16": 16, "512B": 512, "64KiB": 64 << 10, "64kib": 64 << 10, "64K": 64 << 10, "1.5MiB": 3 << 19, "4 kB": 4000, "1MB": 1e6, "2GiB": 2 << 30,
+		"0": 0, "16": 16, "512B": 512, "64KiB": 64 << 10, "64kib": 64 << 10, "64K": 64 << 10, "1.5MiB": 3 << 19,
+		"4 kB": 4000, "1MB": 1e6, "2GiB": 2 << 30,
 	} {
 		n, err := ParseBytes("x", text)
 		if err != nil || n != want {
@@ -88,7 +91,8 @@ func TestParseDist(t *testing.T) {
 			t.Errorf("%q: %v, %v", spec, d, err)
 		}
 	}
-	for _, spec := range []string{"", "zip", "uniform:1", "zipf:0", "zipf:-1", "zipf:x", "zipf:99", "zipf:1", "zipf:1.2", "zipf:NaN", "hotspot:1", "hotspot:0:1", "hotspot:1:1", "hotspot:.5:2"} {
+	for _, spec := range []string{"", "zip", "uniform:1", "zipf:0", "zipf:-1", "zipf:x", "zipf:99", "zipf:1",
+		"zipf:1.2", "zipf:NaN", "hotspot:1", "hotspot:0:1", "hotspot:1:1", "hotspot:.5:2"} {
 		if _, err := ParseDist(spec); err == nil || !strings.Contains(err.Error(), "--dist") {
 			t.Errorf("%q: %v", spec, err)
 		}
@@ -181,7 +185,8 @@ func TestZipfMatchesAnalytic(t *testing.T) {
 
 func TestUniformAndHotspot(t *testing.T) {
 	const draws, n = 1_000_000, 200
-	u, h := newSampler(Dist{}, n, rand.NewPCG(1, 1)), newSampler(Dist{kind: distHotspot, hotKeys: 0.1, hotOps: 0.7}, n, rand.NewPCG(1, 2))
+	u, h := newSampler(Dist{}, n, rand.NewPCG(1, 1)), newSampler(Dist{kind: distHotspot, hotKeys: 0.1, hotOps: 0.7}, n,
+		rand.NewPCG(1, 2))
 	uo, ho := make([]uint64, n), make([]uint64, n)
 	ue, he := make([]float64, n), make([]float64, n)
 	for k := range n {

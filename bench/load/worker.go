@@ -143,7 +143,8 @@ func (w *worker) abandon() {
 				if !f.query {
 					// The keys are known, but the sequence numbers are not, because the target reports them only on
 					// completion.
-					lost := submission{outcome: Unknown, count: f.count, reads: f.reads, stamp: f.stamp, keys: f.keys, group: f.group}
+					lost := submission{outcome: Unknown, count: f.count, reads: f.reads, stamp: f.stamp, keys: f.keys,
+						group: f.group}
 					w.run.ledger.record(&lost)
 				}
 			}

@@ -57,7 +57,8 @@ func TestWritePreservesAttributes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.Mkdir(at("below"), 0o755), os.Symlink("below/../a", at("link")), os.Symlink("below/new", at("early"))); err != nil {
+	if err := errors.Join(os.Mkdir(at("below"), 0o755), os.Symlink("below/../a", at("link")),
+		os.Symlink("below/new", at("early"))); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(Check(at("link")), Write(at("link"), []byte("new"))); err != nil {
@@ -130,7 +131,8 @@ func TestWriteToPipesAndDevices(t *testing.T) {
 	if f, err := p.open(0); err == nil || !strings.Contains(err.Error(), "has no reader") {
 		t.Errorf("a pipe without a reader: %v, %v", f, err)
 	}
-	if err := errors.Join(unix.Mknod(device, unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))), unix.Mknod(full, unix.S_IFCHR|0o666, int(unix.Mkdev(1, 7)))); err != nil {
+	if err := errors.Join(unix.Mknod(device, unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))),
+		unix.Mknod(full, unix.S_IFCHR|0o666, int(unix.Mkdev(1, 7)))); err != nil {
 		t.Skipf("no devices can be made here: %v", err)
 	}
 	if err := Check(device); err != nil {
@@ -192,18 +194,22 @@ func TestCheck(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	put(t, at("file"), "kept", 0o600)
-	if err := errors.Join(os.Symlink("loop", at("loop")), os.Symlink("/proc/x", at("proc")), os.Mkdir(at("dir"), 0o755)); err != nil {
+	if err := errors.Join(os.Symlink("loop", at("loop")), os.Symlink("/proc/x", at("proc")),
+		os.Mkdir(at("dir"), 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	for path, why := range map[string]string{
-		"/proc/x": "no file can be made in /proc", at("proc"): "no file can be made in /proc", at("none/x"): "there is no directory " + at("none"),
-		dir: "is a directory", at("dir/"): "is a directory", at("file/x"): "not a directory", at("loop"): "links",
+		"/proc/x": "no file can be made in /proc", at("proc"): "no file can be made in /proc",
+		at("none/x"): "there is no directory " + at("none"),
+		dir:          "is a directory", at("dir/"): "is a directory", at("file/x"): "not a directory",
+		at("loop"): "links",
 	} {
 		if err := Check(path); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %v; want %q", path, err, why)
 		}
 	}
-	for path, why := range map[string]string{"/proc/a/b": "no file can be made in /proc", at("file"): "is not a directory", at("file/x"): "not a directory", at("proc"): "link"} {
+	for path, why := range map[string]string{"/proc/a/b": "no file can be made in /proc",
+		at("file"): "is not a directory", at("file/x"): "not a directory", at("proc"): "link"} {
 		if err := CheckDir(path); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("directory %s: %v; want %q", path, err, why)
 		}
@@ -228,7 +234,8 @@ func TestSame(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	put(t, at("a"), "", 0o600)
-	if err := errors.Join(os.Mkdir(at("dir"), 0o755), os.Link(at("a"), at("hard")), os.Symlink(dir, at("here")), os.Symlink("dir/none", at("soft"))); err != nil {
+	if err := errors.Join(os.Mkdir(at("dir"), 0o755), os.Link(at("a"), at("hard")), os.Symlink(dir, at("here")),
+		os.Symlink("dir/none", at("soft"))); err != nil {
 		t.Fatal(err)
 	}
 	here, err := os.Getwd()
@@ -243,8 +250,10 @@ func TestSame(t *testing.T) {
 		a, b string
 		same bool
 	}{
-		{at("a"), at("dir") + "/../a", true}, {at("a"), at("hard"), true}, {at("here/a"), at("a"), true}, {at("soft"), at("here/dir/none"), true},
-		{at("x"), at("here/x"), true}, {at("x"), relative, true}, {at("x"), at("y"), false}, {at("a"), at("x"), false}, {"/dev/null", "/dev/null", false},
+		{at("a"), at("dir") + "/../a", true}, {at("a"), at("hard"), true}, {at("here/a"), at("a"), true},
+		{at("soft"), at("here/dir/none"), true},
+		{at("x"), at("here/x"), true}, {at("x"), relative, true}, {at("x"), at("y"), false}, {at("a"), at("x"), false},
+		{"/dev/null", "/dev/null", false},
 	} {
 		if got := Same(c.a, c.b); got != c.same {
 			t.Errorf("%s and %s: %v", c.a, c.b, got)

@@ -29,7 +29,8 @@ func testCluster(t *testing.T, e peer.Engine, single, fsync bool) (context.Conte
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Second)
 	t.Cleanup(cancel)
-	k, err := startCluster(ctx, clusterConfig{Engine: e, Replicas: 3, Single: single, Dir: t.TempDir(), Fsync: fsync, GOGC: 400})
+	k, err := startCluster(ctx, clusterConfig{Engine: e, Replicas: 3, Single: single, Dir: t.TempDir(), Fsync: fsync,
+		GOGC: 400})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +43,8 @@ func drive(t *testing.T, ctx context.Context, k *cluster, outstanding, count, si
 	t.Helper()
 	total := uint64(0)
 	for deadline := time.Now().Add(20 * time.Second); total < want; {
-		r, used, err := k.load(ctx, peer.Load{Outstanding: outstanding, Count: count, Size: size, Length: 50 * time.Millisecond})
+		r, used, err := k.load(ctx, peer.Load{Outstanding: outstanding, Count: count, Size: size,
+			Length: 50 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +75,8 @@ func TestAdapters(t *testing.T) {
 				return // the pipe has no reads and no state to verify
 			}
 			for _, reads := range []int{10, 9} {
-				r, _, err := k.load(ctx, peer.Load{Outstanding: 200, Count: 1, Size: 16, Length: 50 * time.Millisecond, Reads: reads})
+				r, _, err := k.load(ctx, peer.Load{Outstanding: 200, Count: 1, Size: 16, Length: 50 * time.Millisecond,
+					Reads: reads})
 				if off := int(r.Reads) - int(r.Commands)*reads/10; err != nil || off < -1 || off > 1 {
 					t.Errorf("%d reads in ten: %+v, %v", reads, r, err)
 				}
@@ -139,7 +142,8 @@ func TestCancelledRunEnds(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	for range 3 { // each iteration abandons some calls
-		if _, _, err := k.load(short, peer.Load{Outstanding: 4, Count: 1, Size: 16, Length: 300 * time.Millisecond}); err == nil {
+		if _, _, err := k.load(short,
+			peer.Load{Outstanding: 4, Count: 1, Size: 16, Length: 300 * time.Millisecond}); err == nil {
 			t.Fatal("a load of 300 ms ended within 100 ms")
 		}
 		_, _ = k.leader(short)

@@ -32,7 +32,8 @@ func curveCommand(ctx context.Context, args []string) error {
 	set.DurationVar(&c.Warmup, "warmup", 50*time.Millisecond, "warm-up before each measurement")
 	set.DurationVar(&c.Length, "length", 200*time.Millisecond, "length of each measurement")
 	set.DurationVar(&c.Delay, "delay", 0, "one-way delay between replicas, added by a proxy; 0 means no proxy")
-	windows := set.String("windows", "0,1,2,4,8,16,32", "comma-separated window sizes (slots in flight); 0 means adaptive")
+	windows := set.String("windows", "0,1,2,4,8,16,32",
+		"comma-separated window sizes (slots in flight); 0 means adaptive")
 	cells := set.String("cells", curveCells, "loads, as for run, or rate:BYTES:PER_SECOND")
 	if err := parse(set, args); err != nil {
 		return err
@@ -81,7 +82,8 @@ func curveCommand(ctx context.Context, args []string) error {
 // equally. The order of the window sizes rotates from round to round.
 func (rec curveRecord) session(ctx context.Context, session int, dir, device string) error {
 	c := &rec.Config
-	k, err := startCluster(ctx, clusterConfig{Engine: paxos.Engine(), Replicas: c.Replicas, Dir: dir, Device: device, Fsync: true, GOGC: c.GOGC, Delay: c.Delay})
+	k, err := startCluster(ctx, clusterConfig{Engine: paxos.Engine(), Replicas: c.Replicas, Dir: dir, Device: device,
+		Fsync: true, GOGC: c.GOGC, Delay: c.Delay})
 	if err != nil {
 		return err
 	}
@@ -106,7 +108,8 @@ func (rec curveRecord) session(ctx context.Context, session int, dir, device str
 				if err != nil {
 					return fmt.Errorf("%s: %w", cell, err)
 				}
-				samples = append(samples, peerstable.CurveSample{Round: round, Cell: at, Window: w, PerSecond: res.PerSecond, Latency: res.Latency})
+				samples = append(samples, peerstable.CurveSample{Round: round, Cell: at, Window: w,
+					PerSecond: res.PerSecond, Latency: res.Latency})
 			}
 		}
 		fmt.Fprintf(os.Stderr, "session %d/%d, round %d/%d\n", session+1, c.Sessions, r+1, c.Rounds)

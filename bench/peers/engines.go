@@ -15,7 +15,8 @@ import (
 // engines returns all engines in the comparison, starting with paxbench.
 func engines() []peer.Engine {
 	return []peer.Engine{
-		paxos.Engine(), paxos.ClientEngine(), etcdraft.Engine(), etcdRaft37(), hashicorp.Engine(), dragonboat.Engine(1), dragonboat.Engine(16), pipe.Engine(),
+		paxos.Engine(), paxos.ClientEngine(), etcdraft.Engine(), etcdRaft37(), hashicorp.Engine(), dragonboat.Engine(1),
+		dragonboat.Engine(16), pipe.Engine(),
 	}
 }
 

@@ -30,13 +30,15 @@ const (
 func failoverCommand(ctx context.Context, args []string) error {
 	var m measurement
 	set := m.flags("failover", "")
-	names := set.String("engines", "paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat", "comma-separated engine names; 'go run . engines' lists them")
+	names := set.String("engines", "paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat",
+		"comma-separated engine names; 'go run . engines' lists them")
 	var c failoverConfig
 	set.IntVar(&c.Trials, "trials", 20, "leader kills per engine and timeout setting, interleaved")
 	set.IntVar(&c.Replicas, "replicas", 3, "replicas per cluster")
 	set.Float64Var(&c.Rate, "rate", 1000, "commands per second at the leader")
 	set.IntVar(&c.GOGC, "gogc", 400, "GOGC for all engines' processes")
-	timeouts := set.String("timeouts", "both", "election timeouts: engine (as in the throughput runs), fast (the same for all engines), or both")
+	timeouts := set.String("timeouts", "both",
+		"election timeouts: engine (as in the throughput runs), fast (the same for all engines), or both")
 	if err := parse(set, args); err != nil {
 		return err
 	}
@@ -54,7 +56,8 @@ func failoverCommand(ctx context.Context, args []string) error {
 	if i := slices.IndexFunc(engines, func(e peer.Engine) bool { return e.Bare }); i >= 0 {
 		return fmt.Errorf("%w: %s has no leaders", errUsage, engines[i].Name)
 	}
-	rec := failoverRecord{&peerstable.Failover{Head: peerstable.Begin(peerstable.KindFailover), Config: c, Trials: []failoverTrial{}, Invalid: []invalid{}}}
+	rec := failoverRecord{&peerstable.Failover{Head: peerstable.Begin(peerstable.KindFailover), Config: c,
+		Trials: []failoverTrial{}, Invalid: []invalid{}}}
 	if rec.Engines, err = describeAll(engines, c.Replicas, false); err != nil {
 		return err
 	}
@@ -81,7 +84,8 @@ func (rec failoverRecord) run(ctx context.Context, sides []peer.Engine, kinds []
 				}
 				t.Round = round
 				rec.Trials = append(rec.Trials, t)
-				fmt.Fprintf(os.Stderr, "round %d/%d  %-16s fast %-5v  unavailable for %s\n", round+1, rec.Config.Trials, e.Name, fast, time.Duration(t.Unavailable).Round(time.Millisecond))
+				fmt.Fprintf(os.Stderr, "round %d/%d  %-16s fast %-5v  unavailable for %s\n", round+1, rec.Config.Trials,
+					e.Name, fast, time.Duration(t.Unavailable).Round(time.Millisecond))
 			}
 		}
 	}
@@ -91,7 +95,8 @@ func (rec failoverRecord) run(ctx context.Context, sides []peer.Engine, kinds []
 // trial starts a cluster, kills its leader under load, and measures the time until a new leader acknowledges a command.
 func (rec failoverRecord) trial(ctx context.Context, e peer.Engine, fast bool, dir string) (t failoverTrial, err error) {
 	t = failoverTrial{Engine: e.Name, Fast: fast}
-	k, err := startCluster(ctx, clusterConfig{Engine: e, Replicas: rec.Config.Replicas, Dir: dir, Fsync: true, GOGC: rec.Config.GOGC, Fast: fast})
+	k, err := startCluster(ctx, clusterConfig{Engine: e, Replicas: rec.Config.Replicas, Dir: dir, Fsync: true,
+		GOGC: rec.Config.GOGC, Fast: fast})
 	if err != nil {
 		return t, err
 	}
@@ -101,7 +106,8 @@ func (rec failoverRecord) trial(ctx context.Context, e peer.Engine, fast bool, d
 		return t, err
 	}
 	for i, p := range k.processes {
-		if err := p.ask(ctx, stateLimit, "Probe", node.Order{Load: peer.Load{Rate: rec.Config.Rate}, Base: uint64(i+1) << 40}, new(int)); err != nil {
+		if err := p.ask(ctx, stateLimit, "Probe",
+			node.Order{Load: peer.Load{Rate: rec.Config.Rate}, Base: uint64(i+1) << 40}, new(int)); err != nil {
 			return t, err
 		}
 	}

@@ -78,7 +78,8 @@ func block(size, outstanding int) cell {
 // matrices are the named sets of cells that --cells accepts.
 var matrices = map[string][]cell{
 	"quick": {
-		call(16, 1), call(16, 256), call(16, 16384), openHalf(16, 16384), block(16, 256), block(16, 16384), block(1024, 256),
+		call(16, 1), call(16, 256), call(16, 16384), openHalf(16, 16384), block(16, 256), block(16, 16384),
+		block(1024, 256),
 	},
 	"brief": {call(16, 1), call(16, 256), call(16, 16384), block(16, 256), block(16, 16384)},
 	"standard": {
@@ -137,7 +138,8 @@ func parseCells(text string) ([]cell, error) {
 				"curve also accepts rate:BYTES:PER_SECOND", errUsage, part)
 		}
 		if api == "open" && !slices.Contains(cells, c.Reference()) {
-			return nil, fmt.Errorf("%w: cells: %q needs %q before it, because it runs at half of that cell's rate", errUsage, part, strings.Replace(part, "open", "call", 1))
+			return nil, fmt.Errorf("%w: cells: %q needs %q before it, because it runs at half of that cell's rate",
+				errUsage, part, strings.Replace(part, "open", "call", 1))
 		}
 		cells = append(cells, c)
 	}

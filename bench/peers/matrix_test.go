@@ -23,7 +23,8 @@ func TestCells(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", cells[i], got, want)
 		}
 	}
-	for _, bad := range []string{"", "call", "call:16", "call:7:1", "call:16:0", "block:16:100", "rate:16:0", "rate:16:x", "open:16:256", "cal:16:1"} {
+	for _, bad := range []string{"", "call", "call:16", "call:7:1", "call:16:0", "block:16:100", "rate:16:0",
+		"rate:16:x", "open:16:256", "cal:16:1"} {
 		if _, err := parseCells(bad); !errors.Is(err, errUsage) {
 			t.Errorf("%q: %v", bad, err)
 		}

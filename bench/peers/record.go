@@ -109,7 +109,8 @@ func (m *measurement) disk(fsync bool) (env.Disk, error) {
 	}
 	disk, err := env.DiskOf(m.dir)
 	if err == nil && fsync && disk.Memory() {
-		err = fmt.Errorf("%w: --dir %s is in memory (%s), where fsync is not durable; choose a disk", errUsage, m.dir, disk.Type)
+		err = fmt.Errorf("%w: --dir %s is in memory (%s), where fsync is not durable; choose a disk", errUsage, m.dir,
+			disk.Type)
 	}
 	return disk, err
 }
@@ -144,7 +145,8 @@ func writeJSON(path string, v any) error {
 
 // finish completes a record, writes it, and prints its tables. err is the error that ended the measurement, if any. The
 // tables are printed even if the record cannot be written.
-func (m *measurement) finish(rec any, head *peerstable.Head, machine *env.Info, invalid *[]invalid, tables func() string, err error) error {
+func (m *measurement) finish(rec any, head *peerstable.Head, machine *env.Info, invalid *[]invalid,
+	tables func() string, err error) error {
 	stolen := machine.StealNanos
 	*machine = env.Collect(m.dir)
 	machine.StealNanos = stolen

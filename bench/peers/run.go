@@ -37,19 +37,24 @@ type runFlags struct {
 
 func parseRun(args []string) (f runFlags, err error) {
 	set := f.flags("run", "")
-	quick := set.Bool("quick", false, "a short run of two to three minutes; same as --rounds 3 --cells quick --length 400ms --fill 800ms")
+	quick := set.Bool("quick", false,
+		"a short run of two to three minutes; same as --rounds 3 --cells quick --length 400ms --fill 800ms")
 	names := set.String("engines", "all", "comma-separated engine names; 'go run . engines' lists them")
-	set.StringVar(&f.config.Matrix, "cells", "standard", "quick, brief, standard, reads, heavy, peak, all, or a list like call:16:256,block:16:16384")
+	set.StringVar(&f.config.Matrix, "cells", "standard",
+		"quick, brief, standard, reads, heavy, peak, all, or a list like call:16:256,block:16:16384")
 	set.IntVar(&f.config.Rounds, "rounds", 5, "sessions per engine, interleaved")
 	set.IntVar(&f.config.Replicas, "replicas", 3, "replicas per cluster")
 	set.BoolVar(&f.config.Single, "one-process", false, "run all replicas in one process; they still use loopback TCP")
-	set.BoolVar(&f.config.Fsync, "fsync", true, "sync before acknowledging; --fsync=false skips the engines that cannot turn it off")
-	set.BoolVar(&f.config.Fresh, "fresh", false, "start a new cluster for each cell; add --fill 0 --warmup 0 to measure a cold cluster")
+	set.BoolVar(&f.config.Fsync, "fsync", true,
+		"sync before acknowledging; --fsync=false skips the engines that cannot turn it off")
+	set.BoolVar(&f.config.Fresh, "fresh", false,
+		"start a new cluster for each cell; add --fill 0 --warmup 0 to measure a cold cluster")
 	set.IntVar(&f.config.GOGC, "gogc", 400, "GOGC for all engines' processes")
 	set.DurationVar(&f.config.Fill, "fill", 2*time.Second, "how long each session fills the logs before its first cell")
 	set.DurationVar(&f.config.Warmup, "warmup", 150*time.Millisecond, "warm-up before each cell")
 	set.DurationVar(&f.config.Length, "length", 750*time.Millisecond, "length of each cell's measurement")
-	set.StringVar(&f.profile, "profile", "", "existing directory for a CPU profile of every process; only the last round's are kept")
+	set.StringVar(&f.profile, "profile", "",
+		"existing directory for a CPU profile of every process; only the last round's are kept")
 	if err := parse(set, args); err != nil {
 		return f, err
 	}
@@ -70,7 +75,8 @@ func parseRun(args []string) (f runFlags, err error) {
 	for _, c := range f.cells {
 		if c.PerSecond > 0 {
 			return f, fmt.Errorf("%w: cells %q: only curve accepts rate cells; "+
-				"use open:%d:OUTSTANDING to run at half of each engine's closed-loop rate", errUsage, f.config.Matrix, c.Size)
+				"use open:%d:OUTSTANDING to run at half of each engine's closed-loop rate", errUsage,
+				f.config.Matrix, c.Size)
 		}
 	}
 	if f.config.Rounds < 1 || f.config.Replicas < 1 {
@@ -95,7 +101,8 @@ func runCommand(ctx context.Context, args []string) error {
 		return err
 	}
 	f.device = disk.Device
-	rec := &record{Head: peerstable.Begin(peerstable.KindRun), Config: f.config, Cells: f.cells, Samples: []sample{}, Invalid: []invalid{}}
+	rec := &record{Head: peerstable.Begin(peerstable.KindRun), Config: f.config, Cells: f.cells, Samples: []sample{},
+		Invalid: []invalid{}}
 	if rec.Engines, err = describeAll(f.engines, f.config.Replicas, f.config.Single); err != nil {
 		return err
 	}
@@ -131,7 +138,8 @@ func (f *runFlags) rounds(ctx context.Context, rec *record) error {
 				continue
 			}
 			rec.Samples = append(rec.Samples, samples...)
-			fmt.Fprintf(os.Stderr, "round %d/%d  %-16s %2d cells in %s\n", round+1, f.config.Rounds, e.Name, len(samples), time.Since(begun).Round(100*time.Millisecond))
+			fmt.Fprintf(os.Stderr, "round %d/%d  %-16s %2d cells in %s\n", round+1, f.config.Rounds, e.Name,
+				len(samples), time.Since(begun).Round(100*time.Millisecond))
 		}
 	}
 	return nil
@@ -157,9 +165,11 @@ func (f *runFlags) sessions(ctx context.Context, e peer.Engine, round int) (samp
 
 // session starts a cluster, runs the cells on it, stores their throughput in rates, and verifies the replicas. If it
 // returns an error, the samples must be discarded.
-func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells []int, rates map[cell]float64) (samples []sample, err error) {
+func (f *runFlags) session(ctx context.Context, e peer.Engine, round int, cells []int,
+	rates map[cell]float64) (samples []sample, err error) {
 	k, err := startCluster(ctx, clusterConfig{
-		Engine: e, Replicas: f.config.Replicas, Single: f.config.Single, Dir: f.dir, Device: f.device, Fsync: f.config.Fsync, GOGC: f.config.GOGC, Profile: f.profile,
+		Engine: e, Replicas: f.config.Replicas, Single: f.config.Single, Dir: f.dir, Device: f.device,
+		Fsync: f.config.Fsync, GOGC: f.config.GOGC, Profile: f.profile,
 	})
 	if err != nil {
 		return nil, err

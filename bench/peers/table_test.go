@@ -12,15 +12,18 @@ import (
 
 func testRecord() *record {
 	r := &record{
-		Head: peerstable.Head{SchemaVersion: peerstable.SchemaVersion, Kind: peerstable.KindRun}, Config: runConfig{Rounds: 3, Replicas: 3, Fsync: true, Length: time.Second},
+		Head:    peerstable.Head{SchemaVersion: peerstable.SchemaVersion, Kind: peerstable.KindRun},
+		Config:  runConfig{Rounds: 3, Replicas: 3, Fsync: true, Length: time.Second},
 		Engines: []engineRecord{{Name: "paxbench"}, {Name: "etcd-raft"}, {Name: "dragonboat"}},
 		Cells:   []cell{call(16, 256), block(16, 16384)},
 		Invalid: []invalid{{Round: 1, Engine: "dragonboat", Why: "two\nlines"}},
 	}
 	for round, rate := range []float64{300, 100, 200} {
-		used := usage{Counters: node.Counters{CPUNanos: 1e9, Mallocs: 2e6}, Disk: diskCounters{WriteBytes: 3e6, Flushes: 4e3}}
+		used := usage{Counters: node.Counters{CPUNanos: 1e9, Mallocs: 2e6},
+			Disk: diskCounters{WriteBytes: 3e6, Flushes: 4e3}}
 		r.Samples = append(r.Samples,
-			newSample(round, "paxbench", 0, peer.Result{PerSecond: 10 * rate, Commands: 1e6, Latency: peer.Times{P50: 1500}}, used),
+			newSample(round, "paxbench", 0,
+				peer.Result{PerSecond: 10 * rate, Commands: 1e6, Latency: peer.Times{P50: 1500}}, used),
 			newSample(round, "etcd-raft", 0, peer.Result{PerSecond: 5 * rate, Commands: 1e6}, used))
 	}
 	return r

@@ -56,7 +56,8 @@ func DecodeCurve(b []byte, where string) (*Curve, error) {
 	}
 	for i, s := range c.Samples {
 		if s.Cell < 0 || s.Cell >= len(c.Cells) || !slices.Contains(c.Windows, s.Window) {
-			return nil, fmt.Errorf("%s: sample %d refers to load %d and window %d, but the record does not list both", where, i, s.Cell, s.Window)
+			return nil, fmt.Errorf("%s: sample %d refers to load %d and window %d, but the record does not list both",
+				where, i, s.Cell, s.Window)
 		}
 	}
 	return c, nil
@@ -100,7 +101,8 @@ func (c *Curve) ratio(cell, window int) string {
 	var v []float64
 	for _, a := range c.Samples {
 		for _, b := range c.Samples {
-			if a.Cell == cell && b.Cell == cell && a.Window == 0 && b.Window == window && a.Round == b.Round && b.PerSecond > 0 {
+			if a.Cell == cell && b.Cell == cell && a.Window == 0 && b.Window == window && a.Round == b.Round &&
+				b.PerSecond > 0 {
 				v = append(v, c.score(a)/c.score(b))
 			}
 		}
@@ -119,7 +121,8 @@ func (c *Curve) Markdown() string {
 	var b strings.Builder
 	loop, compared := "closed loop", "the adaptive window's throughput divided by the fixed window's"
 	if c.Open() {
-		loop, compared = "open loop", "the fixed window's p50 divided by the adaptive window's (the window columns show the p50)"
+		loop, compared = "open loop",
+			"the fixed window's p50 divided by the adaptive window's (the window columns show the p50)"
 	}
 	if d := c.Config.Delay; d > 0 {
 		loop += fmt.Sprintf("; a proxy, which uses CPU time too, delays each message between replicas by %s", d)
@@ -127,7 +130,8 @@ func (c *Curve) Markdown() string {
 	fmt.Fprintf(&b, "\n%d replicas, one process each, fsync before every acknowledgement, null state machine, %s. "+
 		"There were %d sessions of %d rounds. In each round, every window ran every load for %s on the same cluster. "+
 		"The figures are medians. Machine: %s. Recorded on %s in %s.\n",
-		c.Config.Replicas, loop, c.Config.Sessions, c.Config.Rounds, c.Config.Length, machine(&c.Env), c.Started.Format(time.DateOnly), c.Elapsed.Round(time.Second))
+		c.Config.Replicas, loop, c.Config.Sessions, c.Config.Rounds, c.Config.Length, machine(&c.Env),
+		c.Started.Format(time.DateOnly), c.Elapsed.Round(time.Second))
 	fmt.Fprintf(&b, "\nEach ratio is %s, so above 1 the adaptive window is faster. "+
 		"It is given for the best fixed window and for a window of %d slots, the default limit. "+
 		"The value is the median of the per-round ratios, with its 95%% confidence interval. "+
@@ -139,7 +143,8 @@ func (c *Curve) Markdown() string {
 	for _, w := range c.fixed() {
 		t.Head = append(t.Head, fmt.Sprintf("window %d", w))
 	}
-	t.Head = append(t.Head, "best fixed window", "ratio to best", fmt.Sprintf("ratio to window %d", c.Config.Fixed), "p99, adaptive", "p99, best fixed")
+	t.Head = append(t.Head, "best fixed window", "ratio to best", fmt.Sprintf("ratio to window %d", c.Config.Fixed),
+		"p99, adaptive", "p99, best fixed")
 	p99 := func(s CurveSample) float64 { return float64(s.Latency.P99) }
 	for i, cell := range c.Cells {
 		best := c.Best(i)
@@ -147,7 +152,8 @@ func (c *Curve) Markdown() string {
 		for _, w := range c.fixed() {
 			row = append(row, c.shown(i, w))
 		}
-		t.Add(append(row, fmt.Sprint(best), c.ratio(i, best), c.ratio(i, c.Config.Fixed), nanos(c.Of(i, 0, p99)), nanos(c.Of(i, best, p99)))...)
+		t.Add(append(row, fmt.Sprint(best), c.ratio(i, best), c.ratio(i, c.Config.Fixed), nanos(c.Of(i, 0, p99)),
+			nanos(c.Of(i, best, p99)))...)
 	}
 	b.WriteString("\n" + t.Markdown())
 	for _, v := range c.Invalid {

@@ -56,12 +56,14 @@ func (rec *Failover) Markdown() string {
 	for _, fast := range []bool{false, true} {
 		title := "timeouts of the throughput runs (paxbench 300-600 ms; etcd raft and dragonboat 500-1000 ms; hashicorp raft 1-2 s, its default)"
 		if fast {
-			title = fmt.Sprintf("equal timeouts: election %s to %s, heartbeat %s", FastElection, 2*FastElection, FastHeartbeat)
+			title = fmt.Sprintf("equal timeouts: election %s to %s, heartbeat %s", FastElection, 2*FastElection,
+				FastHeartbeat)
 		}
 		t := table.Table{Head: []string{"engine", "trials", "min", "median", "p90", "max"}}
 		for _, e := range rec.Engines {
 			if v := slices.Sorted(slices.Values(rec.times(e.Name, fast))); len(v) > 0 {
-				t.Add(e.Name, fmt.Sprint(len(v)), nanos(v[0]), nanos(median(v)), nanos(v[len(v)*9/10]), nanos(v[len(v)-1]))
+				t.Add(e.Name, fmt.Sprint(len(v)), nanos(v[0]), nanos(median(v)), nanos(v[len(v)*9/10]),
+					nanos(v[len(v)-1]))
 			}
 		}
 		fmt.Fprintf(&b, "\n**%s**\n\n%s", title, t.Markdown())

@@ -165,7 +165,8 @@ func Decode(b []byte, where string) (*Record, error) {
 	}
 	for i, s := range r.Samples {
 		if s.Cell < 0 || s.Cell >= len(r.Cells) {
-			return nil, fmt.Errorf("%s: sample %d refers to cell %d, but the record has %d cells", where, i, s.Cell, len(r.Cells))
+			return nil, fmt.Errorf("%s: sample %d refers to cell %d, but the record has %d cells", where, i, s.Cell,
+				len(r.Cells))
 		}
 	}
 	return r, nil
@@ -194,7 +195,8 @@ func decode[T any](b []byte, where, kind string) (*T, error) {
 		return nil, fmt.Errorf("%s: %w", where, err)
 	}
 	if head.Kind != kind || head.SchemaVersion != SchemaVersion {
-		return nil, fmt.Errorf("%s: the record has kind %q and schema version %d; want kind %q and version %d", where, head.Kind, head.SchemaVersion, kind, SchemaVersion)
+		return nil, fmt.Errorf("%s: the record has kind %q and schema version %d; want kind %q and version %d", where,
+			head.Kind, head.SchemaVersion, kind, SchemaVersion)
 	}
 	return r, nil
 }

@@ -22,9 +22,12 @@ type column struct {
 }
 
 var columns = []column{
-	{"commands/s", rate, result.Count}, {"p50", p50, nanos}, {"p99", func(s Sample) float64 { return float64(s.Latency.P99) }, nanos},
-	{"p99.9", p999, nanos}, {"CPU s/M", cpu, result.Count}, {"allocs", func(s Sample) float64 { return s.Allocs }, result.Count},
-	{"disk B", func(s Sample) float64 { return s.DiskBytes }, result.Count}, {"flushes/k", func(s Sample) float64 { return s.Flushes }, result.Count},
+	{"commands/s", rate, result.Count}, {"p50", p50, nanos},
+	{"p99", func(s Sample) float64 { return float64(s.Latency.P99) }, nanos},
+	{"p99.9", p999, nanos}, {"CPU s/M", cpu, result.Count},
+	{"allocs", func(s Sample) float64 { return s.Allocs }, result.Count},
+	{"disk B", func(s Sample) float64 { return s.DiskBytes }, result.Count},
+	{"flushes/k", func(s Sample) float64 { return s.Flushes }, result.Count},
 }
 
 func rate(s Sample) float64 { return s.PerSecond }
@@ -40,8 +43,11 @@ func (r *Record) Markdown() string {
 	var b strings.Builder
 	fsync := map[bool]string{true: "fsync before every acknowledgement", false: "WITHOUT fsync"}[r.Config.Fsync]
 	fmt.Fprintf(&b, "\n%d replicas, %s, loopback TCP, %s, null state machine, %s, GOGC %d; %d interleaved rounds, medians; cells of %s.\n",
-		r.Config.Replicas, map[bool]string{true: "all in one process", false: "one process each"}[r.Config.Single], fsync, table.Escape(r.Config.API), r.Config.GOGC, r.Config.Rounds, r.Config.Length)
-	fmt.Fprintf(&b, "Machine: %s, %s, %s on %s. Recorded on %s in %s.\n", machine(&r.Env), table.Escape(r.Env.Kernel), table.Escape(r.Env.Go), table.Escape(r.Env.Disk.Type), r.Started.Format(time.DateOnly), r.Elapsed.Round(time.Second))
+		r.Config.Replicas, map[bool]string{true: "all in one process", false: "one process each"}[r.Config.Single],
+		fsync, table.Escape(r.Config.API), r.Config.GOGC, r.Config.Rounds, r.Config.Length)
+	fmt.Fprintf(&b, "Machine: %s, %s, %s on %s. Recorded on %s in %s.\n", machine(&r.Env), table.Escape(r.Env.Kernel),
+		table.Escape(r.Env.Go), table.Escape(r.Env.Disk.Type), r.Started.Format(time.DateOnly),
+		r.Elapsed.Round(time.Second))
 	b.WriteString("\nThe ratio is paxbench's throughput divided by the other engine's, as the median of the per-round ratios. " +
 		"CPU time (seconds per million commands) and allocations (per command) cover all processes. " +
 		"Disk bytes (per command) and flushes (per thousand commands) cover the entire device, including other programs.\n")
@@ -49,7 +55,8 @@ func (r *Record) Markdown() string {
 		b.WriteString(interrupted)
 	}
 	if best := r.best(); len(best.Rows) > 0 {
-		fmt.Fprintf(&b, "\n**Ratio of %s to the best other engine in each column**, and to the bare replicated pipe\n\n%s", table.Escape(r.ours()), best.Markdown())
+		fmt.Fprintf(&b, "\n**Ratio of %s to the best other engine in each column**, and to the bare replicated pipe\n\n%s",
+			table.Escape(r.ours()), best.Markdown())
 	}
 	for at, cell := range r.Cells {
 		t := r.table(at)
@@ -98,7 +105,8 @@ func (r *Record) table(at int) table.Table {
 		for _, c := range columns {
 			row = append(row, c.show(median(r.values(e.Name, at, c.of))))
 		}
-		t.Add(append(row, result.Count(slices.Min(all))+" - "+result.Count(slices.Max(all)), ratio(r.byRound(r.ours(), e.Name, at, rate)))...)
+		t.Add(append(row, result.Count(slices.Min(all))+" - "+result.Count(slices.Max(all)),
+			ratio(r.byRound(r.ours(), e.Name, at, rate)))...)
 	}
 	return t
 }
@@ -106,7 +114,8 @@ func (r *Record) table(at int) table.Table {
 // best returns a table that compares our engine with the best other engine on each metric. It omits the throughput
 // ratio for "open" cells, because there each engine is offered a different rate.
 func (r *Record) best() table.Table {
-	t := table.Table{Head: []string{"workload", "throughput", "fastest other engine", "p50", "p99.9", "CPU", "throughput vs. pipe", "p50 vs. pipe"}, Left: map[int]bool{2: true}}
+	t := table.Table{Head: []string{"workload", "throughput", "fastest other engine", "p50", "p99.9", "CPU",
+		"throughput vs. pipe", "p50 vs. pipe"}, Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {
 		if v, peer := r.against(at, true, rate); peer != "" {
 			if c.API == "open" {
@@ -115,7 +124,8 @@ func (r *Record) best() table.Table {
 			p50s, _ := r.against(at, false, p50)
 			p999s, _ := r.against(at, false, p999)
 			cpus, _ := r.against(at, false, cpu)
-			t.Add(c.String(), ratio(v), peer, ratio(p50s), ratio(p999s), ratio(cpus), ratio(r.byRound(r.ours(), bare, at, rate)), ratio(r.byRound(r.ours(), bare, at, p50)))
+			t.Add(c.String(), ratio(v), peer, ratio(p50s), ratio(p999s), ratio(cpus),
+				ratio(r.byRound(r.ours(), bare, at, rate)), ratio(r.byRound(r.ours(), bare, at, p50)))
 		}
 	}
 	return t

@@ -8,13 +8,16 @@ import (
 
 func testRecord() *Record {
 	r := &Record{
-		Head: Head{SchemaVersion: SchemaVersion, Kind: KindRun}, Config: Config{Rounds: 3, Replicas: 3, Fsync: true, Length: time.Second},
+		Head:    Head{SchemaVersion: SchemaVersion, Kind: KindRun},
+		Config:  Config{Rounds: 3, Replicas: 3, Fsync: true, Length: time.Second},
 		Engines: []Engine{{Name: "paxbench"}, {Name: "etcd-raft"}, {Name: "dragonboat"}},
-		Cells:   []Cell{{API: "call", Size: 16, Outstanding: 256, Block: 1}, {API: "block", Size: 16, Outstanding: 16384, Block: 512}},
+		Cells: []Cell{{API: "call", Size: 16, Outstanding: 256, Block: 1},
+			{API: "block", Size: 16, Outstanding: 16384, Block: 512}},
 		Invalid: []Invalid{{1, "dragonboat", "one\ntwo"}},
 	}
 	for round, rate := range []float64{300, 100, 200} {
-		s := Sample{Round: round, Engine: "paxbench", PerSecond: 10 * rate, Latency: Times{P50: 1500}, CPUSeconds: 1, Allocs: 2, DiskBytes: 3, Flushes: 4}
+		s := Sample{Round: round, Engine: "paxbench", PerSecond: 10 * rate, Latency: Times{P50: 1500}, CPUSeconds: 1,
+			Allocs: 2, DiskBytes: 3, Flushes: 4}
 		r.Samples = append(r.Samples, s, Sample{Round: round, Engine: "etcd-raft", PerSecond: 5 * rate})
 	}
 	return r
@@ -41,16 +44,19 @@ func TestTable(t *testing.T) {
 
 // TestFailoverTable checks that trials are grouped by engine and by set of timeouts.
 func TestFailoverTable(t *testing.T) {
-	r := &Failover{Engines: []Engine{{Name: "paxbench"}, {Name: "etcd-raft"}}, Invalid: []Invalid{{0, "etcd-raft", "no leader"}}}
+	r := &Failover{Engines: []Engine{{Name: "paxbench"}, {Name: "etcd-raft"}},
+		Invalid: []Invalid{{0, "etcd-raft", "no leader"}}}
 	for i := range int64(3) {
 		r.Trials = append(r.Trials,
-			Trial{Engine: "paxbench", Unavailable: (i + 1) * 1e8}, Trial{Engine: "etcd-raft", Unavailable: (i + 1) * 4e8},
+			Trial{Engine: "paxbench", Unavailable: (i + 1) * 1e8},
+			Trial{Engine: "etcd-raft", Unavailable: (i + 1) * 4e8},
 			Trial{Engine: "paxbench", Fast: true, Unavailable: (i + 1) * 1e6})
 	}
 	out := r.Markdown()
 	for _, want := range []string{
 		"| paxbench | 3 | 100 ms | 200 ms | 300 ms | 300 ms |", "| etcd-raft | 3 | 400 ms | 800 ms | 1.20 s | 1.20 s |",
-		"| paxbench | 3 | 1.00 ms | 2.00 ms |", "equal timeouts: election 150ms to 300ms, heartbeat 15ms", "INVALID, not counted: etcd-raft in round 1: no leader",
+		"| paxbench | 3 | 1.00 ms | 2.00 ms |", "equal timeouts: election 150ms to 300ms, heartbeat 15ms",
+		"INVALID, not counted: etcd-raft in round 1: no leader",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
@@ -62,10 +68,12 @@ func TestFailoverTable(t *testing.T) {
 // cells.
 func TestDecodeRefuses(t *testing.T) {
 	for text, want := range map[string]string{
-		`{`: "x.json", `{"schema_version":1,"kind":"peers-failover"}`: "peers-failover", `{"schema_version":2,"kind":"peers"}`: "version 2",
+		`{`: "x.json", `{"schema_version":1,"kind":"peers-failover"}`: "peers-failover",
+		`{"schema_version":2,"kind":"peers"}`:                        "version 2",
 		`{"schema_version":1,"kind":"peers","samples":[{"cell":3}]}`: "sample 0 refers to cell 3",
 	} {
-		if _, err := Decode([]byte(text), "x.json"); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "x.json") {
+		if _, err := Decode([]byte(text), "x.json"); err == nil || !strings.Contains(err.Error(), want) ||
+			!strings.Contains(err.Error(), "x.json") {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -77,7 +85,8 @@ func TestDecodeRefuses(t *testing.T) {
 // TestCurve checks that the ratios pair samples from the same round, and that the adaptive window is compared with the
 // best fixed window.
 func TestCurve(t *testing.T) {
-	c := &Curve{Config: CurveConfig{Fixed: 8}, Windows: []int{0, 2, 8}, Cells: []Cell{{API: "call", Size: 16, Outstanding: 4, Block: 1}}}
+	c := &Curve{Config: CurveConfig{Fixed: 8}, Windows: []int{0, 2, 8},
+		Cells: []Cell{{API: "call", Size: 16, Outstanding: 4, Block: 1}}}
 	for round, machine := range []float64{1, 10, 2, 5, 1} { // the machine's speed varies between rounds
 		for window, rate := range map[int]float64{0: 90, 2: 100, 8: 50} {
 			c.Samples = append(c.Samples, CurveSample{Round: round, Window: window, PerSecond: machine * rate})

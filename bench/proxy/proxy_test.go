@@ -119,7 +119,8 @@ func mustBeReset(t *testing.T, c net.Conn) {
 // have, and the engine would be blamed.
 func TestStreamsStayIntact(t *testing.T) {
 	for _, c := range []Conditions{
-		{}, {Latency: 3 * time.Millisecond}, {Latency: time.Millisecond, Jitter: 5 * time.Millisecond}, {Bandwidth: 8 << 20},
+		{}, {Latency: 3 * time.Millisecond}, {Latency: time.Millisecond, Jitter: 5 * time.Millisecond},
+		{Bandwidth: 8 << 20},
 		{Latency: time.Millisecond, Jitter: time.Millisecond, Bandwidth: 16 << 20},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {

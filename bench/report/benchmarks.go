@@ -111,8 +111,10 @@ func ReadRuns(dir fs.FS) (runs []Run, err error) {
 func columnsOf(r *result.Result, columns ...string) []string {
 	l, c := &r.Latency.Response, &r.Cost
 	all := map[string]string{
-		"ops/s": result.Count(r.Throughput.OpsPerSec), "cpu/op": result.Duration(int64(c.CPU + 0.5)), "fsyncs/op": threeDigits(c.Fsyncs), "messages/op": threeDigits(c.Messages),
-		"p50": result.Duration(l.P50), "p90": result.Duration(l.P90), "p99": result.Duration(l.P99), "p99.9": result.Duration(l.P999), "max": result.Duration(l.Max),
+		"ops/s": result.Count(r.Throughput.OpsPerSec), "cpu/op": result.Duration(int64(c.CPU + 0.5)),
+		"fsyncs/op": threeDigits(c.Fsyncs), "messages/op": threeDigits(c.Messages),
+		"p50": result.Duration(l.P50), "p90": result.Duration(l.P90), "p99": result.Duration(l.P99),
+		"p99.9": result.Duration(l.P999), "max": result.Duration(l.Max),
 	}
 	cells := make([]string, len(columns))
 	for i, name := range columns {
@@ -212,7 +214,8 @@ func machines(b *strings.Builder, runs []Run) {
 	}
 	if slowest > 0 {
 		fmt.Fprintf(b, "\nThe median fsync time, measured alongside each run, ranged from %s to %s. "+
-			"A slow fsync means that other work shared the disk, which makes that run's figures worse.\n", result.Duration(fastest), result.Duration(slowest))
+			"A slow fsync means that other work shared the disk, which makes that run's figures worse.\n",
+			result.Duration(fastest), result.Duration(slowest))
 	}
 	b.WriteString("\n")
 }
@@ -241,7 +244,8 @@ func (f *family) section(b *strings.Builder, runs []Run, where string, plots map
 		fmt.Fprintf(b, "%s\n\n", f.note)
 	}
 	first := runs[0].Result.Facts()
-	fmt.Fprintf(b, "Settings of the first run: %s; %s; %s; %s.\n\n", table.Escape(runs[0].Result.Title()), table.Escape(first[0][1]), table.Escape(first[1][1]), table.Escape(first[2][1]))
+	fmt.Fprintf(b, "Settings of the first run: %s; %s; %s; %s.\n\n", table.Escape(runs[0].Result.Title()),
+		table.Escape(first[0][1]), table.Escape(first[1][1]), table.Escape(first[2][1]))
 	rate := &rows{title: f.title + ": throughput", label: "operations per second", unit: perSecond}
 	response := &rows{title: f.title + ": response time", unit: nanos, log: true, spans: true}
 	for _, run := range runs {
@@ -250,8 +254,10 @@ func (f *family) section(b *strings.Builder, runs []Run, where string, plots map
 			continue
 		}
 		invalid := r.Validity.Verdict == result.Invalid
-		rate.rows = append(rate.rows, row{label: f.name(run), faint: invalid, value: r.Throughput.OpsPerSec, text: result.Count(r.Throughput.OpsPerSec)})
-		response.rows = append(response.rows, row{label: f.name(run), color: 2, faint: invalid, span: r.Latency.Response})
+		rate.rows = append(rate.rows, row{label: f.name(run), faint: invalid, value: r.Throughput.OpsPerSec,
+			text: result.Count(r.Throughput.OpsPerSec)})
+		response.rows = append(response.rows,
+			row{label: f.name(run), color: 2, faint: invalid, span: r.Latency.Response})
 	}
 	name := cmp.Or(f.prefix, "other")
 	if len(rate.rows) > 0 {
@@ -292,7 +298,8 @@ func (f *family) table(b *strings.Builder, runs []Run, where string) {
 		if measurement == result.Invalid {
 			measurement = "INVALID: " + strings.Join(r.Validity.Reasons, "; ")
 		}
-		t.Add(slices.Concat([]string{f.name(run)}, columnsOf(r, columns...), []string{r.Safety.Short(), measurement})...)
+		t.Add(slices.Concat([]string{f.name(run)}, columnsOf(r, columns...),
+			[]string{r.Safety.Short(), measurement})...)
 	}
 	// A table escapes all of its cells, so the links are appended to the rendered rows, below the two header lines.
 	lines := strings.Split(t.Markdown(), "\n")

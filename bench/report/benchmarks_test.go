@@ -30,7 +30,8 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 	}
 	for _, run := range runs {
 		if run.Result.Validity.Verdict != result.Valid || run.Result.Partial || run.Result.Safety.Verdict != result.OK {
-			t.Errorf("results/%s.json is %s, partial %v, safety %s: such a run is not published", run.Name, run.Result.Validity.Verdict, run.Result.Partial, run.Result.Safety.Verdict)
+			t.Errorf("results/%s.json is %s, partial %v, safety %s: such a run is not published", run.Name,
+				run.Result.Validity.Verdict, run.Result.Partial, run.Result.Safety.Verdict)
 		}
 	}
 	peers, err := ReadPeers(os.DirFS(filepath.Join(root, "results")))
@@ -66,7 +67,8 @@ func TestBenchmarksAreGenerated(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(files) != len(plots) {
-		t.Errorf("there are %d plots in results/%s, the records make %d; run make report", len(files), PlotsDir, len(plots))
+		t.Errorf("there are %d plots in results/%s, the records make %d; run make report", len(files), PlotsDir,
+			len(plots))
 	}
 	for name, want := range plots {
 		have, err := os.ReadFile(filepath.Join(root, "results", PlotsDir, name))
@@ -96,7 +98,8 @@ func TestBenchmarks(t *testing.T) {
 	golden(t, "benchmarks.md", []byte(made.Document))
 	golden(t, "runs.md", []byte(made.Details[runsPage]))
 	again := Benchmarks(runs, Peers{}, nil, "results")
-	if again.Document != made.Document || !maps.Equal(made.Plots, again.Plots) || !maps.Equal(made.Details, again.Details) {
+	if again.Document != made.Document || !maps.Equal(made.Plots, again.Plots) ||
+		!maps.Equal(made.Details, again.Details) {
 		t.Error("the same records make different documents")
 	}
 	document, plots := made.Details[runsPage], made.Plots
@@ -113,7 +116,8 @@ func TestBenchmarks(t *testing.T) {
 			}
 		}
 	}
-	if strings.Index(document, "| 3 nodes |") > strings.Index(document, "| 10 nodes |") || strings.Index(document, "| fsync always |") > strings.Index(document, "| fsync never |") {
+	if strings.Index(document, "| 3 nodes |") > strings.Index(document, "| 10 nodes |") ||
+		strings.Index(document, "| fsync always |") > strings.Index(document, "| fsync never |") {
 		t.Error("the rows are not sorted by the setting that varies")
 	}
 	for _, run := range runs {
@@ -129,15 +133,18 @@ func TestBenchmarks(t *testing.T) {
 func TestPeers(t *testing.T) {
 	const engines = `"engines":[{"name":"paxbench"},{"name":"pipe"}]`
 	record := func(day string, rate int) *fstest.MapFile {
-		return &fstest.MapFile{Data: fmt.Appendf(nil, `{"schema_version":1,"kind":"peers","started":"2026-01-%sT00:00:00Z",%s,"cells":[{"api":"call","size":16,"outstanding":1,"block":1}],`+
-			`"samples":[{"engine":"paxbench","commands_per_s":%d},{"engine":"pipe","commands_per_s":1000}]}`, day, engines, rate)}
+		return &fstest.MapFile{Data: fmt.Appendf(nil,
+			`{"schema_version":1,"kind":"peers","started":"2026-01-%sT00:00:00Z",%s,"cells":[{"api":"call","size":16,"outstanding":1,"block":1}],`+
+				`"samples":[{"engine":"paxbench","commands_per_s":%d},{"engine":"pipe","commands_per_s":1000}]}`, day,
+			engines, rate)}
 	}
 	synced := record("03", 400)
 	synced.Data = bytes.Replace(synced.Data, []byte(`"cells"`), []byte(`"config":{"fsync":true},"cells"`), 1)
 	single := record("01", 500)
 	single.Data = bytes.Replace(single.Data, []byte(`"cells"`), []byte(`"config":{"one_process":true},"cells"`), 1)
 	dir := fstest.MapFS{
-		"peers.json": record("05", 250), "peers-old.json": record("04", 777), "peers-one-process.json": single, "peers-synced.json": synced,
+		"peers.json": record("05", 250), "peers-old.json": record("04", 777), "peers-one-process.json": single,
+		"peers-synced.json": synced,
 		"curve.json": {Data: []byte(`{"schema_version":1,"kind":"curve","started":"2026-01-02T00:00:00Z","config":{"default_fixed":32},"windows":[0,1,32],"cells":[{"api":"call","size":16,"outstanding":1,"block":1}],` +
 			`"samples":[{"window":0,"commands_per_s":900,"latency_ns":{"p50":5000,"p99":7000}},{"window":1,"commands_per_s":1000,"latency_ns":{"p50":5000,"p99":7000}},{"window":32,"commands_per_s":600,"latency_ns":{"p50":5000,"p99":7000}}]}`)},
 		"curve-slow.json": {Data: []byte(`{"schema_version":1,"kind":"curve","started":"2026-01-02T00:00:00Z","config":{"default_fixed":32,"delay_ns":2000000},"windows":[0,32],"cells":[{"api":"rate","size":16,"block":1,"commands_per_s":3000}],` +
@@ -154,14 +161,20 @@ func TestPeers(t *testing.T) {
 	}
 	made := Benchmarks(runs, peers, nil, "results")
 	document, plots := made.Details[peersPage]+made.Details[windowPage], made.Plots
-	for _, want := range []string{"(./peers.json)", "## All replicas in one process, without fsync", "(./peers-one-process.json)", "| 0.50 |", "| 1,000 - 1,000 | 0.25 |", "(./plots/peers-call.svg)", "(./peers-failover.json)", "| paxbench | 1 | 123 ms |",
-		"## Closed loops\n", "(./curve.json)", "(./plots/curve-p99.svg)", "## Open loops, round trips of 4ms\n", "(./curve-slow.json)", "(./plots/curve-slow-p50.svg)", "| call 16B x 1 | 900 | 1,000 | 600 | 1 | 0.90 (0.90 - 0.90) | 1.50 (1.50 - 1.50) |"} {
+	for _, want := range []string{"(./peers.json)", "## All replicas in one process, without fsync",
+		"(./peers-one-process.json)", "| 0.50 |", "| 1,000 - 1,000 | 0.25 |", "(./plots/peers-call.svg)",
+		"(./peers-failover.json)", "| paxbench | 1 | 123 ms |",
+		"## Closed loops\n", "(./curve.json)", "(./plots/curve-p99.svg)", "## Open loops, round trips of 4ms\n",
+		"(./curve-slow.json)", "(./plots/curve-slow-p50.svg)",
+		"| call 16B x 1 | 900 | 1,000 | 600 | 1 | 0.90 (0.90 - 0.90) | 1.50 (1.50 - 1.50) |"} {
 		if !strings.Contains(document, want) {
 			t.Errorf("no %q in\n%s", want, document)
 		}
 	}
 	// The main comparison (one process per replica, with fsync) comes first and supplies the plots.
-	if at := strings.Index(document, "## A process for each replica\n"); at < 0 || at > strings.Index(document, "## A process for each replica, without fsync") || !strings.Contains(plots["peers-call.svg"], "400") {
+	if at := strings.Index(document, "## A process for each replica\n"); at < 0 ||
+		at > strings.Index(document, "## A process for each replica, without fsync") ||
+		!strings.Contains(plots["peers-call.svg"], "400") {
 		t.Errorf("the order of the records in\n%s", document)
 	}
 	if strings.Contains(document, "777") || len(plots) != 6 {
@@ -177,7 +190,8 @@ func TestPeers(t *testing.T) {
 func TestGroupsSection(t *testing.T) {
 	r := &experiment.GroupsRecord{
 		Head: experiment.Head{SchemaVersion: 1, Kind: experiment.KindGroups}, Others: 0.5,
-		Rows: []experiment.GroupsRow{{Groups: 16, Rest: bench.Rest{Memory: 64 << 20, Cores: 0.25}, Ops: 123456, Killed: bench.Loss{Led: 5, Back: 7e6}}},
+		Rows: []experiment.GroupsRow{{Groups: 16, Rest: bench.Rest{Memory: 64 << 20, Cores: 0.25}, Ops: 123456,
+			Killed: bench.Loss{Led: 5, Back: 7e6}}},
 	}
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -192,7 +206,8 @@ func TestGroupsSection(t *testing.T) {
 		t.Fatal(err)
 	}
 	made := Benchmarks(nil, Peers{}, read, "results")
-	for _, want := range []string{"| 16 | 64.0 MiB | 0.250 | 123,456 |", "7.00 ms (5)", "other processes used 50%", "(results/groups.json)"} {
+	for _, want := range []string{"| 16 | 64.0 MiB | 0.250 | 123,456 |", "7.00 ms (5)", "other processes used 50%",
+		"(results/groups.json)"} {
 		if !strings.Contains(made.Document, want) {
 			t.Errorf("no %q in\n%s", want, made.Document)
 		}

@@ -77,23 +77,28 @@ func (c *chart) body() string {
 	for _, x := range c.bands {
 		c.bandLabel(&b, x)
 	}
-	fmt.Fprintf(&b, `<line class="axis" x1="%g" y1="%g" x2="%g" y2="%g"/>`, padLeft, chartHeight-padBottom, chartWidth-padRight, chartHeight-padBottom)
+	fmt.Fprintf(&b, `<line class="axis" x1="%g" y1="%g" x2="%g" y2="%g"/>`, padLeft, chartHeight-padBottom,
+		chartWidth-padRight, chartHeight-padBottom)
 	return b.String()
 }
 
 func (c *chart) grid(b *strings.Builder) {
 	for _, t := range c.y.ticks(5) {
 		y := c.py(t.value)
-		fmt.Fprintf(b, `<line class="grid%s" x1="%g" y1="%s" x2="%g" y2="%s"/>`, minor(t), padLeft, num(y), chartWidth-padRight, num(y))
+		fmt.Fprintf(b, `<line class="grid%s" x1="%g" y1="%s" x2="%g" y2="%s"/>`, minor(t), padLeft, num(y),
+			chartWidth-padRight, num(y))
 		if t.label != "" {
-			fmt.Fprintf(b, `<text x="%g" y="%s" text-anchor="end">%s</text>`, padLeft-8, num(y+4), plaintext.HTML(t.label))
+			fmt.Fprintf(b, `<text x="%g" y="%s" text-anchor="end">%s</text>`, padLeft-8, num(y+4),
+				plaintext.HTML(t.label))
 		}
 	}
 	for _, t := range c.x.ticks(7) {
 		x := c.px(t.value)
-		fmt.Fprintf(b, `<line class="grid%s" x1="%s" y1="%g" x2="%s" y2="%g"/>`, minor(t), num(x), padTop, num(x), chartHeight-padBottom)
+		fmt.Fprintf(b, `<line class="grid%s" x1="%s" y1="%g" x2="%s" y2="%g"/>`, minor(t), num(x), padTop, num(x),
+			chartHeight-padBottom)
 		if t.label != "" {
-			fmt.Fprintf(b, `<text x="%s" y="%g" text-anchor="middle">%s</text>`, num(x), chartHeight-padBottom+17, plaintext.HTML(t.label))
+			fmt.Fprintf(b, `<text x="%s" y="%g" text-anchor="middle">%s</text>`, num(x), chartHeight-padBottom+17,
+				plaintext.HTML(t.label))
 		}
 	}
 	fmt.Fprintf(b, `<text class="label" x="%g" y="%g" text-anchor="middle">%s</text>`,
@@ -114,10 +119,12 @@ func (c *chart) band(b *strings.Builder, x band) {
 	if x.color != bandColor {
 		class += " s" + strconv.Itoa(x.color%colors)
 	}
-	fmt.Fprintf(b, `<g class="%s"><rect x="%s" y="%g" width="%s" height="%g"/>`, class, num(from), padTop, num(max(to-from, 0.5)), chartHeight-padTop-padBottom)
+	fmt.Fprintf(b, `<g class="%s"><rect x="%s" y="%g" width="%s" height="%g"/>`, class, num(from), padTop,
+		num(max(to-from, 0.5)), chartHeight-padTop-padBottom)
 	fmt.Fprintf(b, `<line x1="%s" y1="%g" x2="%s" y2="%g"/>`, num(from), padTop, num(from), chartHeight-padBottom)
 	if !x.open {
-		fmt.Fprintf(b, `<line class="heal" x1="%s" y1="%g" x2="%s" y2="%g"/>`, num(to), padTop, num(to), chartHeight-padBottom)
+		fmt.Fprintf(b, `<line class="heal" x1="%s" y1="%g" x2="%s" y2="%g"/>`, num(to), padTop, num(to),
+			chartHeight-padBottom)
 	}
 	b.WriteString("</g>")
 }
@@ -131,7 +138,8 @@ func (c *chart) bandLabel(b *strings.Builder, x band) {
 	if at > chartWidth*0.75 {
 		anchor, at = "end", at-8
 	}
-	fmt.Fprintf(b, `<g class="band"><text x="%s" y="%g" text-anchor="%s">%s</text></g>`, num(at), padTop+11, anchor, plaintext.HTML(x.label))
+	fmt.Fprintf(b, `<g class="band"><text x="%s" y="%g" text-anchor="%s">%s</text></g>`, num(at), padTop+11, anchor,
+		plaintext.HTML(x.label))
 }
 
 // path draws line i. It leaves a gap where a value is missing, and draws an isolated value as a short dash.

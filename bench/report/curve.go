@@ -70,7 +70,8 @@ func (c CurveFile) plot(b *strings.Builder, where string, plots map[string]strin
 		unit        unit
 		what        func(peerstable.CurveSample) float64
 	}{
-		{"throughput", "Throughput by load, in commands per second", perSecond, func(s peerstable.CurveSample) float64 { return s.PerSecond }},
+		{"throughput", "Throughput by load, in commands per second", perSecond,
+			func(s peerstable.CurveSample) float64 { return s.PerSecond }},
 		{"p50", "p50 latency by load", nanos, func(s peerstable.CurveSample) float64 { return float64(s.Latency.P50) }},
 		{"p99", "p99 latency by load", nanos, func(s peerstable.CurveSample) float64 { return float64(s.Latency.P99) }},
 	} {

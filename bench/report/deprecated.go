@@ -26,7 +26,8 @@ func fillOnly(name, document string, runs []Run) (string, error) {
 	head, section, _ := strings.Cut(document, begin)
 	_, tail, ok := strings.Cut(section, end)
 	if !ok {
-		return "", fmt.Errorf("report: the document lacks the lines %q and %q", strings.TrimSpace(begin), strings.TrimSpace(end))
+		return "", fmt.Errorf("report: the document lacks the lines %q and %q", strings.TrimSpace(begin),
+			strings.TrimSpace(end))
 	}
 	section, err := Fill(begin+end, runs, Peers{})
 	if err != nil {

@@ -41,7 +41,8 @@ func familyTables(runs []Run, _ Peers) (string, error) {
 	familyLoss(&b, all)
 	familyLearn(&b, all)
 	if len(invalid) > 0 {
-		fmt.Fprintf(&b, "These runs are invalid as measurements (their records give the reasons): %s.\n\n", table.Escape(strings.Join(invalid, ", ")))
+		fmt.Fprintf(&b, "These runs are invalid as measurements (their records give the reasons): %s.\n\n",
+			table.Escape(strings.Join(invalid, ", ")))
 	}
 	return b.String(), nil
 }
@@ -62,7 +63,8 @@ func nameParts(all map[string]*result.Result, kind string, parts int) (names [][
 	}
 	slices.SortFunc(names, func(a, b []string) int {
 		order := cmp.Compare(number(a[1]), number(b[1]))
-		return cmp.Or(order, strings.Compare(a[1], b[1]), cmp.Compare(slices.Index(familyOrder, a[0]), slices.Index(familyOrder, b[0])),
+		return cmp.Or(order, strings.Compare(a[1], b[1]),
+			cmp.Compare(slices.Index(familyOrder, a[0]), slices.Index(familyOrder, b[0])),
 			cmp.Compare(number(a[parts-1]), number(b[parts-1])))
 	})
 	return names
@@ -85,7 +87,8 @@ func familyModes(b *strings.Builder, all map[string]*result.Result) {
 		"- Messages counts every frame that the nodes send, including the reply to the client. " +
 		"Fsyncs covers all nodes. Ballots counts the rounds started for a slot.\n\n")
 	t := table.Table{Left: map[int]bool{1: true}}
-	t.Head = []string{"nodes", "mode", "conflicts", "message delays", "messages", "fsyncs", "ballots", "collisions", "p50", "p99", "under load: operations/s", "p50", "p99"}
+	t.Head = []string{"nodes", "mode", "conflicts", "message delays", "messages", "fsyncs", "ballots", "collisions",
+		"p50", "p99", "under load: operations/s", "p50", "p99"}
 	for _, n := range names {
 		r := all["one-"+strings.Join(n, "-")]
 		cells := []string{n[1], n[0], n[2] + "%"}
@@ -97,7 +100,8 @@ func familyModes(b *strings.Builder, all map[string]*result.Result) {
 		if r.Voided {
 			cells = append(cells, "safety violated", "", "", "", "", "")
 		} else {
-			cells = append(cells, threeDigits(r.Cost.Messages), threeDigits(r.Cost.Fsyncs), perCommand(r, ballots(r)), perCommand(r, collisions(r)),
+			cells = append(cells, threeDigits(r.Cost.Messages), threeDigits(r.Cost.Fsyncs), perCommand(r, ballots(r)),
+				perCommand(r, collisions(r)),
 				result.Duration(r.Latency.Response.P50), result.Duration(r.Latency.Response.P99))
 		}
 		if l := all["load-"+strings.Join(n, "-")]; l != nil && !l.Voided {
@@ -176,7 +180,8 @@ func familyVerdict(b *strings.Builder, all map[string]*result.Result) {
 		basic, multi, fast := one("basic", "0"), one("multi", "0"), one("fast", "0")
 		if basic != nil && multi != nil {
 			fmt.Fprintf(b, "- %s nodes, no conflicts: multi needs %s of basic's messages, %s of its fsyncs and %s of its median latency.\n", nodes,
-				share(multi.Cost.Messages, basic.Cost.Messages), share(multi.Cost.Fsyncs, basic.Cost.Fsyncs), share(float64(multi.Latency.Response.P50), float64(basic.Latency.Response.P50)))
+				share(multi.Cost.Messages, basic.Cost.Messages), share(multi.Cost.Fsyncs, basic.Cost.Fsyncs),
+				share(float64(multi.Latency.Response.P50), float64(basic.Latency.Response.P50)))
 		}
 		if fast != nil && multi != nil {
 			ratio := float64(fast.Latency.Response.P50) / float64(multi.Latency.Response.P50)
@@ -185,7 +190,8 @@ func familyVerdict(b *strings.Builder, all map[string]*result.Result) {
 				word = "fast does not win here, because multi's clients contact the leader directly, " +
 					"messages are cheap on one machine, and a fast quorum waits for one more fsync than a majority does"
 			}
-			fmt.Fprintf(b, "- %s nodes, no conflicts: fast's median latency is %.2f times multi's; %s.\n", nodes, ratio, word)
+			fmt.Fprintf(b, "- %s nodes, no conflicts: fast's median latency is %.2f times multi's; %s.\n", nodes,
+				ratio, word)
 		}
 	}
 	b.WriteString("\n")
@@ -209,7 +215,8 @@ func familyLoss(b *strings.Builder, all map[string]*result.Result) {
 		"Unavailable is the time until the first acknowledgement of an operation that was due after the kill. " +
 		"In a mode without a leader, clients of the other nodes are affected only by the slots that the killed node left unfinished.\n\n")
 	t := table.Table{Left: map[int]bool{1: true}}
-	t.Head = []string{"nodes", "mode", "unavailable", "longest gap", "back to 95%", "failed", "unknown outcome", "slots finished", "holes", "time to fill", "lost"}
+	t.Head = []string{"nodes", "mode", "unavailable", "longest gap", "back to 95%", "failed", "unknown outcome",
+		"slots finished", "holes", "time to fill", "lost"}
 	for _, n := range names {
 		r := all["loss-"+strings.Join(n, "-")]
 		cells := []string{n[1], n[0]}
@@ -224,7 +231,8 @@ func familyLoss(b *strings.Builder, all map[string]*result.Result) {
 			if i := r.Instances; i != nil && i.Holes > 0 {
 				holes, fill = holes+i.Holes, max(fill, int64(i.HoleNanos/i.Holes))
 			}
-			cells = append(cells, result.Duration(f.Unavailable), result.Duration(f.LongestGap), result.Duration(f.Recovered), fmt.Sprint(r.Throughput.Failed), fmt.Sprint(r.Throughput.Unknown),
+			cells = append(cells, result.Duration(f.Unavailable), result.Duration(f.LongestGap),
+				result.Duration(f.Recovered), fmt.Sprint(r.Throughput.Failed), fmt.Sprint(r.Throughput.Unknown),
 				fmt.Sprint(finished), fmt.Sprint(holes), result.Duration(fill))
 		}
 		t.Add(append(cells, fmt.Sprint(r.Safety.Lost))...)
@@ -242,7 +250,8 @@ func familyLearn(b *strings.Builder, all map[string]*result.Result) {
 		"The learner columns give the median time from a node's vote until it learns that the slot is chosen, " +
 		"including the fsync, for the fastest and the slowest node.\n\n")
 	t := table.Table{Left: map[int]bool{2: true}}
-	t.Head = []string{"mode", "nodes", "votes sent to", "messages per command", "first learner", "last learner", "response p50"}
+	t.Head = []string{"mode", "nodes", "votes sent to", "messages per command", "first learner", "last learner",
+		"response p50"}
 	for _, n := range names {
 		r := all["learn-"+strings.Join(n, "-")]
 		first, last := int64(0), int64(0)
@@ -254,7 +263,8 @@ func familyLearn(b *strings.Builder, all map[string]*result.Result) {
 				last = max(last, p)
 			}
 		}
-		t.Add(n[0], fmt.Sprint(r.Config.Nodes), n[1], threeDigits(r.Cost.Messages), result.Duration(first), result.Duration(last), result.Duration(r.Latency.Response.P50))
+		t.Add(n[0], fmt.Sprint(r.Config.Nodes), n[1], threeDigits(r.Cost.Messages), result.Duration(first),
+			result.Duration(last), result.Duration(r.Latency.Response.P50))
 	}
 	b.WriteString(t.Markdown() + "\n")
 }

@@ -43,7 +43,8 @@ func groupsSection(b *strings.Builder, r *experiment.GroupsRecord, where string)
 	page := r.Page()
 	fmt.Fprintf(b, "## What does it cost to run many groups on the same nodes?\n\n"+
 		"`serve --groups` shards the keys over several groups, each with its own log. "+
-		"`make groups` recorded [these results](%s/%s).\n\n%s\n", plaintext.Path(where), groupsFile, page.Parts[0].Table.Markdown())
+		"`make groups` recorded [these results](%s/%s).\n\n%s\n", plaintext.Path(where), groupsFile,
+		page.Parts[0].Table.Markdown())
 	for _, l := range page.Setup {
 		fmt.Fprintf(b, "- %s: %s\n", l.Name, table.Escape(l.Text))
 	}

@@ -72,7 +72,8 @@ func Hlog(w io.Writer, r *result.Result) error {
 	// The library writes the start time in whole seconds, which is too coarse to serve as a base. Each line therefore
 	// carries an absolute timestamp instead of an offset.
 	start := r.Started.UnixMilli()
-	if err := errors.Join(log.OutputComment("[Logged with paxbench]"), log.OutputLogFormatVersion(), log.OutputStartTime(start)); err != nil {
+	if err := errors.Join(log.OutputComment("[Logged with paxbench]"), log.OutputLogFormatVersion(),
+		log.OutputStartTime(start)); err != nil {
 		return fmt.Errorf("report: hlog: %w", err)
 	}
 	comments(&b, r)

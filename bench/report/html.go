@@ -102,7 +102,8 @@ func (p *page) add(runs []Run) error {
 	title, subtitle := strconv.Itoa(len(runs))+" results", strings.Join(names, " · ")
 	if len(runs) == 1 {
 		title = first.Title()
-		subtitle = strings.Join([]string{runs[0].Name, first.Started.UTC().Format("2006-01-02 15:04 UTC"), first.Facts()[0][1]}, " · ")
+		subtitle = strings.Join([]string{runs[0].Name, first.Started.UTC().Format("2006-01-02 15:04 UTC"),
+			first.Facts()[0][1]}, " · ")
 		p.Figures = keyFigures(first)
 	} else {
 		both := &table.Page{Name: "Results"}
@@ -142,7 +143,8 @@ func (p *page) write(w io.Writer) error {
 // Printed pages always use the light theme.
 func styles() string {
 	return palette(":root", false) + "@media screen and (prefers-color-scheme:dark){" + palette(":root", true) + "}\n" +
-		`@media screen{` + palette(`:root[data-theme="dark"]`, true) + palette(`:root[data-theme="light"]`, false) + "}\n" + chartStyle() + pageStyle
+		`@media screen{` + palette(`:root[data-theme="dark"]`, true) + palette(`:root[data-theme="light"]`,
+		false) + "}\n" + chartStyle() + pageStyle
 }
 
 // keyFigures returns the headline numbers of a run, or nil if the run violated safety.
@@ -152,7 +154,8 @@ func keyFigures(r *result.Result) []figure {
 	}
 	p, l := &r.Throughput, &r.Latency.Response
 	all := []figure{
-		{"throughput", result.Count(p.OpsPerSec), "ops/s", fmt.Sprintf("%s failed, %s unknown", result.Count(float64(p.Failed)), result.Count(float64(p.Unknown)))},
+		{"throughput", result.Count(p.OpsPerSec), "ops/s",
+			fmt.Sprintf("%s failed, %s unknown", result.Count(float64(p.Failed)), result.Count(float64(p.Unknown)))},
 		duration("p50", l.P50), duration("p99", l.P99), duration("p99.9", l.P999), duration("max", l.Max),
 	}
 	if p.LongestGap > 0 {
@@ -215,7 +218,8 @@ func plots(runs []Run) (all []plot) {
 // compare returns a summary table with one row per run.
 func compare(runs []Run) table.Table {
 	columns := []string{"ops/s", "p50", "p90", "p99", "p99.9", "max", "cpu/op", "fsyncs/op", "messages/op"}
-	t := table.Table{Head: slices.Concat([]string{"run"}, columns, []string{"safety", "measurement", "objectives"}), Left: map[int]bool{10: true, 11: true, 12: true}}
+	t := table.Table{Head: slices.Concat([]string{"run"}, columns, []string{"safety", "measurement", "objectives"}),
+		Left: map[int]bool{10: true, 11: true, 12: true}}
 	for _, run := range runs {
 		r, met, objectives := run.Result.Shown(), 0, "-"
 		for _, o := range r.SLOs {
@@ -224,7 +228,8 @@ func compare(runs []Run) table.Table {
 			}
 			objectives = fmt.Sprintf("%d of %d met", met, len(r.SLOs))
 		}
-		t.Add(slices.Concat([]string{run.Name}, columnsOf(r, columns...), []string{r.Safety.Short(), r.Validity.Verdict, objectives})...)
+		t.Add(slices.Concat([]string{run.Name}, columnsOf(r, columns...),
+			[]string{r.Safety.Short(), r.Validity.Verdict, objectives})...)
 	}
 	return t
 }

@@ -26,14 +26,17 @@ var pages = sync.OnceValue(func() map[string]string {
 	for _, name := range []string{"a", "b", "c", "d", "e", "f", "g", "h", "i"} {
 		many = append(many, Run{name, closed()})
 	}
-	empty := &result.Result{SchemaVersion: 1, Validity: result.Validity{Verdict: result.Valid}, Safety: result.Safety{Verdict: result.Unchecked, Linearizable: result.Unchecked}}
+	empty := &result.Result{SchemaVersion: 1, Validity: result.Validity{Verdict: result.Valid},
+		Safety: result.Safety{Verdict: result.Unchecked, Linearizable: result.Unchecked}}
 	old := closed()
 	old.Histograms = nil
 	return map[string]string{
 		"closed": pageOf(Run{"closed", closed()}), "faulty": pageOf(Run{"faulty", faulty()}),
-		"violated": pageOf(Run{"violated", violated()}), "old": pageOf(Run{"old", old}), "empty": pageOf(Run{"empty", empty}),
-		"two": pageOf(Run{"closed", closed()}, Run{"<b>faulty", faulty()}), "with violated": pageOf(Run{"closed", closed()}, Run{"violated", violated()}),
-		"many": pageOf(many...),
+		"violated": pageOf(Run{"violated", violated()}), "old": pageOf(Run{"old", old}),
+		"empty":         pageOf(Run{"empty", empty}),
+		"two":           pageOf(Run{"closed", closed()}, Run{"<b>faulty", faulty()}),
+		"with violated": pageOf(Run{"closed", closed()}, Run{"violated", violated()}),
+		"many":          pageOf(many...),
 	}
 })
 
@@ -108,7 +111,8 @@ func TestHTMLOffline(t *testing.T) {
 func TestHTMLContent(t *testing.T) {
 	all := pages()
 	for name, wants := range map[string][]string{
-		"closed":   {"Latency by percentile", "Throughput over time", "Response time over time", "Stages", "cost per operation", "<b>safety</b>: ok", "2,000"},
+		"closed": {"Latency by percentile", "Throughput over time", "Response time over time", "Stages",
+			"cost per operation", "<b>safety</b>: ok", "2,000"},
 		"faulty":   {"do not use these numbers", "kill leader", "pause all", "MISSED", "lag", "&lt;were&gt;"},
 		"violated": {"VIOLATED", "performance numbers are withheld", "3 writes were acknowledged"},
 		"two":      {"differences", "&lt;b&gt;faulty", "2 results"},

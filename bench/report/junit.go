@@ -98,7 +98,8 @@ func suite(run Run) junitSuite {
 	s.Cases = append(s.Cases, safety, validity)
 	for i := range r.Safety.Unread {
 		u := &r.Safety.Unread[i]
-		s.Cases = append(s.Cases, junitCase{Class: run.Name, Name: fmt.Sprintf("safety of node %d", u.Node), Time: "0", Skipped: &junitMessage{Message: "not read back: " + u.String()}})
+		s.Cases = append(s.Cases, junitCase{Class: run.Name, Name: fmt.Sprintf("safety of node %d", u.Node), Time: "0",
+			Skipped: &junitMessage{Message: "not read back: " + u.String()}})
 	}
 	for _, c := range objectives(r, run.Result) {
 		c.Class, c.Time = run.Name, seconds

@@ -94,7 +94,8 @@ func (p Peers) peersSection(b *strings.Builder, where string, plots map[string]s
 			"The row `pipe` is a baseline that replicates bytes without a consensus protocol.\n")
 	}
 	for i, r := range p.Runs {
-		fmt.Fprintf(b, "\n## %s\n\nRecord: %s.\n\n", strings.ToUpper(r.Title()[:1])+r.Title()[1:], plaintext.Link(r.File, where+"/"+r.File))
+		fmt.Fprintf(b, "\n## %s\n\nRecord: %s.\n\n", strings.ToUpper(r.Title()[:1])+r.Title()[1:],
+			plaintext.Link(r.File, where+"/"+r.File))
 		if i == 0 {
 			r.plot(b, where, plots)
 		}
@@ -118,14 +119,16 @@ func (r PeersRun) plot(b *strings.Builder, where string, plots map[string]string
 			if c.API != api {
 				continue
 			}
-			if best < 0 || c.Size < r.Cells[best].Size || c.Size == r.Cells[best].Size && c.Outstanding > r.Cells[best].Outstanding {
+			if best < 0 || c.Size < r.Cells[best].Size || c.Size == r.Cells[best].Size &&
+				c.Outstanding > r.Cells[best].Outstanding {
 				best = i
 			}
 		}
 		if best < 0 {
 			continue
 		}
-		chart := &rows{title: r.Cells[best].String() + ": throughput", label: "commands per second, median of the rounds", unit: perSecond}
+		chart := &rows{title: r.Cells[best].String() + ": throughput",
+			label: "commands per second, median of the rounds", unit: perSecond}
 		for _, e := range r.Engines {
 			if rate := r.Rate(e.Name, best); rate > 0 {
 				color := 1

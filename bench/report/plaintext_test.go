@@ -145,7 +145,8 @@ func TestExperimentsStayText(t *testing.T) {
 	} {
 		name := fmt.Sprintf("%T", r)
 		checkPage(t, name, r)
-		checkWriter(t, name, "html", func(w io.Writer) error { return ExperimentsHTML(w, []Experiment{{markupText, r}}) })
+		checkWriter(t, name, "html",
+			func(w io.Writer) error { return ExperimentsHTML(w, []Experiment{{markupText, r}}) })
 	}
 	checkPage(t, "replay", filled[comparison.Replay]())
 }
@@ -166,7 +167,8 @@ func TestBenchmarksStayText(t *testing.T) {
 	record.Cells = append(record.Cells, peerstable.Cell{API: "call", Size: 16, Outstanding: 1, Block: 1})
 	record.Cells[0].PerSecond = 0 // so that the cell's label shows its API
 	record.Engines = append(record.Engines, peerstable.Engine{Name: ours + markupText})
-	record.Samples = append(record.Samples, peerstable.Sample{Round: 1, Engine: ours + markupText, Cell: 1, PerSecond: 1})
+	record.Samples = append(record.Samples, peerstable.Sample{Round: 1, Engine: ours + markupText, Cell: 1,
+		PerSecond: 1})
 	curve.Samples[0].Cell = 0
 
 	made := Benchmarks(runs, peers, filled[experiment.GroupsRecord](), markupText)

@@ -40,7 +40,8 @@ func curveOf(r *result.Result, series string) []point {
 		return nil
 	}
 	out := []point{}
-	for _, p := range []point{{2, float64(l.P50)}, {10, float64(l.P90)}, {100, float64(l.P99)}, {1000, float64(l.P999)}, {float64(l.Count), float64(l.Max)}} {
+	for _, p := range []point{{2, float64(l.P50)}, {10, float64(l.P90)}, {100, float64(l.P99)}, {1000, float64(l.P999)},
+		{float64(l.Count), float64(l.Max)}} {
 		if p.x <= float64(l.Count) {
 			out = append(out, p)
 		}
@@ -145,7 +146,8 @@ func latencies(runs []Run) *chart {
 			name string
 			of   func(*result.Interval) int64
 		}{
-			{"p50", func(v *result.Interval) int64 { return v.P50 }}, {"p99", func(v *result.Interval) int64 { return v.P99 }},
+			{"p50", func(v *result.Interval) int64 { return v.P50 }},
+			{"p99", func(v *result.Interval) int64 { return v.P99 }},
 			{"max", func(v *result.Interval) int64 { return v.Max }},
 		} {
 			if len(runs) > 1 && q.name == "max" || len(runs) > detailedRuns && q.name == "p50" {

@@ -56,25 +56,36 @@ type question struct {
 }
 
 var questions = []question{
-	{"How many writes per second can it handle?", "The load keeps 4,096 writes of 16 bytes in flight, and the state machine only counts them. " +
-		"Three nodes is the usual cluster size. All nodes share one machine here, so each added node also adds load to that machine.", "nodes", "Nodes"},
-	{"How long does a write take?", "These runs write to a key-value store at a fixed rate. Latency is measured from the time a write was due.", "rate", "Rate"},
+	{"How many writes per second can it handle?",
+		"The load keeps 4,096 writes of 16 bytes in flight, and the state machine only counts them. " +
+			"Three nodes is the usual cluster size. All nodes share one machine here, so each added node also adds load to that machine.", "nodes", "Nodes"},
+	{"How long does a write take?",
+		"These runs write to a key-value store at a fixed rate. Latency is measured from the time a write was due.",
+		"rate", "Rate"},
 	{"How fast are reads?", "These runs use a key-value store with `run --reads SHARE --read-mode MODE`. All modes except `stale` are linearizable.", "reads", "Reads"},
-	{"What does a large state cost?", "These runs use `run --keys N` on a key-value store that starts empty.", "keys", "Keys"},
-	{"What does durability cost?", "With `always`, the default, an acknowledged write survives a power loss of all nodes. The other policies can lose acknowledged writes in that case.", "fsync", "Policy"},
-	{"How much does the size of a value matter?", "Runs with large values keep fewer writes in flight.", "value", "Size"},
-	{"What happens when something breaks?", "Each fault is injected once into a cluster under load, and repaired a few seconds later. " +
-		"The table shows the longest time without an acknowledged write, and the time until throughput was back to 95%.", "fault", ""},
+	{"What does a large state cost?", "These runs use `run --keys N` on a key-value store that starts empty.", "keys",
+		"Keys"},
+	{"What does durability cost?",
+		"With `always`, the default, an acknowledged write survives a power loss of all nodes. The other policies can lose acknowledged writes in that case.", "fsync", "Policy"},
+	{"How much does the size of a value matter?", "Runs with large values keep fewer writes in flight.", "value",
+		"Size"},
+	{"What happens when something breaks?",
+		"Each fault is injected once into a cluster under load, and repaired a few seconds later. " +
+			"The table shows the longest time without an acknowledged write, and the time until throughput was back to 95%.", "fault", ""},
 	{"Which settings matter?", "The defaults are a window of 32 slots and batches of up to 1 MiB.", "window", ""},
 	{"", "", "batch", ""},
 }
 
 // faultDescriptions describes each kind of fault in plain words.
 var faultDescriptions = map[string]string{
-	"asym": "the leader's messages no longer reach the other nodes", "clients": "clients no longer reach the leader", "disk-full": "the leader's disk is full",
-	"fail-fsync": "the leader's disk fails", "kill": "the leader's process is killed", "overload": "clients send several times the usual rate",
-	"partition": "the leader is cut off from the others", "pause": "the leader's process is paused", "power": "all processes are killed at once",
-	"rolling": "all nodes are restarted, one after the other", "slow-fsync": "the leader's disk is slow", "slow-link": "all links are slow",
+	"asym": "the leader's messages no longer reach the other nodes", "clients": "clients no longer reach the leader",
+	"disk-full":  "the leader's disk is full",
+	"fail-fsync": "the leader's disk fails", "kill": "the leader's process is killed",
+	"overload":  "clients send several times the usual rate",
+	"partition": "the leader is cut off from the others", "pause": "the leader's process is paused",
+	"power":   "all processes are killed at once",
+	"rolling": "all nodes are restarted, one after the other", "slow-fsync": "the leader's disk is slow",
+	"slow-link":   "all links are slow",
 	"stall-fsync": "the leader's disk hangs",
 }
 
@@ -111,7 +122,8 @@ func (q *question) section(b *strings.Builder, all []Run, where string, plots ma
 		}
 		b.WriteString(t.Markdown() + "\n")
 	}
-	fmt.Fprintf(b, "[Full table](%s/%s#%s)\n\n", plaintext.Path(where), runsPage, strings.ToLower(strings.ReplaceAll(f.title, " ", "-")))
+	fmt.Fprintf(b, "[Full table](%s/%s#%s)\n\n", plaintext.Path(where), runsPage,
+		strings.ToLower(strings.ReplaceAll(f.title, " ", "-")))
 }
 
 func faultTable(b *strings.Builder, runs []Run, where string, plots map[string]string) {
@@ -123,7 +135,8 @@ func faultTable(b *strings.Builder, runs []Run, where string, plots map[string]s
 	for _, run := range runs {
 		lost += run.Result.Safety.Lost
 		for _, f := range run.Result.Faults {
-			t.Add(cmp.Or(faultDescriptions[f.Kind], f.Kind+" "+f.Target), result.Duration(f.LongestGap), result.Duration(f.Recovered))
+			t.Add(cmp.Or(faultDescriptions[f.Kind], f.Kind+" "+f.Target), result.Duration(f.LongestGap),
+				result.Duration(f.Recovered))
 		}
 	}
 	fmt.Fprintf(b, "%s\nAcknowledged writes lost in all these runs: %d.\n\n", t.Markdown(), lost)
@@ -171,11 +184,13 @@ func (p Peers) headline(b *strings.Builder, where string, plots map[string]strin
 // rates returns a table that compares our throughput with the fastest other engine. It includes only the workloads with
 // commands of 16 or 1024 bytes and with 1, 256 or 16384 operations in flight.
 func (r PeersRun) rates() *table.Table {
-	t := &table.Table{Head: []string{"Workload", "operations/s", "fastest other engine", "throughput vs. that engine"}, Left: map[int]bool{2: true}}
+	t := &table.Table{Head: []string{"Workload", "operations/s", "fastest other engine", "throughput vs. that engine"},
+		Left: map[int]bool{2: true}}
 	for at, c := range r.Cells {
 		ratio, peer, ok := r.Best(at)
 		rate := r.Rate(ours, at)
-		if !ok || rate == 0 || c.Size != 16 && c.Size != 1024 || c.Outstanding != 1 && c.Outstanding != 256 && c.Outstanding != 16384 {
+		if !ok || rate == 0 || c.Size != 16 && c.Size != 1024 || c.Outstanding != 1 && c.Outstanding != 256 &&
+			c.Outstanding != 16384 {
 			continue
 		}
 		work := fmt.Sprintf("single commands of %d bytes", c.Size)
@@ -187,7 +202,8 @@ func (r PeersRun) rates() *table.Table {
 		case "mix":
 			work = "nine reads for each write"
 		}
-		t.Add(fmt.Sprintf("%s, %s in flight", work, result.Count(float64(c.Outstanding))), result.Count(rate), peer, fmt.Sprintf("%.2f", ratio))
+		t.Add(fmt.Sprintf("%s, %s in flight", work, result.Count(float64(c.Outstanding))), result.Count(rate), peer,
+			fmt.Sprintf("%.2f", ratio))
 	}
 	return t
 }
@@ -198,7 +214,8 @@ func (p Peers) curveHeadline(b *strings.Builder, where string, plots map[string]
 		return
 	}
 	fmt.Fprintf(b, "The window setting is an upper limit. Below it, the leader adapts the number of slots in flight "+
-		"to the round-trip time and the disk's speed. [This comparison](%s/%s) measures the adaptive window against fixed ones.\n\n", plaintext.Path(where), windowPage)
+		"to the round-trip time and the disk's speed. [This comparison](%s/%s) measures the adaptive window against fixed ones.\n\n",
+		plaintext.Path(where), windowPage)
 	if file := "curve-open-p50.svg"; plots[file] != "" {
 		b.WriteString(image("Latency by load, with the adaptive window and with fixed windows", where, file) + "\n")
 	}

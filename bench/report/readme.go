@@ -51,7 +51,8 @@ func Fill(document string, runs []Run, peers Peers) (string, error) {
 	}
 	if !found {
 		begin, _ := marks("NAME")
-		return "", fmt.Errorf("report: the document has no line %q, with one of the names %s", strings.TrimSpace(begin), strings.Join(names, ", "))
+		return "", fmt.Errorf("report: the document has no line %q, with one of the names %s", strings.TrimSpace(begin),
+			strings.Join(names, ", "))
 	}
 	return document, nil
 }
@@ -77,10 +78,12 @@ func defaultReport(runs []Run, _ Peers) (string, error) {
 func figures(runs []Run, peers Peers) (string, error) {
 	t := table.Table{Head: []string{"What", "Figure"}, Left: map[int]bool{1: true}}
 	row := func(what, format string, args ...any) { t.Add(what, fmt.Sprintf(format, args...)) }
-	for _, of := range []struct{ name, what string }{{DefaultRun, "Key-value store under full load"}, {"nodes-3", "Replication only (null state machine)"}} {
+	for _, of := range []struct{ name, what string }{{DefaultRun, "Key-value store under full load"},
+		{"nodes-3", "Replication only (null state machine)"}} {
 		if r := find(runs, of.name); r != nil && !r.Voided {
 			l := r.Latency.Response
-			row(of.what, "%s writes/s, p50 %s, p99 %s", result.Count(r.Throughput.OpsPerSec), result.Duration(l.P50), result.Duration(l.P99))
+			row(of.what, "%s writes/s, p50 %s, p99 %s", result.Count(r.Throughput.OpsPerSec), result.Duration(l.P50),
+				result.Duration(l.P99))
 		}
 	}
 	if len(peers.Runs) > 0 {
@@ -95,12 +98,14 @@ func figures(runs []Run, peers Peers) (string, error) {
 			}
 		}
 		if most > 0 {
-			row("Throughput compared with the fastest of etcd raft, hashicorp raft and dragonboat", "%.2f to %.2f times as high, depending on the load", least, most)
+			row("Throughput compared with the fastest of etcd raft, hashicorp raft and dragonboat",
+				"%.2f to %.2f times as high, depending on the load", least, most)
 		}
 	}
 	if peers.Failover != nil {
 		if median, trials := peers.Failover.Median(ours, false); trials > 0 {
-			row("The leader's process is killed", "the next write is acknowledged after %s (median of %d)", result.Duration(median), trials)
+			row("The leader's process is killed", "the next write is acknowledged after %s (median of %d)",
+				result.Duration(median), trials)
 		}
 	}
 	return "\n" + t.Markdown() + "\n", nil

@@ -29,12 +29,14 @@ func TestGolden(t *testing.T) {
 		golden(t, name+".hlog", regexp.MustCompile(`HIST\S+`).ReplaceAll(hlog.Bytes(), []byte("HIST...")))
 	}
 	var junit bytes.Buffer
-	if err := JUnit(&junit, []Run{{"closed", closed()}, {"slow", slow()}, {"faulty", faulty()}, {"violated", violated()}}); err != nil {
+	if err := JUnit(&junit, []Run{{"closed", closed()}, {"slow", slow()}, {"faulty", faulty()},
+		{"violated", violated()}}); err != nil {
 		t.Fatal(err)
 	}
 	golden(t, "all.junit.xml", junit.Bytes())
 	var markdown bytes.Buffer
-	if err := Markdown(&markdown, []Run{{"closed", closed()}, {"slow", slow()}, {"faulty", faulty()}, {"violated", violated()}}); err != nil {
+	if err := Markdown(&markdown, []Run{{"closed", closed()}, {"slow", slow()}, {"faulty", faulty()},
+		{"violated", violated()}}); err != nil {
 		t.Fatal(err)
 	}
 	golden(t, "all.md", markdown.Bytes())
@@ -69,7 +71,8 @@ func TestHlogReadBack(t *testing.T) {
 				continue
 			}
 			want := r.Histograms.Stretches[k]
-			if start := r.Started.UnixMilli() + want.Start/1e6; h.StartTimeMs() != start || h.EndTimeMs() != start+want.Length/1e6 {
+			if start := r.Started.UnixMilli() + want.Start/1e6; h.StartTimeMs() != start ||
+				h.EndTimeMs() != start+want.Length/1e6 {
 				t.Errorf("%s: stretch %d is at %d to %d, want %d", name, k, h.StartTimeMs(), h.EndTimeMs(), start)
 			}
 			if dropped := merged.Merge(h); dropped != 0 {
@@ -82,7 +85,8 @@ func TestHlogReadBack(t *testing.T) {
 			acked += int64(i.Ops)
 		}
 		if k != len(r.Histograms.Stretches) || merged.TotalCount() != acked {
-			t.Errorf("%s: %d stretches with %d samples, want %d with %d", name, k, merged.TotalCount(), len(r.Histograms.Stretches), acked)
+			t.Errorf("%s: %d stretches with %d samples, want %d with %d", name, k, merged.TotalCount(),
+				len(r.Histograms.Stretches), acked)
 		}
 		if want, _ := r.Distribution("response"); name == "closed" && !merged.Equals(want) {
 			t.Error("the stretches of a run without warm-up and drain do not merge to its response times")
@@ -119,7 +123,8 @@ func TestNoHistogram(t *testing.T) {
 // failure.
 func TestJUnitCounts(t *testing.T) {
 	var b bytes.Buffer
-	if err := JUnit(&b, []Run{{"a<b", closed()}, {"slow", slow()}, {"faulty", faulty()}, {"violated", violated()}}); err != nil {
+	if err := JUnit(&b, []Run{{"a<b", closed()}, {"slow", slow()}, {"faulty", faulty()},
+		{"violated", violated()}}); err != nil {
 		t.Fatal(err)
 	}
 	var got junitSuites
@@ -146,7 +151,8 @@ func TestAxes(t *testing.T) {
 				for _, low := range []float64{1, high / 3, high / 1e4} {
 					a := fit(u, log, low, high)
 					what := fmt.Sprint(u, log, low, high)
-					if !(a.min < a.max) || a.max < high*(1-1e-9) || log && a.min > max(low, 1)*(1+1e-9) && u != percentile {
+					if !(a.min < a.max) || a.max < high*(1-1e-9) || log && a.min > max(low, 1)*(1+1e-9) &&
+						u != percentile {
 						t.Fatalf("%s: axis %v to %v", what, a.min, a.max)
 					}
 					labels, last := 0, math.Inf(-1)
@@ -175,7 +181,8 @@ func TestAxes(t *testing.T) {
 // for a cluster that was only partly checked.
 func TestNotReadBack(t *testing.T) {
 	r := closed()
-	r.Safety.Replicas, r.Safety.Unread = 2, []result.Unread{{Node: 3, Addr: "10.0.0.3:7001", Reason: "connection refused"}}
+	r.Safety.Replicas, r.Safety.Unread = 2,
+		[]result.Unread{{Node: 3, Addr: "10.0.0.3:7001", Reason: "connection refused"}}
 	r.Throughput.LongestGap = int64(1234 * time.Millisecond)
 	one, two := []Run{{"a", r}}, []Run{{"a", r}, {"b", closed()}}
 	for name, write := range map[string]func(io.Writer) error{
@@ -199,7 +206,8 @@ func TestNotReadBack(t *testing.T) {
 				t.Errorf("%s: %q is missing", name, want)
 			}
 		}
-		if !strings.HasPrefix(name, "h") && name != "junit" && !strings.Contains(said, "1.23 s") && !strings.Contains(said, "1234000000") && !strings.Contains(said, "1.234e+09") {
+		if !strings.HasPrefix(name, "h") && name != "junit" && !strings.Contains(said, "1.23 s") &&
+			!strings.Contains(said, "1234000000") && !strings.Contains(said, "1.234e+09") {
 			t.Errorf("%s: the longest gap is missing", name)
 		}
 	}

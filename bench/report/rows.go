@@ -103,19 +103,24 @@ func (r *rows) body() string {
 		if w.faint {
 			class += " faint"
 		}
-		fmt.Fprintf(&b, `<g class="%s"><text class="name" x="%s" y="%g" text-anchor="end">%s</text>`, class, num(left-8), y+rowHeight/2+4, plaintext.HTML(w.label))
+		fmt.Fprintf(&b, `<g class="%s"><text class="name" x="%s" y="%g" text-anchor="end">%s</text>`, class,
+			num(left-8), y+rowHeight/2+4, plaintext.HTML(w.label))
 		if r.spans {
 			span(&b, w, x, y+rowHeight/2)
 		} else {
-			fmt.Fprintf(&b, `<rect class="bar" x="%s" y="%g" width="%s" height="16" rx="2"/>`, num(left), y+rowHeight/2-8, num(max(x(w.value)-left, 1)))
+			fmt.Fprintf(&b, `<rect class="bar" x="%s" y="%g" width="%s" height="16" rx="2"/>`, num(left),
+				y+rowHeight/2-8, num(max(x(w.value)-left, 1)))
 		}
-		fmt.Fprintf(&b, `<text class="value" x="%s" y="%g">%s</text></g>`, num(right+10), y+rowHeight/2+4, plaintext.HTML(r.valueText(w)))
+		fmt.Fprintf(&b, `<text class="value" x="%s" y="%g">%s</text></g>`, num(right+10), y+rowHeight/2+4,
+			plaintext.HTML(r.valueText(w)))
 		y += rowHeight
 	}
 	if r.spans {
-		fmt.Fprintf(&b, `<text class="label" x="%s" y="%g" text-anchor="middle">dot p50, bar to p99, thin bar to p99.9, line to the maximum; right: p50 / p99</text>`, num((left+right)/2), r.height()-5)
+		fmt.Fprintf(&b, `<text class="label" x="%s" y="%g" text-anchor="middle">dot p50, bar to p99, thin bar to p99.9, line to the maximum; right: p50 / p99</text>`,
+			num((left+right)/2), r.height()-5)
 	} else {
-		fmt.Fprintf(&b, `<text class="label" x="%s" y="%g" text-anchor="middle">%s</text>`, num((left+right)/2), r.height()-5, plaintext.HTML(r.label))
+		fmt.Fprintf(&b, `<text class="label" x="%s" y="%g" text-anchor="middle">%s</text>`, num((left+right)/2),
+			r.height()-5, plaintext.HTML(r.label))
 	}
 	return b.String()
 }
@@ -141,7 +146,9 @@ func span(b *strings.Builder, w *row, x func(float64) float64, mid float64) {
 	p50, p99, p999, top := x(float64(l.P50)), x(float64(l.P99)), x(float64(l.P999)), x(float64(l.Max))
 	fmt.Fprintf(b, `<line class="whisker" x1="%s" y1="%g" x2="%s" y2="%g"/><line class="whisker" x1="%s" y1="%g" x2="%s" y2="%g"/>`,
 		num(p999), mid, num(top), mid, num(top), mid-4, num(top), mid+4)
-	fmt.Fprintf(b, `<rect class="bar tail" x="%s" y="%g" width="%s" height="6"/>`, num(p99), mid-3, num(max(p999-p99, 0)))
-	fmt.Fprintf(b, `<rect class="bar" x="%s" y="%g" width="%s" height="12" rx="2"/>`, num(p50), mid-6, num(max(p99-p50, 1)))
+	fmt.Fprintf(b, `<rect class="bar tail" x="%s" y="%g" width="%s" height="6"/>`, num(p99), mid-3,
+		num(max(p999-p99, 0)))
+	fmt.Fprintf(b, `<rect class="bar" x="%s" y="%g" width="%s" height="12" rx="2"/>`, num(p50), mid-6,
+		num(max(p99-p50, 1)))
 	fmt.Fprintf(b, `<circle class="dot" cx="%s" cy="%g" r="4.5"/>`, num(p50), mid)
 }

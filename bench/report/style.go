@@ -93,7 +93,8 @@ func svgFile(title string, height float64, body string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %g %s" width="%g" height="%s" role="img" aria-label="%s">`,
 		chartWidth, num(height+head), chartWidth, num(height+head), plaintext.HTML(title))
-	b.WriteString("\n<style>\n" + palette(":root", false) + "@media (prefers-color-scheme:dark){" + palette(":root", true) + "}\n" + chartStyle() + "</style>\n")
+	b.WriteString("\n<style>\n" + palette(":root", false) + "@media (prefers-color-scheme:dark){" + palette(":root",
+		true) + "}\n" + chartStyle() + "</style>\n")
 	fmt.Fprintf(&b, `<rect width="%g" height="%s" rx="6" style="fill:var(--paper)"/>`, chartWidth, num(height+head))
 	fmt.Fprintf(&b, `<text class="title" x="14" y="22">%s</text>`, plaintext.HTML(title))
 	fmt.Fprintf(&b, `<g transform="translate(0 %g)">%s</g></svg>`, head, strings.ReplaceAll(body, "/><", "/>\n<"))

@@ -161,10 +161,12 @@ func (r *Result) historyCoverage() string {
 		case *h.Cut < r.Throughput.Window:
 			of = fmt.Sprintf("the first %s of %s", Duration(*h.Cut), Duration(r.Throughput.Window))
 		}
-		words += fmt.Sprintf("; %s replayed from %s, on %s keys; %s keys checked by porcupine", plural(uint64(h.Ops), "operation"), of, keys, Count(float64(h.Keys)))
+		words += fmt.Sprintf("; %s replayed from %s, on %s keys; %s keys checked by porcupine",
+			plural(uint64(h.Ops), "operation"), of, keys, Count(float64(h.Keys)))
 	}
 	if h.Stale > 0 {
-		words += fmt.Sprintf("; %s of %s returned outdated data", Count(float64(h.Behind)), plural(uint64(h.Stale), "stale read"))
+		words += fmt.Sprintf("; %s of %s returned outdated data", Count(float64(h.Behind)),
+			plural(uint64(h.Stale), "stale read"))
 	}
 	return words
 }
@@ -196,7 +198,8 @@ func (r *Result) SafetyWords() string {
 		if s.Unknown > 0 {
 			unknown = fmt.Sprintf(" (%s more had an unknown outcome and may be present)", Count(float64(s.Unknown)))
 		}
-		return fmt.Sprintf("all %s acknowledged writes were read back%s: none lost, none duplicated%s%s", Count(float64(s.Acked)), where, unknown, lin)
+		return fmt.Sprintf("all %s acknowledged writes were read back%s: none lost, none duplicated%s%s",
+			Count(float64(s.Acked)), where, unknown, lin)
 	}
 	found := []string{}
 	for _, f := range []struct {
@@ -213,7 +216,8 @@ func (r *Result) SafetyWords() string {
 	if len(found) == 0 {
 		found = []string{"see below"}
 	}
-	return fmt.Sprintf("the audit read back %s acknowledged writes%s: %s%s", Count(float64(s.Acked)), where, strings.Join(found, ", "), lin)
+	return fmt.Sprintf("the audit read back %s acknowledged writes%s: %s%s", Count(float64(s.Acked)), where,
+		strings.Join(found, ", "), lin)
 }
 
 // unread returns a clause that lists the members that were not read back, or "" if there are none.
@@ -260,8 +264,10 @@ type Stage struct {
 // Each returns the stages in the order in which a batch goes through them.
 func (s *Stages) Each() []Stage {
 	return []Stage{
-		{"queue", "waiting at the leader for a batch", s.Queue}, {"batch", "building the batch", s.Batch}, {"wal", "writing to the log and fsync", s.WAL},
-		{"quorum", "from the proposal until a majority has it on disk", s.Quorum}, {"apply", "executing and answering", s.Apply},
+		{"queue", "waiting at the leader for a batch", s.Queue}, {"batch", "building the batch", s.Batch},
+		{"wal", "writing to the log and fsync", s.WAL},
+		{"quorum", "from the proposal until a majority has it on disk", s.Quorum},
+		{"apply", "executing and answering", s.Apply},
 	}
 }
 
@@ -270,7 +276,8 @@ func latencyRow(name string, l Latency) []string {
 	if l.Count == 0 {
 		return []string{name, "-", "-", "-", "-", "-", "-", "0"}
 	}
-	return []string{name, Duration(l.P50), Duration(l.P90), Duration(l.P99), Duration(l.P999), Duration(l.Max), Duration(l.Mean), Count(float64(l.Count))}
+	return []string{name, Duration(l.P50), Duration(l.P90), Duration(l.P99), Duration(l.P999), Duration(l.Max),
+		Duration(l.Mean), Count(float64(l.Count))}
 }
 
 var latencyHead = []string{"", "p50", "p90", "p99", "p99.9", "max", "mean", "count"}
@@ -292,10 +299,12 @@ func faultRow(f *Fault) []string {
 	if f.Healed != Never {
 		afterRepair = Duration(f.UnavailableAfterHeal)
 	}
-	return []string{name, Duration(f.At), Duration(f.Healed), Duration(f.Unavailable), Duration(f.LongestGap), Duration(f.Recovered), afterRepair}
+	return []string{name, Duration(f.At), Duration(f.Healed), Duration(f.Unavailable), Duration(f.LongestGap),
+		Duration(f.Recovered), afterRepair}
 }
 
-var faultHead = []string{"injected at", "repaired at", "unavailable", "longest gap", "95% of rate after", "unavailable after repair"}
+var faultHead = []string{"injected at", "repaired at", "unavailable", "longest gap", "95% of rate after",
+	"unavailable after repair"}
 
 // faultNotes returns one line for each fault that has notes or a known leader before and after.
 func (r *Result) faultNotes() (lines []string) {
@@ -304,13 +313,15 @@ func (r *Result) faultNotes() (lines []string) {
 		var parts []string
 		switch {
 		case f.LeaderBefore != 0 && f.LeaderAfter != 0 && f.LeaderBefore != f.LeaderAfter:
-			parts = append(parts, fmt.Sprintf("leadership moved from node %d to node %d", f.LeaderBefore, f.LeaderAfter))
+			parts = append(parts, fmt.Sprintf("leadership moved from node %d to node %d", f.LeaderBefore,
+				f.LeaderAfter))
 		case f.LeaderBefore != 0 && f.LeaderBefore == f.LeaderAfter:
 			parts = append(parts, fmt.Sprintf("node %d was the leader before and after", f.LeaderBefore))
 		}
 		parts = append(parts, f.Notes...)
 		if len(parts) > 0 {
-			lines = append(lines, fmt.Sprintf("%s at %s: %s", strings.TrimSpace(f.Kind+" "+f.Target), Duration(f.At), strings.Join(parts, "; ")))
+			lines = append(lines, fmt.Sprintf("%s at %s: %s", strings.TrimSpace(f.Kind+" "+f.Target), Duration(f.At),
+				strings.Join(parts, "; ")))
 		}
 	}
 	return lines
@@ -322,7 +333,8 @@ func (c *Cost) cells() (names, values []string) {
 		return nil, nil
 	}
 	return []string{"cpu", "log", "network", "fsyncs", "messages", "allocations"},
-		[]string{Duration(int64(c.CPU + 0.5)), Bytes(c.WALBytes), Bytes(c.NetBytes), share(c.Fsyncs), share(c.Messages), share(c.Allocs)}
+		[]string{Duration(int64(c.CPU + 0.5)), Bytes(c.WALBytes), Bytes(c.NetBytes), share(c.Fsyncs), share(c.Messages),
+			share(c.Allocs)}
 }
 
 // share formats a count per operation. It formats a value below 0.1 as a frequency, such as "1 in 50".

@@ -63,8 +63,10 @@ func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 // comparedSettings lists the settings written as configuration lines. benchstat puts runs that differ in one of them
 // into separate tables.
 var comparedSettings = []string{
-	"cluster", "nodes", "mode", "fsync", "sm", "batch-bytes", "batch-delay-ns", "window", "compress", "clients", "inflight", "rate", "arrival", "value-size",
-	"value-ratio", "keys", "dist", "reads", "read-mode", "api", "procs", "generators", "snapshot-bytes", "retain-bytes", "faults", "groups",
+	"cluster", "nodes", "mode", "fsync", "sm", "batch-bytes", "batch-delay-ns", "window", "compress", "clients",
+	"inflight", "rate", "arrival", "value-size",
+	"value-ratio", "keys", "dist", "reads", "read-mode", "api", "procs", "generators", "snapshot-bytes", "retain-bytes",
+	"faults", "groups",
 	// The following settings come from Config.Extra.
 	"segment-bytes", "quorum", "auxiliary", "conflict", "lease", "backoff", "learn", "one-node", "targets",
 }
@@ -73,7 +75,8 @@ var comparedSettings = []string{
 func (r *Result) benchConfig() [][2]string {
 	e := &r.Env
 	all := [][2]string{
-		{"goos", e.OS}, {"goarch", e.Arch}, {"pkg", "github.com/paxbench/paxbench"}, {"cpu", e.CPU}, {"host", e.Host}, {"kernel", e.Kernel},
+		{"goos", e.OS}, {"goarch", e.Arch}, {"pkg", "github.com/paxbench/paxbench"}, {"cpu", e.CPU}, {"host", e.Host},
+		{"kernel", e.Kernel},
 		{"go", e.Go}, {"disk", e.Disk.Type}, {"cores", strconv.Itoa(e.Cores)}, {"cpu-quota", ""},
 	}
 	if e.CPUQuota > 0 {
@@ -99,8 +102,10 @@ func (r *Result) benchName() string {
 		loop = strconv.FormatFloat(c.Rate, 'f', -1, 64)
 	}
 	parts := []string{
-		strings.ToUpper(name[:1]) + name[1:], "nodes=" + strconv.Itoa(c.Nodes), "mode=" + c.Mode, "fsync=" + c.Fsync, "sm=" + c.SM,
-		"value=" + c.ValueSize, "clients=" + strconv.Itoa(c.Clients), "inflight=" + strconv.Itoa(c.Inflight), "rate=" + loop,
+		strings.ToUpper(name[:1]) + name[1:], "nodes=" + strconv.Itoa(c.Nodes), "mode=" + c.Mode, "fsync=" + c.Fsync,
+		"sm=" + c.SM,
+		"value=" + c.ValueSize, "clients=" + strconv.Itoa(c.Clients), "inflight=" + strconv.Itoa(c.Inflight),
+		"rate=" + loop,
 	}
 	if c.Groups > 1 {
 		parts = append(parts, "groups="+strconv.Itoa(c.Groups))

@@ -66,7 +66,8 @@ func (h Histogram) Decode() (*hdrhistogram.Histogram, error) {
 		return nil, fmt.Errorf("result: histogram: %w", err)
 	}
 	if d.SignificantFigures() > digitsMax {
-		return nil, fmt.Errorf("result: the histogram has %d significant digits, and the limit is %d", d.SignificantFigures(), digitsMax)
+		return nil, fmt.Errorf("result: the histogram has %d significant digits, and the limit is %d",
+			d.SignificantFigures(), digitsMax)
 	}
 	return d, nil
 }
@@ -74,7 +75,8 @@ func (h Histogram) Decode() (*hdrhistogram.Histogram, error) {
 // histogramsOf encodes the distributions in l. It returns nil if l has no response times.
 func histogramsOf(l *load.Result) *Histograms {
 	h := &Histograms{
-		Response: NewHistogram(l.Response), Service: NewHistogram(l.Service), Lag: NewHistogram(l.Lag), Reads: NewHistogram(l.Reads),
+		Response: NewHistogram(l.Response), Service: NewHistogram(l.Service), Lag: NewHistogram(l.Lag),
+		Reads: NewHistogram(l.Reads),
 	}
 	if h.Response == "" {
 		return nil
@@ -99,7 +101,8 @@ func (r *Result) series() (map[string]*Latency, map[string]Histogram) {
 	if h == nil {
 		return summaries, nil
 	}
-	return summaries, map[string]Histogram{"response": h.Response, "service": cmp.Or(h.Service, h.Response), "lag": h.Lag, "reads": h.Reads}
+	return summaries, map[string]Histogram{"response": h.Response, "service": cmp.Or(h.Service, h.Response),
+		"lag": h.Lag, "reads": h.Reads}
 }
 
 // Distribution returns the distribution with the given name, which must be in Series. It returns nil if that

@@ -13,8 +13,10 @@ import (
 // recorded returns a load result with histograms. It is an open loop unless rate is 0.
 func recorded(rate float64) *load.Result {
 	l := &load.Result{
-		Config: load.Config{Rate: rate, Clients: 1, Inflight: 1, Values: load.Values{Sizes: load.FixedSize(16)}}, Window: time.Second,
-		Response: load.NewHistogram(), Service: load.NewHistogram(), Lag: load.NewHistogram(), Reads: load.NewHistogram(), OwnLag: load.NewHistogram(),
+		Config:   load.Config{Rate: rate, Clients: 1, Inflight: 1, Values: load.Values{Sizes: load.FixedSize(16)}},
+		Window:   time.Second,
+		Response: load.NewHistogram(), Service: load.NewHistogram(), Lag: load.NewHistogram(),
+		Reads: load.NewHistogram(), OwnLag: load.NewHistogram(),
 		Timeline: &load.Timeline{Width: 1e6}, Ledger: &load.Ledger{},
 	}
 	for i := range int64(10_000) {
@@ -27,7 +29,8 @@ func recorded(rate float64) *load.Result {
 		}
 		_ = l.Service.RecordValue(v)
 	}
-	l.Stretches = []load.Stretch{{Start: 0, Length: 1e9, Response: l.Response}, {Start: 1e9, Length: 5, Response: load.NewHistogram()}}
+	l.Stretches = []load.Stretch{{Start: 0, Length: 1e9, Response: l.Response},
+		{Start: 1e9, Length: 5, Response: load.NewHistogram()}}
 	return l
 }
 

@@ -57,7 +57,8 @@ func Decode(src io.Reader) (*Result, error) {
 		SchemaVersion int `json:"schema_version"`
 	}
 	if json.NewDecoder(bytes.NewReader(text)).Decode(&head) == nil && head.SchemaVersion > SchemaVersion {
-		return nil, fmt.Errorf("schema_version %d, and this build reads %d: use the build that recorded it", head.SchemaVersion, SchemaVersion)
+		return nil, fmt.Errorf("schema_version %d, and this build reads %d: use the build that recorded it",
+			head.SchemaVersion, SchemaVersion)
 	}
 	var r Result
 	if err := json.NewDecoder(bytes.NewReader(text)).Decode(&r); err != nil {

@@ -15,8 +15,9 @@ func FromHistogram(h *hdrhistogram.Histogram) Latency {
 		return Latency{}
 	}
 	return Latency{
-		P50: h.ValueAtQuantile(50), P90: h.ValueAtQuantile(90), P99: h.ValueAtQuantile(99), P999: h.ValueAtQuantile(99.9),
-		Max: h.Max(), Mean: int64(h.Mean()), Count: h.TotalCount(),
+		P50: h.ValueAtQuantile(50), P90: h.ValueAtQuantile(90), P99: h.ValueAtQuantile(99),
+		P999: h.ValueAtQuantile(99.9),
+		Max:  h.Max(), Mean: int64(h.Mean()), Count: h.TotalCount(),
 	}
 }
 
@@ -26,7 +27,8 @@ func ConfigOf(c *load.Config) Config {
 		Clients: c.Clients, Inflight: c.Inflight, Rate: c.Rate, Arrival: c.Arrival.String(),
 		Duration: int64(c.Duration), Warmup: int64(c.Warmup), Settle: int64(c.Settle), Ops: c.Ops,
 		ValueSize: c.Values.Sizes.String(), ValueRatio: cmp.Or(c.Values.Ratio, 1), Keys: c.Keys, Dist: c.Dist.String(),
-		Reads: c.Reads, ReadMode: c.ReadMode.String(), SM: c.SM.String(), API: c.API.String(), HistoryKeys: c.HistoryKeys,
+		Reads: c.Reads, ReadMode: c.ReadMode.String(), SM: c.SM.String(), API: c.API.String(),
+		HistoryKeys: c.HistoryKeys,
 	}
 }
 
@@ -41,9 +43,11 @@ func New(l *load.Result, limits load.Limits) *Result {
 		Validity: Validity{Verdict: Valid},
 		Safety:   Safety{Verdict: Unchecked, Linearizable: Unchecked},
 		Throughput: Throughput{
-			Ops: l.Ops, OpsPerSec: l.OpsPerSecond, Failed: l.Failed, Unknown: l.Unknown, Unsent: l.Unsent, Expired: l.Expired, Window: int64(l.Window),
+			Ops: l.Ops, OpsPerSec: l.OpsPerSecond, Failed: l.Failed, Unknown: l.Unknown, Unsent: l.Unsent,
+			Expired: l.Expired, Window: int64(l.Window),
 		},
-		Latency:    Latencies{Response: FromHistogram(l.Response), Service: FromHistogram(l.Service), Lag: FromHistogram(l.Lag)},
+		Latency: Latencies{Response: FromHistogram(l.Response), Service: FromHistogram(l.Service),
+			Lag: FromHistogram(l.Lag)},
 		Histograms: histogramsOf(l),
 	}
 	if l.Timeline != nil {
@@ -170,6 +174,7 @@ func (r *Result) SetSafety(audits []*load.Findings, diverged bool) {
 		s.Verdict = Violated
 	}
 	if !complete {
-		r.Validity.Notes = append(r.Validity.Notes, "the audit could not rule out that writes with an unknown outcome were applied twice")
+		r.Validity.Notes = append(r.Validity.Notes,
+			"the audit could not rule out that writes with an unknown outcome were applied twice")
 	}
 }

@@ -11,7 +11,8 @@ import (
 // Facts describes the run's load, data, engine settings, duration and machine. Each entry is a pair of a name and its
 // text.
 func (r *Result) Facts() [][]string {
-	return [][]string{{"load", r.load()}, {"data", r.data()}, {"engine", r.engine()}, {"measured", r.span()}, {"machine", r.machine()}}
+	return [][]string{{"load", r.load()}, {"data", r.data()}, {"engine", r.engine()}, {"measured", r.span()},
+		{"machine", r.machine()}}
 }
 
 // Page returns the human-readable report of the run.
@@ -22,7 +23,8 @@ func (r *Result) Page() *table.Page {
 		p.Setup = append(p.Setup, table.Line{Name: f[0], Text: f[1]})
 	}
 	if r.Validity.Verdict == Invalid && !r.Voided {
-		p.Parts = append(p.Parts, table.Part{Name: "INVALID", Words: "do not use these numbers", Text: r.Validity.Reasons})
+		p.Parts = append(p.Parts, table.Part{Name: "INVALID", Words: "do not use these numbers",
+			Text: r.Validity.Reasons})
 	}
 	p.Parts = append(p.Parts, r.Parts()...)
 	r.Say(p)
@@ -114,7 +116,8 @@ func (r *Result) throughput() []string {
 		lines[0] += fmt.Sprintf(", %s due but never sent", Count(float64(t.Unsent)))
 	}
 	if t.LongestGap > 0 { // 0 means not recorded, or too short to measure
-		lines = append(lines, fmt.Sprintf("longest time without an acknowledgement: %s, starting at %s", Duration(t.LongestGap), Duration(t.GapAt)))
+		lines = append(lines, fmt.Sprintf("longest time without an acknowledgement: %s, starting at %s",
+			Duration(t.LongestGap), Duration(t.GapAt)))
 	}
 	for _, e := range r.Errors {
 		lines = append(lines, fmt.Sprintf("%s x %s", Count(float64(e.Count)), e.Text))
@@ -124,7 +127,8 @@ func (r *Result) throughput() []string {
 
 // Outcomes describes how many operations were acknowledged, failed or had an unknown outcome.
 func (t *Throughput) Outcomes() string {
-	return fmt.Sprintf("%s acknowledged, %s failed, %s with unknown outcome", Count(float64(t.Ops)), Count(float64(t.Failed)), Count(float64(t.Unknown)))
+	return fmt.Sprintf("%s acknowledged, %s failed, %s with unknown outcome", Count(float64(t.Ops)),
+		Count(float64(t.Failed)), Count(float64(t.Unknown)))
 }
 
 func (r *Result) latencies(p *table.Page) {
@@ -182,7 +186,8 @@ func (r *Result) faults(p *table.Page) {
 }
 
 func (r *Result) nodes(p *table.Page) {
-	t := table.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "GC cycles", "disk max", "elections won"}}
+	t := table.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "GC cycles", "disk max",
+		"elections won"}}
 	for _, n := range r.Nodes {
 		cores := "-"
 		if r.Throughput.Window > 0 {
@@ -193,7 +198,8 @@ func (r *Result) nodes(p *table.Page) {
 			name += " (auxiliary)"
 		}
 		t.Add(name, cores, Count(float64(n.Commands)), Count(float64(n.Fsyncs)), Bytes(float64(n.WALBytes)),
-			Bytes(float64(n.HeapBytesMax)), Count(float64(n.GCCount)), Bytes(float64(n.DiskBytesMax)), Count(float64(n.Elections)))
+			Bytes(float64(n.HeapBytesMax)), Count(float64(n.GCCount)), Bytes(float64(n.DiskBytesMax)),
+			Count(float64(n.Elections)))
 	}
 	p.Add("NODES", "while the load was measured", t)
 }

@@ -337,7 +337,8 @@ func (r *Result) Shown() *Result {
 	v.Faults = make([]Fault, len(r.Faults))
 	for i, f := range r.Faults {
 		v.Faults[i] = Fault{
-			Kind: f.Kind, Target: f.Target, Params: f.Params, Nodes: f.Nodes, At: f.At, Healed: f.Healed, CaughtUp: f.CaughtUp,
+			Kind: f.Kind, Target: f.Target, Params: f.Params, Nodes: f.Nodes, At: f.At, Healed: f.Healed,
+			CaughtUp:     f.CaughtUp,
 			LeaderBefore: f.LeaderBefore, LeaderAfter: f.LeaderAfter, Notes: f.Notes,
 		}
 	}
@@ -363,7 +364,8 @@ func (r *Result) Validate() error {
 	if r.Validity.Verdict == Invalid && len(r.Validity.Reasons) == 0 {
 		bad("invalid without a reason")
 	}
-	if r.Safety.Verdict == OK && (r.Safety.Lost > 0 || r.Safety.Duplicated > 0 || r.Safety.Wrong > 0 || r.Safety.Diverged) {
+	if r.Safety.Verdict == OK && (r.Safety.Lost > 0 || r.Safety.Duplicated > 0 || r.Safety.Wrong > 0 ||
+		r.Safety.Diverged) {
 		bad("safety is ok with %d lost, %d duplicated, %d wrong", r.Safety.Lost, r.Safety.Duplicated, r.Safety.Wrong)
 	}
 	if v := r.Throughput.OpsPerSec; v < 0 || math.IsNaN(v) || math.IsInf(v, 0) {
@@ -394,5 +396,6 @@ func (r *Result) Validate() error {
 }
 
 func (l *Latency) ordered() bool {
-	return l.Count >= 0 && l.P50 >= 0 && l.P50 <= l.P90 && l.P90 <= l.P99 && l.P99 <= l.P999 && l.P999 <= l.Max && l.Mean <= l.Max
+	return l.Count >= 0 && l.P50 >= 0 && l.P50 <= l.P90 && l.P90 <= l.P99 && l.P99 <= l.P999 && l.P999 <= l.Max &&
+		l.Mean <= l.Max
 }

@@ -45,7 +45,8 @@ func violated() *Result {
 	r.Config.Nodes = 1
 	r.Safety = Safety{
 		Verdict: Violated, Acked: 39_210, Lost: 1, Duplicated: 2, Linearizable: Unchecked, Replicas: 3, Diverged: true,
-		Details: []string{"replica 1: key 7: 3 writes were acknowledged, 2 are there", "replicas that applied the same log hold different states"},
+		Details: []string{"replica 1: key 7: 3 writes were acknowledged, 2 are there",
+			"replicas that applied the same log hold different states"},
 	}
 	return r
 }
@@ -130,7 +131,8 @@ func TestViolatedShowsNoNumbers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, out := range map[string]string{"text": text.String(), "markdown": md.String(), "go": gob.String(), "json": js.String()} {
+	for name, out := range map[string]string{"text": text.String(), "markdown": md.String(), "go": gob.String(),
+		"json": js.String()} {
 		for _, number := range []string{"1,960", "1960.5", "1961", "611 ms", "611000000", "734", "612"} {
 			if strings.Contains(out, number) {
 				t.Errorf("%s shows %s:\n%s", name, number, out)
@@ -194,7 +196,8 @@ func TestGoBenchIsReadable(t *testing.T) {
 // CPU quota.
 func TestGoBenchInheritsNothing(t *testing.T) {
 	rich, plain := faulty(), closed()
-	rich.Config.Procs, rich.Config.Generators, rich.Config.Faults, rich.Env.CPUQuota, rich.Env.Governor = 1, 4, []string{"kill:leader@1s+1s"}, 1.5, "performance"
+	rich.Config.Procs, rich.Config.Generators, rich.Config.Faults, rich.Env.CPUQuota, rich.Env.Governor = 1, 4,
+		[]string{"kill:leader@1s+1s"}, 1.5, "performance"
 	rich.Config.Groups, rich.Config.Extra = 4, map[string]string{"quorum": "x", "one_node": "x"}
 	plain.Env.Host, plain.Env.CPU, plain.Env.Disk.Type, plain.Config.Compress = "", "", "", ""
 	last := func(runs ...*Result) (config []string) {
@@ -228,7 +231,8 @@ func TestHistoryCoverage(t *testing.T) {
 		history History
 		want    string
 	}{
-		{History{Calls: 9, Ops: 7, Keys: 5, Undecided: 1}, "(9 calls in order; 7 operations replayed from the entire run, on 6 of 100,000 keys; 5 keys checked by porcupine)"},
+		{History{Calls: 9, Ops: 7, Keys: 5, Undecided: 1},
+			"(9 calls in order; 7 operations replayed from the entire run, on 6 of 100,000 keys; 5 keys checked by porcupine)"},
 		{History{Calls: 9, Ops: 7, Keys: 100_000, Cut: &cut}, "from the first 2.50 s of 10.0 s, on 100,000 keys"},
 		{History{Calls: 9, Ops: 7, Keys: 5, Cut: &early}, "from the warm-up only"},
 		// the cut lies after the end of the measurement
@@ -277,18 +281,21 @@ func TestGoBenchIsComparable(t *testing.T) {
 func TestUnits(t *testing.T) {
 	for nanos, want := range map[int64]string{
 		0: "0", 1: "1 ns", 999: "999 ns", 1000: "1.00 µs", 12_345: "12.3 µs", 999_499: "999 µs", 999_500: "1.00 ms",
-		1_234_567: "1.23 ms", 99_960_000: "100 ms", 2e9: "2.00 s", 599e9: "599 s", 3600e9: "60.0 min", -1500: "-1.50 µs",
+		1_234_567: "1.23 ms", 99_960_000: "100 ms", 2e9: "2.00 s", 599e9: "599 s", 3600e9: "60.0 min",
+		-1500: "-1.50 µs",
 	} {
 		if got := Duration(nanos); got != want {
 			t.Errorf("%d ns is written as %q, want %q", nanos, got, want)
 		}
 	}
-	for v, want := range map[float64]string{0: "0", 7: "7", 0.5: "0.5", 12.34: "12.3", 999: "999", 1000: "1,000", 1234567.8: "1,234,568", -1234: "-1,234"} {
+	for v, want := range map[float64]string{0: "0", 7: "7", 0.5: "0.5", 12.34: "12.3", 999: "999", 1000: "1,000",
+		1234567.8: "1,234,568", -1234: "-1,234"} {
 		if got := Count(v); got != want {
 			t.Errorf("%v is written as %q, want %q", v, got, want)
 		}
 	}
-	for v, want := range map[float64]string{0: "0 B", 51.25: "51.2 B", 1023: "1023 B", 1024: "1.00 KiB", 1 << 20: "1.00 MiB", 1.5 * (1 << 30): "1.50 GiB"} {
+	for v, want := range map[float64]string{0: "0 B", 51.25: "51.2 B", 1023: "1023 B", 1024: "1.00 KiB",
+		1 << 20: "1.00 MiB", 1.5 * (1 << 30): "1.50 GiB"} {
 		if got := Bytes(v); got != want {
 			t.Errorf("%v bytes are written as %q, want %q", v, got, want)
 		}
@@ -298,8 +305,10 @@ func TestUnits(t *testing.T) {
 func TestSLO(t *testing.T) {
 	r := faulty()
 	for text, met := range map[string]bool{
-		"p50<1ms": true, "p50 <= 410µs": true, "p50<410us": false, "p99<5ms": false, "max>=741ms": true, "mean>1s": false,
-		"ops_per_s>1960": true, "failed<=3": true, "failed<3": false, "unknown<1": false, "unavailable<1h": false, "recovered<1s": false,
+		"p50<1ms": true, "p50 <= 410µs": true, "p50<410us": false, "p99<5ms": false, "max>=741ms": true,
+		"mean>1s":        false,
+		"ops_per_s>1960": true, "failed<=3": true, "failed<3": false, "unknown<1": false, "unavailable<1h": false,
+		"recovered<1s": false,
 	} {
 		s, err := ParseSLO(text)
 		if err != nil {
@@ -317,7 +326,8 @@ func TestSLO(t *testing.T) {
 	if s, _ := ParseSLO("p99<1h"); (&Result{}).Check([]SLO{s}) {
 		t.Error("a run without an acknowledgement meets a latency objective")
 	}
-	for _, text := range []string{"", "p99", "p99=5ms", "p98<5ms", "p99<5", "p99<", "ops_per_s>5ms", "failed<-1", "p99<-1ms", "ops_per_s>NaN"} {
+	for _, text := range []string{"", "p99", "p99=5ms", "p98<5ms", "p99<5", "p99<", "ops_per_s>5ms", "failed<-1",
+		"p99<-1ms", "ops_per_s>NaN"} {
 		if _, err := ParseSLO(text); err == nil || !strings.Contains(err.Error(), "--slo") {
 			t.Errorf("%q: %v", text, err)
 		}
@@ -332,7 +342,8 @@ func TestNewFromLoad(t *testing.T) {
 		Config:   load.Config{Clients: 2, Inflight: 8, SM: load.Null, Seed: 9, Interval: 100 * time.Millisecond},
 		Window:   10 * time.Second,
 		Ops:      5000,
-		Response: load.NewHistogram(), Service: load.NewHistogram(), Lag: load.NewHistogram(), Reads: load.NewHistogram(), OwnLag: load.NewHistogram(),
+		Response: load.NewHistogram(), Service: load.NewHistogram(), Lag: load.NewHistogram(),
+		Reads: load.NewHistogram(), OwnLag: load.NewHistogram(),
 		Ledger:       load.NewLedger(load.Null, load.Values{}, 0),
 		OpsPerSecond: 500, Failed: 1, Unknown: 2,
 		Intervals: []load.Interval{{Start: 0, Length: 100 * ms, Ops: 50, P50: 1, P99: 2, Max: 3, Mean: 2}},
@@ -357,14 +368,17 @@ func TestNewFromLoad(t *testing.T) {
 	if err := r.Validate(); err != nil {
 		t.Error(err)
 	}
-	if r.Validity.Verdict != Valid || r.Throughput.OpsPerSec != 500 || r.Seed != 9 || r.Latency.Response.Count != 5000 || r.Latency.Lag != (Latency{}) ||
-		r.Latency.Reads != nil || len(r.Intervals) != 1 || r.Errors[0].Text != "busy" || r.Config.SM != "null" || r.Config.ValueRatio != 1 {
+	if r.Validity.Verdict != Valid || r.Throughput.OpsPerSec != 500 || r.Seed != 9 ||
+		r.Latency.Response.Count != 5000 || r.Latency.Lag != (Latency{}) ||
+		r.Latency.Reads != nil || len(r.Intervals) != 1 || r.Errors[0].Text != "busy" || r.Config.SM != "null" ||
+		r.Config.ValueRatio != 1 {
 		t.Errorf("%+v", r)
 	}
 	if math.Abs(float64(r.Latency.Response.P99)-16e6) > 16e3 {
 		t.Errorf("p99 %d", r.Latency.Response.P99)
 	}
-	faults := []Fault{{Kind: "kill", Target: "leader", At: 5000 * ms, Healed: 7000 * ms}, {Kind: "pause", At: 9000 * ms, Healed: Never}}
+	faults := []Fault{{Kind: "kill", Target: "leader", At: 5000 * ms, Healed: 7000 * ms},
+		{Kind: "pause", At: 9000 * ms, Healed: Never}}
 	MeasureFaults(faults, l)
 	if u := faults[0].Unavailable; u < 600*ms || u > 602*ms {
 		t.Errorf("unavailable for %v", time.Duration(u))
@@ -393,7 +407,8 @@ func TestSetSafety(t *testing.T) {
 		t.Errorf("%+v", r.Safety)
 	}
 	r.SetSafety([]*load.Findings{good, bad, bad}, false)
-	if r.Safety.Verdict != Violated || r.Safety.Lost != 2 || len(r.Safety.Details) != 2 || !strings.Contains(r.Safety.Details[0], "replica 2") {
+	if r.Safety.Verdict != Violated || r.Safety.Lost != 2 || len(r.Safety.Details) != 2 ||
+		!strings.Contains(r.Safety.Details[0], "replica 2") {
 		t.Errorf("%+v", r.Safety)
 	}
 	r.Safety = Safety{}

@@ -69,7 +69,8 @@ func (p *Plan) Check(nodes int) error {
 
 // Run runs the plan on the cluster of c. given reports whether the caller has chosen the setting with that flag name;
 // the scenario may override all other settings. log receives progress messages and may be nil.
-func Run(ctx context.Context, run Runner, c bench.Config, p Plan, given func(flag string) bool, log func(string, ...any)) (*Report, error) {
+func Run(ctx context.Context, run Runner, c bench.Config, p Plan, given func(flag string) bool,
+	log func(string, ...any)) (*Report, error) {
 	if err := p.Check(c.Nodes); err != nil {
 		return nil, err
 	}
@@ -98,7 +99,8 @@ func Run(ctx context.Context, run Runner, c bench.Config, p Plan, given func(fla
 		return nil, err
 	}
 	// Callers expect the rows in the order of p.Modes.
-	slices.SortStableFunc(r.Rows, func(a, b Row) int { return slices.Index(p.Modes, a.Mode) - slices.Index(p.Modes, b.Mode) })
+	slices.SortStableFunc(r.Rows,
+		func(a, b Row) int { return slices.Index(p.Modes, a.Mode) - slices.Index(p.Modes, b.Mode) })
 	return &Report{r.SchemaVersion, r.Kind, r.Scenario, r.Partial, r.Seed, r.Rounds, r.Verdict, r.Reasons, r.Rows}, nil
 }
 

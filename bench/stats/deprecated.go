@@ -26,5 +26,6 @@ func BootstrapMedian(values []float64, confidence float64, seed uint64) Estimate
 	}
 	slices.Sort(medians)
 	tail := (1 - confidence) / 2
-	return Estimate{Center: Median(sorted), Lo: Quantile(medians, tail), Hi: Quantile(medians, 1-tail), Confidence: confidence, N: n}
+	return Estimate{Center: Median(sorted), Lo: Quantile(medians, tail), Hi: Quantile(medians, 1-tail),
+		Confidence: confidence, N: n}
 }

@@ -59,7 +59,8 @@ var colors = map[string]string{good: "\x1b[32m", bad: "\x1b[1;31m"}
 // verdictClasses maps the words that can start a verdict to the class that determines their color.
 var verdictClasses = map[string]string{
 	"ok": good, "met": good, "valid": good, "recovered": good, "shown": good,
-	"MISSED": bad, "INVALID": bad, "invalid": bad, "VIOLATED": bad, "SAFETY VIOLATED": bad, "REGRESSION": bad, "NOT RECOVERED": bad, "not shown": bad,
+	"MISSED": bad, "INVALID": bad, "invalid": bad, "VIOLATED": bad, "SAFETY VIOLATED": bad, "REGRESSION": bad,
+	"NOT RECOVERED": bad, "not shown": bad,
 }
 
 // verdict splits the line into a leading verdict and the rest, and returns the verdict's class. If the line does not
@@ -103,7 +104,8 @@ func (p *Page) Text(w io.Writer, color ...bool) error {
 	}
 	for _, l := range p.Lines {
 		verdict, rest, class := l.verdict()
-		fmt.Fprintf(&b, "%s  %s%s\n", style(bold, fmt.Sprintf("%-8s", l.Name)), style(colors[class], verdict), indented(rest, 12))
+		fmt.Fprintf(&b, "%s  %s%s\n", style(bold, fmt.Sprintf("%-8s", l.Name)), style(colors[class], verdict),
+			indented(rest, 12))
 	}
 	return p.write(w, b.String())
 }
@@ -161,7 +163,8 @@ func (p *Page) HTML(w io.Writer) error {
 	list(slices.Concat(p.Lines, p.Setup))
 	for _, part := range p.Parts {
 		if part.Name != "" {
-			fmt.Fprintf(&b, "<p>%s</p>\n", Line{plaintext.HTML(part.Name), plaintext.HTML(part.Words)}.named("<b>", "</b>"))
+			fmt.Fprintf(&b, "<p>%s</p>\n", Line{plaintext.HTML(part.Name), plaintext.HTML(part.Words)}.named("<b>",
+				"</b>"))
 		}
 		for _, line := range part.Text {
 			fmt.Fprintf(&b, "<p>%s</p>\n", plaintext.HTML(line))

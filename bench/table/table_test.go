@@ -38,7 +38,8 @@ func TestPage(t *testing.T) {
 	if want := "## paxbench x: a &lt; b\n\n- **verdict**: worse by 3%\n- a & b\n- **a**: old\n\n**times**: in ns\n\n|  | p50 |\n| --- | ---: |\n| a\\|b | &lt;1&gt; |\n"; markdown.String() != want {
 		t.Errorf("%q, want %q", markdown.String(), want)
 	}
-	for _, want := range []string{"<h2>paxbench x: a &lt; b</h2>", "<b>verdict</b>: worse by 3%</li>", "<li>a &amp; b</li>", `<th></th><th>p50</th>`, `<th>a|b</th><td>&lt;1&gt;</td>`} {
+	for _, want := range []string{"<h2>paxbench x: a &lt; b</h2>", "<b>verdict</b>: worse by 3%</li>",
+		"<li>a &amp; b</li>", `<th></th><th>p50</th>`, `<th>a|b</th><td>&lt;1&gt;</td>`} {
 		if !strings.Contains(html.String(), want) {
 			t.Errorf("no %q in %s", want, &html)
 		}

@@ -105,7 +105,8 @@ func (a *app) copyCluster(ctx context.Context, nodes cluster.Nodes, out io.Write
 	w := tar.NewWriter(out)
 	for g := 1; g <= end.Groups; g++ {
 		b, err := copyGroup(ctx, nodes, wire.GroupID(g), end.Time, w)
-		for begun := time.Now(); errors.Is(err, errNoLeader) && g > 1 && time.Since(begun) < electionWait && ctx.Err() == nil; {
+		for begun := time.Now(); errors.Is(err, errNoLeader) && g > 1 && time.Since(begun) < electionWait &&
+			ctx.Err() == nil; {
 			time.Sleep(retryInterval) // the group may be in the middle of an election
 			b, err = copyGroup(ctx, nodes, wire.GroupID(g), end.Time, w)
 		}
@@ -228,7 +229,8 @@ func writeGroup(ctx context.Context, n *client.Node, b *engine.Backup, at time.T
 	if err := writeJSON(w, dir+backupDescription, at, b); err != nil {
 		return err
 	}
-	if err := w.WriteHeader(&tar.Header{Name: dir + snapshot.Name(b.Group, b.Slot), Size: int64(b.Size), Mode: 0o600, ModTime: at}); err != nil {
+	if err := w.WriteHeader(&tar.Header{Name: dir + snapshot.Name(b.Group, b.Slot), Size: int64(b.Size), Mode: 0o600,
+		ModTime: at}); err != nil {
 		return err
 	}
 	check := snapshot.NewCheck()
@@ -314,7 +316,8 @@ func (a *app) restore(c *restoreConfig, name string) error {
 	if err != nil {
 		return fmt.Errorf("restore: %s: %w", name, err)
 	}
-	p, err := engine.PlanRestore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID)}, backups, files)
+	p, err := engine.PlanRestore(engine.RefoundConfig{Dir: c.to, Node: wire.NodeID(c.node),
+		Cluster: wire.ClusterID(c.clusterID)}, backups, files)
 	if err != nil {
 		return err
 	}
@@ -323,7 +326,8 @@ func (a *app) restore(c *restoreConfig, name string) error {
 		return err
 	}
 	for _, b := range backups {
-		fmt.Fprintf(a.stdout(), "group %d: restored up to slot %d, including every write acknowledged before %s\n", b.Group, b.Slot, end.Time.Format(time.RFC3339))
+		fmt.Fprintf(a.stdout(), "group %d: restored up to slot %d, including every write acknowledged before %s\n",
+			b.Group, b.Slot, end.Time.Format(time.RFC3339))
 	}
 	a.printNextSteps(p, c.to)
 	return nil

@@ -36,10 +36,12 @@ func TestBackupAndRestore(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "copy")
 	targets := []string{"--targets", strings.Join(slices.Collect(maps.Values(c.addrs)), ","), "--cluster-id", "7"}
-	if code, out, errs := spawn(t, append([]string{"backup", "-o", file}, targets...)...); code != exitOK || out != "" || !strings.Contains(errs, "group 1: slot") {
+	if code, out, errs := spawn(t, append([]string{"backup", "-o", file}, targets...)...); code != exitOK ||
+		out != "" || !strings.Contains(errs, "group 1: slot") {
 		t.Fatalf("backup: exit %d\n%s%s", code, out, errs)
 	}
-	if code, _, errs := spawn(t, append([]string{"backup", "-o", dir}, targets...)...); code != exitRuntime || !strings.Contains(errs, "it is a directory; name a file") {
+	if code, _, errs := spawn(t, append([]string{"backup", "-o", dir}, targets...)...); code != exitRuntime ||
+		!strings.Contains(errs, "it is a directory; name a file") {
 		t.Errorf("into a directory: exit %d\n%s", code, errs)
 	}
 	pipe, read := filepath.Join(dir, "pipe"), make(chan int)
@@ -70,7 +72,8 @@ func TestBackupAndRestore(t *testing.T) {
 		if err := os.WriteFile(name, wrong, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code, _, errs := spawn(t, "restore", name, "--to", filepath.Join(dir, "no")); code != exitRuntime || errs == "" {
+		if code, _, errs := spawn(t, "restore", name, "--to", filepath.Join(dir, "no")); code != exitRuntime ||
+			errs == "" {
 			t.Errorf("a backup that is %s: exit %d\n%s", what, code, errs)
 		}
 	}
@@ -104,7 +107,8 @@ func checkRestored(t *testing.T, file string, keys []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a, err := kv.DecodeGetAnswer(body); err != nil || a.Version != 1 || !strings.HasPrefix(string(a.Value), "of "+key+".") {
+		if a, err := kv.DecodeGetAnswer(body); err != nil || a.Version != 1 ||
+			!strings.HasPrefix(string(a.Value), "of "+key+".") {
 			t.Fatalf("%s was acknowledged before the backup: %+v, %v", key, a, err)
 		}
 	}

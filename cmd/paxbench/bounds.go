@@ -82,7 +82,8 @@ func checkBounds(flags *pflag.FlagSet) error {
 		}
 		v, ok := numericValue(f.Value)
 		if ok && !(v >= b.low && (b.high == 0 || v <= b.high)) {
-			errs = append(errs, fmt.Errorf("--%s %s: it must be %s; %s", b.flag, f.Value, b.describe(f.Value.Type()), b.hint))
+			errs = append(errs, fmt.Errorf("--%s %s: it must be %s; %s", b.flag, f.Value, b.describe(f.Value.Type()),
+				b.hint))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {

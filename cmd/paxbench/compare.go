@@ -147,7 +147,8 @@ func parseGates(text string) ([]string, error) {
 		g := strings.TrimSpace(gates[i])
 		gates[i] = g
 		if !slices.Contains(compare.TimeNames(), g) {
-			return nil, fmt.Errorf("unknown timing %q; choose from %s%s", g, strings.Join(compare.TimeNames(), ", "), didYouMean(g, compare.TimeNames()))
+			return nil, fmt.Errorf("unknown timing %q; choose from %s%s", g, strings.Join(compare.TimeNames(), ", "),
+				didYouMean(g, compare.TimeNames()))
 		}
 	}
 	return gates, nil
@@ -242,7 +243,8 @@ func (p *comparison) First(bench.Config) (bench.Config, error) { return p.sides[
 func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
 	a, b := &p.sides[0], &p.sides[1]
 	plan := compare.Config{
-		Options: p.options, Rounds: p.rounds, RoundsMax: p.roundsMax, Detect: p.detect, Limit: p.limit, Lockstep: p.lockstep, Seed: p.seed(), Stop: l.Config.Stop, Log: l.Log,
+		Options: p.options, Rounds: p.rounds, RoundsMax: p.roundsMax, Detect: p.detect, Limit: p.limit,
+		Lockstep: p.lockstep, Seed: p.seed(), Stop: l.Config.Stop, Log: l.Log,
 		Labels: [2]string{a.label, b.label},
 		Run: func(ctx context.Context, stop <-chan struct{}, o compare.Order) (*result.Result, error) {
 			s := &p.sides[o.Side]
@@ -334,7 +336,8 @@ func (s *side) sliceable(env []string, log func(string, ...any)) bool {
 }
 
 // lockstepOverrides lists the flags that a lockstep run does not take from the user.
-var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo", "seed", "profile"}
+var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo",
+	"seed", "profile"}
 
 // side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
@@ -374,9 +377,11 @@ func (c *compareConfig) side(i int) (side, error) {
 	}
 	s.args, s.profiles, s.settings = settingArgs(fs, "seed", "profile"), settings.ProfileDir, *settings
 	if len(settings.Faults) == 0 && settings.Load.Ops == 0 {
-		s.sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"), "--duration="+c.slice.String())
+		s.sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"),
+			"--duration="+c.slice.String())
 	}
-	s.lockstep = append(settingArgs(fs, lockstepOverrides...), "--clients=1", "--inflight=1", "--warmup=300ms", "--ops="+strconv.Itoa(lockstepOps))
+	s.lockstep = append(settingArgs(fs, lockstepOverrides...), "--clients=1", "--inflight=1", "--warmup=300ms",
+		"--ops="+strconv.Itoa(lockstepOps))
 	return s, nil
 }
 

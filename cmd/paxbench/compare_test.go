@@ -18,7 +18,8 @@ import (
 func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process), more ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	cmd := exec.Command(program, append([]string{
-		"compare", "--a", "--window=1", "--b", "--window=2", "--nodes", "1", "--keys", "100", "--segment-bytes", "1MiB", "--data-dir", t.TempDir(), "--allow-tmpfs",
+		"compare", "--a", "--window=1", "--b", "--window=2", "--nodes", "1", "--keys", "100", "--segment-bytes", "1MiB",
+		"--data-dir", t.TempDir(), "--allow-tmpfs",
 		"--no-probe", "--format", "json", "--slices", "1", "--slice", "50ms",
 	}, more...)...)
 	var out, errs bytes.Buffer
@@ -55,7 +56,8 @@ func TestCompareRebuilt(t *testing.T) {
 	}
 	code, out, errs := runCompareProcess(t, own, "lockstep 1/2", func(*os.Process) {
 		for _, path := range []string{own, other} {
-			if err := errors.Join(os.Remove(path), os.WriteFile(path, []byte("#!/bin/sh\nexit 9\n"), 0o755)); err != nil {
+			if err := errors.Join(os.Remove(path),
+				os.WriteFile(path, []byte("#!/bin/sh\nexit 9\n"), 0o755)); err != nil {
 				t.Error(err)
 			}
 		}
@@ -69,7 +71,8 @@ func TestCompareRebuilt(t *testing.T) {
 // 1000 pairs ran.
 func TestCompareInterrupted(t *testing.T) {
 	t.Parallel()
-	code, out, errs := runCompareProcess(t, program, "pair 1:", func(p *os.Process) { p.Signal(os.Interrupt) }, "--lockstep", "0", "--rounds", "1000")
+	code, out, errs := runCompareProcess(t, program, "pair 1:", func(p *os.Process) { p.Signal(os.Interrupt) },
+		"--lockstep", "0", "--rounds", "1000")
 	if code != exitInterrupted || !strings.Contains(out, `"partial": true`) || strings.Contains(out, `"runs_a": 0`) {
 		t.Errorf("exit %d\n%s%s", code, errs, out)
 	}

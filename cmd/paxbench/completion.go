@@ -38,7 +38,8 @@ func registerCompletions(root *cobra.Command) {
 			_ = cmd.RegisterFlagCompletionFunc(f.Name,
 				func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 					values, directive := completeFlag(f, typed)
-					return slices.DeleteFunc(values, func(v string) bool { return !strings.HasPrefix(v, typed) }), directive
+					return slices.DeleteFunc(values, func(v string) bool { return !strings.HasPrefix(v, typed) }),
+						directive
 				})
 		})
 	}

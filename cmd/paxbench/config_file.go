@@ -94,7 +94,8 @@ func checkTokens(tokens token.Tokens) error {
 		}
 	}
 	if len(tokens) > configTokensMax {
-		return fmt.Errorf("it has more than the limit of %d YAML tokens; check that it is the right file", configTokensMax)
+		return fmt.Errorf("it has more than the limit of %d YAML tokens; check that it is the right file",
+			configTokensMax)
 	}
 	return nil
 }

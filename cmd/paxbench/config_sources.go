@@ -96,7 +96,8 @@ func unknownEnv(environ []string, known []string) []string {
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
 		if strings.HasPrefix(name, envPrefix) && !names[name] && !isServiceVariable(name, value) {
-			warnings = append(warnings, fmt.Sprintf("environment variable %s is ignored: no such setting%s", name, didYouMean(name, known)))
+			warnings = append(warnings, fmt.Sprintf("environment variable %s is ignored: no such setting%s", name,
+				didYouMean(name, known)))
 		}
 	}
 	sort.Strings(warnings)

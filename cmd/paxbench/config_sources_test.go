@@ -20,7 +20,8 @@ func TestRunConfigInOtherCommands(t *testing.T) {
 		{"sweep", "output: results/a\n", ""},
 	} {
 		args := append(strings.Fields(c.command), "--print-config", "--config", tempConfig(t, c.file))
-		if code, _, errs := call(nil, args...); (code == exitOK) != (c.refusal == "") || !strings.Contains(errs, c.refusal) {
+		if code, _, errs := call(nil, args...); (code == exitOK) != (c.refusal == "") ||
+			!strings.Contains(errs, c.refusal) {
 			t.Errorf("%s with %q: exit %d, %q; want %q", c.command, c.file, code, errs, c.refusal)
 		}
 	}

@@ -62,7 +62,8 @@ func dashboardQueries(t *testing.T) map[string]string {
 	queries := map[string]string{}
 	for _, p := range board.Panels {
 		for _, q := range p.Targets {
-			queries[p.Title+" "+q.RefID] = strings.NewReplacer("$cluster", "7", "$__rate_interval", "30s", "$__range", "5m").Replace(q.Expr)
+			queries[p.Title+" "+q.RefID] = strings.NewReplacer("$cluster", "7", "$__rate_interval", "30s", "$__range",
+				"5m").Replace(q.Expr)
 		}
 	}
 	if len(queries) < 15 {
@@ -110,7 +111,8 @@ func TestDeployedMonitoring(t *testing.T) {
 		}
 		return strings.ReplaceAll(s, "_interval: 5s", "_interval: 500ms")
 	})
-	if out, err := exec.Command("promtool", "check", "config", config).CombinedOutput(); err != nil || !bytes.Contains(out, []byte("rules found")) {
+	if out, err := exec.Command("promtool", "check", "config", config).CombinedOutput(); err != nil ||
+		!bytes.Contains(out, []byte("rules found")) {
 		t.Fatalf("promtool: %v\n%s", err, out)
 	}
 	queries := dashboardQueries(t)
@@ -130,7 +132,8 @@ func TestDeployedMonitoring(t *testing.T) {
 
 	listen := freeAddrs(t, 1)[0]
 	var log bytes.Buffer
-	prometheus := exec.Command("prometheus", "--config.file", config, "--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", listen)
+	prometheus := exec.Command("prometheus", "--config.file", config, "--storage.tsdb.path", filepath.Join(dir, "data"),
+		"--web.listen-address", listen)
 	prometheus.Stderr = &log
 	if err := prometheus.Start(); err != nil {
 		t.Fatal(err)

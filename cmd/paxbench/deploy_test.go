@@ -182,7 +182,8 @@ func (n *network) machine(addr string, env []string, args ...string) *exec.Cmd {
 func (n *network) waitHealthy(target string) {
 	n.t.Helper()
 	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		cmd := exec.Command("sh", "-c", `mount --bind `+n.hosts+` /etc/hosts && exec "$0" status --cluster-id 7 --targets `+target, program)
+		cmd := exec.Command("sh", "-c",
+			`mount --bind `+n.hosts+` /etc/hosts && exec "$0" status --cluster-id 7 --targets `+target, program)
 		cmd.Env = plainEnv(os.Environ())
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 		out, err := cmd.CombinedOutput()
@@ -275,7 +276,8 @@ func TestDeployedUnit(t *testing.T) {
 	}
 	verify := func(text string) string {
 		file := filepath.Join(t.TempDir(), "paxbench.service")
-		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "/usr/local/bin/paxbench", program)), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "/usr/local/bin/paxbench", program)),
+			0o644); err != nil {
 			t.Fatal(err)
 		}
 		out, err := exec.Command("systemd-analyze", "verify", "--man=no", file).CombinedOutput()
@@ -287,7 +289,8 @@ func TestDeployedUnit(t *testing.T) {
 	if said := verify(string(text)); strings.Contains(said, "paxbench.service") {
 		t.Error(said)
 	}
-	if said := verify(strings.Replace(string(text), "RestartSec=", "RestartSecs=", 1)); !strings.Contains(said, "RestartSecs") {
+	if said := verify(strings.Replace(string(text), "RestartSec=", "RestartSecs=", 1)); !strings.Contains(said,
+		"RestartSecs") {
 		t.Errorf("systemd-analyze missed a misspelled key: %q", said)
 	}
 }
@@ -324,13 +327,16 @@ func TestDeployedUnitAllowsEnough(t *testing.T) {
 	allow(regexp.MustCompile(`(?m)^SystemCallFilter=(\S+)$`).FindStringSubmatch(string(unit))[1])
 
 	calls, addr := filepath.Join(t.TempDir(), "calls"), freeAddrs(t, 1)[0]
-	args := append([]string{"-f", "-qq", "-o", calls, program}, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--start", "alone", "--http", "127.0.0.1:0", "--snapshot-bytes", "4KiB")...)
+	args := append([]string{"-f", "-qq", "-o", calls, program}, serveArgs(1, filepath.Join(t.TempDir(), "data"),
+		"1="+addr, "--start", "alone", "--http", "127.0.0.1:0", "--snapshot-bytes", "4KiB")...)
 	s := startBuild(t, "strace", nil, args...)
 	getUntil(t, s.ready.HTTP, "/readyz", 200)
-	if code, out, errs := spawn(t, "load", "--targets", addr, "--cluster-id", "7", "--duration", "0", "--ops", "500", "--warmup", "0", "--inflight", "8", "-q"); code != exitOK && code != exitInvalid {
+	if code, out, errs := spawn(t, "load", "--targets", addr, "--cluster-id", "7", "--duration", "0", "--ops", "500",
+		"--warmup", "0", "--inflight", "8", "-q"); code != exitOK && code != exitInvalid {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
-	if _, metrics := get(t, s.ready.HTTP, "/metrics"); strings.Contains(metrics, `paxbench_snapshots_total{cluster="7",node="1"} 0`) {
+	if _, metrics := get(t, s.ready.HTTP, "/metrics"); strings.Contains(metrics,
+		`paxbench_snapshots_total{cluster="7",node="1"} 0`) {
 		t.Error("no snapshot was written")
 	}
 	if err := syscall.Kill(s.ready.PID, syscall.SIGTERM); err != nil {

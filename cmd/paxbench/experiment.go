@@ -71,7 +71,8 @@ func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 
 // supervise calls run with the setup that every benchmark needs: it checks for data left by killed runs, handles
 // signals, and shows progress relative to the planned duration. It reports whether a signal stopped the load.
-func (a *app) supervise(c *runConfig, planned *bench.Config, many bool, run func(context.Context, *progress) error) (stopped bool, err error) {
+func (a *app) supervise(c *runConfig, planned *bench.Config, many bool,
+	run func(context.Context, *progress) error) (stopped bool, err error) {
 	a.begin()
 	if c.Cluster != bench.Remote {
 		a.leftovers(c.DataDir)

@@ -68,7 +68,8 @@ func TestScenarioUsage(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"compare", "failover", "sweep", "search", "metastability"} {
-		if code, out, _ := call(nil, name, "--help"); code != exitOK || !strings.Contains(out, "Examples:") || !strings.Contains(out, "--batch-bytes") {
+		if code, out, _ := call(nil, name, "--help"); code != exitOK || !strings.Contains(out, "Examples:") ||
+			!strings.Contains(out, "--batch-bytes") {
 			t.Errorf("%s --help: exit %d\n%s", name, code, out)
 		}
 	}
@@ -83,7 +84,8 @@ func TestSides(t *testing.T) {
 	}
 	c := &compareConfig{experimentConfig: newExperiment(new(cobra.Command), "")}
 	c.Load.Duration = compareDuration
-	c.fs, _, err = parseSettings([]string{"--nodes", "5", "--slo", "p99<5ms", "--fault", "kill:leader@1s+1s", "--seed", "7"})
+	c.fs, _, err = parseSettings([]string{"--nodes", "5", "--slo", "p99<5ms", "--fault", "kill:leader@1s+1s",
+		"--seed", "7"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +94,8 @@ func TestSides(t *testing.T) {
 	if err != nil || s.label != "head --window 8 --clients 2 --nodes 3" {
 		t.Fatalf("%q, %v", s.label, err)
 	}
-	for _, want := range []string{"--nodes=3", "--window=8", "--clients=2", "--duration=4s", "--slo=p99<5ms", "--fault=kill:leader@1s+1s"} {
+	for _, want := range []string{"--nodes=3", "--window=8", "--clients=2", "--duration=4s", "--slo=p99<5ms",
+		"--fault=kill:leader@1s+1s"} {
 		if !slices.Contains(s.args, want) {
 			t.Errorf("no %s in %q", want, s.args)
 		}
@@ -105,7 +108,8 @@ func TestSides(t *testing.T) {
 	if s.sliced != nil {
 		t.Errorf("a fault would be left out in slices: %q", s.sliced)
 	}
-	if all := strings.Join(s.lockstep, " "); strings.Contains(all, "fault") || strings.Contains(all, "seed") || strings.Contains(all, "duration") {
+	if all := strings.Join(s.lockstep, " "); strings.Contains(all, "fault") || strings.Contains(all, "seed") ||
+		strings.Contains(all, "duration") {
 		t.Errorf("lockstep %s", all)
 	}
 }
@@ -113,8 +117,10 @@ func TestSides(t *testing.T) {
 // smallLoad returns flags that make an experiment's runs short.
 func smallLoad(t *testing.T, more ...string) []string {
 	return append([]string{
-		"--nodes", "1", "--clients", "2", "--inflight", "64", "--keys", "200", "--warmup", "100ms", "--duration", "300ms",
-		"--segment-bytes", "1MiB", "--seed", "7", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q",
+		"--nodes", "1", "--clients", "2", "--inflight", "64", "--keys", "200", "--warmup", "100ms", "--duration",
+		"300ms",
+		"--segment-bytes", "1MiB", "--seed", "7", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format",
+		"json", "-q",
 	}, more...)
 }
 
@@ -124,13 +130,15 @@ func TestScenarios(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
 	for _, pairs := range []string{"--slices=0", "--slices=2"} {
-		code, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "--window 8", "--rounds", "1", "--lockstep", "0", pairs}, smallLoad(t)...)...)
+		code, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "--window 8", "--rounds", "1",
+			"--lockstep", "0", pairs}, smallLoad(t)...)...)
 		var compared struct {
 			Kind, Verdict string
 			LabelB        string `json:"label_b"`
 			Metrics       []struct{ Name string }
 		}
-		if err := json.Unmarshal([]byte(out), &compared); err != nil || code != exitInvalid || compared.Verdict != "inconclusive" || compared.LabelB != "--window 8" ||
+		if err := json.Unmarshal([]byte(out), &compared); err != nil || code != exitInvalid ||
+			compared.Verdict != "inconclusive" || compared.LabelB != "--window 8" ||
 			len(compared.Metrics) == 0 && !strings.Contains(out, "invalid runs left out with their pairs") {
 			// a busy machine can invalidate a run
 			t.Errorf("compare %s: exit %d, %v\n%s%s", pairs, code, err, out, errs)
@@ -139,7 +147,8 @@ func TestScenarios(t *testing.T) {
 	dir, profiles := filepath.Join(t.TempDir(), "sweep"), t.TempDir()
 	code, out, errs := 0, "", ""
 	for range 2 {
-		code, out, errs = spawn(t, append([]string{"sweep", "--vary", "window=8,16", "-o", dir, "--profile", profiles}, smallLoad(t)...)...)
+		code, out, errs = spawn(t, append([]string{"sweep", "--vary", "window=8,16", "-o", dir, "--profile", profiles},
+			smallLoad(t)...)...)
 		files, _ := os.ReadDir(dir)
 		if code != exitOK && code != exitInvalid || len(files) != 2 || !strings.Contains(out, `"kind": "sweep"`) {
 			t.Errorf("sweep: exit %d, %d files\n%s%s", code, len(files), out, errs)
@@ -151,7 +160,8 @@ func TestScenarios(t *testing.T) {
 	if strings.Count(out, `"recorded": true`) != 2 {
 		t.Errorf("sweep measured again what it had:\n%s", out)
 	}
-	code, out, errs = spawn(t, append([]string{"search", "--slo", "p99<1ns", "--from", "2", "--to", "2", "--repeats", "1"}, smallLoad(t)...)...)
+	code, out, errs = spawn(t, append([]string{"search", "--slo", "p99<1ns", "--from", "2", "--to", "2", "--repeats",
+		"1"}, smallLoad(t)...)...)
 	if code != exitSLO || !strings.Contains(out, `"verdict": "none"`) {
 		t.Errorf("search: exit %d\n%s%s", code, out, errs)
 	}
@@ -162,8 +172,10 @@ func TestScenarios(t *testing.T) {
 func TestFailover(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
-	code, out, errs := spawn(t, "failover", "--kills", "2", "--down", "500ms", "--gap", "1s", "--rate", "300", "--clients", "2", "--keys", "200", "--warmup", "200ms",
-		"--segment-bytes", "1MiB", "--seed", "7", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q")
+	code, out, errs := spawn(t, "failover", "--kills", "2", "--down", "500ms", "--gap", "1s", "--rate", "300",
+		"--clients", "2", "--keys", "200", "--warmup", "200ms",
+		"--segment-bytes", "1MiB", "--seed", "7", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format",
+		"json", "-q")
 	var r struct {
 		Losses        int
 		Distributions []struct {
@@ -188,7 +200,8 @@ func TestFailover(t *testing.T) {
 // is fixed in an open loop, so a verdict based on throughput would miss a p50 regression.
 func TestCompareGatesOpenLoop(t *testing.T) {
 	t.Parallel()
-	_, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "", "--rate", "1000", "--rounds", "1", "--lockstep", "0", "--slices", "1"}, smallLoad(t)...)...)
+	_, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "", "--rate", "1000", "--rounds", "1",
+		"--lockstep", "0", "--slices", "1"}, smallLoad(t)...)...)
 	var r compare.Report
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		t.Fatalf("%v\n%s%s", err, out, errs)

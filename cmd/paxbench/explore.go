@@ -36,7 +36,8 @@ func (a *app) explore(c *simConfig) error {
 		}
 	}
 	o.Progress = func(r *explore.Report) {
-		fmt.Fprintf(a.stderr(), "%d states, depth %d, %.0f states/s, %d MiB, %d per-node states, 0 violations\n", r.States, r.Depth, r.Rate(), r.Bytes>>20, r.NodeStates)
+		fmt.Fprintf(a.stderr(), "%d states, depth %d, %.0f states/s, %d MiB, %d per-node states, 0 violations\n",
+			r.States, r.Depth, r.Rate(), r.Bytes>>20, r.NodeStates)
 	}
 	r := explore.Run(o)
 	fmt.Fprint(a.stdout(), r)

@@ -16,7 +16,8 @@ const (
 )
 
 func newFailover(a *app) *cobra.Command {
-	p := &experiment.Failover{Fault: "kill:leader", Kills: experiment.LossesMin, Down: 2 * time.Second, Gap: 2 * time.Second}
+	p := &experiment.Failover{Fault: "kill:leader", Kills: experiment.LossesMin, Down: 2 * time.Second,
+		Gap: 2 * time.Second}
 	cmd := &cobra.Command{
 		Use:   "failover",
 		Short: "Fail the leader repeatedly, and measure how long writes are unavailable",
@@ -49,7 +50,8 @@ distributions with a confidence interval for the median. At the end it reads bac
 		return p, nil
 	})
 	f := fs.Lookup("fault")
-	f.Value, f.DefValue = &parsed[string]{text: p.Fault, kind: "kind[:target][:name=value,...]", value: &p.Fault, parse: parseLoss}, p.Fault
+	f.Value, f.DefValue = &parsed[string]{text: p.Fault, kind: "kind[:target][:name=value,...]", value: &p.Fault,
+		parse: parseLoss}, p.Fault
 	f.Usage = "fault to inject each time; written without a time, as in partition:leader (see 'paxbench help faults')"
 	fs.Lookup("rate").Usage = "total operations per second (open loop)"
 	hideFlags(fs, "duration", "ops")

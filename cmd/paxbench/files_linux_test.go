@@ -24,7 +24,8 @@ func TestServeAtFileLimit(t *testing.T) {
 	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap")...)
 	limit := func(n uint64) {
 		t.Helper()
-		if err := unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: n, Max: 1024}, nil); err != nil {
+		if err := unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: n, Max: 1024},
+			nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -72,7 +73,8 @@ func TestServeAtFileLimit(t *testing.T) {
 		t.Errorf("write after raising the limit: %v", err)
 	}
 	s.end(t)
-	if log := s.log.String(); strings.Count(log, "clients are turned away") != 1 || strings.Count(log, "too many files are open: this node does not vote") != 1 {
+	if log := s.log.String(); strings.Count(log, "clients are turned away") != 1 ||
+		strings.Count(log, "too many files are open: this node does not vote") != 1 {
 		t.Errorf("want each of the two warnings exactly once:\n%s", log)
 	}
 }

@@ -26,7 +26,8 @@ func engineFlags(fs *pflag.FlagSet, s *cluster.Settings) {
 		"quorum sizes for promises (p1) and votes (p2); majority, or sizes as in p1=4,p2=2. Every p1 quorum must "+
 			"intersect every p2 quorum. Fast mode adds a third size, as in p1=3,p2=3,fast=4, and any two fast quorums "+
 			"and one p1 quorum must share a node")
-	fs.Var(&parsed[string]{text: s.Auxiliary, kind: "ids", value: &s.Auxiliary, parse: cluster.ParseAuxiliary}, "auxiliary",
+	fs.Var(&parsed[string]{text: s.Auxiliary, kind: "ids", value: &s.Auxiliary, parse: cluster.ParseAuxiliary},
+		"auxiliary",
 		"IDs of auxiliary nodes, which keep no state machine and vote only while another node is down; for "+
 			"example 3 of three nodes or 4,5 of five, or none (multi mode only)")
 	fs.Var(&choice{value: &s.StateMachine, choices: []string{"kv", "null"}}, "sm",

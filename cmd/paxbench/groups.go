@@ -14,7 +14,8 @@ import (
 )
 
 func newGroups(a *app) *cobra.Command {
-	p := &experiment.Groups{Counts: []int{1, 16, 256, 4096}, Slices: 3, Rest: 5 * time.Second, Calm: experiment.CalmDefault}
+	p := &experiment.Groups{Counts: []int{1, 16, 256, 4096}, Slices: 3, Rest: 5 * time.Second,
+		Calm: experiment.CalmDefault}
 	cmd := &cobra.Command{
 		Use:   "groups",
 		Short: "Measure the cost of running many groups (logs) on the same nodes",
@@ -41,7 +42,8 @@ At the end it reads back all acknowledged writes. The defaults take about seven 
 	follow := []string{"groups", "warmup", "settle", "ops", "fault", "slo", "generators"}
 	a.experiment(cmd, c, "write the record to this file, as JSON", func() (experiment.Plan, error) {
 		if i := slices.IndexFunc(follow, fs.Changed); i >= 0 {
-			return nil, usagef("groups: --%s cannot be used with this command; use --counts, --slices and --duration", follow[i])
+			return nil, usagef("groups: --%s cannot be used with this command; use --counts, --slices and --duration",
+				follow[i])
 		}
 		c.seed()
 		return p, nil

@@ -18,7 +18,8 @@ func TestGroupsAreMeasured(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "groups.json")
-	code, out, errs := spawn(t, "groups", "--counts", "1,5", "--slices", "1", "--duration", "300ms", "--rest", "300ms", "--calm", "0s", "--keys", "1000",
+	code, out, errs := spawn(t, "groups", "--counts", "1,5", "--slices", "1", "--duration", "300ms", "--rest", "300ms",
+		"--calm", "0s", "--keys", "1000",
 		"--allow-tmpfs", "--data-dir", t.TempDir(), "-o", file)
 	if code != exitOK {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
@@ -34,7 +35,8 @@ func TestGroupsAreMeasured(t *testing.T) {
 	}
 	for i, groups := range []int{1, 5} {
 		row := &r.Rows[i]
-		if row.Groups != groups || row.Founded <= 0 || row.Rest.Memory == 0 || row.Pairs != 1 || row.Ops <= 0 || row.Ratio.Center <= 0 || row.CPURatio.Center <= 0 ||
+		if row.Groups != groups || row.Founded <= 0 || row.Rest.Memory == 0 || row.Pairs != 1 || row.Ops <= 0 ||
+			row.Ratio.Center <= 0 || row.CPURatio.Center <= 0 ||
 			row.Killed.Back <= 0 || row.Killed.Led == 0 || row.Silent.Back <= 0 || row.Safety != result.OK {
 			t.Errorf("%+v", row)
 		}

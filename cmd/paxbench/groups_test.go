@@ -86,7 +86,9 @@ func TestServeGroups(t *testing.T) {
 	c.servers[2].end(t)
 	for _, other := range []string{"1", "5"} {
 		code, _, errs := spawn(t, c.args(2, "--groups", other)...)
-		if code != exitRuntime || !strings.Contains(errs, "bootstrapped with 6 groups, but is started with "+other+" group") || !strings.Contains(errs, "start it with --groups 6") {
+		if code != exitRuntime || !strings.Contains(errs,
+			"bootstrapped with 6 groups, but is started with "+other+" group") ||
+			!strings.Contains(errs, "start it with --groups 6") {
 			t.Errorf("--groups %s: exit %d\n%s", other, code, errs)
 		}
 	}
@@ -99,7 +101,8 @@ func TestServeGroups(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if a, err := kv.DecodeGetAnswer(r); err != nil || (string(a.Value) == "of "+k) != (kv.GroupOf([]byte(k), groups) == g) {
+			if a, err := kv.DecodeGetAnswer(r); err != nil ||
+				(string(a.Value) == "of "+k) != (kv.GroupOf([]byte(k), groups) == g) {
 				t.Errorf("group %d has %q for key %s: %v", g, a.Value, k, err)
 			}
 		}
@@ -107,7 +110,8 @@ func TestServeGroups(t *testing.T) {
 
 	alone := serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--start", "alone")
 	startServer(t, alone...).end(t) // one group, like the directories that older releases created
-	if code, _, errs := spawn(t, append(alone, "--groups", "4")...); code != exitRuntime || !strings.Contains(errs, "bootstrapped with 1 group, but is started with 4 groups") {
+	if code, _, errs := spawn(t, append(alone, "--groups", "4")...); code != exitRuntime ||
+		!strings.Contains(errs, "bootstrapped with 1 group, but is started with 4 groups") {
 		t.Errorf("a directory of one group, started with 4: exit %d\n%s", code, errs)
 	}
 }
@@ -123,7 +127,8 @@ func TestMembersOfAllGroups(t *testing.T) {
 	for id := range wire.NodeID(3) {
 		c.start(id+1, "--bootstrap", "--groups", "5")
 	}
-	if s := statusUntil(t, c.addrs[2], exitOK); s.Groups == nil || s.Groups.Count != groups || s.Members[0].Leads+s.Members[1].Leads+s.Members[2].Leads != groups {
+	if s := statusUntil(t, c.addrs[2], exitOK); s.Groups == nil || s.Groups.Count != groups ||
+		s.Members[0].Leads+s.Members[1].Leads+s.Members[2].Leads != groups {
 		t.Errorf("%+v", s)
 	}
 	put := func(value string) {
@@ -148,13 +153,15 @@ func TestMembersOfAllGroups(t *testing.T) {
 	add := []string{"add", "4=" + joins}
 	// simulates a command that was killed after changing one group
 	c.change("[1 2 3 4]", append(add, "--group", "3")...)
-	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(s.text(), "group 3 is configured with different members than the rest") {
+	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(s.text(),
+		"group 3 is configured with different members than the rest") {
 		t.Errorf("%s", s.text())
 	}
 	every := func(outcome string, args ...string) {
 		t.Helper()
 		c.until(func(code int, m *membersAnswer, errs string) bool {
-			if code == exitOK && (m.Outcome != outcome || m.Groups != groups || m.GroupsDone != groups || len(m.Unfinished) > 0) {
+			if code == exitOK && (m.Outcome != outcome || m.Groups != groups || m.GroupsDone != groups ||
+				len(m.Unfinished) > 0) {
 				t.Fatalf("%+v\n%s", m, errs)
 			}
 			return code == exitOK

@@ -58,7 +58,8 @@ func TestTwoLevelsOfHelp(t *testing.T) {
 	for _, cmd := range allCommands() {
 		path := cmd.CommandPath()
 		code, brief, errs := call(nil, commandLine(cmd, "-h")...)
-		if lines := strings.Count(brief, "\n"); code != exitOK || lines > 30 || !strings.Contains(brief, path+" --help") {
+		if lines := strings.Count(brief, "\n"); code != exitOK || lines > 30 ||
+			!strings.Contains(brief, path+" --help") {
 			t.Errorf("%s -h: exit %d, %d lines:\n%s%s", path, code, lines, brief, errs)
 		}
 		for line := range strings.SplitSeq(brief, "\n") {
@@ -132,7 +133,8 @@ func TestCompletion(t *testing.T) {
 	for _, cmd := range allCommands() {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			values, _ := completeFlag(f, "")
-			if kind := f.Value.Type(); strings.Contains(kind, "|") && f.Name != "conflict" && kind != strings.Join(values, "|") {
+			if kind := f.Value.Type(); strings.Contains(kind, "|") && f.Name != "conflict" &&
+				kind != strings.Join(values, "|") {
 				t.Errorf("%s --%s %s completes to %v", cmd.CommandPath(), f.Name, kind, values)
 			}
 			for _, v := range values {

@@ -65,7 +65,8 @@ func TestHelpIsTrue(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for _, file := range []string{
-		"run.json", "before.json", "after.json", "fault.json", "w8-1.json", "w8-*.json", "run.history", "results/base/1.json", "results/head/1.json",
+		"run.json", "before.json", "after.json", "fault.json", "w8-1.json", "w8-*.json", "run.history",
+		"results/base/1.json", "results/head/1.json",
 	} {
 		file = filepath.Join(dir, file)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
@@ -144,7 +145,8 @@ func TestPrintedConfigIsRead(t *testing.T) {
 	t.Parallel()
 	odd := filepath.Join(t.TempDir(), "it's #1:\tnull")
 	more := map[string][]string{ // flags to try in addition to the defaults
-		"run":           {"--sm", "null", "--ops", "1000", "--data-dir", odd, "--value-size", "list:16,64", "--slo", "p99<5ms", "--fault", "kill:leader@1s+1s"},
+		"run": {"--sm", "null", "--ops", "1000", "--data-dir", odd, "--value-size", "list:16,64", "--slo",
+			"p99<5ms", "--fault", "kill:leader@1s+1s"},
 		"load":          {"--targets", "127.0.0.1:1,127.0.0.1:2", "--cluster-id", "7", "--sm", "null"},
 		"serve":         {"--peers", "1=a:1,2=b:2", "--cluster-id", "0x1f", "--data-dir", "null", "--join"},
 		"scenario":      {"--mode", "basic", "--clients", "4"},
@@ -208,7 +210,8 @@ func TestHelpFits(t *testing.T) {
 	for _, cmd := range commands(newRoot(&app{err: &bytes.Buffer{}})) {
 		narrow, wide := fill(cmd.Long, helpNarrow), fill(cmd.Long, helpWide)
 		if !slices.Equal(strings.Fields(narrow), strings.Fields(cmd.Long)) || fill(narrow, helpWide) != wide {
-			t.Errorf("%s: wrapping changed the words or the lists:\n%s\nwrapped:\n%s", cmd.CommandPath(), cmd.Long, narrow)
+			t.Errorf("%s: wrapping changed the words or the lists:\n%s\nwrapped:\n%s", cmd.CommandPath(),
+				cmd.Long, narrow)
 		}
 		for line := range strings.Lines(narrow) {
 			if len(line) > helpNarrow+1 && len(strings.Fields(line)) > 1 {
@@ -217,7 +220,8 @@ func TestHelpFits(t *testing.T) {
 		}
 	}
 	const list = "words at\nthe start\n\n  a, b   one\n         two three\n  c      four\n\nend"
-	if got, want := fill(list, 15), "words at the\nstart\n\n  a, b   one\n         two\n         three\n  c      four\n\nend"; got != want {
+	if got, want := fill(list, 15),
+		"words at the\nstart\n\n  a, b   one\n         two\n         three\n  c      four\n\nend"; got != want {
 		t.Errorf("%s\nbut wanted\n%s", got, want)
 	}
 }

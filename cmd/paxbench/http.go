@@ -35,12 +35,14 @@ const monitorTimeout = 10 * time.Second
 // serveHTTP starts a monitor that listens on addr.
 func serveHTTP(addr string) (m *monitor, err error) {
 	m = &monitor{registry: prometheus.NewRegistry()}
-	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registry.MustRegister(collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.healthy()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, m.ready()) })
-	server := &http.Server{Handler: mux, ReadTimeout: monitorTimeout, WriteTimeout: monitorTimeout, MaxHeaderBytes: 16 << 10}
+	server := &http.Server{Handler: mux, ReadTimeout: monitorTimeout, WriteTimeout: monitorTimeout,
+		MaxHeaderBytes: 16 << 10}
 	m.close, m.addr, err = listenAndServe("--http", addr, server)
 	return m, err
 }
@@ -56,7 +58,8 @@ func writeHealth(w http.ResponseWriter, err error) {
 
 // attach starts serving the metrics and health of node.
 func (m *monitor) attach(c *serveConfig, node *engine.Node) {
-	labels := prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10), "node": strconv.FormatUint(uint64(c.node), 10)}
+	labels := prometheus.Labels{"cluster": strconv.FormatUint(c.clusterID, 10),
+		"node": strconv.FormatUint(uint64(c.node), 10)}
 	prometheus.WrapRegistererWith(labels, m.registry).MustRegister(prom.New(node))
 	m.node.Store(node)
 }

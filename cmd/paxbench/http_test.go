@@ -62,7 +62,8 @@ func TestServeHTTP(t *testing.T) {
 	}
 	addr := c.servers[1].ready.HTTP
 	_, text := get(t, addr, "/metrics")
-	for _, want := range []string{`paxbench_ready{cluster="7",node="1"} 1`, `paxbench_fsync_seconds_bucket{cluster="7",node="1",le="+Inf"}`, "go_goroutines", "process_open_fds"} {
+	for _, want := range []string{`paxbench_ready{cluster="7",node="1"} 1`,
+		`paxbench_fsync_seconds_bucket{cluster="7",node="1",le="+Inf"}`, "go_goroutines", "process_open_fds"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
@@ -72,13 +73,15 @@ func TestServeHTTP(t *testing.T) {
 	}
 	c.kill(2)
 	c.kill(3)
-	if body := getUntil(t, addr, "/readyz", http.StatusServiceUnavailable); !strings.Contains(body, "no leader is known") {
+	if body := getUntil(t, addr, "/readyz", http.StatusServiceUnavailable); !strings.Contains(body,
+		"no leader is known") {
 		t.Errorf("without a majority: %s", body)
 	}
 	if code, body := get(t, addr, "/healthz"); code != http.StatusOK {
 		t.Errorf("without a majority: %d %s", code, body)
 	}
-	if code, _, errs := spawn(t, c.args(2, "--start", "auto", "--http", addr)...); code != exitRuntime || !strings.Contains(errs, "--http: ") {
+	if code, _, errs := spawn(t, c.args(2, "--start", "auto", "--http", addr)...); code != exitRuntime ||
+		!strings.Contains(errs, "--http: ") {
 		t.Errorf("a port that is taken: exit %d, %s", code, errs)
 	}
 }

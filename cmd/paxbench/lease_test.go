@@ -14,10 +14,12 @@ import (
 func TestReadsByLease(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
-	for _, fault := range []string{"", "pause:leader@500ms+1s", "partition:leader@500ms+1s", "kill:leader@500ms+700ms"} {
+	for _, fault := range []string{"", "pause:leader@500ms+1s", "partition:leader@500ms+1s",
+		"kill:leader@500ms+700ms"} {
 		t.Run("fault="+fault, func(t *testing.T) {
 			t.Parallel()
-			more := []string{"--reads", "0.5", "--read-mode", "lease", "--keys", "20", "--history-keys", "20", "--duration", "3s"}
+			more := []string{"--reads", "0.5", "--read-mode", "lease", "--keys", "20", "--history-keys", "20",
+				"--duration", "3s"}
 			if fault != "" {
 				more = append(more, "--fault", fault)
 			}

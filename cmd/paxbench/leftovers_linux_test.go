@@ -20,7 +20,8 @@ func TestLeftoversOffered(t *testing.T) {
 	data := t.TempDir()
 	kill := func() string {
 		t.Helper()
-		cmd, _, children, _ := startLongRun(t, small(t, "--duration", "60s", "-q=false", "--nodes", "1", "--data-dir", data)...)
+		cmd, _, children, _ := startLongRun(t, small(t, "--duration", "60s", "-q=false", "--nodes", "1", "--data-dir",
+			data)...)
 		cmd.Process.Kill()
 		cmd.Wait()
 		mustEnd(t, children)

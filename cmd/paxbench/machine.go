@@ -27,10 +27,12 @@ func warnOfMachine(c *serveConfig, logger *slog.Logger) {
 		if why := disk.Forgets(syncs); why != "" {
 			logger.Warn("acknowledged writes do not survive a power loss: "+why, "node", c.node, "data-dir", c.dir)
 		} else if disk.NoBarrier {
-			logger.Warn("fsync leaves data in the disk's cache: the file system is mounted without barriers", "node", c.node, "data-dir", c.dir)
+			logger.Warn("fsync leaves data in the disk's cache: the file system is mounted without barriers", "node",
+				c.node, "data-dir", c.dir)
 		}
 	}
 	if quota := env.ReadQuota().Cores; quota > 0 && quota < float64(runtime.NumCPU()) {
-		logger.Warn("a CPU quota may throttle this node under load", "node", c.node, "quota", quota, "cores", runtime.NumCPU())
+		logger.Warn("a CPU quota may throttle this node under load", "node", c.node, "quota", quota, "cores",
+			runtime.NumCPU())
 	}
 }

@@ -134,7 +134,8 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 130 i
 	root.AddCommand(newSim(a), newVersion(a), newFaultHelp(), newSettingsHelp())
 	addCompletionCommand(root)
 	// hidden commands
-	root.AddCommand(newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate), newChild(a, bench.PipePeerCommand, bench.PipePeer))
+	root.AddCommand(newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate),
+		newChild(a, bench.PipePeerCommand, bench.PipePeer))
 	rejectUnknownHelpTopics(root)
 	for _, cmd := range commands(root) {
 		cmd.InitDefaultHelpFlag()
@@ -193,7 +194,8 @@ func flagError(cmd *cobra.Command, err error) error {
 		if unknown.GetSpecifiedShortnames() != "" {
 			dashes, name = "-", name[:1]
 		}
-		return usagef("%s: unknown flag %s%s%s", cmd.CommandPath(), dashes, name, didYouMean(name, settingNames(cmd.Flags())))
+		return usagef("%s: unknown flag %s%s%s", cmd.CommandPath(), dashes, name,
+			didYouMean(name, settingNames(cmd.Flags())))
 	}
 	return usagef("%s: %v", cmd.CommandPath(), explainFlagError(err))
 }

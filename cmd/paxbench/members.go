@@ -166,7 +166,8 @@ func parseMembersArgs(args []string) (string, error) {
 	case args[0] == "remove", args[0] == "promote":
 		return "", usagef("members %s needs one node ID", args[0])
 	}
-	return "", usagef("members: unknown operation %q%s; choose from list, add, promote, remove and move", args[0], didYouMean(args[0], memberOperations))
+	return "", usagef("members: unknown operation %q%s; choose from list, add, promote, remove and move", args[0],
+		didYouMean(args[0], memberOperations))
 }
 
 func (a *app) members(c *membersConfig) error {
@@ -337,7 +338,8 @@ func (m *membersAnswer) text(w io.Writer) error {
 			fmt.Fprintln(t, strings.TrimRight(line, "\t"))
 		}
 		for _, id := range slices.Sorted(maps.Keys(c.ReadReplicas)) {
-			fmt.Fprintf(t, "  node %d\t%s\t%s\n", id, c.ReadReplicas[id], strings.TrimRight("read replica, "+m.role(id), ", "))
+			fmt.Fprintf(t, "  node %d\t%s\t%s\n", id, c.ReadReplicas[id],
+				strings.TrimRight("read replica, "+m.role(id), ", "))
 		}
 	}
 	return t.Flush()

@@ -133,7 +133,8 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) error {
 				switch {
 				case err == nil:
 					return nil
-				case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrTooLarge), errors.Is(err, client.ErrForbidden):
+				case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrTooLarge),
+					errors.Is(err, client.ErrForbidden):
 					refused = s.c.explainOlderLeader(refusal(body, err))
 					continue
 				}
@@ -264,7 +265,8 @@ func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report fun
 	var done int
 	var err error
 	if c.change != "" {
-		done, err = c.changeAllGroups(ctx, groups, func(done int) { report("members %s: done in %d of %d groups", c.change, done, groups) })
+		done, err = c.changeAllGroups(ctx, groups,
+			func(done int) { report("members %s: done in %d of %d groups", c.change, done, groups) })
 	}
 	answer, _, listErr := list.attempt(ctx)
 	answer.Groups = groups
@@ -288,5 +290,6 @@ func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report fun
 		return answer, c.explain(answer, err)
 	}
 	answer.Outcome, answer.Error = outcomePartly, err.Error()
-	return answer, fmt.Errorf("members %s: done in %d of %d groups: %w\n  run the same command again to continue", c.change, done, groups, err)
+	return answer, fmt.Errorf("members %s: done in %d of %d groups: %w\n  run the same command again to continue",
+		c.change, done, groups, err)
 }

@@ -50,7 +50,8 @@ func bootstrapThree(t *testing.T, nodes int) *memberCluster {
 // nodes are the initial members.
 func founders(t *testing.T, nodes, count int) *memberCluster {
 	t.Helper()
-	c := &memberCluster{t: t, addrs: map[wire.NodeID]string{}, dirs: map[wire.NodeID]string{}, servers: map[wire.NodeID]*server{}, peers: map[wire.NodeID]string{}}
+	c := &memberCluster{t: t, addrs: map[wire.NodeID]string{}, dirs: map[wire.NodeID]string{},
+		servers: map[wire.NodeID]*server{}, peers: map[wire.NodeID]string{}}
 	var ids []wire.NodeID
 	for i, addr := range freeAddrs(t, nodes) {
 		id := wire.NodeID(i + 1)
@@ -112,7 +113,8 @@ func (c *memberCluster) clientTLS() *tls.Config {
 func (c *memberCluster) admin(command string, args ...string) (code int, stdout, stderr string) {
 	c.t.Helper()
 	targets := strings.Join(slices.Collect(maps.Values(c.addrs)), ",")
-	return spawn(c.t, slices.Concat([]string{command, "--targets", targets, "--cluster-id", "7"}, c.as("client-admin"), args)...)
+	return spawn(c.t, slices.Concat([]string{command, "--targets", targets, "--cluster-id", "7"}, c.as("client-admin"),
+		args)...)
 }
 
 func (c *memberCluster) start(id wire.NodeID, more ...string) {
@@ -263,7 +265,8 @@ func (c *memberCluster) load() *ledger {
 			defer cl.Close()
 			for n := 0; ctx.Err() == nil; n++ {
 				key := fmt.Sprintf("writer-%d-%d", w, n)
-				_, err := cl.Do(context.Background(), kv.AppendPut(nil, []byte(key), []byte("of "+key+strings.Repeat(".", 200))))
+				_, err := cl.Do(context.Background(),
+					kv.AppendPut(nil, []byte(key), []byte("of "+key+strings.Repeat(".", 200))))
 				l.record(key, err)
 			}
 		})
@@ -358,10 +361,12 @@ func (c *memberCluster) audit(l *ledger, ids ...wire.NodeID) {
 			}
 		}
 		if lost+done > 0 {
-			c.t.Errorf("%s: of %d acknowledged writes %d are lost or doubled; of %d that were refused %d were done", addr, len(l.acked), lost, len(l.never), done)
+			c.t.Errorf("%s: of %d acknowledged writes %d are lost or doubled; of %d that were refused %d were done",
+				addr, len(l.acked), lost, len(l.never), done)
 		}
 	}
-	c.t.Logf("%d acknowledged, read back from nodes %v; %d certainly not done, %d not known", len(l.acked), ids, len(l.never), l.other)
+	c.t.Logf("%d acknowledged, read back from nodes %v; %d certainly not done, %d not known", len(l.acked), ids,
+		len(l.never), l.other)
 }
 
 // TestMembersReplaceDead replaces a dead node under load, with real processes. The new node must catch up and count
@@ -396,8 +401,10 @@ func TestMembersReplaceDead(t *testing.T) {
 			t.Errorf("%v: exit %d, no %q:\n%s", args, code, says, errs)
 		}
 	}
-	c.dirs[5], c.addrs[5], c.peers[5] = filepath.Join(t.TempDir(), "data"), freeAddrs(t, 1)[0], c.peers[4]+",5=127.0.0.1:1"
-	if code, _, errs := spawn(t, c.args(5, "--join")...); code != exitRuntime || !strings.Contains(errs, "'paxbench members remove 5'") || !strings.Contains(errs, "--bootstrap as well") {
+	c.dirs[5], c.addrs[5], c.peers[5] = filepath.Join(t.TempDir(), "data"), freeAddrs(t, 1)[0],
+		c.peers[4]+",5=127.0.0.1:1"
+	if code, _, errs := spawn(t, c.args(5, "--join")...); code != exitRuntime ||
+		!strings.Contains(errs, "'paxbench members remove 5'") || !strings.Contains(errs, "--bootstrap as well") {
 		t.Errorf("an empty directory: exit %d\n%s", code, errs)
 	}
 	c.start(4, "--join")
@@ -428,14 +435,17 @@ func TestMembersReplaceDead(t *testing.T) {
 		t.Errorf("list: %+v", m)
 	}
 	code, out, errs := spawn(t, "members", "list", "--targets", c.addrs[4], "--cluster-id", "7")
-	if code != exitOK || !strings.Contains(out, "3 members, in effect") || !strings.Contains(out, "  node 4  "+c.addrs[4]) || strings.Count(out, "leader") != 1 {
+	if code != exitOK || !strings.Contains(out, "3 members, in effect") ||
+		!strings.Contains(out, "  node 4  "+c.addrs[4]) || strings.Count(out, "leader") != 1 {
 		t.Errorf("as text: exit %d\n%s%s", code, out, errs)
 	}
 	for _, s := range c.servers {
 		s.end(t)
 	}
-	if code, m, errs := c.members("remove", "4", "--timeout", "300ms"); code != exitRuntime || m.Outcome != outcomeNotDone ||
-		!strings.Contains(errs, "certainly not done: gave up: no node of cluster 7 answers") || !strings.Contains(errs, "check --targets and --cluster-id") {
+	if code, m, errs := c.members("remove", "4", "--timeout", "300ms"); code != exitRuntime ||
+		m.Outcome != outcomeNotDone ||
+		!strings.Contains(errs, "certainly not done: gave up: no node of cluster 7 answers") ||
+		!strings.Contains(errs, "check --targets and --cluster-id") {
 		t.Errorf("with all nodes stopped: %+v\n%s", m, errs)
 	}
 }
@@ -500,7 +510,8 @@ func TestMembersReadReplica(t *testing.T) {
 	if len(s.Members) != 3 || len(s.ReadReplicas) != 1 || s.ReadReplicas[0].Status.Role != "replica" {
 		t.Errorf("%+v", s)
 	}
-	if code, out, errs := spawn(t, "members", "--targets", c.addrs[4], "--cluster-id", "7"); code != exitOK || !strings.Contains(out, "3 members, in effect") ||
+	if code, out, errs := spawn(t, "members", "--targets", c.addrs[4], "--cluster-id", "7"); code != exitOK ||
+		!strings.Contains(out, "3 members, in effect") ||
 		!strings.Contains(out, "  node 4  "+c.addrs[4]+"  read replica\n") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
@@ -544,7 +555,8 @@ func TestMembersReadReplica(t *testing.T) {
 	if code, _, errs := c.members("add", "5=127.0.0.1:1", "--replica", "--timeout", "1ms"); code != exitRuntime {
 		t.Errorf("exit %d: %s", code, errs)
 	}
-	if code, _, errs := spawn(t, "members", "remove", "4", "--replica", "--targets", c.addrs[4], "--cluster-id", "7"); code != exitUsage || !strings.Contains(errs, "--replica only applies to members add") {
+	if code, _, errs := spawn(t, "members", "remove", "4", "--replica", "--targets", c.addrs[4], "--cluster-id",
+		"7"); code != exitUsage || !strings.Contains(errs, "--replica only applies to members add") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 }
@@ -554,9 +566,11 @@ func TestMembersReadReplica(t *testing.T) {
 func TestMembersOtherModes(t *testing.T) {
 	t.Parallel()
 	c := &memberCluster{t: t, addrs: map[wire.NodeID]string{1: freeAddrs(t, 1)[0]}}
-	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), c.format(1), "--bootstrap", "--mode", "basic")...)
+	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), c.format(1), "--bootstrap", "--mode",
+		"basic")...)
 	code, m, errs := c.members("add", "2=127.0.0.1:1")
-	if code != exitRuntime || m.Outcome != outcomeNotDone || !strings.Contains(errs, "mode basic has a fixed membership") {
+	if code != exitRuntime || m.Outcome != outcomeNotDone ||
+		!strings.Contains(errs, "mode basic has a fixed membership") {
 		t.Errorf("exit %d, %+v\n%s", code, m, errs)
 	}
 	if code, m, _ := c.members("list"); code != exitOK || memberIDs(m) != "[1]" || m.Node != 1 {
@@ -573,8 +587,10 @@ func TestMembersText(t *testing.T) {
 	after := engine.Membership{Slot: 9, From: 1033, Members: map[wire.NodeID]string{2: "b:22", 10: "c:3"}}
 	for want, m := range map[string]membersAnswer{
 		"remove 1: done\n2 members, in effect, since bootstrap\n  node 1  a:1\n  node 2  b:22  leader\n2 members, chosen, not in effect yet, for slots from 1033 on, chosen in slot 9\n" +
-			"  node 2   b:22  leader\n  node 10  c:3\n": {Change: "remove 1", Node: 2, Leader: 2, Configurations: []engine.Membership{founders, after}},
-		"no leader was found; this is node 7's view\nthe node is joining and does not know the members yet\n": {Node: 7, Configurations: []engine.Membership{{From: 1}}},
+			"  node 2   b:22  leader\n  node 10  c:3\n": {Change: "remove 1", Node: 2, Leader: 2,
+			Configurations: []engine.Membership{founders, after}},
+		"no leader was found; this is node 7's view\nthe node is joining and does not know the members yet\n": {Node: 7,
+			Configurations: []engine.Membership{{From: 1}}},
 		"no leader was found; this is node 2's view\n2 members, in effect, for slots from 1033 on, chosen in slot 9\n  node 2   b:22\n  node 10  c:3\n": {
 			Node: 2, Configurations: []engine.Membership{after}},
 	} {
@@ -615,7 +631,8 @@ func TestMembersMayBeDone(t *testing.T) {
 		// the node leads and is idle
 		until(client.ErrInvalid)
 		// nothing listens at this address
-		cmd := exec.Command(program, "members", "add", "2=127.0.0.1:1", "--targets", addr, "--cluster-id", "7", "--format", "json")
+		cmd := exec.Command(program, "members", "add", "2=127.0.0.1:1", "--targets", addr, "--cluster-id", "7",
+			"--format", "json")
 		var out, errs bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &out, &errs
 		if err := cmd.Start(); err != nil {
@@ -628,7 +645,8 @@ func TestMembersMayBeDone(t *testing.T) {
 		if err := json.Unmarshal(out.Bytes(), &m); err != nil {
 			t.Fatalf("%v: %s", err, out.String())
 		}
-		if code := cmd.ProcessState.ExitCode(); code != want || m.Outcome != outcomeUnknown || m.Error == "" || !strings.Contains(errs.String(), "MAY BE DONE") {
+		if code := cmd.ProcessState.ExitCode(); code != want || m.Outcome != outcomeUnknown || m.Error == "" ||
+			!strings.Contains(errs.String(), "MAY BE DONE") {
 			t.Errorf("exit %d, want %d, %+v\n%s", code, want, m, errs.String())
 		}
 		s.cmd.Process.Kill()
@@ -656,7 +674,8 @@ func TestMembersMove(t *testing.T) {
 		"node 2 answers at " + c.addrs[2]: {"move", "4=" + c.addrs[2]},
 		"node 9 is not a member":          {"move", "9=127.0.0.1:1"},
 	} {
-		if code, m, errs := c.members(args...); code != exitRuntime || m.Outcome != outcomeNotDone || !strings.Contains(errs, says) {
+		if code, m, errs := c.members(args...); code != exitRuntime || m.Outcome != outcomeNotDone ||
+			!strings.Contains(errs, says) {
 			t.Errorf("%v: exit %d, %+v\n%s", args, code, m, errs)
 		}
 	}
@@ -680,7 +699,8 @@ func TestMembersMove(t *testing.T) {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		// retry, because node 2 may have been the leader
 		code, out, errs := spawn(t, "members", "--targets", there, "--cluster-id", "7")
-		if code == exitOK && strings.Count(out, "does not answer") == 1 && strings.Contains(out, c.addrs[2]+"  does not answer: connection refused\n") && strings.Contains(out, "leader") {
+		if code == exitOK && strings.Count(out, "does not answer") == 1 && strings.Contains(out,
+			c.addrs[2]+"  does not answer: connection refused\n") && strings.Contains(out, "leader") {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -725,7 +745,8 @@ func TestInitialMembersMoveByPeers(t *testing.T) {
 			}
 		}
 	}()
-	c.until(func(code int, _ *membersAnswer, _ string) bool { return code == exitOK }, "remove", strconv.Itoa(int(gone)))
+	c.until(func(code int, _ *membersAnswer, _ string) bool { return code == exitOK }, "remove",
+		strconv.Itoa(int(gone)))
 	if err := <-ended; !errors.Is(err, client.ErrRemoved) {
 		t.Errorf("the subscriber of the removed node got %v, want ErrRemoved", err)
 	}

@@ -32,13 +32,16 @@ func TestNewerDirectory(t *testing.T) {
 		name, file, says string
 		change           func(p []byte) []byte
 	}{
-		{"log", segment, "format version 3, this build reads version 2", func(p []byte) []byte { return setVersion(p, 3, 508) }},
-		{"identity", filepath.Join("wal", "identity"), "format version 3, this build reads version 2", func(p []byte) []byte {
-			return []byte(strings.Replace(string(p), "paxbench-log 2", "paxbench-log 3", 1))
-		}},
+		{"log", segment, "format version 3, this build reads version 2",
+			func(p []byte) []byte { return setVersion(p, 3, 508) }},
+		{"identity", filepath.Join("wal", "identity"), "format version 3, this build reads version 2",
+			func(p []byte) []byte {
+				return []byte(strings.Replace(string(p), "paxbench-log 2", "paxbench-log 3", 1))
+			}},
 		{"snapshot", snap, "version 2, this build reads 1", func(p []byte) []byte { return setVersion(p, 2, 60) }},
 		{"content of a snapshot", snap, "its layout is 9, this build reads", nil},
-		{"standing", "standing", "format version 2, this build reads version 1", func([]byte) []byte { return []byte("paxbench-standing 2\nanything\n") }},
+		{"standing", "standing", "format version 2, this build reads version 1",
+			func([]byte) []byte { return []byte("paxbench-standing 2\nanything\n") }},
 	} {
 		for _, damaged := range []bool{false, true} { // if true, a log record is also corrupt
 			t.Run(fmt.Sprintf("%s, damaged %v", test.name, damaged), func(t *testing.T) {
@@ -47,10 +50,11 @@ func TestNewerDirectory(t *testing.T) {
 				if test.file != snap {
 					os.RemoveAll(filepath.Join(dir, "snap"))
 				} else if test.change == nil {
-					if _, _, err := snapshot.Write(nil, filepath.Join(dir, "snap"), snapshot.Meta{Cluster: 7, Group: 1, Slot: 5}, func(w io.Writer) error {
-						_, err := w.Write([]byte{9, 0, 0, 0, 0, 0, 0, 0})
-						return err
-					}); err != nil {
+					if _, _, err := snapshot.Write(nil, filepath.Join(dir, "snap"),
+						snapshot.Meta{Cluster: 7, Group: 1, Slot: 5}, func(w io.Writer) error {
+							_, err := w.Write([]byte{9, 0, 0, 0, 0, 0, 0, 0})
+							return err
+						}); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -68,13 +72,16 @@ func TestNewerDirectory(t *testing.T) {
 				}
 				was := filesIn(t, dir)
 				serve := func(more ...string) []string {
-					return serveArgs(1, dir, "1="+freeAddrs(t, 1)[0]+",2=127.0.0.1:1,3=127.0.0.1:2", append(more, "--with-parent")...)
+					return serveArgs(1, dir, "1="+freeAddrs(t, 1)[0]+",2=127.0.0.1:1,3=127.0.0.1:2",
+						append(more, "--with-parent")...)
 				}
 				for _, args := range [][]string{
-					{"wal", "verify", dir}, {"wal", "repair", dir, "--from", dir}, serve(), serve("--rejoin"), serve("--accept-torn-tail"),
+					{"wal", "verify", dir}, {"wal", "repair", dir, "--from", dir}, serve(), serve("--rejoin"),
+					serve("--accept-torn-tail"),
 				} {
 					code, out, errs := spawn(t, args...)
-					if code != exitRuntime || !strings.Contains(errs, test.says) || !strings.Contains(errs, "run the build that") {
+					if code != exitRuntime || !strings.Contains(errs, test.says) ||
+						!strings.Contains(errs, "run the build that") {
 						t.Errorf("%v: exit %d\n%s%s", args, code, out, errs)
 					}
 				}

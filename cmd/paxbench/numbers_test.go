@@ -15,12 +15,17 @@ func TestNumbersAreWhatIsTyped(t *testing.T) {
 	t.Parallel()
 	const refused = ""
 	for _, c := range []struct{ flag, typed, want string }{
-		{"window", "010", "10"}, {"window", "0016", "16"}, {"window", "08", "8"}, {"window", "0_10", "10"}, {"window", "+5", "5"}, {"window", "+05", "5"},
-		{"window", "0x10", "16"}, {"window", "0o20", "16"}, {"window", "١", refused}, {"window", "1 0", refused}, {"window", "1,000", refused},
-		{"ops", "1_000", "1000"}, {"ops", "01_000", "1000"}, {"seed", "0100", "100"}, {"nodes", "03", "3"}, {"procs", "02", "2"},
+		{"window", "010", "10"}, {"window", "0016", "16"}, {"window", "08", "8"}, {"window", "0_10", "10"},
+		{"window", "+5", "5"}, {"window", "+05", "5"},
+		{"window", "0x10", "16"}, {"window", "0o20", "16"}, {"window", "١", refused}, {"window", "1 0", refused},
+		{"window", "1,000", refused},
+		{"ops", "1_000", "1000"}, {"ops", "01_000", "1000"}, {"seed", "0100", "100"}, {"nodes", "03", "3"},
+		{"procs", "02", "2"},
 		{"rate", "0100", "100"}, {"rate", "010.5", "10.5"}, {"rate", "1_000", "1000"}, {"rate", "١٠", refused},
-		{"duration", "010s", "10s"}, {"duration", "+5s", "5s"}, {"duration", "1_000ms", refused}, {"duration", "0x10s", refused}, {"duration", "١s", refused},
-		{"batch-bytes", "010KiB", "10KiB"}, {"batch-bytes", "0016", "16B"}, {"batch-bytes", "0x10", refused}, {"batch-bytes", "1_000", "1000B"}, {"batch-bytes", "١", refused},
+		{"duration", "010s", "10s"}, {"duration", "+5s", "5s"}, {"duration", "1_000ms", refused},
+		{"duration", "0x10s", refused}, {"duration", "١s", refused},
+		{"batch-bytes", "010KiB", "10KiB"}, {"batch-bytes", "0016", "16B"}, {"batch-bytes", "0x10", refused},
+		{"batch-bytes", "1_000", "1000B"}, {"batch-bytes", "١", refused},
 	} {
 		file := filepath.Join(t.TempDir(), "c.yaml")
 		if err := os.WriteFile(file, []byte(c.flag+": "+c.typed+"\n"), 0o644); err != nil {
@@ -47,7 +52,8 @@ func TestNumbersAreWhatIsTyped(t *testing.T) {
 	}
 	// An earlier release read --cluster-id 010 as octal 8. Reading it as 10 now would silently select a different
 	// cluster, so it is rejected.
-	if code, _, errs := call(nil, "serve", "--cluster-id", "010", "--print-config"); code != exitUsage || !strings.Contains(errs, "without the zeros") {
+	if code, _, errs := call(nil, "serve", "--cluster-id", "010", "--print-config"); code != exitUsage ||
+		!strings.Contains(errs, "without the zeros") {
 		t.Errorf("--cluster-id 010: exit %d, %s", code, errs)
 	}
 }
@@ -61,8 +67,10 @@ func TestSweepNamesWhatIsMeasured(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]string{
-		"window=010,0x10,1_0_0": "10 16 100", "batch-delay=010ms,1.05ms,0s": "10ms 1.05ms 0s", "batch-bytes=016KiB,100KiB": "16KiB 100KiB",
-		"value-size=uniform:01..010;list:08,16;1.5KiB": "uniform:1..10 list:8,16 1.5KiB", "reads=0.05,00.5": "0.05 0.5", "rate=1e3,0100": "1e3 100",
+		"window=010,0x10,1_0_0": "10 16 100", "batch-delay=010ms,1.05ms,0s": "10ms 1.05ms 0s",
+		"batch-bytes=016KiB,100KiB":                    "16KiB 100KiB",
+		"value-size=uniform:01..010;list:08,16;1.5KiB": "uniform:1..10 list:8,16 1.5KiB", "reads=0.05,00.5": "0.05 0.5",
+		"rate=1e3,0100":               "1e3 100",
 		"fsync=always,interval=010ms": "always interval=010ms", "fault=;kill:leader@1s+1s": " kill:leader@1s+1s",
 		"window=8,08": "same value", "batch-bytes=64KiB,65536": "same value",
 	} {

@@ -51,7 +51,8 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 		}
 		for _, other := range seen {
 			if output.Same(d.path, other.path) {
-				return usagef("--%s %s and --%s %s are the same file; use a separate file for each", other.flag, other.path, d.flag, d.path)
+				return usagef("--%s %s and --%s %s are the same file; use a separate file for each", other.flag,
+					other.path, d.flag, d.path)
 			}
 		}
 		if d.flag == "output" && goesTo(d.path, a.out) {

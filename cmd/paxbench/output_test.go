@@ -46,7 +46,8 @@ func TestOutputsRefused(t *testing.T) {
 		"report --format html " + record + " -o " + record:   "it would replace the record",
 		"compare " + record + " " + record + " -o " + record: "it would replace the record",
 	} {
-		if code, out, errs := call(nil, strings.Fields(line)...); code != exitUsage || out != "" || !strings.Contains(errs, want) {
+		if code, out, errs := call(nil, strings.Fields(line)...); code != exitUsage || out != "" ||
+			!strings.Contains(errs, want) {
 			t.Errorf("%s: exit %d, no %q in:\n%s%s", line, code, want, errs, out)
 		}
 	}
@@ -57,7 +58,8 @@ func TestOutputsRefused(t *testing.T) {
 	defer f.Close()
 	var errs strings.Builder
 	a := &app{in: strings.NewReader(""), out: f, err: &errs}
-	if code := execute(a, []string{"run", "-o", f.Name()}); code != exitUsage || !strings.Contains(errs.String(), "the report is also written there") {
+	if code := execute(a, []string{"run", "-o", f.Name()}); code != exitUsage ||
+		!strings.Contains(errs.String(), "the report is also written there") {
 		t.Errorf("the record over the report: exit %d, %s", code, &errs)
 	}
 	if code, _, errs := call(nil, "report", "--format", "json", record, "-o", record); code != exitOK {
@@ -93,7 +95,8 @@ func TestOutputFails(t *testing.T) {
 		"--history": small(t, "--nodes", "1", "--duration", "300ms", "--history", device),
 	} {
 		code, out, errs := spawn(t, args...)
-		if code != exitRuntime && code != exitInvalid || !strings.Contains(out, "ops_per_s") || !strings.Contains(errs, device) {
+		if code != exitRuntime && code != exitInvalid || !strings.Contains(out, "ops_per_s") ||
+			!strings.Contains(errs, device) {
 			t.Errorf("%s: exit %d, %s\n%.200s", flag, code, errs, out)
 		}
 		if _, kept, _ := strings.Cut(errs, "the history stays in "); flag == "--history" {
@@ -106,10 +109,12 @@ func TestOutputFails(t *testing.T) {
 		}
 	}
 	record := recordFile(t, filepath.Join(t.TempDir(), "run.json"), true)
-	if code, out, errs := call(nil, "compare", record, record, "-o", device); code != exitInvalid || !strings.Contains(out, "INCONCLUSIVE") || !strings.Contains(errs, device) {
+	if code, out, errs := call(nil, "compare", record, record, "-o", device); code != exitInvalid ||
+		!strings.Contains(out, "INCONCLUSIVE") || !strings.Contains(errs, device) {
 		t.Errorf("compare: exit %d, %s\n%s", code, errs, out)
 	}
-	if code, _, errs := call(nil, "report", record, "-o", device); code != exitRuntime || !strings.Contains(errs, device) {
+	if code, _, errs := call(nil, "report", record, "-o", device); code != exitRuntime ||
+		!strings.Contains(errs, device) {
 		t.Errorf("report: exit %d, %s", code, errs)
 	}
 }

@@ -17,7 +17,8 @@ import (
 func plantedProgram(t *testing.T, bug string) string {
 	t.Helper()
 	bin := filepath.Join(t.TempDir(), "planted")
-	build := exec.Command("go", "build", "-tags", "planted", "-ldflags", "-X 'github.com/paxbench/paxbench/wire/plant.preset="+bug+"'", "-o", bin, ".")
+	build := exec.Command("go", "build", "-tags", "planted", "-ldflags",
+		"-X 'github.com/paxbench/paxbench/wire/plant.preset="+bug+"'", "-o", bin, ".")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build with %q: %v\n%s", bug, err, out)
 	}
@@ -35,7 +36,8 @@ func TestLossyEngine(t *testing.T) {
 	t.Parallel()
 	bin, record := plantedProgram(t, "write lost"), filepath.Join(t.TempDir(), "r.json")
 	// The bug affects one slot in 64. These settings produce hundreds of slots, however slow the machine is.
-	args := append(small(t), "--rate", "0", "--duration", "0s", "--ops", "2500", "--batch-bytes", "256B", "--warmup", "0s", "--keys", "500", "--format", "text", "--slo", "p99<1s", "-o", record)
+	args := append(small(t), "--rate", "0", "--duration", "0s", "--ops", "2500", "--batch-bytes", "256B", "--warmup",
+		"0s", "--keys", "500", "--format", "text", "--slo", "p99<1s", "-o", record)
 	cmd := exec.Command(bin, args...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.Dir, cmd.Env = &out, &errs, t.TempDir(), append(plainEnv(os.Environ()), "NO_COLOR=1")
@@ -57,10 +59,12 @@ func TestLossyEngine(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	zero := result.Throughput{Window: r.Throughput.Window}
-	if !r.Voided || r.Throughput != zero || r.Latency != (result.Latencies{}) || r.Cost != (result.Cost{}) || len(r.Intervals)+len(r.SLOs)+len(r.Nodes) > 0 || r.Histograms != nil {
+	if !r.Voided || r.Throughput != zero || r.Latency != (result.Latencies{}) || r.Cost != (result.Cost{}) ||
+		len(r.Intervals)+len(r.SLOs)+len(r.Nodes) > 0 || r.Histograms != nil {
 		t.Errorf("the record has numbers: %+v", r)
 	}
-	if code, out, errs := call(nil, "verify", s.History.File); code != exitViolated || !strings.Contains(out, "VIOLATION") {
+	if code, out, errs := call(nil, "verify", s.History.File); code != exitViolated ||
+		!strings.Contains(out, "VIOLATION") {
 		t.Errorf("verify of the history that was kept: exit %d, %s%s", code, out, errs)
 	}
 }

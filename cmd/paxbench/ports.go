@@ -46,7 +46,8 @@ func listened(port uint16) bool {
 func outgoingPorts() string {
 	text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if f := strings.Fields(string(text)); err == nil && len(f) == 2 {
-		return fmt.Sprintf("; the kernel picks local ports from %s to %s, so ports outside that range are safe", f[0], f[1])
+		return fmt.Sprintf("; the kernel picks local ports from %s to %s, so ports outside that range are safe",
+			f[0], f[1])
 	}
 	return ""
 }

@@ -30,7 +30,8 @@ func TestPortTaken(t *testing.T) {
 			t.Fatalf("%s is free", addr)
 		}
 		c := &serveConfig{listen: addr}
-		if said := explainOpen(err, c).Error(); !strings.Contains(said, want) || !strings.Contains(said, syscall.EADDRINUSE.Error()) {
+		if said := explainOpen(err, c).Error(); !strings.Contains(said, want) ||
+			!strings.Contains(said, syscall.EADDRINUSE.Error()) {
 			t.Errorf("%s: %s", addr, said)
 		}
 		if _, _, err := servePprof(addr); err == nil || !strings.Contains(err.Error(), want) {

@@ -75,7 +75,8 @@ func (a *app) probe(c bench.ProbeConfig) (*probeResult, error) {
 	info, steal, usage := env.Collect(c.Dir), env.Steal(), env.ReadUsage()
 	limits, err := bench.Probe(ctx, c)
 	span := env.ReadUsage().Since(usage)
-	info.StealNanos, info.OthersNanos, info.ThrottledNanos = int64(env.Steal()-steal), int64(span.Others), int64(span.Throttled)
+	info.StealNanos, info.OthersNanos, info.ThrottledNanos = int64(env.Steal()-steal), int64(span.Others),
+		int64(span.Throttled)
 	return &probeResult{result.SchemaVersion, info, limits, span}, err
 }
 
@@ -83,9 +84,11 @@ func (p *probeResult) text(w io.Writer) error {
 	l, e := &p.Limits, &p.Env
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(name, format string, args ...any) { fmt.Fprintf(t, name+"\t"+format+"\n", args...) }
-	row("machine", "%s, %d cores, %s, Linux %s, %s", e.CPU, e.Cores, result.Bytes(float64(e.MemoryBytes)), e.Kernel, e.Go)
+	row("machine", "%s, %d cores, %s, Linux %s, %s", e.CPU, e.Cores, result.Bytes(float64(e.MemoryBytes)),
+		e.Kernel, e.Go)
 	if share := p.span.Share(p.span.Others); share > busyThreshold {
-		row("", "the machine was busy: other processes used %.0f%% of the CPU time, so these figures are too low", 100*share)
+		row("", "the machine was busy: other processes used %.0f%% of the CPU time, so these figures are too low",
+			100*share)
 	}
 	if e.CPUQuota > 0 && e.CPUQuota < float64(e.Cores) {
 		row("", "a CPU quota allows %.3g of the %d cores", e.CPUQuota, e.Cores)
@@ -102,7 +105,8 @@ func (p *probeResult) text(w io.Writer) error {
 	row("bare pipe", "%s commands/s; a frame is on a majority's disks after p50 %s, p99 %s",
 		result.Count(l.Pipe.OpsPerSecond), result.Duration(l.Pipe.Latency.P50), result.Duration(l.Pipe.Latency.P99))
 	row("", "(%d processes, fsync %s; %d frames in flight, each %s with %d commands of %d bytes)",
-		l.PipeNodes, l.PipeFsync, l.Pipe.Window, result.Bytes(float64(l.Pipe.FrameBytes)), l.Pipe.Commands, env.ProbeLoad.CommandBytes)
+		l.PipeNodes, l.PipeFsync, l.Pipe.Window, result.Bytes(float64(l.Pipe.FrameBytes)), l.Pipe.Commands,
+		env.ProbeLoad.CommandBytes)
 	row("took", "%s", l.Took.Round(10*time.Millisecond))
 	return t.Flush()
 }

@@ -26,8 +26,10 @@ import (
 // small returns the arguments of a short "paxbench run", followed by more.
 func small(t *testing.T, more ...string) []string {
 	return append([]string{
-		"run", "--clients", "2", "--inflight", "64", "--keys", "200", "--rate", "1000", "--warmup", "200ms", "--duration", "1s",
-		"--segment-bytes", "1MiB", "--seed", "7", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q",
+		"run", "--clients", "2", "--inflight", "64", "--keys", "200", "--rate", "1000", "--warmup", "200ms",
+		"--duration", "1s",
+		"--segment-bytes", "1MiB", "--seed", "7", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format",
+		"json", "-q",
 	}, more...)
 }
 
@@ -67,7 +69,8 @@ func decode(t *testing.T, code int, stdout, stderr string) *result.Result {
 func wantLinearizable(t *testing.T, r *result.Result) {
 	t.Helper()
 	s := r.Safety
-	if h := s.History; s.Linearizable != result.OK && (s.Linearizable != result.Unknown || h == nil || h.Undecided == 0) {
+	if h := s.History; s.Linearizable != result.OK && (s.Linearizable != result.Unknown || h == nil ||
+		h.Undecided == 0) {
 		t.Errorf("%+v %+v", s, h)
 	}
 }
@@ -90,7 +93,8 @@ func TestRunCommand(t *testing.T) {
 	if kept, err := readAny(record); err != nil || kept.run.Throughput != r.Throughput {
 		t.Errorf("recorded %+v, %v", kept, err)
 	}
-	for format, want := range map[string]string{"text": "SAFETY", "markdown": "|", "go": "Benchmark", "json": `"schema_version"`} {
+	for format, want := range map[string]string{"text": "SAFETY", "markdown": "|", "go": "Benchmark",
+		"json": `"schema_version"`} {
 		code, out, errs := call(nil, "report", record, "--format", format)
 		if code != exitOK || !strings.Contains(out, want) {
 			t.Errorf("report as %s: exit %d, %s\n%s", format, code, errs, out)
@@ -108,14 +112,17 @@ func TestRunCommand(t *testing.T) {
 // scheduled fault is injected.
 func TestOps(t *testing.T) {
 	t.Parallel()
-	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "8", "--ops", "100", "--warmup", "0",
+	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "8",
+		"--ops", "100", "--warmup", "0",
 		"--segment-bytes", "1MiB", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q")
 	if r := decode(t, code, out, errs); r.Config.Duration != 0 || r.Throughput.Ops != 100 {
 		t.Errorf("%+v", r.Throughput)
 	}
-	code, out, errs = spawn(t, "run", "--nodes", "1", "--clients", "1", "--inflight", "8", "--ops", "100", "--fault", "kill:1@1m+1s",
+	code, out, errs = spawn(t, "run", "--nodes", "1", "--clients", "1", "--inflight", "8", "--ops", "100", "--fault",
+		"kill:1@1m+1s",
 		"--segment-bytes", "1MiB", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q")
-	if r := decode(t, code, out, errs); code != exitInvalid || !strings.Contains(strings.Join(r.Validity.Reasons, " "), "faults had been injected") {
+	if r := decode(t, code, out, errs); code != exitInvalid ||
+		!strings.Contains(strings.Join(r.Validity.Reasons, " "), "faults had been injected") {
 		t.Errorf("exit %d, %+v", code, r.Validity)
 	}
 }
@@ -124,10 +131,13 @@ func TestOps(t *testing.T) {
 // keep up with --rate. Such a run measures the generator, not the cluster.
 func TestSaturatedGenerator(t *testing.T) {
 	t.Parallel()
-	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "1", "--rate", "15000", "--warmup", "0",
-		"--duration", "800ms", "--segment-bytes", "1MiB", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--format", "json", "-q")
+	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "1",
+		"--rate", "15000", "--warmup", "0",
+		"--duration", "800ms", "--segment-bytes", "1MiB", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe",
+		"--format", "json", "-q")
 	r := decode(t, code, out, errs)
-	if reasons := strings.Join(r.Validity.Reasons, " "); code != exitInvalid || r.Validity.Verdict != result.Invalid || !strings.Contains(reasons, "--rate") {
+	if reasons := strings.Join(r.Validity.Reasons, " "); code != exitInvalid || r.Validity.Verdict != result.Invalid ||
+		!strings.Contains(reasons, "--rate") {
 		t.Errorf("exit %d, %+v", code, r.Validity)
 	}
 	// Compare medians. With so few samples, a single stall of the machine would dominate both 99th percentiles.
@@ -149,7 +159,8 @@ func TestEnvironmentIsNotInherited(t *testing.T) {
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	cmd.Run()
-	if r := decode(t, cmd.ProcessState.ExitCode(), out.String(), errs.String()); r.Config.Window != 9 || r.Config.BatchDelay != int64(time.Millisecond) {
+	if r := decode(t, cmd.ProcessState.ExitCode(), out.String(), errs.String()); r.Config.Window != 9 ||
+		r.Config.BatchDelay != int64(time.Millisecond) {
 		t.Errorf("%+v", r.Config)
 	}
 }
@@ -161,7 +172,8 @@ func TestProgress(t *testing.T) {
 	args := small(t, "--cluster", "inproc", "--nodes", "1", "--format", "text", "-v")
 	args = append(args, "-q=false")
 	_, out, errs := spawn(t, args...)
-	if !strings.Contains(errs, "ops/s") || !strings.Contains(errs, "node 1 leads") || strings.ContainsAny(errs, "\r\x1b") {
+	if !strings.Contains(errs, "ops/s") || !strings.Contains(errs, "node 1 leads") ||
+		strings.ContainsAny(errs, "\r\x1b") {
 		t.Errorf("progress:\n%s", errs)
 	}
 	if !strings.Contains(out, "THROUGHPUT") || strings.Contains(out, "\x1b") {
@@ -381,19 +393,23 @@ func TestServeAndLoad(t *testing.T) {
 	peers := fmt.Sprintf("1=%s,2=%s,3=%s", addrs[0], addrs[1], addrs[2])
 	var servers []*server
 	for i := range addrs {
-		s := startServer(t, serveArgs(i+1, filepath.Join(t.TempDir(), "data"), peers, "--bootstrap", "--log-format", "json", "--pprof", "127.0.0.1:0")...)
+		s := startServer(t, serveArgs(i+1, filepath.Join(t.TempDir(), "data"), peers, "--bootstrap", "--log-format",
+			"json", "--pprof", "127.0.0.1:0")...)
 		if s.ready.Addr != addrs[i] || s.ready.PID != s.cmd.Process.Pid || s.ready.Pprof == "" {
 			t.Errorf("ready line %+v", s.ready)
 		}
 		servers = append(servers, s)
 	}
 	sendGarbage(t, addrs[0])
-	code, out, errs := spawn(t, "load", "--targets", strings.Join(addrs, ","), "--cluster-id", "7", "--clients", "2", "--inflight", "64",
+	code, out, errs := spawn(t, "load", "--targets", strings.Join(addrs, ","), "--cluster-id", "7", "--clients", "2",
+		"--inflight", "64",
 		"--rate", "1000", "--keys", "100", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")
 	if r := decode(t, code, out, errs); r.Safety.Replicas != 3 || r.Name != "load" {
 		t.Errorf("%+v", r)
 	}
-	if code, _, errs := spawn(t, "load", "--targets", addrs[0], "--cluster-id", "8", "--duration", "1s"); code != exitRuntime || !strings.Contains(errs, "--cluster-id 8: the nodes at --targets belong to another cluster") {
+	if code, _, errs := spawn(t, "load", "--targets", addrs[0], "--cluster-id", "8", "--duration",
+		"1s"); code != exitRuntime ||
+		!strings.Contains(errs, "--cluster-id 8: the nodes at --targets belong to another cluster") {
 		t.Errorf("another cluster's id: exit %d, %s", code, errs)
 	}
 	for _, s := range servers {
@@ -470,7 +486,8 @@ func TestServeRefusals(t *testing.T) {
 // that its parent has died on systems where the kernel sends no signal.
 func TestServeEndsWithParent(t *testing.T) {
 	t.Parallel()
-	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--bootstrap", "--with-parent")...)
+	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--bootstrap",
+		"--with-parent")...)
 	s.input.Close()
 	if err := s.cmd.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, s.log)
@@ -487,7 +504,8 @@ func TestProbeCommand(t *testing.T) {
 		t.Fatalf("exit %d, %v: %s", code, err, errs)
 	}
 	l := &p.Limits
-	if l.Fsync.P50 <= 0 || l.LoopbackRTT.P50 <= 0 || l.LoopbackBandwidth <= 0 || l.CRC32C <= 0 || l.Copy <= 0 || l.Pipe.OpsPerSecond <= 0 || l.Pipe.FrameBytes <= 0 {
+	if l.Fsync.P50 <= 0 || l.LoopbackRTT.P50 <= 0 || l.LoopbackBandwidth <= 0 || l.CRC32C <= 0 || l.Copy <= 0 ||
+		l.Pipe.OpsPerSecond <= 0 || l.Pipe.FrameBytes <= 0 {
 		t.Errorf("%+v", l)
 	}
 	if _, err := os.Stat(dir); err == nil {

@@ -17,7 +17,8 @@ func TestServeProcs(t *testing.T) {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
 			addr := freeAddrs(t, 1)[0]
-			s := startServerIn(t, cluster.WithProcs(os.Environ(), 6), serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap", flag)...)
+			s := startServerIn(t, cluster.WithProcs(os.Environ(), 6),
+				serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap", flag)...)
 			m, err := cluster.Nodes{Cluster: 7, Addrs: []string{s.ready.Addr}}.Metrics(context.Background(), 0, false)
 			if err != nil || m.Procs != want {
 				t.Errorf("%d threads, want %d; %v", m.Procs, want, err)

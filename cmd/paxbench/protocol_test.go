@@ -63,7 +63,8 @@ func TestProtocolCommands(t *testing.T) {
 				cmd = exec.CommandContext(ctx, "go", args[1:]...)
 				cmd.Dir = root
 			case "paxbench":
-				cmd = exec.CommandContext(ctx, program, append(args[1:], "-q", "--segment-bytes", "1MiB", "--allow-tmpfs", "--data-dir", t.TempDir())...)
+				cmd = exec.CommandContext(ctx, program,
+					append(args[1:], "-q", "--segment-bytes", "1MiB", "--allow-tmpfs", "--data-dir", t.TempDir())...)
 				cmd.Dir = t.TempDir()
 				want = "SAFETY    ok"
 				if args[1] == "scenario" {

@@ -53,7 +53,8 @@ func TestServeRecoversFromTornLog(t *testing.T) {
 	for _, s := range servers {
 		s.end(t)
 	}
-	if log := servers[1].log.String(); !strings.Contains(log, "does not vote until") || !strings.Contains(log, "healed") {
+	if log := servers[1].log.String(); !strings.Contains(log, "does not vote until") ||
+		!strings.Contains(log, "healed") {
 		t.Errorf("its log does not say what happened:\n%s", log)
 	}
 	if code, out, errs := spawn(t, "wal", "verify", dirs[1]); code != 0 || strings.Contains(out, "suspect") {
@@ -130,7 +131,8 @@ type recoveryCluster struct {
 // load runs "paxbench load" against the cluster and checks that its safety check covered all three nodes.
 func (c *recoveryCluster) load() {
 	c.t.Helper()
-	code, out, errs := spawn(c.t, "load", "--targets", strings.Join(c.addrs, ","), "--cluster-id", "7", "--clients", "2", "--rate", "500",
+	code, out, errs := spawn(c.t, "load", "--targets", strings.Join(c.addrs, ","), "--cluster-id", "7", "--clients",
+		"2", "--rate", "500",
 		"--keys", "50", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")
 	if r := decode(c.t, code, out, errs); r.Safety.Replicas != 3 {
 		c.t.Errorf("%+v", r.Safety)

@@ -124,7 +124,8 @@ func (c *refoundConfig) print(w io.Writer, p *engine.Refounding) {
 	for _, m := range p.Members.Members {
 		members = append(members, m.Node)
 	}
-	fmt.Fprintf(w, "read the directories of nodes %v; the members of cluster %d were %v\n", p.From, p.OldCluster(), members)
+	fmt.Fprintf(w, "read the directories of nodes %v; the members of cluster %d were %v\n", p.From, p.OldCluster(),
+		members)
 	for _, g := range p.Groups {
 		fmt.Fprintf(w, "group %d: slots up to %d are kept; slots up to %d are known to be chosen, and the rest only "+
 			"have votes\n", g.Group, g.Last, g.Chosen)

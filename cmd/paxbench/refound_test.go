@@ -27,7 +27,8 @@ func TestRefound(t *testing.T) {
 	c.kill(2)
 	c.kill(3)
 	refused("the answer was not yes")
-	if code, out, errs := spawn(t, append(args, "--yes")...); code != exitOK || !strings.Contains(out, "MAY BE MISSING") {
+	if code, out, errs := spawn(t, append(args, "--yes")...); code != exitOK ||
+		!strings.Contains(out, "MAY BE MISSING") {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
 	c.dirs[1], c.peers[1] = to, c.format(1)

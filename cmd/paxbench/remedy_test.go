@@ -23,13 +23,17 @@ func TestGrownClusterTornLog(t *testing.T) {
 	c.kill(1)
 	c.kill(2)
 	damageEnd(t, c.dirs[1])
-	for _, args := range [][]string{c.args(1), {"wal", "verify", c.dirs[1]}, c.args(1, "--rejoin", "--peers", c.format(1, 2, 3))} {
+	for _, args := range [][]string{c.args(1), {"wal", "verify", c.dirs[1]},
+		c.args(1, "--rejoin", "--peers", c.format(1, 2, 3))} {
 		_, out, errs := spawn(t, args...)
-		if said := out + errs; strings.Contains(said, "--accept-torn-tail") || strings.Contains(said, "once with --rejoin") || !strings.Contains(said, "replace") && !strings.Contains(said, "'paxbench members remove 1'") {
+		if said := out + errs; strings.Contains(said, "--accept-torn-tail") ||
+			strings.Contains(said, "once with --rejoin") || !strings.Contains(said, "replace") &&
+			!strings.Contains(said, "'paxbench members remove 1'") {
 			t.Errorf("%v:\n%s", args, said)
 		}
 	}
-	if code, out, errs := spawn(t, "wal", "repair", c.dirs[1], "--from", c.dirs[2], "--from", c.dirs[3]); code != exitOK || !strings.Contains(out, "ends: clean") {
+	if code, out, errs := spawn(t, "wal", "repair", c.dirs[1], "--from", c.dirs[2], "--from",
+		c.dirs[3]); code != exitOK || !strings.Contains(out, "ends: clean") {
 		t.Fatalf("wal repair: exit %d\n%s%s", code, out, errs)
 	}
 	c.start(1)

@@ -67,7 +67,8 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	}
 	own := c.Config
 	c.Config = *recorded
-	c.Name, c.DataDir, c.KeepData, c.AllowMemory, c.NoProbe, c.History = "replay", own.DataDir, own.KeepData, own.AllowMemory, own.NoProbe, own.History
+	c.Name, c.DataDir, c.KeepData, c.AllowMemory, c.NoProbe, c.History = "replay", own.DataDir, own.KeepData,
+		own.AllowMemory, own.NoProbe, own.History
 	again, stopped, err := a.runOnce(c)
 	if err != nil {
 		return err

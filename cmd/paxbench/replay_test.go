@@ -15,11 +15,15 @@ import (
 func TestReplay(t *testing.T) {
 	t.Parallel()
 	record, second := filepath.Join(t.TempDir(), "a.json"), filepath.Join(t.TempDir(), "b.json")
-	code, out, errs := spawn(t, small(t, "-o", record, "--nodes", "3", "--reads", "0.25", "--read-mode", "log", "--value-size", "list:16,64", "--value-ratio", "0.5",
-		"--dist", "zipf:0.8", "--arrival", "poisson", "--batch-bytes", "64KiB", "--batch-delay", "1ms", "--window", "9", "--compress", "s2", "--api", "call",
-		"--history-keys", "33", "--fault", "kill:follower@200ms+300ms", "--slo", "p50<1h", "--snapshot-bytes", "1MiB", "--retain-bytes", "2MiB")...)
+	code, out, errs := spawn(t, small(t, "-o", record, "--nodes", "3", "--reads", "0.25", "--read-mode", "log",
+		"--value-size", "list:16,64", "--value-ratio", "0.5",
+		"--dist", "zipf:0.8", "--arrival", "poisson", "--batch-bytes", "64KiB", "--batch-delay", "1ms", "--window", "9",
+		"--compress", "s2", "--api", "call",
+		"--history-keys", "33", "--fault", "kill:follower@200ms+300ms", "--slo", "p50<1h", "--snapshot-bytes", "1MiB",
+		"--retain-bytes", "2MiB")...)
 	decode(t, code, out, errs)
-	code, out, errs = spawn(t, "replay", record, "-o", second, "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "-q")
+	code, out, errs = spawn(t, "replay", record, "-o", second, "--data-dir", t.TempDir(), "--allow-tmpfs",
+		"--no-probe", "-q")
 	if code != exitOK && code != exitInvalid { // a busy machine can invalidate a run
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
@@ -37,13 +41,15 @@ func TestReplay(t *testing.T) {
 	if len(a.run.Faults) != 1 || len(b.run.Faults) != 1 {
 		t.Errorf("faults %+v and %+v", a.run.Faults, b.run.Faults)
 	}
-	for _, want := range []string{"recorded", "operations/s", "log bytes", "linearizable", "unavailable", "reproduced: the settings", "not reproduced: "} {
+	for _, want := range []string{"recorded", "operations/s", "log bytes", "linearizable", "unavailable",
+		"reproduced: the settings", "not reproduced: "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in:\n%s", want, out)
 		}
 	}
 	code, out, _ = call(nil, "replay", record, "--print-command")
-	if code != exitOK || !strings.Contains(out, "--fault=kill:follower@200ms+300ms") || !strings.Contains(out, "'--slo=p50<1h'") || !strings.Contains(out, "--seed=7") {
+	if code != exitOK || !strings.Contains(out, "--fault=kill:follower@200ms+300ms") ||
+		!strings.Contains(out, "'--slo=p50<1h'") || !strings.Contains(out, "--seed=7") {
 		t.Errorf("exit %d, %s", code, out)
 	}
 }
@@ -64,7 +70,8 @@ func TestReplayRefuses(t *testing.T) {
 	r.Config.Cluster = bench.Process
 	r.Config.Extra = map[string]string{"segment_bytes": "1048576", "warp_factor": "9"}
 	args, left, err := replayArgs(r)
-	if err != nil || !strings.Contains(strings.Join(args, " "), "--segment-bytes=1MiB") || len(left) != 1 || left[0] != "warp_factor=9" {
+	if err != nil || !strings.Contains(strings.Join(args, " "), "--segment-bytes=1MiB") || len(left) != 1 ||
+		left[0] != "warp_factor=9" {
 		t.Errorf("%q, %q, %v", args, left, err)
 	}
 }

@@ -62,7 +62,8 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 	fs := cmd.Flags()
 	fs.Var(&choice{value: &c.format, choices: reportFormats}, "format", "output format")
 	fs.StringVarP(&c.file, "output", "o", "", "write to this file instead of standard output")
-	fs.Var(&choice{value: &c.series, choices: result.Series}, "series", "latency distribution to write with --format hgrm")
+	fs.Var(&choice{value: &c.series, choices: result.Series}, "series",
+		"latency distribution to write with --format hgrm")
 	fs.BoolVar(&c.noColor, "no-color", false, "disable colored output")
 	return cmd
 }
@@ -87,7 +88,8 @@ func readRecords(file, name string) ([]*record, error) {
 		if len(objects) > 0 {
 			file = fmt.Sprintf("%s: record %d", file, len(objects)+1)
 		}
-		return nil, fmt.Errorf("%s: not a recorded run or experiment: %w; 'paxbench run --output FILE' records one", file, err)
+		return nil, fmt.Errorf("%s: not a recorded run or experiment: %w; 'paxbench run --output FILE' records one",
+			file, err)
 	}
 	records := make([]*record, len(objects))
 	for i, one := range objects {
@@ -141,7 +143,8 @@ func (a *app) writeRecords(w io.Writer, c *reportConfig, records []*record) erro
 		case r.experiment != nil && asPage:
 			experiments = append(experiments, report.Experiment{Name: r.name, Record: r.experiment})
 		case r.run == nil:
-			return usagef("%s: the record holds no single run, so --format %s does not apply; use %s or html", r.name, c.format, strings.Join(pageFormats, ", "))
+			return usagef("%s: the record holds no single run, so --format %s does not apply; use %s or html", r.name,
+				c.format, strings.Join(pageFormats, ", "))
 		default:
 			runs = append(runs, report.Run{Name: r.name, Result: r.run})
 		}
@@ -174,7 +177,8 @@ func recordName(files []string, i int) string {
 	short := func(file string) string { return strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)) }
 	plain := func(file string) string { return sweepSuffix.ReplaceAllString(short(file), "") }
 	name := short(files[i])
-	if alone := !slices.ContainsFunc(slices.Delete(slices.Clone(files), i, i+1), func(f string) bool { return plain(f) == plain(files[i]) }); alone {
+	if alone := !slices.ContainsFunc(slices.Delete(slices.Clone(files), i, i+1),
+		func(f string) bool { return plain(f) == plain(files[i]) }); alone {
 		return plain(files[i])
 	}
 	for k, other := range files {

@@ -24,10 +24,13 @@ func recordFile(t *testing.T, name string, histograms bool) string {
 		}
 	}
 	l := &load.Result{
-		Config: load.Config{Clients: 1, Inflight: 1, Values: load.Values{Sizes: load.FixedSize(16)}}, Started: time.Unix(1e9, 0),
-		Window: time.Second, Ops: 100, OpsPerSecond: 100, Response: h, Service: h, Lag: load.NewHistogram(), Reads: load.NewHistogram(),
+		Config:  load.Config{Clients: 1, Inflight: 1, Values: load.Values{Sizes: load.FixedSize(16)}},
+		Started: time.Unix(1e9, 0),
+		Window:  time.Second, Ops: 100, OpsPerSecond: 100, Response: h, Service: h, Lag: load.NewHistogram(),
+		Reads:  load.NewHistogram(),
 		OwnLag: load.NewHistogram(), Timeline: &load.Timeline{Width: 1e6}, Ledger: &load.Ledger{},
-		Intervals: []load.Interval{{Length: 1e9, Ops: 100, P50: h.ValueAtQuantile(50), P99: h.ValueAtQuantile(99), Max: h.Max()}},
+		Intervals: []load.Interval{{Length: 1e9, Ops: 100, P50: h.ValueAtQuantile(50), P99: h.ValueAtQuantile(99),
+			Max: h.Max()}},
 		Stretches: []load.Stretch{{Length: 1e9, Response: h}},
 	}
 	r := result.New(l, load.Limits{})
@@ -50,11 +53,14 @@ func recordFile(t *testing.T, name string, histograms bool) string {
 func TestReportFormats(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	one, two := recordFile(t, filepath.Join(dir, "one.json"), true), recordFile(t, filepath.Join(dir, "b", "one.json"), true)
+	one, two := recordFile(t, filepath.Join(dir, "one.json"), true),
+		recordFile(t, filepath.Join(dir, "b", "one.json"), true)
 	old := recordFile(t, filepath.Join(dir, "old.json"), false)
 	for format, want := range map[string]string{
-		"text": "THROUGHPUT", "json": `"schema_version": 1`, "markdown": "## paxbench", "go": "Benchmark", "html": "</html>",
-		"hgrm": "1/(1-Percentile)", "hlog": "Tag=response,1000000000.000000,", "junit": `<testcase classname="one" name="safety"`,
+		"text": "THROUGHPUT", "json": `"schema_version": 1`, "markdown": "## paxbench", "go": "Benchmark",
+		"html": "</html>",
+		"hgrm": "1/(1-Percentile)", "hlog": "Tag=response,1000000000.000000,",
+		"junit": `<testcase classname="one" name="safety"`,
 	} {
 		code, out, errs := call(nil, "report", "--format", format, one)
 		if code != exitOK || !strings.Contains(out, want) || errs != "" {
@@ -68,7 +74,8 @@ func TestReportFormats(t *testing.T) {
 		}
 	}
 	code, out, errs := call(nil, "report", "--format", "html", one, two, old)
-	if code != exitOK || !strings.Contains(out, "3 results") || !strings.Contains(out, filepath.ToSlash(filepath.Join(dir, "b", "one"))) {
+	if code != exitOK || !strings.Contains(out, "3 results") ||
+		!strings.Contains(out, filepath.ToSlash(filepath.Join(dir, "b", "one"))) {
 		t.Errorf("three files: exit %d, %s: equal names are not told apart", code, errs)
 	}
 	for _, c := range []struct {
@@ -106,7 +113,8 @@ func TestBenchmarksCommand(t *testing.T) {
 		}
 		return string(data)
 	}
-	if text := make(); !strings.Contains(text, "](results/plots/nodes-throughput.svg)") || !strings.Contains(text, "(results/runs.md#cluster-size)") {
+	if text := make(); !strings.Contains(text, "](results/plots/nodes-throughput.svg)") ||
+		!strings.Contains(text, "(results/runs.md#cluster-size)") {
 		t.Errorf("got %s", text)
 	}
 	if _, err := os.Stat(filepath.Join(results, "plots", "nodes-throughput.svg")); err != nil {
@@ -117,10 +125,12 @@ func TestBenchmarksCommand(t *testing.T) {
 		t.Errorf("%v, %s", err, text)
 	}
 	one, err := os.ReadFile(record)
-	if err := errors.Join(err, os.WriteFile(filepath.Join(results, "two.json"), bytes.Repeat(one, 2), 0o644)); err != nil {
+	if err := errors.Join(err, os.WriteFile(filepath.Join(results, "two.json"), bytes.Repeat(one, 2),
+		0o644)); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := call(nil, "benchmarks", results, "-o", document); code != exitRuntime || !strings.Contains(errs, "two.json: there are 2 records") {
+	if code, _, errs := call(nil, "benchmarks", results, "-o", document); code != exitRuntime ||
+		!strings.Contains(errs, "two.json: there are 2 records") {
 		t.Errorf("a file of two records: exit %d, %s", code, errs)
 	}
 	if err := errors.Join(os.Remove(record), os.Remove(filepath.Join(results, "two.json"))); err != nil {
@@ -135,7 +145,8 @@ func TestBenchmarksCommand(t *testing.T) {
 	if _, err := os.Stat(details); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the page of all runs is left: %v", err)
 	}
-	if code, _, errs := call(nil, "benchmarks", filepath.Join(dir, "none")); code != exitUsage || !strings.Contains(errs, "not a directory") {
+	if code, _, errs := call(nil, "benchmarks", filepath.Join(dir, "none")); code != exitUsage ||
+		!strings.Contains(errs, "not a directory") {
 		t.Errorf("exit %d, %s", code, errs)
 	}
 }
@@ -167,11 +178,13 @@ func TestReportReadsJoinedRecords(t *testing.T) {
 	for _, c := range []struct{ format, file, twice string }{
 		{"go", both, "\nBenchmark"}, {"junit", both, `<testsuite name="both (`}, {"text", sweeps, "paxbench sweep"},
 	} {
-		if code, out, errs := call(nil, "report", "--format", c.format, c.file); code != exitOK || strings.Count(out, c.twice) != 2 {
+		if code, out, errs := call(nil, "report", "--format", c.format, c.file); code != exitOK ||
+			strings.Count(out, c.twice) != 2 {
 			t.Errorf("%s: exit %d, %s; want %q twice in\n%s", c.format, code, errs, c.twice, out)
 		}
 	}
-	if code, _, errs := call(nil, "report", "--format", "hgrm", both); code != exitUsage || !strings.Contains(errs, "there are 2") {
+	if code, _, errs := call(nil, "report", "--format", "hgrm", both); code != exitUsage ||
+		!strings.Contains(errs, "there are 2") {
 		t.Errorf("hgrm: exit %d, %s", code, errs)
 	}
 	if code, _, errs := call(nil, "replay", both); code == exitOK || !strings.Contains(errs, "holds 2 records") {
@@ -196,14 +209,17 @@ func TestWrongInputFiles(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "wrong.json")
-		err := errors.Join(os.WriteFile(file, []byte(c.text), 0o644), os.Truncate(file, max(c.size, int64(len(c.text)))))
+		err := errors.Join(os.WriteFile(file, []byte(c.text), 0o644),
+			os.Truncate(file, max(c.size, int64(len(c.text)))))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, args := range [][]string{
-			{"report", file}, {"replay", file}, {"compare", dir, dir}, {"benchmarks", dir, "-o", filepath.Join(dir, "B.md")},
+			{"report", file}, {"replay", file}, {"compare", dir, dir},
+			{"benchmarks", dir, "-o", filepath.Join(dir, "B.md")},
 		} {
-			if code, _, errs := call(nil, args...); code == exitOK || !strings.Contains(errs, "wrong.json") || !strings.Contains(errs, c.want) {
+			if code, _, errs := call(nil, args...); code == exitOK || !strings.Contains(errs, "wrong.json") ||
+				!strings.Contains(errs, c.want) {
 				t.Errorf("%s: exit %d, want the file name and %q in: %s", args[0], code, c.want, errs)
 			}
 		}

@@ -19,7 +19,8 @@ import (
 // drops to a twentieth. Otherwise, on a slow machine, the log could grow faster than a node can catch up.
 func (c *memberCluster) loadAt(rate float64) *ledger {
 	c.t.Helper()
-	cl, err := client.Dial(c.t.Context(), client.Config{Addrs: slices.Collect(maps.Values(c.addrs)), Cluster: 7, TLS: c.clientTLS(), Timeout: time.Minute})
+	cl, err := client.Dial(c.t.Context(), client.Config{Addrs: slices.Collect(maps.Values(c.addrs)), Cluster: 7,
+		TLS: c.clientTLS(), Timeout: time.Minute})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -97,7 +98,8 @@ func TestRollingRestartAndReplacement(t *testing.T) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		took, acked := time.Since(began).Seconds(), len(l.acked)-before
-		t.Logf("%s of nodes %v: %d writes in %.1f s, %.0f a second; longest gap %v", name, order, acked, took, float64(acked)/took, l.gap.Round(time.Millisecond))
+		t.Logf("%s of nodes %v: %d writes in %.1f s, %.0f a second; longest gap %v", name, order, acked, took,
+			float64(acked)/took, l.gap.Round(time.Millisecond))
 	}
 	restart := func(id wire.NodeID) {
 		c.servers[id].end(t)

@@ -80,7 +80,8 @@ func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 	engineFlags(fs, &c.Engine)
 	loadFlags(fs, &c.Load)
 	generatorsFlag(fs, c)
-	fs.Var(&repeated[cluster.Fault]{kind: "fault", value: &c.Faults, parse: cluster.ParseFault, continues: faultContinues}, "fault",
+	fs.Var(&repeated[cluster.Fault]{kind: "fault", value: &c.Faults, parse: cluster.ParseFault,
+		continues: faultContinues}, "fault",
 		"fault to inject, as in kill:leader@10s+5s (repeatable); the form is "+
 			"kind[:target][:name=value,...]@at+duration (see 'paxbench help faults')")
 	sloFlag(fs, c)
@@ -193,7 +194,8 @@ func runError(err error) error {
 var verdictCodes = map[string]int{
 	result.Violated: exitViolated, compare.Regression: exitRegression,
 	result.Missed: exitSLO, experiment.None: exitSLO, experiment.NotRecovered: exitSLO,
-	result.Invalid: exitInvalid, compare.Inconclusive: exitInvalid, experiment.Generator: exitInvalid, experiment.Busy: exitInvalid, experiment.NotShown: exitInvalid,
+	result.Invalid: exitInvalid, compare.Inconclusive: exitInvalid, experiment.Generator: exitInvalid,
+	experiment.Busy: exitInvalid, experiment.NotShown: exitInvalid,
 	experiment.Failed: exitRuntime,
 }
 

@@ -103,5 +103,6 @@ func words(line string) ([]string, error) {
 // plainEnv returns environ without the PAXBENCH_ variables. Child processes receive those settings as arguments
 // instead.
 func plainEnv(environ []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return strings.HasPrefix(entry, envPrefix) })
+	return slices.DeleteFunc(slices.Clone(environ),
+		func(entry string) bool { return strings.HasPrefix(entry, envPrefix) })
 }

@@ -34,7 +34,8 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 	fs := c.fs
 	fs.IntVar(&p.Rounds, "rounds", 0, "number of faults to inject in a row; 0 for the scenario's default")
 	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
-		p.Name, p.Chosen, p.Modes = fs.Arg(0), func(to *bench.Config) { copySettings(fs, to) }, []string{"multi", "basic"}
+		p.Name, p.Chosen, p.Modes = fs.Arg(0), func(to *bench.Config) { copySettings(fs, to) },
+			[]string{"multi", "basic"}
 		if fs.Changed("mode") {
 			p.Modes = []string{c.Engine.Mode}
 		}

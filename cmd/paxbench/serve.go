@@ -199,7 +199,8 @@ func (c *serveConfig) checkJoin() error {
 	last := slices.Max(slices.Collect(maps.Keys(c.peers)))
 	switch {
 	case c.rejoin:
-		return usagef("--rejoin only recovers initial members; a node with --join must be replaced: %s", replaceRemedy(wire.NodeID(c.node)))
+		return usagef("--rejoin only recovers initial members; a node with --join must be replaced: %s",
+			replaceRemedy(wire.NodeID(c.node)))
 	case c.settings.Mode != "multi" || c.settings.Learn != "one":
 		return usagef("--join: in mode %s with --learn %s the members are fixed; the cluster has to run with --mode "+
 			"multi --learn one", c.settings.Mode, c.settings.Learn)
@@ -233,8 +234,11 @@ func serve(a *app, c *serveConfig) error {
 		runtime.GOMAXPROCS(c.procs)
 	}
 	nc := cluster.NodeConfig{
-		Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID), Listen: c.listen, Peers: c.peers, PeerAddrs: c.peerAddrs,
-		Dir: c.dir, Bootstrap: c.bootstrap || c.start == startAlone, AcceptTornTail: c.acceptTorn, Rejoin: c.rejoin, Join: c.join, Unattended: c.start != "",
+		Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID), Listen: c.listen, Peers: c.peers,
+		PeerAddrs: c.peerAddrs,
+		Dir:       c.dir, Bootstrap: c.bootstrap || c.start == startAlone, AcceptTornTail: c.acceptTorn,
+		Rejoin: c.rejoin,
+		Join:   c.join, Unattended: c.start != "",
 		Settings: c.settings, Prefer: wire.NodeID(c.prefer), TLS: c.tls, PlainToo: c.plainToo,
 	}
 	if c.withDisk {
@@ -364,7 +368,8 @@ func explainOpen(err error, c *serveConfig) error {
 	case errors.As(err, &torn):
 		hint = tornTailRemedy(situation(), c.dir)
 	case errors.As(err, &corrupt):
-		hint = fmt.Sprintf("'paxbench wal verify %s' shows the damage; the node must not run on this log: %s", c.dir, corruptLogRemedy(situation(), c.dir))
+		hint = fmt.Sprintf("'paxbench wal verify %s' shows the damage; the node must not run on this log: %s", c.dir,
+			corruptLogRemedy(situation(), c.dir))
 	case errors.Is(err, engine.ErrStandingDamaged):
 		hint = standingFileRemedy(situation())
 	case errors.Is(err, syscall.ENOTDIR):

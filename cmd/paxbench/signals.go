@@ -57,7 +57,8 @@ func (a *app) signals() (ctx context.Context, stop <-chan struct{}, release func
 		}
 		close(stopping)
 		drain(caught, repeatedWithin)
-		a.warnf("%s: ending the load; checks and report follow within %s. Once more ends everything at once.", first, bench.EndLimit)
+		a.warnf("%s: ending the load; checks and report follow within %s. Once more ends everything at once.", first,
+			bench.EndLimit)
 		// A second SIGHUP does not count as a second signal, because the shell and the kernel each send one when a
 		// terminal closes.
 		select {

@@ -53,7 +53,8 @@ func TestReportAfterSignal(t *testing.T) {
 				t.Error("not marked partial")
 			}
 			for _, name := range []string{"generator", "node1", "node2", "node3"} {
-				if profile, err := os.ReadFile(filepath.Join(profiles, name+".pprof")); err != nil || len(profile) == 0 {
+				if profile, err := os.ReadFile(filepath.Join(profiles, name+".pprof")); err != nil ||
+					len(profile) == 0 {
 					t.Errorf("partial profile: %d bytes, %v", len(profile), err)
 				}
 			}
@@ -65,12 +66,14 @@ func TestReportAfterSignal(t *testing.T) {
 // supervisor follows SIGTERM with SIGKILL, which would lose the measurements.
 func TestSignalWithHungNodes(t *testing.T) {
 	t.Parallel()
-	for name, more := range map[string][]string{"profile": {"--profile", t.TempDir()}, "generators": {"--generators", "2"}} {
+	for name, more := range map[string][]string{"profile": {"--profile", t.TempDir()},
+		"generators": {"--generators", "2"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cmd, out, children, _ := startLongRun(t, small(t, append(more, "--duration", "60s", "-q=false")...)...)
 			for _, pid := range children {
-				if text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err == nil && strings.Contains(string(text), "serve") {
+				if text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err == nil &&
+					strings.Contains(string(text), "serve") {
 					syscall.Kill(pid, syscall.SIGSTOP)
 				}
 			}
@@ -79,7 +82,8 @@ func TestSignalWithHungNodes(t *testing.T) {
 			cmd.Wait()
 			took := time.Since(begun)
 			r, err := result.Decode(strings.NewReader(out.String()))
-			if err != nil || !r.Partial || r.Safety.Verdict != result.Unchecked || r.Throughput.Ops == 0 || cmd.ProcessState.ExitCode() != exitInterrupted {
+			if err != nil || !r.Partial || r.Safety.Verdict != result.Unchecked || r.Throughput.Ops == 0 ||
+				cmd.ProcessState.ExitCode() != exitInterrupted {
 				t.Errorf("%v, %v: %.300s", cmd.ProcessState, err, out)
 			}
 			t.Logf("it took %s", took)
@@ -95,7 +99,8 @@ func TestSignalWithHungNodes(t *testing.T) {
 // client receives the partial profile.
 func TestServeEndsWhileProfiled(t *testing.T) {
 	t.Parallel()
-	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--bootstrap", "--pprof", "127.0.0.1:0")...)
+	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0], "--bootstrap",
+		"--pprof", "127.0.0.1:0")...)
 	get := func(seconds int) (int, int) {
 		answer, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", s.ready.Pprof, seconds))
 		if err != nil {

@@ -116,7 +116,8 @@ func (a *app) simOne(c *simConfig) error {
 		o.Trace = func(line string) { fmt.Fprintln(a.stdout(), line) }
 	}
 	r := sim.Run(o)
-	fmt.Fprintf(a.stdout(), "seed %d: %v\n%d events, %v simulated, trace %016x\n%v\n", r.Seed, r.Knobs, r.Events, r.SimTime.Round(time.Millisecond), r.Hash, r.Counts)
+	fmt.Fprintf(a.stdout(), "seed %d: %v\n%d events, %v simulated, trace %016x\n%v\n", r.Seed, r.Knobs, r.Events,
+		r.SimTime.Round(time.Millisecond), r.Hash, r.Counts)
 	return a.simVerdict(c, r.Violation, !c.trace)
 }
 
@@ -131,7 +132,8 @@ func (a *app) simMany(c *simConfig) error {
 	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	fmt.Fprintf(a.stderr(), "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
-	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers, Most: c.maxViolations, Stop: stop}
+	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers,
+		Most: c.maxViolations, Stop: stop}
 	reported := map[uint64]bool{}
 	b.Progress = func(s *sim.Summary) {
 		for _, v := range s.Found {
@@ -150,7 +152,8 @@ func (a *app) simMany(c *simConfig) error {
 	}
 	s := b.Run()
 	fmt.Fprintf(a.stdout(), "%d schedules, %d events, %v simulated in %v: %.0f schedules/s on %d workers\n%v\n",
-		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers, s.Counts)
+		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers,
+		s.Counts)
 	if len(s.Found) > 1 {
 		for _, v := range s.Found[1:] {
 			fmt.Fprintf(a.stdout(), "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))
@@ -160,10 +163,13 @@ func (a *app) simMany(c *simConfig) error {
 		return err
 	}
 	if s.Schedules < c.seeds && len(s.Missing) == 0 {
-		fmt.Fprintf(a.stdout(), "to continue: %s sim --seed %d --seeds %d\n", invocation(), s.Next, c.seed+c.seeds-s.Next)
+		fmt.Fprintf(a.stdout(), "to continue: %s sim --seed %d --seeds %d\n", invocation(), s.Next,
+			c.seed+c.seeds-s.Next)
 	}
 	if len(s.Missing) > 0 && s.Schedules >= 1000 {
-		return &codeError{exitInvalid, fmt.Errorf("the harness is broken: %d schedules produced no event of these kinds: %q", s.Schedules, s.Missing)}
+		return &codeError{exitInvalid,
+			fmt.Errorf("the harness is broken: %d schedules produced no event of these kinds: %q", s.Schedules,
+				s.Missing)}
 	}
 	if s.Schedules < c.seeds {
 		return &codeError{exitInterrupted, nil}

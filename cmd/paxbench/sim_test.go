@@ -29,7 +29,8 @@ func TestSimCommand(t *testing.T) {
 		{"sim 7", exitUsage, ""},
 	} {
 		var out, errs strings.Builder
-		if code := execute(&app{in: strings.NewReader(""), out: &out, err: &errs}, strings.Fields(c.args)); code != c.code {
+		if code := execute(&app{in: strings.NewReader(""), out: &out, err: &errs},
+			strings.Fields(c.args)); code != c.code {
 			t.Errorf("%s: exit %d, want %d: %s", c.args, code, c.code, errs.String())
 		}
 		if !strings.Contains(out.String(), c.want) {

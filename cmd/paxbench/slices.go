@@ -58,7 +58,8 @@ func sliceRequests(ctx context.Context, r io.Reader) <-chan struct{} {
 // checkSlices validates --slices and --slice.
 func checkSlices(slices int, length time.Duration) error {
 	if slices < 0 || slices > 0 && length < 50*time.Millisecond {
-		return fmt.Errorf("--slices %d --slice %s: use --slices 0 for full runs, or slices of at least 50ms", slices, length)
+		return fmt.Errorf("--slices %d --slice %s: use --slices 0 for full runs, or slices of at least 50ms",
+			slices, length)
 	}
 	return nil
 }

@@ -167,7 +167,8 @@ func expandHome(path string) (string, error) {
 		}
 		return home + path[1:], nil
 	case hasSlash && strings.HasPrefix(first, "~"):
-		return "", fmt.Errorf("only ~/ is expanded, not %s/; give the full path, or ./%s for a literal name", first, path)
+		return "", fmt.Errorf("only ~/ is expanded, not %s/; give the full path, or ./%s for a literal name",
+			first, path)
 	}
 	return path, nil
 }

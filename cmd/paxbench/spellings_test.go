@@ -29,12 +29,14 @@ func TestSpellings(t *testing.T) {
 	t.Setenv("HOME", "/home/me")
 	const rejected = ""
 	for _, c := range []struct{ flag, typed, want string }{
-		{"no-probe", "yes", "true"}, {"no-probe", "On", "true"}, {"no-probe", "no", "false"}, {"no-probe", "maybe", rejected},
+		{"no-probe", "yes", "true"}, {"no-probe", "On", "true"}, {"no-probe", "no", "false"},
+		{"no-probe", "maybe", rejected},
 		{"reads", "95%", "0.95"}, {"reads", "0.7 %", "0.007"}, {"reads", "0,95", rejected}, {"rate", "95%", rejected},
 		{"keys", "1e6", "1000000"}, {"keys", "2.5E3", "2500"}, {"keys", "3.0", "3"}, {"keys", "1.5", rejected},
 		{"keys", "1.000", rejected}, {"keys", "1e30", rejected}, {"seed", "9.007199254740993e15", "9007199254740993"},
 		{"duration", "10 s", "10s"}, {"duration", "1d", "24h0m0s"}, {"duration", "1 0s", rejected},
-		{"data-dir", "~/bench", "/home/me/bench"}, {"output", "~/r.json", "/home/me/r.json"}, {"profile", "a/~", "'a/~'"},
+		{"data-dir", "~/bench", "/home/me/bench"}, {"output", "~/r.json", "/home/me/r.json"},
+		{"profile", "a/~", "'a/~'"},
 		{"data-dir", "~you/bench", rejected},
 		{"fault", "slow-link:all:latency=5ms,jitter=2ms@1s+1s", "['slow-link:all:latency=5ms,jitter=2ms@1s+1s']"},
 	} {
@@ -61,7 +63,8 @@ func TestListSpellings(t *testing.T) {
 			"fault: ['slow-link:latency=5ms,jitter=2ms@1s+1s', 'kill@3s+1s']"},
 		{"run", "PAXBENCH_FAULT=", "", "fault: [] # environment"},
 		{"run", "PAXBENCH_SLO=p50<1ms,p99<5ms", "", "slo: ['p50<1ms', 'p99<5ms']"},
-		{"sweep", "PAXBENCH_VARY=fsync=never,interval=1ms,nodes=1,3", "", "vary: ['fsync=never,interval=1ms', 'nodes=1,3']"},
+		{"sweep", "PAXBENCH_VARY=fsync=never,interval=1ms,nodes=1,3", "",
+			"vary: ['fsync=never,interval=1ms', 'nodes=1,3']"},
 		{"status", "", "targets:\n  - 127.0.0.1:1\n  - 127.0.0.1:2\n", "targets: '127.0.0.1:1,127.0.0.1:2'"},
 		{"compare", "", "gate: [p50, p99]\n", "gate: 'p50,p99'"},
 	} {
@@ -119,7 +122,8 @@ func TestConfigLimits(t *testing.T) {
 		"long key":    {strings.Repeat("k", 10_000) + ": 1\n", "unknown setting"},
 	} {
 		code, _, errs := call(nil, "run", "--print-config", "--config", tempConfig(t, c.text))
-		if code != exitUsage || !strings.Contains(errs, c.want) || !strings.Contains(errs, "settings.yaml") || len(errs) > 500 {
+		if code != exitUsage || !strings.Contains(errs, c.want) || !strings.Contains(errs, "settings.yaml") ||
+			len(errs) > 500 {
 			t.Errorf("%s: exit %d, want %q in: %.600s", name, code, c.want, errs)
 		}
 	}
@@ -132,7 +136,8 @@ func TestBackupEntryLimit(t *testing.T) {
 	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: backupEndEntry, Size: 1 << 32}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, _, err := unpackBackup(&archive, t.TempDir()); err == nil || !strings.Contains(err.Error(), "limit of 1 MiB") {
+	if _, _, _, err := unpackBackup(&archive, t.TempDir()); err == nil ||
+		!strings.Contains(err.Error(), "limit of 1 MiB") {
 		t.Errorf("got error %v, want the size limit", err)
 	}
 }

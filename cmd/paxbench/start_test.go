@@ -60,7 +60,8 @@ func TestServeStartAuto(t *testing.T) {
 	}
 
 	alone := serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+freeAddrs(t, 1)[0])
-	if code, _, errs := spawn(t, append(alone, "--start", "auto")...); code != exitRuntime || !strings.Contains(errs, "start it with --start alone") {
+	if code, _, errs := spawn(t, append(alone, "--start", "auto")...); code != exitRuntime ||
+		!strings.Contains(errs, "start it with --start alone") {
 		t.Errorf("a cluster of one with an empty directory: exit %d\n%s", code, errs)
 	}
 	for range 2 {

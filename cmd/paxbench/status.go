@@ -153,7 +153,8 @@ func (a *app) status(c *statusConfig) error {
 func (c *statusConfig) show(w io.Writer, answer *statusAnswer, failed error) error {
 	if c.format == "json" {
 		if failed != nil {
-			return jsonEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(), "cluster": c.clusterID, "error": failed.Error()})
+			return jsonEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(), "cluster": c.clusterID,
+				"error": failed.Error()})
 		}
 		e := jsonEncoder(w)
 		if c.watch == 0 {
@@ -189,7 +190,8 @@ const recheckDelay = time.Second
 func (c *statusConfig) poll(ctx context.Context) (*statusAnswer, error) {
 	found, err := c.nodes.Find(ctx)
 	if err == nil {
-		if leader, answers := found.Leader(); leader != 0 && (!answers || !majority(found)) || len(leaderless(found.Members)) > 0 {
+		if leader, answers := found.Leader(); leader != 0 && (!answers || !majority(found)) ||
+			len(leaderless(found.Members)) > 0 {
 			select {
 			case <-time.After(recheckDelay):
 			case <-ctx.Done():
@@ -227,7 +229,8 @@ func (c *statusConfig) adminTLS() string {
 
 // diagnose derives the cluster's state from its members' answers.
 func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
-	s := &statusAnswer{SchemaVersion: 1, Time: time.Now(), Cluster: wire.ClusterID(c.clusterID), Notes: found.Notes, tls: c.adminTLS()}
+	s := &statusAnswer{SchemaVersion: 1, Time: time.Now(), Cluster: wire.ClusterID(c.clusterID), Notes: found.Notes,
+		tls: c.adminTLS()}
 	leader, reached := found.Leader()
 	s.Leader = leader
 	chosen := wire.Slot(0)

@@ -99,13 +99,16 @@ func (s *statusAnswer) groupFindings() (all []finding) {
 		return nil
 	}
 	if n := len(g.Leaderless); n > 0 && s.Leader != 0 {
-		all = append(all, finding{What: fmt.Sprintf("%s without a leader: their keys cannot be written", groupList(g.Leaderless)),
+		all = append(all, finding{What: fmt.Sprintf("%s without a leader: their keys cannot be written",
+			groupList(g.Leaderless)),
 			Do: "check again in a second: an election may be in progress. If there is still no leader, fix the " +
 				"problems listed below"})
 	}
 	for _, id := range g.Fewer {
-		all = append(all, finding{Node: id, What: fmt.Sprintf("node %d was bootstrapped with fewer groups than the others, and does not vote in the rest", id),
-			Do: fmt.Sprintf("replace it with a new node with --groups %d: 'paxbench members add', then 'remove'", g.Count)})
+		all = append(all, finding{Node: id,
+			What: fmt.Sprintf("node %d was bootstrapped with fewer groups than the others, and does not vote in the rest", id),
+			Do: fmt.Sprintf("replace it with a new node with --groups %d: 'paxbench members add', then 'remove'",
+				g.Count)})
 	}
 	if len(g.Unfinished) > 0 {
 		all = append(all, finding{What: fmt.Sprintf("%s configured with different members than the rest: a membership "+

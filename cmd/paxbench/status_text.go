@@ -37,7 +37,8 @@ func (s *statusAnswer) text() string {
 	case propose > 1:
 		leads = fmt.Sprintf("%d nodes propose", propose)
 	}
-	state := map[string]string{stateOK: "nothing needs attention", stateAttention: "it works, but something needs attention", stateNoWrites: "IT ACCEPTS NO WRITES"}[s.State]
+	state := map[string]string{stateOK: "nothing needs attention",
+		stateAttention: "it works, but something needs attention", stateNoWrites: "IT ACCEPTS NO WRITES"}[s.State]
 	fmt.Fprintf(&b, "cluster %d: %s; %d of %d members answer; %s\n\n", s.Cluster, leads, answer, len(s.Members), state)
 	t := table.Table{
 		Head: []string{"NODE", "ADDRESS", "ROLE", "BUILD", "UP", "APPLIED", "LAG", "SNAPSHOT", "LOG", "DISK FREE"},
@@ -88,7 +89,8 @@ func (m *statusMember) cells() []string {
 	if s.DiskSize > 0 {
 		free = fmt.Sprintf("%s of %s", bytes(s.DiskFree), bytes(s.DiskSize))
 	}
-	return []string{id, m.Addr, s.Role, cmp.Or(s.Version, "-"), uptime(s.UptimeNanos), count(uint64(s.Applied)), count(uint64(m.Lag)), snapshot, bytes(s.LogDiskBytes), free}
+	return []string{id, m.Addr, s.Role, cmp.Or(s.Version, "-"), uptime(s.UptimeNanos), count(uint64(s.Applied)),
+		count(uint64(m.Lag)), snapshot, bytes(s.LogDiskBytes), free}
 }
 
 // uptime formats a duration in a single unit, such as 5m or 3d.

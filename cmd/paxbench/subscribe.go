@@ -78,7 +78,8 @@ func (a *app) subscribe(c *subscribeConfig) error {
 	if err != nil {
 		return err
 	}
-	node := client.NodeConfig{Addr: c.node, Cluster: wire.ClusterID(c.clusterID), Group: wire.GroupID(c.group), TLS: own}
+	node := client.NodeConfig{Addr: c.node, Cluster: wire.ClusterID(c.clusterID), Group: wire.GroupID(c.group),
+		TLS: own}
 	n, err := node.Dial(ctx)
 	if err != nil {
 		return fmt.Errorf("--node %s: %s", c.node, cluster.Why(err))

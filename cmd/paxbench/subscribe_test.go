@@ -44,7 +44,8 @@ type listener struct {
 // listen starts a process that subscribes to the node at addr, beginning at slot from.
 func listen(t *testing.T, addr string, from wire.Slot) *listener {
 	t.Helper()
-	l := &listener{t: t, cmd: exec.Command(program, "subscribe", "--node", addr, "--cluster-id", "7", "--from", strconv.Itoa(int(from)), "--format", "json")}
+	l := &listener{t: t, cmd: exec.Command(program, "subscribe", "--node", addr, "--cluster-id", "7", "--from",
+		strconv.Itoa(int(from)), "--format", "json")}
 	out, err := l.cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -106,8 +107,10 @@ func TestBroadcastToProcesses(t *testing.T) {
 	}
 	load := func(ops, size, seed int) {
 		t.Helper()
-		code, out, errs := spawn(t, "load", "--targets", strings.Join(addrs, ","), "--cluster-id", "7", "--clients", "3", "--inflight", "32", "--keys", "50",
-			"--value-size", strconv.Itoa(size), "--warmup", "0", "--ops", strconv.Itoa(ops), "--seed", strconv.Itoa(seed), "--format", "json", "-q")
+		code, out, errs := spawn(t, "load", "--targets", strings.Join(addrs, ","), "--cluster-id", "7", "--clients",
+			"3", "--inflight", "32", "--keys", "50",
+			"--value-size", strconv.Itoa(size), "--warmup", "0", "--ops", strconv.Itoa(ops), "--seed",
+			strconv.Itoa(seed), "--format", "json", "-q")
 		decode(t, code, out, errs)
 	}
 	all := make([]*listener, 3)
@@ -168,7 +171,8 @@ func TestBroadcastToProcesses(t *testing.T) {
 	headed := listen(t, addrs[0], 1)
 	headed.next()
 	headed.out.Close()
-	if err := headed.cmd.Wait(); headed.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGPIPE || headed.errs.Len() > 0 {
+	if err := headed.cmd.Wait(); headed.cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGPIPE ||
+		headed.errs.Len() > 0 {
 		t.Errorf("a subscriber without a reader: %v, %s", err, headed.errs.String())
 	}
 
@@ -191,8 +195,10 @@ func TestBroadcastToProcesses(t *testing.T) {
 			t.Fatalf("node %d delivered %d messages, node 1 %d", i+2, len(l.got), len(all[0].got))
 		}
 		for k, d := range l.got {
-			if e := all[0].got[k]; d.Slot != e.Slot || d.Session != e.Session || d.Seq != e.Seq || !bytes.Equal(d.Command, e.Command) {
-				t.Fatalf("message %d is %d/%d in slot %d at node %d, and %d/%d in slot %d at node 1", k, d.Session, d.Seq, d.Slot, i+2, e.Session, e.Seq, e.Slot)
+			if e := all[0].got[k]; d.Slot != e.Slot || d.Session != e.Session || d.Seq != e.Seq ||
+				!bytes.Equal(d.Command, e.Command) {
+				t.Fatalf("message %d is %d/%d in slot %d at node %d, and %d/%d in slot %d at node 1", k, d.Session,
+					d.Seq, d.Slot, i+2, e.Session, e.Seq, e.Slot)
 			}
 		}
 	}
@@ -203,13 +209,15 @@ func TestBroadcastToProcesses(t *testing.T) {
 func TestSubscribeToTrimmedLog(t *testing.T) {
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
-	startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap", "--snapshot-bytes", "1MiB", "--retain-bytes", "1B")...)
+	startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap", "--snapshot-bytes",
+		"1MiB", "--retain-bytes", "1B")...)
 	subscribe := func(args ...string) (int, string, string) {
 		return spawn(t, append([]string{"subscribe", "--node", addr, "--cluster-id", "7", "--count", "1"}, args...)...)
 	}
 	trimmed := ""
 	for range 20 { // write until a snapshot has trimmed the log
-		code, out, errs := spawn(t, "load", "--targets", addr, "--cluster-id", "7", "--clients", "1", "--inflight", "32", "--keys", "50",
+		code, out, errs := spawn(t, "load", "--targets", addr, "--cluster-id", "7", "--clients", "1", "--inflight",
+			"32", "--keys", "50",
 			"--value-size", "1024", "--warmup", "0s", "--ops", "3000", "--format", "json", "-q")
 		decode(t, code, out, errs)
 		if code, _, trimmed = subscribe("--from", "1"); code != exitOK {
@@ -219,7 +227,8 @@ func TestSubscribeToTrimmedLog(t *testing.T) {
 	if !strings.Contains(trimmed, "no longer has slot 1,") || !strings.Contains(trimmed, "--from") {
 		t.Fatalf("from slot 1: %q", trimmed)
 	}
-	if code, out, errs := subscribe(); code != exitOK || strings.Count(out, "\n") != 1 || !strings.Contains(errs, "starting at that slot") {
+	if code, out, errs := subscribe(); code != exitOK || strings.Count(out, "\n") != 1 ||
+		!strings.Contains(errs, "starting at that slot") {
 		t.Errorf("without --from: exit %d, %q, %s", code, out, errs)
 	}
 }
@@ -234,7 +243,8 @@ func TestSubscribeRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	cl, err := cluster.Start(t.Context(), cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
+	cl, err := cluster.Start(t.Context(),
+		cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -245,7 +255,8 @@ func TestSubscribeRefusals(t *testing.T) {
 		"--cluster-id 9: ":                 {"--node", node, "--cluster-id", "9"},
 		"--group 3: ":                      {"--node", node, "--cluster-id", id, "--group", "3"},
 	} {
-		if code, _, errs := call(nil, append([]string{"subscribe", "--count", "1"}, args...)...); code != exitRuntime || !strings.Contains(errs, want) {
+		if code, _, errs := call(nil, append([]string{"subscribe", "--count", "1"}, args...)...); code != exitRuntime ||
+			!strings.Contains(errs, want) {
 			t.Errorf("exit %d, %q is not in: %s", code, want, errs)
 		}
 	}

@@ -78,7 +78,8 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	known, _, _ := parseSettings(nil)
 	for i, axis := range c.axes {
 		if known.Lookup(axis.Name) == nil || !canVary(axis.Name) {
-			return nil, usagef("--vary %s: not a setting of a run%s", axis.Name, didYouMean(axis.Name, settingNames(known)))
+			return nil, usagef("--vary %s: not a setting of a run%s", axis.Name,
+				didYouMean(axis.Name, settingNames(known)))
 		}
 		if err := normalizeAxis(known, &c.axes[i]); err != nil {
 			return nil, err

@@ -20,7 +20,8 @@ func TestMoveToTLS(t *testing.T) {
 	t.Parallel()
 	c := founders(t, 3, 3)
 	certificates := filepath.Join(t.TempDir(), "certs")
-	if code, out, errs := spawn(t, "cert", "--dir", certificates, "--nodes", "3", "--valid", "876000h"); code != exitOK || strings.Count(out, "\n") != 6 {
+	if code, out, errs := spawn(t, "cert", "--dir", certificates, "--nodes", "3", "--valid",
+		"876000h"); code != exitOK || strings.Count(out, "\n") != 6 {
 		t.Fatalf("cert: exit %d\n%s%s", code, out, errs)
 	}
 	as := func(name string) []string { return []string{"--tls", filepath.Join(certificates, name)} }
@@ -39,7 +40,8 @@ func TestMoveToTLS(t *testing.T) {
 	targets := []string{"--targets", strings.Join(slices.Collect(maps.Values(c.addrs)), ","), "--cluster-id", "7"}
 	measured := make(chan func(), 1)
 	go func() {
-		args := slices.Concat([]string{"load"}, targets, as("client-write"), []string{"--clients", "2", "--rate", "500", "--keys", "50", "--generators", "2", "--warmup", "100ms", "--duration", "4s", "--format", "json", "-q"})
+		args := slices.Concat([]string{"load"}, targets, as("client-write"), []string{"--clients", "2", "--rate", "500",
+			"--keys", "50", "--generators", "2", "--warmup", "100ms", "--duration", "4s", "--format", "json", "-q"})
 		code, out, errs := spawn(t, args...)
 		measured <- func() { decode(t, code, out, errs) }
 	}()
@@ -78,12 +80,15 @@ func TestMoveToTLS(t *testing.T) {
 		t.Errorf("a client that may read: exit %d\n%s", code, text)
 	}
 	for _, server := range c.servers {
-		if code, text := members(append(as("client-write"), "remove", "3")...); code != exitRuntime || !strings.Contains(text, "needs a client certificate with role admin") || !strings.Contains(text, "not done") {
+		if code, text := members(append(as("client-write"), "remove", "3")...); code != exitRuntime ||
+			!strings.Contains(text, "needs a client certificate with role admin") ||
+			!strings.Contains(text, "not done") {
 			t.Errorf("a client that may write: exit %d\n%s\n%s", code, text, server.log)
 		}
 		// Transfer to node 4, which does not exist. If the target were already the leader, the command would succeed
 		// without sending a request.
-		code, _, errs := spawn(t, slices.Concat([]string{"transfer", "--to", "4", "--timeout", "10m"}, targets, as("client-write"))...)
+		code, _, errs := spawn(t, slices.Concat([]string{"transfer", "--to", "4", "--timeout", "10m"}, targets,
+			as("client-write"))...)
 		if code != exitRuntime || !strings.Contains(errs, "role admin") { // must fail at once, without retrying
 			t.Errorf("leadership transfer by a client with the write role: exit %d\n%s", code, errs)
 		}
@@ -94,7 +99,8 @@ func TestMoveToTLS(t *testing.T) {
 // TestRunEncrypted checks that a run with --encrypt succeeds and that its record shows the setting.
 func TestRunEncrypted(t *testing.T) {
 	t.Parallel()
-	code, out, errs := spawn(t, "run", "--encrypt", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe", "--clients", "2", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")
+	code, out, errs := spawn(t, "run", "--encrypt", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe",
+		"--clients", "2", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")
 	if r := decode(t, code, out, errs); r.Config.Extra["encrypt"] != "true" {
 		t.Errorf("settings: %+v", r.Config.Extra)
 	}

@@ -17,7 +17,8 @@ func TestTransfer(t *testing.T) {
 	l := c.load()
 	l.goesOn(t)
 	args := func(to any) []string {
-		return []string{"transfer", "--to", fmt.Sprint(to), "--targets", c.addrs[1] + "," + c.addrs[2], "--cluster-id", "7", "--timeout", "10m"}
+		return []string{"transfer", "--to", fmt.Sprint(to), "--targets", c.addrs[1] + "," + c.addrs[2], "--cluster-id",
+			"7", "--timeout", "10m"}
 	}
 	from := c.waitLeader().Leader
 	to := from%3 + 1

@@ -60,7 +60,8 @@ func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	modes := [][]string{{"--mode", "multi"}}
 	if *upgradeLong {
-		modes = append(modes, []string{"--lease", "200ms"}, []string{"--mode", "basic"}, []string{"--mode", "fast"}, []string{"--auxiliary", "3"}, []string{"--compress", "s2"})
+		modes = append(modes, []string{"--lease", "200ms"}, []string{"--mode", "basic"}, []string{"--mode", "fast"},
+			[]string{"--auxiliary", "3"}, []string{"--compress", "s2"})
 	}
 	commits := testrelease.Commits
 	if *upgradeLong {
@@ -104,7 +105,8 @@ func TestUpgrade(t *testing.T) {
 // loadOld runs the released build's load generator against the cluster, including its audit.
 func (c *upgradeCluster) loadOld() {
 	c.t.Helper()
-	cmd := exec.Command(c.old, "load", "--targets", strings.Join(slices.Collect(maps.Values(c.addrs)), ","), "--cluster-id", "7", "--clients", "2", "--rate", "500",
+	cmd := exec.Command(c.old, "load", "--targets", strings.Join(slices.Collect(maps.Values(c.addrs)), ","),
+		"--cluster-id", "7", "--clients", "2", "--rate", "500",
 		"--keys", "50", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.Env = &out, &errs, plainEnv(os.Environ())

@@ -163,12 +163,17 @@ func TestUsageErrors(t *testing.T) {
 		{"serve --node 1 --cluster-id 7 --peers 1=a:1 --data-dir x --listen a:http", "port must be a number"},
 		{"serve --node 1 --cluster-id 7 --peers 1=a:1 --data-dir x --pprof here", "--pprof"},
 		{"serve --node 4 --cluster-id 7 --peers 4=d:4 --data-dir x --join", "at least one existing member"},
-		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4,5=e:5 --data-dir x --join --bootstrap", "node 4 is not above node 5"},
-		{"serve --node 4 --cluster-id 7 --peers 1=a:1,2=b:2,4=d:4 --data-dir x --join --rejoin", "'paxbench members remove 4'"},
-		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4 --data-dir x --join --mode basic", "in mode basic with --learn one the members are fixed"},
-		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4 --data-dir x --join --learn all", "--mode multi --learn one"},
+		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4,5=e:5 --data-dir x --join --bootstrap",
+			"node 4 is not above node 5"},
+		{"serve --node 4 --cluster-id 7 --peers 1=a:1,2=b:2,4=d:4 --data-dir x --join --rejoin",
+			"'paxbench members remove 4'"},
+		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4 --data-dir x --join --mode basic",
+			"in mode basic with --learn one the members are fixed"},
+		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4 --data-dir x --join --learn all",
+			"--mode multi --learn one"},
 		{"serve --node 4 --cluster-id 7 --peers 1=a:1,4=d:4 --join", "serve needs --data-dir"},
-		{"serve --node 1 --cluster-id 7 --peers 1=a:1,2=b:2 --data-dir x --start auto --bootstrap", "leave out --bootstrap"},
+		{"serve --node 1 --cluster-id 7 --peers 1=a:1,2=b:2 --data-dir x --start auto --bootstrap",
+			"leave out --bootstrap"},
 		{"serve --node 1 --cluster-id 7 --peers 1=a:1,2=b:2 --data-dir x --start alone", "use --start auto"},
 		{"members", "members needs --targets"},
 		{"members move", "needs one node, N=HOST:PORT"},
@@ -196,7 +201,8 @@ func TestUsageErrors(t *testing.T) {
 		{"wal repair", "needs a node's data directory"},
 		{"wal repair . --from /nonexistent", "no such file or directory"},
 		{"wal repair . .", "one log at a time"},
-		{"status --targets 127.0.0.1:1 --cluster-id 7 --tls nope", "--tls nope: open nope.crt: no such file or directory; 'paxbench cert' makes certificates"},
+		{"status --targets 127.0.0.1:1 --cluster-id 7 --tls nope",
+			"--tls nope: open nope.crt: no such file or directory; 'paxbench cert' makes certificates"},
 		{"status --watch 5s", "write --watch=5s"},
 		{"refound data/1", `takes no argument, got "data/1"`},
 		{"backup", "backup needs --targets"},
@@ -251,7 +257,8 @@ func TestPrecedence(t *testing.T) {
 	if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	env := []string{"PAXBENCH_CLIENTS=8", "PAXBENCH_WINDOW=6", "PAXBENCH_CONFIG=" + config, "PAXBENCH_CLEINTS=3", "HOME=/"}
+	env := []string{"PAXBENCH_CLIENTS=8", "PAXBENCH_WINDOW=6", "PAXBENCH_CONFIG=" + config, "PAXBENCH_CLEINTS=3",
+		"HOME=/"}
 	code, out, errs := call(env, "run", "--window", "5", "--print-config")
 	if code != exitOK {
 		t.Fatalf("exit %d: %s", code, errs)
@@ -292,17 +299,22 @@ func TestPrecedence(t *testing.T) {
 func TestKubernetesVariables(t *testing.T) {
 	t.Parallel()
 	var env []string
-	for _, service := range []string{"PAXBENCH", "PAXBENCH_NODE", "PAXBENCH_NODE_0", "PAXBENCH_DATA_DIR", "PAXBENCH_SERVICE"} {
-		env = append(env, service+"_SERVICE_HOST=10.0.0.1", service+"_SERVICE_PORT=7001", service+"_SERVICE_PORT_CLIENTS=7001", service+"_PORT=tcp://10.0.0.1:7001")
+	for _, service := range []string{"PAXBENCH", "PAXBENCH_NODE", "PAXBENCH_NODE_0", "PAXBENCH_DATA_DIR",
+		"PAXBENCH_SERVICE"} {
+		env = append(env, service+"_SERVICE_HOST=10.0.0.1", service+"_SERVICE_PORT=7001",
+			service+"_SERVICE_PORT_CLIENTS=7001", service+"_PORT=tcp://10.0.0.1:7001")
 		for _, port := range []string{"_PORT_7001_TCP", "_PORT_53_UDP", "_PORT_9_SCTP"} {
-			env = append(env, service+port+"=tcp://10.0.0.1:7001", service+port+"_PROTO=tcp", service+port+"_PORT=7001", service+port+"_ADDR=10.0.0.1")
+			env = append(env, service+port+"=tcp://10.0.0.1:7001", service+port+"_PROTO=tcp", service+port+"_PORT=7001",
+				service+port+"_ADDR=10.0.0.1")
 		}
 	}
 	if code, _, errs := call(env, "version"); code != exitOK || errs != "" {
 		t.Errorf("exit %d: %s", code, errs)
 	}
-	code, out, errs := call(append(env, "PAXBENCH_PORT=7001", "PAXBENCH_WINDOWS=8", "PAXBENCH_WINDOW=9"), "run", "--print-config")
-	if code != exitOK || strings.Count(errs, "\n") != 2 || !strings.Contains(errs, "PAXBENCH_PORT is ignored") || !strings.Contains(errs, "PAXBENCH_WINDOWS is ignored") || !strings.Contains(out, "window: 9 #") {
+	code, out, errs := call(append(env, "PAXBENCH_PORT=7001", "PAXBENCH_WINDOWS=8", "PAXBENCH_WINDOW=9"), "run",
+		"--print-config")
+	if code != exitOK || strings.Count(errs, "\n") != 2 || !strings.Contains(errs, "PAXBENCH_PORT is ignored") ||
+		!strings.Contains(errs, "PAXBENCH_WINDOWS is ignored") || !strings.Contains(out, "window: 9 #") {
 		t.Errorf("exit %d, mistyped settings beside them: %s", code, errs)
 	}
 }
@@ -324,9 +336,12 @@ func TestForeignFiles(t *testing.T) {
 	}
 	run := string(record)
 	for name, c := range map[string]struct{ text, line, want string }{
-		"settings with a mark": {"\ufeffwindow: 9 # default\r\ndata-dir: é\r\n", "run --print-config --config", "data-dir: 'é' # file"},
-		"settings in UTF-16":   {wide("window: 9\r\ndata-dir: é\r\n"), "run --print-config --config", "data-dir: 'é' # file"},
-		"settings in Latin 1":  {"window: 9\ndata-dir: \xe9\n", "run --print-config --config", "line 2: byte 0xE9 is not UTF-8"},
+		"settings with a mark": {"\ufeffwindow: 9 # default\r\ndata-dir: é\r\n", "run --print-config --config",
+			"data-dir: 'é' # file"},
+		"settings in UTF-16": {wide("window: 9\r\ndata-dir: é\r\n"), "run --print-config --config",
+			"data-dir: 'é' # file"},
+		"settings in Latin 1": {"window: 9\ndata-dir: \xe9\n", "run --print-config --config",
+			"line 2: byte 0xE9 is not UTF-8"},
 		"a record with a mark": {"\ufeff" + run, "report", "THROUGHPUT"},
 		"a record in UTF-16":   {wide(run), "report", "THROUGHPUT"},
 		"a record that is not": {"\xe9", "report", "is not UTF-8"},
@@ -336,7 +351,8 @@ func TestForeignFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		code, out, errs := call(nil, append(strings.Fields(c.line), path)...)
-		if refused := strings.Contains(c.want, "UTF-8"); (code == exitOK) == refused || !strings.Contains(out+errs, c.want) {
+		if refused := strings.Contains(c.want, "UTF-8"); (code == exitOK) == refused ||
+			!strings.Contains(out+errs, c.want) {
 			t.Errorf("%s: exit %d, no %q: %.300s%s", name, code, c.want, out, errs)
 		}
 		if strings.Contains(c.want, "UTF-8") && !strings.Contains(errs, path) {
@@ -372,7 +388,8 @@ func TestEnvironment(t *testing.T) {
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	code, out, _ := call(nil)
-	for _, want := range []string{"run", "serve", "load", "probe", "wal", "report", "version", "members", "130 interrupted"} {
+	for _, want := range []string{"run", "serve", "load", "probe", "wal", "report", "version", "members",
+		"130 interrupted"} {
 		if code != exitOK || !strings.Contains(out, want) {
 			t.Errorf("exit %d, no %q in:\n%s", code, want, out)
 		}
@@ -380,7 +397,8 @@ func TestHelp(t *testing.T) {
 	if strings.Contains(out, "pipe-peer") {
 		t.Error("the hidden command shows")
 	}
-	if code, out, _ = call(nil, "help", "faults"); code != exitOK || !strings.Contains(out, "stall-fsync:leader@at+duration") {
+	if code, out, _ = call(nil, "help", "faults"); code != exitOK ||
+		!strings.Contains(out, "stall-fsync:leader@at+duration") {
 		t.Errorf("help faults: exit %d\n%s", code, out)
 	}
 	if code, out, _ = call(nil, "run", "--help"); code != exitOK || !strings.Contains(out, "kill:leader@5s+5s") {

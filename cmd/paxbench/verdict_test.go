@@ -23,7 +23,8 @@ func TestVerdictCode(t *testing.T) {
 		{result.OK, result.Unchecked, result.Invalid, false, false, exitInvalid},
 		{result.OK, result.Unchecked, result.Valid, false, false, exitSLO},
 	} {
-		r := &result.Result{Safety: result.Safety{Verdict: c.safety, Linearizable: c.linearizable}, Validity: result.Validity{Verdict: c.validity}, SLOs: []result.SLO{{Met: c.met}}}
+		r := &result.Result{Safety: result.Safety{Verdict: c.safety, Linearizable: c.linearizable},
+			Validity: result.Validity{Verdict: c.validity}, SLOs: []result.SLO{{Met: c.met}}}
 		if got := exitCode(verdictCode(r.Outcome(), c.interrupted), true); got != c.want {
 			t.Errorf("%+v: exit %d", c, got)
 		}
@@ -40,8 +41,10 @@ func TestVerdictCode(t *testing.T) {
 func TestDidYouMean(t *testing.T) {
 	known := []string{"nodes", "inflight", "batch-bytes", "batch-delay"}
 	for typed, want := range map[string]string{
-		"node": `; did you mean "nodes"?`, "ndoes": `; did you mean "nodes"?`, "batch-byte": `; did you mean "batch-bytes"?`,
-		"in-flight": `; did you mean "inflight"?`, "batch": `; did you mean "batch-bytes" or "batch-delay"?`, "xyzzyplughfoo": "",
+		"node": `; did you mean "nodes"?`, "ndoes": `; did you mean "nodes"?`,
+		"batch-byte": `; did you mean "batch-bytes"?`,
+		"in-flight":  `; did you mean "inflight"?`, "batch": `; did you mean "batch-bytes" or "batch-delay"?`,
+		"xyzzyplughfoo": "",
 	} {
 		if got := didYouMean(typed, known); got != want {
 			t.Errorf("%s: %q, want %q", typed, got, want)

@@ -101,21 +101,25 @@ func verifyFile(file string, limit time.Duration) (*bench.Judged, error) {
 func (a *app) printVerdict(file string, j *bench.Judged, format string) error {
 	if format == "json" {
 		return jsonEncoder(a.out).Encode(map[string]any{
-			"file": file, "verdict": j.Verdict(), "head": j.Head, "tail": j.Tail, "by_slot": j.Slots, "by_key": j.Keys, "took_ns": j.Took,
+			"file": file, "verdict": j.Verdict(), "head": j.Head, "tail": j.Tail, "by_slot": j.Slots, "by_key": j.Keys,
+			"took_ns": j.Took,
 		})
 	}
 	s, k := j.Slots, j.Keys
 	fmt.Fprintf(a.stdout(), "%s: %s\n", file, j.Verdict())
 	fmt.Fprintf(a.stdout(), "  recorded  %s, seed %d, %s: %d calls, with full operations for %d of %d keys\n",
 		j.Head.Started.Format(time.DateTime), j.Head.Seed, j.Head.SM, j.Tail.Calls, j.Head.Sampled, j.Head.Keys)
-	fmt.Fprintf(a.stdout(), "  by slot   %d calls in order, %d operations on %d keys re-executed: %d violations\n", s.Calls, s.Ops, s.Keys, s.Violations)
-	fmt.Fprintf(a.stdout(), "  by key    %d operations, %d keys decided by porcupine, %d undecided: %d violations\n", k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
+	fmt.Fprintf(a.stdout(), "  by slot   %d calls in order, %d operations on %d keys re-executed: %d violations\n",
+		s.Calls, s.Ops, s.Keys, s.Violations)
+	fmt.Fprintf(a.stdout(), "  by key    %d operations, %d keys decided by porcupine, %d undecided: %d violations\n",
+		k.Ops, k.Keys, k.Undecided+k.Untried, k.Violations)
 	if s.Stale > 0 {
 		fmt.Fprintf(a.stdout(), "  stale     %d stale reads, each checked against the slot that it names; %d missed "+
 			"an earlier acknowledged write\n", s.Stale, s.Behind)
 	}
 	if j.Tail.Cut != history.Never {
-		fmt.Fprintf(a.stdout(), "  note      operations sent after %v are not checked: the recording was full\n", time.Duration(j.Tail.Cut))
+		fmt.Fprintf(a.stdout(), "  note      operations sent after %v are not checked: the recording was full\n",
+			time.Duration(j.Tail.Cut))
 	}
 	if n := j.Tail.Dropped + uint64(j.Skipped); n > 0 {
 		fmt.Fprintf(a.stdout(), "  note      %d calls are missing from the history\n", n)

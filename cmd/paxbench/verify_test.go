@@ -26,7 +26,8 @@ func writeTestHistory(t *testing.T, n int, wrong bool) string {
 		if wrong && i == int64(n)-1 {
 			op.Version = 1
 		}
-		buf.Add(&history.Call{Invoke: i * 1000, Return: i*1000 + 900, Session: 1 << 16, First: uint64(i + 1), Count: 1, Slot: uint64(i + 2), Ops: []history.Op{op}})
+		buf.Add(&history.Call{Invoke: i * 1000, Return: i*1000 + 900, Session: 1 << 16, First: uint64(i + 1), Count: 1,
+			Slot: uint64(i + 2), Ops: []history.Op{op}})
 	}
 	buf.Flush()
 	if _, err := w.Close(); err != nil {
@@ -43,14 +44,17 @@ func writeTestHistory(t *testing.T, n int, wrong bool) string {
 // usage error.
 func TestVerify(t *testing.T) {
 	good, bad := writeTestHistory(t, 50, false), writeTestHistory(t, 50, true)
-	if code, out, errs := call(nil, "verify", good); code != exitOK || !strings.Contains(out, good+": ok") || !strings.Contains(out, "50 calls in order") || errs != "" {
+	if code, out, errs := call(nil, "verify", good); code != exitOK || !strings.Contains(out, good+": ok") ||
+		!strings.Contains(out, "50 calls in order") || errs != "" {
 		t.Errorf("good: exit %d, %s%s", code, out, errs)
 	}
 	code, out, _ := call(nil, "verify", good, bad)
-	if code != exitViolated || !strings.Contains(out, bad+": violated") || !strings.Contains(out, "key k00000000: put 49 = (ok, version 1)") || !strings.Contains(out, "slot 51.0") {
+	if code != exitViolated || !strings.Contains(out, bad+": violated") ||
+		!strings.Contains(out, "key k00000000: put 49 = (ok, version 1)") || !strings.Contains(out, "slot 51.0") {
 		t.Errorf("bad: exit %d, %s", code, out)
 	}
-	if code, out, _ := call(nil, "verify", "--format", "json", bad); code != exitViolated || !strings.Contains(out, `"verdict":"violated"`) {
+	if code, out, _ := call(nil, "verify", "--format", "json", bad); code != exitViolated ||
+		!strings.Contains(out, `"verdict":"violated"`) {
 		t.Errorf("bad as JSON: exit %d, %s", code, out)
 	}
 	whole, err := os.ReadFile(good)
@@ -61,7 +65,8 @@ func TestVerify(t *testing.T) {
 	if err := os.WriteFile(cut, whole[:len(whole)-7], 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := call(nil, "verify", cut); code != exitRuntime || !strings.Contains(errs, "offset") || !strings.Contains(errs, cut) {
+	if code, _, errs := call(nil, "verify", cut); code != exitRuntime || !strings.Contains(errs, "offset") ||
+		!strings.Contains(errs, cut) {
 		t.Errorf("cut: exit %d, %s", code, errs)
 	}
 	for _, args := range [][]string{{"verify"}, {"verify", filepath.Join(t.TempDir(), "none")}} {

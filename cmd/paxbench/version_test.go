@@ -33,7 +33,8 @@ func TestVersion(t *testing.T) {
 func TestErrorsNameTheProgramOnce(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{
-		"--xyzzy", "-z", "xyzzy", "run xyzzy", "run --xyzzy", "run --nodes", "version xyzzy", "probe xyzzy", "wal --xyzzy", "sim xyzzy", "help xyzzy", "scenario", "compare a b c",
+		"--xyzzy", "-z", "xyzzy", "run xyzzy", "run --xyzzy", "run --nodes", "version xyzzy", "probe xyzzy",
+		"wal --xyzzy", "sim xyzzy", "help xyzzy", "scenario", "compare a b c",
 	} {
 		code, _, errs := call(nil, strings.Fields(line)...)
 		first, _, _ := strings.Cut(errs, "\n")

@@ -112,11 +112,13 @@ func (a *app) inspect(dir string, records bool, format string) error {
 		}
 		return err
 	}
-	fmt.Fprintf(a.stdout(), "%s: log of node %d of cluster %d, members %v\n", report.Dir, report.Identity.Node, report.Identity.Cluster, report.Identity.Members)
+	fmt.Fprintf(a.stdout(), "%s: log of node %d of cluster %d, members %v\n", report.Dir, report.Identity.Node,
+		report.Identity.Cluster, report.Identity.Members)
 	table := tabwriter.NewWriter(a.stdout(), 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "segment\tused\tof\tLSN\tgroups\trecords\tslots\tkinds")
 	for _, s := range report.Segments {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d..%d\t%d\t%d\t%s\t%s\n", filepath.Base(s.File), load.FormatBytes(s.Used), load.FormatBytes(s.Size),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d..%d\t%d\t%d\t%s\t%s\n", filepath.Base(s.File), load.FormatBytes(s.Used),
+			load.FormatBytes(s.Size),
 			s.First, s.Last, s.Groups, s.Records, slotsText(s.Slots), kindsText(s.Kinds))
 	}
 	if failed := table.Flush(); failed != nil {

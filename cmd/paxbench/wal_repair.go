@@ -29,7 +29,8 @@ The replaced files are kept with the suffix .lost. Snapshots are not repaired.`,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
 			a.begin()
 			if len(dirs) > 1 {
-				return usagef("%s repairs one log at a time; give the other nodes' directories with --from", cmd.CommandPath())
+				return usagef("%s repairs one log at a time; give the other nodes' directories with --from",
+					cmd.CommandPath())
 			}
 			if err := needDirs(cmd, append(dirs, from...)); err != nil {
 				return err

@@ -50,14 +50,16 @@ func TestDamagedLog(t *testing.T) {
 		if err := os.WriteFile(file, damaged, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if code, out, errs := call(nil, "wal", "verify", dir); code != exitRuntime || !strings.Contains(errs, filepath.Base(file)) {
+		if code, out, errs := call(nil, "wal", "verify", dir); code != exitRuntime ||
+			!strings.Contains(errs, filepath.Base(file)) {
 			t.Errorf("%s: wal verify: exit %d, %s%s", name, code, out, errs)
 		}
 		id := strings.TrimSpace(clusterOf(t, record, dir))
 		node := serveArgs(1, dir, "1="+freeAddrs(t, 1)[0])
 		node[4] = id
 		code, _, errs := spawn(t, node...)
-		if code != exitRuntime || !strings.Contains(errs, filepath.Base(file)) || !strings.Contains(errs, "wal verify") {
+		if code != exitRuntime || !strings.Contains(errs, filepath.Base(file)) ||
+			!strings.Contains(errs, "wal verify") {
 			t.Errorf("%s: serve: exit %d, %s", name, code, errs)
 		}
 	}

@@ -32,13 +32,15 @@ func TestServeRepair(t *testing.T) {
 	}
 	for i, dir := range dirs {
 		code, _, errs := spawn(t, serveArgs(i+1, dir, peers)...)
-		if code == 0 || !strings.Contains(errs, "offset") || !strings.Contains(errs, "wal repair") || !strings.Contains(errs, "--rejoin") {
+		if code == 0 || !strings.Contains(errs, "offset") || !strings.Contains(errs, "wal repair") ||
+			!strings.Contains(errs, "--rejoin") {
 			t.Fatalf("node %d: refused with exit %d:\n%s", i+1, code, errs)
 		}
 	}
 	for i, dir := range dirs {
 		args := []string{"wal", "repair", dir, "--from", dirs[(i+1)%3], "--from", dirs[(i+2)%3]}
-		if code, out, errs := spawn(t, append(args, "--dry-run")...); code != 0 || !strings.Contains(out, "nothing was written") {
+		if code, out, errs := spawn(t, append(args, "--dry-run")...); code != 0 ||
+			!strings.Contains(out, "nothing was written") {
 			t.Fatalf("node %d, dry run: exit %d\n%s%s", i+1, code, out, errs)
 		}
 		code, out, errs := spawn(t, args...)
@@ -75,7 +77,8 @@ func TestServeRepair(t *testing.T) {
 			t.Fatalf("no leader: %v", roles)
 		}
 	}
-	if code, _, errs := spawn(t, "wal", "repair", dirs[0], "--from", dirs[1]); code == 0 || !strings.Contains(errs, "in use by process") {
+	if code, _, errs := spawn(t, "wal", "repair", dirs[0], "--from", dirs[1]); code == 0 ||
+		!strings.Contains(errs, "in use by process") {
 		t.Errorf("repair of a running node: exit %d\n%s", code, errs)
 	}
 	c.load()
@@ -99,7 +102,8 @@ func votesIn(t *testing.T, dir string) map[string]bool {
 	all := map[string]bool{}
 	_, err := wal.Inspect(filepath.Join(dir, "wal"), func(e *wal.Entry) error {
 		if r := &e.Record; r.Kind == wire.KindAccept || r.Kind == wire.KindLearn {
-			all[fmt.Sprintf("%d %d %v %x", r.Group, r.Slot, r.Ballot, r.Frame.Bytes()[wire.HeaderSize-4:wire.HeaderSize])] = true
+			all[fmt.Sprintf("%d %d %v %x", r.Group, r.Slot, r.Ballot,
+				r.Frame.Bytes()[wire.HeaderSize-4:wire.HeaderSize])] = true
 		}
 		return nil
 	})

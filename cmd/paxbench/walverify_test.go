@@ -38,10 +38,11 @@ func nodeDir(t *testing.T) (dir, file string, offsets []int64) {
 		err = os.Mkdir(filepath.Join(dir, "snap"), 0o755)
 	}
 	if err == nil {
-		_, _, err = snapshot.Write(nil, filepath.Join(dir, "snap"), snapshot.Meta{Cluster: 7, Group: 1, Slot: 5}, func(w io.Writer) error {
-			_, err := w.Write([]byte("state"))
-			return err
-		})
+		_, _, err = snapshot.Write(nil, filepath.Join(dir, "snap"), snapshot.Meta{Cluster: 7, Group: 1, Slot: 5},
+			func(w io.Writer) error {
+				_, err := w.Write([]byte("state"))
+				return err
+			})
 	}
 	if err == nil {
 		_, err = wal.Inspect(filepath.Join(dir, "wal"), func(e *wal.Entry) error {
@@ -78,8 +79,10 @@ func TestWALVerify(t *testing.T) {
 	}{
 		{"intact", file, func(p []byte) []byte { return p }, exitOK, -1, "ends: clean"},
 		{"a bit of a record", file, flip(offsets[4] + 20), exitRuntime, offsets[4] / sector * sector, "is corrupt"},
-		{"a bit of a group's header", file, flip(offsets[4]/sector*sector + 17), exitRuntime, offsets[4] / sector * sector, "is corrupt"},
-		{"a sector zeroed", file, zero(offsets[4]/sector*sector, offsets[5]/sector*sector), exitRuntime, offsets[4] / sector * sector, "is corrupt"},
+		{"a bit of a group's header", file, flip(offsets[4]/sector*sector + 17), exitRuntime,
+			offsets[4] / sector * sector, "is corrupt"},
+		{"a sector zeroed", file, zero(offsets[4]/sector*sector, offsets[5]/sector*sector), exitRuntime,
+			offsets[4] / sector * sector, "is corrupt"},
 		{"the segment's header", file, flip(40), exitRuntime, 0, "is corrupt"},
 		{"cut in half", file, func(p []byte) []byte { return p[:len(p)/2] }, exitRuntime, 1 << 15, "is corrupt"},
 		{"the identity", identity, flip(20), exitRuntime, 0, "is corrupt"},
@@ -101,7 +104,8 @@ func TestWALVerify(t *testing.T) {
 		if code != test.code || !strings.Contains(said, test.says) ||
 			test.code != exitOK && !strings.Contains(errs, test.file) ||
 			test.at >= 0 && !strings.Contains(said, fmt.Sprintf("at offset %d:", test.at)) {
-			t.Errorf("%s: exit %d, want %d with %q and offset %d of %s\n%s%s", test.name, code, test.code, test.says, test.at, test.file, out, errs)
+			t.Errorf("%s: exit %d, want %d with %q and offset %d of %s\n%s%s", test.name, code, test.code, test.says,
+				test.at, test.file, out, errs)
 		}
 		if now, err := os.ReadFile(test.file); err != nil || string(now) != string(damaged) {
 			t.Errorf("%s: verify changed the file (%v)", test.name, err)
@@ -113,7 +117,8 @@ func TestWALVerify(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := call(nil, "wal", "verify", dir); code != exitRuntime || !strings.Contains(errs, filepath.Join(dir, "wal")) {
+	if code, _, errs := call(nil, "wal", "verify", dir); code != exitRuntime ||
+		!strings.Contains(errs, filepath.Join(dir, "wal")) {
 		t.Errorf("segment lost: exit %d, %s", code, errs)
 	}
 }

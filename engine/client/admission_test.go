@@ -46,7 +46,8 @@ func TestAdmission(t *testing.T) {
 	if a.limit != 1 || a.open(1) || !a.open(0) {
 		t.Errorf("limit %v, want one block", a.limit)
 	}
-	if !a.tooLate(ms(1000), 1, 0) || !a.tooLate(ms(1000), 0, 1) || a.tooLate(ms(1000), 0, 0) || a.tooLate(ms(3000), 1, 1) {
+	if !a.tooLate(ms(1000), 1, 0) || !a.tooLate(ms(1000), 0, 1) || a.tooLate(ms(1000), 0, 0) ||
+		a.tooLate(ms(3000), 1, 1) {
 		t.Errorf("replies take %v: want a block with 1 s left to be too late unless it is the only one, "+
 			"and a block with 3 s left to be sent", time.Duration(a.reply))
 	}
@@ -89,7 +90,8 @@ func TestMaxWaitIsSent(t *testing.T) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	sent := f.maxWait[len(f.maxWait)-2:]
-	if most := uint64(7500 * time.Millisecond); sent[0] > most || sent[0] < most/2 || sent[1] >= sent[0] || sent[1] == 0 {
+	if most := uint64(7500 * time.Millisecond); sent[0] > most || sent[0] < most/2 || sent[1] >= sent[0] ||
+		sent[1] == 0 {
 		t.Errorf("allowed queueing times are %v with a 10 s timeout, want 3/4 of the remaining time", sent)
 	}
 	if f.executed["a"] != 1 {
@@ -276,7 +278,8 @@ func TestTimedOutBlockStaysInFlight(t *testing.T) {
 			continue
 		}
 		<-next
-		eventually(t, "the client stops waiting for the lost reply", func() bool { <-submit(); return c.Stats().Blocks > sent })
+		eventually(t, "the client stops waiting for the lost reply",
+			func() bool { <-submit(); return c.Stats().Blocks > sent })
 	}
 }
 
@@ -395,7 +398,8 @@ func recoverFromOverload(t *testing.T, deep bool, clients int) {
 	wait.Wait()
 	during, given := done.Load(), refused.Load()
 	if served := log.count(); !deep && (during < int64(served)*3/4 || given == 0 || unknown.Load() > int64(served)/5) {
-		t.Errorf("in the overload: %d executed, %d answered, %d refused, %d unknown", served, during, given, unknown.Load())
+		t.Errorf("in the overload: %d executed, %d answered, %d refused, %d unknown", served, during, given,
+			unknown.Load())
 	}
 	resent := uint64(0)
 	for _, c := range all {

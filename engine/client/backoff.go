@@ -23,7 +23,8 @@ const (
 // atCapacity reports whether err means that a node rejected the connection because it cannot serve more clients.
 func atCapacity(err error) bool {
 	var d *transport.DeniedError
-	return errors.As(err, &d) && (d.Reason == transport.RejectTotal || d.Reason == transport.RejectAddress || d.Reason == transport.RejectFiles)
+	return errors.As(err, &d) && (d.Reason == transport.RejectTotal || d.Reason == transport.RejectAddress ||
+		d.Reason == transport.RejectFiles)
 }
 
 // noteAtCapacity extends the backoff for addr if err, which ended a connection, means that the node is at capacity.

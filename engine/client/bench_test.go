@@ -27,7 +27,8 @@ func (e *echo) Frame(f *wire.Buffer) {
 	switch h.Kind {
 	case wire.KindPropose:
 		request, _, blk, _ := wire.DecodePropose(f.Bytes())
-		r := wire.Reply{Request: request, Empty: true, Slot: 1, Session: blk.Session(), First: blk.First(), Count: uint32(blk.Count())}
+		r := wire.Reply{Request: request, Empty: true, Slot: 1, Session: blk.Session(), First: blk.First(),
+			Count: uint32(blk.Count())}
 		if r.Session == 0 {
 			r.Session = wire.NewSessionID(1, 0)
 		}

@@ -202,7 +202,8 @@ func (r *blockRing) find(id uint64) *block {
 // remove removes the block with the given ID, and advances the head past all removed blocks.
 func (r *blockRing) remove(id uint64) {
 	if r.find(id) == nil {
-		panic(fmt.Sprintf("BUG: client: block %d completed twice; the ring holds %d blocks starting at %d", id, r.count, r.base))
+		panic(fmt.Sprintf("BUG: client: block %d completed twice; the ring holds %d blocks starting at %d", id, r.count,
+			r.base))
 	}
 	r.slots[(r.head+int(id-r.base))&(len(r.slots)-1)] = nil
 	for r.count > 0 && r.at(0) == nil {

@@ -45,7 +45,8 @@ func TestLargeResultsArrive(t *testing.T) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }
 	})
 	cl, ctx := c.dial(), context.Background()
-	for _, x := range []struct{ count, size int }{{1000, 16 << 10}, {20000, 0}, {1000, 16 << 10}, {20000, 1}, {60, 512 << 10}, {2, 7 << 20}} {
+	for _, x := range []struct{ count, size int }{{1000, 16 << 10}, {20000, 0}, {1000, 16 << 10}, {20000, 1},
+		{60, 512 << 10}, {2, 7 << 20}} {
 		errs := make(chan error, x.count)
 		for range x.count {
 			go func() {

@@ -49,7 +49,8 @@ func TestConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 	if ok, _, _ := x.check(t, f); ok != 4000 {
 		t.Fatalf("%d of 4000 done", ok)
 	}
-	if s := c.Stats(); s.Commands != 4400 || s.Blocks == 0 || s.Blocks > 4400 || s.Resends != 0 || s.Sessions != 1 || s.Attaches != 1 || s.Searches != 1 {
+	if s := c.Stats(); s.Commands != 4400 || s.Blocks == 0 || s.Blocks > 4400 || s.Resends != 0 || s.Sessions != 1 ||
+		s.Attaches != 1 || s.Searches != 1 {
 		t.Fatalf("%+v", s)
 	}
 }
@@ -70,7 +71,8 @@ func TestSubmitKeepsBlocksIntact(t *testing.T) {
 		done := make(chan struct{})
 		err := c.Submit(b, BlockDoneFunc(func(r *BlockResult) {
 			defer close(done)
-			if r.Err != nil || r.Count != n || r.First != next || r.Session != c.Session() || r.Slot == 0 || r.DoneNanos < r.SentNanos || r.SentNanos == 0 {
+			if r.Err != nil || r.Count != n || r.First != next || r.Session != c.Session() || r.Slot == 0 ||
+				r.DoneNanos < r.SentNanos || r.SentNanos == 0 {
 				t.Errorf("%+v", *r)
 			}
 			for i := range n {
@@ -116,7 +118,8 @@ func TestBlockLimits(t *testing.T) {
 	}
 	largest := strings.Repeat("x", wire.CommandBytesMax)
 	mustDo(t, c, largest)
-	if _, err := c.Do(context.Background(), append([]byte(largest), 'x')); !errors.Is(err, ErrTooLarge) || MayBeDone(err) {
+	if _, err := c.Do(context.Background(), append([]byte(largest), 'x')); !errors.Is(err, ErrTooLarge) ||
+		MayBeDone(err) {
 		t.Fatalf("one byte too many: %v", err)
 	}
 }
@@ -198,7 +201,8 @@ func TestQueries(t *testing.T) {
 		}
 	}
 	f.setScript(nil)
-	if _, err := c.Query(ctx, []byte("bad"), wire.QueryStale); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "no such thing") {
+	if _, err := c.Query(ctx, []byte("bad"), wire.QueryStale); !errors.Is(err, ErrInvalid) ||
+		!strings.Contains(err.Error(), "no such thing") {
 		t.Fatalf("bad query: %v", err)
 	}
 	if _, err := c.Query(ctx, make([]byte, wire.QueryBytesMax+1), wire.QueryStale); !errors.Is(err, ErrTooLarge) {
@@ -230,7 +234,8 @@ func TestDialSaysWhy(t *testing.T) {
 	}
 	cfg.Cluster = testCluster
 	cfg.Addrs = []string{tlsNode(t)}
-	if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrCertificate) || !strings.Contains(err.Error(), "--tls") {
+	if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrCertificate) ||
+		!strings.Contains(err.Error(), "--tls") {
 		t.Fatalf("no certificate: %v", err)
 	}
 	cfg = testConfig(f)
@@ -238,7 +243,8 @@ func TestDialSaysWhy(t *testing.T) {
 		n.stop()
 	}
 	cfg.Cluster, cfg.Timeout = testCluster, 100*time.Millisecond
-	if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrTimeout) || !strings.Contains(err.Error(), "refused") {
+	if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrTimeout) ||
+		!strings.Contains(err.Error(), "refused") {
 		t.Fatalf("no node running: %v", err)
 	}
 	bad := Config{Addrs: []string{"nonsense"}, Pipeline: -1, Timeout: -1}
@@ -261,7 +267,8 @@ func tlsNode(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tcp, err := transport.Listen(transport.Config{Self: 1, Cluster: testCluster, Addr: "127.0.0.1:0", TLS: own, Logger: slog.New(slog.DiscardHandler)})
+	tcp, err := transport.Listen(transport.Config{Self: 1, Cluster: testCluster, Addr: "127.0.0.1:0", TLS: own,
+		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

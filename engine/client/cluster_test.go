@@ -59,7 +59,8 @@ func (c *cluster) dial() *client.Client {
 	for _, a := range c.Members {
 		addrs = append(addrs, a)
 	}
-	cl, err := client.Dial(context.Background(), client.Config{Cluster: clusterID, Addrs: addrs, Timeout: 30 * time.Second})
+	cl, err := client.Dial(context.Background(),
+		client.Config{Cluster: clusterID, Addrs: addrs, Timeout: 30 * time.Second})
 	if err != nil {
 		c.T.Fatal(err)
 	}
@@ -146,7 +147,8 @@ func TestCountersSurviveLeaderChanges(t *testing.T) {
 				acked[w]++
 				r, err := kv.DecodeResult(p)
 				if v, ok := r.Int(); err != nil || !ok || v < acked[w] || v > acked[w]+unknown[w] {
-					t.Errorf("worker %d: counter is %d after %d acknowledged, %d unknown: %v", w, v, acked[w], unknown[w], err)
+					t.Errorf("worker %d: counter is %d after %d acknowledged, %d unknown: %v", w, v, acked[w],
+						unknown[w], err)
 					return
 				}
 				if acked[w]%50 == 0 {

@@ -172,7 +172,8 @@ func denial(err error) error {
 			return ErrWrongCluster
 		case transport.RejectVersion:
 			return ErrVersion
-		case transport.RejectPlain, transport.RejectNoCert, transport.RejectExpired, transport.RejectAuthority, transport.RejectIdentity:
+		case transport.RejectPlain, transport.RejectNoCert, transport.RejectExpired, transport.RejectAuthority,
+			transport.RejectIdentity:
 			return ErrCertificate
 		}
 	}

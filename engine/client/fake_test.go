@@ -93,7 +93,8 @@ type fakeNode struct {
 func newFakeCluster(t testing.TB, n int) *fakeCluster { return startFakeCluster(t, n, nil) }
 
 func startFakeCluster(t testing.TB, n int, p *pipes) *fakeCluster {
-	c := &fakeCluster{pipes: p, t: t, leader: 1, sessions: map[wire.SessionID]*fakeSession{}, executed: map[string]int{}}
+	c := &fakeCluster{pipes: p, t: t, leader: 1, sessions: map[wire.SessionID]*fakeSession{},
+		executed: map[string]int{}}
 	for i := range n {
 		c.nodes = append(c.nodes, &fakeNode{c: c, id: wire.NodeID(i + 1), conns: map[*transport.ClientConn]bool{}})
 	}
@@ -244,7 +245,8 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 	if m.Kind == wire.KindHello {
 		c.mu.Lock()
 		c.hellos++
-		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 1, Short: c.short[h.n.id], Founding: c.clusterUUID}
+		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 1,
+			Short: c.short[h.n.id], Founding: c.clusterUUID}
 		c.mu.Unlock()
 		for _, n := range c.nodes {
 			w.Members[n.id] = n.addr
@@ -376,7 +378,8 @@ func (h *fakeHandler) send(r *wire.Reply) {
 // execute applies a block to the session table and returns the reply. mu must be held.
 func (c *fakeCluster) execute(request uint64, blk wire.Block) wire.Reply {
 	c.slot++
-	r := wire.Reply{Request: request, Slot: c.slot, Session: blk.Session(), First: blk.First(), Count: uint32(blk.Count())}
+	r := wire.Reply{Request: request, Slot: c.slot, Session: blk.Session(), First: blk.First(),
+		Count: uint32(blk.Count())}
 	if blk.Count() == 0 {
 		if blk.Session() == 0 {
 			c.opens++

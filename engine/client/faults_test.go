@@ -275,7 +275,8 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return logFull })
 	for i := 0; ; i++ {
 		_, err := c.Do(context.Background(), []byte("refused"))
-		if errors.Is(err, ErrTimeout) && errors.Is(err, ErrLogFull) && strings.Contains(err.Error(), "no quota") && !MayBeDone(err) {
+		if errors.Is(err, ErrTimeout) && errors.Is(err, ErrLogFull) && strings.Contains(err.Error(), "no quota") &&
+			!MayBeDone(err) {
 			break
 		}
 		if i == 5 {
@@ -297,7 +298,8 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
-	if _, err := c.Do(ctx, []byte("impatient")); !errors.Is(err, ErrUnknown) || !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := c.Do(ctx, []byte("impatient")); !errors.Is(err, ErrUnknown) ||
+		!errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("context ended: %v", err)
 	}
 	if _, err := c.Query(context.Background(), []byte("q"), wire.QueryLinearizable); !errors.Is(err, ErrTimeout) {
@@ -417,7 +419,8 @@ func TestWindowAndQueueAreBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
 	for i := range 2 { // the first call opens a block, and the second finds the queue full
-		if _, err := c.Do(ctx, []byte(name(1000+i))); !errors.Is(err, context.DeadlineExceeded) || MayBeDone(err) != (i == 0) {
+		if _, err := c.Do(ctx, []byte(name(1000+i))); !errors.Is(err, context.DeadlineExceeded) ||
+			MayBeDone(err) != (i == 0) {
 			t.Errorf("Do %d with a full queue: %v", i, err)
 		}
 	}
@@ -436,10 +439,12 @@ func TestChaos(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 99))
 		f := newFakeCluster(t, 3)
 		cfg := testConfig(f)
-		cfg.Timeout, cfg.AttemptTimeout, cfg.BlockCommands, cfg.QueueBlocks = 2*time.Second, 20*time.Millisecond, 20, 1000
+		cfg.Timeout, cfg.AttemptTimeout, cfg.BlockCommands, cfg.QueueBlocks = 2*time.Second, 20*time.Millisecond,
+			20, 1000
 		c := dial(t, cfg)
 		calm := false
-		actions := []action{serve, serve, serve, serve, busy, swallow, executeOnly, twice, cutBefore, cutAfter, unknown, notLeader, gone}
+		actions := []action{serve, serve, serve, serve, busy, swallow, executeOnly, twice, cutBefore, cutAfter, unknown,
+			notLeader, gone}
 		f.setScript(func(_ *fakeNode, kind wire.Kind, blk wire.Block) action {
 			if calm || rng.IntN(3) > 0 {
 				return serve

@@ -19,7 +19,8 @@ func fuzzClient() (*Client, *link) {
 // must not panic, and must call each callback at most once.
 func FuzzFrames(f *testing.F) {
 	ok := wire.Reply{Request: 1, Session: 5, First: 1, Count: 2, Slot: 9, Results: []byte{1, 'a', 1, 'b'}}
-	for _, r := range []wire.Reply{ok, {Request: 1, Status: wire.StatusInvalid}, {Request: 1, Status: wire.StatusTooLarge},
+	for _, r := range []wire.Reply{ok, {Request: 1, Status: wire.StatusInvalid},
+		{Request: 1, Status: wire.StatusTooLarge},
 		{Request: 1, Status: wire.StatusUnknown, Slot: 3}, {Request: 1, Session: 5, First: 2, Count: 2, Empty: true}} {
 		b := wire.Get(256)
 		wire.AppendReply(b, testCluster, 1, 1, &r)

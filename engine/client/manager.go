@@ -58,7 +58,8 @@ type event struct {
 }
 
 func newManager(c *Client) *manager {
-	return &manager{c: c, events: make(chan event), contacts: make(map[string]*contact), denied: make(map[string]bool), backoffs: make(map[string]dialBackoff)}
+	return &manager{c: c, events: make(chan event), contacts: make(map[string]*contact), denied: make(map[string]bool),
+		backoffs: make(map[string]dialBackoff)}
 }
 
 // post sends an event to the manager. It drops the event if the client is closed.

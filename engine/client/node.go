@@ -115,7 +115,8 @@ func (n *Node) Query(ctx context.Context, req []byte, mode wire.QueryMode) (answ
 }
 
 // QueryOf is like Query, but for the given group. It uses the same connection.
-func (n *Node) QueryOf(ctx context.Context, group wire.GroupID, req []byte, mode wire.QueryMode) (answer []byte, slot wire.Slot, err error) {
+func (n *Node) QueryOf(ctx context.Context, group wire.GroupID, req []byte, mode wire.QueryMode) (answer []byte,
+	slot wire.Slot, err error) {
 	if len(req) > wire.QueryBytesMax {
 		return nil, 0, fmt.Errorf("%w: query of %d bytes", ErrTooLarge, len(req))
 	}

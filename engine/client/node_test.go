@@ -19,7 +19,8 @@ func TestNode(t *testing.T) {
 	if err != nil || string(text) != "did status" {
 		t.Fatalf("%q, %v", text, err)
 	}
-	if _, err := Admin(ctx, f.nodes[1].addr, testCluster, "nonsense"); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "did nonsense") {
+	if _, err := Admin(ctx, f.nodes[1].addr, testCluster, "nonsense"); !errors.Is(err, ErrInvalid) ||
+		!strings.Contains(err.Error(), "did nonsense") {
 		t.Fatalf("refused: %v", err)
 	}
 	n, err := DialNode(ctx, f.nodes[1].addr, testCluster, 0)

@@ -63,7 +63,8 @@ func TestManyQueries(t *testing.T) {
 				}
 				for i := range n {
 					if one, ok := r.Next(); !ok || !answersKey(one, i) || one.Slot == 0 {
-						t.Errorf("mode %d, %d bytes, query %d: %v, slot %d, %.40q, %v", mode, size, i, ok, one.Slot, one.Reply, one.Err)
+						t.Errorf("mode %d, %d bytes, query %d: %v, slot %d, %.40q, %v", mode, size, i, ok, one.Slot,
+							one.Reply, one.Err)
 					}
 				}
 				if one, ok := r.Next(); !ok || !errors.Is(one.Err, client.ErrInvalid) || one.Reply != nil {

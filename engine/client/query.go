@@ -189,7 +189,8 @@ const queryBytesKept = 64 << 10
 
 // add appends a query and reports whether it fit.
 func (q *query) add(c *Config, req []byte) bool {
-	if q.count > 0 && (q.count >= c.BlockCommands || len(q.body)+len(req)+uvarintLen(len(req)) > c.BlockBytes) || len(req) > wire.QueryBytesMax {
+	if q.count > 0 && (q.count >= c.BlockCommands || len(q.body)+len(req)+uvarintLen(len(req)) > c.BlockBytes) ||
+		len(req) > wire.QueryBytesMax {
 		return false
 	}
 	q.body = wire.AppendCommand(q.body, req)
@@ -253,7 +254,8 @@ func (c *Client) sendQuery(q *query, now int64) (ok bool) {
 	left := uint64(maxWait(q.deadline - now))
 	f := wire.Get(wire.AnswersSize + len(q.body))
 	if q.count > 1 {
-		wire.AppendQueries(f, c.c.Cluster, c.c.Group, &wire.Queries{Request: q.id, Mode: q.mode, Patience: left, Count: q.count, Body: q.body})
+		wire.AppendQueries(f, c.c.Cluster, c.c.Group,
+			&wire.Queries{Request: q.id, Mode: q.mode, Patience: left, Count: q.count, Body: q.body})
 	} else {
 		it := wire.Questions(q.body, 1)
 		req, _ := it.Next()

@@ -46,7 +46,8 @@ func TestQueryFaults(t *testing.T) {
 	if n := len(asked); n != 1 {
 		t.Errorf("it was asked %d times", n)
 	}
-	if _, err := cl.Query(ctx, []byte("sunday"), wire.QueryLinearizable); !errors.Is(err, errCustom) || !errors.Is(err, client.ErrInvalid) {
+	if _, err := cl.Query(ctx, []byte("sunday"), wire.QueryLinearizable); !errors.Is(err, errCustom) ||
+		!errors.Is(err, client.ErrInvalid) {
 		t.Errorf("a query that fails: %v", err)
 	}
 	for id, n := range c.Nodes {

@@ -19,7 +19,8 @@ func (c *Client) flush() {
 		c.sendAgain(Now())
 	}
 	had := c.queue.count
-	for c.queue.count > 0 && c.window.count < c.c.Window && c.admission.open(c.outstanding()) && !c.paused && c.resultsFit(c.queue.at(0)) {
+	for c.queue.count > 0 && c.window.count < c.c.Window && c.admission.open(c.outstanding()) && !c.paused &&
+		c.resultsFit(c.queue.at(0)) {
 		b := c.splitOff(c.queue.at(0))
 		if b == c.queue.at(0) {
 			c.queue.pop()
@@ -35,7 +36,8 @@ func (c *Client) flush() {
 	if c.queue.count < had {
 		c.signalSpace()
 	}
-	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.inFlight < c.c.Pipeline && c.window.count < c.c.Window &&
+	for c.open != nil && c.queue.count == 0 && !c.paused && c.dispatching == 0 && c.inFlight < c.c.Pipeline &&
+		c.window.count < c.c.Window &&
 		c.admission.open(c.outstanding()) && c.resultsFit(c.open) {
 		b := c.splitOff(c.open)
 		if b == c.open {

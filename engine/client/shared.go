@@ -67,7 +67,8 @@ type sharedConn struct {
 func (c *Config) dial(ctx context.Context, addr string, serve func(connection) transport.ClientHandler) (connection, error) {
 	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: c.DialTimeout, TLS: c.TLS, Dialer: c.dialer}
 	if c.Connections == nil {
-		return transport.DialClient(ctx, addr, cc, func(conn *transport.ClientConn) transport.ClientHandler { return serve(conn) })
+		return transport.DialClient(ctx, addr, cc,
+			func(conn *transport.ClientConn) transport.ClientHandler { return serve(conn) })
 	}
 	s, first := c.Connections.join(addr, c.Group)
 	if first { // other clients may wait for this dial, so ctx must not cancel it
@@ -100,7 +101,8 @@ func (c *Connections) join(addr string, g wire.GroupID) (s *sharedConn, first bo
 			return s, false
 		}
 	}
-	s = &sharedConn{of: c, addr: addr, ready: make(chan struct{}), groups: []wire.GroupID{g}, joined: 1, branches: map[wire.GroupID]*branch{}}
+	s = &sharedConn{of: c, addr: addr, ready: make(chan struct{}), groups: []wire.GroupID{g}, joined: 1,
+		branches: map[wire.GroupID]*branch{}}
 	if c.conns == nil {
 		c.conns = map[string][]*sharedConn{}
 	}
@@ -130,7 +132,8 @@ func (s *sharedConn) leave() (last bool) {
 }
 
 func (s *sharedConn) dial(ctx context.Context, cc transport.ClientConfig) {
-	s.conn, s.err = transport.DialClient(ctx, s.addr, cc, func(*transport.ClientConn) transport.ClientHandler { return s })
+	s.conn, s.err = transport.DialClient(ctx, s.addr, cc,
+		func(*transport.ClientConn) transport.ClientHandler { return s })
 	if s.err != nil {
 		s.of.mu.Lock()
 		s.forget()

@@ -37,7 +37,8 @@ func TestClientsOfGroupsShareConnections(t *testing.T) {
 	shared := &client.Connections{}
 	clients := make([]*client.Client, groups)
 	for i := range clients {
-		cl, err := client.Dial(context.Background(), client.Config{Cluster: clusterID, Group: wire.GroupID(i + 1), Addrs: addrs, Timeout: 30 * time.Second, Connections: shared})
+		cl, err := client.Dial(context.Background(), client.Config{Cluster: clusterID, Group: wire.GroupID(i + 1),
+			Addrs: addrs, Timeout: 30 * time.Second, Connections: shared})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -71,7 +71,8 @@ func TestOnlyLeaderHasDiskSpace(t *testing.T) {
 	f.mu.Lock()
 	f.short = map[wire.NodeID]string{2: "room", 3: "room"}
 	f.mu.Unlock()
-	if _, err := c.Do(context.Background(), []byte("x")); !MayBeDone(err) || errors.Is(err, ErrDiskFull) || !strings.Contains(err.Error(), "disks are full") {
+	if _, err := c.Do(context.Background(), []byte("x")); !MayBeDone(err) || errors.Is(err, ErrDiskFull) ||
+		!strings.Contains(err.Error(), "disks are full") {
 		t.Errorf("a command: %v", err)
 	}
 	if _, err := Dial(context.Background(), cfg); !errors.Is(err, ErrDiskFull) {

@@ -87,7 +87,8 @@ func (n *Node) notHeld(err error, text []byte, asked wire.Slot) error {
 	case errors.Is(err, ErrInvalid) && refusal.Oldest > 0:
 		return &TrimmedError{asked, refusal.Oldest, refusal.Error}
 	case refusal.Removed:
-		return fmt.Errorf("%w: %s has slots up to %d: continue the subscription on another node", ErrRemoved, n.addr, asked-1)
+		return fmt.Errorf("%w: %s has slots up to %d: continue the subscription on another node", ErrRemoved, n.addr,
+			asked-1)
 	}
 	return err
 }

@@ -369,7 +369,8 @@ func TestLaterFormat(t *testing.T) {
 	}
 	b.Reset()
 	w.json(frameHead, map[string]any{"version": FormatVersion + 1, "seed": "elsewhere"})
-	if _, err := NewReader(&b); err == nil || !strings.Contains(err.Error(), "format version 3: this program reads up to 2") {
+	if _, err := NewReader(&b); err == nil ||
+		!strings.Contains(err.Error(), "format version 3: this program reads up to 2") {
 		t.Error(err)
 	}
 }
@@ -378,9 +379,11 @@ func TestLaterFormat(t *testing.T) {
 // including each call's group.
 func TestReadsGroups(t *testing.T) {
 	want := []Call{
-		{Client: 1, Group: 1, Invoke: 5, Return: 9, Slot: 3, Index: 1, Session: 1 << 16, First: 1, Count: 2, Stamp: 7, Ops: []Op{{At: 1, Kind: kv.OpPut, Key: 4, Arg: Int(6), Version: 1}}},
+		{Client: 1, Group: 1, Invoke: 5, Return: 9, Slot: 3, Index: 1, Session: 1 << 16, First: 1, Count: 2, Stamp: 7,
+			Ops: []Op{{At: 1, Kind: kv.OpPut, Key: 4, Arg: Int(6), Version: 1}}},
 		{Client: 2, Group: 4096, Invoke: 6, Return: 8, Slot: 3, Session: 1 << 16, First: 1, Count: 1},
-		{Client: 2, Group: 16, Kind: Query, Invoke: 9, Return: 10, Slot: 2, Count: 1, Reads: 1, Ops: []Op{{Kind: kv.OpGet, Key: 5, Status: kv.StatusNotFound, Wrote: 1}}},
+		{Client: 2, Group: 16, Kind: Query, Invoke: 9, Return: 10, Slot: 2, Count: 1, Reads: 1,
+			Ops: []Op{{Kind: kv.OpGet, Key: 5, Status: kv.StatusNotFound, Wrote: 1}}},
 		{Client: 3, Group: 2, Unknown: true, Invoke: 7, Return: 20, Session: 2 << 16, First: 9, Count: 4},
 	}
 	file, err := os.ReadFile("testdata/version2/history.bin")

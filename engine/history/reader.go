@@ -55,7 +55,8 @@ func NewReader(src io.Reader) (*Reader, error) {
 		Version int `json:"version"`
 	}
 	if json.Unmarshal(r.plain, &head) == nil && (head.Version < 1 || head.Version > FormatVersion) {
-		return nil, fmt.Errorf("history: format version %d: this program reads up to %d: use the one that recorded it", head.Version, FormatVersion)
+		return nil, fmt.Errorf("history: format version %d: this program reads up to %d: use the one that recorded it",
+			head.Version, FormatVersion)
 	}
 	if err := json.Unmarshal(r.plain, &r.Head); err != nil {
 		return nil, r.damage("cannot decode the head: %v", err)
@@ -125,7 +126,8 @@ func (r *Reader) frame() (kind byte, calls uint32, err error) {
 	h := &r.header
 	size, plain := binary.LittleEndian.Uint32(h[4:]), binary.LittleEndian.Uint32(h[8:])
 	calls = binary.LittleEndian.Uint32(h[12:])
-	if h[0] < frameHead || h[0] > frameTail || h[1]|h[2]|h[3] != 0 || size > plainMax || plain > plainMax || calls > plain {
+	if h[0] < frameHead || h[0] > frameTail || h[1]|h[2]|h[3] != 0 || size > plainMax || plain > plainMax ||
+		calls > plain {
 		return 0, 0, r.damage("invalid frame header")
 	}
 	r.packed = append(append(r.packed[:0], h[:]...), make([]byte, size)...)

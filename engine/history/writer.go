@@ -76,12 +76,14 @@ func NewWriter(dst io.Writer, h Head, limits Limits) (*Writer, error) {
 	if limits.Queue == 0 {
 		limits.Queue = 256
 	}
-	coder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
+	coder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithEncoderCRC(false))
 	if err != nil {
 		return nil, fmt.Errorf("history: %w", err)
 	}
 	h.Version = h.version()
-	w := &Writer{limits: limits, queue: make(chan *chunk, limits.Queue), free: make(chan *chunk, limits.Queue), over: make(chan struct{}), dst: dst, coder: coder}
+	w := &Writer{limits: limits, queue: make(chan *chunk, limits.Queue), free: make(chan *chunk, limits.Queue),
+		over: make(chan struct{}), dst: dst, coder: coder}
 	w.cut.Store(Never)
 	w.json(frameHead, h)
 	if w.err != nil {

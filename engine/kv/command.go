@@ -38,7 +38,8 @@ const (
 	statusEnd
 )
 
-var statusNames = [statusEnd]string{"ok", "not found", "mismatch", "bad value", "malformed", "too large", "guard did not hold"}
+var statusNames = [statusEnd]string{"ok", "not found", "mismatch", "bad value", "malformed", "too large",
+	"guard did not hold"}
 
 func (s Status) String() string {
 	if s < statusEnd {

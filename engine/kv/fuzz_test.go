@@ -13,7 +13,8 @@ import (
 func FuzzApply(f *testing.F) {
 	for _, c := range [][]byte{AppendGet(nil, key(1)), AppendPut(nil, key(1), key(2)), AppendDelete(nil, key(1)),
 		AppendCAS(nil, key(1), nil, key(2)), AppendCAS(nil, key(1), key(2), key(3)), AppendIncr(nil, key(1), -1),
-		AppendMulti(nil, []Guard{{Kind: GuardVersion, Key: key(1), Version: 1}}, [][]byte{AppendIncr(nil, key(2), 1)}, [][]byte{AppendDelete(nil, key(1))})} {
+		AppendMulti(nil, []Guard{{Kind: GuardVersion, Key: key(1), Version: 1}}, [][]byte{AppendIncr(nil, key(2), 1)},
+			[][]byte{AppendDelete(nil, key(1))})} {
 		f.Add(c, AppendPut(nil, key(1), key(2)))
 	}
 	f.Fuzz(func(t *testing.T, c1, c2 []byte) {

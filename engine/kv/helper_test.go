@@ -71,7 +71,8 @@ func do(t testing.TB, m *KV, s wire.Slot, cmd []byte) Result {
 func expect(t testing.TB, got Result, s Status, version uint64, value string) {
 	t.Helper()
 	if got.Status != s || got.Version != version || string(got.Value) != value {
-		t.Fatalf("got %v version %d value %q; want %v version %d value %q", got.Status, got.Version, got.Value, s, version, value)
+		t.Fatalf("got %v version %d value %q; want %v version %d value %q", got.Status, got.Version, got.Value, s,
+			version, value)
 	}
 }
 

@@ -101,7 +101,8 @@ func TestFastPathsAgreeWithDecode(t *testing.T) {
 				if key := keyOf(cmd); ok && !bytes.Equal(key, c.Key) {
 					t.Fatalf("%d bytes of a command with a key of %d: a key of %d", end, n, len(key))
 				}
-				if value, short := shortPut(cmd); short != (ok && c.Op == OpPut && n < 128) || short && !bytes.Equal(value, c.Value) {
+				if value, short := shortPut(cmd); short != (ok && c.Op == OpPut && n < 128) ||
+					short && !bytes.Equal(value, c.Value) {
 					t.Fatalf("%d bytes of a command with a key of %d: short %v, value %q", end, n, short, value)
 				}
 			}

@@ -58,7 +58,8 @@ func TestMalformedCommandsGetAResult(t *testing.T) {
 	long := bytes.Repeat([]byte("x"), KeyBytesMax+1)
 	bad := [][]byte{
 		{}, {1}, {99, 0}, {0, 0}, {byte(OpPut), 5, 'a'}, {byte(OpGet), 1, 'a', 'b'}, {byte(OpDelete), 0x80},
-		{byte(OpCAS), 1, 'a'}, {byte(OpCAS), 1, 'a', 2, 0}, {byte(OpCAS), 1, 'a', 0, 1, 'x'}, {byte(OpCAS), 1, 'a', 1, 9},
+		{byte(OpCAS), 1, 'a'}, {byte(OpCAS), 1, 'a', 2, 0}, {byte(OpCAS), 1, 'a', 0, 1, 'x'},
+		{byte(OpCAS), 1, 'a', 1, 9},
 		{byte(OpIncr), 1, 'a', 1, 2}, {byte(OpPut), 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF},
 		AppendPut(nil, long, nil),
 	}
@@ -149,7 +150,8 @@ func TestSameStateAsEarlierBuilds(t *testing.T) {
 			case 3:
 				cmds[i] = AppendIncr(nil, k, int64(pick(100)))
 			case 4:
-				cmds[i] = AppendMulti(nil, []Guard{{Kind: GuardPresent, Key: k}}, [][]byte{AppendPut(nil, key(pick(1000)), v)}, [][]byte{AppendGet(nil, k)})
+				cmds[i] = AppendMulti(nil, []Guard{{Kind: GuardPresent, Key: k}},
+					[][]byte{AppendPut(nil, key(pick(1000)), v)}, [][]byte{AppendGet(nil, k)})
 			default:
 				cmds[i] = AppendPut(nil, k, v)
 			}
@@ -364,7 +366,8 @@ func TestScanShowsEveryKeyOnce(t *testing.T) {
 func checkRow(t *testing.T, m *KV, r Row, values bool) {
 	t.Helper()
 	a := lookup(t, m, r.Key)
-	if r.Version != a.Version || r.Slot != a.Slot || r.Present != (a.Status == StatusOK) || r.Hash != ValueHash(a.Value) {
+	if r.Version != a.Version || r.Slot != a.Slot || r.Present != (a.Status == StatusOK) ||
+		r.Hash != ValueHash(a.Value) {
 		t.Fatalf("%s: row %+v, query %+v", r.Key, r, a)
 	}
 	if values && !bytes.Equal(r.Value, a.Value) || !values && r.Value != nil {
@@ -412,7 +415,8 @@ func TestDigestAndBadQueries(t *testing.T) {
 	if err != nil || d != (Digest{Hash: m.StateHash(), Slot: 3, Rows: 1, Commands: 1}) {
 		t.Fatalf("%+v, %v", d, err)
 	}
-	for _, req := range [][]byte{nil, {}, {0}, {9}, {queryScan}, {queryScan, 0, 0, 2}, {queryScan, 0, 0, 0, 0}, {queryDigest, 0}} {
+	for _, req := range [][]byte{nil, {}, {0}, {9}, {queryScan}, {queryScan, 0, 0, 2}, {queryScan, 0, 0, 0, 0},
+		{queryDigest, 0}} {
 		if _, err := m.Query(nil, req); err == nil {
 			t.Fatalf("query %v answered by KV", req)
 		}

@@ -75,7 +75,8 @@ func TestMultiGuards(t *testing.T) {
 // TestMultiIsSequentialInside checks that each command in a list sees the writes of the commands before it.
 func TestMultiIsSequentialInside(t *testing.T) {
 	m := New()
-	_, rs := doMulti(t, m, nil, [][]byte{AppendPut(nil, []byte("a"), []byte("1")), AppendGet(nil, []byte("a")), AppendDelete(nil, []byte("a"))}, nil)
+	_, rs := doMulti(t, m, nil, [][]byte{AppendPut(nil, []byte("a"), []byte("1")), AppendGet(nil, []byte("a")),
+		AppendDelete(nil, []byte("a"))}, nil)
 	if len(rs) != 3 || string(rs[1].Value) != "1" || rs[2].Status != StatusOK || rs[2].Version != 2 {
 		t.Fatalf("%+v", rs)
 	}
@@ -85,7 +86,8 @@ func TestMultiIsSequentialInside(t *testing.T) {
 // would not be executed.
 func TestMalformedMultiChangesNothing(t *testing.T) {
 	put := AppendPut(nil, []byte("a"), []byte("x"))
-	good := AppendMulti(nil, []Guard{{Kind: GuardEquals, Key: []byte("a"), Value: []byte("b")}}, [][]byte{put}, [][]byte{put})
+	good := AppendMulti(nil, []Guard{{Kind: GuardEquals, Key: []byte("a"), Value: []byte("b")}}, [][]byte{put},
+		[][]byte{put})
 	bad := [][]byte{
 		AppendMulti(nil, nil, [][]byte{put}, [][]byte{{99, 0}}),
 		AppendMulti(nil, nil, [][]byte{put}, [][]byte{nil}),
@@ -108,7 +110,8 @@ func TestMalformedMultiChangesNothing(t *testing.T) {
 	if a := lookup(t, m, []byte("a")); a.Status != StatusNotFound || a.Version != 0 {
 		t.Errorf("a was written: %+v", a)
 	}
-	if p := apply(t, m, m.slot+1, batch(t, block(1, 1, AppendMulti(nil, nil, repeat(put, MultiMax), nil))))[0]; Status(p[0]) != StatusOK {
+	if p := apply(t, m, m.slot+1,
+		batch(t, block(1, 1, AppendMulti(nil, nil, repeat(put, MultiMax), nil))))[0]; Status(p[0]) != StatusOK {
 		t.Errorf("%d commands: %v", MultiMax, Status(p[0]))
 	}
 }

@@ -123,7 +123,8 @@ func TestRestoreRefusesDamagedSnapshots(t *testing.T) {
 	if m.Restore(bytes.NewReader(nullSnap)) == nil || n.Restore(bytes.NewReader(kvSnap)) == nil {
 		t.Fatal("a snapshot of the other state machine is restored")
 	}
-	if m.Restore(bytes.NewReader(append(bytes.Clone(kvSnap), 0))) == nil || n.Restore(bytes.NewReader(append(bytes.Clone(nullSnap), 0))) == nil {
+	if m.Restore(bytes.NewReader(append(bytes.Clone(kvSnap), 0))) == nil ||
+		n.Restore(bytes.NewReader(append(bytes.Clone(nullSnap), 0))) == nil {
 		t.Fatal("a snapshot with trailing bytes was restored")
 	}
 	if !bytes.Equal(freeze(t, m), kvSnap) || !bytes.Equal(freeze(t, n), nullSnap) {

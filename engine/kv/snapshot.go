@@ -240,7 +240,8 @@ func (m *Null) Restore(src io.Reader) error {
 		if _, err := io.ReadFull(in, p[:]); err != nil {
 			return fmt.Errorf("kv: snapshot's row %d of %d: %w", i, head.rows, noEOF(err))
 		}
-		r := SessionRow{wire.SessionID(le.Uint64(p[:])), le.Uint64(p[8:]), le.Uint64(p[16:]), wire.Slot(le.Uint64(p[24:]))}
+		r := SessionRow{wire.SessionID(le.Uint64(p[:])), le.Uint64(p[8:]), le.Uint64(p[16:]),
+			wire.Slot(le.Uint64(p[24:]))}
 		if _, ok := next.index[r.Session]; ok || r.Count == 0 || r.Slot > head.slot || i >= math.MaxUint32 {
 			return fmt.Errorf("%w: snapshot's session %d", ErrMalformed, r.Session)
 		}

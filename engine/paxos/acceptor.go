@@ -83,7 +83,8 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot)
 		p := &parts[i]
 		a.send(a.nodes[to], &wire.Message{
 			Kind: kind, Ballot: b, Slot: from, Trimmed: a.learner.trimmed,
-			Part: uint16(i), Parts: uint16(len(parts)), First: p.first, Last: p.last, Votes: p.votes, Incarnations: a.incarnations.stamp,
+			Part: uint16(i), Parts: uint16(len(parts)), First: p.first, Last: p.last, Votes: p.votes,
+			Incarnations: a.incarnations.stamp,
 		}, gate)
 	}
 }
@@ -127,7 +128,8 @@ func (a *acceptor) vote(m *wire.Message) bool {
 	if m.Slot <= a.learner.trimmed {
 		return true
 	}
-	if e := a.log.get(m.Slot); (e == nil || !e.chosen && e.ballot != m.Ballot) && a.learner.full(m.Slot) && !e.fits(m.Frame) {
+	if e := a.log.get(m.Slot); (e == nil || !e.chosen && e.ballot != m.Ballot) && a.learner.full(m.Slot) &&
+		!e.fits(m.Frame) {
 		a.count.refused++
 		a.learner.missed(m.Ballot, m.Slot)
 		return false
@@ -150,7 +152,8 @@ func (a *acceptor) vote(m *wire.Message) bool {
 // over the caller's reference to it. chosen is the chosen prefix that the frame announces.
 func (a *acceptor) cast(e *entry, s wire.Slot, b wire.Ballot, scope wire.Scope, chosen wire.Slot, accept *wire.Buffer) {
 	a.log.put(e, accept, b)
-	a.record(wire.Record{Kind: wire.KindAccept, Group: a.c.Group, Ballot: b, Slot: s, Chosen: chosen, Scope: scope, Frame: accept.Retain()})
+	a.record(wire.Record{Kind: wire.KindAccept, Group: a.c.Group, Ballot: b, Slot: s, Chosen: chosen, Scope: scope,
+		Frame: accept.Retain()})
 }
 
 // adopt records another node's vote as our own, unless we already have a vote at the same or a higher ballot.
@@ -213,7 +216,8 @@ func (a *acceptor) promiseSlot(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
 		return a.disk.lsn
 	}
 	a.incarnations.recorded = true
-	return a.record(wire.SlotPromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, s, a.learner.chosen, a.incarnations.stamp))
+	return a.record(wire.SlotPromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, s, a.learner.chosen,
+		a.incarnations.stamp))
 }
 
 // promiseOwn is like promiseSlot, but for our own ballot. The mode counts the promise once it is durable.
@@ -232,7 +236,8 @@ func (a *acceptor) raiseSlot(e *entry, b wire.Ballot) {
 // reportSlot sends our vote in one slot to a proposer.
 func (a *acceptor) reportSlot(to wire.NodeID, b wire.Ballot, s wire.Slot) {
 	m := wire.Message{
-		Kind: wire.KindPromise, Ballot: b, Slot: s, Trimmed: a.learner.trimmed, Parts: 1, First: s, Last: s, Incarnations: a.incarnations.stamp,
+		Kind: wire.KindPromise, Ballot: b, Slot: s, Trimmed: a.learner.trimmed, Parts: 1, First: s, Last: s,
+		Incarnations: a.incarnations.stamp,
 	}
 	if e := a.log.get(s); e != nil && e.frame != nil {
 		m.Votes = wire.AppendVote(nil, e.vote(s))

@@ -58,7 +58,8 @@ func (a *acceptor) flushAck() {
 			kind = wire.KindFastAccepted
 		}
 		a.sendTo(run.to, &wire.Message{
-			Kind: kind, Ballot: run.ballot, Slot: run.first, Count: run.count, Tag: run.tag, Incarnations: a.incarnations.stamp,
+			Kind: kind, Ballot: run.ballot, Slot: run.first, Count: run.count, Tag: run.tag,
+			Incarnations: a.incarnations.stamp,
 		}, gate)
 	}
 }

@@ -30,7 +30,8 @@ func newHotPath(t testing.TB, batchBytes int) *hotPath {
 	t.Cleanup(c.close)
 	f := testAccept(string(make([]byte, batchBytes)))
 	defer f.Release()
-	return &hotPath{leader: c.node(1).r, follower: c.node(2).r, batch: append([]byte(nil), f.Bytes()[wire.AcceptHeadroom:]...)}
+	return &hotPath{leader: c.node(1).r, follower: c.node(2).r,
+		batch: append([]byte(nil), f.Bytes()[wire.AcceptHeadroom:]...)}
 }
 
 // slot proposes, votes, chooses, applies and trims one slot.

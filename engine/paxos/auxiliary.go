@@ -69,7 +69,8 @@ func newAuxiliaries(c *Config, st *State) auxiliaries {
 		}
 	}
 	if st.log.floats != aux.self {
-		panic(fmt.Sprintf("BUG: paxos: node %d has auxiliary=%v in its configuration but auxiliary=%v in its loaded state", c.Self, aux.self, st.log.floats))
+		panic(fmt.Sprintf("BUG: paxos: node %d has auxiliary=%v in its configuration but auxiliary=%v in its loaded state",
+			c.Self, aux.self, st.log.floats))
 	}
 	return aux
 }
@@ -131,7 +132,8 @@ func (l *leader) mainsUp() nodeSet {
 	up := nodeSet(0).with(l.self)
 	for i := range l.peers {
 		f := &l.followers[i]
-		if i != l.self && !l.aux.nodes.has(i) && l.now-f.seen < uint64(l.c.SuspectTicks) && !f.logFull && l.peers[i].chosen+closeSlots >= l.learner.chosen {
+		if i != l.self && !l.aux.nodes.has(i) && l.now-f.seen < uint64(l.c.SuspectTicks) && !f.logFull &&
+			l.peers[i].chosen+closeSlots >= l.learner.chosen {
 			up = up.with(i)
 		}
 	}
@@ -255,7 +257,8 @@ func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
 	}
 	rc.learner.advance()
 	if rc.learner.chosen < s {
-		rc.startRecovering(fmt.Sprintf("node %d reports that this node held all chosen slots up to %d, but its log has them only up to %d", from, s, rc.learner.chosen))
+		rc.startRecovering(fmt.Sprintf("node %d reports that this node held all chosen slots up to %d, but its log has them only up to %d",
+			from, s, rc.learner.chosen))
 	}
 }
 

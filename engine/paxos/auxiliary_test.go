@@ -79,7 +79,8 @@ func TestAuxiliaryCosts(t *testing.T) {
 			defer c.close()
 			const n = 100
 			got, mains := c.commands(t, n), v.nodes-len(v.aux)
-			want := commandCosts{accepts: n * (mains - 1), accepted: n * (mains - 1), syncs: map[int]int{}, records: map[int]int{}}
+			want := commandCosts{accepts: n * (mains - 1), accepted: n * (mains - 1), syncs: map[int]int{},
+				records: map[int]int{}}
 			for i, nd := range c.nodes {
 				if !nd.auxiliary(c) {
 					want.syncs[i], want.records[i] = n, n
@@ -113,7 +114,8 @@ func TestEngagedCosts(t *testing.T) {
 	run(12)
 	const n = 50
 	got := c.commands(t, n)
-	if want := (commandCosts{2 * n, n, map[int]int{0: n, 2: n}, map[int]int{0: n, 2: n}}); fmt.Sprint(got) != fmt.Sprint(want) {
+	if want := (commandCosts{2 * n, n, map[int]int{0: n, 2: n},
+		map[int]int{0: n, 2: n}}); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("without node 2 %d commands cost %v, want %v", n, got, want)
 	}
 	held := c.node(3).r.Status()
@@ -122,11 +124,14 @@ func TestEngagedCosts(t *testing.T) {
 	}
 	c.start(c.node(2))
 	run(60)
-	if st := c.node(3).r.Status(); st.LogBytes != 0 || st.Trimmed != c.node(1).r.learner.chosen || c.node(1).r.Status().Engaged {
-		t.Errorf("after node 2 returned, node 3 holds %d bytes and has discarded %d of %d slots", st.LogBytes, st.Trimmed, c.node(1).r.learner.chosen)
+	if st := c.node(3).r.Status(); st.LogBytes != 0 || st.Trimmed != c.node(1).r.learner.chosen ||
+		c.node(1).r.Status().Engaged {
+		t.Errorf("after node 2 returned, node 3 holds %d bytes and has discarded %d of %d slots", st.LogBytes,
+			st.Trimmed, c.node(1).r.learner.chosen)
 	}
 	got = c.commands(t, n)
-	if want := (commandCosts{n, n, map[int]int{0: n, 1: n}, map[int]int{0: n, 1: n}}); fmt.Sprint(got) != fmt.Sprint(want) {
+	if want := (commandCosts{n, n, map[int]int{0: n, 1: n},
+		map[int]int{0: n, 1: n}}); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("afterwards %d commands cost %v, want %v", n, got, want)
 	}
 }
@@ -170,7 +175,8 @@ func TestAuxiliaryLogIsBounded(t *testing.T) {
 	c.start(c.node(2))
 	rounds(100)
 	if last < full+20 || c.node(3).r.Status().LogBytes != 0 {
-		t.Errorf("after node 2 returned, the chosen prefix is %d (%d when the log was full) and the auxiliary holds %d bytes", last, full, c.node(3).r.Status().LogBytes)
+		t.Errorf("after node 2 returned, the chosen prefix is %d (%d when the log was full) and the auxiliary holds %d bytes",
+			last, full, c.node(3).r.Status().LogBytes)
 	}
 }
 
@@ -186,9 +192,11 @@ func TestAuxiliaryConfig(t *testing.T) {
 		want   string
 	}{
 		{func(c *Config) { c.Auxiliary = c.Nodes }, "all of 3 nodes are auxiliary"},
-		{func(c *Config) { c.Auxiliary = []wire.NodeID{2, 3} }, "1 main nodes and 2 auxiliary ones, of which 2 must vote"},
+		{func(c *Config) { c.Auxiliary = []wire.NodeID{2, 3} },
+			"1 main nodes and 2 auxiliary ones, of which 2 must vote"},
 		{func(c *Config) { c.Quorums = Quorums{1, 3, 0} }, "2 main nodes and 1 auxiliary ones, of which 3 must vote"},
-		{func(c *Config) { c.Nodes = []wire.NodeID{1, 2, 3, 4, 5} }, "4 main nodes and 1 auxiliary ones, of which 3 must vote"},
+		{func(c *Config) { c.Nodes = []wire.NodeID{1, 2, 3, 4, 5} },
+			"4 main nodes and 1 auxiliary ones, of which 3 must vote"},
 		{func(c *Config) { c.Auxiliary = []wire.NodeID{7} }, "auxiliary node 7 is not among the nodes [1 2 3]"},
 		{func(c *Config) { c.Auxiliary = []wire.NodeID{3, 3} }, "ascending order without repeats"},
 		{func(c *Config) { c.Mode = ModeBasic }, "auxiliary nodes in mode basic"},
@@ -206,7 +214,8 @@ func TestAuxiliaryConfig(t *testing.T) {
 	}
 	c := idle(t, Config{Auxiliary: []wire.NodeID{3}}, 3)
 	defer c.close()
-	if _, err := c.change(c.node(1), Change{Remove: 2}); err == nil || !strings.Contains(err.Error(), "with auxiliary nodes the membership is fixed") {
+	if _, err := c.change(c.node(1), Change{Remove: 2}); err == nil ||
+		!strings.Contains(err.Error(), "with auxiliary nodes the membership is fixed") {
 		t.Errorf("a change of the membership: %v", err)
 	}
 }
@@ -215,7 +224,8 @@ func TestAuxiliaryConfig(t *testing.T) {
 // to that slot (docs/faults.md F40). An auxiliary needs its own check because its log begins wherever it is first asked
 // to vote.
 func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
-	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}, Auxiliary: []wire.NodeID{3}, Fresh: true}, nil)
+	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}, Auxiliary: []wire.NodeID{3},
+		Fresh: true}, nil)
 	defer r.Close()
 	const first = 1 << 20
 	for _, m := range []struct {
@@ -230,7 +240,8 @@ func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
 		{first + 2, first, true},
 	} {
 		before := r.count.ignored
-		recs := feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: m.slot, Chosen: m.chosen, Value: testNoop(t)})
+		recs := feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: m.slot,
+			Chosen: m.chosen, Value: testNoop(t)})
 		if votes := len(recs) > 0; votes != m.votes || r.count.ignored == before != m.votes {
 			t.Errorf("slot %d, chosen prefix %d: voted = %v, or the Ignored count is wrong", m.slot, m.chosen, votes)
 		}

@@ -165,14 +165,16 @@ func (r *basic) startRound(u *run) {
 func (r *basic) askSlot(u *run) {
 	u.at = r.now
 	r.sendTo(r.members.voters&^u.grants.nodes, &wire.Message{
-		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.ballot, Slot: u.slot, Incarnations: r.incarnations.stamp,
+		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.ballot, Slot: u.slot,
+		Incarnations: r.incarnations.stamp,
 	}, u.lsn)
 }
 
 // onSlotPromise counts a peer's promise for one slot.
 func (r *basic) onSlotPromise(m *wire.Message, from int) {
 	u, _ := r.find(m.Slot)
-	if !r.incarnations.isCurrent(m, from) || u == nil || u.phase != preparing || u.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
+	if !r.incarnations.isCurrent(m, from) || u == nil || u.phase != preparing || u.ballot != m.Ballot ||
+		m.First > m.Slot || m.Last < m.Slot {
 		return
 	}
 	if m.Trimmed >= u.slot {

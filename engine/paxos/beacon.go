@@ -17,7 +17,8 @@ func (r *basic) tick() {
 			u.at = r.now // the first Prepare is still waiting for the disk, so do not repeat it yet
 		case u.phase == preparing && r.now-u.at >= uint64(r.c.RetransmitTicks):
 			r.askSlot(u)
-		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) || u.tight && u.slot == r.learner.chosen+1):
+		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) ||
+			u.tight && u.slot == r.learner.chosen+1):
 			// If u.tight is set, the peers probably refused the value for lack of space. They always have space for the
 			// slot just above the chosen prefix, so resend as soon as u.slot is that slot. Otherwise they would fill
 			// the slot with a no-op, the value would move to another slot, and the same would happen there.
@@ -51,7 +52,8 @@ func (r *basic) qualify() {
 	role, leader := Follower, wire.NodeID(0)
 	if r.c.Backoff == BackoffDistinguished {
 		for i, n := range r.nodes {
-			if i == r.self && eligible || i != r.self && r.peers[i].eligible && r.now-r.peers[i].heard < uint64(r.c.ElectionTicks) {
+			if i == r.self && eligible || i != r.self && r.peers[i].eligible &&
+				r.now-r.peers[i].heard < uint64(r.c.ElectionTicks) {
 				leader = n
 				break
 			}

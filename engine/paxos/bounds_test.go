@@ -66,7 +66,8 @@ func TestPromiseRaisedByAcceptIsRecorded(t *testing.T) {
 	b3, b5 := wire.NewBallot(3, 1), wire.NewBallot(5, 2)
 	var recs []wire.Record
 	recs = append(recs, feed(r, wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: b3, Chosen: 1})...)
-	recs = append(recs, feed(r, wire.Message{Kind: wire.KindLearn, From: 1, Ballot: b5, Slot: 1, Chosen: 1, Value: v})...)
+	recs = append(recs, feed(r, wire.Message{Kind: wire.KindLearn, From: 1, Ballot: b5, Slot: 1, Chosen: 1,
+		Value: v})...)
 	recs = append(recs, feed(r, wire.Message{Kind: wire.KindAccept, From: 2, Ballot: b5, Slot: 1, Value: v})...)
 	st := NewState(0)
 	for i := range recs {
@@ -86,7 +87,8 @@ func TestBallotsAreNotUsedUp(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}}, nil)
 	own := wire.NewBallot(1, 3)
 	for n := uint32(1); n <= 4095; n++ {
-		feed(r, wire.Message{Kind: wire.KindReject, From: 1, Ballot: own, Promised: wire.NewBallot(n*wire.BallotJumpMax, 1)})
+		feed(r, wire.Message{Kind: wire.KindReject, From: 1, Ballot: own,
+			Promised: wire.NewBallot(n*wire.BallotJumpMax, 1)})
 	}
 	if r.ballots.counter > wire.BallotJumpMax {
 		t.Errorf("the ballot counter rose to %d in one tick, the bound is %d", r.ballots.counter, wire.BallotJumpMax)

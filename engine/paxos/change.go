@@ -111,7 +111,8 @@ func (c Config) Fixed() string {
 	case c.Mode != ModeMulti:
 		return fmt.Sprintf("mode %v has a fixed membership; only mode %v can change it", c.Mode, ModeMulti)
 	case c.Learn != LearnOne:
-		return fmt.Sprintf("with learners %v the membership is fixed; it can change only with learners %v", c.Learn, LearnOne)
+		return fmt.Sprintf("with learners %v the membership is fixed; it can change only with learners %v", c.Learn,
+			LearnOne)
 	case len(c.Auxiliary) != 0:
 		return "with auxiliary nodes the membership is fixed"
 	}
@@ -190,7 +191,8 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	case ch.Promote != 0 && !now.HasReadReplica(ch.Promote):
 		return refuse("node %d is not a read replica", ch.Promote)
 	case ch.Add.Node != 0 && ch.Add.Node <= now.Last:
-		return refuse("node id %d may have been used before, and ids are never used again; the next free id is %d", ch.Add.Node, now.Last+1)
+		return refuse("node id %d may have been used before, and ids are never used again; the next free id is %d",
+			ch.Add.Node, now.Last+1)
 	case ch.Add.Node != 0 && len(all) >= MembersMax:
 		return refuse("the cluster already has %d members, and the limit is %d", len(all), MembersMax)
 	case ch.Remove != 0 && !known(ch.Remove):
@@ -228,7 +230,8 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 			}
 		}
 		if alive < need {
-			return refuse("without node %d only %d of %d nodes answer, and %d are needed", ch.Remove, alive, len(next.Members), need)
+			return refuse("without node %d only %d of %d nodes answer, and %d are needed", ch.Remove, alive,
+				len(next.Members), need)
 		}
 	}
 	return next, nil
@@ -243,7 +246,8 @@ func (q Quorums) adjacent(n, next int) error {
 	a, b, all := q.of(n), q.of(next), max(n, next)
 	if sum := min(a.Prepare+b.Accept, b.Prepare+a.Accept); sum <= all {
 		return fmt.Errorf("quorums p1=%d, p2=%d of %d nodes and p1=%d, p2=%d of %d may have no node in common: %d + %d = %d, need more than %d",
-			a.Prepare, a.Accept, n, b.Prepare, b.Accept, next, min(a.Prepare, b.Prepare), sum-min(a.Prepare, b.Prepare), sum, all)
+			a.Prepare, a.Accept, n, b.Prepare, b.Accept, next, min(a.Prepare, b.Prepare), sum-min(a.Prepare, b.Prepare),
+			sum, all)
 	}
 	return nil
 }
@@ -326,7 +330,8 @@ func (l *leader) stallReason(next *configuration) string {
 		return fmt.Sprintf("node %d does not answer at %q", l.nodes[i], l.members.addrs[i].addr)
 	}
 	if i := l.change.join; i >= 0 {
-		return fmt.Sprintf("node %d is not catching up: it has learned %d of %d chosen slots", l.nodes[i], l.peers[i].chosen, l.learner.chosen)
+		return fmt.Sprintf("node %d is not catching up: it has learned %d of %d chosen slots", l.nodes[i],
+			l.peers[i].chosen, l.learner.chosen)
 	}
 	last := l.self
 	for i := range l.peers {
@@ -362,7 +367,8 @@ func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	if g := &l.lateAsked; nodes != 0 && (*g == 0 || l.now-*g >= uint64(l.c.RetransmitTicks)) {
 		*g = l.now
 		m := wire.Message{
-			Kind: wire.KindPrepare, Ballot: l.election.ballot, Slot: l.next + wire.Slot(l.c.Alpha), Incarnations: l.incarnations.stamp,
+			Kind: wire.KindPrepare, Ballot: l.election.ballot, Slot: l.next + wire.Slot(l.c.Alpha),
+			Incarnations: l.incarnations.stamp,
 		}
 		l.sendTo(nodes.without(l.self), &m, 0)
 	}
@@ -393,7 +399,8 @@ func (l *leader) checkInherited() {
 // changeStalled reports whether the change has made no progress or taken so long that the leader should abort it.
 func (l *leader) changeStalled() bool {
 	g := &l.change
-	return l.now-g.progressed >= changeStuck*uint64(l.c.ElectionTicks) || l.now-g.since >= changeLong*uint64(l.c.ElectionTicks)
+	return l.now-g.progressed >= changeStuck*uint64(l.c.ElectionTicks) ||
+		l.now-g.since >= changeLong*uint64(l.c.ElectionTicks)
 }
 
 // abortChange aborts the change in progress. If the change was already proposed, the next leader may still complete it.
@@ -425,7 +432,8 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 			break
 		}
 		if v.Slot >= first && v.Ballot != l.election.ballot {
-			l.stepDown(fmt.Sprintf("node %d reports an unexpected vote in slot %d at ballot %v", m.From, v.Slot, v.Ballot))
+			l.stepDown(fmt.Sprintf("node %d reports an unexpected vote in slot %d at ballot %v", m.From, v.Slot,
+				v.Ballot))
 			return
 		}
 	}
@@ -436,7 +444,8 @@ func (l *leader) onLatePromise(m *wire.Message, from int) {
 // fill proposes no-ops up to the first slot of the next configuration, so that the configuration takes effect even
 // without client traffic. It leaves half of the window free for clients.
 func (l *leader) fill() {
-	for l.members.upcoming() && l.next < l.members.newest().From && l.canPropose((l.c.Window+1)/2) && !l.learner.applyLags() {
+	for l.members.upcoming() && l.next < l.members.newest().From && l.canPropose((l.c.Window+1)/2) &&
+		!l.learner.applyLags() {
 		l.proposeNext(wire.NewNoopAccept())
 	}
 }

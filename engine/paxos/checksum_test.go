@@ -54,8 +54,10 @@ func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	}
 	propose(wire.ChainLength + 8)
 	for _, nd := range c.nodes[1:] {
-		if nd.r.learner.chosen != c.node(1).r.learner.chosen || nd.r.audit.checksums.last == 0 || nd.r.audit.checksums.last != c.node(1).r.audit.checksums.last {
-			t.Errorf("node %d: checksum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.audit.checksums.last, nd.r.learner.chosen, c.node(1).r.audit.checksums.last, c.node(1).r.learner.chosen)
+		if nd.r.learner.chosen != c.node(1).r.learner.chosen || nd.r.audit.checksums.last == 0 ||
+			nd.r.audit.checksums.last != c.node(1).r.audit.checksums.last {
+			t.Errorf("node %d: checksum %08x up to slot %d, node 1 %08x up to %d", nd.id, nd.r.audit.checksums.last,
+				nd.r.learner.chosen, c.node(1).r.audit.checksums.last, c.node(1).r.learner.chosen)
 		}
 	}
 }
@@ -82,7 +84,8 @@ func TestChecksumInBeacons(t *testing.T) {
 				stops = fmt.Sprint(x)
 			}
 		}()
-		r.Step(&wire.Message{Kind: wire.KindHeartbeat, Group: 1, From: 1, Ballot: wire.NewBallot(1, 1), Slot: chosen, Chosen: chosen, Chain: checksum})
+		r.Step(&wire.Message{Kind: wire.KindHeartbeat, Group: 1, From: 1, Ballot: wire.NewBallot(1, 1), Slot: chosen,
+			Chosen: chosen, Chain: checksum})
 		return ""
 	}
 	for _, fine := range []struct {

@@ -33,7 +33,8 @@ func TestChooseFast(t *testing.T) {
 						}
 						for v := 1; v <= values; v++ {
 							if total[v] >= quorum && (picked != v || !must) {
-								t.Fatalf("%d nodes, fast quorum %d, votes %v, %b report: value %d is chosen, %d is picked (must: %v)", n, quorum, votes, set, v, picked, must)
+								t.Fatalf("%d nodes, fast quorum %d, votes %v, %b report: value %d is chosen, %d is picked (must: %v)",
+									n, quorum, votes, set, v, picked, must)
 							}
 						}
 						// The value is mandatory exactly if its reported votes plus all nodes that did not report reach
@@ -45,7 +46,8 @@ func TestChooseFast(t *testing.T) {
 							}
 						}
 						if must != (reported+silent >= quorum) {
-							t.Fatalf("%d nodes, fast quorum %d, votes %v, %b report: picks %d, must: %v", n, quorum, votes, set, picked, must)
+							t.Fatalf("%d nodes, fast quorum %d, votes %v, %b report: picks %d, must: %v", n, quorum,
+								votes, set, picked, must)
 						}
 						if must {
 							bound++
@@ -144,11 +146,13 @@ func TestBallotPairs(t *testing.T) {
 		for _, n := range []wire.NodeID{1, 2, 63, 64, 1000} {
 			bs := ballots{self: n, pairs: true}
 			b := bs.above(above)
-			if b.Counter() <= above || !isFast(b) || isFast(classicOf(b)) || fastOf(classicOf(b)) != b || !pairOwner(b) || !pairOwner(classicOf(b)) {
+			if b.Counter() <= above || !isFast(b) || isFast(classicOf(b)) || fastOf(classicOf(b)) != b ||
+				!pairOwner(b) || !pairOwner(classicOf(b)) {
 				t.Fatalf("node %d above counter %d: %v, %v", n, above, b, classicOf(b))
 			}
 			for _, m := range []wire.NodeID{1, 2, 63, 64, 1000} {
-				if other := wire.NewBallot(b.Counter(), m); m != n && (pairOwner(other) || pairOwner(classicOf(other))) {
+				if other := wire.NewBallot(b.Counter(), m); m != n &&
+					(pairOwner(other) || pairOwner(classicOf(other))) {
 					t.Fatalf("%v and %v belong to the same pair", b, other)
 				}
 			}

@@ -279,7 +279,8 @@ func (c *simCluster) start(nd *testNode) {
 	}
 	nd.r.Clock(nd.now(c))
 	if nd.r.learner.chosen < vouched {
-		c.t.Fatalf("RECOVERY: node %d knew slots up to %d when it last promised, and up to %d after a restart", nd.id, vouched, nd.r.learner.chosen)
+		c.t.Fatalf("RECOVERY: node %d knew slots up to %d when it last promised, and up to %d after a restart", nd.id,
+			vouched, nd.r.learner.chosen)
 	}
 	c.collect(nd)
 }
@@ -302,7 +303,8 @@ func (c *simCluster) forgetVotes(nd *testNode, s wire.Slot) {
 	for _, n := range c.nodes {
 		for t := n.snapshot + 1; t <= s && !n.auxiliary(c) && !c.rotted; t++ {
 			if !n.hasDurable(t) {
-				c.t.Fatalf("HELD: auxiliary node %d forgets its votes up to slot %d, node %d lacks slot %d", nd.id, s, n.id, t)
+				c.t.Fatalf("HELD: auxiliary node %d forgets its votes up to slot %d, node %d lacks slot %d", nd.id, s,
+					n.id, t)
 			}
 		}
 	}
@@ -426,7 +428,8 @@ func (c *simCluster) collect(nd *testNode) {
 			c.trace.read(nd, rd)
 		}
 		if rd.OK && rd.Slot < c.reads[rd.Token] {
-			c.t.Fatalf("LINEARIZABILITY: read asked for when slot %d was chosen is answered at slot %d", c.reads[rd.Token], rd.Slot)
+			c.t.Fatalf("LINEARIZABILITY: read asked for when slot %d was chosen is answered at slot %d",
+				c.reads[rd.Token], rd.Slot)
 		}
 	}
 	for _, e := range out.Events {
@@ -484,7 +487,8 @@ func (c *simCluster) claims(nd *testNode, ch *Chosen) {
 	}
 	p, ok := nd.proposed[ch.Slot]
 	if ok != ch.Own || ok && (ch.Value.IsNoop() || p != payload(ch.Value)) {
-		c.t.Fatalf("CLAIM: node %d proposed %q in slot %d; %s is chosen there, its own: %v", nd.id, p, ch.Slot, payload(ch.Value), ch.Own)
+		c.t.Fatalf("CLAIM: node %d proposed %q in slot %d; %s is chosen there, its own: %v", nd.id, p, ch.Slot,
+			payload(ch.Value), ch.Own)
 	}
 	delete(nd.proposed, ch.Slot)
 	if ok {
@@ -509,8 +513,10 @@ func (c *simCluster) emit(nd *testNode, to wire.NodeID, frame []byte) {
 	}
 	switch m.Kind {
 	case wire.KindPromise, wire.KindAccepted, wire.KindFastAccepted, wire.KindPrepare, wire.KindHealReply:
-		if p := nd.durablePromise(&m); p < m.Ballot && m.Trimmed < m.Slot && (m.Kind != wire.KindAccepted && m.Kind != wire.KindFastAccepted || m.Slot > nd.told(c)) {
-			c.t.Fatalf("DURABLE BEFORE VISIBLE: node %d sends %v of slot %d at ballot %v, its disk holds promise %v", nd.id, m.Kind, m.Slot, m.Ballot, p)
+		if p := nd.durablePromise(&m); p < m.Ballot && m.Trimmed < m.Slot &&
+			(m.Kind != wire.KindAccepted && m.Kind != wire.KindFastAccepted || m.Slot > nd.told(c)) {
+			c.t.Fatalf("DURABLE BEFORE VISIBLE: node %d sends %v of slot %d at ballot %v, its disk holds promise %v",
+				nd.id, m.Kind, m.Slot, m.Ballot, p)
 		}
 	}
 	if m.Kind == wire.KindAccepted || m.Kind == wire.KindFastAccepted {
@@ -531,7 +537,8 @@ func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 		k = fmt.Sprint(m.Slot, k)
 	}
 	if was, ok := c.owners[k]; ok && was != nd.starts {
-		c.t.Fatalf("BALLOT REUSED: node %d prepares ballot %v in run %d, and already did in run %d", nd.id, m.Ballot, nd.starts, was)
+		c.t.Fatalf("BALLOT REUSED: node %d prepares ballot %v in run %d, and already did in run %d", nd.id, m.Ballot,
+			nd.starts, was)
 	}
 	c.owners[k] = nd.starts
 }
@@ -540,7 +547,8 @@ func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 // for any slot.
 func (nd *testNode) durablePromise(m *wire.Message) (b wire.Ballot) {
 	nd.eachDurable(func(rec *wire.Record) {
-		ofSlot := rec.Kind == wire.KindRecPromise && rec.Slot != 0 || rec.Kind == wire.KindAccept && rec.Scope == wire.ScopeSlot
+		ofSlot := rec.Kind == wire.KindRecPromise && rec.Slot != 0 || rec.Kind == wire.KindAccept &&
+			rec.Scope == wire.ScopeSlot
 		if rec.Kind != wire.KindLearn && (!ofSlot || rec.Slot == m.Slot || m.Kind == wire.KindHealReply) {
 			b = max(b, rec.Ballot)
 		}
@@ -613,7 +621,8 @@ func (c *simCluster) hand(p packet) {
 		return // no such node exists
 	}
 	nd := c.node(p.to)
-	if nd.r == nil || p.addr != nd.addr && !c.found || c.isolated != 0 && (p.from == c.isolated || p.to == c.isolated) || c.side[p.from] != c.side[p.to] {
+	if nd.r == nil || p.addr != nd.addr && !c.found ||
+		c.isolated != 0 && (p.from == c.isolated || p.to == c.isolated) || c.side[p.from] != c.side[p.to] {
 		return
 	}
 	f := wire.GetCopy(p.frame)
@@ -710,19 +719,22 @@ func (c *simCluster) answerByLease(i int) {
 	}
 	c.stats["lease reads"]++
 	if q.nd.applied < q.seen {
-		c.t.Fatalf("LINEARIZABILITY: read by lease asked for when slot %d was chosen is answered at slot %d", q.seen, q.nd.applied)
+		c.t.Fatalf("LINEARIZABILITY: read by lease asked for when slot %d was chosen is answered at slot %d", q.seen,
+			q.nd.applied)
 	}
 }
 
 // oneHolder checks that no node leads at a higher ballot while another leader's lease is valid.
 func (c *simCluster) oneHolder() {
 	for _, a := range c.nodes {
-		if a.r == nil || a.r.election.role != Leader || a.r.c.Lease == 0 || a.r.proposer.leading.leaseUntil() <= a.now(c) {
+		if a.r == nil || a.r.election.role != Leader || a.r.c.Lease == 0 ||
+			a.r.proposer.leading.leaseUntil() <= a.now(c) {
 			continue
 		}
 		for _, b := range c.nodes {
 			if b.r != nil && b.r.election.role == Leader && b.r.election.ballot > a.r.election.ballot {
-				c.t.Fatalf("LEASE: node %d leads at ballot %v, the lease of node %d at ballot %v is not over", b.id, b.r.election.ballot, a.id, a.r.election.ballot)
+				c.t.Fatalf("LEASE: node %d leads at ballot %v, the lease of node %d at ballot %v is not over", b.id,
+					b.r.election.ballot, a.id, a.r.election.ballot)
 			}
 		}
 	}
@@ -784,7 +796,8 @@ func (c *simCluster) leader() (best *testNode) {
 		if nd.r != nil && nd.r.election.role == Proposer {
 			return nd
 		}
-		if nd.r != nil && nd.r.election.role == Leader && (best == nil || nd.r.election.ballot > best.r.election.ballot) {
+		if nd.r != nil && nd.r.election.role == Leader &&
+			(best == nil || nd.r.election.ballot > best.r.election.ballot) {
 			best = nd
 		}
 	}

@@ -154,7 +154,8 @@ func (q Quorums) Check(n int) error {
 // CheckIn is like Check, but also rejects a fast quorum size in any mode other than ModeFast.
 func (q Quorums) CheckIn(m Mode, n int) error {
 	if m != ModeFast && q.Fast != 0 {
-		return fmt.Errorf("paxos: fast quorums of %d nodes in mode %v: only mode %v has fast ballots", q.Fast, m, ModeFast)
+		return fmt.Errorf("paxos: fast quorums of %d nodes in mode %v: only mode %v has fast ballots", q.Fast, m,
+			ModeFast)
 	}
 	return q.Check(n)
 }
@@ -301,32 +302,45 @@ func (c Config) Validate() error {
 	for i, n := range c.Nodes {
 		self = self || n == c.Self
 		for _, m := range c.Nodes[:i] {
-			fault(c.Mode == ModeFast && n%wire.NodesMax == m%wire.NodesMax, "nodes %d and %d would own the same ballots in mode fast: need ids that differ modulo %d", m, n, wire.NodesMax)
+			fault(c.Mode == ModeFast && n%wire.NodesMax == m%wire.NodesMax,
+				"nodes %d and %d would own the same ballots in mode fast: need ids that differ modulo %d", m, n,
+				wire.NodesMax)
 		}
 		fault(n == 0, "node id 0: ids count from 1")
 		fault(i > 0 && n <= c.Nodes[i-1], "nodes %v: need ascending order without repeats", c.Nodes)
 	}
 	fault(!self, "node %d is not among the nodes %v", c.Self, c.Nodes)
 	fault(c.Window < 1 || c.Window > wire.WindowMax, "window of %d slots: need 1 to %d", c.Window, wire.WindowMax)
-	fault(c.Alpha < c.Window || c.Alpha > wire.WindowMax, "Alpha (the delay of a membership change) of %d slots: need at least the window of %d and at most %d", c.Alpha, c.Window, wire.WindowMax)
-	fault(c.Addrs != nil && len(c.Addrs) != len(c.Nodes), "%d addresses for %d nodes: need one for each node", len(c.Addrs), len(c.Nodes))
-	fault(c.Join && (c.Mode != ModeMulti || c.Learn != LearnOne), "a node cannot join in mode %v with learners %v: need %v and %v", c.Mode, c.Learn, ModeMulti, LearnOne)
+	fault(c.Alpha < c.Window || c.Alpha > wire.WindowMax,
+		"Alpha (the delay of a membership change) of %d slots: need at least the window of %d and at most %d", c.Alpha,
+		c.Window, wire.WindowMax)
+	fault(c.Addrs != nil && len(c.Addrs) != len(c.Nodes), "%d addresses for %d nodes: need one for each node",
+		len(c.Addrs), len(c.Nodes))
+	fault(c.Join && (c.Mode != ModeMulti || c.Learn != LearnOne),
+		"a node cannot join in mode %v with learners %v: need %v and %v", c.Mode, c.Learn, ModeMulti, LearnOne)
 	fault(c.HeartbeatTicks < 1, "heartbeat every %d ticks: need 1 or more", c.HeartbeatTicks)
-	fault(c.ElectionTicks < 3*c.HeartbeatTicks, "election timeout of %d ticks: need at least three heartbeats (%d ticks)", c.ElectionTicks, 3*c.HeartbeatTicks)
-	fault(c.SilenceTicks != 0 && (c.SilenceTicks < 3*c.HeartbeatTicks || c.SilenceTicks > c.ElectionTicks), "minimum election timeout of %d ticks: need between three heartbeats (%d ticks) and %d ticks",
+	fault(c.ElectionTicks < 3*c.HeartbeatTicks,
+		"election timeout of %d ticks: need at least three heartbeats (%d ticks)", c.ElectionTicks, 3*c.HeartbeatTicks)
+	fault(c.SilenceTicks != 0 && (c.SilenceTicks < 3*c.HeartbeatTicks || c.SilenceTicks > c.ElectionTicks),
+		"minimum election timeout of %d ticks: need between three heartbeats (%d ticks) and %d ticks",
 		c.SilenceTicks, 3*c.HeartbeatTicks, c.ElectionTicks)
 	fault(c.RetransmitTicks < 1, "retransmission after %d ticks: need 1 or more", c.RetransmitTicks)
 	fault(int(c.Mode) >= len(modeNames), "mode %d: need 0 to %d", c.Mode, len(modeNames)-1)
 	fault(int(c.Backoff) >= len(backoffNames), "back-off %d: need 0 to %d", c.Backoff, len(backoffNames)-1)
-	fault(c.Learn < LearnAll || int(c.Learn) > len(c.Nodes), "a set of %d learners: need 1 to %d", c.Learn, len(c.Nodes))
+	fault(c.Learn < LearnAll || int(c.Learn) > len(c.Nodes), "a set of %d learners: need 1 to %d", c.Learn,
+		len(c.Nodes))
 	fault(c.HoleTicks < 1, "hole timeout of %d ticks: need 1 or more", c.HoleTicks)
 	fault(c.StallTicks < 1, "disk stall timeout of %d ticks: need 1 or more", c.StallTicks)
 	fault(c.ApplyLagMax < 1, "apply lag of %d slots: need 1 or more", c.ApplyLagMax)
-	fault(c.PromiseBytes < 1 || c.PromiseBytes > wire.PromiseBytesMax, "promise parts of %d bytes: need 1 to %d", c.PromiseBytes, wire.PromiseBytesMax)
-	fault(c.LogBytesMax < 1 || c.AheadBytesMax < 1 || c.PromiseTotalMax < 1, "LogBytesMax %d, AheadBytesMax %d, PromiseTotalMax %d: each must be 1 or more",
+	fault(c.PromiseBytes < 1 || c.PromiseBytes > wire.PromiseBytesMax, "promise parts of %d bytes: need 1 to %d",
+		c.PromiseBytes, wire.PromiseBytesMax)
+	fault(c.LogBytesMax < 1 || c.AheadBytesMax < 1 ||
+		c.PromiseTotalMax < 1, "LogBytesMax %d, AheadBytesMax %d, PromiseTotalMax %d: each must be 1 or more",
 		c.LogBytesMax, c.AheadBytesMax, c.PromiseTotalMax)
-	fault(c.Lease < 0 || c.Lease > wire.LeaseSpanMax, "leases of %d ns: need 0 to %d", c.Lease, int64(wire.LeaseSpanMax))
-	fault(c.Lease > 0 && (c.LeaseDrift < 0 || c.LeaseDrift >= c.Lease), "leases of %d ns with a drift of %d ns: need less than the lease", c.Lease, c.LeaseDrift)
+	fault(c.Lease < 0 || c.Lease > wire.LeaseSpanMax, "leases of %d ns: need 0 to %d", c.Lease,
+		int64(wire.LeaseSpanMax))
+	fault(c.Lease > 0 && (c.LeaseDrift < 0 || c.LeaseDrift >= c.Lease),
+		"leases of %d ns with a drift of %d ns: need less than the lease", c.Lease, c.LeaseDrift)
 	c.checkAuxiliary(fault)
 	if len(c.Nodes) > 0 && !c.Join && int(c.Mode) < len(modeNames) {
 		errs = append(errs, c.Quorums.CheckIn(c.Mode, len(c.Nodes)))
@@ -369,7 +383,9 @@ func (c Config) checkAuxiliary(fault func(bad bool, format string, args ...any))
 	fault(c.Learn != LearnOne, "auxiliary nodes with learners %v: need %v", c.Learn, LearnOne)
 	fault(c.Lease != 0, "auxiliary nodes with leases of %d ns: not supported together", c.Lease)
 	fault(c.Join, "a node cannot join a cluster with auxiliary nodes")
-	fault(c.SuspectTicks < 2*c.HeartbeatTicks, "main node timeout (SuspectTicks) of %d ticks: need at least two heartbeats (%d ticks)", c.SuspectTicks, 2*c.HeartbeatTicks)
+	fault(c.SuspectTicks < 2*c.HeartbeatTicks,
+		"main node timeout (SuspectTicks) of %d ticks: need at least two heartbeats (%d ticks)", c.SuspectTicks,
+		2*c.HeartbeatTicks)
 }
 
 // ParseAuxiliary is the inverse of FormatAuxiliary. It accepts node IDs in ascending order, as in "4,5", or "none".

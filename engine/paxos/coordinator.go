@@ -118,7 +118,8 @@ func (r *fast) collided(m *wire.Message, e *entry) {
 		return
 	}
 	v := r.votesAt(e, m.Ballot)
-	if v == nil || len(v.kept) == keptMax || v.keeps(m.Value.Tag()) != nil || r.kept+int64(m.Frame.Len()) > r.c.AheadBytesMax {
+	if v == nil || len(v.kept) == keptMax || v.keeps(m.Value.Tag()) != nil ||
+		r.kept+int64(m.Frame.Len()) > r.c.AheadBytesMax {
 		return
 	}
 	v.kept = append(v.kept, m.Frame.Retain())
@@ -189,14 +190,16 @@ func (r *fast) startRecovery(s wire.Slot, e *entry) {
 func (r *fast) askRecovery(u *slotRecovery) {
 	u.at = r.now
 	r.sendTo((r.members.configOf(u.slot).nodes &^ u.grants.nodes).without(r.self), &wire.Message{
-		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.grants.ballot, Slot: u.slot, Incarnations: r.incarnations.stamp,
+		Kind: wire.KindPrepare, Scope: wire.ScopeSlot, Ballot: u.grants.ballot, Slot: u.slot,
+		Incarnations: r.incarnations.stamp,
 	}, u.lsn)
 }
 
 // onRecoveryPromise counts a peer's promise for one slot.
 func (r *fast) onRecoveryPromise(m *wire.Message, from int) {
 	u := r.recoveryOf(m.Slot)
-	if !r.incarnations.isCurrent(m, from) || u == nil || u.grants.ballot != m.Ballot || m.First > m.Slot || m.Last < m.Slot {
+	if !r.incarnations.isCurrent(m, from) || u == nil || u.grants.ballot != m.Ballot || m.First > m.Slot ||
+		m.Last < m.Slot {
 		return
 	}
 	if m.Trimmed >= u.slot { // the slot is only in that peer's snapshot
@@ -258,7 +261,8 @@ func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
 	b := classicOf(r.election.ballot)
 	e := r.log.ensure(s)
 	if e.chosen || e.frame != nil && e.ballot >= b {
-		panic(fmt.Sprintf("BUG: paxos: recovering slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot, e.chosen))
+		panic(fmt.Sprintf("BUG: paxos: recovering slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot,
+			e.chosen))
 	}
 	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeSlot)
 	r.acceptor.cast(e, s, b, wire.ScopeSlot, r.learner.chosen, f)

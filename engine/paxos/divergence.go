@@ -67,7 +67,8 @@ func (a *audit) beginDivergenceCheck(s wire.Slot, own uint32) {
 func (a *audit) requestChecksums() {
 	d := &a.divergence
 	d.asked = a.now
-	a.sendTo(a.witnesses().without(a.self), &wire.Message{Kind: wire.KindSum, Slot: d.slot, Round: uint64(d.checksum) | replyRequested}, 0)
+	a.sendTo(a.witnesses().without(a.self),
+		&wire.Message{Kind: wire.KindSum, Slot: d.slot, Round: uint64(d.checksum) | replyRequested}, 0)
 }
 
 // tick repeats the request for checksums during a divergence check.

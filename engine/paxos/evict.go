@@ -120,7 +120,8 @@ func (r *Replica) EvictedRun(first wire.Slot) (last wire.Slot) {
 	bytes := 0
 	for last = first; ; last++ {
 		bytes += int(r.log.get(last).size)
-		if e := r.log.get(last + 1); e == nil || e.frame != evicted || bytes >= fetchBytes || last+1-first >= reloadSlots {
+		if e := r.log.get(last + 1); e == nil || e.frame != evicted || bytes >= fetchBytes ||
+			last+1-first >= reloadSlots {
 			return last
 		}
 	}

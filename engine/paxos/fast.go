@@ -120,7 +120,8 @@ func (r *fast) onAny(m *wire.Message) {
 func (r *fast) openNow() wire.Ballot {
 	o := r.open
 	follows := r.election.role == Follower && r.election.leader == o.ballot.Node()
-	if o.ballot == 0 || o.ballot != r.acceptor.promised || r.passive() || r.disk.stalled || !follows && r.proposer.leading == nil {
+	if o.ballot == 0 || o.ballot != r.acceptor.promised || r.passive() || r.disk.stalled ||
+		!follows && r.proposer.leading == nil {
 		return 0
 	}
 	return o.ballot
@@ -176,7 +177,8 @@ func (r *fast) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 // message is lost or delayed. Two proposers that have not yet seen each other's offers pick the same slot and collide.
 func (r *fast) unusedSlot() wire.Slot {
 	s := max(r.used, r.learner.chosen) + 1
-	for e := r.log.get(s); e != nil && (e.chosen || e.ballot >= r.offering || e.promised > r.offering); e = r.log.get(s) {
+	for e := r.log.get(s); e != nil &&
+		(e.chosen || e.ballot >= r.offering || e.promised > r.offering); e = r.log.get(s) {
 		s++
 	}
 	return s
@@ -268,7 +270,8 @@ func (r *fast) resendOffers() {
 	for i := range r.offers {
 		o := &r.offers[i]
 		e := r.log.get(o.slot)
-		if next := o.tight && o.slot == r.learner.chosen+1; !next && r.now-o.at < uint64(r.c.RetransmitTicks) || e.ballot > o.ballot {
+		if next := o.tight && o.slot == r.learner.chosen+1; !next && r.now-o.at < uint64(r.c.RetransmitTicks) ||
+			e.ballot > o.ballot {
 			continue
 		}
 		// If o.tight is set, the peers probably refused the value for lack of space. They always have space for the
@@ -379,7 +382,8 @@ func (r *fast) valid(m *wire.Message) bool {
 	}
 	switch m.Kind {
 	case wire.KindAccept:
-		return isFast(m.Ballot) == (m.Scope == wire.ScopeAny) && m.Scope != wire.ScopeRange && (m.Scope != wire.ScopeAny || m.Value.Tag() != 0)
+		return isFast(m.Ballot) == (m.Scope == wire.ScopeAny) && m.Scope != wire.ScopeRange &&
+			(m.Scope != wire.ScopeAny || m.Value.Tag() != 0)
 	case wire.KindPrepare:
 		return isFast(m.Ballot) == (m.Scope == wire.ScopeRange)
 	case wire.KindAny, wire.KindFastAccepted, wire.KindFastChosen, wire.KindHeartbeat, wire.KindProbe:

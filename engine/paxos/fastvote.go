@@ -263,7 +263,8 @@ func (r *fast) checkFastQuorum(s wire.Slot, e *entry) {
 	}
 	if e.tag() != v.won {
 		if e.ballot > v.ballot {
-			panic(fmt.Sprintf("BUG: paxos: slot %d: tag %x was chosen at fast ballot %v, tag %x is held at ballot %v", s, v.won, v.ballot, e.tag(), e.ballot))
+			panic(fmt.Sprintf("BUG: paxos: slot %d: tag %x was chosen at fast ballot %v, tag %x is held at ballot %v",
+				s, v.won, v.ballot, e.tag(), e.ballot))
 		}
 		f := v.keeps(v.won)
 		if f == nil {

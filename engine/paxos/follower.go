@@ -36,7 +36,8 @@ func (r *Replica) onPreVote(m *wire.Message) {
 		return
 	}
 	near := r.acceptor.canReport(m.Chosen+1) && m.Chosen+2*wire.WindowMax >= r.learner.chosen
-	r.send(m.From, &wire.Message{Kind: wire.KindProbeAck, Ballot: m.Ballot, Granted: near && r.election.grantsPreVote(m.From)}, 0)
+	r.send(m.From, &wire.Message{Kind: wire.KindProbeAck, Ballot: m.Ballot, Granted: near &&
+		r.election.grantsPreVote(m.From)}, 0)
 }
 
 // onPrepare handles phase 1 (Paxos Made Simple, section 2.2, P1a). It either promises and reports its votes, or rejects

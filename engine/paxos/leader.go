@@ -88,7 +88,8 @@ func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
 // be chosen. If the slot's configuration is not known yet, the value waits in pending.
 func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	if s != l.next+wire.Slot(len(l.pending)) {
-		panic(fmt.Sprintf("BUG: paxos: phase 1 result for slot %d is out of order: the next slot is %d, with %d pending", s, l.next, len(l.pending)))
+		panic(fmt.Sprintf("BUG: paxos: phase 1 result for slot %d is out of order: the next slot is %d, with %d pending",
+			s, l.next, len(l.pending)))
 	}
 	switch {
 	case len(l.pending) > 0 || s > l.learner.chosen+wire.Slot(l.c.Alpha):
@@ -136,7 +137,8 @@ func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
 	wire.SealAccept(f, l.c.Cluster, l.c.Group, l.c.Self, b, s, l.learner.chosen)
 	e := l.log.ensure(s)
 	if e.chosen || e.frame != nil && e.ballot >= b {
-		panic(fmt.Sprintf("BUG: paxos: proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot, e.chosen))
+		panic(fmt.Sprintf("BUG: paxos: proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, b,
+			e.ballot, e.chosen))
 	}
 	l.acceptor.cast(e, s, b, wire.ScopeRange, l.learner.chosen, f)
 	e.sent = l.now
@@ -178,7 +180,8 @@ func (l *leader) resendFetched(m *wire.Message, from, sent int) {
 		return
 	}
 	b := l.ballots.classic(l.election.ballot)
-	for s := max(m.Slot, l.learner.chosen+1); s <= min(m.Until, l.log.last(), m.Slot+fetchSlots) && sent < 2*fetchBytes; s++ {
+	for s := max(m.Slot, l.learner.chosen+1); s <= min(m.Until, l.log.last(), m.Slot+fetchSlots) &&
+		sent < 2*fetchBytes; s++ {
 		if e := l.log.get(s); e.frame != nil && e.ballot == b && !e.votes.nodes.has(from) {
 			sent += e.frame.Len()
 			l.count.resent++
@@ -250,7 +253,8 @@ func (l *leader) logFullTooLong() bool {
 	if l.logFullSince == 0 {
 		l.logFullSince = l.now
 	}
-	return l.now-l.logFullSince >= uint64(l.c.StallTicks) && l.members.canChoose((l.alive() & l.withLogSpace()).without(l.self))
+	return l.now-l.logFullSince >= uint64(l.c.StallTicks) &&
+		l.members.canChoose((l.alive() & l.withLogSpace()).without(l.self))
 }
 
 // askRound starts a heartbeat round to confirm reads. The first round in a tick goes to all nodes, and later rounds go

@@ -136,7 +136,8 @@ func (l *learner) learn(s wire.Slot, v *wire.Vote) {
 	if e.chosen {
 		return
 	}
-	m := wire.Message{Kind: wire.KindLearn, Group: l.c.Group, From: l.c.Self, Ballot: v.Ballot, Slot: s, Chosen: l.chosen, Value: v.Value}
+	m := wire.Message{Kind: wire.KindLearn, Group: l.c.Group, From: l.c.Self, Ballot: v.Ballot, Slot: s,
+		Chosen: l.chosen, Value: v.Value}
 	l.store(e, s, v.Ballot, l.chosen, m.Encode(l.c.Cluster))
 }
 

@@ -12,7 +12,8 @@ func TestNoGrantBeforeTheTimeIsKnown(t *testing.T) {
 	before := wire.Outstanding()
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Lease: 1000}, nil)
 	granted := func() uint64 {
-		ack, _ := answer(r, wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: wire.NewBallot(1, 1), Stamp: 5, Span: 1000}, wire.KindHeartbeatAck)
+		ack, _ := answer(r, wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: wire.NewBallot(1, 1), Stamp: 5,
+			Span: 1000}, wire.KindHeartbeatAck)
 		return ack.Span
 	}
 	for range r.c.ElectionTicks/2 + 1 { // wait for the startup check to time out
@@ -43,7 +44,8 @@ func TestGrantOfTheFuture(t *testing.T) {
 	if until == 0 {
 		t.Fatal("there is no lease")
 	}
-	grant := wire.Message{Kind: wire.KindHeartbeatAck, Group: 1, From: 2, Ballot: r.election.ballot, Stamp: uint64(r.lease.now) + 1, Span: 1000}
+	grant := wire.Message{Kind: wire.KindHeartbeatAck, Group: 1, From: 2, Ballot: r.election.ballot,
+		Stamp: uint64(r.lease.now) + 1, Span: 1000}
 	if r.Step(&grant); r.proposer.leading.leaseUntil() != until {
 		t.Errorf("the lease lasts until %d, want %d", r.proposer.leading.leaseUntil(), until)
 	}

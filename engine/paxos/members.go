@@ -254,7 +254,8 @@ func (ms *membership) changed() bool { return ms.others || !ms.c.Founded(&ms.new
 // checks that every node ID assigned since bootstrap belongs to a current read replica. That is sufficient because a
 // voter is never demoted and a removed node never returns. Addresses may differ.
 func (c Config) Founded(m *wire.Membership) bool {
-	return !c.Join && len(m.Members) == len(c.Nodes) && m.Last == c.Nodes[len(c.Nodes)-1]+wire.NodeID(len(m.ReadReplicas))
+	return !c.Join && len(m.Members) == len(c.Nodes) &&
+		m.Last == c.Nodes[len(c.Nodes)-1]+wire.NodeID(len(m.ReadReplicas))
 }
 
 // Afresh returns instructions for an operator on how to bring back a member whose data is unusable. They depend on the
@@ -431,7 +432,8 @@ func (ms *membership) wasRemoved(n wire.NodeID) bool {
 // tell sends a node the newest configuration, from which the node learns who its peers are or that it has been removed.
 func (ms *membership) tell(to wire.NodeID) {
 	c := ms.newest()
-	ms.send(to, &wire.Message{Kind: wire.KindMembers, Slot: c.Slot, Members: wire.AppendMembership(nil, &c.Membership)}, 0)
+	ms.send(to, &wire.Message{Kind: wire.KindMembers, Slot: c.Slot,
+		Members: wire.AppendMembership(nil, &c.Membership)}, 0)
 }
 
 // introduce sends the newest configuration to each node in the set to that may not have learned it yet. Otherwise a

@@ -35,8 +35,10 @@ func TestRandomChanges(t *testing.T) {
 	}
 	t.Log(total)
 	if n >= 100 {
-		for _, k := range []string{"leading", "lost leadership", "reproposed", "peer behind", "installs", "crashes", "reads", "changes",
-			"members in force", "members not changed", "moves", "read replicas", "promoted", "removed", "removed leaders", "changes by the next leader",
+		for _, k := range []string{"leading", "lost leadership", "reproposed", "peer behind", "installs", "crashes",
+			"reads", "changes",
+			"members in force", "members not changed", "moves", "read replicas", "promoted", "removed",
+			"removed leaders", "changes by the next leader",
 			"changes with quorums that are no majorities"} {
 			if total[k] == 0 {
 				t.Errorf("%d schedules never produced %q", n, k)
@@ -194,15 +196,18 @@ func (c *simCluster) randomMove(rng *rand.Rand, leader *testNode) {
 // TestAnswersRecoveryOnlyWithKnownMembers checks that a node does not reply to a recovery request if it has voted in a
 // slot whose configuration it does not know yet. The lost votes may be known only to the members of that configuration.
 func TestAnswersRecoveryOnlyWithKnownMembers(t *testing.T) {
-	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Window: 2, Alpha: 4, Fresh: true}, nil)
+	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Window: 2, Alpha: 4,
+		Fresh: true}, nil)
 	defer r.Close()
 	for i, v := range []struct {
 		slot    wire.Slot
 		replies bool
 	}{{2, true}, {4, true}, {5, false}} {
-		release(feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: v.slot, Value: testNoop(t)}))
+		release(feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: v.slot,
+			Value: testNoop(t)}))
 		run := wire.Incarnation{Node: 3, Number: uint64(i+1) << 32}
-		_, replies := answer(r, wire.Message{Kind: wire.KindHealRequest, From: 3, Slot: 1, Incarnations: wire.AppendIncarnation(nil, run)}, wire.KindHealReply)
+		_, replies := answer(r, wire.Message{Kind: wire.KindHealRequest, From: 3, Slot: 1,
+			Incarnations: wire.AppendIncarnation(nil, run)}, wire.KindHealReply)
 		if replies != v.replies {
 			t.Errorf("with a vote in slot %d and Alpha 4: replied = %v, want the opposite", v.slot, replies)
 		}

@@ -89,7 +89,8 @@ const (
 )
 
 var eventNames = [...]string{
-	"leading", "lost leadership", "following", "probing", "preparing", "peer behind", "disk stall", "suspect", "cannot heal", "healed",
+	"leading", "lost leadership", "following", "probing", "preparing", "peer behind", "disk stall", "suspect",
+	"cannot heal", "healed",
 	"proposing", "not proposing", "duel", "displaced", "finishing", "collision",
 	"contact", "changing members", "members chosen", "members in force", "members changed", "members not changed",
 	"auxiliaries engaged", "auxiliaries released", "votes forgotten", "removed", "dispute", "astray",

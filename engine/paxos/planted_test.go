@@ -58,7 +58,8 @@ func TestPlanted(t *testing.T) {
 			t.Errorf("not found in %d schedules", most)
 		})
 	}
-	for _, bug := range []plant.Bug{plant.ConfigAtProposal, plant.TodaysQuorum, plant.MembersNotInSnapshot, plant.ChangeUncovered, plant.ReadReplicaVotes} {
+	for _, bug := range []plant.Bug{plant.ConfigAtProposal, plant.TodaysQuorum, plant.MembersNotInSnapshot,
+		plant.ChangeUncovered, plant.ReadReplicaVotes} {
 		t.Run(fmt.Sprint("changes/", bug), func(t *testing.T) {
 			plant.Choose(bug)
 			defer plant.Choose(plant.None)
@@ -71,7 +72,8 @@ func TestPlanted(t *testing.T) {
 			t.Errorf("not found in %d schedules", most)
 		})
 	}
-	for _, bug := range []plant.Bug{plant.PromiseOfEarlierLife, plant.IncarnationIgnored, plant.AcksOfEarlierLead, plant.RoundsOfEarlierLead, plant.VotesSurviveInstall,
+	for _, bug := range []plant.Bug{plant.PromiseOfEarlierLife, plant.IncarnationIgnored, plant.AcksOfEarlierLead,
+		plant.RoundsOfEarlierLead, plant.VotesSurviveInstall,
 		plant.MostCommonWins, plant.LowestVoteWins, plant.ReadBeforeBarrier, plant.ReadUnconfirmed} {
 		t.Run(fmt.Sprint("rounds/", bug), func(t *testing.T) {
 			plant.Choose(bug)
@@ -85,12 +87,15 @@ func TestPlanted(t *testing.T) {
 			t.Errorf("not found in %d schedules", most)
 		})
 	}
-	t.Run(plant.IncarnationIgnored.String(), func(t *testing.T) { runScenario(t, plant.IncarnationIgnored, stalePromise) })
+	t.Run(plant.IncarnationIgnored.String(),
+		func(t *testing.T) { runScenario(t, plant.IncarnationIgnored, stalePromise) })
 	t.Run(plant.BackAtOnce.String(), func(t *testing.T) { runScenario(t, plant.BackAtOnce, olderCopy) })
 	t.Run(plant.VoteNoPromise.String(), func(t *testing.T) { runScenario(t, plant.VoteNoPromise, olderVote) })
-	t.Run(plant.PatienceForgotten.String(), func(t *testing.T) { runScenario(t, plant.PatienceForgotten, repeatedDelays) })
+	t.Run(plant.PatienceForgotten.String(),
+		func(t *testing.T) { runScenario(t, plant.PatienceForgotten, repeatedDelays) })
 	t.Run(plant.ChangeFromAnyBase.String(), func(t *testing.T) { runScenario(t, plant.ChangeFromAnyBase, twoChanges) })
-	t.Run(plant.LeftOutBallotsReused.String(), func(t *testing.T) { runScenario(t, plant.LeftOutBallotsReused, skippedBallots) })
+	t.Run(plant.LeftOutBallotsReused.String(),
+		func(t *testing.T) { runScenario(t, plant.LeftOutBallotsReused, skippedBallots) })
 }
 
 // runScenario runs a scripted scenario with and without the bug, and checks that it fails only with the bug. It is used

@@ -79,7 +79,8 @@ func (p *proposer) startPreVote() {
 func (p *proposer) sendPreVote() {
 	p.election.beat = p.now
 	p.members.introduce(p.members.voters, 0)
-	p.members.broadcast(&wire.Message{Kind: wire.KindProbe, Ballot: p.election.ballot, Incarnations: p.incarnations.stamp}, 0)
+	p.members.broadcast(&wire.Message{Kind: wire.KindProbe, Ballot: p.election.ballot,
+		Incarnations: p.incarnations.stamp}, 0)
 }
 
 func (p *proposer) onPreVoteAck(m *wire.Message, from int) {
@@ -148,7 +149,8 @@ func (p *proposer) startPrepare() {
 		}
 	}
 	if plant.Is(plant.AnyBeforePromises) {
-		p.members.broadcast(&wire.Message{Kind: wire.KindAny, Ballot: p.election.ballot, Slot: p.promises.from}, p.prepLSN)
+		p.members.broadcast(&wire.Message{Kind: wire.KindAny, Ballot: p.election.ballot, Slot: p.promises.from},
+			p.prepLSN)
 	}
 }
 
@@ -177,7 +179,8 @@ func (p *proposer) repeatPrepare() {
 			p.askPromise(i)
 		case answer.complete && p.now-answer.asked >= uint64(p.c.HeartbeatTicks):
 			answer.asked = p.now
-			p.send(p.nodes[i], &wire.Message{Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: wire.SlotMax}, p.prepLSN)
+			p.send(p.nodes[i], &wire.Message{Kind: wire.KindPrepare, Ballot: p.election.ballot, Slot: wire.SlotMax},
+				p.prepLSN)
 		}
 	}
 }

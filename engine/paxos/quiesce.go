@@ -23,7 +23,8 @@ import (
 func (r *Replica) Restful(up []wire.NodeID) bool { return r.mode.canQuiesce(up) }
 
 func (r multi) canQuiesce(up []wire.NodeID) bool {
-	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || r.election.balancing.delayedResign.at != 0 || !r.members.stable() {
+	if r.c.Lease != 0 || r.aux.nodes != 0 || r.passive() || r.election.balancing.delayedResign.at != 0 ||
+		!r.members.stable() {
 		return false
 	}
 	if r.proposer.leading != nil {
@@ -41,16 +42,19 @@ func (r multi) canQuiesce(up []wire.NodeID) bool {
 		return false
 	}
 	from, upTo := r.source()
-	return !r.election.leaderUncertain && r.election.ballot == r.acceptor.promised && (from == 0 || upTo <= r.learner.chosen) &&
+	return !r.election.leaderUncertain && r.election.ballot == r.acceptor.promised &&
+		(from == 0 || upTo <= r.learner.chosen) &&
 		(slices.Contains(up, r.election.leader) || plant.Is(plant.RestsBesideDead))
 }
 
 func (l *leader) canQuiesce(up []wire.NodeID) bool {
-	if l.inFlight() > 0 || len(l.pending) > 0 || l.learner.chosen < l.barrier || len(l.reads.queue) > 0 || l.disk.busy() || !l.learner.hasSpace() ||
+	if l.inFlight() > 0 || len(l.pending) > 0 || l.learner.chosen < l.barrier || len(l.reads.queue) > 0 ||
+		l.disk.busy() || !l.learner.hasSpace() ||
 		!l.inherited || l.change.on || l.members.joining != 0 || l.members.removed || l.leaderTransfer.drainSince != 0 {
 		return false
 	}
-	if f := l.members.preferredLeader(); f != l.c.Self && slices.Contains(up, f) && l.now+l.election.balancing.quiescedTicks >= l.leaderTransfer.due {
+	if f := l.members.preferredLeader(); f != l.c.Self && slices.Contains(up, f) &&
+		l.now+l.election.balancing.quiescedTicks >= l.leaderTransfer.due {
 		return false // a tick is needed to start waiting for the preferred leader, or to transfer to it
 	}
 	here := nodeSet(0).with(l.self)
@@ -58,7 +62,8 @@ func (l *leader) canQuiesce(up []wire.NodeID) bool {
 		if i == l.self || !l.members.replicationTargets().has(i) || !slices.Contains(up, n) {
 			continue
 		}
-		if f := &l.followers[i]; f.needsHeartbeat || f.logFull || l.peers[i].prefix != l.learner.chosen || l.now-f.seen >= uint64(aloneBeats*l.c.HeartbeatTicks) {
+		if f := &l.followers[i]; f.needsHeartbeat || f.logFull || l.peers[i].prefix != l.learner.chosen ||
+			l.now-f.seen >= uint64(aloneBeats*l.c.HeartbeatTicks) {
 			return false
 		}
 		here = here.with(i)
@@ -94,7 +99,8 @@ const repeatResignTicks = 2 * resignDelayTicks
 // repeatResignTick tells quiescent followers again that this replica no longer leads. The first message may have been
 // lost, and the followers would not notice by themselves while this node is up.
 func (e *election) repeatResignTick() {
-	if e.c.Spread && e.role == Follower && e.leader == 0 && e.ballot.Node() == e.c.Self && e.now-e.beat >= repeatResignTicks {
+	if e.c.Spread && e.role == Follower && e.leader == 0 && e.ballot.Node() == e.c.Self &&
+		e.now-e.beat >= repeatResignTicks {
 		e.beat = e.now
 		e.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: e.ballot}, 0)
 	}

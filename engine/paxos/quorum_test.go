@@ -98,7 +98,8 @@ func TestConfigFaults(t *testing.T) {
 		{func(c *Config) { c.Window = wire.WindowMax + 1 }, "window"},
 		{func(c *Config) { c.ElectionTicks, c.HeartbeatTicks = 5, 4 }, "three heartbeats"},
 		{func(c *Config) { c.Group = 0 }, "groups count from 1"},
-		{func(c *Config) { c.Quorums = Quorums{Prepare: 1, Accept: 2} }, "p1=1 and p2=2 of 3 nodes may have no node in common: 1 + 2 = 3, need more than 3"},
+		{func(c *Config) { c.Quorums = Quorums{Prepare: 1, Accept: 2} },
+			"p1=1 and p2=2 of 3 nodes may have no node in common: 1 + 2 = 3, need more than 3"},
 		{func(c *Config) { c.Quorums.Accept = 4 }, "need 1 to 3"},
 		{func(c *Config) { c.Learn = 4 }, "set of 4 learners"},
 		{func(c *Config) { c.Mode = 99 }, "mode 99"},
@@ -125,11 +126,12 @@ func TestInvalidMessages(t *testing.T) {
 	ok := wire.NewBallot(1, 2)
 	noop := testNoop(t)
 	for name, m := range map[string]wire.Message{
-		"ballot out of reach":              {Kind: wire.KindPrepare, From: 2, Ballot: far, Slot: 1},
-		"promise out of reach":             {Kind: wire.KindReject, From: 2, Ballot: ok, Promised: far},
-		"another node's ballot":            {Kind: wire.KindPrepare, From: 3, Ballot: ok, Slot: 1},
-		"ballot of no member":              {Kind: wire.KindReject, From: 2, Ballot: wire.NewBallot(1, 9)},
-		"slot out of reach":                {Kind: wire.KindAccept, From: 2, Ballot: ok, Slot: wire.SlotsAheadMax + 1, Value: noop},
+		"ballot out of reach":   {Kind: wire.KindPrepare, From: 2, Ballot: far, Slot: 1},
+		"promise out of reach":  {Kind: wire.KindReject, From: 2, Ballot: ok, Promised: far},
+		"another node's ballot": {Kind: wire.KindPrepare, From: 3, Ballot: ok, Slot: 1},
+		"ballot of no member":   {Kind: wire.KindReject, From: 2, Ballot: wire.NewBallot(1, 9)},
+		"slot out of reach": {Kind: wire.KindAccept, From: 2, Ballot: ok, Slot: wire.SlotsAheadMax + 1,
+			Value: noop},
 		"slot 0":                           {Kind: wire.KindAccept, From: 2, Ballot: ok, Slot: 0, Value: noop},
 		"sender is no member":              {Kind: wire.KindHeartbeat, From: 9, Ballot: wire.NewBallot(1, 9)},
 		"sender is this replica":           {Kind: wire.KindHeartbeat, From: 1, Ballot: wire.NewBallot(1, 1)},

@@ -23,8 +23,10 @@ var (
 // A failure prints the mode and seed, which -paxos.mode and -paxos.seed replay.
 func TestRandomSchedules(t *testing.T) {
 	required := map[Mode][]string{
-		ModeMulti: {"leading", "lost leadership", "holes", "reproposed", "lease reads", "auxiliaries engaged", "auxiliaries released", "votes forgotten"},
-		ModeFast:  {"leading", "lost leadership", "holes", "reproposed", "proposing", "not proposing", "collision", "displaced", "finishing", "own", "lost track"},
+		ModeMulti: {"leading", "lost leadership", "holes", "reproposed", "lease reads", "auxiliaries engaged",
+			"auxiliaries released", "votes forgotten"},
+		ModeFast: {"leading", "lost leadership", "holes", "reproposed", "proposing", "not proposing", "collision",
+			"displaced", "finishing", "own", "lost track"},
 		ModeBasic: {"proposing", "not proposing", "duel", "displaced", "finishing", "own", "lost track"},
 	}
 	for mode := range required {
@@ -85,7 +87,8 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 		AheadBytesMax: []int64{0, 0, 200, 1000}[rng.IntN(4)],
 		Learn:         []Learn{LearnOne, LearnOne, LearnAll, 1, Learn(1 + rng.IntN(nodes))}[rng.IntN(5)],
 		Quorums:       randomQuorums(rng, mode, nodes),
-		Backoff:       []Backoff{BackoffRandom, BackoffRandom, BackoffRandom, BackoffDistinguished, BackoffNone}[rng.IntN(5)],
+		Backoff: []Backoff{BackoffRandom, BackoffRandom, BackoffRandom, BackoffDistinguished,
+			BackoffNone}[rng.IntN(5)],
 	})
 	defer c.close()
 	c.randomClocks(rng)
@@ -264,7 +267,8 @@ func (c *simCluster) recovers() {
 	})
 	if !ok {
 		for _, nd := range c.nodes {
-			c.t.Logf("node %d: %+v applied %d, waits for %v, members %v", nd.id, nd.r.Status(), nd.applied, nd.proposed, nd.r.Memberships())
+			c.t.Logf("node %d: %+v applied %d, waits for %v, members %v", nd.id, nd.r.Status(), nd.applied, nd.proposed,
+				nd.r.Memberships())
 		}
 		c.t.Fatalf("LIVENESS: without faults, not all proposals are learned everywhere")
 	}

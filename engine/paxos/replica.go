@@ -64,16 +64,19 @@ func assemble(c Config, st *State) *Replica {
 	r.log.eviction.first = r.log.last() + 1
 	r.env = env{
 		c: c, rng: rng(c.Seed ^ uint64(c.Self)<<32 ^ uint64(c.Group)), prefix: &r.learner.chosen,
-		self: slices.Index(c.Nodes, c.Self), nodes: slices.Clone(c.Nodes), peers: make([]peer, len(c.Nodes)), aux: newAuxiliaries(&c, st),
+		self: slices.Index(c.Nodes, c.Self), nodes: slices.Clone(c.Nodes), peers: make([]peer, len(c.Nodes)),
+		aux: newAuxiliaries(&c, st),
 	}
 	r.ballots = ballots{self: c.Self, counter: st.Promised().Counter(), jump: wire.BallotJumpMax}
 	r.members = membership{env: &r.env, host: r}
 	r.mode = newMode(r) // newMode modifies r.ballots and r.members
 	r.incarnations = incarnations{env: &r.env, remembered: st.incarnations}
 	r.election = election{env: &r.env, members: &r.members, lease: &r.lease}
-	r.audit = audit{env: &r.env, log: &r.log, members: &r.members, election: &r.election, host: r, checksums: checksums{on: c.Compares}}
+	r.audit = audit{env: &r.env, log: &r.log, members: &r.members, election: &r.election, host: r,
+		checksums: checksums{on: c.Compares}}
 	r.learner = learner{
-		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, election: &r.election, audit: &r.audit, mode: r.mode,
+		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, election: &r.election, audit: &r.audit,
+		mode:   r.mode,
 		chosen: st.snapshot, applied: st.snapshot, trimmed: st.snapshot, told: st.told,
 	}
 	r.acceptor = acceptor{
@@ -83,7 +86,8 @@ func assemble(c Config, st *State) *Replica {
 	r.promises = promises{env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, learner: &r.learner}
 	r.reads = reads{env: &r.env, mode: r.mode}
 	r.proposer = proposer{
-		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, incarnations: &r.incarnations, lease: &r.lease,
+		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, incarnations: &r.incarnations,
+		lease:    &r.lease,
 		election: &r.election, audit: &r.audit, learner: &r.learner, acceptor: &r.acceptor, promises: &r.promises,
 		reads: &r.reads, mode: r.mode,
 	}
@@ -137,7 +141,8 @@ func (r *Replica) Tick() {
 // checkDisk detects a disk that has completed no write for StallTicks. Such a node must not lead: it can still send
 // heartbeats, but nothing that it accepts becomes durable (docs/faults.md F22).
 func (r *Replica) checkDisk() {
-	if r.disk.stalled || !r.disk.busy() || r.now-r.disk.moved < uint64(r.c.StallTicks) || plant.Is(plant.StalledDiskLeads) {
+	if r.disk.stalled || !r.disk.busy() || r.now-r.disk.moved < uint64(r.c.StallTicks) ||
+		plant.Is(plant.StalledDiskLeads) {
 		return
 	}
 	r.disk.stalled = true
@@ -258,9 +263,12 @@ func (r *Replica) Config() Config { return r.c }
 func (r *Replica) Status() Status {
 	st := Status{
 		Role: r.election.role, Leader: r.election.leader, Ballot: r.election.ballot, Promised: r.acceptor.promised,
-		Chosen: r.learner.chosen, Heard: r.learner.told.upTo, Applied: r.learner.applied, Trimmed: r.learner.trimmed, Last: r.log.last(),
-		Window: r.c.Window, LogBytes: r.log.bytes, AheadBytes: r.log.ahead(), PromiseBytes: r.promises.bytes(), Reads: len(r.reads.queue),
-		Ignored: r.count.ignored, Stale: r.count.stale, Resent: r.count.resent, Refused: r.count.refused, Leased: r.count.leased,
+		Chosen: r.learner.chosen, Heard: r.learner.told.upTo, Applied: r.learner.applied, Trimmed: r.learner.trimmed,
+		Last:   r.log.last(),
+		Window: r.c.Window, LogBytes: r.log.bytes, AheadBytes: r.log.ahead(), PromiseBytes: r.promises.bytes(),
+		Reads:   len(r.reads.queue),
+		Ignored: r.count.ignored, Stale: r.count.stale, Resent: r.count.resent, Refused: r.count.refused,
+		Leased: r.count.leased,
 	}
 	r.recovery.status(&st)
 	if !r.recovery.state.on {

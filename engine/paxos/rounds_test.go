@@ -29,7 +29,8 @@ func TestRandomRounds(t *testing.T) {
 		}
 	}
 	t.Log(total)
-	for _, k := range []string{"leading", "reproposed", "healed", "installs", "reads", "crashes", "answers to an earlier leadership", "promises from before a recovery", "peer behind"} {
+	for _, k := range []string{"leading", "reproposed", "healed", "installs", "reads", "crashes",
+		"answers to an earlier leadership", "promises from before a recovery", "peer behind"} {
 		if total[k] == 0 && n >= 500 {
 			t.Errorf("%d schedules never produced %q", n, k)
 		}
@@ -47,7 +48,8 @@ type rounds struct {
 func randomRounds(t testing.TB, seed uint64, total map[string]int) {
 	r := &rounds{rng: rand.New(rand.NewPCG(seed, 3))}
 	never := 1 << 20 // no timeout ever fires
-	r.simCluster = newTestCluster(t, 5, Config{Window: 4, HeartbeatTicks: 1, ElectionTicks: never, RetransmitTicks: never, StallTicks: never, Seed: seed})
+	r.simCluster = newTestCluster(t, 5, Config{Window: 4, HeartbeatTicks: 1, ElectionTicks: never,
+		RetransmitTicks: never, StallTicks: never, Seed: seed})
 	r.told = true
 	defer r.close()
 	steps := []func(){r.terms, r.terms, r.terms, r.goesOn, r.late}
@@ -242,9 +244,11 @@ func (r *rounds) countLate(nd *testNode, frame []byte) {
 	f := wire.GetCopy(frame)
 	defer f.Release()
 	switch m := mustDecode(f); {
-	case m.Kind == wire.KindHeartbeatAck && nd.r.election.role == Leader && m.Ballot < nd.r.election.ballot && m.Round > 0:
+	case m.Kind == wire.KindHeartbeatAck && nd.r.election.role == Leader && m.Ballot < nd.r.election.ballot &&
+		m.Round > 0:
 		r.stats["answers to an earlier leadership"]++
-	case m.Kind == wire.KindPromise && nd.r.election.role == Preparing && m.Ballot == nd.r.election.ballot && incarnationOf(&m, m.From) < nd.r.incarnations.numbers[nd.r.index(m.From)]:
+	case m.Kind == wire.KindPromise && nd.r.election.role == Preparing && m.Ballot == nd.r.election.ballot &&
+		incarnationOf(&m, m.From) < nd.r.incarnations.numbers[nd.r.index(m.From)]:
 		r.stats["promises from before a recovery"]++
 	}
 }

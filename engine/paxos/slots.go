@@ -154,7 +154,8 @@ func (r *perSlot) peerAhead() (from wire.NodeID, upTo wire.Slot) {
 
 // onVoted notes a peer's highest voted slot and confirms the reads that were waiting for this reply.
 func (r *perSlot) onVoted(m *wire.Message, from int) {
-	if p := &r.peers[from]; m.Round > p.round && m.Round <= r.readRound && m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
+	if p := &r.peers[from]; m.Round > p.round && m.Round <= r.readRound &&
+		m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		p.round, p.upTo = m.Round, m.Slot
 		r.reads.confirm()
 	}

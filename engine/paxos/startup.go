@@ -97,7 +97,8 @@ func (rc *recovery) onSeen(m *wire.Message, from int) {
 		return
 	}
 	if m.Ballot > rc.acceptor.promised {
-		rc.startRecovering(fmt.Sprintf("node %d received a promise of ballot %v from this node, but this node's log only has %v", m.From, m.Ballot, rc.acceptor.promised))
+		rc.startRecovering(fmt.Sprintf("node %d received a promise of ballot %v from this node, but this node's log only has %v",
+			m.From, m.Ballot, rc.acceptor.promised))
 		return
 	}
 	if rc.checkVote(m); rc.state.on {

@@ -77,7 +77,8 @@ func (s *State) Load(r *wire.Record) error {
 		return fmt.Errorf("paxos: record of kind %v is not known to this version", r.Kind)
 	}
 	if r.Slot > s.chosen+2*wire.SlotsAheadMax && !s.log.floats {
-		return fmt.Errorf("paxos: record of slot %d is far above the chosen prefix %d: slots between are missing", r.Slot, s.chosen)
+		return fmt.Errorf("paxos: record of slot %d is far above the chosen prefix %d: slots between are missing",
+			r.Slot, s.chosen)
 	}
 	switch r.Kind {
 	case wire.KindRecPromise:

@@ -16,7 +16,8 @@ func (r *Replica) Step(m *wire.Message) {
 		}
 		return
 	}
-	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) && r.members.wasRemoved(m.From) {
+	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) &&
+		r.members.wasRemoved(m.From) {
 		// Block only a removed node's elections. A removed leader must still be able to complete its own removal.
 		r.members.tell(m.From)
 		return

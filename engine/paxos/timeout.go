@@ -41,7 +41,8 @@ func (e *election) timeout() uint64 {
 	if e.c.SilenceTicks == 0 || !e.adaptiveTimeout.known || e.now-e.adaptiveTimeout.since < timeoutWarmup*most {
 		return most
 	}
-	longest := max(e.adaptiveTimeout.longest[0], e.adaptiveTimeout.longest[1], uint64(e.c.HeartbeatTicks)+e.adaptiveTimeout.roundTrip)
+	longest := max(e.adaptiveTimeout.longest[0], e.adaptiveTimeout.longest[1],
+		uint64(e.c.HeartbeatTicks)+e.adaptiveTimeout.roundTrip)
 	if plant.Is(plant.PatienceForgotten) {
 		longest = 0
 	}

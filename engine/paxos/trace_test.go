@@ -138,11 +138,14 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	switch d.Cmd {
 	case "cluster":
 		tr.c = newTestCluster(t, arg("nodes", 3), Config{
-			Window: arg("window", 4), Alpha: arg("alpha", 0), PromiseBytes: arg("promise-bytes", 0), LogBytesMax: int64(arg("log-bytes", 0)),
+			Window: arg("window", 4), Alpha: arg("alpha", 0), PromiseBytes: arg("promise-bytes", 0),
+			LogBytesMax:   int64(arg("log-bytes", 0)),
 			AheadBytesMax: int64(arg("ahead-bytes", 0)), PromiseTotalMax: int64(arg("promise-total", 0)), Seed: 1,
-			Mode: Mode(name(d, "mode", modeNames[:])), Backoff: Backoff(name(d, "backoff", backoffNames[:])), Learn: learnArg(d),
+			Mode: Mode(name(d, "mode", modeNames[:])), Backoff: Backoff(name(d, "backoff", backoffNames[:])),
+			Learn:     learnArg(d),
 			Auxiliary: nodesArg(t, d, "aux"), SuspectTicks: arg("suspect", 0), SilenceTicks: arg("silence", 0),
-			Quorums: Quorums{arg("p1", 0), arg("p2", 0), arg("fast", 0)}, Lease: int64(arg("lease", 0)), LeaseDrift: int64(arg("drift", 0)), Compares: d.HasArg("compares"),
+			Quorums: Quorums{arg("p1", 0), arg("p2", 0), arg("fast", 0)}, Lease: int64(arg("lease", 0)),
+			LeaseDrift: int64(arg("drift", 0)), Compares: d.HasArg("compares"),
 			Prefer: wire.NodeID(arg("prefer", 0)),
 		})
 		tr.c.trace = tr
@@ -257,7 +260,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	case "change":
 		addr := ""
 		d.MaybeScanArgs(t, "addr", &addr)
-		ch := Change{Remove: wire.NodeID(arg("remove", 0)), Promote: wire.NodeID(arg("promote", 0)), ReadReplica: d.HasArg("replica")}
+		ch := Change{Remove: wire.NodeID(arg("remove", 0)), Promote: wire.NodeID(arg("promote", 0)),
+			ReadReplica: d.HasArg("replica")}
 		if n := wire.NodeID(arg("add", 0)); n != 0 {
 			ch.Add = wire.Member{Node: n, Addr: addr}
 		}
@@ -465,13 +469,15 @@ func (tr *trace) status() {
 		if tr.c.cfg.Mode == ModeBasic {
 			b := st.Basic
 			fmt.Fprintf(&tr.out, "%d: %v, chosen %d, trimmed %d, last %d, in flight %d; rounds %d, duels %d, won %d, displaced %d, holes %d\n",
-				nd.id, st.Role, st.Chosen, st.Trimmed, st.Last, st.InFlight, b.Rounds, b.Duels, b.Won, b.Displaced, b.Holes)
+				nd.id, st.Role, st.Chosen, st.Trimmed, st.Last, st.InFlight, b.Rounds, b.Duels, b.Won, b.Displaced,
+				b.Holes)
 			continue
 		}
 		if tr.c.cfg.Mode == ModeFast {
 			f := st.Fast
 			fmt.Fprintf(&tr.out, "%d: %v of %v, leader %d, taking %v, promised %v, chosen %d, trimmed %d, last %d, in flight %d; fast %d, won %d, displaced %d, collisions %d, recovered %d, prepared %d, holes %d\n",
-				nd.id, st.Role, st.Ballot, st.Leader, st.Taking, st.Promised, st.Chosen, st.Trimmed, st.Last, st.InFlight,
+				nd.id, st.Role, st.Ballot, st.Leader, st.Taking, st.Promised, st.Chosen, st.Trimmed, st.Last,
+				st.InFlight,
 				f.Fast, f.Won, f.Displaced, f.Collisions, f.Recovered, f.Prepared, f.Holes)
 			continue
 		}
@@ -488,9 +494,11 @@ func (tr *trace) record(nd *testNode, rec *wire.Record) {
 	}
 	switch rec.Kind {
 	case wire.KindRecPromise:
-		fmt.Fprintf(&tr.out, "  %d: records promise %v%s%s\n", nd.id, rec.Ballot, inSlot(rec.Slot), wire.LivesText(rec.Incarnations))
+		fmt.Fprintf(&tr.out, "  %d: records promise %v%s%s\n", nd.id, rec.Ballot, inSlot(rec.Slot),
+			wire.LivesText(rec.Incarnations))
 	default:
-		fmt.Fprintf(&tr.out, "  %d: records %v slot %d at %v: %s\n", nd.id, rec.Kind, rec.Slot, rec.Ballot, payload(wire.TrustedValue(rec.Frame)))
+		fmt.Fprintf(&tr.out, "  %d: records %v slot %d at %v: %s\n", nd.id, rec.Kind, rec.Slot, rec.Ballot,
+			payload(wire.TrustedValue(rec.Frame)))
 	}
 }
 

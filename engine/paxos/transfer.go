@@ -136,11 +136,13 @@ func (l *leader) transferTick() {
 	to, b := l.leaderTransfer.target, l.election.ballot
 	switch {
 	case l.couldLead(l.index(to)) && l.inFlight() == 0:
-		l.announceResign = false // the delayed Resign releases the leases; an immediate one would start competing elections
+		// the delayed Resign releases the leases; an immediate one would start competing elections
+		l.announceResign = false
 		l.stepDown(fmt.Sprintf("it is transferring leadership to node %d", to))
 		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)
 		l.election.letOthersLead()
-		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks, b, l.members.voters.without(l.self).without(l.index(to))}
+		l.election.balancing.delayedResign = delayedResign{l.now + resignDelayTicks, b,
+			l.members.voters.without(l.self).without(l.index(to))}
 	case l.now-l.leaderTransfer.drainSince >= uint64(l.c.ElectionTicks)/2:
 		l.leaderTransfer = leaderTransfer{}
 	}
@@ -192,5 +194,6 @@ func (l *leader) couldLead(i int) bool {
 		return false
 	}
 	f := &l.followers[i]
-	return l.now-f.seen <= 3*uint64(l.c.HeartbeatTicks) && !f.logFull && l.peers[i].chosen+wire.WindowMax >= l.learner.chosen
+	return l.now-f.seen <= 3*uint64(l.c.HeartbeatTicks) && !f.logFull &&
+		l.peers[i].chosen+wire.WindowMax >= l.learner.chosen
 }

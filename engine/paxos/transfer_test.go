@@ -140,7 +140,8 @@ func TestTransfer(t *testing.T) {
 			slowest = max(slowest, ticks)
 			c.close()
 		}
-		t.Logf("%d nodes, leases of %d: the target won %d of %d elections; the slowest took %d ticks", nodes, lease, won, times, slowest)
+		t.Logf("%d nodes, leases of %d: the target won %d of %d elections; the slowest took %d ticks", nodes, lease,
+			won, times, slowest)
 		if won < times*9/10 {
 			t.Errorf("%d nodes, leases of %d: the target won only %d of %d elections", nodes, lease, won, times)
 		}

@@ -142,7 +142,9 @@ const recoveryCountMax = wire.BallotJumpMax / recoverySkip / 4
 // that received one know a higher incarnation and would ignore messages from the current one.
 func (rc *recovery) vouched() {
 	rc.incarnations.set(rc.self, rc.incarnations.own()+vouchJump)
-	rc.state = recoveryState{on: true, why: "an operator has vouched for this node's disk, and the record of that is not durable yet", lsn: rc.acceptor.renew()}
+	rc.state = recoveryState{on: true,
+		why: "an operator has vouched for this node's disk, and the record of that is not durable yet",
+		lsn: rc.acceptor.renew()}
 }
 
 // noteIncarnations processes the incarnations listed in m. If a peer has a higher incarnation than we knew, its
@@ -332,7 +334,8 @@ func (rc *recovery) serve(m *wire.Message) (near bool) {
 	if rc.near(m) {
 		return true
 	}
-	rc.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: rc.learner.chosen}, rc.index(m.From))
+	rc.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Until: rc.learner.chosen},
+		rc.index(m.From))
 	return false
 }
 
@@ -369,7 +372,8 @@ func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
 // onHealReply adds one part of a recovery reply, just as onPromise adds one part of a promise.
 func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	p := &rc.promises.parts[from]
-	if !rc.state.on || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt || !rc.incarnations.isCurrent(m, from) || p.complete {
+	if !rc.state.on || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
+		!rc.incarnations.isCurrent(m, from) || p.complete {
 		return
 	}
 	rc.state.others, rc.state.stuck = rc.state.others.without(from), false

@@ -26,7 +26,8 @@ func TestCollector(t *testing.T) {
 	for id := range wire.NodeID(2) { // two single-node clusters in one process
 		id++
 		n, err := engine.Open(engine.Config{
-			Node: id, Cluster: 7, Members: map[wire.NodeID]string{id: "here:1"}, Dir: t.TempDir(), Bootstrap: true, Version: "v1.2.3",
+			Node: id, Cluster: 7, Members: map[wire.NodeID]string{id: "here:1"}, Dir: t.TempDir(), Bootstrap: true,
+			Version:         "v1.2.3",
 			NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() },
 			Transport:       transport.NewLoopback(1).Node(id), Logger: slog.New(slog.DiscardHandler),
 		})
@@ -67,8 +68,10 @@ func TestCollector(t *testing.T) {
 			}
 		}
 	}
-	text, err := testutil.CollectAndFormat(prom.New(nodes[0]), expfmt.TypeTextPlain, prom.Prefix+"build_info", prom.Prefix+"ready")
-	if err != nil || !strings.Contains(string(text), `paxbench_build_info{version="v1.2.3"} 1`) || !strings.Contains(string(text), "paxbench_ready 1") {
+	text, err := testutil.CollectAndFormat(prom.New(nodes[0]), expfmt.TypeTextPlain, prom.Prefix+"build_info",
+		prom.Prefix+"ready")
+	if err != nil || !strings.Contains(string(text), `paxbench_build_info{version="v1.2.3"} 1`) ||
+		!strings.Contains(string(text), "paxbench_ready 1") {
 		t.Errorf("%v\n%s", err, text)
 	}
 }

@@ -17,7 +17,8 @@ func (p *proc) auxiliary() bool { return p.w.auxiliary(p.id) }
 // has not lost data holds the chosen values of those slots durably (S6).
 func (o *oracle) checkForgotten(by wire.NodeID, s wire.Slot) {
 	if s > o.prefix {
-		o.w.fail("S6", by, s, "votes up to slot %d are forgotten, but the chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S6", by, s, "votes up to slot %d are forgotten, but the chosen prefix is %d; slot %d: %s", s,
+			o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	}
 	for _, p := range o.w.procs {
 		k := o.known(p.disk)
@@ -26,7 +27,8 @@ func (o *oracle) checkForgotten(by wire.NodeID, s wire.Slot) {
 		}
 		for t := k.snap + 1; t <= s; t++ {
 			if !k.holds(t, o.slots[t].hash) {
-				o.w.fail("S6", by, t, "votes up to slot %d are forgotten, but node %d does not hold slot %d: %s", s, p.id, t, o.diskOf(p, t))
+				o.w.fail("S6", by, t, "votes up to slot %d are forgotten, but node %d does not hold slot %d: %s", s,
+					p.id, t, o.diskOf(p, t))
 			}
 		}
 	}
@@ -55,7 +57,8 @@ func (w *world) countAuxiliaryVotes(g wire.GroupID) {
 // checkStateless checks that an auxiliary node has executed no commands and answers no queries.
 func (w *world) checkStateless(r *replica) {
 	if g := r.d.Digest(); g.Applied != 0 || g.Commands != 0 {
-		w.fail("S11", r.p.id, g.Applied, "an auxiliary node has executed %d commands up to slot %d", g.Commands, g.Applied)
+		w.fail("S11", r.p.id, g.Applied, "an auxiliary node has executed %d commands up to slot %d", g.Commands,
+			g.Applied)
 	}
 	r.d.Ask(kv.AppendQueryScan(nil, 0, 0, true), wire.QueryStale, func(a *wire.Answer) {
 		if a.Status != wire.StatusNotLeader {

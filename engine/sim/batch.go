@@ -99,7 +99,8 @@ func (b Batch) Run() *Summary {
 		left -= wire.Outstanding() - was
 	}
 	if left != 0 && s.Violation == nil {
-		s.Violation = &Violation{Property: "S17", Detail: fmt.Sprintf("%d buffers were never released", left), Seed: b.First}
+		s.Violation = &Violation{Property: "S17", Detail: fmt.Sprintf("%d buffers were never released", left),
+			Seed: b.First}
 		s.Found = append(s.Found, s.Violation)
 	}
 	if s.Schedules < VitalSpan {
@@ -145,7 +146,8 @@ func (r *batchRun) add(of *Result) {
 		clear(r.span)
 	}
 	if v := of.Violation; v != nil {
-		at, _ := slices.BinarySearchFunc(s.Found, v.Seed, func(o *Violation, seed uint64) int { return cmp.Compare(o.Seed, seed) })
+		at, _ := slices.BinarySearchFunc(s.Found, v.Seed,
+			func(o *Violation, seed uint64) int { return cmp.Compare(o.Seed, seed) })
 		s.Found = slices.Insert(s.Found, at, v)
 		s.Violation = s.Found[0]
 	}
@@ -202,7 +204,8 @@ func (b *Batch) play(seed uint64) *Result {
 		r.Counts["schedules played twice"]++
 		if again := Run(o); again.Hash != r.Hash || again.Events != r.Events {
 			r.Violation = &Violation{Property: "S16", Seed: seed, Event: r.Events,
-				Detail: fmt.Sprintf("the same seed gave two traces: %d events with hash %x, then %d with %x", r.Events, r.Hash, again.Events, again.Hash)}
+				Detail: fmt.Sprintf("the same seed gave two traces: %d events with hash %x, then %d with %x", r.Events,
+					r.Hash, again.Events, again.Hash)}
 		}
 	}
 	return r

@@ -62,7 +62,8 @@ type record struct {
 func (w *world) records(p *proc) (all []record) {
 	_, err := wal.InspectFS(p.disk.mem, p.disk.walDir(), func(e *wal.Entry) error {
 		r := &e.Record
-		all = append(all, record{filepath.Join(p.disk.walDir(), filepath.Base(e.File)), e.Offset, r.Frame.Len(), r.Kind, r.Group, r.Slot})
+		all = append(all, record{filepath.Join(p.disk.walDir(), filepath.Base(e.File)), e.Offset, r.Frame.Len(), r.Kind,
+			r.Group, r.Slot})
 		return nil
 	})
 	if err != nil {
@@ -179,7 +180,8 @@ func (w *world) beyond() {
 	before := w.prefixes()
 	w.runUntil(w.now+int64(2*time.Second), nil)
 	if after := w.prefixes(); after != before {
-		w.fail("S15", 0, 0, "only %d of %d nodes have intact logs, but slots are still being chosen: %s", w.healthy(), w.k.Nodes, w.roles())
+		w.fail("S15", 0, 0, "only %d of %d nodes have intact logs, but slots are still being chosen: %s", w.healthy(),
+			w.k.Nodes, w.roles())
 	}
 	w.counts["beyond: halted"]++
 	for _, p := range hit {

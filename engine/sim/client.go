@@ -205,7 +205,8 @@ func (op *operation) arrive(to wire.NodeID) {
 		return
 	}
 	r := p.reps[op.c.o.g-1]
-	w.add(entry{node: to, group: op.c.o.g, what: "request", a: uint64(op.c.id), b: uint64(op.first), c: uint64(op.attempt), op: op})
+	w.add(entry{node: to, group: op.c.o.g, what: "request", a: uint64(op.c.id), b: uint64(op.first),
+		c: uint64(op.attempt), op: op})
 	if op.kind == opRead {
 		gone := p.port
 		answered := func(a *wire.Answers) {
@@ -232,11 +233,12 @@ func (op *operation) arrive(to wire.NodeID) {
 	} else {
 		gone := p.port
 		op.copies++
-		err := r.d.Group().ProposeBlockWithin(wire.GetCopy(op.block), op.timeout(), engine.CompletionFunc(func(res *engine.Result) {
-			if !gone.dead {
-				op.complete(to, &res.Reply)
-			}
-		}))
+		err := r.d.Group().ProposeBlockWithin(wire.GetCopy(op.block), op.timeout(),
+			engine.CompletionFunc(func(res *engine.Result) {
+				if !gone.dead {
+					op.complete(to, &res.Reply)
+				}
+			}))
 		if err != nil {
 			op.copies--
 			op.backoff(0)
@@ -250,7 +252,8 @@ type readDone func(*wire.Answers)
 
 // CommandDone implements engine.CommandDone.
 func (f readDone) CommandDone(r *engine.CommandResult) {
-	a := wire.Answers{Answer: wire.Answer{Slot: r.Slot, Epoch: r.Epoch, Body: wire.AppendAnswered(nil, wire.StatusOK, r.Result)}, Count: 1}
+	a := wire.Answers{Answer: wire.Answer{Slot: r.Slot, Epoch: r.Epoch,
+		Body: wire.AppendAnswered(nil, wire.StatusOK, r.Result)}, Count: 1}
 	if r.Err != nil {
 		a = wire.Answers{Answer: wire.Answer{Status: wire.StatusNotLeader}}
 		if other := (*engine.NotLeaderError)(nil); errors.As(r.Err, &other) {
@@ -288,7 +291,8 @@ func (op *operation) timeout() time.Duration {
 // notDone reports whether status s guarantees that this copy of the block was not executed and never will be.
 func notDone(s wire.Status) bool {
 	switch s {
-	case wire.StatusNotLeader, wire.StatusBusy, wire.StatusClosed, wire.StatusDiskFull, wire.StatusExpired, wire.StatusTooLarge:
+	case wire.StatusNotLeader, wire.StatusBusy, wire.StatusClosed, wire.StatusDiskFull, wire.StatusExpired,
+		wire.StatusTooLarge:
 		return true
 	}
 	return false
@@ -298,7 +302,8 @@ func notDone(s wire.Status) bool {
 // over the simulated network.
 func (op *operation) complete(by wire.NodeID, r *wire.Reply) {
 	w := op.c.w
-	w.add(entry{node: by, group: op.c.o.g, what: "reply", a: uint64(op.c.id), b: uint64(op.first), c: uint64(r.Status)<<56 | uint64(r.Slot), op: op})
+	w.add(entry{node: by, group: op.c.o.g, what: "reply", a: uint64(op.c.id), b: uint64(op.first),
+		c: uint64(r.Status)<<56 | uint64(r.Slot), op: op})
 	switch {
 	case r.Status == wire.StatusOK:
 		op.c.o.replied(by, op, r)
@@ -323,8 +328,10 @@ func (op *operation) replied(by wire.NodeID, r *wire.Reply) {
 	w := op.c.w
 	switch {
 	case r.Status == wire.StatusOK && op.done:
-		if op.kind == opBlock && !op.gone && (op.reply.Slot != r.Slot || op.reply.Index != r.Index || !bytes.Equal(op.reply.Results, r.Results)) {
-			w.fail("S9", by, r.Slot, "block %d of session %d has two replies: slot %d.%d and slot %d.%d", op.first, op.session, op.reply.Slot, op.reply.Index, r.Slot, r.Index)
+		if op.kind == opBlock && !op.gone && (op.reply.Slot != r.Slot || op.reply.Index != r.Index ||
+			!bytes.Equal(op.reply.Results, r.Results)) {
+			w.fail("S9", by, r.Slot, "block %d of session %d has two replies: slot %d.%d and slot %d.%d", op.first,
+				op.session, op.reply.Slot, op.reply.Index, r.Slot, r.Index)
 		}
 	case op.done:
 	case r.Status == wire.StatusOK:
@@ -403,7 +410,8 @@ func (op *operation) countLease(by wire.NodeID) {
 func (op *operation) answer(by wire.NodeID, a *wire.Answers) {
 	w := op.c.w
 	var arrived func()
-	w.add(entry{node: by, group: op.c.o.g, what: "answer", a: uint64(op.c.id), c: uint64(a.Status)<<56 | uint64(a.Slot), op: op})
+	w.add(entry{node: by, group: op.c.o.g, what: "answer", a: uint64(op.c.id), c: uint64(a.Status)<<56 | uint64(a.Slot),
+		op: op})
 	if a.Status == wire.StatusOK {
 		op.countLease(by)
 		op.c.o.answered(by, op, a)

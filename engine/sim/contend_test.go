@@ -16,7 +16,8 @@ func TestContendedProposers(t *testing.T) {
 		r := Run(Options{Seed: seed, Nodes: 5, Knobs: func(k *Knobs) {
 			k.Mode, k.Backoff, k.Learn, k.Lease, k.Groups = paxos.ModeBasic, paxos.BackoffRandom, 1, 0, 1
 			k.Quorums = paxos.Quorums{Prepare: 4, Accept: 5}
-			k.Tick, k.Delay, k.Turn, k.Sync = 5*time.Millisecond, 20*time.Millisecond, 5*time.Millisecond, 10*time.Millisecond
+			k.Tick, k.Delay, k.Turn, k.Sync = 5*time.Millisecond, 20*time.Millisecond, 5*time.Millisecond,
+				10*time.Millisecond
 			k.HeartbeatTicks, k.ElectionTicks, k.RetransmitTicks, k.HoleTicks, k.Window = 1, 52, 11, 4, 8
 			k.Clients, k.Pipeline, k.Think, k.Chaos = 3, 4, 8*time.Millisecond, 500*time.Millisecond
 		}})
@@ -39,7 +40,8 @@ func TestFastRoundsWithFullBuffers(t *testing.T) {
 		r := Run(Options{Seed: seed, Nodes: 4, Knobs: func(k *Knobs) {
 			k.Mode, k.Learn, k.Lease, k.Groups, k.AheadBytes = paxos.ModeFast, 2, 0, 1, 1
 			k.Quorums = paxos.Quorums{Prepare: 1, Accept: 4, Fast: 4}
-			k.Tick, k.Delay, k.Turn, k.Sync = 20*time.Millisecond, 5*time.Millisecond, 20*time.Microsecond, time.Millisecond
+			k.Tick, k.Delay, k.Turn, k.Sync = 20*time.Millisecond, 5*time.Millisecond, 20*time.Microsecond,
+				time.Millisecond
 			k.HeartbeatTicks, k.ElectionTicks, k.RetransmitTicks, k.HoleTicks, k.Window = 2, 10, 9, 3, 2
 			k.Clients, k.Pipeline, k.Think, k.Chaos = 4, 3, 30*time.Millisecond, 500*time.Millisecond
 		}})
@@ -55,10 +57,13 @@ func TestFastRoundsWithFullBuffers(t *testing.T) {
 func TestProposersWithFullBuffers(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 5, Knobs: func(k *Knobs) {
-			k.Mode, k.Backoff, k.Learn, k.Lease, k.Groups, k.AheadBytes = paxos.ModeBasic, paxos.BackoffRandom, 2, 0, 1, 1
+			k.Mode, k.Backoff, k.Learn, k.Lease, k.Groups, k.AheadBytes = paxos.ModeBasic, paxos.BackoffRandom,
+				2, 0, 1, 1
 			k.Quorums = paxos.Quorums{Prepare: 1, Accept: 5}
-			k.Tick, k.Delay, k.Turn, k.Sync = 5*time.Millisecond, 5*time.Millisecond, 5*time.Millisecond, 50*time.Microsecond
-			k.HeartbeatTicks, k.ElectionTicks, k.RetransmitTicks, k.HoleTicks, k.Window, k.BatchBytes = 1, 21, 7, 6, 32, 1
+			k.Tick, k.Delay, k.Turn, k.Sync = 5*time.Millisecond, 5*time.Millisecond, 5*time.Millisecond,
+				50*time.Microsecond
+			k.HeartbeatTicks, k.ElectionTicks, k.RetransmitTicks, k.HoleTicks, k.Window, k.BatchBytes = 1, 21, 7,
+				6, 32, 1
 			k.Clients, k.Pipeline, k.Think, k.Chaos = 3, 4, 30*time.Millisecond, 500*time.Millisecond
 		}})
 		if r.Violation != nil {

@@ -17,7 +17,8 @@ import (
 // cannotLoseData reports whether a data-loss fault must skip p, because p has already lost data or the cluster could
 // not survive another loss.
 func (n *nemesis) cannotLoseData(p *proc) bool {
-	return p.lossState.lostData || p.lossState.recovering != 0 || n.w.damagedNodes() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes
+	return p.lossState.lostData || p.lossState.recovering != 0 || n.w.damagedNodes() >= n.w.k.spare() ||
+		n.w.relaxed() || n.w.k.Changes
 }
 
 // markDataLoss records that p's disk may have lost acknowledged records. From now on the operator does not accept a
@@ -168,5 +169,6 @@ func isRefusal(err error) bool {
 	var corrupt *wal.CorruptError
 	var identity *wal.IdentityError
 	var missing *engine.MissingError
-	return errors.As(err, &corrupt) || errors.As(err, &identity) || errors.As(err, &missing) || errors.Is(err, wal.ErrNotBootstrapped) || errors.Is(err, wal.ErrHistory)
+	return errors.As(err, &corrupt) || errors.As(err, &identity) || errors.As(err, &missing) ||
+		errors.Is(err, wal.ErrNotBootstrapped) || errors.Is(err, wal.ErrHistory)
 }

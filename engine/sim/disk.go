@@ -350,7 +350,8 @@ func witness(p []byte) (r witnessed, ok bool) {
 	r.group, r.kind, r.ballot, r.slot = h.Group, h.Kind, wire.Ballot(word(p, 0)), wire.Slot(word(p, 8))
 	r.chosen = wire.Slot(word(p, 16))
 	r.incarnations = append(r.incarnations, p[len(p)-12*h.Incarnations:]...)
-	r.single = h.Kind == wire.KindRecPromise && r.slot != 0 || h.Kind == wire.KindAccept && wire.Scope(word(p, 24)) == wire.ScopeSlot
+	r.single = h.Kind == wire.KindRecPromise && r.slot != 0 || h.Kind == wire.KindAccept &&
+		wire.Scope(word(p, 24)) == wire.ScopeSlot
 	if h.Kind == wire.KindAccept || h.Kind == wire.KindLearn || h.Kind == wire.KindRecVote {
 		r.hash = hashBytes(p[wire.AcceptHeadroom:])
 		r.any = h.Kind == wire.KindAccept && wire.Scope(word(p, 24)) == wire.ScopeAny

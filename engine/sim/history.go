@@ -41,7 +41,8 @@ func (v *recorder) add(c *history.Call) {
 
 // call converts the operation to a history.Call whose return time is now.
 func (op *operation) call() history.Call {
-	return history.Call{Client: uint32(op.c.id), Invoke: op.since, Return: op.c.w.now, Session: uint64(op.session), First: uint64(op.first), Count: uint32(op.count)}
+	return history.Call{Client: uint32(op.c.id), Invoke: op.since, Return: op.c.w.now, Session: uint64(op.session),
+		First: uint64(op.first), Count: uint32(op.count)}
 }
 
 // commands decodes the block's commands into history operations.
@@ -87,7 +88,8 @@ func (op *operation) recordReply(r *wire.Reply) {
 		results := r.Iter()
 		for i := range c.Ops {
 			if result, _ := results.Next(); !c.Ops[i].Take(result) {
-				op.c.w.fail("S10", 0, r.Slot, "the result of command %d of block %d of session %d is malformed: %x", i, op.first, op.session, result)
+				op.c.w.fail("S10", 0, r.Slot, "the result of command %d of block %d of session %d is malformed: %x", i,
+					op.first, op.session, result)
 			}
 		}
 	}
@@ -144,7 +146,8 @@ func (w *world) linearizable() {
 		}
 		for _, r := range reports {
 			if r.Violations > 0 {
-				w.fail("S10", 0, 0, "group %d, the clients' history: %d violations, first: %s", o.g, r.Violations, r.Findings[0])
+				w.fail("S10", 0, 0, "group %d, the clients' history: %d violations, first: %s", o.g, r.Violations,
+					r.Findings[0])
 			}
 		}
 	}

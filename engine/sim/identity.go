@@ -98,7 +98,8 @@ func (p *proc) pollPeers(runID, round int) {
 	}
 	p.awaitsPeers = p.d.Asks()
 	ask := func(id wire.NodeID) (transport.Standing, error) {
-		if int(id) > len(p.w.procs) || p.w.procs[id-1].d == nil || p.w.net.cut[p.id-1][id-1] || p.w.net.cut[id-1][p.id-1] {
+		if int(id) > len(p.w.procs) || p.w.procs[id-1].d == nil || p.w.net.cut[p.id-1][id-1] ||
+			p.w.net.cut[id-1][p.id-1] {
 			return transport.Standing{}, errors.New("no answer")
 		}
 		return p.w.procs[id-1].identityFor(p, p.d.Tell(id, transport.Standing{})), nil
@@ -157,7 +158,8 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	q.disk.mem, q.disk.copied = p.disk.mem.Clone(), true
 	q.disk.mem.Reboot()
 	if foreign {
-		s := fmt.Sprintf("paxbench-standing 1\nfounding %016x closed\ndirectory %016x\nstarts 3\ncleared\n", w.rng.Uint64(), w.rng.Uint64())
+		s := fmt.Sprintf("paxbench-standing 1\nfounding %016x closed\ndirectory %016x\nstarts 3\ncleared\n",
+			w.rng.Uint64(), w.rng.Uint64())
 		s += fmt.Sprintf("crc32c %08x\n", crc32.Checksum([]byte(s), wire.Castagnoli))
 		if err := vfs.ReplaceSmall(q.disk.mem, filepath.Join(q.disk.dir(), "standing"), []byte(s)); err != nil {
 			panic("BUG: sim: " + err.Error())

@@ -120,7 +120,8 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 		AheadBytes:   pick[int64](r, 1, 4<<10, 1<<20),
 		PromiseTotal: pick[int64](r, 256<<10, 1<<20, 1<<30),
 		Limits: engine.Limits{
-			PeerItems: pick(r, 256, 1<<16), PeerBytes: pick(r, 64<<10, 64<<20), ClientBytes: pick[int64](r, 16<<10, 64<<20),
+			PeerItems: pick(r, 256, 1<<16), PeerBytes: pick(r, 64<<10, 64<<20),
+			ClientBytes: pick[int64](r, 16<<10, 64<<20),
 			SyncBacklog: pick[int64](r, 1<<10, 16<<10, 128<<20), ApplyBacklog: pick[int64](r, 1<<10, 16<<10, 128<<20),
 			ReceiverItems: pick(r, 4, 64), Sessions: pick(r, 2, 1<<14),
 		},
@@ -165,7 +166,8 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 		k.ElectionTicks++
 	}
 	if lease := pick(r, 0, 0, 1, 2, 4); k.Mode == paxos.ModeMulti {
-		k.Lease = max(time.Duration(lease*k.ElectionTicks)*k.Tick/2, min(time.Duration(lease), 1)*4*time.Duration(k.HeartbeatTicks)*k.Tick)
+		k.Lease = max(time.Duration(lease*k.ElectionTicks)*k.Tick/2,
+			min(time.Duration(lease), 1)*4*time.Duration(k.HeartbeatTicks)*k.Tick)
 	}
 	k.StallTicks = max(k.StallTicks, int(10*k.Sync/k.Tick))
 	k.Alpha, k.Most = max(k.Window, pick(r, 1, k.Window+1, 16, 64)), k.Nodes
@@ -259,21 +261,30 @@ func (c Counts) String() string {
 // Vital lists the counters that must be nonzero in a large batch. A zero means that the simulator has stopped
 // exercising that case.
 var Vital = []string{
-	"partial connectivity at the end", "sessions evicted", "blocks of evicted sessions refused", "failed writes of snapshots", "leaders", "leaders with gaps", "votes proposed again", "ballot races", "torn tails", "crashes", "crashes inside a file operation",
-	"power losses of all", "snapshots written", "snapshots installed", "snapshots installed during accepts", "repeats answered from a session", "blocks expired",
-	"partitions", "pauses", "failed syncs", "full disks", "missing file descriptors", "disk stalls", "frames damaged", "frames replayed late", "senseless frames", "emptied directories refused",
+	"partial connectivity at the end", "sessions evicted", "blocks of evicted sessions refused",
+	"failed writes of snapshots", "leaders", "leaders with gaps", "votes proposed again", "ballot races", "torn tails",
+	"crashes", "crashes inside a file operation",
+	"power losses of all", "snapshots written", "snapshots installed", "snapshots installed during accepts",
+	"repeats answered from a session", "blocks expired",
+	"partitions", "pauses", "failed syncs", "full disks", "missing file descriptors", "disk stalls", "frames damaged",
+	"frames replayed late", "senseless frames", "emptied directories refused",
 	"damaged logs refused", "damaged logs healed", "damaged snapshots passed over", "damaged snapshots refused",
-	"reads", "reads by lease", "leases", "segments rotated", "duels", "batches displaced", "slots of others finished", "collisions", "slots settled",
+	"reads", "reads by lease", "leases", "segments rotated", "duels", "batches displaced", "slots of others finished",
+	"collisions", "slots settled",
 	"schedules played twice",
-	"auxiliaries engaged", "auxiliaries released", "votes forgotten by auxiliaries", "leaders beside votes of auxiliaries",
-	"changes of members", "changes refused or given up", "changes with an unknown end", "leaders that removed themselves", "nodes told that they were removed",
+	"auxiliaries engaged", "auxiliaries released", "votes forgotten by auxiliaries",
+	"leaders beside votes of auxiliaries",
+	"changes of members", "changes refused or given up", "changes with an unknown end",
+	"leaders that removed themselves", "nodes told that they were removed",
 	"read replicas added",
-	"copies of directories started", "nodes of other clusters met", "directories founded again by mistake", "clusters closed", "nodes upgraded", "nodes taken back to the older build",
+	"copies of directories started", "nodes of other clusters met", "directories founded again by mistake",
+	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
 }
 
 // VitalBeyond replaces Vital for batches that set Beyond.
 var VitalBeyond = []string{
-	"beyond: the ends of all logs damaged", "beyond: a quorum's logs damaged", "beyond: a quorum's directories emptied", "beyond: logs exchanged",
+	"beyond: the ends of all logs damaged", "beyond: a quorum's logs damaged", "beyond: a quorum's directories emptied",
+	"beyond: logs exchanged",
 	"beyond: the same slot damaged on all", "beyond: other slots damaged on each",
 	"beyond: halted", "beyond: nodes refused", "beyond: nodes suspect", "beyond: refusals", "suspects that cannot heal",
 }

@@ -57,7 +57,8 @@ func (w *world) checkNoOlderLease(p *proc, o *oracle, b wire.Ballot) {
 			continue
 		}
 		if held := q.reps[o.g-1].d.Lease().Ballot; held < b {
-			w.fail("S12", p.id, 0, "leads group %d at ballot %v while node %d holds the lease of ballot %v", o.g, b, q.id, held)
+			w.fail("S12", p.id, 0, "leads group %d at ballot %v while node %d holds the lease of ballot %v", o.g, b,
+				q.id, held)
 		}
 	}
 }

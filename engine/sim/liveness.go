@@ -159,7 +159,8 @@ func (w *world) checkProgress(property string, timeouts int) {
 	if !w.runUntil(w.now+int64(limit), done) {
 		for _, o := range w.oracles {
 			if o.prefix == o.begun {
-				w.fail(property, 0, o.prefix, "group %d: nothing was chosen for %v after the faults had stopped: %s", o.g, time.Duration(w.now-begun), w.roles())
+				w.fail(property, 0, o.prefix, "group %d: nothing was chosen for %v after the faults had stopped: %s",
+					o.g, time.Duration(w.now-begun), w.roles())
 			}
 		}
 	}
@@ -207,7 +208,9 @@ func (w *world) checkReplies() {
 	if !w.runUntil(w.now+int64(time.Minute), ended) {
 		for _, c := range w.clients {
 			for _, op := range c.ops {
-				w.fail("L6", c.guess, c.o.prefix, "client %d has no reply to block %d of session %d after %v and %d attempts: %s", c.id, op.first, op.session,
+				w.fail("L6", c.guess, c.o.prefix,
+					"client %d has no reply to block %d of session %d after %v and %d attempts: %s", c.id, op.first,
+					op.session,
 					time.Duration(w.now-op.since), op.attempt, w.roles())
 			}
 		}
@@ -234,11 +237,14 @@ func (w *world) checkCaughtUp() {
 				continue
 			}
 			if r := p.behind(); r != nil && w.member(p) {
-				w.fail("L5", p.id, r.applied, "group %d is still at slot %d, but the chosen prefix is %d: %s %+v", r.o.g, r.applied, r.o.prefix, w.roles(), r.d.Status())
+				w.fail("L5", p.id, r.applied, "group %d is still at slot %d, but the chosen prefix is %d: %s %+v",
+					r.o.g, r.applied, r.o.prefix, w.roles(), r.d.Status())
 			}
 		}
 		if r := w.engagedReplica(); r != nil {
-			w.fail("L9", r.p.id, r.o.prefix, "group %d: all nodes are up, but auxiliaries still hold votes or are asked to vote: %s %+v", r.o.g, w.roles(), r.d.Status())
+			w.fail("L9", r.p.id, r.o.prefix,
+				"group %d: all nodes are up, but auxiliaries still hold votes or are asked to vote: %s %+v", r.o.g,
+				w.roles(), r.d.Status())
 		}
 	}
 }
@@ -288,7 +294,8 @@ func (w *world) checkCatchUpEnds() {
 			return
 		}
 		if w.now > until {
-			w.fail("L7", 0, 0, "all nodes have caught up, but %d Learn frames were sent in the last %v", w.learnFrames-learnFrames, while)
+			w.fail("L7", 0, 0, "all nodes have caught up, but %d Learn frames were sent in the last %v",
+				w.learnFrames-learnFrames, while)
 		}
 	}
 }
@@ -372,7 +379,8 @@ func (w *world) compareState(r *replica) {
 			}
 			rows++
 			v := m.at(string(row.Key), a.Slot)
-			if row.Present != v.present || row.Version != v.version || row.Slot != v.slot || string(row.Value) != v.value {
+			if row.Present != v.present || row.Version != v.version || row.Slot != v.slot ||
+				string(row.Value) != v.value {
 				w.fail("S11", id, a.Slot, "key %s is %+v, expected %+v", row.Key, row, v)
 			}
 		}
@@ -413,7 +421,8 @@ func (w *world) checkFiles(p *proc) {
 		switch {
 		case ok && r.kind == wire.KindRecTrim && r.slot > marks[r.group-1]:
 			marks[r.group-1], marked = r.slot, segments
-		case ok && e.File == oldest && (r.kind != wire.KindRecPromise || r.single) && r.kind != wire.KindRecTrim && r.slot > d.known[r.group-1].trim:
+		case ok && e.File == oldest && (r.kind != wire.KindRecPromise || r.single) && r.kind != wire.KindRecTrim &&
+			r.slot > d.known[r.group-1].trim:
 			needed = true
 		}
 		return nil

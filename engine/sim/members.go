@@ -128,7 +128,8 @@ func (o *oracle) changeChosen(s wire.Slot) {
 	}
 	p1, a1 := o.sizes(last)
 	p2, a2 := o.sizes(next)
-	if all := max(len(last.Members), len(next.Members)); apart > 1 || next.Last < last.Last || p1+a2 <= all || p2+a1 <= all {
+	if all := max(len(last.Members), len(next.Members)); apart > 1 || next.Last < last.Last || p1+a2 <= all ||
+		p2+a1 <= all {
 		o.w.fail("S13", 0, s, "configuration %v cannot safely follow %v", next, last)
 	}
 	o.configs = append(o.configs, *next)
@@ -146,7 +147,8 @@ func (o *oracle) checkMembership(p *proc, r *replica) {
 			want = c
 		}
 	}
-	if last.Slot != want.Slot || last.From != want.From || last.Slot != 0 && (!slices.Equal(last.Members, want.Members) || !slices.Equal(last.ReadReplicas, want.ReadReplicas)) {
+	if last.Slot != want.Slot || last.From != want.From || last.Slot != 0 &&
+		(!slices.Equal(last.Members, want.Members) || !slices.Equal(last.ReadReplicas, want.ReadReplicas)) {
 		o.w.fail("S13", p.id, chosen, "uses configuration %v, expected %v", last, want)
 	}
 }
@@ -256,13 +258,15 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 		}
 		for i := range o.configs {
 			c := &o.configs[i]
-			if c.From <= o.prefix+1 && (ch.ReadReplica && c.HasReadReplica(ch.Add.Node) || !ch.ReadReplica && c.Has(ch.Add.Node) || c.Has(ch.Promote) ||
+			if c.From <= o.prefix+1 && (ch.ReadReplica && c.HasReadReplica(ch.Add.Node) ||
+				!ch.ReadReplica && c.Has(ch.Add.Node) || c.Has(ch.Promote) ||
 				ch.Remove != 0 && !belongs(c, ch.Remove) && c.Last >= ch.Remove || slices.Contains(c.All(), ch.Move)) {
 				return
 			}
 		}
 		w.fail("S13", p.id, o.prefix, "reports change %+v as done, but no configuration in force includes it", ch)
-	case errors.Is(err, engine.ErrMembers), errors.Is(err, engine.ErrBusy), errors.Is(err, engine.ErrNotLeader), errors.Is(err, engine.ErrClosed):
+	case errors.Is(err, engine.ErrMembers), errors.Is(err, engine.ErrBusy), errors.Is(err, engine.ErrNotLeader),
+		errors.Is(err, engine.ErrClosed):
 		w.counts["changes refused or given up"]++
 	case errors.Is(err, engine.ErrUnknown):
 		w.counts["changes with an unknown end"]++
@@ -274,7 +278,8 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 // checkChangesEnd checks that every pending membership change completes or is abandoned (L8).
 func (w *world) checkChangesEnd() {
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return w.changing == 0 }) {
-		w.fail("L8", 0, w.oracles[0].prefix, "a membership change is still pending a minute after the faults stopped: %s", w.roles())
+		w.fail("L8", 0, w.oracles[0].prefix,
+			"a membership change is still pending a minute after the faults stopped: %s", w.roles())
 	}
 }
 
@@ -296,7 +301,9 @@ func (w *world) checkChangeSucceeds() {
 		return false
 	}
 	if !w.runUntil(w.now+int64(time.Minute), done) {
-		w.fail("L8", 0, w.oracles[0].prefix, "no membership change succeeded in a minute without faults; the last failed with %v: %s", w.changeErr, w.roles())
+		w.fail("L8", 0, w.oracles[0].prefix,
+			"no membership change succeeded in a minute without faults; the last failed with %v: %s", w.changeErr,
+			w.roles())
 	}
 	w.checkChangesEnd() // the loop may have requested one more change
 }

@@ -61,7 +61,8 @@ func TestNewMemberCrashesWithoutValues(t *testing.T) {
 		q.start(true)
 		for _, p := range w.procs {
 			if p.leads() {
-				if err := p.reps[0].d.ChangeMembers(paxos.Change{Add: wire.Member{Node: 4, Addr: initialAddr(4)}}, func(error) {}); err != nil {
+				if err := p.reps[0].d.ChangeMembers(paxos.Change{Add: wire.Member{Node: 4, Addr: initialAddr(4)}},
+					func(error) {}); err != nil {
 					t.Fatal(err)
 				}
 				p.poke()

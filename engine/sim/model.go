@@ -125,7 +125,8 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 func (m *model) checkNotRefused(w *world, s wire.Slot, blk wire.Block) {
 	for _, c := range w.clients {
 		for _, op := range c.ops {
-			if &c.o.model == m && op.kind == opBlock && op.session == blk.Session() && op.first == blk.First() && op.copies == 0 {
+			if &c.o.model == m && op.kind == opBlock && op.session == blk.Session() && op.first == blk.First() &&
+				op.copies == 0 {
 				w.fail("S9", 0, s, "block %d of session %d was executed after every node that received it had rejected it", op.first, op.session)
 			}
 		}

@@ -51,7 +51,8 @@ var faults = []fault{
 	{"interrupted preallocation", 1, func(n *nemesis, p *proc) { p.disk.interrupts++ }},
 	{"disk stall", 2, (*nemesis).stall},
 	{"slow machine", 1, func(n *nemesis, p *proc) { p.slow = n.w.between(0, 10*time.Millisecond) }},
-	{"false report of a death", 1, func(n *nemesis, p *proc) { p.notifyDown(n.w.procs[n.w.rng.IntN(len(n.w.procs))].id) }},
+	{"false report of a death", 1,
+		func(n *nemesis, p *proc) { p.notifyDown(n.w.procs[n.w.rng.IntN(len(n.w.procs))].id) }},
 	{"late replay", 6, func(n *nemesis, _ *proc) { n.w.net.replay() }},
 	{"senseless frame", 3, (*nemesis).sendBogusFrame},
 	{"emptied directory", 1, (*nemesis).tryEmptyDir},
@@ -81,7 +82,8 @@ func (n *nemesis) init(w *world) {
 		n.total += 30
 	}
 	if w.k.Changes {
-		n.faults = append(n.faults, fault{"change of members", 8, (*nemesis).change}, fault{"move", 2, (*nemesis).moves})
+		n.faults = append(n.faults, fault{"change of members", 8, (*nemesis).change},
+			fault{"move", 2, (*nemesis).moves})
 		n.total += 10
 	}
 	if w.k.Lease > 0 {
@@ -223,7 +225,8 @@ func (p *proc) until(end *int64, d time.Duration, over string) {
 
 func (n *nemesis) pause(p *proc) {
 	n.w.counts["pauses"]++
-	p.until(&p.pausedUntil, n.w.between(10*time.Millisecond, pick(n.w.rng, 100*time.Millisecond, 2*time.Second)), "awake")
+	p.until(&p.pausedUntil, n.w.between(10*time.Millisecond, pick(n.w.rng, 100*time.Millisecond, 2*time.Second)),
+		"awake")
 }
 
 // pauseLeader pauses the leader for longer than an election takes and keeps it partitioned after it resumes. The node
@@ -268,7 +271,8 @@ func (n *nemesis) cutOffClients(*proc) {
 
 func (n *nemesis) stall(p *proc) {
 	n.w.counts["disk stalls"]++
-	p.until(&p.stalledUntil, n.w.between(50*time.Millisecond, pick(n.w.rng, 500*time.Millisecond, 3*time.Second)), "disk works again")
+	p.until(&p.stalledUntil, n.w.between(50*time.Millisecond, pick(n.w.rng, 500*time.Millisecond, 3*time.Second)),
+		"disk works again")
 }
 
 // sendBogusFrame delivers a frame with a valid CRC but impossible content, such as a ballot that would exhaust the
@@ -292,7 +296,8 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 		{Kind: wire.KindHeartbeat, Ballot: far},
 		{Kind: wire.KindPrepare, Ballot: wire.NewBallot(before.Promised.Counter()+1, p.id), Slot: 1},
 		{Kind: wire.KindPrepare, Ballot: wire.NewBallot(before.Promised.Counter()+1, 60), Slot: 1},
-		{Kind: wire.KindLearn, Ballot: wire.NewBallot(1, from), Slot: before.Chosen + wire.SlotsAheadMax + 1, Value: noop},
+		{Kind: wire.KindLearn, Ballot: wire.NewBallot(1, from), Slot: before.Chosen + wire.SlotsAheadMax + 1,
+			Value: noop},
 		{Kind: wire.KindAccept, Ballot: far, Slot: 1, Value: noop},
 		{Kind: wire.KindReject, Ballot: before.Ballot | 1<<32 | wire.Ballot(p.id), Promised: far},
 	}[n.w.rng.IntN(7)]
@@ -330,7 +335,8 @@ func (n *nemesis) tryEmptyDir(p *proc) {
 	if err := empty.MkdirAll(p.disk.snapDir()); err != nil {
 		panic("BUG: sim: " + err.Error())
 	}
-	n.expectRefusal(p, empty, "an emptied directory", func(err error) bool { return errors.Is(err, wal.ErrNotBootstrapped) })
+	n.expectRefusal(p, empty, "an emptied directory",
+		func(err error) bool { return errors.Is(err, wal.ErrNotBootstrapped) })
 	n.w.counts["emptied directories refused"]++
 	p.restartLater()
 }

@@ -137,7 +137,8 @@ func (n *network) arrive(at *packet) {
 		p.frame.Release()
 		return
 	}
-	n.w.add(entry{node: p.to, group: h.Group, what: "<", a: uint64(p.from), b: word(p.frame.Bytes(), 0), c: word(p.frame.Bytes(), 8) ^ uint64(h.Kind)<<56, frame: p.frame.Retain()})
+	n.w.add(entry{node: p.to, group: h.Group, what: "<", a: uint64(p.from), b: word(p.frame.Bytes(), 0),
+		c: word(p.frame.Bytes(), 8) ^ uint64(h.Kind)<<56, frame: p.frame.Retain()})
 	if c := to.copy; c != nil && c.d.Err() == nil && (!c.foreign || n.connected(n.w.procs[p.from-1], c)) {
 		c.handler(p.from, p.frame.Retain())
 	}

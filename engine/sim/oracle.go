@@ -105,7 +105,8 @@ func (o *oracle) round(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) 
 	}
 	// S4: a value that was chosen at a lower ballot must be proposed again.
 	if t.chosen && b > t.ballot && t.hash != hash {
-		o.w.fail("S4", by, s, "value %s is proposed at ballot %v, and %s was chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
+		o.w.fail("S4", by, s, "value %s is proposed at ballot %v, and %s was chosen at ballot %v: %s", short(hash), b,
+			short(t.hash), t.ballot, o.ballotsOf(s))
 	}
 	t.rounds = append(t.rounds, round{ballot: b, hash: hash})
 	return &t.rounds[len(t.rounds)-1]
@@ -130,7 +131,8 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	t := o.slot(s)
 	if t.chosen {
 		if t.hash != hash {
-			o.w.fail("S1", by, s, "a second value, %s, is chosen at ballot %v, but %s was chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
+			o.w.fail("S1", by, s, "a second value, %s, is chosen at ballot %v, but %s was chosen at ballot %v: %s",
+				short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
 		}
 		t.ballot = min(t.ballot, b)
 	} else {
@@ -139,7 +141,8 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	}
 	for i := range t.rounds {
 		if t.rounds[i].ballot > b && t.rounds[i].hash != hash {
-			o.w.fail("S4", by, s, "value %s was proposed at ballot %v, and %s is now chosen at ballot %v: %s", short(t.rounds[i].hash), t.rounds[i].ballot, short(hash), b, o.ballotsOf(s))
+			o.w.fail("S4", by, s, "value %s was proposed at ballot %v, and %s is now chosen at ballot %v: %s",
+				short(t.rounds[i].hash), t.rounds[i].ballot, short(hash), b, o.ballotsOf(s))
 		}
 	}
 	for wire.Slot(len(o.slots)) > o.prefix+1 && o.slots[o.prefix+1].chosen {
@@ -156,12 +159,14 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 		o.tag(d.id, r.slot, r.tag, r.hash)
 		for _, v := range k.votes[r.slot] {
 			if v.ballot == r.ballot && !v.learned && v.hash != r.hash {
-				o.w.fail("S2", d.id, r.slot, "a second vote at fast ballot %v, for value %s: %s", r.ballot, short(r.hash), o.ballotsOf(r.slot))
+				o.w.fail("S2", d.id, r.slot, "a second vote at fast ballot %v, for value %s: %s", r.ballot,
+					short(r.hash), o.ballotsOf(r.slot))
 			}
 		}
 	}
 	if r.chosen > o.prefix {
-		o.w.fail("S7", d.id, r.chosen, "%v records slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s", r.kind, r.chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S7", d.id, r.chosen, "%v records slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s",
+			r.kind, r.chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	}
 	switch r.kind {
 	case wire.KindAccept, wire.KindRecPromise:
@@ -170,17 +175,20 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 			was = k.promised(r.slot)
 		}
 		if r.ballot < was {
-			o.w.fail("S5", d.id, r.slot, "%v at ballot %v is recorded after a promise of ballot %v", r.kind, r.ballot, was)
+			o.w.fail("S5", d.id, r.slot, "%v at ballot %v is recorded after a promise of ballot %v", r.kind,
+				r.ballot, was)
 		}
 	case wire.KindLearn:
 		if t := o.slot(r.slot); !t.chosen || t.hash != r.hash {
-			o.w.fail("S7", d.id, r.slot, "records that it learned value %s, which is not chosen: %s", short(r.hash), o.ballotsOf(r.slot))
+			o.w.fail("S7", d.id, r.slot, "records that it learned value %s, which is not chosen: %s", short(r.hash),
+				o.ballotsOf(r.slot))
 		}
 	case wire.KindRecTrim:
 		if o.w.auxiliary(d.id) {
 			o.checkForgotten(d.id, r.slot)
 		} else if r.slot > k.snap {
-			o.w.fail("S6", d.id, r.slot, "the log is trimmed up to slot %d, but the durable snapshot holds slot %d", r.slot, k.snap)
+			o.w.fail("S6", d.id, r.slot, "the log is trimmed up to slot %d, but the durable snapshot holds slot %d",
+				r.slot, k.snap)
 		}
 	}
 	o.remember(d, r)
@@ -249,15 +257,18 @@ func (o *oracle) checkRestart(p *proc, was *durable) {
 	}
 	for s, b := range was.single {
 		if s > k.trim && k.promised(s) < b {
-			o.w.fail("S5", p.id, s, "restarted with promise %v for this slot, but promise %v was durable", k.promised(s), b)
+			o.w.fail("S5", p.id, s, "restarted with promise %v for this slot, but promise %v was durable",
+				k.promised(s), b)
 		}
 	}
 	if k.snap < was.snap && !p.lossState.newLoss {
 		// A node may skip a damaged snapshot if its log reaches back to an older one.
-		o.w.fail("S15", p.id, was.snap, "restarted with a snapshot of slot %d, but a snapshot of slot %d was durable", k.snap, was.snap)
+		o.w.fail("S15", p.id, was.snap, "restarted with a snapshot of slot %d, but a snapshot of slot %d was durable",
+			k.snap, was.snap)
 	}
 	if k.trim > k.snap && !p.auxiliary() {
-		o.w.fail("S6", p.id, k.trim, "the log is trimmed up to slot %d, but the durable snapshot holds slot %d", k.trim, k.snap)
+		o.w.fail("S6", p.id, k.trim, "the log is trimmed up to slot %d, but the durable snapshot holds slot %d",
+			k.trim, k.snap)
 	}
 	kept := k.snap
 	if p.auxiliary() {
@@ -269,7 +280,8 @@ func (o *oracle) checkRestart(p *proc, was *durable) {
 			continue
 		}
 		if last := votes[len(votes)-1]; !k.has(s, last.ballot) {
-			o.w.fail("S15", p.id, s, "restarted without its durable vote at ballot %v for value %s; its disk holds %s", last.ballot, short(last.hash), o.diskOf(p, s))
+			o.w.fail("S15", p.id, s, "restarted without its durable vote at ballot %v for value %s; its disk holds %s",
+				last.ballot, short(last.hash), o.diskOf(p, s))
 		}
 	}
 	for s, votes := range was.votes { // keep the votes that were trimmed from the log after a snapshot
@@ -296,7 +308,8 @@ func (o *oracle) checkDurability() {
 		}
 		m := &o.configs[force]
 		promisers, _ := o.sizes(m)
-		o.w.fail("S6", 0, s, "a quorum of %d of %v may hold nothing of value %s, which was chosen at ballot %v: %s", promisers, memberIDs(m),
+		o.w.fail("S6", 0, s, "a quorum of %d of %v may hold nothing of value %s, which was chosen at ballot %v: %s",
+			promisers, memberIDs(m),
 			short(o.slots[s].hash), o.slots[s].ballot, o.disksOf(s, m))
 	}
 }
@@ -328,7 +341,8 @@ func (d *durable) holds(s wire.Slot, hash uint64) bool {
 func (o *oracle) sent(p *proc, m *wire.Message) {
 	k := o.known(p.disk)
 	if m.Chosen > o.prefix {
-		o.w.fail("S7", p.id, m.Chosen, "%v reports slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s", m.Kind, m.Chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S7", p.id, m.Chosen, "%v reports slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s",
+			m.Kind, m.Chosen, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
 	}
 	switch m.Kind {
 	case wire.KindAccept:
@@ -346,7 +360,8 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 			own.slot = m.Slot
 		}
 		if k.promised(own.slot) < m.Ballot {
-			o.w.fail("S3", p.id, own.slot, "sends Prepare at ballot %v, but its disk holds promise %v", m.Ballot, k.promised(own.slot))
+			o.w.fail("S3", p.id, own.slot, "sends Prepare at ballot %v, but its disk holds promise %v", m.Ballot,
+				k.promised(own.slot))
 		}
 		if runID, ok := o.owners[own]; ok && runID != p.runID {
 			o.w.fail("S5", p.id, own.slot, "ballot %v is prepared again after a restart", m.Ballot)
@@ -357,11 +372,13 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 		o.owners[own] = p.runID
 	case wire.KindHealReply:
 		if k.highest() < m.Ballot {
-			o.w.fail("S3", p.id, 0, "sends HealReply at ballot %v, but its disk holds no promise above %v", m.Ballot, k.highest())
+			o.w.fail("S3", p.id, 0, "sends HealReply at ballot %v, but its disk holds no promise above %v", m.Ballot,
+				k.highest())
 		}
 	case wire.KindPromise:
 		if k.promised(m.Slot) < m.Ballot && m.Trimmed < m.Slot {
-			o.w.fail("S3", p.id, m.Slot, "sends Promise at ballot %v, but its disk holds promise %v", m.Ballot, k.promised(m.Slot))
+			o.w.fail("S3", p.id, m.Slot, "sends Promise at ballot %v, but its disk holds promise %v", m.Ballot,
+				k.promised(m.Slot))
 		}
 	case wire.KindChosen:
 		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
@@ -373,26 +390,30 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 		for i := range m.Count {
 			s, hash := m.Slot+wire.Slot(i), o.tagged[m.Tag+uint64(i)]
 			if t := o.slot(s); !t.chosen || t.hash != hash || t.ballot > m.Ballot {
-				o.w.fail("S7", p.id, s, "wrongly reports tag %x, value %s, as chosen at fast ballot %v: %s", m.Tag+uint64(i), short(hash), m.Ballot, o.ballotsOf(s))
+				o.w.fail("S7", p.id, s, "wrongly reports tag %x, value %s, as chosen at fast ballot %v: %s",
+					m.Tag+uint64(i), short(hash), m.Ballot, o.ballotsOf(s))
 			}
 		}
 	case wire.KindFastAccepted:
 		for i := range m.Count {
 			s, hash := m.Slot+wire.Slot(i), o.tagged[m.Tag+uint64(i)]
 			if s > k.snap && !k.voted(s, m.Ballot, hash) {
-				o.w.fail("S3", p.id, s, "sends FastAccepted at ballot %v for value %s before the vote is on its disk, which holds %s", m.Ballot, short(hash), o.diskOf(p, s))
+				o.w.fail("S3", p.id, s, "sends FastAccepted at ballot %v for value %s before the vote is on its disk, which holds %s",
+					m.Ballot, short(hash), o.diskOf(p, s))
 			}
 		}
 	case wire.KindAccepted:
 		for s := m.Slot; s < m.Slot+wire.Slot(m.Count); s++ {
 			if s > o.keptElsewhere(p, k) && !k.has(s, m.Ballot) {
-				o.w.fail("S3", p.id, s, "sends Accepted at ballot %v before the vote is on its disk, which holds %s", m.Ballot, o.diskOf(p, s))
+				o.w.fail("S3", p.id, s, "sends Accepted at ballot %v before the vote is on its disk, which holds %s",
+					m.Ballot, o.diskOf(p, s))
 			}
 			o.accepted(p.id, k, s, m.Ballot)
 		}
 	case wire.KindLearn:
 		if t := o.slot(m.Slot); !t.chosen || t.hash != hashBytes(m.Value.Bytes()) {
-			o.w.fail("S7", p.id, m.Slot, "sends Learn for value %s, which is not chosen: %s", short(hashBytes(m.Value.Bytes())), o.ballotsOf(m.Slot))
+			o.w.fail("S7", p.id, m.Slot, "sends Learn for value %s, which is not chosen: %s",
+				short(hashBytes(m.Value.Bytes())), o.ballotsOf(m.Slot))
 		}
 	case wire.KindSnapAck:
 		if m.Offset == m.Total && k.snap < m.Slot && p.reps[o.g-1].d.Digest().Applied < m.Slot {
@@ -429,7 +450,9 @@ func (o *oracle) checkNoHole(p *proc, m *wire.Message) {
 			return
 		}
 	}
-	o.w.fail("S7", p.id, m.Slot, "proposes at ballot %v above a hole: slot %d is neither chosen nor proposed at this ballot: %s", m.Ballot, m.Slot-1, o.ballotsOf(m.Slot-1))
+	o.w.fail("S7", p.id, m.Slot,
+		"proposes at ballot %v above a hole: slot %d is neither chosen nor proposed at this ballot: %s", m.Ballot,
+		m.Slot-1, o.ballotsOf(m.Slot-1))
 }
 
 // countBallot limits the number of ballots that are used after the faults have ended (L3). The limit lets every node
@@ -437,7 +460,8 @@ func (o *oracle) checkNoHole(p *proc, m *wire.Message) {
 func (o *oracle) countBallot(p *proc, b wire.Ballot) {
 	if o.w.faultsOver {
 		if o.ballots++; o.ballots > 6*o.w.k.Nodes {
-			o.w.fail("L3", p.id, o.prefix, "group %d: ballot %v is the %dth since the faults stopped: %s", o.g, b, o.ballots, o.w.roles())
+			o.w.fail("L3", p.id, o.prefix, "group %d: ballot %v is the %dth since the faults stopped: %s", o.g, b,
+				o.ballots, o.w.roles())
 		}
 	}
 }
@@ -447,9 +471,11 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 	t := o.slot(s)
 	switch hash := hashBytes(v.Bytes()); {
 	case s > o.prefix:
-		o.w.fail("S7", p.id, s, "learns slot %d, but the chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1, o.ballotsOf(o.prefix+1))
+		o.w.fail("S7", p.id, s, "learns slot %d, but the chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1,
+			o.ballotsOf(o.prefix+1))
 	case t.hash != hash:
-		o.w.fail("S1", p.id, s, "learns value %s at ballot %v, and %s is chosen at ballot %v: %s", short(hash), b, short(t.hash), t.ballot, o.ballotsOf(s))
+		o.w.fail("S1", p.id, s, "learns value %s at ballot %v, and %s is chosen at ballot %v: %s", short(hash), b,
+			short(t.hash), t.ballot, o.ballotsOf(s))
 	}
 	if r := p.reps[o.g-1]; v.IsMembers() && r.d != nil { // r.d is nil during startup and on a copy of the disk
 		o.checkMembership(p, r)
@@ -468,7 +494,8 @@ func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 	if !t.known {
 		t.known, t.digest = true, g
 		if g.Commands != o.model.commandsAt(g.Applied) {
-			o.w.fail("S9", p.id, g.Applied, "executed %d commands, but the log holds %d without duplicates", g.Commands, o.model.commandsAt(g.Applied))
+			o.w.fail("S9", p.id, g.Applied, "executed %d commands, but the log holds %d without duplicates", g.Commands,
+				o.model.commandsAt(g.Applied))
 		}
 		return
 	}
@@ -483,7 +510,8 @@ func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 	if t.digest.State == g.State {
 		what = "session table"
 	}
-	o.w.fail(property, p.id, g.Applied, "its %s after slot %d differs from the first node that applied the slot", what, g.Applied)
+	o.w.fail(property, p.id, g.Applied, "its %s after slot %d differs from the first node that applied the slot", what,
+		g.Applied)
 }
 
 // installing counts a snapshot that a node has received from a peer and renamed to its final name.
@@ -504,7 +532,8 @@ func (o *oracle) checkEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire
 	case e == 0:
 		o.w.fail("epoch", by, s, "an answer has no epoch")
 	case e < op.epoch:
-		o.w.fail("epoch", by, s, "an answer has epoch %v, but clients had seen epoch %v before the request", e, op.epoch)
+		o.w.fail("epoch", by, s, "an answer has epoch %v, but clients had seen epoch %v before the request", e,
+			op.epoch)
 	}
 }
 
@@ -529,21 +558,26 @@ func (o *oracle) replied(by wire.NodeID, op *operation, r *wire.Reply) {
 	case !ok:
 		o.w.fail("S9", by, s, "a reply to block %d of session %d, which was not executed", op.first, op.session)
 	case e.slot != s || e.index != r.Index:
-		o.w.fail("S9", by, s, "block %d of session %d was executed in slot %d.%d, the reply says %d.%d", op.first, op.session, e.slot, e.index, s, r.Index)
+		o.w.fail("S9", by, s, "block %d of session %d was executed in slot %d.%d, the reply says %d.%d", op.first,
+			op.session, e.slot, e.index, s, r.Index)
 	case int(r.Count) != op.count || !bytes.Equal(e.results, r.Results):
-		o.w.fail("S9", by, s, "block %d of session %d: the reply has result %x, expected %x", op.first, op.session, r.Results, e.results)
+		o.w.fail("S9", by, s, "block %d of session %d: the reply has result %x, expected %x", op.first, op.session,
+			r.Results, e.results)
 	case s <= op.after:
-		o.w.fail("S10", by, s, "block %d of session %d was executed before it was sent: clients had already seen slot %d", op.first, op.session, op.after)
+		o.w.fail("S10", by, s, "block %d of session %d was executed before it was sent: clients had already seen slot %d",
+			op.first, op.session, op.after)
 	}
 }
 
 // refused checks that a session that a node reports as gone was really evicted (S9).
 func (o *oracle) refused(by wire.NodeID, op *operation, r *wire.Reply) {
 	if c := o.model.sessions[op.session]; c == nil || c.gone == 0 || r.Slot < c.gone {
-		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused although the session is live", op.first, op.session)
+		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused although the session is live", op.first,
+			op.session)
 	}
 	if e, ok := o.model.result(op.session, op.first); ok && e.slot == r.Slot && e.index == r.Index {
-		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused in the slot that executed it", op.first, op.session)
+		o.w.fail("S9", by, r.Slot, "block %d of session %d is refused in the slot that executed it", op.first,
+			op.session)
 	}
 }
 
@@ -567,7 +601,8 @@ func (o *oracle) answered(by wire.NodeID, op *operation, a *wire.Answers) {
 			o.w.fail("S10", by, a.Slot, "answer: %v", err)
 		}
 		v := o.model.at(key, a.Slot)
-		if (g.Status == kv.StatusOK) != v.present || g.Version != v.version || g.Slot != v.slot || string(g.Value) != v.value {
+		if (g.Status == kv.StatusOK) != v.present || g.Version != v.version || g.Slot != v.slot ||
+			string(g.Value) != v.value {
 			o.w.fail("S10", by, a.Slot, "key %s at slot %d: %+v, expected %+v", key, a.Slot, g, v)
 		}
 	}

@@ -62,16 +62,19 @@ func report(t *testing.T, found []finding, bugs int) {
 	var b strings.Builder
 	var needed []uint64
 	early := 0
-	fmt.Fprintf(&b, "\n%-42s %-8s %6s %8s %9s  %s\n", "planted bug", "property", "seed", "event", "schedules", "continuous")
+	fmt.Fprintf(&b, "\n%-42s %-8s %6s %8s %9s  %s\n", "planted bug", "property", "seed", "event", "schedules",
+		"continuous")
 	for _, f := range found {
-		fmt.Fprintf(&b, "%-42s %-8s %6d %8d %9d  %v\n", f.bug, f.v.Property, f.v.Seed, f.v.Event, f.schedules, f.continuous())
+		fmt.Fprintf(&b, "%-42s %-8s %6d %8d %9d  %v\n", f.bug, f.v.Property, f.v.Seed, f.v.Event, f.schedules,
+			f.continuous())
 		needed = append(needed, f.schedules)
 		if f.continuous() {
 			early++
 		}
 	}
 	slices.Sort(needed)
-	fmt.Fprintf(&b, "%d of %d bugs found; median %d schedules; %d by a continuous property", len(found), bugs, needed[len(needed)/2], early)
+	fmt.Fprintf(&b, "%d of %d bugs found; median %d schedules; %d by a continuous property", len(found), bugs,
+		needed[len(needed)/2], early)
 	t.Log(b.String())
 	if len(found) >= 20 && early*5 < len(found)*4 {
 		t.Errorf("only %d of %d bugs were found by a continuous property", early, len(found))

@@ -73,7 +73,8 @@ var stageNames = [stages]string{"turn", "write", "sync", "apply", "receive", "sn
 
 func newProc(w *world, id wire.NodeID) *proc {
 	return &proc{
-		w: w, id: id, addr: initialAddr(id), disk: newDisk(w, id), rate: 1 + clockRate/1e6*(2*w.rng.Float64()-1), skew: w.rng.Int64N(int64(time.Hour)), origin: w.rng.Int64N(int64(time.Hour)),
+		w: w, id: id, addr: initialAddr(id), disk: newDisk(w, id), rate: 1 + clockRate/1e6*(2*w.rng.Float64()-1),
+		skew: w.rng.Int64N(int64(time.Hour)), origin: w.rng.Int64N(int64(time.Hour)),
 	}
 }
 
@@ -98,10 +99,14 @@ func (p *proc) config(bootstrap bool) engine.Config {
 			return p.reps[g-1].state
 		},
 		Transport: p.port, FS: p.fs, SnapshotFS: snapFS{p.fs}, SegmentBytes: k.SegmentBytes,
-		Tick: k.Tick, HeartbeatTicks: k.HeartbeatTicks, ElectionTicks: k.ElectionTicks, Seed: p.w.o.Seed + uint64(p.runID)<<32 + 1,
-		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease, LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes, BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
+		Tick: k.Tick, HeartbeatTicks: k.HeartbeatTicks, ElectionTicks: k.ElectionTicks,
+		Seed: p.w.o.Seed + uint64(p.runID)<<32 + 1,
+		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease,
+		LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes,
+		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		// Schedules with membership changes always accept a torn tail, because they do not exercise recovery.
-		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) && !p.rejoin, Rejoin: p.rejoin,
+		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) &&
+			!p.rejoin, Rejoin: p.rejoin,
 	}
 }
 
@@ -161,7 +166,8 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		Salt:  w.rng.Uint64,
 		Core: func(c *paxos.Config) {
 			c.HoleTicks, c.Alpha = w.k.HoleTicks, w.k.Alpha
-			c.RetransmitTicks, c.StallTicks, c.PromiseBytes, c.ApplyLagMax = w.k.RetransmitTicks, w.k.StallTicks, w.k.PromiseBytes, w.k.ApplyLagMax
+			c.RetransmitTicks, c.StallTicks, c.PromiseBytes, c.ApplyLagMax = w.k.RetransmitTicks, w.k.StallTicks,
+				w.k.PromiseBytes, w.k.ApplyLagMax
 			c.SuspectTicks, c.SilenceTicks = w.k.Suspect, w.k.SilenceTicks
 			if w.o.Seed%8 == 1 && w.k.Mode == paxos.ModeMulti && !w.auxiliary(1) {
 				c.Prefer = 1
@@ -349,7 +355,8 @@ func (p *proc) waitDisk(s stage) int64 {
 // event traces and counts an event from the Paxos core.
 func (p *proc) event(g wire.GroupID, e paxos.Event) {
 	c := p.w.counts
-	p.w.add(entry{node: p.id, group: g, what: e.Kind.String(), core: true, a: uint64(e.Slot), b: uint64(e.Ballot), c: uint64(e.Holes)<<32 | uint64(e.Reproposed)})
+	p.w.add(entry{node: p.id, group: g, what: e.Kind.String(), core: true, a: uint64(e.Slot), b: uint64(e.Ballot),
+		c: uint64(e.Holes)<<32 | uint64(e.Reproposed)})
 	switch e.Kind {
 	case paxos.EventLeading:
 		c["leaders"]++

@@ -122,6 +122,7 @@ func (r *replica) checkApplied() {
 // promised checks that the core's promise is not lower than the promise on its disk (S5).
 func (r *replica) promised() {
 	if st, k := r.d.Status(), r.o.known(r.p.disk); st.Promised < k.promise {
-		r.p.w.fail("S5", r.p.id, 0, "the promise in memory, %v, is lower than the promise on disk, %v", st.Promised, k.promise)
+		r.p.w.fail("S5", r.p.id, 0, "the promise in memory, %v, is lower than the promise on disk, %v", st.Promised,
+			k.promise)
 	}
 }

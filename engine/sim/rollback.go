@@ -35,7 +35,8 @@ func (n *nemesis) rollBack(p *proc) {
 // the copy was made. The engine does not promise to detect a rollback if no peer has seen such a start.
 func (w *world) knownAsOlder(p *proc, copied transport.Standing) bool {
 	for _, q := range w.procs {
-		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() || q.lossState.recovering != 0 || q.d.Tell(p.id, copied).Flags&transport.Older == 0) {
+		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() || q.lossState.recovering != 0 ||
+			q.d.Tell(p.id, copied).Flags&transport.Older == 0) {
 			return false
 		}
 	}

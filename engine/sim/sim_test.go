@@ -34,7 +34,8 @@ func TestSchedules(t *testing.T) {
 		b.Seeds = min(b.Seeds, 60)
 	}
 	s := b.Run()
-	t.Logf("%d schedules, %d events, %v simulated, %.0f schedules/s: %v", s.Schedules, s.Events, s.SimTime, s.Rate(), s.Counts)
+	t.Logf("%d schedules, %d events, %v simulated, %.0f schedules/s: %v", s.Schedules, s.Events, s.SimTime, s.Rate(),
+		s.Counts)
 	if v := s.Violation; v != nil {
 		for _, line := range v.Trace {
 			t.Log(line)
@@ -97,7 +98,8 @@ func TestSameSeedSameTrace(t *testing.T) {
 // TestOptions checks that the caller's options take effect and that Trace is called for every event.
 func TestOptions(t *testing.T) {
 	lines := 0
-	r := Run(Options{Seed: 5, Nodes: 1, Trace: func(string) { lines++ }, Knobs: func(k *Knobs) { k.Chaos = 200 * time.Millisecond }})
+	r := Run(Options{Seed: 5, Nodes: 1, Trace: func(string) { lines++ },
+		Knobs: func(k *Knobs) { k.Chaos = 200 * time.Millisecond }})
 	if r.Violation != nil || lines != r.Events || r.Knobs.Nodes != 1 || r.SimTime > time.Minute {
 		t.Errorf("%d lines, %d events, %v simulated, %v: %v", lines, r.Events, r.SimTime, r.Knobs, r.Violation)
 	}
@@ -120,11 +122,13 @@ func TestBatch(t *testing.T) {
 	var seen uint64
 	s := Batch{First: 200, Seeds: 6, Nodes: 3, Workers: 2, Every: time.Millisecond, Progress: func(s *Summary) {
 		if s.Schedules < seen || s.Next < 200 || s.Since > 0 && s.Slowest < 200 {
-			t.Errorf("inconsistent progress: Schedules %d (previously %d), Next %d, Slowest %d, Since %v", s.Schedules, seen, s.Next, s.Slowest, s.Since)
+			t.Errorf("inconsistent progress: Schedules %d (previously %d), Next %d, Slowest %d, Since %v", s.Schedules,
+				seen, s.Next, s.Slowest, s.Since)
 		}
 		seen = s.Schedules
 	}}.Run()
-	if s.Violation != nil || s.Schedules != 6 || s.Next != 206 || s.Counts["schedules played twice"] != 1 || len(s.Missing) == 0 {
+	if s.Violation != nil || s.Schedules != 6 || s.Next != 206 || s.Counts["schedules played twice"] != 1 ||
+		len(s.Missing) == 0 {
 		t.Errorf("%+v", s)
 	}
 	r := &batchRun{b: Batch{First: 1, Seeds: 3 * VitalSpan}, next: 1, span: Counts{}, playing: map[uint64]time.Time{}}
@@ -188,7 +192,8 @@ func TestChanges(t *testing.T) {
 		}
 	}
 	t.Log(total)
-	for _, name := range []string{"changes of members", "changes refused or given up", "leaders that removed themselves", "nodes told that they were removed", "members that moved",
+	for _, name := range []string{"changes of members", "changes refused or given up",
+		"leaders that removed themselves", "nodes told that they were removed", "members that moved",
 		"read replicas added", "read replicas promoted"} {
 		if total[name] == 0 && seeds >= 40 {
 			t.Errorf("in %d schedules these events never occurred: %q", seeds, name)

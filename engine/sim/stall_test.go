@@ -14,7 +14,8 @@ import (
 // request.
 func TestRecoveryRequestsWithStalledDisk(t *testing.T) {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
-		k.Mode, k.Learn, k.Quorums, k.Groups, k.Clients, k.Fsync = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}, 1, 1, always
+		k.Mode, k.Learn, k.Quorums, k.Groups, k.Clients, k.Fsync = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}, 1,
+			1, always
 		k.Limits.SyncBacklog, k.Drop, k.Corrupt, k.Late, k.Think = 1<<10, 0, 0, 0, time.Millisecond
 	}})
 	defer w.close()

@@ -37,7 +37,8 @@ func (w *world) add(e entry) {
 	last.frame.Release()
 	*last = e
 	h := w.hash
-	for _, v := range [...]uint64{uint64(w.now), uint64(e.node)<<32 | uint64(e.group)<<8 | uint64(len(e.what)), e.a, e.b, e.c} {
+	for _, v := range [...]uint64{uint64(w.now), uint64(e.node)<<32 | uint64(e.group)<<8 | uint64(len(e.what)), e.a,
+		e.b, e.c} {
 		h = (h ^ v) * 1099511628211
 		h ^= h >> 29
 	}
@@ -55,7 +56,8 @@ func (e *entry) String() string {
 	if e.group != 0 {
 		where += fmt.Sprintf("/%d", e.group)
 	}
-	return strings.TrimRight(fmt.Sprintf("%6d %11.6fs %-9s %-18s %s", e.event, float64(e.at)/1e9, where, e.what, e.detail()), " ")
+	return strings.TrimRight(fmt.Sprintf("%6d %11.6fs %-9s %-18s %s", e.event, float64(e.at)/1e9, where, e.what,
+		e.detail()), " ")
 }
 
 // detail formats the entry's arguments.
@@ -65,7 +67,8 @@ func (e *entry) detail() string {
 	}
 	switch {
 	case e.what == "leading":
-		return fmt.Sprintf("at ballot %v, barrier slot %d, %d holes, %d proposed again", wire.Ballot(e.b), e.a, e.c>>32, uint32(e.c))
+		return fmt.Sprintf("at ballot %v, barrier slot %d, %d holes, %d proposed again", wire.Ballot(e.b), e.a, e.c>>32,
+			uint32(e.c))
 	case e.core:
 		return strings.TrimPrefix(unless(e.b, ", ballot %v", wire.Ballot(e.b))+unless(e.a, ", slot %v", e.a), ", ")
 	}
@@ -111,7 +114,8 @@ func frameText(f *wire.Buffer) string {
 	}
 	switch m.Kind {
 	case wire.KindSnapChunk:
-		return fmt.Sprintf("SnapChunk slot %d, bytes %d..%d of %d", m.Slot, m.Offset, m.Offset+uint64(len(m.Data)), m.Total)
+		return fmt.Sprintf("SnapChunk slot %d, bytes %d..%d of %d", m.Slot, m.Offset, m.Offset+uint64(len(m.Data)),
+			m.Total)
 	case wire.KindSnapAck:
 		return fmt.Sprintf("SnapAck slot %d, %d bytes of %d", m.Slot, m.Offset, m.Total)
 	}
@@ -159,9 +163,11 @@ func blockText(blk wire.Block) string {
 	}
 }
 
-var commandNames = map[kv.Op]string{kv.OpGet: "get", kv.OpPut: "put", kv.OpDelete: "delete", kv.OpCAS: "cas", kv.OpIncr: "incr"}
+var commandNames = map[kv.Op]string{kv.OpGet: "get", kv.OpPut: "put", kv.OpDelete: "delete", kv.OpCAS: "cas",
+	kv.OpIncr: "incr"}
 
-var modeNames = map[wire.QueryMode]string{wire.QueryLinearizable: "linearizable", wire.QueryLease: "by lease", wire.QueryStale: "stale"}
+var modeNames = map[wire.QueryMode]string{wire.QueryLinearizable: "linearizable", wire.QueryLease: "by lease",
+	wire.QueryStale: "stale"}
 
 func (op *operation) String() string {
 	if op.kind == opRead {

@@ -108,7 +108,8 @@ func Run(o Options) (r *Result) {
 }
 
 func (w *world) result() *Result {
-	return &Result{Seed: w.o.Seed, Knobs: w.k, Events: w.events, SimTime: time.Duration(w.now - epoch), Hash: w.hash, Counts: w.counts}
+	return &Result{Seed: w.o.Seed, Knobs: w.k, Events: w.events, SimTime: time.Duration(w.now - epoch), Hash: w.hash,
+		Counts: w.counts}
 }
 
 // violation converts a recovered panic value into a Violation.
@@ -152,7 +153,8 @@ func newWorld(o Options) *world {
 		o.Knobs(&w.k)
 		k := &w.k // Make the random settings consistent with the caller's changes.
 		k.Alpha, k.Most = max(k.Alpha, k.Window), max(k.Most, k.Nodes)
-		k.Changes = k.Changes && k.Mode == paxos.ModeMulti && k.Learn == paxos.LearnOne && k.Groups == 1 && k.Quorums == (paxos.Quorums{})
+		k.Changes = k.Changes && k.Mode == paxos.ModeMulti && k.Learn == paxos.LearnOne && k.Groups == 1 &&
+			k.Quorums == (paxos.Quorums{})
 	}
 	w.counts = Counts{}
 	w.k.Limits.Frame = frameMax(&w.k)

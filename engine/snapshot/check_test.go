@@ -12,10 +12,11 @@ import (
 // TestCheck checks that Check accepts an intact snapshot however it is split into writes, and rejects one that was
 // modified or truncated.
 func TestCheck(t *testing.T) {
-	path, _, err := Write(nil, t.TempDir(), Meta{Cluster: 7, Group: 1, Slot: 9, Ballot: wire.NewBallot(1, 1)}, func(w io.Writer) error {
-		_, err := w.Write(make([]byte, 5000))
-		return err
-	})
+	path, _, err := Write(nil, t.TempDir(), Meta{Cluster: 7, Group: 1, Slot: 9, Ballot: wire.NewBallot(1, 1)},
+		func(w io.Writer) error {
+			_, err := w.Write(make([]byte, 5000))
+			return err
+		})
 	if err != nil {
 		t.Fatal(err)
 	}

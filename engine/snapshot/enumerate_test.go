@@ -317,7 +317,8 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 		f, err := latest(c)
 		var some *AllRefusedError
 		switch {
-		case err == nil && two && f.Meta.Slot == 42 && len(f.Refused) == 1 && strings.Contains(f.Refused[0].Error(), path):
+		case err == nil && two && f.Meta.Slot == 42 && len(f.Refused) == 1 &&
+			strings.Contains(f.Refused[0].Error(), path):
 			all.note(row, older)
 		case !two && errors.As(err, &some) && strings.Contains(err.Error(), path):
 			all.note(row, refused)
@@ -344,9 +345,11 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 		try("a sector unreadable", fmt.Sprint(s), func(m *vfs.Mem) { m.Unreadable(path, s) })
 	}
 	for n := range len(original) {
-		try("cut at every byte", fmt.Sprint(n), func(m *vfs.Mem) { m.Corrupt(path, func(p []byte) []byte { return p[:n] }) })
+		try("cut at every byte", fmt.Sprint(n),
+			func(m *vfs.Mem) { m.Corrupt(path, func(p []byte) []byte { return p[:n] }) })
 	}
-	for _, other := range []Meta{metaOf(44), {Cluster: testMeta.Cluster + 1, Group: testMeta.Group, Slot: 43}, {Cluster: testMeta.Cluster, Group: 9, Slot: 43}} {
+	for _, other := range []Meta{metaOf(44), {Cluster: testMeta.Cluster + 1, Group: testMeta.Group, Slot: 43},
+		{Cluster: testMeta.Cluster, Group: 9, Slot: 43}} {
 		_, p := source(t, other, bodyOf(43))
 		try("replaced by another snapshot", fmt.Sprintf("%+v", other), func(m *vfs.Mem) { m.WriteFile(path, p) })
 	}

@@ -71,7 +71,8 @@ func parseHeader(p []byte) (Meta, error) {
 	}
 	crcOK := le.Uint32(p[60:]) == crc32.Checksum(p[:60], wire.Castagnoli)
 	if v := le.Uint32(p[8:]); v != version && crcOK || v > version && v < version+versionsAhead && !versionDamaged(p) {
-		return Meta{}, &Error{Err: ErrVersion, Detail: fmt.Sprintf("version %d, this build reads %d: run the build that wrote it", v, version)}
+		return Meta{}, &Error{Err: ErrVersion,
+			Detail: fmt.Sprintf("version %d, this build reads %d: run the build that wrote it", v, version)}
 	}
 	if !crcOK {
 		return Meta{}, &Error{Err: ErrDamaged, Detail: "header checksum mismatch"}

@@ -15,7 +15,8 @@ func TestIndexHasTheNamesOnTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	write := func(fs FS, g wire.GroupID, s wire.Slot) {
 		t.Helper()
-		if _, _, err := Write(fs, dir, Meta{Cluster: 7, Group: g, Slot: s, Ballot: wire.NewBallot(1, 1)}, func(w io.Writer) error { return nil }); err != nil {
+		if _, _, err := Write(fs, dir, Meta{Cluster: 7, Group: g, Slot: s, Ballot: wire.NewBallot(1, 1)},
+			func(w io.Writer) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 	}

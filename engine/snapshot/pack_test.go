@@ -57,7 +57,8 @@ func packed(t *testing.T, body []byte, piece int) *File {
 // replicas with the same state write identical files.
 func TestBodiesAroundFrameEnds(t *testing.T) {
 	all := rows(2*sampleBytes + storeBytes + 1)
-	for _, end := range []int{sampleBytes, sampleBytes + blockBytes, sampleBytes + storeBytes, 2*sampleBytes + storeBytes} {
+	for _, end := range []int{sampleBytes, sampleBytes + blockBytes, sampleBytes + storeBytes,
+		2*sampleBytes + storeBytes} {
 		for n := end - 1; n <= end+1; n++ {
 			if original, cut := packed(t, all[:n], n), packed(t, all[:n], 1001); original.Sum != cut.Sum {
 				t.Errorf("%d bytes: files of %d and %d bytes, depending on the writes", n, original.Size, cut.Size)

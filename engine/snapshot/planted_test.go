@@ -11,7 +11,8 @@ import (
 // TestPlanted checks that the fault enumeration tests can detect bugs. It enables each deliberate snapshot bug in turn
 // and expects them to fail. With no bug enabled they must pass.
 func TestPlanted(t *testing.T) {
-	for _, bug := range []plant.Bug{plant.RenameBeforeSync, plant.SnapshotNameNotSynced, plant.PartKeptUnsynced, plant.None} {
+	for _, bug := range []plant.Bug{plant.RenameBeforeSync, plant.SnapshotNameNotSynced, plant.PartKeptUnsynced,
+		plant.None} {
 		t.Run(bug.String(), func(t *testing.T) {
 			plant.Choose(bug)
 			defer plant.Choose(plant.None)

@@ -70,7 +70,8 @@ func verify(f FileHandle) (*File, error) {
 	}
 	sum := sha256.New()
 	hashed := size - trailerSize + trailerHashed
-	if _, err := io.CopyBuffer(sum, io.NewSectionReader(f, 0, hashed), make([]byte, min(hashed, readBytes))); err != nil {
+	if _, err := io.CopyBuffer(sum, io.NewSectionReader(f, 0, hashed),
+		make([]byte, min(hashed, readBytes))); err != nil {
 		return nil, err
 	}
 	if !bytes.Equal(sum.Sum(nil), t.sum[:]) {
@@ -86,7 +87,8 @@ func readEnds(f FileHandle) (Meta, trailer, int64, error) {
 		return Meta{}, trailer{}, 0, err
 	}
 	if size < headerSize+trailerSize {
-		return Meta{}, trailer{}, 0, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes are too few for a snapshot", size)}
+		return Meta{}, trailer{}, 0,
+			&Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes are too few for a snapshot", size)}
 	}
 	var b [headerSize]byte
 	if err := readFull(f, b[:], 0); err != nil {

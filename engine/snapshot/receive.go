@@ -92,7 +92,8 @@ func (r *Receiver) Chunk(slot wire.Slot, total, offset uint64, data []byte) (Ack
 	}
 	if total > r.c.TotalMax || total < headerSize+trailerSize || offset > total || uint64(len(data)) > total-offset {
 		return Ack{Ignored: true}, &Error{File: r.name(slot), Err: ErrCut,
-			Detail: fmt.Sprintf("invalid chunk: %d bytes at offset %d of a %d-byte file (size limit %d)", len(data), offset, total, r.c.TotalMax)}
+			Detail: fmt.Sprintf("invalid chunk: %d bytes at offset %d of a %d-byte file (size limit %d)", len(data),
+				offset, total, r.c.TotalMax)}
 	}
 	if r.f == nil || slot != r.slot || total != r.total {
 		// A different sender may have its own file for the same slot. Only the first chunk of that file replaces the
@@ -271,8 +272,9 @@ func (r *Receiver) checkHeader() error {
 
 func (r *Receiver) checkMeta(m Meta) error {
 	if m.Cluster != r.c.Cluster || m.Group != r.c.Group {
-		return &Error{File: r.path, Err: ErrForeign, Detail: fmt.Sprintf("got cluster %d group %d, want cluster %d group %d",
-			m.Cluster, m.Group, r.c.Cluster, r.c.Group)}
+		return &Error{File: r.path, Err: ErrForeign,
+			Detail: fmt.Sprintf("got cluster %d group %d, want cluster %d group %d",
+				m.Cluster, m.Group, r.c.Cluster, r.c.Group)}
 	}
 	if m.Slot != r.slot {
 		return &Error{File: r.path, Err: ErrStale, Detail: fmt.Sprintf("slot %d, announced as %d", m.Slot, r.slot)}

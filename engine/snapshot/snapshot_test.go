@@ -303,7 +303,8 @@ func TestNamesParseBack(t *testing.T) {
 			t.Fatalf("%s: %d %d %v", partName(7, s, 123), got, total, ok)
 		}
 	}
-	for _, bad := range []string{"", "snap-", "snap-1-1", Name(1, 1) + ".tmp", "x" + Name(1, 1), partName(1, 1, 5), "snap--1-2"} {
+	for _, bad := range []string{"", "snap-", "snap-1-1", Name(1, 1) + ".tmp", "x" + Name(1, 1), partName(1, 1, 5),
+		"snap--1-2"} {
 		if _, _, ok := ParseName(bad); ok {
 			t.Fatalf("%q parses", bad)
 		}

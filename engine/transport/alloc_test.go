@@ -53,12 +53,13 @@ func TestClientFramesDoNotAllocate(t *testing.T) {
 	n.ServeClients(func(c *ClientConn) ClientHandler { return &echo{conn: c} })
 	n.Serve(discard)
 	arrived := make(chan struct{}, 64)
-	c, err := DialClient(context.Background(), n.Addr().String(), ClientConfig{Cluster: testCluster}, func(*ClientConn) ClientHandler {
-		return frameFunc(func(f *wire.Buffer) {
-			f.Release()
-			arrived <- struct{}{}
+	c, err := DialClient(context.Background(), n.Addr().String(), ClientConfig{Cluster: testCluster},
+		func(*ClientConn) ClientHandler {
+			return frameFunc(func(f *wire.Buffer) {
+				f.Release()
+				arrived <- struct{}{}
+			})
 		})
-	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -101,12 +101,13 @@ func BenchmarkClient(b *testing.B) {
 				b.Fatal(err)
 			}
 			space := make(chan struct{}, window)
-			c, err := DialClient(context.Background(), n.Addr().String(), ClientConfig{Cluster: testCluster}, func(*ClientConn) ClientHandler {
-				return frameFunc(func(f *wire.Buffer) {
-					f.Release()
-					<-space
+			c, err := DialClient(context.Background(), n.Addr().String(), ClientConfig{Cluster: testCluster},
+				func(*ClientConn) ClientHandler {
+					return frameFunc(func(f *wire.Buffer) {
+						f.Release()
+						<-space
+					})
 				})
-			})
 			if err != nil {
 				b.Fatal(err)
 			}

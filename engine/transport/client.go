@@ -192,7 +192,8 @@ func (c *ClientConn) check(h wire.Header) *rejection {
 	case !h.Kind.IsClient():
 		return &rejection{RejectHeader, fmt.Errorf("%v frame on a client's connection", h.Kind)}
 	case h.Cluster != c.cluster:
-		return &rejection{RejectCluster, fmt.Errorf("frame of cluster %d, this is %d", uint64(h.Cluster), uint64(c.cluster))}
+		return &rejection{RejectCluster, fmt.Errorf("frame of cluster %d, this is %d", uint64(h.Cluster),
+			uint64(c.cluster))}
 	case c.server && h.From != 0:
 		return &rejection{RejectFrom, fmt.Errorf("client claims to be node %d", h.From)}
 	}
@@ -273,7 +274,8 @@ func isTimeout(err error) bool {
 }
 
 // newClientConn initializes the fields that are common to both ends.
-func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int, frameTimeout, writeTimeout time.Duration) *ClientConn {
+func newClientConn(raw net.Conn, cluster wire.ClusterID, itemsMax, bytesMax int, frameTimeout,
+	writeTimeout time.Duration) *ClientConn {
 	return &ClientConn{
 		raw:     raw,
 		in:      input{raw: raw, timeout: frameTimeout},
@@ -291,7 +293,8 @@ func (c *ClientConn) Role() certs.Role { return c.role }
 
 // newServerConn returns the node's end of a client connection.
 func (t *TCP) newServerConn(raw net.Conn, role certs.Role) *ClientConn {
-	c := newClientConn(raw, t.c.Cluster, t.c.ClientQueueItemsMax, t.c.ClientQueueBytesMax, t.c.FrameTimeout, t.c.WriteTimeout)
+	c := newClientConn(raw, t.c.Cluster, t.c.ClientQueueItemsMax, t.c.ClientQueueBytesMax, t.c.FrameTimeout,
+		t.c.WriteTimeout)
 	c.server, c.limit, c.role = true, clientFrameMax, role
 	c.count, c.report = &t.count, t.reject
 	c.total, c.totalMax = &t.clientsQueued, int64(t.c.ClientsQueueBytesMax)
@@ -330,7 +333,8 @@ func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw ne
 	if own != nil {
 		return own.DialContext(ctx, "tcp", addr)
 	}
-	dialer := net.Dialer{Timeout: c.DialTimeout, Control: controlSocket(clientUserTimeout(c.WriteTimeout)), KeepAliveConfig: keepAlive}
+	dialer := net.Dialer{Timeout: c.DialTimeout, Control: controlSocket(clientUserTimeout(c.WriteTimeout)),
+		KeepAliveConfig: keepAlive}
 	ends, err := resolve(ctx, c.lookup, addr)
 	for _, end := range ends {
 		if raw, err = connect(ctx, &dialer, end); err == nil {
@@ -347,8 +351,10 @@ func DialClient(ctx context.Context, addr string, cfg ClientConfig, serve func(*
 	return cfg.dial(ctx, addr, systemLookup, serve)
 }
 
-func (cfg ClientConfig) dial(ctx context.Context, addr string, names lookup, serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
-	d := Config{QueueItemsMax: cfg.QueueItemsMax, QueueBytesMax: cfg.QueueBytesMax, DialTimeout: cfg.DialTimeout, FrameTimeout: cfg.FrameTimeout, WriteTimeout: cfg.WriteTimeout, lookup: names}
+func (cfg ClientConfig) dial(ctx context.Context, addr string, names lookup,
+	serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
+	d := Config{QueueItemsMax: cfg.QueueItemsMax, QueueBytesMax: cfg.QueueBytesMax, DialTimeout: cfg.DialTimeout,
+		FrameTimeout: cfg.FrameTimeout, WriteTimeout: cfg.WriteTimeout, lookup: names}
 	if d.QueueBytesMax == 0 {
 		d.QueueBytesMax = 64 << 20
 	}

@@ -124,12 +124,14 @@ func (c *Config) validate() error {
 			fail("address of peer %d: %w", id, err)
 		}
 	}
-	for _, n := range []int{c.QueueItemsMax, c.QueueBytesMax, c.ClientQueueItemsMax, c.ClientQueueBytesMax, c.ClientsQueueBytesMax, c.ClientsMax, c.ClientsPerAddrMax, c.UndecidedMax, c.FilesKept} {
+	for _, n := range []int{c.QueueItemsMax, c.QueueBytesMax, c.ClientQueueItemsMax, c.ClientQueueBytesMax,
+		c.ClientsQueueBytesMax, c.ClientsMax, c.ClientsPerAddrMax, c.UndecidedMax, c.FilesKept} {
 		if n < 0 {
 			fail("negative limit %d", n)
 		}
 	}
-	for _, d := range []time.Duration{c.DialTimeout, c.RetryMin, c.RetryMax, c.FirstBytesTimeout, c.FirstFrameTimeout, c.FrameTimeout, c.WriteTimeout} {
+	for _, d := range []time.Duration{c.DialTimeout, c.RetryMin, c.RetryMax, c.FirstBytesTimeout, c.FirstFrameTimeout,
+		c.FrameTimeout, c.WriteTimeout} {
 		if d < 0 {
 			fail("negative duration %v", d)
 		}

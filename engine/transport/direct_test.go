@@ -24,7 +24,8 @@ func TestSmallFramesAreWrittenBySend(t *testing.T) {
 			t.Fatal("dropped")
 		}
 		if items, _ := l.queue.Len(); items != 0 || l.slot.armed.Load() {
-			t.Fatalf("frame %d: %d frames wait, token armed: %v; they were to be written", n, items, l.slot.armed.Load())
+			t.Fatalf("frame %d: %d frames wait, token armed: %v; they were to be written", n, items,
+				l.slot.armed.Load())
 		}
 		if got, _ := inB.next(t); got != n {
 			t.Fatalf("got frame %d, want %d", got, n)

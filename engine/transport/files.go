@@ -100,7 +100,8 @@ func (t *TCP) refuseClient(why Reject, raw net.Conn) {
 	a := &t.refusals[why]
 	a.mu.Lock()
 	if a.count++; a.count == 1 {
-		t.c.Logger.Warn("clients are turned away", "node", t.c.Self, "reason", why.String(), "open_files_max", t.fileLimit(), "remote", addrOf(raw), "why", why.hint())
+		t.c.Logger.Warn("clients are turned away", "node", t.c.Self, "reason", why.String(), "open_files_max",
+			t.fileLimit(), "remote", addrOf(raw), "why", why.hint())
 		a.over = time.AfterFunc(refusalPeriodEnd, func() { t.endRefusalPeriod(why) })
 	} else {
 		a.over.Reset(refusalPeriodEnd)
@@ -114,7 +115,8 @@ func (t *TCP) endRefusalPeriod(why Reject) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if t.ctx.Err() == nil {
-		t.c.Logger.Info("clients are no longer turned away", "node", t.c.Self, "reason", why.String(), "turned_away", a.count)
+		t.c.Logger.Info("clients are no longer turned away", "node", t.c.Self, "reason", why.String(), "turned_away",
+			a.count)
 	}
 	a.count = 0
 }

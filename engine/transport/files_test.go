@@ -35,7 +35,8 @@ func (s *syncBuffer) count(what string) int {
 func TestClientsLeaveFilesForOthers(t *testing.T) {
 	var log syncBuffer
 	lns, addrs := bind(t, 2)
-	n := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, FilesKept: 10, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	n := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, FilesKept: 10,
+		Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	n.ServeClients(func(c *ClientConn) ClientHandler { return &echo{c} })
 	marker, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -57,7 +58,8 @@ func TestClientsLeaveFilesForOthers(t *testing.T) {
 			served++
 		case err := <-b.closed:
 			var denied *DeniedError
-			if !errors.As(err, &denied) || denied.Reason != RejectFiles || !strings.Contains(err.Error(), "limit of open files") {
+			if !errors.As(err, &denied) || denied.Reason != RejectFiles ||
+				!strings.Contains(err.Error(), "limit of open files") {
 				t.Fatalf("client %d: %v", served+refused+1, err)
 			}
 			refused++

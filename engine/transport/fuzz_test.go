@@ -42,7 +42,8 @@ func FuzzOpening(f *testing.F) {
 			return
 		}
 		if o.peer {
-			if want := appendIntroduction(nil, testCluster, o.from, 1); !bytes.HasPrefix(p, want) || o.from != 2 && o.from != 3 {
+			if want := appendIntroduction(nil, testCluster, o.from, 1); !bytes.HasPrefix(p, want) ||
+				o.from != 2 && o.from != 3 {
 				t.Fatalf("took %q for node %d", p, o.from)
 			}
 		} else if !bytes.HasPrefix(p, []byte(wire.ClientPreamble)) {

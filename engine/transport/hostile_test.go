@@ -109,13 +109,14 @@ func TestBadFrames(t *testing.T) {
 		peer, client []byte
 		want         Reject
 	}{
-		"bit flip in the body":    {edited(accept, 500, accept[500]^4), edited(ask, 500, ask[500]^4), RejectCRC},
-		"bit flip in the group":   {edited(accept, 16, 9), edited(ask, 16, 9), RejectCRC},
-		"bad magic":               {edited(accept, 0, 'Z'), edited(ask, 0, 'Z'), RejectHeader},
-		"another version":         {edited(accept, 4, 9), edited(ask, 4, 9), RejectVersion},
-		"unknown kind":            {edited(accept, 5, 250), edited(ask, 5, 250), RejectHeader},
-		"kind of the other side":  {ask, accept, RejectHeader},
-		"length 2^32-1":           {edited(accept, 24, 255, 255, 255, 255), edited(ask, 24, 255, 255, 255, 255), RejectLength},
+		"bit flip in the body":   {edited(accept, 500, accept[500]^4), edited(ask, 500, ask[500]^4), RejectCRC},
+		"bit flip in the group":  {edited(accept, 16, 9), edited(ask, 16, 9), RejectCRC},
+		"bad magic":              {edited(accept, 0, 'Z'), edited(ask, 0, 'Z'), RejectHeader},
+		"another version":        {edited(accept, 4, 9), edited(ask, 4, 9), RejectVersion},
+		"unknown kind":           {edited(accept, 5, 250), edited(ask, 5, 250), RejectHeader},
+		"kind of the other side": {ask, accept, RejectHeader},
+		"length 2^32-1": {edited(accept, 24, 255, 255, 255, 255), edited(ask, 24, 255, 255, 255, 255),
+			RejectLength},
 		"shorter than it is":      {edited(accept, 24, 200, 0), edited(ask, 24, 200, 0), RejectCRC},
 		"longer than it is":       {edited(accept, 24, 0, 16), edited(ask, 24, 0, 16), RejectSlow},
 		"cut short":               {accept[:100], ask[:100], RejectSlow},
@@ -240,7 +241,8 @@ func TestSlowloris(t *testing.T) {
 // TestIdleFloodDoesNotHurtPeers checks that a flood of idle connections and clients stays within the limits and cannot
 // keep a peer from connecting.
 func TestIdleFloodDoesNotHurtPeers(t *testing.T) {
-	n, in := hostileNode(t, Config{UndecidedMax: 20, ClientsMax: 30, ClientsPerAddrMax: 25, FirstBytesTimeout: time.Minute})
+	n, in := hostileNode(t, Config{UndecidedMax: 20, ClientsMax: 30, ClientsPerAddrMax: 25,
+		FirstBytesTimeout: time.Minute})
 	for range 200 {
 		dialRaw(t, n, "")
 	}

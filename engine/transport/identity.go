@@ -154,7 +154,8 @@ func (t *TCP) askAt(ctx context.Context, id wire.NodeID, end string) (Standing, 
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	if _, err := raw.Write(appendIdentity(nil, purposeAsk, t.c.Cluster, t.c.Self, id, t.identity(id, Standing{}))); err != nil {
+	if _, err := raw.Write(appendIdentity(nil, purposeAsk, t.c.Cluster, t.c.Self, id,
+		t.identity(id, Standing{}))); err != nil {
 		return Standing{}, err
 	}
 	s, err := readAnswer(raw, t.c.Cluster, id, t.c.Self)
@@ -190,7 +191,8 @@ func (c *peerOut) introduce(legacy bool) error {
 		}
 		return c.out.writeFlat(appendIntroduction(nil, t.c.Cluster, t.c.Self, l.to))
 	}
-	if err := c.out.writeFlat(appendIdentity(nil, purposeConnect, t.c.Cluster, t.c.Self, l.to, t.identity(l.to, Standing{}))); err != nil {
+	if err := c.out.writeFlat(appendIdentity(nil, purposeConnect, t.c.Cluster, t.c.Self, l.to,
+		t.identity(l.to, Standing{}))); err != nil {
 		return err
 	}
 	s, err := readAnswer(c.raw, t.c.Cluster, l.to, t.c.Self)

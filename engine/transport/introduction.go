@@ -148,9 +148,11 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 	}
 	switch {
 	case o.cluster != c:
-		return opening{}, &rejection{RejectCluster, fmt.Errorf("peer of cluster %d, this is %d", uint64(o.cluster), uint64(c))}
+		return opening{}, &rejection{RejectCluster, fmt.Errorf("peer of cluster %d, this is %d", uint64(o.cluster),
+			uint64(c))}
 	case o.to != self:
-		return opening{}, &rejection{RejectNode, fmt.Errorf("peer %d meant to reach node %d, but this is node %d", o.from, o.to, self)}
+		return opening{}, &rejection{RejectNode, fmt.Errorf("peer %d meant to reach node %d, but this is node %d",
+			o.from, o.to, self)}
 	case o.purpose == purposeAsk:
 	case !known(o.from):
 		return opening{}, &rejection{RejectNode, fmt.Errorf("node %d is not a peer", o.from)}
@@ -172,26 +174,30 @@ func readPeer(r io.Reader, p *[identitySize]byte, have int) (o opening, err erro
 	}
 	switch p[8] {
 	case oldIntroduction:
-		if binary.LittleEndian.Uint32(p[31:]) != crc32.Checksum(p[:31], wire.Castagnoli) || p[9] != 1 || p[10] != 0 || binary.LittleEndian.Uint32(p[27:]) != 0 {
+		if binary.LittleEndian.Uint32(p[31:]) != crc32.Checksum(p[:31], wire.Castagnoli) || p[9] != 1 || p[10] != 0 ||
+			binary.LittleEndian.Uint32(p[27:]) != 0 {
 			return o, damaged
 		}
 	case newIntroduction:
 		if _, err := io.ReadFull(r, p[introductionSize:]); err != nil {
 			return o, &rejection{RejectGarbage, fmt.Errorf("introduction cut short: %w", err)}
 		}
-		if binary.LittleEndian.Uint32(p[63:]) != crc32.Checksum(p[:63], wire.Castagnoli) || p[9] < purposeConnect || p[9] > purposeAnswer || p[10] != 0 {
+		if binary.LittleEndian.Uint32(p[63:]) != crc32.Checksum(p[:63], wire.Castagnoli) || p[9] < purposeConnect ||
+			p[9] > purposeAnswer || p[10] != 0 {
 			return o, damaged
 		}
 		o.purpose = p[9]
 		o.identity = Standing{
-			Flags: Flags(binary.LittleEndian.Uint32(p[27:])), Founding: binary.LittleEndian.Uint64(p[31:]), Directory: binary.LittleEndian.Uint64(p[39:]),
-			Starts: binary.LittleEndian.Uint64(p[47:]), Life: binary.LittleEndian.Uint64(p[55:]),
+			Flags: Flags(binary.LittleEndian.Uint32(p[27:])), Founding: binary.LittleEndian.Uint64(p[31:]),
+			Directory: binary.LittleEndian.Uint64(p[39:]),
+			Starts:    binary.LittleEndian.Uint64(p[47:]), Life: binary.LittleEndian.Uint64(p[55:]),
 		}
 		if o.identity.Life == 0 {
 			return o, damaged
 		}
 	default:
-		return o, &rejection{RejectVersion, fmt.Errorf("peer speaks version %d, this build %d and %d", p[8], oldIntroduction, newIntroduction)}
+		return o, &rejection{RejectVersion, fmt.Errorf("peer speaks version %d, this build %d and %d", p[8],
+			oldIntroduction, newIntroduction)}
 	}
 	return o, nil
 }

@@ -213,15 +213,18 @@ func (l *link) connect() *peerOut {
 			l.failing = now
 		} else if !l.warned && now-l.failing > int64(unreachableAfter) {
 			l.warned = true
-			l.t.c.Logger.Warn("peer unreachable", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "for", unreachableAfter, "err", err)
+			l.t.c.Logger.Warn("peer unreachable", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "for",
+				unreachableAfter, "err", err)
 		}
 		var refusal *DeniedError
 		if errors.As(err, &refusal) {
-			l.t.rateLogger.warnOnce("by"+r.String()+refusal.Reason.String(), "refused by a peer", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "reason", refusal.Reason.String(), "err", refusal.Reason.hint())
+			l.t.rateLogger.warnOnce("by"+r.String()+refusal.Reason.String(), "refused by a peer", "node", l.t.c.Self,
+				"peer", l.to, "addr", r.String(), "reason", refusal.Reason.String(), "err", refusal.Reason.hint())
 		}
 		var refused *rejection
 		if errors.As(err, &refused) {
-			l.t.rateLogger.warnOnce("of"+r.String()+refused.err.Error(), "peer refused", "node", l.t.c.Self, "peer", l.to, "addr", r.String(), "reason", refused.reason.String(), "err", refused.err)
+			l.t.rateLogger.warnOnce("of"+r.String()+refused.err.Error(), "peer refused", "node", l.t.c.Self, "peer",
+				l.to, "addr", r.String(), "reason", refused.reason.String(), "err", refused.err)
 		}
 	}
 }
@@ -263,7 +266,8 @@ func (l *link) up(c *peerOut) bool {
 	l.failing, l.warned, l.wasUp = 0, false, true
 	l.t.count.connects.Add(1)
 	if first := l.via.addrs[0]; c.addr != first {
-		l.t.c.Logger.Warn("peer connected at a fallback address instead of its expected one", "node", l.t.c.Self, "peer", l.to, "should", first, "addr", c.addr)
+		l.t.c.Logger.Warn("peer connected at a fallback address instead of its expected one", "node", l.t.c.Self,
+			"peer", l.to, "should", first, "addr", c.addr)
 	}
 	if !l.flapping.Load() {
 		l.t.c.Logger.Info("peer connected", "node", l.t.c.Self, "peer", l.to, "addr", c.addr)

@@ -153,7 +153,8 @@ func TestLoopbackPartitions(t *testing.T) {
 		}
 		return m
 	}
-	all := both([2]wire.NodeID{1, 2}, [2]wire.NodeID{1, 3}, [2]wire.NodeID{1, 4}, [2]wire.NodeID{2, 3}, [2]wire.NodeID{2, 4}, [2]wire.NodeID{3, 4})
+	all := both([2]wire.NodeID{1, 2}, [2]wire.NodeID{1, 3}, [2]wire.NodeID{1, 4}, [2]wire.NodeID{2, 3},
+		[2]wire.NodeID{2, 4}, [2]wire.NodeID{3, 4})
 	expect := func(what string, want map[linkKey]bool) {
 		t.Helper()
 		if got := talk(); !reflect.DeepEqual(got, want) {
@@ -171,7 +172,8 @@ func TestLoopbackPartitions(t *testing.T) {
 	expect("1 isolated", both([2]wire.NodeID{2, 3}, [2]wire.NodeID{2, 4}, [2]wire.NodeID{3, 4}))
 	l.Isolate(1, false)
 	l.Cut(1, 2, true)
-	want := both([2]wire.NodeID{1, 2}, [2]wire.NodeID{1, 3}, [2]wire.NodeID{1, 4}, [2]wire.NodeID{2, 3}, [2]wire.NodeID{2, 4}, [2]wire.NodeID{3, 4})
+	want := both([2]wire.NodeID{1, 2}, [2]wire.NodeID{1, 3}, [2]wire.NodeID{1, 4}, [2]wire.NodeID{2, 3},
+		[2]wire.NodeID{2, 4}, [2]wire.NodeID{3, 4})
 	delete(want, linkKey{1, 2})
 	expect("one direction", want)
 	l.Heal()

@@ -126,7 +126,8 @@ func (t *TCP) refuse(u *undecided, err error) {
 	switch {
 	case blame && r.reason != RejectGarbage:
 		t.count.reject(r.reason)
-		t.rateLogger.warnOnce(r.reason.String()+ipOf(u.raw).String()+r.err.Error(), "peer refused", "node", t.c.Self, "reason", r.reason.String(), "remote", addr, "err", r.err)
+		t.rateLogger.warnOnce(r.reason.String()+ipOf(u.raw).String()+r.err.Error(), "peer refused", "node", t.c.Self,
+			"reason", r.reason.String(), "remote", addr, "err", r.err)
 		deny(u.conn, r.reason)
 		t.markDecided(u)
 		return

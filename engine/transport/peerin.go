@@ -51,7 +51,8 @@ func (t *TCP) servePeer(raw net.Conn, from wire.NodeID) {
 		busy := !t.closed
 		t.mu.Unlock()
 		if busy {
-			t.reject(RejectTotal, addrOf(raw), errors.New("peers are reconnecting faster than their old connections close"))
+			t.reject(RejectTotal, addrOf(raw),
+				errors.New("peers are reconnecting faster than their old connections close"))
 		}
 		raw.Close()
 		return
@@ -188,7 +189,8 @@ func (c *peerIn) check(h wire.Header) error {
 	case !h.Kind.IsPeer():
 		return &rejection{RejectHeader, fmt.Errorf("%v frame from a peer", h.Kind)}
 	case h.Cluster != c.t.c.Cluster:
-		return &rejection{RejectCluster, fmt.Errorf("frame of cluster %d, this is %d", uint64(h.Cluster), uint64(c.t.c.Cluster))}
+		return &rejection{RejectCluster, fmt.Errorf("frame of cluster %d, this is %d", uint64(h.Cluster),
+			uint64(c.t.c.Cluster))}
 	case h.From != c.from:
 		return &rejection{RejectFrom, fmt.Errorf("frame from node %d on the connection of node %d", h.From, c.from)}
 	}

@@ -90,7 +90,8 @@ func (s *socket) outcome(op string, err error) (int, error) {
 		e.Op = op
 	}
 	if err == nil && s.err != nil {
-		err = &net.OpError{Op: op, Net: "tcp", Source: s.conn.LocalAddr(), Addr: s.conn.RemoteAddr(), Err: os.NewSyscallError(op, s.err)}
+		err = &net.OpError{Op: op, Net: "tcp", Source: s.conn.LocalAddr(), Addr: s.conn.RemoteAddr(),
+			Err: os.NewSyscallError(op, s.err)}
 	}
 	if err != nil {
 		return 0, err

@@ -16,7 +16,8 @@ import (
 // short, so that a connection is replaced soon after a partition ends.
 func controlSocket(d time.Duration) func(network, address string, c syscall.RawConn) error {
 	return func(network, address string, c syscall.RawConn) error {
-		return errors.Join(reusePort(network, address, c), setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds())))
+		return errors.Join(reusePort(network, address, c),
+			setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds())))
 	}
 }
 
@@ -43,7 +44,8 @@ func roundTrip(c syscall.RawConn) (d time.Duration, ok bool) {
 // after an idle period, so it must be set repeatedly. Errors are harmless and ignored.
 func delayAcks(fd uintptr) {
 	var off int32
-	_, _, _ = unix.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, uintptr(unsafe.Pointer(&off)), unsafe.Sizeof(off), 0)
+	_, _, _ = unix.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK,
+		uintptr(unsafe.Pointer(&off)), unsafe.Sizeof(off), 0)
 }
 
 func setOption(c syscall.RawConn, level, name, value int) (err error) {

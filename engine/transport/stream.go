@@ -98,7 +98,8 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 	}
 	size := h.Size()
 	if size > limit {
-		return nil, wire.Header{}, &rejection{RejectLength, fmt.Errorf("%v frame of %d bytes, limit here %d", h.Kind, size, limit)}
+		return nil, wire.Header{}, &rejection{RejectLength,
+			fmt.Errorf("%v frame of %d bytes, limit here %d", h.Kind, size, limit)}
 	}
 	if br.Buffered() < size {
 		in.begin()

@@ -48,7 +48,8 @@ func TestFramesArrive(t *testing.T) {
 	if s := b.Stats(); s.RejectedTotal() != 0 || s.PeersIn != 1 {
 		t.Errorf("stats of the receiver: %+v", s)
 	}
-	eventually(t, "as many bytes sent as received", func() bool { return a.Stats().BytesSent == b.Stats().BytesReceived })
+	eventually(t, "as many bytes sent as received",
+		func() bool { return a.Stats().BytesSent == b.Stats().BytesReceived })
 	a.Close()
 	b.Close()
 	noneOutstanding(t, mark)
@@ -185,7 +186,8 @@ func TestPeerThatNeverReads(t *testing.T) {
 			held <- c
 		}
 	}()
-	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, QueueBytesMax: 4 << 20, WriteTimeout: 300 * time.Millisecond})
+	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, QueueBytesMax: 4 << 20,
+		WriteTimeout: 300 * time.Millisecond})
 	serve(t, a)
 	eventually(t, "connected", func() bool { return a.link(2).state.Load() == linkUp })
 	f := newFrame(1, 1<<20, 1)
@@ -299,7 +301,8 @@ func TestListenErrors(t *testing.T) {
 		t.Errorf("port in use: %v", err)
 	}
 	_, err = Listen(Config{Peers: map[wire.NodeID]string{2: "nonsense", 0: "h:1"}, QueueBytesMax: -1, WriteTimeout: -1})
-	for _, want := range []string{"node id", "cluster id", "address to listen", "address of peer 2", "node id 0", "limit -1", "duration -1"} {
+	for _, want := range []string{"node id", "cluster id", "address to listen", "address of peer 2", "node id 0",
+		"limit -1", "duration -1"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not among the faults: %v", want, err)
 		}

@@ -89,7 +89,8 @@ const (
 )
 
 var rejectNames = [rejects]string{
-	"garbage", "silent", "evicted", "total_cap", "address_cap", "no_server", "wrong_cluster", "wrong_node", "wrong_version", "replaced",
+	"garbage", "silent", "evicted", "total_cap", "address_cap", "no_server", "wrong_cluster", "wrong_node",
+	"wrong_version", "replaced",
 	"bad_header", "bad_length", "bad_crc", "spoofed_from", "slow_frame", "cut_frame", "slow_reader", "accept_failed",
 	"wrong_founding", "twin", "forgotten_votes", "no_files",
 	"needs_tls", "no_certificate", "certificate_expired", "wrong_authority", "wrong_certificate",

@@ -265,7 +265,8 @@ func TestPolicyNeverDoesNotSync(t *testing.T) {
 // TestAppendAllocatesNothing checks that Append and Sync do not allocate. They run for every commit, so any garbage
 // would add GC pauses to all requests.
 func TestAppendAllocatesNothing(t *testing.T) {
-	c := Config{Dir: t.TempDir(), Cluster: testCluster, Node: 1, Members: testMembers, Bootstrap: true, Foreground: true, FirstBytes: SegmentBytesDefault}
+	c := Config{Dir: t.TempDir(), Cluster: testCluster, Node: 1, Members: testMembers, Bootstrap: true,
+		Foreground: true, FirstBytes: SegmentBytesDefault}
 	l := bootstrapped(t, c)
 	defer l.Close()
 	var recs []wire.Record
@@ -360,7 +361,8 @@ func TestZerosAhead(t *testing.T) {
 			}
 		}
 		if err := l.Close(); err != nil || withZeros != c.withZeros {
-			t.Errorf("commands of %d bytes: %d of 100 writes zeroed ahead, want %d; %v", c.size, withZeros, c.withZeros, err)
+			t.Errorf("commands of %d bytes: %d of 100 writes zeroed ahead, want %d; %v", c.size, withZeros,
+				c.withZeros, err)
 		}
 	}
 }

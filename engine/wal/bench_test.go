@@ -11,7 +11,8 @@ import (
 // "never" skip the fsync and show the cost of the log itself.
 func BenchmarkAppendSync(b *testing.B) {
 	for _, policy := range []Policy{{}, {Mode: Never}} {
-		for _, shape := range []struct{ records, bytes int }{{1, 16}, {1, 1 << 10}, {1, 64 << 10}, {32, 1 << 10}, {32, 16 << 10}} {
+		for _, shape := range []struct{ records, bytes int }{{1, 16}, {1, 1 << 10}, {1, 64 << 10}, {32, 1 << 10},
+			{32, 16 << 10}} {
 			b.Run(fmt.Sprintf("%v/%dx%d", policy, shape.records, shape.bytes), func(b *testing.B) {
 				benchAppend(b, policy, shape.records, shape.bytes)
 			})

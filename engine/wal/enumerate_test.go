@@ -13,7 +13,8 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-var scriptsFlag = flag.Int("wal.scripts", 1, "number of random scripts that the fault enumerations run in addition to the fixed one")
+var scriptsFlag = flag.Int("wal.scripts", 1,
+	"number of random scripts that the fault enumerations run in addition to the fixed one")
 
 // fixedScript is the hand-written test script (see run.do for the syntax). It covers two Paxos groups, promises and
 // votes, Appends that extend a commit group, commit groups of one and of many sectors, an oversized record, segment
@@ -144,7 +145,8 @@ func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, 
 		}
 		r.m.Reboot()
 		r.acked = r.returned // a process crash must not lose any completed write, synced or not
-		r.survive(all, fmt.Sprintf("process crash, fsync %v", policy), r.m, uint64(at)<<8, fmt.Sprintf("script %d, operation %d of %d", seed, at, ops))
+		r.survive(all, fmt.Sprintf("process crash, fsync %v", policy), r.m, uint64(at)<<8,
+			fmt.Sprintf("script %d, operation %d of %d", seed, at, ops))
 	}
 }
 
@@ -215,7 +217,8 @@ func (r *run) recoverTwice(all *tally, m *vfs.Mem, salt uint64, what string) {
 		}
 		losses := vfs.Losses()
 		cut.PowerLoss(losses[(op+int(salt))%len(losses)], salt+uint64(op))
-		r.again(all, "  then a crash in recovery, at every operation", cut, salt+1, fmt.Sprintf("%s, recovery crashes at operation %d", what, op))
+		r.again(all, "  then a crash in recovery, at every operation", cut, salt+1,
+			fmt.Sprintf("%s, recovery crashes at operation %d", what, op))
 	}
 }
 
@@ -237,8 +240,10 @@ var failures = []failure{
 	{"EINTR in one sync", syncs, syscall.EINTR, false},
 	{"ENOSPC", writes, syscall.ENOSPC, true},
 	{"EDQUOT", append(writes, "remove"), syscall.EDQUOT, true},
-	{"short write", []string{"writev", "preallocate"}, &vfs.PartialError{Bytes: vfs.SectorSize, Err: syscall.ENOSPC}, true},
-	{"short write inside a sector", []string{"writev", "preallocate"}, &vfs.PartialError{Bytes: 700, Err: syscall.EIO}, false},
+	{"short write", []string{"writev", "preallocate"},
+		&vfs.PartialError{Bytes: vfs.SectorSize, Err: syscall.ENOSPC}, true},
+	{"short write inside a sector", []string{"writev", "preallocate"},
+		&vfs.PartialError{Bytes: 700, Err: syscall.EIO}, false},
 	{"EINTR in fallocate", []string{"preallocate"}, &vfs.PartialError{Bytes: 5000, Err: syscall.EINTR}, true},
 	{"EMFILE", []string{"create", "open", "openread", "list", "lock", "syncdir"}, syscall.EMFILE, true},
 	{"EIO in a read", []string{"readat", "list"}, syscall.EIO, false},
@@ -308,7 +313,8 @@ func enumerateFailures(t testing.TB, all *tally, script []string, seed uint64) (
 			r, err := enumerateFailure(t, all, script, f, f.name, at, 1+at%3, what)
 			retried += r.full
 			if err != nil && !r.restarting {
-				all.note(f.name, silent, fmt.Errorf("the log still fails after the transient error is gone: %w", err), what)
+				all.note(f.name, silent, fmt.Errorf("the log still fails after the transient error is gone: %w",
+					err), what)
 			}
 			enumerateFailure(t, all, script, f, f.name+", permanent", at, 1<<30, what)
 		}

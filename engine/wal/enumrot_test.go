@@ -160,13 +160,15 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 		if len(p) == 0 || bytes.Equal(p, r.m.Sector(at.name, at.s)) {
 			return
 		}
-		r.damaged(all, row, fmt.Sprintf("%s, sector %d: %s", at.name, at.s, what), false, func(m *vfs.Mem) { m.SetSector(at.name, at.s, p) })
+		r.damaged(all, row, fmt.Sprintf("%s, sector %d: %s", at.name, at.s, what), false,
+			func(m *vfs.Mem) { m.SetSector(at.name, at.s, p) })
 	}
 	for _, at := range places {
 		set("a sector zeroed", at, make([]byte, sectorSize), "zeros")
 		set("a sector reverted to its old content", at, r.m.SectorBefore(at.name, at.s), "stale")
 		for _, from := range places {
-			set("a sector overwritten by another", at, r.m.Sector(from.name, from.s), fmt.Sprintf("copied from %s, sector %d", from.name, from.s))
+			set("a sector overwritten by another", at, r.m.Sector(from.name, from.s),
+				fmt.Sprintf("copied from %s, sector %d", from.name, from.s))
 			old := r.m.SectorBefore(from.name, from.s)
 			if len(old) == 0 || at == from {
 				continue
@@ -179,7 +181,8 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 		if _, err := vfs.ReadFile(foreign.m, at.name); err == nil {
 			set("a sector of another node's log", at, foreign.m.Sector(at.name, at.s), "foreign")
 		}
-		r.damaged(all, "a sector unreadable", fmt.Sprintf("%s, sector %d", at.name, at.s), false, func(m *vfs.Mem) { m.Unreadable(at.name, at.s) })
+		r.damaged(all, "a sector unreadable", fmt.Sprintf("%s, sector %d", at.name, at.s), false,
+			func(m *vfs.Mem) { m.Unreadable(at.name, at.s) })
 		r.damaged(all, "file tail zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *vfs.Mem) {
 			m.Corrupt(at.name, func(p []byte) []byte { clear(p[at.s*sectorSize:]); return p })
 		})
@@ -214,7 +217,8 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 		}
 		try("a file lost", func(m *vfs.Mem) { removeAll(m, []string{name}) })
 		try("a file emptied", func(m *vfs.Mem) { m.WriteFile(name, nil) })
-		try("a file truncated by half", func(m *vfs.Mem) { m.Corrupt(name, func(p []byte) []byte { return p[:len(p)/2] }) })
+		try("a file truncated by half",
+			func(m *vfs.Mem) { m.Corrupt(name, func(p []byte) []byte { return p[:len(p)/2] }) })
 		if p, err := vfs.ReadFile(foreign.m, name); err == nil {
 			try("another node's file", func(m *vfs.Mem) { m.WriteFile(name, p) })
 		}
@@ -223,7 +227,8 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 				try("another file under its name", func(m *vfs.Mem) { m.WriteFile(name, p) })
 			}
 		}
-		r.refusesBootstrap(all, "bootstrap where a file is lost", name, func(m *vfs.Mem) { removeAll(m, []string{name}) })
+		r.refusesBootstrap(all, "bootstrap where a file is lost", name,
+			func(m *vfs.Mem) { removeAll(m, []string{name}) })
 	}
 	lost := func(m *vfs.Mem) { removeAll(m, names) }
 	theirs := func(m *vfs.Mem) { replaceAll(m, names, foreign) }
@@ -299,7 +304,8 @@ func TestRefusedReads(t *testing.T) {
 			return
 		}
 		var pe *fs.PathError
-		if err == nil || !errors.Is(err, syscall.EMFILE) || !errors.As(err, &pe) || !strings.Contains(err.Error(), testDir) {
+		if err == nil || !errors.Is(err, syscall.EMFILE) || !errors.As(err, &pe) ||
+			!strings.Contains(err.Error(), testDir) {
 			t.Errorf("read %d fails: %v", at, err)
 		}
 		m.Reboot()

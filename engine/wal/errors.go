@@ -137,7 +137,8 @@ type VersionError struct {
 
 func (e *VersionError) Error() string {
 	reason := cmp.Or(e.Reason, fmt.Sprintf("format version %d, this build reads version %d", e.Got, e.Want))
-	return fmt.Sprintf("wal: %s is of another version: %s. The file is not damaged: run the build that wrote it", e.File, reason)
+	return fmt.Sprintf("wal: %s is of another version: %s. The file is not damaged: run the build that wrote it",
+		e.File, reason)
 }
 
 // isVersion reports whether err is or wraps a *VersionError.

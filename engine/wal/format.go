@@ -203,7 +203,8 @@ func sealOf(segment uint64, next wire.LSN, oldest uint64, chain uint32) groupHea
 // acknowledged commit group that was zeroed or never reached the disk would look like a clean end of the log.
 func (h *groupHeader) endMark() groupHeader {
 	return groupHeader{
-		Flags: flagEnd, Segment: h.Segment, First: h.First + wire.LSN(h.Count), Durable: h.Durable, Oldest: h.Oldest, Prev: h.CRC,
+		Flags: flagEnd, Segment: h.Segment, First: h.First + wire.LSN(h.Count), Durable: h.Durable, Oldest: h.Oldest,
+		Prev: h.CRC,
 	}
 }
 

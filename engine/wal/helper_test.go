@@ -21,7 +21,8 @@ var testMembers = []wire.NodeID{1, 2, 3}
 func memConfig(m *vfs.Mem) Config {
 	salt := uint64(0)
 	return Config{
-		Dir: testDir, Cluster: testCluster, Node: 1, Members: testMembers, SegmentBytes: segmentBytesMin, FirstBytes: segmentBytesMin, FS: m,
+		Dir: testDir, Cluster: testCluster, Node: 1, Members: testMembers, SegmentBytes: segmentBytesMin,
+		FirstBytes: segmentBytesMin, FS: m,
 		SparesMax: 2, Foreground: true, Salt: func() uint64 { salt++; return salt * 0x9e3779b97f4a7c15 },
 	}
 }
@@ -43,7 +44,8 @@ func acceptRecord(g wire.GroupID, s wire.Slot, b wire.Ballot, size int) wire.Rec
 	run := wire.AppendCommand(nil, cmd)
 	block := append(wire.AppendBlockHeader(nil, 0, 1, 1, 1, len(run)), run...)
 	f := wire.NewAccept(wire.BatchHeaderSize + len(block))
-	wire.PutBatchHeader(f.Extend(wire.BatchHeaderSize), wire.BatchBlocks, wire.CompressNone, 1, 1, len(block), len(block))
+	wire.PutBatchHeader(f.Extend(wire.BatchHeaderSize), wire.BatchBlocks, wire.CompressNone, 1, 1, len(block),
+		len(block))
 	f.Append(block)
 	wire.SealAccept(f, testCluster, g, 2, b, s, 0)
 	return wire.Record{Kind: wire.KindAccept, Group: g, Ballot: b, Slot: s, Frame: f}
@@ -68,7 +70,8 @@ type recovered struct {
 func (r *recovered) load(rec *wire.Record) error {
 	switch rec.Kind {
 	case wire.KindAccept:
-		if want := acceptRecord(rec.Group, rec.Slot, rec.Ballot, commandSize(rec.Frame)); string(want.Frame.Bytes()) != string(rec.Frame.Bytes()) {
+		if want := acceptRecord(rec.Group, rec.Slot, rec.Ballot,
+			commandSize(rec.Frame)); string(want.Frame.Bytes()) != string(rec.Frame.Bytes()) {
 			want.Frame.Release()
 			return fmt.Errorf("slot %d: replayed bytes differ from the written ones", rec.Slot)
 		} else {

@@ -190,14 +190,16 @@ func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	seal.encode(s.seal[:], w.seed)
 	switch follows := next.Prev == seal.CRC && next.First == w.next; {
 	case !follows && end.sealed:
-		return &CorruptError{File: name, Reason: fmt.Sprintf("segment %d begins at LSN %d and does not follow segment %d, which ends before LSN %d",
-			next.ID, next.First, w.header.ID, w.next)}
+		return &CorruptError{File: name,
+			Reason: fmt.Sprintf("segment %d begins at LSN %d and does not follow segment %d, which ends before LSN %d",
+				next.ID, next.First, w.header.ID, w.next)}
 	case !follows:
 		reason := end.reason
 		if reason == "" {
 			reason = fmt.Sprintf("the segment has an end marker before LSN %d", w.next)
 		}
-		return w.corrupt("%s; this is not a torn write, because segment %d begins at LSN %d", reason, next.ID, next.First)
+		return w.corrupt("%s; this is not a torn write, because segment %d begins at LSN %d", reason, next.ID,
+			next.First)
 	}
 	h.lastSeal = s
 	return nil
@@ -213,8 +215,9 @@ func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	v := Verdict{File: w.name, Offset: w.off}
 	if end.sealed {
 		return v, &CorruptError{
-			File:   filepath.Join(dir, segmentName(w.header.ID+1)),
-			Reason: fmt.Sprintf("the file is missing, although the seal of segment %d shows that it existed", w.header.ID),
+			File: filepath.Join(dir, segmentName(w.header.ID+1)),
+			Reason: fmt.Sprintf("the file is missing, although the seal of segment %d shows that it existed",
+				w.header.ID),
 		}
 	}
 	if w.groups == 0 {

@@ -173,8 +173,9 @@ func (id Identity) check(c *Config) error {
 		return &IdentityError{c.Dir, fmt.Sprintf("this log was created with the members %v, not %v",
 			id.Members, c.Members)}
 	case len(c.Members) > 0 && id.Protocol != c.Protocol:
-		return &IdentityError{c.Dir, fmt.Sprintf("this log was written by protocol %q, not by %q, and their votes are not compatible",
-			cmp.Or(id.Protocol, "multi"), cmp.Or(c.Protocol, "multi"))}
+		return &IdentityError{c.Dir,
+			fmt.Sprintf("this log was written by protocol %q, not by %q, and their votes are not compatible",
+				cmp.Or(id.Protocol, "multi"), cmp.Or(c.Protocol, "multi"))}
 	}
 	return nil
 }

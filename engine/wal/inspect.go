@@ -120,7 +120,8 @@ func (rep *Report) visitor(fn func(*Entry) error) historyVisitor {
 	return historyVisitor{
 		begin: func(w *walker) {
 			rep.Segments = append(rep.Segments, SegmentReport{
-				File: w.name, ID: w.header.ID, Size: w.header.Size, Used: w.off, First: w.header.First, Last: w.header.First - 1,
+				File: w.name, ID: w.header.ID, Size: w.header.Size, Used: w.off, First: w.header.First,
+				Last:  w.header.First - 1,
 				Kinds: map[wire.Kind]int{}, Slots: map[wire.GroupID]SlotRange{},
 			})
 			s = &rep.Segments[len(rep.Segments)-1]
@@ -147,7 +148,8 @@ func (s *SegmentReport) record(w *walker, off int64, lsn wire.LSN, frame []byte,
 		if newer := unknownRecord(w.name, frame, err); newer != nil {
 			return newer
 		}
-		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("cannot decode the record: %v", err), Err: err}
+		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("cannot decode the record: %v", err),
+			Err: err}
 	}
 	r := &e.Record
 	s.Records, s.Last = s.Records+1, lsn

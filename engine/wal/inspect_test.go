@@ -34,10 +34,12 @@ func TestInspect(t *testing.T) {
 		t.Fatalf("report %+v", rep)
 	}
 	a, b := rep.Segments[0], rep.Segments[1]
-	if !a.Sealed || a.First != 1 || a.Last+1 != b.First || a.Kinds[wire.KindAccept] != int(slot)-2 || a.Slots[1] != (SlotRange{1, slot - 2}) {
+	if !a.Sealed || a.First != 1 || a.Last+1 != b.First || a.Kinds[wire.KindAccept] != int(slot)-2 ||
+		a.Slots[1] != (SlotRange{1, slot - 2}) {
 		t.Errorf("first segment %+v, last slot %d", a, slot-1)
 	}
-	if b.Sealed || b.Used != tail || b.Kinds[wire.KindRecPromise] != 2 || b.Kinds[wire.KindRecMembers] != 1 || b.Slots[1] != (SlotRange{slot - 1, slot - 1}) {
+	if b.Sealed || b.Used != tail || b.Kinds[wire.KindRecPromise] != 2 || b.Kinds[wire.KindRecMembers] != 1 ||
+		b.Slots[1] != (SlotRange{slot - 1, slot - 1}) {
 		t.Errorf("second segment %+v", b)
 	}
 	for i, e := range entries {
@@ -45,7 +47,8 @@ func TestInspect(t *testing.T) {
 			t.Fatalf("entry %d has LSN %d", i, e.LSN)
 		}
 	}
-	if last := entries[len(entries)-1]; last.LSN != b.Last || last.File != segmentFile(2) || last.Record.Ballot != 5<<32|1 {
+	if last := entries[len(entries)-1]; last.LSN != b.Last || last.File != segmentFile(2) ||
+		last.Record.Ballot != 5<<32|1 {
 		t.Errorf("last entry %+v", last)
 	}
 	stop := errors.New("enough")

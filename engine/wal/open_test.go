@@ -47,7 +47,8 @@ func TestOpenRefuses(t *testing.T) {
 		{name: "absent", m: vfs.NewMem(), is: ErrNotBootstrapped},
 		{name: "empty", m: empty, is: ErrNotBootstrapped},
 		{name: "bootstrap over a log", m: made, change: func(c *Config) { c.Bootstrap = true }, is: ErrHistory},
-		{name: "bootstrap over segments", m: without(identityName), change: func(c *Config) { c.Bootstrap = true }, is: ErrHistory},
+		{name: "bootstrap over segments", m: without(identityName), change: func(c *Config) { c.Bootstrap = true },
+			is: ErrHistory},
 		{name: "identity lost", m: without(identityName), as: &ident},
 		{name: "segments lost", m: without(segmentName(1)), as: &corrupt},
 		{name: "other cluster", m: made, change: func(c *Config) { c.Cluster++ }, as: &ident},
@@ -82,7 +83,8 @@ func TestOpenRefuses(t *testing.T) {
 func TestIdentityEveryBit(t *testing.T) {
 	id := Identity{Cluster: testCluster, Node: 1, Members: testMembers}
 	p := id.encode()
-	if got, err := decodeIdentity("x", p); err != nil || got.check(&Config{Cluster: testCluster, Node: 1, Members: testMembers}) != nil {
+	if got, err := decodeIdentity("x", p); err != nil ||
+		got.check(&Config{Cluster: testCluster, Node: 1, Members: testMembers}) != nil {
 		t.Fatalf("decoded %+v, %v", got, err)
 	}
 	for i := range p {
@@ -98,7 +100,8 @@ func TestIdentityEveryBit(t *testing.T) {
 
 // TestConfigFaults checks that Open reports all invalid configuration fields in one error.
 func TestConfigFaults(t *testing.T) {
-	_, err := Open(Config{SegmentBytes: -1, SparesMax: -1, Policy: Policy{Mode: Interval}, Bootstrap: true, Members: nil})
+	_, err := Open(Config{SegmentBytes: -1, SparesMax: -1, Policy: Policy{Mode: Interval}, Bootstrap: true,
+		Members: nil})
 	if err == nil {
 		t.Fatal("it opened")
 	}
@@ -108,7 +111,8 @@ func TestConfigFaults(t *testing.T) {
 		}
 	}
 	for _, members := range [][]wire.NodeID{{2, 3}, {1, 1}, {0, 1}} {
-		if _, err := Open(Config{Dir: testDir, FS: vfs.NewMem(), Node: 1, Members: members}); err == nil || errors.Is(err, ErrNotBootstrapped) {
+		if _, err := Open(Config{Dir: testDir, FS: vfs.NewMem(), Node: 1, Members: members}); err == nil ||
+			errors.Is(err, ErrNotBootstrapped) {
 			t.Errorf("members %v: %v", members, err)
 		}
 	}
@@ -117,7 +121,8 @@ func TestConfigFaults(t *testing.T) {
 // TestParsePolicy checks valid and invalid policy strings. A misparsed policy could give less durability than the user
 // asked for.
 func TestParsePolicy(t *testing.T) {
-	for in, want := range map[string]string{"always": "always", "": "always", "never": "never", "interval=10ms": "interval=10ms", "interval=1m": "interval=1m0s"} {
+	for in, want := range map[string]string{"always": "always", "": "always", "never": "never",
+		"interval=10ms": "interval=10ms", "interval=1m": "interval=1m0s"} {
 		p, err := ParsePolicy(in)
 		if err != nil || p.String() != want {
 			t.Errorf("%q: %v, %v", in, p, err)
@@ -126,7 +131,8 @@ func TestParsePolicy(t *testing.T) {
 			t.Errorf("%q does not come back: %v, %v", in, back, err)
 		}
 	}
-	for _, in := range []string{"Always", "interval", "interval=", "interval=10", "interval=-1s", "interval=0s", "none"} {
+	for _, in := range []string{"Always", "interval", "interval=", "interval=10", "interval=-1s", "interval=0s",
+		"none"} {
 		if p, err := ParsePolicy(in); err == nil {
 			t.Errorf("%q is %v", in, p)
 		}
@@ -192,7 +198,8 @@ func TestInUse(t *testing.T) {
 	c := Config{Dir: dir, Cluster: testCluster, Node: 1, Members: testMembers, SegmentBytes: 1 << 16}
 	l := bootstrapped(t, c)
 	_, err := Open(c)
-	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), fmt.Sprint(os.Getpid())) {
+	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), dir) ||
+		!strings.Contains(err.Error(), fmt.Sprint(os.Getpid())) {
 		t.Errorf("second open: %v", err)
 	}
 	appendVotes(t, l, 50, 1, 2)

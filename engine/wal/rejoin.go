@@ -99,7 +99,8 @@ func checkOwner(c *Config) error {
 	case errors.As(damage, &version):
 		return damage
 	case owner.Node != 0 && owner.Cluster != c.Cluster:
-		return &IdentityError{c.Dir, fmt.Sprintf("this is a log of cluster %d, not of cluster %d", uint64(owner.Cluster), uint64(c.Cluster))}
+		return &IdentityError{c.Dir, fmt.Sprintf("this is a log of cluster %d, not of cluster %d",
+			uint64(owner.Cluster), uint64(c.Cluster))}
 	case owner.Node != 0 && owner.Node != c.Node:
 		return &IdentityError{c.Dir, fmt.Sprintf("this is the log of node %d, not of node %d", owner.Node, c.Node)}
 	}

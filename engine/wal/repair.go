@@ -52,7 +52,8 @@ type UnrepairableError struct {
 }
 
 func (e *UnrepairableError) Error() string {
-	return fmt.Sprintf("wal: %s cannot be repaired at offset %d: %s; %s. Nothing was changed", e.File, e.Offset, e.Reason, e.Missing)
+	return fmt.Sprintf("wal: %s cannot be repaired at offset %d: %s; %s. Nothing was changed", e.File, e.Offset,
+		e.Reason, e.Missing)
 }
 
 func (e *UnrepairableError) Unwrap() error { return e.Err }
@@ -159,7 +160,8 @@ func (r *repair) readHeader(s *repairTarget) {
 	if err != nil {
 		return
 	}
-	if h, err := decodeSegmentHeader(s.name, p); err == nil && checkSegmentHeader(s.name, &h, s.id, r.owner, h.Size) == nil {
+	if h, err := decodeSegmentHeader(s.name, p); err == nil &&
+		checkSegmentHeader(s.name, &h, s.id, r.owner, h.Size) == nil {
 		s.header, s.known = h, true
 	}
 }
@@ -180,7 +182,8 @@ func (r *repair) checkComplete() error {
 		}
 	}
 	if first := r.segs[0].id; first > oldest {
-		errs = append(errs, &UnrepairableError{File: filepath.Join(r.c.Dir, segmentName(first-1)), Reason: "the file is missing",
+		errs = append(errs, &UnrepairableError{File: filepath.Join(r.c.Dir, segmentName(first-1)),
+			Reason:  "the file is missing",
 			Missing: fmt.Sprintf("the log needs segments %d to %d, and a lost segment cannot be rebuilt from other nodes", oldest, newest.id)})
 	}
 	r.rep.Places = slices.DeleteFunc(r.rep.Places, func(p RepairedPlace) bool {

@@ -178,7 +178,8 @@ func (r *run) repairs(n *repairTally, row, what string, from []string, used map[
 			got, err := vfs.ReadFile(m, name)
 			if err != nil {
 				fault("%v", err)
-			} else if at := differs(got, want); at >= 0 && !(h.Verdict.Torn && int64(at) >= h.Verdict.Offset && name == h.Verdict.File) && !onlySalt(got, want) {
+			} else if at := differs(got, want); at >= 0 &&
+				!(h.Verdict.Torn && int64(at) >= h.Verdict.Offset && name == h.Verdict.File) && !onlySalt(got, want) {
 				fault("%s differs from what it was at %d; %+v", name, at, rep.Places)
 			}
 		}
@@ -213,7 +214,8 @@ func onlySalt(got, want []byte) bool {
 		return false
 	}
 	a.Salt = b.Salt
-	return bytes.Equal(a.encode(), want[:segmentHeaderSize]) && differs(got[segmentHeaderSize:], want[segmentHeaderSize:]) < 0
+	return bytes.Equal(a.encode(), want[:segmentHeaderSize]) &&
+		differs(got[segmentHeaderSize:], want[segmentHeaderSize:]) < 0
 }
 
 func sameFiles(a, b *vfs.Mem, fault func(string, ...any)) {
@@ -257,14 +259,16 @@ func enumerateRepair(t testing.TB, n *repairTally, script []string) {
 			original := r.m.Sector(s.File, at)
 			set := func(row string, p []byte) {
 				if len(p) > 0 && !bytes.Equal(p, original) {
-					r.repairs(n, row, fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *vfs.Mem) { m.SetSector(s.File, at, p) })
+					r.repairs(n, row, fmt.Sprintf("%s, sector %d", s.File, at), from, used,
+						func(m *vfs.Mem) { m.SetSector(s.File, at, p) })
 				}
 			}
 			set("a sector zeroed", make([]byte, sectorSize))
 			set("a sector reverted to its old content", r.m.SectorBefore(s.File, at))
 			set("a sector overwritten by another", r.m.Sector(s.File, (at*7+3)%(s.Size/sectorSize)))
 			set("a sector overwritten by the next", r.m.Sector(s.File, at+1))
-			r.repairs(n, "a sector unreadable", fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *vfs.Mem) { m.Unreadable(s.File, at) })
+			r.repairs(n, "a sector unreadable", fmt.Sprintf("%s, sector %d", s.File, at), from, used,
+				func(m *vfs.Mem) { m.Unreadable(s.File, at) })
 			if at%(pageSize/sectorSize) == 0 {
 				r.repairs(n, "a page zeroed", fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *vfs.Mem) {
 					m.Corrupt(s.File, func(p []byte) []byte { clear(p[at*sectorSize : at*sectorSize+pageSize]); return p })
@@ -290,13 +294,15 @@ func TestRepairVotedOtherwise(t *testing.T) {
 	var n repairTally
 	enumerateRepairOthers(t, &n)
 	n.report(t)
-	if c := n.counts["a sector zeroed, the others voted otherwise"]; stride == 1 && (c[repaired] == 0 || c[tornLeft] == 0 || c[unrepaired] == 0) {
+	if c := n.counts["a sector zeroed, the others voted otherwise"]; stride == 1 &&
+		(c[repaired] == 0 || c[tornLeft] == 0 || c[unrepaired] == 0) {
 		t.Errorf("repaired, left, refused: %v; want each outcome at least once", c)
 	}
 }
 
 func enumerateRepairOthers(t testing.TB, n *repairTally) {
-	script := []string{"append 1/100", "sync", "append 2/700", "sync", "promise 1", "append 1/40", "sync", "append 1/600 1/300 2/200", "sync"}
+	script := []string{"append 1/100", "sync", "append 2/700", "sync", "promise 1", "append 1/40", "sync",
+		"append 1/600 1/300 2/200", "sync"}
 	r := closedRun(t, script, false)
 	peer := newRun(t, vfs.NewMem(), 2, Policy{})
 	peer.ballot = 7
@@ -307,9 +313,10 @@ func enumerateRepairOthers(t testing.TB, n *repairTally) {
 	used := r.used(t)
 	for name, p := range used {
 		for s := int64(1); s < int64(len(p))/sectorSize; s += (stride + 3) / 4 {
-			r.repairs(n, "a sector zeroed, the others voted otherwise", fmt.Sprintf("%s, sector %d", name, s), []string{"/peer"}, used, func(m *vfs.Mem) {
-				m.SetSector(name, s, make([]byte, sectorSize))
-			})
+			r.repairs(n, "a sector zeroed, the others voted otherwise", fmt.Sprintf("%s, sector %d", name, s),
+				[]string{"/peer"}, used, func(m *vfs.Mem) {
+					m.SetSector(name, s, make([]byte, sectorSize))
+				})
 		}
 	}
 }
@@ -369,7 +376,8 @@ func TestRepairEach(t *testing.T) {
 					from = append(from, dir)
 				}
 			}
-			on.repairs(&n, "a sector zeroed on each of three", fmt.Sprintf("round %d, node %d", k, i+1), from, r.used(t), damaged[i])
+			on.repairs(&n, "a sector zeroed on each of three", fmt.Sprintf("round %d, node %d", k, i+1), from,
+				r.used(t), damaged[i])
 		}
 	}
 	n.report(t)
@@ -438,13 +446,15 @@ func TestRepairRefuses(t *testing.T) {
 	before := r.m.Clone()
 	c.DryRun = true
 	rep, err := Repair(c)
-	if err != nil || len(rep.Places) != 1 || rep.Places[0].Offset != 3*sectorSize || rep.Places[0].Records == 0 || len(rep.Files) > 0 {
+	if err != nil || len(rep.Places) != 1 || rep.Places[0].Offset != 3*sectorSize || rep.Places[0].Records == 0 ||
+		len(rep.Files) > 0 {
 		t.Errorf("dry run: %+v, %v", rep, err)
 	}
 	sameFiles(before, r.m, t.Errorf)
 	c.DryRun, c.From = false, nil
 	var no *UnrepairableError
-	if _, err := Repair(c); !errors.As(err, &no) || no.File != segmentFile(1) || no.Offset != 3*sectorSize || !strings.Contains(err.Error(), "LSN") {
+	if _, err := Repair(c); !errors.As(err, &no) || no.File != segmentFile(1) || no.Offset != 3*sectorSize ||
+		!strings.Contains(err.Error(), "LSN") {
 		t.Errorf("without the others: %v", err)
 	}
 	sameFiles(before, r.m, t.Errorf)
@@ -464,7 +474,8 @@ func FuzzRepairFrom(f *testing.F) {
 	}
 	f.Add(p, true)
 	f.Add(p[:len(p)/2], false)
-	f.Add(bytes.Repeat(p[segmentHeaderSize+groupHeaderSize:segmentHeaderSize+groupHeaderSize+wire.HeaderSize], 200), true)
+	f.Add(bytes.Repeat(p[segmentHeaderSize+groupHeaderSize:segmentHeaderSize+groupHeaderSize+wire.HeaderSize],
+		200), true)
 	f.Add(p[:segmentHeaderSize], false)
 	f.Fuzz(func(t *testing.T, p []byte, seal bool) {
 		if len(p) > 1<<18 {
@@ -477,8 +488,10 @@ func FuzzRepairFrom(f *testing.F) {
 		m.WriteFile("/hostile/"+segmentName(1), p)
 		on := &run{m: m, c: r.c, items: r.items, acked: r.acked, before: r.before}
 		var n repairTally
-		on.repairs(&n, "hostile", "", []string{"/hostile"}, used, func(m *vfs.Mem) { m.SetSector(segmentFile(4), 2, make([]byte, sectorSize)) })
-		on.repairs(&n, "hostile", "", []string{"/hostile"}, used, func(m *vfs.Mem) { m.SetSector(segmentFile(3), 4, make([]byte, sectorSize)) })
+		on.repairs(&n, "hostile", "", []string{"/hostile"}, used,
+			func(m *vfs.Mem) { m.SetSector(segmentFile(4), 2, make([]byte, sectorSize)) })
+		on.repairs(&n, "hostile", "", []string{"/hostile"}, used,
+			func(m *vfs.Mem) { m.SetSector(segmentFile(3), 4, make([]byte, sectorSize)) })
 		for _, f := range n.faults {
 			t.Error(f)
 		}
@@ -492,7 +505,8 @@ func sealedFrames(p []byte) []byte {
 	for off := 0; off+wire.HeaderSize <= len(p); off++ {
 		if h, err := wire.ParseHeader(p[off:]); err == nil && off+h.Size() <= len(p) {
 			frame := p[off : off+h.Size()]
-			sum := crc32.Update(crc32.Checksum(frame[:wire.HeaderSize-4], wire.Castagnoli), wire.Castagnoli, frame[wire.HeaderSize:])
+			sum := crc32.Update(crc32.Checksum(frame[:wire.HeaderSize-4], wire.Castagnoli), wire.Castagnoli,
+				frame[wire.HeaderSize:])
 			le.PutUint32(frame[wire.HeaderSize-4:], sum)
 			off += h.Size() - 1
 		}

@@ -147,7 +147,8 @@ func (f *filler) near(c *cursor, groups []wire.GroupID, add func([]byte, int)) {
 func (f *filler) wanted(c *cursor, all []candidate, add func([]byte, int)) *candidate {
 	p := f.w.at(c.pos)
 	h, err := wire.ParseHeader(p)
-	if !f.strict || err != nil || !h.Kind.IsRecord() || h.Cluster != f.r.owner.Cluster || c.pos+int64(h.Size()) > f.end {
+	if !f.strict || err != nil || !h.Kind.IsRecord() || h.Cluster != f.r.owner.Cluster ||
+		c.pos+int64(h.Size()) > f.end {
 		return nil
 	}
 	key := frameKey(uint64(h.Size())<<32 | uint64(h.CRC))
@@ -240,7 +241,8 @@ func (f *filler) asOwn(frame []byte, give func(wire.Record)) {
 	if head == nil || wire.Kind(head[5]) == wire.KindRecVote {
 		return
 	}
-	m := wire.Message{Kind: wire.Kind(head[5]), Group: g, From: wire.NodeID(le.Uint32(head[20:])), Slot: slot, Value: value,
+	m := wire.Message{Kind: wire.Kind(head[5]), Group: g, From: wire.NodeID(le.Uint32(head[20:])), Slot: slot,
+		Value:  value,
 		Ballot: wire.Ballot(le.Uint64(head[wire.HeaderSize:])), Scope: wire.Scope(le.Uint64(head[wire.HeaderSize+24:]))}
 	for chosen := wire.Slot(le.Uint64(head[wire.HeaderSize+16:])); chosen < slot && m.Chosen < chosen+8; chosen++ {
 		m.Chosen = chosen

@@ -63,7 +63,9 @@ type cursor struct {
 }
 
 func newFiller(m *segmentRepairer, head *groupHeader, p proof) *filler {
-	f := &filler{m: m, r: m.r, w: m.w, head: head, proof: p, last: map[wire.GroupID]wire.Slot{}, after: map[wire.GroupID]wire.Slot{}, intact: map[int64]int{}, cache: map[candidateKey][]candidate{}, next: map[int64]int64{}}
+	f := &filler{m: m, r: m.r, w: m.w, head: head, proof: p, last: map[wire.GroupID]wire.Slot{},
+		after: map[wire.GroupID]wire.Slot{}, intact: map[int64]int{}, cache: map[candidateKey][]candidate{},
+		next: map[int64]int64{}}
 	for g, t := range m.r.last {
 		f.last[g] = t.slot
 	}
@@ -142,12 +144,14 @@ func (f *filler) lost() int64 {
 //   - derived: how many records may be constructed instead of copied from a log (zero, one or two).
 //   - strict: whether intact records inside the range must be kept.
 func (f *filler) search() bool {
-	begin := cursor{start: f.w.off, pos: f.w.off + groupHeaderSize, body: f.w.seed, next: f.w.next, chain: f.w.chain, oldest: f.w.oldest, prev: f.r.prev}
+	begin := cursor{start: f.w.off, pos: f.w.off + groupHeaderSize, body: f.w.seed, next: f.w.next, chain: f.w.chain,
+		oldest: f.w.oldest, prev: f.r.prev}
 	if begin.pos > f.end {
 		return false
 	}
 	for pass := range passes {
-		f.tight, f.strict, begin.derived, f.width = pass < passes/2, pass%2 == 0, pass/2%3, []int{1, 2, math.MaxInt}[pass/6%3]
+		f.tight, f.strict, begin.derived, f.width = pass < passes/2, pass%2 == 0, pass/2%3,
+			[]int{1, 2, math.MaxInt}[pass/6%3]
 		f.picks, f.steps, f.proofs = f.picks[:0], 0, 0
 		if f.from(begin) {
 			return true
@@ -275,7 +279,8 @@ func (f *filler) close(c cursor) bool {
 	}
 	to := alignUp(c.pos, sectorSize)
 	next := c.next + wire.LSN(c.count)
-	if f.proof.to >= 0 && (to > f.proof.to || (to == f.proof.to) != (next == f.proof.first)) || f.proof.to < 0 && to > f.end ||
+	if f.proof.to >= 0 && (to > f.proof.to || (to == f.proof.to) != (next == f.proof.first)) ||
+		f.proof.to < 0 && to > f.end ||
 		next == f.proof.first && !f.fits() {
 		return false
 	}
@@ -288,7 +293,8 @@ func (f *filler) close(c cursor) bool {
 				return true
 			}
 		} else {
-			after := cursor{start: to, pos: to + groupHeaderSize, body: f.w.seed, next: next, chain: h.CRC, oldest: h.Oldest, prev: c.prev, derived: c.derived}
+			after := cursor{start: to, pos: to + groupHeaderSize, body: f.w.seed, next: next, chain: h.CRC,
+				oldest: h.Oldest, prev: c.prev, derived: c.derived}
 			if after.pos <= f.end && f.from(after) {
 				return true
 			}

@@ -30,20 +30,23 @@ func (r *repair) repairHeader(i int, fault error) (h segmentHeader, err error) {
 	}
 	open := p[segmentHeaderSize:]
 	length, crc := le.Uint32(open[44:]), le.Uint32(open[60:])
-	if le.Uint32(open) != groupMagic || le.Uint64(open[8:]) != s.id || int64(length) > int64(len(open))-groupHeaderSize {
+	if le.Uint32(open) != groupMagic || le.Uint64(open[8:]) != s.id ||
+		int64(length) > int64(len(open))-groupHeaderSize {
 		return h, fault
 	}
 	seed := unwindCRC(crc, open[:groupHeaderSize-4])
 	var first groupHeader
 	body := open[groupHeaderSize : groupHeaderSize+length]
-	if !first.decode(open, s.id, seed) || crc32.Update(seed, wire.Castagnoli, body) != first.Body || r.recordLen(body) == 0 {
+	if !first.decode(open, s.id, seed) || crc32.Update(seed, wire.Castagnoli, body) != first.Body ||
+		r.recordLen(body) == 0 {
 		return h, fault
 	}
 	members, err := wire.ParseMembers(body[:r.recordLen(body)])
 	if err != nil {
 		return h, fault
 	}
-	h = segmentHeader{Cluster: r.owner.Cluster, Node: r.owner.Node, Members: members, ID: s.id, Size: int64(len(p)), First: first.First, Oldest: first.Oldest}
+	h = segmentHeader{Cluster: r.owner.Cluster, Node: r.owner.Node, Members: members, ID: s.id, Size: int64(len(p)),
+		First: first.First, Oldest: first.Oldest}
 	h.Salt = saltOf(&h, le.Uint64(p[64:]), seed)
 	for _, h.Size = range []int64{int64(len(p)), int64(le.Uint64(p[40:]))} {
 		for _, h.Prev = range r.prevSeals(i, h.Oldest) {

@@ -129,7 +129,8 @@ func (p *pool) scan(name string, buf []byte) []byte {
 		frame := all[off : off+h.Size()]
 		pf := poolFrame{file: file, kind: h.Kind, off: int64(off), key: keyOf(frame), group: h.Group, from: h.From}
 		if h.Kind != wire.KindRecMembers {
-			pf.ballot, pf.slot = wire.Ballot(le.Uint64(frame[wire.HeaderSize:])), wire.Slot(le.Uint64(frame[wire.HeaderSize+8:]))
+			pf.ballot, pf.slot = wire.Ballot(le.Uint64(frame[wire.HeaderSize:])),
+				wire.Slot(le.Uint64(frame[wire.HeaderSize+8:]))
 		}
 		p.frames = append(p.frames, pf)
 		off += h.Size()
@@ -149,7 +150,8 @@ func (p *pool) index() {
 	}
 	slices.SortStableFunc(p.byKey, func(a, b int32) int { return cmp.Compare(p.frames[a].key, p.frames[b].key) })
 	slices.SortStableFunc(p.bySlot, func(a, b int32) int {
-		return cmp.Or(cmp.Compare(p.frames[a].group, p.frames[b].group), cmp.Compare(p.frames[a].slot, p.frames[b].slot))
+		return cmp.Or(cmp.Compare(p.frames[a].group, p.frames[b].group),
+			cmp.Compare(p.frames[a].slot, p.frames[b].slot))
 	})
 	slices.Reverse(p.own)
 }

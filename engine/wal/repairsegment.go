@@ -30,7 +30,8 @@ func (r *repair) repairSegment(i int) error {
 	s.header, s.known = h, true
 	if size := h.Size; int64(len(s.p)) != size { // the file was truncated or extended
 		if size > repairFileMax {
-			return r.markUnreadable(s, &CorruptError{File: s.name, Offset: 40, Reason: fmt.Sprintf("the header gives an invalid size of %d bytes", size)})
+			return r.markUnreadable(s, &CorruptError{File: s.name, Offset: 40,
+				Reason: fmt.Sprintf("the header gives an invalid size of %d bytes", size)})
 		}
 		s.dirty = true
 		resized := make([]byte, size)
@@ -55,7 +56,8 @@ func (r *repair) markUnreadable(s *repairTarget, err error) error {
 	if !errors.As(err, &corrupt) {
 		return err
 	}
-	s.err = &UnrepairableError{File: s.name, Offset: corrupt.Offset, Reason: corrupt.Reason, Missing: "no intact checksum is left to verify a reconstruction", Err: err}
+	s.err = &UnrepairableError{File: s.name, Offset: corrupt.Offset, Reason: corrupt.Reason,
+		Missing: "no intact checksum is left to verify a reconstruction", Err: err}
 	s.oldest = s.id
 	return nil
 }
@@ -87,7 +89,8 @@ func (w *walker) position() position {
 }
 
 func (w *walker) moveTo(p position) {
-	w.off, w.next, w.chain, w.oldest, w.mark, w.groups, w.unproven = p.off, p.next, p.chain, p.oldest, p.mark, p.groups, p.unproven
+	w.off, w.next, w.chain, w.oldest, w.mark, w.groups, w.unproven = p.off, p.next, p.chain, p.oldest, p.mark, p.groups,
+		p.unproven
 }
 
 // run walks to the end of the segment and restores each damaged range that it meets. It returns an error only if a
@@ -152,7 +155,8 @@ func (m *segmentRepairer) ends(end ending, err error) (done bool, fault error) {
 		return true, nil
 	}
 	if err == nil {
-		err = m.w.corrupt("%s; this is not a torn write, because a later segment exists", cmpReason(end.reason, m.w.next))
+		err = m.w.corrupt("%s; this is not a torn write, because a later segment exists",
+			cmpReason(end.reason, m.w.next))
 	}
 	return false, err
 }
@@ -238,7 +242,8 @@ func (m *segmentRepairer) proofs() (all []proof) {
 	}
 	if m.i < len(m.r.segs)-1 {
 		if next := m.r.segs[m.i+1]; next.known && next.header.First > m.w.next {
-			all = append(all, proof{to: -1, first: next.header.First, prev: next.header.Prev, oldest: next.header.Oldest})
+			all = append(all, proof{to: -1, first: next.header.First, prev: next.header.Prev,
+				oldest: next.header.Oldest})
 		}
 	}
 	return all

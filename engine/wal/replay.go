@@ -57,7 +57,8 @@ func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) e
 		if newer := unknownRecord(w.name, frame, err); newer != nil {
 			return newer
 		}
-		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("cannot decode the record: %v", err), Err: err}
+		return &CorruptError{File: w.name, Offset: off, Reason: fmt.Sprintf("cannot decode the record: %v", err),
+			Err: err}
 	}
 	if r.Kind == wire.KindRecMembers {
 		l.noteMembers(frame)

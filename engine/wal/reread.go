@@ -90,7 +90,8 @@ func (l *Log) Reread(g wire.GroupID, first, last wire.Slot) (recs []wire.Record,
 		}
 		rec, err := at.read(f)
 		if err != nil {
-			return recs, fmt.Errorf("wal: read slot %d in %s at offset %d: %w", s, segmentName(at.segment), at.offset, err)
+			return recs, fmt.Errorf("wal: read slot %d in %s at offset %d: %w", s, segmentName(at.segment),
+				at.offset, err)
 		}
 		recs = append(recs, rec)
 	}

@@ -16,7 +16,8 @@ func TestReread(t *testing.T) {
 	var want []vote
 	for s := wire.Slot(1); s <= 200; s++ {
 		first, second := wire.NewBallot(1, 1), wire.NewBallot(2, 1)
-		recs := []wire.Record{acceptRecord(1, s, first, 50), acceptRecord(1, s, second, 3*int(s)), acceptRecord(2, s, first, 70)}
+		recs := []wire.Record{acceptRecord(1, s, first, 50), acceptRecord(1, s, second, 3*int(s)),
+			acceptRecord(2, s, first, 70)}
 		if _, err := l.Append(recs); err != nil {
 			t.Fatal(err)
 		}

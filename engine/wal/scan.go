@@ -82,7 +82,8 @@ func openWalker(fsys FS, name string, id uint64, owner Identity, buf []byte) (*w
 }
 
 func newWalker(name string, p []byte, h segmentHeader) *walker {
-	return &walker{name: name, p: p, header: h, seed: h.seed(), off: segmentHeaderSize, next: h.First, chain: h.CRC, oldest: h.Oldest}
+	return &walker{name: name, p: p, header: h, seed: h.seed(), off: segmentHeaderSize, next: h.First, chain: h.CRC,
+		oldest: h.Oldest}
 }
 
 // readAt reads n bytes at off, into buf if it is large enough.
@@ -95,7 +96,8 @@ func readAt(f vfs.File, name string, off, n int64, buf []byte) ([]byte, error) {
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	return nil, &CorruptError{File: name, Offset: off + int64(got), Reason: fmt.Sprintf("cannot be read: %v", err), Err: err}
+	return nil, &CorruptError{File: name, Offset: off + int64(got), Reason: fmt.Sprintf("cannot be read: %v", err),
+		Err: err}
 }
 
 // checkSegmentHeader returns a *CorruptError if h does not match the expected segment ID, node identity and file size.
@@ -105,7 +107,8 @@ func checkSegmentHeader(name string, h *segmentHeader, id uint64, owner Identity
 	}
 	switch {
 	case h.Cluster != owner.Cluster:
-		return bad(16, "the segment belongs to cluster %016x, the directory to cluster %016x", uint64(h.Cluster), uint64(owner.Cluster))
+		return bad(16, "the segment belongs to cluster %016x, the directory to cluster %016x", uint64(h.Cluster),
+			uint64(owner.Cluster))
 	case h.Node != owner.Node:
 		return bad(24, "the segment belongs to node %d, the directory to node %d", h.Node, owner.Node)
 	case h.ID != id:
@@ -164,9 +167,11 @@ func (w *walker) follows(h *groupHeader) error {
 	sealed := h.Flags&flagSeal != 0
 	switch {
 	case h.First != w.next || h.Prev != w.chain:
-		return w.corrupt("the commit group at LSN %d does not follow the previous one, which ends before LSN %d", h.First, w.next)
+		return w.corrupt("the commit group at LSN %d does not follow the previous one, which ends before LSN %d",
+			h.First, w.next)
 	case h.Durable >= h.First || h.Oldest < w.oldest || h.Oldest > w.header.ID:
-		return w.corrupt("the commit group at LSN %d is invalid: durable through %d, oldest segment %d", h.First, h.Durable, h.Oldest)
+		return w.corrupt("the commit group at LSN %d is invalid: durable through %d, oldest segment %d", h.First,
+			h.Durable, h.Oldest)
 	case sealed && (h.Count != 0 || h.Length != 0), !sealed && (h.Count == 0 || int64(h.Length) > space):
 		return w.corrupt("the commit group at LSN %d is invalid: %d records in %d bytes", h.First, h.Count, h.Length)
 	}
@@ -207,7 +212,8 @@ func (w *walker) group(h *groupHeader, body []byte, v visitor) error {
 		pos, lsn = pos+int64(f.Size()), lsn+1
 	}
 	if pos != int64(len(body)) {
-		return w.corrupt("the %d records of the commit group at LSN %d fill only %d of its %d bytes", h.Count, h.First, pos, len(body))
+		return w.corrupt("the %d records of the commit group at LSN %d fill only %d of its %d bytes", h.Count, h.First,
+			pos, len(body))
 	}
 	for len(w.unproven) > 0 && w.unproven[0].first <= h.Durable {
 		w.unproven = w.unproven[1:]
@@ -228,9 +234,11 @@ func unknownRecord(name string, frame []byte, err error) error {
 	switch {
 	case errors.Is(err, wire.ErrVersion):
 		return &VersionError{File: name, Got: uint32(frame[4]), Want: wire.RecordVersionReplicas,
-			Reason: fmt.Sprintf("log records of version %d, this build reads up to version %d", frame[4], wire.RecordVersionReplicas)}
+			Reason: fmt.Sprintf("log records of version %d, this build reads up to version %d", frame[4],
+				wire.RecordVersionReplicas)}
 	case errors.Is(err, wire.ErrKind):
-		return &VersionError{File: name, Got: Version, Want: Version, Reason: fmt.Sprintf("a log record of kind %d, which this build does not know", frame[5])}
+		return &VersionError{File: name, Got: Version, Want: Version,
+			Reason: fmt.Sprintf("a log record of kind %d, which this build does not know", frame[5])}
 	}
 	return nil
 }
@@ -262,7 +270,8 @@ func (w *walker) checkEndMark(h *groupHeader) (ending, error) {
 			h.Durable, w.next)
 	case *h != w.mark:
 		return ending{
-			reason: fmt.Sprintf("the end mark of LSN %d stands where that of LSN %d or its group should be", h.First, w.next),
+			reason: fmt.Sprintf("the end mark of LSN %d stands where that of LSN %d or its group should be", h.First,
+				w.next),
 			claims: int64(len(page)),
 		}, nil
 	case !allZero(page[groupHeaderSize:]):

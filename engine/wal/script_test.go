@@ -56,7 +56,8 @@ func newRun(t testing.TB, m *vfs.Mem, node wire.NodeID, policy Policy) *run {
 // newGrowingRun is like newRun, but the log's segments grow up to the given size.
 func newGrowingRun(t testing.TB, m *vfs.Mem, node wire.NodeID, policy Policy, size int64) *run {
 	t.Helper()
-	r := &run{m: m, c: memConfig(m), slots: map[wire.GroupID]wire.Slot{}, asked: map[wire.GroupID]wire.Slot{}, ballot: 1}
+	r := &run{m: m, c: memConfig(m), slots: map[wire.GroupID]wire.Slot{}, asked: map[wire.GroupID]wire.Slot{},
+		ballot: 1}
 	r.c.Node, r.c.Policy, r.c.SegmentBytes = node, policy, size
 	r.l = bootstrapped(t, r.c)
 	return r
@@ -323,7 +324,8 @@ func (r *run) outcome(rec *recovered, v Verdict, err error) (o outcome, n int, b
 	case v.Torn:
 		return ambiguous, n, nil
 	case n < r.before:
-		return silent, n, fmt.Errorf("%d items were acknowledged, %d of them before the last group, and %d are there", r.acked, r.before, n)
+		return silent, n, fmt.Errorf("%d items were acknowledged, %d of them before the last group, and %d are there",
+			r.acked, r.before, n)
 	}
 	return needsPeers, n, nil
 }
@@ -333,7 +335,8 @@ func namesFile(err error) error {
 	var corrupt *CorruptError
 	var version *VersionError
 	var ident *IdentityError
-	if !errors.As(err, &corrupt) && !errors.As(err, &version) && !errors.As(err, &ident) && !errors.Is(err, ErrNotBootstrapped) {
+	if !errors.As(err, &corrupt) && !errors.As(err, &version) && !errors.As(err, &ident) &&
+		!errors.Is(err, ErrNotBootstrapped) {
 		return fmt.Errorf("refused with an error of no known type: %w", err)
 	}
 	if !strings.Contains(err.Error(), testDir) {
@@ -344,7 +347,8 @@ func namesFile(err error) error {
 
 // fork returns a new run that continues on l, after a replay on m found the first n items.
 func (r *run) fork(m *vfs.Mem, l *Log, c Config, n int) *run {
-	f := &run{m: m, c: c, l: l, items: slices.Clone(r.found[:n]), returned: n, acked: n, before: n, ballot: r.ballot + 1, asked: map[wire.GroupID]wire.Slot{}}
+	f := &run{m: m, c: c, l: l, items: slices.Clone(r.found[:n]), returned: n, acked: n, before: n,
+		ballot: r.ballot + 1, asked: map[wire.GroupID]wire.Slot{}}
 	f.slots = map[wire.GroupID]wire.Slot{1: r.slots[1] + 100, 2: r.slots[2] + 100}
 	return f
 }

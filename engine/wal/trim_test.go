@@ -86,7 +86,8 @@ func TestSlotPromisesKeepTheirSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 		if l.oldest != step.oldest {
-			t.Fatalf("group %d trimmed below slot %d: oldest segment is %d, want %d", step.group, step.below, l.oldest, step.oldest)
+			t.Fatalf("group %d trimmed below slot %d: oldest segment is %d, want %d", step.group, step.below, l.oldest,
+				step.oldest)
 		}
 	}
 	l.Close()
@@ -234,7 +235,8 @@ func TestSparesInBackground(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	for _, foreground := range []bool{true, false} {
 		for _, kind := range []string{"preallocate", "writev"} {
-			t.Run(fmt.Sprintf("foreground=%v/%s", foreground, kind), func(t *testing.T) { fullDisk(t, foreground, kind) })
+			t.Run(fmt.Sprintf("foreground=%v/%s", foreground, kind),
+				func(t *testing.T) { fullDisk(t, foreground, kind) })
 		}
 	}
 }

@@ -51,16 +51,21 @@ func TestNewerVersion(t *testing.T) {
 	}{
 		{"segment", newest, "format version 3, this build reads version 2", segment, false},
 		{"the oldest segment, in a damaged log", first, "format version 3, this build reads version 2", segment, true},
-		{"segment with its checksum elsewhere", newest, "format version 3, this build reads version 2", func(p []byte) []byte {
-			segment(p)
-			copy(p[400:], p[segmentHeaderSize-4:segmentHeaderSize])
-			clear(p[segmentHeaderSize-4 : segmentHeaderSize])
-			return p
-		}, false},
-		{"identity", identity, "format version 3, this build reads version 2", text("paxbench-log 3\nanything\n"), true},
-		{"suspect", suspect, "format version 3, this build reads version 2", text("paxbench-suspect 3\nanything\n"), false},
-		{"record", newest, "log records of version 4, this build reads up to version 3", record(func(f []byte) { f[4] += 2 }), false},
-		{"kind of record", newest, "a log record of kind 99, which this build does not know", record(func(f []byte) { f[5] = 99 }), false},
+		{"segment with its checksum elsewhere", newest, "format version 3, this build reads version 2",
+			func(p []byte) []byte {
+				segment(p)
+				copy(p[400:], p[segmentHeaderSize-4:segmentHeaderSize])
+				clear(p[segmentHeaderSize-4 : segmentHeaderSize])
+				return p
+			}, false},
+		{"identity", identity, "format version 3, this build reads version 2",
+			text("paxbench-log 3\nanything\n"), true},
+		{"suspect", suspect, "format version 3, this build reads version 2",
+			text("paxbench-suspect 3\nanything\n"), false},
+		{"record", newest, "log records of version 4, this build reads up to version 3",
+			record(func(f []byte) { f[4] += 2 }), false},
+		{"kind of record", newest, "a log record of kind 99, which this build does not know",
+			record(func(f []byte) { f[5] = 99 }), false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			m := r.m.Clone()

@@ -184,7 +184,8 @@ func CheckJSON(text []byte) error {
 	case int64(records) > maxRecords:
 		return fmt.Errorf("the input has %d records, and the limit is %d; %s", records, maxRecords, advice)
 	case int64(items) > maxItems:
-		return fmt.Errorf("the JSON has %d objects, lists and list elements, and the limit is %d; %s", items, maxItems, advice)
+		return fmt.Errorf("the JSON has %d objects, lists and list elements, and the limit is %d; %s", items,
+			maxItems, advice)
 	}
 	return nil
 }

@@ -90,7 +90,8 @@ func TestSplitJSON(t *testing.T) {
 		"stray brackets":   {"]],}", 0, "invalid character"},
 	} {
 		objects, err := SplitJSON([]byte(c.text))
-		if len(objects) != c.objects || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+		if len(objects) != c.objects || (err == nil) != (c.err == "") ||
+			err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%s: %d objects, %v; want %d, %q", name, len(objects), err, c.objects, c.err)
 		}
 	}

@@ -16,7 +16,8 @@ func TestLimitVariable(t *testing.T) {
 	} {
 		for value, accepted := range map[string]bool{"": false, "lots": false, "0": false, "128": true} {
 			t.Setenv(LimitVariable, value)
-			if err := CheckJSON(text); (err == nil) != accepted || err != nil && !strings.Contains(err.Error(), LimitVariable) {
+			if err := CheckJSON(text); (err == nil) != accepted ||
+				err != nil && !strings.Contains(err.Error(), LimitVariable) {
 				t.Errorf("%s with %q: got error %v, want accepted=%v", name, value, err, accepted)
 			}
 		}

@@ -44,7 +44,8 @@ func TestReleases(t *testing.T) {
 	var differences []string
 	for _, commit := range testrelease.Commits {
 		old := inspect(t, trees[commit], tool)
-		found := slices.Concat(apiChanges(t, tool, old.api, now.api), removed(old.names, now.names), removedFields(old, now))
+		found := slices.Concat(apiChanges(t, tool, old.api, now.api), removed(old.names, now.names),
+			removedFields(old, now))
 		slices.Sort(found)
 		found = slices.Compact(found)
 		for _, d := range found {
@@ -84,7 +85,8 @@ func TestOldProgram(t *testing.T) {
 	binary := filepath.Join(dir, "program")
 	run(t, source, "go", "build", "-o", binary, ".")
 	out := run(t, dir, binary)
-	for _, want := range []string{"THROUGHPUT", "paxbench sweep", "paxbench compare", `"kind": "compare"`, "safety: ok"} {
+	for _, want := range []string{"THROUGHPUT", "paxbench sweep", "paxbench compare", `"kind": "compare"`,
+		"safety: ok"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
@@ -110,8 +112,8 @@ func removed(old, now []string) (differences []string) {
 	return differences
 }
 
-// removedFields returns a difference for each JSON field that a struct has lost. Unexported and anonymous structs may be
-// renamed or moved, so if no struct has the old name, the one that retains the most fields takes its place.
+// removedFields returns a difference for each JSON field that a struct has lost. Unexported and anonymous structs may
+// be renamed or moved, so if no struct has the old name, the one that retains the most fields takes its place.
 func removedFields(old, now *surface) (differences []string) {
 	for _, s := range old.structs {
 		candidates := now.structs
@@ -152,5 +154,6 @@ func readAccepted(t *testing.T) (entries []string) {
 
 // matches reports whether an entry of accepted.txt covers a difference. In an entry, "…" stands for any text.
 func matches(entry, difference string) bool {
-	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(entry), "…", ".*") + "$").MatchString(difference)
+	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(entry), "…",
+		".*") + "$").MatchString(difference)
 }

@@ -127,7 +127,8 @@ func (s *surface) addMetrics(t *testing.T, binary string) {
 		if line := lines.Text(); strings.HasPrefix(line, "# TYPE paxbench_") {
 			s.names = append(s.names, "metric "+strings.TrimPrefix(line, "# TYPE "))
 		} else if strings.HasPrefix(line, "paxbench_") {
-			s.names = append(s.names, "series "+version.ReplaceAllString(line[:strings.LastIndex(line, " ")], "version"))
+			s.names = append(s.names, "series "+version.ReplaceAllString(line[:strings.LastIndex(line, " ")],
+				"version"))
 		}
 	}
 	if len(s.names) == before {
@@ -193,7 +194,8 @@ func (s *surface) addFile(pkg, file string, f *ast.File, info *types.Info) {
 				s.names = append(s.names, fmt.Sprintf("exit %s = %v", n.Name, c.Val()))
 			}
 		case *ast.CallExpr:
-			if m, ok := n.Fun.(*ast.SelectorExpr); ok && command && (m.Sel.Name == "Handle" || m.Sel.Name == "HandleFunc") {
+			if m, ok := n.Fun.(*ast.SelectorExpr); ok && command &&
+				(m.Sel.Name == "Handle" || m.Sel.Name == "HandleFunc") {
 				if pattern := info.Types[n.Args[0]].Value; pattern != nil {
 					s.names = append(s.names, "route "+constant.StringVal(pattern))
 				}

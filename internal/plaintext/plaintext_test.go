@@ -21,7 +21,8 @@ func TestLine(t *testing.T) {
 
 // TestMarkdown checks that each kind of markup is escaped, and that the text of ordinary reports is unchanged.
 func TestMarkdown(t *testing.T) {
-	for _, same := range []string{"-", "-1.50 µs", "1.00 ms", "1,000 - 3,000", "ops_per_s", "kill:leader@2s+1s", "a & b"} {
+	for _, same := range []string{"-", "-1.50 µs", "1.00 ms", "1,000 - 3,000", "ops_per_s", "kill:leader@2s+1s",
+		"a & b"} {
 		if got := Markdown(same); got != same {
 			t.Errorf("Markdown(%q) = %q, want it unchanged", same, got)
 		}

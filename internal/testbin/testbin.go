@@ -23,7 +23,8 @@ func Main(m *testing.M, program *string) {
 	}
 	*program = filepath.Join(dir, "paxbench")
 	code := 1
-	out, err := exec.Command("go", "build", "-o", *program, "github.com/paxbench/paxbench/cmd/paxbench").CombinedOutput()
+	out, err := exec.Command("go", "build", "-o", *program,
+		"github.com/paxbench/paxbench/cmd/paxbench").CombinedOutput()
 	if err == nil {
 		code = m.Run()
 	} else {

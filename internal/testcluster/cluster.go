@@ -78,7 +78,8 @@ func New[N Node](t testing.TB, size int, tcp bool, boot func(NodeConfig) (N, err
 
 // Open starts a node, with a listener if it already has one.
 func (c *Cluster[N]) Open(id wire.NodeID, bootstrap bool, ln net.Listener) (N, error) {
-	s := NodeConfig{Node: id, Members: c.Members, Dir: filepath.Join(c.Dir, fmt.Sprint(id)), Bootstrap: bootstrap, Listener: ln}
+	s := NodeConfig{Node: id, Members: c.Members, Dir: filepath.Join(c.Dir, fmt.Sprint(id)), Bootstrap: bootstrap,
+		Listener: ln}
 	if c.Net != nil {
 		s.Transport = c.Net.Node(id)
 	}
@@ -140,7 +141,8 @@ func Eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// CheckReleased fails the test if it leaves buffers behind. Call it before New: the check then runs after the nodes are closed.
+// CheckReleased fails the test if it leaves buffers behind. Call it before New: the check then runs after the nodes are
+// closed.
 func CheckReleased(t testing.TB) {
 	held := wire.Outstanding()
 	t.Cleanup(func() {

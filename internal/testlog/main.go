@@ -195,14 +195,16 @@ func (r *report) progress(now time.Time) {
 	if len(all) == 0 {
 		all = []string{"the compiler"}
 	}
-	r.say("... %.0f s, %d packages passed; running: %s\n", now.Sub(r.begin).Seconds(), r.packages, strings.Join(all, ", "))
+	r.say("... %.0f s, %d packages passed; running: %s\n", now.Sub(r.begin).Seconds(), r.packages,
+		strings.Join(all, ", "))
 }
 
 func (r *report) end() {
 	if r.failed.Len() > 0 {
 		r.say("\n==== what failed, again ====\n%s", r.failed.String())
 	}
-	r.say("\n%d packages passed, %d failed; %d tests passed, %d failed\n%s", r.packages, r.broken, r.tests, r.fails, r.names.String())
+	r.say("\n%d packages passed, %d failed; %d tests passed, %d failed\n%s", r.packages, r.broken, r.tests, r.fails,
+		r.names.String())
 }
 
 // find returns the unit with the given name, and starts it if there is none.

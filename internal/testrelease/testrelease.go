@@ -21,7 +21,8 @@ func Extract(t testing.TB, commit string) string {
 	t.Helper()
 	out, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
-		t.Fatalf("release %s comes from the repository's history, but this is not a git checkout (%v); use 'git clone'", commit, err)
+		t.Fatalf("release %s comes from the repository's history, but this is not a git checkout (%v); use 'git clone'",
+			commit, err)
 	}
 	root := strings.TrimSpace(string(out))
 	if exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run() != nil {

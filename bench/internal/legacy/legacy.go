@@ -13,7 +13,8 @@ import (
 type Runner = func(context.Context, bench.Config) (*result.Result, error)
 
 // Run runs the plan and returns its record, whose type must be R. log may be nil.
-func Run[R experiment.Record](ctx context.Context, p experiment.Plan, run Runner, c bench.Config, log func(string, ...any)) (record R, err error) {
+func Run[R experiment.Record](ctx context.Context, p experiment.Plan, run Runner, c bench.Config,
+	log func(string, ...any)) (record R, err error) {
 	if log == nil {
 		log = func(string, ...any) {}
 	}

@@ -40,7 +40,8 @@ var version = raftkit.Version[raftpb.Message, raftpb.Entry, raftpb.HardState]{
 	},
 	Parts: func(m raftpb.Message) parts {
 		hard := raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
-		return parts{To: m.To, Entries: m.Entries, Responses: m.Responses, Hard: hard, HasHard: !raft.IsEmptyHardState(hard)}
+		return parts{To: m.To, Entries: m.Entries, Responses: m.Responses, Hard: hard,
+			HasHard: !raft.IsEmptyHardState(hard)}
 	},
 	Entry: func(e raftpb.Entry) (index, term uint64, data []byte) {
 		if e.Type == raftpb.EntryNormal {
@@ -59,7 +60,8 @@ var version = raftkit.Version[raftpb.Message, raftpb.Entry, raftpb.HardState]{
 	Begin: func(voters []uint64, memory *raft.MemoryStorage, log *wal.WAL) error {
 		members, hard := raftpb.ConfState{Voters: voters}, raftpb.HardState{Term: 1, Commit: 1}
 		return errors.Join(
-			memory.ApplySnapshot(raftpb.Snapshot{Metadata: raftpb.SnapshotMetadata{ConfState: members, Index: 1, Term: 1}}),
+			memory.ApplySnapshot(raftpb.Snapshot{Metadata: raftpb.SnapshotMetadata{ConfState: members, Index: 1,
+				Term: 1}}),
 			memory.SetHardState(hard),
 			log.SaveSnapshot(walpb.Snapshot{Index: 1, Term: 1, ConfState: &members}),
 			log.Save(hard, nil))

@@ -25,7 +25,8 @@ func main() {
 		os.Exit(2)
 	}
 	os.Exit(node.Main(text, func(name string) (peer.Engine, error) {
-		return peer.Engine{Name: name, NoFsync: true, Open: func(c peer.Config) (peer.Replica, error) { return raftkit.Open(c, &version) }}, nil
+		return peer.Engine{Name: name, NoFsync: true,
+			Open: func(c peer.Config) (peer.Replica, error) { return raftkit.Open(c, &version) }}, nil
 	}))
 }
 
@@ -70,7 +71,8 @@ var version = raftkit.Version[*raftpb.Message, *raftpb.Entry, *raftpb.HardState]
 		one := uint64(1)
 		members, hard := &raftpb.ConfState{Voters: voters}, &raftpb.HardState{Term: &one, Commit: &one}
 		return errors.Join(
-			memory.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{ConfState: members, Index: &one, Term: &one}}),
+			memory.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{ConfState: members, Index: &one,
+				Term: &one}}),
 			memory.SetHardState(hard),
 			log.SaveSnapshot(&walpb.Snapshot{Index: &one, Term: &one, ConfState: members}),
 			log.Save(hard, nil))

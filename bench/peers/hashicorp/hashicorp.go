@@ -76,7 +76,8 @@ func open(c peer.Config) (_ *replica, err error) {
 	conf.MaxAppendEntries = appendEntries
 	if c.Fast {
 		// The library sends heartbeats every tenth of HeartbeatTimeout.
-		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = peer.FastElection, peer.FastElection, peer.FastElection
+		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = peer.FastElection, peer.FastElection,
+			peer.FastElection
 	}
 	conf.BatchApplyCh = true
 	conf.SnapshotThreshold = math.MaxUint64
@@ -85,7 +86,8 @@ func open(c peer.Config) (_ *replica, err error) {
 	conf.Logger = logger
 	var members raft.Configuration
 	for i, addr := range c.Addrs {
-		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(strconv.Itoa(i + 1)), Address: raft.ServerAddress(addr)})
+		members.Servers = append(members.Servers,
+			raft.Server{ID: raft.ServerID(strconv.Itoa(i + 1)), Address: raft.ServerAddress(addr)})
 	}
 	snaps := raft.NewDiscardSnapshotStore()
 	if err := raft.BootstrapCluster(conf, cache, r.log, snaps, r.net, members); err != nil {

@@ -27,5 +27,6 @@ func (c Counters) Minus(d Counters) Counters {
 func readCounters() Counters {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/gc/heap/tiny/allocs:objects"}}
 	metrics.Read(sample)
-	return Counters{CPUNanos: int64(env.ProcessCPU()), Mallocs: sample[0].Value.Uint64() + sample[1].Value.Uint64(), Procs: runtime.GOMAXPROCS(0)}
+	return Counters{CPUNanos: int64(env.ProcessCPU()), Mallocs: sample[0].Value.Uint64() + sample[1].Value.Uint64(),
+		Procs: runtime.GOMAXPROCS(0)}
 }

@@ -66,7 +66,8 @@ func Main(text string, find func(name string) (peer.Engine, error)) int {
 
 func (n *Node) main(text string, find func(string) (peer.Engine, error)) error {
 	out, err := unix.FcntlInt(uintptr(unix.Stdout), unix.F_DUPFD_CLOEXEC, 0)
-	if err = errors.Join(err, unix.Dup3(unix.Stderr, unix.Stdout, 0), json.Unmarshal([]byte(text), &n.config)); err != nil {
+	if err = errors.Join(err, unix.Dup3(unix.Stderr, unix.Stdout, 0),
+		json.Unmarshal([]byte(text), &n.config)); err != nil {
 		return err
 	}
 	if err := n.open(find); err != nil {
@@ -105,7 +106,8 @@ func (n *Node) open(find func(string) (peer.Engine, error)) error {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
-		r, err := e.Open(peer.Config{ID: id, Addrs: n.config.Addrs, Dir: dir, Fsync: n.config.Fsync, Fast: n.config.Fast})
+		r, err := e.Open(peer.Config{ID: id, Addrs: n.config.Addrs, Dir: dir, Fsync: n.config.Fsync,
+			Fast: n.config.Fast})
 		if err != nil {
 			return err
 		}

@@ -49,7 +49,8 @@ func open(c peer.Config) (*replica, error) {
 		Logger:          slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	if c.Fast {
-		conf.Tick, conf.ElectionTicks, conf.HeartbeatTicks = peer.FastTick, int(peer.FastElection/peer.FastTick), int(peer.FastHeartbeat/peer.FastTick)
+		conf.Tick, conf.ElectionTicks, conf.HeartbeatTicks = peer.FastTick, int(peer.FastElection/peer.FastTick),
+			int(peer.FastHeartbeat/peer.FastTick)
 	}
 	node, err := engine.Open(conf)
 	if err != nil {

@@ -69,7 +69,8 @@ func Run(r Replica, l Load, base uint64) (Result, error) {
 		return loader.Load(l)
 	}
 	if l.Outstanding < 1 || l.Count < 1 || l.Size < 8 || l.Rate < 0 {
-		return Result{}, fmt.Errorf("peer: invalid load of %d operations of %d commands of %d bytes", l.Outstanding, l.Count, l.Size)
+		return Result{}, fmt.Errorf("peer: invalid load of %d operations of %d commands of %d bytes", l.Outstanding,
+			l.Count, l.Size)
 	}
 	reader, ok := r.(Reader)
 	if l.Reads > 0 && !ok {

@@ -49,7 +49,8 @@ func (e *echo) Close() error          { return nil }
 // wake-up between draining the inbox and sleeping would make it hang.
 func TestRunCompletesEverything(t *testing.T) {
 	for _, l := range []Load{
-		{Outstanding: 1, Count: 1, Size: 16}, {Outstanding: 100, Count: 1, Size: 8}, {Outstanding: 8, Count: 32, Size: 16},
+		{Outstanding: 1, Count: 1, Size: 16}, {Outstanding: 100, Count: 1, Size: 8},
+		{Outstanding: 8, Count: 32, Size: 16},
 	} {
 		e := newEcho(t)
 		l.Length = 50 * time.Millisecond
@@ -57,7 +58,8 @@ func TestRunCompletesEverything(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := uint64(e.proposed.Load()) * uint64(l.Count); r.Commands != want || r.Failed != 0 || r.PerSecond <= 0 {
+		if want := uint64(e.proposed.Load()) * uint64(l.Count); r.Commands != want || r.Failed != 0 ||
+			r.PerSecond <= 0 {
 			t.Errorf("%+v: proposed %d commands, result %+v", l, want, r)
 		}
 		if most := e.most.Load(); most > int64(l.Outstanding) {
@@ -184,7 +186,8 @@ func TestOpenLoopStartsWithoutBacklog(t *testing.T) {
 	least := int64(time.Hour)
 	for range 5 { // take the best of five, because the machine may be busy
 		f := &first{late: -1}
-		if _, err := Run(f, Load{Outstanding: 1 << 18, Count: 1, Size: 16, Rate: 1e5, Length: 10 * time.Millisecond}, 1); err != nil {
+		if _, err := Run(f, Load{Outstanding: 1 << 18, Count: 1, Size: 16, Rate: 1e5, Length: 10 * time.Millisecond},
+			1); err != nil {
 			t.Fatal(err)
 		}
 		least = min(least, f.late)

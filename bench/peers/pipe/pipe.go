@@ -28,7 +28,8 @@ func Engine() peer.Engine {
 			for i, addr := range c.Addrs {
 				peers[wire.NodeID(i+1)] = addr
 			}
-			n, err := env.OpenPipe(env.PipeConfig{Node: wire.NodeID(c.ID), Cluster: cluster, Listen: c.Addrs[c.ID-1], Peers: peers, Dir: c.Dir})
+			n, err := env.OpenPipe(env.PipeConfig{Node: wire.NodeID(c.ID), Cluster: cluster, Listen: c.Addrs[c.ID-1],
+				Peers: peers, Dir: c.Dir})
 			if err != nil {
 				return nil, err
 			}

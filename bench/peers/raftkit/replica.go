@@ -152,16 +152,19 @@ func (r *Replica[M, E, H]) open(c peer.Config) (err error) {
 	}
 	election, heartbeat := electionTicks, heartbeatTicks
 	if c.Fast {
-		r.tick, election, heartbeat = peer.FastTick, int(peer.FastElection/peer.FastTick), int(peer.FastHeartbeat/peer.FastTick)
+		r.tick, election, heartbeat = peer.FastTick, int(peer.FastElection/peer.FastTick),
+			int(peer.FastHeartbeat/peer.FastTick)
 	}
 	r.raw, err = raft.NewRawNode(&raft.Config{
 		ID: r.id, ElectionTick: election, HeartbeatTick: heartbeat, Storage: r.storage, Applied: 1,
-		AsyncStorageWrites: true, MaxSizePerMsg: messageBytes, MaxInflightMsgs: inflight, CheckQuorum: true, PreVote: true,
-		Logger: &raft.DefaultLogger{Logger: stdlog.New(io.Discard, "", 0)},
+		AsyncStorageWrites: true, MaxSizePerMsg: messageBytes, MaxInflightMsgs: inflight, CheckQuorum: true,
+		PreVote: true,
+		Logger:  &raft.DefaultLogger{Logger: stdlog.New(io.Discard, "", 0)},
 	})
 	if err == nil {
 		r.node, r.memory, r.log = any(r.raw).(node[M]), any(r.storage).(memory[E, H]), any(r.wal).(log[E, H])
-		r.net, err = listen(c.ID, c.Addrs, r.version.Append, r.version.Unmarshal, func(m M) { r.mailbox.PutUrgent(event[M]{kind: eventMessage, msg: m}) })
+		r.net, err = listen(c.ID, c.Addrs, r.version.Append, r.version.Unmarshal,
+			func(m M) { r.mailbox.PutUrgent(event[M]{kind: eventMessage, msg: m}) })
 	}
 	if err != nil {
 		return errors.Join(err, r.wal.Close())

@@ -49,13 +49,15 @@ const (
 
 // listen starts the transport for node id. addrs[i] is the address of node i+1. deliver is called from each
 // connection's goroutine and must not block for long.
-func listen[M any](id int, addrs []string, encode func([]byte, M) []byte, decode func([]byte) (M, error), deliver func(M)) (*transport[M], error) {
+func listen[M any](id int, addrs []string, encode func([]byte, M) []byte, decode func([]byte) (M, error),
+	deliver func(M)) (*transport[M], error) {
 	l, err := net.Listen("tcp", addrs[id-1])
 	if err != nil {
 		return nil, err
 	}
 	t := &transport[M]{
-		encode: encode, decode: decode, listener: l, deliver: deliver, links: map[uint64]*link[M]{}, stop: make(chan struct{}), conns: map[net.Conn]struct{}{},
+		encode: encode, decode: decode, listener: l, deliver: deliver, links: map[uint64]*link[M]{},
+		stop: make(chan struct{}), conns: map[net.Conn]struct{}{},
 	}
 	for i, addr := range addrs {
 		if i+1 != id {

@@ -69,7 +69,8 @@ func (h *History) Add(c *history.Call) bool {
 		return false
 	}
 	h.calls = append(h.calls, call{
-		invoke: c.Invoke, ret: c.Return, slot: c.Slot, session: c.Session, first: c.First, stamp: c.Stamp, count: c.Count,
+		invoke: c.Invoke, ret: c.Return, slot: c.Slot, session: c.Session, first: c.First, stamp: c.Stamp,
+		count:  c.Count,
 		client: c.Client, index: c.Index, reads: c.Reads, group: c.Group, kind: c.Kind, unknown: c.Unknown,
 	})
 	h.ops += len(c.Ops)

@@ -54,7 +54,8 @@ func (s *script) run(n int) []history.Call {
 			continue
 		}
 		sent := max(cl.free+1, now-s.rng.Int64N(400))
-		c := history.Call{Client: uint32(id), Invoke: sent, Return: now + s.rng.Int64N(400), Session: uint64(id+1) << 16, First: cl.seq}
+		c := history.Call{Client: uint32(id), Invoke: sent, Return: now + s.rng.Int64N(400),
+			Session: uint64(id+1) << 16, First: cl.seq}
 		if s.reads && s.rng.IntN(4) == 0 {
 			s.query(&c)
 		} else {
@@ -181,7 +182,8 @@ func TestGoodHistories(t *testing.T) {
 		calls := s.run(300)
 		slots, keys := judgeBoth(calls, true)
 		if slots.Violations != 0 || keys.Violations != 0 || keys.Undecided != 0 {
-			t.Fatalf("seed %d: %d and %d violations, %d undecided: %q %q", seed, slots.Violations, keys.Violations, keys.Undecided, slots.Findings, keys.Findings)
+			t.Fatalf("seed %d: %d and %d violations, %d undecided: %q %q", seed, slots.Violations, keys.Violations,
+				keys.Undecided, slots.Findings, keys.Findings)
 		}
 		if slots.Calls == 0 || slots.Ops < 200 || keys.Keys != scriptKeys || s.unknown == 0 && keys.Ops != slots.Ops {
 			t.Fatalf("seed %d: judged %+v and %+v", seed, slots, keys)
@@ -287,13 +289,16 @@ func TestViolations(t *testing.T) {
 			}
 		}},
 		{name: "wrong value", alter: func(calls []history.Call) {
-			alterFirst(calls, func(o *history.Op) bool { return o.Kind == kv.OpGet && o.Status == kv.StatusOK }, func(o *history.Op) { o.Value.Bits ^= 1 })
+			alterFirst(calls, func(o *history.Op) bool { return o.Kind == kv.OpGet && o.Status == kv.StatusOK },
+				func(o *history.Op) { o.Value.Bits ^= 1 })
 		}},
 		{name: "wrong status", alter: func(calls []history.Call) {
-			alterFirst(calls, func(o *history.Op) bool { return o.Kind == kv.OpGet && o.Status == kv.StatusOK }, func(o *history.Op) { o.Status, o.Value = kv.StatusNotFound, history.None })
+			alterFirst(calls, func(o *history.Op) bool { return o.Kind == kv.OpGet && o.Status == kv.StatusOK },
+				func(o *history.Op) { o.Status, o.Value = kv.StatusNotFound, history.None })
 		}},
 		{name: "wrong sum", alter: func(calls []history.Call) {
-			alterFirst(calls, func(o *history.Op) bool { return o.Kind == kv.OpIncr && o.Status == kv.StatusOK }, func(o *history.Op) { o.Value.Bits++ })
+			alterFirst(calls, func(o *history.Op) bool { return o.Kind == kv.OpIncr && o.Status == kv.StatusOK },
+				func(o *history.Op) { o.Value.Bits++ })
 		}},
 		{name: "cas that must not succeed", alter: func(calls []history.Call) {
 			alterFirst(calls, func(o *history.Op) bool {
@@ -305,7 +310,8 @@ func TestViolations(t *testing.T) {
 			for i := 200; i < len(calls); i++ {
 				for j := i + 1; j < len(calls); j++ {
 					a, b := &calls[i], &calls[j]
-					if len(a.Ops) == 1 && len(b.Ops) == 1 && a.Ops[0].Key == b.Ops[0].Key && wrote(&a.Ops[0]) && wrote(&b.Ops[0]) {
+					if len(a.Ops) == 1 && len(b.Ops) == 1 && a.Ops[0].Key == b.Ops[0].Key && wrote(&a.Ops[0]) &&
+						wrote(&b.Ops[0]) {
 						b.Invoke, b.Return = 1, 2
 						return
 					}
@@ -416,7 +422,8 @@ func TestTooManyCalls(t *testing.T) {
 			refused++
 		}
 	}
-	if slots, keys := h.BySlot(), h.ByKey(time.Minute); refused != 250 || slots.Violations+keys.Violations != 0 || slots.Ops < 50 {
+	if slots, keys := h.BySlot(), h.ByKey(time.Minute); refused != 250 || slots.Violations+keys.Violations != 0 ||
+		slots.Ops < 50 {
 		t.Errorf("%d refused: %+v %+v", refused, slots, keys)
 	}
 }
@@ -429,7 +436,8 @@ func TestReadsAmongManyWrites(t *testing.T) {
 	var calls []history.Call
 	for i := range 6000 {
 		at := int64(i) * 10
-		c := history.Call{Client: uint32(i % 600), Invoke: at - rng.Int64N(3000), Return: at + rng.Int64N(3000), Session: uint64(i+1) << 16, First: 1, Count: 1}
+		c := history.Call{Client: uint32(i % 600), Invoke: at - rng.Int64N(3000), Return: at + rng.Int64N(3000),
+			Session: uint64(i+1) << 16, First: 1, Count: 1}
 		op := history.Op{Kind: kv.OpPut, Arg: history.Int(uint64(i))}
 		cmd := kv.AppendPut(nil, keyName(0), binary.LittleEndian.AppendUint64(nil, uint64(i)))
 		if rng.IntN(2) == 0 {
@@ -455,7 +463,8 @@ func TestManyAtOnce(t *testing.T) {
 	for i := range 20_000 {
 		at := int64(i) * 10
 		op := history.Op{Kind: kv.OpPut, Key: 0, Arg: history.Int(uint64(i))}
-		c := history.Call{Client: uint32(i % 400), Invoke: at - 2000, Return: at + 2000, Session: uint64(i%400+1) << 16, First: uint64(i/400 + 1), Count: 1, Slot: uint64(i + 1)}
+		c := history.Call{Client: uint32(i % 400), Invoke: at - 2000, Return: at + 2000, Session: uint64(i%400+1) << 16,
+			First: uint64(i/400 + 1), Count: 1, Slot: uint64(i + 1)}
 		s.slot++
 		r := s.apply([][]byte{kv.AppendPut(nil, keyName(0), binary.LittleEndian.AppendUint64(nil, uint64(i)))})
 		op.Take(r[0])
@@ -469,7 +478,8 @@ func TestManyAtOnce(t *testing.T) {
 	for i := range calls {
 		h.Add(&calls[i])
 	}
-	if slots, keys := h.BySlot(), h.ByKey(time.Minute); slots.Violations != 0 || keys.Violations != 0 || keys.Keys != 1 || keys.Undecided != 0 {
+	if slots, keys := h.BySlot(), h.ByKey(time.Minute); slots.Violations != 0 || keys.Violations != 0 ||
+		keys.Keys != 1 || keys.Undecided != 0 {
 		t.Errorf("%+v %+v", slots, keys)
 	}
 	if r := h.ByKey(-1); r.Keys != 0 || r.Untried != 1 || r.Violations != 0 {
@@ -498,7 +508,8 @@ func TestGroups(t *testing.T) {
 		}
 	}
 	if slots, keys := judgeBoth(calls, true); slots.Violations+keys.Violations > 0 || keys.Keys != 3*scriptKeys {
-		t.Errorf("%d and %d violations on %d keys: %q %q", slots.Violations, keys.Violations, keys.Keys, slots.Findings, keys.Findings)
+		t.Errorf("%d and %d violations on %d keys: %q %q", slots.Violations, keys.Violations, keys.Keys, slots.Findings,
+			keys.Findings)
 	}
 	last := &calls[len(calls)-1]
 	last.Slot, last.Unknown, last.Ops = 1, false, nil // the last call claims the first slot of its group

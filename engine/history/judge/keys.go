@@ -84,7 +84,8 @@ func (h *History) realTime(r *Report, ops *keyOps) {
 			latest = candidate
 		}
 		if latest != nil && h.calls[e.call].ret < h.calls[latest.call].invoke {
-			r.find("versions: {%s} ended before {%s} was sent, but the later operation saw an older version", h.name(e), h.name(latest))
+			r.find("versions: {%s} ended before {%s} was sent, but the later operation saw an older version", h.name(e),
+				h.name(latest))
 		}
 		if candidate == nil || h.calls[e.call].invoke > h.calls[candidate.call].invoke {
 			candidate = e
@@ -128,12 +129,14 @@ func (h *History) window(r *Report, ops *keyOps, known []*event, left time.Durat
 	for _, e := range known {
 		c := &h.calls[e.call]
 		until = max(until, c.ret)
-		list = append(list, porcupine.Operation{ClientId: int(c.client), Input: input{e: e}, Call: c.invoke, Return: c.ret})
+		list = append(list, porcupine.Operation{ClientId: int(c.client), Input: input{e: e}, Call: c.invoke,
+			Return: c.ret})
 	}
 	if gaps(known, start.version) {
 		for _, e := range ops.maybe {
 			if c := &h.calls[e.call]; c.invoke <= until {
-				list = append(list, porcupine.Operation{ClientId: int(c.client), Input: input{e, true}, Call: c.invoke, Return: math.MaxInt64})
+				list = append(list, porcupine.Operation{ClientId: int(c.client), Input: input{e, true}, Call: c.invoke,
+					Return: math.MaxInt64})
 			}
 		}
 	}

@@ -249,7 +249,8 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := "wait: " + full.Error()
-	checkLines(t, j, "append 1/1", "append 2/2", text, "append 2/2", "sync", "send a", "send b", "mark suspect", text, "mark suspect", "clear suspect")
+	checkLines(t, j, "append 1/1", "append 2/2", text, "append 2/2", "sync", "send a", "send b", "mark suspect", text,
+		"mark suspect", "clear suspect")
 	j.recovering = true
 	recovered = b.work(0, 0, "")
 	recovered.Recovered = true
@@ -285,5 +286,6 @@ func TestReadsYieldToVotes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	checkLines(t, j, "append 1/1", "sync", "send vote", "read of group 1", "append 1/2", "sync", "send vote", "read of group 2")
+	checkLines(t, j, "append 1/1", "sync", "send vote", "read of group 1", "append 1/2", "sync", "send vote",
+		"read of group 2")
 }

@@ -60,7 +60,8 @@ func (r *record) encode() []byte {
 	if r.confirmed {
 		state = "closed"
 	}
-	fmt.Fprintf(&b, "paxbench-standing %d\nfounding %016x %s\ndirectory %016x\nstarts %d\n", recordVersion, r.uuid, state, r.directory, r.starts)
+	fmt.Fprintf(&b, "paxbench-standing %d\nfounding %016x %s\ndirectory %016x\nstarts %d\n", recordVersion, r.uuid,
+		state, r.directory, r.starts)
 	if r.cleared {
 		b.WriteString(clearedLine + "\n")
 	}

@@ -123,7 +123,8 @@ func (b *Registry) Own() transport.Standing {
 }
 
 func (b *Registry) identity() transport.Standing {
-	s := transport.Standing{Founding: b.own.uuid, Directory: b.own.directory, Starts: b.own.starts, Life: b.runID, Flags: transport.ReadReplicas}
+	s := transport.Standing{Founding: b.own.uuid, Directory: b.own.directory, Starts: b.own.starts, Life: b.runID,
+		Flags: transport.ReadReplicas}
 	set := func(on bool, f transport.Flags) {
 		if on {
 			s.Flags |= f
@@ -269,7 +270,8 @@ func (b *Registry) PeersToPoll(members []wire.NodeID, refused bool) (ids []wire.
 	unsure := b.own.uuid == 0 || b.empty && !b.own.cleared && !b.c.Joining
 	for _, id := range members {
 		s, ok := b.heard[id]
-		if ok && id != b.c.Node && (unsure || s.Founding != b.own.uuid || b.refused[id]) && (refused || !b.refused[id]) {
+		if ok && id != b.c.Node && (unsure || s.Founding != b.own.uuid || b.refused[id]) &&
+			(refused || !b.refused[id]) {
 			ids = append(ids, id)
 		}
 	}
@@ -295,10 +297,13 @@ func (b *Registry) Admit(peer wire.NodeID, s transport.Standing) error {
 			return err
 		}
 		if missing := b.unheard(); len(missing) > 0 && time.Now().After(end) {
-			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty: it is waiting for nodes %v to report whether they have data", missing)
+			return transport.Refuse(transport.RejectForgotten,
+				"this node's data directory is empty: it is waiting for nodes %v to report whether they have data",
+				missing)
 		}
 		if time.Now().After(end) {
-			return transport.Refuse(transport.RejectForgotten, "this node's data directory is empty, but the cluster has data: %d other nodes must respond before it votes", b.c.RecoveryQuorum)
+			return transport.Refuse(transport.RejectForgotten,
+				"this node's data directory is empty, but the cluster has data: %d other nodes must respond before it votes", b.c.RecoveryQuorum)
 		}
 	}
 }
@@ -318,7 +323,8 @@ func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 
 func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&transport.ReadReplicas == 0 && b.c.ReadReplicas != nil && b.c.ReadReplicas() {
-		return transport.Refuse(transport.RejectVersion, "node %d runs a build that does not support read replicas, which this cluster has: upgrade it", peer)
+		return transport.Refuse(transport.RejectVersion,
+			"node %d runs a build that does not support read replicas, which this cluster has: upgrade it", peer)
 	}
 	if !s.Tells() {
 		delete(b.heard, peer)
@@ -326,17 +332,20 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			return b.startRecovery(fmt.Sprintf("its data directory is empty, and the build of node %d does not tell whether it has data", peer))
 		}
 		if b.own.confirmed {
-			return transport.Refuse(transport.RejectVersion, "node %d runs a build that does not support cluster UUIDs, which this cluster requires: upgrade it", peer)
+			return transport.Refuse(transport.RejectVersion,
+				"node %d runs a build that does not support cluster UUIDs, which this cluster requires: upgrade it", peer)
 		}
 		return nil
 	}
 	s = b.recordPeer(peer, s)
 	b.agree(peer, s)
 	if b.foreign(s) {
-		return transport.Refuse(transport.RejectFounding, "node %d has cluster UUID %016x, but this cluster has %016x: "+fromElsewhere, peer, s.Founding, b.own.uuid)
+		return transport.Refuse(transport.RejectFounding,
+			"node %d has cluster UUID %016x, but this cluster has %016x: "+fromElsewhere, peer, s.Founding, b.own.uuid)
 	}
 	if b.checkHistory(peer, s) != 0 {
-		return transport.Refuse(transport.RejectForgotten, "node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
+		return transport.Refuse(transport.RejectForgotten,
+			"node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
 	}
 	if s.Flags&transport.Older != 0 && !b.recovering {
 		if err := b.startRecovery(fmt.Sprintf("node %d knows of a later start of this node: its data directory is an older copy", peer)); err != nil {
@@ -478,7 +487,8 @@ func (b *Registry) checkEmpty(uuid uint64) error {
 		return nil
 	}
 	if forgotten != 0 {
-		if err := b.startRecovery(fmt.Sprintf("its data directory is empty, and node %d has met it on another one", forgotten)); err != nil {
+		if err := b.startRecovery(fmt.Sprintf("its data directory is empty, and node %d has met it on another one",
+			forgotten)); err != nil {
 			return err
 		}
 	}
@@ -496,11 +506,14 @@ func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
 		return nil
 	}
 	none := func(who string, of wire.NodeID, number uint64) error {
-		return transport.Refuse(transport.RejectFounding, "%s has data but no cluster UUID, while every member of node %d's cluster has %016x: "+fromElsewhere, who, of, number)
+		return transport.Refuse(transport.RejectFounding,
+			"%s has data but no cluster UUID, while every member of node %d's cluster has %016x: "+fromElsewhere, who,
+			of, number)
 	}
 	switch {
 	case s.Flags&transport.Forgotten != 0:
-		return transport.Refuse(transport.RejectFounding, "node %d remembers this node on another data directory: "+fromElsewhere, peer)
+		return transport.Refuse(transport.RejectFounding,
+			"node %d remembers this node on another data directory: "+fromElsewhere, peer)
 	case s.Founding == 0 && b.own.confirmed:
 		return none(fmt.Sprintf("node %d", peer), b.c.Node, b.own.uuid)
 	case s.Founding != 0 && b.own.uuid == 0 && s.Flags&transport.Closed != 0:

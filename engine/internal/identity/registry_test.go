@@ -83,7 +83,8 @@ func (w *testNet) together(a, b *testNode, want bool) {
 	for _, pair := range [][2]*testNode{{a, b}, {b, a}} {
 		atCaller, atCalled := w.call(pair[0], pair[1])
 		if got := atCaller == nil && atCalled == nil; got != want {
-			w.t.Errorf("node %d calls node %d: %v, and there: %v; want them together: %v", pair[0].id, pair[1].id, atCaller, atCalled, want)
+			w.t.Errorf("node %d calls node %d: %v, and there: %v; want them together: %v", pair[0].id, pair[1].id,
+				atCaller, atCalled, want)
 		}
 	}
 }
@@ -273,7 +274,8 @@ func TestOlderBuilds(t *testing.T) {
 func TestReadReplicas(t *testing.T) {
 	w := newTestNet(t)
 	there := false
-	a, b, c := w.start("a", 1, nil, func(c *Config) { c.ReadReplicas = func() bool { return there } }), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
+	a, b, c := w.start("a", 1, nil, func(c *Config) { c.ReadReplicas = func() bool { return there } }),
+		w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
 	w.bootstrap(a, b, c)
 	if id := a.WithoutReadReplicas(a.members); id != 0 {
 		t.Errorf("node %d is taken for an older build", id)
@@ -350,7 +352,8 @@ func TestFile(t *testing.T) {
 		if err := vfs.ReplaceSmall(a.disk, "data/standing", []byte(c.text)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(Config{Node: 1, FS: a.disk, File: "data/standing"}, 9, false); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Open(Config{Node: 1, FS: a.disk, File: "data/standing"}, 9, false); err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -50,7 +50,8 @@ func TestUnattendedAfterLoss(t *testing.T) {
 	w.together(b, c, false) // otherwise they would bootstrap a cluster without node 1's data
 
 	c = w.start("c", 3, nil, unattended)
-	if err := c.Check(1, transport.Standing{}); err != nil || len(c.recoveries) != 1 || !strings.Contains(c.recoveries[0], "does not tell") {
+	if err := c.Check(1, transport.Standing{}); err != nil || len(c.recoveries) != 1 ||
+		!strings.Contains(c.recoveries[0], "does not tell") {
 		t.Errorf("with a peer on an older build: %v, recoveries %q", err, c.recoveries)
 	}
 }

@@ -26,7 +26,8 @@ func testBlock(t testing.TB, id wire.SessionID, first, acked wire.Seq, count int
 
 // admit admits a block and, if it is new, executes it with the given result. It returns the verdict and, for a
 // duplicate or rejected block, the reply.
-func admit(t testing.TB, tb *Table, slot wire.Slot, id wire.SessionID, first, acked wire.Seq, count int, result string) (Verdict, wire.Reply) {
+func admit(t testing.TB, tb *Table, slot wire.Slot, id wire.SessionID, first, acked wire.Seq, count int,
+	result string) (Verdict, wire.Reply) {
 	t.Helper()
 	v, kept, status := tb.Admit(testBlock(t, id, first, acked, count), slot, 7)
 	r := wire.Reply{Status: status}

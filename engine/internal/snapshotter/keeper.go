@@ -83,7 +83,8 @@ type Keeper struct {
 // New returns a Keeper. Recovered must be called before any snapshot is written or received.
 func New(c Config, h Host) *Keeper {
 	return &Keeper{
-		c: c, host: h, marks: newMarks(c.Retain), sends: sends{byPeer: make(map[wire.NodeID]*send)}, busy: make(chan struct{}, 1),
+		c: c, host: h, marks: newMarks(c.Retain), sends: sends{byPeer: make(map[wire.NodeID]*send)},
+		busy: make(chan struct{}, 1),
 	}
 }
 

@@ -57,7 +57,8 @@ func newKeeper(t *testing.T) (*Keeper, *host, *Steps) {
 	t.Helper()
 	h := &host{now: 1, stopping: make(chan struct{})}
 	k := New(Config{
-		Dir: t.TempDir(), Cluster: 77, Group: 1, SizeMax: 1 << 30, Every: 1000, EveryMax: 4000, Retain: 1000, PinMax: 4000,
+		Dir: t.TempDir(), Cluster: 77, Group: 1, SizeMax: 1 << 30, Every: 1000, EveryMax: 4000, Retain: 1000,
+		PinMax:     4000,
 		ChunkItems: 64, ChunkBytes: 4 << 20, Log: slog.New(slog.DiscardHandler),
 	}, h)
 	p := k.Steps()
@@ -171,7 +172,8 @@ func TestInstall(t *testing.T) {
 		}
 		h.sent = nil
 	}
-	if h.restored != 50 || to.Newest() != 50 || steps.Sends() != 0 || from.Count.Sent.Load() != 1 || to.Count.Installed.Load() != 1 {
+	if h.restored != 50 || to.Newest() != 50 || steps.Sends() != 0 || from.Count.Sent.Load() != 1 ||
+		to.Count.Installed.Load() != 1 {
 		t.Errorf("restored %d, newest %d, %d still being sent", h.restored, to.Newest(), steps.Sends())
 	}
 }
@@ -234,7 +236,8 @@ func TestLogReachesTheSnapshotBefore(t *testing.T) {
 			for slot++; !k.Applied(slot, 100); slot++ {
 			}
 			if h.take(t, k, slot, "state"); h.trimmed > before {
-				t.Errorf("snapshots of %d bytes: trimmed to %d, beyond the snapshot of slot %d", size, h.trimmed, before)
+				t.Errorf("snapshots of %d bytes: trimmed to %d, beyond the snapshot of slot %d", size,
+					h.trimmed, before)
 			}
 		}
 		if h.trimmed == 0 {

@@ -146,7 +146,8 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 // wait postpones the transfer after a transient error. The data received so far may have been discarded.
 func (r *Receiver) wait(cause transient.Cause, err error) {
 	if r.short != cause {
-		r.k.c.Log.Error("a snapshot that this node needs cannot be received: "+cause.String(), "err", err, "do", cause.Remedy())
+		r.k.c.Log.Error("a snapshot that this node needs cannot be received: "+cause.String(), "err", err, "do",
+			cause.Remedy())
 	}
 	r.short, r.pause = cause, min(max(2*r.pause, pauseMin), pauseMax)
 	r.next = r.k.host.Now() + int64(r.pause)

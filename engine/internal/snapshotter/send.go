@@ -174,7 +174,8 @@ func (k *Keeper) push(x *send) error {
 		if err != nil || n == 0 {
 			return err
 		}
-		k.host.Send(x.peer, &wire.Message{Kind: wire.KindSnapChunk, Slot: s.Slot(), Offset: offset, Total: s.Total(), Data: x.buf[:n]})
+		k.host.Send(x.peer, &wire.Message{Kind: wire.KindSnapChunk, Slot: s.Slot(), Offset: offset, Total: s.Total(),
+			Data: x.buf[:n]})
 	}
 }
 

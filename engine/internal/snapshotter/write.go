@@ -95,7 +95,8 @@ func (j *Job) run() {
 	trim := k.pin(j.trim)
 	// Keep snapshots at or after the trim point as fallbacks in case a newer one is damaged. Limit their number,
 	// because a long log reaches back to many.
-	if err := errors.Join(snapshot.RemoveOlder(c.FS, c.Dir, c.Group, trim), snapshot.KeepNewest(c.FS, c.Dir, c.Group, Kept)); err != nil {
+	if err := errors.Join(snapshot.RemoveOlder(c.FS, c.Dir, c.Group, trim),
+		snapshot.KeepNewest(c.FS, c.Dir, c.Group, Kept)); err != nil {
 		log.Error("old snapshots not removed", "err", err)
 	}
 	if trim > 0 {
@@ -112,7 +113,8 @@ func (j *Job) fail(err error) {
 	}
 	why := err.Error()
 	if k.fault.Swap(&why) == nil {
-		k.c.Log.Error("snapshots fail: the log keeps growing, and commands will be rejected once it is full", "slot", uint64(j.meta.Slot), "err", err)
+		k.c.Log.Error("snapshots fail: the log keeps growing, and commands will be rejected once it is full", "slot",
+			uint64(j.meta.Slot), "err", err)
 	}
 	k.failed.Store(true)
 }

@@ -14,7 +14,8 @@ func TestOf(t *testing.T) {
 	for errno, want := range map[syscall.Errno]Cause{
 		syscall.ENOSPC: Disk, syscall.EDQUOT: Quota, syscall.EMFILE: Files, syscall.ENFILE: Files,
 		syscall.EINTR: Resources, syscall.EAGAIN: Resources, syscall.ENOMEM: Resources,
-		syscall.EIO: None, syscall.EROFS: None, syscall.ENODEV: None, syscall.EBADF: None, syscall.ENOENT: None, syscall.EACCES: None, syscall.EFBIG: None,
+		syscall.EIO: None, syscall.EROFS: None, syscall.ENODEV: None, syscall.EBADF: None, syscall.ENOENT: None,
+		syscall.EACCES: None, syscall.EFBIG: None,
 	} {
 		err := fmt.Errorf("begin: %w", &fs.PathError{Op: "open", Path: "/data", Err: errno})
 		if got := Of(err); got != want || (got.Remedy() == "") != (want == None) {

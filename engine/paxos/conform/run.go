@@ -28,8 +28,10 @@ const (
 // Run runs a case against a new cluster and then closes the cluster. A non-nil error is an *Error. A panic in the
 // implementation also fails the case, because it means that the implementation detected a broken invariant.
 func Run(c *Case, open func(nodes int) Cluster) (err error) {
-	r := &runner{c: c, cluster: open(c.Nodes), down: map[int]bool{}, proposed: map[string]bool{Noop: true}, chosen: map[int]string{},
-		learned: map[int]map[int]string{}, rounds: map[slotRound]string{}, votes: map[ask]string{}, asked: map[ask]bool{}}
+	r := &runner{c: c, cluster: open(c.Nodes), down: map[int]bool{}, proposed: map[string]bool{Noop: true},
+		chosen:  map[int]string{},
+		learned: map[int]map[int]string{}, rounds: map[slotRound]string{}, votes: map[ask]string{},
+		asked: map[ask]bool{}}
 	var at *step
 	defer func() {
 		if x := recover(); x != nil {
@@ -282,20 +284,23 @@ func (r *runner) checkMessage(m *Message) string {
 	case Accept:
 		k := slotRound{m.Slot, m.Round}
 		if was, ok := r.rounds[k]; ok && was != m.Value && !m.Fast {
-			return fmt.Sprintf("round %#x proposes %q in slot %d, but already proposed %q there", m.Round, m.Value, m.Slot, was)
+			return fmt.Sprintf("round %#x proposes %q in slot %d, but already proposed %q there", m.Round, m.Value,
+				m.Slot, was)
 		}
 		r.rounds[k] = m.Value
 		r.asked[ask{k, m.From}] = true
 	case Accepted:
 		for s := m.Slot; s <= max(m.Slot, m.Last); s++ {
 			if !r.asked[ask{slotRound{s, m.Round}, m.From}] {
-				return fmt.Sprintf("node %d reports a vote in slot %d at round %#x, but received no such Accept", m.From, s, m.Round)
+				return fmt.Sprintf("node %d reports a vote in slot %d at round %#x, but received no such Accept",
+					m.From, s, m.Round)
 			}
 		}
 		if m.Fast && m.Value != "" {
 			k := ask{slotRound{m.Slot, m.Round}, m.From}
 			if was, ok := r.votes[k]; ok && was != m.Value {
-				return fmt.Sprintf("node %d reports a vote for %q in slot %d at round %#x, but already voted for %q", m.From, m.Value, m.Slot, m.Round, was)
+				return fmt.Sprintf("node %d reports a vote for %q in slot %d at round %#x, but already voted for %q",
+					m.From, m.Value, m.Slot, m.Round, was)
 			}
 			r.votes[k] = m.Value
 		}

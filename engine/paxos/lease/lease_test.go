@@ -63,7 +63,8 @@ func TestUntil(t *testing.T) {
 
 func TestConfigFaults(t *testing.T) {
 	err := Config{Self: 4, Nodes: []wire.NodeID{2, 1}, Span: 1, Drift: 5, Retry: -1}.Validate()
-	for _, want := range []string{"resource 0", "ascending", "not among", "span of 1", "drift of 5", "retries", "Life is 0"} {
+	for _, want := range []string{"resource 0", "ascending", "not among", "span of 1", "drift of 5", "retries",
+		"Life is 0"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in %v", want, err)
 		}
@@ -78,7 +79,8 @@ func TestPublishedFlaw(t *testing.T) {
 		const span = 100
 		nodes := []wire.NodeID{1, 2, 3}
 		start := func(id wire.NodeID, runID uint64, fresh bool, now int64) *Member {
-			m := New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: runID, Fresh: fresh}, now)
+			m := New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: runID,
+				Fresh: fresh}, now)
 			m.round.published = published
 			return m
 		}
@@ -134,7 +136,8 @@ func TestRunsAreToldApart(t *testing.T) {
 		const span = 100
 		nodes := []wire.NodeID{1, 2, 3}
 		start := func(id wire.NodeID, runID uint64, fresh bool, now int64) *Member {
-			return New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: runID, Fresh: fresh}, now)
+			return New(Config{Group: 1, Resource: 1, Self: id, Nodes: nodes, Span: span, Drift: 1, Life: runID,
+				Fresh: fresh}, now)
 		}
 		m := map[wire.NodeID]*Member{1: start(1, 1, true, 0), 2: start(2, 2, true, 0), 3: start(3, 3, true, 0)}
 		var slow []Outgoing // delayed replies from node 3 to node 1

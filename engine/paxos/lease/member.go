@@ -42,10 +42,13 @@ func (c Config) Validate() error {
 		}
 	}
 	fault(c.Group == 0 || c.Resource == 0, "group %d, resource %d: both must be at least 1", c.Group, c.Resource)
-	fault(len(c.Nodes) == 0 || len(c.Nodes) > wire.NodesMax || !slices.IsSorted(c.Nodes), "nodes %v: need 1 to %d in ascending order", c.Nodes, wire.NodesMax)
+	fault(len(c.Nodes) == 0 || len(c.Nodes) > wire.NodesMax ||
+		!slices.IsSorted(c.Nodes), "nodes %v: need 1 to %d in ascending order", c.Nodes, wire.NodesMax)
 	fault(!slices.Contains(c.Nodes, c.Self), "node %d is not among the nodes %v", c.Self, c.Nodes)
-	fault(c.Span < 2 || c.Span > wire.LeaseSpanMax/2, "a span of %d ns: need 2 to %d", c.Span, int64(wire.LeaseSpanMax/2))
-	fault(c.Drift < 0 || c.Drift >= c.Span, "a drift of %d ns: need at least 0 and less than the span of %d ns", c.Drift, c.Span)
+	fault(c.Span < 2 || c.Span > wire.LeaseSpanMax/2, "a span of %d ns: need 2 to %d", c.Span,
+		int64(wire.LeaseSpanMax/2))
+	fault(c.Drift < 0 || c.Drift >= c.Span, "a drift of %d ns: need at least 0 and less than the span of %d ns",
+		c.Drift, c.Span)
 	fault(c.Retry < 1, "retries after %d ns: need 1 or more", c.Retry)
 	fault(c.Life == 0, "Config.Life is 0: need a random run ID that differs at each start")
 	return errors.Join(errs...)
@@ -193,7 +196,8 @@ func (m *Member) broadcast(msg wire.Message) {
 }
 
 func (m *Member) send(to wire.NodeID, msg wire.Message) {
-	msg.Kind, msg.Group, msg.From, msg.Slot, msg.Span = wire.KindLease, m.c.Group, m.c.Self, m.c.Resource, uint64(m.c.Span)
+	msg.Kind, msg.Group, msg.From, msg.Slot, msg.Span = wire.KindLease, m.c.Group, m.c.Self, m.c.Resource,
+		uint64(m.c.Span)
 	if msg.Life == 0 {
 		msg.Life = m.c.Life
 	}
@@ -206,7 +210,8 @@ func (m *Member) send(to wire.NodeID, msg wire.Message) {
 
 // Step handles a message. It ignores messages that are invalid, concern another resource or come from a non-member.
 func (m *Member) Step(msg *wire.Message) {
-	if msg.Kind != wire.KindLease || msg.Group != m.c.Group || msg.Slot != m.c.Resource || !slices.Contains(m.c.Nodes, msg.From) || m.waiting() {
+	if msg.Kind != wire.KindLease || msg.Group != m.c.Group || msg.Slot != m.c.Resource ||
+		!slices.Contains(m.c.Nodes, msg.From) || m.waiting() {
 		return
 	}
 	if msg.Promised.Counter() > m.counter+wire.BallotJumpMax || msg.Ballot.Counter() > m.counter+wire.BallotJumpMax {

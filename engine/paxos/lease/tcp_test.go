@@ -80,14 +80,16 @@ func listen(t *testing.T, id wire.NodeID, peers map[wire.NodeID]string, l net.Li
 	// gives each member's clock a different offset
 	h := &holder{origin: time.Now().Add(-time.Duration(id) * time.Hour), quit: make(chan struct{})}
 	tcp, err := transport.Listen(transport.Config{
-		Self: id, Cluster: tcpCluster, Listener: l, Peers: peers, Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
+		Self: id, Cluster: tcpCluster, Listener: l, Peers: peers,
+		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	h.net = tcp
 	h.m = lease.New(lease.Config{
-		Group: 1, Resource: 1, Self: id, Nodes: []wire.NodeID{1, 2, 3}, Span: int64(span), Life: uint64(time.Now().UnixNano()), Fresh: fresh,
+		Group: 1, Resource: 1, Self: id, Nodes: []wire.NodeID{1, 2, 3}, Span: int64(span),
+		Life: uint64(time.Now().UnixNano()), Fresh: fresh,
 	}, h.now())
 	if err := tcp.Serve(h.frame); err != nil {
 		t.Fatal(err)
@@ -163,7 +165,8 @@ func TestOverTCP(t *testing.T) {
 	delete(members, second)
 	gone := time.Now()
 	third := owner(second)
-	t.Logf("owners %d, released to %d, which vanished; %d after %v", first, second, third, time.Since(gone).Round(time.Millisecond))
+	t.Logf("owners %d, released to %d, which vanished; %d after %v", first, second, third,
+		time.Since(gone).Round(time.Millisecond))
 	if l, err := net.Listen("tcp", peers[second]); err == nil { // the port may have been taken by now
 		back := time.Now() // read before the member's clock starts
 		members[second] = listen(t, second, peers, l, false, span)
@@ -174,7 +177,8 @@ func TestOverTCP(t *testing.T) {
 			}
 		}
 		if again := owner(0); again == second && time.Since(back) < 2*span {
-			t.Errorf("node %d owns the lease %v after its restart, want a wait of two leases of %v", second, time.Since(back), span)
+			t.Errorf("node %d owns the lease %v after its restart, want a wait of two leases of %v", second,
+				time.Since(back), span)
 		}
 		single()
 	}

@@ -24,7 +24,8 @@ func NewAcceptor(c Config, st *paxos.State) *Acceptor {
 
 // Step answers Prepare and Accept, and ignores other messages. It retains m's frame if it keeps the value.
 func (a *Acceptor) Step(m *wire.Message) (o Out) {
-	if a.c.acceptor(a.c.Self) < 0 || m.Group != a.c.Group || m.Slot != Slot || m.Scope != wire.ScopeSlot || m.Ballot.Node() != m.From {
+	if a.c.acceptor(a.c.Self) < 0 || m.Group != a.c.Group || m.Slot != Slot || m.Scope != wire.ScopeSlot ||
+		m.Ballot.Node() != m.From {
 		return o
 	}
 	switch m.Kind {
@@ -34,7 +35,8 @@ func (a *Acceptor) Step(m *wire.Message) (o Out) {
 			return a.reject(m, higher)
 		}
 		if changed {
-			o.Records = append(o.Records, wire.SlotPromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, m.Ballot, Slot, 0, nil))
+			o.Records = append(o.Records, wire.SlotPromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, m.Ballot, Slot,
+				0, nil))
 		}
 		p := wire.Message{Kind: wire.KindPromise, Ballot: m.Ballot, Parts: 1, First: Slot, Last: Slot}
 		if v, ok := a.instance.Vote(); ok {
@@ -49,7 +51,8 @@ func (a *Acceptor) Step(m *wire.Message) (o Out) {
 		}
 		if changed {
 			o.Records = append(o.Records, wire.Record{
-				Kind: wire.KindAccept, Group: m.Group, Ballot: m.Ballot, Slot: Slot, Scope: m.Scope, Frame: m.Frame.Retain(),
+				Kind: wire.KindAccept, Group: m.Group, Ballot: m.Ballot, Slot: Slot, Scope: m.Scope,
+				Frame: m.Frame.Retain(),
 			})
 		}
 		o.send(&a.c, wire.Message{Kind: wire.KindAccepted, Ballot: m.Ballot, Count: 1}, a.c.learners()...)

@@ -56,7 +56,8 @@ func (d *decree) start(id wire.NodeID, ln net.Listener, bootstrap bool, want str
 	}
 	members := []wire.NodeID{1, 2, 3}
 	log, err := wal.Open(wal.Config{
-		Dir: d.dirs[id], Cluster: decreeCluster, Node: id, Members: members, Protocol: "single", Bootstrap: bootstrap, SegmentBytes: 1 << 16,
+		Dir: d.dirs[id], Cluster: decreeCluster, Node: id, Members: members, Protocol: "single", Bootstrap: bootstrap,
+		SegmentBytes: 1 << 16,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +75,8 @@ func (d *decree) start(id wire.NodeID, ln net.Listener, bootstrap bool, want str
 	p := &process{
 		t: t, id: id, log: log, tcp: tcp, want: want,
 		node:  single.NewNode(single.Config{Cluster: decreeCluster, Group: 1, Self: id, Acceptors: members}, st),
-		inbox: make(chan *wire.Buffer, 1024), stop: make(chan struct{}), ended: make(chan struct{}), got: make(chan string, 1),
+		inbox: make(chan *wire.Buffer, 1024), stop: make(chan struct{}), ended: make(chan struct{}),
+		got: make(chan string, 1),
 		rng: rand.New(rand.NewPCG(uint64(id), 1)),
 	}
 	err = tcp.Serve(func(_ wire.NodeID, f *wire.Buffer) {

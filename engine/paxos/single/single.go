@@ -53,7 +53,8 @@ func (c *Config) Validate() error {
 	}
 	for i, n := range c.Acceptors {
 		if n == 0 || i > 0 && n <= c.Acceptors[i-1] {
-			errs = append(errs, fmt.Errorf("single: acceptors %v: need ascending order from 1, without repeats", c.Acceptors))
+			errs = append(errs, fmt.Errorf("single: acceptors %v: need ascending order from 1, without repeats",
+				c.Acceptors))
 			break
 		}
 	}

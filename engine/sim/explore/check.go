@@ -79,7 +79,8 @@ func (t *truth) add(node int, p vote, voters uint64) *Violation {
 		r := &t.rounds[i]
 		if r.slot == p.slot && r.ballot == p.ballot && (r.value == p.value || !t.v.fast(p.ballot)) {
 			if r.value != p.value {
-				return &Violation{"S2", wire.NodeID(node + 1), p.slot, fmt.Sprintf("two values at ballot %v: %s and %s", p.ballot, t.v.name(r.value), t.v.name(p.value))}
+				return &Violation{"S2", wire.NodeID(node + 1), p.slot,
+					fmt.Sprintf("two values at ballot %v: %s and %s", p.ballot, t.v.name(r.value), t.v.name(p.value))}
 			}
 			r.voters |= voters
 			return nil
@@ -97,7 +98,8 @@ func (t *truth) agreement() *Violation {
 		}
 		c := &t.chosen[r.slot]
 		if c.voters != 0 && c.value != r.value {
-			return &Violation{"S1", 0, r.slot, fmt.Sprintf("%s is chosen at ballot %v and %s at ballot %v", t.v.name(c.value), c.ballot, t.v.name(r.value), r.ballot)}
+			return &Violation{"S1", 0, r.slot, fmt.Sprintf("%s is chosen at ballot %v and %s at ballot %v",
+				t.v.name(c.value), c.ballot, t.v.name(r.value), r.ballot)}
 		}
 		if c.voters == 0 || r.ballot < c.ballot {
 			*c = r
@@ -117,7 +119,9 @@ func (t *truth) proposals() *Violation {
 			continue
 		}
 		if c := &t.chosen[r.slot]; c.voters != 0 && r.ballot > c.ballot && r.value != c.value {
-			return &Violation{"S4", r.ballot.Node(), r.slot, fmt.Sprintf("proposes %s at ballot %v, but %s is chosen at ballot %v", t.v.name(r.value), r.ballot, t.v.name(c.value), c.ballot)}
+			return &Violation{"S4", r.ballot.Node(), r.slot,
+				fmt.Sprintf("proposes %s at ballot %v, but %s is chosen at ballot %v", t.v.name(r.value), r.ballot,
+					t.v.name(c.value), c.ballot)}
 		}
 	}
 	return nil
@@ -130,13 +134,16 @@ func (t *truth) learned() *Violation {
 		for _, l := range f.learned {
 			switch c := &t.chosen[l.slot]; {
 			case c.voters == 0:
-				return &Violation{"S7", id, l.slot, fmt.Sprintf("believes that %s is chosen, but nothing is chosen", t.v.name(l.value))}
+				return &Violation{"S7", id, l.slot, fmt.Sprintf("believes that %s is chosen, but nothing is chosen",
+					t.v.name(l.value))}
 			case c.value != l.value:
-				return &Violation{"S7", id, l.slot, fmt.Sprintf("believes that %s is chosen, but %s is chosen", t.v.name(l.value), t.v.name(c.value))}
+				return &Violation{"S7", id, l.slot,
+					fmt.Sprintf("believes that %s is chosen, but %s is chosen", t.v.name(l.value), t.v.name(c.value))}
 			}
 		}
 		if f.prefix > t.prefix {
-			return &Violation{"S7", id, f.prefix, fmt.Sprintf("reports slots up to %d as chosen, but the chosen prefix is %d", f.prefix, t.prefix)}
+			return &Violation{"S7", id, f.prefix,
+				fmt.Sprintf("reports slots up to %d as chosen, but the chosen prefix is %d", f.prefix, t.prefix)}
 		}
 	}
 	return nil
@@ -151,11 +158,14 @@ func (t *truth) tallies() *Violation {
 		}
 		for j, other := range t.nodes {
 			if f.promised&(1<<j) != 0 && other.promise < f.counting {
-				return &Violation{"T", id, 0, fmt.Sprintf("counts a promise of node %d at ballot %v, whose disk holds promise %v", j+1, f.counting, other.promise)}
+				return &Violation{"T", id, 0,
+					fmt.Sprintf("counts a promise of node %d at ballot %v, whose disk holds promise %v", j+1,
+						f.counting, other.promise)}
 			}
 			for _, a := range f.accepted {
 				if a.nodes&(1<<j) != 0 && !other.has(a.slot, a.ballot) {
-					return &Violation{"T", id, a.slot, fmt.Sprintf("counts a vote of node %d at ballot %v that its disk does not hold", j+1, a.ballot)}
+					return &Violation{"T", id, a.slot,
+						fmt.Sprintf("counts a vote of node %d at ballot %v that its disk does not hold", j+1, a.ballot)}
 				}
 			}
 		}

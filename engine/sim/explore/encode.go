@@ -106,8 +106,9 @@ func init() { // A plain initializer would cause an initialization cycle.
 // in scopes that have neither.
 var idle = map[string]func(paxos.Role) bool{
 	"election.leader": following, "election.ballot": following, "learner.fetch": always,
-	"promises.from": notPreparing, "proposer.prepLSN": notPreparing, "proposer.grants": notAsking, "promises.parts": notPreparing,
-	"acceptor.own": notLeading, "peer.round": notLeading, "entry.votes": notLeading,
+	"promises.from": notPreparing, "proposer.prepLSN": notPreparing, "proposer.grants": notAsking,
+	"promises.parts": notPreparing,
+	"acceptor.own":   notLeading, "peer.round": notLeading, "entry.votes": notLeading,
 }
 
 // usedInFastMode lists the fields in idle that must not be omitted in fast mode. There, a follower needs to know its
@@ -145,7 +146,8 @@ type fieldPlan struct {
 }
 
 func newEncoder(c *Scope, v *interner, r Reductions) *encoder {
-	return &encoder{ids: v, drop: r.Stale, asks: c.Fetches || c.Probes, fast: c.Fast, plans: map[reflect.Type][]fieldPlan{}, met: map[string]bool{}}
+	return &encoder{ids: v, drop: r.Stale, asks: c.Fetches ||
+		c.Probes, fast: c.Fast, plans: map[reflect.Type][]fieldPlan{}, met: map[string]bool{}}
 }
 
 // replica appends the canonical encoding of r to buf.

@@ -63,17 +63,20 @@ func TestReductions(t *testing.T) {
 		crashes = 0
 	}
 	t.Run("multi", func(t *testing.T) {
-		reductions(t, Scope{Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1}, Slots: 2, Crashes: crashes, Repeats: Any, Led: true})
+		reductions(t, Scope{Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1}, Slots: 2, Crashes: crashes,
+			Repeats: Any, Led: true})
 	})
 	t.Run("fast", func(t *testing.T) {
-		reductions(t, Scope{Nodes: 3, Values: []int{1}, Slots: 2, Crashes: crashes, Repeats: Any, Led: true, Fast: true})
+		reductions(t, Scope{Nodes: 3, Values: []int{1}, Slots: 2, Crashes: crashes, Repeats: Any, Led: true,
+			Fast: true})
 	})
 }
 
 func reductions(t *testing.T, c Scope) {
 	all := Run(Options{Scope: c, Ends: -1})
 	for what, r := range map[string]Reductions{
-		"unread fields": {Stale: true, Sync: true}, "stale fields": {Unread: true, Sync: true}, "disks finish": {Unread: true, Stale: true},
+		"unread fields": {Stale: true, Sync: true}, "stale fields": {Unread: true, Sync: true},
+		"disks finish": {Unread: true, Stale: true},
 	} {
 		less := Run(Options{Scope: c, Ends: -1, Reductions: &r})
 		t.Logf("all %d states, without %s %d", all.States, what, less.States)
@@ -92,10 +95,12 @@ func TestFieldsAreMet(t *testing.T) {
 	c := Scope{Nodes: 3}
 	v := newInterner(&c, AllReductions, nil)
 	e := newEncoder(&c, v, AllReductions)
-	replica := paxos.New(paxos.Config{Cluster: 1, Group: 1, Self: 1, Nodes: []wire.NodeID{1, 2, 3}, Mode: paxos.ModeFast}, nil)
+	replica := paxos.New(paxos.Config{Cluster: 1, Group: 1, Self: 1, Nodes: []wire.NodeID{1, 2, 3},
+		Mode: paxos.ModeFast}, nil)
 	defer replica.Close()
 	seen := map[reflect.Type]bool{}
-	for _, typ := range append(coreTypes(reflect.TypeFor[paxos.Replica](), seen), coreTypes(fastOf(replica).Type(), seen)...) {
+	for _, typ := range append(coreTypes(reflect.TypeFor[paxos.Replica](), seen),
+		coreTypes(fastOf(replica).Type(), seen)...) {
 		e.plan(typ)
 	}
 	for name := range leftOut {
@@ -143,7 +148,8 @@ func TestRepeats(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, b := Run(Options{Scope: c, Ends: -1}), Run(Options{Scope: c, Ends: -1})
-	if a.States != b.States || a.Transitions != b.Transitions || a.NodeStates != b.NodeStates || !reflect.DeepEqual(a.Counts, b.Counts) {
+	if a.States != b.States || a.Transitions != b.Transitions || a.NodeStates != b.NodeStates ||
+		!reflect.DeepEqual(a.Counts, b.Counts) {
 		t.Errorf("first %v\nthen %v", a, b)
 	}
 }
@@ -184,7 +190,8 @@ func TestBlankedFieldsAreUnread(t *testing.T) {
 			other.r.Step(&m)
 			other.collect()
 			if string(n.encode(s.s.enc, s.s.disks[i])) != string(other.encode(s.s.enc, s.s.disks[i])) {
-				t.Errorf("node %d: %s has a different effect when its chosen prefix or slot is changed", i+1, m.Text(payload))
+				t.Errorf("node %d: %s has a different effect when its chosen prefix or slot is changed", i+1,
+					m.Text(payload))
 			}
 			f.Release()
 			n.close()

@@ -42,7 +42,8 @@ func (t *truth) oneVote() *Violation {
 	for i, f := range t.nodes {
 		for k := 1; k < len(f.votes); k++ {
 			if a, b := f.votes[k-1], f.votes[k]; a.slot == b.slot && a.ballot == b.ballot {
-				return &Violation{"S2", wire.NodeID(i + 1), a.slot, fmt.Sprintf("votes for %s and for %s at ballot %v", t.v.name(a.value), t.v.name(b.value), a.ballot)}
+				return &Violation{"S2", wire.NodeID(i + 1), a.slot,
+					fmt.Sprintf("votes for %s and for %s at ballot %v", t.v.name(a.value), t.v.name(b.value), a.ballot)}
 			}
 		}
 	}
@@ -72,12 +73,16 @@ func (t *truth) fastTallies(i int, f *facts) *Violation {
 			if c.nodes&(1<<j) != 0 && !slices.ContainsFunc(other.votes, func(v vote) bool {
 				return v.slot == c.slot && v.ballot == c.ballot && t.v.tag(v.value) == c.tag
 			}) {
-				return &Violation{"T", wire.NodeID(i + 1), c.slot, fmt.Sprintf("counts a vote of node %d at ballot %v for tag %x that its disk does not hold", j+1, c.ballot, c.tag)}
+				return &Violation{"T", wire.NodeID(i + 1), c.slot,
+					fmt.Sprintf("counts a vote of node %d at ballot %v for tag %x that its disk does not hold", j+1,
+						c.ballot, c.tag)}
 			}
 		}
 		for _, c := range f.asked {
 			if c.nodes&(1<<j) != 0 && other.slotPromise(c.slot) < c.ballot {
-				return &Violation{"T", wire.NodeID(i + 1), c.slot, fmt.Sprintf("counts a promise of node %d at ballot %v, whose disk holds promise %v", j+1, c.ballot, other.slotPromise(c.slot))}
+				return &Violation{"T", wire.NodeID(i + 1), c.slot,
+					fmt.Sprintf("counts a promise of node %d at ballot %v, whose disk holds promise %v", j+1, c.ballot,
+						other.slotPromise(c.slot))}
 			}
 		}
 	}
@@ -109,7 +114,8 @@ func (n *node) keepSlot(r *record) {
 		return
 	}
 	if was := promiseAt(n.slots, r.Slot); r.Ballot < was {
-		n.fail("S5", r.Slot, "%v at ballot %v is recorded after a promise of ballot %v in that slot", r.Kind, r.Ballot, was)
+		n.fail("S5", r.Slot, "%v at ballot %v is recorded after a promise of ballot %v in that slot", r.Kind,
+			r.Ballot, was)
 	}
 	for len(n.slots) <= int(r.Slot) {
 		n.slots = append(n.slots, 0)
@@ -129,7 +135,8 @@ func (n *node) recoveredSlots() {
 // emitFast checks S3 for the messages that exist only in fast mode.
 func (n *node) emitFast(m *wire.Message) {
 	switch {
-	case m.Scope == wire.ScopeSlot && m.Kind == wire.KindPrepare, m.Kind == wire.KindPromise && m.Ballot != n.allSlotsBallot(m.Ballot):
+	case m.Scope == wire.ScopeSlot && m.Kind == wire.KindPrepare, m.Kind == wire.KindPromise &&
+		m.Ballot != n.allSlotsBallot(m.Ballot):
 		if got := max(n.promise, promiseAt(n.slots, m.Slot)); got < m.Ballot {
 			n.fail("S3", m.Slot, "sends %v at ballot %v, but its disk holds promise %v", m.Kind, m.Ballot, got)
 		}
@@ -138,7 +145,8 @@ func (n *node) emitFast(m *wire.Message) {
 			if s := m.Slot + wire.Slot(i); !slices.ContainsFunc(n.voted, func(v vote) bool {
 				return v.slot == s && v.ballot == m.Ballot && n.v.tag(v.value) == m.Tag+uint64(i)
 			}) {
-				n.fail("S3", s, "sends FastAccepted at ballot %v for tag %x, but its disk does not hold the vote", m.Ballot, m.Tag+uint64(i))
+				n.fail("S3", s, "sends FastAccepted at ballot %v for tag %x, but its disk does not hold the vote",
+					m.Ballot, m.Tag+uint64(i))
 			}
 		}
 	}
@@ -239,7 +247,8 @@ func fastTallies(r *paxos.Replica) (votes []fastTally, promises []slotTally) {
 	for list, i := l.FieldByName("recoveries"), 0; i < list.Len(); i++ {
 		u := list.Index(i).Elem()
 		g := u.FieldByName("grants")
-		promises = append(promises, slotTally{wire.Slot(u.FieldByName("slot").Uint()), wire.Ballot(g.FieldByName("ballot").Uint()), g.FieldByName("nodes").Uint()})
+		promises = append(promises, slotTally{wire.Slot(u.FieldByName("slot").Uint()),
+			wire.Ballot(g.FieldByName("ballot").Uint()), g.FieldByName("nodes").Uint()})
 	}
 	return votes, promises
 }

@@ -28,7 +28,8 @@ func (s *search) end(k key) *Violation {
 		}
 	}
 	if !l.makesProgress() {
-		return &Violation{Property: "END", Detail: "no new value is chosen and learned by all nodes, even without further faults"}
+		return &Violation{Property: "END",
+			Detail: "no new value is chosen and learned by all nodes, even without further faults"}
 	}
 	return nil
 }

@@ -53,7 +53,8 @@ type interner struct {
 }
 
 func newInterner(c *Scope, r Reductions, only []string) *interner {
-	return &interner{scope: c, syncAll: r.Sync, only: only, blank: r.Unread, reads: c.Reads > 0, byFrame: map[string]msgID{}, byRecord: map[string]recID{}}
+	return &interner{scope: c, syncAll: r.Sync, only: only, blank: r.Unread, reads: c.Reads > 0,
+		byFrame: map[string]msgID{}, byRecord: map[string]recID{}}
 }
 
 // message returns the ID of frame f, sent between the nodes with indexes from and to. It returns false if the message

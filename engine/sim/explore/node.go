@@ -275,7 +275,8 @@ func (n *node) emit(id msgID) {
 // holds reports whether the disk has a durable value for slot s at ballot b.
 func (n *node) holds(s wire.Slot, b wire.Ballot) bool {
 	for _, id := range n.disk[:n.synced] {
-		if r := &n.v.records[id]; r.Slot == s && r.Ballot == b && (r.Kind == wire.KindAccept || r.Kind == wire.KindLearn) {
+		if r := &n.v.records[id]; r.Slot == s && r.Ballot == b &&
+			(r.Kind == wire.KindAccept || r.Kind == wire.KindLearn) {
 			return true
 		}
 	}
@@ -305,7 +306,8 @@ func (n *node) keep(r *record) {
 	switch r.Kind {
 	case wire.KindRecPromise, wire.KindAccept:
 		if n.allSlotsBallot(r.Ballot) < n.promise {
-			n.fail("S5", r.Slot, "%v at ballot %v is recorded after a promise of ballot %v", r.Kind, r.Ballot, n.promise)
+			n.fail("S5", r.Slot, "%v at ballot %v is recorded after a promise of ballot %v", r.Kind, r.Ballot,
+				n.promise)
 		}
 		n.promise = max(n.promise, n.allSlotsBallot(r.Ballot))
 		n.keepSlot(r)
@@ -328,7 +330,8 @@ func (n *node) event(e *paxos.Event) {
 		if e.Holes > 0 {
 			n.count("holes filled")
 		}
-		n.logf("  %d: leading at %v, barrier slot %d, %d reproposed, %d holes", n.id(), e.Ballot, e.Slot, e.Reproposed, e.Holes)
+		n.logf("  %d: leading at %v, barrier slot %d, %d reproposed, %d holes", n.id(), e.Ballot, e.Slot, e.Reproposed,
+			e.Holes)
 	case paxos.EventLost:
 		n.count("leaderships lost")
 		n.logf("  %d: lost leadership at %v: %s", n.id(), e.Ballot, e.Reason)
@@ -353,7 +356,8 @@ func (n *node) answer(rd *paxos.ReadReady) {
 	n.count("reads answered")
 	n.logf("  %d: read %d may be answered at slot %d", n.id(), rd.Token, rd.Slot)
 	if rd.Slot < n.readFloor {
-		n.fail("S10", rd.Slot, "a read that started after slot %d was delivered is answered at slot %d", n.readFloor, rd.Slot)
+		n.fail("S10", rd.Slot, "a read that started after slot %d was delivered is answered at slot %d", n.readFloor,
+			rd.Slot)
 	}
 }
 

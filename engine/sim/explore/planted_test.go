@@ -63,7 +63,8 @@ func TestPlanted(t *testing.T) {
 					t.Errorf("not found in scope %s: %v", scope, r)
 					return
 				}
-				t.Logf("| %s | %s | %s | %d | %d | %s |", c.bug, scope, r.Violation.Property, r.States, r.Steps, r.Violation)
+				t.Logf("| %s | %s | %s | %d | %d | %s |", c.bug, scope, r.Violation.Property, r.States, r.Steps,
+					r.Violation)
 				if only == nil && r.Violation.Property != c.first {
 					t.Errorf("found by %s, expected %s", r.Violation.Property, c.first)
 				}

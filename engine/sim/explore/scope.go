@@ -68,13 +68,16 @@ func Scopes() []Scope {
 		{Name: "contest", About: "two proposers in a new cluster, one contested slot, no crash",
 			Nodes: 3, Campaigns: []int{1, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Long: true},
 		{Name: "full", About: "two proposers, two slots, loss, repetition, any order, and a crash at any moment",
-			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{2, 1}, Slots: 3, Crashes: 1, Repeats: Any, Led: true, Long: true},
+			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{2, 1}, Slots: 3, Crashes: 1, Repeats: Any, Led: true,
+			Long: true},
 		{Name: "fast", About: "a fast round: two values collide and are recovered, with a crash at any moment",
 			Nodes: 3, Values: []int{1, 1}, Slots: 2, Crashes: 1, Repeats: Any, Led: true, Fast: true, Long: true},
 		{Name: "successor", About: "a fast round with a value in flight, and another coordinator that takes over",
-			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Led: true, Fast: true, Beats: BeatNever, Long: true},
+			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1}, Slots: 2, Repeats: Any, Led: true, Fast: true,
+			Beats: BeatNever, Long: true},
 		{Name: "rival", About: "successor with two values: too large for memory, but finds bugs early",
-			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1, 0, 1}, Slots: 2, Repeats: Any, Led: true, Fast: true, Beats: BeatNever, Long: true},
+			Nodes: 3, Campaigns: []int{0, 1}, Values: []int{1, 0, 1}, Slots: 2, Repeats: Any, Led: true, Fast: true,
+			Beats: BeatNever, Long: true},
 	}
 }
 
@@ -95,13 +98,16 @@ func (s *Scope) String() string {
 	if s.Repeats != Any {
 		repeats = fmt.Sprint(s.Repeats)
 	}
-	text := fmt.Sprintf("%d nodes, elections %v, values %v, %d slots, %d crashes, %s repeats", s.Nodes, s.Campaigns, s.Values, s.Slots, s.Crashes, repeats)
+	text := fmt.Sprintf("%d nodes, elections %v, values %v, %d slots, %d crashes, %s repeats", s.Nodes, s.Campaigns,
+		s.Values, s.Slots, s.Crashes, repeats)
 	for _, more := range []struct {
 		on   bool
 		what string
 	}{
-		{s.Fast, "mode fast"}, {s.Led, "node 1 leads"}, {s.Turn > 1, fmt.Sprintf("%d messages per loop iteration", s.Turn)}, {s.Reads > 0, fmt.Sprintf("%d reads", s.Reads)},
-		{s.Beats == BeatAlways, "heartbeats at any time"}, {s.Beats == BeatNever, "heartbeats lost"}, {s.Fetches, "fetches"}, {s.Probes, "pre-votes"},
+		{s.Fast, "mode fast"}, {s.Led, "node 1 leads"}, {s.Turn > 1,
+			fmt.Sprintf("%d messages per loop iteration", s.Turn)}, {s.Reads > 0, fmt.Sprintf("%d reads", s.Reads)},
+		{s.Beats == BeatAlways, "heartbeats at any time"}, {s.Beats == BeatNever, "heartbeats lost"},
+		{s.Fetches, "fetches"}, {s.Probes, "pre-votes"},
 	} {
 		if more.on {
 			text += ", " + more.what

@@ -57,7 +57,8 @@ type space struct {
 
 func newSpace(c *Scope, r Reductions, only []string) *space {
 	s := &space{
-		c: c, r: r, v: newInterner(c, r, only), outbox: map[string]uint32{}, facts: map[string]uint32{}, counts: map[string]uint64{},
+		c: c, r: r, v: newInterner(c, r, only), outbox: map[string]uint32{}, facts: map[string]uint32{},
+		counts: map[string]uint64{},
 	}
 	s.enc = newEncoder(c, s.v, r)
 	s.v.prelude = prelude(c, s.v)

@@ -131,11 +131,13 @@ func (s *space) commands(m move, last bool, n *node) []string {
 			verb = "deliver"
 		}
 		msg := &s.v.messages[in.arg]
-		return []string{fmt.Sprintf("%s from=%d to=%d kind=%v%s ballot=%v count=1%s", verb, msg.from+1, msg.to+1, msg.m.Kind, slotOf(&msg.m), msg.m.Ballot, more), "----"}
+		return []string{fmt.Sprintf("%s from=%d to=%d kind=%v%s ballot=%v count=1%s", verb, msg.from+1, msg.to+1,
+			msg.m.Kind, slotOf(&msg.m), msg.m.Ballot, more), "----"}
 	case opSync:
 		return []string{fmt.Sprintf("sync node=%d records=%d", id, in.arg), "----"}
 	case opCrash:
-		return []string{fmt.Sprintf("crash node=%d keep=%d", id, in.arg), "----", "ok", "", fmt.Sprintf("restart node=%d", id), "----"}
+		return []string{fmt.Sprintf("crash node=%d keep=%d", id, in.arg), "----", "ok", "",
+			fmt.Sprintf("restart node=%d", id), "----"}
 	case opCampaign:
 		return []string{fmt.Sprintf("campaign node=%d", id), "----"}
 	case opPropose:
@@ -154,7 +156,8 @@ func (s *space) commands(m move, last bool, n *node) []string {
 
 func slotOf(m *wire.Message) string {
 	switch m.Kind {
-	case wire.KindAccept, wire.KindAccepted, wire.KindLearn, wire.KindFastAccepted, wire.KindFastChosen, wire.KindChosen:
+	case wire.KindAccept, wire.KindAccepted, wire.KindLearn, wire.KindFastAccepted, wire.KindFastChosen,
+		wire.KindChosen:
 		return fmt.Sprintf(" slot=%d", m.Slot)
 	}
 	return ""
@@ -178,7 +181,8 @@ func (r *Report) String() string {
 		verdict = "exhausted: no, " + r.Why
 	}
 	fmt.Fprintf(&b, "%d states, %d transitions, depth %d, %s\n", r.States, r.Transitions, r.Depth, verdict)
-	fmt.Fprintf(&b, "%v, %.0f states/s, %d MiB for states (exact keys: no collisions)\n", r.Elapsed.Round(1e7), r.Rate(), r.Bytes>>20)
+	fmt.Fprintf(&b, "%v, %.0f states/s, %d MiB for states (exact keys: no collisions)\n", r.Elapsed.Round(1e7),
+		r.Rate(), r.Bytes>>20)
 	fmt.Fprintf(&b, "%d node states, %d node steps computed with the real core\n", r.NodeStates, r.NodeSteps)
 	fmt.Fprintf(&b, "%d terminal states, %d of them checked for progress\n", r.Ends, r.EndsTried)
 	names := make([]string, 0, len(r.Counts))

@@ -61,7 +61,8 @@ func (i Identity) String() string {
 		names = append(names, fmt.Sprintf("of node %d", i.Node))
 	}
 	if i.Role != None {
-		names = append(names, fmt.Sprintf("of a client that may %s", map[Role]string{Read: "read", Write: "write", Admin: "administer"}[i.Role]))
+		names = append(names, fmt.Sprintf("of a client that may %s",
+			map[Role]string{Read: "read", Write: "write", Admin: "administer"}[i.Role]))
 	}
 	if names == nil {
 		return "of an unidentified holder"
@@ -105,7 +106,8 @@ func IdentityOf(c *x509.Certificate) (i Identity, err error) {
 		}
 	}
 	if i == (Identity{}) {
-		return i, fmt.Errorf("certs: the certificate of %q has no URI %s:node:N or %[2]s:client:ROLE", c.Subject.CommonName, scheme)
+		return i, fmt.Errorf("certs: the certificate of %q has no URI %s:node:N or %[2]s:client:ROLE",
+			c.Subject.CommonName, scheme)
 	}
 	return i, nil
 }
@@ -123,7 +125,8 @@ func Verify(s *tls.ConnectionState, authority *x509.CertPool) (Identity, error) 
 		return Identity{}, ErrMissing
 	}
 	leaf := s.PeerCertificates[0]
-	o := x509.VerifyOptions{Roots: authority, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	o := x509.VerifyOptions{Roots: authority, Intermediates: x509.NewCertPool(),
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	if authority == nil {
 		o.Roots = x509.NewCertPool() // never fall back to the system roots
 	}
@@ -132,7 +135,8 @@ func Verify(s *tls.ConnectionState, authority *x509.CertPool) (Identity, error) 
 	}
 	if _, err := leaf.Verify(o); err != nil {
 		if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-			return Identity{}, fmt.Errorf("%w: valid from %s to %s", ErrExpired, leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339))
+			return Identity{}, fmt.Errorf("%w: valid from %s to %s", ErrExpired, leaf.NotBefore.Format(time.RFC3339),
+				leaf.NotAfter.Format(time.RFC3339))
 		}
 		return Identity{}, fmt.Errorf("%w: %w", ErrAuthority, err)
 	}

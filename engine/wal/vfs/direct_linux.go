@@ -37,7 +37,8 @@ const bounceAlign = 4096
 func (d *directFile) open(f *os.File) {
 	var st unix.Statx_t
 	if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st); err != nil ||
-		st.Mask&unix.STATX_DIOALIGN == 0 || st.Dio_offset_align == 0 || st.Dio_offset_align > bounceAlign || st.Dio_mem_align > bounceAlign {
+		st.Mask&unix.STATX_DIOALIGN == 0 || st.Dio_offset_align == 0 || st.Dio_offset_align > bounceAlign ||
+		st.Dio_mem_align > bounceAlign {
 		return
 	}
 	// Reopen the file through /proc, because its name may refer to a different file by now.

@@ -70,12 +70,14 @@ func TestOSLockWhileForking(t *testing.T) {
 func TestUnsupported(t *testing.T) {
 	err := OS().SyncDir("/proc")
 	var lacks *UnsupportedError
-	if !errors.As(err, &lacks) || !errors.Is(err, syscall.EINVAL) || !strings.Contains(err.Error(), "this file system has no fsync of directories") {
+	if !errors.As(err, &lacks) || !errors.Is(err, syscall.EINVAL) ||
+		!strings.Contains(err.Error(), "this file system has no fsync of directories") {
 		t.Errorf("sync of /proc: %v", err)
 	}
 	for _, errno := range []syscall.Errno{syscall.ENOLCK, syscall.ENOSYS, syscall.EOPNOTSUPP, syscall.EINVAL} {
 		err := wrapUnsupported("locks", &fs.PathError{Op: "flock", Path: "/data/lock", Err: errno})
-		if !errors.As(err, &lacks) || !strings.Contains(err.Error(), "/data/lock") || !strings.Contains(err.Error(), "no locks") {
+		if !errors.As(err, &lacks) || !strings.Contains(err.Error(), "/data/lock") ||
+			!strings.Contains(err.Error(), "no locks") {
 			t.Errorf("%v: %v", errno, err)
 		}
 	}

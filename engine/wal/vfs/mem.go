@@ -117,7 +117,8 @@ func (e *PartialError) Unwrap() error { return e.Err }
 
 // NewMem returns an empty file system.
 func NewMem() *Mem {
-	return &Mem{live: map[string]*inode{}, durable: map[string]*inode{}, dirs: map[string]bool{}, locks: map[string]bool{}}
+	return &Mem{live: map[string]*inode{}, durable: map[string]*inode{}, dirs: map[string]bool{},
+		locks: map[string]bool{}}
 }
 
 // SetHook installs fn to be called before every operation. If fn returns an error, the operation fails with that error

@@ -37,7 +37,8 @@ func TestReplaceSmall(t *testing.T) {
 	read("on a full disk\nsum 3\n")
 	m.SetHook(nil)
 	long := strings.Repeat("a line of some length\n", 400)
-	for _, text := range []string{long, "one line\n", long + "more\n", strings.Repeat("x", smallBlock-2) + "\n", strings.Repeat("x", smallBlock-1) + "\n"} {
+	for _, text := range []string{long, "one line\n", long + "more\n", strings.Repeat("x", smallBlock-2) + "\n",
+		strings.Repeat("x", smallBlock-1) + "\n"} {
 		do(t, ReplaceSmall(m, "/d/f", []byte(text)))
 		read(text)
 	}

@@ -13,7 +13,8 @@ type UnsupportedError struct {
 }
 
 func (e *UnsupportedError) Error() string {
-	return fmt.Sprintf("this file system has no %s (%v): keep the data on a local one, such as ext4 or XFS", e.What, e.Err)
+	return fmt.Sprintf("this file system has no %s (%v): keep the data on a local one, such as ext4 or XFS",
+		e.What, e.Err)
 }
 
 // Unwrap returns the system's error.

@@ -29,7 +29,8 @@ func (t *Toy) Again(id int) { t.nodes[id-1].round() }
 // Net implements conform.Cluster.
 func (t *Toy) Net() (all []conform.Message) {
 	for _, m := range t.net {
-		c := conform.Message{From: m.from, To: m.to, Kind: m.kind, Slot: slot, Round: uint64(m.at.counter)<<32 | uint64(m.at.node)}
+		c := conform.Message{From: m.from, To: m.to, Kind: m.kind, Slot: slot,
+			Round: uint64(m.at.counter)<<32 | uint64(m.at.node)}
 		if m.kind == conform.Accept {
 			c.Value = m.vote.value
 		}

@@ -35,7 +35,8 @@ const (
 )
 
 var fastNames = [fastMistakes]string{
-	"none", "value picked by majority", "value reported first", "own value always", "a majority is a fast quorum", "two votes in a round",
+	"none", "value picked by majority", "value reported first", "own value always", "a majority is a fast quorum",
+	"two votes in a round",
 	"any before phase 1", "told before sync", "collision never settled", "values through the coordinator",
 }
 
@@ -378,7 +379,8 @@ func (t *Fast) Time() {
 				n.send(fastMessage{kind: conform.Accepted, to: other.id, at: n.now.vote.at, value: n.now.vote.value})
 			}
 		}
-		if n.leads.counter == 0 || n.learned != "" || n.now.promised.counter != n.leads.counter || n.now.promised.node != n.id || t.is(FastNeverSettled) {
+		if n.leads.counter == 0 || n.learned != "" || n.now.promised.counter != n.leads.counter ||
+			n.now.promised.node != n.id || t.is(FastNeverSettled) {
 			continue
 		}
 		if len(n.order) < t.majority() && n.at.counter != 0 {

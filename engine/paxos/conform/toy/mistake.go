@@ -34,10 +34,14 @@ const (
 )
 
 var names = [mistakes]string{
-	"none", "promises kept across rounds", "promise of any round counted", "answers counted twice", "half taken for a majority", "refusal taken for a promise",
-	"own value always", "lowest vote", "commonest vote", "first vote", "vote not reported", "votes below the promise", "promise goes down",
-	"accept keeps the promise", "equal round refused", "tie without node", "promise not written", "vote not written", "round used again",
-	"told before sync", "prepare before sync", "round read when the write ends", "votes of all rounds counted together", "one vote chooses",
+	"none", "promises kept across rounds", "promise of any round counted", "answers counted twice",
+	"half taken for a majority", "refusal taken for a promise",
+	"own value always", "lowest vote", "commonest vote", "first vote", "vote not reported", "votes below the promise",
+	"promise goes down",
+	"accept keeps the promise", "equal round refused", "tie without node", "promise not written", "vote not written",
+	"round used again",
+	"told before sync", "prepare before sync", "round read when the write ends", "votes of all rounds counted together",
+	"one vote chooses",
 	"value changed within a round",
 }
 

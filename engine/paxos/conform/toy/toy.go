@@ -81,7 +81,8 @@ func New(n int, m Mistake) *Toy {
 func (t *Toy) is(m Mistake) bool { return t.mistake == m }
 
 func (n *node) start() {
-	*n = node{t: n.t, id: n.id, up: true, now: n.disk, disk: n.disk, promises: map[int]int{}, votes: map[ballot]map[int]int{}}
+	*n = node{t: n.t, id: n.id, up: true, now: n.disk, disk: n.disk, promises: map[int]int{},
+		votes: map[ballot]map[int]int{}}
 }
 
 func (t *Toy) quorum() int {
@@ -106,7 +107,8 @@ func (t *Toy) total(answers map[int]int) (sum int) {
 func (n *node) send(m message) {
 	m.from = n.id
 	n.waiting = append(n.waiting, m)
-	early := n.t.is(ToldBeforeSync) && (m.kind == conform.Accepted || m.kind == conform.Promise) || n.t.is(PrepareBeforeSync) && m.kind == conform.Prepare
+	early := n.t.is(ToldBeforeSync) && (m.kind == conform.Accepted || m.kind == conform.Promise) ||
+		n.t.is(PrepareBeforeSync) && m.kind == conform.Prepare
 	if early && m.to != n.id {
 		n.waiting = n.waiting[:len(n.waiting)-1]
 		n.t.net = append(n.t.net, m)
