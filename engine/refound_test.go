@@ -165,8 +165,9 @@ func TestRefoundingPlan(t *testing.T) {
 	}
 }
 
-// TestRefoundingOfChangedMembers checks that the plan reports possible data loss after membership changes. It must not
-// mistake a joined node's contact list for the membership, or rely on a change that only one node voted for.
+// TestRefoundingOfChangedMembers checks that the plan reports possible data loss after membership changes. The plan
+// must not mistake the Config.Members of a node that joined later for the membership, or rely on a change that only one
+// node voted for.
 func TestRefoundingOfChangedMembers(t *testing.T) {
 	plan := func(c *cluster, id wire.NodeID) *Refounding {
 		p, err := PlanRefounding(RefoundConfig{From: []string{filepath.Join(c.Dir, fmt.Sprint(id))}, Dir: t.TempDir()})

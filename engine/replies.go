@@ -31,7 +31,7 @@ type Replies struct {
 	limit   int          // length of buf above which Append calls reserve
 	evicted int          // blocks before this index have been passed to the keeper
 
-	idle int // consecutive runs that used only a small part of buf
+	idle int // consecutive Apply calls that used only a small part of buf
 }
 
 // replyMark locates one block's results in Replies.buf.
@@ -69,14 +69,14 @@ func (o *Replies) Reset(b wire.Batch) {
 	}
 }
 
-// A buffer of up to repliesSpareBytes is always kept. A larger one is freed after repliesSpareRuns runs that did not
-// need it.
+// A buffer of up to repliesSpareBytes is always kept. A larger one is freed after repliesSpareRuns consecutive
+// Apply calls that did not need it.
 const (
 	repliesSpareBytes = 1 << 20
 	repliesSpareRuns  = 64
 )
 
-// shrink frees a large buffer that recent runs have not needed.
+// shrink frees a large buffer that recent Apply calls have not needed.
 func (o *Replies) shrink() {
 	if cap(o.buf) <= repliesSpareBytes || len(o.buf) > cap(o.buf)/4 {
 		o.idle = 0

@@ -235,9 +235,9 @@ func (c *Config) blockSize() int {
 	return min((c.Inflight+c.Blocks-1)/c.Blocks, c.BlockCommands)
 }
 
-// minRefill returns how many completed operations a closed-loop client waits for before it sends replacements. A round
-// that is split over several groups, or into a block and queries, completes piece by piece. Replacing each piece
-// immediately would fragment the rounds into single commands.
+// minRefill returns how many completed operations a closed-loop client waits for before it sends replacements.
+// Operations that are sent together complete in several parts if they go to several groups, or mix commands and
+// queries. Replacing each part immediately would make the blocks ever smaller, until each held a single command.
 func (c *Config) minRefill() int {
 	switch {
 	case c.Groups > 1:

@@ -68,7 +68,7 @@ func (c *Config) FirstNode(i, n int) int {
 // conflictStream is the PCG stream for conflict decisions. It keeps them independent of the choice of keys and values.
 const conflictStream = 1 << 50
 
-// pair links the steady client d to its rival.
+// pair makes rival the client that submits blocks at the same time as d, to cause conflicts (see Conflict).
 func (d *driver) pair(rival *driver) {
 	c := d.worker.run.config
 	d.rival, d.rng = rival, rand.New(rand.NewPCG(c.Seed, conflictStream|uint64(d.number)))

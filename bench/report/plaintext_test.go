@@ -165,7 +165,7 @@ func TestBenchmarksStayText(t *testing.T) {
 	peers := *filled[Peers]()
 	record, curve := peers.Runs[0].Record, peers.Curves[0].Curve
 	record.Cells = append(record.Cells, peerstable.Cell{API: "call", Size: 16, Outstanding: 1, Block: 1})
-	record.Cells[0].PerSecond = 0 // so that the cell's label shows its API
+	record.Cells[0].PerSecond = 0 // a cell with a rate is labeled with the rate; without one, its API text is shown
 	record.Engines = append(record.Engines, peerstable.Engine{Name: ours + markupText})
 	record.Samples = append(record.Samples, peerstable.Sample{Round: 1, Engine: ours + markupText, Cell: 1,
 		PerSecond: 1})

@@ -276,7 +276,8 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 	return r, nil
 }
 
-// runArgs returns the arguments for a full (unsliced) run.
+// runArgs returns the arguments for one complete benchmark run, as opposed to a short slice of load on a running
+// cluster.
 func (s *side) runArgs(o compare.Order) []string {
 	args := s.args
 	if o.Lockstep {

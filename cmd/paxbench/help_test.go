@@ -187,8 +187,9 @@ func TestPrintedConfigIsRead(t *testing.T) {
 	}
 }
 
-// TestPrintedDefaults checks when a line of a configuration file counts as explicitly set. A line marked "# default"
-// does if this build's default is different. An unmarked line always does, even if its value equals the default.
+// TestPrintedDefaults checks which source --print-config reports for a setting that it read from a configuration file.
+// The source is "default" only if the line is marked "# default" and its value equals this build's default. Otherwise
+// the source is "file".
 func TestPrintedDefaults(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "c.yaml")

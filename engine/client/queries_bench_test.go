@@ -13,7 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// BenchmarkReads measures the CPU time per read, summed over three nodes and the client, for several list sizes.
+// BenchmarkReads measures the CPU time per read, summed over three nodes and the client. It varies the number of
+// queries per request.
 func BenchmarkReads(b *testing.B) {
 	c := newClusterWith(b, 3, false, func(cfg *engine.Config) {
 		cfg.Lease = 100 * time.Millisecond

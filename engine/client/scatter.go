@@ -15,7 +15,7 @@ type scattered struct {
 	left   atomic.Int64 // number of unfinished pieces
 }
 
-// piece is one query of the list.
+// piece holds the result of one query from a list that is sent one query at a time (see scattered).
 type piece struct {
 	of     *scattered
 	result Result

@@ -5,7 +5,8 @@ import "github.com/paxbench/paxbench/wire"
 // ModeBasic has no leader whose heartbeats would announce how far the log extends. Instead, every node periodically
 // sends a beacon. Beacons also reveal holes, slow nodes and dead nodes.
 
-// tick advances each run, finishes holes, and sends a beacon.
+// tick retries this node's proposals that have timed out or finished their backoff, starts Paxos for slots that other
+// nodes left undecided, and sends a beacon if one is due.
 func (r *basic) tick() {
 	r.qualify()
 	for i := 0; i < len(r.runs); i++ {

@@ -69,7 +69,7 @@ func (r multi) onAccept(m *wire.Message, from int) {
 	// Advance the chosen prefix before voting, because that frees space for the vote.
 	r.learner.noteChosen(m.Ballot, m.Chosen)
 	if r.acceptor.vote(m) && !r.members.configOf(m.Slot).replicas.has(r.self) {
-		// A read replica stores the value above, but never acknowledges it as a vote.
+		// A read replica also calls vote, to store the value, but only a voting member sends an acknowledgement.
 		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
 	}
 }

@@ -94,7 +94,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 	c.randomClocks(rng)
 	c.randomAuxiliary(seed)
 	if alpha != 0 && c.cfg.Fixed() == "" {
-		c.readReplica() // the read replica only syncs from here on, and must not block a member's recovery
+		c.readReplica() // adding a read replica must not prevent a member from recovering later
 	}
 	c.onEvent = func(nd *testNode, e Event) {
 		if e.Kind == EventPeerBehind && rng.IntN(3) == 0 && c.node(e.Peer).r != nil {

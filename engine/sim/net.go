@@ -193,8 +193,9 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	discards := t.discards
 	from, rejected := t.p, int(to) <= len(t.p.w.procs) && to != 0 && !t.p.w.net.connected(t.p, t.p.w.procs[to-1])
 	if discards != t.discards || rejected && (from.duplicate || from.lossState.unaware) {
-		// The frame was discarded, or it comes from a process that the peer rejects as a duplicate or as having lost
-		// votes. Such a frame may be invalid, but it is never delivered, so the oracle must not check it.
+		// Either the frame was discarded, or the peer rejects the sender, which is a second process with the same node
+		// ID or has lost votes without knowing it. Such a frame may be invalid, but it is never delivered, so the
+		// oracle must not check it.
 		f.Release()
 		return true
 	}

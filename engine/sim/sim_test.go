@@ -107,7 +107,7 @@ func TestOptions(t *testing.T) {
 
 // TestOtherSizes checks that the simulator reports no false violations for unusual cluster sizes, which "paxbench sim
 // --nodes" allows. The seeds cover two special cases: a node with a torn log that has only one peer to recover from,
-// and a chain of links so long that the nodes of a majority are far apart.
+// and a partial partition that leaves seven nodes connected in a chain, so that most cannot reach a majority directly.
 func TestOtherSizes(t *testing.T) {
 	for _, o := range []Options{{Nodes: 2, Seed: 27}, {Nodes: 4, Seed: 3}, {Nodes: 7, Seed: 156}} {
 		if r := Run(o); r.Violation != nil {

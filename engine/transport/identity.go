@@ -57,7 +57,8 @@ func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
 			return err
 		}
 	}
-	// Verify the process before calling Admit, so that the engine never records the identity of a copy.
+	// Verify the process before calling Admit. Otherwise the engine could record the identity of a second process that
+	// uses the peer's ID, such as one started on a copy of the peer's data directory.
 	if err := t.verifyRunID(o.from, o.identity); err != nil {
 		return err
 	}

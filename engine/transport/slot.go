@@ -64,7 +64,7 @@ func getSlot() *slot {
 	s.client.Dial = s.dial
 	s.client.WriteBufferSize = writeBuffer
 	s.client.ReadBufferSize = 64    // peers send no responses
-	s.client.MaxPendingRequests = 8 // one token, plus slack for when the sweeper or the worker requeues it
+	s.client.MaxPendingRequests = 8 // only the token (see slot) is queued; the rest is slack for requeuing it
 	return s
 }
 

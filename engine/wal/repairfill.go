@@ -59,7 +59,7 @@ type cursor struct {
 	chain      uint32
 	oldest     uint64
 	prev       frameKey
-	derived    int // how many more records constructed by derive the search may use
+	derived    int // how many more records the search may construct (see derive) rather than copy from a log
 }
 
 func newFiller(m *segmentRepairer, head *groupHeader, p proof) *filler {

@@ -51,9 +51,10 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	return l.spareManager.recycle(freed)
 }
 
-// writeMark writes a trim record in a commit group that names the oldest segment still needed, and returns the number
-// of segments that became obsolete. If the write fails, it rolls back s.trimmed and l.oldest. Without the rollback, the
-// next commit group would declare segments obsolete although no trim record covers their votes.
+// writeMark writes the trim record rec and returns the number of segments that it makes obsolete. Every commit group
+// names the oldest segment still needed, so writeMark advances s.trimmed and l.oldest before it writes. If the write
+// fails, it restores both. Otherwise the next commit group would declare segments obsolete although no trim record
+// covers their votes.
 func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
 	recs := []wire.Record{rec}
 	if fits, _ := l.fit(recs); fits == 0 {
