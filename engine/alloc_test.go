@@ -21,16 +21,16 @@ type done chan wire.Status
 
 func (d done) Complete(r *Result) { d <- r.Status }
 
-// steady configures a short log, so that its buffers return to their pools during the test.
+// steady configures a node to keep only a short log, so that the log's buffers return to their pools during the test.
 func steady(c *Config) {
 	c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }
 	c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 2<<20, 1<<20, 4<<20
 	c.Fsync = wal.Policy{Mode: wal.Never} // the test does not measure the disk
 }
 
-// mallocsPer returns the allocations per call of fn on all goroutines, without ticks, snapshots and other background
-// work. Forced collections and queues that still grow can only add to the count, so it repeats a measurement that
-// exceeds allocsMax, a few times at most.
+// mallocsPer returns the average number of allocations per call of fn, counted over all goroutines. Background
+// activity, such as a garbage collection or a queue that is still growing, can inflate one measurement. So if the
+// average exceeds allocsMax, mallocsPer measures again, up to 8 times, and returns the lowest average.
 func mallocsPer(n int, fn func()) float64 {
 	calls := func() {
 		for range n {
@@ -39,13 +39,14 @@ func mallocsPer(n int, fn func()) float64 {
 	}
 	best := math.Inf(1)
 	for try := 0; try < 8 && best > allocsMax; try++ {
-		calls() // fills the pools
+		calls() // warm up the buffer pools before measuring
 		best = min(best, float64(testalloc.Count(calls))/float64(n))
 	}
 	return best
 }
 
-// allocsMax is low enough that one allocation per call fails a test.
+// allocsMax is the highest average number of allocations per call that a test accepts. It is below 1, so that code that
+// allocates on every call fails.
 const allocsMax = 0.5
 
 // TestProposeAllocs checks that the path from ProposeBlock to the reply does not allocate in steady state.

@@ -18,9 +18,9 @@ type applyKind uint8
 
 const (
 	applyChosen   applyKind = iota // execute a chosen slot
-	applyReads                     // answer queries once their read index is applied
+	applyReads                     // answer linearizable queries once the slot they wait for is applied
 	applyQuery                     // answer a query from the current state
-	applyLease                     // answer a lease read once its slot is applied
+	applyLease                     // answer a query under the leader's lease
 	applyRestore                   // replace the state with a snapshot
 	applyStatus                    // report the applier's status
 	applySnapshot                  // check whether a snapshot is due
@@ -29,7 +29,7 @@ const (
 // applyItem is one entry of an applier's mailbox.
 type applyItem struct {
 	kind     applyKind
-	chosen   paxos.Chosen // holds one reference to the frame
+	chosen   paxos.Chosen // the slot to execute; the item owns one reference to chosen.Frame
 	inflight *inflight    // the local clients waiting for the slot, or nil
 	reads    *readBatch
 	query    *query
@@ -53,12 +53,12 @@ type applier struct {
 
 	applied wire.Slot
 	ballot  wire.Ballot       // ballot at which the last applied slot was chosen
-	members paxos.Memberships // as of the applied slot
+	members paxos.Memberships // the value as of the last applied slot
 	alpha   int               // see paxos.Config.Alpha
 
-	clusterUUID clusterUUID // as of the applied slot
+	clusterUUID clusterUUID // the value as of the last applied slot
 	dead        bool        // a restore failed, so the state must not be used
-	epoch       wire.Ballot // epoch to put in the replies for the current slot
+	epoch       wire.Ballot // leader's ballot, reported in the replies for the slot being executed
 
 	run     applyRun
 	replies Replies
@@ -72,11 +72,11 @@ type applier struct {
 
 	panicAt int64 // nanotime of the last logged panic, or 0
 	status  statusRequests
-	calling atomic.Uint32 // the userCall in progress
+	calling atomic.Uint32 // which state machine method is running, as a userCall value
 }
 
-// applyRun collects a run: consecutive, not yet executed blocks of a batch that go to the state machine in one Apply
-// call.
+// applyRun collects the blocks of commands that will be passed to the state machine in one Apply call. Such a "run"
+// consists of consecutive blocks of one batch, none of which is a duplicate.
 type applyRun struct {
 	slot       wire.Slot
 	waiters    []Completion // one per block of the batch, or nil if no local client is waiting
@@ -95,7 +95,8 @@ type runBlock struct {
 func newApplier(g *Group, sm StateMachine) *applier {
 	a := &applier{
 		g: g, node: g.node, sm: sm, sessions: session.New(g.node.sessionLimits()), done: make(chan struct{}),
-		// The mailbox limits are unused: the loop calls PutUrgent and enforces Limits.ApplyBacklog itself.
+		// The mailbox's capacity of 1 has no effect, because items are added with PutUrgent, which ignores capacity.
+		// The group's event loop bounds the queue instead (Limits.ApplyBacklog).
 		box: batching.NewMailbox[applyItem](1, 1), portion: batching.NewPortion(slotResultBytes),
 	}
 	a.replies.keeper, a.replies.max = a, ResultsBytesMax
@@ -110,7 +111,8 @@ func (a *applier) put(it applyItem) {
 	}
 }
 
-// serve runs the applier. It returns after the loop has stopped and closed the applier's mailbox.
+// serve handles the items in the applier's mailbox. It returns after the group's event loop has stopped and closed that
+// mailbox.
 func (a *applier) serve() {
 	defer close(a.done)
 	for range a.box.Wait() {
@@ -187,7 +189,8 @@ func (a *applier) handle(it *applyItem) {
 		a.answerQuery(it.query, wire.Ballot(a.g.epoch.Load()))
 	case applyLease:
 		if it.query.many != nil {
-			// more queries may have joined the block, and they must see slots chosen in the meantime
+			// More queries may have been added to this block while it was queued. They must see every slot chosen
+			// before they arrived, so reload the slot to wait for.
 			it.query.seal()
 			it.query.from = max(it.query.from, wire.Slot(a.g.lease.from.Load()))
 		}
@@ -221,7 +224,7 @@ func (a *applier) slot(it *applyItem) {
 	c, size := &it.chosen, int64(it.chosen.Frame.Len())
 	a.g.applyBacklog.Sub(size)
 	if c.Slot <= a.applied {
-		// A snapshot restored since the slot was queued already covers it.
+		// A snapshot that includes this slot was restored while the slot was waiting in the queue.
 		c.Frame.Release()
 		if it.inflight != nil {
 			a.g.failInflight(it.inflight, wire.StatusUnknown)
@@ -306,8 +309,8 @@ func (a *applier) execute(slot wire.Slot, batch wire.Batch, waiters []Completion
 	a.g.count.blocks.Add(uint64(i))
 }
 
-// block adds block i of the batch to the current run, or answers it directly if it must not be executed. The last
-// argument is the block's byte offset in the payload.
+// block handles block i of the batch, which starts at byte offset at in the payload. A new block is queued in a.run for
+// the next Apply call. A duplicate or rejected block is answered without being executed.
 func (a *applier) block(i int, blk wire.Block, at int) {
 	id := blk.Session()
 	switch {
@@ -324,10 +327,10 @@ func (a *applier) block(i int, blk wire.Block, at int) {
 		a.join(i, blk, at)
 		return
 	}
-	// A run must be contiguous in the payload, so a skipped block ends it.
+	// One Apply call takes only adjacent blocks. This block is skipped, so execute the blocks queued before it now.
 	if len(a.run.blocks) > 0 {
 		a.flush()
-		// look again: the block may be a retry of one in the run that was just executed
+		// Check the block again, because it may be a retry of one of the blocks that were just executed.
 		v, kept, refused = a.sessions.Admit(blk, a.run.slot, i)
 	}
 	a.g.skips.add(a.run.slot, uint32(i))
@@ -361,7 +364,7 @@ func (a *applier) openOrClose(i int, blk wire.Block) {
 	a.complete(i)
 }
 
-// join appends a new block to the current run.
+// join adds a block to a.run, the blocks queued for the next Apply call.
 func (a *applier) join(i int, blk wire.Block, at int) {
 	r := &a.run
 	if len(r.blocks) == 0 {
@@ -372,7 +375,7 @@ func (a *applier) join(i int, blk wire.Block, at int) {
 	r.blocks = append(r.blocks, runBlock{blk.Session(), blk.First()})
 }
 
-// flush executes the run and answers its blocks.
+// flush passes the blocks queued in a.run to the state machine and replies to their clients.
 func (a *applier) flush() {
 	r := &a.run
 	if len(r.blocks) == 0 {

@@ -42,7 +42,7 @@ func (a *applier) answerQuery(q *query, epoch wire.Ballot) {
 	a.finish(q, epoch)
 }
 
-// finish completes a query with the answer that read stored in a.out.
+// finish completes a query with the answer in a.out. The caller must have called a.read first.
 func (a *applier) finish(q *query, epoch wire.Ballot) {
 	a.g.count.queries.Add(uint64(max(q.covered, 1)))
 	a.out.Epoch = epoch
@@ -80,7 +80,7 @@ func (a *applier) read(q *query) {
 func outcomeOf(body []byte, err error) (wire.Status, []byte) {
 	status := wire.StatusOK
 	if err != nil {
-		// Sprint survives an Error method that panics, e.g. on a nil pointer
+		// Use Sprint instead of err.Error(), because Sprint recovers if the Error method panics.
 		status, body = wire.StatusInvalid, []byte(fmt.Sprint(err))
 	}
 	if len(body) > wire.QueryBytesMax { // error texts can be too large as well, e.g. if they quote the query
@@ -93,7 +93,8 @@ const (
 	// readNanos limits the time spent on one block of queries, so that a thousand slow queries cannot hold up the work
 	// queued behind them. It is generous because a busy machine may deschedule the applier for a while.
 	readNanos = int64(50 * time.Millisecond)
-	// readChunk is the number of queries answered between two clock checks, and the number passed to one Foresee call.
+	// readChunk is the number of queries that the applier answers before it checks the time limit (readNanos) again. It
+	// is also the most queries passed to one Foreseer.Foresee call.
 	readChunk = 32
 )
 
@@ -168,7 +169,7 @@ func (a *applier) readSome(q *query, reqs [][]byte, foreseer Foreseer) {
 	}
 }
 
-// appendAnswer appends the answer to the next query of the block q.
+// appendAnswer appends body, or err if it is not nil, as the answer to the first unanswered query in q.
 func (a *applier) appendAnswer(q *query, body []byte, err error) {
 	status, text := outcomeOf(body, err)
 	if err != nil && q.many != nil {
@@ -242,9 +243,9 @@ func (a *applier) panicked(method string, v any) {
 		"stack", string(debug.Stack()))
 }
 
-// byLease answers a query from the current state, provided that the lease still holds after the state has been read.
-// Otherwise it falls back to a quorum read. One lease check covers a block of queries, because the check happens after
-// the last read and before the reply.
+// byLease answers q from the local state if the leader's lease is still valid after the state has been read. Otherwise
+// it resubmits q as a read that a quorum must confirm. If q holds several queries, one lease check after the last of
+// them is enough.
 func (a *applier) byLease(q *query) {
 	if a.expire(q) {
 		return

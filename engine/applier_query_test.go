@@ -95,7 +95,8 @@ func (c *rawClient) queries(g wire.GroupID, q wire.Queries, reqs ...string) (a w
 	}
 }
 
-// foreseeing adds a Foresee method to faulty that counts the queries and panics on "ahead".
+// foreseeing is a faulty state machine that also implements Foreseer. Its Foresee method counts the queries, and panics
+// if the first one is "ahead".
 type foreseeing struct {
 	*faulty
 	seen int
@@ -158,7 +159,7 @@ func TestSlowQueriesAreCutShort(t *testing.T) {
 	}
 }
 
-// counted is a CommandDone that compares a GoQuery answer with want.
+// counted is a CommandDone that sends an error on c.told if the query's answer differs from c.want, and nil otherwise.
 type counted struct {
 	want string
 	told chan error
@@ -248,8 +249,8 @@ type slotOf chan wire.Slot
 
 func (c slotOf) CommandDone(r *CommandResult) { c <- r.Slot }
 
-// TestGoQueryByLeaseJoins checks that a lease read that joins a waiting block sees the slots chosen after the block's
-// first query arrived.
+// TestGoQueryByLeaseJoins checks that batching does not make a lease read stale. A read that is added to an already
+// queued block of queries must see every slot chosen before that read was submitted.
 func TestGoQueryByLeaseJoins(t *testing.T) {
 	waits := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
@@ -294,8 +295,12 @@ func (m *unasked) Query([]byte, []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// TestBarrier checks that barriers never query the state machine, all complete even when they fill several blocks,
-// report a current slot, release their share of Limits.ClientBytes, and fail without a quorum.
+// TestBarrier checks these properties of Barrier and GoBarrier:
+//
+//   - They never call StateMachine.Query.
+//   - Every call completes, even if thousands are pending, and reports an up-to-date slot.
+//   - Completed calls no longer count against Limits.ClientBytes.
+//   - They fail without a quorum.
 func TestBarrier(t *testing.T) {
 	c := newCluster(t, 3, false, func(c *Config) {
 		c.NewStateMachine = func(wire.GroupID) StateMachine { return &unasked{t: t} }

@@ -2,11 +2,11 @@ package engine
 
 import "github.com/paxbench/paxbench/wire"
 
-// The results of a run are sent to the waiting clients, and sessions also keep them to answer retries. Both uses are
-// bounded, because the state machine controls the size of results. The commands are already in the log, so a replica
-// that ran out of memory here would do so again on every restart.
+// The results of an Apply call are sent to the waiting clients, and are also stored in the clients' sessions to answer
+// retries. The engine limits the memory for both, because a state machine may return results of any size. A replica
+// that ran out of memory here would do so again after every restart, when it replays the same commands.
 
-// remember stores the results of the run's block i in its session.
+// remember stores the results of block i of the current Apply call in the client's session, to answer retries.
 func (a *applier) remember(i int) {
 	rb := &a.run.blocks[i]
 	results, _ := a.replies.Block(i)
@@ -16,7 +16,8 @@ func (a *applier) remember(i int) {
 	a.sessions.Executed(rb.session, rb.first, results, a.replies.allEmpty(i))
 }
 
-// keep implements resultKeeper. Results of a session's block move to the session table and need not stay in Replies.
+// keep implements resultKeeper. If block i belongs to a session, keep moves its results to the session table and
+// returns false. Otherwise it returns true if a local client is waiting for the results.
 func (a *applier) keep(i int) bool {
 	if a.run.blocks[i].session != 0 {
 		a.remember(i)
@@ -25,9 +26,9 @@ func (a *applier) keep(i int) bool {
 	return a.run.waiters != nil
 }
 
-// fits implements resultKeeper. For a block in a session, the answer depends only on the block's own size. The
-// session's results are replicated state, so every replica must decide alike, whatever its waiting clients or its space
-// in Replies.
+// fits implements resultKeeper. If block i belongs to a session, the decision depends only on the size of that block's
+// results. The results stored in a session are replicated state, so the decision must not depend on anything local,
+// such as free buffer space.
 func (a *applier) fits(i int, size, total int) bool {
 	switch {
 	case a.run.blocks[i].session != 0:
@@ -38,7 +39,7 @@ func (a *applier) fits(i int, size, total int) bool {
 	return total <= a.replies.max
 }
 
-// answerBlock answers block i of the run.
+// answerBlock sends the results of block i of the current Apply call to the waiting client.
 func (a *applier) answerBlock(i int) {
 	r, rb := &a.run, &a.run.blocks[i]
 	results, count := a.replies.Block(i)
@@ -53,9 +54,9 @@ func (a *applier) answerBlock(i int) {
 	case m.gone:
 		a.recall(rb)
 	case single:
-		a.result.Results = results // each command checks separately whether its result was dropped
+		a.result.Results = results // a block of Group.Go commands; gathered.Complete detects dropped results
 	case m.cut || len(results) > wire.SessionReplyBytesMax:
-		// executed, but the results don't fit in a frame; a retry gets the same status
+		// The block was executed, but its results are too large to send. A retry also gets StatusUnknown.
 		a.result.Status = wire.StatusUnknown
 	default:
 		a.result.Results = results
@@ -63,8 +64,8 @@ func (a *applier) answerBlock(i int) {
 	a.complete(r.index + i)
 }
 
-// recall fills in the reply from the session table, for a block whose results have left Replies. The status is unknown
-// if the session no longer has them either.
+// recall fills in the reply for a block whose results were moved from the Replies buffer to the session table. If the
+// table no longer has the results, the reply's status is StatusUnknown.
 func (a *applier) recall(rb *runBlock) {
 	a.result.Status = wire.StatusUnknown
 	if b := a.sessions.Find(rb.session, rb.first); b != nil {
@@ -72,6 +73,6 @@ func (a *applier) recall(rb *runBlock) {
 	}
 }
 
-// slotResultBytes is the target for the total result size of the Group.Go commands in one slot. It is well below
-// ResultsBytesMax so that results are rarely dropped.
+// slotResultBytes is the total size of results that the engine aims for when it decides how many Group.Go commands to
+// put in one slot. It is well below ResultsBytesMax, the size at which results are dropped.
 const slotResultBytes = ResultsBytesMax / 3

@@ -14,9 +14,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestResultsKeptAreEqualInLittleMemory checks that the session table is the same whether or not results were evicted
-// from Replies early. The table is replicated state, so otherwise replicas with different memory limits would answer a
-// retry differently.
+// TestResultsKeptAreEqualInLittleMemory applies the same commands with and without a size limit on the Replies buffer,
+// and checks that the session tables end up equal. If they differed, two replicas could answer the same retry
+// differently.
 func TestResultsKeptAreEqualInLittleMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	small := func() *applier {
@@ -121,8 +121,8 @@ func withPages(size int) func(*Config) {
 	}
 }
 
-// TestLargeResultsArrive checks that slots of Group.Go commands are kept small enough for all large results to arrive,
-// starting with the very first slot.
+// TestLargeResultsArrive checks that no result is dropped when many Group.Go commands return large results. The engine
+// must put few enough commands in each slot, including the first, to stay within ResultsBytesMax.
 func TestLargeResultsArrive(t *testing.T) {
 	testcluster.Long(t)
 	const count, size = 1000, 256 << 10 // 250 MiB

@@ -16,7 +16,7 @@ import (
 func (a *applier) snapshot() {
 	if a.node.snapshotting.Inc() > snapshotsAtOnce {
 		a.node.snapshotting.Dec()
-		return // retried after the next slot, or by the monitor
+		return // the snapshot is attempted again after the next slot, or by Group.retrySnapshot
 	}
 	j := a.g.snapshots.Begin()
 	if j == nil {
@@ -94,7 +94,8 @@ func (a *applier) restore(f *snapshot.File) error {
 	if err != nil {
 		return fmt.Errorf("engine: the state machine failed to restore %s: %w", f.Path, err)
 	}
-	// The file is verified when its end is read, and the state machine may have stopped reading earlier.
+	// Read the rest of the file, in case the state machine did not. The checksum is verified only at the end of the
+	// file.
 	if _, err := io.Copy(io.Discard, src); err != nil {
 		return err
 	}
@@ -104,7 +105,8 @@ func (a *applier) restore(f *snapshot.File) error {
 		a.applyUUID(uuid, false)
 	}
 	a.g.snapshots.Restored(a.applied, f.Size)
-	// loop.notices depends on the order of these stores.
+	// Keep the stores in this order: g.restored, g.installed, then g.applied (in a.published). The event loop loads
+	// them in the reverse order; see loop.notices.
 	a.g.restored.Store(&restored{a.applied, members})
 	a.g.installed.Store(uint64(a.applied))
 	a.published()

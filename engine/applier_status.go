@@ -21,7 +21,7 @@ type applyState struct {
 
 // statusRequests holds the pending requests for the applier's state.
 type statusRequests struct {
-	urgent   atomic.Bool // answer the requests before the next mailbox item
+	urgent   atomic.Bool // if set, the applier answers the requests before handling its next item
 	mu       sync.Mutex
 	requests []*statusRequest
 }
@@ -38,7 +38,8 @@ func (s *statusRequests) add(q *statusRequest) {
 	s.requests = append(s.requests, q)
 }
 
-// expedite makes the applier answer q before its next mailbox item, unless q has already been answered.
+// expedite makes the applier answer q as soon as it finishes its current mailbox item. It does nothing if q has already
+// been answered.
 func (s *statusRequests) expedite(q *statusRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

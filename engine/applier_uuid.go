@@ -13,10 +13,11 @@ type clusterUUID struct {
 	confirmed bool   // the UUID is confirmed: every member has stored it
 }
 
-// session returns the ID of the session opened by block i of slot s. Once the cluster UUID is confirmed, it is mixed
-// into the ID. A client left over from an earlier cluster then cannot collide with a session of this cluster.
+// session returns the ID of the session opened by block i of slot s. Once every member has stored the cluster UUID
+// (f.confirmed), the UUID is XORed into the ID. A client of an earlier cluster then cannot mistake one of this
+// cluster's sessions for its own.
 //
-// The UUID is not mixed in before it is confirmed, because members that run older builds must compute the same IDs.
+// Until then, some members may run older builds that have no UUID, and all members must compute the same IDs.
 func (f clusterUUID) session(s wire.Slot, i int) wire.SessionID {
 	id := wire.NewSessionID(s, i)
 	if f.confirmed && !plant.Is(plant.SessionsAlike) {
@@ -25,9 +26,9 @@ func (f clusterUUID) session(s wire.Slot, i int) wire.SessionID {
 	return max(id, 1)
 }
 
-// applyUUID applies a cluster UUID read from the log or a snapshot. The first UUID stays in effect, unless it is
-// unconfirmed and f is confirmed: every member has stored f in that case. If newCluster is set, f always takes effect,
-// the log continues as a new cluster, and all sessions of the old cluster end.
+// applyUUID applies the cluster UUID f, which was read from the log or a snapshot. Normally the first UUID applied
+// stays in effect, except that a confirmed UUID replaces an unconfirmed one. If newCluster is set, the data is being
+// recovered as a new cluster: f always takes effect, and all sessions of the old cluster end.
 func (a *applier) applyUUID(f clusterUUID, newCluster bool) {
 	switch {
 	case newCluster:

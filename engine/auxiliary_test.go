@@ -19,7 +19,7 @@ func TestAuxiliary(t *testing.T) {
 	}
 	aux := c.Nodes[3].Group(1)
 	eventually(t, "all main nodes are up and the auxiliary node has trimmed its votes", func() bool {
-		c.propose("a") // a new slot lets the auxiliary node discard its votes from startup
+		c.propose("a") // the auxiliary node discards the votes it cast at startup only after another slot is chosen
 		st := aux.Status()
 		return st.Trimmed >= 20 && st.LogBytes == 0 && !c.leader().Group(1).Status().Engaged
 	})
@@ -41,7 +41,7 @@ func TestAuxiliary(t *testing.T) {
 	switch { // on a busy machine, the leader may briefly consider a main node dead
 	case engaged() != asked:
 		t.Logf("%d records, but the auxiliary node was asked to vote", wrote)
-	case wrote > 5: // allow for late trim records
+	case wrote > 5: // tolerate a few records left over from trimming the log
 		t.Errorf("%d records for 100 commands, although the auxiliary node was not asked to vote", wrote)
 	}
 	if _, err := aux.QueryStale(context.Background(), []byte("a")); !errors.Is(err, ErrNotLeader) {
@@ -55,13 +55,13 @@ func TestAuxiliary(t *testing.T) {
 			t.Errorf("a subscription: %v", err)
 		}
 	}
-	for _, gone := range []wire.NodeID{1, 2} { // one of these is the leader
+	for _, gone := range []wire.NodeID{1, 2} { // stop each main node in turn, so that the leader is stopped too
 		c.Stop(gone)
 		if got := c.propose("c"); got == "" {
 			t.Errorf("without node %d nothing is done", gone)
 		}
 		c.Stop(3)
-		c.Start(3) // its votes must survive the restart
+		c.Start(3) // the auxiliary node's votes must survive this restart
 		aux = c.Nodes[3].Group(1)
 		c.propose("d")
 		c.Start(gone)

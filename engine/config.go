@@ -346,14 +346,15 @@ func (c *Config) wal() wal.Config {
 	return wal.Config{
 		Dir: c.walDir(), Cluster: c.Cluster, Node: c.Node, Members: c.nodes(), Bootstrap: c.Bootstrap,
 		Protocol: c.protocol(), SegmentBytes: c.SegmentBytes, Policy: c.Fsync, FS: c.FS,
-		// Node.openAs also sets Heals, which checks that the node can recover from its peers.
+		// The Heals field is left for Node.openAs to set, because it depends on the contents of the data directory.
 		SuspectTorn: c.Fsync.Mode == wal.Always && !c.AcceptTornTail,
 		HoldMax:     c.holdMax(),
 	}
 }
 
-// holdMax returns the most full log segments that the node should have if all groups are equally busy. If there are
-// more, groups with few writes are preventing old segments from being deleted.
+// holdMax returns how many full log segments the node needs at most if all groups are equally busy. A higher count
+// means that a rarely written group is preventing old segments from being deleted. It returns 0 if there is only one
+// group.
 func (c *Config) holdMax() int {
 	if c.Groups == 1 {
 		return 0
@@ -370,11 +371,11 @@ func (c *Config) changeable() bool {
 // auxiliary reports whether this node is an acceptor only.
 func (c *Config) auxiliary() bool { return slices.Contains(c.Auxiliary, c.Node) }
 
-// protocolJoined appears in the protocol string of a node that was not an initial member.
+// protocolJoined is the word that Config.protocol includes for a node that joined the cluster after bootstrap.
 const protocolJoined = "joined"
 
-// protocol returns the protocol string, which encodes the settings that must never change for a data directory. It is
-// empty for multi mode with majority quorums.
+// protocol returns a string that lists the settings that must never change for a data directory, such as the mode and
+// the quorum sizes. The log stores the string and compares it at every start. It is empty for the default settings.
 func (c *Config) protocol() string {
 	words := []string{c.Mode.String()}
 	if c.Quorums != (paxos.Quorums{}) {
@@ -395,11 +396,11 @@ func (c *Config) protocol() string {
 	return strings.Join(words, " ")
 }
 
-// protocolGroups precedes the number of groups in the protocol string. It appears only with GroupsFixed and more than
-// one group.
+// protocolGroups is the prefix of the word "groups=N" in the result of Config.protocol. That word is present only if
+// GroupsFixed is set and there is more than one group.
 const protocolGroups = "groups="
 
-// groupsOf returns the number of groups recorded in a protocol string.
+// groupsOf returns the number of groups recorded in a string from Config.protocol, or 1 if none is recorded.
 func groupsOf(protocol string) int {
 	for _, w := range strings.Fields(protocol) {
 		if n, ok := strings.CutPrefix(w, protocolGroups); ok {
@@ -422,8 +423,8 @@ func (c *Config) tcp() transport.Config {
 
 // filesKept returns how many file descriptors to reserve for the files that the log and snapshots open temporarily.
 func (c *Config) filesKept() int {
-	const log = 8 // the next segment, a spare being created, their directory, and the recovery marker
+	const log = 8 // descriptors for the log: next segment, spare segment, directory, recovery marker file
 	groups := min(c.Groups, snapshotsAtOnce)
-	// per group: one snapshot being written, one received, one sent to each peer
+	// Each group may be writing one snapshot, receiving one, and sending one to every peer.
 	return log + groups*(2+len(c.Members)-1)
 }

@@ -24,8 +24,8 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 	c.propose("before")
 	leader := c.leader()
 	id := leader.c.Node
-	// The two followers may have chosen "before" already. Wait for the leader's own sync, so that the failure hits the
-	// next command.
+	// The followers' votes alone may have committed the command "before". Wait until the leader has synced it too, so
+	// that the injected fsync failure hits the next command.
 	eventually(t, "the leader's own vote is durable", func() bool { return leader.Group(1).syncBacklog.Load() == 0 })
 	var failures atomic.Int32
 	disks[id].SetHook(func(op vfs.Op) error {
@@ -152,7 +152,8 @@ func TestFullDisk(t *testing.T) {
 		c.propose("before")
 		old := c.leader()
 		disks[old.c.Node].SetHook(full)
-		// The two followers still form a quorum, so the old leader stays until its disk stall timeout expires.
+		// The two followers can commit writes without the leader's vote. The old leader therefore keeps leading until
+		// it has waited too long for its disk and steps down.
 		eventually(t, "another leader", func() bool {
 			c.propose("during")
 			return c.leader() != old

@@ -34,39 +34,42 @@ type Group struct {
 	count  counters
 	stages stages
 
-	// Each of the following fields has a single writer, named in parentheses. Other goroutines only read them.
-	leader          atomic.Uint32  // ID of the node that clients are redirected to, or 0 (loop)
-	alone           atomic.Bool    // this node leads but cannot reach a majority (loop)
-	epoch           aligned.Uint64 // highest ballot known to have had a leader (loop)
-	durable         aligned.Uint64 // number of the replica's last durable record (syncer)
-	installed       aligned.Uint64 // slot of the last restored snapshot, stored before applied (applier)
-	applied         aligned.Uint64 // last applied slot (applier)
-	commands        aligned.Uint64 // commands executed up to the applied slot (applier)
-	sessions        aligned.Int64  // open sessions (applier)
-	portion         aligned.Int64  // how many Group.Go commands to put in a slot; see slotResultBytes (applier)
-	logBytes        aligned.Int64  // size of the untrimmed log (loop, every tick)
-	nudged          atomic.Bool    // a nudge is in the mailbox
-	tickDue         atomic.Bool    // the loop owes the core a tick (monitor)
-	awaitsPreferred atomic.Bool    // this quiescent leader is waiting to transfer to the preferred leader (loop)
-	wantApplied     atomic.Bool    // the loop wants a nudge when the applier makes progress
-	window          aligned.Int64  // see SetWindow
-	windowNow       aligned.Int64  // current limit on slots in flight (loop, every tick)
-	snapAsked       atomic.Bool    // an applySnapshot item is in the applier's mailbox
-	uuidConfirmed   atomic.Bool    // the log records that every member has the cluster UUID (applier)
-	recovering      atomic.Bool    // the replica may have lost votes; counted in Node.recoveringGroups
-	lossReports     aligned.Uint64 // reports of lost votes, counted before the loop sees them (Node.startRecovery)
+	// Most of the following fields are written by only one goroutine. The comment on each field names that goroutine in
+	// parentheses: the group's event loop, its applier, or the node's syncer or monitor.
+	leader    atomic.Uint32  // ID of the node that clients are redirected to, or 0 (loop)
+	alone     atomic.Bool    // this node leads but cannot reach a majority (loop)
+	epoch     aligned.Uint64 // highest ballot known to have won an election (written by the loop)
+	durable   aligned.Uint64 // sequence number of the last log record synced to disk (written by the syncer)
+	installed aligned.Uint64 // slot of the last restored snapshot (written by the applier, before g.applied)
+	applied   aligned.Uint64 // last applied slot (applier)
+	commands  aligned.Uint64 // commands executed up to the applied slot (applier)
+	sessions  aligned.Int64  // open sessions (applier)
+	portion   aligned.Int64  // number of Group.Go commands to put in one slot (written by the applier)
+	logBytes  aligned.Int64  // size of the untrimmed log (loop, every tick)
+	nudged    atomic.Bool    // a wakeup event (eventNudge) is already in the mailbox
+	tickDue   atomic.Bool    // the loop must advance the Paxos core by one tick (set by the monitor)
+	// this idle leader plans to transfer leadership to the preferred node (written by the loop)
+	awaitsPreferred atomic.Bool
+	wantApplied     atomic.Bool   // the applier must wake the loop after it applies more slots
+	window          aligned.Int64 // see SetWindow
+	windowNow       aligned.Int64 // current limit on slots in flight (loop, every tick)
+	snapAsked       atomic.Bool   // an applySnapshot item is in the applier's mailbox
+	// the log records that every member has stored the cluster UUID (written by the applier)
+	uuidConfirmed atomic.Bool
+	recovering    atomic.Bool    // the replica may have lost votes; counted in Node.recoveringGroups
+	lossReports   aligned.Uint64 // number of times Node.startRecovery has reported that votes may be lost
 
-	logFull atomic.Bool // nothing can be chosen until a snapshot frees log space (loop, every tick)
+	logFull atomic.Bool // the log is at its size limit until a snapshot succeeds (written by the loop)
 
 	members  atomic.Pointer[publishedMembers] // written by the loop
-	restored atomic.Pointer[restored]         // written by the applier, before installed
+	restored atomic.Pointer[restored]         // the last restored snapshot; the applier stores it before g.installed
 
 	lease        leaseState
 	clientBytes  aligned.Int64 // see Limits
 	syncBacklog  aligned.Int64 // see Limits
 	applyBacklog aligned.Int64 // see Limits
 
-	voted bool // identity.Registry.Voted has been called; owned by the loop
+	voted bool // the node's identity already records that it has voted; used only by the loop
 
 	statusMu sync.Mutex
 	status   paxos.Status // the core's status at the last tick or state transition
@@ -114,7 +117,8 @@ func (g *Group) ID() wire.GroupID { return g.id }
 // 0, the window adapts to the network and disk latency. That is the initial setting unless Config.FixedWindow is set.
 func (g *Group) SetWindow(n int) { g.window.Store(int64(max(0, min(n, g.node.c.Window)))) }
 
-// nudge wakes the loop so that it rereads the group's atomics. Pending nudges are coalesced.
+// nudge wakes the group's event loop, so that it rereads the atomic fields that other goroutines write. Several calls
+// may result in a single wakeup.
 func (g *Group) nudge() {
 	if !g.nudged.Swap(true) {
 		g.mailbox.PutUrgent(event{kind: eventNudge})
@@ -142,8 +146,8 @@ func (g *Group) publish(st paxos.Status) {
 	}
 	g.leader.Store(uint32(leader))
 	g.alone.Store(st.Alone)
-	// Record in the node's identity that it has voted. For a joining node, a promise counts as a vote, because such a
-	// node can become a member with only a promise on its disk.
+	// Record in the node's identity file that the node has voted. A node that joined the cluster later also records
+	// this after a promise, because it can become a member before it has accepted any value.
 	if reg := g.node.registry.Load(); reg != nil && !g.voted && (st.Voted || g.node.c.Join && st.Promised != 0) {
 		g.voted = true
 		reg.Voted()

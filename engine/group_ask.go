@@ -16,12 +16,12 @@ type queryBlock struct {
 	dones        []CommandDone
 	causes       []cause
 	bytes        int64 // amount charged against Limits.ClientBytes
-	credit       int64 // part of bytes charged in advance, so that small queries share one atomic add
+	credit       int64 // bytes already charged but not yet used; saves an atomic add for each small query
 	result       CommandResult
 }
 
-// cause is the state machine's error for one query of a block. It is kept separately because the encoded answer holds
-// only the error text.
+// cause records the error that the state machine returned for the query at index at of a block. The encoded answer
+// holds only the error's text, but local callers need the error value for errors.Is.
 type cause struct {
 	at  int
 	err error
@@ -97,8 +97,8 @@ func (g *Group) join(a *queryBatcher, req []byte, mode wire.QueryMode, done Comm
 	return nil
 }
 
-// seal closes the block to further queries. It must be called before the block's read index is taken, or a later query
-// could read stale state.
+// seal prevents further queries from being added to q's block. Call it before determining the slot that the block must
+// wait for (the read index). A query added after that point could miss a recent write.
 func (q *query) seal() {
 	if q.many == nil {
 		return

@@ -18,8 +18,9 @@ type CommandResult struct {
 	Result []byte      // the state machine's result
 	Slot   wire.Slot   // the slot in which the command was chosen
 	Epoch  wire.Ballot // the ballot of the leader that replied; see wire.Reply
-	// Index numbers the results that are delivered back to back, starting at 0. A caller that measures latency needs to
-	// read the clock only when Index is 0.
+	// Index is this result's position, starting at 0, within a series of results that the engine delivers without a
+	// pause. A caller that measures latency can read the clock once, when Index is 0, and reuse that time for the
+	// series.
 	Index int
 }
 
@@ -29,9 +30,11 @@ type CommandDone interface {
 	CommandDone(r *CommandResult)
 }
 
-// Limits of a gathered block. gatherBytes includes the block header. A larger command gets a block to itself.
+// These constants limit the blocks into which Group.Go packs commands. gatherBytes includes the block header. A command
+// larger than gatherBytes gets a block to itself.
 const (
-	gatherBytes    = 64<<10 - 2*wire.BlockHeaderSize // leaves space for the last length prefix in a 64 KiB buffer
+	// the margin lets a full block, with its last length prefix, fit in 64 KiB
+	gatherBytes    = 64<<10 - 2*wire.BlockHeaderSize
 	gatherCommands = 4096
 	// gatherCost is the per-command overhead charged to clientBytes on top of the command's length.
 	gatherCost = 32
@@ -68,7 +71,7 @@ type gatherer struct {
 	mu     sync.Mutex
 	blocks []*gathered // waiting blocks; all but the last are full
 	count  int         // number of commands in blocks
-	cost   int64       // amount charged to clientBytes for blocks
+	cost   int64       // total that the waiting commands count against Limits.ClientBytes
 	closed bool
 }
 
@@ -93,7 +96,8 @@ func (g *Group) Go(cmd []byte, done CommandDone) error {
 		return ErrClosed
 	}
 	if first {
-		g.mailbox.PutUrgent(event{kind: eventGathered}) // if this fails, the loop's shutdown fails the command
+		// this fails only during shutdown, and loop.shutdown then calls done
+		g.mailbox.PutUrgent(event{kind: eventGathered})
 	}
 	return nil
 }

@@ -44,8 +44,10 @@ func (s *leaseState) publish(l paxos.Lease) {
 }
 
 // current returns the lease's ballot and the slot that must be applied before a query is answered. ok is false if there
-// is no lease. If that slot is already applied, current skips the expiry check and leaves it to applier.byLease,
-// because reading the clock costs more than the query.
+// is no lease.
+//
+// Reading the clock costs more than a typical query. So if the slot is already applied, current does not check whether
+// the lease has expired. applier.byLease always makes that check before it answers.
 func (s *leaseState) current(n *Node, applied wire.Slot) (b wire.Ballot, from wire.Slot, ok bool) {
 	b = wire.Ballot(s.ballot.Load())
 	from = wire.Slot(s.from.Load())

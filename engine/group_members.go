@@ -11,8 +11,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The Paxos core decides which members vote in which slots (see engine/paxos and docs/protocol.md). The engine adds
-// what surrounds a membership change: addresses, configurations in snapshots, and the callers waiting for the outcome.
+// The Paxos core decides which members vote in which slots (see engine/paxos and docs/protocol.md). The engine handles
+// the rest of a membership change: it tracks the members' addresses, stores the membership in snapshots, and reports
+// the outcome to the caller.
 
 // ErrMembers is returned when a membership change was rejected or abandoned and will never take effect. The error is a
 // *MembersError, which gives the reason.

@@ -48,7 +48,8 @@ func (c *cluster) join(id wire.NodeID, ch paxos.Change) error {
 }
 
 // change retries a membership change on the current leader until it succeeds or is rejected. If a leader steps down
-// mid-change, the outcome is unknown and the next leader may reject the retry as already done. That counts as success.
+// during the change, the next leader may reject the retry because the first attempt took effect. The function returns
+// nil in that case.
 func (c *cluster) change(ch paxos.Change) (err error) {
 	c.T.Helper()
 	maybe := false
@@ -254,7 +255,7 @@ func TestChangeRefused(t *testing.T) {
 	if err := c.followers(leader)[0].Group(1).ChangeMembers(ctx, paxos.Change{Remove: 2}); !errors.As(err, &no) {
 		t.Errorf("asked of a follower: %v", err)
 	}
-	// No node listens at this address, so the leader must abandon the change and report that as definite.
+	// No node listens at this address. The leader must give up and return ErrMembers, not ErrUnknown.
 	short, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	if err := c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: "127.0.0.1:1"}}); !errors.Is(err, ErrMembers) || short.Err() != nil {
@@ -310,7 +311,7 @@ func TestSnapshotVersions(t *testing.T) {
 	h := paxos.Memberships{{From: 1, Last: 1, Members: []wire.Member{{Node: 1, Addr: "a:1"}}}}
 	now := appendMembers(nil, h, clusterUUID{})
 	for v, between := range map[byte][]byte{now[4]: now[4:], 5: append([]byte{5, 0, 0, 0}, now[4:]...)} {
-		// a section without a version field, and one with the next version
+		// The two inputs are a section that lacks the version field and a section with the future version 5.
 		if _, _, err := readMembers(bytes.NewReader(between)); !errors.Is(err, errSnapshotVersion) {
 			t.Errorf("first word %d: %v", v, err)
 		}

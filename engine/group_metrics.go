@@ -55,8 +55,8 @@ func (g *Group) metrics(reset bool) Metrics {
 	return m
 }
 
-// metricsOfAll is like metrics, but sums the counters over all groups of the node. The histograms are still g's,
-// because merging thousands of them would be slow.
+// metricsOfAll returns metrics whose counters are summed over all groups of the node. The histograms cover only group
+// g, because merging the histograms of thousands of groups would be slow.
 func (g *Group) metricsOfAll(reset bool) Metrics {
 	m := g.counts()
 	for _, o := range g.node.groups {

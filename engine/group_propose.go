@@ -93,7 +93,7 @@ func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 		return p.result, p.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
-	case <-g.node.stopped: // p has been completed by now, unless the state machine hangs
+	case <-g.node.stopped: // shutdown has completed p, unless the state machine is hung
 		select {
 		case <-p.done:
 			return p.result, p.err

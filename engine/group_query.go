@@ -7,12 +7,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// query is a pending read-only request, or a block of such requests. Exactly one of finish and fail is called on it.
+// query is a pending read-only request, or a block of such requests. Every query is completed exactly once, by either
+// query.finish or query.fail.
 type query struct {
-	frame   *wire.Buffer // one reference to the buffer behind req, or nil if the query owns req
+	frame   *wire.Buffer // buffer that req points into, released when the query ends; nil if req is a copy
 	req     []byte
 	count   int // number of queries encoded in req (wire.Questions), or 0 for a single query
-	covered int // number of leading queries that the answer covers
+	covered int // number of queries answered so far, counted from the start of req
 	to      answerer
 	until   int64       // deadline in nanotime, or 0 for none
 	many    *queryBlock // the enclosing block of GoQuery calls, or nil
@@ -64,7 +65,7 @@ func (q *query) finish(g *Group, a *wire.Answer) {
 		addr = g.addr(a.Leader)
 	}
 	f := q.frame
-	q.to.answered(a, addr) // may reuse q
+	q.to.answered(a, addr) // q may be recycled during this call, so don't use it afterwards
 	f.Release()
 }
 
@@ -72,7 +73,7 @@ func (q *query) fail(g *Group, s wire.Status) {
 	q.finish(g, &wire.Answer{Status: s})
 }
 
-// readBatch holds the queries that share a read index.
+// readBatch holds queries that wait for the same slot to be applied (their read index).
 type readBatch struct {
 	queries []*query
 	slot    wire.Slot   // the read index, which must be applied before answering

@@ -64,8 +64,8 @@ func (h snapshotHost) Restore(f *snapshot.File) error {
 	return err
 }
 
-// vacate requests a snapshot that replaces the group's entire log. It returns false if an earlier snapshot request is
-// still queued.
+// vacate asks the applier to take a snapshot and then discard the group's entire log, so that old log segments can be
+// deleted. It returns false if an earlier snapshot request is still queued.
 func (g *Group) vacate() bool {
 	if g.snapAsked.Swap(true) {
 		return false

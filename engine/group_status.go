@@ -60,9 +60,11 @@ type Status struct {
 	HealQuorum  int    `json:"heal_quorum,omitempty"`
 	Incarnation uint32 `json:"incarnation,omitempty"`
 
-	// SnapshotError is the error of the last snapshot, or empty if it succeeded. Failed snapshots are retried, and the
-	// log grows in the meantime. LogFull is set when the log has reached its size limit or, on a leader, when too many
-	// followers' logs have. No command is then accepted until a snapshot succeeds.
+	// SnapshotError is the error from the last attempt to write a snapshot, or empty if that attempt succeeded. Failed
+	// snapshots are retried, and the log grows in the meantime.
+	//
+	// LogFull is set when the log has reached its size limit. A leader also sets it when too many followers have full
+	// logs. No command is then accepted until a snapshot succeeds.
 	SnapshotError string `json:"snapshot_error,omitempty"`
 	LogFull       bool   `json:"log_full,omitempty"`
 
@@ -70,15 +72,15 @@ type Status struct {
 	// while Busy is set.
 	Busy string `json:"busy,omitempty"`
 
-	// Heard is the end of the longest chosen prefix that this replica knows of, including from other nodes. Heard minus
-	// Applied is the replica's lag.
+	// Heard is the highest slot up to which the log is known to be chosen, on this node or on any node that it has
+	// heard from. Heard minus Applied is the replica's lag.
 	Heard wire.Slot `json:"heard,omitempty"`
 
 	// LastID is the highest ID that any member has ever had. A new node needs a higher one.
 	LastID wire.NodeID `json:"last_id,omitempty"`
 
 	// FixedMembers reports whether the cluster's settings rule out membership changes. Needed is the number of voters
-	// required to both elect a leader and choose a value.
+	// that must be up for the group to elect a leader and commit writes.
 	FixedMembers bool `json:"fixed_members,omitempty"`
 	Needed       int  `json:"needed,omitempty"`
 
@@ -121,7 +123,7 @@ func (g *Group) readStatus(fn func(Status)) {
 	}
 	a.status.add(q)
 	a.put(applyItem{kind: applyStatus, status: q})
-	q.timer.Reset(statusTimeout / 2) // arm the timer last, so that its callback can find the request
+	q.timer.Reset(statusTimeout / 2) // start the timer only now, because its callback expects q to be registered
 }
 
 // statusNow builds the group's status without blocking. The applyState is nil if the applier's state is not available.

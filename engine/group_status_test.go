@@ -11,7 +11,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// gated makes every Apply call wait for a token. Closing the channel unblocks all calls.
+// gated returns a Config option that makes every Apply call wait for a value from tokens. Closing the channel unblocks
+// all calls.
 func gated(tokens chan struct{}) func(*Config) {
 	return func(c *Config) {
 		c.NewStateMachine = func(id wire.GroupID) StateMachine {
@@ -22,7 +23,8 @@ func gated(tokens chan struct{}) func(*Config) {
 	}
 }
 
-// behind gets count slots chosen while the state machine is blocked waiting for tokens.
+// behind builds a backlog of count slots that are chosen but not applied, because the state machine is waiting to
+// receive from tokens. It returns the leader's group.
 func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	tokens <- struct{}{}
 	c.propose("first")
@@ -116,7 +118,7 @@ func TestCloseDropsWhatIsFarBehind(t *testing.T) {
 	closed := make(chan error)
 	go func() { closed <- n.Close() }()
 	<-n.stopping
-	n.dropQueued.Store(true) // as if a fifth of the close timeout had passed
+	n.dropQueued.Store(true) // Close would set this flag itself after a fifth of closeTimeout
 	tokens <- struct{}{}
 	if err := <-closed; err != nil {
 		t.Error(err)

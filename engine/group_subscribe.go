@@ -140,14 +140,14 @@ func (f *feed) deliverOne(c paxos.Chosen, yield func(*Delivery, error) bool) boo
 // feed is a subscriber's request for slots, starting at feed.next.
 type feed struct {
 	next  wire.Slot
-	state atomic.Uint32 // decides the race between the loop serving and the subscriber cancelling
+	state atomic.Uint32 // feedWaits, until the loop serves the request or the subscriber cancels it
 	held  []paxos.Chosen
 	err   error
 	done  chan struct{} // closed when held and err are set
 	then  func()        // if set, the loop calls it instead of closing done
 
-	// skipped is a copy of the skipTable entries for held. The table itself may be trimmed before a slow subscriber
-	// reads the slots.
+	// skipped lists, for each slot in f.held, the blocks that were not executed. It is a copy, because the group's
+	// skipTable may be trimmed before a slow subscriber reads the slots.
 	skipped map[wire.Slot][]uint32
 }
 
@@ -166,8 +166,8 @@ const (
 	feedAbandoned
 )
 
-// heldFrom waits until the given slot is applied, and returns a feed with that slot and possibly later ones. The caller
-// must release the frames in feed.held.
+// heldFrom waits until slot next is applied. It returns a feed whose held field contains that slot and possibly later
+// ones. The caller must release the frames of those slots.
 func (g *Group) heldFrom(ctx context.Context, next wire.Slot) (*feed, error) {
 	f := &feed{next: next, done: make(chan struct{})}
 	if !g.mailbox.PutUrgent(event{kind: eventFeed, feed: f}) {

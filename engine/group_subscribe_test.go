@@ -215,8 +215,9 @@ func TestSubscribersThatGiveUp(t *testing.T) {
 	wg.Wait()
 }
 
-// TestSlotsOfAnInstalledSnapshotAreNotDelivered checks that slots covered by an installed snapshot count as trimmed
-// even if the core still has them. The replica has not executed them, so it cannot filter their duplicates.
+// TestSlotsOfAnInstalledSnapshotAreNotDelivered checks that a subscriber gets a *TrimmedError for slots covered by a
+// snapshot from a peer, even if those slots are still in memory. The replica never executed the slots, so it does not
+// know which of their commands are duplicates.
 func TestSlotsOfAnInstalledSnapshotAreNotDelivered(t *testing.T) {
 	testcluster.Long(t)
 	d := soleDriver(t)
@@ -250,7 +251,7 @@ func TestSlotsOfAnInstalledSnapshotAreNotDelivered(t *testing.T) {
 	propose(id, 1, "once")
 	s := g.g.applier.applied
 	propose(id, 2, "last")
-	// Pretend that the applier restored a snapshot at s after the core had already learned later slots.
+	// Pretend that the applier restored a snapshot at slot s while the Paxos core already had later slots.
 	g.g.restored.Store(&restored{slot: s})
 	g.g.installed.Store(uint64(s))
 	run()

@@ -13,7 +13,8 @@ import (
 // TestTransfer checks that leadership moves to the requested node under load, and that no in-flight command fails with
 // ErrUnknown.
 func TestTransfer(t *testing.T) {
-	// The load keeps every core busy. A short timeout would then start elections, which do leave outcomes unknown.
+	// Use a long election timeout, because the load keeps every CPU busy. A spurious election would make in-flight
+	// commands fail with ErrUnknown, which fails the test.
 	c := newCluster(t, 3, true, func(c *Config) { c.ElectionTicks = 250 })
 	c.propose("first")
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

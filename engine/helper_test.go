@@ -134,14 +134,14 @@ func (c *cluster) boot(s testcluster.NodeConfig) (*Node, error) {
 	if c.config != nil {
 		c.config(&cfg)
 	}
-	if cfg.FS == nil { // a slow real disk on a busy machine must not make the leader step down
+	if cfg.FS == nil { // on a real disk, tolerate slow syncs so that the leader does not step down
 		cfg.stallTicks = 1000
 	}
 	return Open(cfg)
 }
 
-// trimmed waits until every running node has trimmed slot at, so that any leader must send a snapshot to a peer that
-// needs it.
+// trimmed waits until every running node has trimmed its log past the given slot. A peer that needs that slot can then
+// catch up only from a snapshot.
 func (c *cluster) trimmed(at wire.Slot) {
 	c.T.Helper()
 	eventually(c.T, "the logs are trimmed", func() bool {

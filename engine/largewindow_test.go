@@ -8,9 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestLeaderLossWithWindowOfLargeBatches checks that a new leader is elected after the old one stops with a full window
-// of 1 MiB batches. The promise that reports those batches is larger than the queues between nodes, and must still get
-// through.
+// TestLeaderLossWithWindowOfLargeBatches stops the leader while it has the maximum number of 1 MiB batches in flight,
+// and checks that a new leader is elected. A follower's promise to the candidate contains all those batches, so it is
+// larger than the send queue. It must be delivered nevertheless.
 func TestLeaderLossWithWindowOfLargeBatches(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, true, func(c *Config) {
@@ -21,7 +21,8 @@ func TestLeaderLossWithWindowOfLargeBatches(t *testing.T) {
 	l := c.leader()
 	g := l.Group(1)
 	big := string(make([]byte, 1<<20-100))
-	slots := make(chan struct{}, 44) // more than the window, but less than QueueBytes allows
+	// limits pending blocks: enough to fill Config.Window, too few to exceed QueueBytes
+	slots := make(chan struct{}, 44)
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -54,7 +55,8 @@ func TestLeaderLossWithWindowOfLargeBatches(t *testing.T) {
 	})
 }
 
-// windowFull reports whether some follower holds votes for most of a window that it does not know to be chosen.
+// windowFull reports whether some follower has accepted at least 30 slots that it does not yet know to be chosen. The
+// default limit on slots in flight is 32.
 func windowFull(c *cluster, leader *Node) bool {
 	for id, n := range c.Nodes {
 		if s := n.Group(1).Status(); id != leader.c.Node && s.LastSlot >= s.Chosen+30 && s.Chosen > 40 {

@@ -9,9 +9,9 @@ import (
 // a field selects its default. Only simulations change these values, using small ones so that the limits are actually
 // reached and tested.
 type Limits struct {
-	// PeerItems and PeerBytes bound the peer frames queued for a group's loop. They should fit a full response to a
-	// Fetch, which is 128 frames. Excess frames are dropped and the protocol retransmits them. The defaults are 65536
-	// and 64 MiB.
+	// PeerItems and PeerBytes limit the number and total size of the frames from peers that are queued for a group's
+	// event loop. They should allow at least 128 frames, the most that a peer sends in response to one catch-up request
+	// (Fetch). Excess frames are dropped, and their senders retransmit them. The defaults are 65536 and 64 MiB.
 	PeerItems int
 	PeerBytes int
 
@@ -65,8 +65,9 @@ func (l Limits) withDefaults() Limits {
 // sessionLimits returns the limits for each group's session table.
 func (n *Node) sessionLimits() session.Limits { return session.Limits{Sessions: n.limits.Sessions} }
 
-// snapshotBytesMax returns the most that the log may grow between two snapshots, however large they are. Auxiliary
-// nodes take no snapshots, so their interval does not stretch.
+// snapshotBytesMax returns how much the log may grow between two snapshots. The engine takes large snapshots less
+// often, so the result is a multiple of SnapshotBytes. On an auxiliary node, which takes no snapshots, it is
+// SnapshotBytes itself.
 func (c *Config) snapshotBytesMax() int64 {
 	if c.auxiliary() {
 		return c.SnapshotBytes
@@ -74,12 +75,16 @@ func (c *Config) snapshotBytesMax() int64 {
 	return snapshotStretch * c.SnapshotBytes
 }
 
-// logBytesMax returns the size limit for a group's chosen log. At the limit, the group accepts nothing until a snapshot
-// succeeds, so failing snapshots stall the group instead of exhausting memory.
+// logBytesMax returns the size limit for a group's log. At the limit, the group accepts no commands until a snapshot
+// succeeds. Failing snapshots therefore stall the group instead of exhausting memory.
 //
-// The limit is about twice the normal maximum: snapshotBytesMax between snapshots, plus RetainBytes before the newest
-// one (up to pinFactor times that if the snapshot is large or being sent), plus rounding to slot boundaries. The apply
-// backlog is added on top.
+// The limit is about twice the size that the log reaches in normal operation. That size is the sum of:
+//
+//   - the growth between two snapshots (snapshotBytesMax)
+//   - the log retained for lagging peers (RetainBytes, or up to pinFactor times as much)
+//   - a few frames, because the log is trimmed only at slot boundaries
+//
+// The limit also leaves space for the slots that are waiting to be applied.
 func (c *Config) logBytesMax(l *Limits) int64 {
 	return 2*c.snapshotBytesMax() + (pinFactor+2)*c.RetainBytes + l.ApplyBacklog + 4*l.Frame
 }

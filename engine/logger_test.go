@@ -35,7 +35,7 @@ func TestLoggerThatBlocks(t *testing.T) {
 		c.Logger = slog.New(stuckHandler{slog.NewTextHandler(&text, nil), gate})
 	})
 	c.propose("a")
-	c.equal(1) // a node that has never participated might have lost votes, so it could not help elect a new leader
+	c.equal(1) // wait for all nodes to catch up; a node that never took part cannot vote in the next election
 	old := c.leader()
 	c.Stop(old.c.Node)
 	if got := c.propose("a"); got != "a:2" {

@@ -18,7 +18,7 @@ import (
 type eventKind uint8
 
 const (
-	eventNudge        eventKind = iota // reread the group's atomics: durable, applied and installed
+	eventNudge        eventKind = iota // a wakeup: g.durable, g.applied or g.installed may have changed
 	eventFrame                         // a frame from a peer; the event holds one reference
 	eventPropose                       // a block from a client; the event holds one reference to frame
 	eventQuery                         // a linearizable query
@@ -31,7 +31,7 @@ const (
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
 	eventUUIDProposed                  // the proposal of the cluster UUID has completed
 	eventTrim                          // a snapshot is durable, so the log can be trimmed up to slot
-	eventRead                          // the syncer has read evicted slots
+	eventRead                          // the syncer has read slots back from disk that were evicted from memory
 )
 
 // event is one entry of a loop's mailbox.
@@ -70,9 +70,9 @@ type loop struct {
 	inflights inflightQueue
 	leading   bool // this node accepts proposals
 
-	voted []voteTime // time of this replica's last vote per slot; a ring longer than the window
+	voted []voteTime // when this replica voted in each recent slot, indexed by slot modulo the length
 
-	filling   wire.Slot // a new leader is still filling the slots below this one; 0 when done
+	filling   wire.Slot // after an election, the slots below this one must be chosen again; 0 once they are
 	fillSince int64     // nanotime at which this node won the election
 
 	ballot wire.Ballot // this node's ballot while it leads
@@ -81,15 +81,17 @@ type loop struct {
 	held         *wire.Buffer
 	heldInflight *inflight
 
-	// missed is set when peer frames were dropped because of overload and the core has not been informed yet. The
-	// dropped proposals had ballot missedBallot and slots up to missedSlot. Both are zero if only chosen values were
-	// dropped.
+	// missed is set if this replica was overloaded and dropped Accept or Learn messages, and has not yet told the Paxos
+	// core. missedBallot is the highest ballot among the dropped Accept messages, and missedSlot is the highest slot at
+	// that ballot. Both are zero if only Learn messages were dropped.
 	missed       bool
 	missedBallot wire.Ballot
 	missedSlot   wire.Slot
 
-	lossReports        uint64 // how many of Group.lossReports have been passed to the core
-	lossReportsAtStart uint64 // lossReports when this iteration began; a later report invalidates its messages
+	lossReports uint64 // number of eventVotesLost events handled so far; catches up with Group.lossReports
+	// lossReportsAtStart is the value of lossReports when this iteration began. If votes are reported lost after that,
+	// the syncer drops the messages that this iteration gave it.
+	lossReportsAtStart uint64
 
 	reloads reloads
 
@@ -97,8 +99,8 @@ type loop struct {
 
 	feeds     []*feed        // waiting subscriber requests
 	changing  *changeRequest // the membership change in progress, or nil
-	gathering bool           // commands may be waiting in the gatherer or in gathered
-	gathered  []*gathered    // blocks taken from the gatherer but not yet given to the batcher
+	gathering bool           // Group.Go commands may be waiting in g.gatherer or l.gathered
+	gathered  []*gathered    // blocks of Group.Go commands that have not yet been given to the batcher
 
 	full      string // why clients are rejected with ErrLogFull, or empty
 	fullSince uint64 // tick at which the log became full, or 0 if it is not full
@@ -111,7 +113,7 @@ type loop struct {
 	tickAt int64 // nanotime of the last tick
 
 	quiescent    bool  // the group is idle and gets no ticks until an event arrives (loop_quiesce.go)
-	skippedUntil int64 // nanotime up to which skipped ticks have been reported to the core
+	skippedUntil int64 // while the group is idle: the core knows of the ticks skipped up to this nanotime
 
 	durable   wire.LSN  // last value reported to the core
 	applied   wire.Slot // last value reported to the core
@@ -137,14 +139,14 @@ func newLoop(g *Group, core *paxos.Replica) *loop {
 func (l *loop) run() {
 	ticker := time.NewTicker(l.node.c.Tick)
 	defer ticker.Stop()
-	if l.node.monitor.canQuiesce { // the monitor supplies the ticks instead
+	if l.node.monitor.canQuiesce { // the node's monitor goroutine ticks the group instead, and only while it is active
 		ticker.Stop()
 		l.node.monitor.wake(l.g.id, true)
 	}
 	delay := time.NewTimer(time.Hour)
 	delay.Stop()
 	defer delay.Stop()
-	l.iterate(false) // dispatch the output of startup recovery
+	l.iterate(false) // carry out the work that the Paxos core produced while loading the log
 	for {
 		tick := false
 		select {
@@ -203,16 +205,17 @@ func (l *loop) iterate(tick bool) {
 		l.reportSkippedTicks()
 	}
 	if l.node.c.Lease > 0 {
-		l.core.Clock(l.node.leaseTime()) // read after the swap, so that it is later than every event's arrival
+		// read the clock after taking the events, so the time is later than their arrival
+		l.core.Clock(l.node.leaseTime())
 	}
-	if l.g.uuidConfirmed.Load() { // checked in every iteration, because a quiescent follower gets no ticks
+	if l.g.uuidConfirmed.Load() { // do this in every iteration, not on ticks, because an idle follower gets no ticks
 		l.core.Compare()
 	}
 	for i := range l.events {
 		l.handle(&l.events[i])
 	}
-	// Read tickDue only after the events, which include any nudge. If it were read earlier, the monitor could set it
-	// while the old nudge was still pending, and that tick would be delayed until the next nudge.
+	// The monitor sets tickDue and then wakes the loop, unless a wakeup event is already pending. So read tickDue only
+	// after the events have been handled. Otherwise the loop could miss a tick until its next wakeup.
 	tick = (l.g.tickDue.Swap(false) || tick) && !l.quiescent
 	l.notices()
 	if tick {
@@ -226,9 +229,9 @@ func (l *loop) iterate(tick bool) {
 	l.publishLease()
 	l.dispatch(out)
 	if freed && l.waits() && !plant.Is(plant.RoomUnnoticed) {
-		// This iteration freed space in the window, so schedule another iteration in case no event arrives. Proposing
-		// the waiting blocks right here would make a smaller batch: the clients being answered are about to send more
-		// commands (see awaitBurst).
+		// Some in-flight slots have finished, so more batches may be proposed. Schedule another iteration for that
+		// instead of proposing now. The clients that are being answered will soon send more commands, which makes the
+		// next batch larger (see awaitBurst).
 		l.g.nudge()
 	}
 	if tick {
@@ -261,7 +264,7 @@ func (l *loop) afterTick() {
 func (l *loop) handle(e *event) {
 	switch e.kind {
 	case eventNudge:
-		l.g.nudged.Store(false) // cleared before notices reads the atomics, so a later change nudges again
+		l.g.nudged.Store(false) // clear the flag before l.notices runs, so that any later change wakes the loop again
 	case eventFrame:
 		l.step(e.frame)
 	case eventPropose:
@@ -329,8 +332,8 @@ func (l *loop) step(f *wire.Buffer) {
 }
 
 // addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such
-// messages, except for the one with the next slot's value. Later slots cannot be applied without that value, and
-// without the exception it might be dropped from every retransmission.
+// messages. It makes an exception for the value of the first slot that is not yet chosen (see loop.next), because no
+// later slot can be applied without that value.
 func (l *loop) addsBacklog() bool {
 	switch l.msg.Kind {
 	case wire.KindAccept, wire.KindLearn, wire.KindPrepare, wire.KindHealRequest:
@@ -357,9 +360,10 @@ func (l *loop) next() bool {
 	return (l.msg.Kind == wire.KindAccept || l.msg.Kind == wire.KindLearn) && l.msg.Slot == l.core.Status().Chosen+1
 }
 
-// notices passes the progress published by the syncer and the applier to the core. The core must learn of an installed
-// snapshot before it learns that the snapshot's slot is applied. The applier stores Group.installed before
-// Group.applied, so notices loads them in the opposite order.
+// notices tells the Paxos core which records the syncer has made durable and which slots the applier has applied.
+//
+// After a snapshot is installed, the core must learn of the snapshot before it learns that the snapshot's slot is
+// applied. The applier stores Group.installed before Group.applied, so this function loads them in the opposite order.
 func (l *loop) notices() {
 	if lsn := wire.LSN(l.g.durable.Load()); lsn > l.durable {
 		l.durable = lsn
@@ -367,7 +371,7 @@ func (l *loop) notices() {
 	}
 	applied := wire.Slot(l.g.applied.Load())
 	if s := wire.Slot(l.g.installed.Load()); s > l.installed {
-		r := l.g.restored.Load() // describes snapshot s or a newer one
+		r := l.g.restored.Load() // the snapshot at slot s, or a newer one if the applier has restored another since
 		s = r.slot
 		l.installed = s
 		l.core.Installed(s, r.members)

@@ -8,9 +8,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// dispatch carries out the core's output. It first sends the messages that need no sync, then gives the syncer the
-// records and the messages that must wait for them. The network goes first because a slot waits for the slowest vote of
-// its quorum, and the peers' votes take longer than the local one.
+// dispatch carries out the Paxos core's output. It first sends the messages that do not depend on a disk sync. It then
+// gives the syncer the new log records, and the messages that must wait until those are durable. Sending comes first
+// because the peers' votes take longer than the local vote, and so determine the latency.
 func (l *loop) dispatch(out *paxos.Output) {
 	if len(out.Events) > 0 {
 		l.contacts(out.Events)
@@ -37,7 +37,8 @@ func (l *loop) dispatch(out *paxos.Output) {
 	}
 }
 
-// dispatchRecords gives the syncer the new records and the gated messages, which may be sent only after a sync.
+// dispatchRecords gives the syncer the new log records. It also hands over the messages that may be sent only after a
+// record is durable, which are those with a nonzero Gate.
 func (l *loop) dispatchRecords(out *paxos.Output) {
 	var w *commit.Work
 	if len(out.Records) > 0 {
@@ -60,7 +61,7 @@ func (l *loop) dispatchRecords(out *paxos.Output) {
 			w = l.g.newWork()
 		}
 		w.Gated, w.LossReports = append(w.Gated, commit.Message{To: m.To, Frame: m.Frame}), l.lossReportsAtStart
-		w.Bytes += int64(m.Frame.Len()) // a promise can carry many votes, so messages count too
+		w.Bytes += int64(m.Frame.Len()) // messages count toward the backlog too, because a promise can be large
 	}
 	if w != nil {
 		l.g.syncBacklog.Add(w.Bytes)
@@ -83,7 +84,8 @@ func (l *loop) voteRecorded(records []wire.Record, now int64) {
 	}
 }
 
-// learnedAt records the latency from vote to learning for slot s, if this replica voted in it.
+// learnedAt records in the metrics how long it took from this replica's vote in slot s until it learned that s was
+// chosen. It does nothing if the replica did not vote in s.
 func (l *loop) learnedAt(s wire.Slot, now int64) {
 	if v := l.voted[s%wire.Slot(len(l.voted))]; v.slot == s {
 		l.g.stages.learn.record(now - v.at)
@@ -108,7 +110,8 @@ func (l *loop) dispatchChosen(chosen []paxos.Chosen) {
 		for l.inflights.len() > 0 && l.inflights.first().slot <= c.Slot {
 			f := l.inflights.pop()
 			if f.slot != c.Slot || !l.ours(f, &c) {
-				// A different value was chosen, or ours was chosen at another ballot. This node cannot tell which.
+				// The slot was chosen at a ballot other than the one that proposed batch f. The value may or may not be
+				// f, so the outcome is unknown.
 				l.g.failInflight(f, wire.StatusUnknown)
 				continue
 			}
@@ -131,12 +134,12 @@ func (l *loop) ours(f *inflight, c *paxos.Chosen) bool {
 	return c.Own
 }
 
-// moved updates an in-flight batch that lost its slot and was proposed again in another. If the core gave the batch no
-// new slot, its outcome is unknown.
+// moved updates the slot of an in-flight batch after another node's value took its original slot. If the Paxos core did
+// not propose the batch again (m.To is 0), the batch's clients get StatusUnknown.
 func (l *loop) moved(m paxos.Moved) {
 	f := l.inflights.remove(m.From)
 	switch {
-	case f == nil: // already failed when this node stopped accepting proposals
+	case f == nil: // the batch's clients already got an error when this node stopped accepting proposals
 	case m.To == 0:
 		l.g.failInflight(f, wire.StatusUnknown)
 	default:

@@ -7,8 +7,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// inflight tracks a batch from leaving the batcher until its last reply. The loop owns it until the slot is chosen, and
-// the applier after that.
+// inflight tracks a proposed batch until all its clients have been answered. The group's event loop owns it until the
+// slot is chosen, and the applier owns it after that.
 type inflight struct {
 	slot     wire.Slot
 	ballot   wire.Ballot
@@ -50,7 +50,8 @@ func (q *inflightQueue) push(f *inflight) {
 		panic(fmt.Sprintf("BUG: engine: %d in-flight batches exceed the window", q.len()))
 	}
 	i := q.tail
-	for ; i > q.head && q.at(i-1).slot > f.slot; i-- { // out of order only if a batch has moved to another slot
+	for ; i > q.head && q.at(i-1).slot > f.slot; i-- {
+		// keep the ring sorted; a batch that was moved to another slot may arrive out of order
 		q.ring[i&(len(q.ring)-1)] = q.at(i - 1)
 	}
 	q.ring[i&(len(q.ring)-1)] = f

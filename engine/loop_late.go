@@ -20,7 +20,8 @@ func (l *loop) noteLate() {
 	l.tickAt = l.now
 }
 
-// askRoundTrip passes the round-trip time to the leader to the core, if the transport measures it.
+// askRoundTrip gets the round-trip time to the leader from the transport and reports it to the Paxos core. It does
+// nothing if the transport does not measure round trips.
 func (l *loop) askRoundTrip(leader wire.NodeID) {
 	t, ok := l.node.net.(interface {
 		RoundTrip(wire.NodeID) (time.Duration, bool)

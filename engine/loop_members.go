@@ -44,8 +44,8 @@ func (l *loop) change(q *changeRequest) {
 	}
 }
 
-// addrOwner returns the member that already uses the address that ch assigns to another node, or 0 if there is none.
-// Only TCP addresses are compared.
+// addrOwner checks whether the node that ch adds or moves would get the address of another member. It returns that
+// member's ID, or 0 if there is no conflict or the transport is not TCP.
 func (l *loop) addrOwner(ch *paxos.Change) wire.NodeID {
 	n := ch.Add
 	if ch.Move.Node != 0 {
@@ -71,7 +71,7 @@ func (l *loop) changed(err error) {
 func (l *loop) membersEvent(e *paxos.Event) bool {
 	g := l.g
 	switch e.Kind {
-	case paxos.EventContact: // already handled by contacts, before messages were sent
+	case paxos.EventContact: // loop.contacts has already handled this event
 	case paxos.EventChanging:
 		g.log.Info("changing members", "slot", uint64(e.Slot))
 	case paxos.EventMembers:

@@ -25,7 +25,8 @@ func (l *loop) waits() bool {
 	return l.gathering || l.held != nil || l.batcher.Ready(l.now, l.inflights.len(), l.window())
 }
 
-// pump cuts and proposes batches until the window is full or no commands are ready.
+// pump builds batches from the queued commands and proposes them, until no commands are ready or the limit on slots in
+// flight is reached.
 func (l *loop) pump() {
 	if !l.leading {
 		for l.gathering {
@@ -36,14 +37,14 @@ func (l *loop) pump() {
 	if l.held == nil {
 		l.gatherSlot()
 	}
-	// Reject expired blocks before cutting a batch, so that they are certain never to execute. The blocks in l.held are
-	// exempt, because that batch was cut before their deadlines.
+	// Reject expired blocks before building a batch, so that they are certain never to execute. The batch in l.held is
+	// not checked, because its blocks had not expired when it was built.
 	l.batcher.Expire(l.now, l.late)
 	if l.core.Yielding() {
 		return // a leadership transfer is in progress
 	}
 	if l.g.overloaded() {
-		l.g.wantApplied.Store(true) // the syncer always nudges, but the applier only on request
+		l.g.wantApplied.Store(true) // ask the applier to wake the loop when it advances; the syncer always does
 		return
 	}
 	if l.held != nil {
@@ -70,7 +71,8 @@ func (l *loop) pump() {
 	}
 }
 
-// gatherSlot moves one slot's worth of Group.Go commands to the batcher, if the window has space.
+// gatherSlot moves as many Group.Go commands to the batcher as belong in one slot. It does nothing if the limit on
+// slots in flight is reached.
 func (l *loop) gatherSlot() {
 	if l.gathering && l.inflights.len() < l.window() {
 		l.gather(int(l.g.portion.Load()))
@@ -96,8 +98,8 @@ func (l *loop) propose(accept *wire.Buffer, f *inflight) bool {
 		l.g.wantApplied.Store(true) // if the applier is the bottleneck, retry as soon as it advances
 		return false
 	case paxos.NotLeader:
-		// This node lost leadership during this iteration. The corresponding event, which drains the batcher, is still
-		// in the core's output. This batch was never proposed, so it will not be executed.
+		// This node lost leadership during this iteration, and the loop has not yet handled the core's event for that.
+		// The batch was never proposed, so its clients can be told that it was not executed.
 		accept.Release()
 		l.g.failInflight(f, wire.StatusNotLeader)
 		return false
@@ -105,8 +107,9 @@ func (l *loop) propose(accept *wire.Buffer, f *inflight) bool {
 	panic("BUG: engine: outcome of Propose: " + outcome.String())
 }
 
-// lost fails all pending blocks when this node stops leading. The first status goes to blocks that were already
-// proposed, which may still be chosen. The second goes to blocks that are still queued, which will never be executed.
+// lost fails all pending blocks when this node stops leading. Blocks that were already proposed may still be chosen,
+// and get the status in the argument proposed. Blocks that are still queued will never be executed, and get the status
+// in the argument waiting.
 func (l *loop) lost(proposed, waiting wire.Status) {
 	l.leading = false
 	for l.inflights.len() > 0 {
@@ -163,8 +166,8 @@ func (l *loop) add(e *event) {
 	status := wire.StatusNotLeader
 	switch refusal := l.node.waiting.refusal(); {
 	case refusal != wire.StatusOK && (l.leading || l.core.Status().Leader == 0):
-		// The log is blocked, so reject new blocks. A leader keeps those already queued, and steps down if the disk
-		// stalls for too long.
+		// The log cannot be written, for example because the disk is full, so reject the new block. A leader keeps the
+		// blocks that it has already queued, and steps down if the problem lasts too long.
 		status = refusal
 	case l.leading && l.full != "":
 		e.frame.Release()
@@ -190,7 +193,7 @@ func (l *loop) add(e *event) {
 // leader or has no space for them.
 func (l *loop) gather(n int) {
 	if len(l.gathered) == 0 {
-		l.gathering = false // cleared before draining, so a command added later sets it again
+		l.gathering = false // clear the flag before draining, so that a command added afterwards sets it again
 		var cost int64
 		l.gathered, cost = l.g.gatherer.drain(l.gathered)
 		l.g.clientBytes.Sub(cost)

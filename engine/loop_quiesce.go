@@ -15,9 +15,9 @@ func (l *loop) updateQuiescence(tick bool) {
 		return
 	}
 	l.g.awaitsPreferred.Store(l.core.AwaitsFavourite())
-	l.tickAt = 0 // the first tick after waking must not count as late
+	l.tickAt = 0 // keep loop.noteLate from counting the idle period as a delayed tick
 	if !tick {
-		l.g.publish(l.core.Status()) // no tick will come to publish the final status
+		l.g.publish(l.core.Status()) // the status is normally published on a tick, but an idle group gets no more ticks
 	}
 }
 
@@ -35,7 +35,7 @@ func (l *loop) idle() bool {
 	if l.held != nil || l.gathering || l.missed || l.proposingUUID || l.reloadsTick() || l.waits() {
 		return false
 	}
-	if l.core.Choked() || l.g.logFull.Load() { // only checkLogFull, on a tick, sets and clears logFull
+	if l.core.Choked() || l.g.logFull.Load() { // stay active, because g.logFull is updated only on ticks
 		return false
 	}
 	if l.leading {

@@ -16,7 +16,7 @@ type reloads struct {
 	parked    []parked
 	keep      int       // ticks left during which nothing is evicted
 	failed    wire.Slot // the last slot that could not be read
-	pause     int       // ticks left before retrying a read at or below the failed slot
+	pause     int       // ticks to wait before reading slot r.failed, or an earlier slot, again
 	warnAfter int64     // nanotime before which further failures are not logged
 }
 
@@ -29,20 +29,20 @@ type parked struct {
 
 func (r *reloads) tick() { r.keep, r.pause = max(r.keep-1, 0), max(r.pause-1, 0) }
 
-// reloadsTick reports whether the group needs ticks to count down reloads.pause or reloads.keep. Waiting subscribers
-// reset reloads.keep in every iteration, so ticks would not advance it while there are any.
+// reloadsTick reports whether the group still needs ticks to run down the l.reloads.pause and l.reloads.keep timers.
+// The keep timer is ignored while subscribers are waiting, because they restart it in every iteration.
 func (l *loop) reloadsTick() bool {
 	return l.reloads.pause > 0 || l.reloads.keep > 0 && len(l.feeds) == 0
 }
 
 const (
-	// Limits on parked frames. The last frame may exceed the byte limit. Further frames are dropped, and their senders
-	// retransmit them.
+	// These constants limit the number and total size of the peer frames that wait for slots to be read from disk. One
+	// frame may overshoot the size limit. Further frames are dropped, and their senders retransmit them.
 	parkedMax      = 64
 	parkedBytesMax = 8 << 20
 
-	// keepTicks is how long eviction is suspended after a peer or subscriber needed older values. A reader that is
-	// catching up then needs the disk only for its backlog, not for slots chosen in the meantime.
+	// keepTicks is how long the group stops evicting slots from memory after a peer or subscriber has needed older
+	// slots. New slots then stay in memory until that reader has caught up, and need not be read from disk too.
 	keepTicks = 100
 
 	reloadPauseTicks = 10
@@ -57,8 +57,9 @@ func (l *loop) evict() {
 	}
 }
 
-// park holds f, the frame of l.msg, until the evicted slot s has been reloaded. A new request replaces a parked one of
-// the same kind from the same sender, so that the large response is sent only once.
+// park postpones the peer's message l.msg, whose frame is f, until slot s has been read back from disk. If the same
+// peer already has a request of the same kind waiting, the new one replaces it, so that the large response is sent only
+// once.
 func (l *loop) park(f *wire.Buffer, s wire.Slot) {
 	l.reload(s)
 	r, m, bytes := &l.reloads, &l.msg, 0
@@ -110,9 +111,9 @@ func (l *loop) reloaded(read *commit.Read) {
 	}
 }
 
-// unreadable handles an evicted slot that could not be read back. No data is lost, because the slot has been applied: a
-// snapshot replaces the log and is sent to any peer that needs the slot. Until then, this replica makes no promise that
-// covers the slot.
+// unreadable handles a slot that was evicted from memory and could not be read back from disk. No data is lost, because
+// the slot has been applied. The replica replaces its log with a snapshot, and sends that snapshot to any peer that
+// needs the slot. Until then, it does not answer a Prepare message that asks about the slot.
 func (l *loop) unreadable(s wire.Slot, err error) {
 	if s <= l.trimmed { // a snapshot from a peer has replaced the slot on disk
 		l.trim(l.trimmed)

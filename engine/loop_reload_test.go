@@ -14,7 +14,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// misreads wraps a real file system. Once spoil is set, it can corrupt or fail every read.
+// misreads wraps a real file system to inject read faults. If the spoil function is set, it is called after every read,
+// and may corrupt the data or return an error.
 type misreads struct {
 	vfs.FS
 	spoil atomic.Pointer[func([]byte) error]
@@ -59,7 +60,7 @@ func evictedCluster(t *testing.T, disk vfs.FS) (c *cluster, away wire.NodeID) {
 	return c, away
 }
 
-// evicted waits until each running node has little more than the tail of a long log in memory.
+// evicted waits until every running node has a log of over 9 MiB, of which less than 3 MiB is still in memory.
 func (c *cluster) evicted() {
 	for _, n := range c.Nodes {
 		eventually(c.T, "only the tail is in memory", func() bool {

@@ -35,9 +35,9 @@ func (l *loop) feedAll() {
 	})
 }
 
-// fill fills f with applied slots from the core. It treats slots covered by an installed snapshot as trimmed, even if
-// the core still has them. This replica did not execute those slots, so it cannot tell which of their commands are
-// duplicates.
+// fill copies applied slots, starting at f.next, into the subscriber's request f. Slots covered by a snapshot from a
+// peer are reported as trimmed, even if they are still in memory. This replica did not execute those slots, so it
+// cannot tell which of their commands are duplicates.
 func (l *loop) fill(f *feed) {
 	bytes := 0
 	for s := f.next; s > l.installed && s <= l.applied && len(f.held) < feedSlots && bytes < feedBytes; s++ {

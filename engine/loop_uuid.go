@@ -5,8 +5,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// proposeUUID makes a leader propose the cluster UUID, or its confirmation, if either is due. It is called on every
-// tick.
+// proposeUUID is called on every tick. On the leader, it proposes a cluster UUID if the log has none yet. Once every
+// member has stored the UUID, it proposes a second entry that confirms it.
 func (l *loop) proposeUUID() {
 	g := l.g
 	reg := g.node.registry.Load()

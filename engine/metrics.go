@@ -22,9 +22,9 @@ type Metrics struct {
 	Group wire.GroupID `json:"group"`
 
 	// Latency of each pipeline stage, in nanoseconds. Every replica records WAL; only the leader records the others.
-	Queue  Latency `json:"queue"`  // per batch: from the arrival of its first block until it is cut
+	Queue  Latency `json:"queue"`  // per batch: how long its first block waited before the batch was built
 	Batch  Latency `json:"batch"`  // per batch: time to build the frame
-	WAL    Latency `json:"wal"`    // per group of records: from submission until durable
+	WAL    Latency `json:"wal"`    // per set of log records: time from submission until synced to disk
 	Quorum Latency `json:"quorum"` // per slot: from proposal until it and all earlier slots are chosen
 	Apply  Latency `json:"apply"`  // per slot: from being chosen until all its blocks are answered
 
@@ -50,7 +50,7 @@ type Metrics struct {
 	ClientInvalid uint64 `json:"client_invalid"`     // client connections closed after a malformed frame
 	Elections     uint64 `json:"elections"`          // elections won by this node
 	LossesOfLead  uint64 `json:"losses"`             // times this node lost leadership
-	Engaged       uint64 `json:"engaged"`            // times this leader called on auxiliary nodes
+	Engaged       uint64 `json:"engaged"`            // times this leader asked the auxiliary nodes to vote
 	Suspicions    uint64 `json:"suspicions"`         // recoveries started because votes may have been lost
 	Heals         uint64 `json:"heals"`              // recoveries completed
 	Snapshots     uint64 `json:"snapshots"`          // snapshots written
@@ -61,7 +61,8 @@ type Metrics struct {
 	Instances *Instances `json:"instances,omitempty"` // nil in multi mode
 	Takeovers *Takeovers `json:"takeovers,omitempty"` // nil in basic mode, which has no leader
 	Leads     bool       `json:"leads,omitempty"`     // this replica believes that it is the leader
-	Stale     uint64     `json:"stale"`               // messages rejected because of a higher promise
+	// messages rejected because this replica had promised a higher ballot
+	Stale uint64 `json:"stale"`
 
 	Fsyncs       uint64  `json:"fsyncs"`
 	Fsync        Latency `json:"fsync"` // duration of the system call alone
@@ -88,7 +89,8 @@ type Takeovers struct {
 	Won        uint64 `json:"won"`        // ballots that won the election
 	Reproposed uint64 `json:"reproposed"` // slots proposed again with a value found in an earlier vote
 	Holes      uint64 `json:"holes"`      // slots filled with no-ops because no vote was found
-	FillNanos  uint64 `json:"fill_ns"`    // total time from winning until all those slots were chosen
+	// total time from winning an election until the Reproposed and Holes slots were chosen
+	FillNanos uint64 `json:"fill_ns"`
 }
 
 // Plus returns the field-wise sum, for combining nodes or intervals.
@@ -109,13 +111,13 @@ type Instances struct {
 	Ballots   uint64 `json:"ballots"`   // single-slot ballots started
 	Duels     uint64 `json:"duels"`     // ballots abandoned because of a higher one
 	Won       uint64 `json:"won"`       // slots chosen with a batch proposed here
-	Displaced uint64 `json:"displaced"` // batches that lost their slot and moved to another
+	Displaced uint64 `json:"displaced"` // batches proposed again because another value took their slot
 	Holes     uint64 `json:"holes"`     // slots left open by other nodes and completed here
-	HoleNanos uint64 `json:"hole_ns"`   // total time from the last activity in such a slot until it was chosen
+	HoleNanos uint64 `json:"hole_ns"`   // total time that the slots in Holes were inactive before being chosen
 
 	// The remaining fields apply to fast mode. Recovered counts the slots that the coordinator completed with a classic
 	// ballot, after a collision or too few votes.
-	Fast       uint64 `json:"fast,omitempty"`       // slots in Won that a fast quorum chose
+	Fast       uint64 `json:"fast,omitempty"`       // how many of the slots in Won were chosen in a fast round
 	Collisions uint64 `json:"collisions,omitempty"` // slots with votes for several values
 	Recovered  uint64 `json:"recovered,omitempty"`
 }
@@ -217,7 +219,7 @@ func (m *Metrics) readProcess() {
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/gc/cycles/total:gc-cycles"},
 		{Name: "/gc/heap/allocs:objects"},
-		{Name: "/gc/heap/tiny/allocs:objects"}, // the metric above counts up to 16 tiny objects as one
+		{Name: "/gc/heap/tiny/allocs:objects"}, // allocs:objects counts each block of tiny allocations as one object
 	}
 	metrics.Read(samples)
 	m.HeapBytes, m.GCCount = samples[0].Value.Uint64(), samples[1].Value.Uint64()

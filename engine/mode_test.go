@@ -79,8 +79,9 @@ func queryAt(t *testing.T, n *Node, key string) (answer string) {
 	return answer
 }
 
-// TestEqualBatches proposes identical batches on several nodes at once. Without a session, each acknowledged proposal
-// must be executed separately, even if two compete for one slot. With a session, the block must be executed only once.
+// TestEqualBatches proposes identical batches on several nodes at once. Without a session, every acknowledged proposal
+// must be executed, even if two of them compete for one slot. Within a session, the identical proposals are retries and
+// must be executed only once.
 func TestEqualBatches(t *testing.T) {
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
 		t.Run(mode.String(), func(t *testing.T) { equalBatches(t, mode) })
@@ -134,8 +135,8 @@ func equalBatches(t *testing.T, mode paxos.Mode) {
 		wg.Wait()
 		want := fmt.Sprintf("x:%d", seq)
 		for i, o := range outcomes {
-			// No node can reject this block as a late duplicate, because the next block is sent only after all three
-			// have answered.
+			// The block must succeed on every node. A node rejects a duplicate only after the client has sent a later
+			// block, and this test waits for all three answers first.
 			if o.Status != wire.StatusOK || o.texts[0] != want || o.Slot != outcomes[0].Slot {
 				t.Fatalf("seq %d at node %d: %v, at node 1: %v", seq, i+1, o, outcomes[0])
 			}

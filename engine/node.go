@@ -48,21 +48,21 @@ type Node struct {
 	recoveringGroups atomic.Int32   // number of groups that are recovering
 	snapshotting     atomic.Int32   // snapshots being written
 	invalid          aligned.Uint64 // peer frames that were malformed or misaddressed
-	fewer            atomic.Bool    // the error about a peer with more groups has been logged
+	fewer            atomic.Bool    // set after logging, once, that a peer has more groups than this node
 	clientInvalid    aligned.Uint64 // malformed frames from clients
 
 	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
 	stopping     chan struct{}
 	stopped      chan struct{}
 	closeTimeout time.Duration  // the closeTimeout constant, unless a test overrides it
-	dropQueued   atomic.Bool    // shutdown is taking long, so appliers drop their queued items
+	dropQueued   atomic.Bool    // shutdown is taking too long, so appliers must discard their queued work
 	background   sync.WaitGroup // background goroutines; none is added once noNewWork is set
 
 	err   atomic.Error // the fatal error that stopped the node, or nil; set under mu
 	addrs addressBook
 
 	mu        sync.Mutex
-	isDown    bool  // stopping is closed
+	isDown    bool  // the stopping channel has been closed
 	noNewWork bool  // shutdown has progressed too far to start background goroutines
 	closeErr  error // errors during shutdown; valid once stopped is closed
 }
@@ -147,7 +147,7 @@ func (n *Node) peerGone(id wire.NodeID) {
 
 // abandon releases the resources acquired by a failed Open.
 func (n *Node) abandon() {
-	_ = n.net.Close() // Open returns an earlier error
+	_ = n.net.Close() // ignore the error, because Open is already failing with another one
 	n.registry.Load().Close()
 	if n.wal != nil {
 		_ = n.wal.Close()
@@ -309,7 +309,7 @@ func (n *Node) supervise() {
 		errs = append(errs, err)
 	}
 	n.syncer.Close()
-	// The transport has had time to send the last replies.
+	// Close the transport only now, so that it has had time to send the last replies.
 	if err := n.net.Close(); err != nil {
 		errs = append(errs, err)
 	}
@@ -335,7 +335,7 @@ func (n *Node) awaitGoroutines() error {
 			g.receiver.Close()
 		}
 		n.mu.Lock()
-		n.noNewWork = true // clients are still connected and could request background work
+		n.noNewWork = true // refuse new goroutines, which clients that are still connected could otherwise start
 		n.mu.Unlock()
 		n.background.Wait()
 		close(quiet)

@@ -82,8 +82,9 @@ type reacher interface {
 	Reach(id wire.NodeID, addrs ...string)
 }
 
-// contact records the address that group g has for a node. If trial is set, the group is only testing the address: the
-// node is dialed there exclusively, but clients are not redirected to it.
+// contact records that group g reaches node id at addr, and passes the address to the transport. If trial is set, the
+// group is only testing a new address. The transport then dials only that address, and clients are not redirected to
+// it.
 func (n *Node) contact(g wire.GroupID, id wire.NodeID, addr string, trial bool) {
 	if addr == "" {
 		return
@@ -108,8 +109,9 @@ func (n *Node) contact(g wire.GroupID, id wire.NodeID, addr string, trial bool) 
 	}
 }
 
-// places returns the addresses at which to dial a node: those from the groups, then the one from Members. The groups'
-// addresses differ while a node is being moved one group at a time. The caller must hold n.addrs.mu.
+// places returns the addresses at which to dial a node: first the addresses recorded in the groups' logs, then the one
+// in Config.Members. The logs can disagree, because a node is moved one group at a time. The caller must hold
+// n.addrs.mu.
 func (n *Node) places(id wire.NodeID) (addrs []string) {
 	add := func(addr string) {
 		if addr != "" && !slices.Contains(addrs, addr) {
@@ -131,7 +133,7 @@ func (g *Group) addr(id wire.NodeID) string {
 	case logged == "":
 		return given
 	case logged != given && given != "" && n.tcp != nil && n.c.PeerAddrs[id] == "" && n.tcp.PeerAddr(id) == given:
-		return given // the address in the log is stale
+		return given // the peer is dialed at its Config.Members address, so the one in the log is stale
 	}
 	return logged
 }
@@ -175,9 +177,9 @@ func canonicalAddr(addr string) string {
 // addrCheckTimeout is how long checkNewAddr waits for a node to answer at each address.
 const addrCheckTimeout = time.Second
 
-// checkNewAddr returns an error if a node answers at its current address but not at the new one, which suggests a typo.
-// The core would detect the typo too, but it dials only the new address while it checks, and so would lose the node's
-// vote during that time.
+// checkNewAddr returns an error if node m answers at its current address but not at m.Addr, which suggests a typo. The
+// Paxos core also tests a new address, but it disconnects from the current one to do so. Checking here first avoids
+// losing the node's vote over a typo.
 func (n *Node) checkNewAddr(m wire.Member) error {
 	if m.Node == n.c.Node {
 		return nil

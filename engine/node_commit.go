@@ -26,8 +26,9 @@ func (c committer) Synced(nanos int64) {
 // waitPause is the delay before a log write is retried after a transient error.
 const waitPause = 20 * time.Millisecond
 
-// Wait pauses after a transient error such as a full disk. To the replicas this looks like a stalled disk: the node
-// does not vote, and steps down if it is the leader.
+// Wait pauses before the syncer retries a log write that failed with a transient error, such as a full disk. It returns
+// false if the syncer should stop retrying. Until a write succeeds, the node does not vote, and a leader eventually
+// steps down.
 func (c committer) Wait(err error) bool {
 	c.n.logBlocked(err)
 	if c.n.driver != nil {

@@ -68,8 +68,8 @@ func CheckStanding(dir string) error {
 	return identity.Check(vfs.OS(), filepath.Join(dir, identityFile))
 }
 
-// isMember reports whether a node is known to be a voter in any group. Read replicas don't count, so they may restart
-// on an empty directory.
+// isMember reports whether a node is known to be a voter in any group. It returns false for a read replica, which has
+// no votes to lose and so may restart on an empty directory.
 func (n *Node) isMember(id wire.NodeID) bool {
 	return n.anyMembership(func(c *wire.Membership) bool { return c.Has(id) })
 }
@@ -93,8 +93,8 @@ func (n *Node) anyMembership(is func(*wire.Membership) bool) bool {
 // startRecovery is called when this node may have lost votes. It puts every group into recovery before the group
 // handles another frame.
 //
-// It also drops the outgoing messages that are waiting for a sync or a connection. Otherwise they would reach the peer
-// that detected the loss, which would mistake them for messages from a healthy member.
+// It also drops the outgoing messages that are waiting for a sync or a connection. Those messages were created before
+// the loss was known, and a peer would mistake them for messages from a healthy member.
 func (n *Node) startRecovery(why string) {
 	for _, g := range n.groups {
 		g.lossReports.Inc()
@@ -136,12 +136,12 @@ func idsOf(configs []wire.Membership) (ids []wire.NodeID) {
 // Timing of pollIdentities. Rejected peers are polled less often than the others.
 const (
 	identityPollInterval = 100 * time.Millisecond
-	refusedPollEvery     = 50 // in poll intervals
+	refusedPollEvery     = 50 // a rejected peer is polled once in this many intervals
 	identityPollTimeout  = time.Second
 )
 
-// pollIdentities polls the peers' identities until the cluster UUID is confirmed. The leader needs to know when every
-// member has the UUID, and connections made before the UUID was chosen must be checked again.
+// pollIdentities polls the peers' identities until the cluster UUID is confirmed. Polling tells the leader when every
+// member has stored the UUID. It also finds peers from another cluster that connected before the UUID was chosen.
 func (n *Node) pollIdentities() {
 	ticker := time.NewTicker(identityPollInterval)
 	defer ticker.Stop()

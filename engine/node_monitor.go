@@ -25,13 +25,13 @@ import (
 //     would overload the node and none would finish.
 type monitor struct {
 	on         bool // the node has more than one group
-	canQuiesce bool // groups may quiesce; false with leases (they need heartbeats) or outside multi mode
+	canQuiesce bool // idle groups may stop their heartbeats; requires multi mode and no leases
 
 	mu            sync.Mutex                      // serializes additions to the peer list below
 	all           atomic.Pointer[[]*peerLiveness] // every peer that has ever sent a frame
 	up            atomic.Pointer[[]wire.NodeID]
-	beacon        atomic.Uint32 // ID of the beacon group, or 0 if this node leads no group
-	uuidConfirmed atomic.Bool   // the cluster UUID is confirmed, and each leader must record that in its group
+	beacon        atomic.Uint32 // ID of the group whose heartbeats show that this node is up; 0 if it leads none
+	uuidConfirmed atomic.Bool   // the cluster UUID is confirmed, so each group's leader must log the confirmation
 
 	awake  []atomic.Uint64 // bitmap of the active groups, indexed by ID - 1; written by the loops
 	ticks  uint64
@@ -51,7 +51,8 @@ type peerLiveness struct {
 	longest [2]int // longest gap between frames, in ticks, in the current and the previous period
 }
 
-// trackedPeersMax bounds the number of peers that the monitor tracks. A group with an untracked member never quiesces.
+// trackedPeersMax is the most peers that the monitor tracks. If a group has a member that is not tracked, the group
+// keeps sending heartbeats even when idle.
 const trackedPeersMax = 4 * wire.NodesMax
 
 func (w *monitor) start(c *Config) {
@@ -117,7 +118,7 @@ func (n *Node) monitorTick() {
 		return
 	}
 	back, gone := n.detectFailures()
-	for _, id := range back { // the peer may have missed slots while it was down
+	for _, id := range back { // tell the groups led by this node, because the peer may have missed slots
 		for _, g := range n.groups {
 			if g.ledHere() {
 				g.mailbox.PutUrgent(event{kind: eventBack, peer: id})
@@ -126,7 +127,7 @@ func (n *Node) monitorTick() {
 	}
 	for _, id := range gone {
 		if !plant.Is(plant.RestsBesideDead) {
-			n.peerGone(id) // leaders need this too, since they may have lost their quorum
+			n.peerGone(id) // notify the groups led by this node too, because they may have lost their quorum
 		}
 	}
 	if !w.uuidConfirmed.Load() {
@@ -156,7 +157,8 @@ func (n *Node) monitorTick() {
 	}
 }
 
-// Every vacateTicks, up to vacateMax groups are asked to release the oldest log segment.
+// Once every vacateTicks ticks, the monitor asks up to vacateMax groups to take a snapshot, so that the oldest log
+// segment can be deleted.
 const (
 	vacateTicks = 5
 	vacateMax   = 16
@@ -183,7 +185,8 @@ func (n *Node) vacate() {
 // leaderCounts holds the number of groups that this node leads and the number with no known leader.
 type leaderCounts struct{ own, leaderless int }
 
-// logLeaders logs the leader counts once they have changed and then stayed the same for two checks in a row.
+// logLeaders logs how many groups this node leads and how many have no leader. To avoid noise during elections, it logs
+// new counts only after two consecutive calls have seen them.
 func (w *monitor) logLeaders(log *slog.Logger, now leaderCounts) {
 	if now == w.led[0] && now != w.led[1] {
 		log.Info("leading", "groups", now.own, "without_leader", now.leaderless)
@@ -192,16 +195,16 @@ func (w *monitor) logLeaders(log *slog.Logger, now leaderCounts) {
 	w.led[0] = now
 }
 
-// tickedGroupsMax bounds the number of groups ticked at a time. Half of the ticks go to the active groups with the
-// lowest IDs, so that all nodes work on the same groups and their elections finish. The other half is handed out
-// round-robin.
+// tickedGroupsMax is the most groups that the monitor ticks in one tick interval. Half of this budget goes to the
+// active groups with the lowest IDs. All nodes thus advance the same groups, which lets those groups finish their
+// elections. The other half goes to the remaining active groups in rotation.
 const tickedGroupsMax = 512
 
 // giveTicks delivers a tick to the active groups. Ticks don't accumulate: a group that has not consumed its last tick
 // gets no second one.
 func (n *Node) giveTicks() {
 	w, left := &n.monitor, tickedGroupsMax/2
-	first := 0 // index after the last low-ID group that got a tick
+	first := 0 // index of the first group that the first loop below did not reach
 	give := func(g *Group) {
 		if !g.tickDue.Swap(true) {
 			g.nudge()
@@ -270,8 +273,8 @@ func (n *Node) detectFailures() (back, gone []wire.NodeID) {
 	return back, gone
 }
 
-// livenessPeriod is the number of samples in one measurement period, about half a minute of heartbeats by default. Gaps
-// are forgotten after two periods.
+// livenessPeriod is the number of samples in one measurement period, about half a minute of heartbeats by default. A
+// long gap between a peer's frames affects that peer's timeout for at most two periods.
 const livenessPeriod = 1500
 
 // note records a gap of the given number of ticks between two frames.
@@ -300,17 +303,17 @@ func (n *Node) pickBeacon() {
 		return
 	}
 	i := slices.IndexFunc(n.groups, (*Group).ledHere)
-	w.beacon.Store(uint32(i + 1)) // the other groups may quiesce only while there is a beacon
+	w.beacon.Store(uint32(i + 1)) // 0 if this node leads no group; its groups don't quiesce until this is set
 	if i >= 0 {
 		n.groups[i].nudge()
 	}
 }
 
-// balanceTicks is how often a quiescent leader checks whether to transfer leadership to the preferred leader.
+// balanceTicks is how often, in ticks, an idle leader checks whether to transfer leadership to the preferred node.
 const balanceTicks = 128
 
-// wakeForBalancing wakes the quiescent leaders that are waiting to transfer leadership. Each tick covers 1/balanceTicks
-// of the groups.
+// wakeForBalancing wakes the idle groups that are waiting to transfer leadership to their preferred node. To spread the
+// work, each call checks only one in balanceTicks groups.
 func (n *Node) wakeForBalancing() {
 	for i := int(n.monitor.ticks % balanceTicks); i < len(n.groups); i += balanceTicks {
 		if g := n.groups[i]; g.awaitsPreferred.Load() {

@@ -9,7 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// quiescentCluster is a simulated cluster with one group per node, each led by that node. Time advances only in run.
+// quiescentCluster is a simulated cluster for testing idle groups. It has as many groups as nodes, and node i leads
+// group i. Time advances only when the test calls the run method.
 type quiescentCluster struct {
 	t     *testing.T
 	nodes []*Driver // indexed by node ID - 1
@@ -136,12 +137,12 @@ func TestQuiescentFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 	for name, end := range map[string]func(*quiescentCluster){
 		"removed": func(c *quiescentCluster) { c.remove(2) },
 		"suspect": func(c *quiescentCluster) {
-			c.remove(4) // a membership change makes recovery impossible
+			c.remove(4) // after a membership change, node 2 cannot recover its votes and lead again
 			c.replica(2).g.mailbox.PutUrgent(event{kind: eventVotesLost, why: "a test says so"})
 		},
 		"in a dispute": func(c *quiescentCluster) {
 			for _, id := range []wire.NodeID{1, 3, 4} {
-				// trimming discards the log checksums needed to settle the divergence
+				// Without its log, this node cannot compare checksums, so node 2's divergence stays unresolved.
 				c.trim(id)
 			}
 			c.run(1)
@@ -159,9 +160,9 @@ func TestQuiescentFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 	}
 }
 
-// TestQuiescentFollowerAsksMajorityAboutChecksums checks that one wrong log checksum from the leader does not stop a
-// quiescent follower from voting. Once the cluster UUID is confirmed, a follower must first compare its checksum with a
-// majority. The test fails if the follower misses that confirmation while it is quiescent.
+// TestQuiescentFollowerAsksMajorityAboutChecksums checks that an idle follower keeps voting after one wrong log
+// checksum from the leader. Once the cluster UUID is confirmed, a follower must ask a majority before it concludes that
+// its own log is wrong. The test fails if an idle follower does not notice that the UUID was confirmed.
 func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
 	closing := wire.GetCopy(wire.AppendFounding(nil, wire.FoundingMin, wire.FoundingClosed))
@@ -196,9 +197,9 @@ func TestQuiescentReplicaReportsFullLog(t *testing.T) {
 	}
 }
 
-// TestQuiescentLeaderTransfersToPreferred checks that a leader quiesces while it waits to transfer leadership to the
-// preferred leader, and still makes the transfer. Time spent quiescent must count as elapsed time. Otherwise the wait
-// before a transfer would grow with every round of the test.
+// TestQuiescentLeaderTransfersToPreferred checks that an idle leader still transfers leadership back to the preferred
+// node, although it gets no ticks while it waits. The test repeats this four times. If idle time did not count as
+// elapsed time, the wait would grow in each round.
 func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
 	for round := range 4 {
@@ -217,9 +218,9 @@ func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
 	}
 }
 
-// TestQuiescentFollowersReplacePreferredSoon checks that followers that have been quiescent since startup promptly
-// replace a failed preferred leader. A node that has just started gives the preferred leader time to win the election,
-// so the followers would wait if quiescent time did not count as uptime.
+// TestQuiescentFollowersReplacePreferredSoon checks that followers that have been idle since startup elect a new leader
+// promptly when the preferred leader fails. A node delays elections just after it starts, to let the preferred leader
+// win. That delay must run out even while the group is idle.
 func TestQuiescentFollowersReplacePreferredSoon(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
 	c.cut = 2

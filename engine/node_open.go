@@ -55,7 +55,7 @@ func (n *Node) openAs(recs []loadedGroup, bootstrap, rejoin bool) (*wal.Log, err
 	wc.Heals = func() bool { return n.situation(recs).CanRejoin() }
 	log, err := wal.Open(wc)
 	if err == nil {
-		n.c.Bootstrap = log.Made() // false when resuming an interrupted bootstrap
+		n.c.Bootstrap = log.Made() // Made is false if an interrupted bootstrap had already created the log
 	}
 	return log, err
 }

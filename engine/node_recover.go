@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// core is a group's Paxos state machine.
+// core is a group's instance of the Paxos protocol.
 type core = paxos.Replica
 
 // MissingError is returned by Open when a group's log was trimmed past its newest valid snapshot. The slots in between
@@ -128,9 +128,9 @@ func (n *Node) load(recs []loadedGroup) error {
 	return n.applyRecoveryMark(recs)
 }
 
-// relyOnSnapshots records, in a log that replaces a lost one, that the slots covered by each snapshot are trimmed. If a
-// snapshot is damaged later, these records let the node notice that slots are missing. Without them, it would start and
-// vote in those slots as if for the first time.
+// relyOnSnapshots is called when a lost log has been replaced by an empty one. For each group, it writes a trim record
+// that says that the log starts after the group's snapshot. If the snapshot is damaged later, that record makes the
+// node refuse to start. Without it, the node would vote in the snapshot's slots a second time.
 func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
 	for i := range recs {
 		if r := &recs[i]; r.slot > r.trimmed {
@@ -237,7 +237,7 @@ func (n *Node) loadSnapshot(id wire.GroupID, r *loadedGroup) error {
 			return err
 		}
 	case errors.As(err, &all):
-		r.refused = err // harmless if the log was never trimmed; load checks that
+		r.refused = err // not fatal if the log is complete; Node.load checks whether it was trimmed
 	case !errors.Is(err, snapshot.ErrNone):
 		return err
 	}
@@ -247,7 +247,8 @@ func (n *Node) loadSnapshot(id wire.GroupID, r *loadedGroup) error {
 	if err := g.snapshots.Recovered(r.slot, r.refused == nil); err != nil {
 		return err
 	}
-	// The core starts from the snapshot, so the loop must not be notified of an install.
+	// Undo the notifications from the restore above. The Paxos core is created from this snapshot, so the event loop
+	// must not report it to the core as newly installed.
 	g.installed.Store(0)
 	g.nudged.Store(false)
 	r.state = paxos.NewState(r.slot)
@@ -257,8 +258,8 @@ func (n *Node) loadSnapshot(id wire.GroupID, r *loadedGroup) error {
 	return nil
 }
 
-// otherVersion returns an error if any snapshot was rejected because of its format version. Such a snapshot is valid,
-// and starting without it would lose its data. f and err are the results of snapshot.Latest.
+// otherVersion returns an error if snapshot.Latest, whose results are f and err, skipped a snapshot because of its
+// format version. That snapshot is not damaged, so starting without it would lose data needlessly.
 func otherVersion(f *snapshot.File, err error) error {
 	if f != nil {
 		err = errors.Join(f.Refused...)

@@ -59,7 +59,7 @@ func (f *fileFacts) read(c *Config, s *NodeStatus) {
 		}
 	}
 	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
-	// load in the opposite order of the stores in ask
+	// fileFacts.ask stores from before until, so load them in the opposite order.
 	s.CertificateUntil, s.CertificateFrom = f.until.Load(), f.from.Load()
 }
 

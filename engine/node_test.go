@@ -63,7 +63,7 @@ func TestProposeAndQuery(t *testing.T) {
 
 // TestPeerAddrs checks that nodes dial each other at Config.PeerAddrs but redirect clients to Config.Members.
 func TestPeerAddrs(t *testing.T) {
-	// a reserved address that is never dialed
+	// These addresses are in a range reserved for documentation. The test never dials them.
 	public := func(id wire.NodeID) string { return fmt.Sprintf("192.0.2.%d:1", id) }
 	c := newCluster(t, 3, true, func(cfg *Config) {
 		cfg.PeerAddrs, cfg.Members = cfg.Members, map[wire.NodeID]string{}

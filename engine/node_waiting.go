@@ -21,7 +21,7 @@ type waiting struct {
 	nanos aligned.Uint64 // total duration of the completed waits
 
 	mu     sync.Mutex
-	logged transient.Cause // the last cause logged, or None once its end has been logged
+	logged transient.Cause // cause of the wait that was last logged; None after "can be written again" is logged
 	over   *time.Timer     // logs the end of the wait
 }
 
@@ -32,15 +32,15 @@ type shortage struct {
 	since int64 // in nanotime
 }
 
-// waitingOver is how long log writes must keep succeeding before the end of a wait is logged. Without the delay, a
-// nearly full disk that has space now and then would flood the log output.
+// waitingOver is how long writes to the write-ahead log must keep succeeding before the node reports that it is
+// writable again. Without the delay, a disk that alternates between full and not full would flood the logger.
 const waitingOver = time.Second
 
 // logBlocked records that a log write failed with the transient error err.
 func (n *Node) logBlocked(err error) {
 	var full *wal.FullError
 	if errors.As(err, &full) {
-		err = full.Err // the wrapper's text would only repeat the cause
+		err = full.Err // log only the cause, because the text of FullError would repeat it
 	}
 	w, s := &n.waiting, &shortage{cause: transient.Of(err), err: err, since: n.nanotime()}
 	if was := w.now.Load(); was == nil {
@@ -97,8 +97,8 @@ func (w *waiting) refusal() wire.Status {
 	return wire.StatusDiskFull
 }
 
-// missing returns the wire.Reply.Index value for StatusDiskFull, which distinguishes a lack of space from a lack of
-// file descriptors.
+// missing returns which resource the log lacks: wire.MissingFiles for file descriptors, or else wire.MissingRoom for
+// disk space. A reply with StatusDiskFull carries this value in its Index field.
 func (w *waiting) missing() uint32 {
 	if s := w.now.Load(); s != nil && s.cause == transient.Files {
 		return wire.MissingFiles
@@ -106,7 +106,8 @@ func (w *waiting) missing() uint32 {
 	return wire.MissingRoom
 }
 
-// short returns the value of Welcome.Short.
+// short names the resource that the log lacks, for Welcome.Short: "room" (disk space), "files" (file descriptors), or
+// "" if it lacks neither.
 func (w *waiting) short() string {
 	switch {
 	case w.refusal() != wire.StatusDiskFull:

@@ -13,7 +13,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// TestPlanted checks that the damaged-snapshot test detects the planted bug that keeps damaged snapshots.
+// TestPlanted checks that the scenario of TestDamagedSnapshotsAreReplaced can detect a bug. It enables a deliberate bug
+// that keeps damaged snapshots, and expects that no snapshot is installed.
 func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{plant.RottenSnapshotKept, plant.None} {
 		t.Run(bug.String(), func(t *testing.T) {
@@ -46,7 +47,8 @@ func init() {
 	})
 }
 
-// TestPlantedMistakes checks that each test of operator mistakes fails with its planted bug and passes without it.
+// TestPlantedMistakes checks that certain tests can detect bugs. It runs each test in a subprocess, and expects it to
+// fail with a deliberate bug enabled and to pass without the bug.
 func TestPlantedMistakes(t *testing.T) {
 	for bug, test := range map[plant.Bug]string{
 		plant.FoundersAdvised:      "TestSituation",

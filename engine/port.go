@@ -44,7 +44,7 @@ func (l *port) Frame(f *wire.Buffer) {
 		l.queries(g, h.Group, f)
 	case wire.KindHello, wire.KindAdmin:
 		l.control(g, h.Group, f)
-	default: // a response frame, but nodes never send requests to clients
+	default: // the client sent a response, although nodes never send requests to clients
 		l.cut(f)
 	}
 }

@@ -12,8 +12,8 @@ import (
 // gets a response as soon as newer messages exist, and then asks again. The client thus sets the pace, and the node
 // stores only one pending request for it and no messages.
 
-// Delivered is the JSON response to "deliver?from=SLOT&after=N". It holds the messages starting at slot SLOT in order,
-// except for the first N of that slot. Use Next and After as SLOT and N in the following request.
+// Delivered is the JSON response to "deliver?from=SLOT&after=N". It holds the log's messages in order, starting in slot
+// SLOT and skipping that slot's first N messages. To continue, send a request with from=Next and after=After.
 type Delivered struct {
 	Next  wire.Slot       `json:"next"`
 	After int             `json:"after,omitempty"`
@@ -42,8 +42,8 @@ type NotHeld struct {
 }
 
 const (
-	// deliverBytes bounds the command bytes in one response, although the first message is always included. Even a
-	// base64-encoded command of wire.CommandBytesMax keeps the response within wire.ControlBytesMax.
+	// deliverBytes limits the total size of the commands in one response. The first command is always included,
+	// whatever its size. Even the largest possible command fits in wire.ControlBytesMax after base64 encoding.
 	deliverBytes = 1 << 20
 
 	// deliverItems bounds the number of messages in one response, because each adds JSON overhead.
@@ -64,7 +64,7 @@ func (l *port) deliver(g *Group, args string, answer func(wire.Status, any)) {
 		return
 	}
 	f := &feed{next: max(from, 1)}
-	f.then = func() { // runs on the loop; spawn cannot fail while the loop is running
+	f.then = func() { // the event loop calls this, so shutdown cannot yet have made g.spawn fail
 		l.feed.CompareAndSwap(f, nil)
 		g.spawn(func() { f.answer(after, answer) })
 	}

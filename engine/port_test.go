@@ -215,7 +215,7 @@ func TestClientProtocol(t *testing.T) {
 	}
 	counted := m.Quorum.Count
 	if cl.control(wire.KindAdmin, wire.KindAdminReply, 1, "metrics", &m); m.Quorum.Count >= counted {
-		// not necessarily 0: the leader may have proposed the cluster UUID since
+		// The count need not be 0, because the leader may have proposed the cluster UUID after the reset.
 		t.Errorf("after the reset: %+v", m.Quorum)
 	}
 	var e map[string]string
@@ -259,7 +259,8 @@ func TestSenselessClient(t *testing.T) {
 	wire.AppendControl(f, 77, 1, 0, &wire.Control{Kind: wire.KindWelcome, Text: []byte("{}")})
 	cut(f)
 	cl := dialRaw(t, addr)
-	// The engine accepts a block whose commands overrun it. Every replica sees the same nil commands.
+	// The commands in this block claim to be longer than the block. The engine accepts it anyway, and every replica's
+	// state machine sees the same nil commands.
 	body := []byte{200, 200, 200, 200}
 	f = wire.NewPropose(64)
 	f.Append(wire.AppendBlockHeader(nil, 0, 0, 0, 3, len(body)))

@@ -17,9 +17,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Refounding is disaster recovery: it creates a new cluster from the data directories of an old one, either copies or
-// the survivors after a majority was lost. The new log contains the old log up to the last slot in which any directory
-// has a vote, followed by a block that sets a new cluster UUID.
+// "Refounding" means disaster recovery: creating a new cluster from the data directories of an old one. The directories
+// may be copies, or belong to the nodes that survived the loss of a majority. The new log contains the old log, up to
+// the last slot in which any directory has a vote. A final entry sets a new cluster UUID.
 
 // RefoundConfig configures the recovery of old data as a new cluster. See PlanRefounding and PlanRestore.
 type RefoundConfig struct {
@@ -140,7 +140,7 @@ func (p *Refounding) read(dir string) (*source, error) {
 	case err == nil:
 		p.locks = append(p.locks, lock)
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist):
-		// a read-only copy, or a missing log that is reported below
+		// Continue without the lock. The directory is a read-only copy, or it has no log, which is reported below.
 	default:
 		return nil, fmt.Errorf("engine: %s: %w", dir, err)
 	}
@@ -215,11 +215,12 @@ func (p *Refounding) auxiliaries(id wal.Identity) []wire.NodeID {
 func (p *Refounding) config() (c paxos.Config) {
 	id := p.dirs[0].id
 	for _, s := range p.dirs {
-		if joined(id) { // prefer an initial member, which has the complete initial list
+		if joined(id) { // only the directory of an initial member lists all the initial members
 			id = s.id
 		}
 	}
-	c.Nodes, c.Join = id.Members, joined(id) // for a joined node these are its contacts, not the initial members
+	// if the node joined later, id.Members lists only the nodes that it contacted
+	c.Nodes, c.Join = id.Members, joined(id)
 	for _, w := range strings.Fields(id.Protocol) {
 		if m, e := paxos.ParseMode(w); e == nil {
 			c.Mode = m
@@ -298,13 +299,13 @@ func (p *Refounding) plan() error {
 	return nil
 }
 
-// MayBeInForce returns the configurations under which the old cluster may have chosen values that are in none of the
-// directories. These are the latest configurations known to be chosen, and every later one that a surviving node voted
-// for.
+// MayBeInForce returns the memberships that may have been in effect when the old cluster stopped. They are the latest
+// ones known to be chosen, and every later one that a surviving node voted for. A quorum of any of them may have
+// acknowledged writes that the directories lack.
 func (p *Refounding) MayBeInForce() []wire.Membership { return p.force }
 
-// missing describes the writes that the given configuration could have acknowledged without a vote from any surviving
-// node. It returns "" if every quorum includes a survivor.
+// missing describes the writes that may be lost if the membership was the one given. Those are the writes acknowledged
+// by a quorum with no surviving node. It returns "" if every quorum includes a survivor.
 func (p *Refounding) missing(c paxos.Config, in wire.Membership) string {
 	n, have := len(in.Members), 0
 	if n == 0 {
@@ -370,8 +371,8 @@ func (p *Refounding) Write() error {
 			return err
 		}
 	}
-	// Create the log last. A directory without a log identity cannot be started, so an interruption before this point
-	// does not leave something that looks like a cluster.
+	// Create the log last. A node cannot start without a log, so a directory that is left incomplete before this point
+	// cannot be used by mistake.
 	log, err := wal.Open(wal.Config{
 		Dir: c.walDir(), Cluster: p.Cluster, Node: p.Node, Members: []wire.NodeID{p.Node}, Protocol: p.protocol(),
 		Bootstrap: true, SegmentBytes: 4 << 20,
@@ -472,7 +473,7 @@ func (p *Refounding) writeLog(log *wal.Log, g *RefoundedGroup, number uint64) er
 	}
 	noop := emptyBatch()
 	err := paxos.Salvage(p.config(), g.Snapshot+1, p.states(g.Group), func(slot wire.Slot, v paxos.Salvaged) error {
-		if v.Ballot == 0 || v.Value.IsMembers() { // holes and the old cluster's membership changes become no-ops
+		if v.Ballot == 0 || v.Value.IsMembers() { // slots without a vote, and the old membership changes, become no-ops
 			return learn(slot, top, noop)
 		}
 		return learn(slot, v.Ballot, v.Value)

@@ -165,9 +165,9 @@ func TestRefoundingPlan(t *testing.T) {
 	}
 }
 
-// TestRefoundingOfChangedMembers checks that the plan reports possible data loss after membership changes. The plan
-// must not mistake the Config.Members of a node that joined later for the membership, or rely on a change that only one
-// node voted for.
+// TestRefoundingOfChangedMembers checks that PlanRefounding reports possible data loss correctly after membership
+// changes. It covers two cases: the only survivor joined later and has an incomplete Config.Members, and the only
+// survivor voted for a change that was never chosen.
 func TestRefoundingOfChangedMembers(t *testing.T) {
 	plan := func(c *cluster, id wire.NodeID) *Refounding {
 		p, err := PlanRefounding(RefoundConfig{From: []string{filepath.Join(c.Dir, fmt.Sprint(id))}, Dir: t.TempDir()})

@@ -10,7 +10,7 @@ func init() {
 	releasedClusters = append(releasedClusters, releasedCluster{name: "replica", fill: func(c *releasedRun) {
 		c.open(4, true)
 		c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: "node-4"}, ReadReplica: true})
-		c.write(10) // leaves the change in node 2's log and in the other nodes' snapshots
+		c.write(10) // node 2 then stops with the change in its log; the others go on to snapshot it
 		c.close(2)
 		c.write(60)
 	}})

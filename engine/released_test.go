@@ -76,7 +76,8 @@ var releasedClusters = []releasedCluster{
 		c.Compress, c.Groups, c.Lease, c.Fsync = true, 2, 200*time.Millisecond, wal.Policy{Mode: wal.Never}
 	}},
 	{name: "alone", alone: true},
-	{name: "closed", tcp: true, fill: func(c *releasedRun) { // a confirmed cluster UUID; builds after 994317a only
+	{name: "closed", tcp: true, fill: func(c *releasedRun) {
+		// waits for the cluster UUID to be confirmed, which needs a build after commit 994317a
 		for id := range c.nodes {
 			c.until(fmt.Sprintf("node %d knows that the cluster is closed", id), func() bool {
 				p, err := os.ReadFile(filepath.Join(c.dir, fmt.Sprint(id), "standing"))
@@ -215,7 +216,7 @@ func (c *releasedRun) block(first wire.Seq, commands ...[]byte) (r wire.Reply) {
 	for _, cmd := range commands {
 		body = wire.AppendCommand(body, cmd)
 	}
-	// Leave the last 16 replies unacknowledged, so that they stay cached.
+	// The header acknowledges only the replies before the last 16, so that the session keeps those 16 for retries.
 	block := append(wire.AppendBlockHeader(nil, c.facts.Session, first, max(first, 17)-16, len(commands), len(body)),
 		body...)
 	c.do("a block is answered", func(g *engine.Group) bool {

@@ -27,9 +27,9 @@ type Replies struct {
 	left   int // results still expected for block next-1
 
 	keeper  resultKeeper // if nil, all results are kept
-	max     int          // bytes kept without consulting the keeper
-	limit   int          // length of buf above which Append calls reserve
-	evicted int          // blocks before this index have been passed to the keeper
+	max     int          // size that buf may reach before o.keeper is asked which results to keep
+	limit   int          // if buf would grow beyond this length, Append must call o.reserve first
+	evicted int          // o.keeper.keep has been called for the blocks before this index
 
 	idle int // consecutive Apply calls that used only a small part of buf
 }
@@ -41,10 +41,10 @@ type replyMark struct {
 	end    int  // end offset in buf; set once the block is complete
 	filled int  // total length of the results; 0 if all are empty
 	cut    bool // trailing results were dropped for lack of space
-	gone   bool // the results were removed from buf on the keeper's decision
+	gone   bool // the results were removed from buf because resultKeeper.keep returned false
 }
 
-// resultKeeper decides which results stay when there are more than Replies.max bytes.
+// resultKeeper decides which results remain in a Replies buffer once it exceeds its size limit, Replies.max.
 type resultKeeper interface {
 	// keep receives the results of the completed block i and reports whether they must also stay in Replies.
 	keep(i int) bool
@@ -146,7 +146,8 @@ func (o *Replies) reserve(n int) bool {
 	return false
 }
 
-// evict passes the completed blocks to the keeper and compacts buf.
+// evict frees space in o.buf. It removes the results of every completed block that o.keeper does not want to keep
+// there, and closes the gaps.
 func (o *Replies) evict() {
 	at := 0
 	if o.evicted > 0 {
@@ -175,8 +176,8 @@ func (o *Replies) Len() int {
 	return n
 }
 
-// Block returns the encoded results of block i of the run, and their number. The slice is valid until Reset. Block
-// panics if the block's results have not all been added.
+// Block returns the encoded results of block i of the batch passed to Apply, and the number of results. The slice is
+// valid until Reset. Block panics if the block's results have not all been added.
 func (o *Replies) Block(i int) (results []byte, count int) {
 	if i >= o.next || i == o.next-1 && o.left > 0 {
 		panic(fmt.Sprintf("BUG: engine: results of block %d requested, but only %d blocks are started and %d results are missing", i, o.next, o.left))
@@ -215,7 +216,7 @@ func (o *Replies) begin() {
 	}
 }
 
-// finish panics unless every command of the run has a result.
+// finish panics unless the state machine has added a result for every command passed to Apply.
 func (o *Replies) finish(s wire.Slot) {
 	for o.left == 0 && o.next < len(o.blocks) && o.blocks[o.next].count == 0 {
 		o.begin()

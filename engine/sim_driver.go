@@ -43,15 +43,15 @@ type GroupDriver struct {
 	jobs      []func()    // pending snapshot writes
 	snapshots *snapshotter.Steps
 	usage     [usedKinds]Usage
-	contacts  int // the core's number of contacts when the usage bounds were computed
+	contacts  int // value of paxos.Replica.Contacts when the limits in d.usage were last computed
 }
 
 // DriverConfig supplies a simulated node's clocks, randomness and hooks. All fields except Limits and FirstSegment are
 // required.
 type DriverConfig struct {
-	// the time in nanoseconds from any origin; may jump
+	// Now returns the time in nanoseconds since an arbitrary origin. The time may jump.
 	Now func() int64
-	// the monotonic lease time, in nanoseconds from any origin
+	// Clock returns the monotonic time used for leases, in nanoseconds since an arbitrary origin.
 	Clock  func() int64
 	Salt   func() uint64                                                  // random numbers for log segments
 	Core   func(*paxos.Config)                                            // may modify each core's configuration
@@ -157,7 +157,7 @@ func (d *Driver) Flush() {
 // Group returns the underlying group. Use only its non-blocking methods, such as ProposeBlock. For queries, use Ask.
 func (d *GroupDriver) Group() *Group { return d.g }
 
-// Watch runs one tick of the monitor, the failure detector for quiescent groups.
+// Watch runs one tick of the node's monitor, which detects failed peers on behalf of idle groups.
 func (d *Driver) Watch() {
 	if d.Err() == nil {
 		d.n.monitorTick()
@@ -200,8 +200,8 @@ func (d *GroupDriver) TurnDue() bool {
 	return items > 0
 }
 
-// Overlooked reports a missed wakeup: commands are ready to be proposed, but nothing will run the loop before the next
-// tick.
+// Overlooked reports whether the event loop has missed a wakeup, which is a bug. In that state, commands are ready to
+// be proposed, but nothing will run the loop before the next tick.
 func (d *GroupDriver) Overlooked() bool {
 	l := d.g.loop
 	return l.waits() && l.held == nil && !d.g.overloaded() && !d.TurnDue()
@@ -236,7 +236,8 @@ func (d *GroupDriver) Apply() {
 	}
 }
 
-// applyAll handles all of the applier's queued items, on behalf of a receiver that is waiting for a restore.
+// applyAll handles all of the applier's queued items. A simulation has no applier goroutine, so code that waits for a
+// snapshot to be restored calls applyAll instead.
 func (d *GroupDriver) applyAll() {
 	for d.ApplyDue() && d.d.Err() == nil {
 		d.Apply()
@@ -269,7 +270,8 @@ func (d *GroupDriver) Transfers() int { return d.snapshots.Sends() }
 // TransferDue reports whether a snapshot transfer has work to do, not counting retries.
 func (d *GroupDriver) TransferDue() bool { return d.snapshots.SendDue() }
 
-// Transfer advances the outgoing snapshot transfers. Set retry if TransferRetry has passed since it was last set.
+// Transfer advances the outgoing snapshot transfers. If retry is set, it also does the periodic retransmission. The
+// caller should set retry once every TransferRetry nanoseconds.
 func (d *GroupDriver) Transfer(retry bool) { d.snapshots.Send(retry) }
 
 // Digest summarizes the replicated state for simulators. Replicas that have applied the same slots have equal digests.
@@ -354,8 +356,8 @@ func (d *GroupDriver) ChangeMembers(ch paxos.Change, done func(error)) error {
 // Memberships returns the configurations known to the replica.
 func (d *GroupDriver) Memberships() paxos.Memberships { return d.g.loop.core.Memberships() }
 
-// Tell returns the identity that the node presents to a peer (see transport.Config.Standing). It requires a transport
-// with a Life method, which returns the run ID.
+// Tell returns the identity that the node presents to a peer in the handshake (see transport.Config.Standing). The
+// node's transport must have a Life method, which returns a random ID for this run of the process.
 func (d *Driver) Tell(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	return d.n.identityFor(peer, asker)
 }

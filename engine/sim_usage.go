@@ -37,9 +37,9 @@ const (
 	usedKinds
 )
 
-// Usage returns the size and bound of every queue, buffer and table of the group. The slice is valid until the next
-// call. The bounds are strict: where a limit may be overshot by in-flight work, as documented on that limit, Max
-// includes the overshoot.
+// Usage returns the current size and the maximum of every queue, buffer and table of the group. The slice is valid
+// until the next call. Used never exceeds Max: if a configured limit may be overshot temporarily, Max includes that
+// overshoot.
 func (d *GroupDriver) Usage() []Usage {
 	if n := d.g.loop.core.Contacts(); n != d.contacts { // the bounds depend on the number of peers
 		d.contacts = n
@@ -74,27 +74,32 @@ func (d *GroupDriver) bound() {
 	peers := int64(d.contacts)
 	clients := l.ClientBytes / clientItemBytes
 	frame := l.Frame
-	promise := frame + 2*int64(pc.PromiseBytes) // each part of a promise carries at least one vote
+	// a part of a promise may exceed PromiseBytes, because it holds at least one vote
+	promise := frame + 2*int64(pc.PromiseBytes)
 
-	// A backlog can exceed its limit by the bytes that one loop iteration adds. At most, an iteration adds a full
-	// mailbox of frames, a leader's window of proposals, and either a burst of promises to each peer or the values that
-	// a new leader proposes again.
+	// A backlog can exceed its limit by the bytes that one loop iteration adds. At most, that is the sum of:
+	//
+	//   - a full mailbox of frames from peers
+	//   - the proposals that a leader may have in flight
+	//   - a burst of promises to each peer or, if larger, the values that a new leader proposes again
 	iteration := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise,
 		pc.PromiseTotalMax) + 2*frame
 	log := pc.LogBytesBound(frame)
 	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }
-	// The mailbox holds peer frames and client requests, plus at most one nudge, one trim and one eventGathered.
+	// Besides peer frames and client requests, the mailbox holds at most one each of eventNudge, eventTrim and
+	// eventGathered.
 	set(usedMailboxItems, "mailbox, items", int64(l.PeerItems)+clients+3)
 	set(usedMailboxBytes, "mailbox, bytes", max(int64(l.PeerBytes), promise))
 	set(usedClients, "clients waiting, bytes", l.ClientBytes)
-	// one frame is always admitted, in a buffer up to 1.5 times its size
+	// The batcher always accepts at least one frame, whose buffer may be 1.5 times as large as the frame.
 	set(usedBatcher, "batcher, bytes", max(int64(c.QueueBytes), frame+frame/2))
 	set(usedInflights, "flights", int64(c.Window))
 	set(usedReadBatches, "read batches", clients)
 	set(usedReadsCore, "reads in the core", clients)
 	set(usedReadsApplied, "reads to be applied", clients)
 	set(usedSync, "waiting for the disk, bytes", l.SyncBacklog+iteration)
-	// A restart, or filling a hole, can queue the entire log for the applier at once.
+	// The entire log can be queued for the applier at once, after a restart or when a missing early slot is finally
+	// chosen.
 	set(usedApply, "waiting to be applied, bytes", max(l.ApplyBacklog+iteration, log)+log)
 	set(usedLog, "log in memory, bytes", log)
 	set(usedPromises, "promises, bytes", pc.PromiseTotalMax+peers*paxos.PromiseBurst*2*promise)

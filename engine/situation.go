@@ -14,9 +14,9 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Situation describes a node's current place in its cluster, according to its data directory. It determines how a
-// damaged log can be repaired without losing acknowledged writes. The configured initial members cannot answer that,
-// because the membership may have changed.
+// Situation describes a node's role in its cluster, according to its data directory. Use it to decide how a damaged log
+// can be repaired without losing acknowledged writes. Config.Members is not enough for that decision, because the
+// membership may have changed since bootstrap.
 type Situation struct {
 	Node    wire.NodeID
 	Members []wire.NodeID // current and pending voters in ascending order; empty if unknown
@@ -138,7 +138,8 @@ func (s *Situation) addGroup(g *memberScan, c paxos.Config) {
 	now := known[len(known)-1]
 	voted := slices.Contains(s.Members, s.Node)
 	s.ReadReplica = !voted && now.HasReadReplica(s.Node)
-	s.Removed = now.Last >= s.Node && !voted && !s.ReadReplica // IDs are never reused
+	// IDs only increase, so a non-member whose ID is at most now.Last counts as removed
+	s.Removed = now.Last >= s.Node && !voted && !s.ReadReplica
 }
 
 // memberScan reconstructs a group's membership changes from its log. The log records votes, and only rarely states
@@ -147,7 +148,7 @@ type memberScan struct {
 	known  paxos.Memberships // configurations from the snapshot, or the initial one
 	slot   wire.Slot         // the snapshot's slot
 	votes  map[wire.Slot]changeVote
-	chosen wire.Slot // highest chosen prefix reported by any record
+	chosen wire.Slot // highest slot up to which any record says that the log is chosen
 }
 
 // changeVote is the latest vote in a slot whose value is a membership change.
@@ -181,8 +182,8 @@ func (c *memberScan) load(r *wire.Record) {
 	}
 	c.chosen = max(c.chosen, r.Chosen)
 	for s, v := range c.votes {
-		// The rule is the same as in paxos.State. A vote is for the chosen value if its slot is within the chosen
-		// prefix reported by a promise record, or by a record with the vote's own ballot.
+		// Mark a vote as chosen by the same rule as paxos.State. The record r must say that the vote's slot is chosen,
+		// and r must either be a promise record or have the same ballot as the vote.
 		if s <= r.Chosen && (r.Kind == wire.KindRecPromise || r.Ballot == v.ballot) {
 			v.chosen = true
 			c.votes[s] = v

@@ -43,7 +43,7 @@ func TestSituation(t *testing.T) {
 			if test.change != nil {
 				test.change(c)
 			}
-			for range 3 { // so that the undamaged part of the log shows the change in effect
+			for range 3 { // add records after the change, so that damaging the last one does not hide the change
 				c.propose("acknowledged")
 			}
 			c.equal(1) // make sure that the node to be damaged has these slots

@@ -16,8 +16,9 @@ var waited struct {
 	time.Duration
 }
 
-// busyWait makes the process use 10% more CPU time (plant.SlowApply). It spins until the total spin time is 1/11 of the
-// process's CPU time. It measures CPU time because, on a busy machine, spinning by the wall clock would add less work.
+// busyWait implements the deliberate slowdown plant.SlowApply, which makes the process use 10% more CPU time. It spins
+// until all its calls together have used 1/11 of the process's CPU time. It does not use the wall clock, because that
+// would add less work on a busy machine.
 func busyWait() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

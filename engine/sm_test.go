@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// testRun returns a run with one block for each of the given command counts.
+// testRun returns a batch with one block per argument. Each argument is the number of commands in its block.
 func testRun(counts ...int) wire.Batch {
 	var p []byte
 	total := 0

@@ -39,8 +39,8 @@ func (c *cluster) damageSnapshots(id wire.NodeID, count int) (slot wire.Slot) {
 	return slot
 }
 
-// TestDamagedSnapshotsAreReplaced checks that an idle group replaces damaged snapshots. No snapshot would otherwise
-// become due, and a follower that needs one would wait forever.
+// TestDamagedSnapshotsAreReplaced checks that a group writes a new snapshot when its existing ones are damaged, even if
+// it is idle. Otherwise a follower that needs a snapshot would wait forever.
 func TestDamagedSnapshotsAreReplaced(t *testing.T) {
 	testcluster.Long(t)
 	c, installed := idleWithDamage(t)

@@ -75,8 +75,9 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 	}
 }
 
-// TestLargeStateIsWrittenRarely checks that the snapshot interval stretches for a state much larger than SnapshotBytes,
-// also after a restart, but stays well within the log's size limit.
+// TestLargeStateIsWrittenRarely checks that snapshots are taken less often if the state is much larger than
+// SnapshotBytes, both before and after a restart. The log between two snapshots must still stay well within its size
+// limit.
 func TestLargeStateIsWrittenRarely(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
@@ -101,8 +102,8 @@ func TestLargeStateIsWrittenRarely(t *testing.T) {
 		return g.Metrics().Snapshots - before
 	}
 	write()
-	// This writes 400 KiB of log without growing the state. An unstretched interval of 64 KiB would cause six
-	// snapshots.
+	// This writes 400 KiB of log without growing the state. One snapshot per SnapshotBytes (64 KiB) would be six
+	// snapshots, so expect clearly fewer.
 	if n := write(); n < 1 || n > 3 {
 		t.Errorf("%d snapshots", n)
 	}
@@ -202,8 +203,8 @@ func (c *cluster) proposeAsync(cmd string) {
 	}
 }
 
-// TestDamagedSnapshot checks that a node falls back to an older snapshot if the newest is damaged, and refuses to start
-// if no valid snapshot connects to the log.
+// TestDamagedSnapshot checks that a node falls back to an older snapshot if the newest is damaged. If all snapshots are
+// damaged and the log has been trimmed, the node must refuse to start.
 func TestDamagedSnapshot(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
@@ -264,7 +265,7 @@ func TestDamagedSnapshot(t *testing.T) {
 func TestStartRemovesNeedlessSnapshots(t *testing.T) {
 	c := newCluster(t, 1, false, func(c *Config) {
 		smallSnapshots(c)
-		c.RetainBytes = 1 << 20 // the log reaches back to every snapshot
+		c.RetainBytes = 1 << 20 // retain enough log that the node could start from any snapshot
 	})
 	dir := filepath.Join(c.Dir, "1", "snap")
 	snaps := func() (names []string) {
@@ -282,7 +283,7 @@ func TestStartRemovesNeedlessSnapshots(t *testing.T) {
 	c.fill(c.Nodes[1], 6)
 	eventually(t, "as many snapshots as are kept", func() bool { return len(snaps()) == snapshotter.Kept })
 	c.Stop(1)
-	// Simulate the leftover with a file named for a slot older than all the others.
+	// Simulate a snapshot left behind by a crash: create a file whose name has an older slot than all the others.
 	oldest, err := os.ReadFile(filepath.Join(dir, snaps()[0]))
 	if err != nil {
 		t.Fatal(err)

@@ -123,7 +123,8 @@ func TestDamagedTailIsRecovered(t *testing.T) {
 	if m := n.Group(1).Metrics(); m.Suspicions != 1 || m.Heals != 1 {
 		t.Errorf("%d recoveries started, %d completed", m.Suspicions, m.Heals)
 	}
-	// The recovered node's vote must count after a restart: it is needed once the other follower stops.
+	// Check that the recovered node still votes after a restart. With the other follower stopped, the write below needs
+	// its vote.
 	c.Stop(victim)
 	n = c.Start(victim)
 	c.Stop(other)
@@ -137,8 +138,9 @@ func TestDamagedTailIsRecovered(t *testing.T) {
 	}
 }
 
-// TestTwoTornLogsNeedAnOperator tears the logs of two of three nodes, so that neither can recover. Starting one with
-// AcceptTornTail must unblock the cluster, and the votes of both must count afterwards.
+// TestTwoTornLogsNeedAnOperator damages the last log record on two of three nodes, so that neither has a healthy
+// majority to recover from. Starting one of them with AcceptTornTail must let the other recover, and both must vote
+// afterwards.
 func TestTwoTornLogsNeedAnOperator(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
 	c.propose("acked")

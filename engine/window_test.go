@@ -11,8 +11,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestWindowFollowsTheDisk checks that the window adapts to the disk's latency unless SetWindow or Config.FixedWindow
-// fixes it.
+// TestWindowFollowsTheDisk checks that the limit on slots in flight (the window) adapts to the disk's latency, unless
+// SetWindow or Config.FixedWindow sets it to a constant.
 func TestWindowFollowsTheDisk(t *testing.T) {
 	window := func(g *Group) int { return g.Status().Window }
 	drive := func(g *Group) {
@@ -50,8 +50,8 @@ func TestWindowFollowsTheDisk(t *testing.T) {
 	eventually(t, "the window is the bound", func() bool { drive(never); return window(never) == 32 })
 }
 
-// TestWindowOverANetwork checks that on a slow network the window grows for full batches and stays moderate for small
-// ones.
+// TestWindowOverANetwork checks the limit on slots in flight (the window) on a slow network. The limit must grow when
+// batches are full, and stay moderate when they are small.
 func TestWindowOverANetwork(t *testing.T) {
 	testcluster.Long(t)
 	c := newCluster(t, 3, false, func(c *Config) {
