@@ -71,8 +71,9 @@ func (l *Log) fit(recs []wire.Record) (n int, bytes int) {
 	return n, bytes
 }
 
-// write appends recs to the open commit group (see openGroup), or starts a new commit group if none is open. The caller
-// must have checked that the records fit into the active segment.
+// write appends recs to the active segment as part of a commit group, which is a batch of records under one header. It
+// extends the open commit group if there is one, and starts a new one otherwise. The caller must have checked that the
+// records fit.
 func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	a := &l.active
 	h := a.open.header
@@ -108,8 +109,8 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 		l.vec = append(l.vec, zeros[:ahead])
 	}
 	if grow {
-		// Write the header last. Until then the old header describes the shorter commit group, and replay does not read
-		// the new records.
+		// Write the new records first and the updated header last. Until the header is rewritten, it covers only the
+		// earlier records, so replay does not read the new ones.
 		if err = a.file.Writev(l.vec[1:], body); err == nil {
 			err = a.file.Writev(l.vec[:1], start)
 		}
@@ -118,7 +119,8 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	}
 	clear(l.vec)
 	if err != nil {
-		// The write position has not moved, so the next write overwrites whatever this one left behind.
+		// The log's write position has not advanced, so the next write overwrites any partial data from this failed
+		// write.
 		return l.failWrite(fmt.Errorf("wal: append to segment %d: %w", a.id, err))
 	}
 	l.notePlaces(recs, body)
@@ -143,11 +145,11 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 	return nil
 }
 
-// spareShare determines when the file for the next segment is requested: once 1/spareShare of the active segment is
-// used. An idle log therefore creates no extra file.
+// spareShare determines how early the log prepares the file for its next segment. The log requests that file once the
+// active segment is 1/spareShare full, so an idle log creates no extra file.
 const spareShare = 4
 
-// These constants tune zerosAhead.
+// These constants control how many zeros a small write adds after its records (see zerosAhead).
 const (
 	largeWrite  = 32 << 10
 	aheadWrites = 32 // zero enough space for this many more writes of the same size
@@ -169,9 +171,10 @@ func (l *Log) zerosAhead(end int64, bytes int) int64 {
 	return min(max(alignUp(int64(bytes)*aheadWrites, pageSize), aheadMin), a.size-end)
 }
 
-// padding returns the zeros that surround the end marker, for a commit group that ends at offset end in a segment of
-// the given size. align extends to the next sector boundary, where the marker goes. pad extends from the marker to the
-// end of the page.
+// padding returns the zeros to write before and after the end marker, which is the header that marks the end of the
+// log. The end argument is the offset just after the last record, and size is the segment's size. The align result
+// fills the gap up to the next sector boundary, where the marker goes. The pad result fills the rest of the marker's
+// page.
 //
 // Padding to a page boundary avoids a disk read. The pages of a reused segment are usually not cached, and the kernel
 // must read a page before it can change part of it. The write's first page is already cached, because the previous
@@ -229,9 +232,9 @@ func (l *Log) Flush() error {
 	return l.flush()
 }
 
-// flush calls fdatasync on the active segment. It runs on the owner goroutine and, under the Interval policy, also on
-// the background sync goroutine. It reads the last appended LSN before it syncs, because records that are written
-// during the sync may not reach the disk.
+// flush calls fdatasync on the active segment. It reads the last appended LSN before it syncs, because records that are
+// written during the sync may not reach the disk. Under the Interval policy, the background sync goroutine also calls
+// flush, concurrently with Append.
 func (l *Log) flush() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()

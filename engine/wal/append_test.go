@@ -34,7 +34,8 @@ func TestOneGroupPerSync(t *testing.T) {
 	}
 	l.Close()
 	groups, _ := groupsOf(t, m, 1)
-	for off := groups[1]; off < groups[2]-sectorSize; off++ { // skip the last sector, which may be all padding
+	for off := groups[1]; off < groups[2]-sectorSize; off++ {
+		// Skip the commit group's last sector, which may hold only padding.
 		damaged := m.Clone()
 		damaged.Corrupt(segmentFile(1), func(p []byte) []byte { p[off] ^= 0x10; return p })
 		_, _, err := openReplay(memConfig(damaged))
@@ -128,7 +129,7 @@ func TestErrorsAreFinal(t *testing.T) {
 			if !errors.Is(err, syscall.EIO) {
 				t.Fatalf("error %v", err)
 			}
-			cleanUp := touched // the failed call may have removed a partly created file
+			cleanUp := touched // The failed call may have done one more operation, to remove a partly created file.
 			if _, e := l.Append(nil); !errors.Is(e, syscall.EIO) {
 				t.Errorf("append: %v", e)
 			}
@@ -192,7 +193,7 @@ func TestIntervalSyncs(t *testing.T) {
 	if lsn, err := l.Sync(); err != nil || lsn != 2 {
 		t.Fatalf("sync: %d, %v", lsn, err)
 	}
-	waitSync := func() { // OnSync fires before flush has finished, so also wait for syncMu.
+	waitSync := func() { // OnSync is called before flush returns, so also wait until flush releases syncMu.
 		<-synced
 		l.syncMu.Lock()
 		defer l.syncMu.Unlock()
@@ -220,7 +221,8 @@ func TestIntervalSyncs(t *testing.T) {
 }
 
 // TestSyncCoversWhatWasWrittenBefore checks that a record appended during an fdatasync is not counted as durable.
-// Otherwise the next commit group's header would claim that it is, and replay would mistake a torn tail for corruption.
+// Otherwise the next header in the log would state that the record is durable. If a crash then lost the record, replay
+// would report corruption instead of an incomplete write.
 func TestSyncCoversWhatWasWrittenBefore(t *testing.T) {
 	c := memConfig(vfs.NewMem())
 	c.Policy = Policy{Mode: Interval, Every: time.Hour}
@@ -279,7 +281,8 @@ func TestAppendAllocatesNothing(t *testing.T) {
 			if _, err := l.Append(recs[:n]); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := l.Append(recs[:n]); err != nil { // This Append extends the open commit group.
+			if _, err := l.Append(recs[:n]); err != nil {
+				// With no Sync in between, this Append extends the previous commit group.
 				t.Fatal(err)
 			}
 			mustSync(t, l)
@@ -339,8 +342,9 @@ func TestFramesAreReturned(t *testing.T) {
 	}
 }
 
-// TestZerosAhead checks that small writes zero the following blocks and large writes do not. If small writes did not,
-// each one would wait for a file metadata update. If large writes did, their throughput would be halved.
+// TestZerosAhead checks that a small write also zeroes the disk blocks that follow it, and that a large write does not.
+// Without the zeros, every small write would wait for a file metadata update. With them, large writes would lose half
+// their throughput.
 func TestZerosAhead(t *testing.T) {
 	for _, c := range []struct{ size, withZeros int }{{16, 1}, {largeWrite, 0}} {
 		m := vfs.NewMem()

@@ -40,7 +40,8 @@ func benchAppend(b *testing.B, policy Policy, records, size int) {
 			b.Fatal(err)
 		}
 		mustSync(b, l)
-		if l.active.id != id { // Trim after each rotation, as a snapshot would, so that old segments are reused.
+		if l.active.id != id {
+			// Trim whenever a new segment starts, as a snapshot would, so that old segments are reused.
 			id = l.active.id
 			if err := l.Trim(1, wire.Slot(records+1)); err != nil {
 				b.Fatal(err)

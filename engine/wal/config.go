@@ -41,8 +41,8 @@ type Config struct {
 	Protocol string
 
 	// Bootstrap allows Open to create a new log in a missing or empty directory. Without it Open refuses such a
-	// directory, because a node that lost its log has forgotten its votes and could contradict them. If an earlier
-	// Bootstrap created a log that was never written to, Open reuses that log (see Log.Made).
+	// directory, because a node that lost its log has forgotten its votes and could contradict them. If the directory
+	// holds a log that was created but never written to, Open reuses that log (see Log.Made).
 	Bootstrap bool
 
 	// SegmentBytes is the size of a segment file in bytes, rounded up to a multiple of 4096. The default is 64 MiB. A
@@ -53,26 +53,29 @@ type Config struct {
 	// the previous one, up to SegmentBytes. The default is 512 KiB.
 	FirstBytes int64
 
-	// RefuseTorn makes Replay return a *TornError instead of truncating a torn tail (an incomplete write at the end of
-	// the log). Such a tail may have held acknowledged records, and in a single-node cluster no peer can restore them.
-	// RefuseTorn is meant for those clusters (see docs/faults.md).
+	// RefuseTorn makes Replay return a *TornError if the log ends with an incomplete write (a torn tail). By default
+	// Replay truncates the tail. RefuseTorn is meant for single-node clusters, because the tail may have held
+	// acknowledged records and no peer could restore them (see docs/faults.md).
 	RefuseTorn bool
 
-	// SuspectTorn makes Replay durably record that the log may have lost votes (see Log.Suspect) before it truncates a
-	// torn tail. It is meant for nodes that can recover the lost records from their peers.
+	// SuspectTorn applies when the log ends with an incomplete write (a torn tail). Before Replay truncates the tail,
+	// it durably records that the log may have lost votes (see Log.Suspect). Set SuspectTorn on nodes that can recover
+	// lost records from their peers.
 	SuspectTorn bool
 
-	// Heals, if set, reports whether the node can recover lost records from its peers. Replay calls Heals after
-	// delivering every record, if the tail is torn and SuspectTorn is set. If Heals returns false, Replay returns a
-	// *TornError, as with RefuseTorn. This leaves the tail on disk, where Repair may still be able to restore it.
+	// Heals, if set, reports whether the node can recover lost records from its peers. Replay calls it only if
+	// SuspectTorn is set and the log ends with an incomplete write, and only after delivering every record. If Heals
+	// returns false, Replay returns a *TornError instead of truncating the log, so that Repair can still try to restore
+	// the write.
 	Heals func() bool
 
 	// SparesMax is the maximum number of obsolete segments that are kept for reuse. Any others are removed. The default
 	// is 8. Disk use is at most (segments in use + SparesMax) * SegmentBytes.
 	SparesMax int
 
-	// HoldMax is the log size, in full segments, above which Log.Holders names the Paxos groups that still need the
-	// oldest segment. The active segment does not count toward this size. If HoldMax is 0, Holders always returns nil.
+	// HoldMax is a threshold for the log's size, in multiples of SegmentBytes and not counting the active segment.
+	// Above it, Log.Holders lists the Paxos groups that prevent the oldest segment from being freed. If HoldMax is 0,
+	// Holders always returns nil.
 	HoldMax int
 
 	// Policy is the fsync policy. The default is Always.
@@ -89,8 +92,8 @@ type Config struct {
 	// simulator supplies its own function to make runs repeatable.
 	Salt func() uint64
 
-	// Foreground disables the log's background goroutines, for use in simulators. Spare segments are then created on
-	// demand, and the Interval policy syncs only when Flush is called.
+	// Foreground disables the log's background goroutines, for use in simulators. Segment files are then created on
+	// demand instead of in advance, and the Interval policy syncs only when Flush is called.
 	Foreground bool
 }
 
@@ -169,9 +172,9 @@ func (c Config) withDefaults() (Config, error) {
 // Mode is the kind of an fsync policy.
 type Mode uint8
 
-// These are the fsync modes. Under Always, an acknowledged write survives a power loss on every node. Under Interval
-// and Never, it survives a process crash, but a power loss may lose the writes of the last interval or more. That
-// includes votes, so the node may contradict its earlier votes afterwards.
+// These are the fsync modes. Under Always, an acknowledged write survives even if all nodes lose power. Under Interval
+// and Never, it survives a process crash, but a power loss may lose any write that has not been synced yet. A node that
+// loses votes in this way may later contradict them.
 const (
 	Always Mode = iota
 	Interval

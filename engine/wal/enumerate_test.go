@@ -26,15 +26,15 @@ var fixedScript = []string{
 	"promise 1", "sync",
 	"append 1/1400 2/1400", "sync",
 	"append 2/700", "append 2/20", "append 1/20", "sync",
-	"append 1/1300", "sync", // starts the second segment
+	"append 1/1300", "sync", // This write starts the second segment.
 	"append 1/2000 2/900", "sync",
 	"append 1/30", "sync", "append 2/30", "sync",
-	"trim 1 2", "trim 2 1", // frees the first segment
+	"trim 1 2", "trim 2 1", // These trims free the first segment.
 	"append 1/1800", "sync", "append 2/1800", "sync",
 	"promise 1", "append 1/2500", "sync",
 	"reopen",
 	"append 2/2500", "sync",
-	"append 1/9000", "sync", // larger than a segment
+	"append 1/9000", "sync", // This record is larger than a segment.
 	"trim 2 0", "trim 1 1",
 	"append 1/1500 2/1500", "sync", "append 1/1500 1/1500", "sync",
 	"promise 2", "trim 1 2", "append 2/40", "sync",
@@ -83,9 +83,11 @@ func scripts() [][]string {
 }
 
 // TestEnumerateCrashes crashes the log at every file system operation, with every kind of power loss. The log must then
-// open, and replay every synced record in order and nothing that was not written. This catches a log that reuses or
-// seals a segment too early, or truncates too much. The test also crashes recovery at each of its operations, and uses
-// and crashes the recovered log again (docs/faults.md F11-F13).
+// open, replay every synced record in order, and replay no record that was never written. This catches a log that
+// finishes or reuses a segment too early, or truncates too much.
+//
+// The test also injects a second crash, either during the recovery or after more writes to the recovered log
+// (docs/faults.md F11-F13).
 func TestEnumerateCrashes(t *testing.T) {
 	testlong.Only(t)
 	all := newTally()
@@ -102,8 +104,8 @@ func enumerateCrashes(t testing.TB, all *tally, script []string, policy Policy, 
 	enumerateGrowing(t, all, script, policy, segmentBytesMin, seed)
 }
 
-// TestEnumerateGrowth is like TestEnumerateCrashes, for a new log whose segments are still growing. Segments below the
-// full size are removed instead of being reused.
+// TestEnumerateGrowth is like TestEnumerateCrashes, but the log starts with small segments and makes later ones larger.
+// This covers the removal of the small segments, which are never reused.
 func TestEnumerateGrowth(t *testing.T) {
 	testlong.Only(t)
 	all := newTally()
@@ -202,7 +204,8 @@ func (r *run) again(all *tally, row string, m *vfs.Mem, salt uint64, what string
 	all.note(row, o, bad, what, complete, torn)
 }
 
-// powerAfterRecovery labels a power loss right after Replay. It must lose no replayed record and leave a clean end.
+// powerAfterRecovery is the name of the test case in which power is lost right after Replay. In that case the log must
+// keep every replayed record and end cleanly.
 const powerAfterRecovery = "  then power lost right after recovery"
 
 // recoverTwice interrupts the recovery of the log on m with another power loss, at each operation in turn. It checks
@@ -213,7 +216,7 @@ func (r *run) recoverTwice(all *tally, m *vfs.Mem, salt uint64, what string) {
 		cut.CrashAt(op)
 		_, _, err := openReplay(r.configOn(cut, salt))
 		if !errors.Is(err, vfs.ErrCrashed) {
-			return // recovery finished, or failed for another reason that survive will report
+			return // Recovery ended before the injected crash. If it failed, run.survive reports the error.
 		}
 		losses := vfs.Losses()
 		cut.PowerLoss(losses[(op+int(salt))%len(losses)], salt+uint64(op))
@@ -262,9 +265,8 @@ func traced(t testing.TB, script []string) []vfs.Op {
 	return ops
 }
 
-// failing runs the script and injects an error into a series of file system operations. The series starts at the
-// operation with index "at", and continues with later operations that the "also" filter accepts. At most "times"
-// operations fail.
+// failing runs the script and makes up to "times" file system operations return an error. The first to fail is the
+// operation with index "at". After that, an operation fails if the "also" function returns true for it.
 func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) bool, answer error) (r *run, err error) {
 	n, left := 0, times
 	r = newRun(t, vfs.NewMem(), 1, Policy{})
@@ -375,9 +377,9 @@ func (r *run) finished(err error, f failure) error {
 	return nil
 }
 
-// TestEnumerateLies simulates a disk that reports success for a write or sync without performing it, followed by a
-// power loss. No software can prevent that data loss, but the log must detect it. The only exception is a completely
-// lost final write, which only peers can detect.
+// TestEnumerateLies simulates a disk that reports success for a write or sync without performing it, and then loses
+// power. No software can prevent that data loss, but the log must detect it. The exception is when the log's last write
+// is lost entirely, because only other nodes can detect that.
 func TestEnumerateLies(t *testing.T) {
 	all := newTally()
 	for i, script := range scripts() {

@@ -14,16 +14,16 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-// smallScript produces a log that is small enough to flip every bit of it. The log has two segments, which include a
-// reused file, and a spare.
+// smallScript produces a log that is small enough for a test to flip each of its bits. The log ends up with two
+// segments, at least one of them in a reused file, and one spare file that is waiting for reuse.
 var smallScript = []string{
-	// starts the second segment
+	// The next line starts the second segment.
 	"append 1/100 2/100", "sync", "promise 2", "append 1/2500", "sync", "append 1/2500", "sync",
-	"append 2/200", "sync", "trim 1 0", "trim 2 0", // frees the first segment
-	"append 1/1500", "sync", "append 1/2500", "sync", // starts the third segment, which reuses the first one's file
-	// starts the fourth segment
+	"append 2/200", "sync", "trim 1 0", "trim 2 0", // These trims free the first segment.
+	"append 1/1500", "sync", "append 1/2500", "sync", // This starts the third segment, in the first segment's file.
+	// The next line starts the fourth segment.
 	"append 1/30", "append 1/20 2/10", "sync", "append 1/2900", "sync", "append 2/1900", "sync",
-	"trim 1 2", "trim 2 1", // frees the second segment
+	"trim 1 2", "trim 2 1", // These trims free the second segment.
 	"append 1/900", "sync",
 }
 
@@ -64,8 +64,8 @@ func (r *run) files(t testing.TB) []string {
 }
 
 // damaged copies the log, damages the copy with the given function, and replays it. Replay may refuse the log or report
-// a torn tail, but must never lose acknowledged records silently. If the wide argument is false, the torn tail may
-// include only the last commit group.
+// that it truncated the end, but must never lose acknowledged records silently. Unless the wide argument is true, a
+// truncation may remove only the last batch of synced records.
 func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Mem)) outcome {
 	m := r.m.Clone()
 	do(m)
@@ -280,8 +280,8 @@ func replaceAll(m *vfs.Mem, names []string, by *run) {
 	}
 }
 
-// TestRefusedReads makes each read operation of a start fail in turn with EMFILE. The start must fail with that error
-// and do no damage, so that the next start finds the complete log (docs/faults.md F15, F16).
+// TestRefusedReads makes each read operation in Open and Replay fail in turn with EMFILE. Opening the log must fail
+// with that error and do no damage, so that the next attempt finds the complete log (docs/faults.md F15, F16).
 func TestRefusedReads(t *testing.T) {
 	r := closedRun(t, smallScript, false)
 	for at := 0; ; at++ {

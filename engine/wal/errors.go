@@ -26,9 +26,9 @@ var (
 )
 
 // FullError reports a transient write failure: the disk is full, a quota is exhausted, the process has too many open
-// files, or a system call was interrupted. It is the only write error that leaves the log usable. The operation had no
-// effect, except that Append may have written its first Written records, and no existing data was lost. The caller may
-// retry the remainder once the cause is gone.
+// files, or a system call was interrupted. It is the only write error that leaves the log usable, and no existing data
+// is lost. A failed Append may have written some of its records, and the Written field says how many. Any other failed
+// operation had no effect. The caller may retry the remaining work once the cause is gone.
 //
 // A failed sync never returns a FullError, whatever its errno, because the state of the file is unknown afterwards.
 type FullError struct {
@@ -101,7 +101,7 @@ func (e *IdentityError) Error() string {
 const corruptRemedy = "nothing was changed; restore an undamaged copy of the file, " +
 	"or repair it from the other nodes' logs with 'paxbench wal repair'"
 
-// TornError reports that the log has a torn tail, and that the configuration forbids truncating it (see
+// TornError reports that the log ends with an incomplete write, and that the configuration forbids truncating it (see
 // Config.RefuseTorn). Nothing was changed on disk.
 type TornError struct{ Verdict Verdict }
 
@@ -132,7 +132,7 @@ func (e *CorruptError) Unwrap() error { return e.Err }
 type VersionError struct {
 	File      string
 	Got, Want uint32
-	Reason    string // describes the mismatch if it concerns a record and not the file format
+	Reason    string // set if a single record, rather than the whole file, has an unsupported format
 }
 
 func (e *VersionError) Error() string {

@@ -24,10 +24,10 @@ const (
 
 	segmentHeaderSize = sectorSize
 	groupHeaderSize   = 64
-	sealSize          = sectorSize // space reserved for the seal at the end of a segment
+	sealSize          = sectorSize // space reserved at the end of a segment for its closing header (the seal)
 
-	// segmentBytesMin is the smallest segment size, which tests use. It holds the segment header, the opening group and
-	// one small commit group.
+	// segmentBytesMin is the smallest segment size, which tests use. It has space for the segment header, the records
+	// that start every segment, and one small batch of appended records.
 	segmentBytesMin = 2 * pageSize
 )
 
@@ -46,7 +46,7 @@ type segmentHeader struct {
 	First   wire.LSN // LSN of the first record
 	Oldest  uint64   // ID of the oldest segment still needed
 	Salt    uint64
-	Prev    uint32 // CRC of the previous segment's seal, or 0 in segment 1
+	Prev    uint32 // CRC of the header that closed the previous segment (its seal), or 0 in segment 1
 	CRC     uint32
 }
 
@@ -191,9 +191,9 @@ func (h *groupHeader) decode(p []byte, segment uint64, seed uint32) bool {
 	return true
 }
 
-// sealOf returns the seal that ends a segment. A seal asserts that everything before it is durable and that the next
-// segment exists. It is computed entirely from the preceding data, so replay can recreate it if a crash interrupted the
-// rotation.
+// sealOf returns a segment's seal, which is the header that closes the segment. A seal states that everything before it
+// is durable and that the next segment exists. It is computed entirely from the preceding data, so replay can recreate
+// it if a crash interrupted the switch to the next segment.
 func sealOf(segment uint64, next wire.LSN, oldest uint64, chain uint32) groupHeader {
 	return groupHeader{Flags: flagSeal, Segment: segment, First: next, Durable: next - 1, Oldest: oldest, Prev: chain}
 }
@@ -208,12 +208,13 @@ func (h *groupHeader) endMark() groupHeader {
 	}
 }
 
-// versionsAhead helps to tell a newer format from a damaged version field when a segment header fails its CRC check. A
-// version between Version and Version+versionsAhead may be a newer format. Any higher version is reported as damage.
+// versionsAhead bounds the version numbers that can plausibly come from a newer build. It applies to a segment header
+// that fails its CRC check. If that header's version is Version+versionsAhead or higher, the header is reported as
+// damaged rather than as a newer format.
 const versionsAhead = 1000
 
-// versionDamaged reports whether the segment header at the start of p is a valid header of the current format in which
-// only the version field is damaged.
+// versionDamaged reports whether only the version field of the segment header in p is damaged. It checks whether the
+// CRC would match if that field held the current version.
 func versionDamaged(p []byte) bool {
 	head := slices.Clone(p[:segmentHeaderSize-4])
 	le.PutUint32(head[8:], Version)

@@ -7,17 +7,18 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// groupState is the log's state for one Paxos group. It must survive the removal of the segments that recorded it.
+// groupState is the log's state for one Paxos group. The state is kept even after the segments that it came from are
+// removed.
 type groupState struct {
 	id       wire.GroupID
-	promised wire.Ballot // the highest ballot promised for a range of slots, explicitly or by a vote
+	promised wire.Ballot // the highest ballot promised explicitly or by a vote, ignoring single-slot promises
 	trimmed  wire.Slot   // slots up to and including this one are trimmed
 	slotMax  wire.Slot   // highest slot with a vote or single-slot promise in the active segment, or 0
-	// asked is the highest slot that a call to Trim has covered. It exceeds the trimmed field while the trim record for
-	// that call has not been written.
+	// asked is the highest slot that the caller has asked Trim to discard. It is higher than g.trimmed until the trim
+	// record has been written.
 	asked wire.Slot
 
-	incarnations []byte // the node incarnations from the latest promise record that had any
+	incarnations []byte // the latest non-empty Incarnations field of a promise record
 
 	places places // locations of the votes appended since Replay
 }
@@ -78,7 +79,8 @@ func (s *groupSet) note(r *wire.Record) {
 	}
 }
 
-// drainMax returns and resets each Paxos group's highest slot in the active segment. It is called when a segment ends.
+// drainMax returns the highest slot that each Paxos group has in the active segment, and resets those values for the
+// next segment.
 func (s *groupSet) drainMax() []slotMax {
 	var all []slotMax
 	for _, g := range s.sorted {

@@ -89,7 +89,7 @@ func (r *recovered) load(rec *wire.Record) error {
 	return nil
 }
 
-// commandSize returns the size argument that acceptRecord built the frame with.
+// commandSize returns the size of the command in a frame built by acceptRecord.
 func commandSize(f *wire.Buffer) int {
 	run := f.Bytes()[wire.AcceptHeadroom+wire.BatchHeaderSize+wire.BlockHeaderSize:]
 	n, _ := binary.Uvarint(run)
@@ -171,8 +171,8 @@ func reseal(p []byte) []byte {
 	return p
 }
 
-// fixGroup recomputes the CRCs of the commit group at the start of p. It leaves the records' CRC alone if they extend
-// beyond p.
+// fixGroup recomputes the two CRCs in the commit group header at the start of p. It skips the CRC of the records if the
+// header's length field points beyond p.
 func fixGroup(p []byte, seed uint32) {
 	length := le.Uint32(p[44:])
 	if int64(length) <= int64(len(p))-groupHeaderSize {

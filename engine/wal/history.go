@@ -12,16 +12,16 @@ import (
 
 // Verdict describes the state in which Replay found the end of the log. Damage anywhere else makes Replay fail instead.
 type Verdict struct {
-	// Torn is true if the log did not end with a valid end marker, so that its tail was truncated. This is the normal
-	// result of a crash during a write, and nothing in the log shows that the tail was acknowledged. However, a final
-	// write that was acknowledged and later damaged looks the same (see "Limitations" in the package comment).
+	// Torn is true if the log ended with an incomplete write, which Replay truncated. This is the normal result of a
+	// crash during a write, and nothing in the log shows that the write was acknowledged. However, a final write that
+	// was acknowledged and later damaged looks the same (see "Limitations" in the package comment).
 	Torn bool
 
 	File   string   // the newest segment
 	Offset int64    // the byte offset at which the log now ends
 	Bytes  int64    // if Torn, the estimated size of the truncated tail in bytes
 	LSN    wire.LSN // if Torn, the LSN of the first truncated record
-	Groups int      // if Torn, the number of intact commit groups in the truncated tail; 0 under Always
+	Groups int      // if Torn, the number of intact commit groups that were truncated too; 0 under the Always policy
 	Reason string   // if Torn, a description of the damage
 }
 
@@ -36,15 +36,16 @@ func (v Verdict) String() string {
 
 // history is the result of reading a log directory without modifying it.
 type history struct {
-	tail      *walker // the walker of the newest segment, positioned at the end of the log
+	tail      *walker // the reader of the newest segment, positioned at the end of the log
 	verdict   Verdict
-	lastSeal  *sealed  // the seal of the second-newest segment, if there is one
+	lastSeal  *sealed  // the closing header of the second-newest segment, or nil if there is only one segment
 	leftovers []uint64 // IDs of obsolete segments whose files still exist
 	spares    []string
 	tmps      []string
 }
 
-// sealed holds a segment's seal and its location. The seal may be missing on disk if a crash interrupted the rotation.
+// sealed holds the header that closes a segment (its seal), and the place where that header belongs. The header may be
+// missing on disk if a crash interrupted the switch to the next segment.
 type sealed struct {
 	name string
 	off  int64
@@ -66,7 +67,7 @@ func readHistory(fsys FS, dir string, owner Identity, v historyVisitor) (*histor
 	h, err := readSegments(fsys, dir, owner, v)
 	if err != nil {
 		if newer := checkVersions(fsys, dir); newer != nil {
-			// If any other file has a newer format, report that instead of the damage.
+			// If any file has a newer format version, report that instead of err.
 			return h, newer
 		}
 	}
@@ -158,8 +159,8 @@ func (h *history) neededOf(fsys FS, dir string, owner Identity, ids []uint64) (n
 	for i := range ids {
 		if want := w.oldest + uint64(i); ids[i] != want {
 			if damage != nil {
-				// Report the damage instead. The missing segment may have been removed on purpose, and the header that
-				// says so may be in the damaged part.
+				// The newest segment is damaged, so report that instead of the missing file. The file may have been
+				// removed on purpose, and the header that records the removal may be in the damaged part.
 				return nil, nil, damage
 			}
 			return nil, nil, &CorruptError{
@@ -205,12 +206,15 @@ func (h *history) link(fsys FS, dir string, w *walker, end ending) error {
 	return nil
 }
 
-// classifyEnd decides whether the newest segment ends cleanly, has a torn tail, or is corrupt.
+// classifyEnd decides whether the newest segment ends cleanly, ends with an incomplete write, or is corrupt.
 //
-// A damaged tail may be truncated only if no intact header after it proves that it was once durable. Every header
-// records the LSN up to which the log was durable when it was written. Under Always at most one commit group is
-// unsynced at a time, so any later commit group is such a proof. Under the other policies, unsynced commit groups can
-// reach the disk in any order, so later ones that prove nothing are truncated along with the damage.
+// Damaged data may be truncated only if there is no evidence that it was once durable. Such evidence comes from intact
+// headers after the damage, because each header stores the LSN up to which the log was durable when the header was
+// written.
+//
+// Under the Always policy, a commit group starts only after the previous one is synced, so any later commit group is
+// evidence. Under the other policies, unsynced commit groups can reach the disk in any order. If none of the later ones
+// is evidence, they are truncated together with the damage.
 func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	v := Verdict{File: w.name, Offset: w.off}
 	if end.sealed {

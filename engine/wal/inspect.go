@@ -30,10 +30,10 @@ type SegmentReport struct {
 	Last    wire.LSN // equals First-1 if the segment has no records
 	Sealed  bool     // the segment is finished and the next one exists
 	Groups  int
-	Relaxed int // number of commit groups written under the Interval or Never policy
+	Relaxed int // number of commit groups written under the Interval or Never fsync policy
 	Records int
 	Kinds   map[wire.Kind]int
-	Slots   map[wire.GroupID]SlotRange // the range of slots voted in, by Paxos group
+	Slots   map[wire.GroupID]SlotRange // each Paxos group's lowest and highest slot with a vote in this segment
 }
 
 // SlotRange holds the lowest and highest slot among a Paxos group's votes.
@@ -83,8 +83,8 @@ func InspectFS(fsys FS, dir string, fn func(*Entry) error) (Report, error) {
 	return rep, err
 }
 
-// inspectIdentity returns the identity from the identity file. If that file is missing or damaged, it returns an error
-// together with the identity in the newest segment's header, if that is readable.
+// inspectIdentity returns the identity stored in dir's identity file. If that file is missing or damaged, it returns an
+// error. In that case it also returns the identity from the newest segment's header, if that header is readable.
 func inspectIdentity(fsys FS, dir string) (Identity, error) {
 	owner, ok, err := readIdentity(fsys, dir)
 	if ok {

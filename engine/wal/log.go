@@ -33,7 +33,7 @@ type Log struct {
 
 	state   state
 	verdict Verdict
-	suspect suspectMark // the zero value unless the log may have lost records
+	suspect suspectMark // records whether and why the log may have lost records
 	sticky  atomic.Pointer[error]
 	members atomic.Pointer[[]wire.NodeID]
 
@@ -44,9 +44,9 @@ type Log struct {
 	appended atomic.Uint64 // LSN of the last record written. Invariant: durable <= appended.
 	durable  atomic.Uint64 // LSN of the last record covered by a completed fdatasync
 
-	rotation *rotation // a rotation that a transient error interrupted, or nil
+	rotation *rotation // an unfinished switch to the next segment, or nil
 
-	sealed []segment // the sealed segments that are still needed, oldest first
+	sealed []segment // the finished segments that are still needed, oldest first
 	oldest uint64    // ID of the oldest segment still needed
 	groups groupSet
 
@@ -80,9 +80,9 @@ type active struct {
 	next  wire.LSN // LSN of the next record
 	chain uint32   // CRC of the last commit group's header
 	open  openGroup
-	ahead bool // whether a spare for the next segment has been requested
+	ahead bool // whether the file for the next segment has been requested
 
-	filled int64 // blocks from this offset on may never have been written; see zerosAhead
+	filled int64 // offset from which the file's disk blocks may still be unwritten; see zerosAhead
 }
 
 // openGroup is the commit group (batch of records) that was written since the last sync, under the Always policy.
@@ -93,7 +93,7 @@ type openGroup struct {
 	header groupHeader // header.Count is 0 if no commit group is open
 }
 
-// segment describes a sealed segment.
+// segment describes a finished segment, to which no more records are appended.
 type segment struct {
 	id   uint64
 	size int64
@@ -164,8 +164,10 @@ func lockDir(c *Config) (io.Closer, error) {
 //
 // With Bootstrap it also accepts an existing log that was never written to, which happens if the node was stopped right
 // after its first start. This is safe because a node logs each promise or vote before sending it, so a node with an
-// empty log has sent none. The empty log could also be an old copy of a log that was used later. To detect this, the
-// node starts as it would without Bootstrap, and asks its peers what they have received from it.
+// empty log has sent none.
+//
+// An empty log could also be an old backup, taken before the node voted. To detect that case, the node starts as it
+// would without Bootstrap, and asks its peers which messages they have received from it.
 func openIdentity(c *Config) (id Identity, made bool, err error) {
 	id, ok, err := readIdentity(c.FS, c.Dir)
 	if err != nil {
@@ -224,8 +226,8 @@ func clearLeftover(c *Config, id Identity, name string) error {
 	return nil
 }
 
-// untouched reports whether nothing has been written to the log since it was created. A log created by Rejoin has a
-// suspect file and never counts as untouched.
+// untouched reports whether nothing has been written to the log since it was created. It returns false for a log
+// created by Rejoin, because that log replaces one that may have held votes.
 func untouched(c *Config, id Identity, names []string) bool {
 	for _, n := range names {
 		if seg, ok := parseName(n, segmentPrefix); ok && seg != 1 || n == suspectName {
@@ -258,7 +260,7 @@ func (l *Log) Members() []wire.NodeID { return *l.members.Load() }
 // Verdict returns the state in which Replay found the end of the log. It is valid only after Replay.
 func (l *Log) Verdict() Verdict { return l.verdict }
 
-// Err returns the fatal error that failed the log, or nil.
+// Err returns the fatal error that made the log unusable, or nil.
 func (l *Log) Err() error {
 	if e := l.sticky.Load(); e != nil {
 		return *e
@@ -272,7 +274,7 @@ func (l *Log) fail(err error) error {
 	return l.Err()
 }
 
-// failWrite returns a *FullError if err is transient. Otherwise it fails the log with err.
+// failWrite returns a *FullError if err is transient. Otherwise it records err as the log's fatal error.
 func (l *Log) failWrite(err error) error {
 	if isTransient(err) {
 		return &FullError{Err: err}
@@ -342,7 +344,7 @@ func (l *Log) Close() error {
 		}
 		err = errors.Join(err, l.active.file.Close())
 	}
-	if l.rotation != nil { // the next Replay completes the rotation
+	if l.rotation != nil { // The switch to a new segment is unfinished. The next Replay completes it.
 		err = errors.Join(err, l.rotation.file.Close())
 	}
 	l.state = closed

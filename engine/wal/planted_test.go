@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// TestPlanted checks that the fault enumeration tests can detect bugs. It enables each deliberate log bug in turn and
-// expects at least one enumeration to fail. With no bug enabled they must all pass.
+// TestPlanted checks that the fault injection tests can detect bugs. It enables each deliberate bug in the log in turn,
+// and expects at least one of those tests to fail. With no bug enabled they must all pass.
 func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{
 		plant.SyncRetried, plant.TornTailAlways, plant.EmptyDirectoryVotes, plant.ZeroIsEnd, plant.SegmentNameNotSynced,
@@ -32,7 +32,7 @@ func TestPlanted(t *testing.T) {
 	}
 }
 
-// runEnumerations runs the fault enumerations until one fails, and returns its failure messages.
+// runEnumerations runs the fault injection tests until one fails, and returns that test's failure messages.
 func runEnumerations(t *testing.T) []string {
 	for _, enumerate := range []func(all *tally){
 		func(all *tally) { enumerateRejoin(t, all) },

@@ -2,5 +2,5 @@
 
 package wal
 
-// stride is the step size of the fault enumerations. Without the race detector they try every case.
+// stride makes the fault injection tests try every stride-th case. Without the race detector they try all cases.
 const stride = 1

@@ -2,6 +2,6 @@
 
 package wal
 
-// stride is the step size of the fault enumerations. The race detector slows them down twentyfold and they start no
-// goroutines, so with it they try only every 23rd operation or byte.
+// stride makes the fault injection tests try only every 23rd operation or byte. The race detector slows these tests
+// down twentyfold, and has little to check because they start no goroutines.
 const stride = 23

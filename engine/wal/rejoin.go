@@ -58,8 +58,8 @@ func rejoin(c *Config, why string) error {
 	if err != nil {
 		return fmt.Errorf("wal: list: %w", err)
 	}
-	// Remove the files that an earlier Rejoin moved aside, so that they do not pile up. If the identity file is
-	// missing, keep them: the earlier Rejoin may have been interrupted, and this call is finishing its work.
+	// Remove the .lost files of an earlier Rejoin, so that they do not pile up. Keep them if the identity file is
+	// missing, because this call may then be finishing an interrupted Rejoin.
 	if slices.Contains(names, identityName) {
 		for _, n := range names {
 			if strings.HasSuffix(n, lostSuffix) {
@@ -110,8 +110,9 @@ func checkOwner(c *Config) error {
 	return checkVersions(c.FS, c.Dir)
 }
 
-// checkVersions returns a *VersionError if any segment or the suspect file in dir has an unsupported format version. It
-// ignores all other problems. This build must not move or replace files that it does not understand.
+// checkVersions returns a *VersionError if a segment in dir, or the file named "suspect", has an unsupported format
+// version. It ignores all other problems. The check keeps this build from moving or replacing files that it does not
+// understand.
 func checkVersions(fsys FS, dir string) error {
 	names, _ := fsys.List(dir) // an unreadable directory is not a version problem
 	for _, n := range names {
@@ -150,8 +151,8 @@ func moveAside(c *Config, names []string, match func(string) bool) error {
 	return nil
 }
 
-// makeLog creates an empty log. It writes the first segment and then the identity file, whose rename is the commit
-// point.
+// makeLog creates an empty log. It writes the first segment and then the identity file. The log exists only once the
+// identity file has been renamed into place.
 func makeLog(c *Config, id Identity) error {
 	rec := wire.MembersRecord(c.Cluster, c.Node, c.Members)
 	defer rec.Frame.Release()

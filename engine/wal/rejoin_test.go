@@ -48,8 +48,8 @@ func (r *run) rejoinConfig(m *vfs.Mem, salt uint64) Config {
 }
 
 // enumerateRejoin crashes Rejoin at each of its operations, with every kind of power loss. If the log opens afterwards,
-// it must either be marked as suspect or be the intact original. A repeated Rejoin must then produce an empty log that
-// stays suspect until ClearSuspect.
+// it must either be the intact original or be marked as possibly missing records (see Log.Suspect). A second Rejoin
+// must then produce an empty log, which keeps that mark until ClearSuspect is called.
 func enumerateRejoin(t testing.TB, all *tally) {
 	r := closedRun(t, smallScript, false)
 	for what, damagedLog := range damagedLogs(t) {
@@ -119,8 +119,8 @@ func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 	l.Close()
 }
 
-// TestEnumerateRejoin checks that a crash during Rejoin never leaves an empty log without the suspect file. Such a node
-// would vote although it has lost its earlier votes (docs/faults.md F32).
+// TestEnumerateRejoin checks that a crash during Rejoin never leaves an empty log that is not marked as having lost
+// records. A node with such a log would vote although it has forgotten its earlier votes (docs/faults.md F32).
 func TestEnumerateRejoin(t *testing.T) {
 	all := newTally()
 	enumerateRejoin(t, all)
@@ -193,7 +193,8 @@ func TestRejoinKeepsOneLogAside(t *testing.T) {
 		if err := Rejoin(r.rejoinConfig(m, uint64(i)), "told to"); err != nil {
 			t.Fatal(err)
 		}
-		if names := aside(); len(names) > 2 != want { // The second Rejoin leaves only an identity file and one segment.
+		if names := aside(); len(names) > 2 != want {
+			// The second Rejoin moves only two files aside: the identity and one segment.
 			t.Errorf("rejoined %d times, put aside: %q", i+1, names)
 		}
 	}

@@ -28,7 +28,7 @@ type RepairReport struct {
 	Identity Identity
 	Places   []RepairedPlace // the repaired ranges, in log order
 	Files    []string        // the replaced files; their old content is kept with the suffix .lost
-	Verdict  Verdict         // how the log ends now; a torn tail that could not be restored is left alone
+	Verdict  Verdict         // how the log ends after the repair; an incomplete last write may remain
 }
 
 // RepairedPlace describes one damaged byte range of a segment that Repair restored.
@@ -94,8 +94,8 @@ type repair struct {
 	segs []*repairTarget
 	pool pool
 
-	// These fields summarize the records read so far. They only guide the search, and every guess that is based on them
-	// is still verified against a checksum.
+	// These fields summarize the records read so far. Repair uses them only as hints for guessing the damaged records,
+	// and verifies every guess against a checksum.
 	groups  groupSet
 	members []wire.NodeID
 	last    map[wire.GroupID]lastVote

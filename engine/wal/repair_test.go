@@ -206,7 +206,8 @@ func differs(got, want []byte) int {
 	return -1
 }
 
-// onlySalt reports whether two segments differ only in their salt, and both salts produce the same checksums.
+// onlySalt reports whether two segments differ only in their salt (the random number that seeds their CRCs), and both
+// salts produce the same checksums.
 func onlySalt(got, want []byte) bool {
 	a, errA := decodeSegmentHeader("", got)
 	b, errB := decodeSegmentHeader("", want)
@@ -381,8 +382,8 @@ func TestRepairEach(t *testing.T) {
 		}
 	}
 	n.report(t)
-	// Allow a few failures. The bounded search may miss a promise or trim record that shared the damaged sector with
-	// votes.
+	// Allow a few failures. Promise and trim records cannot be copied from other logs, so Repair has to guess them. It
+	// may run out of guesses if the damaged sector also held votes.
 	if c := n.counts["a sector zeroed on each of three"]; c[repaired] < 15*(c[unrepaired]+c[tornLeft]) && stride == 1 {
 		t.Errorf("repaired, left, refused: %v", c)
 	}

@@ -9,26 +9,27 @@ import (
 // candidate is a record that may belong at a given position in a damaged range.
 type candidate struct {
 	frame   []byte
-	derived int // 1 if the record was constructed by derive, 0 if it was found in a log
-	same    int // similarity to the damaged bytes, in thousandths
+	derived int // 1 if the repair constructed the record, 0 if it copied the record from a log
+	same    int // how closely the record matches the damaged bytes, from 0 to 1000
 }
 
-// These constants limit the candidates that are tried at one position.
+// These constants limit how many candidate records the repair tries at one position in a damaged range.
 const (
-	nearMax    = 32 // maximum number of records from nearby slots
-	nearSlots  = 8  // maximum distance of a nearby slot
-	chosenMax  = 64 // maximum number of slots to try in a trim record, or in a promise for one ballot
+	nearMax    = 32 // maximum number of candidate records taken from nearby slots
+	nearSlots  = 8  // how far a slot may be from the last voted slot to count as nearby
+	chosenMax  = 64 // maximum number of slot values to try when constructing a trim or promise record
 	ballotsMax = 6
 )
 
 // candidateKey holds all the inputs that determine a candidate list. It is the key of the candidate cache.
 type candidateKey struct {
-	pos     int64
-	prev    frameKey
-	opens   uint32 // in a segment's first commit group, 1 + the number of records placed so far; otherwise 0
+	pos  int64
+	prev frameKey
+	// opens is 0 unless the position is in a segment's first commit group. There it is the 1-based index of the record.
+	opens   uint32
 	strict  bool
 	derived bool
-	last    uint64 // a hash of each Paxos group's last slot
+	last    uint64 // a hash of the last voted slots of all Paxos groups
 }
 
 // candidates returns f.list(c). It caches the result, because the search visits the same positions many times.
@@ -54,8 +55,8 @@ func (f *filler) candidates(c *cursor) []candidate {
 // candidateCacheMax is the maximum number of cached candidate lists.
 const candidateCacheMax = 1 << 10
 
-// list returns the records that may belong at c, most likely first. If f.strict is set and a candidate matches the
-// damaged record's frame header, list returns only that candidate.
+// list returns the records that may originally have been at position c, most likely first. If f.strict is set and one
+// of them has the same frame header as the damaged record, list returns only that one.
 func (f *filler) list(c *cursor) (all []candidate) {
 	seen := map[frameKey]bool{}
 	add := func(frame []byte, derived int) {
@@ -141,9 +142,12 @@ func (f *filler) near(c *cursor, groups []wire.GroupID, add func([]byte, int)) {
 	}
 }
 
-// wanted returns the candidate that matches the frame header of the damaged record at c. If no candidate matches and
-// the add argument is not nil, it also tries to combine the damaged record's fixed-size fields with each candidate's
-// value. It returns nil if nothing matches, if the frame header is unreadable, or if f.strict is false.
+// wanted returns the candidate that has the same frame header as the damaged record at c.
+//
+// If there is none and the add argument is not nil, wanted tries to rebuild the record. It joins the damaged record's
+// fixed-size fields to each candidate's value, and returns the first result that has a valid CRC.
+//
+// It returns nil if nothing matches, if the frame header is unreadable, or if f.strict is false.
 func (f *filler) wanted(c *cursor, all []candidate, add func([]byte, int)) *candidate {
 	p := f.w.at(c.pos)
 	h, err := wire.ParseHeader(p)
@@ -174,8 +178,11 @@ func (f *filler) wanted(c *cursor, all []candidate, add func([]byte, int)) *cand
 	return nil
 }
 
-// derive adds candidates that appear in no other log but can be constructed: other nodes' votes re-encoded as this node
-// would have logged them, trim records for recent slots, and promises for recently seen ballots.
+// derive constructs candidate records that cannot be copied from another log. There are three kinds:
+//
+//   - other nodes' votes, re-encoded as this node would have logged them
+//   - trim records for recent slots
+//   - promises for recently seen ballots
 func (f *filler) derive(c *cursor, groups []wire.GroupID, exact []candidate, add func([]byte, int)) {
 	give := func(rec wire.Record) {
 		add(slices.Clone(rec.Frame.Bytes()), 1)
@@ -202,8 +209,9 @@ func (f *filler) derive(c *cursor, groups []wire.GroupID, exact []candidate, add
 	}
 }
 
-// ballots returns the ballots that occur in group g's promises or in its votes for nearby slots. It omits ballots below
-// the one already promised.
+// ballots returns the ballots that group g may have promised in the damaged range. It takes them from the group's
+// promise records and from its votes near the last voted slot. It omits ballots that are lower than the promised
+// argument.
 func (f *filler) ballots(g wire.GroupID, promised wire.Ballot) (all []wire.Ballot) {
 	pool, last := &f.r.pool, f.last[g]
 	for _, i := range pool.slots(g, last-min(last, nearSlots), last+nearSlots*8) {
@@ -219,9 +227,9 @@ func (f *filler) ballots(g wire.GroupID, promised wire.Ballot) (all []wire.Ballo
 	return all[:min(len(all), ballotsMax)]
 }
 
-// asOwn re-encodes a vote from another node's log in each form that this node may have logged, and calls the give
-// callback with each result. One form is a RecVote record. The other forms copy the kind, ballot and sender of this
-// node's previous vote, and differ in the value of Message.Chosen.
+// asOwn converts a vote from another node's log into the records that this node may have logged for the same vote. It
+// passes each record to the give callback. The first is a RecVote record. The others reuse the kind, ballot and sender
+// of this node's previous vote, each with a different Message.Chosen.
 func (f *filler) asOwn(frame []byte, give func(wire.Record)) {
 	kind := wire.Kind(frame[5])
 	if kind != wire.KindAccept && kind != wire.KindLearn && kind != wire.KindRecVote {

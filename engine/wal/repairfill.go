@@ -9,12 +9,12 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// These constants bound one search. It checks at most 2^14 guesses against a 32-bit CRC, so the probability of
-// accepting a wrong guess is below four in a million.
+// These constants limit the search for the content of one damaged range. The search checks at most 2^14 guesses against
+// a 32-bit CRC, so the probability of accepting a wrong guess is below four in a million.
 const (
 	passes    = 36      // one pass per combination of settings (2 x 3 x 3 x 2); see filler.search
-	proofsMax = 450     // per pass
-	stepsMax  = 1 << 13 // per pass
+	proofsMax = 450     // limit for each pass
+	stepsMax  = 1 << 13 // limit for each pass
 )
 
 // filler searches for the records that originally filled one damaged range of a segment. The search is depth-first and
@@ -24,17 +24,18 @@ type filler struct {
 	r     *repair
 	w     *walker
 	head  *groupHeader // the damaged commit group's header, if it is intact
-	proof proof        // if f.head is nil, the intact header that follows the range
-	end   int64        // the offset that the records must not extend beyond
+	proof proof        // an intact header after the damaged range; used only if f.head is nil
+	end   int64        // the restored records must end at or before this offset
 
 	last   map[wire.GroupID]wire.Slot // each Paxos group's last voted slot so far
-	after  map[wire.GroupID]wire.Slot // each Paxos group's first voted slot after the range
+	after  map[wire.GroupID]wire.Slot // for each Paxos group, the slot of its first vote after the damaged range
 	intact map[int64]int              // caches the length of the intact record at an offset, or 0
-	tight  bool                       // require each group's slots to lead up to f.after without a gap
-	next   map[int64]int64            // caches the offset of the next intact record after an offset
-	strict bool                       // keep the intact records in the range instead of replacing them
-	width  int                        // candidates to try per position, not counting those that derive constructs
-	first  [][]byte                   // the expected records, if the range is the segment's opening group
+	// tight requires that each Paxos group's last guessed vote is for the slot just before its slot in f.after.
+	tight  bool
+	next   map[int64]int64 // caches the offset of the next intact record after an offset
+	strict bool            // keep the intact records in the range instead of replacing them
+	width  int             // how many records copied from logs to try at each position
+	first  [][]byte        // the expected records, if the damage is in the segment's first commit group
 
 	cache map[candidateKey][]candidate
 
@@ -45,7 +46,7 @@ type filler struct {
 // pick is one choice made by the search: a record or, if frame is nil, the header that completes a commit group.
 type pick struct {
 	frame  []byte
-	found  bool // the record is a replacement and not an intact original
+	found  bool // true if the record replaces a damaged one, false if it was already intact
 	header groupHeader
 	start  int64 // offset of the commit group
 }
@@ -59,7 +60,7 @@ type cursor struct {
 	chain      uint32
 	oldest     uint64
 	prev       frameKey
-	derived    int // how many more records the search may construct (see derive) rather than copy from a log
+	derived    int // how many more records the search may construct itself instead of copying them from a log
 }
 
 func newFiller(m *segmentRepairer, head *groupHeader, p proof) *filler {
@@ -85,8 +86,8 @@ func newFiller(m *segmentRepairer, head *groupHeader, p proof) *filler {
 	return f
 }
 
-// opening returns the frames that the segment's opening group should contain, judging by the earlier segments that
-// could be read.
+// opening returns the records that the segment is expected to start with: the membership, promises and trim points. It
+// computes them from the earlier segments that could be read.
 func (m *segmentRepairer) opening() (frames [][]byte) {
 	l := Log{id: m.r.owner, groups: m.r.groups}
 	members := m.w.header.Members
@@ -99,10 +100,11 @@ func (m *segmentRepairer) opening() (frames [][]byte) {
 	return frames
 }
 
-// startSlots scans the records after the damaged range and stores each Paxos group's first voted slot in f.after. For a
-// group that has no vote before the range, it guesses that the votes start shortly before that slot.
+// startSlots finds each Paxos group's first vote after the damaged range, and stores that vote's slot in f.after. If a
+// group has no vote before the range, startSlots also sets f.last for it to a slightly lower slot, as a starting point
+// for the search.
 func (f *filler) startSlots() {
-	const near = 1 << 16 // in bytes
+	const near = 1 << 16 // how many bytes to scan after the damaged range
 	for off := f.end; off < min(f.end+near, int64(len(f.w.p))); {
 		n := f.at(off)
 		if n == 0 {
@@ -226,8 +228,8 @@ func (f *filler) more(c *cursor) bool {
 	return c.next+wire.LSN(c.count) < f.proof.first
 }
 
-// push appends a record to the current guess. It saves the entry of f.last that it overwrites in the map argument, so
-// that the caller can backtrack.
+// push appends a record to the sequence that the search is trying. If the record is a vote, push updates f.last and
+// saves the old value in the map argument, so that the caller can backtrack.
 func (f *filler) push(c *cursor, frame []byte, found bool, was map[wire.GroupID]wire.Slot) {
 	f.picks = append(f.picks, pick{frame: frame, found: found})
 	if g, slot, ok := voteIn(frame); ok {
@@ -304,8 +306,8 @@ func (f *filler) close(c cursor) bool {
 	return false
 }
 
-// fits reports whether the guessed votes connect without a gap to the votes after the range. It skips the check and
-// returns true if f.tight is false.
+// fits reports whether, in every Paxos group, the last guessed vote is for the slot just before the first vote after
+// the damaged range. It always returns true if f.tight is false.
 func (f *filler) fits() bool {
 	if !f.tight {
 		return true
@@ -346,12 +348,13 @@ func (f *filler) proved(h *groupHeader, next wire.LSN) bool {
 	return seal.CRC == f.proof.prev
 }
 
-// headers returns the possible headers for the commit group that ends at c. Under the Always policy, the preceding data
-// determines every field except Oldest, which grows when Trim frees a segment.
+// headers returns the headers that the commit group ending at c may have had. There can be several, because the
+// preceding data does not determine every field. Under the Always policy, the only unknown field is Oldest, which grows
+// when Trim frees a segment.
 func (f *filler) headers(c *cursor) (all []groupHeader) {
 	h := groupHeader{Segment: f.w.header.ID, First: c.next, Durable: c.next - 1, Oldest: c.oldest, Count: c.count,
 		Length: uint32(c.pos - c.start - groupHeaderSize), Prev: c.chain, Body: c.body}
-	if c.start == segmentHeaderSize { // the segment's opening group
+	if c.start == segmentHeaderSize { // This is the segment's first commit group, so all header fields are known.
 		return append(all, h)
 	}
 	flags := []uint16{f.r.flags}
@@ -378,7 +381,7 @@ func (f *filler) headers(c *cursor) (all []groupHeader) {
 	return all
 }
 
-// write copies the solution's headers, records and padding into the in-memory segment.
+// write copies the headers and records that the search found into the in-memory segment, and zeroes their padding.
 func (f *filler) write(place *RepairedPlace) {
 	p, first := f.w.p, 0
 	for i, pk := range f.picks {
@@ -394,7 +397,8 @@ func (f *filler) write(place *RepairedPlace) {
 		for _, q := range f.picks[first:i] {
 			records = append(records, q.frame)
 		}
-		copy(p[pos:], slices.Concat(records...)) // Concatenate first, because intact records alias the destination.
+		// Concatenate before copying, because intact records point into p and could be overwritten.
+		copy(p[pos:], slices.Concat(records...))
 		pos += int64(pk.header.Length)
 		h := pk.header
 		h.encode(p[pk.start:], f.w.seed)

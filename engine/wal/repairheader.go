@@ -6,22 +6,22 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// repairHeader reconstructs the header of segment i. fault describes the damage, and is returned if the header cannot
-// be reconstructed. The fields come from these sources:
+// repairHeader reconstructs the header of segment i. If it cannot, it returns the fault argument, which describes the
+// damage. The fields come from these sources:
 //
-//	cluster, node, ID           the identity file and the segment's file name
-//	members                     the first record of the opening group
-//	first LSN, oldest segment   the opening group's header
-//	CRC of the previous seal    the previous segment, or 0 in segment 1
-//	salt                        see below
+//	cluster, node, ID          the identity file and the segment's file name
+//	members                    the segment's first record
+//	first LSN, oldest segment  the header of the segment's first commit group
+//	CRC of the previous seal   the previous segment, or 0 in segment 1
+//	salt                       see below
 //
-// The result is verified against the opening group's header, which stores the segment header's CRC.
+// The first commit group stores the CRC of the segment header, which verifies the result.
 //
-// All commit group CRCs start from a seed, which is the CRC of the cluster, node, ID and salt. Running the opening
-// group's header CRC backwards recovers the seed, and the CRC of its records confirms it. The seed determines only 32
-// of the salt's 64 bits, and no commit group depends on the other bits. If the stored salt is off by more than one bit,
-// it is therefore replaced by another salt that gives the same seed. This is the only value that a repair may leave
-// different from the original.
+// The salt is a random number that goes into the seed, the initial value of all commit group CRCs. repairHeader
+// recovers the seed by running the CRC of the first commit group's header backwards. It then needs a salt that gives
+// this seed. It uses the stored salt if at most one bit of it is wrong, and otherwise computes a new one. Many salts
+// give the same seed, so the new salt may differ from the original. This is harmless, and it is the only difference
+// that a repair may leave.
 func (r *repair) repairHeader(i int, fault error) (h segmentHeader, err error) {
 	s := r.segs[i]
 	p := s.p
@@ -66,7 +66,8 @@ func (r *repair) repairHeader(i int, fault error) (h segmentHeader, err error) {
 	return h, fault
 }
 
-// prevSeals returns the possible values for the CRC of the seal that precedes segment i.
+// prevSeals returns the possible values for the Prev field in the header of segment i. That field holds the CRC of the
+// header that closed the previous segment.
 func (r *repair) prevSeals(i int, oldest uint64) (all []uint32) {
 	s := r.segs[i]
 	if s.id == 1 {
@@ -86,8 +87,8 @@ func (r *repair) prevSeals(i int, oldest uint64) (all []uint32) {
 	return all
 }
 
-// saltOf returns a salt that produces the given seed. It prefers the stored salt, or the stored salt with one bit
-// flipped. Otherwise it computes one.
+// saltOf returns a salt for which h.seed() equals the given seed. It first tries the salt found on disk (the "there"
+// argument), and then that salt with each single bit flipped. If none of them works, it computes a salt.
 func saltOf(h *segmentHeader, there uint64, seed uint32) uint64 {
 	try := *h
 	for bit := range 65 {

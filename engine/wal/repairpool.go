@@ -13,9 +13,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// pool indexes every intact record of the cluster in the source directories, including the damaged log's own directory.
-// These records are only candidates and are never trusted without a checksum match. The pool therefore ignores the
-// structure of the files, and scans them byte by byte for frames with a valid CRC.
+// pool is an index of the records that a repair can copy. It covers every intact record of this cluster in the damaged
+// log and in the RepairConfig.From directories. The pool ignores the structure of the files, and scans them byte by
+// byte for frames with a valid CRC. This is safe because the repair verifies every copied record against the damaged
+// log's own checksums.
 type pool struct {
 	r      *repair
 	loaded bool
@@ -23,7 +24,7 @@ type pool struct {
 	frames []poolFrame // in file order
 	bySlot []int32     // indexes of the votes, sorted by Paxos group and slot
 	byKey  []int32     // indexes of all frames, sorted by key
-	own    []int32     // indexes of this node's records that are not votes, newest first
+	own    []int32     // indexes of this node's non-vote records, newest first
 	bytes  map[int32][]byte
 	held   int // total size of the frames in the p.bytes cache
 }
@@ -56,8 +57,8 @@ func (f *poolFrame) vote() bool {
 const (
 	poolFramesMax = 1 << 25
 	poolBytesHeld = 64 << 20
-	// scanWorkMax limits the bytes checksummed per byte of a file, so that a file full of bogus frame headers cannot
-	// stall the scan.
+	// scanWorkMax limits the checksum work for a file to this multiple of the file's size. Without it, a file full of
+	// bogus frame headers could stall the scan.
 	scanWorkMax = 16
 )
 
@@ -169,7 +170,8 @@ func (p *pool) slots(g wire.GroupID, from, to wire.Slot) []int32 {
 	return p.bySlot[lo:hi]
 }
 
-// after returns the indexes of the frames that directly follow a copy of the given frame in any file.
+// after finds every copy of the frame with the given key, and returns the index of the frame that follows each copy in
+// its file.
 func (p *pool) after(key frameKey) (all []int32) {
 	lo := sort.Search(len(p.byKey), func(i int) bool { return p.frames[p.byKey[i]].key >= key })
 	for ; lo < len(p.byKey) && p.frames[p.byKey[lo]].key == key; lo++ {

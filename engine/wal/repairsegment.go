@@ -199,8 +199,9 @@ func (m *segmentRepairer) fill() bool {
 	return false
 }
 
-// fillBefore is like fill, but starts at the previous commit group. Append can extend a commit group and rewrite its
-// header. If the disk lost that rewrite, the old, shorter commit group looks intact, although the damage starts there.
+// fillBefore is like fill, but assumes that the damage starts one commit group earlier. Append can add records to a
+// commit group and then rewrite its header. If the disk lost the rewritten header, that commit group looks intact but
+// is too short, and must be restored too.
 func (m *segmentRepairer) fillBefore() bool {
 	if m.before.off == 0 || m.before.off >= m.w.off {
 		return false
@@ -219,12 +220,15 @@ func (m *segmentRepairer) fillBefore() bool {
 	return false
 }
 
-// proof describes an intact header that follows a damaged range whose own headers are lost. Each header stores the CRC
-// of the header before it, so this one intact header can verify a reconstruction of the entire range.
+// proof describes the intact header that follows a damaged range. It is used when the headers inside the range are
+// lost. Each header stores the CRC of the header before it, so this one intact header can verify a reconstruction of
+// the entire range.
 type proof struct {
-	to     int64    // offset of the header, or -1 if it is the next segment's header
-	first  wire.LSN // the LSN that follows the last record in the range
-	prev   uint32   // expected CRC of the range's last header or, at a segment's end (to == -1), of its seal
+	to    int64    // offset of the intact header, or -1 if it is the header of the next segment
+	first wire.LSN // the LSN that follows the last record in the range
+	// prev is the CRC that a correct reconstruction must produce. It is the CRC of the last header in the damaged
+	// range. If p.to is -1, that header is the seal that closes the segment.
+	prev   uint32
 	oldest uint64
 	at     *groupHeader
 }
@@ -268,7 +272,7 @@ func (m *segmentRepairer) search(head *groupHeader, p proof) bool {
 	return true
 }
 
-// note updates the search hints with an intact record.
+// note adds an intact record to the summary that the repair uses to guess damaged records.
 func (r *repair) note(frame []byte) {
 	r.prev = keyOf(frame)
 	f := wire.GetCopy(frame)

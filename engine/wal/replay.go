@@ -74,8 +74,9 @@ func (l *Log) replay(w *walker, off int64, frame []byte, fn func(*wire.Record) e
 // recover makes the replayed records durable, erases any torn tail, and positions the log for appending.
 func (l *Log) recover(h *history) error {
 	fsys, dir, w := l.c.FS, l.c.Dir, h.tail
-	// Sync the directory before writing the seal, which states that the next segment exists. If the seal became durable
-	// first, a power loss could undo that segment's rename, and the log would be refused as incomplete.
+	// Sync the directory first, so that the newest segment's name is durable. The next step writes a header (the seal)
+	// into the previous segment, stating that the newest one exists. If a power loss kept the seal but lost the name,
+	// the log would be refused as incomplete.
 	if err := fsys.SyncDir(dir); err != nil {
 		return fmt.Errorf("wal: sync directory %s: %w", dir, err)
 	}
@@ -97,8 +98,8 @@ func (l *Log) recover(h *history) error {
 	return l.cleanUp(h)
 }
 
-// finishRotation rewrites and syncs the seal of the second-newest segment, which may be missing or unsynced after a
-// crash.
+// finishRotation rewrites and syncs the header that closes the second-newest segment (its seal). After a crash, that
+// header may be missing or unsynced.
 func (l *Log) finishRotation(s *sealed) error {
 	f, err := l.c.FS.Open(s.name)
 	if err != nil {
@@ -171,14 +172,14 @@ func (l *Log) reopenActive(f vfs.File, w *walker) {
 	}
 }
 
-// cleanUp removes temporary files, and hands the spares and obsolete segments to the spare manager.
+// cleanUp removes temporary files. It passes spare files and obsolete segments to the spareManager for reuse.
 func (l *Log) cleanUp(h *history) error {
 	fsys, dir := l.c.FS, l.c.Dir
 	for _, n := range h.tmps {
 		err := fsys.Remove(filepath.Join(dir, n))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			// A missing file is not an error, because checkSuspect may already have renamed or removed its temporary
-			// file.
+			// A missing file is not an error. The list may include the temporary file that checkSuspect has since
+			// renamed or removed.
 			return fmt.Errorf("wal: remove: %w", err)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestReread checks that Reread returns exactly the latest untrimmed votes of the requested Paxos group, including
-// votes in extended commit groups and in sealed segments.
+// TestReread checks that Reread returns exactly the latest untrimmed votes of the requested Paxos group. It covers
+// votes in older segments, and votes from several Appends that shared one Sync.
 func TestReread(t *testing.T) {
 	l := bootstrapped(t, memConfig(vfs.NewMem()))
 	defer l.Close()

@@ -50,15 +50,15 @@ func (l *Log) rotate(need int) error {
 	return l.finishRotating()
 }
 
-// rotation holds the state of steps 3 to 5 of rotate. The new segment's header already contains the CRC of the old
-// segment's seal, so nothing more can be appended to the old segment. If a transient error interrupts the rotation, it
-// must be finished before any other write.
+// rotation holds the state of an unfinished switch to a new segment (steps 3 to 5 of Log.rotate). The new segment's
+// header already fixes where the old segment ends, so nothing more can be appended to the old segment. If a transient
+// error interrupts the switch, the log must finish it before any other write.
 type rotation struct {
 	file  vfs.File // the new segment's file
 	name  string   // the file's path before the rename
 	used  bool     // the file is a former segment, so its blocks have already been written
 	img   *image
-	seal  [groupHeaderSize]byte // the old segment's seal
+	seal  [groupHeaderSize]byte // the header that closes the old segment
 	tried bool                  // the rename was attempted and may have happened
 	named bool                  // the rename is durable
 }
@@ -88,8 +88,8 @@ func (l *Log) finishRotating() error {
 	return l.activate(r.file, r.img, r.used)
 }
 
-// nameNext durably renames the spare to the new segment's name. On a retry the spare may be missing, which means that
-// an earlier attempt already renamed it.
+// nameNext durably renames the prepared file to the new segment's name. If the file is missing on a retry, an earlier
+// attempt has already renamed it.
 func (l *Log) nameNext(r *rotation) error {
 	err := l.c.FS.Rename(r.name, filepath.Join(l.c.Dir, segmentName(r.img.header.ID)))
 	if err != nil && !(r.tried && errors.Is(err, fs.ErrNotExist)) {
@@ -117,7 +117,8 @@ func (l *Log) prepareNext(r *rotation) (err error) {
 	return nil
 }
 
-// openSpare sets r.file to an existing spare, or to a new file if no suitable spare is available.
+// openSpare opens the file for the new segment and stores it in r.file. It uses a spare file of the right size if there
+// is one, and creates a file otherwise.
 func (l *Log) openSpare(r *rotation) (err error) {
 	if r.img.header.Size == l.c.after(l.active.size) {
 		if s := l.spareManager.claim(r.img.header.Size); s.name != "" {

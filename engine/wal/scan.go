@@ -23,11 +23,11 @@ type walker struct {
 	next   wire.LSN    // LSN of the next record
 	chain  uint32      // CRC of the previous commit group's header, or initially of the segment header
 	oldest uint64      // ID of the oldest segment still needed, according to the headers read so far
-	mark   groupHeader // the end marker to expect at off if the log ends there
+	mark   groupHeader // the header that should be at w.off if the log ends there
 	groups int
 
-	// unproven lists the commit groups that may not be durable, oldest first. A commit group is removed from the list
-	// once the Durable field of a later header in this segment covers it.
+	// unproven lists the commit groups that may not be durable, oldest first. A commit group leaves the list when a
+	// later header in this segment states that its records were durable.
 	unproven []groupPos
 }
 
@@ -161,7 +161,8 @@ func (w *walker) at(off int64) []byte {
 }
 
 // follows checks that the intact header h is a valid successor of the previous commit group. A mismatch means
-// corruption. A crash cannot cause one, because Replay erases a torn tail before anything new is appended.
+// corruption. A crash cannot cause a mismatch, because Replay erases any incomplete write before new records are
+// appended.
 func (w *walker) follows(h *groupHeader) error {
 	space := int64(len(w.p)) - sealSize - w.off - groupHeaderSize
 	sealed := h.Flags&flagSeal != 0

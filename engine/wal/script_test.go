@@ -29,22 +29,24 @@ type run struct {
 	l *Log
 
 	items    []item
-	returned int // number of items whose call has returned; these must survive a process crash
+	returned int // number of items whose Append or Trim has returned; a process crash must not lose them
 	acked    int // number of items covered by the last successful sync
-	before   int // the previous value of r.acked; items[before:acked] are in the last commit group
+	before   int // the value of r.acked before the last sync that added items
 
 	slots  map[wire.GroupID]wire.Slot
 	asked  map[wire.GroupID]wire.Slot // trim points that could not be written because the disk was full
 	ballot uint32
 	full   int // number of FullErrors seen
 
-	found []item // the items as the last replay found them
+	found []item // the version of r.items that matched the last replay
 
 	restarting bool // the log is being closed and reopened
-	// unsure is 1 + the index of a trim item that failed with a FullError, or 0 if there is none. The model cannot tell
-	// whether replay will find this trim, because the failed write may have stored part or all of its record.
-	unsure  int
-	instead []item // later failed trims, which were written at the same offset as the trim in r.unsure
+	// unsure identifies a Trim that failed with a FullError, by its 1-based position in r.items. It is 0 if there is no
+	// such Trim. The failed write may have stored its record anyway, so replay may or may not find it.
+	unsure int
+	// instead lists the Trims that failed after the one in r.unsure. Each of them may have overwritten that Trim's
+	// record.
+	instead []item
 }
 
 // newRun creates a log for the given node on m and returns a run for it.
@@ -142,8 +144,8 @@ func (r *run) give(recs ...wire.Record) error {
 	return err
 }
 
-// overwritten removes the failed trim (see run.unsure) from the model, because a later write has overwritten its
-// record.
+// overwritten updates the model after a successful write. If an earlier Trim failed (see run.unsure), this write has
+// overwritten its record, so the model drops that Trim.
 func (r *run) overwritten() {
 	if r.unsure > 0 {
 		r.items, r.unsure, r.instead = slices.Delete(r.items, r.unsure-1, r.unsure), 0, nil
@@ -177,10 +179,11 @@ func (r *run) trim(g wire.GroupID, keep wire.Slot) error {
 	if err := r.flush(); err != nil {
 		return err
 	}
-	mark := max(r.slots[g]-keep, r.asked[g]) // Trim also makes up for an earlier Trim that failed
+	mark := max(r.slots[g]-keep, r.asked[g]) // Trim also covers the slots of an earlier failed Trim.
 	r.items = append(r.items, item{kind: wire.KindRecTrim, group: g, slot: mark})
 	err := r.l.Trim(g, mark+1)
-	if errors.As(err, new(*FullError)) { // Like the engine, do not retry until the next snapshot.
+	if errors.As(err, new(*FullError)) {
+		// The engine does not retry a failed Trim right away, so neither does the test.
 		r.full, r.asked[g] = r.full+1, mark
 		if r.unsure == 0 {
 			r.unsure = len(r.items)
@@ -244,8 +247,8 @@ func stateOf(items []item) summary {
 	return s
 }
 
-// The is method reports whether the replayed state r equals s. Leading votes may be missing from r if they were
-// trimmed.
+// The is method reports whether the replayed state r equals the expected state s. The oldest votes may be missing from
+// r if they were trimmed.
 func (s *summary) is(r *recovered) bool {
 	missing := len(s.votes) - len(r.votes)
 	if missing < 0 || r.members == 0 || !slices.Equal(s.votes[missing:], r.votes) ||
@@ -260,9 +263,9 @@ func (s *summary) is(r *recovered) bool {
 	return true
 }
 
-// reached returns the length of the prefix of r.items that matches the replayed state, or false if no prefix matches.
-// If a trim failed (see run.unsure), it tries each record that could be at that trim's offset. It stores the matching
-// items in r.found.
+// reached finds the prefix of r.items that produces the replayed state, and returns its length. It returns false if no
+// prefix matches. After a failed Trim (see run.unsure), it is unknown which record is on disk at that position, so
+// reached tries each possibility. It stores the list of items that it matched in r.found.
 func (r *run) reached(rec *recovered) (int, bool) {
 	r.found = r.items
 	n, ok := prefix(r.found, rec)
@@ -270,7 +273,8 @@ func (r *run) reached(rec *recovered) (int, bool) {
 		return n, ok
 	}
 	for _, it := range append(r.instead, item{kind: wire.KindRecTrim}) {
-		// The last alternative is a no-op, for the case that a later write overwrote the trim.
+		// The last item in this loop is an empty trim. It stands for the case that a later write overwrote the failed
+		// Trim's record.
 		r.found = slices.Clone(r.items)
 		r.found[r.unsure-1] = it
 		if n, ok = prefix(r.found, rec); ok {
@@ -345,7 +349,8 @@ func namesFile(err error) error {
 	return nil
 }
 
-// fork returns a new run that continues on l, after a replay on m found the first n items.
+// fork returns a new run that continues the test on the reopened log l. The new run's model holds only the first n
+// items, which are the ones that survived the replay.
 func (r *run) fork(m *vfs.Mem, l *Log, c Config, n int) *run {
 	f := &run{m: m, c: c, l: l, items: slices.Clone(r.found[:n]), returned: n, acked: n, before: n,
 		ballot: r.ballot + 1, asked: map[wire.GroupID]wire.Slot{}}

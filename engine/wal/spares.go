@@ -25,7 +25,7 @@ type spareManager struct {
 	freed   []segment
 	renamed []spare // obsolete segments that were renamed to spares and await a directory sync
 	serial  uint64  // the number in the newest spare's file name
-	blocked bool    // do not create spares, because the disk is full or the log has failed
+	blocked bool    // stop creating spare files, because the disk is full or the log has failed
 	paused  bool    // waiting to retry after a failure to recycle segments
 	started bool
 	closed  bool
@@ -91,8 +91,8 @@ func (k *spareManager) hasFreed() bool { return len(k.freed)+len(k.renamed) > 0 
 // spareRetryDelay is how long the background goroutine waits before it retries after a transient error.
 const spareRetryDelay = 100 * time.Millisecond
 
-// pause blocks for spareRetryDelay. During the pause, a rotation does not wait for a spare. It creates the file itself,
-// so that any error reaches the log's caller.
+// pause blocks the background goroutine for spareRetryDelay. If the log needs a new segment during the pause, it
+// creates the file itself instead of waiting for a spare. Any error then reaches the log's caller.
 func (k *spareManager) pause() {
 	k.setPaused(true)
 	timer := time.AfterFunc(spareRetryDelay, func() { k.setPaused(false) })
@@ -144,7 +144,7 @@ func (k *spareManager) claim(size int64) spare {
 	}
 	if !k.started && k.hasFreed() {
 		k.mu.Unlock()
-		_ = k.recycleFreed() // a fatal error is also stored in the log, so it is not lost
+		_ = k.recycleFreed() // The error can be ignored here, because Log.Err returns it if it is fatal.
 		k.mu.Lock()
 	}
 	i := k.find(size)
@@ -233,9 +233,9 @@ func (k *spareManager) retireFreed() error {
 	}
 }
 
-// make creates the requested spare. After a transient error, such as a full disk, it stops creating spares until
-// segments have been recycled or a rotation has created a file successfully. This leaves the remaining space or file
-// descriptors to the rotation, which cannot do without them.
+// make creates the requested spare file. After a transient error, such as a full disk, it stops creating spares. This
+// leaves the remaining space and file descriptors for the segments that the log needs immediately. Spares are created
+// again once an old segment has been recycled, or the log has created a segment file itself.
 func (k *spareManager) make() {
 	fsys, dir := k.l.c.FS, k.l.c.Dir
 	k.mu.Lock()
@@ -271,7 +271,8 @@ func (k *spareManager) make() {
 	k.publish([]spare{{name: name, size: size}})
 }
 
-// unblock allows spares to be created again. It is called after a rotation has managed to create a segment file.
+// unblock allows spare files to be created again. The log calls it after it has successfully created a segment file
+// itself.
 func (k *spareManager) unblock() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -296,7 +297,7 @@ func (k *spareManager) publish(spares []spare) {
 	k.changed.Broadcast()
 }
 
-// fail fails the log with err and stops all work on spares.
+// fail records err as the log's fatal error and stops all work on spare files.
 func (k *spareManager) fail(err error) error {
 	err = k.l.fail(err)
 	k.mu.Lock()

@@ -8,7 +8,7 @@ type Stats struct {
 	Groups   uint64 // commit groups written by Append and Trim
 	Records  uint64
 	Bytes    uint64 // total size of the records written
-	Written  uint64 // Bytes plus headers and sector alignment, excluding end markers and further padding
+	Written  uint64 // the Bytes field plus headers and padding to the next sector; end markers are not counted
 	Live     int64  // segments still needed, including the active one
 	Spare    int64  // spare segments waiting to be reused
 	Size     int64  // total size of the live and spare segments in bytes

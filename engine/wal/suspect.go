@@ -39,8 +39,9 @@ func (m suspectMark) encode() []byte {
 	return fmt.Appendf(nil, "%scrc32c %08x\n", text, crc32.Checksum([]byte(text), wire.Castagnoli))
 }
 
-// readSuspect reads the suspect file in dir. It returns the zero value if there is no such file. If the file is
-// damaged, it assumes the worst case and returns a mark with lost set.
+// readSuspect reads the file named "suspect" in dir, which records that the log may have lost records. It returns the
+// zero value if there is no such file. If the file is damaged, readSuspect assumes the worst case, that the entire log
+// was lost.
 func readSuspect(fsys FS, dir string) (m suspectMark, err error) {
 	name := filepath.Join(dir, suspectName)
 	p, err := readSmall(fsys, name, 4096)
@@ -137,8 +138,8 @@ func (l *Log) clearSuspect() error {
 	return nil
 }
 
-// checkSuspect loads the suspect file, and creates it if the tail is torn and Config.SuspectTorn is set. It must run
-// before the tail is truncated.
+// checkSuspect loads the file that marks the log as possibly missing records. If the log ends with an incomplete write
+// and Config.SuspectTorn is set, it creates that file. It must run before the incomplete write is truncated.
 func (l *Log) checkSuspect(v Verdict) (err error) {
 	if l.suspect, err = readSuspect(l.c.FS, l.c.Dir); err != nil {
 		return err

@@ -24,9 +24,9 @@ func tornLog(t *testing.T) (*vfs.Mem, Config) {
 	return m, c
 }
 
-// TestSuspectBeforeTheCut crashes at every operation while Replay truncates a torn tail, and checks that the log is
-// always marked as suspect afterwards. If the truncation became durable before the suspect file, the node would restart
-// with a log that looks intact but has lost votes.
+// TestSuspectBeforeTheCut crashes at every operation while Replay truncates a damaged last write. Afterwards the log
+// must always be marked as possibly missing records (see Log.Suspect). If the truncation became durable before the
+// mark, the node would restart with a log that looks intact but has lost votes.
 func TestSuspectBeforeTheCut(t *testing.T) {
 	torn, c := tornLog(t)
 	recovery := func(m *vfs.Mem, c Config) (*Log, error) {
@@ -70,8 +70,8 @@ func TestSuspectBeforeTheCut(t *testing.T) {
 	t.Logf("%d states after %d crashes", states, ops)
 }
 
-// TestSuspectMark checks that the suspect file survives a restart, still counts when it is damaged, is reported by
-// Inspect, and does not reappear after ClearSuspect.
+// TestSuspectMark tests the file that marks a log as possibly missing records. The mark must survive a restart, apply
+// even if the file is damaged, and be reported by Inspect. It must not reappear after ClearSuspect.
 func TestSuspectMark(t *testing.T) {
 	m, c := tornLog(t)
 	l, _, err := openReplay(c)
@@ -116,7 +116,8 @@ func TestSuspectMark(t *testing.T) {
 	}
 }
 
-// TestSuspectMarkIsHistory checks that Bootstrap refuses a directory that has lost everything except its suspect file.
+// TestSuspectMarkIsHistory checks that Bootstrap refuses a directory that holds only the file named "suspect". That
+// file shows that the node had a log before, and so may have voted.
 func TestSuspectMarkIsHistory(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)

@@ -51,10 +51,10 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	return l.spareManager.recycle(freed)
 }
 
-// writeMark writes the trim record rec and returns the number of segments that it makes obsolete. Every commit group
-// names the oldest segment still needed, so writeMark advances s.trimmed and l.oldest before it writes. If the write
-// fails, it restores both. Otherwise the next commit group would declare segments obsolete although no trim record
-// covers their votes.
+// writeMark writes the trim record rec and returns the number of segments that it makes obsolete. The header written
+// with the record must name the new oldest segment, so writeMark advances s.trimmed and l.oldest before it writes. It
+// restores both if the write fails. Otherwise the next header would declare segments obsolete without a trim record
+// that covers their votes.
 func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
 	recs := []wire.Record{rec}
 	if fits, _ := l.fit(recs); fits == 0 {
@@ -78,9 +78,9 @@ func (l *Log) writeMark(s *groupState, rec wire.Record) (n int, err error) {
 	return n, err
 }
 
-// unneeded returns the number of sealed segments, counting from the oldest, that no Paxos group needs any more. It
-// stops at the first segment that is still needed, because the log must have no gaps: each segment passes its promises
-// and trim points on to the next one.
+// unneeded returns how many of the oldest segments are no longer needed by any Paxos group. It stops counting at the
+// first segment that is still needed. The log must have no gaps, because each segment passes its promises and trim
+// points on to the next one.
 func (l *Log) unneeded() (n int) {
 	for n < len(l.sealed) && !l.groups.needed(l.sealed[n].max) {
 		n++

@@ -106,7 +106,7 @@ func TestTrimKeepsWhatAGroupNeeds(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
 	defer l.Close()
-	slot1 := fill(t, l, 1, 1, 3)    // group 1 fills segments 1 and 2 and starts 3
+	slot1 := fill(t, l, 1, 1, 3)    // Group 1 fills segments 1 and 2, and starts segment 3.
 	slot2 := fill(t, l, 2, 1, 4)    // group 2 fills segment 3
 	slot1 = fill(t, l, 1, slot1, 6) // group 1 fills segments 4 and 5
 	steps := []struct {
@@ -177,7 +177,8 @@ func TestLeftoversAreTakenOver(t *testing.T) {
 		t.Fatalf("trim: %v", err)
 	}
 	m.Reboot()
-	m.WriteFile(testDir+"/"+spareName(77), make([]byte, segmentBytesMin/2)) // a spare from a different configuration
+	// a spare file left over from a different segment size
+	m.WriteFile(testDir+"/"+spareName(77), make([]byte, segmentBytesMin/2))
 	m.WriteFile(testDir+"/"+spareName(3), make([]byte, segmentBytesMin))
 	m.WriteFile(testDir+"/"+spareName(9)+tmpSuffix, nil)
 	m.WriteFile(testDir+"/notes.txt", nil) // an unrelated file, which must be kept
@@ -287,7 +288,7 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 		}
 		return nil
 	})
-	if kind == "writev" { // This Trim fails, and a later one makes up for it.
+	if kind == "writev" { // This Trim fails on the full disk. The test repeats it once there is space.
 		if err := l.Trim(1, 3); !errors.As(err, new(*FullError)) {
 			t.Fatalf("trim: %v", err)
 		}
@@ -341,7 +342,7 @@ func TestTrimAfterRestart(t *testing.T) {
 		t.Fatal("the segment with the vote of group 1 was freed")
 	}
 	l.Close()
-	l, _, err = openReplay(memConfig(m)) // this time segment 1 is sealed
+	l, _, err = openReplay(memConfig(m)) // After this restart, segment 1 is no longer the active segment.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -128,9 +128,10 @@ func TestZeroedSectors(t *testing.T) {
 	}
 }
 
-// TestEndMark zeroes or reverts the single sector of the last acknowledged commit group. Without the end marker this
-// would look like a clean end, and the vote would be lost silently. A missing end marker must be reported as a torn
-// tail too, because it may be the only sign of a lost commit group.
+// TestEndMark tests the end marker, the header that marks the end of the log. It erases the last acknowledged write,
+// which fills one sector. Without the marker, the log would appear to end cleanly and the vote would be lost silently.
+// The test also erases only the marker. Replay must report an incomplete write in that case too, because a missing
+// marker may be the only sign of lost records.
 func TestEndMark(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 100, 5)
@@ -222,10 +223,10 @@ func TestTruncated(t *testing.T) {
 	}
 }
 
-// TestTornTailIsNeverReadAgain shows why Replay zeroes a truncated tail. Two commit groups are written without a sync,
-// and only the second reaches the disk, so Replay drops both. The first is then written again with identical bytes,
-// which makes the stale second one a valid successor. If Replay had not zeroed it, a power loss could bring the dropped
-// record back.
+// TestTornTailIsNeverReadAgain checks that truncated records cannot reappear. It writes two commit groups, A and B,
+// without a sync. Only B reaches the disk, so Replay drops both. The test then writes A again with identical bytes,
+// which makes the old B a valid successor of A. If Replay had not overwritten B with zeros, a power loss could bring
+// B's record back.
 func TestTornTailIsNeverReadAgain(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -254,7 +255,7 @@ func TestTornTailIsNeverReadAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := slices.Clone(p[behind : behind+pageSize])
-	l.durable.Store(2) // restore the old value, so that the rewritten header is identical
+	l.durable.Store(2) // Reset the durable LSN, so that the next header is identical to the lost one.
 	appendVotes(t, l, 100, 2)
 	if l.active.pos != behind {
 		t.Fatalf("the second writing ends at %d, the first ended at %d", l.active.pos, behind)
@@ -288,8 +289,8 @@ func TestStaleGroupDoesNotFollow(t *testing.T) {
 	}
 }
 
-// TestRecycledSegmentIsBlank checks that Replay ignores the commit groups left in a reused file by its previous
-// segment, even if they are at the offsets where new commit groups go.
+// TestRecycledSegmentIsBlank checks that Replay ignores old data in a reused segment file, even if the old commit
+// groups lie exactly where new ones would start.
 func TestRecycledSegmentIsBlank(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -348,9 +349,9 @@ func TestRefusalChangesNothing(t *testing.T) {
 	}
 }
 
-// TestOpeningGroupDamaged damages the first commit group (the opening group) of an otherwise empty segment. Replay must
-// refuse the log instead of treating this as a torn tail. The opening group was durable before the segment got its
-// name, and may hold the only copy of earlier promises.
+// TestOpeningGroupDamaged damages the first commit group of an otherwise empty segment. Replay must refuse the log
+// instead of treating the damage as an incomplete write. That commit group was synced when the segment was created, and
+// may hold the only copy of earlier promises.
 func TestOpeningGroupDamaged(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -401,8 +402,9 @@ func TestGroupIsBoundToItsPlace(t *testing.T) {
 	}
 }
 
-// TestChainDecides appends a commit group that has the expected LSN but the wrong predecessor, as could happen if some
-// sectors were rolled back. Only the chained header CRC can detect this.
+// TestChainDecides appends a commit group that has the expected LSN but stores the wrong CRC for the previous header.
+// This could happen if the disk reverted some sectors to older content. Replay must refuse the log, and only that CRC
+// can reveal the problem.
 func TestChainDecides(t *testing.T) {
 	m := vfs.NewMem()
 	smallLog(t, memConfig(m), 100, 3)
@@ -434,8 +436,9 @@ func TestChainDecides(t *testing.T) {
 	}
 }
 
-// TestRotationIsFinished crashes after the new segment is named but before the old one is sealed. Replay must write the
-// seal, because without it a later loss of the new segment would go unnoticed.
+// TestRotationIsFinished crashes in the middle of a switch to a new segment. The new file exists, but the old segment
+// lacks its seal, the closing header that states that a next segment exists. Replay must write the seal, because
+// otherwise a later loss of the new segment would go unnoticed.
 func TestRotationIsFinished(t *testing.T) {
 	m := vfs.NewMem()
 	l := bootstrapped(t, memConfig(m))
@@ -466,9 +469,10 @@ func TestRotationIsFinished(t *testing.T) {
 	wantCorrupt(t, err, segmentFile(2))
 }
 
-// TestRecoveryAfterFailedSync fails a sync in a reused segment file, so that the written pages never reach the disk.
-// The next process reads them from the page cache, and must rewrite the padding as well as the commit group. Otherwise
-// a power loss would expose old data after the end marker, and turn a clean end into a torn tail.
+// TestRecoveryAfterFailedSync makes a sync fail in a reused segment file, so that the written pages never reach the
+// disk. After a restart, Replay reads those pages from the page cache and must write them again, including the zero
+// padding after the records. Otherwise a power loss would expose the file's old data there, and the log would appear to
+// end with an incomplete write.
 func TestRecoveryAfterFailedSync(t *testing.T) {
 	m := vfs.NewMem()
 	c := memConfig(m)
@@ -488,7 +492,7 @@ func TestRecoveryAfterFailedSync(t *testing.T) {
 		}
 		return nil
 	})
-	appendVotes(t, l, pageSize, slot) // extends into a page that this segment has not written yet
+	appendVotes(t, l, pageSize, slot) // This record extends into a page that still holds the file's old data.
 	if _, err := l.Sync(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
