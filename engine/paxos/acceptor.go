@@ -28,8 +28,8 @@ type acceptor struct {
 	reported nodeSet // nodes that were sent a promise
 }
 
-// admits reports whether b, the ballot of m, is at least the promised ballot (P1a). If it is not, admits sends a
-// Reject.
+// admits reports whether b, the ballot of message m, is at least the ballot that this acceptor has promised (rule P1a
+// of Paxos Made Simple). If b is lower, admits sends a Reject.
 func (a *acceptor) admits(m *wire.Message, b wire.Ballot) bool {
 	if a.refuses(b) {
 		a.reject(m, b, a.promised)
@@ -61,7 +61,8 @@ func (a *acceptor) promise(b wire.Ballot) wire.LSN {
 	return a.record(wire.PromiseRecord(a.c.Cluster, a.c.Group, a.c.Self, b, a.recordedPrefix(), a.incarnations.stamp))
 }
 
-// renew records the current promise again in order to persist the chosen prefix and the incarnations stored with it.
+// renew writes another record of the current promise. Its purpose is to persist the chosen prefix and the incarnation
+// numbers, which are part of every promise record.
 func (a *acceptor) renew() wire.LSN { return a.promise(a.promised) }
 
 // report sends this acceptor's votes in slots >= from to a candidate or to a recovering replica. One reply consists of
@@ -73,7 +74,7 @@ func (a *acceptor) renew() wire.LSN { return a.promise(a.promised) }
 // The queues would drop its tail every time, and no node would ever be elected.
 func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot) {
 	if a.reported.has(to) {
-		return // reply once per Output: a promise is large, and a repeated request would get the same reply
+		return // send at most one of these large replies to a node per Output; a second would be identical
 	}
 	a.reported = a.reported.with(to)
 	from = max(from, 1)
@@ -148,8 +149,9 @@ func (a *acceptor) vote(m *wire.Message) bool {
 	return true
 }
 
-// cast puts a vote into the log and records it. The Accept frame serves as both the value and the record. The log takes
-// over the caller's reference to it. chosen is the chosen prefix that the frame announces.
+// cast stores a vote in the in-memory log and queues a disk record of it. Both use the Accept frame itself, without a
+// copy. cast takes over the caller's reference to accept. The parameter chosen is the sender's chosen prefix, as stated
+// in the frame.
 func (a *acceptor) cast(e *entry, s wire.Slot, b wire.Ballot, scope wire.Scope, chosen wire.Slot, accept *wire.Buffer) {
 	a.log.put(e, accept, b)
 	a.record(wire.Record{Kind: wire.KindAccept, Group: a.c.Group, Ballot: b, Slot: s, Chosen: chosen, Scope: scope,
@@ -220,7 +222,8 @@ func (a *acceptor) promiseSlot(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
 		a.incarnations.stamp))
 }
 
-// promiseOwn is like promiseSlot, but for our own ballot. The mode counts the promise once it is durable.
+// promiseOwn is like promiseSlot, but for a ballot that this replica started. It also queues the promise, to be counted
+// toward our phase 1 quorum once the record is durable.
 func (a *acceptor) promiseOwn(s wire.Slot, e *entry, b wire.Ballot) wire.LSN {
 	lsn := a.promiseSlot(s, e, b)
 	a.own.push(ownRecord{slot: s, ballot: b, lsn: lsn, promise: true})

@@ -41,8 +41,8 @@ func (a *acceptor) audience(from int, tag uint64) nodeSet {
 	return to
 }
 
-// flushAck sends the queued Accepted. The message is gated on the latest record, and therefore on the records of all
-// the votes it covers.
+// flushAck sends the queued Accepted message. The caller holds the message back until our latest record is durable, and
+// by then all the votes that it acknowledges are durable too.
 func (a *acceptor) flushAck() {
 	if run := a.ack; run.count > 0 {
 		a.ack = ackRun{}
@@ -64,7 +64,8 @@ func (a *acceptor) flushAck() {
 	}
 }
 
-// endOutput is called just before Output returns.
+// endOutput sends the queued acknowledgement and resets the per-Output state. It is called just before Replica.Output
+// returns.
 func (a *acceptor) endOutput() {
 	a.flushAck()
 	a.reported = 0
@@ -77,7 +78,7 @@ type ackRun struct {
 	ballot wire.Ballot
 	first  wire.Slot
 	count  uint32
-	tag    uint64 // the first value's tag at a fast ballot (later tags are consecutive); otherwise 0
+	tag    uint64 // at a fast ballot, identifies the value in the first slot (+1 for each later slot); else 0
 }
 
 // add appends slot s to the run if s continues it, and reports whether it did.
@@ -104,7 +105,7 @@ type ownRecord struct {
 	slot    wire.Slot
 	ballot  wire.Ballot
 	lsn     wire.LSN
-	tag     uint64 // the value's tag at a fast ballot; otherwise 0
+	tag     uint64 // identifies the value of a vote at a fast ballot; otherwise 0
 	promise bool
 }
 

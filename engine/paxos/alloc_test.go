@@ -34,7 +34,7 @@ func newHotPath(t testing.TB, batchBytes int) *hotPath {
 		batch: append([]byte(nil), f.Bytes()[wire.AcceptHeadroom:]...)}
 }
 
-// slot proposes, votes, chooses, applies and trims one slot.
+// slot takes one value through a complete Paxos round, then applies its slot and trims it from the log.
 func (h *hotPath) slot(t testing.TB) {
 	f := wire.NewAccept(len(h.batch))
 	f.Append(h.batch)

@@ -75,15 +75,15 @@ func newAuxiliaries(c *Config, st *State) auxiliaries {
 	return aux
 }
 
-// standby is the state from which a leader decides whether to ask the auxiliaries to vote.
+// standby is the state that a leader uses to decide when the auxiliary nodes (standby acceptors) must vote.
 type standby struct {
 	engaged      bool      // whether the auxiliaries are being asked to vote
 	last         wire.Slot // highest slot in which an auxiliary may hold a vote
 	healthySince uint64    // tick since which the main nodes alone have been a working quorum, or 0
-	goal         wire.Slot // the chosen prefix at tick healthySince
+	goal         wire.Slot // slot that all main nodes must reach before the auxiliaries stop voting
 	chosen       wire.Slot // the chosen prefix as of the last tick
 	moved        uint64    // last tick at which the chosen prefix grew or no slot was open
-	own          wire.Slot // our chosen prefix when the mark field was set; durable once that LSN is durable
+	own          wire.Slot // our chosen prefix, which is known to be on disk once the LSN in mark is durable
 	mark         wire.LSN
 }
 
@@ -109,9 +109,9 @@ func (l *leader) asked(s wire.Slot) nodeSet {
 // asks reports whether the leader currently asks node i to vote.
 func (l *leader) asks(i int) bool { return l.standby.engaged || !l.aux.nodes.has(i) }
 
-// startStandby initializes the standby state of a new leader. If the main nodes that promised do not form a phase 2
-// quorum, one of them is probably down, so the auxiliaries are engaged from the start. found is the first slot above
-// all slots that may hold a vote.
+// startStandby decides whether a new leader asks the auxiliary nodes to vote from the start. It does so if too few main
+// nodes promised to form a phase 2 quorum, because one of them is then probably down. The parameter found is the first
+// slot above all slots that may hold a vote.
 func (l *leader) startStandby(found wire.Slot) {
 	if l.aux.nodes == 0 {
 		return
@@ -140,8 +140,9 @@ func (l *leader) mainsUp() nodeSet {
 	return up & l.members.voters
 }
 
-// auxTick engages or releases the auxiliaries. A main node may answer heartbeats and still lose the Accepts sent to it,
-// so slots that stay open for too long also engage the auxiliaries.
+// auxTick decides whether the auxiliary nodes are asked to vote. They are asked while a main node is unresponsive or no
+// slot has been chosen for too long. The second condition catches a main node that answers heartbeats but loses
+// Accepts.
 func (l *leader) auxTick() {
 	a := &l.standby
 	if l.aux.nodes == 0 {
@@ -164,7 +165,8 @@ func (l *leader) auxTick() {
 		l.event(Event{Kind: EventReleased, Ballot: l.election.ballot, Slot: l.next})
 	}
 	if upTo := min(a.last, l.learner.chosen); l.held() < upTo {
-		// An idle cluster sends no votes that would show what each node holds, so ask the nodes.
+		// Ask the lagging main nodes which slots they have on disk. Their votes normally carry that information, but an
+		// idle cluster sends no votes.
 		behind := nodeSet(0)
 		for i := range l.peers {
 			if i != l.self && !l.aux.nodes.has(i) && l.holds(i) < upTo {
@@ -187,8 +189,8 @@ func (l *leader) engage() {
 	}
 }
 
-// holds returns the slot up to which main node i durably holds the chosen values. This is the chosen prefix that the
-// node reported, extended by the following chosen slots in which it voted at this leader's ballot.
+// holds returns the last slot up to which main node i has every chosen value on disk. It starts from the chosen prefix
+// that the node reported. It then adds each following chosen slot in which the node voted at this leader's ballot.
 func (l *leader) holds(i int) wire.Slot {
 	f := &l.followers[i]
 	for {
@@ -211,12 +213,12 @@ func (l *leader) held() wire.Slot {
 	return all
 }
 
-// stillCounts reports whether the tally of votes in e is still needed. Once the slot is chosen, only leader.holds uses
-// the tally.
+// stillCounts reports whether the vote count in e is still needed. After the slot is chosen, only a cluster with
+// auxiliary nodes needs the count, to tell which main nodes have the value (see leader.holds).
 func (l *learner) stillCounts(e *entry) bool { return !e.chosen || l.aux.nodes != 0 }
 
-// tellHeld tells the auxiliaries which votes they may discard. It also notes which slots this replica will hold once
-// its pending records are durable.
+// tellHeld sends the auxiliary nodes the last slot that every main node has on disk, so that they can discard their
+// votes up to that slot. It first updates the leader's own on-disk progress.
 func (l *leader) tellHeld() {
 	a := &l.standby
 	if l.aux.nodes == 0 {
@@ -232,8 +234,8 @@ func (l *leader) tellHeld() {
 	}
 }
 
-// onHeld handles a Held message, which states that every main node holds the chosen values up to m.Slot. The statement
-// never becomes stale.
+// onHeld handles a Held message, which states that every main node has the chosen values up to m.Slot on disk. That
+// statement stays true, so a delayed message is still valid.
 func (r *Replica) onHeld(m *wire.Message) {
 	switch {
 	case r.aux.nodes == 0:
@@ -262,13 +264,14 @@ func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
 	}
 }
 
-// checkHeld inspects a Promise before the proposer handles it. If an auxiliary has discarded votes that phase 1 asked
-// for, no snapshot is needed: this replica either holds the chosen values of those slots (A3) or enters recovery.
+// checkHeld handles a Promise from an auxiliary node that has discarded votes which our phase 1 asked for. An auxiliary
+// discards only slots that every main node has stored. So this replica either has those chosen values, or has lost data
+// and starts recovery (A3).
 func (r multi) checkHeld(m *wire.Message, from int) {
 	if r.aux.nodes == 0 || !r.proposer.awaits(m, from) {
 		return
 	}
-	r.peers[from].chosen = max(r.peers[from].chosen, m.Chosen) // used by mainsUp
+	r.peers[from].chosen = max(r.peers[from].chosen, m.Chosen) // mainsUp uses this to detect a lagging node
 	if r.aux.nodes.has(from) && m.Trimmed >= r.promises.parts[from].need {
 		r.recovery.heldHere(m.Trimmed, m.From)
 	}
@@ -278,8 +281,9 @@ func (r multi) checkHeld(m *wire.Message, from int) {
 // It cannot if some of those slots have been trimmed into a snapshot. An auxiliary's promise is always sufficient (A2).
 func (a *acceptor) canReport(s wire.Slot) bool { return a.aux.self || s > a.learner.trimmed }
 
-// goesWithoutSnapshot handles a Fetch for trimmed slots when either side is an auxiliary, and reports whether that was
-// the case. A snapshot cannot help then, because an auxiliary neither has nor uses one.
+// goesWithoutSnapshot reports whether this replica or the sender of Fetch m is an auxiliary node. Auxiliaries do not
+// use snapshots, so none can be sent in place of the trimmed slots that m requests. If this replica is an auxiliary, it
+// replies with the last slot that it has discarded.
 func (l *learner) goesWithoutSnapshot(m *wire.Message, from int) bool {
 	if l.aux.self {
 		l.send(m.From, &wire.Message{Kind: wire.KindHeld, Slot: l.trimmed}, 0)
@@ -287,9 +291,9 @@ func (l *learner) goesWithoutSnapshot(m *wire.Message, from int) bool {
 	return l.aux.self || l.aux.nodes.has(from)
 }
 
-// recordedPrefix returns the slot up to which this replica does not need its own votes after a restart. For a main node
-// that is the chosen prefix. An auxiliary keeps even its votes in chosen slots until a Held message lets it discard
-// them.
+// recordedPrefix returns the slot to store as the chosen prefix in a promise record. A main node stores its actual
+// chosen prefix. An auxiliary node stores the last slot that it has discarded, because on restart it drops all votes up
+// to the stored slot.
 func (a *acceptor) recordedPrefix() wire.Slot {
 	if a.aux.self {
 		return a.learner.trimmed

@@ -220,9 +220,9 @@ func TestAuxiliaryConfig(t *testing.T) {
 	}
 }
 
-// TestAuxiliaryIgnoresSlotsOutOfReach checks that an Accept for an implausible slot cannot make an auxiliary's log grow
-// to that slot (docs/faults.md F40). An auxiliary needs its own check because its log begins wherever it is first asked
-// to vote.
+// TestAuxiliaryIgnoresSlotsOutOfReach checks that an auxiliary node ignores an Accept for a very distant slot instead
+// of growing its log to that slot (docs/faults.md F40). Auxiliaries use a different limit than other nodes, because
+// their log can start at any slot.
 func TestAuxiliaryIgnoresSlotsOutOfReach(t *testing.T) {
 	r := New(Config{Cluster: testCluster, Group: 1, Self: 3, Nodes: []wire.NodeID{1, 2, 3}, Auxiliary: []wire.NodeID{3},
 		Fresh: true}, nil)

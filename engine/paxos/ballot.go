@@ -11,7 +11,7 @@ type ballots struct {
 	self    wire.NodeID
 	pairs   bool   // whether ballots come in pairs of one fast and one classic ballot (ModeFast)
 	counter uint32 // highest ballot counter seen
-	jump    uint32 // how far messages may raise counter before the next tick
+	jump    uint32 // how much peers' messages may still raise counter; replenished on each tick
 }
 
 // ballotRefill is the average amount per tick by which other nodes may raise the ballot counter. It is far more than
@@ -26,7 +26,8 @@ func (bs *ballots) tooHigh(b wire.Ballot) bool {
 	return b.Counter() > bs.counter && b.Counter()-bs.counter > bs.jump
 }
 
-// see notes a ballot received in a message. The caller has already checked it with tooHigh.
+// see raises the ballot counter to match b, a ballot received from a peer. The caller must have checked that tooHigh(b)
+// is false.
 func (bs *ballots) see(b wire.Ballot) {
 	if c := b.Counter(); c > bs.counter {
 		bs.jump -= c - bs.counter
@@ -37,7 +38,8 @@ func (bs *ballots) see(b wire.Ballot) {
 // use notes that this replica has used ballot b.
 func (bs *ballots) use(b wire.Ballot) { bs.counter = max(bs.counter, b.Counter()) }
 
-// next returns our lowest ballot above all that were seen, or 0 if there is none.
+// next returns the lowest ballot that this replica owns and that exceeds every ballot seen. It returns 0 if the ballots
+// are exhausted.
 func (bs *ballots) next() wire.Ballot { return bs.above(bs.counter) }
 
 // above returns this replica's lowest ballot with a counter above the given one, or 0 if there is none.
@@ -56,8 +58,8 @@ func (bs *ballots) above(counter uint32) wire.Ballot {
 	return wire.NewBallot(uint32(pair<<1), bs.self)
 }
 
-// recoverySkip is the number of ballot counters that a replica skips after recovery. The replica may have lost the
-// records of its own Prepares in one unfinished write, and one write holds far fewer elections than this.
+// recoverySkip is the number of ballot counters that a replica skips after recovering from data loss, so that it never
+// reuses a ballot that it has forgotten. A lost disk write holds the records of far fewer elections than this.
 const recoverySkip = 64
 
 // skipAhead advances the counter to recoverySkip above the higher of seen and its current value.
@@ -66,9 +68,9 @@ func (bs *ballots) skipAhead(seen uint32) {
 	bs.counter += min(recoverySkip, math.MaxUint32-bs.counter)
 }
 
-// classic returns the ballot at which the leader of b proposes values itself. This is b, or in ModeFast the classic
-// ballot of b's pair. The leader's announcements of chosen slots apply only to votes at this ballot, because votes at a
-// fast ballot may be for other values.
+// classic returns the ballot at which the leader of b proposes its own values. In ModeFast this is the classic
+// (non-fast) ballot paired with b, and in other modes it is b. When the leader announces that a slot is chosen, only a
+// vote at this ballot is sure to hold the chosen value.
 func (bs *ballots) classic(b wire.Ballot) wire.Ballot {
 	if bs.pairs {
 		return classicOf(b)
@@ -85,21 +87,22 @@ func (bs *ballots) rule(c *configuration, reporters nodeSet) rule {
 	return rule{(reporters & c.nodes).size(), c.nodes.size(), c.fast}
 }
 
-// ModeFast numbers ballots in pairs. An even counter is a fast ballot. The next counter is the classic ballot that
-// recovers the slots which the fast ballot leaves open. Both belong to the same node: node i owns the pairs k with k =
-// i modulo wire.NodesMax. No ballot lies between the two, so a vote at the fast ballot is also a promise for the
-// classic one (Fast Paxos, section 3.2).
+// In ModeFast, ballots come in pairs that belong to one node. An even counter is a fast ballot. The following odd
+// counter is a classic ballot, used to decide the slots that the fast ballot left undecided. Node i owns pair k if k
+// and i are equal modulo wire.NodesMax. No ballot lies between the two ballots of a pair, so a vote at the fast one
+// also counts as a promise for the classic one (Fast Paxos, section 3.2).
 
 // isFast reports whether b is a fast ballot.
 func isFast(b wire.Ballot) bool { return b.Counter()&1 == 0 }
 
-// classicOf returns the classic ballot of b's pair.
+// classicOf returns the classic (odd-counter) ballot of the fast/classic pair that contains b.
 func classicOf(b wire.Ballot) wire.Ballot { return b | 1<<32 }
 
-// fastOf returns the fast ballot of b's pair.
+// fastOf returns the fast (even-counter) ballot of the fast/classic pair that contains b.
 func fastOf(b wire.Ballot) wire.Ballot { return b &^ (1 << 32) }
 
-// pairOwner reports whether b's pair is owned by the node b.Node().
+// pairOwner reports whether the node named in b is allowed to use b's counter in ModeFast, where each pair of counters
+// is assigned to one node.
 func pairOwner(b wire.Ballot) bool {
 	return b.Counter()>>1%wire.NodesMax == uint32(b.Node())%wire.NodesMax
 }

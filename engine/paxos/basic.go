@@ -19,16 +19,16 @@ type basic struct {
 	perSlot
 
 	runs []*run    // instances in progress, sorted by slot
-	ours int       // number of runs that carry a value from Propose
+	ours int       // number of entries in runs that propose a value submitted through Propose
 	next wire.Slot // lowest slot in which we may propose a value of our own
 
-	// These fields detect holes: the first open slot, the tick since which it has been open, and how many ticks it may
-	// stay open.
+	// These fields detect an abandoned slot. open is the first undecided slot, and since is the tick at which it became
+	// the first. After timeout more ticks, this replica runs Paxos for the slot itself.
 	open    wire.Slot
 	since   uint64
 	timeout uint64
 
-	above uint32 // highest ballot counter in any Reject; applies to all slots, as a recovered node's promise does
+	above uint32 // highest ballot counter in any Reject; our new ballots exceed it in every slot
 	pace  uint64 // estimated ticks per round, used as the unit of back-off
 
 	stats BasicStats
@@ -42,18 +42,18 @@ type run struct {
 	phase  phase
 	ballot wire.Ballot
 	grants tally        // promises received at ballot
-	found  wire.Vote    // the highest vote among those promises and our own log
+	found  wire.Vote    // highest-ballot vote in the promises received and in our own log
 	from   *wire.Buffer // the frame that holds found.Value (one reference), or nil if there is no vote
-	value  *wire.Buffer // the value from Propose (one reference), or nil if we are only finishing the slot
-	sent   wire.Ballot  // last ballot at which we sent run.value; 0 if unsent, so it cannot be chosen here
+	value  *wire.Buffer // our proposed value (one reference); nil if the goal is only to get the slot decided
+	sent   wire.Ballot  // ballot at which we last sent our value in this slot, or 0 if we never did
 	above  uint32       // highest ballot counter seen in the slot; our next ballot exceeds it
 	lost   int          // number of ballots abandoned
 	at     uint64       // tick of the last transmission or, while waiting, of the next attempt
 	start  uint64       // tick at which the round began
-	hole   bool         // whether another node left the slot open
-	began  uint64       // if hole is set, tick of the last activity in the slot before this run
+	hole   bool         // whether we took over a slot that another node left undecided
+	began  uint64       // if hole is set, tick of the slot's last activity before we took it over
 	lsn    wire.LSN     // LSN of our own promise
-	tight  bool         // peers probably had no space for the value, because its slot was not the next one
+	tight  bool         // peers probably refused the value because their logs were full; resend it early
 }
 
 type phase uint8
@@ -105,15 +105,15 @@ func (r *basic) propose(accept *wire.Buffer) (wire.Slot, Outcome) {
 	}
 	s := r.freeSlot()
 	if s-r.learner.chosen > r.reach() || r.learner.full(s) {
-		return 0, Busy // a hole holds up the chosen prefix, or this replica is far behind
+		return 0, Busy // an earlier slot is still undecided, or this replica is far behind
 	}
 	r.tagValue(accept)
 	r.startRun(s, accept)
 	return s, Taken
 }
 
-// freeSlot returns the lowest slot that no node is known to have used. If another node picks the same slot, only one of
-// the values stays there.
+// freeSlot returns the lowest slot that no node is known to have used. Another node may pick the same slot, in which
+// case the losing value is proposed again in a later slot.
 func (r *basic) freeSlot() wire.Slot {
 	s := max(r.next, r.learner.chosen+1, min(r.chosenElsewhere(), r.learner.chosen+r.reach())+1)
 	for e := r.log.get(s); e != nil && (e.frame != nil || e.promised != 0 || e.votes.ballot != 0); e = r.log.get(s) {
@@ -211,9 +211,11 @@ func (r *basic) countPromise(u *run, i int) {
 	}
 }
 
-// startAccept proposes the highest vote that phase 1 found (P2c). If there is none, it proposes our own value, or a
-// no-op if we have none. If a vote was found, our own value moves to another slot. It moves immediately if it was never
-// sent in this slot. Otherwise it moves only after this slot is decided, because it may still be chosen here.
+// startAccept begins phase 2. It proposes the highest-ballot vote found in phase 1 (P2c). If no vote was found, it
+// proposes our own value, or a no-op if we have no value.
+//
+// If a vote was found, our own value needs another slot. A value that was never sent in this slot moves immediately. A
+// value that was sent may still be chosen here, so it moves only after this slot is decided.
 func (r *basic) startAccept(u *run) {
 	var f *wire.Buffer
 	switch {
@@ -269,7 +271,7 @@ func (r *basic) onAccept(m *wire.Message, from int) {
 	}
 	voted := r.acceptor.vote(m)
 	if voted || plant.Is(plant.PromiseWithoutVote) {
-		r.acceptor.raiseSlot(e, m.Ballot) // one record holds both the vote and the promise
+		r.acceptor.raiseSlot(e, m.Ballot) // the vote's disk record also serves as the record of this promise
 	}
 	if voted {
 		r.acceptor.acknowledge(from, m.Ballot, m.Slot, 0)
@@ -289,7 +291,8 @@ func (r *basic) onAccepted(m *wire.Message, from int) {
 	}
 }
 
-// learned ends our run for slot s and announces the result to the nodes that do not count votes.
+// learned is called when slot s is chosen. It stops our Paxos instance for the slot. If this replica counted the votes
+// itself (by != 0), it also announces the result.
 func (r *basic) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	r.endRun(s, e)
 	if by != 0 {
@@ -311,17 +314,17 @@ func (r *basic) endRun(s wire.Slot, e *entry) {
 	}
 	if u.value != nil {
 		if e.own = u.sent != 0 && bytes.Equal(e.value().Bytes(), batchOf(u.value)); e.own {
-			r.stats.Won++ // the tag shows that the value is ours, even if another node proposed it last
+			r.stats.Won++ // our value was chosen, possibly after another node proposed it again
 		} else {
-			r.displace(u) // inserts a run for a later slot, so index i stays valid
+			r.displace(u) // adds its entry to r.runs after index i, so i stays valid
 		}
 	}
 	r.remove(u, i)
 }
 
-// displace moves u's value to another slot. The run u continues without a value, in order to finish its own slot. If
-// this replica has stopped accepting proposals, displace instead reports the value's outcome as unknown. Such a replica
-// would only keep opening slots that other nodes have to finish.
+// displace proposes u's value again in another slot. u continues without a value until its own slot is decided. If this
+// replica no longer accepts proposals, displace drops the value and reports its outcome as unknown, because a retry
+// would open a slot that other nodes would have to decide.
 func (r *basic) displace(u *run) {
 	f := u.value
 	if r.election.role != Proposer {
@@ -351,7 +354,8 @@ func (r *basic) onSlotReject(m *wire.Message) {
 	}
 }
 
-// overtaken is called after this replica has promised or voted at another node's ballot b in slot s.
+// overtaken abandons our own round in slot s if the round's ballot is below b. It is called after this replica has
+// promised or voted at ballot b in that slot.
 func (r *basic) overtaken(s wire.Slot, b wire.Ballot) {
 	if b.Node() == r.c.Self {
 		return
@@ -399,8 +403,8 @@ func (r *basic) roundTicks(u *run) uint64 { return min(r.now-u.start, 2*uint64(r
 // competing proposers get nothing chosen.
 const backoffDoublings = 6
 
-// skipTo drops the runs for the slots up to s, which a snapshot replaces. It is unknown whether the values that we
-// proposed in those slots are in the snapshot.
+// skipTo stops our Paxos instances for the slots up to s, because a snapshot is replacing those slots. We cannot tell
+// whether the values that we sent in them were chosen.
 func (r *basic) skipTo(s wire.Slot) {
 	for k := r.learner.chosen + 1; k <= min(s, r.log.last()); k++ {
 		if e := r.log.get(k); e.own {
@@ -420,7 +424,7 @@ func (r *basic) skipTo(s wire.Slot) {
 	}
 }
 
-// suspend drops all runs because this replica is becoming passive, possibly for a long time.
+// suspend stops all of our Paxos instances, because this replica is about to stop voting, possibly for a long time.
 func (r *basic) suspend() {
 	for _, u := range r.runs {
 		if u.value != nil {
@@ -440,8 +444,8 @@ func (r *basic) listen(m *wire.Message) {
 	}
 }
 
-// rejoin returns the ballot to promise for all slots after recovery. It can be one of our own ballots, because in this
-// mode other nodes rely only on per-slot promises.
+// rejoin returns the ballot that this replica promises for all slots after it has recovered lost votes. It returns one
+// of our own ballots. That is safe in ModeBasic, where other nodes rely only on promises for single slots.
 func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.ballots.counter, r.c.Self) }
 
 func (r *basic) uncount(i int) {
@@ -484,7 +488,7 @@ func (r *basic) remove(u *run, i int) {
 	u.release()
 }
 
-// see notes a vote found in phase 1. v points into f.
+// see keeps v, a vote reported in phase 1, if it has the highest ballot so far. f is the frame that holds v's value.
 func (u *run) see(v wire.Vote, f *wire.Buffer) {
 	if best := higherVote(u.found, v); best.Ballot != u.found.Ballot || u.from == nil {
 		u.from.Release()
@@ -503,12 +507,12 @@ func (u *run) release() {
 	u.value, u.from = nil, nil
 }
 
-// copyAccept returns an unsealed Accept frame that holds a copy of batch.
+// copyAccept returns a new Accept frame that holds a copy of batch. The frame's header is not filled in yet.
 func copyAccept(batch []byte) *wire.Buffer {
 	f := wire.NewAccept(len(batch))
 	f.Append(batch)
 	return f
 }
 
-// batchOf returns the batch in an Accept frame, which may be sealed or unsealed.
+// batchOf returns the batch in an Accept frame, whether or not the frame's header has been filled in.
 func batchOf(f *wire.Buffer) []byte { return f.Bytes()[wire.AcceptHeadroom:] }

@@ -3,10 +3,11 @@ package paxos
 import "github.com/paxbench/paxbench/wire"
 
 // ModeBasic has no leader whose heartbeats would announce how far the log extends. Instead, every node periodically
-// sends a beacon. Beacons also reveal holes, slow nodes and dead nodes.
+// broadcasts its own progress in a message called a beacon. Beacons also reveal undecided slots, slow nodes and dead
+// nodes.
 
-// tick retries this node's proposals that have timed out or finished their backoff, starts Paxos for slots that other
-// nodes left undecided, and sends a beacon if one is due.
+// tick retries this node's proposals that have timed out or finished their backoff. It also starts Paxos for slots that
+// other nodes left undecided, and periodically broadcasts this node's progress.
 func (r *basic) tick() {
 	r.qualify()
 	for i := 0; i < len(r.runs); i++ {
@@ -20,9 +21,9 @@ func (r *basic) tick() {
 			r.askSlot(u)
 		case u.phase == accepting && (r.now-u.at >= uint64(r.c.RetransmitTicks) ||
 			u.tight && u.slot == r.learner.chosen+1):
-			// If u.tight is set, the peers probably refused the value for lack of space. They always have space for the
-			// slot just above the chosen prefix, so resend as soon as u.slot is that slot. Otherwise they would fill
-			// the slot with a no-op, the value would move to another slot, and the same would happen there.
+			// u.tight means that the peers probably refused the value because their logs were full. That limit does not
+			// apply to the first undecided slot, so resend as soon as u.slot is that slot. If we waited, the peers
+			// would fill the slot with a no-op, and the value could lose every later slot in the same way.
 			u.at, u.tight = r.now, u.tight && u.slot > r.learner.chosen+1
 			e := r.log.get(u.slot)
 			r.resendFrame(e.frame, r.members.configOf(u.slot).nodes&^e.votes.nodes)
@@ -45,9 +46,9 @@ func (r *basic) hearsQuorum() bool {
 	return n >= max(r.members.current().prepare, r.members.current().accept) && !r.disk.stalled && !r.passive()
 }
 
-// qualify decides whether this replica accepts proposals, which it does only while it hears from a quorum. With
-// BackoffDistinguished, it must also have the lowest ID among the nodes that hear from a quorum. If two nodes both
-// believe that they do, they merely compete for slots, which is safe.
+// qualify updates whether this replica accepts proposals. It accepts them only while it hears from a quorum. With
+// BackoffDistinguished, it must also have the lowest ID of all nodes that hear from a quorum. If two nodes each believe
+// that they have the lowest ID, they compete for slots, which is safe.
 func (r *basic) qualify() {
 	eligible := r.hearsQuorum()
 	role, leader := Follower, wire.NodeID(0)
@@ -115,7 +116,8 @@ func (r *basic) onBeacon(m *wire.Message, from int) {
 	}
 }
 
-// read sends a beacon that asks a quorum for their highest voted slot.
+// read starts a linearizable read. It asks the peers for the highest slot in which each has voted, and queues the read
+// until a quorum replies.
 func (r *basic) read(token uint64) Outcome {
 	if r.election.role != Proposer {
 		return NotLeader
@@ -132,8 +134,8 @@ func (r *basic) read(token uint64) Outcome {
 // lastUsed returns the highest slot that any node is known to have used.
 func (r *basic) lastUsed() wire.Slot { return max(r.used, r.log.last(), r.learner.chosen) }
 
-// finishHoles finishes slots that other nodes left open or skipped, because the state machine cannot advance past them.
-// Each hole gets a normal run without a value of our own, which proposes the value found in phase 1, or else a no-op.
+// finishHoles runs Paxos for slots that other nodes left undecided, because the state machine cannot advance past them.
+// In each such slot it proposes the value found in phase 1, or a no-op if none is found.
 func (r *basic) finishHoles() {
 	last := r.lastUsed()
 	switch {
@@ -157,7 +159,8 @@ func (r *basic) finishHoles() {
 			continue
 		}
 		if e.frame == nil && r.learner.full(s) {
-			// We may have refused the value for lack of space. It is resent when its slot is next.
+			// We may have refused this slot's value because our log was full. The proposer resends the value once all
+			// earlier slots are chosen, so do not take over the slot.
 			continue
 		}
 		r.event(Event{Kind: EventFinishing, Slot: s})

@@ -173,9 +173,9 @@ func TestFollowerKnowsHowFarItIsBehind(t *testing.T) {
 	}
 }
 
-// TestFastLogKeepsChosenPrefix checks that ModeFast records the chosen prefix, which fast votes alone do not reveal.
-// Otherwise a restart would reopen every slot since the snapshot, and a log with more than 2*SlotsAheadMax such slots
-// would fail to load.
+// TestFastLogKeepsChosenPrefix checks that a ModeFast replica writes to disk how many slots are chosen, which cannot be
+// inferred from its votes. Otherwise a restarted replica would treat every slot since the snapshot as undecided, and
+// would fail to load a log with more than 2*SlotsAheadMax of them.
 func TestFastLogKeepsChosenPrefix(t *testing.T) {
 	c := idle(t, Config{Mode: ModeFast}, 3)
 	defer c.close()

@@ -60,18 +60,18 @@ type changing struct {
 	since      uint64    // tick at which the change began
 	progressed uint64    // tick at which the change last made progress
 	best       wire.Slot // highest chosen prefix that the joining node has reported
-	mark       wire.LSN  // LSN that covers everything the leader had learned when the change began
-	waits      bool      // waiting for a free slot; blocks other proposals so that load cannot starve the change
+	mark       wire.LSN  // LSN of the leader's latest record when the change began
+	waits      bool      // the change is waiting for space in the window; other proposals are blocked meanwhile
 	round      catchUp
 }
 
-// catchUp is one catch-up round. To pass the round, the future members must learn every slot up to goal, the chosen
-// prefix at the start of the round, before the round ends.
+// catchUp is one timed attempt by the future members to catch up with the leader. The attempt succeeds if they learn
+// every slot up to goal in time. goal is the leader's chosen prefix when the attempt starts.
 type catchUp struct {
 	goal  wire.Slot
 	began uint64    // tick at which the round began
 	ticks uint64    // length of the round
-	best  wire.Slot // changing.best at the start of the round
+	best  wire.Slot // the joining node's chosen prefix at the start of the round
 }
 
 // These constants limit a change that has not been proposed yet, in multiples of ElectionTicks. changeStuck is how long
@@ -130,7 +130,8 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 	}
 	now := l.members.current()
 	if ch.Move.Node != 0 && now.Slot != 0 && slices.Equal(next.All(), now.All()) {
-		// The log already has this address. (Addresses in the initial configuration are only local settings.)
+		// A chosen configuration already has this address, so there is nothing to change. The initial configuration
+		// (now.Slot == 0) does not count, because its addresses come from each node's own settings.
 		l.event(Event{Kind: EventChanged, Slot: now.Slot, To: now.From})
 		return Taken, nil
 	}
@@ -355,9 +356,9 @@ func (l *leader) learned(s wire.Slot, mark wire.LSN) (set nodeSet) {
 	return set
 }
 
-// askLate sends a Prepare to the given nodes after this replica has already become leader. The Prepare covers only
-// slots that have not been proposed yet. Each reply carries a promise and the node's durable chosen prefix. askLate
-// skips nodes that have not learned slot s yet, and sends at most once per RetransmitTicks.
+// askLate lets an established leader ask the given nodes for a promise and for how many chosen slots they have on disk.
+// It does so by sending a Prepare for slots that have not been proposed yet. It skips nodes that have not learned slot
+// s, and sends at most once per RetransmitTicks.
 func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	for i := range l.peers {
 		if l.peers[i].chosen < s {
@@ -421,7 +422,7 @@ func (l *leader) abortChange(why string) {
 // down and starts over with phase 1.
 func (l *leader) onLatePromise(m *wire.Message, from int) {
 	f := &l.followers[from]
-	f.learned = max(f.learned, m.Chosen)   // this prefix was durable before the message was sent
+	f.learned = max(f.learned, m.Chosen)   // the sender had every slot up to m.Chosen on disk
 	first := l.next + wire.Slot(l.c.Alpha) // earliest slot that the next configuration can decide
 	if !l.change.on || l.change.slot != 0 || m.First > first || m.Last != ^wire.Slot(0) {
 		return

@@ -30,7 +30,7 @@ type audit struct {
 
 // checksums holds the log checksums that a replica compares with its peers.
 type checksums struct {
-	on         bool   // whether every member understands Sum messages
+	on         bool   // whether every member runs a version that can exchange checksums (wire.KindSum)
 	last       uint32 // checksum up to the end of the chosen prefix, or 0 if unknown
 	boundaries [boundariesKept]boundary
 }
@@ -48,7 +48,7 @@ type boundary struct {
 // extendChecksum adds slot s, the next slot of the chosen prefix, to the checksum.
 func (a *audit) extendChecksum(s wire.Slot, e *entry) {
 	if a.checksums.last == 0 && s%wire.ChainLength != 1 {
-		return // this replica did not see the start of the interval
+		return // the checksum restarts every ChainLength slots; wait for the next restart
 	}
 	a.checksums.last = wire.ChainCRC(a.checksums.last, s, e.frame)
 	e.checksum = a.checksums.last

@@ -43,7 +43,7 @@ func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	if s := c.node(3).r.audit.checksums.last; s != 0 {
 		t.Fatalf("node 3, which has not seen slots 11 to 20, reports checksum %08x, want 0", s)
 	}
-	// The same applies after a restart from a snapshot.
+	// A node that restarts from a snapshot must not report a checksum either.
 	c.snap(c.node(2))
 	c.crash(c.node(2), 0)
 	c.start(c.node(2))
@@ -62,8 +62,8 @@ func TestChecksumRestartsAfterSnapshot(t *testing.T) {
 	}
 }
 
-// TestChecksumInBeacons checks that a wrong checksum in a ModeBasic beacon stops the node, and that a checksum for a
-// slot which the node has not learned or does not hold is ignored.
+// TestChecksumInBeacons checks that a ModeBasic node stops when a peer's heartbeat carries a different log checksum. It
+// also checks that the node ignores a checksum for a slot that is not in its log.
 func TestChecksumInBeacons(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Mode: ModeBasic, Seed: 1})
 	defer c.close()

@@ -37,8 +37,8 @@ func TestChooseFast(t *testing.T) {
 									n, quorum, votes, set, v, picked, must)
 							}
 						}
-						// The value is mandatory exactly if its reported votes plus all nodes that did not report reach
-						// a fast quorum.
+						// The value must be proposed again exactly if it could have been chosen: that is, if its known
+						// voters plus all silent nodes would make up a fast quorum.
 						reported, silent := 0, n-bits.OnesCount(uint(set))
 						for i := range votes {
 							if set>>i&1 == 1 && votes[i] == picked {

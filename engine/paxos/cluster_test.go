@@ -32,7 +32,8 @@ type testNode struct {
 	id   wire.NodeID
 	r    *Replica // nil while the node is down
 	disk [][]byte // encoded records; disk[:synced] always survives a crash
-	// the records in disk, decoded and without frames; for a fast vote, Chosen holds the tag
+	// said holds a decoded summary of each record in the disk field. For a vote at a fast ballot, the Chosen field is
+	// reused to hold the value's tag.
 	said     []wire.Record
 	synced   int
 	base     int // number of records on disk when the node last started
@@ -41,7 +42,7 @@ type testNode struct {
 	applied  wire.Slot
 	snapshot wire.Slot
 	forgot   wire.Slot   // auxiliary only: votes up to this slot are durably discarded
-	forgets  wire.Slot   // the value of the forgot field after the next sync
+	forgets  wire.Slot   // pending value of forgot, which takes effect at the next sync
 	members  Memberships // configurations as of the applied slot
 	snapped  Memberships // configurations as of the snapshot
 	joined   bool        // the node is not an initial member
@@ -50,7 +51,7 @@ type testNode struct {
 	addr           string                 // the address that the node listens on
 	calls          map[wire.NodeID]string // the address at which the node dials each peer
 	recoveryReason string                 // why the node is recovering, or "" if it is not
-	vouched        bool                   // an operator has vouched for the node's disk
+	vouched        bool                   // an operator has asserted that the node's disk lost nothing
 	starts         uint64
 	clock          int64                // the node's clock reading at simulated time 0
 	rate           float64              // how far the node's clock advances per unit of simulated time
@@ -70,10 +71,10 @@ type simCluster struct {
 	maxSeen  wire.Slot            // highest slot delivered anywhere
 	onEvent  func(n *testNode, e Event)
 	found    bool // deliver packets even if the sender dialed an outdated address
-	told     bool // starting nodes skip the startup check (startup.go)
+	told     bool // starting nodes do not ask peers whether their data was rolled back (startup.go)
 	token    uint64
 	stats    map[string]int
-	owners   map[string]uint64    // slot/ballot -> start count of the node when it prepared the ballot
+	owners   map[string]uint64    // slot/ballot -> which run of the node's process sent the Prepare
 	isolated wire.NodeID          // frames to and from this node are dropped; 0 for none
 	side     map[wire.NodeID]bool // one side of a network partition, or nil if there is no partition
 	trace    *trace               // nil unless this is a trace test
@@ -288,7 +289,8 @@ func (c *simCluster) start(nd *testNode) {
 // auxiliary reports whether the node is an auxiliary.
 func (nd *testNode) auxiliary(c *simCluster) bool { return slices.Contains(c.cfg.Auxiliary, nd.id) }
 
-// told returns the highest slot for which the node may send Accepted without having a vote on disk.
+// told returns the last slot that the node has discarded from its log. The node may acknowledge a vote up to that slot
+// without having the vote on disk.
 func (nd *testNode) told(c *simCluster) wire.Slot {
 	if nd.auxiliary(c) {
 		return nd.r.learner.trimmed
@@ -352,7 +354,8 @@ func (c *simCluster) quorum() int {
 	return most
 }
 
-// collect processes a node's output. Records go to its disk, and messages go to the network or wait for their gate.
+// collect processes a node's output. Records go to the node's disk. Messages go to the network, or are held until the
+// records that they depend on are synced.
 func (c *simCluster) collect(nd *testNode) {
 	out := nd.r.Output()
 	for _, rec := range out.Records {
@@ -454,7 +457,8 @@ func (c *simCluster) collect(nd *testNode) {
 	nd.r.Applied(nd.applied)
 }
 
-// moved tracks a proposed value that has lost its slot.
+// moved updates nd.proposed after the node reports that one of its values has moved to another slot or has an unknown
+// outcome.
 func (c *simCluster) moved(nd *testNode, mv Moved) {
 	p, ok := nd.proposed[mv.From]
 	if !ok {
@@ -543,8 +547,8 @@ func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 	c.owners[k] = nd.starts
 }
 
-// durablePromise returns the durable promise for m's slot. For a recovery reply it returns the highest durable promise
-// for any slot.
+// durablePromise returns the highest ballot that the node's synced records promise for m's slot. If m is a recovery
+// reply, promises for all slots count.
 func (nd *testNode) durablePromise(m *wire.Message) (b wire.Ballot) {
 	nd.eachDurable(func(rec *wire.Record) {
 		ofSlot := rec.Kind == wire.KindRecPromise && rec.Slot != 0 || rec.Kind == wire.KindAccept &&

@@ -47,7 +47,8 @@ type Learn int
 const (
 	LearnOne Learn = 0  // only the proposer, which then notifies the other nodes
 	LearnAll Learn = -1 // every node, so no notification is needed
-	// A value n > 0 selects the proposer and the n-1 nodes after it, which then notify the other nodes.
+	// Any Learn value n > 0 means that votes go to n nodes: the proposer and the next n-1 members. Those nodes then
+	// notify the rest.
 )
 
 func (l Learn) String() string {
@@ -184,8 +185,9 @@ type Config struct {
 
 	// Window is the maximum number of slots in flight. The default is 32 and the limit is wire.WindowMax.
 	Window int
-	// Alpha is the distance in slots from a membership change to the first slot that the new members decide. It must be
-	// at least Window, must be the same on all nodes, and must never change. The default is wire.WindowMax.
+	// Alpha is the delay of a membership change, in slots: if a change is chosen in slot s, the new members decide the
+	// slots from s+Alpha on. It must be at least Window, must be the same on all nodes, and must never change. The
+	// default is wire.WindowMax.
 	Alpha int
 	// HeartbeatTicks is the interval between a leader's heartbeats. The default is 2.
 	HeartbeatTicks int
@@ -208,7 +210,8 @@ type Config struct {
 	StallTicks int
 	// ApplyLagMax is the number of chosen but unapplied slots above which Propose returns Busy. The default is 1024.
 	ApplyLagMax int
-	// PromiseBytes is the size of the votes in one part of a promise. The default is wire.PromiseBytesMax.
+	// PromiseBytes limits the bytes of votes in one Promise message. A larger promise is split into several messages.
+	// The default is wire.PromiseBytesMax.
 	PromiseBytes int
 	// LogBytesMax limits the size of the chosen slots that have not been trimmed. Above the limit the replica refuses
 	// to vote. The default is 1 GiB.
@@ -251,9 +254,10 @@ func (c Config) LogBytesBound(frame int64) int64 {
 	bound := c.LogBytesMax + c.AheadBytesMax + min(2*fetchBytes, fetchSlots*frame) + c.PromiseTotalMax + 2*frame
 	switch c.Mode {
 	case ModeBasic:
-		bound += 2 * int64(c.Window) * frame // our own proposals and the holes that we finish always get our vote
+		bound += 2 * int64(c.Window) * frame // our own proposals and the abandoned slots we take over ignore the limits
 	case ModeFast:
-		bound += 2*int64(c.Window)*frame + c.AheadBytesMax // as in ModeBasic, plus the values kept from collisions
+		// as in ModeBasic, plus the competing values that the coordinator keeps
+		bound += 2*int64(c.Window)*frame + c.AheadBytesMax
 	}
 	return bound
 }

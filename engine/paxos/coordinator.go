@@ -29,8 +29,8 @@ type slotRecovery struct {
 	began  uint64         // tick of the last activity in the slot before recovery began
 }
 
-// lead completes phase 1. At the classic ballot, it finishes the slots for which votes were reported. It then opens all
-// later slots to values from any node.
+// lead makes this replica the coordinator after phase 1 succeeds. It proposes the reported votes again at its classic
+// (non-fast) ballot, and then lets any node propose in all later slots.
 func (r *fast) lead(found []foundVote) {
 	l := r.proposer.newLeader(len(found))
 	l.finish(found, func(s wire.Slot, f *wire.Buffer) {
@@ -60,7 +60,8 @@ func (l *leader) reachable() bool {
 	return true
 }
 
-// recoverEarly recovers slot s if a quorum has voted there and no value can get a fast quorum any more.
+// recoverEarly starts a classic Paxos round for slot s without waiting for a timeout. It does so only if a quorum has
+// voted in the slot and no value can still reach a fast quorum.
 func (r *fast) recoverEarly(s wire.Slot, e *entry) {
 	m, voters := r.members.configOf(s), e.fast.voters()
 	if !m.prepared(voters) || e.ballot >= classicOf(r.election.ballot) || r.recoveryOf(s) != nil {
@@ -107,12 +108,12 @@ func (r *fast) valueAt(e *entry, tag uint64) *wire.Buffer {
 	return e.fast.keeps(tag)
 }
 
-// keptMax limits the extra values kept per slot. Collisions of more than two values are rare, and phase 1 can fetch a
-// missing value.
+// keptMax limits how many competing values the coordinator keeps for one slot, besides the value it voted for. More
+// than two values rarely compete, and phase 1 can fetch a missing one.
 const keptMax = 2
 
-// collided keeps the value of an Accept that arrived after we voted for another value, in case this coordinator must
-// recover the slot.
+// collided saves the value in Accept m, which arrived after we had voted for a different value in the same slot. The
+// coordinator may need to propose the saved value when it resolves the conflict.
 func (r *fast) collided(m *wire.Message, e *entry) {
 	if r.proposer.leading == nil || m.Ballot != r.election.ballot {
 		return
@@ -126,7 +127,7 @@ func (r *fast) collided(m *wire.Message, e *entry) {
 	r.kept += int64(m.Frame.Len())
 }
 
-// keeps returns the kept frame whose value has the given tag, or nil.
+// keeps returns the frame in v.kept whose value has the given tag, or nil if there is none.
 func (v *fastVotes) keeps(tag uint64) *wire.Buffer {
 	for _, f := range v.kept {
 		if wire.TrustedValue(f).Tag() == tag {
@@ -136,7 +137,8 @@ func (v *fastVotes) keeps(tag uint64) *wire.Buffer {
 	return nil
 }
 
-// unkeep subtracts the size of v's kept frames from r.kept. It does not release them; v.reset does.
+// unkeep subtracts the size of the frames in v.kept from the byte total r.kept. The frames themselves are released
+// later, by v.reset.
 func (r *fast) unkeep(v *fastVotes) {
 	for _, f := range v.kept {
 		r.kept -= int64(f.Len())
@@ -256,7 +258,8 @@ func (r *fast) countPromise(u *slotRecovery, i int) {
 	r.proposeIn(s, f)
 }
 
-// proposeIn runs phase 2 for slot s at the classic ballot. f is an unsealed Accept frame.
+// proposeIn runs phase 2 for slot s at our classic (non-fast) ballot. f is an Accept frame whose header is not filled
+// in yet.
 func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
 	b := classicOf(r.election.ballot)
 	e := r.log.ensure(s)

@@ -29,7 +29,8 @@ type divergence struct {
 // Compare tells the replica that every member understands the Sum messages that resolve log divergence.
 func (r *Replica) Compare() { r.audit.checksums.on = true }
 
-// replyRequested is the bit in a Sum message's Round that asks the receiver to reply with its own checksum.
+// replyRequested is a flag bit in the Round field of a checksum (KindSum) message. It asks the receiver to reply with
+// its own checksum.
 const replyRequested = 1 << 32
 
 // onSum compares a peer's checksum up to m.Slot with our own.
@@ -56,7 +57,8 @@ func (a *audit) onSum(m *wire.Message, from int) {
 	}
 }
 
-// beginDivergenceCheck makes this replica passive until a majority has reported its checksum up to slot s.
+// beginDivergenceCheck asks all members for their log checksum up to slot s, and stops this replica from voting until a
+// majority agrees. own is this replica's checksum.
 func (a *audit) beginDivergenceCheck(s wire.Slot, own uint32) {
 	a.host.becomePassive("another node has learned different values")
 	a.divergence = divergence{on: true, slot: s, checksum: own, told: make([]uint32, wire.NodesMax)}
@@ -78,9 +80,9 @@ func (a *audit) tick() {
 	}
 }
 
-// stateReplaced ends the divergence check if a peer's snapshot at slot s covers the slot in question. The snapshot
-// replaces everything that this replica had learned. The peers may also have trimmed that slot, in which case they
-// could never report its checksum.
+// stateReplaced is called after a peer's snapshot at slot s is installed. It cancels a checksum comparison for any slot
+// up to s, because the snapshot has replaced the values in doubt. The comparison might also never finish, because the
+// peers may have trimmed the slot.
 func (a *audit) stateReplaced(s wire.Slot) {
 	if a.divergence.on && a.divergence.slot <= s {
 		a.divergence = divergence{}

@@ -17,8 +17,8 @@ type election struct {
 	ballot          wire.Ballot // our own ballot in a pre-vote, in phase 1 or as leader; otherwise the leader's
 	heard           uint64      // tick of the last message from the leader
 	deadline        uint64      // tick at which the election timeout expires
-	beat            uint64      // tick of our last heartbeat, beacon or pre-vote request
-	leaderUncertain bool        // the leader may have stepped down; prevents quiescing until we hear from it again
+	beat            uint64      // tick at which we last sent a heartbeat or a pre-vote request
+	leaderUncertain bool        // the leader may have stepped down, so keep ticking until it is heard from again
 	adaptiveTimeout adaptiveTimeout
 	balancing       balancing
 }
@@ -26,7 +26,7 @@ type election struct {
 // due reports whether the election timeout has expired.
 func (e *election) due() bool { return e.now >= e.deadline }
 
-// beatDue reports whether it is time for the next heartbeat, beacon or pre-vote request.
+// beatDue reports whether it is time to send the next heartbeat or pre-vote request.
 func (e *election) beatDue() bool { return e.now-e.beat >= uint64(e.c.HeartbeatTicks) }
 
 // restart resets the election timer. The timeout is randomized so that two followers of a dead leader do not keep
@@ -96,7 +96,8 @@ func (e *election) leaderGone(n wire.NodeID) {
 func (e *election) onResign(m *wire.Message) {
 	e.lease.release(m.From, m.Ballot)
 	if m.Ballot == e.ballot && e.leader == m.From {
-		// in a leadership transfer, all nodes but the successor get the Resign late
+		// A Resign that arrives well after the leader's last message means that leadership is being transferred to
+		// another node, which was notified first.
 		late := e.now-e.heard >= resignDelayTicks
 		e.leaderGone(m.From)
 		if f := e.members.preferredLeader(); late || f != 0 && f != m.From && f != e.c.Self {

@@ -16,7 +16,7 @@ type env struct {
 	rng rng
 
 	self  int           // this replica's index in nodes
-	nodes []wire.NodeID // known nodes ("contacts"): past, current and future members; nodeSet indexes this slice
+	nodes []wire.NodeID // all past, current and future members that we know; bit i of a nodeSet is nodes[i]
 	peers []peer        // indexed like nodes; our own entry is unused
 	aux   auxiliaries
 
@@ -34,10 +34,10 @@ type counters struct{ ignored, stale, resent, refused, leased uint64 }
 type peer struct {
 	heard    uint64    // tick of the peer's last message
 	prefix   wire.Slot // chosen prefix in the peer's last message
-	chosen   wire.Slot // highest chosen prefix that the peer reported to us as leader or candidate
+	chosen   wire.Slot // highest chosen prefix that the peer reported while we were leader or candidate
 	voted    wire.Slot // highest slot in which the peer has acknowledged a vote to us
-	round    uint64    // highest read round that the peer has answered
-	upTo     wire.Slot // ModeBasic and ModeFast: the peer's highest voted slot as of that read round
+	round    uint64    // number of the latest read confirmation request that the peer has answered
+	upTo     wire.Slot // ModeBasic and ModeFast: highest slot in which the peer had voted, from that answer
 	eligible bool      // ModeBasic: the peer reports that it hears from a quorum
 
 	promised wire.Ballot // ModeMulti: highest ballot that the peer has promised to us
@@ -141,7 +141,7 @@ func (x *env) resendFrame(f *wire.Buffer, to nodeSet) {
 type disk struct {
 	lsn     wire.LSN // LSN of the latest record
 	durable wire.LSN
-	moved   uint64 // tick at which durable last advanced, or at which an idle disk was given a record
+	moved   uint64 // tick of the last completed write, or of the first write issued after an idle period
 	stalled bool   // durable has not advanced for StallTicks
 }
 

@@ -86,9 +86,9 @@ func (r *Replica) lacksForFetch(first, until wire.Slot) wire.Slot {
 	return r.Evicted(first, r.learner.lastInReply(first, until))
 }
 
-// lacksToReport returns the first evicted slot that a promise for the slots >= first may include, or 0 if there is
-// none. It must scan at least as far as cutPromise does. cutPromise fills PromiseBurst parts, each with up to
-// PromiseBytes of votes or with a single larger vote.
+// lacksToReport returns the first slot >= first whose value a promise may need but which is only on disk. It returns 0
+// if there is none. It must scan at least as many slots as cutPromise puts into one reply: PromiseBurst messages, each
+// with up to PromiseBytes of votes or one larger vote.
 func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
 	budget := PromiseBurst * r.c.PromiseBytes
 	for s := max(first, r.log.base); s <= r.log.eviction.last && budget >= 0; s++ {
@@ -111,7 +111,8 @@ func (r *Replica) Evicted(first, last wire.Slot) wire.Slot {
 	return 0
 }
 
-// reloadSlots is the maximum number of slots in a run returned by EvictedRun. fetchBytes limits the run's size.
+// reloadSlots is the maximum number of slots that are read back from disk at once (see EvictedRun). The size of the
+// read is also limited, to about fetchBytes.
 const reloadSlots = 1024
 
 // EvictedRun returns the end of a run of consecutive evicted slots that is worth reloading in one read. first is the

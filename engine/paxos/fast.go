@@ -26,16 +26,16 @@ type fast struct {
 	open     opening
 	offering wire.Ballot // fast ballot at which this replica accepts proposals, or 0 if it accepts none
 	offers   []offer     // our values in flight, sorted by slot
-	asked    uint64      // tick of the last call to askVoted
+	asked    uint64      // tick at which we last asked the peers for their highest voted slot
 
-	noted wire.Slot    // chosen prefix that notePrefix last recorded
+	noted wire.Slot    // the chosen prefix as last written to disk
 	spare []*fastVotes // free list of tallies
 	kept  int64        // total bytes of the frames in fastVotes.kept
 	stats FastStats
 }
 
-// opening is the content of a coordinator's Any message: at this fast ballot, the slots >= from are open to values from
-// any node.
+// opening holds the coordinator's permission for any node to propose: it applies at this fast ballot, in all slots >=
+// from. The coordinator sends it in a KindAny message.
 type opening struct {
 	ballot wire.Ballot
 	from   wire.Slot
@@ -47,7 +47,7 @@ type offer struct {
 	ballot wire.Ballot
 	frame  *wire.Buffer // the Accept frame as sent; holds one reference
 	at     uint64       // tick of the last transmission
-	tight  bool         // peers probably had no space for the value, because its slot was not the next one
+	tight  bool         // peers probably refused the value because their logs were full; resend it early
 }
 
 func newFast(r *Replica) *fast {
@@ -104,7 +104,8 @@ func (r *fast) step(m *wire.Message, from int) {
 	}
 }
 
-// onAny joins the fast round of a coordinator that has completed phase 1.
+// onAny handles the coordinator's announcement that any node may now propose at fast ballot m.Ballot, starting at slot
+// m.Slot.
 func (r *fast) onAny(m *wire.Message) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -199,8 +200,8 @@ func (r *fast) offer(s wire.Slot, accept *wire.Buffer) {
 	r.acceptor.acknowledge(r.self, b, s, e.tag())
 }
 
-// learned ends the vote count for slot s. If the coordinator recovered the slot, it announces the result to the nodes
-// that do not count votes.
+// learned is called when slot s is chosen, and discards our per-slot state for it. If this replica is the coordinator
+// and decided the slot in a classic round, it also announces the result.
 func (r *fast) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	r.dropVotes(e)
 	r.dropRecoveries(s, s)
@@ -210,8 +211,8 @@ func (r *fast) learned(s wire.Slot, e *entry, by wire.Ballot) {
 	}
 }
 
-// endOffer stops tracking the value that we proposed at a fast ballot in slot s, which is now chosen. If a different
-// value was chosen, endOffer passes ours to displace, which retries it in another slot.
+// endOffer stops tracking the value that we proposed in slot s, which is now chosen. If a different value won the slot,
+// ours is proposed again in another slot.
 func (r *fast) endOffer(s wire.Slot, e *entry) {
 	i, ok := r.find(s)
 	if !ok {
@@ -227,8 +228,8 @@ func (r *fast) endOffer(s wire.Slot, e *entry) {
 	r.displace(o)
 }
 
-// displace offers a value again after it has definitely lost its slot. It must not be called before the slot is
-// learned, because until then a later coordinator could find a vote for the value in that slot and get it chosen.
+// displace proposes o's value again in a new slot. The caller must already know that another value was chosen in
+// o.slot. Until then, a later coordinator could still get our value chosen there, and it would be chosen twice.
 func (r *fast) displace(o offer) {
 	defer o.frame.Release()
 	if r.openNow() == 0 || r.openNow() != r.offering {
@@ -241,7 +242,8 @@ func (r *fast) displace(o offer) {
 	r.offer(to, copyAccept(batchOf(o.frame)))
 }
 
-// tick resends our offers. The coordinator also sends heartbeats and recovers slots that stay open.
+// tick resends our unanswered proposals. On the coordinator it also sends heartbeats and runs classic Paxos rounds for
+// slots that stay undecided.
 func (r *fast) tick() {
 	r.notePrefix(noteAlone)
 	l := r.proposer.leading
@@ -274,9 +276,9 @@ func (r *fast) resendOffers() {
 			e.ballot > o.ballot {
 			continue
 		}
-		// If o.tight is set, the peers probably refused the value for lack of space. They always have space for the
-		// slot just above the chosen prefix, so resend as soon as o.slot is that slot. If we waited for the timeout,
-		// the coordinator would recover the slot without the value, and the same would happen in the value's next slot.
+		// o.tight means that the peers probably refused the value because their logs were full. That limit does not
+		// apply to the first undecided slot, so resend as soon as o.slot is that slot. If we waited, the coordinator
+		// would decide the slot without the value, and the value could lose every later slot in the same way.
 		o.at, o.tight = r.now, o.tight && o.slot > r.learner.chosen+1
 		r.resendFrame(o.frame, r.members.configOf(o.slot).nodes&^e.votersAt(o.ballot))
 	}
@@ -285,7 +287,8 @@ func (r *fast) resendOffers() {
 	}
 }
 
-// read asks a quorum for their highest voted slot.
+// read starts a linearizable read. It asks the peers for the highest slot in which each has voted, and queues the read
+// until a quorum replies.
 func (r *fast) read(token uint64) Outcome {
 	r.qualify()
 	if r.offering == 0 && r.proposer.leading == nil {
@@ -348,7 +351,7 @@ func (r *fast) skipTo(s wire.Slot) {
 	}
 }
 
-func (r *fast) suspend() {} // qualify drops the offers once the replica is passive
+func (r *fast) suspend() {} // nothing to do: fast.qualify drops our proposals once we stop voting
 
 func (r *fast) listen(m *wire.Message) {
 	switch {
@@ -371,8 +374,8 @@ func (r *fast) rejoin(promised wire.Ballot) wire.Ballot {
 	return promised
 }
 
-// valid reports whether m's ballots follow the pairing rule (ballot.go) and whether its kind and scope match its
-// ballot.
+// valid reports whether m is well formed for ModeFast. Each ballot's counter must belong to the ballot's node (see
+// pairOwner), and m's kind and scope must suit the type of its ballot, fast or classic.
 func (r *fast) valid(m *wire.Message) bool {
 	for _, b := range [...]wire.Ballot{m.Ballot, m.Promised} {
 		asks := b.Counter() == 0 && (m.Kind == wire.KindHeartbeat || m.Kind == wire.KindHeartbeatAck)

@@ -98,8 +98,8 @@ func (r *fast) dropVotes(e *entry) {
 	e.fast = nil
 }
 
-// These constants set how many slots are chosen between two records of the chosen prefix. noteWithVote applies when the
-// record can share an fsync with a vote, and noteAlone when it needs its own.
+// These constants set how often the chosen prefix is written to disk, in slots. The shorter interval, noteWithVote,
+// applies when a vote is being written anyway. The longer one, noteAlone, applies when the write needs an extra fsync.
 const (
 	noteWithVote = 32
 	noteAlone    = 1024
@@ -123,8 +123,9 @@ func (r *fast) voteFast(e *entry, s wire.Slot, b wire.Ballot, frame *wire.Buffer
 	}
 }
 
-// onAccept handles phase 2 at either the fast or the classic ballot. It may vote at a fast ballot even if it missed the
-// coordinator's Any message, because a proposer uses that ballot only after receiving Any itself.
+// onAccept handles a phase 2 request at a fast or a classic ballot. This replica may vote at a fast ballot even if it
+// missed the coordinator's KindAny message that opened the ballot. The proposer must have received that message, so the
+// ballot is open.
 func (r *fast) onAccept(m *wire.Message, from int) {
 	base := fastOf(m.Ballot)
 	if r.acceptor.refuses(base) {
@@ -303,7 +304,7 @@ func (r *fast) onFastChosen(m *wire.Message) {
 
 func (r *fast) uncount(i int) {
 	if r.proposer.leading != nil {
-		r.proposer.leading.release() // drop the slot recoveries; those still needed will restart
+		r.proposer.leading.release() // cancel the coordinator's single-slot rounds; they restart if still needed
 	}
 	for s := r.learner.chosen + 1; s <= r.log.last(); s++ {
 		if e := r.log.get(s); e.fast != nil {

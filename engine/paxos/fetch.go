@@ -16,7 +16,7 @@ const (
 // fetchState tracks a follower's progress in fetching the slots that it missed.
 type fetchState struct {
 	stuck wire.Slot // first slot after the chosen prefix, as of the last check
-	since uint64    // tick at which stuck was first seen
+	since uint64    // tick at which the chosen prefix was first seen to end just before slot stuck
 	until wire.Slot // last slot requested, or 0 if no Fetch is outstanding
 	sent  uint64    // tick of the last Fetch
 	size  int       // size of the last Learn frame, used to estimate how many slots to fetch next
@@ -48,8 +48,8 @@ func (l *learner) fromLeader() (leader wire.NodeID, upTo wire.Slot) {
 	return l.election.leader, l.worthLearning(upTo)
 }
 
-// fetchTick runs on every tick of a follower. It fetches a gap that in-flight messages have not filled within two
-// ticks, and values that were dropped earlier for lack of space.
+// fetchTick requests missing chosen slots once the chosen prefix has not grown for two ticks. It also requests values
+// that were dropped earlier for lack of space. It runs on every tick of a follower.
 func (l *learner) fetchTick() {
 	f := &l.fetch
 	if from, upTo := l.mode.source(); from == 0 || upTo <= l.chosen {
@@ -69,7 +69,7 @@ func (l *learner) fetchTick() {
 	}
 }
 
-// sendFetch asks the source for the next slots above the chosen prefix.
+// sendFetch requests the next slots above the chosen prefix from a node that has them.
 func (l *learner) sendFetch() {
 	from, upTo := l.mode.source()
 	if from == 0 || upTo <= l.chosen {

@@ -79,7 +79,8 @@ func (r *Replica) onHeartbeat(m *wire.Message) {
 	r.send(m.From, &ack, 0)
 }
 
-// hearLeader learns the leader and its chosen prefix from an Accept or Heartbeat while this replica is passive.
+// hearLeader handles an Accept or Heartbeat while this replica is not voting. It only notes which node leads and which
+// slots are chosen.
 func (r *Replica) hearLeader(m *wire.Message) {
 	if m.Kind == wire.KindHeartbeat && r.recovery.startup.waiting() {
 		r.recovery.checkVote(m)
@@ -90,7 +91,8 @@ func (r *Replica) hearLeader(m *wire.Message) {
 	r.learner.noteChosen(r.ballots.classic(m.Ballot), m.Chosen)
 }
 
-// raise raises the promise to b and ends any election or leadership of ours at a lower ballot.
+// raise promises the higher ballot b. If this replica is a candidate or the leader, it first steps down, giving why as
+// the reason.
 func (r *Replica) raise(b wire.Ballot, why string) {
 	if l := r.proposer.leading; l != nil {
 		l.announceResign = false // another node is about to lead, and a Resign would trigger competing elections

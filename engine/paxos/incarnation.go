@@ -14,9 +14,9 @@ type incarnations struct {
 	*env
 
 	numbers    []uint64               // highest known incarnation by node index; 0 if the node never recovered
-	remembered map[wire.NodeID]uint64 // incarnations loaded from disk, for nodes that become contacts later
-	stamp      []byte                 // numbers, encoded for messages and records; empty if all are 0
-	recorded   bool                   // whether the latest promise record contains the current stamp
+	remembered map[wire.NodeID]uint64 // incarnation numbers loaded from disk, including nodes not yet in env.nodes
+	stamp      []byte                 // wire encoding of the numbers field; empty if all numbers are 0
+	recorded   bool                   // whether the current incarnation numbers have been written in a promise record
 	order      []int                  // scratch space for the ascending method
 }
 
@@ -28,7 +28,7 @@ func (ins *incarnations) recall(i int) {
 	ins.numbers[i] = ins.remembered[ins.nodes[i]]
 }
 
-// start builds the first stamp. It is called once the contacts are known.
+// start encodes the initial incarnation numbers. It must be called after env.nodes is filled in.
 func (ins *incarnations) start() {
 	ins.stamp, ins.recorded = ins.encode(nil, ins.own()), true
 }
@@ -88,7 +88,7 @@ func (ins *incarnations) encode(dst []byte, own uint64) []byte {
 	return dst
 }
 
-// ascending returns the indexes of the contacts, sorted by node ID.
+// ascending returns the indexes of env.nodes, sorted by node ID.
 func (ins *incarnations) ascending() []int {
 	order := ins.order[:0]
 	for i := range ins.nodes {

@@ -14,9 +14,10 @@ type leader struct {
 	*proposer
 
 	next wire.Slot // the next slot to propose in
-	// values from phase 1 whose slot's configuration is not known yet; nil for a chosen slot
+	// pending holds values found in phase 1 that cannot be proposed until we know which members decide their slots. An
+	// element is nil if its slot is already chosen.
 	pending      []*wire.Buffer
-	barrier      wire.Slot // slot of this leader's first own no-op; reads wait until it is chosen
+	barrier      wire.Slot // slot of the no-op that this leader proposed on election; reads wait until it is chosen
 	began        uint64    // tick at which this leadership began
 	round        uint64    // current heartbeat round, used to confirm reads; always 0 in ModeFast
 	readQuorum   nodeSet   // first quorum to confirm a read since the last tick, or empty
@@ -26,8 +27,8 @@ type leader struct {
 
 	change      changing // the membership change in progress
 	inherited   bool     // a quorum of the current members has learned the slots that earlier members decided
-	inheritMark wire.LSN // this replica counts toward that quorum once this LSN is durable
-	lateAsked   uint64   // tick at which askLate last sent a Prepare
+	inheritMark wire.LSN // the leader counts itself toward the quorum for inherited once this LSN is durable
+	lateAsked   uint64   // tick of the last Prepare sent since becoming leader
 
 	standby        standby         // decides whether auxiliary nodes are asked to vote
 	leaderTransfer leaderTransfer  // the leadership transfer in progress
@@ -42,7 +43,7 @@ type follower struct {
 	logFull        bool      // the node reports that its log is full
 	leased         int64     // time until which the leader may rely on the node's lease grant
 	learned        wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
-	needsHeartbeat bool      // the node has looked for a leader since its last reply
+	needsHeartbeat bool      // the node may not know the leader, so it needs a heartbeat
 }
 
 // finish completes phase 1. For each slot that the promises report, it learns the value if it is known to be chosen,
@@ -101,7 +102,8 @@ func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	}
 }
 
-// proposePending proposes the values in pending whose configuration has become known.
+// proposePending proposes the values left over from phase 1, in slot order, as far as the members that decide their
+// slots are known.
 func (l *leader) proposePending() {
 	for len(l.pending) > 0 && l.next <= l.learner.chosen+wire.Slot(l.c.Alpha) {
 		f := l.pending[0]
@@ -150,8 +152,9 @@ func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
 // inFlight returns the number of slots that are proposed but not yet in the chosen prefix.
 func (l *leader) inFlight() int { return int(l.next - 1 - l.learner.chosen) }
 
-// readSlot returns a slot whose state includes every write acknowledged so far. It is at least the barrier, because a
-// new leader knows how far its predecessors got only once the barrier is chosen.
+// readSlot returns the slot that must be applied before a read is served, so that the read sees every acknowledged
+// write. It is never below l.barrier, the new leader's first no-op, because earlier leaders may have had values chosen
+// in any slot before that.
 func (l *leader) readSlot() wire.Slot {
 	s := max(l.learner.chosen, l.barrier)
 	if l.c.Learn != LearnOne {
@@ -204,8 +207,8 @@ func (l *leader) heardWithin(ticks int) nodeSet {
 	return alive
 }
 
-// aloneBeats is the number of heartbeats without a quorum of replies after which a leader reports Status.Alone. It
-// keeps leading, but clients should try other nodes as well.
+// aloneBeats is how many heartbeat intervals may pass without replies from a quorum before the leader sets
+// Status.Alone. The leader keeps leading, but clients should try other nodes as well.
 const aloneBeats = 4
 
 // tick sends heartbeats and reports whether this replica still leads. The leader steps down if no quorum replies.

@@ -153,7 +153,8 @@ func (l *learner) advance() {
 	from := l.chosen
 	to := extendPrefix(l.log, from, l.told)
 	for s := from + 1; s <= to; s++ {
-		l.mode.learned(s, l.log.get(s), 0) // the mode has not seen the slot yet if only an announcement covered it
+		// a slot learned from the leader's announcement has not been reported to the mode yet
+		l.mode.learned(s, l.log.get(s), 0)
 		l.deliver(s)
 	}
 	if l.chosen >= l.fetch.until && l.fetch.until != 0 {

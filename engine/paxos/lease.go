@@ -54,7 +54,7 @@ type grantor struct {
 	span    int64 // Config.Lease
 	now     int64 // time passed to the last call of Clock
 	grant   lease.Grant
-	unknown bool // the replica has restarted and Clock has not been called yet
+	unknown bool // a lease granted before a restart may still be valid; cleared by the first Clock call
 }
 
 func newGrantor(c *Config) grantor {

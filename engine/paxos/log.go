@@ -15,13 +15,13 @@ type entry struct {
 	sent     uint64       // tick of the last transmission; in ModeBasic and ModeFast, of any activity in the slot
 	chosen   bool
 	prefix   bool   // the slot is in the chosen prefix and has been delivered
-	told     bool   // another node announced that the slot was chosen at votes.ballot
+	told     bool   // another node announced that the slot was chosen at the ballot in the votes field
 	own      bool   // the chosen value is the one that Propose put here
 	checksum uint32 // log checksum up to this slot (checksum.go), or 0 if unknown
 
 	size      int32  // frame size in bytes
 	crc       uint32 // the frame's CRC, set while the frame is evicted
-	delivered int64  // value of slotLog.delivered just after this slot joined the prefix
+	delivered int64  // value of the byte counter slotLog.delivered just after this slot was delivered
 
 	fast *fastVotes // votes at a fast ballot; nil if there are none or the slot is chosen
 }
@@ -43,14 +43,14 @@ type slotLog struct {
 	count int
 	bytes int64 // total size of all frames, including evicted ones
 
-	// floats is set in an auxiliary's log. Its base is the first slot in which it holds a vote, which may be well above
-	// the slots that it has discarded.
+	// floats is set in an auxiliary node's log, which need not start right after the discarded slots. Its base is the
+	// first slot that holds a vote.
 	floats bool
 
 	// prefixBytes is the total size of the frames in the chosen prefix. Invariant: prefixBytes <= bytes.
 	prefixBytes int64
 
-	delivered int64 // bytes that have joined the chosen prefix since the start
+	delivered int64 // total size of all frames added to the chosen prefix since startup
 	eviction  eviction
 }
 

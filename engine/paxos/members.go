@@ -31,9 +31,9 @@ func (c Config) Founding() Memberships {
 	return Memberships{m}
 }
 
-// Own returns a snapshot's configurations h with the initial members' addresses replaced by the addresses in c,
-// provided that the initial configuration is still in effect. The snapshot holds the addresses that its writer was
-// started with, which may be outdated.
+// Own adapts h, the configurations from a snapshot, to this node's settings. If the initial configuration is still in
+// effect, Own replaces its addresses with the ones in c. The snapshot's addresses came from the settings of the node
+// that wrote it, and may be outdated.
 func (c Config) Own(h Memberships) Memberships {
 	if c.Join || h[0].Slot != 0 {
 		return h
@@ -71,12 +71,13 @@ type membership struct {
 	replicas nodeSet         // read replicas in any of configs or proposed
 	joining  nodeSet         // the node that this leader is about to add, if any
 	fixed    bool            // the mode does not support membership changes
-	met      bool            // some contacts are not listed in Config.Nodes
+	met      bool            // we know of a node that is not listed in Config.Nodes
 	others   bool            // a peer has reported a membership that differs from the initial one
 	removed  bool            // this replica has been removed from the membership
 }
 
-// membershipHost forwards changes to the roles, which keep state by node index.
+// membershipHost receives notifications of membership changes, so that other parts of the replica can update their
+// per-node state.
 type membershipHost interface {
 	contactAdded(i int)   // index i, which may be new, now refers to nodes[i]
 	contactDropped(i int) // index i is about to be reused for another node
@@ -114,7 +115,7 @@ func (m *configuration) prepared(set nodeSet) bool { return (set & m.nodes).size
 // chooses reports whether set contains a phase 2 quorum.
 func (m *configuration) chooses(set nodeSet) bool { return (set & m.nodes).size() >= m.accept }
 
-// configure computes the node sets and quorum sizes of m, and adds its nodes to the contacts.
+// configure computes the node sets and quorum sizes of m. Nodes in m that are not known yet are added to env.nodes.
 func (ms *membership) configure(m wire.Membership) configuration {
 	// Start with unreachable quorum sizes, so that a configuration without members decides nothing.
 	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1}
@@ -298,9 +299,9 @@ func (ms *membership) contact(n wire.Member, trial bool) int {
 	return i
 }
 
-// locate switches to the addresses in the chosen configuration m. A replica that is catching up learns old
-// configurations after it has been told of newer ones. It ignores the old addresses, or it would lose contact with the
-// nodes it is fetching from. Addresses in configurations that are only proposed are never passed here.
+// locate updates the nodes' addresses from the chosen configuration m, except for addresses that a newer configuration
+// has set. A replica that is catching up replays old configurations, and their addresses would cut it off from the
+// nodes it is fetching from. m must not be a configuration that is only proposed.
 func (ms *membership) locate(m *wire.Membership) {
 	for _, n := range m.All() {
 		i := ms.index(n.Node)

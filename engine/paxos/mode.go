@@ -17,7 +17,7 @@ type mode interface {
 	recorded(o ownRecord) // called when one of our own votes or per-slot promises becomes durable
 	skipTo(s wire.Slot)   // called before a snapshot replaces the slots up to s
 
-	// The roles call these methods.
+	// The learner, the read queue and the proposer call these methods.
 	learnerMode
 	readMode
 	lead(found []foundVote) // called when phase 1 for all slots succeeds, with the votes it found
@@ -25,7 +25,7 @@ type mode interface {
 	// These methods concern passive replicas. A replica is passive while it may have lost votes (vote_recovery.go) or
 	// may have learned wrong values (divergence.go).
 	suspend()               // ends our proposals when the replica becomes passive
-	listen(m *wire.Message) // replaces step while passive, and only learns chosen values
+	listen(m *wire.Message) // handles messages while the replica is not voting; only learns chosen values
 	// rejoin returns the ballot to promise after recovery, given the peers' highest promise.
 	rejoin(promised wire.Ballot) wire.Ballot
 	uncount(i int) // discards the promises and votes of node i, which has lost them

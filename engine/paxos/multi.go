@@ -77,7 +77,8 @@ func (r multi) onAccept(m *wire.Message, from int) {
 // onAccepted counts a peer's votes. Slots may reach their quorum in any order.
 func (r multi) onAccepted(m *wire.Message, from int) {
 	if !r.incarnations.isCurrent(m, from) || r.members.onlyReads(from) {
-		// Ignore votes from an old incarnation, and from a read replica that does not know its role yet.
+		// Ignore votes that the sender cast before it lost data and recovered. Also ignore votes from a read replica,
+		// which may send them before it learns that it is not a voter.
 		return
 	}
 	p := &r.peers[from]
@@ -155,7 +156,8 @@ func (r multi) read(token uint64) Outcome {
 // leader can complete phase 1.
 func (r multi) confirms(answered nodeSet) bool { return r.members.canChoose(answered) }
 
-// readSlot is only a fallback, because read assigns each read its slot when it is queued.
+// readSlot returns the highest slot in which this replica has voted. It is only a fallback: in ModeMulti, each read
+// already gets its slot when it is queued.
 func (r multi) readSlot() wire.Slot { return r.acceptor.lastVoted() }
 
 func (r multi) source() (wire.NodeID, wire.Slot) { return r.learner.fromLeader() }
@@ -163,8 +165,8 @@ func (r multi) source() (wire.NodeID, wire.Slot) { return r.learner.fromLeader()
 // learned does nothing, because followers learn from the chosen prefix in the leader's next message.
 func (r multi) learned(wire.Slot, *entry, wire.Ballot) {}
 
-// skipTo makes a candidate or leader step down. Its Prepare asked for slots that the snapshot now covers, and its
-// proposals in those slots are already decided.
+// skipTo is called before a snapshot is installed, and makes a candidate or leader step down. The snapshot covers slots
+// that this replica has prepared or proposed in, so those slots were decided without its knowledge.
 func (r multi) skipTo(wire.Slot) {
 	if r.election.role == Preparing || r.election.role == Leader {
 		r.proposer.stepDown("it installed a snapshot that covers slots it had prepared")

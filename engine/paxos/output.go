@@ -58,7 +58,7 @@ func (o Outcome) String() string { return [...]string{"taken", "not leader", "bu
 type EventKind uint8
 
 const (
-	EventLeading      EventKind = iota // we became leader at Ballot with barrier Slot; see Holes and Reproposed
+	EventLeading      EventKind = iota // we became leader at Ballot; Slot holds the no-op that starts our leadership
 	EventLost                          // we lost leadership at Ballot because of Reason
 	EventFollowing                     // we now follow Peer, which leads at Ballot
 	EventProbing                       // we started a pre-vote because we hear no leader
@@ -79,7 +79,7 @@ const (
 	EventMembers                       // a configuration was chosen in Slot and decides the slots >= To
 	EventInForce                       // the configuration chosen in Slot took effect at slot To
 	EventChanged                       // leader: the change in Slot is complete, and applies to the slots >= To
-	EventChangeFailed                  // ChangeMembers failed because of Reason; if Slot is set, it may still apply
+	EventChangeFailed                  // the change failed because of Reason; if Slot != 0, it may yet be chosen
 	EventEngaged                       // leader: auxiliary nodes are asked to vote, starting at Slot
 	EventReleased                      // leader: auxiliary nodes are no longer asked, starting at Slot
 	EventForgot                        // auxiliary: our votes up to Slot are no longer needed
@@ -150,7 +150,7 @@ type Status struct {
 	AheadBytes   int64 // the part of LogBytes that is above the chosen prefix
 	PromiseBytes int64 // total size of the promises collected
 
-	Suspect     string // why this replica is recovering or checking for divergence; empty if it is not
+	Suspect     string // why the replica stopped voting (lost votes or checksum mismatch), or ""
 	Healing     int    // while Suspect is set, the number of peers that have replied in full
 	HealQuorum  int    // while Suspect is set, the number of peers that must reply
 	Incarnation uint64 // 0 if the replica has never recovered lost votes
@@ -180,22 +180,22 @@ type Status struct {
 // FastStats holds the statistics of ModeFast. Each proposer counts Fast, Won and Displaced. The coordinator counts the
 // others.
 type FastStats struct {
-	Fast       uint64 // slots in Won that this replica saw chosen by a fast quorum
-	Won        uint64 // slots chosen with the value that Propose put there
+	Fast       uint64 // how many of the Won slots were seen to be chosen by a fast quorum
+	Won        uint64 // slots in which a value proposed by this replica was chosen
 	Displaced  uint64 // values that had to move to another slot
 	Collisions uint64 // slots with votes for several values
 	Recovered  uint64 // slots recovered at the classic ballot
 	Prepared   uint64 // slot recoveries that needed their own phase 1
-	Holes      uint64 // slots in Prepared that were filled with a no-op
-	HoleTicks  uint64 // total ticks from the last activity in each hole to its recovery
+	Holes      uint64 // how many of the Prepared slots were filled with a no-op
+	HoleTicks  uint64 // total ticks that the slots counted in Holes were idle before recovery
 }
 
 // BasicStats holds a replica's statistics for ModeBasic.
 type BasicStats struct {
 	Rounds    uint64 // ballots started
 	Duels     uint64 // ballots abandoned because of a higher one
-	Won       uint64 // slots chosen with the value that Propose put there
+	Won       uint64 // slots in which a value proposed by this replica was chosen
 	Displaced uint64 // values that had to move to another slot
 	Holes     uint64 // slots left open by other nodes that this replica finished
-	HoleTicks uint64 // total ticks from the last activity in each hole until it was chosen
+	HoleTicks uint64 // total ticks from the last activity in the slots counted in Holes until they were chosen
 }

@@ -248,7 +248,8 @@ func olderVote(c *simCluster) {
 	c.node(5).recoveryReason, c.rotted = "", false
 	c.start(c.node(5))
 	c.runStartupCheck(5, 1, 2, 3, 4)
-	// Node 1, which voted for "a", asks nodes 4 and 5 for promises. With the bug it gets them on the second attempt.
+	// Node 1, which voted for "a", runs for leader twice with nodes 4 and 5. If the planted bug is active, both nodes
+	// promise on the second attempt.
 	for range 2 {
 		c.candidate(1)
 		for _, n := range []wire.NodeID{4, 5} {

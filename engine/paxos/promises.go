@@ -146,10 +146,11 @@ type promiseParts struct {
 	need     wire.Slot      // first slot not covered by frames
 	asked    uint64         // tick of the last Prepare to this peer
 	complete bool
-	ended    bool // the last part in frames ends its burst
+	ended    bool // the sender has finished its reply; any remaining slots need a new request
 }
 
-// earlyMax limits the number of out-of-order parts that are kept. A part cannot arrive more than one burst early.
+// earlyMax limits how many out-of-order messages of one promise are kept. A peer sends at most PromiseBurst messages
+// per request, so few can be out of order.
 const earlyMax = 2 * PromiseBurst
 
 func (p *promiseParts) restart(from wire.Slot) {
@@ -162,7 +163,8 @@ func (p *promiseParts) restart(from wire.Slot) {
 	*p = promiseParts{frames: p.frames[:0], early: p.early[:0], need: from}
 }
 
-// add adds a part, along with any early parts that follow it, and reports whether the promise now covers more slots.
+// add stores m, one message of a multi-message promise, and reports whether the promise now covers more slots. A
+// message that arrives out of order is held until the gap before it is filled.
 func (p *promiseParts) add(m *wire.Message) (moved bool) {
 	if m.First > p.need && len(p.early) < earlyMax {
 		p.early = append(p.early, m.Frame.Retain())

@@ -62,7 +62,8 @@ func (p *proposer) startPreVote() {
 	p.members.checkRemoved(&p.members.newest().Membership)
 	next := p.ballots.next()
 	p.election.giveUpLeader()
-	if p.members.onlyReads(p.self) { // a read replica has no pre-vote to wake a quiescent leader, so send KindBack
+	if p.members.onlyReads(p.self) {
+		// a read replica sends no pre-votes, so use KindBack to make an idle leader send heartbeats
 		p.sendTo(p.members.voters, &wire.Message{Kind: wire.KindBack, Incarnations: p.incarnations.stamp}, 0)
 	}
 	if p.disk.busy() && p.disk.stalled || next == 0 || !p.members.mayLead() {
@@ -197,7 +198,8 @@ func (p *proposer) awaits(m *wire.Message, from int) bool {
 	return p.election.role == Preparing && m.Ballot == p.election.ballot && !p.promises.parts[from].complete
 }
 
-// onPromise adds one part of a promise. After the last part of a burst, it requests the next burst.
+// onPromise handles one message of a peer's promise, which may span several messages. If the peer's reply has ended
+// without covering all slots, onPromise requests the rest.
 func (p *proposer) onPromise(m *wire.Message, from int) {
 	answer := &p.promises.parts[from]
 	if l := p.leading; l != nil && m.Ballot == p.election.ballot {
@@ -225,7 +227,7 @@ func (p *proposer) onPromise(m *wire.Message, from int) {
 	switch {
 	case answer.complete:
 		p.countPromise(from)
-	case answer.ended: // the burst is complete, even if m was not its last part
+	case answer.ended: // the peer's reply has ended, so request the remaining slots
 		p.askPromise(from)
 	}
 }

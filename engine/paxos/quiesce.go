@@ -55,7 +55,7 @@ func (l *leader) canQuiesce(up []wire.NodeID) bool {
 	}
 	if f := l.members.preferredLeader(); f != l.c.Self && slices.Contains(up, f) &&
 		l.now+l.election.balancing.quiescedTicks >= l.leaderTransfer.due {
-		return false // a tick is needed to start waiting for the preferred leader, or to transfer to it
+		return false // stay awake to start or finish the timer for transferring leadership to node f
 	}
 	here := nodeSet(0).with(l.self)
 	for i, n := range l.nodes {

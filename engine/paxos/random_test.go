@@ -155,7 +155,7 @@ func randomSchedule(t testing.TB, mode Mode, seed uint64) map[string]int {
 		case k < 992:
 			cut = [2]wire.NodeID{}
 		case nd.r != nil:
-			nd.r.PeerGone(wire.NodeID(1 + rng.IntN(nodes))) // the hint may be wrong
+			nd.r.PeerGone(wire.NodeID(1 + rng.IntN(nodes))) // the reported node may in fact be up
 			c.collect(nd)
 		}
 		if len(c.nodes) > nodes {

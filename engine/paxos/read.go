@@ -12,13 +12,13 @@ type reads struct {
 	mode readMode
 
 	queue     []pendingRead
-	roundOpen bool // the current Output already contains a round, which further reads can share
+	roundOpen bool // a confirmation request is already queued in this Output, and new reads can share it
 }
 
 // readMode is the part of the mode that the reads type uses.
 type readMode interface {
 	confirms(answered nodeSet) bool // reports whether replies from these nodes confirm a read
-	readSlot() wire.Slot            // returns the slot for a confirmed read that has none yet
+	readSlot() wire.Slot            // returns the slot to apply before serving a read whose slot field is 0
 }
 
 // pendingRead is a read that is waiting for a quorum to answer its confirmation round.

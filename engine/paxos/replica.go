@@ -12,8 +12,8 @@ import (
 type Replica struct {
 	env
 
-	// To avoid cycles, each part holds pointers only to parts listed above it. To call a part listed below it, a part
-	// defines a small interface.
+	// The following components are in dependency order: each holds pointers only to the components above it. A
+	// component that must call one below it does so through a small interface.
 	log          slotLog
 	ballots      ballots
 	members      membership
@@ -312,8 +312,8 @@ func (r *Replica) becomePassive(why string) {
 	r.proposer.stepDown(why)
 }
 
-// peerForgot removes node i's promises and votes from the open tallies. Quorums that are already complete remain valid
-// (see the recovery type).
+// peerForgot is called when node i may have lost its promises and votes. It stops counting them toward quorums that are
+// still incomplete. Completed quorums remain valid; the comment on the recovery type explains why.
 func (r *Replica) peerForgot(i int) {
 	r.peers[i].voted, r.peers[i].promised = 0, 0
 	r.promises.reset(i)

@@ -53,7 +53,7 @@ func randomRounds(t testing.TB, seed uint64, total map[string]int) {
 	r.told = true
 	defer r.close()
 	steps := []func(){r.terms, r.terms, r.terms, r.goesOn, r.late}
-	switch r.rng.IntN(5) { // add only some kinds of steps, because mixing all of them hides bugs
+	switch r.rng.IntN(5) { // each schedule uses only some kinds of steps; a mix of all kinds rarely triggers a bug
 	case 0:
 		steps = append(steps, r.reads, r.reads, r.reads)
 	case 1:
@@ -103,7 +103,7 @@ func (r *rounds) aside(fn func()) {
 	r.net = append(old, r.net...)
 }
 
-// terms has a node run phase 1 with some other nodes, and then phase 2 with some of those.
+// terms runs one election. A node runs phase 1 with a random set of peers, and then phase 2 with a subset of them.
 func (r *rounds) terms() {
 	nd, others := r.one(), []wire.NodeID(nil)
 	if nd.r.recovery.state.on {
@@ -117,7 +117,8 @@ func (r *rounds) terms() {
 	})
 }
 
-// goesOn continues a candidate's phase 1 with more nodes, and has a leader propose another value.
+// goesOn picks a node that runs for leader and delivers its pending Prepares to random peers. If the node is then the
+// leader, it proposes another value.
 func (r *rounds) goesOn() {
 	nd := r.one()
 	others := r.some(nd)
@@ -173,7 +174,7 @@ func (r *rounds) forgets() {
 	})
 }
 
-// but returns all nodes except nd, in random order.
+// The but method returns all nodes except nd, in random order.
 func (r *rounds) but(nd *testNode) (others []wire.NodeID) {
 	for _, i := range r.rng.Perm(len(r.nodes)) {
 		if r.nodes[i] != nd {
@@ -183,7 +184,7 @@ func (r *rounds) but(nd *testNode) (others []wire.NodeID) {
 	return others
 }
 
-// installs has a node that is ahead take a snapshot, and installs the snapshot on a node that runs for leader.
+// installs picks a node that runs for leader and installs on it a snapshot from a peer that has applied more slots.
 func (r *rounds) installs() {
 	nd := r.one()
 	for _, o := range r.but(nd) {
@@ -263,7 +264,8 @@ func (c *simCluster) candidate(n wire.NodeID) {
 	c.sync(c.node(n), 1<<30)
 }
 
-// to delivers all in-flight messages of kind k from one node to another, and syncs the receiver's disk after each.
+// The to method delivers all in-flight messages of kind k from one node to another, and syncs the receiver's disk after
+// each.
 func (c *simCluster) to(k wire.Kind, from, to wire.NodeID) {
 	var rest []packet
 	for _, p := range c.net {

@@ -13,9 +13,9 @@ type perSlot struct {
 	*Replica
 
 	used      wire.Slot // highest slot that any node is known to have used
-	tag       uint64    // counter in the tag of our last proposed value
+	tag       uint64    // counter from which tagValue builds a unique ID for each value that we propose
 	readRound uint64    // number of our last request for the peers' highest voted slots
-	announced ackRun    // chosen slots that the current Output will announce to nodes that count no votes
+	announced ackRun    // queued announcement of chosen slots, for the nodes that do not count votes themselves
 }
 
 func newPerSlot(r *Replica) perSlot {
@@ -23,13 +23,13 @@ func newPerSlot(r *Replica) perSlot {
 	return perSlot{Replica: r}
 }
 
-// tagBits is the number of bits in a tag that count a node's proposals. The count starts at a random value, so that
-// a restarted process does not reuse earlier tags.
+// tagBits is the width of the counter in a tag, the unique ID of a proposed value. The counter starts at a random
+// value, so that a restarted process does not reuse earlier tags.
 const tagBits = 56
 
-// roundBits is the number of random bits in the first read round number. The random start keeps a late reply to an
-// earlier process run from matching a current round. Such a reply would not reflect later writes. (In ModeMulti the
-// leader's ballot serves this purpose.)
+// roundBits is the number of random bits in the initial value of readRound, which numbers read requests. With a random
+// start, a late reply to a request from before a restart cannot match a new request and cause a stale read. (In
+// ModeMulti the leader's ballot prevents this.)
 const roundBits = 60
 
 // randomizeCounters starts tags and read rounds at random values, so that a restarted process does not reuse them.
@@ -76,7 +76,7 @@ func (r *perSlot) tellChosen(learners nodeSet, b wire.Ballot, s wire.Slot, tag u
 	}
 }
 
-// flushChosen sends what tellChosen has queued.
+// flushChosen sends the queued announcement of chosen slots, if there is one.
 func (r *perSlot) flushChosen() {
 	t := r.announced
 	if t.count == 0 {

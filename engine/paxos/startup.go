@@ -81,8 +81,9 @@ func (rc *recovery) startupTick() {
 	}
 }
 
-// onBack sends a restarted peer the highest promise and vote that we have received from it since our own start. A
-// recovering replica also replies, because this information does not come from its disk.
+// onBack answers a restarted peer that is checking whether its data was rolled back. The reply holds the highest
+// promised ballot and voted slot that we have received from the peer. We reply even while recovering, because this
+// information is kept in memory and does not come from our disk.
 func (rc *recovery) onBack(m *wire.Message, from int) {
 	p := &rc.peers[from]
 	rc.send(m.From, &wire.Message{
@@ -90,8 +91,9 @@ func (rc *recovery) onBack(m *wire.Message, from int) {
 	}, 0)
 }
 
-// onSeen compares the promise and vote that a peer received from this replica with our log. It ignores a reply from a
-// peer that does not know our current incarnation, because promises and votes of earlier incarnations no longer count.
+// onSeen handles a peer's report of the highest promise and vote that it received from this replica. If our log lacks
+// either, our data was rolled back and recovery starts. A report from a peer that is unaware of our latest recovery is
+// ignored, because promises and votes from before a recovery no longer count.
 func (rc *recovery) onSeen(m *wire.Message, from int) {
 	if !rc.startup.waiting() || m.Round != rc.startup.number || incarnationOf(m, rc.c.Self) < rc.incarnations.own() {
 		return

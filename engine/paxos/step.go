@@ -18,7 +18,8 @@ func (r *Replica) Step(m *wire.Message) {
 	}
 	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) &&
 		r.members.wasRemoved(m.From) {
-		// Block only a removed node's elections. A removed leader must still be able to complete its own removal.
+		// Stop a removed node from starting an election, and tell it that it was removed. Its other messages are still
+		// handled, because a removed leader must be able to complete its own removal.
 		r.members.tell(m.From)
 		return
 	}
@@ -59,7 +60,7 @@ func (r *Replica) route(m *wire.Message, from int) {
 		switch {
 		case distrusted:
 			r.recovery.onRequestWhileRecovering(m, from)
-		case r.passive(): // still in the startup check, so our votes cannot be trusted yet; the peer will retry
+		case r.passive(): // we are still checking whether our own data was rolled back; the peer will retry
 			r.recovery.serve(m)
 		default:
 			r.recovery.onHealRequest(m, from)

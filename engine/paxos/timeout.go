@@ -89,8 +89,8 @@ func (e *election) extend() {
 	}
 }
 
-// heardAgain is called when a leader that we timed out turns out to be alive. It records the gap since that node's
-// previous message.
+// heardAgain is called when a message arrives from a leader that we had presumed dead. It records how long that node
+// was silent, so that the election timeout grows.
 func (e *election) heardAgain(from int) {
 	e.adaptiveTimeout.timedOut = 0
 	e.recordGap(e.now - e.peers[from].heard)

@@ -22,7 +22,7 @@ type balancing struct {
 	// The preferred leader may be up and still keep losing leadership, for example because its disk is slow. So
 	// whenever a transfer follows soon after the previous one, the wait before the next transfer doubles.
 	last          uint64 // tick of the last transfer to the preferred leader
-	repeat        int    // number of consecutive transfers that soon followed the previous one
+	repeat        int    // number of consecutive transfers that each came soon after the one before
 	quiescedTicks uint64 // ticks skipped while quiescent (see Rested); the balancing timers include them
 
 	delayedResign delayedResign
@@ -41,7 +41,8 @@ type delayedResign struct {
 // elections.
 const resignDelayTicks = 6
 
-// balanceRepeatMax caps balancing.repeat, which limits the base wait between transfers to about ten minutes.
+// balanceRepeatMax limits how many times the wait between leadership transfers doubles. The longest wait is about ten
+// minutes, before jitter is added.
 const balanceRepeatMax = 6
 
 // leaderTransfer tracks a leadership transfer, either to the preferred leader or to a node passed to Transfer.
@@ -136,7 +137,8 @@ func (l *leader) transferTick() {
 	to, b := l.leaderTransfer.target, l.election.ballot
 	switch {
 	case l.couldLead(l.index(to)) && l.inFlight() == 0:
-		// the delayed Resign releases the leases; an immediate one would start competing elections
+		// Suppress the Resign that stepDown would broadcast, which would start competing elections. The other nodes get
+		// a delayed Resign instead, which also releases their lease grants.
 		l.announceResign = false
 		l.stepDown(fmt.Sprintf("it is transferring leadership to node %d", to))
 		l.send(to, &wire.Message{Kind: wire.KindResign, Ballot: b}, 0)

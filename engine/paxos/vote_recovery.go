@@ -108,9 +108,8 @@ type recoveryState struct {
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
 func (rc *recovery) start(st *State) {
 	if rc.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
-		// This replica has recovered before, and skipped a range of ballots that it might already have used. That skip
-		// is on disk only if the replica has used a higher ballot since, so repeat it. Each recovery skipped a range of
-		// its own, so skip once per recovery.
+		// This replica has recovered before. Each recovery skipped a range of ballots that the replica might have used
+		// and forgotten. The skips may not be recorded on disk, so repeat them, once for each past recovery.
 		for range min(max(recoveryCount(rc.incarnations.own()), 1), recoveryCountMax) {
 			rc.ballots.skipAhead(rc.ballots.counter)
 		}
@@ -123,8 +122,8 @@ func (rc *recovery) start(st *State) {
 	}
 }
 
-// vouchJump is added to the incarnation number when an operator vouches for the disk. It raises the counter by far more
-// than the number of attempts that a recovering replica makes.
+// vouchJump is added to the incarnation number when an operator asserts that the disk has lost nothing. The new number
+// must exceed any that the replica requested in earlier recovery attempts, and each attempt adds only about 1<<32.
 const vouchJump = 1 << 16 << 32
 
 // recoveryCount returns an upper bound on how often a replica in this incarnation has recovered. Each recovery raises
@@ -166,8 +165,8 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 	}
 }
 
-// onOwnIncarnation is called when a peer reports a higher incarnation of this replica than our own. We once requested
-// that incarnation and have forgotten doing so, which means that we may have lost other records too.
+// onOwnIncarnation is called when a peer knows a higher incarnation number for this replica than the replica itself
+// does. This replica must have requested that number and then forgotten it, so it may have lost other records too.
 func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
 	own := rc.incarnations.own()
 	switch {
@@ -234,7 +233,7 @@ func (c Config) HealQuorum() int {
 
 func recoveryQuorum(n int, q Quorums, m Mode) int {
 	need := max(majority(n), n-min(q.Prepare, q.Accept)+1)
-	if m == ModeFast { // enough replies that at most one value could have been chosen with the lost vote
+	if m == ModeFast { // require enough replies to identify the one value that a fast quorum may have chosen
 		need = max(need, 2*(n-q.Fast)+1)
 	}
 	return need
@@ -339,7 +338,8 @@ func (rc *recovery) serve(m *wire.Message) (near bool) {
 	return false
 }
 
-// near reports whether the sender of m lacks few enough slots that they can be reported as votes in a recovery reply.
+// The near method reports whether the recovering sender of m is nearly caught up, so that the slots it lacks fit into a
+// recovery reply.
 func (rc *recovery) near(m *wire.Message) bool {
 	return m.Slot > rc.learner.trimmed && m.Slot+2*wire.WindowMax >= rc.learner.chosen
 }
@@ -369,7 +369,8 @@ func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
 	rc.checkStuck()
 }
 
-// onHealReply adds one part of a recovery reply, just as onPromise adds one part of a promise.
+// onHealReply handles one message of a peer's reply to our recovery request. Once a quorum has replied in full, this
+// replica adopts the reported promises and votes.
 func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	p := &rc.promises.parts[from]
 	if !rc.state.on || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
