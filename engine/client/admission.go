@@ -28,7 +28,7 @@ type admission struct {
 
 	limit     float64 // blocks allowed in flight; 1 <= limit <= max
 	reply     int64   // smoothed reply latency in nanoseconds; 0 until the first reply
-	deviation int64   // smoothed amount by which latencies exceed reply
+	deviation int64   // moving average of how far a latency exceeds the smoothed one
 	cutAt     int64   // when limit was last lowered
 }
 
@@ -40,14 +40,14 @@ func newAdmission(c *Config) admission {
 	return admission{max: float64(c.Window), limit: float64(c.Window), target: int64(c.Timeout) / targetShare}
 }
 
-// open reports whether one more block may be sent.
+// open reports whether one more block may be sent, given the number of blocks in flight.
 func (a *admission) open(outstanding int) bool { return float64(outstanding+1) <= a.limit }
 
-// limited reports whether the limit is below the window.
+// limited reports whether congestion has pushed the limit below its maximum, Config.Window.
 func (a *admission) limited() bool { return a.limit < a.max }
 
-// replied updates the latency estimate and the limit for a reply that arrived at time now. sent is when the block was
-// sent, and outstanding is the number of blocks in flight.
+// replied updates the latency estimate and the in-flight limit when a reply arrives. The arguments are the time when
+// the block was sent, the current time, and the number of blocks in flight.
 func (a *admission) replied(sent, now int64, outstanding int) {
 	took := now - sent
 	if a.reply == 0 {
@@ -63,7 +63,7 @@ func (a *admission) replied(sent, now int64, outstanding int) {
 	switch {
 	case took > a.target:
 		a.lower(sent, now, max(0.5, float64(a.target)/float64(took)))
-	case !a.limited() || float64(outstanding+2) < a.limit: // an unused limit is not raised
+	case !a.limited() || float64(outstanding+2) < a.limit: // raise the limit only if it is holding blocks back
 	case took < a.target/2:
 		a.limit = min(a.limit+1, a.max)
 	default:
@@ -71,11 +71,12 @@ func (a *admission) replied(sent, now int64, outstanding int) {
 	}
 }
 
-// timedOut records that a block sent at time sent has timed out. When every reply is late, timeouts are the only
+// timedOut lowers the in-flight limit because a block has timed out. When every reply is late, timeouts are the only
 // congestion signal.
 //
-// overtaken is true if a later block was answered. If it is false, the leader is answering nothing, and the limit drops
-// straight to one block, because halving it would take several more timeouts.
+// The overtaken argument is true if the leader has answered a later block. The limit is then halved. Otherwise the
+// leader is answering nothing, and the limit drops straight to one block, because getting there by halving would take
+// several more timeouts.
 func (a *admission) timedOut(sent, now int64, overtaken bool) {
 	a.reply = max(a.reply, now-sent)
 	factor := 0.5
@@ -100,12 +101,12 @@ func (a *admission) lower(sent, now int64, factor float64) {
 // expected returns the latency within which almost every reply arrives.
 func (a *admission) expected() int64 { return a.reply + 4*a.deviation }
 
-// tooLate reports whether a block with left nanoseconds until its deadline would probably be answered too late. behind
-// is the number of blocks queued behind it.
+// tooLate reports whether the reply to a block would probably arrive after the block's deadline. The arguments are the
+// nanoseconds until that deadline, the number of blocks in flight, and the number of blocks queued after this one.
 //
-// Only a reply can correct the latency estimate, so when nothing is in flight the newest block is always sent. The
-// safety margin for slow replies is capped at half of the timeout, so that a single stall does not cause new blocks to
-// be dropped.
+// When nothing is in flight, the newest block is never too late, because only a reply can correct the latency estimate.
+// The safety margin for slow replies is capped at half of the timeout, so that a single stall does not cause new blocks
+// to be dropped.
 func (a *admission) tooLate(left int64, outstanding, behind int) bool {
 	return (outstanding > 0 || behind > 0) && left < max(a.reply, min(a.expected(), targetShare/2*a.target))
 }
@@ -118,10 +119,11 @@ type orphan struct {
 	until int64 // when the client stops waiting for the reply
 }
 
-// orphanMax returns how long an orphan counts as in flight: one more Timeout, capped at the longest attempt timeout.
+// orphanMax returns how long a block that has timed out still counts as in flight, in nanoseconds.
 func (c *Config) orphanMax() int64 { return int64(min(c.Timeout, attemptTimeoutMax)) }
 
-// outstanding returns the number of blocks in flight, including orphans. mu must be held.
+// outstanding returns the number of blocks in flight, including those that have timed out but are still at the leader.
+// mu must be held.
 func (c *Client) outstanding() int { return c.inFlight + len(c.orphans) }
 
 // abandon records that a block timed out while it was at the leader, and tracks it as an orphan. mu must be held.
@@ -146,8 +148,8 @@ func (c *Client) orphanReply(l *link, r *wire.Reply, now int64) {
 	c.flush()
 }
 
-// expireOrphans drops the orphans whose replies are overdue, and lowers *next to the earliest remaining expiry. mu must
-// be held.
+// expireOrphans stops counting timed-out blocks as in flight once their replies are overdue. It lowers *next to the
+// time when the next such block becomes overdue. mu must be held.
 func (c *Client) expireOrphans(now int64, next *int64) {
 	c.orphans = slices.DeleteFunc(c.orphans, func(o orphan) bool { return o.until <= now })
 	for _, o := range c.orphans {
@@ -155,6 +157,6 @@ func (c *Client) expireOrphans(now int64, next *int64) {
 	}
 }
 
-// maxWait returns how long a request may be queued at a node, given that it has left nanoseconds until its deadline.
-// The node gets three quarters of that time; the rest is for execution and for the reply.
+// maxWait returns how long a node may keep a request in its queue. The argument is the time until the request's
+// deadline, in nanoseconds. The node gets three quarters of that time; the rest is for execution and for the reply.
 func maxWait(left int64) int64 { return min(max(left-left/4, 1), wire.PatienceMax) }

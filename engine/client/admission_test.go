@@ -145,7 +145,7 @@ func TestExpiredIsFinal(t *testing.T) {
 
 // slowLog simulates a saturated leader. It executes blocks in arrival order at a fixed rate and refuses expired blocks.
 type slowLog struct {
-	deep   bool          // never refuse a block, like a leader that has already proposed its entire queue
+	deep   bool          // execute even expired blocks, like a leader that has already proposed them
 	delay  time.Duration // time between execution and the reply
 	mu     sync.Mutex
 	queue  []slowBlock
@@ -176,7 +176,8 @@ func (s *slowLog) waiting() int {
 	return len(s.queue)
 }
 
-// run serves blocks at an average rate of one per interval every. It wakes once per burst and serves all that are due.
+// run serves blocks until stop is closed. The first argument is the average time per block. The second is the interval
+// at which run wakes up and serves all blocks that are due.
 func (s *slowLog) run(every, burst time.Duration, stop chan struct{}) {
 	ticker := time.NewTicker(burst)
 	defer ticker.Stop()
@@ -220,8 +221,8 @@ func (s *slowLog) serve() (late bool) {
 		c.mu.Unlock()
 	}
 	if s.delay == 0 {
-		// Reply in order, as a real node does. Simultaneous timers fire in any order, and the client resends a block
-		// whose reply was overtaken.
+		// Reply at once, to keep the replies in order as a real node does. Timers could reorder them, and the client
+		// resends a block if a later block is answered first.
 		b.h.send(&r)
 	} else {
 		time.AfterFunc(s.delay, func() { b.h.send(&r) })
@@ -283,9 +284,9 @@ func TestTimedOutBlockStaysInFlight(t *testing.T) {
 	}
 }
 
-// TestBurstsDoNotCauseResends checks that a leader that answers in bursts, as on a busy machine, causes few resends.
-// During a pause the client resends one block. If it attributed the reply to the second copy, it would consider all
-// blocks sent in between lost and resend its entire window to a leader that is already behind.
+// TestBurstsDoNotCauseResends checks that the client resends few blocks when the leader answers in bursts, as on a busy
+// machine. Between two bursts, the client resends one block. It must then match the reply to the original send, not to
+// the resend. Otherwise it would conclude that all blocks sent in between were lost, and resend them too.
 func TestBurstsDoNotCauseResends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, log := overloaded(t, 1, &slowLog{})
@@ -310,12 +311,12 @@ func TestBurstsDoNotCauseResends(t *testing.T) {
 	})
 }
 
-// TestRecoversFromOverload offers twice the leader's capacity for three timeouts, and then 80% of its capacity. During
-// the overload the leader must mostly execute blocks that have not timed out, and there must be few resends. Afterwards
-// the blocks must succeed again.
+// TestRecoversFromOverload sends load at twice the leader's capacity for three timeout periods, and then at 80% of its
+// capacity. During the overload the leader must mostly execute blocks that have not timed out, and there must be few
+// resends. Afterwards the blocks must succeed again.
 //
-// In the deep cases the leader proposes every block it receives, so even the first reply is too late. In the cases with
-// eight clients, serving one block per client takes longer than the interval between a client's blocks.
+// With deep=true, the leader never refuses an expired block, and even its first reply is too late. With clients=8, each
+// client produces its next block before the leader can serve one block from every client.
 func TestRecoversFromOverload(t *testing.T) {
 	for _, deep := range []bool{false, true} {
 		for _, clients := range []int{1, 8} {
@@ -328,10 +329,11 @@ func TestRecoversFromOverload(t *testing.T) {
 	}
 }
 
-// overloadTimeout is the Config.Timeout of the clients that overloaded returns.
+// overloadTimeout is the clients' Config.Timeout in the overload tests.
 const overloadTimeout = 500 * time.Millisecond
 
-// overloaded returns clients connected to a fake leader that serves blocks through log. It runs in virtual time.
+// overloaded starts a fake leader whose blocks are served by the given slowLog, and returns clients connected to it.
+// The caller must run in virtual time (testing/synctest).
 func overloaded(t *testing.T, clients int, log *slowLog) ([]*Client, *slowLog) {
 	t.Cleanup(virtual())
 	p := newPipes()
@@ -415,7 +417,7 @@ func recoverFromOverload(t *testing.T, deep bool, clients int) {
 	refused.Store(0)
 	offer(every*5/4, 2*overloadTimeout)
 	wait.Wait()
-	// The bound is loose because a cluster that has not recovered answers nothing at all here.
+	// Allow up to half of the blocks to fail. That is strict enough, because without recovery all of them would fail.
 	if bad := unknown.Load() + refused.Load(); bad > done.Load() {
 		t.Errorf("after the overload: %d done, %d not", done.Load(), bad)
 	}

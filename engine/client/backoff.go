@@ -27,7 +27,7 @@ func atCapacity(err error) bool {
 		d.Reason == transport.RejectFiles)
 }
 
-// noteAtCapacity extends the backoff for addr if err, which ended a connection, means that the node is at capacity.
+// noteAtCapacity delays the next dial to addr if err means that the node cannot serve more clients.
 func (s *manager) noteAtCapacity(addr string, err error) {
 	if !atCapacity(err) {
 		return
@@ -38,8 +38,8 @@ func (s *manager) noteAtCapacity(addr string, err error) {
 	s.backoffs[addr] = c
 }
 
-// noteErr records why there is no connection to the leader. An at-capacity rejection is the most informative reason, so
-// other errors do not overwrite it. mu must be held.
+// noteErr records err as the reason why there is no connection to the leader. If the recorded reason is that a node has
+// too many clients, other kinds of error do not replace it, because they are less informative. mu must be held.
 func (c *Client) noteErr(err error) {
 	if atCapacity(err) || !atCapacity(c.lastErr) {
 		c.lastErr = err

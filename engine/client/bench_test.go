@@ -109,7 +109,7 @@ func newLoop(c *Client, size int) *loop {
 	return &loop{c: c, cmd: make([]byte, size), idle: make(chan struct{}, 1)}
 }
 
-// blockLoop is like loop, but submits blocks.
+// blockLoop keeps a fixed number of blocks in flight by submitting a new one whenever one completes.
 type blockLoop struct {
 	c    *Client
 	cmd  []byte
@@ -186,7 +186,8 @@ func BenchmarkSubmit(b *testing.B) {
 	}
 }
 
-// BenchmarkCoalesce measures the client's cost per command, from Go to the callback, without a network.
+// BenchmarkCoalesce measures the client's cost per command, from the call to Client.Go until the callback, without a
+// network.
 func BenchmarkCoalesce(b *testing.B) {
 	c := newClient(Config{Cluster: testCluster, Addrs: []string{"x:1"}, Timeout: time.Hour}.withDefaults())
 	cmd := make([]byte, 16)

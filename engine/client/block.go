@@ -29,7 +29,7 @@ func (u *Block) Count() int { return u.block().count }
 
 // Release frees a block that will not be submitted.
 func (u *Block) Release() {
-	b, c := u.block(), u.c // putBlock clears u
+	b, c := u.block(), u.c // read both first, because putBlock clears *u
 	c.mu.Lock()
 	c.putBlock(b)
 	c.mu.Unlock()
@@ -48,10 +48,10 @@ type block struct {
 	frame *wire.Buffer // the Propose frame (header space, then commands); holds one reference
 	count int
 
-	dones   []Done    // one callback per command, for Go and Do
+	dones   []Done    // one callback per command, if built by Client.Go or Client.Do
 	doneAll BlockDone // one callback for the entire block, for Submit
 
-	deadline int64 // when the block times out; 0 until it is handed to the client
+	deadline int64 // when the block times out; 0 while the caller is still building it
 	sealed   bool  // the frame was passed to a connection, which may still be using it
 
 	// The following fields are set once the block has been sent.
@@ -60,15 +60,15 @@ type block struct {
 	first    wire.Seq
 	sent     int64 // time of the first send
 	lastSent int64
-	// heldSince is the send time of the oldest unanswered attempt on this connection. The next reply belongs to that
-	// attempt, not to the latest one.
+	// heldSince is when the block was sent on the current connection. If it has been resent there without an answer,
+	// heldSince keeps the earlier time, because the node answers the earlier copy first.
 	heldSince int64
 	on        *link // the connection of the latest attempt
 	awaited   bool  // the client is still waiting for a reply to the latest attempt
 	maybe     bool  // an earlier attempt got no answer, so the block may have been executed
 	refused   bool  // a node refused the block at least once
-	short     error // the resource shortage behind the latest refusal, or nil
-	again     bool  // the block must be resent after the current pause
+	short     error // the resource shortage that caused the latest refusal, or nil
+	again     bool  // the block is waiting to be resent
 }
 
 // blockBytesFirst is the initial size of a block's buffer. The buffer doubles as needed, using pooled buffers, so small

@@ -7,19 +7,21 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// This file sizes blocks so that their results are not lost. The replicas keep up to wire.SessionReplyBytesMax of a
-// session's results for retries, and a node disconnects a client that has more than twice that amount waiting to be
-// sent. The client therefore keeps the expected results of all in-flight blocks within wire.SessionReplyBytesMax, and
-// the results of one block within a fraction of it. Results then survive even a lost connection or a leader change.
+// This file sizes blocks so that their results are not lost. Two limits apply. The replicas cache up to
+// wire.SessionReplyBytesMax of results per session, for retries. A node also disconnects a client if more than twice
+// that amount is waiting to be sent to it.
+//
+// The client therefore keeps the expected results of all in-flight blocks within wire.SessionReplyBytesMax, and the
+// results of one block within a fraction of that. Results then survive even a lost connection or a leader change.
 
-// blockResultBytes is the target size for the results of a block built by Go and Do.
+// blockResultBytes is the target for the total size of a block's results, when the client does the batching.
 const blockResultBytes = wire.SessionReplyBytesMax / 4
 
-// loneResultBytes is the result size from which each command is sent in its own block. Batching saves nothing at that
-// size, and two even larger results might not fit in one reply.
+// loneResultBytes is a threshold for the expected size of one result. At or above it, each command is sent in its own
+// block. Batching saves nothing at that size, and two very large results might not fit in one reply.
 const loneResultBytes = 256 << 10
 
-// commandsPerBlock returns how many commands from Go and Do should share a block. mu must be held.
+// commandsPerBlock returns how many commands the client should batch into one block. mu must be held.
 func (c *Client) commandsPerBlock() int {
 	if c.portion.Expect(1) >= loneResultBytes {
 		return 1
@@ -27,8 +29,8 @@ func (c *Client) commandsPerBlock() int {
 	return c.portion.Commands()
 }
 
-// resultsFit reports whether the expected results of b, or of the part of b that would be sent, fit in the session's
-// reply cache together with the results of the in-flight blocks. mu must be held.
+// resultsFit reports whether the session's reply cache has space for the expected results of b, in addition to those of
+// the blocks in flight. If b will be split, only its first part counts. mu must be held.
 func (c *Client) resultsFit(b *block) bool {
 	count := b.count
 	if b.doneAll == nil {
@@ -46,8 +48,8 @@ func (c *Client) observeResults(b *block, r *wire.Reply) {
 	c.portion.Learn(b.count, size)
 }
 
-// splitOff removes the commands that should be sent now from the unsent block b, and returns them as a new block. It
-// returns b itself if all of b should be sent. mu must be held.
+// splitOff splits the unsent block b if it has too many commands. It removes the first commands from b and returns them
+// as a new block. If no split is needed, it returns b itself. mu must be held.
 func (c *Client) splitOff(b *block) *block {
 	n := c.commandsPerBlock()
 	if b.doneAll != nil || b.count <= n {

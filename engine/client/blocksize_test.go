@@ -38,8 +38,8 @@ func (pager) Restore(io.Reader) error             { return nil }
 
 func page(size int) []byte { return binary.LittleEndian.AppendUint32(nil, uint32(size)) }
 
-// TestLargeResultsArrive checks that large results are not lost, although the results of a block are limited in size.
-// It includes large results that follow small ones, when the client has been building large blocks.
+// TestLargeResultsArrive checks that the client makes blocks small enough for their results to fit in a reply. This
+// must also work when large results suddenly follow small ones.
 func TestLargeResultsArrive(t *testing.T) {
 	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }

@@ -32,11 +32,11 @@ type Client struct {
 	opened   chan struct{}
 	readOnly bool   // the certificate allows only queries
 	openID   uint64 // ID of the pending request to open a session, or 0
-	openSent int64  // when that request was sent, or 0 if it is not in flight
-	openings uint64 // number of open requests created so far
+	openSent int64  // when request openID was sent, or 0 if it is not in flight
+	openings uint64 // number of requests to open a session so far
 
-	// Every block is in exactly one place: with the caller, or in open, queue, window, late or free.
-	open   *block    // collects commands from Go and Do; nil or non-empty
+	// Every block is either owned by the caller or held in exactly one of c.open, c.queue, c.window, c.late and c.free.
+	open   *block    // the block that new commands are added to; nil rather than empty
 	queue  blockRing // complete blocks waiting for their first send
 	window blockRing // sent blocks by ID; nil where a block completed out of order
 	free   []*block
@@ -44,25 +44,25 @@ type Client struct {
 
 	// inFlight is the number of non-nil blocks in window. Invariant: window.count <= Config.Window.
 	inFlight int
-	commands int // number of commands in those blocks
+	commands int // total number of commands in the in-flight blocks
 	portion  batching.Portion
-	// dispatching is the number of goroutines running callbacks. Commands that callbacks add are held back until it is
-	// zero, so that they are sent in one block.
+	// dispatching is the number of goroutines that are running callbacks. While it is nonzero, the client holds back
+	// new commands, so that all commands proposed by the callbacks share one block.
 	dispatching int
 
-	// queries holds the unfinished query blocks by request ID. Each one is either in asks or awaiting an answer; asked
-	// counts the latter.
+	// queries holds the unfinished query blocks by request ID. Each block is either waiting to be sent (c.asks) or
+	// waiting for its answer (counted by c.asked).
 	queries     map[uint64]*query
 	asks        []*query  // query blocks waiting to be sent, in order
-	openQueries [4]*query // per mode, the block in asks that GoQuery appends to, or nil
+	openQueries [4]*query // for each query mode, the unsent block that GoQuery appends to, or nil
 	asked       int
 	queried     int  // pending GoQuery and Ask calls; at most Config.QueriesMax
-	multiQuery  bool // the most recent leader accepts Queries frames
+	multiQuery  bool // the most recent leader accepts several queries in one frame
 	freeQuery   []*query
 	nextQuery   uint64
 
-	// link is the connection to the presumed leader. It is nil if the leader is unknown, and then hint may name the
-	// likely leader.
+	// link is the connection to the node that the client believes is the leader, or nil if there is none. While it is
+	// nil, c.hint may name the likely leader.
 	link    *link
 	links   map[*link]struct{} // all open connections
 	hint    wire.NodeID
@@ -71,9 +71,9 @@ type Client struct {
 	short   shortages
 
 	admission     admission
-	orphans       []orphan // timed-out blocks still pending on link; at most Window
-	resendBlocked bool     // a resend is waiting for the admission limit
-	late          []*block // blocks too late to send, which the manager will fail
+	orphans       []orphan // timed-out blocks that the leader has yet to answer; at most Config.Window
+	resendBlocked bool     // a resend is waiting because too many blocks are in flight
+	late          []*block // unsent blocks that would miss their deadline; the manager fails them
 
 	// paused is set when the leader or the connection has a full queue. Nothing is sent until pauseEnd.
 	paused    bool
@@ -83,7 +83,7 @@ type Client struct {
 	stats   Stats
 	wakeAt  int64         // when the manager's timer fires next
 	wake    chan struct{} // wakes the manager early; capacity 1
-	space   chan struct{} // closed when queue has space again; nil if no caller is waiting
+	space   chan struct{} // closed when c.queue has space again; nil if no caller is waiting
 	quit    chan struct{} // closed by Close
 	refused chan struct{} // closed when every address has permanently rejected this client
 	ctx     context.Context
@@ -173,13 +173,13 @@ func newClient(c Config) *Client {
 // Stats holds a client's counters. They start at zero at Dial.
 type Stats struct {
 	Blocks   uint64 // blocks sent, excluding resends
-	Commands uint64 // commands in those blocks
+	Commands uint64 // commands sent, excluding resends
 	Resends  uint64 // blocks resent after a redirect, a lost connection, Busy or a missing reply
 	Busy     uint64 // requests refused because a queue was full
-	Expired  uint64 // blocks and queries dropped by the leader or the client as too late for their timeout
+	Expired  uint64 // blocks and queries that the leader or the client dropped for lack of time
 	Sessions uint64 // sessions opened
 	Searches uint64 // leader searches started
-	Attaches uint64 // times the client switched to a connection to a leader
+	Attaches uint64 // times the client started using a new connection to a leader
 }
 
 // Stats returns the client's counters.
@@ -268,8 +268,8 @@ func (c *Client) failClusterChanged() {
 	lost.finish(c)
 }
 
-// failAll fails every pending request and adds it to the list lost. The error is cause, unless the request may have
-// been executed; such a request fails with the error in the sent parameter. mu must be held.
+// failAll adds every pending request to the given list of failures. A request that was certainly not executed gets the
+// first error. A request that may have been executed gets the second. mu must be held.
 func (c *Client) failAll(lost *failures, cause, sent error) {
 	for i := range c.window.count {
 		if b := c.window.at(i); b != nil {
@@ -307,7 +307,7 @@ func (c *Client) poke() {
 	}
 }
 
-// signalSpace wakes the calls to Do that are waiting for space in the queue. mu must be held.
+// signalSpace wakes the callers of Client.Do that are waiting for space in the queue. mu must be held.
 func (c *Client) signalSpace() {
 	if c.space != nil {
 		close(c.space)

@@ -25,22 +25,22 @@ type Config struct {
 	// wire.BlockBytesMax and wire.BlockCommandsMax.
 	BlockBytes    int
 	BlockCommands int
-	// Pipeline is the number of blocks in flight at which Go and Do start to collect commands in the next block instead
-	// of sending them immediately. The default is 4.
+	// Pipeline controls batching in Client.Go and Client.Do. While fewer than Pipeline blocks are in flight, a command
+	// is sent immediately. Otherwise it is collected in the next block. The default is 4.
 	Pipeline int
-	// Window is the maximum number of blocks in flight, including blocks from Submit. It counts every block sent since
-	// the oldest unanswered one. The default and maximum is 128, half of the replies that the cluster keeps per session
-	// (wire.SessionBlocksMax).
+	// Window is the maximum number of blocks in flight, including blocks from Submit. An answered block still counts
+	// until all earlier blocks have been answered. The default and maximum is 128, which is half the number of replies
+	// that the cluster keeps per session (wire.SessionBlocksMax).
 	Window int
-	// QueueBlocks is the number of full blocks that may wait to be sent. When the queue is full, Go and Submit return
-	// ErrBusy and Do blocks. The default is 64.
+	// QueueBlocks is the number of full blocks that may wait to be sent. When the queue is full, Client.Go and
+	// Client.Submit return ErrBusy, and Client.Do waits. The default is 64.
 	QueueBlocks int
 	// QueriesMax is the maximum number of pending queries. A list passed to Ask counts as one. The default is 1024.
 	QueriesMax int
 
-	// Timeout is how long the client keeps trying a command or query, measured from the start of its block. The default
-	// is 10 s. A shorter timeout also keeps fewer blocks in flight to a slow leader; see Overload in the package
-	// comment.
+	// Timeout is how long the client keeps trying a command or query. Commands that are batched into one block share
+	// the deadline of the first. The default is 10 s. A shorter timeout also keeps fewer blocks in flight to a slow
+	// leader; see Overload in the package comment.
 	Timeout time.Duration
 	// AttemptTimeout is how long the client waits for any reply from a node before it asks the other nodes who the
 	// leader is. It doubles, up to 2 s, each time the slow node confirms that it is still the leader. By default it is
@@ -66,8 +66,8 @@ type Config struct {
 	dialer          transport.Dialer // replaces sockets in tests that run in virtual time
 }
 
-// windowMax is the largest Config.Window. It leaves half of the session's reply cache for blocks whose acknowledgement
-// has not reached the cluster yet.
+// windowMax is the largest Config.Window. It is only half the size of the session's reply cache, because the cluster
+// also keeps each delivered reply until the client's acknowledgement arrives.
 const windowMax = wire.SessionBlocksMax / 2
 
 // validate returns an error that lists every invalid field of c.

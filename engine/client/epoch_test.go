@@ -12,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// epochChecker checks that the epoch of each answer is at least the highest epoch that any client had seen before the
-// request was sent.
+// epochChecker checks that epochs (leader ballots) never go backwards. An answer's epoch must be at least as high as
+// every epoch that was seen before the request was sent.
 type epochChecker struct {
 	mu     sync.Mutex
 	latest wire.Ballot
@@ -57,9 +57,9 @@ func (w *epochChecker) ask(what string, send func(client.Done) error) {
 	<-done
 }
 
-// TestEpochs checks that the epoch in replies never decreases and that each new leader has a new epoch. Three clients
-// write, and read by quorum and by lease, while leaders restart. The test would catch a node that reports its own
-// ballot instead of the current leader's.
+// TestEpochs checks that the epoch (the leader's ballot) in replies never decreases, and that each new leader has a new
+// epoch. While leaders restart, three clients send writes, quorum reads and lease reads. The test would catch a node
+// that reports its own ballot instead of the current leader's.
 func TestEpochs(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	w := &epochChecker{seen: map[wire.Ballot]int{}, modes: map[string]int{}}

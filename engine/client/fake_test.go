@@ -29,18 +29,18 @@ type fakeCluster struct {
 
 	mu          sync.Mutex
 	leader      wire.NodeID
-	short       map[wire.NodeID]string // each node's Welcome.Short
+	short       map[wire.NodeID]string // the resource shortage that each node reports, if any
 	clusterUUID string
 	slot        wire.Slot
 	sessions    map[wire.SessionID]*fakeSession
 	executed    map[string]int // number of executions of each command
 	opens       int
-	// script chooses how a node handles each request. If it is nil, every request is served.
+	// script, if set, chooses how a node handles each request. Otherwise every request is served normally.
 	script func(n *fakeNode, kind wire.Kind, blk wire.Block) action
-	held   []func() // replies delayed by the hold action
+	held   []func() // replies that are held back until the test calls release
 	slow   *slowLog // if set, handles all blocks of commands
 	hellos int
-	// maxWait records the allowed queueing time of each block that reached the leader, in order.
+	// maxWait records, for each block that reached the leader, how long the client allowed it to be queued.
 	maxWait []uint64
 }
 
@@ -59,7 +59,7 @@ type action int
 
 const (
 	serve       action = iota
-	busy               // refuse with the status of that name
+	busy               // refuse with StatusBusy
 	diskFull           // refuse because the disk is full
 	logFull            // refuse because the log is full, and give a reason
 	swallow            // neither execute nor answer
@@ -71,7 +71,7 @@ const (
 	unknown            // execute, answer Unknown
 	notLeader          // refuse without naming a leader
 	gone               // drop the session and answer SessionGone
-	invalid            // refuse with the status of that name
+	invalid            // refuse with StatusInvalid
 	lost               // execute, answer that the results are lost
 	expired            // refuse as expired
 )
@@ -474,7 +474,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// collector records the outcomes of calls to Go.
+// collector records the outcomes of calls to Client.Go.
 type collector struct {
 	mu   sync.Mutex
 	errs map[string]error
@@ -483,7 +483,7 @@ type collector struct {
 
 func newCollector() *collector { return &collector{errs: map[string]error{}} }
 
-// propose passes cmd to Go, and checks that the callback runs once and receives this command's result.
+// propose proposes cmd asynchronously, and checks that the callback runs once and receives this command's result.
 func (x *collector) propose(t testing.TB, c *Client, cmd string) {
 	x.wg.Add(1)
 	err := c.Go([]byte(cmd), DoneFunc(func(r *Result) {

@@ -253,7 +253,7 @@ func TestTimeoutsTellSentFromUnsent(t *testing.T) {
 		t.Fatalf("sent without an answer: %v", err)
 	}
 	f.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return busy })
-	for i := 0; ; i++ { // repeat, because a deadline that expires during an attempt gives ErrUnknown
+	for i := 0; ; i++ { // retry, because the error is ErrUnknown if the deadline passes just after a send
 		_, err := c.Do(context.Background(), []byte("refused"))
 		if errors.Is(err, ErrTimeout) && !MayBeDone(err) {
 			break
@@ -418,7 +418,7 @@ func TestWindowAndQueueAreBounded(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
-	for i := range 2 { // the first call opens a block, and the second finds the queue full
+	for i := range 2 { // the first call starts a new block; the second finds the queue full
 		if _, err := c.Do(ctx, []byte(name(1000+i))); !errors.Is(err, context.DeadlineExceeded) ||
 			MayBeDone(err) != (i == 0) {
 			t.Errorf("Do %d with a full queue: %v", i, err)

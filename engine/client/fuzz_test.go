@@ -15,8 +15,8 @@ func fuzzClient() (*Client, *link) {
 	return c, l
 }
 
-// FuzzFrames feeds arbitrary replies, answers and welcomes to a client that has a block and a query pending. The client
-// must not panic, and must call each callback at most once.
+// FuzzFrames feeds arbitrary frames to a client that has one block and one query pending. The client must not panic,
+// and must call each callback at most once.
 func FuzzFrames(f *testing.F) {
 	ok := wire.Reply{Request: 1, Session: 5, First: 1, Count: 2, Slot: 9, Results: []byte{1, 'a', 1, 'b'}}
 	for _, r := range []wire.Reply{ok, {Request: 1, Status: wire.StatusInvalid},

@@ -66,9 +66,9 @@ type link struct {
 	heardAt        int64 // when the last frame arrived
 	answered       int64 // send time of the newest request that has been answered
 	resentAt       int64 // when a request was last resent on this connection for lack of an answer
-	attemptTimeout int64 // how long requests may be in flight without any frame arriving
+	attemptTimeout int64 // how long the node may stay silent while requests are in flight
 	node           wire.NodeID
-	multiQuery     bool // Welcome.Queries
+	multiQuery     bool // the node accepts several queries in one frame
 }
 
 // heard records that a reply has arrived, and resets the link's attempt timeout. mu must be held.
@@ -93,7 +93,7 @@ func (l *link) hello() {
 	l.conn.Send(f)
 }
 
-// close starts closing the connection. Closed later deals with the blocks that were awaiting replies on it.
+// close starts closing the connection. The transport later calls link.Closed, which handles the unanswered blocks.
 func (l *link) close() { _ = l.conn.Close() } // Close never fails
 
 // violation closes the connection because the node violated the protocol. Only the reader goroutine may call it.
@@ -158,8 +158,8 @@ func (c *Client) abandonAttempts(l *link) {
 	c.askAllAgain(l)
 }
 
-// detach stops sending on l and wakes the manager to search for the leader, starting with the node hint. Requests in
-// flight on l can still be answered until another connection is attached. mu must be held.
+// detach stops sending on l and starts a search for the leader. The hint, if nonzero, is the node to try first.
+// Requests in flight on l can still be answered until the client switches to another connection. mu must be held.
 func (c *Client) detach(l *link, hint wire.NodeID) {
 	if c.link != l {
 		return
@@ -173,7 +173,7 @@ func (c *Client) detach(l *link, hint wire.NodeID) {
 func (c *Client) attach(l *link, now int64) {
 	c.link, c.hint, c.lastErr, c.short = l, 0, nil, shortages{}
 	c.stats.Attaches++
-	c.orphans = c.orphans[:0] // their replies cannot arrive on the new connection
+	c.orphans = c.orphans[:0] // replies to timed-out blocks cannot arrive on the new connection
 	c.paused, c.pauseStep = false, c.c.RetryMin
 	l.heardAt, l.attemptTimeout = now, c.attemptTimeout()
 	c.openSent = 0

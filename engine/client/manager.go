@@ -34,7 +34,7 @@ type manager struct {
 	backoffs  map[string]dialBackoff // addresses of nodes that are at capacity
 }
 
-// contact is the state of one address during a search.
+// contact is the state of one address during a search for the leader.
 type contact struct {
 	link  *link // nil while dialing
 	asked int   // the last round in which the node was asked
@@ -100,7 +100,7 @@ func (s *manager) step() (again int64) {
 		s.setActive(false)
 		return never
 	}
-	c.wakeAt = never // the end of step picks up any later call to arm
+	c.wakeAt = never // any call to c.arm from here on is picked up at the end of this function
 	again = c.expire(now, &lost)
 	if had := len(c.orphans); had > 0 {
 		if c.expireOrphans(now, &again); len(c.orphans) < had {
@@ -137,8 +137,8 @@ func (s *manager) step() (again int64) {
 	return again
 }
 
-// expire moves the requests whose deadline has passed to lost, and resends the requests that appear to have been
-// dropped. It returns the time of the next deadline or resend. mu must be held.
+// expire adds the requests whose deadline has passed to the given list of failures. It also resends the requests that
+// appear to have been dropped. It returns the time of the next deadline or resend. mu must be held.
 func (c *Client) expire(now int64, lost *failures) (next int64) {
 	next = never
 	shortage := c.short.cause()
@@ -190,7 +190,8 @@ func (c *Client) expire(now int64, lost *failures) (next int64) {
 	return next
 }
 
-// expireWindow is the part of expire that handles in-flight blocks. mu must be held.
+// expireWindow fails the in-flight blocks that have timed out, and resends those that appear to have been dropped. mu
+// must be held.
 func (c *Client) expireWindow(now int64, lost *failures, next *int64, refused, sent error) {
 	first := true
 	for i := range c.window.count {
@@ -219,12 +220,12 @@ func (c *Client) expireWindow(now int64, lost *failures, next *int64, refused, s
 	}
 }
 
-// resendDue reports whether a request that was sent on l at time sent should now be resent on the same connection. If
-// the resend is due later, it lowers *next to that time. mu must be held.
+// resendDue reports whether an unanswered request should now be resent on the same connection l. If the resend is due
+// later, it lowers *next to that time. mu must be held.
 //
-// A request becomes eligible once a later request has been answered. Until then it may simply be queued at the node, so
-// only the first pending request is resent, and only if the node has sent nothing for a while. Resending the entire
-// window would double the work of a node that is already slow.
+// A request is presumed lost only once a later request has been answered. Until then it may simply be queued at the
+// node. In that case only the first pending request is resent, and only if the node has sent nothing for a while.
+// Resending every request would double the work of a node that is already slow.
 func (c *Client) resendDue(l *link, sent, now int64, first bool, next *int64) bool {
 	if l == nil || l != c.link || c.paused {
 		return false
@@ -274,7 +275,8 @@ func (c *Client) attemptTimedOut(now int64, next *int64) bool {
 	return false
 }
 
-// setActive records whether a search is running, and updates the count of searches in the shared Connections.
+// setActive records whether this client is searching for the leader. If the client shares connections, it also updates
+// the shared count of searching clients.
 func (s *manager) setActive(on bool) {
 	switch shared := s.c.c.Connections; {
 	case shared == nil || on == s.active:
@@ -286,7 +288,7 @@ func (s *manager) setActive(on bool) {
 	s.active = on
 }
 
-// begin starts a search.
+// begin starts a search for the leader. The hint, if nonzero, is the node to ask first.
 func (s *manager) begin(now int64, hint wire.NodeID) {
 	c, before := s.c, s.since
 	s.setActive(true)
@@ -294,7 +296,8 @@ func (s *manager) begin(now int64, hint wire.NodeID) {
 	c.mu.Lock()
 	current := c.link
 	if current == nil || current.answered > before {
-		// without progress since the last search, the known shortages still apply
+		// Forget the reported resource shortages. They are kept only if the current node has answered nothing since the
+		// last search.
 		c.short = shortages{}
 	}
 	for l := range c.links {
@@ -317,7 +320,7 @@ func (s *manager) begin(now int64, hint wire.NodeID) {
 	s.askOne(likely)
 }
 
-// schedule starts a round and sets the time of the next one.
+// schedule starts a round of the leader search, and sets the time of the next round.
 func (s *manager) schedule(now int64) {
 	s.round++
 	shared := min(s.c.c.Connections.searchPause(), s.c.c.Timeout/4) // a command must not time out between two rounds
@@ -325,14 +328,14 @@ func (s *manager) schedule(now int64) {
 	s.pause = min(2*s.pause, s.c.c.RetryMax, roundPauseMax)
 }
 
-// These constants bound the pause between two rounds. The minimum gives a nearby node time to answer. The maximum is
-// roughly the delay that the client adds to a failover.
+// These constants bound the pause between two rounds of a leader search. The minimum gives a nearby node time to
+// answer. The maximum is roughly the delay that the client adds to a failover.
 const (
 	roundPauseMin = 5 * time.Millisecond
 	roundPauseMax = 25 * time.Millisecond
 )
 
-// ask starts a round that asks all nodes.
+// ask starts a new round of the search, and asks every node who the leader is.
 func (s *manager) ask(now int64) {
 	s.schedule(now)
 	for _, a := range s.addresses() {
@@ -420,7 +423,8 @@ func (s *manager) dialed(e event) {
 		s.c.mu.Lock()
 		s.c.noteErr(e.err)
 		s.c.mu.Unlock()
-		// The only address of the first round has failed, so start the next round immediately.
+		// The first round of a search tries only one address. That dial has failed, so start the next round
+		// immediately.
 		if s.active && s.round == 1 {
 			s.roundAt = min(s.roundAt, Now())
 		}

@@ -140,7 +140,7 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// ask sends the request that write encodes, and waits for a reply of the given kind.
+// ask sends a request and waits for a reply of the given kind. The write callback encodes the request.
 func (n *Node) ask(ctx context.Context, kind wire.Kind, write func(f *wire.Buffer, id uint64)) (nodeReply, error) {
 	ch := make(chan nodeReply, 1)
 	n.mu.Lock()

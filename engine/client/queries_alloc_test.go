@@ -52,9 +52,9 @@ func (r *reader) read() {
 	<-r.done
 }
 
-// TestReadsDoNotAllocate checks that reads allocate nothing in the client or the nodes, and that a list of reads shares
-// its frames and its quorum round. Otherwise garbage collection and system calls would dominate the cost of a read.
-// Allocations by ticks are not counted.
+// TestReadsDoNotAllocate checks that reads allocate nothing in the client or the nodes. It also checks that a list of
+// reads causes only a few messages between the nodes. Otherwise garbage collection and system calls would dominate the
+// cost of a read. Allocations made by the engine's periodic timer are not counted.
 func TestReadsDoNotAllocate(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	cl := c.dial()
@@ -75,7 +75,7 @@ func TestReadsDoNotAllocate(t *testing.T) {
 		tooMany := func() bool { return allocated > rounds*keys/1000 || sent > rounds*keys/100 }
 		for try := 0; try < 8 && tooMany(); try++ {
 			messages := leader.Group(1).Metrics().MessagesSent
-			readAll() // also warms the pools for Count
+			readAll() // also warms the buffer pools before allocations are counted
 			sent = min(sent, leader.Group(1).Metrics().MessagesSent-messages)
 			allocated = min(allocated, testalloc.Count(readAll))
 		}

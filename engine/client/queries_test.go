@@ -28,7 +28,7 @@ func put(t *testing.T, cl *client.Client, count, size int) {
 	}
 }
 
-// answersKey reports whether r holds the value that put wrote for key i.
+// answersKey reports whether r holds the expected value for key number i.
 func answersKey(r *client.Result, i int) bool {
 	a, err := kv.DecodeGetAnswer(r.Reply)
 	return r.Err == nil && err == nil && a.Status == kv.StatusOK && bytes.HasPrefix(a.Value, append(queryKey(i), 0))

@@ -74,7 +74,7 @@ func (u *Queries) Count() int { return u.query().count }
 
 // Release frees a list that will not be passed to Ask.
 func (u *Queries) Release() {
-	q, c := u.query(), u.c // putQuery clears u
+	q, c := u.query(), u.c // read both first, because putQuery clears *u
 	c.mu.Lock()
 	c.putQuery(q)
 	c.mu.Unlock()
@@ -95,7 +95,7 @@ type QueriesResult struct {
 	DoneNanos int64 // when the last answer arrived
 
 	answers wire.AnswerIter
-	had     []Result // used instead of answers if the answers arrived in several frames
+	had     []Result // the collected results, if they arrived in several frames; replaces r.answers
 	one     Result
 }
 
@@ -169,8 +169,8 @@ type query struct {
 
 	dones   []Done      // one callback per query, for GoQuery and Query
 	doneAll QueriesDone // one callback for the entire list, for Ask
-	had     []Result    // copies of the answers received so far, for doneAll
-	piece   bool        // this is one query of a list that scatter split up
+	had     []Result    // copies of the answers received so far; used only with doneAll
+	piece   bool        // this query was split off a list, to be sent on its own
 
 	deadline int64
 	sent     int64 // time of the first send
@@ -179,9 +179,9 @@ type query struct {
 	awaited  bool // the block was sent and has not been answered
 }
 
-// queryPipeline is the number of query blocks in flight at which GoQuery and Query start to collect queries in the next
-// block. A few concurrent callers thus never wait for each other, while many callers share frames. The answers to this
-// many blocks fit in the node's send queue for a client.
+// queryPipeline controls the batching of queries. While fewer than queryPipeline query blocks are in flight, a query is
+// sent immediately. Otherwise it is collected in the next block. A few concurrent callers thus never wait for each
+// other, while many callers share frames. The value is small enough that the answers fit in the node's send queue.
 const queryPipeline = 16
 
 // queryBytesKept is the largest buffer that a recycled query block keeps.
@@ -302,7 +302,8 @@ func (c *Client) askAllAgain(l *link) {
 	}
 }
 
-// expireQueries moves the query blocks whose deadline has passed to lost, with the error err. mu must be held.
+// expireQueries adds the query blocks whose deadline has passed to the given list of failures, with the error err. mu
+// must be held.
 func (c *Client) expireQueries(now int64, lost *failures, err error) {
 	for _, q := range c.queries {
 		if q.deadline <= now {
@@ -477,7 +478,7 @@ func (c *Client) partialAnswer(q *query, a *wire.Answers) *query {
 	return done
 }
 
-// queries calls the callbacks of a query block. a is nil if there was no answer.
+// queries calls the callbacks of query block q. The answers argument is nil if the node did not answer.
 func (s *results) queries(q *query, a *wire.Answers, err error, now int64) {
 	var none wire.Answers
 	if a == nil {

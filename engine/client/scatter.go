@@ -12,7 +12,7 @@ type scattered struct {
 	c      *Client
 	q      query // a copy of the original list
 	pieces []piece
-	left   atomic.Int64 // number of unfinished pieces
+	left   atomic.Int64 // number of unfinished queries
 }
 
 // piece holds the result of one query from a list that is sent one query at a time (see scattered).
@@ -50,7 +50,7 @@ func (c *Client) scatter(q *query) {
 	c.putQuery(q)
 }
 
-// Done implements Done. The last piece to finish calls the list's callback.
+// Done records the result of one query. When the last query of the list finishes, Done calls the list's callback.
 func (p *piece) Done(r *Result) {
 	s := p.of
 	p.result = *r

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// flush sends pending queries and as many queued blocks as the window and the admission limit allow. It also sends the
-// open block if the pipeline has space and no running callback could still add to it. mu must be held.
+// flush sends pending queries, and as many queued blocks as the in-flight limits allow. It also sends the partly filled
+// block c.open, if fewer than Config.Pipeline blocks are in flight and no callback is running. mu must be held.
 func (c *Client) flush() {
 	c.ask()
 	if c.link == nil || c.session == 0 || c.paused || c.closedErr() != nil {
@@ -49,8 +49,8 @@ func (c *Client) flush() {
 
 // sendNew sends a block for the first time. mu must be held.
 //
-// The window starts at the oldest unanswered block and includes the answered blocks after it, because the replicas must
-// keep the replies to all blocks from acked onward.
+// The block also acknowledges the replies to everything before the oldest unanswered block. The replicas must keep all
+// later replies, which is why answered blocks after that point still count toward Config.Window.
 func (c *Client) sendNew(b *block) {
 	acked := c.nextSeq
 	for i := range c.window.count {
@@ -69,7 +69,7 @@ func (c *Client) sendNew(b *block) {
 	b.sent = now
 	c.stats.Blocks++
 	c.stats.Commands += uint64(b.count)
-	c.stats.Resends-- // offsets the increment in send
+	c.stats.Resends-- // c.send counts every send as a resend, but this is the first
 	c.send(b, now)
 }
 
@@ -228,8 +228,8 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 	}
 }
 
-// outcome picks the error for a failed block: sent if the block may have been executed, refused if every attempt was
-// refused, and unsent if it was never sent.
+// outcome picks one of three errors for a failed block. The first applies if the block was never sent, the second if
+// every attempt was refused, and the third if the block may have been executed.
 func (b *block) outcome(unsent, refused, sent error) error {
 	switch {
 	case b.maybe || b.awaited:
@@ -242,8 +242,9 @@ func (b *block) outcome(unsent, refused, sent error) error {
 	return unsent
 }
 
-// complete finishes a block and runs its callbacks. It first sends the blocks that were waiting for this reply, and
-// afterwards the commands that the callbacks added. mu must be held; it is released while callbacks run.
+// complete finishes a block and runs its callbacks. Before the callbacks, it sends any queued blocks that now fit in
+// the window. After them, it sends the commands that they proposed. mu must be held; it is released while callbacks
+// run.
 func (c *Client) complete(l *link, b *block, r *wire.Reply, err error, now int64) {
 	c.removeFromWindow(b)
 	c.flush()
@@ -263,7 +264,7 @@ type results struct {
 	asked QueriesResult
 }
 
-// block calls the callbacks of a block. r is nil if there was no reply.
+// block calls the callbacks of b. r is nil if there was no reply.
 func (s *results) block(b *block, r *wire.Reply, err error, now int64) {
 	var none wire.Reply
 	if r == nil {

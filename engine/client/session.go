@@ -4,7 +4,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Request IDs of blocks count up from 1. Session-open requests and queries are marked by these bits.
+// These bits in a request ID mark a request to open a session, or a query. Blocks of commands have neither bit, and
+// their IDs count up from 1.
 const (
 	openBit  = 1 << 63
 	queryBit = 1 << 62
@@ -85,7 +86,7 @@ func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 	}
 }
 
-// ready lets Dial return. mu must be held.
+// ready unblocks Dial, which waits until the client is ready for use. mu must be held.
 func (c *Client) ready() {
 	select {
 	case <-c.opened:
@@ -96,9 +97,9 @@ func (c *Client) ready() {
 
 // sessionGone handles a reply saying that the session of b no longer exists. mu must be held.
 //
-// The latest attempt to send b was not executed. If an earlier attempt may have been, the outcome is unknown, because
-// resending b in a new session could execute it twice. Otherwise b moves to the new session as if it had never been
-// sent. The other in-flight blocks of the old session each get their own such reply.
+// Such a reply means that the latest send of b was not executed. If an earlier send may have been executed, b fails
+// with ErrUnknown, because resending it in a new session could execute it twice. Otherwise b is queued for the new
+// session. This function handles only b; the other in-flight blocks get their own replies.
 func (c *Client) sessionGone(l *link, b *block, r *wire.Reply, now int64) {
 	if c.session == b.session {
 		c.session = 0

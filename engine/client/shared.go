@@ -27,9 +27,9 @@ type Connections struct {
 	searching atomic.Int64 // number of clients that are searching for their leader
 }
 
-// searchPausePerClient is how much each searching client adds to the pause between search rounds. It limits all clients
-// together to a thousand requests per second and node. Otherwise the clients of thousands of groups would keep the
-// nodes too busy to elect leaders.
+// searchPausePerClient slows down leader searches when many clients search at once. The pause between two rounds of a
+// search is this value times the number of searching clients. Each node thus gets about a thousand requests per second
+// in total. Otherwise the clients of thousands of groups would keep the nodes too busy to elect leaders.
 const searchPausePerClient = time.Millisecond
 
 // searchPause returns the minimum pause between search rounds, given the number of running searches. c may be nil.
@@ -55,7 +55,7 @@ type sharedConn struct {
 	// groups lists every group that has used this connection. A group may not rejoin, because it could receive the
 	// replies to its earlier requests. groups and joined are guarded by Connections.mu.
 	groups []wire.GroupID
-	joined int // number of groups that have not left yet
+	joined int // number of groups that still use the connection
 
 	mu       sync.Mutex
 	branches map[wire.GroupID]*branch
@@ -63,7 +63,7 @@ type sharedConn struct {
 	why      error
 }
 
-// dial returns a connection to addr. It is a branch of a shared connection if c.Connections is set.
+// dial returns a connection to addr. If c.Connections is set, the underlying connection is shared with other clients.
 func (c *Config) dial(ctx context.Context, addr string, serve func(connection) transport.ClientHandler) (connection, error) {
 	cc := transport.ClientConfig{Cluster: c.Cluster, DialTimeout: c.DialTimeout, TLS: c.TLS, Dialer: c.dialer}
 	if c.Connections == nil {
@@ -142,8 +142,8 @@ func (s *sharedConn) dial(ctx context.Context, cc transport.ClientConfig) {
 	close(s.ready)
 }
 
-// branch creates the branch for group g. If the connection has already ended, the handler's Closed method is called
-// asynchronously.
+// branch returns a view of the shared connection for the client of group g. If the connection has already ended, the
+// handler's Closed method is called asynchronously.
 func (s *sharedConn) branch(g wire.GroupID, serve func(connection) transport.ClientHandler) *branch {
 	b := &branch{on: s, group: g, done: make(chan struct{})}
 	b.handler = serve(b)
@@ -231,9 +231,9 @@ func (b *branch) frame(f *wire.Buffer) bool {
 	return true
 }
 
-// end notifies the handler that the branch has ended. It is called once, by the code that removes the branch from
-// sharedConn.branches. closed is true if the client closed the branch; if that was the last branch, end also waits
-// until the connection has flushed and closed.
+// end notifies the handler that this client's use of the shared connection has ended. It is called once, by the code
+// that removes b from sharedConn.branches. The last argument is true if the client itself asked to close. In that case,
+// if no other client remains, end waits until the connection has flushed and closed.
 func (b *branch) end(err error, closed bool) {
 	b.mu.Lock()
 	b.ended = true

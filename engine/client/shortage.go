@@ -58,8 +58,9 @@ func refusal(r *wire.Reply) error {
 	return statusError(r.Status)
 }
 
-// lateSent returns the timeout error for a command that may have been executed. The error mentions the shortage, if
-// any, in its text but does not wrap it, because matching ErrDiskFull would imply that the command was not executed.
+// lateSent returns the timeout error for a command that may have been executed. If there is a resource shortage, the
+// error's text mentions it. The error does not wrap the shortage, because a match with ErrDiskFull would imply that the
+// command was not executed.
 func lateSent(shortage error) error {
 	switch shortage {
 	case nil:
@@ -72,8 +73,8 @@ func lateSent(shortage error) error {
 	return fmt.Errorf("%w: %v", errLateSent, shortage)
 }
 
-// late returns the timeout error for a request that was not executed because of shortage. If shortage is nil, it
-// returns otherwise.
+// late returns the timeout error for a request that was not executed because of a resource shortage. If there is no
+// shortage, it returns its second argument.
 func late(shortage, otherwise error) error {
 	switch shortage {
 	case nil:

@@ -11,9 +11,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestShortageExplainsMissingLeader checks that clients report full disks, or too many open files, when that is why no
-// leader can be elected. A bare "no leader" would point the operator at the network. A shortage on a minority must not
-// be blamed, because the other nodes could elect a leader.
+// TestShortageExplainsMissingLeader checks that a client reports full disks, or too many open files, when that is why
+// no leader can be elected. A bare "no leader" error would make the operator suspect the network. If only a minority of
+// the nodes is affected, the error must not mention the shortage, because the other nodes could elect a leader.
 func TestShortageExplainsMissingLeader(t *testing.T) {
 	testcluster.Long(t)
 	for _, x := range []struct {

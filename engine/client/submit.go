@@ -37,7 +37,7 @@ func (f DoneFunc) Done(r *Result) { f(r) }
 type BlockResult struct {
 	Err       error            // nil on success
 	Slot      wire.Slot        // the slot in which the block was chosen
-	Index     uint32           // index in that slot's batch; (Slot, Index) orders a group's blocks
+	Index     uint32           // position in the slot's batch; blocks execute in (Slot, Index) order
 	Epoch     wire.Ballot      // ballot of the leader that answered; see wire.Reply
 	Session   wire.SessionID   // Session and First are set even after an error, if the block was sent
 	First     wire.Seq         // sequence number of the first command
@@ -70,7 +70,7 @@ func (c *Client) Go(cmd []byte, done Done) error {
 	return c.enqueue(cmd, done)
 }
 
-// enqueue appends a command to the open block. mu must be held.
+// enqueue appends a command to the block that is being filled, c.open. mu must be held.
 func (c *Client) enqueue(cmd []byte, done Done) error {
 	if err := c.writeErr(); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (c *Client) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	}
 }
 
-// waiter passes a result to a blocked call of Do or Query.
+// waiter passes a result to a goroutine that is blocked in Client.Do or Client.Query.
 type waiter struct {
 	state atomic.Uint32
 	done  chan struct{} // capacity 1
@@ -172,7 +172,7 @@ const (
 
 var waiters = sync.Pool{New: func() any { return &waiter{done: make(chan struct{}, 1)} }}
 
-// Done implements Done.
+// Done passes the result to the waiting caller, or recycles w if the caller has given up.
 func (w *waiter) Done(r *Result) {
 	if w.state.Load() == waiting {
 		w.reply, w.slot, w.err = append([]byte(nil), r.Reply...), r.Slot, r.Err
@@ -190,8 +190,8 @@ func (w *waiter) recycle() {
 	waiters.Put(w)
 }
 
-// wait waits for the outcome or for the end of ctx. If ctx ends first and command is true, the error also wraps
-// ErrUnknown.
+// wait waits for the outcome or for the end of ctx. The last argument is true for a command and false for a query. If
+// ctx ends first, a command's error also wraps ErrUnknown.
 func (w *waiter) wait(ctx context.Context, command bool) ([]byte, error) {
 	select {
 	case <-w.done:

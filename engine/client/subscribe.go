@@ -32,11 +32,11 @@ type TrimmedError struct {
 
 func (e *TrimmedError) Error() string { return "client: " + e.Text }
 
-// Subscribe yields the group's messages in log order as this node applies them, starting at slot from (0 means 1). The
-// node need not be the leader, and every node yields the same sequence. Subscribe fetches more messages only when the
-// loop is ready for them, so nothing is queued for a slow subscriber. A subscriber that falls behind the start of the
-// node's log gets a *TrimmedError. To resume after a restart, on any node, subscribe from the slot after the last one
-// that was delivered completely.
+// Subscribe yields the group's messages in log order as this node applies them, starting at the given slot (0 means 1).
+// The node need not be the leader, and every node yields the same sequence. Subscribe fetches more messages only when
+// the caller's loop is ready for them, so nothing is queued for a slow subscriber. A subscriber that falls behind the
+// start of the node's log gets a *TrimmedError. To resume after a restart, subscribe on any node, starting after the
+// last slot that was delivered completely.
 //
 // The sequence ends when the caller breaks out of the loop, or with an error: ctx.Err(), a *TrimmedError, ErrRemoved
 // (continue on another node) or a connection error. A Node supports one subscription at a time.

@@ -38,8 +38,8 @@ func TestPeerFramesDoNotAllocate(t *testing.T) {
 					<-arrived
 				}
 			})
-			// AllocsPerRun rounds down, so a rare refill of a sync.Pool after a garbage collection does not count. An
-			// allocation per frame would give at least burst.
+			// AllocsPerRun rounds down, so a rare refill of a sync.Pool after a garbage collection does not count. One
+			// allocation per frame would still be detected.
 			if allocs >= 1 {
 				t.Errorf("%v allocations for %d frames", allocs, burst)
 			}

@@ -121,7 +121,8 @@ func (c *ClientConn) fail(err error) {
 	})
 }
 
-// start starts the reader and the writer. When the connection has ended, it calls the handler's Closed and then gone().
+// start starts the reader and writer goroutines. When the connection has ended, it calls the handler's Closed method,
+// and then the callback in its last argument.
 func (c *ClientConn) start(serve func(*ClientConn) ClientHandler, gone func()) {
 	c.handler = serve(c)
 	written := make(chan struct{})
@@ -200,9 +201,9 @@ func (c *ClientConn) check(h wire.Header) *rejection {
 	return nil
 }
 
-// refuse answers the client's first frame with a denial, which it writes directly instead of through the send queue.
-// The queue is normally empty at this point. If the handler has already sent something, the two writes may interleave.
-// The client then sees a corrupt frame, which also ends the connection.
+// refuse sends the client the reason why its first frame was rejected. It writes directly to the connection, bypassing
+// the send queue, which is normally empty at this point. If the handler has already sent something, the two writes may
+// interleave. The client then sees a corrupt frame, which also ends the connection.
 func (c *ClientConn) refuse(why Reject) {
 	c.closing.Store(true)
 	deny(c.raw, why)
@@ -344,9 +345,9 @@ func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw ne
 	return raw, err
 }
 
-// DialClient connects to the node at addr and returns the client's end of the connection. It calls serve before it
-// returns, to get the handler for the node's frames. If the node rejects the connection, the handler's Closed receives
-// a *DeniedError.
+// DialClient connects to the node at addr and returns the client's end of the connection. Before it returns, it calls
+// the serve callback to get the handler for incoming frames. If the node rejects the connection, the handler's Closed
+// method receives a *DeniedError.
 func DialClient(ctx context.Context, addr string, cfg ClientConfig, serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
 	return cfg.dial(ctx, addr, systemLookup, serve)
 }

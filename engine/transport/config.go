@@ -31,9 +31,9 @@ type Config struct {
 	// its port refuses a new one. It may be called late, twice, or after the peer has already restarted. It must not
 	// block.
 	PeerGone func(wire.NodeID)
-	// Standing returns the node identity to send to a peer in the identity handshake. Its second argument is the
-	// identity that the peer sent, or zero if the peer has not sent one yet. The transport fills in the result's Life
-	// field. If this function is nil, there is no identity handshake.
+	// Standing returns this node's identity, which the transport sends to a peer during the handshake. The second
+	// argument is the identity that the peer sent, or zero if the peer has not sent one yet. The transport fills in the
+	// run ID (Standing.Life) itself. If this function is nil, the nodes exchange no identities.
 	Standing func(peer wire.NodeID, asker Standing) Standing
 	// Admit accepts or rejects a peer based on its node identity, before any frame is exchanged with it. Use Refuse to
 	// create an error with a specific reason. s is zero if the peer's build has no identity handshake. Admit may be
@@ -46,9 +46,9 @@ type Config struct {
 	// Plain also allows connections without TLS, in both directions. It is meant for migrating a running cluster to
 	// TLS.
 	Plain bool
-	// Gather optimizes for many goroutines sending to each peer. Send then always leaves the write to a background
-	// goroutine, which combines frames into fewer writes. The cost is that even a lone frame has to wake that
-	// goroutine.
+	// Gather improves throughput when many goroutines send to the same peer. If it is set, Send never writes to the
+	// socket itself. A background goroutine does, and combines frames into fewer writes. The cost is that even a single
+	// frame has to wake that goroutine.
 	Gather bool
 	// Logger receives connection state changes, and at most one line per second about rejected connections. The default
 	// is slog.Default().
@@ -184,9 +184,9 @@ const (
 	// writeBuffer is the largest batch of frames that is copied into one buffer for writing. Larger batches use a
 	// vectored write, without copying.
 	writeBuffer = 16 << 10
-	// peerStep and clientStep are the most bytes allocated for a frame before its body arrives. After that, the buffer
-	// grows to at most twice the bytes received. Each peer has only one connection, so peerStep can be as large as a
-	// big batch.
+	// peerStep and clientStep limit the memory allocated for an incoming frame before its body arrives. After that, the
+	// buffer grows to at most twice the bytes received. peerStep can be much larger, because there are few peers and
+	// each has only one connection.
 	peerStep   = 1 << 20
 	clientStep = 64 << 10
 	// clientFrameMax is the maximum size of a frame from a client. It fits the largest query or block, plus headers.

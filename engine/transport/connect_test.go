@@ -26,9 +26,9 @@ func TestConnectRefusesItself(t *testing.T) {
 	again.Close()
 }
 
-// TestConnectionsHoldNoPort checks that a node can listen on a port that is, or just was, the source port of an
-// outgoing connection. The kernel may pick the port of a stopped node as a source port, and that node must still be
-// able to restart.
+// TestConnectionsHoldNoPort checks that a node can listen on a port that an outgoing connection uses, or recently used,
+// as its source port. This matters because the kernel may pick a stopped node's port as a source port, and that node
+// must still be able to restart.
 func TestConnectionsHoldNoPort(t *testing.T) {
 	ln := listen(t)
 	defer ln.Close()

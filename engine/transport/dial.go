@@ -16,7 +16,7 @@ import (
 // cancels the old route's context.
 type route struct {
 	addrs []string // host:port, most likely first
-	turn  int      // index of the address to try next; advances only on failure; used only by the worker
+	turn  int      // index of the address to dial, advanced on failure; used only by the dialing goroutine
 	ctx   context.Context
 	stop  context.CancelFunc
 
@@ -97,9 +97,9 @@ func (l *link) resolve(r *route, addr string) (ends []string, err error) {
 	return ends, err
 }
 
-// resolve resolves one of the route's addresses, using a cache. A result is cached for as long as its lookup took, so a
-// fast lookup is repeated for each connection but a slow one does not delay every attempt. If the last argument is
-// true, an expired result is acceptable.
+// resolve resolves one of the route's addresses, using a cache. A result stays valid for the same duration as its
+// lookup took. Fast lookups are thus repeated for each connection, while a slow one does not delay every attempt. If
+// the last argument is true, an expired result is acceptable.
 func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old bool) ([]string, error) {
 	begin := monotonic()
 	r.mu.Lock()
@@ -118,8 +118,8 @@ func (r *route) resolve(ctx context.Context, lookup lookup, addr string, old boo
 	return ends, err
 }
 
-// resolve returns the ip:port addresses for addr, which is a host:port. It uses lookupMax instead of the dial timeout,
-// which is too short to get past an unresponsive first name server.
+// resolve returns the ip:port addresses for addr, which is a host:port. Its timeout is lookupMax. The dial timeout
+// would be too short for the resolver to give up on one name server and try the next.
 func resolve(ctx context.Context, lookup lookup, addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -173,7 +173,8 @@ func (l *link) dialAs(r *route, addr, end string, legacy bool) (*peerOut, error)
 	if err != nil {
 		return nil, err
 	}
-	// Interrupt the handshake by closing the connection when ctx ends, whether by timeout, reroute or close.
+	// Closing the connection interrupts the handshake. ctx ends on a timeout, when the peer's addresses change, or when
+	// the link is closed.
 	unwatch := context.AfterFunc(ctx, func() { raw.Close() })
 	defer unwatch()
 	c := &peerOut{link: l, addr: addr, raw: raw}

@@ -7,20 +7,20 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// direct is a connection's state for direct writes, which bypass fastrpc's worker. When little data is queued, the
-// goroutine that calls Send writes the data itself, with one non-blocking write. Going through the worker would wake
-// another goroutine, and usually another thread, for every frame. Those wake-ups would make up a third of the cost of a
-// command's round trip, not counting the disk.
+// direct is a connection's state for direct writes, which bypass fastrpc's worker goroutine. When little data is
+// queued, the goroutine that calls Send writes the data itself, with one non-blocking write. Going through the worker
+// would wake another goroutine, and usually another thread, for every frame. Those wake-ups would make up a third of
+// the cost of a command's round trip, not counting the disk.
 //
-// Bytes that the kernel does not accept are saved in the remainder field. The sender then arms the token (see slot), so
-// that fastrpc writes those bytes before anything else.
+// Bytes that the kernel does not accept are saved in the remainder field. The sender then calls slot.arm, which makes
+// the worker write those bytes before anything else.
 //
-// Invariant: only the holder of link.writing writes to the connection, and messages are never interleaved. fastrpc
-// itself writes nothing: peerOut.Write discards fastrpc's handshake, and the request ID that fastrpc adds to a message
-// stays buffered until link.write flushes it.
+// Invariant: only the holder of link.writing writes to the connection, so messages are never interleaved. fastrpc never
+// writes on its own. Its handshake is discarded by peerOut.Write, and the request ID that it adds to a message stays
+// buffered until link.write flushes it.
 type direct struct {
 	flat      []byte      // buffer for the encoded message
-	remainder []byte      // unwritten tail of flat; guarded by link.writing
+	remainder []byte      // the part of d.flat that is not written yet; guarded by link.writing
 	behind    atomic.Bool // true while remainder is not empty
 }
 
@@ -60,8 +60,8 @@ func (l *link) writeDirect() bool {
 	l.wrote(frames, len(d.flat))
 	if wrote < len(d.flat) {
 		d.remainder = append(d.remainder[:0], d.flat[wrote:]...)
-		// Set the flag before the caller arms the token. If the token is already armed and about to be released,
-		// slot.released sees the flag and rearms it.
+		// Set the flag before the caller asks fastrpc to write (slot.arm). That call does nothing if fastrpc is just
+		// finishing an earlier write. In that case slot.released sees the flag and schedules another write.
 		d.behind.Store(true)
 	}
 	if cap(d.flat) > flatMax { // other senders added frames after the size check

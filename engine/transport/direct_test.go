@@ -90,7 +90,8 @@ func testPartialDirectWrite(t *testing.T, more int) {
 			t.Fatalf("frame %d came, want %d", n, want)
 		}
 	}
-	eventually(t, "the remainder is written", func() bool { return !behind() }) // the flag is cleared after the write
+	// may briefly lag the arrival of the last frame
+	eventually(t, "the remainder is written", func() bool { return !behind() })
 	a.Close()
 	b.Close()
 	noneOutstanding(t, mark)
@@ -145,8 +146,8 @@ func TestManySendersDirect(t *testing.T) {
 	noneOutstanding(t, mark)
 }
 
-// TestLateSendLeavesTheNextLinkAlone covers a Send on a closed link whose slot has been reused by another link. It must
-// not touch the new link's connection, not even its deadline.
+// TestLateSendLeavesTheNextLinkAlone sends on a closed link after a new link has reused its fastrpc client (see slot).
+// The send must not touch the new link's connection, not even its deadline.
 func TestLateSendLeavesTheNextLinkAlone(t *testing.T) {
 	if !canTryWrite {
 		t.Skip("not on this system")

@@ -15,10 +15,10 @@ import (
 // descriptors above the threshold. Unlike counting clients, this works without knowing what else the process has open.
 
 const (
-	peerFiles      = 3 // per peer: replacements for its two connections, and one identity check
+	peerFiles      = 3 // per peer: two for reconnecting, and one for an identity check
 	undecidedFiles = 8 // for connections that have not identified themselves yet
-	clientsLeast   = 4 // number of clients that are served however low the limit is
-	nodeFiles      = 5 // for what a node keeps open: the log's lock, its last segment (twice), and spares
+	clientsLeast   = 4 // clients that may always connect, even with a very low open-file limit
+	nodeFiles      = 5 // kept open by a node: the log's lock file, its last segment (twice), and spares
 
 	// decideTime is the minimum time that a connection gets to identify itself before it can be evicted.
 	decideTime = 50 * time.Millisecond
@@ -38,14 +38,15 @@ func fileNumber(raw any) (number int) {
 	return number
 }
 
-// clientFileLimit returns the first reserved descriptor. A client whose descriptor is at or above it is rejected.
+// clientFileLimit returns the lowest file descriptor that is reserved for the node's own use. A client whose descriptor
+// is at or above it is rejected.
 func (t *TCP) clientFileLimit() int {
 	kept, least := t.filesKept()
 	return max(t.fileLimit()-kept, least)
 }
 
-// filesKept returns two values: the number of reserved descriptors, and a lower bound for clientFileLimit. The bound
-// lets a few clients connect even if the reservation would leave them no descriptors.
+// filesKept returns the number of file descriptors reserved for the node's own use, and a lower bound for
+// clientFileLimit. The bound lets a few clients connect even if the open-file limit is very low.
 func (t *TCP) filesKept() (kept, least int) {
 	peers := len(*t.links.Load())
 	return t.c.FilesKept + peerFiles*peers + undecidedFiles, fileNumber(t.listener) + nodeFiles + 2*peers + clientsLeast
@@ -61,11 +62,12 @@ func (t *TCP) warnLowFileLimit() {
 	}
 }
 
-// undecidedMax returns how many unidentified connections are allowed, given the newly accepted connection raw. The
-// limit is lower if raw uses a reserved descriptor.
+// undecidedMax returns how many connections may be waiting to identify themselves as a peer or a client. The limit is
+// lower if the newly accepted connection's descriptor shows that the process is running out of descriptors.
 //
-// If the limit has been reached, undecidedMax first waits until the oldest connection is decideTime old. That gives the
-// connection time to identify itself, so that a burst of well-behaved clients does not cause evictions.
+// If the limit has been reached, the caller will evict the oldest waiting connection. undecidedMax therefore first
+// waits until that connection has had decideTime to identify itself, so that a burst of well-behaved clients causes no
+// evictions.
 func (t *TCP) undecidedMax(raw net.Conn) int {
 	most := t.c.UndecidedMax
 	if fileNumber(raw) >= t.clientFileLimit()+undecidedFiles {
@@ -87,11 +89,11 @@ func (t *TCP) undecidedMax(raw net.Conn) int {
 // a line per client would let clients flood the log.
 type refusalLog struct {
 	mu    sync.Mutex
-	count int         // clients refused since the start line was logged; 0 once the end line is logged
+	count int         // clients refused in the current period; 0 between periods
 	over  *time.Timer // logs the end of the period
 }
 
-// refusalPeriodEnd is the time without refusals after which a period is logged as over.
+// refusalPeriodEnd is how long no client must have been refused before the node logs that the refusals have stopped.
 const refusalPeriodEnd = 10 * time.Second
 
 // refuseClient rejects a client connection because a limit has been reached.

@@ -15,8 +15,8 @@ import (
 
 const testCluster wire.ClusterID = 0xc1
 
-// TestMain fails if a test leaks a goroutine. It ignores the goroutines that fastrpc cannot stop, which are its clock
-// and the two of each Client.
+// TestMain fails if a test leaks a goroutine. It ignores the goroutines that fastrpc cannot stop: one global clock
+// goroutine, and two for each fastrpc.Client.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreAnyFunction("github.com/valyala/fastrpc.init.0.func1"),
@@ -131,8 +131,8 @@ func eventually(tb testing.TB, what string, cond func() bool) {
 	}
 }
 
-// noneOutstanding waits until wire.Outstanding has returned to the given earlier value. It fails the test if that does
-// not happen, which means that a buffer has leaked.
+// noneOutstanding fails the test if a buffer has leaked. It waits for the number of buffers in use (wire.Outstanding)
+// to return to the given earlier value.
 func noneOutstanding(tb testing.TB, mark int64) {
 	tb.Helper()
 	eventually(tb, "all buffers released", func() bool { return wire.Outstanding() == mark })

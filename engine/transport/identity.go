@@ -65,9 +65,9 @@ func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
 	return t.c.Admit(o.from, o.identity)
 }
 
-// verifyRunID rejects a process that claims to be peer id but is not the process that answers at that peer's address. A
-// node that is not a peer (see Config.Strangers) has no known address to check. It is accepted, because its messages
-// cannot decide anything.
+// verifyRunID rejects a process that claims to be the given peer, unless the same process answers at that peer's
+// address. A node that is not in the list of peers (see Config.Strangers) has no known address to check. Such a node is
+// accepted, because its messages cannot decide anything in Paxos.
 func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	l := t.link(id)
 	runID := s.Life
@@ -97,8 +97,8 @@ func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	return nil
 }
 
-// Ask fetches the identity of the process at peer id's address. It returns a *DeniedError with RejectVersion if that
-// build has no identity handshake.
+// Ask fetches the identity of the process that answers at the given peer's address. If that process runs an older build
+// without the identity handshake, Ask returns a *DeniedError with RejectVersion.
 func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 	l := t.link(id)
 	if l == nil || t.c.Standing == nil {
@@ -136,7 +136,8 @@ func legacy(err error) bool {
 	return errors.As(err, &refusal) && refusal.Reason == RejectVersion
 }
 
-// askEach tries the resolved addresses in order until one answers as peer id.
+// askEach tries the resolved addresses in order, and returns the identity from the first one at which the given peer
+// answers.
 func (t *TCP) askEach(ctx context.Context, id wire.NodeID, ends []string) (s Standing, err error) {
 	for _, end := range ends {
 		if s, err = t.askAt(ctx, id, end); err == nil || legacy(err) {
@@ -181,7 +182,8 @@ func (t *TCP) Part(id wire.NodeID) {
 	}
 }
 
-// introduce sends this node's introduction, reads the peer's identity unless legacy is set, and calls Config.Admit.
+// introduce sends this node's half of the handshake, reads the peer's identity, and calls Config.Admit. If legacy is
+// set, it uses the older handshake, which carries no identities.
 func (c *peerOut) introduce(legacy bool) error {
 	l, t := c.link, c.link.t
 	if t.c.Standing == nil || legacy {

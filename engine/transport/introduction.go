@@ -44,7 +44,7 @@ const (
 	newIntroduction = 3
 )
 
-// The values of the purpose field in version 3.
+// The values of the purpose field in a version 3 handshake.
 const (
 	purposeConnect byte = 1 + iota // the sender wants to send frames
 	purposeAsk                     // the sender only wants the receiver's identity
@@ -52,7 +52,7 @@ const (
 )
 
 // Standing is the node identity that two peers exchange when they connect. The engine interprets it (see
-// engine/internal/identity); this package uses only Life.
+// engine/internal/identity). This package uses only the run ID, which is the Life field.
 type Standing struct {
 	Founding  uint64 // the cluster UUID, or 0 if it is not known yet
 	Directory uint64 // random ID chosen when the data directory was created
@@ -61,20 +61,23 @@ type Standing struct {
 	Flags     Flags
 }
 
-// Flags describe the state of the node that sends a Standing. Judges, Forgotten and Older appear only in answers.
+// Flags describe the state of a node in the identity handshake. The flags Judges, Forgotten and Older are set only by
+// the answering node, and give its verdict on the node that connected.
 type Flags uint32
 
 const (
 	Empty   Flags = 1 << iota // the node has neither voted nor learned a value
 	Suspect                   // the node may have lost votes, and does not vote until it has recovered
 	Joining                   // the node is not an initial member of the cluster
-	// every member is known to have the cluster UUID, so a node without it is not a member
+	// Closed means that every member is known to have stored the cluster UUID, so a node without the UUID is not a
+	// member.
 	Closed
-	// the node is Empty, it knows that other nodes have data, and none of those remembers it with another directory
+	// Witness means that the node has no data (see Empty) but knows that other nodes do, and that none of those nodes
+	// has seen it with a different data directory.
 	Witness
-	Judges       // the answering node has compared the asker's identity with its records
-	Forgotten    // the asker has taken part before, with another data directory
-	Older        // the asker has been started more often than its data directory records
+	Judges       // the answering node has compared the connecting node's identity with its records
+	Forgotten    // the connecting node was seen before with a different data directory
+	Older        // the connecting node's data directory is an outdated copy: its start count is too low
 	ReadReplicas // the node's build supports configurations with read replicas
 )
 

@@ -33,8 +33,8 @@ type link struct {
 	stop context.CancelFunc
 	kick chan struct{} // signals that the peer has connected to us, so a redial should not wait
 
-	// The next six fields are used only by fastrpc's worker goroutine (see slot.dial).
-	via     *route        // the route to which the other five fields apply
+	// The next six fields hold the retry state. Only fastrpc's worker goroutine uses them (see slot.dial).
+	via     *route        // the addresses being dialed; the retry state is reset when they change
 	pause   time.Duration // backoff before the next attempt; 0 after a stable connection
 	since   int64         // when the last connection came up; reset to 0 by a failed attempt
 	warned  bool          // the peer has been logged as unreachable
@@ -114,8 +114,8 @@ func (l *link) dropQueued(frames []*wire.Buffer, d Drop) {
 	l.t.count.drop(d, len(frames))
 }
 
-// wake ends the worker's backoff early. It is called when the peer connects to this node, which shows that the peer is
-// up.
+// wake makes the link redial without waiting for its backoff to end. It is called when the peer connects to this node,
+// which shows that the peer is up.
 func (l *link) wake() {
 	select {
 	case l.kick <- struct{}{}:
@@ -123,8 +123,8 @@ func (l *link) wake() {
 	}
 }
 
-// write is called when fastrpc processes the link's token (see slot). It writes the remainder of a direct write, if
-// any, and then all queued frames as one message:
+// write runs on fastrpc's writer goroutine after a call to slot.arm. It first writes any bytes left over from a partial
+// write by Send. It then writes all queued frames as one message:
 //
 //	request id u32 = 0 (written by fastrpc) | count u32 | count frames
 //
@@ -201,8 +201,8 @@ func (l *link) connect() *peerOut {
 		if l.route.Load() != r {
 			continue
 		}
-		// Check this on every attempt, not only the first. A killed process may lose its connections before its
-		// listening port, so the first attempt can be reset instead of refused.
+		// Check for a refused connection on every attempt, not only the first. A killed process may lose its
+		// connections before its listening port, so the first attempt can be reset instead of refused.
 		if l.wasUp && errors.Is(err, syscall.ECONNREFUSED) && l.t.c.PeerGone != nil {
 			l.wasUp = false
 			l.t.c.PeerGone(l.to)
@@ -230,8 +230,8 @@ func (l *link) connect() *peerOut {
 }
 
 // backoff sleeps for a random time between l.pause/2 and l.pause, so that peers do not retry in lockstep. A call to
-// wake normally ends the sleep. It is ignored if the last connection was short-lived, because two nodes that keep
-// closing each other's connections would otherwise wake each other forever.
+// l.wake ends the sleep early, unless the last connection was short-lived. Without that exception, two nodes that keep
+// closing each other's connections would redial in a tight loop.
 func (l *link) backoff() {
 	kick := l.kick
 	if l.since != 0 {
@@ -244,11 +244,12 @@ func (l *link) backoff() {
 	case <-timer.C:
 	case <-kick:
 		l.pause = 0
-	case <-l.via.ctx.Done(): // the link was rerouted or closed
+	case <-l.via.ctx.Done(): // the peer's addresses changed, or the link was closed
 	}
 }
 
-// up makes c the link's connection. It closes c and returns false if the link was closed or rerouted during the dial.
+// up makes c the link's connection. If the link was closed or the peer's addresses changed during the dial, it closes c
+// instead and returns false.
 func (l *link) up(c *peerOut) bool {
 	l.slot.mu.Lock()
 	open := l.slot.link == l && l.via == l.route.Load()
@@ -275,7 +276,7 @@ func (l *link) up(c *peerOut) bool {
 	return true
 }
 
-// close shuts the link down, releases its queued frames and returns its slot for reuse.
+// close shuts the link down, releases its queued frames, and frees its fastrpc client for reuse by another link.
 func (l *link) close() {
 	l.state.Store(linkClosed)
 	l.stop()
@@ -290,19 +291,19 @@ func (l *link) close() {
 	putSlot(l.slot)
 }
 
-// peerOut is the net.Conn that fastrpc's client uses for a connection to a peer. Our handshake includes fastrpc's, and
-// is complete before fastrpc gets the connection. When fastrpc then runs its handshake, peerOut discards what fastrpc
-// writes and replays the peer's saved answer.
+// peerOut is the net.Conn that fastrpc's client uses for a connection to a peer. This package performs fastrpc's
+// handshake itself, before fastrpc gets the connection. When fastrpc then tries to run the handshake, peerOut discards
+// what fastrpc writes and replays the peer's saved answer.
 //
-// peerOut ignores fastrpc's deadlines and sets its own. fastrpc's have a resolution of one second, and an error in
-// setting one would make fastrpc sleep for 1 s.
+// peerOut ignores fastrpc's deadlines and sets its own. fastrpc's deadlines have a resolution of one second, and an
+// error in setting one would make fastrpc sleep for 1 s.
 type peerOut struct {
 	link *link
 	addr string // the route's address, before name resolution
 	raw  net.Conn
 	out  output
 	head [4]byte        // buffer for a message's frame count
-	tail []*wire.Buffer // frames that the next Write sends along, without copying
+	tail []*wire.Buffer // frames that the next Write appends to its data, without copying
 
 	answer  [handshakeSize]byte // the peer's fastrpc handshake
 	toRead  int                 // bytes of c.answer that fastrpc has not read yet

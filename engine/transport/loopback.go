@@ -16,7 +16,7 @@ type Loopback struct {
 
 	mu      sync.RWMutex
 	nodes   map[wire.NodeID]*loopNode
-	starts  map[wire.NodeID]uint64 // calls to Node per ID; seeds the faults, so they differ after a restart
+	starts  map[wire.NodeID]uint64 // starts per node; part of the random seed, so faults differ after a restart
 	rules   map[linkKey]linkRule
 	general linkRule // applies to links that have no entry in rules
 	filter  func(from, to wire.NodeID, f *wire.Buffer) bool
@@ -107,7 +107,7 @@ func (n *loopNode) link(to wire.NodeID) *loopLink {
 	if l != nil || closed || to == n.id {
 		return l
 	}
-	n.net.mu.RLock() // held until the link is registered, so that it misses no rule change
+	n.net.mu.RLock() // held until the link is registered, so that no change of faults can miss it
 	defer n.net.mu.RUnlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()

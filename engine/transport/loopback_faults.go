@@ -123,7 +123,7 @@ func (l *Loopback) Filter(pass func(from, to wire.NodeID, f *wire.Buffer) bool) 
 	l.change(func() { l.filter = pass })
 }
 
-// change runs fn under the lock, and then updates the rule of every link.
+// change runs fn under the lock, and then applies the resulting fault settings to every link.
 func (l *Loopback) change(fn func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,7 +144,7 @@ type faultDecider struct {
 	rule    linkRule
 	rng     *rand.Rand
 	order   uint64
-	lastDue int64 // due time of the previous in-order frame; later frames are not due earlier
+	lastDue int64 // latest delivery time so far; to keep the order, later frames wait until then
 }
 
 func (d *faultDecider) seed(seed uint64, k linkKey, start uint64) {

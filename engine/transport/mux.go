@@ -14,7 +14,7 @@ import (
 // undecided is an accepted connection that has not yet identified itself as a peer or a client.
 type undecided struct {
 	raw     net.Conn
-	conn    net.Conn       // raw, or the TLS connection on top of it; used only by decide's goroutine
+	conn    net.Conn       // raw, or the TLS connection on top of it; used only by TCP.decide
 	who     certs.Identity // the identity in the certificate; without TLS, the role is Admin
 	since   int64          // accept time on the monotonic clock
 	evicted bool           // guarded by TCP.mu
@@ -135,7 +135,7 @@ func (t *TCP) refuse(u *undecided, err error) {
 	case blame:
 		t.reject(r.reason, addr, err)
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		// a port check, such as a health check, is not worth logging
+		// The other side disconnected without sending anything, as health checks do. That is not worth logging.
 		t.count.reject(RejectSilent)
 	default:
 		t.reject(RejectSilent, addr, err)

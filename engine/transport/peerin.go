@@ -17,9 +17,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// fastrpc's server leaks connections that exceed its Concurrency, so this package must never reach that limit.
-// servedMax limits the connections that fastrpc holds. serverConcurrency is higher, because fastrpc still counts a
-// connection briefly after closing it.
+// fastrpc's server leaks connections beyond its Concurrency setting, so this package must never reach that limit.
+// servedMax is the most connections that this package gives to fastrpc at a time. serverConcurrency, the value of the
+// setting, is higher because fastrpc still counts a connection briefly after closing it.
 const (
 	servedMax         = 2 * wire.NodesMax
 	serverConcurrency = 4 * wire.NodesMax
@@ -130,7 +130,7 @@ func (x *inbound) Init(conn net.Conn, _ fasthttp.Logger) { x.conn = conn.(*peerI
 // ReadRequest implements fastrpc.HandlerCtx. An error ends the connection.
 func (x *inbound) ReadRequest(br *bufio.Reader) error {
 	c := x.conn
-	x.conn = nil // fastrpc pools the context, which must not keep the transport alive
+	x.conn = nil // fastrpc keeps x in a pool, and x must not keep the transport alive
 	c.reading.Lock()
 	defer c.reading.Unlock()
 	if c.ended {

@@ -8,7 +8,8 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// TestPlanted checks that the measurement behind TestLyingLength detects the planted bug that trusts a header's length.
+// TestPlanted checks that TestLyingLength can detect a bug. It enables a deliberate bug that allocates as much memory
+// as a frame's header claims, and expects the measured allocation to exceed the limit.
 func TestPlanted(t *testing.T) {
 	for _, bug := range []plant.Bug{plant.LengthBelieved, plant.None} {
 		t.Run(bug.String(), func(t *testing.T) {

@@ -32,7 +32,7 @@ import (
 type slot struct {
 	client fastrpc.Client
 	done   func(fastrpc.RequestWriter) // s.released, stored because a method value allocates at each use
-	armed  atomic.Bool                 // fastrpc holds the token
+	armed  atomic.Bool                 // the slot is queued in fastrpc, or fastrpc is processing it
 	conn   atomic.Pointer[peerOut]     // the current connection, or nil
 
 	mu       sync.Mutex
@@ -64,7 +64,7 @@ func getSlot() *slot {
 	s.client.Dial = s.dial
 	s.client.WriteBufferSize = writeBuffer
 	s.client.ReadBufferSize = 64    // peers send no responses
-	s.client.MaxPendingRequests = 8 // only the token (see slot) is queued; the rest is slack for requeuing it
+	s.client.MaxPendingRequests = 8 // only one request is ever queued; the rest is a safety margin
 	return s
 }
 
@@ -74,7 +74,7 @@ func putSlot(s *slot) {
 	slots.Unlock()
 }
 
-// attach assigns the slot to l and makes the worker connect.
+// attach assigns the slot to l and makes fastrpc connect to l's peer.
 func (s *slot) attach(l *link) {
 	s.mu.Lock()
 	if s.link != nil {
@@ -86,7 +86,7 @@ func (s *slot) attach(l *link) {
 	s.arm()
 }
 
-// detach removes the slot's link. The worker becomes idle on its own.
+// detach removes the slot's link. fastrpc's worker goroutine then waits until another link is attached.
 func (s *slot) detach() {
 	s.mu.Lock()
 	s.link = nil
@@ -100,7 +100,8 @@ func (s *slot) user() *link {
 	return s.link
 }
 
-// arm enqueues the token with fastrpc, unless it is already armed.
+// arm asks fastrpc to write the link's queued frames, by enqueuing the slot itself as a request. It does nothing if
+// such a request is already pending.
 func (s *slot) arm() {
 	if s.armed.Load() || !s.armed.CompareAndSwap(false, true) {
 		return
@@ -110,8 +111,8 @@ func (s *slot) arm() {
 	}
 }
 
-// released is called by fastrpc when it is done with the token, whatever the outcome. It rearms the token if work
-// remains.
+// released is called by fastrpc when it is done with the request that arm enqueued, whatever the outcome. It enqueues
+// the request again if there is more to write or the link must reconnect.
 func (s *slot) released(fastrpc.RequestWriter) {
 	s.armed.Store(false)
 	l := s.user()
@@ -130,7 +131,7 @@ var errLinkDown = errors.New("transport: the connection is gone")
 func (s *slot) WriteRequest(bw *bufio.Writer) error {
 	c := s.conn.Load()
 	if c == nil {
-		return errLinkDown // the connection has just ended; the error stops its writer
+		return errLinkDown // the connection has just ended; the error stops fastrpc's writer goroutine
 	}
 	return c.link.write(bw, c)
 }

@@ -20,7 +20,7 @@ type socket struct {
 	err         error
 	read, write func(fd uintptr) bool
 
-	oneWay bool // this side sends no data on which ACKs could piggyback
+	oneWay bool // this side only reads, so TCP ACKs cannot piggyback on its data
 	reads  uint
 }
 

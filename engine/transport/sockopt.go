@@ -14,9 +14,9 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interva
 // immediately.
 const peerUserTimeout = 5 * time.Second
 
-// clientUserTimeout returns how long bytes on a client connection may stay unacknowledged, given the write timeout d.
-// The kernel also applies this limit when the receiver stops reading. Our write deadline reports that case with a more
-// precise error, but takes between d and 2d to fire, so the kernel's limit must be longer.
+// clientUserTimeout returns the TCP_USER_TIMEOUT of a client connection, given its write timeout d. The option limits
+// how long sent bytes may stay unacknowledged, and also fires when the receiver stops reading. The write timeout should
+// fire first in that case, because its error is more precise. It can take up to 2d, so the result is longer than that.
 func clientUserTimeout(d time.Duration) time.Duration { return 3 * d }
 
 // tuneSocket sets the socket options of an accepted connection. It ignores errors, which mean that the connection is

@@ -33,10 +33,10 @@ func (r *rejection) Unwrap() error { return r.err }
 // Read ignores it.
 type input struct {
 	raw      net.Conn
-	socket   *socket // fast path for raw, or nil
+	socket   *socket // used instead of raw for small transfers, if not nil
 	timeout  time.Duration
 	deadline int64 // raw's read deadline on the monotonic clock, or 0 if unset
-	strict   bool  // timeouts also apply between frames; set until the first frame arrives
+	strict   bool  // the read deadline applies even while idle; true until a client's first frame
 	inFrame  bool
 }
 
@@ -119,7 +119,8 @@ func (in *input) frame(br *bufio.Reader, limit, step int) (*wire.Buffer, wire.He
 	return f, h, nil
 }
 
-// readFull reads size bytes into a buffer that starts at step bytes and doubles as data arrives.
+// readFull reads size bytes into a new buffer. The last argument limits the buffer's initial size; the buffer then
+// doubles as data arrives.
 func readFull(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 	if plant.Is(plant.LengthBelieved) {
 		step = size
@@ -141,7 +142,8 @@ func readFull(br *bufio.Reader, size, step int) (*wire.Buffer, error) {
 	}
 }
 
-// incomplete wraps an error that occurred in the middle of a frame in a rejection.
+// incomplete wraps an error that occurred in the middle of a frame. The result is a *rejection, which blames the other
+// side.
 func incomplete(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return &rejection{RejectSlow, err}
@@ -165,7 +167,7 @@ func reasonOf(err error) Reject {
 // output is the sending half of a connection. It writes many frames at once, and is used by one goroutine at a time.
 type output struct {
 	raw      net.Conn
-	socket   *socket // fast path for raw, or nil
+	socket   *socket // used instead of raw for small transfers, if not nil
 	timeout  time.Duration
 	deadline int64       // raw's write deadline on the monotonic clock
 	vectors  net.Buffers // the buffers of the current vectored write
@@ -198,7 +200,7 @@ func (o *output) write(head []byte, frames []*wire.Buffer) error {
 	if _, sealed := o.raw.(*tls.Conn); sealed {
 		return o.writePieces()
 	}
-	o.rest = o.vectors // WriteTo consumes the slice
+	o.rest = o.vectors // copy the slice header, because WriteTo modifies it
 	for again := false; ; again = true {
 		if err := o.arm(again); err != nil {
 			return err
@@ -223,7 +225,7 @@ func (o *output) writePieces() error {
 	return nil
 }
 
-// writeFlat writes p, with the same timeout rule as write.
+// writeFlat writes p. It may take any amount of time, but fails if it makes no progress for o.timeout.
 func (o *output) writeFlat(p []byte) error {
 	for again := false; ; again = true {
 		if err := o.arm(again); err != nil {
@@ -262,8 +264,8 @@ const denial = "PAXDENY1"
 // Older builds don't know RejectFiles and RejectPlain. Each of these is therefore sent as a reason that older builds do
 // know, followed by a marker byte that tells newer builds the real reason.
 const (
-	filesDenied = 1 // after RejectTotal, means RejectFiles
-	plainDenied = 1 // after RejectNoServer, means RejectPlain
+	filesDenied = 1 // marker that turns RejectTotal into RejectFiles
+	plainDenied = 1 // marker that turns RejectNoServer into RejectPlain
 )
 
 // denied returns a *DeniedError if p starts with a denial message, and nil otherwise.

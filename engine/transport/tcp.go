@@ -24,7 +24,7 @@ type TCP struct {
 	runID      uint64 // random ID of this process run, sent as Standing.Life
 	count      counters
 	rateLogger rateLogger
-	links      atomic.Pointer[map[wire.NodeID]*link] // one per peer; copy-on-write
+	links      atomic.Pointer[map[wire.NodeID]*link] // one link per peer; the map is copied on every change
 	handler    func(from wire.NodeID, f *wire.Buffer)
 
 	ctx      context.Context // canceled by Close
@@ -151,8 +151,8 @@ func (t *TCP) reach(id wire.NodeID, addrs []string, replace bool) {
 // process so that they can learn of their removal.
 const linksMax = 4 * wire.NodesMax
 
-// Life returns the run ID, which distinguishes this process from all others, including those that use the same data
-// directory. It returns 0 if the identity handshake is disabled.
+// Life returns the run ID, a random number that distinguishes this process from all others, even from those that use
+// the same data directory. It returns 0 if the identity handshake is disabled.
 func (t *TCP) Life() uint64 {
 	if t.c.Standing == nil {
 		return 0

@@ -49,7 +49,7 @@ func (t *TCP) secure(u *undecided) (io.Reader, error) {
 	return conn, nil
 }
 
-// replayed is a connection that replays the first byte, which secure has already read.
+// replayed is a connection whose first byte was already read to detect TLS. Its Read method returns that byte again.
 type replayed struct {
 	net.Conn
 	first io.Reader
@@ -69,8 +69,8 @@ func reasonOfCert(err error) Reject {
 	return RejectIdentity
 }
 
-// authorize checks that the certificate matches the connection's claim. A peer needs the certificate of the node that
-// it claims to be, and a client needs a certificate with a role.
+// authorize checks that the other side's certificate allows what it asks for. A peer needs the certificate of the node
+// that it claims to be, and a client needs a certificate with a role.
 func (u *undecided) authorize(o *opening) error {
 	switch {
 	case u.conn == u.raw: // without TLS there is nothing to check

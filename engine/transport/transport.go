@@ -60,7 +60,7 @@ type Reject uint8
 const (
 	RejectGarbage   Reject = iota // the first bytes are not a valid peer or client preamble
 	RejectSilent                  // the first bytes did not arrive in time
-	RejectEvicted                 // it was the oldest of too many unidentified connections
+	RejectEvicted                 // evicted as the oldest of too many unidentified connections
 	RejectTotal                   // there are too many clients in total
 	RejectAddress                 // there are too many clients from one IP address
 	RejectNoServer                // the node does not serve clients
@@ -77,7 +77,7 @@ const (
 	RejectOverflow                // the other side is not reading
 	RejectAccept                  // accept failed, usually for lack of descriptors or memory
 	RejectFounding                // the peer has a different cluster UUID
-	RejectTwin                    // the peer is not the process that answers at that node's address
+	RejectTwin                    // the peer's address is answered by a different process, or by none
 	RejectForgotten               // the peer may have lost votes without knowing it
 	RejectFiles                   // no file descriptor is available for a client
 	RejectPlain                   // the node requires TLS
@@ -98,7 +98,7 @@ var rejectNames = [rejects]string{
 
 func (r Reject) String() string { return rejectNames[r] }
 
-// hint explains the reason, and its remedy, to the operator of the rejected side.
+// hint returns an explanation and a remedy for the operator whose connection was rejected.
 func (r Reject) hint() string {
 	switch r {
 	case RejectTotal:
@@ -137,7 +137,7 @@ func (r Reject) hint() string {
 // Stats holds a transport's counters. They start at zero when the transport is created.
 type Stats struct {
 	FramesSent     uint64 // frames written to peer connections
-	BytesSent      uint64 // their size, plus 8 bytes of header per batch
+	BytesSent      uint64 // size of those frames, plus 8 bytes of header per batch
 	FramesReceived uint64 // frames from peers that were passed to the handler
 	BytesReceived  uint64
 
