@@ -9,19 +9,17 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Findings is the result of auditing one replica's state against a ledger.
+// Findings is the result of an audit, which compares one replica's state with the Ledger of acknowledged writes.
 //
-// The audit detects three kinds of violation, and each finding is certain:
+// The audit detects three kinds of violation, and reports no false positives:
 //   - Lost: an acknowledged write is missing from the state.
-//   - Duplicated: the state shows more executions than there were writes that could have been executed. The audit is
-//     sure to check this only if Complete is true.
-//   - Wrong: the number of executions is right but they are not the acknowledged writes, or a key's value does not come
-//     from any write that could have been the last.
+//   - Duplicated: more writes were executed than were acknowledged or had an unknown outcome. This check may be skipped
+//     if Complete is false.
+//   - Wrong: the right number of writes was executed but not the right ones, or a key's final value is impossible.
 //
-// The audit has blind spots. If one write to a key is lost and another is duplicated, the count is still right. The
-// key's last value is checked too, so only overwritten writes can hide this way. In a session, two such pairs can
-// cancel out if their sequence numbers have equal sums. A write with an unknown outcome that was executed once is
-// legitimate and is not reported.
+// The audit can miss errors that cancel out. If one write to a key is lost and another is duplicated, the count is
+// still right; this goes unnoticed if both writes were later overwritten. In a session, lost and duplicated commands go
+// unnoticed if their sequence numbers have equal sums.
 //
 // The audit does not check ordering; the history check does that. The separate log audit looks for every acknowledged
 // write at its position in the log, so it also catches writes that were later overwritten.
@@ -36,8 +34,8 @@ type Findings struct {
 	Wrong      uint64 // number of keys or sessions with a wrong state
 	Foreign    uint64 // sessions or keys in the state that this load did not write
 
-	// Complete is false if the audit could not rule out duplicates. That happens when there were too many unknown
-	// outcomes to list, or when the target did not report their sequence numbers.
+	// Complete is false if the audit could not check for duplicated writes. That happens if too many writes had an
+	// unknown outcome for the ledger to list them, or if the target did not report those writes' sequence numbers.
 	Complete bool
 
 	// Details describes the first few findings.
@@ -124,7 +122,8 @@ func (l *Ledger) auditSessions(states iter.Seq2[wire.GroupID, kv.SessionRow]) *F
 	return f
 }
 
-// audit checks one session. complete is true if s.open lists every unknown outcome.
+// audit compares a replica's state for one session, st, with the ledger's entry s. complete is true if s.open lists all
+// of the session's commands with an unknown outcome.
 func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 	if st.Count < s.count {
 		f.Lost += s.count - st.Count

@@ -16,10 +16,10 @@ type commands struct {
 
 	// Writes are numbered separately for each group, so that the writes in a block have consecutive numbers.
 	numbers   []uint64 // the next write's number, indexed by group
-	nullGroup int      // the group that receives Null commands; see rotate
+	nullGroup int      // the group that receives the next commands if the state machine is Null; see rotate
 	readN     uint64   // number of reads generated so far
 
-	// These fields describe the current command. They are valid until the next call to next.
+	// The fields below describe the most recently generated command. The next method overwrites them.
 	bytes []byte // the encoded log command or query
 	key   uint32
 	group int // zero-based group index
@@ -28,7 +28,7 @@ type commands struct {
 	inLog bool  // true for a log command, false for a query
 
 	readsInLog bool
-	held       bool // the current command has not been issued, so next must keep it
+	held       bool // the current command could not be sent yet, so the next method must not replace it
 }
 
 func newCommands(c *Config, client int) commands {
@@ -43,7 +43,7 @@ func newCommands(c *Config, client int) commands {
 	}
 }
 
-// next generates the next command, unless hold was called for the current one.
+// next generates a new command. If the current command could not be sent (see hold), next keeps that one instead.
 func (g *commands) next() {
 	if g.held {
 		g.held = false
@@ -71,21 +71,23 @@ func (g *commands) next() {
 	g.bytes = appendWrite(g.bytes[:0], g.key, g.values, g.stamp)
 }
 
-// number assigns a stamp to the current write. A client uses a different writer number in each group.
+// number gives the current write its unique Stamp. The stamp encodes the client, the group and the write's sequence
+// number in that group.
 func (g *commands) number() {
 	n := &g.numbers[g.group]
 	g.stamp = NewStamp(g.client*len(g.numbers)+g.group, *n)
 	*n++
 }
 
-// rotate moves on to the next group for commands that have no key. It is called after each round of sending.
+// rotate selects the next group, round-robin, for commands that have no key. It is called after each batch of commands
+// is sent.
 func (g *commands) rotate() {
 	if g.nullGroup++; g.nullGroup == len(g.numbers) {
 		g.nullGroup = 0
 	}
 }
 
-// hold makes the next call to next keep the current command. It is used when there was no capacity to send the command.
+// hold marks the current command as unsent, so that g.next offers it again instead of generating a new one.
 func (g *commands) hold() { g.held = true }
 
 // KeySize is the size in bytes of a key.

@@ -34,9 +34,9 @@ type Config struct {
 	// Bursts temporarily multiply the rate of an open loop. They must be in chronological order and must not overlap.
 	Bursts []Burst
 
-	// Patience is how long a due operation in an open loop may wait in the generator to be sent. After that it is
-	// dropped unsent, as a real user would give up, and is counted in Result.Expired. Targets should use the same
-	// timeout for replies. If Patience is zero, operations wait until the drain ends.
+	// Patience is the longest time that an open loop lets an operation wait to be sent. After that, the operation is
+	// dropped and counted in Result.Expired, like a user who gives up. Targets should use the same timeout for replies.
+	// If Patience is zero, operations wait until the end of the run.
 	Patience time.Duration
 
 	// Warmup is how long the load runs before measurement starts. Duration is how long measurement lasts; the default
@@ -71,12 +71,12 @@ type Config struct {
 	Part  Part
 	Begin time.Time
 
-	// Pulse, if set, receives each interval, including warm-up intervals, in a form that can be sent to another
-	// process. It is called from a single goroutine.
+	// Pulse, if set, is called with the statistics of each interval, including warm-up intervals. Unlike Progress, it
+	// gets them in a form that another process can merge (see Gather). It is called from a single goroutine.
 	Pulse func(*Pulse) `json:"-"`
 
-	// Series numbers successive loads that use the same seed on the same cluster, starting at 0. Each one generates
-	// different commands, so a value still identifies the write that produced it, and their ledgers can be merged.
+	// Series distinguishes successive loads that use the same seed on the same cluster. Number them from 0. Each number
+	// gives different commands, so every written value stays unique and the loads' ledgers can be merged.
 	Series int
 
 	// Blocks limits the number of blocks that a client has in flight, and may be at most 128. A closed loop splits
@@ -112,10 +112,12 @@ type Config struct {
 	// load starts or, with Settle, as soon as the time is known.
 	Started func(measuring time.Time) `json:"-"`
 
-	// History, if set, records every submission that may have had an effect. For KV, it also records the arguments and
-	// results of operations on a sample of HistoryKeys keys. The sample consists of the first keys that the clients
-	// pick, so it includes the popular ones; if HistoryKeys is at least Keys, it covers all keys. Times in the history
-	// are relative to the end of the warm-up. The caller must close History after Run returns.
+	// History, if set, records every request that may have had an effect. Its times are relative to the end of the
+	// warm-up. The caller must close History after Run returns.
+	//
+	// For KV, History also records the arguments and results of operations on a sample of the keys. HistoryKeys is the
+	// size of that sample. It consists of the first keys that the clients pick, so it includes the popular ones. If
+	// HistoryKeys is at least Keys, every key is sampled.
 	History     *history.Writer `json:"-"`
 	HistoryKeys int
 
@@ -137,8 +139,8 @@ const (
 	KeysMax = 1 << 24
 
 	inflightMax = 1 << 22
-	// blocksMax is only half of the session window, because the window also holds blocks whose replies the client has
-	// not acknowledged yet.
+	// blocksMax limits the blocks that a client has in flight. It is half the number of blocks that a server remembers
+	// per session, because the server must also remember replies that the client has not acknowledged yet.
 	blocksMax  = wire.SessionBlocksMax / 2
 	queriesMax = 1 << 10
 )
@@ -235,9 +237,9 @@ func (c *Config) blockSize() int {
 	return min((c.Inflight+c.Blocks-1)/c.Blocks, c.BlockCommands)
 }
 
-// minRefill returns how many completed operations a closed-loop client waits for before it sends replacements.
-// Operations that are sent together complete in several parts if they go to several groups, or mix commands and
-// queries. Replacing each part immediately would make the blocks ever smaller, until each held a single command.
+// minRefill returns how many operations must complete before a closed-loop client sends new ones. A batch that is split
+// over several groups, or into commands and queries, completes piece by piece. If each piece were replaced immediately,
+// blocks would keep shrinking until each held a single command.
 func (c *Config) minRefill() int {
 	switch {
 	case c.Groups > 1:

@@ -50,8 +50,8 @@ func (c Conflict) String() string {
 	return strconv.FormatFloat(100*c.Share, 'g', -1, 64) + "%"
 }
 
-// perBlock returns the probability q that a steady client's block gets a rival. For each steady block there are then
-// 1+q blocks in total, of which 2q are paired, so Share = 2q/(1+q).
+// perBlock returns the probability q that a block is accompanied by a conflicting block from the paired client. On
+// average each block then brings the total to 1+q blocks, of which 2q conflict, so Share = 2q/(1+q).
 func (c Conflict) perBlock() float64 { return c.Share / (2 - c.Share) }
 
 // FirstNode returns the zero-based index of the node that client i connects to first, in a cluster of n nodes.
@@ -65,7 +65,8 @@ func (c *Config) FirstNode(i, n int) int {
 	return i % n
 }
 
-// conflictStream is the PCG stream for conflict decisions. It keeps them independent of the choice of keys and values.
+// conflictStream seeds a separate random generator for conflicts, so that enabling them does not change the keys and
+// values.
 const conflictStream = 1 << 50
 
 // pair makes rival the client that submits blocks at the same time as d, to cause conflicts (see Conflict).
@@ -75,8 +76,8 @@ func (d *driver) pair(rival *driver) {
 	rival.isRival, rival.credit = true, 0
 }
 
-// triggerRival randomly decides whether d's rival also submits a block of n operations. It is called after d has
-// submitted such a block.
+// triggerRival is called after d has submitted a block of n operations. It decides at random whether the client paired
+// with d submits a conflicting block of the same size (see Conflict).
 func (d *driver) triggerRival(n int, now int64) {
 	if d.rival != nil && d.rng.Float64() < d.worker.run.config.Conflict.perBlock() {
 		d.rival.credit += n
@@ -108,11 +109,11 @@ func (c *Config) checkConflict() error {
 	return nil
 }
 
-// workerClients returns the indexes of the clients that worker number drives.
+// workerClients returns the indexes of the clients that the worker with the given number drives.
 func (c *Config) workerClients(number, workers, clients int) (mine []int) {
 	step := 1
 	if c.Conflict.On {
-		step = 2 // keep each pair on one goroutine so that its blocks are sent together
+		step = 2 // clients that must conflict come in pairs, and each pair needs to share a worker
 	}
 	for i := number * step; i < clients; i += workers * step {
 		for k := range step {

@@ -33,8 +33,9 @@ func (c *counted) ops() (n int) {
 	return n
 }
 
-// TestConflictShare checks that the requested fraction of operations has a rival, that rivals submit only at the same
-// moment as their steady client and never a larger block, and that the load ends normally.
+// TestConflictShare checks that the requested fraction of operations conflicts. In each pair of clients, the second
+// (the rival) must submit only at the same moment as the first, and never a larger block. The load must also end
+// normally.
 func TestConflictShare(t *testing.T) {
 	testlong.Only(t)
 	for _, share := range []float64{0, 0.02, 0.1, 0.5, 1} {
@@ -83,7 +84,8 @@ func TestConflictShare(t *testing.T) {
 	}
 }
 
-// TestConflictNodes checks that all steady clients use the first node and that rivals never do.
+// TestConflictNodes checks which nodes the clients use when Conflict is on: the first client of each pair uses node 0,
+// and the second uses another node.
 func TestConflictNodes(t *testing.T) {
 	c := Config{Conflict: Conflict{On: true}}
 	for i, want := range []int{0, 1, 0, 2, 0, 1} {

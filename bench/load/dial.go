@@ -44,7 +44,7 @@ func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 	all.Wait()
 	for i, err := range errs {
 		if err != nil {
-			_ = Close(targets) // report the dial error instead
+			_ = Close(targets) // the dial error matters more than a close error
 			return nil, fmt.Errorf("load: client %d of %d: %w", i+1, c.Clients, err)
 		}
 	}

@@ -17,7 +17,7 @@ type driver struct {
 	submissions []*submission // every submission allocated so far
 	free        []*submission // idle submissions for log commands
 	freeQueries []*submission
-	filling     []*lane // the lanes that have a block or query list to send in this round
+	filling     []*lane // the groups that have an unsent block or query list during a call to send
 
 	// Invariant: 0 <= outstanding <= Inflight, 0 <= queries <= queriesMax, and 0 <= blocks <= blockLimit. With APICall,
 	// the limit on blocks is Inflight instead.
@@ -25,16 +25,16 @@ type driver struct {
 	blocks      int // blocks or single commands in flight
 	queries     int
 
-	rival   *driver    // this client's rival (see Conflict), or nil
-	rng     *rand.Rand // decides when the rival submits
-	isRival bool       // this client is another client's rival
-	credit  int        // in a closed loop, the operations ready to be issued
-	left    uint64     // in a closed loop with Config.Ops, the measured operations left to issue
+	rival   *driver    // the client that submits blocks to conflict with this one's (see Conflict), or nil
+	rng     *rand.Rand // decides which blocks get a conflicting block (see Conflict)
+	isRival bool       // this client only submits blocks that conflict with another client's
+	credit  int        // in a closed loop, the number of operations that the client may send now
+	left    uint64     // in a closed loop, how many of the client's share of Config.Ops remain to be sent
 	pause   time.Duration
 	resume  int64 // in a closed loop, the end of the backoff after a failure
 	due     schedule
 	until   int64 // in an open loop, operations due at or after this time are not issued
-	freed   int64 // in an open loop, when the client was last unblocked, or 0 if it never blocked
+	freed   int64 // in an open loop, when a reply last let the client resume sending, or 0 if it never had to wait
 	blocked bool
 	ended   bool // the client has finished issuing operations
 	unsent  uint64
@@ -71,8 +71,8 @@ func newDriver(w *worker, number int, targets []Target) *driver {
 	return d
 }
 
-// issue sends the operations that are ready at time now. It returns when it should be called again, or the constant
-// never if it only needs to be called after a completion.
+// issue sends the operations that are ready at time now. It returns the time at which to call it again. If nothing can
+// be sent until an operation completes, it returns the constant never.
 func (d *driver) issue(now int64) (again int64) {
 	switch {
 	case d.ended:
@@ -112,7 +112,7 @@ func (d *driver) issueClosed(now int64) int64 {
 		}
 		now = r.now()
 	}
-	if d.isRival { // an idle rival gets no completions, so it needs a timer to notice the end
+	if d.isRival { // This client may have nothing in flight, so only a timer can wake it when the load ends.
 		if d.ended = now >= r.stop.Load(); !d.ended {
 			return r.stop.Load()
 		}
@@ -143,7 +143,7 @@ func (d *driver) issueOpen(now int64) int64 {
 		if d.due.at > now {
 			return d.due.at
 		}
-		d.until = stop // if this call is late, it must not issue operations due after the end
+		d.until = stop // even if now is past the stop time, send only operations that were due before it
 		if d.send(min(r.config.Inflight-d.outstanding, r.blockSize), now) == 0 {
 			d.blocked = true
 			return never
@@ -200,15 +200,15 @@ func (d *driver) send(want int, now int64) int {
 	return sent
 }
 
-// fill adds a lane to the list of lanes to send in this round, unless it is already there.
+// fill notes that the given group has operations to send, by adding it to d.filling once.
 func (d *driver) fill(to *lane) {
 	if to.block == nil && to.queries == nil {
 		d.filling = append(d.filling, to)
 	}
 }
 
-// ask adds the current command to its group's query list. If there is no capacity, it holds the command and returns
-// false.
+// ask adds the current command to its group's list of queries. If a limit prevents that, ask keeps the command for a
+// later attempt and returns false.
 func (d *driver) ask(now int64) bool {
 	to := &d.groups[d.cmds.group]
 	if to.reader == nil {
@@ -243,7 +243,7 @@ func (d *driver) askAll(to *lane, now int64) {
 	}
 }
 
-// submit sends a group's block. now is the time at which the round began.
+// submit sends the block that was filled for one group. now is the time at which the client began to fill it.
 func (d *driver) submit(to *lane, now int64) {
 	blk, f := to.block, to.submission
 	to.block, to.submission = nil, nil
@@ -255,7 +255,7 @@ func (d *driver) submit(to *lane, now int64) {
 	}
 }
 
-// clockEvery is the number of single calls that share one clock reading.
+// clockEvery is how many commands sendCalls submits between two readings of the clock.
 const clockEvery = 32
 
 // sendCalls implements send for APICall, which submits one command at a time.
@@ -287,8 +287,8 @@ func (d *driver) sendCalls(want int, now int64) int {
 	return sent
 }
 
-// sendQuery issues the current command as a single query. If there is no capacity, it holds the command and returns
-// false.
+// sendQuery sends the current command as a single query. If too many queries are in flight, it keeps the command for a
+// later attempt and returns false.
 func (d *driver) sendQuery(now int64) bool {
 	if d.queries >= queriesMax {
 		d.cmds.hold()
@@ -305,9 +305,9 @@ func (d *driver) sendQuery(now int64) bool {
 	return true
 }
 
-// getSubmission returns an empty submission from the given free list, or allocates one. Queries have a separate list
-// because they need no keys buffer; with one shared list, log commands would keep getting submissions whose buffer has
-// to grow.
+// getSubmission returns an empty submission from the given free list, or allocates one. Queries and log commands use
+// separate free lists, because only log commands need a keys buffer. With a shared list, that buffer would often have
+// to be allocated again.
 func (d *driver) getSubmission(free *[]*submission) *submission {
 	if n := len(*free); n > 0 {
 		f := (*free)[n-1]
@@ -406,6 +406,6 @@ func (d *driver) backlog(now, stop int64) uint64 {
 	return uint64(d.outstanding) + d.due.pending(now, stop)
 }
 
-// This is a compile-time check that blocksMax fits in a session's window. The window must hold the blocks in flight,
-// plus as many blocks whose replies the client has not acknowledged yet.
+// This is a compile-time check that a server can remember enough blocks per session: up to blocksMax in flight, plus as
+// many whose replies the client has not acknowledged yet.
 const _ = uint(wire.SessionBlocksMax - 2*blocksMax)

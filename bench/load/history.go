@@ -23,7 +23,8 @@ func newHistoryRecorder(r *run) *historyRecorder {
 // sample is a bit set of the keys whose operations are recorded with their arguments and results.
 type sample struct {
 	keys []uint64
-	// some is keys folded into 256 words. It fits in the CPU cache and rules out most keys, even if there are millions.
+	// some is a small filter for the keys bit set: word i of keys is ORed into some[i%256]. It fits in the CPU cache,
+	// so most lookups avoid reading the much larger keys.
 	some [256]uint64
 }
 
@@ -31,16 +32,17 @@ func (s *sample) has(key uint32) bool {
 	return s.some[uint8(key>>6)]>>(key&63)&1 == 1 && s.keys[key>>6]>>(key&63)&1 == 1
 }
 
-// add adds the keys whose bits are set in keys to the given word of the bit set.
+// add adds up to 64 keys to the sample, by ORing the mask keys into the given word of the bit set.
 func (s *sample) add(word int, keys uint64) {
 	s.keys[word] |= keys
 	s.some[uint8(word)] |= keys
 }
 
-// sampleClients is the maximum number of clients whose first keys are used for the sample.
+// sampleClients is the maximum number of clients that newSample simulates to find out which keys will be used first.
 const sampleClients = 16
 
-// newSample builds the sample from the first keys that the first few clients will pick.
+// newSample picks the keys whose operations the history records in full. It takes the keys that the first few clients
+// will use first.
 func newSample(c *Config) *sample {
 	if c.History == nil || c.SM != KV {
 		return nil

@@ -8,9 +8,9 @@ import (
 
 // Limits are the thresholds that Result.Judge applies. A zero field selects its default.
 type Limits struct {
-	// The generator counts as too slow if the p99 of its own lag exceeds both OwnLag (default 1 ms) and the fraction
-	// OwnLagShare (default one third) of the p99 response time. Response times are measured from the due time, so this
-	// lag can only inflate them.
+	// OwnLag and OwnLagShare limit the delay that the generator itself adds to response times (Result.OwnLag). A run is
+	// invalid if the p99 of that delay exceeds both OwnLag and OwnLagShare times the p99 response time. The defaults
+	// are 1 ms and one third.
 	OwnLag      time.Duration
 	OwnLagShare float64
 
@@ -101,7 +101,7 @@ func (r *Result) samples(l Limits) string {
 	return ""
 }
 
-// saturated checks an open loop's backlog.
+// saturated returns a reason to reject the run if an open loop fell too far behind its rate, or "" otherwise.
 func (r *Result) saturated(l Limits) string {
 	c := &r.Config
 	if c.Rate == 0 {
@@ -125,7 +125,7 @@ func (r *Result) saturated(l Limits) string {
 	return ""
 }
 
-// late checks the lag that the generator caused itself.
+// late returns a reason to reject the run if the generator itself delayed operations too much, or "" otherwise.
 func (r *Result) late(l Limits) string {
 	if r.OwnLag.TotalCount() == 0 || r.Response.TotalCount() == 0 {
 		return ""
@@ -164,7 +164,7 @@ func (r *Result) little(l Limits) string {
 		return ""
 	}
 	if r.Config.Conflict.On && through >= asked/2*(1-l.Little) && through < asked {
-		return "" // half of the clients are rivals, which are often idle
+		return "" // with Conflict, half of the clients are often idle by design
 	}
 	if through < asked {
 		return fmt.Sprintf("generator saturated: it should have kept %.0f operations in flight but kept %.0f "+

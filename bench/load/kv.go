@@ -33,10 +33,9 @@ func appendRead(dst []byte, key uint32, inLog bool) []byte {
 	return kv.AppendQueryGet(dst, AppendKey(name[:0], key))
 }
 
-// results scans a submission's results in one pass. It stores the results of the operations on sampled keys in f.ops,
-// and reports whether all of those were present. It also counts as refused every result that a put or get of this load
-// should not produce. If there are no results, as with the null state machine or a target that does not report them,
-// nothing counts as refused.
+// results processes the results in reply r. For operations on keys that the history samples, it stores each result in
+// f.ops; hasResults reports whether all of those were found. refused counts the results with a status other than OK or
+// NotFound. It is 0 if the reply carries no results, as with the null state machine.
 func (f *submission) results(r *Reply) (refused int, hasResults bool) {
 	ops := f.ops
 	switch {
@@ -65,8 +64,9 @@ func (f *submission) results(r *Reply) (refused int, hasResults bool) {
 	}
 }
 
-// answers is the equivalent of results for a list of queries. The history records the list as one call with one slot,
-// so if the answers for sampled keys come from different slots, answers reports them as missing.
+// answers processes the answers to a list of queries, and returns the same values as submission.results. The history
+// can record only one slot for the entire list. So hasResults is false if the sampled keys were read at different
+// slots.
 func (f *submission) answers(from Answers) (refused int, hasResults bool) {
 	ops, hasResults := f.ops, true
 	for at := uint32(0); ; at++ {

@@ -31,10 +31,10 @@ type Ledger struct {
 	sessions map[sessionID]*sessionAccount // used only for Null
 	keys     []keyAccount                  // used only for KV
 	open     map[uint32][]Stamp            // for KV, the writes with an unknown outcome, by key
-	openSum  int                           // total entries in open and in the sessions' open lists
+	openSum  int                           // number of unknown outcomes that the ledger lists, compared with UnknownMax
 	overflow uint64                        // unknown writes beyond UnknownMax, which are not listed
 	base     map[uint32]uint64             // for KV, each key's version before the run
-	faults   []string                      // contract violations by the target
+	faults   []string                      // errors made by the target, such as acknowledging a command twice
 }
 
 // sessionID identifies a session. Session numbers are unique only within a group.
@@ -43,9 +43,9 @@ type sessionID struct {
 	session uint64
 }
 
-// UnknownMax is the maximum number of writes (for KV) or blocks (for Null) with an unknown outcome that a ledger lists.
-// Further ones are only counted, and the audit is marked incomplete. The limit exceeds the Clients x Inflight
-// operations that are typically in flight when a fault occurs.
+// UnknownMax limits how many unknown outcomes a ledger lists individually. Each is a write for KV, or a block for Null.
+// Further ones are only counted, and the audit is then marked incomplete. The limit is well above the number of
+// operations that are typically in flight during a fault.
 const UnknownMax = 1 << 20
 
 // seqRange is a range of consecutive sequence numbers.
@@ -68,14 +68,14 @@ func (r seqRange) sum() uint64 {
 type sessionAccount struct {
 	count uint64 // acknowledged
 	sum   uint64 // sum of the acknowledged sequence numbers, modulo 2^64
-	// acked holds the acknowledged sequence numbers as sorted, disjoint, non-adjacent ranges. There is usually one,
-	// plus a range for any blocks that overtook a retried block.
+	// acked holds the acknowledged sequence numbers as sorted, disjoint, non-adjacent ranges. There is usually just one
+	// range. A gap appears when later blocks are acknowledged while an earlier one is being retried.
 	acked []seqRange
 	open  []seqRange // one range for each block with an unknown outcome
 }
 
-// keyAccount is the ledger's entry for one key. place is the highest (slot, index) of any acknowledged block that wrote
-// the key, and stamp is the last write to the key in that block.
+// keyAccount is the ledger's entry for one key. place and stamp identify the last acknowledged write to the key: place
+// is its block's position in the log, as slot<<16 | index.
 type keyAccount struct {
 	place uint64
 	stamp Stamp
@@ -209,7 +209,7 @@ func (l *Ledger) openKeys(stamp Stamp, keys []uint32) {
 	}
 }
 
-// fault records a contract violation by the target. Only the first few are kept.
+// fault records that the target broke the rules of the Target interface. Only the first few messages are kept.
 func (l *Ledger) fault(format string, args ...any) {
 	if len(l.faults) < findingsMax {
 		l.faults = append(l.faults, fmt.Sprintf(format, args...))

@@ -19,10 +19,11 @@ type Outage struct {
 	LongestGap int64
 	GapAt      int64
 
-	// Recovered is the time from the fault to the start of the first sliding window (see RateWindow) in which
-	// throughput is back to 95% of RateBefore. It is 0 if throughput never dropped. If throughput falls below half of
-	// RateBefore within FallWithin of the fault, only windows after that drop count. A later drop is not attributed to
-	// this fault.
+	// Recovered is how long after the fault the throughput returned to 95% of RateBefore, or 0 if it never dropped.
+	// Throughput is measured over a sliding window of length RateWindow, and Recovered ends where that window starts.
+	//
+	// The drop need not be immediate. If throughput falls below half of RateBefore within FallWithin of the fault,
+	// recovery is looked for only after that point. A later drop is not attributed to this fault.
 	Recovered int64
 
 	// RateBefore is the median throughput of the windows before the fault, in operations per second.
@@ -45,9 +46,9 @@ const (
 	fallenShare    = 0.5
 )
 
-// Outage returns the effect of a fault injected at time at. It looks no further than until, which is typically the next
-// fault, the heal or the end of the run. Both times are in nanoseconds from the start of measurement. The resolution is
-// Width, and rounding can lengthen an outage by up to one Width but never shortens it.
+// Outage returns the effect of a fault that was injected at time at. It ignores everything after until, which is
+// typically the next fault, the repair of this one, or the end of the run. Both times are in nanoseconds from the start
+// of measurement. Rounding to buckets can lengthen an outage by up to t.Width, but never shortens it.
 func (t *Timeline) Outage(at, until int64) Outage {
 	o := Outage{FirstSuccess: Never, Recovered: Never}
 	until = min(until, t.end())
@@ -89,7 +90,7 @@ func (t *Timeline) LongestGap(from, until int64) (length, at int64) {
 // is counted up to that time.
 func (t *Timeline) longestGap(o *Outage, at, until int64) {
 	from, to := t.bucket(at), t.bucket(until)
-	last := from - 1 // will be the last bucket with an acknowledgement before the fault
+	last := from - 1 // search backward for the last bucket with an acknowledgement before the fault
 	for last >= 0 && t.Done[last] == 0 {
 		last--
 	}
@@ -110,8 +111,8 @@ func (t *Timeline) longestGap(o *Outage, at, until int64) {
 	}
 }
 
-// recovered computes o.RateBefore and o.Recovered by sliding a window over the buckets. The baseline comes from up to 5
-// s before the fault. It includes the warm-up only if measurement began less than ten windows before the fault.
+// recovered computes o.RateBefore and o.Recovered by sliding a window over the buckets. RateBefore is based on up to 5
+// seconds before the fault. The warm-up is left out of that period, unless fewer than ten window lengths would remain.
 func (t *Timeline) recovered(o *Outage, at, until int64) {
 	width := max(int(int64(RateWindow)/t.Width), 1)
 	from, to := t.bucket(at), t.bucket(until)

@@ -76,15 +76,15 @@ func (p Packed) unpackInto(h *hdrhistogram.Histogram) error {
 	return nil
 }
 
-// Pulse is one part's report for one interval.
+// Pulse holds one generator process's statistics for one interval, when several processes generate the load.
 type Pulse struct {
 	Interval Interval
 	Backlog  uint64
 	Response Packed
 }
 
-// Share is one part's Result in a form that can be sent to another process. It omits the intervals, which were already
-// sent as Pulses.
+// Share is the Result of one of several generator processes, in a form that can be sent to the process that combines
+// them. It omits the per-interval statistics, which are sent earlier as Pulse values.
 type Share struct {
 	Partial  bool
 	Window   time.Duration
@@ -108,8 +108,8 @@ type Share struct {
 	Cores       int           // number of cores that the process may use
 }
 
-// Share converts a part's result for sending. The arguments are the process's CPU time during the window and the number
-// of cores that it may use.
+// Share converts r to a form that can be sent to another process and combined with other results (see Gather). cpu is
+// the CPU time that this process used during measurement, and cores is the number of cores that it may use.
 func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 	ledger, err := r.Ledger.pack()
 	if err != nil {
@@ -133,14 +133,14 @@ type Generator struct {
 	Ops     uint64
 	CPU     time.Duration // CPU time used during the window
 	Cores   int           // number of cores that the process could use
-	OwnLag  int64         // p99 of the process's own lag, in nanoseconds
+	OwnLag  int64         // p99 of the delay that the process itself added to operations, in nanoseconds
 }
 
-// Gather combines the reports from the parts of a load. It is not safe for concurrent use.
+// Gather combines the reports of several generator processes into one Result. It is not safe for concurrent use.
 type Gather struct {
 	config Config
 	parts  []Part
-	open   []gathered // intervals that some parts have not reported yet, sorted by start
+	open   []gathered // intervals that not every process has reported yet, sorted by start time
 	out    *Result
 
 	stretches stretches
@@ -167,7 +167,7 @@ func NewGather(c Config, parts []Part, started time.Time) *Gather {
 	}
 }
 
-// Pulse adds one part's report for an interval. Each part's reports must arrive in order.
+// Pulse adds one generator process's report for an interval. Each process's reports must arrive in order.
 func (g *Gather) Pulse(p *Pulse) error {
 	i, found := slices.BinarySearchFunc(g.open, p.Interval.Start,
 		func(o gathered, start int64) int { return cmp.Compare(o.interval.Start, start) })
@@ -209,7 +209,7 @@ func (g *Gather) endInterval() {
 
 // End returns the combined result. shares must hold one Share for each part, in the order of the parts.
 func (g *Gather) End(shares []*Share) (*Result, error) {
-	for len(g.open) > 0 { // parts that finished draining early never report the last intervals
+	for len(g.open) > 0 { // a process that finished early never reports the last intervals
 		g.endInterval()
 	}
 	out := g.out

@@ -32,11 +32,11 @@ func put(h *hdrhistogram.Histogram, v int64, n int) bool {
 type recorder struct {
 	run *run
 
-	response *hdrhistogram.Histogram // done - due, for measured operations that were acknowledged
-	service  *hdrhistogram.Histogram // done - sent
-	lag      *hdrhistogram.Histogram // sent - due; open loop only
+	response *hdrhistogram.Histogram // time from due to acknowledged, for operations due within the measurement window
+	service  *hdrhistogram.Histogram // time from sent to acknowledged
+	lag      *hdrhistogram.Histogram // time from due to sent; open loop only
 	read     *hdrhistogram.Histogram // response times of reads; nil until the first read
-	own      *hdrhistogram.Histogram // the generator's own lag (see ownLag); open loop only
+	own      *hdrhistogram.Histogram // the part of lag that the generator caused itself; open loop only
 
 	ops      uint64 // operations acknowledged within the window
 	last     int64  // time of the last acknowledgement
@@ -46,11 +46,11 @@ type recorder struct {
 	refused  uint64 // commands that the state machine rejected
 	errors   map[string]uint64
 
-	// live holds the statistics for the current interval. The goroutine that swaps the pointer out owns them. The
-	// worker borrows them while it records a batch of completions, then puts them back. The control goroutine takes
-	// them permanently and leaves empty ones in their place. The worker never has to wait.
+	// live holds the statistics for the current interval. A goroutine must swap the pointer out before it uses them.
+	// The worker swaps in nil while it records completions, and then restores the pointer. At the end of an interval,
+	// run.interval swaps in empty statistics and keeps the old ones. This way the worker never waits.
 	live atomic.Pointer[intervalStats]
-	held *intervalStats // the statistics that the worker has borrowed, between begin and end
+	held *intervalStats // the value taken from live by the begin method, until the end method puts it back
 
 	outstanding atomic.Int64 // operations in flight
 	backlog     atomic.Int64 // operations that are due but have no outcome yet
@@ -86,7 +86,7 @@ func (r *recorder) end() {
 	r.held = nil
 }
 
-// swap returns the current interval's statistics and replaces them with empty.
+// swap returns the current interval's statistics and installs the given empty ones in their place.
 func (r *recorder) swap(empty *intervalStats) *intervalStats {
 	for {
 		if p := r.live.Load(); p != nil && r.live.CompareAndSwap(p, empty) {
@@ -188,9 +188,10 @@ func (r *recorder) recordReads(f *submission, due int64, n int) {
 	r.keep(r.read, f.done-due, n)
 }
 
-// ownLag records how late the generator itself was in sending a submission's measured operations. The lag is measured
-// from the due time or from freed, the time at which the target unblocked the client, whichever is later. The send time
-// can be earlier than that, because the clock is read once per round; this counts as no lag.
+// ownLag records the delay that the generator itself added to a submission's operations. The delay starts when an
+// operation could first have been sent: at its due time, or at freed if that is later. freed is when a reply last
+// brought the client below its in-flight limit. A slightly stale clock reading can make the delay negative, which
+// counts as zero.
 func (r *recorder) ownLag(f *submission, freed int64) {
 	for _, due := range f.intended[r.firstMeasured(f):] {
 		r.keep(r.own, max(f.sent-max(due, freed), 0), 1)

@@ -245,9 +245,9 @@ func BenchmarkOpenNull(b *testing.B) {
 	benchmark(b, Config{SM: Null, Inflight: 4096, Rate: 1e9})
 }
 
-// TestLateIntervalsCatchUp checks that a late generator skips ahead to the current interval. If it closed overdue
-// warm-up intervals one by one, they would absorb measured operations, and the reported cost per operation would be far
-// too high.
+// TestLateIntervalsCatchUp checks that a generator that is late in closing an interval skips ahead to the current one.
+// Otherwise operations from the measurement window would be counted in overdue warm-up intervals, and the reported cost
+// per operation would be far too high.
 func TestLateIntervalsCatchUp(t *testing.T) {
 	r := &run{config: &Config{Interval: 100}, known: true}
 	r.measureFrom(1050)

@@ -44,15 +44,15 @@ type Result struct {
 	Lag      *hdrhistogram.Histogram
 	Reads    *hdrhistogram.Histogram // response times of reads, which Response also includes
 
-	// OwnLag is the part of Lag that the generator caused itself. It is measured from the due time, or from when the
-	// target last unblocked the client if that was later.
+	// OwnLag is the part of Lag that the generator caused itself. It excludes the time that an operation waited for
+	// replies because its client had reached the in-flight limit.
 	OwnLag *hdrhistogram.Histogram
 
 	OutOfRange uint64 // samples that were clamped to the histogram's range
 	Refused    uint64 // acknowledged commands that the state machine rejected
 
 	Intervals []Interval // covers the measurement window and the drain
-	Stretches []Stretch  // the same period in coarser steps, with full histograms
+	Stretches []Stretch  // the same period as Intervals, in longer steps and with full histograms
 	Timeline  *Timeline
 	Ledger    *Ledger
 

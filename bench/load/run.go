@@ -22,12 +22,12 @@ import (
 type run struct {
 	config *Config
 	base   time.Time
-	// measure is when measurement starts. With Config.Settle, it holds the latest possible start until the throughput
-	// is steady.
+	// measure is the time at which measurement starts. With Config.Settle, it begins as the latest possible start, and
+	// is moved earlier once the throughput is steady.
 	measure atomic.Int64
-	origin  int64 // time zero of the history, which is the initial value of measure
-	// stop is when issuing ends: operations due from then on are not sent. It is never if only Config.Ops limits the
-	// load.
+	origin  int64 // times in Config.History are relative to this time, the initial value of measure
+	// stop is the time at which the load ends: operations due from then on are not sent. It holds the constant never if
+	// the load is limited only by Config.Ops.
 	stop    atomic.Int64
 	open    bool
 	limited bool // Config.Ops is set
@@ -43,14 +43,14 @@ type run struct {
 	ledgerMu sync.Mutex
 	ledger   *Ledger
 
-	giveUp    atomic.Bool   // set when the drain has timed out
+	giveUp    atomic.Bool   // set when the wait for operations in flight (Config.Drain) has timed out
 	aborted   chan struct{} // closed to make the workers return immediately
 	abortOnce sync.Once     // closes aborted
 	over      chan struct{} // closed when all workers have returned
 
-	// The remaining fields belong to the goroutine that runs control.
+	// The remaining fields are used only by the goroutine that called Run.
 	partial     bool
-	known       bool // measure has its final value
+	known       bool // whether the start time of measurement is final
 	settling    settling
 	complete    bool // the load ended because it reached Config.Ops
 	spare       *intervalStats
@@ -121,9 +121,9 @@ func newRun(c *Config, targets []Target) *run {
 	return r
 }
 
-// measureFrom sets the time at which measurement starts. It is called once before the workers start, and at most once
-// more. The second call comes well before at, so no worker has yet issued or recorded an operation that is due after
-// that time.
+// measureFrom sets the time at which measurement starts. It is called before the workers start, and again if the
+// warm-up ends early. The second call is safe because the new time is still well in the future, so no worker has
+// reached it.
 func (r *run) measureFrom(at int64) {
 	r.measure.Store(at)
 	r.stop.Store(never)
@@ -189,7 +189,7 @@ func (r *run) control(ctx context.Context) {
 		r.stop.Store(min(r.stop.Load(), r.now())) // operations due after the abort must not count as unsent
 		r.abortOnce.Do(func() { close(r.aborted) })
 	}
-	deadline := int64(never) // first for the drain, then for closing the targets
+	deadline := int64(never) // when to stop waiting for operations in flight, and later for the targets to close
 	for {
 		now, stop := r.now(), r.stop.Load()
 		if deadline == never && (now >= stop || r.allIssued()) {
@@ -228,7 +228,7 @@ func (r *run) control(ctx context.Context) {
 			end()
 		}
 		for _, w := range r.workers {
-			w.inbox.poke() // make the worker check stop and giveUp, and publish its backlog
+			w.inbox.poke() // wake the worker so that it notices the end of the load and updates its backlog
 		}
 	}
 }
@@ -262,11 +262,12 @@ func (r *run) boundary() int64 {
 	return r.begun + width
 }
 
-// lastBoundary returns the end of an interval that should have ended at first but is only being closed at now. A late
-// interval is extended, because it already contains everything that has completed since first. Otherwise a slow machine
-// would fall further and further behind, and would count measured operations as warm-up.
+// lastBoundary returns the time at which to end the current interval. The interval was due to end at first, but the
+// caller may be late: the current time is now. A late interval is extended, because it already contains the operations
+// that completed in the meantime. Otherwise a slow machine would fall ever further behind, and would count measured
+// operations as warm-up.
 //
-// Intervals are not extended when they must be comparable: with several generator processes, and while the warm-up
+// Intervals are not extended when they must have equal lengths: with several generator processes, and while the warm-up
 // waits for a steady throughput.
 func (r *run) lastBoundary(first, now int64) int64 {
 	if !r.known || r.config.Pulse != nil {
@@ -352,5 +353,6 @@ func (r *run) finish() {
 	for r.boundary() <= now {
 		r.interval(r.lastBoundary(r.boundary(), now))
 	}
-	r.interval(max(now, r.begun+1)) // this may hold completions even if no time has passed
+	// close the last interval even if no time has passed, because it may hold completions
+	r.interval(max(now, r.begun+1))
 }

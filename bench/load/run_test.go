@@ -506,8 +506,8 @@ func TestIntervalsClosedLate(t *testing.T) {
 			t.Fatalf("an interval begins at %v, the last one ended at %v", time.Duration(i.Start), time.Duration(next))
 		}
 		next += i.Length
-		// The tolerance is one interval's worth of operations, because an interval is closed less than one interval
-		// late.
+		// Allow an error of 100 operations, which is one interval's worth. An interval can be closed up to that much
+		// after its recorded end.
 		if want := float64(i.Length) / 1e6; math.Abs(float64(i.Ops)-want) > 100 {
 			t.Errorf("%d operations in %v from %v on, of 1000 a second", i.Ops, time.Duration(i.Length),
 				time.Duration(i.Start))

@@ -16,12 +16,12 @@ type schedule struct {
 	gap     float64 // mean nanoseconds between this client's operations
 	offset  float64 // for Uniform, the due time of the client's first operation
 	i       uint64  // for Uniform, the index of the next operation
-	t       float64 // for Poisson, the next due time on the paced clock, unrounded
+	t       float64 // for Poisson, the next due time, before rounding and before adjusting for bursts
 	rng     *rand.PCG
 
 	bursts  []segment
-	measure int64  // the start of measurement; operations due from then on decrement left
-	left    uint64 // if limited, the measured operations remaining, including the next one
+	measure int64  // start of measurement; only operations due from then on count toward Config.Ops
+	left    uint64 // if Config.Ops is set, how many more measured operations this client must send
 	limited bool
 }
 
@@ -106,10 +106,9 @@ func (s *schedule) skip(stop, measure int64) (all, measured uint64) {
 	return all, measured
 }
 
-// segment is a burst, expressed in both real time and paced time. The paced clock is a virtual clock on which
-// operations always arrive at the base rate; during a burst with factor k it runs k times as fast as real time. Arrival
-// times are generated on the paced clock and then converted to real time, so a Poisson load stays a Poisson process at
-// the higher rate.
+// segment describes one burst on two clocks: real time and "paced" time. In paced time, operations always arrive at the
+// base rate. During a burst with factor k, paced time runs k times as fast as real time. Arrival times are generated in
+// paced time and then converted, so Poisson arrivals remain Poisson during a burst.
 type segment struct {
 	real, paced float64 // the start of the burst on each clock
 	length      float64 // in real time
@@ -127,7 +126,7 @@ func segments(c *Config) []segment {
 	return out
 }
 
-// real converts paced time t to real time.
+// real converts t from paced time, in which the rate is constant, to real time, in which bursts change the rate.
 func (s *schedule) real(t float64) float64 {
 	ahead := 0.0
 	for _, b := range s.bursts {
@@ -142,7 +141,7 @@ func (s *schedule) real(t float64) float64 {
 	return t - ahead
 }
 
-// paced converts real time at to paced time.
+// paced is the inverse of the real method. It converts a real time to paced time, in which the rate is constant.
 func (s *schedule) paced(at float64) float64 {
 	ahead := 0.0
 	for _, b := range s.bursts {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// The throughput is steady when its means over the last two periods of settleTime differ by at most the fraction
-// settleShare. Comparing single intervals would not work, because batches and garbage collections keep them noisy even
-// in a steady state.
+// The throughput counts as steady if the last two periods of length settleTime have nearly the same mean throughput.
+// settleShare is the largest allowed relative difference. Single intervals would be too noisy to compare, because of
+// batching and garbage collection.
 const (
 	settleTime  = time.Second
 	settleShare = 0.05

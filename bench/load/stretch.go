@@ -2,8 +2,8 @@ package load
 
 import "github.com/HdrHistogram/hdrhistogram-go"
 
-// Stretch holds the full response time histogram of the operations that were acknowledged during several consecutive
-// intervals. A run's stretches are contiguous, and together they hold every acknowledgement in Result.Intervals.
+// Stretch holds a response time histogram for several consecutive intervals of a run. A run's stretches have no gaps
+// between them, and together they cover the same operations as Result.Intervals.
 type Stretch struct {
 	Start    int64 // nanoseconds from the start of measurement
 	Length   int64 // in nanoseconds

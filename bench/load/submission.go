@@ -13,14 +13,15 @@ type submission struct {
 	driver *driver
 
 	// The worker sets these fields before it calls the target.
-	group    wire.GroupID
-	query    bool
-	count    int          // number of operations
-	reads    int          // how many of the operations are reads
-	stamp    Stamp        // the first write's stamp; the other writes follow consecutively
-	keys     []uint32     // for KV, the keys of the writes, in order
-	ops      []history.Op // the operations on sampled keys, in order; Complete fills in their results
-	round    int64        // in a closed loop, when the round began, shortly before sent
+	group wire.GroupID
+	query bool
+	count int          // number of operations
+	reads int          // how many of the operations are reads
+	stamp Stamp        // the first write's stamp; the other writes follow consecutively
+	keys  []uint32     // for KV, the keys of the writes, in order
+	ops   []history.Op // the operations that the history records in full, in order; Complete fills in their results
+	// when the client began to build the submission; a closed loop uses it to tell warm-up from measurement
+	round    int64
 	sent     int64
 	intended []int64 // in an open loop, the due time of each operation, in ascending order
 
@@ -28,7 +29,7 @@ type submission struct {
 	done       int64
 	outcome    Outcome
 	err        error
-	place      uint64 // slot<<16 | index of the block in its batch
+	place      uint64 // the block's position in the log: slot<<16 | index within the slot's batch
 	session    uint64
 	first      uint64
 	refused    int  // commands that the state machine rejected
@@ -43,7 +44,7 @@ type submission struct {
 const (
 	idle       uint32 = iota
 	inFlight          // passed to the target
-	completing        // Complete was called; it is in the inbox or about to be
+	completing        // Complete was called, and the submission is in the worker's inbox or about to be
 	abandoned         // the run ended first, so a late outcome is ignored
 )
 

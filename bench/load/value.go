@@ -17,7 +17,8 @@ const (
 	stampNumberMax = 1<<stampBits - 1
 )
 
-// Each load in a series (see Config.Series) has its own range of 2^24 write numbers per client.
+// Successive loads on one cluster (see Config.Series) must not reuse write numbers, so each load gets its own range of
+// 2^seriesBits numbers.
 const (
 	seriesBits = 24
 	seriesMax  = 1 << (stampBits - seriesBits)
@@ -85,7 +86,7 @@ func (v *Values) Append(dst []byte, s Stamp) []byte {
 	return dst
 }
 
-// appendBody appends the size bytes that follow the stamp and the check.
+// appendBody appends the rest of a value after its 16-byte header: size bytes of pseudo-random data and filler.
 func (v *Values) appendBody(dst []byte, state uint64, size int) []byte {
 	random := size
 	if v.Ratio > 0 && v.Ratio < 1 {

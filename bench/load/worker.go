@@ -18,8 +18,8 @@ type worker struct {
 	gaveUp      bool
 }
 
-// quantum is the minimum time between alarm wake-ups. At high rates it delays operations by up to this much, which is
-// recorded as lag. A shorter quantum would take too much CPU time from the servers.
+// quantum is the minimum time between two timer wake-ups of a worker. At high rates it delays operations by up to this
+// much, which shows in Result.Lag. Waking more often would take too much CPU time from servers on the same machine.
 const quantum = 50 * time.Microsecond
 
 func newWorker(r *run, number, workers int, targets []Target) *worker {
@@ -141,14 +141,14 @@ func (w *worker) abandon() {
 				w.rec.unknown += w.rec.measured(f)
 				w.historyRecorder.abandoned(f, w.run.now())
 				if !f.query {
-					// The keys are known, but the sequence numbers are not, because the target reports them only on
-					// completion.
+					// Record the writes as unknown, with their keys but no sequence numbers. The target reports those
+					// only when a submission completes.
 					lost := submission{outcome: Unknown, count: f.count, reads: f.reads, stamp: f.stamp, keys: f.keys,
 						group: f.group}
 					w.run.ledger.record(&lost)
 				}
 			}
-			for f.state.Load() == completing { // Complete is about to add it to the inbox
+			for f.state.Load() == completing { // Complete is running and will add f to the inbox
 				w.collect()
 			}
 		}

@@ -13,8 +13,8 @@ func (w *world) auxiliary(id wire.NodeID) bool { return slices.Contains(w.k.Auxi
 
 func (p *proc) auxiliary() bool { return p.w.auxiliary(p.id) }
 
-// checkForgotten is called when an auxiliary node discards its votes up to slot s. It checks that every main node that
-// has not lost data holds the chosen values of those slots durably (S6).
+// checkForgotten is called when an auxiliary node discards its votes up to slot s. It checks that the chosen values of
+// those slots are durable on every main (non-auxiliary) node, except nodes that have lost data (S6).
 func (o *oracle) checkForgotten(by wire.NodeID, s wire.Slot) {
 	if s > o.prefix {
 		o.w.fail("S6", by, s, "votes up to slot %d are forgotten, but the chosen prefix is %d; slot %d: %s", s,
@@ -34,8 +34,8 @@ func (o *oracle) checkForgotten(by wire.NodeID, s wire.Slot) {
 	}
 }
 
-// keptElsewhere returns the highest slot for which p may send Accepted without having the vote in its log. Such slots
-// are chosen and are stored in p's snapshot or, if p is auxiliary, on the main nodes.
+// keptElsewhere returns the highest slot whose vote node p no longer has to keep in its log. Slots up to that one are
+// already chosen. They are stored in p's snapshot or, if p is an auxiliary node, on the main nodes.
 func (o *oracle) keptElsewhere(p *proc, k *durable) wire.Slot {
 	if p.auxiliary() && p.d != nil {
 		return max(k.trim, p.reps[o.g-1].d.Status().Trimmed)
@@ -67,9 +67,8 @@ func (w *world) checkStateless(r *replica) {
 	})
 }
 
-// mainLost reports whether a main node is permanently down. From then on, the auxiliaries cannot discard their votes.
-// If an auxiliary then loses its votes, it may be unable to recover them, because the remaining main nodes may have
-// replaced those slots with a snapshot.
+// mainLost reports whether a main (non-auxiliary) node is permanently down. In that case an auxiliary node that loses
+// its votes may never recover them, because the remaining main nodes may have replaced those slots with a snapshot.
 func (w *world) mainLost() bool {
 	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost && !p.auxiliary() })
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Batch describes a run of many schedules with consecutive seeds.
+// Batch describes a series of simulation runs, called schedules, with consecutive seeds.
 type Batch struct {
 	First   uint64 // first seed
 	Seeds   uint64 // number of schedules
 	Nodes   int    // see Options
 	Beyond  bool   // see Options
 	Workers int    // number of schedules to run in parallel; the default is 1
-	// Again is the interval, in schedules, between determinism checks (S16). A checked schedule runs twice and must
-	// produce the same trace both times. The default is 100.
+	// Again sets how often determinism (S16) is checked: one schedule in every Again is run twice, and must produce the
+	// same trace both times. The default is 100.
 	Again uint64
 	Most  int // number of violations after which to stop; the default is 1
 	Stop  <-chan struct{}
@@ -38,8 +38,8 @@ type Summary struct {
 	Counts    Counts
 	Violation *Violation   // the violation with the lowest seed
 	Found     []*Violation // all violations, sorted by seed
-	// Missing lists the Vital counters that stayed zero for VitalSpan consecutive schedules, or for the entire batch if
-	// it was shorter.
+	// Missing names the required events (see Vital) that did not occur in VitalSpan consecutive schedules. If the batch
+	// was shorter than that, it names the events that never occurred.
 	Missing []string
 	Next    uint64 // every seed below Next has been run
 
@@ -47,7 +47,7 @@ type Summary struct {
 	Since   time.Duration // how long that schedule has been running
 }
 
-// VitalSpan is the number of consecutive schedules within which every Vital counter must be nonzero.
+// VitalSpan is the number of consecutive schedules in which each event listed in Vital must occur at least once.
 const VitalSpan = 10_000
 
 // Rate returns the number of schedules per second of wall-clock time.
@@ -58,16 +58,17 @@ type batchRun struct {
 	b     Batch
 	begin time.Time
 
-	mu       sync.Mutex
-	s        Summary
-	span     Counts // counts since the last multiple of VitalSpan schedules
-	next     uint64
-	playing  map[uint64]time.Time // start time of each running schedule, by seed
-	panicked []uint64             // seeds of the schedules in which a duplicate process panicked
+	mu      sync.Mutex
+	s       Summary
+	span    Counts // counts since the last multiple of VitalSpan schedules
+	next    uint64
+	playing map[uint64]time.Time // start time of each running schedule, by seed
+	// seeds of the schedules in which a process running on a copied node directory panicked
+	panicked []uint64
 }
 
-// Run runs the schedules and returns a summary. It stops early if it finds b.Most violations, if a Vital counter stays
-// zero, or if b.Stop is closed.
+// Run runs the schedules and returns a summary. It stops early if it finds b.Most violations, if an event listed in
+// Vital stops occurring, or if b.Stop is closed.
 func (b Batch) Run() *Summary {
 	b.Again, b.Every = cmp.Or(b.Again, 100), cmp.Or(b.Every, 5*time.Second)
 	r := &batchRun{b: b, begin: time.Now(), next: b.First, span: Counts{}, playing: map[uint64]time.Time{}}
@@ -92,8 +93,8 @@ func (b Batch) Run() *Summary {
 	s.Elapsed, s.Next = time.Since(r.begin), r.next
 	left := wire.Outstanding() - held
 	for _, seed := range r.panicked {
-		// A process that panics leaks the buffers that it holds. Rerun those schedules to measure the leak, and
-		// subtract it.
+		// A simulated process that panics leaks its buffers, which is not a bug. Rerun the schedule to count those
+		// buffers, and subtract them from the total.
 		was := wire.Outstanding()
 		b.play(seed)
 		left -= wire.Outstanding() - was
@@ -177,8 +178,8 @@ func (r *batchRun) reportProgress(over <-chan struct{}) {
 	}
 }
 
-// missing returns the Vital counters that are zero in c. It returns nil for clusters of one or two nodes, which cannot
-// tolerate a failure and so never produce some of the events.
+// missing returns the required events (see Vital) whose count in c is zero. It returns nil for clusters of one or two
+// nodes, because some of the events occur only in a cluster that can tolerate a failure.
 func (b *Batch) missing(c Counts) (names []string) {
 	if b.Nodes == 1 || b.Nodes == 2 {
 		return nil

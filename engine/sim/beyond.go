@@ -23,7 +23,7 @@ import (
 // disaster is a kind of data loss that the cluster cannot survive.
 type disaster struct {
 	name string
-	all  bool // if true, hit all nodes; otherwise, enough to leave no intact quorum
+	all  bool // whether all nodes are damaged, rather than just enough to leave no intact quorum
 	do   func(w *world, hit []*proc)
 }
 
@@ -133,7 +133,7 @@ func (w *world) exchange(hit []*proc) {
 		logs[i] = map[string][]byte{}
 		for _, name := range w.list(p, p.disk.walDir()) {
 			content, err := vfs.ReadFile(p.disk.mem, filepath.Join(p.disk.walDir(), name))
-			if err == nil { // A spare or set-aside file may be unreadable; the node does not need it.
+			if err == nil { // Skip unreadable files; the node does not need them.
 				logs[i][name] = content
 			}
 		}
@@ -146,8 +146,8 @@ func (w *world) exchange(hit []*proc) {
 	}
 }
 
-// beyond runs the last phase of a schedule with Options.Beyond. It injects a disaster and checks that the cluster
-// halts.
+// beyond runs the last phase of a schedule when Options.Beyond is set. It destroys more data than the cluster can
+// recover, and checks that the cluster stops choosing values.
 func (w *world) beyond() {
 	w.stabilize()
 	kind := disasters[w.rng.IntN(len(disasters))]
@@ -174,7 +174,7 @@ func (w *world) beyond() {
 	// Wait until in-flight messages have arrived and any leader without a quorum has resigned.
 	w.runUntil(max(w.net.last, w.now+int64(2*time.Second+3*w.timeout())), nil)
 	if w.healthy() >= w.majority() {
-		w.counts["beyond: survived"]++ // enough nodes did not need the damaged data
+		w.counts["beyond: survived"]++ // a majority can still vote despite the damage
 		return
 	}
 	before := w.prefixes()
@@ -189,7 +189,7 @@ func (w *world) beyond() {
 	}
 }
 
-// prefixes returns the total length of all groups' chosen prefixes.
+// prefixes returns the number of slots that have been chosen without a gap, summed over all groups.
 func (w *world) prefixes() (n wire.Slot) {
 	for _, o := range w.oracles {
 		n += o.prefix
@@ -259,9 +259,9 @@ func (w *world) checkLossReported(p *proc) {
 	}
 }
 
-// refusedBeyond checks the error with which a node refused to start after a disaster. Half of the time, the simulated
-// operator then restarts the node with Rejoin. The node must still not vote, because no intact majority is left to
-// recover from.
+// refusedBeyond checks the error of a node that refused to start after the cluster lost more data than it can recover.
+// Half of the time, it then arranges for the node to restart with the Rejoin option. The node must still not vote,
+// because there is no intact majority to recover from.
 func (p *proc) refusedBeyond(err error) {
 	if p.d == nil && !isRefusal(err) {
 		p.w.fail("S15", p.id, 0, "failed to start with an unexpected type of error: %v", err)

@@ -42,17 +42,17 @@ type operation struct {
 	session wire.SessionID
 	first   wire.Seq
 	count   int
-	number  int // index among the client's blocks
+	number  int // for a block, how many blocks the client started before it
 	block   []byte
 	keys    []string // keys to read; several keys are sent as one request
 	mode    wire.QueryMode
 	after   wire.Slot   // highest slot that any client had seen when the operation was first sent
-	epoch   wire.Ballot // highest epoch that any client had seen at that time
+	epoch   wire.Ballot // highest epoch (leader ballot) that any client had seen when the operation was first sent
 	since   int64
 	attempt int
 	done    bool
 	gone    bool       // whether the operation's session was evicted
-	copies  int        // number of times a node received this request, minus definite rejections
+	copies  int        // number of deliveries of this request to a node that did not end in a definite rejection
 	reply   wire.Reply // the first reply, with its own copy of the results
 }
 
@@ -127,8 +127,8 @@ func (c *client) read() {
 
 func (c *client) key() string { return fmt.Sprintf("key-%d", c.w.rng.IntN(c.w.k.Keys)) }
 
-// write sends a block of one to three commands. The block also acknowledges the replies to all sequence numbers below
-// the oldest unanswered block.
+// write sends a block of one to three commands. The block's header also tells the cluster which replies the client has
+// received: all those before its oldest unanswered block.
 func (c *client) write() {
 	acked := c.next
 	for _, op := range c.ops {
@@ -177,7 +177,8 @@ func (op *operation) send() {
 	op.attempt++
 	attempt, to := op.attempt, op.c.guess
 	if op.kind == opRead && !w.net.calm && w.chance(2) {
-		to = wire.NodeID(1 + w.rng.IntN(len(w.procs))) // try to reach a deposed leader that still believes it leads
+		// a random node may be a deposed leader that would serve stale data
+		to = wire.NodeID(1 + w.rng.IntN(len(w.procs)))
 	}
 	if w.net.calm || !w.percent(w.k.Drop) {
 		w.net.carry(func() { op.arrive(to) })
@@ -278,9 +279,9 @@ func (o ownRead) CommandDone(r *engine.CommandResult) {
 	o.done.CommandDone(r)
 }
 
-// timeout returns how long this attempt may wait to be proposed, or 0 for no limit. Every third attempt gets a limit so
-// short that some blocks expire and others are proposed just in time. The limit is computed without w.rng, so it does
-// not shift the schedule's other random choices.
+// timeout returns how long a node may queue this attempt before proposing it, or 0 for no limit. Every third attempt
+// gets a very short timeout, so that some blocks expire. The timeout is computed without w.rng, to leave the
+// simulation's random sequence unchanged.
 func (op *operation) timeout() time.Duration {
 	if op.kind != opBlock || (uint64(op.first)+uint64(op.attempt))%3 != 0 {
 		return 0
@@ -288,7 +289,8 @@ func (op *operation) timeout() time.Duration {
 	return 1 + op.c.w.k.Turn*time.Duration((uint64(op.first)*31+uint64(op.attempt)*17)%64)/16
 }
 
-// notDone reports whether status s guarantees that this copy of the block was not executed and never will be.
+// notDone reports whether a reply with status s guarantees that the attempt it answers was not executed and never will
+// be.
 func notDone(s wire.Status) bool {
 	switch s {
 	case wire.StatusNotLeader, wire.StatusBusy, wire.StatusClosed, wire.StatusDiskFull, wire.StatusExpired,
@@ -357,7 +359,8 @@ func (op *operation) replied(by wire.NodeID, r *wire.Reply) {
 	}
 }
 
-// finish completes the operation. From now on, later operations must observe slot s and epoch e.
+// finish marks the operation as complete and records the slot and epoch of its reply. Operations that start later must
+// not see an older slot or epoch.
 func (op *operation) finish(s wire.Slot, e wire.Ballot) {
 	op.done = true
 	op.c.done++

@@ -32,9 +32,9 @@ func TestContendedProposers(t *testing.T) {
 	}
 }
 
-// TestFastRoundsWithFullBuffers checks that fast mode makes progress when acceptors have buffer space for only the next
-// slot, and so reject values for later slots. It catches a livelock in which those slots are filled with no-ops before
-// the values are resent, so that the values move from slot to slot and are never chosen.
+// TestFastRoundsWithFullBuffers checks that Fast Paxos makes progress when acceptors can buffer only the next slot and
+// reject values for later slots. The risk is a livelock: the later slots are filled with no-ops before the rejected
+// values are resent, so the values keep moving to new slots and are never chosen.
 func TestFastRoundsWithFullBuffers(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 4, Knobs: func(k *Knobs) {
@@ -51,9 +51,9 @@ func TestFastRoundsWithFullBuffers(t *testing.T) {
 	}
 }
 
-// TestProposersWithFullBuffers checks that basic mode makes progress when acceptors have buffer space for only the next
-// slot. If other proposers fill that slot with a no-op before its value is resent, the log fills with thousands of
-// no-ops and hardly any values.
+// TestProposersWithFullBuffers checks that basic Paxos makes progress when acceptors can buffer only the next slot and
+// reject values for later slots. The risk is that other proposers fill those slots with no-ops before the rejected
+// values are resent. The log would then hold thousands of no-ops and hardly any values.
 func TestProposersWithFullBuffers(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {
 		r := Run(Options{Seed: seed, Nodes: 5, Knobs: func(k *Knobs) {

@@ -21,8 +21,8 @@ func (n *nemesis) cannotLoseData(p *proc) bool {
 		n.w.relaxed() || n.w.k.Changes
 }
 
-// markDataLoss records that p's disk may have lost acknowledged records. From now on the operator does not accept a
-// torn tail on this node.
+// markDataLoss records that p's disk may have lost acknowledged records. It also clears acceptTorn, because the node
+// must now recover those records from its peers rather than ignore the damaged end of its log.
 func (p *proc) markDataLoss() {
 	p.lossState.lostData, p.lossState.newLoss = true, true
 	p.acceptTorn = false
@@ -86,8 +86,8 @@ func (n *nemesis) damageLiveDisk(p *proc) {
 		runID := p.runID
 		n.w.after(n.w.between(0, 300*time.Millisecond), func() {
 			if p.runID == runID && p.d != nil && !n.w.faultsOver {
-				// The crash is skipped once the fault phase is over, because it could fall between the catch-up check
-				// and the final comparison of the replicas.
+				// Do not crash the node after the fault phase has ended. It could still be down when the final check
+				// compares the replicas.
 				p.crash(n.w.chance(3))
 				p.restartLater()
 			}
@@ -142,8 +142,9 @@ func allZero(p []byte) bool {
 	return true
 }
 
-// tryRejoin simulates the operator's response when a node refuses to start after losing data: it arranges for the node
-// to rejoin, and checks that the directory allows this. It returns false if err has another cause.
+// tryRejoin handles the startup error err as an operator would. If the node refused to start because it lost data,
+// tryRejoin arranges for it to restart with the Rejoin option, and checks that its directory allows that. It returns
+// false if err has another cause.
 func (p *proc) tryRejoin(err error) bool {
 	if !p.hasDamage() || !isRefusal(err) {
 		return false

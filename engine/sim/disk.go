@@ -26,20 +26,20 @@ type disk struct {
 
 	root, wal, snap string // directory paths
 
-	armed      int  // number of the file operation at which the process crashes, or 0 for no crash
+	armed      int  // the process crashes at its nth file operation, or never if this is 0
 	failSyncs  int  // number of upcoming log syncs that fail
 	fullFor    int  // number of upcoming log writes and preallocations that fail with ENOSPC or EDQUOT
 	filesFor   int  // number of upcoming opens, of log or snapshot files, that fail with EMFILE
 	interrupts int  // number of upcoming preallocations that fail with EINTR
 	failSnaps  int  // number of upcoming snapshot writes and syncs that fail; the node survives these
 	injected   bool // a fatal error was injected into the current process
-	held       bool // a transient error was injected, which can fail a start but not a running process
+	held       bool // a transient error was injected; it may make startup fail, but a running node must survive it
 
 	dirty map[string]bool       // files with unsynced content
 	named map[string]snapshotID // snapshots whose rename to the final name is not synced yet
 	known []durable             // indexed by group ID - 1
 
-	copied bool // the disk belongs to a duplicate process
+	copied bool // the disk is a copy of another node's disk (see startDuplicate)
 }
 
 type snapshotID struct {
@@ -47,13 +47,14 @@ type snapshotID struct {
 	slot  wire.Slot
 }
 
-// durable is one group's synced state on a disk, as observed by diskFS.
+// durable describes the data of one Paxos group that has been synced to a node's disk.
 type durable struct {
-	promise        wire.Ballot                 // highest ballot in any promise or vote that covers all slots
-	single         map[wire.Slot]wire.Ballot   // per slot, the highest ballot in any single-slot promise or vote
+	promise wire.Ballot // highest ballot promised for all slots, either explicitly or by a vote
+	// highest ballot promised for an individual slot, either explicitly or by a vote
+	single         map[wire.Slot]wire.Ballot
 	votes          map[wire.Slot][]durableVote // votes and learned values, in write order
 	snap           wire.Slot                   // slot of the newest snapshot
-	trim           wire.Slot                   // highest trim mark
+	trim           wire.Slot                   // highest slot up to which the log was trimmed
 	incarnationMap incarnationMap
 }
 
@@ -172,14 +173,14 @@ type witnessed struct {
 	kind   wire.Kind
 	ballot wire.Ballot
 	slot   wire.Slot
-	chosen wire.Slot // chosen prefix stored in the record
+	chosen wire.Slot // the record claims that all slots up to this one are chosen
 	single bool      // whether the ballot applies to this slot only
 	any    bool      // whether the record is a vote at a fast ballot
 	change []byte    // the value, if it is a membership change
 	hash   uint64
-	tag    uint64 // the value's tag, or 0 if it has none
+	tag    uint64 // identifies the value in Fast Paxos, or 0 if the value has no tag
 
-	incarnations []byte // copied from the record
+	incarnations []byte // the record's encoded list of node incarnation numbers
 }
 
 // diskFS is the file system through which one process accesses its disk. Package wal uses it directly, and package
@@ -188,7 +189,7 @@ type diskFS struct {
 	*vfs.Mem
 	d    *disk
 	dead bool // the process has exited, so all further operations fail
-	calm bool // never inject EMFILE; set when the simulator itself inspects a disk
+	calm bool // disables injected EMFILE errors, for when the simulator itself reads the disk
 }
 
 func (f *diskFS) check() error {
@@ -198,7 +199,8 @@ func (f *diskFS) check() error {
 	return nil
 }
 
-// descriptor is like check, but also injects EMFILE. It is called by operations that need a file descriptor.
+// descriptor returns an error if the process has exited or if an injected EMFILE is pending. Operations that need a
+// file descriptor call it first.
 func (f *diskFS) descriptor(op, name string) error {
 	if err := f.check(); err != nil {
 		return err
@@ -334,7 +336,8 @@ func (f *diskFile) Writev(bufs [][]byte, off int64) error {
 		}
 	}
 	if f.fs.d.w.relaxed() {
-		// Under a relaxed fsync policy the machine never loses power, so written records count as durable.
+		// With the fsync policies "interval" and "never", the simulator injects no power loss, so a record counts as
+		// durable as soon as it is written.
 		f.fs.d.durable(f.pending)
 		f.pending = f.pending[:0]
 	}
@@ -391,9 +394,9 @@ func (f *diskFile) synced(sync func() error) error {
 	return nil
 }
 
-// durable passes records that have become durable to their groups' oracles.
+// durable reports newly synced log records to the oracle (the safety checker) of each record's group.
 func (d *disk) durable(records []witnessed) {
-	if d.copied { // votes on a duplicate's disk do not count
+	if d.copied { // votes written to a copied disk do not count toward a quorum
 		return
 	}
 	for i := range records {

@@ -23,7 +23,8 @@ type recorder struct {
 	tamper func(*history.Call)
 }
 
-// One schedule in porcupineEvery is also checked with porcupine. The slot-based check runs on every schedule.
+// porcupineEvery sets how often the porcupine linearizability checker runs: on one schedule in this many. A cheaper
+// check, which orders operations by log slot, runs on every schedule.
 const porcupineEvery = 8
 
 func newRecorder() recorder {

@@ -22,7 +22,7 @@ import (
 
 // handshake is the result of the latest identity handshake from one process to another.
 type handshake struct {
-	from, to int // run IDs of the two processes
+	from, to int // the runID of each process at the time of the handshake
 	ok       bool
 	at       int64
 }
@@ -40,7 +40,7 @@ func (n *network) connected(from, to *proc) bool {
 	}
 	m := &n.handshakes[from.id-1][to.id-1]
 	if from.duplicate || to.duplicate {
-		m = new(handshake) // do not overwrite the real node's handshake
+		m = new(handshake) // a copy shares the real node's ID, so do not cache its result
 	}
 	if m.from == from.runID && m.to == to.runID && (m.ok || n.w.now < m.at+handshakeRetry) {
 		return m.ok
@@ -60,8 +60,8 @@ func (n *network) connected(from, to *proc) bool {
 	return m.ok
 }
 
-// identityFor returns the identity that p sends to a peer. The asker argument is the identity that the peer sent, or
-// zero if p sends first. An old build sends an empty identity.
+// identityFor returns the identity that p sends to a peer in a handshake. If p is replying, asker is the identity that
+// the peer sent; otherwise it is zero. A node that simulates a version without the handshake returns an empty identity.
 func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standing {
 	if p.oldBuild {
 		return transport.Standing{}
@@ -69,7 +69,8 @@ func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standin
 	return p.d.Tell(to.id, asker)
 }
 
-// admits reports whether p accepts q, whose identity is s, as a member. An old build accepts every peer.
+// admits reports whether p accepts peer q after receiving q's identity s. A node that simulates a version without the
+// handshake accepts every peer.
 func (p *proc) admits(q *proc, s transport.Standing) bool {
 	return p.oldBuild || p.d.Judge(q.id, s) == nil
 }
@@ -88,7 +89,7 @@ func (t *port) Life() uint64 {
 	return uint64(t.p.id)<<32 | uint64(t.p.runID)
 }
 
-// Discard makes Send drop the frame for which it is currently performing a handshake.
+// Discard tells Send to drop the current frame. The engine may call it from within Send, during the identity handshake.
 func (t *port) Discard() { t.discards++ }
 
 // pollPeers stands in for the goroutine that polls a node's peers until the cluster UUID is final.
@@ -118,7 +119,8 @@ func (p *proc) pollPeers(runID, round int) {
 	p.w.after(10*time.Millisecond, func() { p.pollPeers(runID, round+1) })
 }
 
-// operatorFaults lists the operator mistakes that are injected when Knobs.Standing is set.
+// operatorFaults lists the operator mistakes that the identity handshake must detect. They are injected only if the
+// handshake is enabled (Knobs.Standing).
 var operatorFaults = []fault{
 	{"copy of a directory started", 2, (*nemesis).startCopy},
 	{"another cluster's node at the address", 2, (*nemesis).startForeignNode},
@@ -143,7 +145,8 @@ func (n *nemesis) startForeignNode(p *proc) {
 	n.startDuplicate(p, true)
 }
 
-// copyStopped names the counter of duplicate processes that stopped because their log diverged from the cluster's.
+// copyStopped is the name of a counter. It counts processes that ran on a copy of a node's directory and panicked
+// because their log diverged from the cluster's.
 const copyStopped = "copies of directories that stopped themselves"
 
 // startDuplicate starts a second process with p's node ID on a copy of p's disk. If foreign is set, the copy gets a
@@ -195,8 +198,8 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	var step func()
 	step = func() {
 		defer func() {
-			// The duplicate receives replies that were meant for the real node, so its log may diverge. The engine then
-			// panics, which stops the duplicate.
+			// The copied process q receives replies that were meant for the real node, so its log may diverge and make
+			// the engine panic. That is expected, so just stop q.
 			if x := recover(); x != nil {
 				if _, ok := x.(*Violation); ok {
 					panic(x)
@@ -267,16 +270,17 @@ func (p *proc) remembers(other *proc) bool {
 // upgradeStream selects the random stream that pickUpgrade uses.
 const upgradeStream = 0x094
 
-// pickUpgrade makes some clusters start on an old build, which has no identity handshake.
+// pickUpgrade decides at random whether the schedule simulates a rolling upgrade from a version without the identity
+// handshake.
 func (k *Knobs) pickUpgrade(seed uint64) {
 	k.Upgrade = k.Standing && !k.Changes && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
 }
 
-// upgrade decides whether the node next starts on the current build or the old one. It simulates a rolling upgrade in
-// which the operator may downgrade a node as long as another node still runs the old build.
+// upgrade simulates a rolling upgrade by deciding whether the node next starts on the old or the new version of the
+// engine. A node may also be downgraded, as long as another node still runs the old version.
 //
-// A node with no votes or values is never upgraded. The current build would take its directory for a new one, and make
-// the node wait until its peers confirm that it has never voted.
+// A node that has stored no votes or snapshot is never upgraded. The new version would treat its directory as newly
+// created, and would wait for the peers to confirm that the node has never voted.
 func (p *proc) upgrade() {
 	if !p.w.k.Upgrade {
 		return

@@ -16,8 +16,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Knobs is a schedule's configuration, which is picked at random from the seed. Small values are common because they
-// reach the corner cases.
+// Knobs is the configuration of one simulation run, picked at random from the seed. Small limits are picked often,
+// because they trigger corner cases.
 type Knobs struct {
 	Nodes   int
 	Groups  int
@@ -33,9 +33,9 @@ type Knobs struct {
 	Alpha     int
 	Changes   bool // whether the membership changes
 	Auxiliary []wire.NodeID
-	Suspect   int  // ticks that the leader waits for an unresponsive node before it uses the auxiliaries
-	Standing  bool // whether nodes perform the identity handshake, which old builds lack
-	Upgrade   bool // whether nodes start on an old build and are upgraded one by one
+	Suspect   int  // ticks that the leader waits for an unresponsive node before it asks auxiliary nodes to vote
+	Standing  bool // whether nodes exchange identities in a handshake when they connect
+	Upgrade   bool // whether nodes start on a version without the identity handshake and are then upgraded
 	Rollbacks bool // whether directories are rolled back to older copies; set only by tests
 	Most      int  // maximum number of nodes, including those that join later
 
@@ -78,7 +78,7 @@ type Knobs struct {
 	Value    int // maximum value size in bytes
 	Think    time.Duration
 
-	// Every is the mean time between two faults. The nemesis picks a random weight for each kind of fault.
+	// Every is the mean time between two injected faults.
 	Every time.Duration
 }
 
@@ -146,7 +146,8 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 		Every:    pick(r, 50*time.Millisecond, 150*time.Millisecond, 400*time.Millisecond),
 	}
 	if k.Mode == paxos.ModeFast && k.Nodes == 3 && r.IntN(2) == 0 {
-		k.Nodes = 4 + r.IntN(2) // With three nodes a fast quorum is all nodes, which makes collision recovery trivial.
+		// With three nodes, a fast quorum needs every node, so the hard cases of collision recovery never occur.
+		k.Nodes = 4 + r.IntN(2)
 	}
 	if nodes != 0 {
 		k.Nodes = nodes
@@ -160,8 +161,8 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 		k.Quorums.Fast = least + r.IntN(k.Nodes-least+1)
 	}
 	k.Clients = max(k.Clients, k.Groups)
-	// Make the election timeout longer than a round trip that includes a sync. Otherwise no election could succeed and
-	// no leader could stay in office, and the protocol would not promise progress.
+	// Raise the election timeout until it is well above a network round trip plus a disk sync. With a shorter timeout,
+	// elections could fail forever, and the protocol does not promise progress.
 	for time.Duration(k.ElectionTicks)*k.Tick < 4*(2*k.Delay+k.Sync+3*k.Turn) {
 		k.ElectionTicks++
 	}
@@ -195,9 +196,12 @@ func (k *Knobs) pickAuxiliary(seed uint64) {
 	k.Suspect = 2*k.HeartbeatTicks + r.IntN(k.ElectionTicks)
 }
 
-// pickAdaptive picks three settings. It enables adaptive election timeouts in half of the schedules. Independently, it
-// makes log segments start small and grow in half of them. In most schedules, it also sets TailBytes so low that log
-// values are evicted from memory. Like pickAuxiliary, it uses its own random stream.
+// pickAdaptive picks three independent settings at random:
+//   - whether election timeouts are adaptive (half of the schedules)
+//   - whether log segments start small and grow (half of the schedules)
+//   - TailBytes, which is usually so low that log values are evicted from memory
+//
+// It uses its own random generator, to leave the simulation's main random sequence unchanged.
 func (k *Knobs) pickAdaptive(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, adaptiveStream))
 	if least := 3 * k.HeartbeatTicks; r.IntN(2) == 0 {
@@ -221,7 +225,8 @@ func (k *Knobs) quorums() (prepare, accept int) {
 	return cmp.Or(k.Quorums.Prepare, most), cmp.Or(k.Quorums.Accept, most)
 }
 
-// spare returns how many nodes may fail while the others can still make progress and recover the failed ones.
+// spare returns the number of node failures that the cluster tolerates. The remaining nodes must be able both to make
+// progress and to restore the failed nodes' data.
 func (k *Knobs) spare() int {
 	prepare, accept := k.quorums()
 	return min((k.Nodes-1)/2, k.Nodes-max(prepare, accept), min(prepare, accept)-1)
@@ -258,8 +263,8 @@ func (c Counts) String() string {
 	return b.String()
 }
 
-// Vital lists the counters that must be nonzero in a large batch. A zero means that the simulator has stopped
-// exercising that case.
+// Vital lists the events that must occur at least once in a large batch of schedules. If one never occurs, the
+// simulator has stopped testing that case.
 var Vital = []string{
 	"partial connectivity at the end", "sessions evicted", "blocks of evicted sessions refused",
 	"failed writes of snapshots", "leaders", "leaders with gaps", "votes proposed again", "ballot races", "torn tails",
@@ -281,7 +286,8 @@ var Vital = []string{
 	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
 }
 
-// VitalBeyond replaces Vital for batches that set Beyond.
+// VitalBeyond lists the events that must occur at least once in a large batch that sets Beyond. It is used instead of
+// Vital.
 var VitalBeyond = []string{
 	"beyond: the ends of all logs damaged", "beyond: a quorum's logs damaged", "beyond: a quorum's directories emptied",
 	"beyond: logs exchanged",

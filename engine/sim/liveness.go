@@ -31,7 +31,7 @@ func (w *world) endFaults() {
 		lost = 0
 	}
 	order := w.rng.Perm(len(w.procs))
-	for i, at := range order { // make the leader a likely victim
+	for i, at := range order { // often move the leader to the front, among the nodes that stay down
 		if p := w.procs[at]; p.leads() && w.chance(2) {
 			order[0], order[i] = order[i], order[0]
 		}
@@ -58,7 +58,7 @@ func (w *world) endFaults() {
 			if p.lossState.recovering != 0 {
 				p.acceptTornTail()
 			}
-			// The operator keeps accepting torn tails until the cluster is healthy.
+			// Let the node start even if a power loss tore the end of its log, unless it has really lost data.
 			p.acceptTorn = p.acceptTorn || !p.lossState.lostData && !p.lossState.logSetAside
 			if p.d == nil {
 				p.start(false)
@@ -66,15 +66,16 @@ func (w *world) endFaults() {
 		}
 		p.poke()
 	}
-	// Skip partial connectivity if there are auxiliaries, because a star centered on one would separate the main nodes.
+	// Sometimes leave only some links up. Never do so with auxiliary nodes: if all remaining links led to an auxiliary
+	// node, the main nodes could not reach each other.
 	partial := lost == 0 && !needAll && len(w.k.Auxiliary) == 0 &&
-		// Also skip it if a node is damaged, because that node must reach a majority of its peers to recover.
+		// Also keep all links up if a node has lost data, because it needs a majority of its peers to recover.
 		w.k.Quorums == (paxos.Quorums{}) && w.damagedNodes() == 0 && w.k.Nodes > 2 && w.chance(3)
 	if partial {
 		w.net.partial()
 	}
-	// Keep the clients busy in half of the schedules. Recovery must work under load, but load produces most of a
-	// schedule's events.
+	// Keep the clients busy in only half of the schedules. Recovery must be tested under load, but load makes the
+	// simulation much slower.
 	w.clientsActive = w.chance(2)
 	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
@@ -249,8 +250,8 @@ func (w *world) checkCaughtUp() {
 	}
 }
 
-// engagedReplica returns a replica that violates L9, or nil if there is none. When all nodes are up, an auxiliary
-// replica must not hold votes and the leader must not ask auxiliaries to vote.
+// engagedReplica checks that auxiliary nodes are idle while all nodes are up (L9). It returns an auxiliary replica that
+// still holds votes, or a leader that still asks auxiliary nodes to vote. It returns nil if there is neither.
 func (w *world) engagedReplica() *replica {
 	if len(w.k.Auxiliary) == 0 || !w.allWorking() {
 		return nil
@@ -283,9 +284,9 @@ func (w *world) checkCatchUpEnds() {
 	if !w.runUntil(w.now+int64(10*time.Second), sent) {
 		w.fail("L7", 0, 0, "a snapshot is still being sent to a node that has caught up")
 	}
-	// A stuck fetch would cause Learn frames every RetransmitTicks, so look for a longer period without any. Several
-	// periods may be needed, because legitimate fetches can still occur: a removed node may fetch, and a client's retry
-	// may open a new slot.
+	// A node that is stuck fetching slots would cause Learn frames every RetransmitTicks. So wait for a longer period
+	// in which none is sent. Try several periods, because a removed node or a client's retry can still cause a
+	// legitimate fetch.
 	while := 3*time.Duration(float64(w.k.RetransmitTicks)*float64(w.k.Tick)/0.95) + 6*(w.k.Delay+w.k.Turn+w.k.Sync)
 	for until := w.now + max(int64(10*time.Second), 10*int64(while)); ; {
 		learnFrames := w.learnFrames
@@ -407,7 +408,7 @@ func (w *world) compareState(r *replica) {
 //   - Each group may have three snapshots and two partial ones.
 func (w *world) checkFiles(p *proc) {
 	d, oldest, needed := p.disk, "", false
-	segments, marked := 0, 0 // segments read so far, and the count at the last trim mark
+	segments, marked := 0, 0 // marked is the number of the segment that holds the latest trim record
 	marks := make([]wire.Slot, w.k.Groups)
 	last := ""
 	_, err := wal.InspectFS(d.mem, d.walDir(), func(e *wal.Entry) error {

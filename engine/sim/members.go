@@ -62,8 +62,8 @@ func (t *port) reaches(to wire.NodeID) bool {
 	return t.p.w.allReachable || to == 0 || int(to) > len(t.p.w.procs) || t.dials(to, t.p.w.procs[to-1].addr)
 }
 
-// decides returns the configuration that governs slot s. For slots beyond the chosen prefix, that is the newest one
-// known.
+// decides returns the membership configuration whose nodes vote on slot s. If earlier slots are still undecided, it
+// uses the newest configuration chosen so far.
 func (o *oracle) decides(s wire.Slot) *wire.Membership {
 	i := len(o.configs) - 1
 	for o.configs[i].From > s {
@@ -85,9 +85,9 @@ func (w *world) member(p *proc) bool { return belongs(w.oracles[0].newest(), p.i
 
 func belongs(m *wire.Membership, id wire.NodeID) bool { return m.Has(id) || m.HasReadReplica(id) }
 
-// changeChosen is called when the chosen prefix reaches slot s. If the slot holds a membership change, changeChosen
-// decides whether the change takes effect, without consulting the engine. The change must be based on the newest
-// configuration, and that configuration must govern s. So if two leaders propose changes with the same base, only the
+// changeChosen is called once all slots up to s are chosen. If slot s holds a membership change, changeChosen decides
+// whether the change takes effect, without consulting the engine. A change takes effect only if it was derived from the
+// newest configuration, and that configuration is already in force at slot s. So of two concurrent changes, only the
 // first takes effect.
 func (o *oracle) changeChosen(s wire.Slot) {
 	v, ok := o.changes[o.slots[s].hash]
@@ -121,7 +121,7 @@ func (o *oracle) changeChosen(s wire.Slot) {
 			o.w.fail("S13", 0, s, "node %d has lost its vote: %v follows %v", x.Node, next, last)
 		case i < 0, last.HasReadReplica(x.Node) && next.Has(x.Node),
 			last.Slot != 0 && was[i].Addr != x.Addr:
-			// An address difference counts as a move only after the first change. Until then, each leader uses the
+			// Addresses are not compared for the initial configuration (Slot 0), because each node takes the initial
 			// addresses from its own settings.
 			apart++
 		}
@@ -167,8 +167,8 @@ func (r *round) within(m *wire.Membership) round {
 // change asks a node that believes it is the leader to add, remove, promote or move one node, possibly itself.
 func (n *nemesis) change(*proc) { n.w.change() }
 
-// moves restarts member p at a new address, which a later membership change announces. It does nothing if an earlier
-// move has not been announced yet.
+// moves restarts node p at a new address. A later membership change tells the other nodes about that address. moves
+// does nothing while another node is still waiting for such a change.
 func (n *nemesis) moves(p *proc) {
 	m := n.w.oracles[0].newest()
 	for _, x := range m.All() {

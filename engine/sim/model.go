@@ -14,7 +14,8 @@ type model struct {
 	slot     wire.Slot // last applied slot
 	keys     map[string][]version
 	sessions map[wire.SessionID]*modelSession // includes evicted sessions
-	// ids maps wire.NewSessionID(slot, block index) to the ID that the client receives, which is XORed with m.closed.
+	// ids maps the log position at which a session was opened, as encoded by wire.NewSessionID, to the session ID that
+	// the client receives.
 	ids          map[wire.SessionID]wire.SessionID
 	closed       wire.SessionID // the cluster UUID once it is final; XORed into new session IDs
 	max          int            // maximum number of live sessions
@@ -73,8 +74,8 @@ func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 	m.commands = append(m.commands, n)
 }
 
-// block executes a block unless it is a duplicate or its session is unknown. It returns the number of commands
-// executed.
+// block executes a block of client commands, unless it was executed before or its session is unknown. It returns the
+// number of commands executed.
 func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 	m.blocks++
 	if number, step := blk.Founding(); number != 0 {

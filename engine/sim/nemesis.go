@@ -22,7 +22,7 @@ type nemesis struct {
 	over   bool
 }
 
-// fault is a kind of fault and its weight in this schedule.
+// fault is a kind of fault. Its weight sets how often it is injected, relative to the other kinds.
 type fault struct {
 	name   string
 	weight int
@@ -94,9 +94,9 @@ func (n *nemesis) init(w *world) {
 	n.later()
 }
 
-// restartFollowers pauses the leader and restarts all other nodes at once. The followers forget the lease that they
-// granted, while the leader still relies on that lease. A partition would not test this, because a partitioned leader
-// resigns before the followers elect a new one. This fault is injected only when leases are enabled.
+// restartFollowers tests leases. It pauses the leader and restarts all other nodes, so that they forget the lease they
+// granted while the leader still relies on it. A network partition would not create this situation, because a
+// partitioned leader resigns before the others elect a new one.
 func (n *nemesis) restartFollowers(*proc) {
 	for _, p := range n.w.procs {
 		if !p.leads() {
@@ -211,8 +211,8 @@ func (n *nemesis) partition(p *proc) {
 	}
 }
 
-// until makes a fault on p last for duration d, by storing its expiry time in *end. When the fault expires, the given
-// label is added to the trace, unless the fault has already ended in another way.
+// until starts a fault that lasts for d, by storing the fault's expiry time in *end. When the fault expires, the label
+// over is added to the trace, unless the fault was cancelled earlier.
 func (p *proc) until(end *int64, d time.Duration, over string) {
 	at, runID := p.w.now+int64(d), p.runID
 	*end = at
@@ -374,8 +374,8 @@ func (n *nemesis) tryDamagedLog(p *proc) {
 			case errors.As(err, &damage):
 				n.w.counts["damaged logs refused"]++
 			case err == nil && n.w.relaxed() && d.Verdict().Torn:
-				// A log that is not synced on every write may end anywhere, so the node may report the damage as a torn
-				// tail.
+				// If the log is not synced on every write, damage in the middle can look like an interrupted final
+				// write (a torn tail). The node may report it as such.
 				n.w.counts["damaged logs cut"]++
 			default:
 				n.w.fail("S15", p.id, 0, "did not report a damaged log as corrupt; the start returned %v", err)

@@ -11,7 +11,7 @@ import (
 // or corrupt a frame, or replay it much later.
 type network struct {
 	w          *world
-	calm       bool            // if true, the only network faults are the cut links
+	calm       bool            // disables random drops, duplicates, late delivery and corruption
 	cut        [][]bool        // cut[from-1][to-1] is true if that direction of the link is down
 	slow       []time.Duration // extra delay for each receiver, which simulates a clogged link
 	old        []packet        // past frames that are kept for replay; each holds a reference
@@ -125,8 +125,9 @@ func (n *network) arrive(at *packet) {
 	n.idle = append(n.idle, at)
 	to := n.w.procs[p.to-1]
 	if to.d == nil || n.cut[p.from-1][p.to-1] || to.lossState.unaware && !to.lossState.rolledBack {
-		// The third condition covers a node that was bootstrapped by mistake. Until it learns of the mistake, it
-		// accepts no frames from peers that have data.
+		// Drop the frame if the receiver is down or the link is cut. Also drop it if the receiver was wiped and
+		// bootstrapped again by mistake, and has not noticed yet: such a node accepts no frames from peers that have
+		// data.
 		p.frame.Release()
 		return
 	}
@@ -193,15 +194,15 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	discards := t.discards
 	from, rejected := t.p, int(to) <= len(t.p.w.procs) && to != 0 && !t.p.w.net.connected(t.p, t.p.w.procs[to-1])
 	if discards != t.discards || rejected && (from.duplicate || from.lossState.unaware) {
-		// Either the frame was discarded, or the peer rejects the sender, which is a second process with the same node
-		// ID or has lost votes without knowing it. Such a frame may be invalid, but it is never delivered, so the
-		// oracle must not check it.
+		// Drop the frame without checking it, because it may be invalid but is never delivered. This covers a frame
+		// that the engine discarded during the handshake. It also covers a rejected sender that is a copy of a node, or
+		// that has lost votes without knowing it.
 		f.Release()
 		return true
 	}
 	if from.duplicate {
-		// Only a planted bug gets here. Check the frame as if the real node had sent it, so that the oracle reports a
-		// violation.
+		// A copy of a node gets past the handshake only if a bug was planted on purpose (package plant). Check the
+		// frame as if the real node had sent it, so that the oracle reports a violation.
 		from = t.p.w.procs[t.p.id-1]
 	}
 	t.p.w.oracles[m.Group-1].sent(from, &m)

@@ -24,7 +24,7 @@ type oracle struct {
 	prefix   wire.Slot     // every slot up to prefix is chosen
 	grown    int64         // time at which prefix last grew
 	begun    wire.Slot     // value of prefix when the current progress check began
-	owners   map[owned]int // run ID of the process that prepared each ballot
+	owners   map[owned]int // for each ballot, the runID of the process that sent its Prepare
 	recorder recorder
 	configs  []wire.Membership // all configurations, in the order in which they were chosen
 	changes  map[uint64][]byte // membership-change values, by hash
@@ -38,7 +38,7 @@ type oracle struct {
 	leased wire.NodeID // most recent lease holder
 }
 
-// owned identifies a prepared ballot. A slot of 0 means that the ballot was prepared for all slots.
+// owned identifies a ballot for which a node sent Prepare. slot is 0 if the Prepare covered all slots.
 type owned struct {
 	ballot wire.Ballot
 	slot   wire.Slot
@@ -54,7 +54,8 @@ type slotTruth struct {
 	digest engine.Digest
 }
 
-// round holds the votes for one value at one ballot in a slot. A fast ballot has one round per proposed value.
+// round holds the votes cast for one value, at one ballot, in one slot. In Fast Paxos, several values may be proposed
+// at the same ballot, and each has its own round.
 type round struct {
 	ballot wire.Ballot
 	hash   uint64
@@ -88,8 +89,9 @@ func (o *oracle) slot(s wire.Slot) *slotTruth {
 // isFast reports whether b is a fast ballot, at which several values may be proposed.
 func (o *oracle) isFast(b wire.Ballot) bool { return o.fast != 0 && b.Counter()%2 == 0 }
 
-// round returns the round for a value at ballot b in slot s, and creates it if necessary. It checks that a classic
-// ballot proposes only one value (S2), and that no ballot, fast or classic, contradicts a value chosen earlier (S4).
+// round returns the set of votes for the value with the given hash at ballot b in slot s, creating it if necessary. It
+// checks that a classic (non-fast) ballot proposes only one value (S2). It also checks that the value does not
+// contradict one that was chosen at a lower ballot (S4).
 func (o *oracle) round(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) *round {
 	t := o.slot(s)
 	for i := range t.rounds {
@@ -152,7 +154,8 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	}
 }
 
-// durable checks and records a log record that has just been synced.
+// durable is called when log record r has been synced to disk d. It checks the record and adds it to the disk's known
+// state.
 func (o *oracle) durable(d *disk, r *witnessed) {
 	k := o.known(d)
 	if r.any {
@@ -194,7 +197,7 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 	o.remember(d, r)
 }
 
-// tag records the value that a tag identifies, and checks that no other value has the same tag (S2).
+// tag checks that a tag, which identifies a value in Fast Paxos, is never used for two different values (S2).
 func (o *oracle) tag(by wire.NodeID, s wire.Slot, tag, hash uint64) {
 	if was, ok := o.tagged[tag]; tag == 0 || ok && was != hash {
 		o.w.fail("S2", by, s, "tag %x at a fast ballot is zero or already identifies another value", tag)
@@ -292,11 +295,11 @@ func (o *oracle) checkRestart(p *proc, was *durable) {
 	o.checkDurability()
 }
 
-// checkDurability checks that, for every chosen slot, each prepare quorum contains a node that has a durable copy or is
-// known to have lost data (S6).
+// checkDurability checks that a new leader could find every chosen value (S6). Each possible prepare quorum must
+// include a node that has the value on disk, or a node that is known to have lost data.
 //
-// A slot passes if this holds for the configuration in force or for the previous one. The previous one is allowed
-// because new members may not have learned all earlier slots yet.
+// It is enough if this holds for either the current or the previous membership, because new members may not have
+// learned all earlier slots yet.
 func (o *oracle) checkDurability() {
 	force := len(o.configs) - 1
 	for o.configs[force].From > o.prefix+1 {
@@ -314,8 +317,8 @@ func (o *oracle) checkDurability() {
 	}
 }
 
-// held reports whether every prepare quorum of m contains a node that has a durable copy of chosen slot s or is known
-// to have lost data.
+// held reports whether the value chosen in slot s is safe under membership m. It is safe if every prepare quorum
+// includes a node that has the value on disk, or a node that is known to have lost data.
 func (o *oracle) held(s wire.Slot, m *wire.Membership) bool {
 	without := 0
 	for _, n := range m.Members {
@@ -417,7 +420,8 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 		}
 	case wire.KindSnapAck:
 		if m.Offset == m.Total && k.snap < m.Slot && p.reps[o.g-1].d.Digest().Applied < m.Slot {
-			// the replica may have applied the slot during this very step
+			// The check uses the replica's current Digest, because the replica may have applied the slot just before
+			// sending this acknowledgement.
 			o.w.fail("S3", p.id, m.Slot, "acknowledges a snapshot that its disk does not hold")
 		}
 	case wire.KindReject:
@@ -436,8 +440,8 @@ func (o *oracle) chosenAt(s wire.Slot, b wire.Ballot) bool {
 	return false
 }
 
-// checkNoHole checks that the slot below a leader's proposal is either chosen or proposed at the same ballot (S7).
-// Slots above a hole would never be applied.
+// checkNoHole checks that a leader leaves no gap in the log (S7). When it proposes a slot, the preceding slot must
+// already be chosen, or proposed at the same ballot. Slots after a gap would never be applied.
 func (o *oracle) checkNoHole(p *proc, m *wire.Message) {
 	if m.Slot-1 <= o.prefix || o.slot(m.Slot-1).chosen {
 		return
@@ -455,8 +459,8 @@ func (o *oracle) checkNoHole(p *proc, m *wire.Message) {
 		m.Slot-1, o.ballotsOf(m.Slot-1))
 }
 
-// countBallot limits the number of ballots that are used after the faults have ended (L3). The limit lets every node
-// try a few times, and allows one more election for a stalled disk.
+// countBallot counts the ballots started after the faults have ended, and reports a violation (L3) if there are too
+// many. The limit lets every node try a few elections, plus one to replace a leader with a stalled disk.
 func (o *oracle) countBallot(p *proc, b wire.Ballot) {
 	if o.w.faultsOver {
 		if o.ballots++; o.ballots > 6*o.w.k.Nodes {
@@ -523,8 +527,8 @@ func (o *oracle) installing(id wire.NodeID) {
 	o.w.note(id, o.g, "snapshot complete", 0, 0, 0)
 }
 
-// checkEpoch checks the epoch of a reply in Multi-Paxos mode. The epoch must be nonzero, and at least as high as any
-// epoch that clients had seen when the request was first sent. Stale reads are exempt.
+// checkEpoch checks the epoch (the leader's ballot) that a reply carries in Multi-Paxos mode. It must be nonzero, and
+// at least as high as any epoch that clients had seen before the request was first sent. Stale reads are exempt.
 func (o *oracle) checkEpoch(by wire.NodeID, op *operation, e wire.Ballot, s wire.Slot) {
 	switch {
 	case o.w.k.Mode != paxos.ModeMulti:

@@ -23,7 +23,7 @@ func TestPlanted(t *testing.T) {
 			plant.Choose(bug)
 			begin := time.Now()
 			var o Options
-			if bug == plant.RestsBesideDead { // groups rarely quiesce in the default schedules
+			if bug == plant.RestsBesideDead { // this bug needs idle groups, which are rare by default
 				o.Knobs = withIdleGroups(3)
 			}
 			s := Batch{knobs: o.Knobs, First: 1, Seeds: min(*seedsFlag, most), Again: 1 << 62}.Run()

@@ -26,13 +26,13 @@ type proc struct {
 
 	origin int64 // monotonic clock offset in nanoseconds
 
-	runID   int // changes at every start and exit, so that events of earlier runs can be dropped
+	runID   int // incremented when the process starts or exits, to invalidate its scheduled events
 	d       *engine.Driver
 	reps    []*replica // indexed by group ID - 1
 	fs      *diskFS
 	port    *port
 	handler func(from wire.NodeID, f *wire.Buffer)
-	due     [stages]bool // whether a node-level step is scheduled, by stage
+	due     [stages]bool // for each node-wide stage, whether its next step is already scheduled
 
 	pausedUntil     int64
 	stalledUntil    int64 // the disk completes no operation before this time
@@ -40,17 +40,18 @@ type proc struct {
 	slow            time.Duration
 	awaitsPeers     bool // the node started empty and is waiting for peers to confirm that it has never voted
 	lost            bool // the node stays down, or its disk stays stalled, until the schedule ends
-	acceptTorn      bool // start with AcceptTornTail
-	rejoin          bool // start with Rejoin, because the log is lost or corrupt
+	acceptTorn      bool // whether the next start sets Config.AcceptTornTail
+	rejoin          bool // whether the next start sets Config.Rejoin, because the log is lost or corrupt
 	staysDown       bool // the node refused to start, and the operator will not make it rejoin
 	lossState       lossState
 	oldBuild        bool  // the node runs an old build, which has no identity handshake
 	duplicate       bool  // the process runs on a copy of the node's directory, at another address
-	foreign         bool  // the process is a duplicate that belongs to another cluster
-	copy            *proc // the node's running duplicate, or nil
+	foreign         bool  // the process has this node's ID but belongs to another cluster
+	copy            *proc // a second process that runs on a copy of this node's directory, or nil
 }
 
-// recheck is how often a blocked step checks whether a pause or disk stall is over. Both can end early.
+// recheck is how often postponed work polls for the end of a process pause or disk stall. Polling is needed because
+// those faults can be cancelled early.
 const recheck = 20 * time.Millisecond
 
 // stage identifies one of the goroutines of a real node. The simulator runs each as a series of steps.
@@ -104,7 +105,8 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease,
 		LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes,
 		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
-		// Schedules with membership changes always accept a torn tail, because they do not exercise recovery.
+		// Schedules with membership changes do not test recovery from peers, so their nodes always accept a log whose
+		// last write was interrupted (a torn tail).
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) &&
 			!p.rejoin, Rejoin: p.rejoin,
 	}
@@ -174,8 +176,8 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			}
 			c.Compares = w.o.Seed%4 != 0 // Sometimes disable log checksum comparison, as in a cluster with old builds.
 			if p.auxiliary() {
-				// An auxiliary keeps every vote while a main node is permanently down, so give its log enough space. A
-				// full log is covered by a test of the core instead.
+				// An auxiliary node cannot discard any vote while a main node is permanently down, so give its log
+				// plenty of space. The tests of package paxos cover a full log.
 				c.LogBytesMax = 1 << 30
 			}
 			c.AheadBytesMax, c.PromiseTotalMax = w.k.AheadBytes, w.k.PromiseTotal
@@ -193,8 +195,8 @@ func (p *proc) notStarted(err error) {
 	var torn *wal.TornError
 	switch {
 	case errors.As(err, &torn) && p.w.k.Nodes < 3:
-		// There are too few peers to recover from, so the operator must confirm that the torn tail was never
-		// acknowledged. In a simulated cluster of this size that is always true.
+		// The last write to the log is incomplete, and there are too few peers to recover it from. Act as the operator
+		// and confirm that the write was never acknowledged, which is always true in such a small simulated cluster.
 		p.w.counts["torn tails accepted by an operator"]++
 		p.acceptTorn = true
 		p.disk.mem.Reboot()
@@ -205,9 +207,8 @@ func (p *proc) notStarted(err error) {
 		p.disk.mem.Reboot()
 	case p.tryRejoin(err):
 	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
-		// The operator asked to accept a torn tail, but the directory still has the lost-log marker from an earlier
-		// recovery (see hasLostMarker), so the node refused. Do as the error says, and let the node recover from its
-		// peers instead.
+		// The node refused AcceptTornTail, because an earlier recovery left a marker file that says its log was lost
+		// (see hasLostMarker). Restart without that option, so that the node recovers from its peers.
 		p.w.counts["operator's word for a lost log refused"]++
 		p.acceptTorn, p.lossState.logSetAside = false, true
 		p.disk.mem.Reboot()
@@ -300,7 +301,8 @@ func (p *proc) poke() {
 	}
 }
 
-// arm schedules a step of replica r after a random delay, or a step of the node if r is nil.
+// arm schedules the next step of stage s after a random delay. The step belongs to replica r, or to the node as a whole
+// if r is nil.
 func (p *proc) arm(r *replica, s stage, most time.Duration) {
 	if r != nil {
 		r.due[s] = true
@@ -314,7 +316,8 @@ func (p *proc) arm(r *replica, s stage, most time.Duration) {
 	p.w.step(d, action{p: p, r: r, s: s, runID: p.runID})
 }
 
-// step runs one step of one stage, or postpones it if the process is paused or waiting for a stalled disk.
+// step runs the scheduled unit of work a. It postpones the work if the process is paused, or if the work needs the disk
+// and the disk is stalled.
 func (p *proc) step(a action) {
 	w, s := p.w, a.s
 	if s == stageTick {
@@ -448,8 +451,8 @@ func (p *proc) crash(power bool) {
 	}
 }
 
-// powerLoss simulates a power loss, in which a random part of the unsynced data survives. Relaxed fsync policies
-// promise nothing after a power loss, so under those it only reboots the disk.
+// powerLoss simulates a power loss, in which a random part of the unsynced data survives. With the fsync policies
+// "interval" and "never" it keeps all data, because they promise nothing after a power loss.
 func (p *proc) powerLoss() {
 	p.disk.armed = 0
 	if p.w.relaxed() {
@@ -494,8 +497,9 @@ func (p *proc) discard() {
 	_ = d.Close() // errors are expected because the disk is detached
 }
 
-// checkRecovered is called after a start. It copies the disk, drops all unsynced data and reads the result with the
-// log's own reader. It then compares that state with the records that diskFS saw being synced before the restart.
+// checkRecovered checks that a restart lost no durable data. It copies the disk, drops the unsynced data from the copy,
+// and reads the log that remains. It then compares that log with the records that were seen to be synced before the
+// restart.
 func (p *proc) checkRecovered() {
 	d := p.disk
 	image := d.mem.Clone()

@@ -22,9 +22,10 @@ type lossState struct {
 	newLoss    bool   // no process has started on the disk since it lost records
 	// unaware means that the node cannot tell from its own disk that it lost votes, and has to learn that from its
 	// peers. This happens after a mistaken bootstrap or a rollback.
-	unaware     bool
-	rolledBack  bool // unaware is set because of a rollback, not a mistaken bootstrap
-	logSetAside bool // the log was set aside, so the operator cannot accept a torn tail until the node has recovered
+	unaware    bool
+	rolledBack bool // the votes were lost by restoring an older copy of the directory; set only with unaware
+	// the node gave up its damaged log and must recover from its peers, so AcceptTornTail is not allowed
+	logSetAside bool
 }
 
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
@@ -50,9 +51,8 @@ func (n *nemesis) damageLogTail(p *proc) {
 	image := p.disk.mem.Clone()
 	image.Corrupt(name, flip)
 	if rep, err = wal.InspectFS(image, p.disk.walDir(), nil); err != nil {
-		// The last write group recorded that a deleted segment was obsolete. With that group damaged, the segment
-		// appears to be missing, and the node would refuse to start. Skip the fault, because it must not take a node
-		// down permanently.
+		// The damaged write also recorded that an old log segment, since deleted, was obsolete. Without that record the
+		// segment seems to be missing, and the node would never start again. Skip the fault.
 		n.w.counts["logs damaged at the end refused"]++
 		return
 	} else if !rep.Verdict.Torn {
@@ -77,8 +77,8 @@ func (w *world) damagedNodes() (n int) {
 // restarted now. An unreadable sector counts even if the log has not reached it yet.
 func (p *proc) hasDamage() bool { return p.lossState.lostData || p.hasLostMarker() || p.disk.mem.Bad() }
 
-// hasLostMarker reports whether the log directory has the marker file for a log that was set aside. The marker can
-// remain if the node crashes just as it finishes recovery.
+// hasLostMarker reports whether the log directory contains the marker file that a node writes when it gives up a
+// damaged log. The marker can be left behind if the node crashes just as it finishes recovery.
 func (p *proc) hasLostMarker() bool {
 	mark, err := vfs.ReadFile(p.disk.mem, filepath.Join(p.disk.walDir(), "suspect"))
 	line, _, _ := strings.Cut(string(mark), "\n")
@@ -108,9 +108,9 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 	}
 }
 
-// acceptTornLater is called after a process starts. If the node is recovering, acceptTornLater simulates an operator
-// who intervenes after a random delay. The operator accepts the torn tail if a power loss caused it, but never if the
-// disk lost acknowledged records.
+// acceptTornLater is called after a process starts. If the node is waiting to recover from its peers, a simulated
+// operator steps in after a random delay and restarts it with AcceptTornTail. The operator does so only if the node has
+// lost no acknowledged records.
 func (p *proc) acceptTornLater() {
 	if p.w.k.Nodes > 1 {
 		p.acceptTorn = false
@@ -167,8 +167,8 @@ func (w *world) awaitRecovery() {
 //   - If B voted afterwards, they do not. A's recovery need not have seen B's vote, and no node will count the two
 //     together.
 
-// incarnationMap holds each node's incarnation number, indexed by node ID. It is nil if no node has recovered, and is
-// immutable once created.
+// incarnationMap holds each node's incarnation number, indexed by node ID. The number rises each time the node recovers
+// from losing votes. The map is nil if no node has recovered, and is never modified.
 type incarnationMap []uint64
 
 func (l incarnationMap) of(n wire.NodeID) uint64 {
@@ -197,9 +197,10 @@ func (l incarnationMap) with(incarnations []byte) incarnationMap {
 
 // cast is one node's vote in a round.
 type cast struct {
-	by          wire.NodeID
-	incarnation uint64         // latest incarnation of the voter that remembers this vote
-	knows       incarnationMap // the incarnations that were on the voter's disk when it voted
+	by wire.NodeID
+	// the voter's incarnation number (see incarnationMap) when it last held this vote
+	incarnation uint64
+	knows       incarnationMap // each node's incarnation number, as known to the voter when it voted
 }
 
 // cast adds a node's vote to the round, unless the node has already voted in it.
@@ -212,7 +213,8 @@ func (r *round) cast(by wire.NodeID, knows incarnationMap) {
 	r.casts = append(r.casts, cast{by, knows.of(by), knows})
 }
 
-// complete reports whether the round has a quorum of votes whose incarnations allow them to count together.
+// complete reports whether the round has a quorum of votes. A vote that its node has since lost does not count together
+// with votes from nodes that already knew of the loss.
 func (r *round) complete(quorum int) bool {
 	n := len(r.casts)
 	for set := uint(0); n >= quorum && set < 1<<n; set++ {
@@ -234,8 +236,8 @@ func (r *round) together(set uint) bool {
 	return true
 }
 
-// newIncarnation is called when a node starts a new incarnation. Each earlier vote of the node that is on its disk,
-// whether kept or adopted during recovery, now counts as a vote of the new incarnation.
+// newIncarnation is called when a node's incarnation number rises, which happens when it recovers from losing votes.
+// Each of its earlier votes that is on its disk now is counted again under the new number.
 func (o *oracle) newIncarnation(by wire.NodeID, k *durable) {
 	for s := range o.slots {
 		for i := range o.slots[s].rounds {
@@ -251,7 +253,8 @@ func (o *oracle) newIncarnation(by wire.NodeID, k *durable) {
 }
 
 // accepted counts the vote that a node announces in an Accepted message. Most votes were already counted when they
-// reached the disk, but a vote that was adopted during recovery only counts from now on.
+// reached the disk. The exception is a vote that the node copied from a peer during recovery, which counts only once it
+// is announced.
 func (o *oracle) accepted(by wire.NodeID, k *durable, s wire.Slot, b wire.Ballot) {
 	for _, v := range k.votes[s] {
 		if v.ballot == b && !v.learned {

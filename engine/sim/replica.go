@@ -8,13 +8,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// replica is one group's replica on a node. It exists for one process run.
+// replica is one Paxos group's replica on a node. It is created again each time the node's process starts.
 type replica struct {
 	p       *proc
 	o       *oracle // the group's oracle
 	d       *engine.GroupDriver
 	state   *kv.KV
-	due     [stages]bool // whether a step is scheduled, by stage
+	due     [stages]bool // for each stage, whether its next step is already scheduled
 	applied wire.Slot    // highest applied slot, as last read from d
 	retries bool         // whether the retry timer for snapshot transfers is running
 
@@ -28,7 +28,7 @@ func (p *proc) newReplicas() (reps []*replica) {
 	return reps
 }
 
-// poke schedules a step for each of the replica's stages that has work to do.
+// poke schedules the replica's pending work, such as event loop iterations, applying slots and snapshot transfers.
 func (r *replica) poke() {
 	k, d := &r.p.w.k, r.d
 	if !r.due[stageTurn] && d.TurnDue() {

@@ -31,8 +31,8 @@ func (n *nemesis) rollBack(p *proc) {
 	})
 }
 
-// knownAsOlder reports whether every peer would recognize the copy as outdated, because the peer has seen p start since
-// the copy was made. The engine does not promise to detect a rollback if no peer has seen such a start.
+// knownAsOlder reports whether every peer would notice if p restarted from an old copy of its directory. copied is the
+// identity that p had when the copy was made. A peer notices only if it has seen p start since then.
 func (w *world) knownAsOlder(p *proc, copied transport.Standing) bool {
 	for _, q := range w.procs {
 		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() || q.lossState.recovering != 0 ||

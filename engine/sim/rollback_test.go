@@ -6,8 +6,8 @@ import (
 	"github.com/paxbench/paxbench/internal/testlong"
 )
 
-// TestOlderDirectories checks that a node that starts on an older copy of its directory does not vote as if it had lost
-// nothing.
+// TestOlderDirectories checks that a node that is restored from an old backup of its directory recovers its lost votes
+// before it votes again.
 func TestOlderDirectories(t *testing.T) {
 	seeds := uint64(60)
 	if !testlong.Enabled() {

@@ -42,7 +42,7 @@ func TestSchedules(t *testing.T) {
 		}
 		t.Fatal(v)
 	}
-	if s.Schedules >= 2000 && len(s.Missing) > 0 { // some vital events occur only once in a hundred schedules
+	if s.Schedules >= 2000 && len(s.Missing) > 0 { // small batches may miss rare events by chance
 		t.Errorf("in %d schedules these events never occurred: %q", s.Schedules, s.Missing)
 	}
 }
@@ -105,9 +105,9 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// TestOtherSizes checks that the simulator reports no false violations for unusual cluster sizes, which "paxbench sim
-// --nodes" allows. The seeds cover two special cases: a node with a torn log that has only one peer to recover from,
-// and a partial partition that leaves seven nodes connected in a chain, so that most cannot reach a majority directly.
+// TestOtherSizes checks that the simulator reports no false violations for clusters of 2, 4 and 7 nodes. The seeds
+// cover two special cases. In one, a node with a damaged log has only one peer to recover from. In the other, seven
+// nodes are linked in a chain, so that most cannot reach a majority directly.
 func TestOtherSizes(t *testing.T) {
 	for _, o := range []Options{{Nodes: 2, Seed: 27}, {Nodes: 4, Seed: 3}, {Nodes: 7, Seed: 156}} {
 		if r := Run(o); r.Violation != nil {
@@ -116,8 +116,8 @@ func TestOtherSizes(t *testing.T) {
 	}
 }
 
-// TestBatch checks that progress reports are consistent with the final summary, and that a batch reports a Vital
-// counter that stays zero for VitalSpan schedules, even if earlier schedules incremented it.
+// TestBatch checks that progress reports agree with the final summary. It also checks that a batch notices when a
+// required event (see Vital) stops occurring, even if it occurred in earlier schedules.
 func TestBatch(t *testing.T) {
 	var seen uint64
 	s := Batch{First: 200, Seeds: 6, Nodes: 3, Workers: 2, Every: time.Millisecond, Progress: func(s *Summary) {
@@ -173,8 +173,8 @@ func TestViolationIsReported(t *testing.T) {
 	w.close()
 }
 
-// TestChanges runs schedules that all change the membership under faults; by default only one in nine does. It catches
-// votes from non-members being counted, nodes stuck on an old configuration, and changes that never finish.
+// TestChanges runs schedules that change the membership under faults, which only one default schedule in nine does. It
+// checks that only members' votes count, that every node adopts the new configuration, and that every change finishes.
 func TestChanges(t *testing.T) {
 	seeds := uint64(200)
 	switch {

@@ -18,7 +18,7 @@ type entry struct {
 	what    string
 	a, b, c uint64
 
-	core  bool         // whether the Paxos core emitted the event; if so, e.a is its slot and e.b its ballot
+	core  bool         // the event came from the Paxos core; fields a and b are then its slot and ballot
 	frame *wire.Buffer // the frame that arrived, or nil; holds a reference
 	op    *operation   // the client operation involved, or nil
 }
@@ -122,7 +122,7 @@ func frameText(f *wire.Buffer) string {
 	return m.Text(valueText)
 }
 
-// valueText formats a value as its short hash, which violations also use, followed by its contents.
+// valueText formats a value as an abbreviated hash followed by the contents. Violation messages use the same hash.
 func valueText(b wire.Batch) string {
 	name := short(hashBytes(b.Bytes()))
 	switch {

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Options selects the schedule to run.
+// Options configures one simulation run, which is called a schedule.
 type Options struct {
 	Seed  uint64
 	Nodes int               // cluster size; if 0, the seed picks it (usually 3, sometimes 1, 4 or 5)
@@ -80,7 +80,7 @@ type world struct {
 	counts        Counts
 	clientsActive bool // whether clients start new operations
 	faultsOver    bool // the fault phase has ended and its in-flight frames have arrived
-	unsurvivable  bool // a disaster has been injected (see beyond.go)
+	unsurvivable  bool // more data has been destroyed than the cluster can recover (see beyond.go)
 	learnFrames   int  // number of Learn frames sent to nodes with a working disk
 }
 
@@ -90,7 +90,7 @@ func Run(o Options) (r *Result) {
 	defer func() {
 		r = w.result()
 		if x := recover(); x != nil {
-			r.Violation = w.violation(x) // the world may be inconsistent, so do not close it
+			r.Violation = w.violation(x) // skip w.close, because the panic may have left w inconsistent
 			return
 		}
 		w.close()
@@ -141,7 +141,7 @@ func newWorld(o Options) *world {
 		o.Nodes = 3 + 2*w.rng.IntN(2)
 	}
 	w.k = pickKnobs(w.rng, o.Nodes)
-	if o.Knobs == nil && !o.Beyond { // custom knobs and Beyond rely on their own node counts and quorums
+	if o.Knobs == nil && !o.Beyond { // these random settings could conflict with a caller's settings or with Beyond
 		w.k.pickAuxiliary(o.Seed)
 		w.k.pickAdaptive(o.Seed)
 		w.k.pickUpgrade(o.Seed)
@@ -181,7 +181,7 @@ func frameMax(k *Knobs) int64 {
 	return int64(b.Cap())
 }
 
-// start starts the nodes, the clients and the nemesis.
+// start starts the nodes, the clients and the fault injector (nemesis).
 func (w *world) start() {
 	for _, p := range w.procs {
 		p.start(true)
@@ -280,7 +280,7 @@ type action struct {
 	p     *proc
 	r     *replica // nil for a step of the node itself
 	s     stage
-	runID int // run ID of the process; the step is dropped if the process has restarted
+	runID int // value of p.runID when the step was scheduled; the step is dropped if it has changed
 }
 
 // timeline is a min-heap of events, ordered by time. The heap entries hold no pointers, so moving them needs no GC
