@@ -56,7 +56,7 @@ func TestPageCommands(t *testing.T) {
 	}
 	certificates(t)
 	for _, c := range commands {
-		args, err := words(strings.TrimSuffix(c.line, " &"))
+		args, err := words(strings.TrimPrefix(strings.TrimSuffix(c.line, " &"), "TEST_LONG=1 "))
 		if err != nil {
 			t.Errorf("%s: %q: %v", c.page, c.line, err)
 			continue
