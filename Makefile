@@ -67,7 +67,7 @@ quick: ## what to run while working, under a minute: skips most tests that start
 
 # The tests that use internal/testlong, and their packages.
 LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
-LONG_TESTS = $(shell awk -F '[ (]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
+LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
 
 long: export TEST_LONG := 1
 long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history
