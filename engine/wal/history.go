@@ -234,7 +234,7 @@ func classifyEnd(dir string, w *walker, end ending) (Verdict, error) {
 	}
 	reason := end.reason
 	if reason == "" {
-		reason = fmt.Sprintf("the end mark stands where the group at LSN %d should be", w.next)
+		reason = fmt.Sprintf("found the end marker, expected the group at LSN %d", w.next)
 	}
 	v.Bytes = end.claims
 	for _, f := range later {

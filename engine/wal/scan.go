@@ -271,13 +271,13 @@ func (w *walker) checkEndMark(h *groupHeader) (ending, error) {
 			h.Durable, w.next)
 	case *h != w.mark:
 		return ending{
-			reason: fmt.Sprintf("the end mark of LSN %d stands where that of LSN %d or its group should be", h.First,
+			reason: fmt.Sprintf("found the end marker for LSN %d, expected the marker or group for LSN %d", h.First,
 				w.next),
 			claims: int64(len(page)),
 		}, nil
 	case !allZero(page[groupHeaderSize:]):
 		return ending{
-			reason: fmt.Sprintf("parts of a group at LSN %d, whose first sector is the end mark of before", w.next),
+			reason: fmt.Sprintf("the group at LSN %d is incomplete: it still starts with the old end marker", w.next),
 			claims: int64(len(page)),
 		}, nil
 	}
