@@ -35,7 +35,7 @@ func FuzzOpening(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p []byte) {
 		r := bytes.NewReader(p)
 		o, err := readOpening(r, testCluster, 1, func(id wire.NodeID) bool { return id == 2 || id == 3 })
-		if used := len(p) - r.Len(); used > introductionSize {
+		if used := len(p) - r.Len(); used > identitySize {
 			t.Fatalf("read %d bytes", used)
 		}
 		if err != nil {
