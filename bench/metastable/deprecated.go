@@ -3,6 +3,8 @@
 // Deprecated: Use [experiment.Metastability], which this package wraps.
 package metastable
 
+//lint:file-ignore SA1019 A deprecated wrapper may use other deprecated names.
+
 import (
 	"cmp"
 	"context"

@@ -3,6 +3,8 @@
 // Deprecated: Use [experiment.Scenario], which this package wraps.
 package scenario
 
+//lint:file-ignore SA1019 A deprecated wrapper may use other deprecated names.
+
 import (
 	"context"
 	"io"

@@ -3,6 +3,8 @@
 // Deprecated: Use [experiment.Sweep], which this package wraps.
 package sweep
 
+//lint:file-ignore SA1019 A deprecated wrapper may use other deprecated names.
+
 import (
 	"context"
 	"io"

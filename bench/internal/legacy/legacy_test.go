@@ -2,6 +2,8 @@
 // They share one package so that only one test binary is linked.
 package legacy_test
 
+//lint:file-ignore SA1019 These tests exercise the deprecated names.
+
 import (
 	"context"
 	"io"
