@@ -35,7 +35,9 @@ func TestRunGroups(t *testing.T) {
 		for _, n := range r.Nodes {
 			commands = max(commands, n.Commands)
 		}
-		if machine == load.Null && commands < r.Throughput.Ops {
+		// The nodes' counters are not read at exactly the edges of the window, so the two counts differ on a busy
+		// machine. A count that covered only one group would be a fifth of the total.
+		if machine == load.Null && commands < r.Throughput.Ops/2 {
 			t.Errorf("a node has executed %d commands of all groups, %d were acknowledged", commands, r.Throughput.Ops)
 		}
 	}
