@@ -13,7 +13,7 @@ import (
 // TestRunGroups checks that a run with several groups passes the audit, both with a killed leader and with several
 // generators, and that the result records the number of groups.
 func TestRunGroups(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the nodes' counters must be read close to the edges of the window.
 	const groups = 5
 	kill, err := cluster.ParseFault("kill:leader@300ms+500ms")
 	if err != nil {
@@ -35,9 +35,7 @@ func TestRunGroups(t *testing.T) {
 		for _, n := range r.Nodes {
 			commands = max(commands, n.Commands)
 		}
-		// The nodes' counters are not read at exactly the edges of the window, so the two counts differ on a busy
-		// machine. A count that covered only one group would be a fifth of the total.
-		if machine == load.Null && commands < r.Throughput.Ops/2 {
+		if machine == load.Null && commands < r.Throughput.Ops {
 			t.Errorf("a node has executed %d commands of all groups, %d were acknowledged", commands, r.Throughput.Ops)
 		}
 	}

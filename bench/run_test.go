@@ -33,9 +33,7 @@ func mustRun(t *testing.T, c Config) *result.Result {
 	if s.Verdict != result.OK || s.Lost != 0 || s.Duplicated != 0 || s.Acked == 0 || s.Replicas != r.Config.Nodes {
 		t.Fatalf("safety: %+v", s)
 	}
-	// A busy disk can stall for the entire short window, but the result must then report that gap.
-	stalled := r.Throughput.LongestGap >= r.Throughput.Window
-	if r.Throughput.Ops == 0 && !stalled || r.Latency.Response.Count == 0 {
+	if r.Throughput.Ops == 0 || r.Latency.Response.Count == 0 {
 		t.Errorf("measured nothing: %+v", r.Throughput)
 	}
 	var b bytes.Buffer
@@ -221,7 +219,7 @@ func TestRunInProcess(t *testing.T) {
 // TestRunGenerators checks that several generators produce one combined load, with one audit and one history. It also
 // checks that a generator that fails to start ends the run instead of hanging it.
 func TestRunGenerators(t *testing.T) {
-	t.Parallel()
+	// Not parallel: other clusters can stall this one for its entire short window.
 	for _, machine := range []load.SM{load.KV, load.Null} {
 		c := quick(t)
 		c.Load.Clients, c.Generators, c.Cluster, c.Load.HistoryKeys = 5, 3, InProc, 64
