@@ -49,9 +49,9 @@ func (a *acceptor) reject(m *wire.Message, b, promised wire.Ballot) {
 
 // promise raises the promise to b and records it together with the chosen prefix.
 //
-// The record must include the prefix. Slots learned from the old leader's announcement get no vote at the new ballot,
-// so no later record would tell a restarted replica that they are chosen. The replica's chosen prefix would then stop
-// at those slots forever.
+// The record must include the prefix. This replica may know that a slot is chosen only because the old leader announced
+// it. The new leader does not propose in that slot again, so no later record would mark it as chosen. After a restart,
+// the replica's chosen prefix would then be stuck at that slot forever.
 func (a *acceptor) promise(b wire.Ballot) wire.LSN {
 	a.promised = b
 	a.incarnations.recorded = true
@@ -66,11 +66,12 @@ func (a *acceptor) promise(b wire.Ballot) wire.LSN {
 func (a *acceptor) renew() wire.LSN { return a.promise(a.promised) }
 
 // report sends this acceptor's votes in slots >= from to a candidate or to a recovering replica. One reply consists of
-// at most PromiseBurst messages, called parts, and the receiver sends another request for the remaining slots. Each
-// part names the range of slots that it covers. The receiver joins only ranges without a gap between them, so it cannot
-// miss a slot even if it combines parts of different replies.
+// at most PromiseBurst messages, called parts. If slots remain, the receiver sends another request for them.
 //
-// Replies are limited because a complete promise for many large batches would overflow the queues between two nodes.
+// Each part names the range of slots that it covers. The receiver joins only adjacent ranges, so it cannot miss a slot
+// even if it combines parts of different replies.
+//
+// The size of a reply is limited because a promise with many large batches would overflow the queues between two nodes.
 // The queues would drop its tail every time, and no node would ever be elected.
 func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot) {
 	if a.reported.has(to) {

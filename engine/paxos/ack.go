@@ -78,7 +78,9 @@ type ackRun struct {
 	ballot wire.Ballot
 	first  wire.Slot
 	count  uint32
-	tag    uint64 // at a fast ballot, identifies the value in the first slot (+1 for each later slot); else 0
+	// tag is 0 unless the ballot is fast. Then it identifies the value in slot first, and the following slots hold the
+	// values tag+1, tag+2 and so on.
+	tag uint64
 }
 
 // add appends slot s to the run if s continues it, and reports whether it did.

@@ -53,9 +53,9 @@ import (
 // option), because a membership with auxiliaries cannot change.
 //
 // A main node that returns while the other main node is down fetches the slots it missed from an auxiliary. In one case
-// it must wait for the other main node instead. The auxiliary may be missing slots between T and the slots it voted in,
-// and may have been unable to fetch them (see worthLearning). It can then report the later slots in a promise but
-// cannot serve them to a Fetch, and a candidate that is more than wire.SlotsAheadMax behind gives up.
+// it must wait for the other main node instead: when the auxiliary's log has a gap after T that the auxiliary could not
+// fill (see worthLearning). The auxiliary then reports the slots after the gap in its promise, but cannot serve them to
+// a Fetch. The returning node cannot catch up, and gives up its election if it is more than wire.SlotsAheadMax behind.
 type auxiliaries struct {
 	nodes nodeSet // the auxiliary nodes; empty if there are none
 	self  bool    // whether this replica is an auxiliary
@@ -109,9 +109,9 @@ func (l *leader) asked(s wire.Slot) nodeSet {
 // asks reports whether the leader currently asks node i to vote.
 func (l *leader) asks(i int) bool { return l.standby.engaged || !l.aux.nodes.has(i) }
 
-// startStandby decides whether a new leader asks the auxiliary nodes to vote from the start. It does so if too few main
-// nodes promised to form a phase 2 quorum, because one of them is then probably down. The parameter found is the first
-// slot above all slots that may hold a vote.
+// startStandby decides whether a new leader asks the auxiliary nodes to vote from the start. It does so if the main
+// nodes that promised are too few for a phase 2 quorum, because a main node is then probably down. The parameter found
+// is one past the highest slot that may hold a vote.
 func (l *leader) startStandby(found wire.Slot) {
 	if l.aux.nodes == 0 {
 		return
@@ -249,8 +249,9 @@ func (r *Replica) onHeld(m *wire.Message) {
 	}
 }
 
-// heldHere handles a peer's report that every main node holds the chosen values up to slot s. It marks our values in
-// those slots as chosen, and starts recovery if one is missing (A3).
+// heldHere handles a peer's report that every main node, including this one, holds the chosen values up to slot s. It
+// marks our values in those slots as chosen. If one is missing, we have lost data and start recovery (see A3 on the
+// auxiliaries type).
 func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
 	for t := rc.learner.chosen + 1; t <= min(s, rc.log.last()); t++ {
 		if e := rc.log.get(t); e.frame != nil && !e.chosen {
@@ -264,9 +265,9 @@ func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
 	}
 }
 
-// checkHeld handles a Promise from an auxiliary node that has discarded votes which our phase 1 asked for. An auxiliary
-// discards only slots that every main node has stored. So this replica either has those chosen values, or has lost data
-// and starts recovery (A3).
+// checkHeld handles a Promise from an auxiliary node that has already discarded some of the slots that we asked for. An
+// auxiliary discards only slots that every main node has stored, so we must have their chosen values. If we do not, we
+// have lost data and start recovery (see A3 on the auxiliaries type).
 func (r multi) checkHeld(m *wire.Message, from int) {
 	if r.aux.nodes == 0 || !r.proposer.awaits(m, from) {
 		return
@@ -278,12 +279,13 @@ func (r multi) checkHeld(m *wire.Message, from int) {
 }
 
 // canReport reports whether a promise from this acceptor can give a candidate everything it needs for the slots >= s.
-// It cannot if some of those slots have been trimmed into a snapshot. An auxiliary's promise is always sufficient (A2).
+// It cannot if some of those slots have been trimmed into a snapshot. An auxiliary always can, because the candidate
+// already holds every slot that the auxiliary has discarded (see A2 on the auxiliaries type).
 func (a *acceptor) canReport(s wire.Slot) bool { return a.aux.self || s > a.learner.trimmed }
 
-// goesWithoutSnapshot reports whether this replica or the sender of Fetch m is an auxiliary node. Auxiliaries do not
-// use snapshots, so none can be sent in place of the trimmed slots that m requests. If this replica is an auxiliary, it
-// replies with the last slot that it has discarded.
+// goesWithoutSnapshot handles a Fetch m for slots that we have trimmed, which is normally answered with a snapshot. It
+// returns true if no snapshot can be sent, because either this replica or the sender is an auxiliary node. If this
+// replica is the auxiliary, it also replies with the last slot that it has discarded.
 func (l *learner) goesWithoutSnapshot(m *wire.Message, from int) bool {
 	if l.aux.self {
 		l.send(m.From, &wire.Message{Kind: wire.KindHeld, Slot: l.trimmed}, 0)
@@ -318,9 +320,9 @@ func (l *learner) forgetTo(s wire.Slot) bool {
 	return true
 }
 
-// reaches reports whether m.Slot is within the range of slots that this auxiliary can store. An auxiliary's own chosen
-// prefix may be far behind the leader's, so the range is not measured from that prefix. Instead, m.Slot must be within
-// wire.SlotsAheadMax of both m.Chosen and the slots already in the log.
+// reaches reports whether this auxiliary can store a vote in m.Slot. The slot must be within wire.SlotsAheadMax of both
+// the leader's chosen prefix (m.Chosen) and the slots already in our log. Other nodes measure from their own chosen
+// prefix, but an auxiliary's may be far behind the leader's.
 func (a *acceptor) reaches(m *wire.Message) bool {
 	if m.Slot == 0 || m.Slot <= m.Chosen || m.Slot-m.Chosen > wire.SlotsAheadMax {
 		return false
@@ -328,10 +330,12 @@ func (a *acceptor) reaches(m *wire.Message) bool {
 	return a.log.count == 0 || m.Slot+wire.SlotsAheadMax >= a.log.base && m.Slot <= a.log.last()+wire.SlotsAheadMax
 }
 
-// worthLearning returns the last slot that this replica should fetch. upTo is the last slot that the leader can supply,
-// and a main node fetches all of them. An auxiliary fetches only the gap between the slots it has discarded and the
-// slots it voted in, so that it can serve a contiguous range to other nodes. It fetches nothing if the gap is larger
-// than the number of slots chosen between two Held messages.
+// worthLearning returns the last slot that this replica should fetch, given that the leader can supply the slots up to
+// upTo. A main node fetches all of them.
+//
+// An auxiliary's log may have a gap between the slots that it has discarded and the slots that it voted in. It fetches
+// only that gap, so that it can serve a contiguous range to other nodes. If the gap is large (more slots than are
+// chosen between two Held messages), it fetches nothing.
 func (l *learner) worthLearning(upTo wire.Slot) wire.Slot {
 	if !l.aux.self {
 		return upTo

@@ -68,9 +68,11 @@ func (bs *ballots) skipAhead(seen uint32) {
 	bs.counter += min(recoverySkip, math.MaxUint32-bs.counter)
 }
 
-// classic returns the ballot at which the leader of b proposes its own values. In ModeFast this is the classic
-// (non-fast) ballot paired with b, and in other modes it is b. When the leader announces that a slot is chosen, only a
-// vote at this ballot is sure to hold the chosen value.
+// classic returns the ballot at which the leader of b proposes its own values. That is b itself, except in ModeFast,
+// where it is the classic (non-fast) ballot paired with b.
+//
+// When the leader announces that a slot is chosen, a follower can be sure that its own vote holds the chosen value only
+// if the vote is at this ballot.
 func (bs *ballots) classic(b wire.Ballot) wire.Ballot {
 	if bs.pairs {
 		return classicOf(b)

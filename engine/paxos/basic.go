@@ -22,8 +22,8 @@ type basic struct {
 	ours int       // number of entries in runs that propose a value submitted through Propose
 	next wire.Slot // lowest slot in which we may propose a value of our own
 
-	// These fields detect an abandoned slot. open is the first undecided slot, and since is the tick at which it became
-	// the first. After timeout more ticks, this replica runs Paxos for the slot itself.
+	// These fields detect a slot that its proposer has abandoned. open is the first undecided slot, and since is the
+	// tick at which open last changed. If the slot is still undecided at since+timeout, this replica runs Paxos for it.
 	open    wire.Slot
 	since   uint64
 	timeout uint64
@@ -322,9 +322,11 @@ func (r *basic) endRun(s wire.Slot, e *entry) {
 	r.remove(u, i)
 }
 
-// displace proposes u's value again in another slot. u continues without a value until its own slot is decided. If this
-// replica no longer accepts proposals, displace drops the value and reports its outcome as unknown, because a retry
-// would open a slot that other nodes would have to decide.
+// displace moves u's value to another slot and proposes it there. u keeps running without a value until its own slot is
+// decided.
+//
+// If this replica no longer accepts proposals, displace instead drops the value and reports its outcome as unknown. A
+// retry would only open a slot that other nodes would then have to decide.
 func (r *basic) displace(u *run) {
 	f := u.value
 	if r.election.role != Proposer {
@@ -398,9 +400,9 @@ func (r *basic) giveUp(u *run, b wire.Ballot) {
 // roundTicks returns how many ticks u's round has taken, capped so that retransmissions do not inflate it.
 func (r *basic) roundTicks(u *run) uint64 { return min(r.now-u.start, 2*uint64(r.c.RetransmitTicks)) }
 
-// backoffDoublings limits the longest back-off to 2^backoffDoublings rounds. A proposer wins only if the others leave
-// it alone for a full round, so the back-off range must span several rounds per proposer. With shorter back-offs, five
-// competing proposers get nothing chosen.
+// backoffDoublings is how many times the back-off may double, starting from the duration of one Paxos round. A proposer
+// wins only if all others stay quiet for a full round, so the back-off must be able to grow to several rounds per
+// proposer. With a lower limit, five competing proposers get nothing chosen.
 const backoffDoublings = 6
 
 // skipTo stops our Paxos instances for the slots up to s, because a snapshot is replacing those slots. We cannot tell
@@ -444,8 +446,9 @@ func (r *basic) listen(m *wire.Message) {
 	}
 }
 
-// rejoin returns the ballot that this replica promises for all slots after it has recovered lost votes. It returns one
-// of our own ballots. That is safe in ModeBasic, where other nodes rely only on promises for single slots.
+// rejoin returns the ballot that this replica promises for all slots after it has recovered lost votes. The ballot is
+// one of our own rather than the one that the peers reported. That is safe in ModeBasic, where other nodes rely only on
+// promises for single slots.
 func (r *basic) rejoin(wire.Ballot) wire.Ballot { return wire.NewBallot(r.ballots.counter, r.c.Self) }
 
 func (r *basic) uncount(i int) {

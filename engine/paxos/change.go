@@ -27,8 +27,9 @@ import (
 // The inheriting step is needed because a slot is only guaranteed to be stored on a quorum of the members that decided
 // it. Without the step, a few single-node changes could lead to a configuration that contains none of those nodes. For
 // example, going from {2} to {2,3} to {3} would lose the slots that node 2 decided alone, and node 3 would not even
-// know that it is a member. So a change begins only after the previous change has finished this step, and is proposed
-// only if a quorum of its members has learned the slots decided by earlier configurations.
+// know that it is a member. Two rules prevent this. A change begins only after the previous one has finished the
+// inheriting step. And it is proposed only once a quorum of the new members has learned the slots that earlier
+// configurations decided.
 
 // A read replica is added by the same steps, except that it is not asked for promises because it does not vote.
 // Promoting a read replica is the same as adding a node that has already caught up.
@@ -74,9 +75,10 @@ type catchUp struct {
 	best  wire.Slot // the joining node's chosen prefix at the start of the round
 }
 
-// These constants limit a change that has not been proposed yet, in multiples of ElectionTicks. changeStuck is how long
-// it may go without progress. changeLong is how long it may take in total, which is an hour with the defaults because a
-// new node may need a large snapshot. To abort a change earlier, stop the joining node.
+// These constants are timeouts for a change that has not been proposed yet, in multiples of ElectionTicks. changeStuck
+// is how long the change may go without progress, and changeLong is how long it may take in total. With the defaults,
+// changeLong is an hour, because a new node may need a large snapshot. To abort a change earlier, stop the joining
+// node.
 const (
 	changeStuck = 20
 	changeLong  = 12_000
@@ -356,9 +358,11 @@ func (l *leader) learned(s wire.Slot, mark wire.LSN) (set nodeSet) {
 	return set
 }
 
-// askLate lets an established leader ask the given nodes for a promise and for how many chosen slots they have on disk.
-// It does so by sending a Prepare for slots that have not been proposed yet. It skips nodes that have not learned slot
-// s, and sends at most once per RetransmitTicks.
+// askLate sends a Prepare to the given nodes although this replica already leads. Each reply gives the leader a promise
+// and tells it how many chosen slots the node has on disk. The Prepare covers only slots that have not been proposed
+// yet.
+//
+// askLate skips nodes that have not learned slot s, and sends at most once per RetransmitTicks.
 func (l *leader) askLate(nodes nodeSet, s wire.Slot) {
 	for i := range l.peers {
 		if l.peers[i].chosen < s {
@@ -416,10 +420,12 @@ func (l *leader) abortChange(why string) {
 	l.change, l.members.joining = changing{}, 0
 }
 
-// onLatePromise counts a promise that a node of the next configuration sends to an established leader. The promise
-// reports votes starting at the first slot of that configuration. There should be none, because they could only be cast
-// in a configuration that has not been proposed yet. If there are any, the leader's view is inconsistent, so it steps
-// down and starts over with phase 1.
+// onLatePromise handles the reply to askLate, a promise that arrives when this replica already leads. During a
+// membership change, it counts the promise toward the phase 1 quorum of the next configuration.
+//
+// The promise should report no votes in the slots that the next configuration will decide, because that configuration
+// has not been proposed yet. If it does, the leader's view is inconsistent, so it steps down and starts over with phase
+// 1.
 func (l *leader) onLatePromise(m *wire.Message, from int) {
 	f := &l.followers[from]
 	f.learned = max(f.learned, m.Chosen)   // the sender had every slot up to m.Chosen on disk

@@ -124,8 +124,8 @@ func TestFastQuorums(t *testing.T) {
 				if back, err := ParseQuorums(q.String()); err != nil || back != q {
 					t.Errorf("%v reads back as %v, %v", q, back, err)
 				}
-				// Each of two fast quorums may omit n-fast nodes. If a phase 1 quorum fits within the omitted nodes,
-				// the three share no node.
+				// Each fast quorum leaves out n-fast nodes, so two of them leave out up to twice as many. If that is
+				// enough for a phase 1 quorum, the three quorums may have no node in common.
 				apart := min(n, 2*(n-fast)) >= prepare
 				if err := q.CheckIn(ModeFast, n); (err != nil) != apart {
 					t.Errorf("%v of %d nodes: %v", q, n, err)

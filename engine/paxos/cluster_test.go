@@ -289,8 +289,8 @@ func (c *simCluster) start(nd *testNode) {
 // auxiliary reports whether the node is an auxiliary.
 func (nd *testNode) auxiliary(c *simCluster) bool { return slices.Contains(c.cfg.Auxiliary, nd.id) }
 
-// told returns the last slot that the node has discarded from its log. The node may acknowledge a vote up to that slot
-// without having the vote on disk.
+// told returns the last slot that the node has discarded from its log. For slots up to that one, the node may
+// acknowledge a vote without having it on disk.
 func (nd *testNode) told(c *simCluster) wire.Slot {
 	if nd.auxiliary(c) {
 		return nd.r.learner.trimmed
@@ -547,8 +547,8 @@ func (c *simCluster) checkOwner(nd *testNode, m *wire.Message) {
 	c.owners[k] = nd.starts
 }
 
-// durablePromise returns the highest ballot that the node's synced records promise for m's slot. If m is a recovery
-// reply, promises for all slots count.
+// durablePromise returns the highest ballot that the node has durably promised for m's slot. If m is a recovery reply,
+// it returns the highest ballot promised for any slot.
 func (nd *testNode) durablePromise(m *wire.Message) (b wire.Ballot) {
 	nd.eachDurable(func(rec *wire.Record) {
 		ofSlot := rec.Kind == wire.KindRecPromise && rec.Slot != 0 || rec.Kind == wire.KindAccept &&

@@ -227,9 +227,9 @@ type Config struct {
 	// disables leases. LeaseDrift is how far two clocks may drift apart in that time. It defaults to an eighth of
 	// Lease, and lease.Drift computes it from a clock rate error. Leases apply only to ModeMulti.
 	//
-	// Both must be the same on all nodes. A restarted node makes no promises for the length of one lease, which does
-	// not cover a longer lease granted before the restart. To change Lease, therefore, stop all nodes for the longer of
-	// the old and new durations.
+	// Both must be the same on all nodes. To change Lease, stop all nodes for the longer of the old and new durations.
+	// The reason is that a restarted node waits out its earlier grants using the new duration, which is too short if
+	// the old one was longer.
 	Lease, LeaseDrift int64
 
 	// Compares is set if every member understands the Sum messages that resolve log divergence (divergence.go).
@@ -254,9 +254,10 @@ func (c Config) LogBytesBound(frame int64) int64 {
 	bound := c.LogBytesMax + c.AheadBytesMax + min(2*fetchBytes, fetchSlots*frame) + c.PromiseTotalMax + 2*frame
 	switch c.Mode {
 	case ModeBasic:
-		bound += 2 * int64(c.Window) * frame // our own proposals and the abandoned slots we take over ignore the limits
+		bound += 2 * int64(c.Window) * frame // two windows bypass the limits: our proposals and slots we take over
 	case ModeFast:
-		// as in ModeBasic, plus the competing values that the coordinator keeps
+		// Two windows of slots bypass the limits, as in ModeBasic. The coordinator also keeps up to AheadBytesMax of
+		// competing values.
 		bound += 2*int64(c.Window)*frame + c.AheadBytesMax
 	}
 	return bound

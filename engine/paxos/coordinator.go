@@ -76,8 +76,9 @@ func (r *fast) recoverEarly(s wire.Slot, e *entry) {
 	}
 }
 
-// recoverByVotes recovers slot s from the fast votes of a quorum, which serve as promises for the classic ballot. If we
-// do not have the value that must be proposed, it runs phase 1 to obtain the value.
+// recoverByVotes decides slot s at the classic ballot, skipping phase 1: a quorum has voted at the fast ballot, and
+// those votes serve as promises. If we have not received the value that must be proposed, it runs phase 1 after all to
+// obtain the value.
 func (r *fast) recoverByVotes(s wire.Slot, e *entry) {
 	v := e.fast
 	counts := make([]int, len(v.values))
@@ -292,8 +293,8 @@ func (r *fast) recoverOpen() {
 			}
 		default:
 			if e.sent < r.proposer.leading.began || e.sent == 0 || e.frame == nil && r.learner.full(s) {
-				// Restart the slot's timer. Either this leader has only just seen the slot, or we have no space for the
-				// slot's value until all earlier slots are chosen.
+				// Restart the slot's timeout, for one of two reasons. Either this leader is seeing the slot for the
+				// first time, or our log has no space for the slot's value until all earlier slots are chosen.
 				e.sent = r.now
 			}
 			if r.now-e.sent >= uint64(r.c.HoleTicks) {

@@ -37,7 +37,7 @@ type peer struct {
 	chosen   wire.Slot // highest chosen prefix that the peer reported while we were leader or candidate
 	voted    wire.Slot // highest slot in which the peer has acknowledged a vote to us
 	round    uint64    // number of the latest read confirmation request that the peer has answered
-	upTo     wire.Slot // ModeBasic and ModeFast: highest slot in which the peer had voted, from that answer
+	upTo     wire.Slot // ModeBasic and ModeFast: highest voted slot in the peer's latest read confirmation
 	eligible bool      // ModeBasic: the peer reports that it hears from a quorum
 
 	promised wire.Ballot // ModeMulti: highest ballot that the peer has promised to us

@@ -31,8 +31,8 @@ type eviction struct {
 func (r *Replica) Evict(keep int64) {
 	l, ev := &r.log, &r.log.eviction
 	end := l.get(r.learner.applied)
-	// A candidate must not evict: phase 1 merges its own votes with the reported ones, even in slots chosen since it
-	// began.
+	// A candidate must not evict. Phase 1 needs the values of our own votes to compare them with the peers' votes, even
+	// in slots that have been chosen since phase 1 began.
 	if end == nil || r.c.Mode != ModeMulti || r.onlyVotes() || r.election.role == Preparing {
 		return
 	}
@@ -86,9 +86,10 @@ func (r *Replica) lacksForFetch(first, until wire.Slot) wire.Slot {
 	return r.Evicted(first, r.learner.lastInReply(first, until))
 }
 
-// lacksToReport returns the first slot >= first whose value a promise may need but which is only on disk. It returns 0
-// if there is none. It must scan at least as many slots as cutPromise puts into one reply: PromiseBurst messages, each
-// with up to PromiseBytes of votes or one larger vote.
+// lacksToReport returns the first evicted slot >= first whose value a promise may need, or 0 if there is none.
+//
+// It must scan at least as far as cutPromise reads for one reply. A reply has up to PromiseBurst messages, and each
+// message holds up to PromiseBytes of votes, or a single vote if that vote is larger.
 func (r *Replica) lacksToReport(first wire.Slot) wire.Slot {
 	budget := PromiseBurst * r.c.PromiseBytes
 	for s := max(first, r.log.base); s <= r.log.eviction.last && budget >= 0; s++ {

@@ -105,8 +105,9 @@ const (
 	noteAlone    = 1024
 )
 
-// notePrefix records the chosen prefix if it has grown by at least the given number of slots. A fast vote may be for a
-// value that lost, so without this record every slot since the snapshot would be open again after a restart.
+// notePrefix writes the chosen prefix to disk if it has grown by at least the given number of slots. The vote records
+// do not show which values were chosen, because a fast vote may be for a value that lost. Without this write, a
+// restarted replica would treat every slot since the snapshot as undecided.
 func (r *fast) notePrefix(slots wire.Slot) {
 	if r.learner.chosen >= r.noted+slots && r.acceptor.promised != 0 {
 		r.noted = r.learner.chosen
@@ -123,9 +124,10 @@ func (r *fast) voteFast(e *entry, s wire.Slot, b wire.Ballot, frame *wire.Buffer
 	}
 }
 
-// onAccept handles a phase 2 request at a fast or a classic ballot. This replica may vote at a fast ballot even if it
-// missed the coordinator's KindAny message that opened the ballot. The proposer must have received that message, so the
-// ballot is open.
+// onAccept handles a phase 2 request at a fast or a classic ballot.
+//
+// The coordinator opens a fast ballot with a KindAny message, but this replica may vote even if it missed that message.
+// The Accept proves that the ballot is open, because a node proposes only after it has received KindAny.
 func (r *fast) onAccept(m *wire.Message, from int) {
 	base := fastOf(m.Ballot)
 	if r.acceptor.refuses(base) {
@@ -255,8 +257,9 @@ func (r *fast) countFastVote(s wire.Slot, b wire.Ballot, tag uint64, i int) {
 	r.recoverEarly(s, e)
 }
 
-// checkFastQuorum marks slot s as chosen if a fast quorum has voted for one value and this replica has that value. Our
-// own vote supplies the value if it has the winning tag or is at a higher ballot (P2b).
+// checkFastQuorum marks slot s as chosen if a fast quorum has voted for one value and this replica has that value. It
+// has the value if its own vote carries the winning tag. A vote at a higher ballot also qualifies, because higher
+// ballots propose only the chosen value (P2b).
 func (r *fast) checkFastQuorum(s wire.Slot, e *entry) {
 	v := e.fast
 	if e.chosen || v == nil || v.won == 0 || e.frame == nil || e.ballot < v.ballot {

@@ -15,8 +15,8 @@ const (
 
 // fetchState tracks a follower's progress in fetching the slots that it missed.
 type fetchState struct {
-	stuck wire.Slot // first slot after the chosen prefix, as of the last check
-	since uint64    // tick at which the chosen prefix was first seen to end just before slot stuck
+	stuck wire.Slot // first slot missing from the chosen prefix at the last check
+	since uint64    // tick at which the stuck field last changed
 	until wire.Slot // last slot requested, or 0 if no Fetch is outstanding
 	sent  uint64    // tick of the last Fetch
 	size  int       // size of the last Learn frame, used to estimate how many slots to fetch next

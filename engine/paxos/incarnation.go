@@ -55,10 +55,12 @@ func (ins *incarnations) isCurrent(m *wire.Message, from int) bool {
 	return true
 }
 
-// counterTaken reports whether m is a recovery request that reuses an incarnation counter, which is the high 32 bits of
-// an incarnation number. This happens if the sender already recovered with that counter and forgot doing so, or if the
-// request was delayed from an earlier process run. We keep the incarnation that we saw first and include it in our
-// reply. If the sender is still recovering, it then retries with a higher counter.
+// counterTaken reports whether m is a recovery request whose incarnation has the same counter as the one that we
+// already know for the sender. The counter is the high 32 bits of an incarnation number.
+//
+// This happens if the sender already recovered with that counter and forgot doing so, or if the request was delayed
+// from an earlier process run. We keep the incarnation that we saw first and include it in our reply. If the sender is
+// still recovering, it then retries with a higher counter.
 func (ins *incarnations) counterTaken(m *wire.Message, in wire.Incarnation) bool {
 	known := ins.numbers[ins.index(in.Node)]
 	return m.Kind == wire.KindHealRequest && in.Node == m.From && known != 0 && in.Number>>32 == known>>32

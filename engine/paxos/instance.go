@@ -27,9 +27,10 @@ func refuses(promised, b wire.Ballot) bool {
 // promise for all slots.
 func (e *entry) promisedUnder(all wire.Ballot) wire.Ballot { return max(all, e.promised) }
 
-// prepare decides how to answer a Prepare at ballot b; all is the acceptor's promise for all slots. If the result
-// higher is 0, the acceptor may promise, and mustRecord reports whether it has to record the promise first. Otherwise
-// higher is the ballot that the proposer must exceed.
+// prepare decides how to answer a Prepare at ballot b. The parameter all is the acceptor's promise for all slots.
+//
+// If the acceptor must refuse, prepare returns the ballot that the proposer must exceed. Otherwise it returns 0, and
+// mustRecord reports whether the promise has to be recorded before the reply is sent.
 func (e *entry) prepare(b, all wire.Ballot) (higher wire.Ballot, mustRecord bool) {
 	if p := e.promisedUnder(all); refuses(p, b) {
 		return p, false
@@ -46,10 +47,11 @@ func (e *entry) accept(b, all wire.Ballot) (higher wire.Ballot) {
 	return 0
 }
 
-// agrees reports whether m proposes the value that e already holds. e must be chosen or hold a vote at m's ballot. A
-// stale proposer, whose ballot is lower than the chosen value's, may propose a different value and gets no reply. At
-// the same or a higher ballot, a different value violates P2c. Agreement is then broken, so agrees panics rather than
-// let the damage spread.
+// agrees reports whether m proposes the value that e already holds. e must be chosen or hold a vote at m's ballot.
+//
+// A different value is legal only at a ballot below e's. It then comes from a stale proposer, which gets no reply. At
+// the same or a higher ballot, a different value means that agreement is broken (P2c), so agrees panics rather than let
+// the damage spread.
 func (e *entry) agrees(m *wire.Message) bool {
 	if bytes.Equal(e.value().Bytes(), m.Value.Bytes()) {
 		return true

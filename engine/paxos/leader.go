@@ -27,7 +27,7 @@ type leader struct {
 
 	change      changing // the membership change in progress
 	inherited   bool     // a quorum of the current members has learned the slots that earlier members decided
-	inheritMark wire.LSN // the leader counts itself toward the quorum for inherited once this LSN is durable
+	inheritMark wire.LSN // LSN that must be durable before the leader counts itself in that quorum (see checkInherited)
 	lateAsked   uint64   // tick of the last Prepare sent since becoming leader
 
 	standby        standby         // decides whether auxiliary nodes are asked to vote
@@ -102,8 +102,8 @@ func (l *leader) put(s wire.Slot, f *wire.Buffer) {
 	}
 }
 
-// proposePending proposes the values left over from phase 1, in slot order, as far as the members that decide their
-// slots are known.
+// proposePending proposes the values left over from phase 1, in slot order. It stops at the first slot whose
+// configuration is not known yet.
 func (l *leader) proposePending() {
 	for len(l.pending) > 0 && l.next <= l.learner.chosen+wire.Slot(l.c.Alpha) {
 		f := l.pending[0]

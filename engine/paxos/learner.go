@@ -63,7 +63,8 @@ func (l *learner) countVote(s wire.Slot, b wire.Ballot, i int) {
 }
 
 // checkQuorum marks slot s as chosen if a quorum has voted at one ballot and this replica has the value. votes is the
-// number of votes counted. Our own vote supplies the value if it is at the quorum's ballot or a higher one (P2b).
+// number of votes counted. We have the value if we voted at the quorum's ballot or a higher one, because higher ballots
+// propose only the chosen value (P2b).
 func (l *learner) checkQuorum(s wire.Slot, e *entry, votes int) {
 	if e.chosen || e.frame == nil || votes < l.members.configOf(s).accept || e.ballot < e.votes.ballot {
 		return
@@ -243,9 +244,12 @@ func (l *learner) skipTo(s wire.Slot) {
 // hasSpace reports whether the log may grow, which it may while its untrimmed chosen slots are within LogBytesMax.
 func (l *learner) hasSpace() bool { return l.log.prefixBytes <= l.c.LogBytesMax }
 
-// full reports whether the log has no space for a value in slot s. LogBytesMax limits the untrimmed chosen slots, and
-// AheadBytesMax limits the slots above the chosen prefix. AheadBytesMax does not apply to slot l.chosen+1 and is raised
-// for replies to a Fetch, because those values let the prefix grow. A refused value is later resent or fetched.
+// full reports whether the log has no space for a value in slot s. A value that is refused for this reason is later
+// resent or fetched.
+//
+// There are two limits: LogBytesMax for the untrimmed chosen slots, and AheadBytesMax for the slots above the chosen
+// prefix. The second limit must not block the values that let the prefix grow. It therefore does not apply to slot
+// l.chosen+1, and it is higher for slots that we are fetching.
 func (l *learner) full(s wire.Slot) bool {
 	if l.onlyVotes() { // an auxiliary has a single limit, whether or not its slots are chosen
 		return l.log.bytes > l.c.LogBytesMax

@@ -37,9 +37,11 @@ import (
 //     is chosen.
 //
 // A follower that restarts has forgotten its grant. It makes no promise, not even to itself, until the longest grant it
-// could have given has expired (Grant.Wait), so grants need not be stored on disk. The same wait covers the case that
-// it also lost its promise of b, which is possible because a HeartbeatAck does not wait for that record. A recovering
-// node does not reply to heartbeats and so grants nothing, but its earlier grant still binds it after recovery.
+// could have given has expired (Grant.Wait), so grants need not be stored on disk. The follower may also have forgotten
+// its promise of b, because a HeartbeatAck does not wait for that record. The same wait makes this safe.
+//
+// A recovering node does not reply to heartbeats and so grants nothing, but its earlier grant still binds it after
+// recovery.
 //
 // Clocks must be monotonic and their rates must differ by no more than Config.LeaseDrift allows. Their absolute values
 // do not matter. If the drift exceeds that bound, lease reads may be stale, but all other guarantees hold: Replica.Read
@@ -165,10 +167,15 @@ type Lease struct {
 // Lease returns the lease that this replica holds, which may already have expired. A new leader has no lease until its
 // barrier slot is chosen, because until then it does not know how far its predecessors got.
 //
-// To serve a read under the lease, follow this order. After the read arrives, note Ballot and From. Read the state once
-// it has reached From. Then call Lease again, check that Ballot is unchanged, and only then read the clock. If the time
-// is before Until, no other leader got a value chosen between the first step and the last. The state then included
-// every slot that any node could have known to be chosen when the read arrived.
+// To serve a read under the lease, follow these steps in order:
+//
+//  1. After the read arrives, call Lease and note Ballot and From.
+//  2. Wait until the state has reached slot From, and read it.
+//  3. Call Lease again and check that Ballot is unchanged.
+//  4. Read the clock and check that the time is before Until.
+//
+// If both checks pass, no other leader got a value chosen during these steps. The state therefore included every slot
+// that any node could have known to be chosen when the read arrived.
 func (r *Replica) Lease() Lease { return r.mode.heldLease() }
 
 func (r multi) heldLease() Lease {

@@ -8,11 +8,13 @@ import (
 
 // entry is what a replica knows about one slot.
 type entry struct {
-	frame    *wire.Buffer // Accept or Learn frame (one reference); the evicted placeholder; or nil if no vote
-	ballot   wire.Ballot  // ballot of the vote in frame
-	promised wire.Ballot  // the promise for this slot only; see promisedUnder
-	votes    tally        // nodes that have voted at the highest ballot seen
-	sent     uint64       // tick of the last transmission; in ModeBasic and ModeFast, of any activity in the slot
+	// frame is the Accept or Learn frame that holds the slot's value, and the entry owns one reference to it. It is nil
+	// if there is no vote, and the placeholder evicted if the value is only on disk.
+	frame    *wire.Buffer
+	ballot   wire.Ballot // ballot of the vote in frame
+	promised wire.Ballot // the promise for this slot only; see promisedUnder
+	votes    tally       // nodes that have voted at the highest ballot seen
+	sent     uint64      // tick of the last transmission; in ModeBasic and ModeFast, of any activity in the slot
 	chosen   bool
 	prefix   bool   // the slot is in the chosen prefix and has been delivered
 	told     bool   // another node announced that the slot was chosen at the ballot in the votes field
@@ -43,8 +45,8 @@ type slotLog struct {
 	count int
 	bytes int64 // total size of all frames, including evicted ones
 
-	// floats is set in an auxiliary node's log, which need not start right after the discarded slots. Its base is the
-	// first slot that holds a vote.
+	// floats is set in an auxiliary node's log. Other logs start right after the last discarded slot, but this one
+	// starts at the first slot that holds a vote, which may be higher.
 	floats bool
 
 	// prefixBytes is the total size of the frames in the chosen prefix. Invariant: prefixBytes <= bytes.

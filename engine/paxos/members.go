@@ -41,10 +41,11 @@ func (c Config) Own(h Memberships) Memberships {
 	return append(c.Founding(), h[1:]...)
 }
 
-// After returns the configurations that apply once value is chosen in slot s. alpha is Config.Alpha. A change counts
-// only if it is based on the newest configuration and was chosen after that configuration took effect. So if two
-// leaders propose changes without knowing of each other, only one change is made, and each configuration differs from
-// its predecessor by a single change that one leader has validated.
+// After returns the configurations that apply once value is chosen in slot s. alpha is Config.Alpha.
+//
+// A membership change counts only if it is based on the newest configuration and was chosen after that configuration
+// took effect. If two leaders propose changes without knowing of each other, only one of the changes therefore counts.
+// This ensures that each configuration differs from the previous one by a single change, which a leader has validated.
 func (h Memberships) After(s wire.Slot, value wire.Batch, alpha int) Memberships {
 	if value.IsMembers() {
 		m, last := value.Membership(), &h[len(h)-1]
@@ -251,9 +252,12 @@ func (ms *membership) learners(owner int) nodeSet {
 // changed reports whether the members differ, or may differ, from the initial members.
 func (ms *membership) changed() bool { return ms.others || !ms.c.Founded(&ms.newest().Membership) }
 
-// Founded reports whether the voters in m, and in every earlier configuration, are exactly the initial members. It
-// checks that every node ID assigned since bootstrap belongs to a current read replica. That is sufficient because a
-// voter is never demoted and a removed node never returns. Addresses may differ.
+// Founded reports whether the voters in m, and in every earlier configuration, are exactly the initial members. Their
+// addresses may differ.
+//
+// The earlier configurations need not be inspected, because a voter is never demoted and a removed node never returns.
+// It is enough that the number of voters is unchanged and that every node added since bootstrap is still a read
+// replica.
 func (c Config) Founded(m *wire.Membership) bool {
 	return !c.Join && len(m.Members) == len(c.Nodes) &&
 		m.Last == c.Nodes[len(c.Nodes)-1]+wire.NodeID(len(m.ReadReplicas))
@@ -437,12 +441,12 @@ func (ms *membership) tell(to wire.NodeID) {
 		Members: wire.AppendMembership(nil, &c.Membership)}, 0)
 }
 
-// introduce sends the newest configuration to each node in the set to that may not have learned it yet. Otherwise a
-// node that was down while all other members were replaced would accept messages from none of them.
+// introduce sends the newest configuration to the nodes in the set to that may not have learned it yet. Without it, a
+// node that was down while all other members were replaced would reject the messages of every current member.
 //
-// silent is the set of nodes that have not replied recently. Those without a vote get the configuration in any case. A
-// joining node, or a read replica with an empty data directory, may not know this replica, and this message is its only
-// way to learn the initial configuration.
+// The parameter silent holds the nodes that have not replied recently. Silent non-voters are always sent the
+// configuration. Such a node may be joining, or be a read replica with an empty data directory. It may then not know
+// this replica, and has no other way to learn the initial configuration.
 func (ms *membership) introduce(to, silent nodeSet) {
 	silent &^= ms.voters
 	for i, n := range ms.nodes {

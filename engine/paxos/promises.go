@@ -79,10 +79,10 @@ type foundVote struct {
 // so far above the chosen prefix that this replica must catch up first. Such a vote cannot be ignored, because its
 // value may be chosen.
 //
-// In ModeFast, the value picked depends on which nodes have reported, and each of them must be unable to vote at a
-// lower ballot. This replica therefore counts as one of them only if ownDurable is set, meaning that its own promise is
-// durable. Otherwise it could crash, lose the promise, and still vote at a lower ballot. Recovery passes false, because
-// some of our votes may have been lost.
+// ownDurable is true if our own promise is on disk. It matters only in ModeFast, where the rule that picks a value
+// assumes that no reporting node can still vote at a lower ballot. Until our promise is durable, we could crash, forget
+// it and cast such a vote, so merge does not count this replica as a reporting node. Recovery always passes false,
+// because some of our votes may have been lost.
 func (ps *promises) merge(ownDurable bool) (found []foundVote, ok bool) {
 	own := !ps.ballots.pairs || ownDurable
 	add := func(v wire.Vote, chosen bool) {

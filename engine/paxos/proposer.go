@@ -57,13 +57,14 @@ func (p *proposer) startPreVote() {
 	if p.election.defersToPreferred(p.c.Self) {
 		return
 	}
-	// A removed member may never learn the last slots that it voted in, because the leader stops sending to it once the
-	// new configuration takes effect. So check the newest configuration, not only the current one.
+	// Check the newest configuration for our removal, even if it has not taken effect here. It may never do so: the
+	// leader stops sending to a removed member, which may then never learn the last slots of the old configuration.
 	p.members.checkRemoved(&p.members.newest().Membership)
 	next := p.ballots.next()
 	p.election.giveUpLeader()
 	if p.members.onlyReads(p.self) {
-		// a read replica sends no pre-votes, so use KindBack to make an idle leader send heartbeats
+		// A read replica sends no pre-votes, which would wake a quiescent leader. Send KindBack instead, which also
+		// makes the leader resume its heartbeats.
 		p.sendTo(p.members.voters, &wire.Message{Kind: wire.KindBack, Incarnations: p.incarnations.stamp}, 0)
 	}
 	if p.disk.busy() && p.disk.stalled || next == 0 || !p.members.mayLead() {
@@ -165,10 +166,11 @@ func (p *proposer) askPromise(i int) {
 	}
 }
 
-// repeatPrepare resends the Prepare to nodes that have not replied within RetransmitTicks. Nodes whose promise is
-// complete get a Prepare that covers no slots, once per heartbeat interval. Otherwise their election timeout could
-// expire while we are still collecting large promises from other nodes, and they would start an election at a higher
-// ballot.
+// repeatPrepare resends the Prepare to nodes that have not replied within RetransmitTicks.
+//
+// It also sends a keep-alive, a Prepare that covers no slots, once per heartbeat interval to each node whose promise is
+// complete. Otherwise that node could time out and start its own election while we are still collecting large promises
+// from the others.
 func (p *proposer) repeatPrepare() {
 	for i := range p.peers {
 		answer := &p.promises.parts[i]

@@ -28,11 +28,14 @@ type pendingRead struct {
 	round uint64    // the confirmation round that the read waits for
 }
 
-// Read requests a slot whose applied state is recent enough for a linearizable read. The result appears in
-// Output().Reads with the same token. The slot is the current chosen prefix, which includes every write acknowledged so
-// far. The read is confirmed once a quorum, asked after this call, replies that it has promised no higher ballot, which
-// proves that no other leader has had a value chosen. Reads in the same Output share one round. (This is ReadIndex from
-// Ongaro's Raft thesis, section 6.4. Chubby's master reads use a lease instead of the round.)
+// Read starts a linearizable read. The result appears in Output().Reads with the same token, and names the slot that
+// must be applied before the read is served. That slot is the end of the current chosen prefix, so it covers every
+// write acknowledged so far.
+//
+// Before it releases the result, the leader asks a quorum to confirm that they have promised no higher ballot. Their
+// replies prove that no other leader had a value chosen before this call. Reads in the same Output share one such
+// round. (This is ReadIndex from Ongaro's Raft thesis, section 6.4. Chubby's master reads use a lease instead of the
+// round.)
 //
 // In ModeBasic and ModeFast, the replica instead asks a quorum for their highest voted slot. See perSlot.readSlot.
 func (r *Replica) Read(token uint64) Outcome {

@@ -66,8 +66,8 @@ func (r *perSlot) announce(s wire.Slot, b wire.Ballot) {
 	r.tellChosen(r.members.learners(owner), b, s, 0)
 }
 
-// tellChosen queues an announcement that slot s was chosen. It goes to every voter outside the set learners, whose
-// nodes count the votes themselves.
+// tellChosen queues an announcement that slot s was chosen. It goes to all voters except the given learners, which
+// count the votes themselves.
 func (r *perSlot) tellChosen(learners nodeSet, b wire.Ballot, s wire.Slot, tag uint64) {
 	to := r.members.voters &^ learners
 	if t := &r.announced; !t.add(to, b, s, tag) {
@@ -116,9 +116,9 @@ func (r *perSlot) reach() wire.Slot {
 	return wire.Slot(min(r.c.Window*len(r.nodes), wire.SlotsAheadMax/2))
 }
 
-// readSlot returns a slot whose applied state includes every write that completed before the read round began. A quorum
-// voted for each such write, and at least one node of that quorum has replied with its highest voted slot (Paxos quorum
-// reads: Charapko, Ailijiang, Demirbas, 2019).
+// readSlot returns the highest slot in which this replica or any replying peer has voted. That slot covers every write
+// that completed before the read round began: a quorum voted for the write, and at least one node of that quorum is
+// among those that replied (Paxos quorum reads: Charapko, Ailijiang, Demirbas, 2019).
 func (r *perSlot) readSlot() wire.Slot {
 	s := r.acceptor.lastVoted()
 	for i := range r.peers {

@@ -31,8 +31,9 @@ import (
 // # Guarantees
 //
 // Everything that Y reports was durable on X before X sent it. A log that ends earlier is therefore an older copy, and
-// there are no false positives. An older copy is detected before it can vote or promise if some peer replies within
-// half of ElectionTicks and has been running since it received either of the following:
+// there are no false positives. The check detects an older copy before it can vote or promise, provided that a peer
+// with evidence replies within half of ElectionTicks. A peer has evidence if it has received either of the following
+// since it last started:
 //
 //   - a vote from X for a slot beyond the end of the copy's log (votes go to the leader at the time, and to other nodes
 //     depending on Config.Learn);

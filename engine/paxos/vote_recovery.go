@@ -29,9 +29,9 @@ import (
 //
 // # Why it is safe
 //
-// Any quorum that includes X also has quorum-1 other nodes. The recovery quorum H has quorum nodes other than X, so it
-// contains at least one of them, Y. (With 3 nodes, H is both peers and the quorum has 1 of them. With 5 nodes, H is 3
-// of the 4 peers and the quorum has 2 of them.)
+// Let H be the recovery quorum, the nodes that replied to X. H is a full quorum even without X, so any quorum that
+// includes X also includes some node Y of H. (With 3 nodes, H is both peers, and a quorum with X needs 1 of them. With
+// 5 nodes, H is 3 of the 4 peers, and a quorum with X needs 2 of the 4.)
 //
 // Case 1: Suppose that X lost a promise of ballot m that proposer P counts in a phase 1 quorum. Some Y in both that
 // quorum and H also promised m. (Y may be P, whose promise is durable before it sends Prepare.)
@@ -49,13 +49,13 @@ import (
 //   - If Y voted afterwards, its Accepted carries X's new incarnation, and P drops X's earlier vote before it counts
 //     Y's.
 //
-// Case 3: X's earlier messages may still be in flight. By 1 and 2, they are dropped wherever it matters. If none of the
-// nodes that P counts has reported a new incarnation of X, counting X's messages is correct.
+// Case 3: X's earlier messages may still be in flight. By cases 1 and 2, they are dropped wherever it matters.
+// P may safely count them as long as none of the other nodes that it counts has reported a new incarnation of X.
 //
 //   - HeartbeatAck needs no incarnation. It states that X had promised no higher ballot when it was sent, which was
 //     true. If a leader with a higher ballot had X's promise in its quorum by then, case 1 applies.
-//   - Accept, Prepare and Heartbeat may come from X's earlier leadership at ballot b. A quorum had promised b, so by 1,
-//     X adopts a promise >= b and never proposes at its old ballots again.
+//   - Accept, Prepare and Heartbeat may come from X's earlier leadership at ballot b. A quorum had promised b, so by
+//     case 1, X adopts a promise >= b and never proposes at its old ballots again.
 //
 // Case 4: X never reuses the number of an earlier incarnation, or the counter in the number's high half. A recovery
 // quorum has recorded that number, and any two recovery quorums share a node. If X asks with the same counter, that
@@ -108,8 +108,9 @@ type recoveryState struct {
 // start decides whether the state loaded from disk can be trusted, and starts recovery if it cannot.
 func (rc *recovery) start(st *State) {
 	if rc.incarnations.own() != 0 && !plant.Is(plant.LeftOutBallotsReused) {
-		// This replica has recovered before. Each recovery skipped a range of ballots that the replica might have used
-		// and forgotten. The skips may not be recorded on disk, so repeat them, once for each past recovery.
+		// This replica has recovered before. Each recovery advanced the ballot counter past any ballots that the
+		// replica might have used and forgotten. The advanced counter may never have reached the disk, so advance it
+		// again, once for each past recovery.
 		for range min(max(recoveryCount(rc.incarnations.own()), 1), recoveryCountMax) {
 			rc.ballots.skipAhead(rc.ballots.counter)
 		}
@@ -122,16 +123,18 @@ func (rc *recovery) start(st *State) {
 	}
 }
 
-// vouchJump is added to the incarnation number when an operator asserts that the disk has lost nothing. The new number
-// must exceed any that the replica requested in earlier recovery attempts, and each attempt adds only about 1<<32.
+// vouchJump is added to the incarnation number when an operator asserts that the disk has lost nothing. The result must
+// exceed every number that the replica requested in earlier recovery attempts. Each attempt raises the number by only
+// about 1<<32, so this jump covers 1<<16 of them.
 const vouchJump = 1 << 16 << 32
 
-// recoveryCount returns an upper bound on how often a replica in this incarnation has recovered. Each recovery raises
-// the counter in the incarnation number.
+// recoveryCount returns an upper bound on how many times a replica has recovered, given its incarnation number. The
+// high 32 bits of that number are a counter, which every recovery attempt increments. Multiples of vouchJump are left
+// out, because they come from an operator's assertion and not from a recovery.
 func recoveryCount(incarnation uint64) uint64 { return incarnation % vouchJump >> 32 }
 
-// recoveryCountMax limits the number of past recoveries for which start skips ballots. Skipping more would make the
-// next ballot so high that peers would drop it as invalid.
+// recoveryCountMax limits how many times recovery.start advances the ballot counter, which it does once for each past
+// recovery. Without the limit, our next ballot could be so high that peers would drop it as invalid.
 const recoveryCountMax = wire.BallotJumpMax / recoverySkip / 4
 
 // vouched acts on an operator's assertion that the disk has lost nothing. The replica keeps its state, picks a new
@@ -179,12 +182,14 @@ func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
 	}
 }
 
-// adoptIncarnation switches to a higher incarnation number that has the same counter as ours. Such a number comes from
-// an unfinished recovery attempt in an earlier process run, whose request arrived late at a node that did not know our
-// current number. We must switch, because peers that know the higher number no longer count our messages.
+// adoptIncarnation switches to an incarnation number that is higher than ours but has the same counter (high 32 bits).
+// We must switch, because peers that know the higher number no longer count our messages.
 //
-// Switching is safe because no recovery ever completed with that number. Its quorum would have shared a node with the
-// quorum of our own recovery, and a node accepts only one number per counter (counterTaken).
+// Such a number comes from a recovery attempt that an earlier run of this process never finished. The attempt's request
+// was delayed, and then reached a node that did not know our current number.
+//
+// Switching is safe because no recovery can have completed with that number. It would have needed a reply from some
+// node that also took part in our own recovery, and a node accepts only one number per counter (see counterTaken).
 func (rc *recovery) adoptIncarnation(number uint64) {
 	rc.incarnations.set(rc.self, number)
 	lsn := rc.acceptor.renew()
@@ -239,17 +244,20 @@ func recoveryQuorum(n int, q Quorums, m Mode) int {
 	return need
 }
 
-// mayAnswer reports whether this replica may reply to a recovery request. To its knowledge the members must still be
-// the initial ones, and it must know the configuration of every slot that it has voted in. The safety argument for
-// recovery covers the quorums of only one configuration, and a recovering replica may have forgotten others. After a
-// membership change, a node that may have lost votes must be replaced instead.
+// mayAnswer reports whether this replica may reply to a recovery request. There are two conditions:
 //
-// It is sufficient for each replying node to go by its own knowledge. Suppose that X lost a vote in a slot decided by
-// the first changed configuration. That configuration has one node more or less than the initial one, so X's quorum in
-// it still shares another node Y with the recovery quorum. If Y voted before the recovery request arrived, it knew the
-// configuration and did not reply. If Y votes afterwards, case 2 of the safety argument applies. A second change is
-// chosen by a quorum of the first changed configuration, so the same reasoning covers it. A configuration that only
-// adds read replicas has the same quorums.
+//   - As far as it knows, the members are still the initial ones.
+//   - It knows the configuration of every slot that it has voted in.
+//
+// The reason is that the safety argument on the recovery type covers only one configuration, and a recovering replica
+// may have forgotten others. After a membership change, a node that may have lost votes must be replaced instead.
+//
+// This is safe even if some replying nodes are unaware of a change. Let C be the configuration after the first change,
+// and suppose that the recovering node X lost a vote in a slot that C decides. C differs from the initial configuration
+// by one node, so some other node Y in that vote's quorum is also in the recovery quorum. If Y voted before the
+// recovery request arrived, it knew of C and did not reply. If Y votes afterwards, case 2 of the safety argument
+// applies. A second change must be chosen by a quorum of C, so the same reasoning covers it. Adding read replicas does
+// not change the quorums.
 //
 // In ModeBasic, in ModeFast and with auxiliary nodes, the membership never changes, so the replica may always reply,
 // however far above the chosen prefix it has voted.
@@ -338,8 +346,8 @@ func (rc *recovery) serve(m *wire.Message) (near bool) {
 	return false
 }
 
-// The near method reports whether the recovering sender of m is nearly caught up, so that the slots it lacks fit into a
-// recovery reply.
+// near reports whether the recovering sender of m is nearly caught up, so that the slots it lacks fit into a recovery
+// reply.
 func (rc *recovery) near(m *wire.Message) bool {
 	return m.Slot > rc.learner.trimmed && m.Slot+2*wire.WindowMax >= rc.learner.chosen
 }

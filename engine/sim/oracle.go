@@ -420,8 +420,9 @@ func (o *oracle) sent(p *proc, m *wire.Message) {
 		}
 	case wire.KindSnapAck:
 		if m.Offset == m.Total && k.snap < m.Slot && p.reps[o.g-1].d.Digest().Applied < m.Slot {
-			// The check uses the replica's current Digest, because the replica may have applied the slot just before
-			// sending this acknowledgement.
+			// The acknowledged slot is neither in a snapshot on disk nor applied. The condition above asks the replica
+			// itself for its applied slot (Digest), because it may have applied the slot just before it sent this
+			// acknowledgement.
 			o.w.fail("S3", p.id, m.Slot, "acknowledges a snapshot that its disk does not hold")
 		}
 	case wire.KindReject:

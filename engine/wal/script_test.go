@@ -273,8 +273,9 @@ func (r *run) reached(rec *recovered) (int, bool) {
 		return n, ok
 	}
 	for _, it := range append(r.instead, item{kind: wire.KindRecTrim}) {
-		// The last item in this loop is an empty trim. It stands for the case that a later write overwrote the failed
-		// Trim's record.
+		// Try each record that may be at the failed Trim's position. The candidates are the Trims that failed after it
+		// (r.instead) and, last, a trim that changes nothing. That last one models a later write that erased the
+		// record.
 		r.found = slices.Clone(r.items)
 		r.found[r.unsure-1] = it
 		if n, ok = prefix(r.found, rec); ok {
