@@ -12,17 +12,18 @@ import (
 // Findings is the result of an audit, which compares one replica's state with the Ledger of acknowledged writes.
 //
 // The audit detects three kinds of violation, and reports no false positives:
+//
 //   - Lost: an acknowledged write is missing from the state.
 //   - Duplicated: more writes were executed than were acknowledged or had an unknown outcome. This check may be skipped
 //     if Complete is false.
 //   - Wrong: the right number of writes was executed but not the right ones, or a key's final value is impossible.
 //
-// The audit can miss errors that cancel out. If one write to a key is lost and another is duplicated, the count is
-// still right; this goes unnoticed if both writes were later overwritten. In a session, lost and duplicated commands go
-// unnoticed if their sequence numbers have equal sums.
+// The audit can miss a lost write and a duplicated write that cancel out, because the count is then still right. For
+// KV, this happens if both writes were to the same key and were later overwritten. For Null, it happens if the lost and
+// the duplicated commands of a session have the same sum of sequence numbers.
 //
-// The audit does not check ordering; the history check does that. The separate log audit looks for every acknowledged
-// write at its position in the log, so it also catches writes that were later overwritten.
+// Two separate checks cover more. The history check verifies the order of operations. The log audit looks for every
+// acknowledged write at its position in the log, so it also catches the loss of a write that was later overwritten.
 type Findings struct {
 	Node int // the audited node, or 0 if not set
 
@@ -53,8 +54,8 @@ func (f *Findings) note(format string, args ...any) {
 	}
 }
 
-// Merge adds another replica's findings to f. The violation counts are summed. Acked and Unknown come from the ledger,
-// so they stay unchanged.
+// Merge adds another replica's findings to f by summing the violation counts. Acked and Unknown stay unchanged, because
+// they come from the ledger and are the same for every replica.
 func (f *Findings) Merge(o *Findings) {
 	f.Lost += o.Lost
 	f.Duplicated += o.Duplicated
@@ -160,8 +161,9 @@ func (s *sessionAccount) audit(f *Findings, st kv.SessionRow, complete bool) {
 // explainBlocksMax limits the search in explains to 2^20 combinations.
 const explainBlocksMax = 20
 
-// explains reports whether some subset of the blocks has exactly count commands whose sequence numbers add up to sum. A
-// block is executed either completely or not at all. If there are too many blocks to search, explains returns true.
+// explains reports whether executing some of the given blocks would account for exactly count commands whose sequence
+// numbers add up to sum. It tries every subset, because a block is executed either completely or not at all. If there
+// are too many blocks to search, it returns true.
 func explains(blocks []seqRange, count, sum uint64) bool {
 	if count == 0 && sum == 0 {
 		return true

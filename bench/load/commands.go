@@ -16,7 +16,7 @@ type commands struct {
 
 	// Writes are numbered separately for each group, so that the writes in a block have consecutive numbers.
 	numbers   []uint64 // the next write's number, indexed by group
-	nullGroup int      // the group that receives the next commands if the state machine is Null; see rotate
+	nullGroup int      // group that receives the next commands of a Null load; see rotate
 	readN     uint64   // number of reads generated so far
 
 	// The fields below describe the most recently generated command. The next method overwrites them.

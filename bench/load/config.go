@@ -79,9 +79,10 @@ type Config struct {
 	// gives different commands, so every written value stays unique and the loads' ledgers can be merged.
 	Series int
 
-	// Blocks limits the number of blocks that a client has in flight, and may be at most 128. A closed loop splits
-	// Inflight into this many blocks; the default is 4. In an open loop, a block holds whichever operations are due,
-	// and Blocks is a second limit alongside Inflight; the default is 64.
+	// Blocks is the maximum number of blocks (batches of commands) that a client has in flight, and may be at most 128.
+	//
+	// A closed loop splits its Inflight operations into this many blocks, 4 by default. An open loop puts whichever
+	// operations are due into one block, and waits when it reaches either Blocks or Inflight. Its default is 64.
 	Blocks int
 
 	// BlockCommands is the maximum number of commands in a block; the default is 4096.
@@ -108,16 +109,18 @@ type Config struct {
 	Progress func(Interval) `json:"-"`
 
 	// Started, if set, is called once from Run's goroutine with the time at which measurement starts. All times in the
-	// Result are relative to that time, which is still in the future if there is a warm-up. The call happens when the
-	// load starts or, with Settle, as soon as the time is known.
+	// Result are relative to that time.
+	//
+	// The call happens when the load starts or, with Settle, as soon as the end of the warm-up is known. If there is a
+	// warm-up, the reported time is therefore still in the future.
 	Started func(measuring time.Time) `json:"-"`
 
 	// History, if set, records every request that may have had an effect. Its times are relative to the end of the
 	// warm-up. The caller must close History after Run returns.
 	//
-	// For KV, History also records the arguments and results of operations on a sample of the keys. HistoryKeys is the
-	// size of that sample. It consists of the first keys that the clients pick, so it includes the popular ones. If
-	// HistoryKeys is at least Keys, every key is sampled.
+	// For KV, History also records the arguments and results of operations, but only for a sample of HistoryKeys keys.
+	// The sample consists of the first keys that the clients pick, so it includes the popular ones. If HistoryKeys is
+	// at least Keys, every key is sampled.
 	History     *history.Writer `json:"-"`
 	HistoryKeys int
 
@@ -139,8 +142,9 @@ const (
 	KeysMax = 1 << 24
 
 	inflightMax = 1 << 22
-	// blocksMax limits the blocks that a client has in flight. It is half the number of blocks that a server remembers
-	// per session, because the server must also remember replies that the client has not acknowledged yet.
+	// blocksMax limits the blocks that a client has in flight. A server remembers a limited number of blocks per
+	// session. Only half of those may be in flight, because the other half is needed for completed blocks whose replies
+	// the client has not acknowledged yet.
 	blocksMax  = wire.SessionBlocksMax / 2
 	queriesMax = 1 << 10
 )
@@ -237,9 +241,11 @@ func (c *Config) blockSize() int {
 	return min((c.Inflight+c.Blocks-1)/c.Blocks, c.BlockCommands)
 }
 
-// minRefill returns how many operations must complete before a closed-loop client sends new ones. A batch that is split
-// over several groups, or into commands and queries, completes piece by piece. If each piece were replaced immediately,
-// blocks would keep shrinking until each held a single command.
+// minRefill returns how many operations must complete before a closed-loop client sends new ones.
+//
+// A client's batch may be split into pieces that complete separately: one per group, or one for commands and one for
+// queries. If the client replaced each piece immediately, the smaller batch would be split again, and blocks would keep
+// shrinking until each held a single command.
 func (c *Config) minRefill() int {
 	switch {
 	case c.Groups > 1:
@@ -253,10 +259,13 @@ func (c *Config) minRefill() int {
 // queries reports whether the load sends reads as queries rather than as log commands.
 func (c *Config) queries() bool { return c.Reads > 0 && c.ReadMode != ReadLog }
 
-// blockLimit returns the number of blocks that a client may have in flight. This is normally Blocks. It is higher if
-// Inflight commands would not fit into that many blocks, or if some operations are queries, which makes each block
-// smaller. With several groups, only Inflight limits the blocks, so that a group without a leader cannot stall the
-// others.
+// blockLimit returns the number of blocks that a client may have in flight. This is normally Blocks, with these
+// exceptions:
+//
+//   - A closed loop gets more if its Inflight commands would not fit into that many blocks.
+//   - A closed loop also gets more if some operations are queries, because each block then holds fewer commands.
+//   - With several groups the limit is Inflight, so that a group without a leader cannot use up the blocks and stall
+//     the other groups.
 func (c *Config) blockLimit() int {
 	if c.Groups > 1 {
 		return c.Inflight

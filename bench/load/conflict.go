@@ -10,10 +10,12 @@ import (
 
 // Conflict makes clients of different nodes propose at the same time. It requires a closed loop.
 //
-// Clients come in pairs. The steady client of each pair uses the first node, and the rivals are spread round-robin over
-// the other nodes. A rival is normally idle. Each time its steady client submits a block, the rival may, at random,
-// submit a block of the same size at the same moment. Share is the fraction of all operations that are in such pairs of
-// blocks. At 0, one node proposes everything; at 1, every block has a rival.
+// Clients come in pairs. The first client of a pair sends continuously to the first node. The second, called the rival,
+// uses one of the other nodes (assigned round-robin) and is normally idle. Each time the first client submits a block,
+// the rival may, at random, submit a block of the same size at the same moment.
+//
+// Share is the fraction of all operations that are in such simultaneous blocks. At 0, one node proposes everything. At
+// 1, the rival matches every block.
 //
 // In modes where every node proposes (basic and fast), each of the two nodes uses the first slot that it believes to be
 // free. Unless one has already heard of the other's proposal, they pick the same slot and conflict. In a mode with a
@@ -50,8 +52,8 @@ func (c Conflict) String() string {
 	return strconv.FormatFloat(100*c.Share, 'g', -1, 64) + "%"
 }
 
-// perBlock returns the probability q that a block is accompanied by a conflicting block from the paired client. On
-// average each block then brings the total to 1+q blocks, of which 2q conflict, so Share = 2q/(1+q).
+// perBlock returns the probability q with which the rival client matches a block. For each block of the first client,
+// the pair submits 1+q blocks on average, and 2q of them conflict. So Share = 2q/(1+q), which perBlock solves for q.
 func (c Conflict) perBlock() float64 { return c.Share / (2 - c.Share) }
 
 // FirstNode returns the zero-based index of the node that client i connects to first, in a cluster of n nodes.

@@ -13,8 +13,8 @@ import (
 // dialsMax limits the number of clients that connect concurrently, because each new session takes a slot in the log.
 const dialsMax = 16
 
-// Dial connects c.Clients clients and returns them as targets for Run. Block size and queue limits that are zero in cc
-// are derived from c. If Dial fails, it leaves no connection open.
+// Dial connects c.Clients clients and returns them as targets for Run. If cc leaves a block size or queue limit at
+// zero, Dial sets it to suit the load c. If Dial fails, it leaves no connection open.
 func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {

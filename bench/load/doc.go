@@ -25,19 +25,22 @@
 // be sent on time keeps its original due time. No correction is applied afterwards, and no due operation is left out.
 // Operations that are still unsent when the drain ends are counted in Result.Unsent and make the run invalid.
 //
-// Some of the lag is the generator's own fault, when it had capacity to send but was late (Result.OwnLag). If that part
-// is large, the result describes the generator rather than the target, and Result.Judge declares it invalid.
+// Lag has two causes: the client is at its in-flight limit and must wait for replies, or the generator itself is late.
+// Result.OwnLag measures the second. If it is large, the result describes the generator rather than the target, and
+// Result.Judge declares it invalid.
 //
 // Every operation has exactly one of three outcomes: acknowledged, certainly not executed, or unknown. Only
 // acknowledged operations have a latency.
 //
 // # Overhead
 //
-// The generator shares the machine with the system it measures, so its only per-command work is to write the command's
-// bytes. It reads the clock, updates the histograms, locks the ledger and calls the target once per block. (An open
-// loop does record each operation separately, because each has its own due time.) It does not allocate, and it sleeps
-// in the kernel instead of spinning. Against a target that does nothing (NewDiscard), it generates tens of millions of
-// commands per second.
+// The generator shares the machine with the system it measures, so it does little work. For each command it only writes
+// the command's bytes. Everything else happens once per block (a batch of commands): reading the clock, updating the
+// histograms, locking the ledger and calling the target. An open loop does record each operation separately, because
+// each has its own due time.
+//
+// The generator does not allocate, and it sleeps in the kernel instead of spinning. Against a target that does nothing
+// (NewDiscard), it generates tens of millions of commands per second.
 //
 // # Goroutines
 //

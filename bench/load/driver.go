@@ -17,7 +17,7 @@ type driver struct {
 	submissions []*submission // every submission allocated so far
 	free        []*submission // idle submissions for log commands
 	freeQueries []*submission
-	filling     []*lane // the groups that have an unsent block or query list during a call to send
+	filling     []*lane // groups for which the current call to send has started a block or query list
 
 	// Invariant: 0 <= outstanding <= Inflight, 0 <= queries <= queriesMax, and 0 <= blocks <= blockLimit. With APICall,
 	// the limit on blocks is Inflight instead.
@@ -29,12 +29,14 @@ type driver struct {
 	rng     *rand.Rand // decides which blocks get a conflicting block (see Conflict)
 	isRival bool       // this client only submits blocks that conflict with another client's
 	credit  int        // in a closed loop, the number of operations that the client may send now
-	left    uint64     // in a closed loop, how many of the client's share of Config.Ops remain to be sent
+	left    uint64     // in a closed loop with Config.Ops, measured operations still to be sent
 	pause   time.Duration
 	resume  int64 // in a closed loop, the end of the backoff after a failure
 	due     schedule
 	until   int64 // in an open loop, operations due at or after this time are not issued
-	freed   int64 // in an open loop, when a reply last let the client resume sending, or 0 if it never had to wait
+	// freed is the last time at which a reply unblocked this client after it had reached an in-flight limit. It is 0 if
+	// the client never had to wait. Only an open loop uses it.
+	freed   int64
 	blocked bool
 	ended   bool // the client has finished issuing operations
 	unsent  uint64
@@ -112,7 +114,9 @@ func (d *driver) issueClosed(now int64) int64 {
 		}
 		now = r.now()
 	}
-	if d.isRival { // This client may have nothing in flight, so only a timer can wake it when the load ends.
+	if d.isRival {
+		// A rival (see Conflict) may have nothing in flight, so no reply will wake it when the load ends. Ask to be
+		// called again at that time.
 		if d.ended = now >= r.stop.Load(); !d.ended {
 			return r.stop.Load()
 		}
@@ -200,7 +204,7 @@ func (d *driver) send(want int, now int64) int {
 	return sent
 }
 
-// fill notes that the given group has operations to send, by adding it to d.filling once.
+// fill adds a group's lane to d.filling, the list of lanes that send must flush, unless it is already listed.
 func (d *driver) fill(to *lane) {
 	if to.block == nil && to.queries == nil {
 		d.filling = append(d.filling, to)

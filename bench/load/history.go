@@ -23,8 +23,8 @@ func newHistoryRecorder(r *run) *historyRecorder {
 // sample is a bit set of the keys whose operations are recorded with their arguments and results.
 type sample struct {
 	keys []uint64
-	// some is a small filter for the keys bit set: word i of keys is ORed into some[i%256]. It fits in the CPU cache,
-	// so most lookups avoid reading the much larger keys.
+	// some is a 2 KB summary of keys that fits in the CPU cache: some[j] is the OR of all words keys[i] with i%256 ==
+	// j. If a key's bit is clear here, the key is not in the sample, so most lookups never read the much larger keys.
 	some [256]uint64
 }
 
@@ -41,8 +41,8 @@ func (s *sample) add(word int, keys uint64) {
 // sampleClients is the maximum number of clients that newSample simulates to find out which keys will be used first.
 const sampleClients = 16
 
-// newSample picks the keys whose operations the history records in full. It takes the keys that the first few clients
-// will use first.
+// newSample picks the keys whose operations the history records with arguments and results. It generates the opening
+// commands of a few clients in advance and takes their keys.
 func newSample(c *Config) *sample {
 	if c.History == nil || c.SM != KV {
 		return nil

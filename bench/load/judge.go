@@ -9,8 +9,8 @@ import (
 // Limits are the thresholds that Result.Judge applies. A zero field selects its default.
 type Limits struct {
 	// OwnLag and OwnLagShare limit the delay that the generator itself adds to response times (Result.OwnLag). A run is
-	// invalid if the p99 of that delay exceeds both OwnLag and OwnLagShare times the p99 response time. The defaults
-	// are 1 ms and one third.
+	// invalid if the p99 of that delay exceeds both limits. OwnLag is an absolute limit, 1 ms by default. OwnLagShare
+	// is a fraction of the p99 response time, one third by default.
 	OwnLag      time.Duration
 	OwnLagShare float64
 
@@ -19,8 +19,9 @@ type Limits struct {
 	Samples uint64
 
 	// Little is the relative tolerance for Little's law, which says that throughput x mean latency equals the number of
-	// operations in flight. The default of 0.4 is generous for two reasons: a closed loop's latency omits the time that
-	// the generator needs to replace an operation, and an open loop's in-flight count is only sampled.
+	// operations in flight. The default of 0.4 is generous because neither loop measures all three exactly. In a closed
+	// loop, the latency omits the time that the generator needs to send the next operation. In an open loop, the number
+	// in flight is only sampled.
 	Little float64
 
 	// Drift is the tolerated relative difference in throughput between the first and the last third of the window; the

@@ -33,9 +33,10 @@ func appendRead(dst []byte, key uint32, inLog bool) []byte {
 	return kv.AppendQueryGet(dst, AppendKey(name[:0], key))
 }
 
-// results processes the results in reply r. For operations on keys that the history samples, it stores each result in
-// f.ops; hasResults reports whether all of those were found. refused counts the results with a status other than OK or
-// NotFound. It is 0 if the reply carries no results, as with the null state machine.
+// results inspects the results in reply r, and stores those for the history's sampled keys in f.ops.
+//
+// refused is the number of results with a status other than OK or NotFound. It is 0 if the reply carries no results, as
+// with the null state machine. hasResults reports whether every operation in f.ops got its result.
 func (f *submission) results(r *Reply) (refused int, hasResults bool) {
 	ops := f.ops
 	switch {
@@ -64,9 +65,8 @@ func (f *submission) results(r *Reply) (refused int, hasResults bool) {
 	}
 }
 
-// answers processes the answers to a list of queries, and returns the same values as submission.results. The history
-// can record only one slot for the entire list. So hasResults is false if the sampled keys were read at different
-// slots.
+// answers is like submission.results for the answers to a list of queries. hasResults is also false if the sampled keys
+// were read at different slots, because the history can record only one slot for the entire list.
 func (f *submission) answers(from Answers) (refused int, hasResults bool) {
 	ops, hasResults := f.ops, true
 	for at := uint32(0); ; at++ {

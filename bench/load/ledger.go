@@ -31,7 +31,7 @@ type Ledger struct {
 	sessions map[sessionID]*sessionAccount // used only for Null
 	keys     []keyAccount                  // used only for KV
 	open     map[uint32][]Stamp            // for KV, the writes with an unknown outcome, by key
-	openSum  int                           // number of unknown outcomes that the ledger lists, compared with UnknownMax
+	openSum  int                           // number of entries with an unknown outcome listed so far; see UnknownMax
 	overflow uint64                        // unknown writes beyond UnknownMax, which are not listed
 	base     map[uint32]uint64             // for KV, each key's version before the run
 	faults   []string                      // errors made by the target, such as acknowledging a command twice
@@ -43,9 +43,9 @@ type sessionID struct {
 	session uint64
 }
 
-// UnknownMax limits how many unknown outcomes a ledger lists individually. Each is a write for KV, or a block for Null.
-// Further ones are only counted, and the audit is then marked incomplete. The limit is well above the number of
-// operations that are typically in flight during a fault.
+// UnknownMax limits how many unknown outcomes a ledger lists individually. One entry is a write for KV, and a block for
+// Null. Beyond the limit the ledger only counts them, and the audit is marked incomplete. The limit is well above the
+// number of operations that are typically in flight during a fault.
 const UnknownMax = 1 << 20
 
 // seqRange is a range of consecutive sequence numbers.
@@ -74,8 +74,8 @@ type sessionAccount struct {
 	open  []seqRange // one range for each block with an unknown outcome
 }
 
-// keyAccount is the ledger's entry for one key. place and stamp identify the last acknowledged write to the key: place
-// is its block's position in the log, as slot<<16 | index.
+// keyAccount is the ledger's entry for one key. stamp identifies the last acknowledged write to the key, and place is
+// the log position of that write's block, encoded as slot<<16 | index.
 type keyAccount struct {
 	place uint64
 	stamp Stamp

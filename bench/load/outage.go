@@ -13,17 +13,18 @@ type Outage struct {
 	// have left the cluster before the fault.
 	FirstSuccess int64
 
-	// LongestGap is the longest period without any acknowledgement that ends after the fault, and GapAt is when that
-	// period began. It is more informative than FirstSuccess if the fault takes effect late or the service fails twice.
-	// At low rates, it is at least the time between two operations.
+	// LongestGap is the length of the longest period without any acknowledgement, and GapAt is when that period began.
+	// Only periods that end after the fault count. LongestGap is more informative than FirstSuccess if the fault takes
+	// effect late or the service fails twice. At low rates, it is at least the time between two operations.
 	LongestGap int64
 	GapAt      int64
 
-	// Recovered is how long after the fault the throughput returned to 95% of RateBefore, or 0 if it never dropped.
-	// Throughput is measured over a sliding window of length RateWindow, and Recovered ends where that window starts.
+	// Recovered is the time from the fault until the throughput is back at 95% of RateBefore, or 0 if it never dropped.
+	// Throughput is measured over a sliding window of length RateWindow, and the start of the first such window that
+	// reaches 95% counts as the moment of recovery.
 	//
-	// The drop need not be immediate. If throughput falls below half of RateBefore within FallWithin of the fault,
-	// recovery is looked for only after that point. A later drop is not attributed to this fault.
+	// A fault may take effect late. If the throughput falls below half of RateBefore within FallWithin of the fault,
+	// the search for that window starts at the drop. A later drop is not attributed to this fault.
 	Recovered int64
 
 	// RateBefore is the median throughput of the windows before the fault, in operations per second.
@@ -78,8 +79,8 @@ func (t *Timeline) firstSuccess(o *Outage, at, until int64) {
 	}
 }
 
-// LongestGap returns the length and start of the longest period without any acknowledgement that ends after from. It
-// looks no further than until.
+// LongestGap returns the length and start of the longest period without any acknowledgement. It considers only periods
+// that end after from, and looks no further than until.
 func (t *Timeline) LongestGap(from, until int64) (length, at int64) {
 	var o Outage
 	t.longestGap(&o, from, min(until, t.end()))
@@ -112,7 +113,8 @@ func (t *Timeline) longestGap(o *Outage, at, until int64) {
 }
 
 // recovered computes o.RateBefore and o.Recovered by sliding a window over the buckets. RateBefore is based on up to 5
-// seconds before the fault. The warm-up is left out of that period, unless fewer than ten window lengths would remain.
+// seconds before the fault. That period excludes the warm-up, unless the fault comes less than 10*RateWindow after the
+// start of measurement.
 func (t *Timeline) recovered(o *Outage, at, until int64) {
 	width := max(int(int64(RateWindow)/t.Width), 1)
 	from, to := t.bucket(at), t.bucket(until)

@@ -7,8 +7,9 @@ import (
 
 const ms = int64(time.Millisecond)
 
-// series builds a timeline in which perMs(i) operations are due in millisecond i. Each is acknowledged immediately,
-// except that operations due within a hole are acknowledged when the hole ends.
+// series builds a timeline in which perMs(i) operations are due in millisecond i. Each hole is an outage, given as
+// [start, end) in milliseconds. An operation that is due during an outage is acknowledged when the outage ends, and all
+// others are acknowledged immediately.
 func series(length int64, perMs func(i int64) uint32, holes ...[2]int64) *Timeline {
 	t := &Timeline{Width: ms, Done: make([]uint32, length), First: make([]int64, length)}
 	for i := range length {
@@ -50,8 +51,8 @@ func TestOutageOfLeaderLoss(t *testing.T) {
 	if o.GapAt != 4999*ms {
 		t.Errorf("gap at %v", time.Duration(o.GapAt))
 	}
-	// The entire backlog is acknowledged at 5700 ms, and the first window that includes that moment begins 99 ms
-	// earlier.
+	// The entire backlog is acknowledged at 5700 ms. Recovery is dated to the start of the first 100 ms window that
+	// includes that moment. That is 5601 ms, or 601 ms after the fault.
 	within(t, "recovered", o.Recovered, 601*ms)
 	if o.RateBefore != 3000 {
 		t.Errorf("rate before %g", o.RateBefore)

@@ -26,9 +26,10 @@ func put(h *hdrhistogram.Histogram, v int64, n int) bool {
 
 // recorder holds one worker's measurements. While the worker runs, other goroutines may access only the atomic fields.
 //
-// An operation counts as measured if it was due within the measurement window, regardless of when it completed.
-// Throughput and intervals, in contrast, count operations by when they completed. The two views agree in a steady
-// state, but after a fault each shows something that the other hides.
+// The recorder assigns operations to the measurement window in two ways. Latencies and failure counts cover the
+// operations that were due within the window, whenever they completed; these are called measured operations. Throughput
+// and intervals count operations by when they completed. The two views agree in a steady state, but after a fault each
+// shows something that the other hides.
 type recorder struct {
 	run *run
 
@@ -40,15 +41,16 @@ type recorder struct {
 
 	ops      uint64 // operations acknowledged within the window
 	last     int64  // time of the last acknowledgement
-	failed   uint64 // counts measured operations only
-	unknown  uint64 // counts measured operations only
+	failed   uint64 // failed operations that were due within the window
+	unknown  uint64 // operations with an unknown outcome that were due within the window
 	outRange uint64 // clamped samples
 	refused  uint64 // commands that the state machine rejected
 	errors   map[string]uint64
 
-	// live holds the statistics for the current interval. A goroutine must swap the pointer out before it uses them.
-	// The worker swaps in nil while it records completions, and then restores the pointer. At the end of an interval,
-	// run.interval swaps in empty statistics and keeps the old ones. This way the worker never waits.
+	// live holds the statistics for the current interval. Two goroutines share it without a lock, and each takes
+	// ownership by swapping the pointer. The worker leaves nil here while it records completions, and then puts the
+	// statistics back. At the end of an interval, run.interval exchanges them for empty ones, retrying while it finds
+	// nil. This way the worker never waits.
 	live atomic.Pointer[intervalStats]
 	held *intervalStats // the value taken from live by the begin method, until the end method puts it back
 
@@ -188,9 +190,11 @@ func (r *recorder) recordReads(f *submission, due int64, n int) {
 	r.keep(r.read, f.done-due, n)
 }
 
-// ownLag records the delay that the generator itself added to a submission's operations. The delay starts when an
-// operation could first have been sent: at its due time, or at freed if that is later. freed is when a reply last
-// brought the client below its in-flight limit. A slightly stale clock reading can make the delay negative, which
+// ownLag records the delay that the generator itself added to a submission's operations, which is the time from when an
+// operation could have been sent until it was sent.
+//
+// An operation can be sent once it is due and the client is below its in-flight limit. The parameter freed is when a
+// reply last brought the client below that limit. A slightly stale clock reading can make the delay negative, which
 // counts as zero.
 func (r *recorder) ownLag(f *submission, freed int64) {
 	for _, due := range f.intended[r.firstMeasured(f):] {

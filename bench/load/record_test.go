@@ -156,9 +156,9 @@ func TestAlarm(t *testing.T) {
 
 func make2(n int) chan struct{} { return make(chan struct{}, n) }
 
-// TestOpenLoopRealTime checks that an open loop sends on time against an instant target. The 5 ms limit is far above
-// normal timer error but below the 10 ms between a client's operations. The test retries because a busy machine can
-// miss the limit.
+// TestOpenLoopRealTime checks that an open loop sends on time against a target that replies instantly. It allows a
+// median lag of 5 ms, which is far above normal timer error but below the 10 ms between a client's operations. The test
+// retries because a busy machine can exceed that limit.
 func TestOpenLoopRealTime(t *testing.T) {
 	for try := 1; ; try++ {
 		lag := openLoopLag(t)

@@ -22,12 +22,12 @@ import (
 type run struct {
 	config *Config
 	base   time.Time
-	// measure is the time at which measurement starts. With Config.Settle, it begins as the latest possible start, and
-	// is moved earlier once the throughput is steady.
+	// measure is the time at which measurement starts. With Config.Settle, it is initially the end of the longest
+	// allowed warm-up, and is moved earlier once the throughput is steady.
 	measure atomic.Int64
-	origin  int64 // times in Config.History are relative to this time, the initial value of measure
-	// stop is the time at which the load ends: operations due from then on are not sent. It holds the constant never if
-	// the load is limited only by Config.Ops.
+	origin  int64 // initial value of measure; times in Config.History are relative to it
+	// stop is the time at which the load ends. Operations that are due at or after it are not sent. If only Config.Ops
+	// limits the load, stop is the constant never.
 	stop    atomic.Int64
 	open    bool
 	limited bool // Config.Ops is set
@@ -157,9 +157,9 @@ func (r *run) start() {
 // ClockSlack is the maximum clock offset between processes on one machine that were given the same Config.Begin.
 const ClockSlack = 100 * time.Microsecond
 
-// monotonic converts a wall-clock time to this process's monotonic clock. time.Now reads the two clocks one after the
-// other, and an interruption between the reads makes the result too late. monotonic therefore takes the earliest of
-// several attempts.
+// monotonic converts a wall-clock time to this process's monotonic clock. The conversion relies on time.Now, which
+// reads the two clocks one after the other. If the thread is interrupted between those reads, the converted time is too
+// late, so monotonic converts several times and keeps the earliest result.
 func monotonic(wall time.Time) time.Time {
 	var at time.Time
 	for i := range 16 {
@@ -189,7 +189,7 @@ func (r *run) control(ctx context.Context) {
 		r.stop.Store(min(r.stop.Load(), r.now())) // operations due after the abort must not count as unsent
 		r.abortOnce.Do(func() { close(r.aborted) })
 	}
-	deadline := int64(never) // when to stop waiting for operations in flight, and later for the targets to close
+	deadline := int64(never) // end of the drain; once that has passed, end of the wait for targets to close
 	for {
 		now, stop := r.now(), r.stop.Load()
 		if deadline == never && (now >= stop || r.allIssued()) {
@@ -262,13 +262,16 @@ func (r *run) boundary() int64 {
 	return r.begun + width
 }
 
-// lastBoundary returns the time at which to end the current interval. The interval was due to end at first, but the
-// caller may be late: the current time is now. A late interval is extended, because it already contains the operations
-// that completed in the meantime. Otherwise a slow machine would fall ever further behind, and would count measured
-// operations as warm-up.
+// lastBoundary returns the end time to record for the current interval. The parameter first is its scheduled end, and
+// now is the current time, which may be much later on a slow machine.
 //
-// Intervals are not extended when they must have equal lengths: with several generator processes, and while the warm-up
-// waits for a steady throughput.
+// If further boundaries have passed since first, lastBoundary returns the last of them, but never extends a warm-up
+// interval into the measurement window. The interval must grow because its statistics already include the operations
+// that completed during the delay. Closing the overdue intervals one by one would fall ever further behind, and would
+// count measured operations as warm-up.
+//
+// In two cases all intervals must have the same length, so the scheduled end is kept: when several processes generate
+// the load, and while the warm-up waits for a steady throughput.
 func (r *run) lastBoundary(first, now int64) int64 {
 	if !r.known || r.config.Pulse != nil {
 		return first
@@ -280,9 +283,9 @@ func (r *run) lastBoundary(first, now int64) int64 {
 	return first + max(now-first, 0)/width*width
 }
 
-// Interval summarizes the operations that completed during a period, regardless of when they were due. The last
-// interval of the warm-up and of the run may be shorter than Config.Interval, and an interval that was closed late is
-// longer.
+// Interval summarizes the operations that completed during a period, regardless of when they were due. The period
+// normally lasts Config.Interval. It may be shorter at the end of the warm-up and at the end of the run, and longer if
+// the generator was late in closing it.
 type Interval struct {
 	// Start is in nanoseconds from the start of measurement. It is negative during the warm-up and exceeds
 	// Result.Window during the drain.

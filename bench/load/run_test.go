@@ -486,9 +486,10 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// TestIntervalsClosedLate simulates a machine that is too slow to close intervals on time. If all completions went into
-// the first overdue interval and the others stayed empty, the report would show a false peak and a false outage, with
-// ever less accurate timestamps.
+// TestIntervalsClosedLate simulates a machine that is too slow to close intervals on time, and checks that each
+// interval's length still matches the operations counted in it. Otherwise the first overdue interval would get all
+// completions and the following ones none. The report would then show a false peak and a false outage, and its
+// timestamps would fall ever further behind.
 func TestIntervalsClosedLate(t *testing.T) {
 	closed := 0
 	r, _ := virtual(t, Null, time.Millisecond, Config{
@@ -506,8 +507,8 @@ func TestIntervalsClosedLate(t *testing.T) {
 			t.Fatalf("an interval begins at %v, the last one ended at %v", time.Duration(i.Start), time.Duration(next))
 		}
 		next += i.Length
-		// Allow an error of 100 operations, which is one interval's worth. An interval can be closed up to that much
-		// after its recorded end.
+		// Allow an error of 100 operations, the number that completes in one 100 ms interval. An interval's recorded
+		// end is rounded down to a boundary, so it can be up to 100 ms before the interval was actually closed.
 		if want := float64(i.Length) / 1e6; math.Abs(float64(i.Ops)-want) > 100 {
 			t.Errorf("%d operations in %v from %v on, of 1000 a second", i.Ops, time.Duration(i.Length),
 				time.Duration(i.Start))

@@ -25,10 +25,12 @@ type schedule struct {
 	limited bool
 }
 
-// newSchedule returns the schedule for one of c.Clients clients. Uniform arrivals are interleaved: operation i of
-// client w is operation i x clients + w overall. Poisson arrivals are independent for each client, so their sum is also
-// a Poisson process. The schedule has its own random stream, so the arrival mode does not change which commands are
-// sent.
+// newSchedule returns the schedule for one of c.Clients clients.
+//
+// With uniform arrivals the clients take turns, so that the combined load is evenly spaced. With Poisson arrivals the
+// clients are independent, so the combined load is also a Poisson process.
+//
+// The schedule has its own random stream, so the arrival mode does not change which commands are sent.
 func newSchedule(c *Config, client int) schedule {
 	s := schedule{
 		arrival: c.Arrival,
@@ -106,11 +108,12 @@ func (s *schedule) skip(stop, measure int64) (all, measured uint64) {
 	return all, measured
 }
 
-// segment describes one burst on two clocks: real time and "paced" time. In paced time, operations always arrive at the
-// base rate. During a burst with factor k, paced time runs k times as fast as real time. Arrival times are generated in
-// paced time and then converted, so Poisson arrivals remain Poisson during a burst.
+// segment describes one burst. A schedule implements bursts with a virtual clock, called paced time, on which
+// operations always arrive at the base rate. During a burst with factor k, that clock runs k times as fast as real
+// time. Arrival times are generated in paced time and then converted to real time, so Poisson arrivals remain Poisson
+// during a burst.
 type segment struct {
-	real, paced float64 // the start of the burst on each clock
+	real, paced float64 // start of the burst, in real time and in paced time
 	length      float64 // in real time
 	factor      float64
 }

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// The throughput counts as steady if the last two periods of length settleTime have nearly the same mean throughput.
-// settleShare is the largest allowed relative difference. Single intervals would be too noisy to compare, because of
-// batching and garbage collection.
+// The throughput counts as steady if its means over the last two periods of length settleTime differ by at most the
+// fraction settleShare. Single intervals would be too noisy to compare, because of batching and garbage collection.
 const (
 	settleTime  = time.Second
 	settleShare = 0.05
@@ -30,8 +29,8 @@ func (s *settling) add(i Interval) bool {
 	return ok && recent > 0 && math.Abs(before/recent-1) <= settleShare
 }
 
-// rateBefore returns the throughput over the last settleTime of intervals, and the intervals before that period. ok is
-// false if the intervals cover less than settleTime.
+// rateBefore returns the throughput of the most recent intervals that together cover settleTime. rest holds the
+// intervals before those. ok is false if all intervals together cover less than settleTime.
 func rateBefore(intervals []Interval) (rate float64, rest []Interval, ok bool) {
 	ops, length := uint64(0), int64(0)
 	for n := len(intervals); n > 0 && length < int64(settleTime); n-- {

@@ -143,9 +143,9 @@ func chi2(observed []uint64, expected []float64) (sum float64) {
 	return sum
 }
 
-// TestZipfMatchesAnalytic compares the sampler with the exact distribution. A wrong constant in rejection-inversion
-// would skew it by a few percent, which no other test would notice. The seed is fixed, and the limit is roughly the 1 -
-// 1e-6 quantile of the chi-square distribution.
+// TestZipfMatchesAnalytic compares the Zipf sampler with the exact distribution. A wrong constant in the sampler would
+// skew it by a few percent, which no other test would notice. The test uses a fixed seed and a chi-square test at a
+// significance level of roughly 1e-6.
 func TestZipfMatchesAnalytic(t *testing.T) {
 	const draws = 300_000
 	for _, theta := range []float64{0.1, 0.5, 0.99, 1, 1 + 1e-10, 1.2, 3} {

@@ -2,7 +2,8 @@ package load
 
 import "github.com/HdrHistogram/hdrhistogram-go"
 
-// Stretch holds a response time histogram for several consecutive intervals of a run. A run's stretches have no gaps
+// Stretch is a period of a run made up of several consecutive intervals, with a histogram of its response times. An
+// Interval keeps only a few percentiles, whereas a Stretch keeps the full histogram. A run's stretches have no gaps
 // between them, and together they cover the same operations as Result.Intervals.
 type Stretch struct {
 	Start    int64 // nanoseconds from the start of measurement
@@ -18,14 +19,16 @@ const (
 	stretchesMax = 64
 )
 
-// stretches collects the stretches of a run. Only the goroutine that closes intervals uses it.
+// stretches builds Result.Stretches by merging the histograms of consecutive intervals, so that a long run needs only a
+// few histograms. It is not safe for concurrent use; a single goroutine calls add at the end of each interval.
 type stretches struct {
 	done []Stretch
-	open int // intervals in the last stretch, or 0 if that stretch is complete
-	each int // intervals per stretch; 0 means stretchIntervals
+	open int // number of intervals added to the last stretch so far, or 0 if it is complete
+	each int // number of intervals per stretch; add initializes it to stretchIntervals
 }
 
-// add records an interval of the measurement window or the drain.
+// add merges interval i and its response times into the last stretch, or starts a new stretch if that one is complete.
+// It is not called for warm-up intervals.
 func (s *stretches) add(i Interval, response *hdrhistogram.Histogram) {
 	if s.each == 0 {
 		s.each = stretchIntervals

@@ -2,8 +2,8 @@ package load
 
 import "testing"
 
-// TestStretches checks that stretches stay contiguous and keep every sample, including after they are merged in pairs.
-// A gap or a lost sample would go unnoticed in a chart.
+// TestStretches adds many intervals and checks that the resulting Stretch values leave no gaps in time and keep every
+// sample, even after they are merged in pairs. A gap or a lost sample would go unnoticed in a chart.
 func TestStretches(t *testing.T) {
 	for _, n := range []int{1, 9, 10, 11, 640, 641, 650, 1281, 10_000} {
 		var s stretches

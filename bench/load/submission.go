@@ -20,7 +20,8 @@ type submission struct {
 	stamp Stamp        // the first write's stamp; the other writes follow consecutively
 	keys  []uint32     // for KV, the keys of the writes, in order
 	ops   []history.Op // the operations that the history records in full, in order; Complete fills in their results
-	// when the client began to build the submission; a closed loop uses it to tell warm-up from measurement
+	// round is the time at which the client began to build the submission. In a closed loop, it decides whether the
+	// operations belong to the warm-up or are measured.
 	round    int64
 	sent     int64
 	intended []int64 // in an open loop, the due time of each operation, in ascending order
@@ -39,8 +40,9 @@ type submission struct {
 	next  *submission // next entry in the inbox
 }
 
-// The states of a submission. The worker moves it from idle to inFlight, and from completing back to idle. Complete and
-// worker.abandon race to move it out of inFlight, and the winner determines the outcome.
+// The states of a submission. The normal cycle is idle, inFlight, completing and back to idle. Complete makes the step
+// to completing, and the worker makes the other two. At the end of a run, worker.abandon races with Complete to move
+// the submission out of inFlight, and the winner determines the outcome.
 const (
 	idle       uint32 = iota
 	inFlight          // passed to the target

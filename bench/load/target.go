@@ -9,7 +9,8 @@ import (
 // Target is one client of one group in the system under test. It has its own session and usually its own connection.
 // The generator calls all methods except Close from a single goroutine.
 type Target interface {
-	// NewBlock returns an empty block. Submit returns ownership of the block to the target.
+	// NewBlock returns an empty block. The caller fills it and passes it to Submit, after which the target owns it
+	// again.
 	NewBlock() Block
 
 	// Submit sends a block. It must not wait for the network. If it returns an error, none of the block's commands has
@@ -32,7 +33,8 @@ type Target interface {
 type ReadTarget interface {
 	Target
 
-	// NewQueries returns an empty query list. Ask returns ownership of the list to the target.
+	// NewQueries returns an empty query list. The caller fills it and passes it to Ask, after which the target owns it
+	// again.
 	NewQueries(mode ReadMode) Queries
 
 	// Ask sends a list of queries. It follows the same rules as Submit.
@@ -48,8 +50,8 @@ type Queries interface {
 
 // Answers iterates over the answers to a list of queries, in order.
 type Answers interface {
-	// Next returns the next answer, which is nil if that query got none, and the last slot that the answer reflects. ok
-	// is false after the last answer.
+	// Next returns the next answer and the last slot that had been applied when the query ran. answer is nil if that
+	// query got no answer. ok is false after the last answer.
 	Next() (answer []byte, slot wire.Slot, ok bool)
 }
 

@@ -13,7 +13,9 @@ type Timeline struct {
 	Start int64
 	Width int64
 	Done  []uint32 // number of operations acknowledged in each bucket
-	First []int64  // earliest acknowledgement of an operation due in each bucket, or NoSuccess
+	// First holds, for each bucket, the time of the earliest acknowledgement among the operations that were due in that
+	// bucket. It is NoSuccess if there is none.
+	First []int64
 }
 
 // NoSuccess is the value of Timeline.First for a bucket in which no operation was due, or none succeeded.

@@ -32,8 +32,8 @@ func NewStamp(client int, number uint64) Stamp {
 // ClientIn returns the zero-based client number, for a load on the given number of groups.
 func (s Stamp) ClientIn(groups int) int { return s.Client() / max(groups, 1) }
 
-// Client returns the zero-based client number, for a load on one group. With several groups, a client uses a different
-// number in each group; use ClientIn instead.
+// Client returns the zero-based client number, for a load on one group. With several groups, the stamp's client field
+// also encodes the group, so use ClientIn instead.
 func (s Stamp) Client() int { return int(s >> stampBits) }
 
 // Number returns the write's zero-based number within its client.

@@ -141,8 +141,8 @@ func (w *worker) abandon() {
 				w.rec.unknown += w.rec.measured(f)
 				w.historyRecorder.abandoned(f, w.run.now())
 				if !f.query {
-					// Record the writes as unknown, with their keys but no sequence numbers. The target reports those
-					// only when a submission completes.
+					// Record the writes as unknown. Their keys are known, but their sequence numbers are not, because
+					// the target reports sequence numbers only when a submission completes.
 					lost := submission{outcome: Unknown, count: f.count, reads: f.reads, stamp: f.stamp, keys: f.keys,
 						group: f.group}
 					w.run.ledger.record(&lost)
