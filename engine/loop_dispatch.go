@@ -6,6 +6,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // dispatch carries out the Paxos core's output. It first sends the messages that do not depend on a disk sync. It then
@@ -19,6 +20,9 @@ func (l *loop) dispatch(out *paxos.Output) {
 		if m.Gate == 0 {
 			l.node.net.Send(m.To, m.Frame)
 		}
+	}
+	if plant.Is(plant.LeasePublishedLate) {
+		l.g.lease.publish(l.core.Lease())
 	}
 	l.dispatchRecords(out)
 	for _, m := range out.Moved {

@@ -52,7 +52,7 @@ func (l *loop) readReady(r paxos.ReadReady) {
 
 // publishLease publishes the core's lease. It must be called in every iteration, before the core's messages are sent.
 func (l *loop) publishLease() {
-	if l.node.c.Lease > 0 {
+	if l.node.c.Lease > 0 && !plant.Is(plant.LeasePublishedLate) {
 		l.g.lease.publish(l.core.Lease())
 	}
 }

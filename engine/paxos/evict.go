@@ -33,7 +33,8 @@ func (r *Replica) Evict(keep int64) {
 	end := l.get(r.learner.applied)
 	// A candidate must not evict. Phase 1 needs the values of our own votes to compare them with the peers' votes, even
 	// in slots that have been chosen since phase 1 began.
-	if end == nil || r.c.Mode != ModeMulti || r.onlyVotes() || r.election.role == Preparing {
+	if end == nil || r.c.Mode != ModeMulti || r.onlyVotes() ||
+		r.election.role == Preparing && !plant.Is(plant.CandidateEvicts) {
 		return
 	}
 	for ev.next = max(ev.next, ev.first, l.base); ev.next <= r.learner.applied; ev.next++ {

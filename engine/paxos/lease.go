@@ -36,6 +36,10 @@ import (
 //   - Every value chosen at a lower ballot is in a slot before the barrier, and the lease is not used until the barrier
 //     is chosen.
 //
+// A Resign ends the grants for its ballot and all lower ones, however late it arrives. A node therefore sends Resign only
+// for a ballot at which it can never lead again, which means one that it has already promised. The ballot of a pre-vote
+// does not qualify, because the node may use it in a later election.
+//
 // A follower that restarts has forgotten its grant. It makes no promise, not even to itself, until the longest grant it
 // could have given has expired (Grant.Wait), so grants need not be stored on disk. The follower may also have forgotten
 // its promise of b, because a HeartbeatAck does not wait for that record. The same wait makes this safe.
@@ -90,6 +94,18 @@ func (g *grantor) blocks(n wire.NodeID) bool {
 	return g.span > 0 && (g.unknown || g.grant.Blocks(g.now, n))
 }
 
+// leaseWithholdsPromise reports whether a grant forbids answering Prepare m, although its ballot is already promised
+// here. A replica that recovers adopts the highest promise of its peers, and that may be the ballot of a candidate that
+// still needs this replica for its quorum. A node that already leads at the ballot may have its answer.
+func (r *Replica) leaseWithholdsPromise(m *wire.Message) bool {
+	leads := r.election.leader == m.From && r.election.ballot == m.Ballot
+	return m.Ballot == r.acceptor.promised && !leads && r.lease.blocks(m.From)
+}
+
+// doubtFresh is called when a replica that started as a new node stops voting. It may have run before on a directory
+// that was wiped, so it waits for a forgotten grant like any restarted replica.
+func (g *grantor) doubtFresh() { g.unknown = g.span > 0 }
+
 // release ends the grant to node n, which no longer leads at ballot b.
 func (g *grantor) release(n wire.NodeID, b wire.Ballot) { g.grant.Release(n, b) }
 
@@ -122,6 +138,12 @@ func (l *leader) leaseGranted(m *wire.Message, from int) {
 // leaseUntil returns the time until which this leader holds the lease. Until then, every phase 1 quorum of every
 // current, upcoming or proposed configuration contains a node whose grant is still valid.
 func (l *leader) leaseUntil() int64 {
+	switch {
+	case plant.Is(plant.LeaseIgnoresProposed):
+		return l.leasedIn(l.members.configs)
+	case plant.Is(plant.LeaseIgnoresUpcoming):
+		return min(l.leasedIn(l.members.configs[:1]), l.leasedIn(l.members.proposed))
+	}
 	return min(l.leasedIn(l.members.configs), l.leasedIn(l.members.proposed))
 }
 
@@ -132,7 +154,7 @@ func (l *leader) leasedIn(configs []configuration) int64 {
 		ends := l.ends[:0]
 		for i := range l.peers {
 			switch {
-			case !m.nodes.has(i):
+			case !m.nodes.has(i) && !plant.Is(plant.LeaseFromAnyNode):
 			case i == l.self:
 				ends = append(ends, math.MaxInt64)
 			default:
@@ -140,7 +162,7 @@ func (l *leader) leasedIn(configs []configuration) int64 {
 			}
 		}
 		l.ends = ends
-		if need := len(ends) - m.prepare + 1; need > 0 {
+		if need := m.nodes.size() - m.prepare + 1; need > 0 {
 			until = min(until, lease.Until(ends, need))
 		} else {
 			until = 0 // the configuration has no members

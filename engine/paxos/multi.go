@@ -20,6 +20,10 @@ func (r multi) start() {}
 func (r multi) step(m *wire.Message, from int) {
 	switch m.Kind {
 	case wire.KindPrepare:
+		if r.leaseWithholdsPromise(m) {
+			r.count.leased++
+			return
+		}
 		r.onPrepare(m, from)
 	case wire.KindPromise:
 		if r.incarnations.isCurrent(m, from) || plant.Is(plant.PromiseOfEarlierLife) {
@@ -119,7 +123,7 @@ func (r multi) tick() {
 	r.election.delayedResignTick()
 	l := r.proposer.leading
 	if l == nil {
-		r.election.repeatResignTick()
+		r.proposer.repeatResignTick()
 		r.proposer.campaign()
 		return
 	}
@@ -154,7 +158,15 @@ func (r multi) read(token uint64) Outcome {
 
 // confirms reports whether the nodes that answered form a phase 2 quorum. While such a quorum follows us, no other
 // leader can complete phase 1.
-func (r multi) confirms(answered nodeSet) bool { return r.members.canChoose(answered) }
+func (r multi) confirms(answered nodeSet) bool {
+	switch {
+	case plant.Is(plant.ReadConfirmedByAnyNode):
+		return answered.size() >= r.members.newest().accept
+	case plant.Is(plant.ReadConfirmedByOldMembers):
+		return r.members.current().chooses(answered)
+	}
+	return r.members.canChoose(answered)
+}
 
 // readSlot returns the highest slot in which this replica has voted. It is only a fallback: in ModeMulti, each read
 // already gets its slot when it is queued.

@@ -87,6 +87,27 @@ func TestPlanted(t *testing.T) {
 			t.Errorf("not found in %d schedules", most)
 		})
 	}
+	for _, p := range []struct {
+		bug  plant.Bug
+		test func(testing.TB)
+	}{
+		{plant.LeaseIgnoresProposed, whoseAnswersCount},
+		{plant.LeaseIgnoresUpcoming, whoseAnswersCount},
+		{plant.LeaseFromAnyNode, whoseAnswersCount},
+		{plant.ReadConfirmedByAnyNode, whoseAnswersCount},
+		{plant.ReadConfirmedByOldMembers, whoseAnswersCount},
+		{plant.CandidateEvicts, candidateKeepsItsVotes},
+		{plant.PreVoteResigned, noResignForPreVote},
+	} {
+		t.Run(p.bug.String(), func(t *testing.T) {
+			plant.Choose(p.bug)
+			defer plant.Choose(plant.None)
+			found := fails(func() { p.test(failing{t}) })
+			if t.Log(found); found == "" {
+				t.Error("not found")
+			}
+		})
+	}
 	t.Run(plant.IncarnationIgnored.String(),
 		func(t *testing.T) { runScenario(t, plant.IncarnationIgnored, stalePromise) })
 	t.Run(plant.BackAtOnce.String(), func(t *testing.T) { runScenario(t, plant.BackAtOnce, olderCopy) })

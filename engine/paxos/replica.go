@@ -308,6 +308,9 @@ func (r *Replica) ChosenAt(s wire.Slot) (c Chosen, ok bool) { return r.learner.a
 
 // becomePassive ends our proposals and any leadership because this replica is about to stop voting.
 func (r *Replica) becomePassive(why string) {
+	if r.c.Fresh {
+		r.lease.doubtFresh()
+	}
 	r.mode.suspend()
 	r.proposer.stepDown(why)
 }

@@ -20,7 +20,7 @@ import (
 //	cluster nodes=N [OPTION...]      start N replicas; the options are window=W, alpha=A, mode=M, backoff=B,
 //	                                 learn=L, p1=N, p2=N, fast=N, aux=(I,...), prefer=I, silence=TICKS,
 //	                                 suspect=TICKS, lease=UNITS, drift=UNITS, promise-bytes=B, promise-total=B,
-//	                                 log-bytes=B, ahead-bytes=B and compares
+//	                                 log-bytes=B, ahead-bytes=B, spread and compares
 //	tick node=I [count=K]            tick node I K times
 //	run ticks=K                      tick every node and then settle, K times
 //	trip ticks=K                     tell all nodes the round-trip time
@@ -37,6 +37,8 @@ import (
 //	sync node=I [records=K]          make K records (default all) durable and send the messages that waited
 //	deliver|drop|repeat [from=I] [to=J] [kind=K] [slot=S] [count=N] [last]
 //	                                 act on the oldest matching frames, or on the newest with last
+//	delay [from=I] [to=J] [kind=K]   take the matching frames off the network
+//	arrive                           deliver the delayed frames
 //	settle                           deliver and sync until the network is empty, without printing messages
 //	isolate node=I                   drop all frames to and from I
 //	split side=(I,...)               drop all frames between these nodes and the others
@@ -114,6 +116,8 @@ type trace struct {
 	c     *simCluster
 	out   strings.Builder
 	quiet bool
+
+	delayed []packet
 }
 
 // runOrStop runs a command. If the command has the argument "stops", runOrStop recovers from the expected panic and
@@ -146,7 +150,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 			Auxiliary: nodesArg(t, d, "aux"), SuspectTicks: arg("suspect", 0), SilenceTicks: arg("silence", 0),
 			Quorums: Quorums{arg("p1", 0), arg("p2", 0), arg("fast", 0)}, Lease: int64(arg("lease", 0)),
 			LeaseDrift: int64(arg("drift", 0)), Compares: d.HasArg("compares"),
-			Prefer: wire.NodeID(arg("prefer", 0)),
+			Prefer: wire.NodeID(arg("prefer", 0)), Spread: d.HasArg("spread"),
 		})
 		tr.c.trace = tr
 	case "tick":
@@ -184,8 +188,14 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.propose(d, nd)
 	case "sync":
 		tr.c.sync(nd, arg("records", 1<<30))
-	case "deliver", "drop", "repeat":
+	case "deliver", "drop", "repeat", "delay":
 		tr.pick(t, d, arg)
+	case "arrive":
+		for _, p := range tr.delayed {
+			fmt.Fprintf(&tr.out, "%d->%d %s\n", p.from, p.to, describe(p.frame))
+			tr.c.hand(p)
+		}
+		tr.delayed = nil
 	case "settle":
 		tr.quiet = true
 		tr.settle()
@@ -411,7 +421,7 @@ func (tr *trace) settle() {
 	}
 }
 
-// pick applies deliver, drop or repeat to the frames that match.
+// pick applies deliver, drop, repeat or delay to the frames that match.
 func (tr *trace) pick(t *testing.T, d *datadriven.TestData, arg func(string, int) int) {
 	from, to, slot, count := arg("from", 0), arg("to", 0), arg("slot", 0), arg("count", 1<<30)
 	kind := ""
@@ -445,6 +455,10 @@ func (tr *trace) pick(t *testing.T, d *datadriven.TestData, arg func(string, int
 		tr.c.net = rest
 	}
 	for _, p := range chosen {
+		if d.Cmd == "delay" {
+			tr.delayed = append(tr.delayed, p)
+			continue
+		}
 		if d.Cmd == "drop" {
 			fmt.Fprintf(&tr.out, "lost: %d->%d %s\n", p.from, p.to, describe(p.frame))
 			continue

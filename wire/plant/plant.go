@@ -35,6 +35,10 @@
 //	dedup checked at propose only                RepeatExecuted (none is checked there)     sim
 //	lease counted from receive time              LeaseFromReceipt                           sim, core
 //	lease without drift                          LeaseWithoutDrift                          core
+//	lease ignores a membership change            LeaseIgnoresProposed, LeaseIgnoresUpcoming sim, core
+//	lease counts grants of non-voters            LeaseFromAnyNode                           sim, core
+//	messages sent before the lease is published  LeasePublishedLate                         sim
+//	a late Resign ends a later lease             PreVoteResigned                            core
 //	a shorter timeout shortens leases too        GrantOutwaited                             sim
 //	a timeout that is not adapted to delays      PatienceForgotten                          core
 //	new leader serves reads too early            ReadBeforeBarrier, LeaseBeforeBarrier      sim, explore; sim, core
@@ -61,6 +65,9 @@
 //	most common value, not highest ballot        LowestVoteWins; MostCommonWins             sim, explore, core; core
 //	a read point older than its read             ReadJoinsEarlier                           sim
 //	promise omits votes evicted to disk          EvictedIsNoVote                            sim
+//	own votes evicted during phase 1             CandidateEvicts                            sim, core
+//	a non-voter confirms a read                  ReadConfirmedByAnyNode                     sim, core
+//	read ignores a membership change             ReadConfirmedByOldMembers                  core
 //	old answers confirm a new leader's reads     AcksOfEarlierLead, RoundsOfEarlierLead     core
 //	votes stay when a snapshot replaces them     VotesSurviveInstall                        core
 //	ballot read again when the write ends        BallotReadLate                             sim, explore
@@ -72,6 +79,7 @@
 //	advice based on the initial members          FoundersAdvised                            engine
 //	log records with the network's version       RecordsOfWireVersion                       engine
 //	log fails when file descriptors run out      DescriptorsEndLog                          sim, wal
+//	a backup lacks acknowledged writes           BackupBehind, BackupUnconfirmed            engine
 //	two cluster UUIDs issue the same session ID  SessionsAlike                              engine
 //
 // AuxiliaryCounted, AuxiliaryVotesIgnored and HeldByOneMain concern auxiliary acceptors, and are found by sim and core.
@@ -139,6 +147,12 @@ const (
 	GrantOutwaited
 	RestsBesideDead
 	EvictedIsNoVote
+	LeaseIgnoresProposed
+	LeaseIgnoresUpcoming
+	LeaseFromAnyNode
+	LeasePublishedLate
+	CandidateEvicts
+	ReadConfirmedByAnyNode
 	simulated
 
 	// The following bugs need a fault that the simulated disks lack, or a fault at one exact operation. The exhaustive
@@ -159,6 +173,8 @@ const (
 	FoundersAdvised
 	RecordsOfWireVersion
 	SessionsAlike
+	BackupBehind
+	BackupUnconfirmed
 
 	// The tests in engine/transport find this bug.
 	LengthBelieved
@@ -175,6 +191,7 @@ const (
 	VotesSurviveInstall
 	MostCommonWins
 	PatienceForgotten
+	PreVoteResigned
 	// The following bugs affect modes other than Multi-Paxos.
 	SlotPromiseNotRecorded
 	SlotBallotsAnnounce
@@ -189,6 +206,7 @@ const (
 	ChangeUncovered
 	ChangeFromAnyBase
 	ReadReplicaVotes
+	ReadConfirmedByOldMembers
 	// The following bugs affect Fast Paxos rounds.
 	FastMajority
 	FastQuorumSmall
@@ -224,26 +242,30 @@ var names = [bugs]string{
 	"nodes of another founding count", "missing file descriptors taken for a broken disk",
 	"follower out of patience breaks its grant of a lease",
 	"group rests although its leader is dead", "promise leaves out evicted votes",
+	"lease ignores a proposed configuration", "lease ignores a configuration that is not in force yet",
+	"lease granted by nodes without a vote", "lease published after the messages are sent",
+	"candidate evicts during phase 1", "read confirmed by nodes without a vote",
 	"", "zeros taken for the end of the log", "segment's name not synced", "segment reused before the trim is durable",
 	"recovered records not made durable", "torn tail not wiped", "snapshot's name not synced",
 	"received part kept after a failed sync", "segments given up by a mark that found no room",
 	"rotten snapshot never replaced", "rejoined node votes",
 	"repair takes what fits by its length",
 	"founders counted, not members", "log records have the network's version", "session ids alike in two foundings",
+	"backup from a source that lags", "backup's read point not confirmed by a quorum",
 	"memory given for a length on the wire",
 	"incarnation ignored", "lease without drift", "ballots left out by a healed node are used after a restart",
 	"restarted node votes before others have told what they saw of it", "vote is no promise to who asks what was seen",
 	"promise from before a healing counts", "read confirmed by answers to an earlier leadership",
 	"read rounds go on from an earlier leadership",
 	"losing votes stay below an installed snapshot", "most common vote wins",
-	"silence that was survived starts an election",
+	"silence that was survived starts an election", "Resign names the ballot of a pre-vote",
 	"promise for one slot not recorded", "watermark taken with a ballot of one slot",
 	"word of a choice taken for a vote at another ballot",
 	"vote told for a slot that was trimmed", "refused vote raises the promise",
 	"quorums that need not intersect",
 	"configuration active at proposal", "today's quorum for an old slot", "configuration not in the snapshot",
 	"change proposed without promises of the new members", "of two changes made at once both count",
-	"read replica's vote counts",
+	"read replica's vote counts", "read confirmed by the old members alone",
 	"fast value by a majority of all nodes", "fast quorum is a majority", "two votes at one fast ballot",
 	"any-message before the promises", "fast read confirmed by acks alone",
 }
