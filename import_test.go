@@ -21,6 +21,7 @@ import (
 // may always import each other.
 var layers = map[string]layer{
 	"internal/huge":    {closed: true},
+	"internal/owner":   {closed: true},
 	"internal/testbin": {closed: true},
 	"wire":             {imports: []string{"internal/huge"}},
 	"batching":         {imports: []string{"wire"}},
@@ -29,10 +30,10 @@ var layers = map[string]layer{
 	"engine/paxos/conform":      {closed: true},
 	"engine/internal/transient": {closed: true},
 	"engine/internal/unlink":    {},
-	"engine/wal": {imports: []string{"internal/huge", "engine/internal/transient",
+	"engine/wal": {imports: []string{"internal/huge", "internal/owner", "engine/internal/transient",
 		"engine/internal/unlink", "batching", "wire"}},
 	"engine/snapshot": {imports: []string{"engine/internal/transient", "engine/internal/unlink", "batching",
-		"wire"}},
+		"wire", "internal/owner"}},
 	"engine/transport":       {imports: []string{"batching", "wire"}},
 	"engine/internal":        {imports: []string{"engine/transport", "engine/wal", "wire"}},
 	"engine/internal/commit": {imports: []string{"engine/wal", "batching", "wire"}, closed: true},

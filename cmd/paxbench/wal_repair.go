@@ -24,7 +24,8 @@ repair only writes data that matches the checksums in the corrupt log. The resul
 the node starts and votes as before. If some part cannot be verified, repair changes nothing, prints the file and
 offset, and suggests other remedies.
 
-The replaced files are kept with the suffix .lost. Snapshots are not repaired.`,
+The replaced files are kept with the suffix .lost. Snapshots are not repaired. If root runs repair, the new files belong
+to the owner of the log's directory, so the node can still read them.`,
 		Args: needDirs,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
 			a.begin()

@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/paxbench/paxbench/engine/internal/unlink"
+	"github.com/paxbench/paxbench/internal/owner"
 )
 
 // FS is the file system interface that this package uses. Wherever an FS is accepted, nil means the operating system's
@@ -54,7 +55,7 @@ func orOS(fs FS) FS {
 }
 
 func openOS(name string, flag int) (FileHandle, error) {
-	f, err := os.OpenFile(name, flag, 0o600) // owner only, because snapshots contain client data
+	f, err := owner.OpenFile(name, flag, 0o600) // owner only, because snapshots contain client data
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/paxbench/paxbench/engine/internal/unlink"
+	"github.com/paxbench/paxbench/internal/owner"
 )
 
 // OS returns the operating system's file system.
@@ -34,7 +35,7 @@ func (osFS) MkdirAll(dir string) error {
 		}
 		missing = append(missing, d)
 	}
-	if err := os.MkdirAll(dir, dirMode); err != nil {
+	if err := owner.MkdirAll(dir, dirMode); err != nil {
 		return err
 	}
 	for _, d := range missing {
@@ -68,7 +69,7 @@ func (osFS) Remove(name string) error           { return unlink.InSteps(name) }
 func (osFS) SyncDir(dir string) error           { return syncDir(dir) }
 
 func openFile(name string, flag int, direct bool) (File, error) {
-	f, err := os.OpenFile(name, flag, fileMode)
+	f, err := owner.OpenFile(name, flag, fileMode)
 	if err != nil {
 		return nil, err
 	}
