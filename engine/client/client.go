@@ -24,7 +24,10 @@ type Client struct {
 	closed         bool
 	clusterChanged bool // the cluster UUID has changed since Dial, so nothing more is sent
 
-	clusterUUID string // empty until a node reports it
+	clusterUUID string // as reported by the node that the client is attached to; see boundUUID
+	// unproven is set if the client has moved to a node without being able to compare cluster UUIDs. The node belongs to
+	// the same cluster if it knows the session.
+	unproven bool
 
 	// session is 0 while no session is open. Commands cannot be sent then.
 	session  wire.SessionID
@@ -66,8 +69,7 @@ type Client struct {
 	link    *link
 	links   map[*link]struct{} // all open connections
 	hint    wire.NodeID
-	byNode  map[wire.NodeID]string // node addresses; configured ones override advertised ones
-	lastErr error                  // why link is nil, for error messages
+	lastErr error // why link is nil, for error messages
 	short   shortages
 
 	admission     admission
@@ -157,7 +159,6 @@ func newClient(c Config) *Client {
 		window:    blockRing{base: 1},
 		queries:   make(map[uint64]*query),
 		links:     make(map[*link]struct{}),
-		byNode:    make(map[wire.NodeID]string),
 		pauseStep: c.RetryMin,
 		wakeAt:    never,
 		wake:      make(chan struct{}, 1),

@@ -56,6 +56,14 @@
 // are in flight. In the last case the client asks all nodes, including the unresponsive one, who the leader is. A
 // leader that is merely slow answers that question, and the client stays with it.
 //
+// The client learns the members' addresses from every node that it asks, and refreshes them about once a second. If an
+// address in Config.Addrs is not a member's own, the client reconnects to it until it reaches the leader, so a TCP load
+// balancer is enough.
+//
+// Dial joins the cluster that most of the nodes belong to, and the client then uses only nodes with that cluster UUID.
+// It ignores any other node, such as one left over from an earlier cluster. If another cluster answers while its own has
+// no majority, it fails with ErrFoundedAnew within a few seconds.
+//
 // # Callbacks
 //
 // Done and BlockDone callbacks run on the client's goroutines, and no other reply is read while one runs. They must not

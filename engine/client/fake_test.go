@@ -31,6 +31,8 @@ type fakeCluster struct {
 	leader      wire.NodeID
 	short       map[wire.NodeID]string // the resource shortage that each node reports, if any
 	clusterUUID string
+	modern      bool                   // the nodes run a build that has cluster UUIDs, even if clusterUUID is empty
+	members     map[wire.NodeID]string // if set, the nodes advertise these members instead of their own addresses
 	slot        wire.Slot
 	sessions    map[wire.SessionID]*fakeSession
 	executed    map[string]int // number of executions of each command
@@ -174,6 +176,18 @@ func (c *fakeCluster) lead(id wire.NodeID) {
 	c.leader = id
 }
 
+// advertise sets the members that the nodes report. Node i+1 has addrs[i], and is not a member if that is empty.
+func (c *fakeCluster) advertise(addrs ...string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.members = map[wire.NodeID]string{}
+	for i, a := range addrs {
+		if a != "" {
+			c.members[wire.NodeID(i+1)] = a
+		}
+	}
+}
+
 func (c *fakeCluster) setScript(f func(n *fakeNode, kind wire.Kind, blk wire.Block) action) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -246,11 +260,14 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 		c.mu.Lock()
 		c.hellos++
 		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 1,
-			Short: c.short[h.n.id], Founding: c.clusterUUID}
-		c.mu.Unlock()
+			Short: c.short[h.n.id], Founding: c.clusterUUID, Queries: c.modern}
 		for _, n := range c.nodes {
 			w.Members[n.id] = n.addr
 		}
+		if c.members != nil {
+			w.Members = c.members
+		}
+		c.mu.Unlock()
 		out.Kind = wire.KindWelcome
 		out.Text, _ = json.Marshal(w)
 	} else {

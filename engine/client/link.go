@@ -59,8 +59,9 @@ type link struct {
 	manager *manager
 	addr    string
 	conn    connection
-	results results // used only by the reader goroutine
-	fault   error   // the protocol violation that made the reader close the connection
+	results results  // used only by the reader goroutine
+	fault   error    // the protocol violation that made the reader close the connection
+	welcome *Welcome // the node's latest answer to hello; the manager sets it under Client.mu
 
 	// The following fields are guarded by Client.mu.
 	heardAt        int64 // when the last frame arrived

@@ -2,7 +2,6 @@ package client
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -15,7 +14,7 @@ import (
 // else the next configured address. Each later round asks all nodes. Connections stay open until the search ends, so a
 // round costs one small frame per node. Each node is asked at most once per round, so two nodes that name each other as
 // leader cannot cause a busy loop. The client accepts a node as leader only when the node itself says so, because the
-// other nodes may be out of date.
+// other nodes may be out of date. poll.go decides which node to believe, and addresses.go where to look.
 type manager struct {
 	c      *Client
 	events chan event
@@ -30,14 +29,24 @@ type manager struct {
 	pause     time.Duration
 	contacts  map[string]*contact    // keyed by address
 	next      int                    // index in Config.Addrs of the address that the next search tries first
-	denied    map[string]bool        // addresses that have permanently rejected this client
+	denied    map[string]int         // consecutive permanent rejections of this client, by address
 	backoffs  map[string]dialBackoff // addresses of nodes that are at capacity
+	book      addressBook
+	poll      poll
+	// aside is the current connection if it is not among the contacts. That frees its address for a second connection,
+	// which a load balancer may pass to another node.
+	aside *link
+
+	refreshAt    int64 // when to ask the current node for the members
+	refreshPause time.Duration
 }
 
 // contact is the state of one address during a search for the leader.
 type contact struct {
-	link  *link // nil while dialing
-	asked int   // the last round in which the node was asked
+	link    *link    // nil while dialing
+	asked   int      // the last round in which the node was asked
+	since   int64    // when the search started to use link
+	welcome *Welcome // the latest answer on link during this search, or nil
 }
 
 type eventKind uint8
@@ -58,8 +67,8 @@ type event struct {
 }
 
 func newManager(c *Client) *manager {
-	return &manager{c: c, events: make(chan event), contacts: make(map[string]*contact), denied: make(map[string]bool),
-		backoffs: make(map[string]dialBackoff)}
+	return &manager{c: c, events: make(chan event), contacts: make(map[string]*contact), denied: make(map[string]int),
+		backoffs: make(map[string]dialBackoff), book: newAddressBook(c.c.Addrs)}
 }
 
 // post sends an event to the manager. It drops the event if the client is closed.
@@ -74,6 +83,8 @@ func (s *manager) post(e event) {
 func (s *manager) run() {
 	defer s.c.running.Done()
 	defer s.setActive(false)
+	clients.Add(1)
+	defer clients.Add(-1)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -93,6 +104,9 @@ func (s *manager) run() {
 func (s *manager) step() (again int64) {
 	c := s.c
 	now := Now()
+	if s.active {
+		s.decide(now)
+	}
 	var lost failures
 	c.mu.Lock()
 	if c.closedErr() != nil {
@@ -129,6 +143,8 @@ func (s *manager) step() (again int64) {
 	}
 	if s.active {
 		again = min(again, s.roundAt)
+	} else if current != nil {
+		again = min(again, s.refresh(current, now))
 	}
 	c.mu.Lock()
 	again = min(again, c.wakeAt)
@@ -293,6 +309,7 @@ func (s *manager) begin(now int64, hint wire.NodeID) {
 	c, before := s.c, s.since
 	s.setActive(true)
 	s.since, s.round, s.pause, s.confirmed = now, 0, c.c.RetryMin, false
+	s.poll, s.aside = poll{since: now}, nil
 	c.mu.Lock()
 	current := c.link
 	if current == nil || current.answered > before {
@@ -301,17 +318,20 @@ func (s *manager) begin(now int64, hint wire.NodeID) {
 		c.short = shortages{}
 	}
 	for l := range c.links {
-		if s.contacts[l.addr] == nil || l == current {
-			s.contacts[l.addr] = &contact{link: l}
+		switch {
+		case l == current && s.book.mayBalance(l.addr):
+			s.aside = l
+		case l == current || s.contacts[l.addr] == nil:
+			s.contacts[l.addr] = &contact{link: l, since: now}
 		}
 	}
-	likely := c.byNode[hint]
 	c.stats.Searches++
 	c.mu.Unlock()
 	if current != nil { // the current node is unresponsive, so ask all nodes
 		s.ask(now)
 		return
 	}
+	likely := s.book.prefer(hint, s.book.members[hint])
 	if likely == "" {
 		likely = c.c.Addrs[s.next%len(c.c.Addrs)]
 		s.next++
@@ -338,23 +358,15 @@ const (
 // ask starts a new round of the search, and asks every node who the leader is.
 func (s *manager) ask(now int64) {
 	s.schedule(now)
-	for _, a := range s.addresses() {
+	if s.aside != nil {
+		s.aside.hello()
+	}
+	for _, a := range s.book.all() {
+		if p := s.contacts[a]; p != nil && s.redial(a, p, now) {
+			delete(s.contacts, a)
+		}
 		s.askOne(a)
 	}
-}
-
-// addresses returns all known node addresses, both configured and discovered.
-func (s *manager) addresses() []string {
-	c := s.c
-	all := slices.Clone(c.c.Addrs)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, a := range c.byNode {
-		if !slices.Contains(all, a) {
-			all = append(all, a)
-		}
-	}
-	return all
 }
 
 // askOne asks the node at addr who the leader is, unless it has already been asked in this round.
@@ -408,10 +420,18 @@ func (s *manager) handle(e event) {
 	case eventClosed:
 		if p := s.contacts[e.addr]; p != nil && p.link == e.link {
 			delete(s.contacts, e.addr)
+			s.unreachable(e.addr)
 		}
+		s.poll.disconnected(e.link)
 		s.noteDenied(e.addr, e.err)
 		s.noteAtCapacity(e.addr, e.err)
 	}
+}
+
+// unreachable records that a connection to addr failed or ended during a search.
+func (s *manager) unreachable(addr string) {
+	s.book.failed(addr)
+	s.poll.fail(addr)
 }
 
 func (s *manager) dialed(e event) {
@@ -419,6 +439,7 @@ func (s *manager) dialed(e event) {
 	if e.err != nil {
 		if p != nil && p.link == nil {
 			delete(s.contacts, e.addr)
+			s.unreachable(e.addr)
 		}
 		s.c.mu.Lock()
 		s.c.noteErr(e.err)
@@ -441,10 +462,10 @@ func (s *manager) dialed(e event) {
 		// The connection was reset right after the dial, and its close event arrived first. Drop it so that the address
 		// is redialed. Otherwise, if this is the leader's address, the search would never end.
 		delete(s.contacts, e.addr)
+		s.unreachable(e.addr)
 		return
 	}
-	p.link = e.link
-	p.asked = s.round
+	p.link, p.asked, p.since = e.link, s.round, Now()
 	e.link.hello()
 }
 
@@ -452,62 +473,78 @@ func (s *manager) dialed(e event) {
 func (s *manager) welcome(l *link, w *Welcome) {
 	c := s.c
 	c.mu.Lock()
-	if w.Founding != "" && c.clusterUUID != "" && w.Founding != c.clusterUUID {
-		c.mu.Unlock()
-		c.failClusterChanged()
-		return
-	}
-	if w.Founding != "" {
+	uuid, current := c.boundUUID(), c.link == l
+	if current && w.Founding != "" {
+		if uuid != "" && w.Founding != uuid {
+			c.mu.Unlock()
+			c.failClusterChanged()
+			return
+		}
 		c.clusterUUID = w.Founding
 	}
-	for id, a := range w.Members {
-		if c.byNode[id] == "" && a != "" {
-			c.byNode[id] = a
-		}
-	}
-	if slices.Contains(c.c.Addrs, l.addr) {
-		c.byNode[w.Node] = l.addr
-	}
-	if s.active {
+	_, alive := c.links[l]
+	l.welcome, l.node, l.multiQuery = w, w.Node, w.Queries
+	if s.active && (uuid == "" || w.belongsTo(uuid)) {
 		c.short.note(w)
 	}
-	_, alive := c.links[l]
-	l.node, l.multiQuery = w.Node, w.Queries
-	leader := c.byNode[w.Leader]
 	if w.Groups > 0 && uint64(c.c.Group) > uint64(w.Groups) {
 		c.lastErr = fmt.Errorf("client: %s has groups 1 to %d, not %d", l.addr, w.Groups, c.c.Group)
 	}
-	now := Now()
-	current := c.link == l && w.Leader == w.Node
-	if current {
-		if s.active && !s.confirmed { // leave time to dial the other nodes
-			s.roundAt = max(s.roundAt, now+l.attemptTimeout/2)
-		}
-		s.confirmed = true
-		// The leader is slow but alive, so wait longer next time.
-		l.heardAt = now
-		l.attemptTimeout = min(2*l.attemptTimeout, int64(attemptTimeoutMax))
+	switch _, member := w.Members[w.Node]; {
+	case current && s.active && w.Leader == w.Node:
+		s.confirm(l)
+	case current && !member && w.Leader != w.Node: // a removed node learns of no further changes
+		c.detach(l, w.Leader)
 	}
 	c.mu.Unlock()
 	delete(s.denied, l.addr)
 	delete(s.backoffs, l.addr)
-	switch {
-	case !s.active || !alive || current:
-	case w.Leader == w.Node:
-		s.end(l)
-	case w.Leader != 0 && leader != "":
+	if current && !s.active {
+		s.book.adopt(w.Members)
+	}
+	s.book.note(l.addr, w)
+	if !s.active {
+		return
+	}
+	s.poll.add(l, w)
+	if p := s.contacts[l.addr]; p != nil && p.link == l {
+		p.welcome = w
+	} else if !current {
+		alive = false // the search has closed l, or is about to
+	}
+	if !alive {
+		s.poll.disconnected(l)
+	} else if leader := s.book.prefer(w.Leader, w.Members[w.Leader]); leader != "" && w.Leader != w.Node {
 		s.askOne(leader)
 	}
+}
+
+// confirm records that the current node, which was silent for too long, is still the leader. mu must be held.
+func (s *manager) confirm(l *link) {
+	now := Now()
+	if !s.confirmed { // leave time to dial the other nodes
+		s.roundAt = max(s.roundAt, now+l.attemptTimeout/2)
+	}
+	s.confirmed = true
+	// The leader is slow but alive, so wait longer next time.
+	l.heardAt = now
+	l.attemptTimeout = min(2*l.attemptTimeout, int64(attemptTimeoutMax))
 }
 
 // end ends the search, makes l the current connection and closes all others.
 func (s *manager) end(l *link) {
 	c := s.c
 	s.setActive(false)
-	now := Now()
+	now, pause := Now(), refreshInterval
 	c.mu.Lock()
-	if _, alive := c.links[l]; alive && c.link != l && c.closedErr() == nil {
+	if _, alive := c.links[l]; alive && c.link != l && c.closedErr() == nil && c.join(l.welcome) {
 		c.attach(l, now)
+	}
+	if c.link == l {
+		s.book.adopt(l.welcome.Members)
+		if c.clusterUUID == "" && !l.welcome.legacy() {
+			pause = refreshMin
+		}
 	}
 	clear(s.contacts)
 	for other := range c.links {
@@ -516,7 +553,12 @@ func (s *manager) end(l *link) {
 		}
 	}
 	c.mu.Unlock()
+	s.scheduleRefresh(now, pause)
 }
+
+// deniedMax is the number of consecutive rejections after which Dial gives up on an address. One is not enough, because
+// a load balancer may pass the next connection to another node.
+const deniedMax = 6
 
 // noteDenied records a permanent rejection by addr (wrong cluster, version or certificate). When all configured
 // addresses have rejected the client, it makes Dial fail, because retrying would not help. After Dial has returned, the
@@ -525,9 +567,9 @@ func (s *manager) noteDenied(addr string, err error) {
 	if denial(err) == nil {
 		return
 	}
-	s.denied[addr] = true
+	s.denied[addr]++
 	for _, a := range s.c.c.Addrs {
-		if !s.denied[a] {
+		if s.denied[a] < deniedMax {
 			return
 		}
 	}

@@ -175,6 +175,7 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 		}
 		c.pauseStep = c.c.RetryMin
 		if last {
+			c.unproven = false
 			l.answered = max(l.answered, b.heldSince)
 			c.admission.replied(b.heldSince, now, c.outstanding())
 		}

@@ -58,7 +58,10 @@ func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 		}
 		c.session, c.nextSeq, c.openID, c.openSent = r.Session, 1, 0, 0
 		c.stats.Sessions++
-		c.pauseStep = c.c.RetryMin
+		c.pauseStep, c.unproven = c.c.RetryMin, false
+		if c.clusterUUID == "" && l.multiQuery { // the cluster may have chosen its UUID since the node's last answer
+			l.hello()
+		}
 		c.ready()
 		c.flush()
 		return
@@ -88,19 +91,34 @@ func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 
 // ready unblocks Dial, which waits until the client is ready for use. mu must be held.
 func (c *Client) ready() {
-	select {
-	case <-c.opened:
-	default:
+	if !c.isReady() {
 		close(c.opened)
 	}
 }
 
-// sessionGone handles a reply saying that the session of b no longer exists. mu must be held.
+// isReady reports whether the client has become ready for use. mu must be held.
+func (c *Client) isReady() bool {
+	select {
+	case <-c.opened:
+		return true
+	default:
+		return false
+	}
+}
+
+// sessionGone handles a reply saying that the session of b no longer exists. mu must be held; it is released while
+// callbacks run.
 //
 // Such a reply means that the latest send of b was not executed. If an earlier send may have been executed, b fails
 // with ErrUnknown, because resending it in a new session could execute it twice. Otherwise b is queued for the new
 // session. This function handles only b; the other in-flight blocks get their own replies.
 func (c *Client) sessionGone(l *link, b *block, r *wire.Reply, now int64) {
+	if c.session == b.session && c.unproven {
+		c.mu.Unlock()
+		c.failClusterChanged()
+		c.mu.Lock()
+		return
+	}
 	if c.session == b.session {
 		c.session = 0
 		c.openSession(now)

@@ -1,0 +1,170 @@
+package client
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// addressBook holds the addresses at which the client looks for the leader. Only the manager uses it.
+type addressBook struct {
+	given   []string
+	entries map[string]*entry // one for each given address
+
+	// members is the latest member list from the node that the client is attached to.
+	members map[wire.NodeID]string
+	// reported holds the addresses that any node has advertised since then. The client can't tell which node is up to
+	// date, so it tries them all.
+	reported map[string]wire.NodeID
+}
+
+// entry is what the client has learned about an address in Config.Addrs.
+type entry struct {
+	node     wire.NodeID // the node that answered last, or 0 if a connection has failed since
+	direct   bool        // the cluster advertises this address for that node alone
+	balanced bool        // different nodes have answered, as they do behind a load balancer
+	repeats  int         // consecutive redials that reached the same node
+	silences int         // consecutive connections on which no node answered
+}
+
+// reportedMax limits addressBook.reported, and the answers that a search keeps.
+const reportedMax = 4 * wire.NodesMax
+
+func newAddressBook(given []string) addressBook {
+	b := addressBook{given: given, entries: map[string]*entry{}, reported: map[string]wire.NodeID{}}
+	for _, a := range given {
+		b.entries[a] = &entry{}
+	}
+	return b
+}
+
+// note records a node's answer at addr.
+func (b *addressBook) note(addr string, w *Welcome) {
+	owners := 0
+	for id, a := range w.Members {
+		if a != "" && len(b.reported) < reportedMax {
+			b.reported[a] = id
+		}
+		if a == addr {
+			owners++
+		}
+	}
+	e := b.entries[addr]
+	if e == nil {
+		return
+	}
+	if e.node != w.Node {
+		e.balanced, e.repeats = e.balanced || e.node != 0, 0
+	}
+	e.node, e.direct, e.silences = w.Node, owners == 1 && w.Members[w.Node] == addr, 0
+}
+
+// adopt replaces all advertised addresses, which drops those of moved and removed nodes.
+func (b *addressBook) adopt(members map[wire.NodeID]string) {
+	b.members = members
+	clear(b.reported)
+}
+
+// failed records that addr led to no node. It no longer overrides an advertised address, because the node may have moved.
+func (b *addressBook) failed(addr string) {
+	if e := b.entries[addr]; e != nil {
+		e.node = 0
+	}
+}
+
+// mayBalance reports whether addr is a given address at which a new connection may reach another node.
+func (b *addressBook) mayBalance(addr string) bool {
+	e := b.entries[addr]
+	return e != nil && !e.direct
+}
+
+// prefer returns the given address that is known to lead to node id, or else the advertised one.
+func (b *addressBook) prefer(id wire.NodeID, advertised string) string {
+	for _, a := range b.given {
+		if e := b.entries[a]; id != 0 && e.node == id && !e.direct && !e.balanced {
+			return a
+		}
+	}
+	return advertised
+}
+
+// all returns every address that may lead to a node, starting with the given ones.
+func (b *addressBook) all() []string {
+	all := slices.Clone(b.given)
+	add := func(id wire.NodeID, advertised string) {
+		if a := b.prefer(id, advertised); a != "" && !slices.Contains(all, a) {
+			all = append(all, a)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(b.members)) {
+		add(id, b.members[id])
+	}
+	for a, id := range b.reported {
+		add(id, a)
+	}
+	return all
+}
+
+// These constants bound how long a search stays connected to a node that is not the leader, at an address that may be a
+// load balancer's. The time doubles while the same node answers, because the address is then probably just another name
+// for that node. While no node knows of a leader, there is less reason to hurry.
+const (
+	redialMin        = 5 * time.Millisecond
+	redialLeaderless = 50 * time.Millisecond
+	redialMax        = time.Second
+)
+
+// redial closes the connection p to addr if a new one may reach the leader instead. It reports whether it did.
+func (s *manager) redial(addr string, p *contact, now int64) bool {
+	if p.link == nil || p.link == s.poll.waiting || !s.book.mayBalance(addr) {
+		return false
+	}
+	e := s.book.entries[addr]
+	wait := s.c.c.DialTimeout << min(e.silences, 3) // the node may be slow rather than hung
+	if p.welcome != nil {
+		wait = min(redialMin<<min(e.repeats, 16), redialMax)
+		if p.welcome.Leader == 0 {
+			wait = max(wait, redialLeaderless)
+		}
+	}
+	if now-p.since < int64(wait) {
+		return false
+	}
+	if p.welcome != nil {
+		e.repeats++
+	} else {
+		e.silences++
+		s.book.failed(addr)
+	}
+	s.poll.disconnected(p.link)
+	p.link.close()
+	return true
+}
+
+// A client asks its node for the members once per refreshInterval. Otherwise it would know no address if all members were
+// replaced while it stayed connected. Until it has the cluster UUID, it asks sooner, starting after refreshMin. All
+// clients of a process together ask about once per refreshMin at most.
+const (
+	refreshMin      = 10 * time.Millisecond
+	refreshInterval = time.Second
+)
+
+// clients is the number of open clients in this process.
+var clients atomic.Int64
+
+// refresh asks the current node for the members if that is due, and returns when it is due next.
+func (s *manager) refresh(current *link, now int64) (again int64) {
+	if now >= s.refreshAt {
+		current.hello()
+		s.scheduleRefresh(now, 2*s.refreshPause)
+	}
+	return s.refreshAt
+}
+
+func (s *manager) scheduleRefresh(now int64, pause time.Duration) {
+	s.refreshPause = min(pause, refreshInterval)
+	s.refreshAt = now + int64(jitter(max(s.refreshPause, time.Duration(clients.Load())*refreshMin)))
+}

@@ -1,0 +1,102 @@
+package client
+
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestMovedNodeIsFound checks that a running client finds a leader at its new address, whether the old address refuses
+// connections or hangs, and whether the client knew it as the advertised one or under another name.
+func TestMovedNodeIsFound(t *testing.T) {
+	for _, how := range []string{"refuses", "hangs", "alias refuses", "alias hangs"} {
+		t.Run(how, func(t *testing.T) {
+			f := newFakeCluster(t, 4) // the fourth node becomes node 3 at its new address
+			a := f.addrs()
+			f.nodes[3].stop()
+			f.nodes[3].id = 3
+			f.nodes[3].start(a[3])
+			f.advertise(a[:3]...)
+			f.lead(3)
+			cfg := testConfig(f)
+			cfg.Addrs = []string{a[2], a[0], a[1]}
+			if how == "alias refuses" || how == "alias hangs" {
+				cfg.Addrs[0] = testcluster.Balancer(t, a[2])
+			}
+			c := dial(t, cfg)
+			f.lead(1)
+			mustDo(t, c, "before")
+			if how == "hangs" || how == "alias hangs" {
+				f.nodes[2].freeze(true)
+			} else {
+				f.nodes[2].stop()
+			}
+			f.advertise(a[0], a[1], a[3])
+			f.lead(3)
+			mustDo(t, c, "after")
+		})
+	}
+}
+
+// TestAllMembersAreReplaced checks that an idle client keeps its list of members up to date. Otherwise it would know no
+// address once the node that it is connected to has stopped.
+func TestAllMembersAreReplaced(t *testing.T) {
+	f := newFakeCluster(t, 3)
+	a := f.addrs()
+	f.advertise(a[0], a[1])
+	cfg := testConfig(f)
+	cfg.Addrs = a[:1]
+	c := dial(t, cfg)
+	f.advertise(a[0], "", a[2])
+	eventually(t, "the client has asked for the members again", func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.link != nil && c.link.welcome.Members[3] != ""
+	})
+	before := f.nodes[1].dialCount()
+	f.nodes[0].stop()
+	f.lead(3)
+	mustDo(t, c, "after")
+	if n := f.nodes[1].dialCount() - before; n != 0 {
+		t.Errorf("the removed node was dialed %d times", n)
+	}
+}
+
+// TestRemovedNodeIsLeft checks that an idle client leaves a node that is no longer a member, because that node will not
+// hear of further changes.
+func TestRemovedNodeIsLeft(t *testing.T) {
+	f := newFakeCluster(t, 2)
+	c := dial(t, testConfig(f))
+	f.lead(2)
+	f.advertise("", f.addrs()[1])
+	eventually(t, "the client has moved", func() bool { return c.Stats().Attaches == 2 })
+}
+
+// TestBalancerHidesFaultyNodes checks that a client that reaches the nodes only through a load balancer finds the leader,
+// even if the balancer also passes connections to a hung node, a stopped node and a node of an earlier cluster.
+func TestBalancerHidesFaultyNodes(t *testing.T) {
+	for name, shared := range map[string]*Connections{"own connections": nil, "shared connections": {}} {
+		t.Run(name, func(t *testing.T) {
+			f, old := clusterOf(t, 5, "new"), clusterOf(t, 1, "old")
+			silent := testcluster.SilentAddr(t)
+			hidden := []string{silent, silent, silent, silent, silent}
+			f.advertise(hidden...)
+			old.advertise(hidden...) // its node claims to lead, as any node does in mode basic
+			old.setScript(func(*fakeNode, wire.Kind, wire.Block) action { return swallow })
+			cfg := testConfig(f)
+			cfg.Addrs = []string{testcluster.Balancer(t, append(f.addrs(), old.addrs()...)...)}
+			cfg.Connections, cfg.DialTimeout, cfg.Timeout = shared, cfg.AttemptTimeout, 6*cfg.Timeout
+			c := dial(t, cfg)
+			mustDo(t, c, "first")
+			f.lead(2)
+			mustDo(t, c, "after a transfer")
+			f.nodes[1].stop()
+			f.lead(3)
+			mustDo(t, c, "after a crash")
+			f.nodes[2].freeze(true)
+			f.lead(4)
+			mustDo(t, c, "after a hang")
+		})
+	}
+}

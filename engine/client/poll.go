@@ -1,0 +1,207 @@
+package client
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file decides which node to believe when nodes report different cluster UUIDs. That happens if a cluster was
+// bootstrapped again and an old node was overlooked, or if a node that lost its data has bootstrapped on its own. The
+// cluster refuses such a node, so one node's answer proves nothing.
+//
+//   - A client without a cluster UUID joins the cluster that most nodes belong to.
+//   - A client with a cluster UUID sends requests only to nodes that have the same one.
+//   - It fails with ErrFoundedAnew when another cluster answers and its own has no majority left.
+
+// poll holds the latest answer of each node during a search for the leader.
+type poll struct {
+	answers []answer // in the order in which the nodes first answered
+	failed  []string // addresses at which a connection has failed
+
+	// since and round are the time and the round at which the poll started. A long search starts new polls, so that nodes
+	// that have stopped answering no longer count.
+	since int64
+	round int
+
+	waiting      *link // the connection to a leader that the client will use unless the remaining nodes outvote it
+	waitingSince int64 // when the search first found such a leader, or 0
+}
+
+// answer is a node's Welcome, and where it came from.
+type answer struct {
+	*Welcome
+	addr string
+	link *link // nil once the connection is closed
+}
+
+func (p *poll) add(l *link, w *Welcome) {
+	a := answer{w, l.addr, l}
+	if i := slices.IndexFunc(p.answers, func(b answer) bool { return b.addr == l.addr && b.Node == w.Node }); i >= 0 {
+		p.answers[i] = a
+	} else if len(p.answers) < reportedMax {
+		p.answers = append(p.answers, a)
+	}
+}
+
+func (p *poll) disconnected(l *link) {
+	for i := range p.answers {
+		if p.answers[i].link == l {
+			p.answers[i].link = nil
+		}
+	}
+}
+
+func (p *poll) fail(addr string) {
+	if !slices.Contains(p.failed, addr) {
+		p.failed = append(p.failed, addr)
+	}
+}
+
+// heardFrom reports whether every one of the addresses has answered or failed.
+func (p *poll) heardFrom(addrs []string) bool {
+	return !slices.ContainsFunc(addrs, func(addr string) bool {
+		return !slices.Contains(p.failed, addr) &&
+			!slices.ContainsFunc(p.answers, func(a answer) bool { return a.addr == addr })
+	})
+}
+
+// votes returns how many of the members have answered as part of the cluster with the given UUID.
+func (p *poll) votes(uuid string, members map[wire.NodeID]string) (n int) {
+	for id := range members {
+		if slices.ContainsFunc(p.answers, func(a answer) bool { return a.Node == id && a.belongsTo(uuid) }) {
+			n++
+		}
+	}
+	return n
+}
+
+// hasMajority reports whether most of the members have answered as part of the cluster with the given UUID.
+func (p *poll) hasMajority(uuid string, members map[wire.NodeID]string) bool {
+	return 2*p.votes(uuid, members) > len(members)
+}
+
+// outvoted reports whether more nodes belong to another cluster than to that of w, and are a majority of their own.
+func (p *poll) outvoted(w *Welcome) bool {
+	return slices.ContainsFunc(p.answers, func(a answer) bool {
+		return a.rivals(w) && p.hasMajority(a.Founding, a.Members) &&
+			p.votes(a.Founding, a.Members) > p.votes(w.Founding, w.Members)
+	})
+}
+
+// legacy reports whether the node runs a build from before cluster UUIDs.
+func (w *Welcome) legacy() bool { return w.Founding == "" && !w.Queries }
+
+// belongsTo reports whether the node counts as part of the cluster with the given UUID. A node that lacks the UUID does
+// not, because it may be part of a cluster that has just been bootstrapped.
+func (w *Welcome) belongsTo(uuid string) bool { return w.Founding == uuid || w.legacy() }
+
+// rivals reports whether the node has a cluster UUID that the other node does not share.
+func (w *Welcome) rivals(other *Welcome) bool {
+	return w.Founding != "" && !other.belongsTo(w.Founding)
+}
+
+// decide ends the search if the answers so far reveal the leader, or show that the client's cluster is gone.
+func (s *manager) decide(now int64) {
+	c, p := s.c, &s.poll
+	c.mu.Lock()
+	uuid, current := c.boundUUID(), c.link
+	c.mu.Unlock()
+	p.waiting = nil
+	for _, a := range p.answers {
+		switch {
+		case a.link == nil || a.link == current || a.Leader != a.Node:
+		case uuid != "" && !a.belongsTo(uuid), uuid == "" && p.outvoted(a.Welcome):
+		case current != nil && current.welcome.Node == a.Node && current.welcome.Founding == a.Founding &&
+			(s.confirmed || now-s.since < int64(c.c.DialTimeout)):
+			// This is a second connection to a slow leader. Switching would only make the client resend everything.
+		case uuid == "" && !s.heardEnough(a.Welcome, now):
+			p.waiting = cmp.Or(p.waiting, a.link)
+		default:
+			s.end(a.link)
+			return
+		}
+	}
+	over := now-p.since > int64(min(c.c.Timeout/3, pollMax)) && s.round > p.round+1
+	if uuid != "" && (s.displaced(uuid) || over && s.superseded(uuid)) {
+		c.failClusterChanged()
+	} else if over {
+		*p = poll{since: now, round: s.round, waitingSince: p.waitingSince}
+	}
+}
+
+// pollMax is the longest time that a client waits for a majority of its own cluster while another cluster answers.
+const pollMax = 2 * time.Second
+
+// heardEnough reports whether a client without a cluster UUID may believe the leader w. If not, it asks the nodes that
+// could contradict w. It does not wait longer for them than for a connection.
+func (s *manager) heardEnough(w *Welcome, now int64) bool {
+	p, addrs := &s.poll, s.book.given
+	if slices.ContainsFunc(p.answers, func(a answer) bool { return a.rivals(w) }) {
+		addrs = s.book.all()
+	} else if w.legacy() || 2*p.votes(w.Founding, w.Members) > len(addrs) {
+		return true
+	}
+	p.waitingSince = cmp.Or(p.waitingSince, now)
+	if p.heardFrom(addrs) || now-p.waitingSince > int64(min(s.c.c.DialTimeout, s.c.c.Timeout/4)) {
+		return true
+	}
+	for _, a := range addrs {
+		s.askOne(a)
+	}
+	return false
+}
+
+// displaced reports whether other clusters answer at the addresses of most members of the client's own.
+func (s *manager) displaced(uuid string) bool {
+	taken := 0
+	for _, addr := range s.book.members {
+		if !s.book.mayBalance(addr) && slices.ContainsFunc(s.poll.answers, func(a answer) bool {
+			return a.addr == addr && a.Founding != "" && a.Founding != uuid
+		}) {
+			taken++
+		}
+	}
+	return 2*taken > len(s.book.members)
+}
+
+// superseded reports whether another cluster is working while the client's own has no majority. A leader's word alone
+// is enough only if no node of the client's cluster answers, because in modes basic and fast any node claims to lead.
+func (s *manager) superseded(uuid string) bool {
+	p, own := &s.poll, false
+	for _, a := range p.answers {
+		if a.belongsTo(uuid) && p.hasMajority(uuid, a.Members) {
+			return false
+		}
+		own = own || a.belongsTo(uuid)
+	}
+	return slices.ContainsFunc(p.answers, func(a answer) bool {
+		leads := a.Leader == a.Node
+		return !a.belongsTo(uuid) && (leads && !own || (leads || a.Founding != "") && p.hasMajority(a.Founding, a.Members))
+	})
+}
+
+// boundUUID returns the UUID of the cluster that the client must stay with. It is empty until Dial has succeeded and a
+// node has reported the UUID. mu must be held.
+func (c *Client) boundUUID() string {
+	if !c.isReady() {
+		return ""
+	}
+	return c.clusterUUID
+}
+
+// join makes the cluster of w the client's cluster, and reports false if the client is bound to another. mu must be held.
+func (c *Client) join(w *Welcome) bool {
+	switch {
+	case w.Founding == c.clusterUUID:
+	case !c.isReady():
+		c.clusterUUID, c.openID = w.Founding, 0 // a session that the previous node may still open is of no use
+	case c.clusterUUID == "" || w.legacy():
+		c.clusterUUID, c.unproven = cmp.Or(c.clusterUUID, w.Founding), true
+	default:
+		return false
+	}
+	return true
+}
