@@ -43,6 +43,7 @@ type Node struct {
 
 	waiting          waiting
 	fileFacts        fileFacts
+	certificate      certificateWatch
 	writing          aligned.Int64  // nanotime at which the current log write began, or 0
 	syncNanos        aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
 	recoveringGroups atomic.Int32   // number of groups that are recovering
@@ -90,7 +91,11 @@ func Open(c Config) (*Node, error) {
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
-	if err := c.validate(); err != nil {
+	err := c.validate()
+	if err == nil {
+		err = n.checkFirstCertificate()
+	}
+	if err != nil {
 		if c.Listener != nil {
 			c.Listener.Close()
 		}
@@ -184,6 +189,9 @@ func (n *Node) start(cores []*core) {
 	}
 	if n.monitor.on {
 		n.background.Go(n.runMonitor)
+	}
+	if n.c.TLS != nil {
+		n.background.Go(n.watchCertificate)
 	}
 	go n.supervise()
 }

@@ -245,6 +245,7 @@ func (n *Node) measureNode(m *measurements) {
 		"Unix time at which the node's certificate became valid; 0 without TLS.")
 	m.gauge("certificate_until_seconds", float64(about.CertificateUntil),
 		"Unix time at which the node's certificate expires; 0 without TLS.")
+	m.certificate(about.Certificate)
 	m.gauge("peers", float64(net.PeersIn), "Other nodes that are connected to this one.")
 	m.gauge("clients", float64(net.Clients), "Clients that are connected.")
 	m.counter("log_waits_total", n.waiting.times.Load(),

@@ -6,7 +6,6 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -30,26 +29,28 @@ type NodeStatus struct {
 	// 0 without TLS.
 	CertificateFrom  int64 `json:"certificate_from,omitempty"`
 	CertificateUntil int64 `json:"certificate_until,omitempty"`
+
+	// Certificate is nil without TLS, and for nodes that run older builds.
+	Certificate *CertificateStatus `json:"certificate,omitempty"`
 }
 
-// fileFacts caches the status fields that need file system access: the disk space and the certificate's dates. A
-// separate goroutine refreshes them, because a file system may hang.
+// fileFacts caches the disk space for the status. A separate goroutine refreshes it, and the node's certificate too,
+// because a file system may hang.
 type fileFacts struct {
-	asking      atomic.Bool
-	free, size  aligned.Int64
-	from, until aligned.Int64
+	asking     atomic.Bool
+	free, size aligned.Int64
 }
 
 // fileTimeout is how long a status request waits for the file system before it uses the cached values.
 const fileTimeout = 50 * time.Millisecond
 
-func (f *fileFacts) read(c *Config, s *NodeStatus) {
+func (f *fileFacts) read(n *Node, s *NodeStatus) {
 	if f.asking.CompareAndSwap(false, true) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			defer f.asking.Store(false)
-			f.ask(c)
+			f.ask(n)
 		}()
 		timeout := time.NewTimer(fileTimeout)
 		defer timeout.Stop()
@@ -59,22 +60,15 @@ func (f *fileFacts) read(c *Config, s *NodeStatus) {
 		}
 	}
 	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
-	// fileFacts.ask stores from before until, so load them in the opposite order.
-	s.CertificateUntil, s.CertificateFrom = f.until.Load(), f.from.Load()
+	n.certificate.read(s)
 }
 
-func (f *fileFacts) ask(c *Config) {
-	if free, size, err := diskSpace(c.Dir); err == nil {
+func (f *fileFacts) ask(n *Node) {
+	if free, size, err := diskSpace(n.c.Dir); err == nil {
 		f.free.Store(free)
 		f.size.Store(size)
 	}
-	if c.TLS == nil {
-		return
-	}
-	if cert, err := certs.Current(c.TLS); err == nil {
-		f.from.Store(cert.NotBefore.Unix())
-		f.until.Store(cert.NotAfter.Unix())
-	}
+	n.refreshCertificate()
 }
 
 // about returns the NodeStatus for group g. If g is nil, SnapshotBytes is left out. It works even if the node's
@@ -91,7 +85,7 @@ func (n *Node) about(g *Group) NodeStatus {
 	if g != nil {
 		s.SnapshotBytes = g.snapshots.Size()
 	}
-	n.fileFacts.read(&n.c, &s)
+	n.fileFacts.read(n, &s)
 	if began := n.writing.Load(); began != 0 {
 		s.WriteNanos = max(nanotime()-began, 1)
 	}

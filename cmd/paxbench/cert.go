@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -27,11 +28,13 @@ func newCert(a *app) *cobra.Command {
 		Use:   "cert",
 		Short: "Create the TLS certificates for a cluster",
 		Long: `cert creates certificates for the nodes and clients of a cluster. The first call also creates the
-cluster's certificate authority (ca.crt and ca.key). Later calls reuse it and replace the certificates that you ask
-for. A running node picks up a new certificate without a restart.
+cluster's certificate authority (ca.crt and ca.key), and says so. Later calls reuse it and replace the certificates
+that you ask for. A running node picks up a new certificate without a restart. No certificate outlives the authority:
+cert warns if that shortens them, and fails once the authority has expired.
 
 You can also create the certificates with any other tool. A URI in the certificate identifies its holder:
 paxbench:node:3 for node 3, and paxbench:client:read, paxbench:client:write or paxbench:client:admin for clients.
+An authority with name constraints needs the form with a host, such as paxbench://corp.example/node/3.
 Anyone who can read ca.key can impersonate any node or client, so do not store it on the nodes.`,
 		Example: `  paxbench cert --dir certs --nodes 3
   paxbench serve --tls certs/node-1 --node 1 --cluster-id 7 --data-dir data --start auto \
@@ -74,8 +77,47 @@ func parseRoles(text string) (roles []certs.Role, err error) {
 	return roles, nil
 }
 
-func (a *app) certify(c *certConfig) error {
+// openAuthority loads or creates the authority, and warns about anything that the user may not expect.
+func (a *app) openAuthority(c *certConfig) (*certs.Authority, error) {
+	if name := withoutAuthority(c.dir); name != "" {
+		return nil, fmt.Errorf("it holds %s, but not the authority (ca.crt and ca.key): give the directory in which "+
+			"the certificates were created, or an empty one for a new authority", name)
+	}
 	ca, err := certs.OpenAuthority(c.dir, 10*min(c.valid, math.MaxInt64/10))
+	if err != nil {
+		return nil, err
+	}
+	file, until := filepath.Join(c.dir, "ca.crt"), certificateDate(ca.Until())
+	switch left := time.Until(ca.Until()); {
+	case ca.Created():
+		a.warnf("created a new authority, %s, which expires on %s. An existing cluster does not trust it: to renew "+
+			"a cluster's certificates, give the --dir that holds its authority", file, until)
+	case left < 0:
+		return nil, fmt.Errorf("the authority, %s, expired on %s: follow %s", file, until, rolloverSteps)
+	case left < c.valid:
+		a.warnf("the authority, %s, expires on %s, so the new certificates do too, earlier than --valid asks. "+
+			"Before then, follow %s", file, until, rolloverSteps)
+	}
+	return ca, nil
+}
+
+// withoutAuthority returns the name of a node's or client's certificate in dir, if dir has no ca.crt and no ca.key. A
+// new authority would replace such certificates with ones that their cluster rejects.
+func withoutAuthority(dir string) (certificate string) {
+	entries, _ := os.ReadDir(dir) // certs.OpenAuthority reports the error
+	for _, e := range entries {
+		switch name := e.Name(); {
+		case name == "ca.crt" || name == "ca.key":
+			return ""
+		case filepath.Ext(name) == ".crt" && (strings.HasPrefix(name, "node-") || strings.HasPrefix(name, "client-")):
+			certificate = name
+		}
+	}
+	return certificate
+}
+
+func (a *app) certify(c *certConfig) error {
+	ca, err := a.openAuthority(c)
 	if err != nil {
 		return fmt.Errorf("--dir %s: %w", c.dir, err)
 	}

@@ -61,7 +61,8 @@ func newServe(a *app) *cobra.Command {
 		Use:   "serve",
 		Short: "Run one node of a cluster",
 		Long: `serve runs one node until it receives SIGTERM or SIGINT. It prints one line to standard output once it
-is listening, and logs to standard error.
+is listening, and logs to standard error. SIGHUP does not stop the node: it reloads the files of --tls and logs the
+result. The node also checks those files once a second.
 
 FIRST START. --bootstrap initializes an empty data directory. Omit it on later starts: a node that has lost its
 directory has lost its votes, and must not start as if it were new. If the first start is interrupted, run the same
@@ -225,10 +226,9 @@ func serve(a *app, c *serveConfig) error {
 	slog.SetDefault(logger)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and that must stay in effect
-		signal.Notify(signals, syscall.SIGHUP)
-	}
 	defer signal.Stop(signals)
+	hangups, release := catchHangups()
+	defer release()
 	a.begin()
 	if c.procs > 0 {
 		runtime.GOMAXPROCS(c.procs)
@@ -277,6 +277,7 @@ func serve(a *app, c *serveConfig) error {
 	if err := printReady(a.out, c.ready, ready); err != nil {
 		return errors.Join(err, node.Close())
 	}
+	go reloadOn(hangups, node, c.tls, logger.With("node", c.node))
 	failed := make(chan error, 1)
 	go func() { failed <- node.Wait() }()
 	select {

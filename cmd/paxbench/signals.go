@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/engine"
 )
 
 // interruptible returns a context that is canceled by Ctrl-C or SIGTERM. It is for commands that have no partial result
@@ -23,6 +25,29 @@ func interrupted(ctx context.Context, err error) error {
 		return err
 	}
 	return &codeError{exitInterrupted, fmt.Errorf("interrupted: %w", err)}
+}
+
+// catchHangups returns a channel that receives SIGHUP until release closes it.
+func catchHangups() (hangups <-chan os.Signal, release func()) {
+	caught := make(chan os.Signal, 1)
+	signal.Notify(caught, syscall.SIGHUP)
+	return caught, func() {
+		signal.Stop(caught)
+		close(caught)
+	}
+}
+
+// reloadOn reloads the node's certificate on every signal, and logs the result. tls is the value of --tls.
+func reloadOn(signals <-chan os.Signal, node *engine.Node, tls string, logger *slog.Logger) {
+	for range signals {
+		if tls == "" {
+			logger.Info("SIGHUP: there is nothing to reload without --tls")
+		} else if err := node.ReloadCertificate(); err != nil {
+			logger.Warn("SIGHUP: cannot use the certificate", "tls", tls, "err", err)
+		} else {
+			logger.Info("SIGHUP: reloaded the certificate", "tls", tls)
+		}
+	}
 }
 
 // repeatedWithin is the time after the first signal during which further signals are ignored as duplicates. Some

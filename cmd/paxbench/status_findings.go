@@ -137,9 +137,7 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 	add(st.SnapshotError != "", "free space on the disk of its --data-dir, or fix the reported error; the node "+
 		"retries automatically", "cannot write a snapshot: %s", st.SnapshotError)
 	add(st.Busy != "", "find out where it is stuck: it serves profiles at the address of serve --pprof", "has not returned from %s for a second or more", st.Busy)
-	until := st.CertificateUntil // warn during the last tenth of the certificate's lifetime
-	add(until != 0 && until-time.Now().Unix() < (until-st.CertificateFrom)/10, "replace the files that its --tls names; it needs no restart",
-		"has a certificate that expires on %s", time.Unix(until, 0).UTC().Format("2006-01-02 at 15:04 UTC"))
+	all = append(all, s.certificateFindings(m)...)
 	add(st.Removed, "stop its process", "is no longer a member")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
 	add(!follows && st.Mode == "multi", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")

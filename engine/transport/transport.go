@@ -129,7 +129,7 @@ func (r Reject) hint() string {
 	case RejectAuthority:
 		return "the certificate was signed by another authority than the cluster's"
 	case RejectIdentity:
-		return "the certificate has the wrong identity: a node needs its own certificate, and a client needs one with a role"
+		return "the certificate has the wrong identity or is revoked: a node needs its own certificate, and a client needs one with a role"
 	}
 	return ""
 }

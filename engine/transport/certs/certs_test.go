@@ -14,16 +14,22 @@ import (
 // IDs or an unknown role.
 func TestIdentityOf(t *testing.T) {
 	for names, want := range map[string]Identity{
-		"paxbench:node:3":                              {Node: 3},
-		"paxbench:client:write":                        {Role: Write},
-		"paxbench:node:3 paxbench:client:read":         {Node: 3, Role: Read},
-		"spiffe://example.org/a paxbench:client:admin": {Role: Admin},
-		"paxbench:client:read paxbench:client:admin":   {Role: Admin},
-		"paxbench:node:0":                              {},
-		"paxbench:node:1 paxbench:node:2":              {},
-		"paxbench:client:root":                         {},
-		"paxbench:operator":                            {},
-		"spiffe://example.org/node/3":                  {},
+		"paxbench:node:3":                                {Node: 3},
+		"paxbench:client:write":                          {Role: Write},
+		"paxbench:node:3 paxbench:client:read":           {Node: 3, Role: Read},
+		"spiffe://example.org/a paxbench:client:admin":   {Role: Admin},
+		"paxbench:client:read paxbench:client:admin":     {Role: Admin},
+		"paxbench://corp.example/node/3":                 {Node: 3},
+		"paxbench://corp.example/client/read":            {Role: Read},
+		"paxbench://corp.example/node/3 paxbench:node:3": {Node: 3},
+		"paxbench://corp.example/node/3 paxbench:node:4": {},
+		"paxbench://corp.example/node/3/4":               {},
+		"paxbench://node/3":                              {},
+		"paxbench:node:0":                                {},
+		"paxbench:node:1 paxbench:node:2":                {},
+		"paxbench:client:root":                           {},
+		"paxbench:operator":                              {},
+		"spiffe://example.org/node/3":                    {},
 	} {
 		c := &x509.Certificate{}
 		for name := range strings.FieldsSeq(names) {
@@ -73,4 +79,17 @@ func TestAuthorityStays(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, info.Mode(), err)
 		}
 	}
+}
+
+// readPEM returns the first certificate in a PEM file.
+func readPEM(name string) ([]byte, error) {
+	text, err := readFile(name)
+	if err != nil {
+		return nil, err
+	}
+	all, err := parseCertificates(name, text)
+	if err != nil {
+		return nil, err
+	}
+	return all[0].Raw, nil
 }

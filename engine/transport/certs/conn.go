@@ -1,64 +1,111 @@
 package certs
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"syscall"
 )
 
-// connConfig returns the TLS configuration for one connection, and the authorities to trust. It starts from the
-// caller's configuration and overrides the settings that this package depends on. It disables crypto/tls's own
-// certificate check, because Verify runs after the handshake instead, which lets the transport tell the other side why
-// it was rejected.
-func connConfig(c *tls.Config, server bool) (*tls.Config, *x509.CertPool) {
-	if c.GetConfigForClient != nil {
-		if now, err := c.GetConfigForClient(&tls.ClientHelloInfo{}); err == nil && now != nil {
-			c = now
-		}
+// resolve returns the configuration that applies to a connection: the result of c.GetConfigForClient, or else c. The
+// verification callbacks of c stay in effect unless that result has its own. Otherwise a revocation check that a program
+// adds to the result of Files.Load would never run.
+func resolve(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if c.GetConfigForClient == nil {
+		return c, nil
 	}
-	authority, other := c.RootCAs, c.ClientCAs
-	if server {
-		authority, other = other, authority
+	now, err := c.GetConfigForClient(hello)
+	if err != nil {
+		return nil, fmt.Errorf("certs: GetConfigForClient: %w", err)
 	}
-	if authority == nil {
-		authority = other
+	if now == nil {
+		return c, nil
 	}
+	now = now.Clone()
+	if now.VerifyPeerCertificate == nil {
+		now.VerifyPeerCertificate = c.VerifyPeerCertificate
+	}
+	if now.VerifyConnection == nil {
+		now.VerifyConnection = c.VerifyConnection
+	}
+	return now, nil
+}
+
+// forHandshake returns a copy of c with the settings that this package depends on. It turns off crypto/tls's own
+// certificate check and the callbacks, because checkPeer runs them after the handshake instead. That lets the transport
+// tell the other side why it was rejected.
+func forHandshake(c *tls.Config) *tls.Config {
 	c = c.Clone()
-	c.GetConfigForClient = nil
+	c.GetConfigForClient, c.VerifyPeerCertificate, c.VerifyConnection = nil, nil, nil
 	// Don't advertise the trusted authorities. A client would then withhold a certificate from any other authority, and
 	// would get a misleading "no certificate" error.
 	c.ClientCAs = nil
 	c.MinVersion = tls.VersionTLS13
 	c.ClientAuth, c.InsecureSkipVerify = tls.RequestClientCert, true
 	c.SessionTicketsDisabled = true // every new connection must present its certificate
-	return c, authority
+	return c
 }
 
 // Server runs the server side of the TLS handshake on raw and verifies the other side's certificate. If the handshake
 // succeeds but the certificate is rejected, Server returns both the connection and the error, so that the caller can
 // send the reason.
 func Server(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identity, error) {
-	c, authority := connConfig(c, true)
-	return handshake(ctx, tls.Server(raw, c), authority)
+	front := forHandshake(c)
+	front.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		now, err := resolve(c, hello)
+		if err != nil {
+			return nil, err
+		}
+		c = now
+		return forHandshake(c), nil
+	}
+	conn := tls.Server(raw, front)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		return nil, Identity{}, err
+	}
+	who, err := checkPeer(conn.ConnectionState(), c, cmp.Or(c.ClientCAs, c.RootCAs))
+	return conn, who, err
 }
 
 // Client is like Server, but runs the client side of the handshake.
 func Client(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identity, error) {
-	c, authority := connConfig(c, false)
-	return handshake(ctx, tls.Client(raw, c), authority)
-}
-
-func handshake(ctx context.Context, conn *tls.Conn, authority *x509.CertPool) (*tls.Conn, Identity, error) {
+	c, err := resolve(c, &tls.ClientHelloInfo{Conn: raw})
+	if err != nil {
+		return nil, Identity{}, err
+	}
+	conn := tls.Client(raw, forHandshake(c))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, Identity{}, err
 	}
-	s := conn.ConnectionState()
-	who, err := Verify(&s, authority)
+	who, err := checkPeer(conn.ConnectionState(), c, cmp.Or(c.RootCAs, c.ClientCAs))
 	return conn, who, err
+}
+
+// checkPeer verifies the other side's certificate, and then passes the verified chains to the callbacks of c.
+func checkPeer(s tls.ConnectionState, c *tls.Config, authority *x509.CertPool) (Identity, error) {
+	var err error
+	if s.VerifiedChains, err = verifyChain(s.PeerCertificates, authority); err != nil {
+		return Identity{}, err
+	}
+	if c.VerifyPeerCertificate != nil {
+		var raw [][]byte
+		for _, cert := range s.PeerCertificates {
+			raw = append(raw, cert.Raw)
+		}
+		err = c.VerifyPeerCertificate(raw, s.VerifiedChains)
+	}
+	if err == nil && c.VerifyConnection != nil {
+		err = c.VerifyConnection(s)
+	}
+	if leaf := s.PeerCertificates[0]; err != nil {
+		return Identity{}, fmt.Errorf("certs: the certificate of %q was rejected: %w", leaf.Subject.CommonName, err)
+	}
+	return IdentityOf(s.PeerCertificates[0])
 }
 
 // IsPlain reports whether a handshake failed because the other side answered with something other than TLS.

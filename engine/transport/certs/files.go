@@ -5,12 +5,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/paxbench/paxbench/wire"
 )
 
 // Files holds the paths of the PEM files of a node or client: its certificate, its key and the authority's certificate.
@@ -25,135 +26,148 @@ func Beside(prefix string) Files {
 const reloadInterval = time.Second
 
 // Load reads the files and returns a TLS configuration. The configuration reloads the files when they change, so a
-// certificate can be renewed without a restart. To renew, write the key first or replace both files at once. While the
-// files are invalid, the last valid ones stay in use.
+// certificate can be renewed without a restart. To renew, write the key first or replace both files at once.
+//
+// A renewal must be valid now, signed by an authority in the authority file, and for the same node, or for a client if
+// the first certificate was. Otherwise the previous files stay in use, and Inspect says why.
 func (f Files) Load() (*tls.Config, error) {
-	s := &source{files: f}
-	s.stamp, s.looked = s.stamps(), time.Now() // stat before reading, so that a concurrent change triggers a reload
-	c, err := s.read()
+	text, err := f.read()
 	if err != nil {
 		return nil, err
 	}
-	s.now = c
-	front := c.Clone()
-	front.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.current(), nil }
+	first, err := f.parse(text)
+	if err != nil {
+		return nil, err
+	}
+	s := &source{files: f, looked: time.Now()}
+	s.now.Store(first)
+	s.holder, _ = Own(first.config) // without an identity, the other side rejects the certificate and says why
+	_, err = verifyOwn(first.config)
+	s.otherAuthority = errors.Is(err, ErrAuthority)
+	front := first.config.Clone()
+	front.GetConfigForClient = s.config
 	return front, nil
 }
 
-type source struct {
-	files Files
+// contents holds the text of the certificate, key and authority files.
+type contents struct{ cert, key, authority string }
 
-	mu     sync.Mutex
-	now    *tls.Config
-	stamp  [3]stamp // sizes and modification times of the files as last loaded
-	looked time.Time
-}
-
-type stamp struct {
-	at   time.Time
-	size int64
-}
-
-func (s *source) stamps() (all [3]stamp) {
-	for i, name := range [...]string{s.files.Cert, s.files.Key, s.files.Authority} {
-		if info, err := os.Stat(name); err == nil {
-			all[i] = stamp{info.ModTime(), info.Size()}
+func (f Files) read() (contents, error) {
+	var text [3]string
+	for i, name := range [...]string{f.Cert, f.Key, f.Authority} {
+		p, err := readFile(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return contents{}, fmt.Errorf("certs: %w; 'paxbench cert' makes certificates", err)
 		}
-	}
-	return all
-}
-
-func (s *source) current() *tls.Config {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if time.Since(s.looked) < reloadInterval {
-		return s.now
-	}
-	s.looked = time.Now()
-	if stamp := s.stamps(); stamp != s.stamp {
-		if c, err := s.read(); err == nil { // on an error, a renewal may be half done, so try again later
-			s.now, s.stamp = c, stamp
+		if err != nil {
+			return contents{}, fmt.Errorf("certs: %w", err)
 		}
+		text[i] = string(p)
 	}
-	return s.now
+	return contents{text[0], text[1], text[2]}, nil
 }
 
-func (s *source) read() (*tls.Config, error) {
-	cert, err := loadKeyPair(s.files.Cert, s.files.Key)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("certs: %w; 'paxbench cert' makes certificates", err)
-	}
+// loaded is one version of the files. It is immutable.
+type loaded struct {
+	text    contents
+	config  *tls.Config
+	trusted []*x509.Certificate
+}
+
+func (f Files) parse(text contents) (*loaded, error) {
+	pair, err := keyPair(f.Cert, f.Key, []byte(text.cert), []byte(text.key))
 	if err != nil {
-		return nil, fmt.Errorf("certs: %s: %w", s.files.Cert, err)
+		return nil, err
 	}
-	text, err := readFile(s.files.Authority)
+	trusted, err := parseCertificates(f.Authority, []byte(text.authority))
 	if err != nil {
-		return nil, fmt.Errorf("certs: %w", err)
+		return nil, err
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("certs: %s has no certificate", s.files.Authority)
+	for _, c := range trusted {
+		pool.AddCert(c)
 	}
-	return &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: pool, ClientCAs: pool}, nil
+	return &loaded{text, &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool}, trusted}, nil
 }
 
-// maxFileBytes limits the size of a PEM file, so that a wrong path cannot exhaust memory.
-const maxFileBytes = 1 << 20
+// source keeps the last valid version of the files.
+type source struct {
+	files Files
+	now   atomic.Pointer[loaded]
 
-// readFile is like os.ReadFile, but fails if the file is larger than maxFileBytes.
-func readFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > maxFileBytes {
-		return nil, fmt.Errorf("%s is larger than the limit of %d MiB for a PEM file; check that it is the right file",
-			name, maxFileBytes>>20)
-	}
-	return text, nil
+	mu     sync.Mutex // held while the files are read
+	looked time.Time
+	holder Identity // who a renewal must be for
+	// otherAuthority is set if the authority file did not cover the first certificate. A client can work like that,
+	// because its authority file only has to cover the nodes.
+	otherAuthority bool
 }
 
-// loadKeyPair is like tls.LoadX509KeyPair, with the size limit of readFile.
-func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := readFile(certFile)
-	if err != nil {
-		return tls.Certificate{}, err
+// config implements tls.Config.GetConfigForClient.
+func (s *source) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if hello != nil {
+		if in, ok := hello.Conn.(*inspection); ok {
+			return s.inspect(in), nil
+		}
 	}
-	key, err := readFile(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
+	if s.mu.TryLock() { // don't make every connection wait if the file system hangs
+		if time.Since(s.looked) >= reloadInterval {
+			_ = s.reload() // Inspect reports the error
+		}
+		s.mu.Unlock()
 	}
-	return tls.X509KeyPair(cert, key)
+	return s.now.Load().config, nil
 }
 
-// Own returns the identity in the first certificate of c. Nodes and clients use it to check their own certificate at
-// startup.
-func Own(c *tls.Config) (Identity, error) {
-	leaf, err := first(c)
-	if err != nil {
-		return Identity{}, err
+// inspect reloads the files for Inspect, and records what only the source knows.
+func (s *source) inspect(in *inspection) *tls.Config {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if in.node != 0 && in.node == s.holder.Node { // the certificate may also have a role, which a node does not need
+		s.holder = Identity{Node: in.node}
 	}
-	return IdentityOf(leaf)
+	in.refused = s.reload()
+	now := s.now.Load()
+	in.trusted = now.trusted
+	return now.config
 }
 
-// Current returns the certificate that a new connection would present, taking renewals into account.
-func Current(c *tls.Config) (*x509.Certificate, error) {
-	c, _ = connConfig(c, true)
-	return first(c)
+// reload switches to the files on disk, or returns the reason why it refuses them. It compares their contents, because
+// a copy can have the same size and modification time. mu must be held.
+func (s *source) reload() error {
+	s.looked = time.Now()
+	text, err := s.files.read()
+	if err != nil || text == s.now.Load().text {
+		return err
+	}
+	next, err := s.files.parse(text)
+	if err != nil {
+		return err
+	}
+	if err := s.check(next.config); err != nil {
+		return fmt.Errorf("%s: %w", s.files.Cert, err)
+	}
+	s.now.Store(next)
+	return nil
 }
 
-func first(c *tls.Config) (*x509.Certificate, error) {
-	if len(c.Certificates) == 0 || len(c.Certificates[0].Certificate) == 0 {
-		return nil, errors.New("certs: the configuration has no certificate")
+// check returns an error if a renewed certificate cannot take the place of the first. mu must be held.
+func (s *source) check(c *tls.Config) error {
+	who, err := Own(c)
+	switch {
+	case err != nil:
+		return err
+	case s.holder.Role != None && who.Role == None:
+		return fmt.Errorf("certs: a client cannot use a certificate %v", who)
+	case s.holder.Role == None && s.holder.Node != 0 && who.Node != s.holder.Node:
+		return wrongHolder(s.holder.Node, who)
 	}
-	leaf, err := x509.ParseCertificate(c.Certificates[0].Certificate[0])
-	if err != nil {
-		return nil, fmt.Errorf("certs: %w", err)
+	if _, err := verifyOwn(c); err != nil && !(s.otherAuthority && errors.Is(err, ErrAuthority)) {
+		return err
 	}
-	return leaf, nil
+	return nil
+}
+
+func wrongHolder(node wire.NodeID, who Identity) error {
+	return fmt.Errorf("certs: node %d cannot use a certificate %v", node, who)
 }

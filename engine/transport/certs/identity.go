@@ -7,7 +7,16 @@
 //	paxbench:client:write  a client that may also write
 //	paxbench:client:admin  a client that may also change the membership
 //
-// Host names in a certificate are ignored, because a node keeps its identity when it moves to another address.
+// An authority with name constraints can only sign URIs that have a host. For such an authority, each URI has a second
+// form, such as paxbench://corp.example/node/3 or paxbench://corp.example/client/read. The host may be any that the
+// authority permits. Host names are not part of the identity, because a node keeps its identity when it moves.
+//
+// # Callbacks
+//
+// The VerifyPeerCertificate and VerifyConnection callbacks of a tls.Config run for every new connection, accepted or
+// dialed, and receive the verified chains. Use them to reject revoked certificates. GetConfigForClient supplies the
+// current configuration, and an error from it fails the connection. Unlike crypto/tls, this package also calls it before
+// dialing and to inspect the certificate. Only the Conn field of its argument is set then.
 package certs
 
 import (
@@ -81,6 +90,17 @@ func (i Identity) URIs() (uris []*url.URL) {
 	return uris
 }
 
+// urisAt is like URIs, but returns the form with a host unless host is empty.
+func (i Identity) urisAt(host string) []*url.URL {
+	uris := i.URIs()
+	if host != "" {
+		for _, u := range uris {
+			*u = url.URL{Scheme: scheme, Host: host, Path: "/" + strings.Replace(u.Opaque, ":", "/", 1)}
+		}
+	}
+	return uris
+}
+
 // IdentityOf returns the identity that a certificate's URIs specify. It does not verify the certificate.
 func IdentityOf(c *x509.Certificate) (i Identity, err error) {
 	for _, u := range c.URIs {
@@ -88,10 +108,13 @@ func IdentityOf(c *x509.Certificate) (i Identity, err error) {
 			continue
 		}
 		kind, name, _ := strings.Cut(u.Opaque, ":")
+		if u.Host != "" {
+			kind, name, _ = strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
+		}
 		switch kind {
 		case "node":
 			n, err := strconv.ParseUint(name, 10, 32)
-			if err != nil || n == 0 || i.Node != 0 {
+			if err != nil || n == 0 || i.Node != 0 && i.Node != wire.NodeID(n) {
 				return Identity{}, fmt.Errorf("certs: %q does not name one node", u)
 			}
 			i.Node = wire.NodeID(n)
@@ -121,24 +144,52 @@ var (
 
 // Verify checks the other side's certificate against authority, and returns its identity.
 func Verify(s *tls.ConnectionState, authority *x509.CertPool) (Identity, error) {
-	if len(s.PeerCertificates) == 0 {
-		return Identity{}, ErrMissing
+	if _, err := verifyChain(s.PeerCertificates, authority); err != nil {
+		return Identity{}, err
 	}
-	leaf := s.PeerCertificates[0]
+	return IdentityOf(s.PeerCertificates[0])
+}
+
+// verifyChain verifies a certificate, which is followed by its intermediates, and returns its chains to authority.
+func verifyChain(presented []*x509.Certificate, authority *x509.CertPool) ([][]*x509.Certificate, error) {
+	if len(presented) == 0 {
+		return nil, ErrMissing
+	}
 	o := x509.VerifyOptions{Roots: authority, Intermediates: x509.NewCertPool(),
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	if authority == nil {
 		o.Roots = x509.NewCertPool() // never fall back to the system roots
 	}
-	for _, c := range s.PeerCertificates[1:] {
+	for _, c := range presented[1:] {
 		o.Intermediates.AddCert(c)
 	}
-	if _, err := leaf.Verify(o); err != nil {
-		if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-			return Identity{}, fmt.Errorf("%w: valid from %s to %s", ErrExpired, leaf.NotBefore.Format(time.RFC3339),
-				leaf.NotAfter.Format(time.RFC3339))
-		}
-		return Identity{}, fmt.Errorf("%w: %w", ErrAuthority, err)
+	chains, err := presented[0].Verify(o)
+	var invalid x509.CertificateInvalidError
+	switch is := errors.As(err, &invalid); {
+	case err == nil:
+		return chains, nil
+	case is && invalid.Reason == x509.Expired && invalid.Cert == presented[0]:
+		return nil, fmt.Errorf("%w: %s", ErrExpired, validity(invalid.Cert))
+	case is && invalid.Reason == x509.Expired:
+		return nil, fmt.Errorf("%w: its authority %q is %s", ErrExpired, invalid.Cert.Subject.CommonName,
+			validity(invalid.Cert))
+	case is && invalid.Reason == x509.CANotAuthorizedForThisName:
+		return nil, constraintError{err}
 	}
-	return IdentityOf(leaf)
+	return nil, fmt.Errorf("%w: %w", ErrAuthority, err)
 }
+
+func validity(c *x509.Certificate) string {
+	return fmt.Sprintf("valid from %s to %s", c.NotBefore.Format(time.RFC3339), c.NotAfter.Format(time.RFC3339))
+}
+
+// constraintError reports that a certificate violates its authority's name constraints. It matches ErrAuthority.
+type constraintError struct{ cause error }
+
+func (e constraintError) Error() string {
+	return fmt.Sprintf("certs: the certificate does not meet the name constraints of its authority (%v); "+
+		"use the URI %s://HOST/node/N or %[2]s://HOST/client/ROLE, with a host that the authority permits",
+		e.cause, scheme)
+}
+
+func (e constraintError) Unwrap() []error { return []error{ErrAuthority, e.cause} }

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/testcluster"
+)
+
+// TestCertSaysWhatItDoes checks that cert neither creates an authority nor shortens a certificate without saying so, and
+// that it refuses a directory whose authority is incomplete, missing or expired.
+func TestCertSaysWhatItDoes(t *testing.T) {
+	t.Parallel()
+	dir, expired := t.TempDir(), t.TempDir()
+	if _, err := certs.OpenAuthority(expired, -time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	for _, x := range []struct {
+		dir, remove, valid string
+		code               int
+		says               string
+	}{
+		{dir, "", "1h", exitOK, "created a new authority"},
+		{dir, "", "2h", exitOK, ""},
+		{dir, "", "11h", exitOK, "so the new certificates do too"},
+		{dir, "ca.crt", "1h", exitRuntime, "ca.crt is missing"},
+		{dir, "ca.key", "1h", exitRuntime, "it holds node-1.crt, but not the authority"},
+		{expired, "", "1h", exitRuntime, "expired on"},
+	} {
+		if x.remove != "" {
+			os.Remove(filepath.Join(x.dir, x.remove))
+		}
+		code, _, errs := call(nil, "cert", "--dir", x.dir, "--node", "1", "--valid", x.valid)
+		if code != x.code || !strings.Contains(errs, x.says) || (errs == "") != (x.says == "") {
+			t.Errorf("%+v: exit %d: %s", x, code, errs)
+		}
+	}
+}
+
+// TestCertificateFindings checks that status reports each certificate problem that established connections would hide
+// until the next restart.
+func TestCertificateFindings(t *testing.T) {
+	t.Parallel()
+	const day = 24 * 3600
+	now := time.Now().Unix()
+	for want, change := range map[string]func(*engine.CertificateStatus){
+		"":                              func(*engine.CertificateStatus) {},
+		"new connections reject: why":   func(c *engine.CertificateStatus) { c.Problem = "certs: why" },
+		"keeps the previous one: why":   func(c *engine.CertificateStatus) { c.Refused = "why" },
+		"whose authority expires":       func(c *engine.CertificateStatus) { c.AuthorityFrom, c.AuthorityUntil = now, now+day },
+		"that is not trusted by node 2": func(c *engine.CertificateStatus) { c.Chain, c.Trusts = []string{"b"}, []string{"a", "b"} },
+	} {
+		s := &statusAnswer{Members: []statusMember{{Node: 1}, {Node: 2}}}
+		for i := range s.Members {
+			s.Members[i].Answers, s.Members[i].Status = true, &engine.Status{NodeStatus: engine.NodeStatus{
+				CertificateFrom: now, CertificateUntil: now + 365*day,
+				Certificate: &engine.CertificateStatus{AuthorityFrom: now - 3500*day, AuthorityUntil: now + 150*day,
+					Chain: []string{"a"}, Trusts: []string{"a"}},
+			}}
+		}
+		change(s.Members[0].Status.Certificate)
+		all := append(s.certificateFindings(&s.Members[0]), s.certificateFindings(&s.Members[1])...)
+		if len(all) != min(len(want), 1) || want != "" && !strings.Contains(all[0].What, want) {
+			t.Errorf("want %q, got %v", want, all)
+		}
+	}
+}
+
+// TestServeRefusesBadRenewal gives a running node the certificate of another node and sends it SIGHUP. The node must keep
+// serving with its own certificate, and both its log and status must give the reason.
+func TestServeRefusesBadRenewal(t *testing.T) {
+	t.Parallel()
+	dir, addr := t.TempDir(), freeAddrs(t, 1)[0]
+	in := func(name string) string { return filepath.Join(dir, name) }
+	if code, _, errs := call(nil, "cert", "--dir", dir); code != exitOK {
+		t.Fatal(errs)
+	}
+	s := startServer(t, serveArgs(1, in("data"), "1="+addr, "--bootstrap", "--tls", in("node-1"))...)
+	for _, ext := range []string{".key", ".crt"} {
+		if err := os.Rename(in("node-2"+ext), in("node-1"+ext)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.cmd.Process.Signal(syscall.SIGHUP)
+	const reason = "node 1 cannot use a certificate of node 2"
+	status := func() (int, string) {
+		code, out, _ := spawn(t, "status", "--targets", addr, "--cluster-id", "7", "--tls", in("client-read"))
+		return code, out
+	}
+	testcluster.Eventually(t, "status reports the renewal", func() bool {
+		code, out := status()
+		return code == exitAttention && strings.Contains(out, reason)
+	})
+	call(nil, "cert", "--dir", dir, "--node", "1")
+	testcluster.Eventually(t, "a good renewal is accepted", func() bool {
+		code, out := status()
+		return code != exitRuntime && !strings.Contains(out, reason)
+	})
+	s.end(t)
+	for _, want := range []string{"SIGHUP", "refused the renewed certificate", reason, "loaded the certificate"} {
+		if !strings.Contains(s.log.String(), want) {
+			t.Errorf("the log lacks %q:\n%s", want, s.log)
+		}
+	}
+}
