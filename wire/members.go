@@ -46,6 +46,11 @@ func (m *Membership) Has(n NodeID) bool { return holds(m.Members, n) }
 // HasReadReplica reports whether node n is a read replica.
 func (m *Membership) HasReadReplica(n NodeID) bool { return holds(m.ReadReplicas, n) }
 
+// Removes reports whether m rules out node n: n is not listed, and its ID is too low for it to be added later.
+func (m *Membership) Removes(n NodeID) bool {
+	return len(m.Members) > 0 && n <= m.Last && !m.Has(n) && !m.HasReadReplica(n)
+}
+
 func holds(list []Member, n NodeID) bool {
 	return slices.ContainsFunc(list, func(m Member) bool { return m.Node == n })
 }

@@ -1,8 +1,6 @@
 package paxos
 
 import (
-	"fmt"
-
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -93,7 +91,7 @@ func (a *audit) compareChecksum(m *wire.Message) {
 		a.onSum(&wire.Message{From: m.From, Slot: m.Chosen, Round: uint64(m.Chain)}, i)
 		return
 	}
-	panic(fmt.Sprintf("BUG: paxos: node %d has learned different values than this node: "+
+	panic(diverged("node %d has learned different values than this node: "+
 		"the log checksum up to slot %d is %08x there and %08x here; one of the two must stay down: compare their logs",
 		m.From, m.Chosen, m.Chain, e.checksum))
 }

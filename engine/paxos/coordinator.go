@@ -1,7 +1,6 @@
 package paxos
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/paxbench/paxbench/wire"
@@ -265,7 +264,7 @@ func (r *fast) proposeIn(s wire.Slot, f *wire.Buffer) {
 	b := classicOf(r.election.ballot)
 	e := r.log.ensure(s)
 	if e.chosen || e.frame != nil && e.ballot >= b {
-		panic(fmt.Sprintf("BUG: paxos: recovering slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot,
+		panic(diverged("recovering slot %d at ballot %v over a vote at %v (chosen: %v)", s, b, e.ballot,
 			e.chosen))
 	}
 	wire.SealAcceptIn(f, r.c.Cluster, r.c.Group, r.c.Self, b, s, r.learner.chosen, wire.ScopeSlot)

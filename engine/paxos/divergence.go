@@ -26,6 +26,18 @@ type divergence struct {
 	asked    uint64   // tick of the last request
 }
 
+// DivergenceError is the value that a replica panics with when it finds that the members disagree about a chosen value.
+// Lost votes can cause that, for example after an operator has restored an older copy of a data directory. The replica
+// cannot continue, but its caller may recover from the panic, call Close and report the error.
+type DivergenceError struct{ Reason string }
+
+func (e *DivergenceError) Error() string { return "BUG: paxos: " + e.Reason }
+
+// diverged returns the value to panic with when agreement is broken.
+func diverged(format string, args ...any) *DivergenceError {
+	return &DivergenceError{fmt.Sprintf(format, args...)}
+}
+
 // Compare tells the replica that every member understands the Sum messages that resolve log divergence.
 func (r *Replica) Compare() { r.audit.checksums.on = true }
 
@@ -134,7 +146,7 @@ func (a *audit) countChecksums() {
 	best := 0
 	for checksum, n := range votes {
 		if best = max(best, n); n >= need && checksum != d.checksum {
-			panic(fmt.Sprintf("BUG: paxos: this node has learned different values than a majority of the members: "+
+			panic(diverged("this node has learned different values than a majority of the members: "+
 				"the log checksum up to slot %d is %08x here and %08x there; "+
 				"its data is unusable: %s", d.slot, d.checksum, checksum, a.members.remedy()))
 		}
@@ -150,7 +162,7 @@ func (a *audit) countChecksums() {
 		a.divergence = divergence{}
 		a.election.restart()
 	case silent == 0 || best+silent < need:
-		panic(fmt.Sprintf("BUG: paxos: the members have learned different values, and no majority agrees: "+
+		panic(diverged("the members have learned different values, and no majority agrees: "+
 			"the log checksum up to slot %d is %08x here and %08x on the others; compare their logs (paxbench wal inspect)",
 			d.slot, d.checksum, d.told))
 	}

@@ -40,7 +40,7 @@
 //   - A replica that may have lost votes is passive until it has recovered them from its peers. Its earlier promises
 //     and votes no longer count (vote_recovery.go).
 //   - A restarted replica first asks its peers whether they received promises or votes that its log lacks (startup.go).
-//   - Only members count, and each counts once. Package engine/internal/identity decides whose messages reach a replica
+//   - Only members count, and each counts once (senders.go). Package engine/internal/identity decides who may connect,
 //     and whether the replica's own votes can be trusted after a start.
 //   - A replica stops if it has learned different values than a majority (checksum.go, divergence.go).
 //   - A replica stops if it sees two values in a chosen slot, or two values at one ballot in the same slot.

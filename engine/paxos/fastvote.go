@@ -1,8 +1,6 @@
 package paxos
 
 import (
-	"fmt"
-
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -267,7 +265,7 @@ func (r *fast) checkFastQuorum(s wire.Slot, e *entry) {
 	}
 	if e.tag() != v.won {
 		if e.ballot > v.ballot {
-			panic(fmt.Sprintf("BUG: paxos: slot %d: tag %x was chosen at fast ballot %v, tag %x is held at ballot %v",
+			panic(diverged("slot %d: tag %x was chosen at fast ballot %v, tag %x is held at ballot %v",
 				s, v.won, v.ballot, e.tag(), e.ballot))
 		}
 		f := v.keeps(v.won)

@@ -2,7 +2,6 @@ package paxos
 
 import (
 	"bytes"
-	"fmt"
 
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -59,7 +58,7 @@ func (e *entry) agrees(m *wire.Message) bool {
 	if m.Ballot < e.ballot {
 		return false
 	}
-	panic(fmt.Sprintf("BUG: paxos: slot %d: node %d proposes a value at ballot %v "+
+	panic(diverged("slot %d: node %d proposes a value at ballot %v "+
 		"that differs from the value held at ballot %v (chosen: %v)",
 		m.Slot, m.From, m.Ballot, e.ballot, e.chosen))
 }

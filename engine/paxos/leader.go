@@ -139,7 +139,7 @@ func (l *leader) proposeNext(f *wire.Buffer) wire.Slot {
 	wire.SealAccept(f, l.c.Cluster, l.c.Group, l.c.Self, b, s, l.learner.chosen)
 	e := l.log.ensure(s)
 	if e.chosen || e.frame != nil && e.ballot >= b {
-		panic(fmt.Sprintf("BUG: paxos: proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, b,
+		panic(diverged("proposing in slot %d at ballot %v over a vote at %v (chosen: %v)", s, b,
 			e.ballot, e.chosen))
 	}
 	l.acceptor.cast(e, s, b, wire.ScopeRange, l.learner.chosen, f)

@@ -2,6 +2,7 @@ package paxos
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -65,16 +66,17 @@ type membership struct {
 	*env
 	host membershipHost
 
-	addrs    []address       // indexed like env.nodes
-	configs  []configuration // the configuration for the next slot, followed by chosen ones not yet in effect
-	proposed []configuration // changes that we propose as leader or candidate and that are not chosen yet
-	voters   nodeSet         // nodes that vote in any of configs or proposed
-	replicas nodeSet         // read replicas in any of configs or proposed
-	joining  nodeSet         // the node that this leader is about to add, if any
-	fixed    bool            // the mode does not support membership changes
-	met      bool            // we know of a node that is not listed in Config.Nodes
-	others   bool            // a peer has reported a membership that differs from the initial one
-	removed  bool            // this replica has been removed from the membership
+	addrs     []address       // indexed like env.nodes
+	configs   []configuration // the configuration for the next slot, followed by chosen ones not yet in effect
+	proposed  []configuration // changes that we propose as leader or candidate and that are not chosen yet
+	voters    nodeSet         // nodes that vote in any of configs or proposed
+	replicas  nodeSet         // read replicas in any of configs or proposed
+	joining   nodeSet         // the node that this leader is about to add, if any
+	announced nodeSet         // nodes in Config.Nodes, or in a configuration that a peer has sent us
+	fixed     bool            // the mode does not support membership changes
+	met       bool            // we know of a node that is not listed in Config.Nodes
+	others    bool            // a peer has reported a membership that differs from the initial one
+	removed   bool            // this replica has been removed from the membership
 }
 
 // membershipHost receives notifications of membership changes, so that other parts of the replica can update their
@@ -91,6 +93,9 @@ func (ms *membership) start(h Memberships) {
 	ms.addrs = make([]address, len(ms.nodes))
 	for i, addr := range ms.c.Addrs {
 		ms.addrs[i].addr = addr
+	}
+	for i := range ms.nodes {
+		ms.announced = ms.announced.with(i)
 	}
 	if h == nil || plant.Is(plant.MembersNotInSnapshot) {
 		h = ms.c.Founding()
@@ -153,7 +158,7 @@ func (ms *membership) set(h Memberships) {
 	ms.updateNodeSets()
 }
 
-// Contacts returns the number of nodes that this replica accepts messages from, including itself.
+// Contacts returns the number of past, current and future members that this replica knows, including itself.
 func (r *Replica) Contacts() int { return len(r.nodes) }
 
 // Memberships returns the configurations that decide the slots above the chosen prefix.
@@ -250,17 +255,15 @@ func (ms *membership) learners(owner int) nodeSet {
 }
 
 // changed reports whether the members differ, or may differ, from the initial members.
-func (ms *membership) changed() bool { return ms.others || !ms.c.Founded(&ms.newest().Membership) }
+func (ms *membership) changed() bool {
+	return ms.others || !ms.c.Founded(&ms.newest().Membership) || !ms.c.Founded(&ms.current().Membership)
+}
 
-// Founded reports whether the voters in m, and in every earlier configuration, are exactly the initial members. Their
-// addresses may differ.
-//
-// The earlier configurations need not be inspected, because a voter is never demoted and a removed node never returns.
-// It is enough that the number of voters is unchanged and that every node added since bootstrap is still a read
-// replica.
+// Founded reports whether the voters in m are exactly the initial members, and the node that was added last, if any, is
+// a read replica. Addresses may differ, and IDs need not be consecutive.
 func (c Config) Founded(m *wire.Membership) bool {
-	return !c.Join && len(m.Members) == len(c.Nodes) &&
-		m.Last == c.Nodes[len(c.Nodes)-1]+wire.NodeID(len(m.ReadReplicas))
+	return !c.Join && (m.Last == c.Nodes[len(c.Nodes)-1] || m.HasReadReplica(m.Last)) &&
+		slices.EqualFunc(m.Members, c.Nodes, func(m wire.Member, n wire.NodeID) bool { return m.Node == n })
 }
 
 // Afresh returns instructions for an operator on how to bring back a member whose data is unusable. They depend on the
@@ -333,7 +336,7 @@ func (ms *membership) free() int {
 	for i := range ms.nodes {
 		if i != ms.self && !ms.replicationTargets().has(i) {
 			ms.host.contactDropped(i)
-			ms.peers[i] = peer{}
+			ms.peers[i], ms.announced = peer{}, ms.announced.without(i)
 			return i
 		}
 	}
@@ -416,7 +419,7 @@ func (r *Replica) Last() wire.Slot {
 
 // checkRemoved marks this replica as removed if configuration m shows that it is a former member.
 func (ms *membership) checkRemoved(m *wire.Membership) {
-	if ms.removed || len(m.Members) == 0 || m.Has(ms.c.Self) || m.HasReadReplica(ms.c.Self) || m.Last < ms.c.Self {
+	if ms.removed || !m.Removes(ms.c.Self) {
 		return
 	}
 	ms.removed = true
@@ -472,7 +475,8 @@ func (ms *membership) onMembers(m *wire.Message) (removed bool) {
 	}
 	ms.others = ms.others || !ms.c.Founded(&c)
 	for _, n := range all {
-		ms.contact(n, false)
+		i := ms.contact(n, false)
+		ms.announced = ms.announced.with(i)
 	}
 	ms.locate(&c)
 	ms.checkRemoved(&c)

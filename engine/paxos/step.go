@@ -9,25 +9,25 @@ func (r *Replica) Step(m *wire.Message) {
 	if r.Lacks(m) != 0 {
 		return
 	}
-	from := r.index(m.From)
-	if m.Kind == wire.KindMembers && m.From != r.c.Self && m.Group == r.c.Group {
+	switch from := r.index(m.From); {
+	case from == r.self || m.Group != r.c.Group:
+		r.count.ignored++
+	case !r.members.hears(from):
+		r.stepOutsider(m, from)
+	case m.Kind == wire.KindMembers:
 		if removed := r.members.onMembers(m); removed {
 			r.proposer.stepDown("it is no longer a member")
 		}
-		return
-	}
-	if (m.Kind == wire.KindProbe || m.Kind == wire.KindPrepare && m.Ballot > r.acceptor.promised) &&
-		r.members.wasRemoved(m.From) {
-		// Stop a removed node from starting an election, and tell it that it was removed. Its other messages are still
-		// handled, because a removed leader must be able to complete its own removal.
-		r.members.tell(m.From)
-		return
-	}
-	if from < 0 || from == r.self || m.Group != r.c.Group || !r.validate(m) {
+	case !r.validate(m):
 		r.count.ignored++
-		return
+	default:
+		r.recovery.noteIncarnations(m)
+		r.deliver(m, from)
 	}
-	r.recovery.noteIncarnations(m)
+}
+
+// deliver notes that the sender of the valid message m is alive, and handles m.
+func (r *Replica) deliver(m *wire.Message, from int) {
 	if m.From == r.election.adaptiveTimeout.timedOut {
 		r.election.heardAgain(from)
 	}

@@ -291,6 +291,8 @@ func (rc *recovery) tick() {
 	case rc.state.attempt == 0:
 		rc.beginAttempt(0)
 		rc.checkStuck()
+	case rc.answered() >= rc.quorum(): // the replies arrived before this replica had learned the current members
+		rc.adoptReplies()
 	default:
 		for i := range rc.peers {
 			if rc.members.voters.has(i) && rc.promises.overdue(i) {
@@ -410,10 +412,11 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	}
 }
 
-// answered returns the number of peers whose reply is complete.
+// answered returns the number of members whose reply is complete. It is 0 on a joining node that does not know the
+// members yet.
 func (rc *recovery) answered() (n int) {
 	for i := range rc.peers {
-		if rc.promises.parts[i].complete {
+		if rc.members.current().nodes.has(i) && rc.promises.parts[i].complete {
 			n++
 		}
 	}

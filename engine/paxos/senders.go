@@ -1,0 +1,96 @@
+package paxos
+
+import "github.com/paxbench/paxbench/wire"
+
+// This file decides whose messages a replica acts on. Any node may connect, because it may have joined while this
+// replica was down, but only a member's messages have an effect. There are two exceptions, both of them narrow:
+//
+//   - A removed leader may finish its term, so that it can complete its own removal.
+//   - A replica that hears from no leader accepts a newer configuration from a node that it does not know yet.
+//     Otherwise it could never catch up after all the members that it knows were replaced.
+
+// hears reports whether node i is a member as far as this replica knows. That includes read replicas, a node that this
+// leader is adding, and the nodes of a configuration that a peer has announced.
+func (ms *membership) hears(i int) bool {
+	return i >= 0 && (ms.replicationTargets().has(i) || ms.announced.has(i) && !ms.wasRemoved(ms.nodes[i]))
+}
+
+// Senders appends the nodes whose messages this replica acts on to dst. The caller must not install a snapshot from any
+// other node.
+func (r *Replica) Senders(dst []wire.NodeID) []wire.NodeID {
+	for i, n := range r.nodes {
+		if r.members.hears(i) {
+			dst = append(dst, n)
+		}
+	}
+	return dst
+}
+
+// Voters appends to dst the nodes that vote in a configuration that is chosen or that this replica proposes.
+func (r *Replica) Voters(dst []wire.NodeID) []wire.NodeID {
+	for i, n := range r.nodes {
+		if r.members.voters.has(i) {
+			dst = append(dst, n)
+		}
+	}
+	return dst
+}
+
+// Dismiss tells the replica that a member knows of its removal. The caller has learned that outside the protocol,
+// because a member may have no address at which to tell a removed node.
+func (r *Replica) Dismiss() {
+	r.begin()
+	if !r.members.removed && !r.members.fixed {
+		r.members.removed = true
+		r.event(Event{Kind: EventRemoved})
+	}
+}
+
+// stepOutsider handles a message from a node that is not a member.
+func (r *Replica) stepOutsider(m *wire.Message, from int) {
+	switch removed := r.members.wasRemoved(m.From); {
+	case !removed && m.Kind == wire.KindMembers && r.needsIntroduction(m):
+		r.members.onMembers(m)
+	case removed && from >= 0 && r.continuesTerm(m) && r.validate(m):
+		r.deliver(m, from)
+	case removed && seeksCluster(m.Kind):
+		r.members.tell(m.From)
+	default:
+		r.count.ignored++
+	}
+}
+
+// needsIntroduction reports whether to accept the configuration in m from an unknown node. The sender must vote in it,
+// and it must not remove this replica. A replica that has a leader gets the configuration from that leader, and the
+// only voter of a cluster cannot have missed a change.
+func (r *Replica) needsIntroduction(m *wire.Message) bool {
+	e, ms := &r.election, &r.members
+	if e.role == Leader || e.leader != 0 && r.now-e.heard < uint64(r.c.ElectionTicks) ||
+		ms.voters == nodeSet(0).with(r.self) {
+		return false
+	}
+	c, _, err := wire.ParseMembership(m.Members)
+	return err == nil && c.Has(m.From) && !c.Removes(r.c.Self)
+}
+
+// continuesTerm reports whether m comes from a leader whose ballot this replica has already promised or exceeded. Such
+// a message cannot start a new term.
+func (r *Replica) continuesTerm(m *wire.Message) bool {
+	switch m.Kind {
+	case wire.KindPrepare, wire.KindAccept, wire.KindHeartbeat, wire.KindResign:
+		return m.Ballot <= r.acceptor.promised
+	case wire.KindLearn:
+		return m.From == r.election.leader
+	}
+	return false
+}
+
+// seeksCluster reports whether a node sends messages of this kind when it starts, lags or has no leader. A removed node
+// that does so has not learned of its removal.
+func seeksCluster(k wire.Kind) bool {
+	switch k {
+	case wire.KindProbe, wire.KindPrepare, wire.KindBack, wire.KindHealRequest, wire.KindFetch:
+		return true
+	}
+	return false
+}
