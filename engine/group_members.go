@@ -40,8 +40,14 @@ type Membership struct {
 
 // publishedMembers holds a group's known configurations, published by the loop for other goroutines.
 type publishedMembers struct {
-	configs []wire.Membership
+	configs   []wire.Membership
+	senders   []wire.NodeID // see paxos.Replica.Senders
+	voters    []wire.NodeID // see paxos.Replica.Voters
+	changed   bool          // see paxos.Replica.Changed
+	installed wire.Slot     // the last snapshot that the core had installed
 }
+
+func (p *publishedMembers) newest() *wire.Membership { return &p.configs[len(p.configs)-1] }
 
 // Members returns the configuration in effect for the next slot, followed by the new configuration if a change has been
 // chosen but is not yet in effect. This is the local replica's view and may be stale.
@@ -131,5 +137,3 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 	}
 	return nil
 }
-
-func (g *Group) publishMembers(h paxos.Memberships) { g.members.Store(&publishedMembers{h}) }

@@ -29,6 +29,7 @@ const (
 	eventChange                        // a membership change is requested
 	eventTransfer                      // a leadership transfer to the peer is requested
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
+	eventDismissed                     // a member has reported in the handshake that this node was removed
 	eventUUIDProposed                  // the proposal of the cluster UUID has completed
 	eventTrim                          // a snapshot is durable, so the log can be trimmed up to slot
 	eventRead                          // the syncer has read slots back from disk that were evicted from memory
@@ -62,6 +63,7 @@ type loop struct {
 	batcher    *batching.Batcher[Completion]
 	autoWindow batching.Window // limit on slots in flight, adapted to network and disk latency
 	events     []event
+	handled    int // number of events whose handling has begun; less than len(events) only after ErrDiverged
 	msg        wire.Message
 	now        int64 // nanotime at the start of the current iteration
 
@@ -161,7 +163,10 @@ func (l *loop) run() {
 			tick = true
 		case <-delay.C:
 		}
-		l.iterate(tick)
+		if !l.iterateOrFail(tick) {
+			l.shutdown()
+			return
+		}
 		if at, ok := l.deadline(); ok {
 			delay.Reset(time.Duration(max(at-l.node.nanotime(), 0)))
 		}
@@ -211,8 +216,9 @@ func (l *loop) iterate(tick bool) {
 	if l.g.uuidConfirmed.Load() { // do this in every iteration, not on ticks, because an idle follower gets no ticks
 		l.core.Compare()
 	}
-	for i := range l.events {
-		l.handle(&l.events[i])
+	for l.handled = 0; l.handled < len(l.events); {
+		l.handled++
+		l.handle(&l.events[l.handled-1])
 	}
 	// The monitor sets tickDue and then wakes the loop, unless a wakeup event is already pending. So read tickDue only
 	// after the events have been handled. Otherwise the loop could miss a tick until its next wakeup.
@@ -227,6 +233,7 @@ func (l *loop) iterate(tick bool) {
 	out := l.core.Output()
 	freed := len(out.Chosen)+len(out.Moved) > 0
 	l.publishLease()
+	l.noteMembers()
 	l.dispatch(out)
 	if freed && l.waits() && !plant.Is(plant.RoomUnnoticed) {
 		// Some in-flight slots have finished, so more batches may be proposed. Schedule another iteration for that
@@ -299,6 +306,8 @@ func (l *loop) handle(e *event) {
 	case eventVotesLost:
 		l.lossReports++
 		l.core.Doubt(e.why)
+	case eventDismissed:
+		l.core.Dismiss()
 	case eventUUIDProposed:
 		l.proposingUUID = false
 	case eventTrim:
@@ -409,7 +418,7 @@ func (l *loop) trimLog(s wire.Slot) {
 
 // shutdown fails all pending requests and releases all buffers held by the loop.
 func (l *loop) shutdown() {
-	for _, e := range l.g.mailbox.Close() {
+	for _, e := range slices.Concat(l.events[l.handled:], l.g.mailbox.Close()) {
 		switch e.kind {
 		case eventFrame:
 			e.frame.Release()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -96,6 +97,34 @@ func (l *loop) membersEvent(e *paxos.Event) bool {
 	}
 	g.publishMembers(l.core.Memberships())
 	return true
+}
+
+// noteMembers publishes the members if they have changed without an event, for example with a snapshot. It must run
+// before messages are sent, because the node drops snapshot chunks from nodes that are not published.
+func (l *loop) noteMembers() {
+	var ids [wire.NodesMax]wire.NodeID
+	if p := l.g.members.Load(); p.installed != l.installed || !slices.Equal(p.senders, l.core.Senders(ids[:0])) ||
+		!slices.Equal(p.voters, l.core.Voters(ids[:0])) {
+		l.g.publishMembers(l.core.Memberships())
+	}
+}
+
+// publishMembers makes the core's view of the members available to other goroutines. A peer that has become a member or
+// a voter is judged again.
+func (g *Group) publishMembers(h paxos.Memberships) {
+	l := g.loop
+	p := &publishedMembers{h, l.core.Senders(nil), l.core.Voters(nil), l.core.Changed(), l.installed}
+	was := g.members.Swap(p)
+	g.node.warnIfGrown(p.newest())
+	reg := g.node.registry.Load()
+	if was == nil || reg == nil {
+		return
+	}
+	for _, id := range p.senders {
+		if !slices.Contains(was.senders, id) || slices.Contains(p.voters, id) && !slices.Contains(was.voters, id) {
+			reg.JudgeAgain(id)
+		}
+	}
 }
 
 func membersText(h paxos.Memberships) string { return h[len(h)-1].String() }

@@ -38,6 +38,7 @@ type Node struct {
 
 	registry atomic.Pointer[identity.Registry] // nil if the transport has no identity handshake
 
+	fence   fence
 	monitor monitor
 	routine slog.Level // log level for leader changes
 
@@ -79,6 +80,7 @@ type Node struct {
 //   - not empty, and Bootstrap is set: wal.ErrHistory
 //   - from another node or cluster: *wal.IdentityError
 //   - damaged: *wal.CorruptError or *MissingError
+//   - a second cluster in the place of an existing cluster's member: ErrSecondCluster
 func Open(c Config) (*Node, error) {
 	c = c.withDefaults()
 	c.Logger = PatientLogger(c.Logger)
@@ -117,6 +119,9 @@ func Open(c Config) (*Node, error) {
 		return nil, err
 	}
 	n.start(cores)
+	if errors.Is(n.Err(), ErrSecondCluster) {
+		return nil, n.Close()
+	}
 	return n, nil
 }
 
@@ -178,7 +183,8 @@ func (n *Node) start(cores []*core) {
 			g.loop.run()
 		}()
 	}
-	if n.tcp != nil {
+	listens := n.listensFirst()
+	if n.tcp != nil && !listens {
 		n.tcp.ServeClients(n.serveClient)
 	}
 	if err := n.net.Serve(n.receive); err != nil {
@@ -194,6 +200,10 @@ func (n *Node) start(cores []*core) {
 		n.background.Go(n.watchCertificate)
 	}
 	go n.supervise()
+	if listens {
+		n.awaitRivals()
+		n.tcp.ServeClients(n.serveClient)
+	}
 }
 
 // receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
@@ -209,6 +219,11 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 				"replace whichever node was bootstrapped with the wrong number of groups",
 				"peer", uint32(from), "group", uint32(h.Group), "groups", len(n.groups))
 		}
+		f.Release()
+		return
+	}
+	if n.ignores(g, h, f) {
+		n.invalid.Inc()
 		f.Release()
 		return
 	}

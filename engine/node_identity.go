@@ -17,6 +17,9 @@ import (
 // identityFile is the name of the file in the data directory that stores the node's identity.
 const identityFile = "standing"
 
+// homeFile is the name of the file in the data directory that shows whether the directory is a copy.
+const homeFile = "home"
+
 // handshaker is a transport that performs the identity handshake with peers.
 type handshaker interface {
 	// Life returns the run ID, a random number that identifies this process run. It returns 0 if the handshake is
@@ -33,10 +36,7 @@ func (n *Node) openIdentity() error {
 	if !ok || net.Life() == 0 {
 		return nil
 	}
-	fsys := n.c.FS
-	if fsys == nil {
-		fsys = vfs.OS()
-	}
+	fsys := n.fileSystem()
 	if err := fsys.MkdirAll(n.c.Dir); err != nil {
 		return fmt.Errorf("engine: make directory: %w", err)
 	}
@@ -51,12 +51,35 @@ func (n *Node) openIdentity() error {
 		InitialMembers: initialMembers, Member: n.isMember, ReadReplicas: n.hasReadReplicas,
 		StartRecovery: n.startRecovery,
 	}
+	c.Cluster = clusterView{n}
+	if n.c.Join { // Config.Members need not list the cluster's members, so it does not show that there are no peers
+		c.RecoveryQuorum = max(c.RecoveryQuorum, 1)
+	}
+	if n.c.FS == nil {
+		c.Home = filepath.Join(n.c.Dir, homeFile)
+	}
 	if n.driver != nil {
 		c.Random = n.driver.c.Salt
 	}
 	reg, err := identity.Open(c, net.Life(), n.c.Bootstrap)
 	n.registry.Store(reg)
 	return err
+}
+
+// fileSystem returns the file system that holds the log and the node's identity.
+func (n *Node) fileSystem() vfs.FS {
+	if n.c.FS == nil {
+		return vfs.OS()
+	}
+	return n.c.FS
+}
+
+// unconfirmed returns the reason why the node waits for its peers before it takes part, or "" if it does not wait.
+func (n *Node) unconfirmed() string {
+	if reg := n.registry.Load(); reg != nil {
+		return reg.Waits()
+	}
+	return ""
 }
 
 // ErrStandingDamaged is returned when the node's identity file, named "standing" in the data directory, is corrupt.
@@ -140,8 +163,9 @@ const (
 	identityPollTimeout  = time.Second
 )
 
-// pollIdentities polls the peers' identities until the cluster UUID is confirmed. Polling tells the leader when every
-// member has stored the UUID. It also finds peers from another cluster that connected before the UUID was chosen.
+// pollIdentities fetches the identities of peers whose handshake may be outdated. Until the cluster UUID is confirmed,
+// this tells the leader when every member has stored it, and finds peers from another cluster that connected before it
+// was chosen. Afterwards it concerns only peers that join or whose role changes.
 func (n *Node) pollIdentities() {
 	ticker := time.NewTicker(identityPollInterval)
 	defer ticker.Stop()
@@ -151,20 +175,21 @@ func (n *Node) pollIdentities() {
 		case <-n.stopping:
 			return
 		}
-		if n.pollIdentitiesOnce(round, n.askIdentity, n.tcp.Part) {
-			return
+		n.pollIdentitiesOnce(round, n.askIdentity, n.tcp.Part)
+		if reg := n.registry.Load(); round == refusedPollEvery && reg.Copied() {
+			n.log.Warn(reg.Waits())
 		}
 	}
 }
 
 // pollIdentitiesOnce runs one round of pollIdentities. It queries the peers whose identity may have changed and
-// disconnects those that are no longer acceptable. It reports whether the cluster UUID is confirmed, in which case
-// polling can stop.
+// disconnects those that are no longer acceptable.
 func (n *Node) pollIdentitiesOnce(round int, ask func(wire.NodeID) (transport.Standing, error),
-	part func(wire.NodeID)) (closed bool) {
+	part func(wire.NodeID)) {
 	reg := n.registry.Load()
+	reg.Review(ask, part)
 	if reg.RetrySave() {
-		return true
+		return
 	}
 	for _, id := range reg.PeersToPoll(idsOf(n.Group(1).members.Load().configs), round%refusedPollEvery == 0) {
 		s, err := ask(id)
@@ -175,7 +200,6 @@ func (n *Node) pollIdentitiesOnce(round int, ask func(wire.NodeID) (transport.St
 			part(id)
 		}
 	}
-	return false
 }
 
 // askIdentity requests a peer's identity.

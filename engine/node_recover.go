@@ -75,6 +75,10 @@ func (n *Node) recover() ([]*core, error) {
 
 // load reads each group's newest valid snapshot and then replays the log.
 func (n *Node) load(recs []loadedGroup) error {
+	if err := n.checkFence(); err != nil {
+		return err
+	}
+	n.fence.alone = n.c.Unattended && n.c.Bootstrap
 	log, err := n.openLog(recs)
 	if err != nil {
 		return err

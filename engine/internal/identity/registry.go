@@ -1,10 +1,12 @@
 package identity
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -22,6 +24,7 @@ type Config struct {
 	RecoveryQuorum int
 	FS             vfs.FS
 	File           string
+	Home           string        // path of the file that reveals a copy (copy.go), or "" to skip that check
 	Random         func() uint64 // source of random IDs; the default is rand.Uint64
 
 	// InitialMembers is set only for an unattended start, where the node cannot know whether it has run before. A node
@@ -36,6 +39,8 @@ type Config struct {
 	// StartRecovery is called when this node may have lost votes. The node must have stopped voting by the time it
 	// returns.
 	StartRecovery func(why string)
+	// Cluster is the running node. If it is nil, every peer counts as a member, and Home must be empty.
+	Cluster Cluster
 }
 
 // Registry holds a node's own identity and the identities that its peers have presented. It is safe for concurrent use.
@@ -49,8 +54,11 @@ type Registry struct {
 	empty      bool   // the node has neither voted nor learned a value
 	older      bool   // the directory was created by a build without identity files
 	recovering bool
+	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
 	heard      map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
 	refused    map[wire.NodeID]bool               // whether each peer's last handshake was rejected
+	again      map[wire.NodeID]bool               // the peers that Review must judge again
+	invited    atomic.Bool                        // Uninvited has returned false
 
 	learned  record // the UUID and its confirmation as read from the log, until they are saved
 	proposal uint64 // the cluster UUID that this node proposes if it is the leader
@@ -65,6 +73,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	b := &Registry{
 		c: c, runID: runID, empty: true,
 		heard: make(map[wire.NodeID]transport.Standing), refused: make(map[wire.NodeID]bool),
+		again: make(map[wire.NodeID]bool),
 	}
 	var err error
 	if b.own, err = read(c.FS, c.File); err != nil {
@@ -74,6 +83,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 		b.own, b.older = record{directory: b.randomID(), cleared: c.RecoveryQuorum == 0}, !fresh
 	}
 	b.own.starts++
+	b.openHome(fresh)
 	b.recovering = b.own.recoveryReason != ""
 	return b, b.save()
 }
@@ -130,6 +140,9 @@ func (b *Registry) identity() transport.Standing {
 			s.Flags |= f
 		}
 	}
+	if b.copied {
+		s.Starts++ // see openHome
+	}
 	set(b.empty, transport.Empty)
 	set(b.recovering, transport.Suspect)
 	set(b.c.Joining, transport.Joining)
@@ -144,8 +157,12 @@ func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) trans
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.identity()
+	s.Flags |= b.memberFlags(peer)
 	if asker.Tells() && !b.foreign(asker) {
 		s.Flags |= transport.Judges | b.checkHistory(peer, asker)
+		if b.c.Cluster != nil && b.c.Cluster.Removed(peer) {
+			s.Flags |= flagRemoved
+		}
 	}
 	return s
 }
@@ -190,9 +207,14 @@ func (b *Registry) checkHistory(peer wire.NodeID, s transport.Standing) transpor
 			return transport.Forgotten
 		}
 		return 0
+	case !met && !hasData(s) && (b.own.confirmed || b.older):
+		return transport.Forgotten // the peer has not just started late, or this node's records cannot show that it has
 	case !met:
 		return 0
 	case m.directory != s.Directory:
+		if joins && s.Starts < m.starts && m.starts >= startsPerSlot && b.c.Member(peer) {
+			return transport.Older // the peer gave this directory up while it was a read replica (see Invited)
+		}
 		if s.Founding != 0 && s.Founding == b.own.uuid && s.Flags&transport.Empty == 0 {
 			return 0 // the peer has completed recovery on the new directory
 		}
@@ -296,16 +318,32 @@ func (b *Registry) Admit(peer wire.NodeID, s transport.Standing) error {
 		if err != ErrWait {
 			return err
 		}
-		if missing := b.unheard(); len(missing) > 0 && time.Now().After(end) {
-			return transport.Refuse(transport.RejectForgotten,
-				"this node's data directory is empty: it is waiting for nodes %v to report whether they have data",
-				missing)
-		}
 		if time.Now().After(end) {
-			return transport.Refuse(transport.RejectForgotten,
-				"this node's data directory is empty, but the cluster has data: %d other nodes must respond before it votes", b.c.RecoveryQuorum)
+			return transport.Refuse(transport.RejectForgotten, "%s",
+				cmp.Or(b.Waits(), fmt.Sprintf("node %d has not said yet whether it remembers this node", peer)))
 		}
 	}
+}
+
+// Waits returns the reason why this node does not take part in its cluster yet, or "" if its directory is accepted.
+func (b *Registry) Waits() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch missing := b.missing(); {
+	case b.copied:
+		return b.copyWaits()
+	case b.uninvited():
+		return "this node's data directory is empty: it is waiting to be added ('paxbench members add'); if it was a " +
+			"voting member before, remove it and add a node with a new ID"
+	case len(missing) > 0:
+		return fmt.Sprintf("this node's data directory is empty: it is waiting for nodes %v to report whether they have "+
+			"data", missing)
+	case b.unverified() && b.knowsOfData(b.c.InitialMembers != nil):
+		return fmt.Sprintf("this node's data directory is empty, but the cluster has data: %d other nodes must respond "+
+			"before it votes; if that cluster was restored or recovered without this node, start this node with --join "+
+			"on an empty directory and add it", b.c.RecoveryQuorum)
+	}
+	return ""
 }
 
 // Check decides whether this node may exchange frames with a peer that presented identity s. It returns nil if so, and
@@ -313,6 +351,7 @@ func (b *Registry) Admit(peer wire.NodeID, s transport.Standing) error {
 func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.checkClaim(peer, s)
 	err := b.checkPeer(peer, s)
 	if plant.Is(plant.StrangersCount) {
 		err = nil
@@ -343,6 +382,9 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 		return transport.Refuse(transport.RejectFounding,
 			"node %d has cluster UUID %016x, but this cluster has %016x: "+fromElsewhere, peer, s.Founding, b.own.uuid)
 	}
+	if s.Flags&flagRemoved != 0 && b.c.Cluster != nil {
+		b.c.Cluster.Dismiss()
+	}
 	if b.checkHistory(peer, s) != 0 {
 		return transport.Refuse(transport.RejectForgotten,
 			"node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
@@ -351,6 +393,12 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 		if err := b.startRecovery(fmt.Sprintf("node %d knows of a later start of this node: its data directory is an older copy", peer)); err != nil {
 			return err
 		}
+	}
+	if err := b.checkInvitation(peer, s); err != nil {
+		return err
+	}
+	if b.confirmCopy(); b.copied {
+		return ErrWait
 	}
 	if b.unverified() {
 		if len(b.missing()) > 0 {
@@ -365,6 +413,9 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	}
 	if err := b.checkUUID(peer, s); err != nil {
 		return err
+	}
+	if s.Flags&flagCopy != 0 || !b.knows(peer) && !b.c.Joining {
+		return nil // Review records the peer once it is confirmed or has become a member
 	}
 	m := meeting{s.Directory, s.Starts, s.Life}
 	if b.own.met[peer] == m && (b.own.uuid != 0 || s.Founding == 0) {
@@ -383,6 +434,9 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 // kept.
 func (b *Registry) recordPeer(peer wire.NodeID, s transport.Standing) transport.Standing {
 	const answers = transport.Judges | transport.Forgotten | transport.Older
+	if !b.knows(peer) {
+		s.Flags &^= verdicts
+	}
 	if old := b.heard[peer]; s.Flags&transport.Judges == 0 && old.Life == s.Life {
 		s.Flags |= old.Flags & answers
 	}
@@ -425,12 +479,18 @@ func (b *Registry) witness() (aware bool) {
 	for _, s := range b.heard {
 		if hasData(s) {
 			aware = true
-			if s.Flags&transport.Judges == 0 || s.Flags&transport.Forgotten != 0 {
+			if s.Flags&transport.Judges == 0 || knewEarlier(s) {
 				return false
 			}
 		}
 	}
 	return aware
+}
+
+// knewEarlier reports whether a peer's answer shows that this node, whose directory is empty, is not just starting late.
+// Either the peer has met it on another directory, or every member of the peer's cluster has stored the UUID before.
+func knewEarlier(s transport.Standing) bool {
+	return s.Flags&(transport.Forgotten|transport.Closed) != 0
 }
 
 // hasData reports whether a peer has voted or learned a value. A recovering peer counts too: it may have lost votes,
@@ -479,7 +539,7 @@ func (b *Registry) checkEmpty(uuid uint64) error {
 			continue
 		}
 		responded++
-		if s.Flags&transport.Forgotten != 0 {
+		if knewEarlier(s) {
 			forgotten = max(forgotten, id)
 		}
 	}
@@ -502,7 +562,8 @@ const fromElsewhere = "one of the two data directories is from an earlier bootst
 // checkUUID handles the case where this node and the peer both have data, but at least one of them has no cluster UUID.
 func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
 	const new = transport.Empty | transport.Suspect | transport.Joining
-	if s.Flags&new != 0 || b.empty || b.recovering || b.c.Joining {
+	lacks := b.own.uuid == 0 && s.Flags&transport.Closed != 0 // every member of the peer's cluster has a UUID
+	if b.recovering || b.c.Joining || (s.Flags&new != 0 || b.empty) && !lacks {
 		return nil
 	}
 	none := func(who string, of wire.NodeID, number uint64) error {
@@ -516,7 +577,7 @@ func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
 			"node %d remembers this node on another data directory: "+fromElsewhere, peer)
 	case s.Founding == 0 && b.own.confirmed:
 		return none(fmt.Sprintf("node %d", peer), b.c.Node, b.own.uuid)
-	case s.Founding != 0 && b.own.uuid == 0 && s.Flags&transport.Closed != 0:
+	case lacks:
 		return none("this node", peer, s.Founding)
 	case s.Founding != 0 && b.own.uuid == 0 && s.Flags&transport.Judges == 0:
 		return ErrWait // the peer has not yet said whether it remembers this node

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package identity
+
+func created(string) (at int64, ok bool) { return 0, false }

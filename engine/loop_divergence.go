@@ -1,0 +1,39 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+)
+
+// ErrDiverged stops a node that disagrees with other members about a chosen value. The cause is usually a fault that is
+// not survived, such as a member that voted on an older copy of its data directory (see docs/faults.md).
+var ErrDiverged = errors.New("the members' logs have diverged")
+
+// iterateOrFail runs one iteration. If the core finds that the logs have diverged, it fails the node and returns false.
+// The output of that iteration is not dispatched, and the loop must shut down.
+func (l *loop) iterateOrFail(tick bool) (ok bool) {
+	defer func() {
+		if ok {
+			return
+		}
+		x := recover()
+		d, diverged := x.(*paxos.DivergenceError)
+		if !diverged && x != nil {
+			panic(x)
+		}
+		if diverged {
+			remedy := ""
+			if afresh := l.core.Afresh(); !strings.HasSuffix(d.Reason, afresh) {
+				remedy = "; if a majority of the members keeps running, " + afresh +
+					"; otherwise recover as a new cluster from the directory that has the right data ('paxbench refound')"
+			}
+			discard(l.core.Output())
+			l.node.fail(fmt.Errorf("engine: group %d: %w: %s%s", l.g.id, ErrDiverged, d.Reason, remedy))
+		}
+	}()
+	l.iterate(tick)
+	return true
+}

@@ -1,0 +1,102 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// clusterView implements identity.Cluster for a node. It reads only what the loops have published.
+type clusterView struct{ n *Node }
+
+func (c clusterView) View() identity.View {
+	g := c.n.groups[0]
+	p := g.members.Load()
+	v := identity.View{Members: *p.newest(), Leader: wire.NodeID(g.leader.Load()), Witnesses: 1}
+	if others := len(v.Members.Members); others > 0 {
+		if v.Members.Has(c.n.c.Node) {
+			others--
+		}
+		q := c.n.c.Quorums.Of(others + 1)
+		v.Witnesses = max(min(others+2-min(q.Prepare, q.Accept), others), min(others, 1))
+	}
+	v.Unchanged = len(v.Members.Members) >= rejoinMinMembers &&
+		!slices.ContainsFunc(c.n.groups, func(g *Group) bool { return g.members.Load().changed })
+	return v
+}
+
+func (c clusterView) Knows(id wire.NodeID) bool {
+	return slices.ContainsFunc(c.n.groups, func(g *Group) bool { return g.hears(id) })
+}
+
+func (c clusterView) Removed(id wire.NodeID) bool {
+	return !slices.ContainsFunc(c.n.groups, func(g *Group) bool {
+		m := &g.members.Load().configs[0]
+		return m.Slot == 0 || !m.Removes(id)
+	})
+}
+
+func (c clusterView) Dismiss() {
+	for _, g := range c.n.groups {
+		g.mailbox.PutUrgent(event{kind: eventDismissed})
+	}
+}
+
+// Invite invites a joining peer if this node leads a group that is adding the peer or has it as a read replica. The
+// invitation is a Seen message whose round is the ID of the peer's directory. See package identity.
+func (c clusterView) Invite(peer wire.NodeID, directory uint64) {
+	n := c.n
+	i := slices.IndexFunc(n.groups, func(g *Group) bool { return g.leads() && g.hears(peer) })
+	if i < 0 {
+		return
+	}
+	g := n.groups[i]
+	g.whenCurrent(func() {
+		if !slices.ContainsFunc(n.groups, func(g *Group) bool { return slices.Contains(g.members.Load().voters, peer) }) {
+			m := wire.Message{Kind: wire.KindSeen, Group: g.id, From: n.c.Node, Round: directory,
+				Chosen: wire.Slot(g.applied.Load())}
+			n.net.Send(peer, m.Encode(n.c.Cluster))
+		}
+	})
+}
+
+// hears reports whether the group acts on a node's messages.
+func (g *Group) hears(id wire.NodeID) bool { return slices.Contains(g.members.Load().senders, id) }
+
+func (g *Group) leads() bool { return wire.NodeID(g.leader.Load()) == g.node.c.Node }
+
+// whenCurrent calls fn once a quorum has confirmed that this node leads the group. The published members then include
+// every change that was chosen before the call. If the node does not lead, fn is not called.
+func (g *Group) whenCurrent(fn func()) { _ = g.GoBarrier(onSuccess(fn)) }
+
+// onSuccess is a CommandDone that ignores failures.
+type onSuccess func()
+
+func (fn onSuccess) CommandDone(r *CommandResult) {
+	if r.Err == nil {
+		fn()
+	}
+}
+
+// ignores reports whether the node must drop a peer's frame because of who sent it. The core checks the sender of the
+// frames that reach it. ignores covers snapshot chunks, which bypass the core, and what only the handshake can tell.
+func (n *Node) ignores(g *Group, h wire.Header, f *wire.Buffer) bool {
+	reg := n.registry.Load()
+	if reg != nil && reg.Uninvited() {
+		var m wire.Message
+		if h.Kind != wire.KindSeen || wire.DecodeMessage(f, &m) != nil {
+			m = wire.Message{}
+		}
+		if !reg.Invited(h.From, m.Round, m.Chosen) {
+			return true
+		}
+	}
+	switch h.Kind {
+	case wire.KindSnapChunk:
+		return !g.hears(h.From)
+	case wire.KindMembers:
+		return reg != nil && !g.hears(h.From) && !reg.Belongs(h.From)
+	}
+	return false
+}
