@@ -97,7 +97,8 @@ type Config struct {
 	// WriteTimeout is how long a write may go without progress. The default is 10 s.
 	WriteTimeout time.Duration
 
-	lookup lookup // resolves host names; the default is the system resolver
+	lookup     lookup        // resolves host names; the default is the system resolver
+	checkEvery time.Duration // interval of the liveness check; set only by tests
 }
 
 // validate returns an error that lists every invalid field of c.
@@ -165,6 +166,7 @@ func (c Config) withDefaults() Config {
 	orTime(&c.FirstFrameTimeout, 10*time.Second)
 	orTime(&c.FrameTimeout, 30*time.Second)
 	orTime(&c.WriteTimeout, 10*time.Second)
+	orTime(&c.checkEvery, checkEvery)
 	c.RetryMax = max(c.RetryMax, c.RetryMin)
 	if c.Logger == nil {
 		c.Logger = slog.Default()

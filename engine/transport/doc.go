@@ -13,7 +13,8 @@
 //	"PAXCLNT1"     a client: frames follow in both directions; see ClientConn
 //	anything else  counted, closed, and logged at most once per second
 //
-// Two nodes use two connections, one per direction. Each is opened by the node that sends on it.
+// Two nodes use two connections, one per direction. Each is opened by the node that sends on it. The receiver confirms
+// twice a second that data arrives, and a connection that is silent for 5 s is replaced (see liveness.go).
 //
 // # Authentication
 //
@@ -54,8 +55,7 @@
 //   - Its queue is limited only by item count, and its worker and sweeper reorder it. With a single token, neither
 //     matters.
 //   - Its deadlines have a resolution of one second, and failing to set one triggers the 1 s sleep. This package uses
-//     its own: a write fails after 10 s without progress, a frame must be complete within 30 s, and keep-alive and
-//     TCP_USER_TIMEOUT detect dead machines.
+//     its own: a write fails after 10 s without progress, and a frame must be complete within 30 s.
 //   - Its Server does not close connections that exceed its Concurrency. This package stays well below that limit.
 //   - It compresses with flate by default. That is turned off, because the leader compresses a batch once for all
 //     links.

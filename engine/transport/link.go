@@ -43,6 +43,9 @@ type link struct {
 
 	flapping atomic.Bool // connections keep breaking soon after they come up
 
+	writes    atomic.Uint64 // number of messages with frames written so far
+	suspicion suspicion
+
 	writing sync.Mutex // held while writing to the connection; close waits for it
 	spare   []*wire.Buffer
 }
@@ -129,6 +132,7 @@ func (l *link) wake() {
 //	request id u32 = 0 (written by fastrpc) | count u32 | count frames
 //
 // A batch of up to writeBuffer bytes is copied into bw. A larger batch is written without copying; see peerOut.Write.
+// If a ping is due, write sends only the ping, and slot.released schedules the frames.
 func (l *link) write(bw *bufio.Writer, c *peerOut) error {
 	if l.t.c.Gather {
 		runtime.Gosched() // let other runnable senders queue their frames first
@@ -137,6 +141,11 @@ func (l *link) write(bw *bufio.Writer, c *peerOut) error {
 	defer l.writing.Unlock()
 	if err := c.writeRemainder(); err != nil {
 		return err
+	}
+	if c.pingDue.Load() {
+		c.pingDue.Store(false)
+		bw.Write(pingMessage[4:]) // Flush reports any error
+		return bw.Flush()
 	}
 	frames := l.queue.Swap(l.spare)
 	l.spare = frames
@@ -310,6 +319,9 @@ type peerOut struct {
 	toWrite int                 // bytes of fastrpc's handshake that Write has yet to discard
 	closed  atomic.Bool
 	direct  direct
+
+	pulse   pulse // tracks the peer's receipts
+	pingDue atomic.Bool
 }
 
 // handshake introduces this node and checks the peer's answer. See introduction.go for the format.
@@ -322,9 +334,12 @@ func (c *peerOut) handshake(legacy bool) error {
 	if err := c.introduce(legacy); err != nil {
 		return fmt.Errorf("transport: handshake: %w", err)
 	}
-	if _, err := io.ReadFull(c.raw, c.answer[:]); err != nil {
+	var answer [handshakeSize + 1]byte
+	n, err := io.ReadAtLeast(c.raw, answer[:], handshakeSize)
+	if err != nil {
 		return fmt.Errorf("transport: handshake: %w", err)
 	}
+	copy(c.answer[:], answer[:])
 	if err := denied(c.answer[:]); err != nil {
 		return err
 	}
@@ -332,6 +347,10 @@ func (c *peerOut) handshake(legacy bool) error {
 		return fmt.Errorf("transport: handshake: peer answers %q, want %q", c.answer[:], want[:])
 	}
 	c.toRead, c.toWrite = handshakeSize, handshakeSize
+	if n > handshakeSize && answer[handshakeSize] == receipt {
+		c.pulse.checked.Store(true)
+		return c.out.writeFlat(pingMessage)
+	}
 	return nil
 }
 
@@ -342,7 +361,7 @@ func (c *peerOut) Read(p []byte) (int, error) {
 		c.toRead -= n
 		return n, nil
 	}
-	return c.raw.Read(p)
+	return c.readReceipts(p)
 }
 
 // Write implements net.Conn. It writes p and then the frames in c.tail with one vectored write, so that large frames

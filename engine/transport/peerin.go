@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -28,11 +29,15 @@ const (
 // peerIn is the net.Conn that fastrpc's server uses for a connection from a peer. The peer's introduction has already
 // been read and checked, so peerIn replays the fastrpc handshake. It ignores fastrpc's deadlines and sets its own.
 type peerIn struct {
-	t      *TCP
-	from   wire.NodeID
-	in     input
-	replay [handshakeSize]byte
-	toRead int // bytes of c.replay that fastrpc has not read yet
+	t        *TCP
+	from     wire.NodeID
+	in       input
+	answer   [handshakeSize + 1]byte // fastrpc's handshake, which is the same in both directions, and a receipt
+	toRead   int                     // bytes of the handshake that fastrpc has not read yet
+	answered bool                    // answer has been written
+
+	pulse    pulse
+	preVotes atomic.Bool // the peer has asked for a pre-vote since the last liveness check
 
 	reading sync.Mutex // held while a batch of frames is read and delivered
 	ended   bool       // set by Close; guarded by reading
@@ -41,11 +46,13 @@ type peerIn struct {
 // servePeer hands a peer's connection to fastrpc. It closes any older connection from the same peer, which is either
 // half-open or about to end.
 func (t *TCP) servePeer(raw net.Conn, from wire.NodeID) {
-	c := &peerIn{t: t, from: from, replay: handshakeBytes(), toRead: handshakeSize}
+	c := &peerIn{t: t, from: from, toRead: handshakeSize}
+	*(*[handshakeSize]byte)(c.answer[:]), c.answer[handshakeSize] = handshakeBytes(), receipt
 	c.in = input{raw: raw, socket: socketOf(raw), timeout: t.c.FrameTimeout}
 	if c.in.socket != nil {
 		c.in.socket.oneWay = true
 	}
+	c.watchBelowTLS()
 	t.mu.Lock()
 	if t.closed || t.served >= servedMax {
 		busy := !t.closed
@@ -82,15 +89,28 @@ func (t *TCP) servePeer(raw net.Conn, from wire.NodeID) {
 // Read implements net.Conn.
 func (c *peerIn) Read(p []byte) (int, error) {
 	if c.toRead > 0 {
-		n := copy(p, c.replay[handshakeSize-c.toRead:])
+		n := copy(p, c.answer[handshakeSize-c.toRead:handshakeSize])
 		c.toRead -= n
 		return n, nil
 	}
-	return c.in.Read(p)
+	n, err := c.in.Read(p)
+	if n > 0 {
+		c.arrived()
+	}
+	return n, err
 }
 
-// Write implements net.Conn. Only the answer to the handshake is ever written.
-func (c *peerIn) Write(p []byte) (int, error) { return c.in.raw.Write(p) }
+// Write implements net.Conn. fastrpc writes only its handshake, in several pieces. Write sends c.answer in their place,
+// so that the handshake and the first receipt arrive together.
+func (c *peerIn) Write(p []byte) (int, error) {
+	if !c.answered {
+		c.answered = true
+		if _, err := c.in.raw.Write(c.answer[:]); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}
 
 // Close implements net.Conn. It is called by fastrpc, or by servePeer if fastrpc never got the connection. After it
 // returns, the handler is not called for this connection again. TCP.Close relies on this when it waits for all
@@ -142,6 +162,10 @@ func (x *inbound) ReadRequest(br *bufio.Reader) error {
 	}
 	count := binary.LittleEndian.Uint32(p)
 	br.Discard(4)
+	if count == pingCount {
+		c.pulse.checked.Store(true)
+		return nil
+	}
 	if err := c.readRun(br, count); err != nil {
 		return c.blame(err)
 	}
@@ -179,6 +203,9 @@ func (c *peerIn) readFrame(br *bufio.Reader) (*wire.Buffer, error) {
 	if why := c.check(h); why != nil {
 		f.Release()
 		return nil, why
+	}
+	if h.Kind == wire.KindProbe {
+		c.preVotes.Store(true)
 	}
 	return f, nil
 }

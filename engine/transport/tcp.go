@@ -115,10 +115,8 @@ func (t *TCP) Reach(id wire.NodeID, addrs ...string) { t.reach(id, slices.Clone(
 // PeerAddr returns the address at which a peer is connected, in the form given to Reach, or "" if the peer is not
 // connected.
 func (t *TCP) PeerAddr(id wire.NodeID) string {
-	if l := t.link(id); l != nil {
-		if c := l.slot.conn.Load(); c != nil && c.link == l {
-			return c.addr
-		}
+	if c := t.link(id).current(); c != nil {
+		return c.addr
 	}
 	return ""
 }
@@ -189,12 +187,13 @@ func (t *TCP) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 		l.start()
 	}
 	t.warnLowFileLimit()
-	t.running.Add(2)
+	t.running.Add(3)
 	go func() {
 		defer t.running.Done()
 		newServer(t.c.Logger).Serve(handoverListener{t})
 	}()
 	go t.accept()
+	go t.watchLinks()
 	return nil
 }
 

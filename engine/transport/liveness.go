@@ -1,0 +1,214 @@
+package transport
+
+import (
+	"crypto/tls"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file checks that peer connections deliver what is written to them. TCP cannot tell, because a proxy or a tunnel
+// acknowledges bytes itself and may then lose them.
+//
+// The receiver appends one byte, called a receipt, to its answer in the handshake. Released builds never notice that
+// byte, because fastrpc waits for four. A sender that gets it sends a ping at once, and another at every check. After
+// the first ping, the receiver sends a receipt once per check if any bytes have arrived. A slow link therefore stays up
+// even while its pings wait behind a large frame. Either side closes a connection that has been silent for deadChecks.
+//
+// Time is counted in checks, not read from a clock, so a node that was paused does not blame its peers.
+
+const (
+	checkEvery = 500 * time.Millisecond
+	deadChecks = 10 // a connection that is silent for this many checks is closed
+	lateChecks = 5  // a connection that is silent for this many checks is not reported as working
+
+	receipt   = 0x06
+	pingCount = 1<<32 - 1 // a message with this frame count is a ping and has no frames
+)
+
+// pingMessage is a ping, including fastrpc's request ID.
+var pingMessage = []byte{0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff}
+
+// pulse tracks whether bytes arrive on a connection.
+type pulse struct {
+	checked atomic.Bool  // both sides take part in the liveness check
+	silent  atomic.Int32 // number of checks since bytes last arrived
+}
+
+// beat notes that bytes have arrived, and reports whether they are the first since the last check.
+func (p *pulse) beat() bool { return p.silent.Load() != 0 && p.silent.Swap(0) != 0 }
+
+// dead counts one check, and reports whether the connection has just reached the limit of silence.
+func (p *pulse) dead() bool { return p.silent.Add(1) == deadChecks+1 && p.checked.Load() }
+
+func (p *pulse) late() bool { return p.checked.Load() && p.silent.Load() > lateChecks }
+
+// LinkWorks reports whether the connections with a peer are known to deliver data. out means that the peer has recently
+// confirmed that this node's data arrives, and in means that the peer's data has recently arrived. For a peer whose
+// build has no liveness check, the results only say whether the connections exist.
+func (t *TCP) LinkWorks(id wire.NodeID) (out, in bool) {
+	o, i := t.link(id).current(), t.inbound(id)
+	return o != nil && !o.pulse.late(), i != nil && !i.pulse.late()
+}
+
+// current returns the link's connection. It returns nil if there is none, or if l is nil.
+func (l *link) current() *peerOut {
+	if l != nil {
+		if c := l.slot.conn.Load(); c != nil && c.link == l {
+			return c
+		}
+	}
+	return nil
+}
+
+// inbound returns the connection from a peer, or nil if there is none.
+func (t *TCP) inbound(id wire.NodeID) *peerIn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.peersIn[id]
+}
+
+// watchLinks runs the liveness check until the transport is closed.
+func (t *TCP) watchLinks() {
+	defer t.running.Done()
+	ticker := time.NewTicker(t.c.checkEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			t.checkLinks()
+		case <-t.ctx.Done():
+			return
+		}
+	}
+}
+
+// checkLinks runs one check of every peer connection. It never waits for the network.
+func (t *TCP) checkLinks() {
+	for id, l := range *t.links.Load() {
+		switch c := l.current(); {
+		case c == nil:
+		case !c.pulse.checked.Load():
+			l.checkReleased(c, t.inbound(id))
+		case c.pulse.dead():
+			t.cut(c.raw, id, "the peer does not confirm that data arrives")
+		default:
+			c.pingDue.Store(true)
+			l.slot.arm()
+		}
+	}
+	var dead []*peerIn
+	t.mu.Lock()
+	for _, c := range t.peersIn {
+		if c.pulse.dead() {
+			dead = append(dead, c)
+		}
+	}
+	t.mu.Unlock()
+	for _, c := range dead {
+		t.cut(c.in.raw, c.from, "no data arrives from the peer")
+	}
+}
+
+// cut closes a dead connection. The connection's reader then cleans up, and its sender dials again.
+func (t *TCP) cut(c net.Conn, peer wire.NodeID, why string) {
+	t.rateLogger.warn("peer connection hangs and is replaced; if this repeats, check the peer and any proxy in between",
+		"node", t.c.Self, "peer", peer, "remote", addrOf(c), "err", why)
+	if s, ok := c.(*tls.Conn); ok {
+		c = s.NetConn() // closing the TLS layer would first write to the dead connection
+	}
+	c.Close()
+}
+
+// suspicion is the state of the liveness check for a peer whose build sends neither pings nor receipts. Only
+// TCP.checkLinks uses it.
+type suspicion struct {
+	sent   uint64 // the value of link.writes at the last check
+	checks int    // number of consecutive checks that suggested a dead connection
+	cuts   int    // number of cuts since the link last looked healthy
+}
+
+// checkReleased checks the connections with a peer that runs a released build. in may be nil.
+//
+// An idle connection with such a peer looks like a dead one, so only the protocol's own traffic gives a hint: the peer
+// stays silent although this node keeps sending, or it keeps asking for pre-votes and so seems not to hear this node.
+// A very slow link gives the same hints, so the limit is generous and doubles after each cut.
+func (l *link) checkReleased(out *peerOut, in *peerIn) {
+	if l.t.c.Standing == nil {
+		return // the transport is not used by a node, so its traffic may be one-way
+	}
+	s, sent := &l.suspicion, l.writes.Load()
+	sending := sent != s.sent
+	s.sent = sent
+	switch unheard := in == nil || in.pulse.silent.Load() != 0 || in.preVotes.Swap(false); {
+	case !unheard:
+		s.checks, s.cuts = 0, 0
+	case sending:
+		s.checks++
+	}
+	if s.checks < 2*deadChecks<<s.cuts {
+		return
+	}
+	s.checks, s.cuts = 0, min(s.cuts+1, 3)
+	const why = "the peer does not react to this node's messages"
+	l.t.cut(out.raw, l.to, why)
+	if in != nil {
+		l.t.cut(in.in.raw, l.to, why)
+	}
+}
+
+// readReceipts consumes the peer's receipts until the connection fails or other data arrives. It returns that data.
+func (c *peerOut) readReceipts(p []byte) (int, error) {
+	for {
+		n, err := c.raw.Read(p)
+		for _, b := range p[:n] {
+			if b != receipt {
+				return n, err
+			}
+		}
+		if err != nil {
+			return 0, err
+		}
+		c.pulse.beat()
+		c.pulse.checked.Store(true) // a proxy may have separated the first receipt from the handshake
+	}
+}
+
+// arrived notes that bytes have arrived from the peer, and sends a receipt if one is due.
+func (c *peerIn) arrived() {
+	if c.pulse.beat() && c.pulse.checked.Load() {
+		c.sendReceipt()
+	}
+}
+
+// sendReceipt ignores errors, because the peer closes a connection on which no receipts arrive.
+func (c *peerIn) sendReceipt() {
+	c.in.raw.SetWriteDeadline(time.Now().Add(c.t.c.WriteTimeout))
+	_, _ = c.in.raw.Write(c.answer[handshakeSize:])
+}
+
+// watchBelowTLS makes c notice bytes as they arrive from the network. TLS delivers nothing until a record is complete,
+// which can take long on a slow link.
+func (c *peerIn) watchBelowTLS() {
+	if s, ok := c.in.raw.(*tls.Conn); ok {
+		if r, ok := s.NetConn().(*replayed); ok {
+			r.first = watchedReader{r.first, c}
+		}
+	}
+}
+
+type watchedReader struct {
+	from io.Reader
+	c    *peerIn
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	if n > 0 {
+		r.c.arrived()
+	}
+	return n, err
+}

@@ -1,0 +1,206 @@
+package transport
+
+import (
+	"fmt"
+	"net"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// lossyProxy forwards connections to one address.
+type lossyProxy struct {
+	addr     string
+	accepted atomic.Int32
+	deadUpTo [2]atomic.Int32 // for each direction, the connections up to this number lose all data and never close
+	step     atomic.Int32    // if not 0, each connection forwards this many bytes per millisecond
+}
+
+// newLossyProxy starts a proxy. If released is set, it removes the receipts, so the nodes look like released builds.
+func newLossyProxy(t *testing.T, to string, released bool) *lossyProxy {
+	lns, addrs := bind(t, 1)
+	p := &lossyProxy{addr: addrs[1]}
+	var running sync.WaitGroup
+	t.Cleanup(func() { lns[0].Close(); running.Wait() })
+	pipe := func(n int32, back int, from, to net.Conn) {
+		for buf := make([]byte, 32<<10); ; {
+			space := buf
+			if step := p.step.Load(); step != 0 {
+				time.Sleep(time.Millisecond)
+				space = buf[:step]
+			}
+			k, err := from.Read(space)
+			if released && back == 1 && k > handshakeSize && buf[k-1] == receipt && buf[k-handshakeSize-1] == 'P' {
+				k--
+			}
+			if n > p.deadUpTo[back].Load() {
+				if to.Write(buf[:k]); err != nil {
+					to.Close()
+				}
+			}
+			if err != nil {
+				return
+			}
+		}
+	}
+	running.Go(func() {
+		for {
+			near, err := lns[0].Accept()
+			if err != nil {
+				return
+			}
+			defer near.Close()
+			if far, err := net.Dial("tcp", to); err == nil {
+				defer far.Close()
+				n := p.accepted.Add(1)
+				running.Go(func() { pipe(n, 0, near, far) })
+				running.Go(func() { pipe(n, 1, far, near) })
+			}
+		}
+	})
+	return p
+}
+
+// proxiedPair returns two nodes. The first reaches the second through the proxy. The kind is plain, tls or released.
+// The nodes run no liveness checks by themselves, so the tests do not depend on time.
+func proxiedPair(t *testing.T, kind string) (a, b *TCP, p *lossyProxy, inB inbox) {
+	dir := t.TempDir()
+	a, b, inA, inB := pair(t, func(c *Config) {
+		c.checkEvery = time.Hour
+		if c.Self == 1 {
+			p = newLossyProxy(t, c.Peers[2], kind == "released")
+			c.Peers = map[wire.NodeID]string{2: p.addr}
+		}
+		switch name := fmt.Sprint("node-", c.Self); kind {
+		case "released":
+			c.Standing = func(wire.NodeID, Standing) Standing { return Standing{} }
+			c.Admit = func(wire.NodeID, Standing) error { return nil }
+		case "tls":
+			ca, err := certs.OpenAuthority(dir, time.Hour)
+			if err == nil {
+				err = ca.Issue(name, certs.Identity{Node: c.Self}, time.Hour)
+			}
+			if err == nil {
+				c.TLS, err = certs.Beside(filepath.Join(dir, name)).Load()
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	t.Cleanup(func() {
+		for len(inA) > 0 {
+			inA.next(t)
+		}
+	})
+	return a, b, p, inB
+}
+
+// TestDeadConnectionIsReplaced makes a proxy lose the data of an idle connection, in either direction, while TCP sees
+// no fault. The sender must connect again by itself.
+func TestDeadConnectionIsReplaced(t *testing.T) {
+	for _, kind := range []string{"plain", "tls"} {
+		for back := range 2 {
+			t.Run(fmt.Sprint(kind, back), func(t *testing.T) {
+				a, b, p, inB := proxiedPair(t, kind)
+				p.deadUpTo[back].Store(p.accepted.Load())
+				for range lateChecks + 1 {
+					a.checkLinks()
+				}
+				if out, _ := a.LinkWorks(2); out {
+					t.Error("a dead link is reported as working")
+				}
+				eventually(t, "a new connection", func() bool {
+					a.checkLinks()
+					return a.Stats().Connects > 1
+				})
+				a.Send(2, newFrame(1, 16, 7))
+				inB.next(t)
+				out, _ := a.LinkWorks(2)
+				if _, in := b.LinkWorks(1); !out || !in {
+					t.Errorf("the new connection works for the sender: %v, for the receiver: %v", out, in)
+				}
+			})
+		}
+	}
+}
+
+// TestReceiverClosesDeadConnection checks that the receiver frees a dead connection that the sender cannot close.
+func TestReceiverClosesDeadConnection(t *testing.T) {
+	_, b, p, _ := proxiedPair(t, "plain")
+	eventually(t, "the first ping", func() bool { c := b.inbound(1); return c != nil && c.pulse.checked.Load() })
+	dead := b.inbound(1)
+	p.deadUpTo[0].Store(p.accepted.Load())
+	eventually(t, "the connection is closed", func() bool {
+		b.checkLinks()
+		return b.inbound(1) != dead
+	})
+}
+
+// TestLiveConnectionStays checks that receipts keep arriving on an idle connection, and on one that is too slow to
+// deliver a frame or even a TLS record between two checks.
+func TestLiveConnectionStays(t *testing.T) {
+	for _, kind := range []string{"plain", "tls"} {
+		a, b, p, inB := proxiedPair(t, kind)
+		c := a.link(2).current()
+		rounds := func() {
+			for range 2 * deadChecks {
+				c.pulse.silent.Store(1)
+				eventually(t, "a receipt", func() bool {
+					b.inbound(1).pulse.silent.Store(1)
+					c.pingDue.Store(true)
+					a.link(2).slot.arm()
+					return c.pulse.silent.Load() == 0
+				})
+			}
+		}
+		rounds()
+		p.step.Store(1)
+		a.Send(2, newFrame(1, 1<<20, 1))
+		rounds()
+		p.step.Store(0)
+		if inB.next(t); a.Stats().Disconnects != 0 {
+			t.Errorf("%s: a live connection was closed", kind)
+		}
+	}
+}
+
+// TestDeadConnectionToReleasedBuild checks that a node replaces its connections with a peer that sends no receipts, if
+// that peer stays silent or keeps asking for pre-votes. A connection that is idle or gets answers must stay.
+func TestDeadConnectionToReleasedBuild(t *testing.T) {
+	for _, peer := range []string{"silent", "campaigns", "answers", "idle"} {
+		a, b, _, inB := proxiedPair(t, "released")
+		c, in := a.link(2).current(), a.inbound(2)
+		if c.pulse.checked.Load() {
+			t.Fatal("the proxy has passed a receipt on")
+		}
+		eventually(t, "the first ping", in.pulse.checked.Load)
+		in.pulse.checked.Store(false)
+		for i := uint64(1); i <= 3*deadChecks && a.link(2).suspicion.cuts == 0; i++ {
+			if peer != "idle" {
+				a.Send(2, newFrame(1, 16, i))
+				inB.next(t)
+				eventually(t, "the write is counted", func() bool { return a.Stats().FramesSent == i })
+			}
+			m := wire.Message{Kind: wire.KindProbe, Group: 1, From: 2, Ballot: wire.NewBallot(1, 2)}
+			if peer == "answers" {
+				m.Kind = wire.KindHeartbeatAck
+			}
+			if peer == "answers" || peer == "campaigns" {
+				b.Send(1, m.Encode(testCluster))
+				eventually(t, "the frame", func() bool { return a.Stats().FramesReceived == i })
+			}
+			a.checkLinks()
+		}
+		if cut := a.link(2).suspicion.cuts > 0; cut != (peer == "silent" || peer == "campaigns") {
+			t.Errorf("peer %s: the connection was closed: %v", peer, cut)
+		} else if cut {
+			eventually(t, "new connections", func() bool { return a.Stats().Connects > 1 && b.Stats().Connects > 1 })
+		}
+	}
+}
