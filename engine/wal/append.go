@@ -25,7 +25,7 @@ func (l *Log) Append(recs []wire.Record) (wire.LSN, error) {
 	if err := l.ready(); err != nil {
 		return 0, err
 	}
-	if err := l.finishRotating(); err != nil {
+	if err := l.catchUp(); err != nil {
 		return 0, err
 	}
 	for done := 0; done < len(recs); {
@@ -118,7 +118,13 @@ func (l *Log) write(recs []wire.Record, bytes int) (err error) {
 		err = a.file.Writev(l.vec, start)
 	}
 	clear(l.vec)
+	if err == nil {
+		err = l.clearCuts()
+	}
 	if err != nil {
+		if isTransient(err) {
+			l.noteCut()
+		}
 		// The log's write position has not advanced, so the next write overwrites any partial data from this failed
 		// write.
 		return l.failWrite(fmt.Errorf("wal: append to segment %d: %w", a.id, err))

@@ -35,6 +35,7 @@
 //	lock                         flocked while a process has the log open; holds the process ID
 //	seg-0000000000000001.wal     segments; IDs count up from 1 without gaps
 //	spare-000000000000000a.wal   spares
+//	cut-*.tmp                    a note that a full disk cut the last write short; see "Errors"
 //	*.lost                       moved aside by Rejoin or Repair; never read by a node
 //	*.tmp                        under construction; discarded after a crash
 //
@@ -322,6 +323,11 @@
 // segment already holds the CRC of the old one's seal. Failing to open a directory in order to sync it is also
 // harmless. An error from a sync itself is always fatal, whatever its errno.
 //
+// A write that fails this way may leave part of a commit group behind. The log then creates a note, whose name gives
+// the first LSN that was not acknowledged, and removes it before a later write succeeds. With that note, Replay reports
+// a clean end instead of a torn tail (see cut.go). If the disk is still full, Replay postpones its own writes until the
+// next Append or Trim, provided that the disk already holds every record that Replay delivered.
+//
 // # Assumptions
 //
 //  1. After a power loss, a 512-byte sector is completely old, completely new, unreadable or garbage. A sector that is
@@ -332,7 +338,7 @@
 //  3. A directory sync makes earlier renames, creations and removals durable. A rename is atomic.
 //  4. CRC32C detects damage. No attacker who knows the salt forges data on the disk.
 //  5. fallocate, or writing zeros, reserves blocks permanently. On a copy-on-write file system (btrfs, ZFS) this does
-//     not hold. The log stays correct there, but fdatasync is slower.
+//     not hold. The log stays correct there, but fdatasync is slower, and any write can find the disk full.
 //
 // # Limitations
 //

@@ -69,6 +69,12 @@ func isTransient(err error) bool {
 	return transient.Of(err) != transient.None && !errors.As(err, new(*syncError))
 }
 
+// isFull reports whether err is transient and means that the disk or a quota is full.
+func isFull(err error) bool {
+	cause := transient.Of(err)
+	return (cause == transient.Disk || cause == transient.Quota) && isTransient(err)
+}
+
 // syncDir syncs the directory dir. A failure to open the directory may be transient, because no sync was attempted and
 // nothing was lost. Any other failure is fatal.
 func syncDir(fsys FS, dir string) error {

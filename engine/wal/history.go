@@ -42,6 +42,8 @@ type history struct {
 	leftovers []uint64 // IDs of obsolete segments whose files still exist
 	spares    []string
 	tmps      []string
+	cuts      []string // the notes of failed writes; see Log.noteCut
+	cut       bool     // the log ends with part of such a write
 }
 
 // sealed holds the header that closes a segment (its seal), and the place where that header belongs. The header may be
@@ -99,6 +101,7 @@ func readSegments(fsys FS, dir string, owner Identity, v historyVisitor) (*histo
 		} else if err == nil {
 			h.tail = w
 			h.verdict, err = classifyEnd(dir, w, end)
+			h.verdict = h.explainCut(id, h.verdict)
 		}
 		if v.end != nil {
 			v.end(w, end)
@@ -132,6 +135,8 @@ func (h *history) list(fsys FS, dir string) ([]uint64, error) {
 			ids = append(ids, id)
 		} else if _, ok := parseName(n, sparePrefix); ok {
 			h.spares = append(h.spares, n)
+		} else if _, _, ok := parseCut(n); ok {
+			h.cuts = append(h.cuts, n)
 		} else if strings.HasSuffix(n, tmpSuffix) {
 			h.tmps = append(h.tmps, n)
 		}

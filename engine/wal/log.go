@@ -46,6 +46,9 @@ type Log struct {
 
 	rotation *rotation // an unfinished switch to the next segment, or nil
 
+	postponed []func() error // steps of Replay that wait for disk space; see mend
+	cuts      []string       // file names of the notes of failed writes; see noteCut
+
 	sealed []segment // the finished segments that are still needed, oldest first
 	oldest uint64    // ID of the oldest segment still needed
 	groups groupSet

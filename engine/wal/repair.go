@@ -91,8 +91,9 @@ type repair struct {
 	rep   *RepairReport
 	owner Identity
 
-	segs []*repairTarget
-	pool pool
+	files history // only its lists of files are set
+	segs  []*repairTarget
+	pool  pool
 
 	// These fields summarize the records read so far. Repair uses them only as hints for guessing the damaged records,
 	// and verifies every guess against a checksum.
@@ -125,8 +126,7 @@ type repairTarget struct {
 }
 
 func (r *repair) run() error {
-	var h history
-	ids, err := h.list(r.c.FS, r.c.Dir)
+	ids, err := r.files.list(r.c.FS, r.c.Dir)
 	if err != nil {
 		return err
 	}

@@ -138,6 +138,7 @@ func (m *segmentRepairer) ends(end ending, err error) (done bool, fault error) {
 		if err != nil {
 			return false, err
 		}
+		v = m.r.files.explainCut(m.w.header.ID, v)
 		m.r.rep.Verdict = v
 		if v.Torn {
 			return true, &TornError{v}

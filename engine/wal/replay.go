@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -21,7 +22,8 @@ import (
 // unusable, and the caller must discard what fn received.
 //
 // When Replay returns nil, any torn tail has been erased and every record passed to fn is durable, including records
-// that a crashed process wrote but never synced. The caller must not act on the records before then.
+// that a crashed process wrote but never synced. The caller must not act on the records before then. On a full disk,
+// the erasure is postponed until the next write.
 func (l *Log) Replay(fn func(*wire.Record) error) error {
 	if l.state != opened || l.Err() != nil {
 		panic("BUG: wal: Replay called twice or after Close")
@@ -80,8 +82,8 @@ func (l *Log) recover(h *history) error {
 	if err := fsys.SyncDir(dir); err != nil {
 		return fmt.Errorf("wal: sync directory %s: %w", dir, err)
 	}
-	if h.lastSeal != nil {
-		if err := l.finishRotation(h.lastSeal); err != nil {
+	if s := h.lastSeal; s != nil {
+		if err := l.mend(func() error { return l.finishRotation(s) }); err != nil {
 			return err
 		}
 	}
@@ -89,12 +91,13 @@ func (l *Log) recover(h *history) error {
 	if err != nil {
 		return fmt.Errorf("wal: open segment: %w", err)
 	}
-	if err := l.secureTail(f, w, h.verdict.Torn); err != nil {
+	l.verdict, l.cuts = h.verdict, h.cuts
+	l.reopenActive(f, w)
+	if err := l.secureTail(h); err != nil {
+		l.active.file = nil
 		f.Close()
 		return err
 	}
-	l.verdict = h.verdict
-	l.reopenActive(f, w)
 	return l.cleanUp(h)
 }
 
@@ -115,39 +118,70 @@ func (l *Log) finishRotation(s *sealed) error {
 	return nil
 }
 
-// secureTail makes the newest segment durable up to the end of the log. If the tail was torn, it also zeroes the
-// remainder of the segment.
+// secureTail makes the newest segment durable up to the end of the log, and erases an incomplete write after it.
 //
 // Before syncing, it rewrites the commit groups that are not known to be durable, along with the end marker. They may
 // exist only in the page cache. If the previous process exited because a sync failed, the kernel has marked those pages
 // clean, and another sync would succeed without writing them.
 //
-// Zeroing ensures that truncated records never reappear. Otherwise a new commit group could end exactly where a stale
-// one begins, and replay would read the stale one as its successor.
-func (l *Log) secureTail(f vfs.File, w *walker, torn bool) error {
-	if plant.Is(plant.RecoveredNotSynced) && !torn {
-		return nil
+// On a full disk, the rewrite may have to wait. The node must not act on records that may not be durable, so secureTail
+// then checks that the disk already holds them.
+func (l *Log) secureTail(h *history) error {
+	w, f := h.tail, l.active.file
+	if plant.Is(plant.RecoveredNotSynced) && !h.verdict.Torn && !h.cut {
+		return l.clearCuts()
 	}
-	from, size := w.unproven[0].off, int64(len(w.p))
-	w.mark.encode(l.mark[:], w.seed)
-	_, pad := padding(w.off, size)
-	if err := f.Writev([][]byte{w.p[from:w.off], l.mark[:], pad}, from); err != nil {
-		return fmt.Errorf("wal: rewrite the end of %s: %w", w.name, err)
-	}
-	if torn && !plant.Is(plant.TailNotWiped) {
-		const chunk = 1 << 20
-		begin := w.off + groupHeaderSize + int64(len(pad))
-		blank := make([]byte, min(chunk, size-begin))
-		for off := begin; off < size; off += chunk {
-			if err := f.Writev([][]byte{blank[:min(int64(len(blank)), size-off)]}, off); err != nil {
-				return fmt.Errorf("wal: erase the torn tail of %s: %w", w.name, err)
+	from := w.unproven[0].off
+	unproven := slices.Clone(w.p[from:w.off])
+	var mark [groupHeaderSize]byte
+	w.mark.encode(mark[:], w.seed)
+	_, pad := padding(w.off, l.active.size)
+	stale := h.stale(w.off + groupHeaderSize + int64(len(pad)))
+	err := l.mend(func() error {
+		if err := f.Writev([][]byte{unproven, mark[:], pad}, from); err != nil {
+			return fmt.Errorf("wal: rewrite the end of %s: %w", l.verdict.File, err)
+		}
+		for _, s := range stale {
+			if err := f.Writev([][]byte{zeros[:s.size]}, s.off); err != nil {
+				return fmt.Errorf("wal: erase the torn tail of %s: %w", l.verdict.File, err)
 			}
 		}
+		if err := l.datasync(f); err != nil {
+			return fmt.Errorf("wal: sync %s: %w", l.verdict.File, err)
+		}
+		return l.clearCuts()
+	})
+	if err != nil || len(l.postponed) == 0 {
+		return err
 	}
 	if err := l.datasync(f); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", w.name, err)
 	}
-	return nil
+	if !vfs.Stored(f, unproven, from) {
+		return l.catchUp()
+	}
+	return l.renewCuts(h.cut)
+}
+
+// extent is a range of bytes in a segment.
+type extent struct{ off, size int64 }
+
+// stale returns the parts of the newest segment, from the given offset on, that must be zeroed so that truncated
+// records never reappear. Otherwise a new commit group could end exactly where a stale one begins, and replay would
+// read the stale one as its successor. After a write that a full disk cut short, space is scarce, so only headers are
+// zeroed.
+func (h *history) stale(from int64) (parts []extent) {
+	switch size := h.tail.header.Size; {
+	case h.cut:
+		for _, later := range h.tail.later(from - sectorSize) {
+			parts = append(parts, extent{later.off, sectorSize})
+		}
+	case h.verdict.Torn && !plant.Is(plant.TailNotWiped):
+		for off := from; off < size; off += int64(len(zeros)) {
+			parts = append(parts, extent{off, min(int64(len(zeros)), size-off)})
+		}
+	}
+	return parts
 }
 
 // reopenActive makes the newest segment the active one.

@@ -215,7 +215,6 @@ func (k *spareManager) retireFreed() error {
 		var err error
 		if kept >= k.l.c.SparesMax || s.size != k.l.c.SegmentBytes {
 			err = fsys.Remove(from)
-			k.l.stats.removed.Add(1)
 		} else {
 			k.serial++
 			name = spareName(k.serial)
@@ -228,6 +227,8 @@ func (k *spareManager) retireFreed() error {
 		k.freed = k.freed[1:]
 		if name != "" {
 			k.renamed = append(k.renamed, spare{name: name, size: s.size, used: true})
+		} else {
+			k.l.stats.removed.Add(1)
 		}
 		k.mu.Unlock()
 	}

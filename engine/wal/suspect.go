@@ -126,6 +126,9 @@ func (l *Log) clearSuspect() error {
 	if l.suspect.why == "" {
 		return nil
 	}
+	if err := l.catchUp(); err != nil { // a postponed step may have yet to create the file
+		return err
+	}
 	name := filepath.Join(l.c.Dir, suspectName)
 	err := l.c.FS.Remove(name)
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt may already have removed the file
@@ -144,9 +147,11 @@ func (l *Log) checkSuspect(v Verdict) (err error) {
 	if l.suspect, err = readSuspect(l.c.FS, l.c.Dir); err != nil {
 		return err
 	}
-	if v.Torn && l.c.SuspectTorn {
-		return l.markSuspect(fmt.Sprintf("its log ended at LSN %d in %s, offset %d, with something that may have been acknowledged: %s",
-			v.LSN, filepath.Base(v.File), v.Offset, v.Reason))
+	if v.Torn && l.c.SuspectTorn && l.suspect.why == "" {
+		l.suspect.why = fmt.Sprintf("its log ended at LSN %d in %s, offset %d, "+
+			"with something that may have been acknowledged: %s", v.LSN, filepath.Base(v.File), v.Offset, v.Reason)
+		// While this step is postponed, so is the truncation, and the torn tail itself remains as the evidence.
+		return l.mend(func() error { return writeSuspect(l.c.FS, l.c.Dir, l.suspect) })
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (l *Log) Trim(g wire.GroupID, below wire.Slot) error {
 	if s.asked <= s.trimmed && l.unneeded() == 0 {
 		return nil
 	}
-	if err := l.finishRotating(); err != nil {
+	if err := l.catchUp(); err != nil {
 		return err
 	}
 	rec := wire.TrimRecord(l.id.Cluster, g, l.id.Node, max(s.asked, s.trimmed))

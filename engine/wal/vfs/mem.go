@@ -464,6 +464,16 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
+func (f *memFile) readStored(p []byte, off int64) error {
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	if off+int64(len(p)) > int64(len(f.node.durable)) {
+		return io.EOF
+	}
+	copy(p, f.node.durable[off:])
+	return nil
+}
+
 func (f *memFile) Size() (int64, error) {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()

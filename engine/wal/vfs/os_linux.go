@@ -166,3 +166,27 @@ func (f *osFile) Close() error {
 	f.direct.close()
 	return f.f.Close()
 }
+
+// readStored drops the file from the page cache before it reads. The file must have been synced, because dirty pages
+// are not dropped.
+func (f *osFile) readStored(p []byte, off int64) error {
+	if err := unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED); err != nil {
+		return err
+	}
+	_, err := f.ReadAt(p, off)
+	return err
+}
+
+// noCopyOnWrite is FS_NOCOW_FL, the attribute that "chattr +C" sets.
+const noCopyOnWrite = 0x00800000
+
+// overwriteInPlace asks a copy-on-write file system to reuse the file's blocks, and reports whether it agreed. The file
+// must be empty.
+func (f *osFile) overwriteInPlace() bool {
+	flags, err := unix.IoctlGetUint32(f.fd, unix.FS_IOC_GETFLAGS)
+	if err != nil || unix.IoctlSetPointerInt(f.fd, unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) != nil {
+		return false
+	}
+	flags, err = unix.IoctlGetUint32(f.fd, unix.FS_IOC_GETFLAGS)
+	return err == nil && flags&noCopyOnWrite != 0
+}

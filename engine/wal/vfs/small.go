@@ -50,17 +50,44 @@ func ReplaceSmall(fsys FS, name string, content []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
+	// Keep the old file until a new reserve exists. On a full disk, the old file becomes the reserve.
+	old, kept := name+".old.tmp", false
+	if l, ok := fsys.(linker); ok {
+		_ = fsys.Remove(old) // a crash may have left it behind
+		kept = l.link(name, old) == nil
+	}
 	if err := fsys.Rename(tmp, name); err != nil {
 		return err
 	}
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
 		return err
 	}
-	if f, err := fsys.Create(tmp); err == nil { // best effort: reserve the space for the next call
-		_ = f.Writev([][]byte{content}, 0)
-		_ = f.Close()
+	switch err := reserveSmall(fsys, tmp, content); { // best effort, because the content is already durable
+	case kept && err != nil:
+		_ = fsys.Rename(old, tmp)
+	case kept:
+		_ = fsys.Remove(old)
 	}
 	return nil
+}
+
+// reserveSmall creates a file that can later be overwritten on a full disk.
+func reserveSmall(fsys FS, name string, content []byte) error {
+	f, inPlace, err := createSmall(fsys, name)
+	if err != nil {
+		return err
+	}
+	if err = f.Writev([][]byte{content}, 0); err == nil && inPlace {
+		err = f.Sync() // a copy-on-write file system assigns the blocks only now
+	}
+	return errors.Join(err, f.Close())
+}
+
+// createSmall creates a file, and reports whether it has switched off copy-on-write for it.
+func createSmall(fsys FS, name string) (f File, inPlace bool, err error) {
+	f, err = fsys.Create(name)
+	o, ok := f.(interface{ overwriteInPlace() bool })
+	return f, err == nil && ok && o.overwriteInPlace(), err
 }
 
 // smallBlock is the size that small files are padded to.
@@ -77,17 +104,15 @@ func padSmall(content []byte) []byte {
 // longer than size, because stale bytes would remain after the new content.
 func openSmall(fsys FS, name string, size int64) (File, error) {
 	f, err := fsys.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return fsys.Create(name)
+	if err == nil {
+		if has, err := f.Size(); err == nil && has <= size {
+			return f, nil
+		}
+		err = errors.Join(f.Close(), fsys.Remove(name))
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if has, err := f.Size(); err == nil && has <= size {
-		return f, nil
-	}
-	if err := errors.Join(f.Close(), fsys.Remove(name)); err != nil {
-		return nil, err
-	}
-	return fsys.Create(name)
+	f, _, err = createSmall(fsys, name)
+	return f, err
 }
