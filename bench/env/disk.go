@@ -74,7 +74,7 @@ func DiskOf(dir string) (Disk, error) {
 	if err := unix.Statfs(existing, &stat); err != nil {
 		return d, fmt.Errorf("env: statfs %s: %w", existing, err)
 	}
-	d.Free = int64(stat.Bavail) * int64(stat.Bsize) // Bsize is an int32 on 32-bit systems
+	d.Free = int64(stat.Bavail) * blockBytes(&stat)
 	mounts, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
 		return d, fmt.Errorf("env: %w", err)

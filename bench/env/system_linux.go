@@ -27,3 +27,6 @@ func cpuModel(proc procfs.FS) string {
 	}
 	return cmp.Or(cores[0].ModelName, cores[0].VendorID) // ARM CPUs report no model name
 }
+
+// blockBytes returns the unit of the block counts in s. It is not Bsize, which is the preferred size of a transfer.
+func blockBytes(s *unix.Statfs_t) int64 { return int64(s.Frsize) }
