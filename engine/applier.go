@@ -73,6 +73,8 @@ type applier struct {
 	panicAt int64 // nanotime of the last logged panic, or 0
 	status  statusRequests
 	calling atomic.Uint32 // which state machine method is running, as a userCall value
+	turn    atomic.Uint32 // differs for each item that the applier handles; 0 while it is idle
+	watched atomic.Bool   // the monitor has seen the applier busy, so the group must not quiesce until it is idle
 }
 
 // applyRun collects the blocks of commands that will be passed to the state machine in one Apply call. Such a "run"
@@ -115,6 +117,7 @@ func (a *applier) put(it applyItem) {
 // mailbox.
 func (a *applier) serve() {
 	defer close(a.done)
+	turn := uint32(0)
 	for range a.box.Wait() {
 		a.items = a.box.Swap(a.items)
 		for i := range a.items {
@@ -122,11 +125,14 @@ func (a *applier) serve() {
 				a.drop(&a.items[i])
 				continue
 			}
+			turn++
+			a.turn.Store(turn)
 			a.handle(&a.items[i])
 			if a.status.urgent.Load() {
 				a.answerStatus(a.state())
 			}
 		}
+		a.turn.Store(0)
 		if a.g.wantApplied.Swap(false) {
 			a.g.nudge()
 		}

@@ -96,6 +96,7 @@ type loop struct {
 	lossReportsAtStart uint64
 
 	reloads reloads
+	watch   applierWatch
 
 	proposingUUID bool // a cluster UUID proposal is in flight
 
@@ -226,6 +227,7 @@ func (l *loop) iterate(tick bool) {
 	l.notices()
 	if tick {
 		l.noteLate()
+		l.checkApplier()
 		l.core.Tick()
 	}
 	l.pump()
@@ -256,6 +258,7 @@ func (l *loop) iterate(tick bool) {
 func (l *loop) afterTick() {
 	st := l.core.Status()
 	l.g.publish(st)
+	l.noteApplier(st.Behind, st.Hung)
 	l.g.windowNow.Store(int64(l.window()))
 	l.ticks++
 	l.proposeUUID()

@@ -32,7 +32,8 @@ func (l *loop) reportSkippedTicks() {
 // idle reports whether the group can quiesce: it has no pending work, and its heartbeats are not needed.
 func (l *loop) idle() bool {
 	w := &l.node.monitor
-	if l.held != nil || l.gathering || l.missed || l.proposingUUID || l.reloadsTick() || l.waits() {
+	if l.held != nil || l.gathering || l.missed || l.proposingUUID || l.reloadsTick() || l.waits() ||
+		l.watchesApplier() {
 		return false
 	}
 	if l.core.Choked() || l.g.logFull.Load() { // stay active, because g.logFull is updated only on ticks

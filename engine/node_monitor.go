@@ -142,6 +142,7 @@ func (n *Node) monitorTick() {
 	}
 	n.pickBeacon()
 	n.wakeForBalancing()
+	n.wakeForAppliers()
 	if w.ticks%snapshotRetryTicks == 0 {
 		now := leaderCounts{}
 		for _, g := range n.groups {

@@ -23,7 +23,8 @@ const AcceptHeadroom = HeaderSize + MessageSize
 //     receiver or, with independent instances, the highest slot in use. Span is the requested lease duration and Stamp
 //     is the sender's clock. Chain is the log checksum up to Chosen (see ChainCRC), or 0 if omitted.
 //   - HeartbeatAck echoes Ballot, Round and Stamp. Span is the granted lease duration. Slot is the last slot voted in
-//     or, when sent to a leader, the slot for which the sender has no space (0 if omitted).
+//     or, when sent to a leader, the slot for which the sender has no space (0 if omitted). Chain is 1 if the
+//     sender's state machine is behind. In the modes basic and fast, a Heartbeat reports the same in Stamp.
 //   - Fetch requests the chosen values of slots Slot to Until.
 //   - Learn delivers the chosen Value of Slot. Ballot is the ballot of the sender's vote.
 //   - Probe is a pre-vote request for the Ballot that the sender would prepare.
@@ -65,7 +66,7 @@ type Message struct {
 	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen
 	Stamp    uint64 // Heartbeat, HeartbeatAck: timestamp in nanoseconds, with an arbitrary origin
 	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease
-	Chain    uint32 // Heartbeat
+	Chain    uint32 // Heartbeat, HeartbeatAck
 
 	Step  LeaseStep // Lease
 	Owner NodeID    // Lease

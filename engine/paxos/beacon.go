@@ -43,7 +43,8 @@ func (r *basic) hearsQuorum() bool {
 			n++
 		}
 	}
-	return n >= max(r.members.current().prepare, r.members.current().accept) && !r.disk.stalled && !r.passive()
+	return n >= max(r.members.current().prepare, r.members.current().accept) && !r.disk.stalled && !r.passive() &&
+		!r.apply.yielded
 }
 
 // qualify updates whether this replica accepts proposals. It accepts them only while it hears from a quorum. With
@@ -71,6 +72,8 @@ func (r *basic) qualify() {
 	case was == role:
 	case role == Proposer:
 		r.event(Event{Kind: EventProposing})
+	case r.apply.yielded:
+		r.retire(hangReason)
 	case eligible:
 		r.retire("another node proposes")
 	default:
@@ -93,7 +96,7 @@ func (r *basic) sendBeacon() {
 	r.election.beat = r.now
 	m := wire.Message{
 		Kind: wire.KindHeartbeat, Ballot: wire.NewBallot(0, r.c.Self), Slot: r.lastUsed(),
-		Chain: r.audit.checksums.last, Incarnations: r.incarnations.stamp,
+		Chain: r.audit.checksums.last, Incarnations: r.incarnations.stamp, Stamp: uint64(r.learner.behindFlag()),
 	}
 	if r.hearsQuorum() {
 		m.Ballot = wire.NewBallot(1, r.c.Self)
@@ -106,7 +109,7 @@ func (r *basic) sendBeacon() {
 
 func (r *basic) onBeacon(m *wire.Message, from int) {
 	p := &r.peers[from]
-	p.eligible = m.Ballot.Counter() > 0
+	p.eligible, p.behind = m.Ballot.Counter() > 0, m.Stamp != 0
 	r.audit.compareChecksum(m)
 	if m.Slot <= r.learner.chosen+wire.SlotsAheadMax {
 		r.markUsed(m.Slot)

@@ -40,6 +40,7 @@ type testNode struct {
 	lsn      wire.LSN
 	waiting  []gated
 	applied  wire.Slot
+	hangs    bool // the replica is not told which slots are applied
 	snapshot wire.Slot
 	forgot   wire.Slot   // auxiliary only: votes up to this slot are durably discarded
 	forgets  wire.Slot   // pending value of forgot, which takes effect at the next sync
@@ -454,7 +455,9 @@ func (c *simCluster) collect(nd *testNode) {
 			c.onEvent(nd, e)
 		}
 	}
-	nd.r.Applied(nd.applied)
+	if !nd.hangs {
+		nd.r.Applied(nd.applied)
+	}
 }
 
 // moved updates nd.proposed after the node reports that one of its values has moved to another slot or has an unknown

@@ -208,6 +208,9 @@ type Config struct {
 	// StallTicks is how long a leader's disk may complete no write before the leader steps down. The default is
 	// 2*ElectionTicks.
 	StallTicks int
+	// HangTicks is how long work may wait for a leader's state machine before the leader steps down in favor of a node
+	// whose state machine is current (applying.go). The default is 10*ElectionTicks.
+	HangTicks int
 	// ApplyLagMax is the number of chosen but unapplied slots above which Propose returns Busy. The default is 1024.
 	ApplyLagMax int
 	// PromiseBytes limits the bytes of votes in one Promise message. A larger promise is split into several messages.
@@ -277,6 +280,7 @@ func (c Config) WithDefaults() Config {
 	def(&c.RetransmitTicks, 20)
 	def(&c.HoleTicks, 10)
 	def(&c.StallTicks, 2*c.ElectionTicks)
+	def(&c.HangTicks, 10*c.ElectionTicks)
 	def(&c.SuspectTicks, 5*c.HeartbeatTicks)
 	def(&c.ApplyLagMax, 1024)
 	def(&c.PromiseBytes, wire.PromiseBytesMax)
@@ -336,6 +340,8 @@ func (c Config) Validate() error {
 		len(c.Nodes))
 	fault(c.HoleTicks < 1, "hole timeout of %d ticks: need 1 or more", c.HoleTicks)
 	fault(c.StallTicks < 1, "disk stall timeout of %d ticks: need 1 or more", c.StallTicks)
+	fault(c.HangTicks < c.ElectionTicks, "state machine timeout of %d ticks: need at least the election timeout of %d",
+		c.HangTicks, c.ElectionTicks)
 	fault(c.ApplyLagMax < 1, "apply lag of %d slots: need 1 or more", c.ApplyLagMax)
 	fault(c.PromiseBytes < 1 || c.PromiseBytes > wire.PromiseBytesMax, "promise parts of %d bytes: need 1 to %d",
 		c.PromiseBytes, wire.PromiseBytesMax)

@@ -24,6 +24,7 @@ type env struct {
 	handedOut bool       // out was returned to the caller, so the next call starts a new Output
 	prefix    *wire.Slot // the learner's chosen prefix, which every message carries
 	disk      disk
+	apply     applying
 	count     counters
 }
 
@@ -39,6 +40,7 @@ type peer struct {
 	round    uint64    // number of the latest read confirmation request that the peer has answered
 	upTo     wire.Slot // ModeBasic and ModeFast: highest voted slot in the peer's latest read confirmation
 	eligible bool      // ModeBasic: the peer reports that it hears from a quorum
+	behind   bool      // the peer reports that its state machine is behind (applying.go)
 
 	promised wire.Ballot // ModeMulti: highest ballot that the peer has promised to us
 	diverged bool        // the peer has learned different values than a majority

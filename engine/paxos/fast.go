@@ -122,7 +122,7 @@ func (r *fast) openNow() wire.Ballot {
 	o := r.open
 	follows := r.election.role == Follower && r.election.leader == o.ballot.Node()
 	if o.ballot == 0 || o.ballot != r.acceptor.promised || r.passive() || r.disk.stalled ||
-		!follows && r.proposer.leading == nil {
+		(!follows || r.apply.yielded) && r.proposer.leading == nil {
 		return 0
 	}
 	return o.ballot

@@ -10,7 +10,7 @@ func (r *Replica) leadershipStep(m *wire.Message, from int) {
 	case wire.KindReject:
 		r.proposer.onReject(m)
 	case wire.KindHeartbeat:
-		r.onHeartbeat(m)
+		r.onHeartbeat(m, from)
 	case wire.KindHeartbeatAck:
 		if r.proposer.leading != nil {
 			r.proposer.leading.onHeartbeatAck(m, from)
@@ -59,8 +59,8 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 }
 
 // onHeartbeat resets a follower's election timer. The reply confirms reads, grants the lease and reports whether our
-// log is full.
-func (r *Replica) onHeartbeat(m *wire.Message) {
+// log is full and whether our state machine is behind.
+func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
 	}
@@ -71,7 +71,10 @@ func (r *Replica) onHeartbeat(m *wire.Message) {
 	r.promiseAndFollow(m.From, m.Ballot)
 	r.learner.noteChosen(r.ballots.classic(m.Ballot), m.Chosen)
 	r.audit.compareChecksum(m)
-	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round}
+	if r.c.Mode == ModeFast {
+		r.peers[from].behind = m.Stamp != 0
+	}
+	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round, Chain: r.learner.behindFlag()}
 	if !r.learner.hasSpace() {
 		ack.Slot = r.learner.chosen + 1
 	}

@@ -293,6 +293,9 @@ func (l *leader) heartbeatTo(to nodeSet) {
 			if plant.Is(plant.AnnouncedBeyondPrefix) && l.inFlight() != 0 {
 				m.Chosen, m.Chain = l.next-1, 0
 			}
+			if l.c.Mode == ModeFast { // this mode has no leases, so the field is free
+				m.Stamp = uint64(l.learner.behindFlag())
+			}
 			l.askLease(&m)
 			l.send(n, &m, 0)
 		}
@@ -304,7 +307,7 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 		return
 	}
 	p, f := &l.peers[from], &l.followers[from]
-	p.chosen = max(p.chosen, m.Chosen)
+	p.chosen, p.behind = max(p.chosen, m.Chosen), m.Chain != 0
 	f.seen, f.logFull, f.needsHeartbeat = l.now, m.Slot != 0, false
 	l.leaseGranted(m, from)
 	if m.Round > p.round && m.Round <= l.round {

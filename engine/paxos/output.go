@@ -155,6 +155,9 @@ type Status struct {
 	HealQuorum  int    // while Suspect is set, the number of peers that must reply
 	Incarnation uint64 // 0 if the replica has never recovered lost votes
 
+	Behind bool // the state machine lags so much that the replica avoids leading
+	Hung   bool // work has waited for the state machine for Config.HangTicks
+
 	Auxiliary bool // the replica is an auxiliary node
 	Engaged   bool // leader only: auxiliary nodes are being asked to vote
 	Voted     bool // the replica has voted in some slot or knows a chosen value

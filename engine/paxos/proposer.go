@@ -53,6 +53,10 @@ func (p *proposer) startPreVote() {
 	if p.election.leasedFrom(p.c.Self) {
 		return // retry at the next tick
 	}
+	if p.defersToCurrent() {
+		p.election.giveUpLeader()
+		return // retry at the next tick
+	}
 	p.election.restart()
 	if p.election.defersToPreferred(p.c.Self) {
 		return

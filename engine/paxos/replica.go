@@ -123,6 +123,7 @@ func (r *Replica) Tick() {
 	r.now++
 	r.ballots.tick()
 	r.checkDisk()
+	r.checkApply()
 	if r.proposer.leading == nil {
 		r.learner.fetchTick()
 	}
@@ -275,6 +276,7 @@ func (r *Replica) Status() Status {
 		r.audit.status(&st)
 	}
 	st.Members, st.Removed, st.Replica = r.members.newest().Slot, r.members.removed, r.members.onlyReads(r.self)
+	st.Behind, st.Hung = r.learner.behind(), r.apply.hung
 	st.Voted = r.acceptor.lastVoted() > 0
 	st.Auxiliary, st.EvictedBytes = r.onlyVotes(), r.log.eviction.bytes
 	r.mode.status(&st)

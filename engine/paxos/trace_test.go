@@ -27,6 +27,8 @@ import (
 //	late node=I ticks=K              tell node I that a tick fired K ticks late
 //	patience                         print each node's current election timeout
 //	gone node=I peer=J               tell node I that J's process has exited
+//	hang node=I [query]              make node I's state machine hang, in its next slot or at once in a query
+//	resume node=I                    undo hang
 //	rests up=(I,...)                 print which nodes may quiesce while these nodes are up
 //	rested node=I ticks=K up=(J,...) tell node I that it skipped K ticks while these nodes were up
 //	elect node=I [verbose]           let the other nodes almost time out, tick I until its pre-vote, and settle
@@ -163,6 +165,13 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		}
 	case "late":
 		nd.r.Late(arg("ticks", 0))
+	case "hang":
+		nd.hangs = true
+		nd.r.Blocked(d.HasArg("query"))
+	case "resume":
+		nd.hangs = false
+		nd.r.Blocked(false)
+		tr.c.collect(nd)
 	case "patience":
 		for _, nd := range tr.c.nodes {
 			fmt.Fprintf(&tr.out, "%d: %d ticks\n", nd.id, nd.r.election.timeout())

@@ -39,6 +39,7 @@ var leftOut = map[string]string{
 	// Timers. A timeout fires only when the search picks the corresponding input. No node reaches lateTicks (node.tick
 	// enforces this), and a campaign ticks for as long as the election takes to start.
 	"env.now":                  "time",
+	"env.apply":                "time: every scope applies slots at once",
 	"disk.moved":               "time: compared with StallTicks only, which are out of reach",
 	"election.deadline":        "time: a campaign ticks until it has passed",
 	"election.heard":           "time: compared when a pre-vote is answered; see leaderTimedOut",

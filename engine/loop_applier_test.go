@@ -1,0 +1,80 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// hanging is a state machine that blocks while its node is the victim.
+type hanging struct {
+	StateMachine
+	hang func()
+}
+
+func (m hanging) Apply(s wire.Slot, b wire.Batch, out *Replies) {
+	m.hang()
+	m.StateMachine.Apply(s, b, out)
+}
+
+func (m hanging) Query(dst, req []byte) ([]byte, error) {
+	m.hang()
+	return m.StateMachine.Query(dst, req)
+}
+
+// TestHungLeaderStepsDown makes the state machine of a leader hang, in a command or in a query that no slot waits for.
+// Another node must take over, even if the group was quiescent, and the hung node must not be ready.
+func TestHungLeaderStepsDown(t *testing.T) {
+	for _, groups := range []int{1, 6} {
+		for _, call := range []string{"Apply", "Query"} {
+			t.Run(fmt.Sprint(call, groups), func(t *testing.T) {
+				var victim atomic.Uint32
+				release, id := make(chan struct{}), wire.GroupID(groups)
+				c := newCluster(t, 3, false, func(c *Config) {
+					c.Groups, c.ElectionTicks = groups, 10
+					c.NewStateMachine = func(g wire.GroupID) StateMachine {
+						return hanging{newTally(g), func() {
+							if g == id && victim.Load() == uint32(c.Node) {
+								<-release
+							}
+						}}
+					}
+				})
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				defer close(release)
+				hung := c.leaderOf(id)
+				victim.Store(uint32(hung.c.Node))
+				if call == "Query" {
+					go hung.Group(id).QueryStale(ctx, []byte("x"))
+				} else {
+					eventually(t, "a command is chosen", func() bool {
+						for _, n := range c.Nodes { // another node may lead by now
+							go n.Group(id).Propose(ctx, []byte("x"))
+						}
+						return hung.Group(id).applier.calling.Load() == uint32(callApply)
+					})
+				}
+				eventually(t, "the hang is noticed", func() bool { return hungIn(hung.Group(id)) })
+				eventually(t, "another node executes a command", func() bool {
+					for _, n := range c.followers(hung) {
+						if _, err := n.Group(id).Propose(ctx, []byte("y")); err == nil {
+							return true
+						}
+					}
+					return false
+				})
+				victim.Store(0)
+			})
+		}
+	}
+}
+
+func hungIn(g *Group) bool {
+	g.statusMu.Lock()
+	defer g.statusMu.Unlock()
+	return g.status.Hung
+}

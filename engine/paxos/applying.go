@@ -1,0 +1,138 @@
+package paxos
+
+import "github.com/paxbench/paxbench/wire"
+
+// applying tracks whether the state machine keeps up. The node that takes a command also answers it, so a leader whose
+// state machine hangs stops the whole group, although it still sends heartbeats.
+//
+//   - A replica is behind if work has waited for half an election timeout. It tells its peers, and it leaves the next
+//     election to the other nodes for a while.
+//   - A leader steps down if work has waited for HangTicks while a peer was current. In ModeBasic and ModeFast, where
+//     every node takes proposals, such a node stops taking them.
+//
+// If every state machine is slow, no peer is current, and the leader stays. Safety does not depend on any of this.
+type applying struct {
+	mark    wire.Slot // the slot whose wait is being measured, or 0
+	blocked bool      // see Replica.Blocked
+	waited  int       // ticks since the current measurement began
+	outdone int       // how many of those ticks a peer could have taken over
+	slow    bool      // the current or the previous measurement reached half an election timeout
+	hung    bool      // the current or the previous measurement reached HangTicks
+
+	deferred int  // ticks for which this replica has put off its election
+	yielded  bool // this replica has left its clients to the other nodes
+
+	// The cause of a hang, such as a costly query, may follow the clients to the next leader. The limit therefore
+	// doubles whenever a replica yields again soon.
+	repeat  int
+	yieldAt uint64
+}
+
+const (
+	deferElections = 4  // how long a replica that is behind puts off its election, in multiples of ElectionTicks
+	hangRepeatMax  = 2  // how many times the limit of HangTicks doubles
+	hangMemory     = 40 // how long a replica remembers that it has yielded, in multiples of HangTicks
+
+	hangReason = "its state machine hangs"
+)
+
+// Blocked tells the replica whether the state machine has been busy with a single piece of work since the previous
+// tick. Call it before Tick. It reveals hangs that delay no slot, such as a query that never returns.
+func (r *Replica) Blocked(blocked bool) { r.apply.blocked = blocked }
+
+// behind reports whether the state machine is too far behind for this replica to make a good leader.
+func (l *learner) behind() bool { return l.apply.slow || l.applyLags() }
+
+// behindFlag encodes learner.behind for a message. Released builds ignore the flag, and always send 0.
+func (l *learner) behindFlag() uint32 {
+	if l.behind() {
+		return 1
+	}
+	return 0
+}
+
+// checkApply measures how long work waits for the state machine, and yields to a peer if it waits too long.
+func (r *Replica) checkApply() {
+	a, limit := &r.apply, r.c.ElectionTicks/2
+	if r.election.leader != 0 {
+		a.deferred = 0
+	}
+	if r.learner.applied >= a.mark && !a.blocked {
+		a.slow, a.hung = a.waited >= limit, a.waited >= r.c.HangTicks
+		a.yielded = a.yielded && a.slow
+		a.mark, a.waited, a.outdone = 0, 0, 0
+		if r.learner.chosen > r.learner.applied {
+			a.mark = r.learner.chosen
+		}
+		return
+	}
+	a.waited++
+	a.slow, a.hung = a.slow || a.waited >= limit, a.hung || a.waited >= r.c.HangTicks
+	if a.yielded && r.c.Mode == ModeBasic {
+		a.yielded = r.anyProposer(false) // some node must take proposals
+		return
+	}
+	if !r.replaceable() {
+		return
+	}
+	now := r.now + r.election.balancing.quiescedTicks
+	if now-a.yieldAt > uint64(hangMemory*r.c.HangTicks) {
+		a.repeat = 0
+	}
+	if a.outdone++; a.outdone < r.c.HangTicks<<a.repeat {
+		return
+	}
+	a.yielded, a.outdone, a.yieldAt, a.repeat = true, 0, now, min(a.repeat+1, hangRepeatMax)
+	if r.proposer.leading != nil {
+		r.proposer.yieldLeadership(hangReason)
+	}
+}
+
+// replaceable reports whether this replica serves clients that a peer with a current state machine could serve instead.
+func (r *Replica) replaceable() bool {
+	switch l := r.proposer.leading; {
+	case l != nil:
+		return l.hasSuccessor()
+	case r.c.Mode == ModeBasic:
+		return r.anyProposer(true)
+	case r.c.Mode == ModeFast:
+		i := r.index(r.election.leader)
+		return !r.apply.yielded && i >= 0 && !r.peers[i].behind
+	}
+	return false
+}
+
+// hasSuccessor reports whether the other nodes could elect a leader whose state machine is current.
+func (l *leader) hasSuccessor() bool {
+	alive := l.alive()
+	for i, n := range l.nodes {
+		if p := &l.peers[i]; i != l.self && alive.has(i) && l.members.newest().nodes.has(i) && !l.c.isAuxiliary(n) &&
+			!p.behind && !l.followers[i].logFull && p.prefix+wire.WindowMax >= l.learner.chosen {
+			return l.members.canPromise(alive)
+		}
+	}
+	return false
+}
+
+// anyProposer reports whether a peer in ModeBasic is able to take proposals. If current is set, the peer's state
+// machine must also be current.
+func (r *Replica) anyProposer(current bool) bool {
+	for i := range r.peers {
+		if p := &r.peers[i]; i != r.self && p.eligible && r.now-p.heard < uint64(r.c.ElectionTicks) &&
+			!(current && p.behind) {
+			return true
+		}
+	}
+	return false
+}
+
+// defersToCurrent reports whether this replica should put off its election for one more tick, so that a node with a
+// current state machine wins. The wait is limited, because there may be no such node.
+func (p *proposer) defersToCurrent() bool {
+	if !p.learner.behind() || !p.members.mayLead() || p.members.voters.size() == 1 ||
+		p.apply.deferred >= deferElections*p.c.ElectionTicks {
+		return false
+	}
+	p.apply.deferred++
+	return true
+}
