@@ -360,8 +360,7 @@ func (a *applier) openOrClose(i int, blk wire.Block) {
 	r := a.reply(blk)
 	r.Slot, r.Index, r.Empty = a.run.slot, uint32(i), true
 	if blk.Session() == 0 {
-		r.Session = a.clusterUUID.session(a.run.slot, i)
-		a.sessions.Open(r.Session)
+		a.openSession(r, blk)
 	} else if number, step := blk.Founding(); number != 0 {
 		a.applyUUID(clusterUUID{number, step != wire.FoundingOpen}, step == wire.FoundingAnew)
 	} else if !a.sessions.Close(blk.Session()) {

@@ -17,13 +17,24 @@ type clusterUUID struct {
 // (f.confirmed), the UUID is XORed into the ID. A client of an earlier cluster then cannot mistake one of this
 // cluster's sessions for its own.
 //
-// Until then, some members may run older builds that have no UUID, and all members must compute the same IDs.
+// Until then, some members may run older builds that have no UUID, and all members must compute the same IDs. A salt
+// covers that time in clusters without older builds (see group_sessions.go).
 func (f clusterUUID) session(s wire.Slot, i int) wire.SessionID {
 	id := wire.NewSessionID(s, i)
 	if f.confirmed && !plant.Is(plant.SessionsAlike) {
 		id ^= wire.SessionID(f.number)
 	}
 	return max(id, 1)
+}
+
+// openSession opens the session that blk asks for, and adds its ID to the reply r.
+func (a *applier) openSession(r *wire.Reply, blk wire.Block) {
+	id := a.clusterUUID.session(r.Slot, int(r.Index)) ^ saltOf(blk)
+	for id == 0 || a.sessions.Has(id) { // a salt makes a collision possible, however unlikely
+		id++
+	}
+	a.sessions.Open(id)
+	r.Session, r.First = id, 0
 }
 
 // applyUUID applies the cluster UUID f, which was read from the log or a snapshot. Normally the first UUID applied

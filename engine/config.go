@@ -25,6 +25,10 @@ import (
 
 // Config configures a node. Node, Cluster, Members, Dir and NewStateMachine are required. For all other fields, the
 // zero value selects the default.
+//
+// The IDs in Members, Mode, Quorums, Auxiliary, Groups, Lease and StateMachineName form the cluster's descriptor. Nodes
+// whose descriptors differ refuse each other, unless Transport is set. The data directory stores the descriptor. A node
+// that has never voted may be restarted with another one, to correct a mistake.
 type Config struct {
 	// Node is this node's ID. It must be a key of Members.
 	Node wire.NodeID
@@ -84,7 +88,7 @@ type Config struct {
 	Unattended bool
 
 	// Groups is the number of replicated logs, which have the IDs 1 to Groups. It must be the same on every node. The
-	// default is 1.
+	// default is 1. Unless GroupsFixed is set, you can add groups by restarting all nodes with a higher number.
 	//
 	// With several groups, leadership is balanced by giving each group a preferred leader. Leadership returns to a
 	// preferred leader after the wait described at Prefer. The transfer takes tens of milliseconds, during which
@@ -94,6 +98,11 @@ type Config struct {
 	// NewStateMachine returns an empty state machine for a group. Open calls it once per group, and then brings the
 	// state up to date from the newest snapshot and the log.
 	NewStateMachine func(wire.GroupID) StateMachine
+
+	// StateMachineName names the kind of state machine, in at most 64 printable ASCII characters without spaces. Nodes
+	// with different names refuse each other, and the name of a data directory can never change, so do not include a
+	// version. The default is no name, which is not compared. A running cluster can get a name in a rolling restart.
+	StateMachineName string
 
 	// GroupsFixed prevents Groups from changing. Set it if keys are sharded by the number of groups (kv.GroupOf),
 	// because a different number would map keys to the wrong group. The data directory records the number at bootstrap,
@@ -137,8 +146,9 @@ type Config struct {
 	Seed           uint64 // seed for the election timeout jitter; random by default
 
 	// Mode selects the Paxos variant and Quorums the quorum sizes. Both are recorded in the data directory and can
-	// never change. Backoff and Learn tune the mode, and may change between starts. All four must be the same on every
-	// node.
+	// never change. Sizes that equal a majority of the initial members mean the same as the default, so they follow
+	// later membership changes. Backoff and Learn tune the mode, and may change between starts. All four must be the
+	// same on every node.
 	Mode    paxos.Mode
 	Quorums paxos.Quorums
 	Backoff paxos.Backoff
@@ -166,8 +176,8 @@ type Config struct {
 	// LeaseDrift is the maximum drift between two nodes' clocks over one lease. The default is Lease/8, far more than a
 	// working clock drifts.
 	//
-	// Both fields require paxos.ModeMulti and must be the same on every node. To change them, stop all nodes for the
-	// longer of the old and the new lease.
+	// Both fields require paxos.ModeMulti and must be the same on every node. To change them, restart all nodes with
+	// the new values. If the new lease is shorter, Open first waits until the old one has expired.
 	Lease, LeaseDrift time.Duration
 
 	// Window is the maximum number of slots in flight. The default is 32.
@@ -210,6 +220,9 @@ type Config struct {
 	minElectionTicks int    // lower bound of the adaptive election timeout; 0 disables adaptation
 	stallTicks       int    // set only by tests
 	limits           Limits // set only by tests
+
+	loggedQuorums  *paxos.Quorums // how an existing log spells Quorums; nil if there is no such log
+	spelledQuorums paxos.Quorums  // the sizes that Open replaced by the default, because they spell out a majority
 }
 
 // withDefaults returns c with every zero field set to its default.
@@ -258,6 +271,9 @@ func (c *Config) validate() error {
 	fault(c.Cluster == 0, "cluster id 0")
 	fault(c.Dir == "", "no data directory")
 	fault(c.NewStateMachine == nil, "no state machine")
+	fault(len(c.StateMachineName) > 64 ||
+		strings.ContainsFunc(c.StateMachineName, func(r rune) bool { return r <= ' ' || r > '~' }),
+		"StateMachineName %.70q: need at most 64 printable ASCII characters, without spaces", c.StateMachineName)
 	fault(c.Groups < 1 || c.Groups > GroupsMax, "%d groups: need 1 to %d", c.Groups, GroupsMax)
 	fault(c.Rejoin && c.Bootstrap,
 		"Rejoin and Bootstrap are both set: use Bootstrap for a node's first start, Rejoin after data loss")
@@ -378,8 +394,8 @@ const protocolJoined = "joined"
 // the quorum sizes. The log stores the string and compares it at every start. It is empty for the default settings.
 func (c *Config) protocol() string {
 	words := []string{c.Mode.String()}
-	if c.Quorums != (paxos.Quorums{}) {
-		words = append(words, c.Quorums.String())
+	if q := *cmp.Or(c.loggedQuorums, &c.Quorums); q != (paxos.Quorums{}) {
+		words = append(words, q.String())
 	}
 	if c.Join {
 		words = append(words, protocolJoined)

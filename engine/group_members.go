@@ -73,7 +73,7 @@ func (g *Group) Members() (list []Membership) {
 //
 // To add a node, give it an empty data directory and an ID higher than any used before, and start it with Config.Join.
 // Then call ChangeMembers with the address at which the other members can reach it. The leader sends it the log and
-// makes it a voter once it has caught up.
+// makes it a voter once it has caught up. A node whose settings differ from the cluster's is refused.
 //
 // Set Change.ReadReplica to add the node as a non-voting read replica. A read replica replicates the log and answers
 // queries from its own state. It never leads, and its failure does not affect the other nodes. If it loses its data,
@@ -120,9 +120,9 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 		}
 	}
 	q := event{kind: eventChange, change: &changeRequest{ch, done}}
-	if n := g.node; ch.Move.Node != 0 && n.tcp != nil && wire.NodeID(g.leader.Load()) == n.c.Node {
+	if n := g.node; ch.Remove == 0 && n.tcp != nil && wire.NodeID(g.leader.Load()) == n.c.Node {
 		if !g.spawn(func() {
-			if err := n.checkNewAddr(ch.Move); err != nil {
+			if err := g.checkChange(ch); err != nil {
 				done(err)
 			} else if !g.mailbox.PutUrgent(q) {
 				done(ErrClosed)
@@ -134,6 +134,22 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 	}
 	if !g.mailbox.PutUrgent(q) {
 		return ErrClosed
+	}
+	return nil
+}
+
+// checkChange runs the checks of a change that the Paxos core cannot make. It may wait for the network.
+func (g *Group) checkChange(ch paxos.Change) error {
+	if ch.Move.Node != 0 {
+		return g.node.checkNewAddr(ch.Move)
+	}
+	if !ch.ReadReplica {
+		if err := g.checkGrowth(); err != nil {
+			return err
+		}
+	}
+	if ch.Add.Node != 0 {
+		return g.node.checkNewMember(ch.Add)
 	}
 	return nil
 }

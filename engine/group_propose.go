@@ -12,6 +12,14 @@ import (
 // is completed later. Otherwise the caller keeps the reference, and done is not called. The timeout is in nanoseconds,
 // and 0 means none.
 func (g *Group) propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
+	if opensSession(blk) {
+		return g.proposeSession(frame, blk, timeout, done)
+	}
+	return g.enqueue(frame, blk, timeout, done)
+}
+
+// enqueue is like propose, but queues any block as it is.
+func (g *Group) enqueue(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
 	cost := clientCost(frame)
 	if g.clientBytes.Add(cost) > g.node.limits.ClientBytes {
 		g.clientBytes.Sub(cost)
@@ -39,7 +47,8 @@ func until(now int64, timeout uint64) int64 {
 // returns immediately, and calls done exactly once unless it returns an error. It always takes over one reference to
 // block.
 //
-// It returns ErrInvalid, ErrBusy or ErrClosed. In all three cases the commands are not executed.
+// It returns ErrInvalid, ErrBusy or ErrClosed, and for a block that opens a session also *NotLeaderError. In all these
+// cases the commands are not executed.
 func (g *Group) ProposeBlock(block *wire.Buffer, done Completion) error {
 	return g.ProposeBlockWithin(block, 0, done)
 }

@@ -36,7 +36,8 @@ type Node struct {
 	driver  *Driver // set only in a simulation
 	limits  Limits
 
-	registry atomic.Pointer[identity.Registry] // nil if the transport has no identity handshake
+	registry   atomic.Pointer[identity.Registry] // nil if the transport has no identity handshake
+	descriptor *identity.Agreement               // handed to the registry, which guards it
 
 	fence   fence
 	monitor monitor
@@ -78,7 +79,7 @@ type Node struct {
 //   - in use by another process: wal.ErrInUse
 //   - empty, and Bootstrap is not set: wal.ErrNotBootstrapped
 //   - not empty, and Bootstrap is set: wal.ErrHistory
-//   - from another node or cluster: *wal.IdentityError
+//   - from another node or cluster, or used with other settings: *wal.IdentityError
 //   - damaged: *wal.CorruptError or *MissingError
 //   - a second cluster in the place of an existing cluster's member: ErrSecondCluster
 func Open(c Config) (*Node, error) {
@@ -192,6 +193,7 @@ func (n *Node) start(cores []*core) {
 	}
 	if n.registry.Load() != nil {
 		n.background.Go(n.pollIdentities)
+		n.background.Go(n.awaitDescriptors)
 	}
 	if n.monitor.on {
 		n.background.Go(n.runMonitor)

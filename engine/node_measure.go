@@ -99,6 +99,7 @@ func (n *Node) Measurements() []Measurement {
 	m := measurements{}
 	n.measureGroups(&m)
 	n.measureNode(&m)
+	n.measureMismatches(&m)
 	return m
 }
 
@@ -264,7 +265,7 @@ func (n *Node) measureNode(m *measurements) {
 	for i, v := range net.Dropped {
 		by("frames_dropped_total", transport.Drop(i).String(), v, "Messages that were not sent.")
 	}
-	for i, v := range net.Rejected {
+	for i, v := range net.Rejections() {
 		by("connections_rejected_total", transport.Reject(i).String(), v,
 			"Connections that were rejected or closed by this node.")
 	}

@@ -18,8 +18,25 @@ import (
 // No peer exists that could tell a new node from one that has lost its data.
 var ErrAlone = errors.New("the data directory is empty, and a single node cannot tell whether it is new or has lost its data")
 
-// openLog opens or creates the log.
+// openLog opens or creates the log, and checks and stores the descriptor.
 func (n *Node) openLog(recs []loadedGroup) (*wal.Log, error) {
+	descriptor, err := n.compareDescriptor()
+	if err != nil {
+		return nil, err
+	}
+	log, err := n.chooseStart(recs)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.storeDescriptor(descriptor); err != nil {
+		_ = log.Close() // the first error is the one to report
+		return nil, err
+	}
+	return log, nil
+}
+
+// chooseStart opens the log for a normal restart, a bootstrap or a rejoin.
+func (n *Node) chooseStart(recs []loadedGroup) (*wal.Log, error) {
 	if !n.c.Unattended {
 		return n.openAs(recs, n.c.Bootstrap, n.c.Rejoin)
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -248,7 +249,8 @@ func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
 		Node: c.Node, Cluster: c.Cluster, Members: c.Peers, PeerAddrs: c.PeerAddrs, Listen: c.Listen, Dir: c.Dir,
 		Bootstrap: c.Bootstrap, AcceptTornTail: c.AcceptTornTail, Rejoin: c.Rejoin, Join: c.Join,
 		Unattended: c.Unattended, Prefer: c.Prefer,
-		NewStateMachine: machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
+		StateMachineName: cmp.Or(c.Settings.StateMachine, "kv"),
+		NewStateMachine:  machine, Fsync: policy, Window: c.Settings.Window, BatchBytes: c.Settings.BatchBytes,
 		BatchDelay: c.Settings.BatchDelay, Compress: c.Settings.Compress == "s2",
 		SnapshotBytes: c.Settings.share(c.Settings.SnapshotBytes),
 		RetainBytes:   c.Settings.share(c.Settings.RetainBytes),

@@ -40,8 +40,8 @@ func TestNewerDirectory(t *testing.T) {
 			}},
 		{"snapshot", snap, "version 2, this build reads 1", func(p []byte) []byte { return setVersion(p, 2, 60) }},
 		{"content of a snapshot", snap, "its layout is 9, this build reads", nil},
-		{"standing", "standing", "format version 2, this build reads version 1",
-			func([]byte) []byte { return []byte("paxbench-standing 2\nanything\n") }},
+		{"standing", "standing", "format version 3, this build reads version 2",
+			func([]byte) []byte { return []byte("paxbench-standing 3\nanything\n") }},
 	} {
 		for _, damaged := range []bool{false, true} { // if true, a log record is also corrupt
 			t.Run(fmt.Sprintf("%s, damaged %v", test.name, damaged), func(t *testing.T) {

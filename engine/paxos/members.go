@@ -127,6 +127,9 @@ func (ms *membership) configure(m wire.Membership) configuration {
 	c := configuration{Membership: m, prepare: wire.NodesMax + 1, accept: wire.NodesMax + 1, fast: wire.NodesMax + 1}
 	if n := len(m.Members); n > 0 {
 		q := ms.c.Quorums.of(n)
+		if q.Prepare+q.Accept <= n { // the cluster has outgrown sizes that spelled out a majority
+			q = Quorums{}.of(n)
+		}
 		if plant.Is(plant.QuorumsApart) {
 			q.Prepare = max(1, n-q.Accept)
 		}

@@ -47,13 +47,7 @@ func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
 		return Refuse(RejectGarbage, "the connection started with an answer instead of an introduction")
 	}
 	if o.identity.Tells() {
-		answer := appendIdentity(nil, purposeAnswer, t.c.Cluster, t.c.Self, o.from, t.identity(o.from, o.identity))
-		raw.SetWriteDeadline(time.Now().Add(t.c.FirstBytesTimeout))
-		_, err := raw.Write(answer)
-		if err == nil {
-			err = raw.SetWriteDeadline(time.Time{})
-		}
-		if err != nil || o.purpose == purposeAsk {
+		if err := t.answer(raw, o); err != nil || o.purpose == purposeAsk {
 			return err
 		}
 	}
@@ -63,6 +57,27 @@ func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
 		return err
 	}
 	return t.c.Admit(o.from, o.identity)
+}
+
+// answer sends this node's identity to a peer that has introduced itself, and adds the peer's Details to o.
+func (t *TCP) answer(raw net.Conn, o *opening) error {
+	own := t.identity(o.from, o.identity)
+	if !o.detailed {
+		own.Details = ""
+	}
+	answer := appendIdentity(nil, purposeAnswer, t.c.Cluster, t.c.Self, o.from, own)
+	if own.Details != "" {
+		answer = appendDetails(answer, own.Details)
+	}
+	raw.SetWriteDeadline(time.Now().Add(t.c.FirstBytesTimeout))
+	_, err := raw.Write(answer)
+	if err == nil {
+		err = raw.SetWriteDeadline(time.Time{})
+	}
+	if err == nil && own.Details != "" && o.purpose == purposeConnect {
+		o.identity.Details, err = readDetails(raw)
+	}
+	return err
 }
 
 // verifyRunID rejects a process that claims to be the given peer, unless the same process answers at that peer's
@@ -123,6 +138,9 @@ func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 
 // AskAt is like Ask, but uses the given address. It does not affect the connection to the peer.
 func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing, error) {
+	if t.c.Standing == nil {
+		return Standing{}, errors.New("transport: the identity handshake is disabled")
+	}
 	ends, err := resolve(ctx, t.c.lookup, addr)
 	if err != nil {
 		return Standing{}, err
@@ -194,11 +212,14 @@ func (c *peerOut) introduce(legacy bool) error {
 		}
 		return c.out.writeFlat(appendIntroduction(nil, t.c.Cluster, t.c.Self, l.to))
 	}
-	if err := c.out.writeFlat(appendIdentity(nil, purposeConnect, t.c.Cluster, t.c.Self, l.to,
-		t.identity(l.to, Standing{}))); err != nil {
+	own := t.identity(l.to, Standing{})
+	if err := c.out.writeFlat(appendIdentity(nil, purposeConnect, t.c.Cluster, t.c.Self, l.to, own)); err != nil {
 		return err
 	}
 	s, err := readAnswer(c.raw, t.c.Cluster, l.to, t.c.Self)
+	if err == nil && s.Details != "" { // send them before Admit, so that the peer also learns why the two disagree
+		err = c.out.writeFlat(appendDetails(nil, own.Details))
+	}
 	if err != nil {
 		return err
 	}

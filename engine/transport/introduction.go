@@ -35,6 +35,12 @@ import (
 //
 // As in version 2, fastrpc's 11 bytes or a denial follow the answer. A node that knows only version 2 rejects version
 // 3, and the sender then redials with version 2.
+//
+// Version 3 is extensible. A node ignores flags that it does not know. A sender that has Details sets flag bit 31. If
+// the receiver has Details too, it sets the same bit and appends them to its answer. A sender that wants to send frames
+// then replies with its own:
+//
+//	0 length u32 | 4 text | CRC32C u32 over the length and the text
 const (
 	handshakeSize    = 11
 	introductionSize = 35
@@ -59,6 +65,7 @@ type Standing struct {
 	Starts    uint64 // number of times a node has started on this directory
 	Life      uint64 // run ID, random for each process; 0 if the peer's build sends no identity
 	Flags     Flags
+	Details   Details // empty if the build of either node has none
 }
 
 // Flags describe the state of a node in the identity handshake. The flags Judges, Forgotten and Older are set only by
@@ -106,11 +113,14 @@ func appendNames(dst []byte, c wire.ClusterID, from, to wire.NodeID) []byte {
 	return binary.LittleEndian.AppendUint32(dst, uint32(to))
 }
 
-// appendIdentity appends a version 3 introduction or answer.
+// appendIdentity appends a version 3 introduction or answer. It announces s.Details, but does not append them.
 func appendIdentity(dst []byte, purpose byte, c wire.ClusterID, from, to wire.NodeID, s Standing) []byte {
 	start := len(dst)
 	dst = append(append(dst, wire.PeerPreamble...), newIntroduction, purpose, 0)
 	dst = appendNames(dst, c, from, to)
+	if s.Details != "" {
+		s.Flags |= detailed
+	}
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(s.Flags))
 	for _, v := range [...]uint64{s.Founding, s.Directory, s.Starts, s.Life} {
 		dst = binary.LittleEndian.AppendUint64(dst, v)
@@ -126,6 +136,7 @@ type opening struct {
 	to       wire.NodeID
 	cluster  wire.ClusterID
 	identity Standing
+	detailed bool // the peer has Details
 }
 
 // readOpening reads and validates the first bytes of a connection. It calls known() to decide whether a node may
@@ -195,6 +206,8 @@ func readPeer(r io.Reader, p *[identitySize]byte, have int) (o opening, err erro
 			Directory: binary.LittleEndian.Uint64(p[39:]),
 			Starts:    binary.LittleEndian.Uint64(p[47:]), Life: binary.LittleEndian.Uint64(p[55:]),
 		}
+		o.detailed = o.identity.Flags&detailed != 0
+		o.identity.Flags &^= detailed
 		if o.identity.Life == 0 {
 			return o, damaged
 		}
@@ -218,6 +231,9 @@ func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (Standing
 		return Standing{}, fmt.Errorf("transport: handshake: peer answers %q", p[:handshakeSize])
 	}
 	o, err := readPeer(r, &p, handshakeSize)
+	if err == nil && o.detailed {
+		o.identity.Details, err = readDetails(r)
+	}
 	switch {
 	case err != nil:
 		return Standing{}, fmt.Errorf("transport: handshake: %w", err)

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -58,35 +59,40 @@ func (d Drop) String() string { return dropNames[d] }
 type Reject uint8
 
 const (
-	RejectGarbage   Reject = iota // the first bytes are not a valid peer or client preamble
-	RejectSilent                  // the first bytes did not arrive in time
-	RejectEvicted                 // evicted as the oldest of too many unidentified connections
-	RejectTotal                   // there are too many clients in total
-	RejectAddress                 // there are too many clients from one IP address
-	RejectNoServer                // the node does not serve clients
-	RejectCluster                 // the cluster ID differs
-	RejectNode                    // the peer is unknown, or meant to reach a different node
-	RejectVersion                 // the protocol version is not supported
-	RejectReplaced                // the same peer opened a newer connection
-	RejectHeader                  // a frame header is invalid, or its kind is not allowed on this connection
-	RejectLength                  // a frame exceeds the size limit
-	RejectCRC                     // a frame has a bad checksum
-	RejectFrom                    // a frame's sender differs from the connection's
-	RejectSlow                    // a frame was not completed in time
-	RejectCut                     // the connection ended in the middle of a frame
-	RejectOverflow                // the other side is not reading
-	RejectAccept                  // accept failed, usually for lack of descriptors or memory
-	RejectFounding                // the peer has a different cluster UUID
-	RejectTwin                    // the peer's address is answered by a different process, or by none
-	RejectForgotten               // the peer may have lost votes without knowing it
-	RejectFiles                   // no file descriptor is available for a client
-	RejectPlain                   // the node requires TLS
-	RejectNoCert                  // the other side presented no certificate
-	RejectExpired                 // the certificate has expired or is not valid yet
-	RejectAuthority               // the certificate is from another authority
-	RejectIdentity                // the certificate has the wrong identity, or none
+	RejectGarbage     Reject = iota // the first bytes are not a valid peer or client preamble
+	RejectSilent                    // the first bytes did not arrive in time
+	RejectEvicted                   // evicted as the oldest of too many unidentified connections
+	RejectTotal                     // there are too many clients in total
+	RejectAddress                   // there are too many clients from one IP address
+	RejectNoServer                  // the node does not serve clients
+	RejectCluster                   // the cluster ID differs
+	RejectNode                      // the peer is unknown, or meant to reach a different node
+	RejectVersion                   // the protocol version is not supported
+	RejectReplaced                  // the same peer opened a newer connection
+	RejectHeader                    // a frame header is invalid, or its kind is not allowed on this connection
+	RejectLength                    // a frame exceeds the size limit
+	RejectCRC                       // a frame has a bad checksum
+	RejectFrom                      // a frame's sender differs from the connection's
+	RejectSlow                      // a frame was not completed in time
+	RejectCut                       // the connection ended in the middle of a frame
+	RejectOverflow                  // the other side is not reading
+	RejectAccept                    // accept failed, usually for lack of descriptors or memory
+	RejectFounding                  // the peer has a different cluster UUID
+	RejectTwin                      // the peer's address is answered by a different process, or by none
+	RejectForgotten                 // the peer may have lost votes without knowing it
+	RejectFiles                     // no file descriptor is available for a client
+	RejectPlain                     // the node requires TLS
+	RejectNoCert                    // the other side presented no certificate
+	RejectExpired                   // the certificate has expired or is not valid yet
+	RejectAuthority                 // the certificate is from another authority
+	RejectIdentity                  // the certificate has the wrong identity, or none
+	RejectSettings                  // the peer has a different mode, quorums, or other setting that all nodes must share
+	RejectUnconfirmed               // no process answers at the address of the node that the peer claims to be
 	rejects
 )
+
+// rejectsIndexed is the length of Stats.Rejected. It cannot grow, because it is part of a released type.
+const rejectsIndexed = RejectIdentity + 1
 
 var rejectNames = [rejects]string{
 	"garbage", "silent", "evicted", "total_cap", "address_cap", "no_server", "wrong_cluster", "wrong_node",
@@ -94,6 +100,7 @@ var rejectNames = [rejects]string{
 	"bad_header", "bad_length", "bad_crc", "spoofed_from", "slow_frame", "cut_frame", "slow_reader", "accept_failed",
 	"wrong_founding", "twin", "forgotten_votes", "no_files",
 	"needs_tls", "no_certificate", "certificate_expired", "wrong_authority", "wrong_certificate",
+	"wrong_settings", "unconfirmed_address",
 }
 
 func (r Reject) String() string { return rejectNames[r] }
@@ -120,6 +127,11 @@ func (r Reject) hint() string {
 			"stop the other process or, if this node has moved, run paxbench members move"
 	case RejectForgotten:
 		return "this node has taken part before, and its data directory is empty or an older copy"
+	case RejectSettings:
+		return "one of its settings differs from this node's: its log names the setting and both values"
+	case RejectUnconfirmed:
+		return "it cannot reach this node at the address that it has for it: " +
+			"if this node has moved, run paxbench members move"
 	case RejectPlain:
 		return "it accepts encrypted connections only: provide a certificate (--tls)"
 	case RejectNoCert:
@@ -153,9 +165,14 @@ type Stats struct {
 	Clients     int // current connections from clients
 	Undecided   int // current connections that have not identified themselves yet
 
-	Dropped  [drops]uint64   // dropped frames, indexed by Drop
-	Rejected [rejects]uint64 // rejected connections, indexed by Reject
+	Dropped  [drops]uint64          // dropped frames, indexed by Drop
+	Rejected [rejectsIndexed]uint64 // rejected connections, indexed by Reject up to RejectIdentity; see Rejections
+
+	rejectedLater [rejects - rejectsIndexed]uint64
 }
+
+// Rejections returns the number of rejected connections for every reason, indexed by Reject.
+func (s *Stats) Rejections() []uint64 { return slices.Concat(s.Rejected[:], s.rejectedLater[:]) }
 
 // DroppedTotal returns the number of frames dropped for any reason.
 func (s *Stats) DroppedTotal() (n uint64) {
@@ -167,7 +184,7 @@ func (s *Stats) DroppedTotal() (n uint64) {
 
 // RejectedTotal returns the number of connections rejected for any reason.
 func (s *Stats) RejectedTotal() (n uint64) {
-	for _, v := range s.Rejected {
+	for _, v := range s.Rejections() {
 		n += v
 	}
 	return n
@@ -194,7 +211,7 @@ func (s *Stats) Each(fn func(name string, v uint64)) {
 			fn("dropped_"+Drop(i).String(), v)
 		}
 	}
-	for i, v := range s.Rejected {
+	for i, v := range s.Rejections() {
 		if v != 0 {
 			fn("rejected_"+Reject(i).String(), v)
 		}

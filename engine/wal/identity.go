@@ -172,7 +172,7 @@ func (id Identity) check(c *Config) error {
 	case len(c.Members) > 0 && !slices.Equal(id.Members, c.Members):
 		return &IdentityError{c.Dir, fmt.Sprintf("this log was created with the members %v, not %v",
 			id.Members, c.Members)}
-	case len(c.Members) > 0 && id.Protocol != c.Protocol:
+	case id.Protocol != c.Protocol:
 		return &IdentityError{c.Dir,
 			fmt.Sprintf("this log was written by protocol %q, not by %q, and their votes are not compatible",
 				cmp.Or(id.Protocol, "multi"), cmp.Or(c.Protocol, "multi"))}

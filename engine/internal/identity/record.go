@@ -26,12 +26,16 @@ import (
 //
 // The "founding" line holds the cluster UUID, followed by "closed" if it is confirmed. The file is outside the log
 // directory, because builds up to 994317a reject a log directory that contains unknown files.
+//
+// Version 2 has the same lines. It marks a node of a native cluster (see agreement.go), and keeps ba983e5 from starting
+// on a log that it would misread.
 type record struct {
 	uuid           uint64
 	confirmed      bool
 	directory      uint64
 	starts         uint64
 	cleared        bool // the node may vote even though its log is empty
+	native         bool
 	recoveryReason string
 	met            map[wire.NodeID]meeting
 }
@@ -41,7 +45,7 @@ type meeting struct{ directory, starts, runID uint64 }
 
 const (
 	clearedLine   = "cleared"
-	recordVersion = 1
+	recordVersion = 2 // the newest version; it is written only if record.native is set
 	recordMax     = 1 << 16
 )
 
@@ -60,7 +64,11 @@ func (r *record) encode() []byte {
 	if r.confirmed {
 		state = "closed"
 	}
-	fmt.Fprintf(&b, "paxbench-standing %d\nfounding %016x %s\ndirectory %016x\nstarts %d\n", recordVersion, r.uuid,
+	version := 1
+	if r.native {
+		version = recordVersion
+	}
+	fmt.Fprintf(&b, "paxbench-standing %d\nfounding %016x %s\ndirectory %016x\nstarts %d\n", version, r.uuid,
 		state, r.directory, r.starts)
 	if r.cleared {
 		b.WriteString(clearedLine + "\n")
@@ -110,6 +118,7 @@ func parse(p []byte) (r record, err error) {
 		return r, fmt.Errorf("%w: format version %d, this build reads version %d. "+
 			"Nothing is wrong with it: run the build that wrote it", ErrVersion, version, recordVersion)
 	}
+	r.native = version == recordVersion
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
 		word, rest, _ := strings.Cut(line, " ")

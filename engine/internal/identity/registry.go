@@ -27,6 +27,9 @@ type Config struct {
 	Home           string        // path of the file that reveals a copy (copy.go), or "" to skip that check
 	Random         func() uint64 // source of random IDs; the default is rand.Uint64
 
+	// Descriptor holds the settings that peers must share. If it is nil, they are not compared.
+	Descriptor *Agreement
+
 	// InitialMembers is set only for an unattended start, where the node cannot know whether it has run before. A node
 	// with an empty directory then accepts no frame until all initial members have responded, and does not bootstrap a
 	// cluster if any of them has data.
@@ -84,6 +87,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	}
 	b.own.starts++
 	b.openHome(fresh)
+	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
 	return b, b.save()
 }
@@ -134,7 +138,7 @@ func (b *Registry) Own() transport.Standing {
 
 func (b *Registry) identity() transport.Standing {
 	s := transport.Standing{Founding: b.own.uuid, Directory: b.own.directory, Starts: b.own.starts, Life: b.runID,
-		Flags: transport.ReadReplicas}
+		Flags: transport.ReadReplicas, Details: b.descriptorDetails()}
 	set := func(on bool, f transport.Flags) {
 		if on {
 			s.Flags |= f
@@ -352,7 +356,7 @@ func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.checkClaim(peer, s)
-	err := b.checkPeer(peer, s)
+	err := b.checkDescribed(peer, s)
 	if plant.Is(plant.StrangersCount) {
 		err = nil
 	}

@@ -345,7 +345,7 @@ func TestFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct{ text, want string }{
-		"newer":   {strings.Replace(string(p), "standing 1", "standing 2", 1), "another version"},
+		"newer":   {strings.Replace(string(p), "standing 1", "standing 3", 1), "another version"},
 		"damaged": {strings.Replace(string(p), "starts 1", "starts 7", 1), "damaged"},
 		"cut":     {string(p[:len(p)-9]), "damaged"},
 	} {

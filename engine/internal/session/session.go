@@ -115,6 +115,9 @@ func (t *Table) Open(id wire.SessionID) {
 	t.pushNewest(e)
 }
 
+// Has reports whether a session is open.
+func (t *Table) Has(id wire.SessionID) bool { return t.byID[id] != nil }
+
 // Close removes a session and reports whether it existed.
 func (t *Table) Close(id wire.SessionID) bool {
 	e := t.byID[id]

@@ -1,0 +1,276 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// The descriptor holds the settings on which all nodes of a cluster must agree. This file compares it with the Config
+// at every start. Package identity compares it with the peers' descriptors.
+
+// descriptor returns the settings that c determines.
+func (c *Config) descriptor() identity.Descriptor {
+	d := identity.Descriptor{
+		identity.Mode:      c.Mode.String(),
+		identity.Auxiliary: paxos.FormatAuxiliary(slices.Sorted(slices.Values(c.Auxiliary))),
+		identity.Groups:    strconv.Itoa(c.Groups), identity.Lease: c.Lease.String(),
+		identity.StateMachine: c.StateMachineName,
+	}
+	q := c.Quorums
+	if n := len(c.Members); !c.Join { // a joining node does not know the initial members
+		d[identity.Members] = paxos.FormatAuxiliary(c.nodes())
+		if q.Of(n) == (paxos.Quorums{}).Of(n) {
+			q = paxos.Quorums{}
+		} else if !c.changeable() {
+			if q = q.Of(n); c.Mode != paxos.ModeFast {
+				q.Fast = 0
+			}
+		}
+	}
+	d[identity.Quorums] = q.String()
+	return d
+}
+
+// asLogged returns c with the settings that a log's identity records.
+func (c Config) asLogged(id wal.Identity) Config {
+	c.Mode, c.Quorums, c.Auxiliary, c.Join = paxos.ModeMulti, paxos.Quorums{}, nil, false
+	c.Members = map[wire.NodeID]string{}
+	for _, m := range id.Members {
+		c.Members[m] = ""
+	}
+	for _, word := range strings.Fields(id.Protocol) {
+		if m, err := paxos.ParseMode(word); err == nil {
+			c.Mode = m
+		} else if q, err := paxos.ParseQuorums(word); err == nil {
+			c.Quorums = q
+		} else if list, ok := strings.CutPrefix(word, "aux="); ok {
+			c.Auxiliary, _ = paxos.ParseAuxiliary(list)
+		}
+		c.Join = c.Join || word == protocolJoined
+	}
+	return c
+}
+
+// dirFS returns the file system for the small files in the data directory.
+func (c *Config) dirFS() vfs.FS {
+	if c.FS == nil {
+		return vfs.OS()
+	}
+	return c.FS
+}
+
+// compareDescriptor compares the Config with the data directory, before the log is opened. If they differ and the node
+// has never voted, the Config replaces the stored settings.
+func (n *Node) compareDescriptor() (*identity.Agreement, error) {
+	c := &n.c
+	stored, err := identity.ReadDescriptor(c.dirFS(), c.Dir)
+	if err != nil {
+		return nil, err
+	}
+	a := &identity.Agreement{Dir: c.Dir, Own: c.descriptor(), Stored: stored, Reconnect: n.reconnect}
+	was := stored.Descriptor
+	was[identity.Lease], was[identity.Groups] = "", "" // these may change; checkGroups enforces Config.GroupsFixed
+	id, hasLog := wal.Whose(c.FS, c.walDir())
+	if hasLog {
+		if id.Cluster != c.Cluster || id.Node != c.Node {
+			return a, nil // the log refuses the node
+		}
+		// The log's identity has some of the settings too, even if an older build wrote it.
+		logged := c.asLogged(id)
+		d := logged.descriptor()
+		was[identity.Mode], was[identity.Quorums] = d[identity.Mode], d[identity.Quorums]
+		was[identity.Auxiliary] = d[identity.Auxiliary]
+		if !logged.Join {
+			was[identity.Members] = d[identity.Members]
+		}
+		if _, differs := was.Differs(a.Own); !differs {
+			c.loggedQuorums = &logged.Quorums
+		}
+	}
+	setting, differs := was.Differs(a.Own)
+	if !differs && (!hasLog || id.Protocol == c.protocol() && slices.Equal(id.Members, c.nodes())) {
+		return a, nil
+	}
+	if a.Amended, err = n.amend(stored, hasLog); err != nil {
+		return nil, err
+	}
+	switch {
+	case a.Amended:
+		n.log.Info("the settings differ from those of the last start; accepted, because this node has never voted")
+		a.Stored = identity.Stored{}
+	case differs:
+		why := fmt.Sprintf("this node has %v %s on disk, but is started with %s", setting, was[setting], a.Own[setting])
+		if setting == identity.Mode && hasLog {
+			why = fmt.Sprintf("this log was written by protocol %q, not by %q", was[setting], a.Own[setting])
+		}
+		return nil, &wal.IdentityError{Dir: c.Dir,
+			Reason: why + ": the setting cannot change any more, so correct " + setting.Source()}
+	}
+	return a, nil // any remaining difference is in the log's identity, and opening the log reports it
+}
+
+// amend makes the log accept the Config's settings, and reports whether it could. That requires a node that has no
+// data, and whose peers will check the new settings.
+func (n *Node) amend(stored identity.Stored, hasLog bool) (bool, error) {
+	c := &n.c
+	switch net, ok := n.net.(handshaker); {
+	case stored.Restored || len(snapshotGroups(c.SnapshotFS, c.snapDir())) > 0:
+		return false, nil
+	case !hasLog:
+		return true, nil
+	case !ok || net.Life() == 0 || stored == identity.Stored{}:
+		return false, nil
+	}
+	err := wal.Amend(c.wal())
+	if errors.Is(err, wal.ErrHistory) || errors.As(err, new(*wal.CorruptError)) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// storeDescriptor brings the descriptor file up to date, once the log is open and the directory is locked.
+func (n *Node) storeDescriptor(a *identity.Agreement) error {
+	c, was := &n.c, a.Stored
+	if c.Bootstrap { // the log is new, so the file is left over from an earlier one
+		a.Stored = identity.Stored{}
+	}
+	a.Own.Fill(a.Stored.Descriptor, identity.Members, identity.StateMachine, identity.Origin)
+	if !c.Join {
+		a.Own.Fill(identity.Descriptor{identity.Origin: identity.NoOrigin}, identity.Origin)
+	}
+	if a.Own = a.Own.Normal(); a.Own[identity.Quorums] == identity.Majority {
+		c.spelledQuorums, c.Quorums = c.Quorums, paxos.Quorums{} // so that all nodes agree after a membership change too
+	}
+	// A longer lease, and a name that an existing directory did not have, are stored only when a peer has agreed to them.
+	// Until then, restarting the node is enough to correct a mistake.
+	now := a.Own
+	granted, _ := time.ParseDuration(a.Stored.Descriptor[identity.Lease])
+	if c.Lease > granted {
+		now[identity.Lease] = granted.String()
+	} else if c.Lease < granted && n.driver == nil {
+		n.log.Info("the lease is shorter than at the last start: waiting until the old one has expired", "wait", granted)
+		time.Sleep(granted)
+	}
+	if !c.Bootstrap && !a.Amended {
+		now[identity.StateMachine] = a.Stored.Descriptor[identity.StateMachine]
+	}
+	a.Stored.Descriptor, n.descriptor = now, a
+	if a.Stored == was {
+		return nil
+	}
+	if err := c.dirFS().MkdirAll(c.Dir); err != nil {
+		return fmt.Errorf("engine: make directory: %w", err)
+	}
+	return a.Stored.Write(c.dirFS(), c.Dir)
+}
+
+// writeOrigin marks a new data directory as restored from the data whose digest is origin. The state machine's name may
+// be empty. The node adds the other settings at its first start.
+func writeOrigin(dir string, origin uint64, stateMachine string) error {
+	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine}
+	return identity.Stored{Descriptor: d, Restored: true}.Write(vfs.OS(), dir)
+}
+
+// storedStateMachine returns the state machine's name that a data directory records, or "" if it is unknown.
+func storedStateMachine(dir string) string {
+	s, _ := identity.ReadDescriptor(vfs.OS(), dir)
+	return s.Descriptor[identity.StateMachine]
+}
+
+// reconnect repeats the handshakes with all members.
+func (n *Node) reconnect() {
+	if n.tcp != nil {
+		for _, id := range append(n.c.nodes(), n.replicas()...) {
+			n.tcp.Part(id)
+		}
+	}
+}
+
+// replicas returns the members and read replicas of group 1, which a node joins first and leaves last.
+func (n *Node) replicas() (ids []wire.NodeID) {
+	for _, c := range n.Group(1).members.Load().configs {
+		for _, m := range c.All() {
+			ids = append(ids, m.Node)
+		}
+	}
+	return ids
+}
+
+// awaitDescriptors waits until every member has presented a descriptor, which ends a rolling upgrade. The node must be
+// ready, because it may otherwise not know all the members.
+func (n *Node) awaitDescriptors() {
+	reg := n.registry.Load()
+	ticker := time.NewTicker(2 * identityPollInterval)
+	defer ticker.Stop()
+	for !reg.AllDescribed(n.replicas()) || n.Ready() != nil || reg.RequireDescriptor() != nil {
+		select {
+		case <-ticker.C:
+		case <-n.stopping:
+			return
+		}
+	}
+}
+
+// checkNewMember returns an error if node m answers at its address with settings that rule out adding it. If it does
+// not answer, the Paxos core abandons the change later.
+func (n *Node) checkNewMember(m wire.Member) error {
+	reg := n.registry.Load()
+	if reg == nil || m.Node == n.c.Node || n.tcp.PeerAddr(m.Node) != "" { // a connected peer has passed the handshake
+		return nil
+	}
+	if addr := n.c.PeerAddrs[m.Node]; addr != "" {
+		m.Addr = addr
+	}
+	ctx, cancel := n.within(addrCheckTimeout)
+	defer cancel()
+	s, err := n.tcp.AskAt(ctx, m.Node, m.Addr)
+	if no := (*transport.DeniedError)(nil); err != nil && (!errors.As(err, &no) || no.Reason != transport.RejectVersion) {
+		return nil
+	}
+	if err := reg.CheckNew(m.Node, s); err != nil {
+		return &MembersError{err.Error()}
+	}
+	return nil
+}
+
+// checkGrowth refuses one more voter if an older build would go on using quorum sizes that no longer intersect. Such a
+// build takes an explicit majority literally.
+func (g *Group) checkGrowth() error {
+	n, configs := g.node, g.members.Load().configs
+	if reg := n.registry.Load(); reg == nil || reg.RefusesOlderBuilds() || n.c.spelledQuorums == (paxos.Quorums{}) {
+		return nil
+	}
+	if err := n.c.spelledQuorums.Check(len(configs[len(configs)-1].Members) + 1); err != nil {
+		return &MembersError{err.Error() + "; upgrade every member first"}
+	}
+	return nil
+}
+
+// measureMismatches reports the peers that this node refuses because of a different setting.
+func (n *Node) measureMismatches(m *measurements) {
+	var list []identity.Mismatch
+	if reg := n.registry.Load(); reg != nil {
+		list = reg.Mismatches()
+	}
+	add := func(difference string, v float64) {
+		*m = append(*m, Measurement{Name: "settings_mismatch", Kind: Gauge, Label: "difference", LabelValue: difference,
+			Value: v, Help: "1 for each peer that is refused because one of its settings differs."})
+	}
+	for _, x := range list {
+		add(x.Difference(), 1)
+	}
+	if len(list) == 0 {
+		add("none", 0)
+	}
+}
