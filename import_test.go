@@ -43,7 +43,7 @@ var layers = map[string]layer{
 		closed: true},
 	"engine": {imports: []string{"engine/internal", "engine/internal/commit",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot",
-		"engine/transport", "engine/internal/transient", "batching", "wire"}},
+		"engine/transport", "engine/internal/transient", "internal/health", "batching", "wire"}},
 	"engine/kv":      {imports: []string{"internal/huge", "engine", "batching", "wire"}},
 	"engine/prom":    {imports: []string{"engine"}},
 	"engine/client":  {imports: []string{"engine/transport", "batching", "wire"}},
@@ -59,6 +59,7 @@ var layers = map[string]layer{
 	"internal/testlong":    {closed: true},
 	"internal/bounded":     {closed: true},
 	"internal/plaintext":   {},
+	"internal/health":      {imports: []string{"wire"}, closed: true},
 	"internal/testlog":     {closed: true},
 	"internal/testcluster": {imports: []string{"engine/transport", "wire"}, closed: true}, // for tests alone
 
@@ -69,7 +70,7 @@ var layers = map[string]layer{
 	"cmd": {imports: []string{
 		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
 		"engine/client", "engine/history",
-		"engine/sim", "batching", "wire", "internal/bounded", "internal/plaintext"}},
+		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/plaintext"}},
 
 	"deploy":   {},                                                  // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "wire"}, closed: true}, // users copy these, so they must be self-contained

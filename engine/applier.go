@@ -251,6 +251,7 @@ func (a *applier) slot(it *applyItem) {
 	c.Frame.Release()
 	a.applied, a.ballot = c.Slot, c.Ballot
 	a.published()
+	a.sampleHash()
 	a.g.count.slots.Inc()
 	if it.inflight != nil {
 		a.g.stages.apply.record(a.node.nanotime() - it.inflight.learned)

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,6 +25,8 @@ type statusRequests struct {
 	urgent   atomic.Bool // if set, the applier answers the requests before handling its next item
 	mu       sync.Mutex
 	requests []*statusRequest
+
+	hashes health.Sampler // owned by the applier
 }
 
 // statusRequest is a request for the applier's state. It is either answered by calling fn or withdrawn.
@@ -71,6 +74,16 @@ func (a *applier) answerStatus(st *applyState) {
 	a.status.mu.Unlock()
 	for _, q := range requests {
 		q.fn(st)
+	}
+}
+
+// sampleHash records the state hash after the slot that was just applied, if a health report has asked for it.
+func (a *applier) sampleHash() {
+	if !a.status.hashes.Due(a.applied) {
+		return
+	}
+	if hash, ok := a.stateHash(); ok {
+		a.status.hashes.Add(health.Sample{Slot: a.applied, Hash: hash})
 	}
 }
 

@@ -59,7 +59,8 @@ type Group struct {
 	recovering    atomic.Bool    // the replica may have lost votes; counted in Node.recoveringGroups
 	lossReports   aligned.Uint64 // number of times Node.startRecovery has reported that votes may be lost
 
-	logFull atomic.Bool // the log is at its size limit until a snapshot succeeds (written by the loop)
+	changing atomic.Bool // this leader is carrying out a membership change (written by the loop)
+	logFull  atomic.Bool // the log is at its size limit until a snapshot succeeds (written by the loop)
 
 	members  atomic.Pointer[publishedMembers] // written by the loop
 	restored atomic.Pointer[restored]         // the last restored snapshot; the applier stores it before g.installed
@@ -69,10 +70,13 @@ type Group struct {
 	syncBacklog  aligned.Int64 // see Limits
 	applyBacklog aligned.Int64 // see Limits
 
+	healthReports atomic.Int32 // in group 1: the node's health reports in progress
+
 	voted bool // the node's identity already records that it has voted; used only by the loop
 
 	statusMu sync.Mutex
 	status   paxos.Status // the core's status at the last tick or state transition
+	catchUp  catchUp      // guarded by statusMu
 }
 
 func newGroup(n *Node, id wire.GroupID, sm StateMachine) *Group {
@@ -146,6 +150,7 @@ func (g *Group) publish(st paxos.Status) {
 	}
 	g.leader.Store(uint32(leader))
 	g.alone.Store(st.Alone)
+	g.changing.Store(g.loop.changing != nil)
 	// Record in the node's identity file that the node has voted. A node that joined the cluster later also records
 	// this after a promise, because it can become a member before it has accepted any value.
 	if reg := g.node.registry.Load(); reg != nil && !g.voted && (st.Voted || g.node.c.Join && st.Promised != 0) {
@@ -154,5 +159,6 @@ func (g *Group) publish(st paxos.Status) {
 	}
 	g.statusMu.Lock()
 	g.status = st
+	g.catchUp.update(&g.status, g.node.c.Mode, g.node.nanotime())
 	g.statusMu.Unlock()
 }

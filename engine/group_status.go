@@ -100,12 +100,17 @@ func (g *Group) Status() Status {
 
 // readStatus calls fn exactly once with the group's status. fn runs on one of the engine's goroutines and must not
 // block.
-//
-// Normally the status is taken after the applier has worked through its current queue. After half of statusTimeout, it
-// is taken as soon as the running state machine call returns. After the full timeout, it is taken without the applier.
 func (g *Group) readStatus(fn func(Status)) {
-	q := &statusRequest{}
-	a, about := g.applier, g.node.about(g)
+	about := g.node.about(g)
+	g.readApplied(func(a *applyState, busy string) { fn(g.statusNow(a, busy).of(about)) })
+}
+
+// readApplied calls fn exactly once, and fn must not block. If the applyState is not nil, fn runs on the applier.
+//
+// Normally the state is taken after the applier has worked through its current queue. After half of statusTimeout, it
+// is taken as soon as the running state machine call returns. After the full timeout, fn gets that call's name instead.
+func (g *Group) readApplied(fn func(a *applyState, busy string)) {
+	q, a := &statusRequest{}, g.applier
 	late := false
 	q.timer = time.AfterFunc(time.Hour, func() {
 		switch {
@@ -114,12 +119,12 @@ func (g *Group) readStatus(fn func(Status)) {
 			a.status.expedite(q)
 			q.timer.Reset(statusTimeout / 2)
 		case a.status.forget(q):
-			fn(g.statusNow(nil, a.busyWith()).of(about))
+			fn(nil, a.busyWith())
 		}
 	})
 	q.fn = func(a *applyState) {
 		q.timer.Stop()
-		fn(g.statusNow(a, "").of(about))
+		fn(a, "")
 	}
 	a.status.add(q)
 	a.put(applyItem{kind: applyStatus, status: q})

@@ -58,7 +58,7 @@ func TestHungLeaderStepsDown(t *testing.T) {
 						return hung.Group(id).applier.calling.Load() == uint32(callApply)
 					})
 				}
-				eventually(t, "the hang is noticed", func() bool { return hungIn(hung.Group(id)) })
+				eventually(t, "the hang is noticed", func() bool { return hung.Ready() != nil && hungIn(hung.Group(id)) })
 				eventually(t, "another node executes a command", func() bool {
 					for _, n := range c.followers(hung) {
 						if _, err := n.Group(id).Propose(ctx, []byte("y")); err == nil {

@@ -100,6 +100,7 @@ func (n *Node) Measurements() []Measurement {
 	n.measureGroups(&m)
 	n.measureNode(&m)
 	n.measureMismatches(&m)
+	n.measurePeers(&m)
 	return m
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -235,6 +236,8 @@ func (l *port) control(g *Group, id wire.GroupID, f *wire.Buffer) {
 	switch op := string(m.Text); op {
 	case "status":
 		g.readStatus(func(s Status) { answer(wire.KindAdminReply, wire.StatusOK, s) })
+	case health.Op:
+		l.node.serveHealth(func(s wire.Status, v any) { answer(wire.KindAdminReply, s, v) })
 	case "groups":
 		answer(wire.KindAdminReply, wire.StatusOK, l.node.groupsStatus())
 	case "metrics", "metrics?reset=1":

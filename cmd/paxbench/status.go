@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/plaintext"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
@@ -24,6 +25,7 @@ type statusConfig struct {
 	tls       string
 
 	nodes cluster.Nodes
+	seen  *inspection // the health reports of the current poll
 }
 
 // The overall states of a cluster.
@@ -52,7 +54,15 @@ type statusAnswer struct {
 	// Groups is nil if the cluster has a single group. Otherwise Leader and Epoch describe group 1.
 	Groups *statusGroups `json:"groups,omitempty"`
 
-	tls string // the --tls value to use in suggested commands
+	// MayStopOne reports whether the cluster keeps accepting writes if any one node is stopped now. It is false for a
+	// cluster of one or two members, even if State is "ok".
+	MayStopOne bool     `json:"may_stop_one"`
+	Unchecked  []string `json:"unchecked,omitempty"` // what could not be checked, and why
+
+	tls       string // the --tls value to use in suggested commands
+	seen      *inspection
+	uuid      string // the cluster UUID that most members have
+	unsettled bool   // asking for the health reports again may change the answer
 }
 
 // statusMember is the observed state of one member.
@@ -66,9 +76,14 @@ type statusMember struct {
 	Lag    wire.Slot      `json:"lag"`
 	Leads  int            `json:"leads,omitempty"`  // number of groups that the node leads, if there are several
 	Status *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
+	Links  []health.Link  `json:"links,omitempty"`  // the node's connections with its peers; older builds omit them
 
-	refuses bool // the node is running but rejected our connection
-	groups  *engine.GroupsStatus
+	refuses   bool // the node is running but rejected our connection
+	foreign   bool // the node has another cluster UUID than most members
+	auxiliary bool
+	groups    *engine.GroupsStatus
+	report    *health.Report // nil if reportErr is set, or if the node does not answer or runs an older build
+	reportErr error
 }
 
 // statusGroups summarizes the groups of a multi-group cluster.
@@ -89,6 +104,11 @@ func newStatus(a *app) *cobra.Command {
 		Long: `status shows the leader and, for each member, its role, build, applied slot, lag, snapshot and free disk
 space. It then lists every problem that needs attention, with a remedy. Nodes may be down; one reachable address is
 enough.
+
+Exit code 0 means that any one node may be stopped now: all nodes are ready and belong to one cluster, every pair is
+connected in both directions, their state hashes are equal, and the quorums leave a member to spare. A cluster of one
+or two members can never spare one; status says so, and exits with 0 if all else is well. It also says what it could not
+check, for example on nodes that run an older build.
 
 LAG is the number of chosen slots that a node has not applied. SNAPSHOT is the slot and size of the newest snapshot,
 and LOG is the size of the log files. With several groups, LAG is the maximum over all groups, LEADS is the number of
@@ -202,7 +222,7 @@ func (c *statusConfig) poll(ctx context.Context) (*statusAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return diagnose(c, found), nil
+	return c.inspect(ctx, found), nil
 }
 
 // majority reports whether more than half of the members answer.
@@ -251,7 +271,7 @@ func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
 	}
 	for i, all := 0, found.All(); i < len(all); i++ {
 		m := &all[i]
-		member := statusMember{Node: m.Node, Addr: m.Addr, Answers: m.Err == nil}
+		member := statusMember{Node: m.Node, Addr: m.Addr, Answers: m.Err == nil, auxiliary: m.Auxiliary}
 		if m.Err != nil {
 			var denied *transport.DeniedError
 			member.Error, member.refuses = m.Why(), errors.As(m.Err, &denied) || errors.Is(m.Err, transport.ErrNoTLS)
@@ -268,6 +288,10 @@ func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
 		}
 	}
 	s.Groups = summarizeGroups(found.Members)
+	if c.seen != nil {
+		c.seen.attach(s, found)
+	}
+	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
 	s.Notes = append(s.Notes, s.builds()...)
 	s.State = stateOK
@@ -277,6 +301,7 @@ func diagnose(c *statusConfig, found *cluster.Found) *statusAnswer {
 	case len(s.Attention) > 0:
 		s.State = stateAttention
 	}
+	s.MayStopOne = s.State == stateOK && len(s.Members) > smallCluster
 	return s
 }
 

@@ -25,6 +25,10 @@ const (
 	diskReserve  = 256 << 20       // free bytes required on top of the space for a new log and a new snapshot
 )
 
+// busyRemedy is the advice for a node whose state machine hangs.
+const busyRemedy = "if the call does not return, restart the node. To find out first where it is stuck, use the " +
+	"profiles at the address of serve --pprof"
+
 // findings returns the problems that need attention, first for the whole cluster and then for each member.
 func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 	if s.Leader == 0 {
@@ -33,11 +37,15 @@ func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 		all = append(all, finding{s.Leader, fmt.Sprintf("node %d is the leader according to the others, but does not answer this machine", s.Leader),
 			"check the network path from this machine to the node; clients on this machine need it too"})
 	}
-	all = append(all, s.groupFindings()...)
+	transient := func(more []finding) {
+		all, s.unsettled = append(all, more...), s.unsettled || len(more) > 0
+	}
+	all = slices.Concat(all, s.identityFindings(), s.divergenceFindings(), s.groupFindings())
+	transient(s.linkFindings())
 	for i, m := range s.all() {
-		if m.Answers {
+		if m.Answers && !m.foreign {
 			all = append(all, s.memberFindings(&m)...)
-		} else if m.Node != s.Leader {
+		} else if !m.Answers && m.Node != s.Leader {
 			do := "start it again"
 			if m.refuses {
 				do = "the node is running but refuses this connection"
@@ -49,6 +57,9 @@ func (s *statusAnswer) findings(leaderAnswers bool) (all []finding) {
 			all = append(all, finding{m.Node, fmt.Sprintf("node %d does not answer: %s", m.Node, m.Error), do})
 		}
 	}
+	transient(s.quorumFindings())
+	transient(s.readinessFindings(all))
+	transient(s.uncomparedFindings(all))
 	return all
 }
 
@@ -57,12 +68,10 @@ func (s *statusAnswer) all() []statusMember { return slices.Concat(s.Members, s.
 
 // leaderless returns a finding that explains why the cluster has no leader.
 func (s *statusAnswer) leaderless() finding {
-	voters, needed := 0, len(s.Members)/2+1
+	voters, needed := 0, s.needed()
 	for _, m := range s.Members {
-		if m.Answers {
-			needed = max(needed, m.Status.Needed)
-		}
-		if m.Answers && m.Status.Suspect == "" && m.Status.Waiting == "" {
+		if m.Answers && !m.foreign && m.Status.Suspect == "" && m.Status.Waiting == "" &&
+			(m.report == nil || m.report.Waits == "") {
 			voters++
 		}
 	}
@@ -81,6 +90,11 @@ func (s *statusAnswer) lostMemberRemedy(id wire.NodeID) string {
 		return "If its directory is lost, start it with --start auto, or once with --rejoin, while the others are " +
 			"running"
 	}
+	return "If it is permanently lost: " + s.replacement(id)
+}
+
+// replacement returns the commands that replace member id with a new node.
+func (s *statusAnswer) replacement(id wire.NodeID) string {
 	next, others := id+1, wire.NodeID(0)
 	for _, m := range s.all() {
 		next = max(next, m.Node+1)
@@ -91,7 +105,7 @@ func (s *statusAnswer) lostMemberRemedy(id wire.NodeID) string {
 		}
 	}
 	next += others
-	return fmt.Sprintf("If it is permanently lost: start a new node with 'paxbench serve --join --start auto', "+
+	return fmt.Sprintf("start a new node with 'paxbench serve --join --start auto', "+
 		"then\npaxbench members add %d=HOST:PORT %s\npaxbench members remove %d %s",
 		next, s.targetFlags(), id, s.targetFlags())
 }
@@ -131,20 +145,25 @@ func (s *statusAnswer) memberFindings(m *statusMember) (all []finding) {
 		"automatically", "does not vote: %s", st.Waiting)
 	add(st.Waiting == "" && st.WriteNanos > int64(writeSlow), "check its disk and the kernel log; the other nodes continue without it",
 		"does not vote: its disk has not finished a write for %s", result.Duration(st.WriteNanos))
-	add(st.Suspect != "", "leave it running, and start the members that do not answer: it needs them to recover",
+	recovery := "leave it running, and start the members that do not answer: it needs them to recover"
+	if !s.canRecover() {
+		recovery = "if this does not end within a minute, the node cannot recover in this cluster: " +
+			s.discardRemedy(m.Node)
+	}
+	add(st.Suspect != "", recovery,
 		"does not vote until it has recovered: %s; %d of %d required nodes have responded", st.Suspect, st.Healing, st.HealQuorum)
 	add(st.LogFull, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands: the log has reached its size limit and is waiting for a snapshot")
 	add(st.SnapshotError != "", "free space on the disk of its --data-dir, or fix the reported error; the node "+
 		"retries automatically", "cannot write a snapshot: %s", st.SnapshotError)
-	add(st.Busy != "", "find out where it is stuck: it serves profiles at the address of serve --pprof", "has not returned from %s for a second or more", st.Busy)
+	add(st.Busy != "", busyRemedy, "has not returned from %s for a second or more", st.Busy)
 	all = append(all, s.certificateFindings(m)...)
 	add(st.Removed, "stop its process", "is no longer a member")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
-	add(!follows && st.Mode == "multi", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
+	add(!follows && st.Mode != "basic", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
 	add(follows && m.Lag > max(lagThreshold, 4*wire.Slot(st.Window)), "check again: the lag should shrink. If it grows, the node's disk or network is too slow", "lags by %s slots", result.Count(float64(m.Lag)))
 	if g := m.groups; g != nil {
 		some := fmt.Sprintf("of %d groups", len(g.Leaders))
-		add(st.Suspect == "" && g.Suspect > 0, "leave it running, and start the members that do not answer: it needs them to recover", "does not vote in %d %s, because it may have lost votes", g.Suspect, some)
+		add(st.Suspect == "" && g.Suspect > 0, recovery, "does not vote in %d %s, because it may have lost votes", g.Suspect, some)
 		add(!st.LogFull && g.LogFull > 0, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands in %d %s: their logs have reached the size limit", g.LogFull, some)
 		add(st.SnapshotError == "" && g.SnapshotFailing > 0, "free space on the disk of its --data-dir, or see its log; the node retries automatically", "cannot write the snapshots of %d %s", g.SnapshotFailing, some)
 	}

@@ -39,6 +39,15 @@ func (s *statusAnswer) text() string {
 	}
 	state := map[string]string{stateOK: "nothing needs attention",
 		stateAttention: "it works, but something needs attention", stateNoWrites: "IT ACCEPTS NO WRITES"}[s.State]
+	switch {
+	case s.State != stateOK:
+	case !s.MayStopOne:
+		state += ", but no failure is tolerated: the cluster needs every member"
+	case len(s.Unchecked) > 0:
+		state += ", but not everything could be checked"
+	default:
+		state += ", and any one node may be stopped"
+	}
 	fmt.Fprintf(&b, "cluster %d: %s; %d of %d members answer; %s\n\n", s.Cluster, leads, answer, len(s.Members), state)
 	t := table.Table{
 		Head: []string{"NODE", "ADDRESS", "ROLE", "BUILD", "UP", "APPLIED", "LAG", "SNAPSHOT", "LOG", "DISK FREE"},
@@ -59,7 +68,11 @@ func (s *statusAnswer) text() string {
 		b.WriteString("\nATTENTION\n")
 	}
 	for _, r := range s.Attention {
-		fmt.Fprintf(&b, "  %s\n    %s\n", r.What, strings.ReplaceAll(r.Do, "\n", "\n      "))
+		fmt.Fprintf(&b, "  %s\n    %s\n", strings.ReplaceAll(r.What, "\n", "\n  "),
+			strings.ReplaceAll(r.Do, "\n", "\n      "))
+	}
+	if len(s.Unchecked) > 0 {
+		b.WriteString("\nNOT CHECKED\n  " + strings.Join(s.Unchecked, "\n  ") + "\n")
 	}
 	for _, n := range s.Notes {
 		fmt.Fprintf(&b, "\nnote: %s\n", n)

@@ -41,7 +41,8 @@ type link struct {
 	failing int64         // when the current series of failed attempts began, or 0
 	wasUp   bool          // the peer has been connected, and PeerGone has not been called since
 
-	flapping atomic.Bool // connections keep breaking soon after they come up
+	lastErr  atomic.Pointer[error] // why the last connection attempt failed, or nil if it succeeded
+	flapping atomic.Bool           // connections keep breaking soon after they come up
 
 	writes    atomic.Uint64 // number of messages with frames written so far
 	suspicion suspicion
@@ -217,6 +218,7 @@ func (l *link) connect() *peerOut {
 			l.t.c.PeerGone(l.to)
 		}
 		l.since = 0
+		l.lastErr.Store(&err)
 		l.t.count.dialErrors.Add(1)
 		if now := monotonic(); l.failing == 0 {
 			l.failing = now
@@ -274,6 +276,7 @@ func (l *link) up(c *peerOut) bool {
 		return false
 	}
 	l.failing, l.warned, l.wasUp = 0, false, true
+	l.lastErr.Store(nil)
 	l.t.count.connects.Add(1)
 	if first := l.via.addrs[0]; c.addr != first {
 		l.t.c.Logger.Warn("peer connected at a fallback address instead of its expected one", "node", l.t.c.Self,

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file checks that the nodes are one cluster, that they agree on its members, and that it can spare one of them.
+
+// identityFindings returns the members and targets that belong to another cluster, and those that duplicate a member.
+func (s *statusAnswer) identityFindings() (all []finding) {
+	if s.seen == nil {
+		return nil
+	}
+	nodes := s.all()
+	for _, addr := range slices.Sorted(maps.Keys(s.seen.nodes)) {
+		n := s.seen.nodes[addr]
+		i := slices.IndexFunc(nodes, func(m statusMember) bool { return m.Node == n.Node })
+		const dropTarget = "list only this cluster's nodes in --targets. If that process should not be running, stop it"
+		var denied *transport.DeniedError
+		switch {
+		case errors.As(n.err, &denied) && denied.Reason == transport.RejectCluster:
+			all = append(all, finding{What: addr + " belongs to another cluster: it has a different --cluster-id",
+				Do: dropTarget})
+		case n.foreign(s.uuid):
+			f := finding{What: fmt.Sprintf("node %d at %s belongs to another cluster: its cluster UUID is %s, not %s",
+				n.Node, addr, n.Founding, s.uuid), Do: dropTarget}
+			if i >= 0 && nodes[i].Addr == addr {
+				f.Node, f.Do = n.Node, "check --targets and the node's --data-dir. If the other nodes have the data "+
+					"that you want to keep, "+s.discardRemedy(n.Node)
+			}
+			all = append(all, f)
+		case i < 0 && n.Node != 0 && n.Leader == n.Node:
+			all = append(all, finding{What: fmt.Sprintf("node %d at %s is not a member, but acts as a leader", n.Node, addr),
+				Do: dropTarget})
+		case i >= 0 && n.report != nil && nodes[i].report != nil && n.report.Run != nodes[i].report.Run &&
+			nodes[i].Addr != addr:
+			all = append(all, finding{n.Node,
+				fmt.Sprintf("two processes run as node %d, at %s and at %s", n.Node, nodes[i].Addr, addr),
+				"stop the one that is not at the address that the other nodes have in --peers"})
+		}
+	}
+	return all
+}
+
+// needed returns the number of members that must vote for the cluster to elect a leader and accept writes.
+func (s *statusAnswer) needed() int {
+	needed := len(s.Members)/2 + 1
+	for _, m := range s.Members {
+		if m.Answers && !m.foreign {
+			needed = max(needed, m.Status.Needed)
+		}
+	}
+	return needed
+}
+
+// smallCluster is the size up to which no cluster can spare a member. Such a cluster can be healthy nonetheless.
+const smallCluster = 2
+
+// quorumFindings reports memberships that are changing, and quorums that leave no member to spare. Together with
+// groupFindings, it ensures that all groups have the same members, so that group 1's arithmetic holds for all.
+func (s *statusAnswer) quorumFindings() (all []finding) {
+	var changing []wire.GroupID
+	newest := map[int]wire.Slot{}
+	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m statusMember) bool { return m.report == nil })
+	for _, m := range nodes {
+		for i, g := range m.report.Groups {
+			newest[i] = max(newest[i], g.Members)
+			if id := wire.GroupID(i + 1); g.Changing && !slices.Contains(changing, id) {
+				changing = append(changing, id)
+			}
+		}
+	}
+	if len(changing) > 0 {
+		slices.Sort(changing)
+		return []finding{{What: groupList(changing) + " in the middle of a membership change",
+			Do: "wait until 'paxbench members' has finished. If it was interrupted, run the same command again"}}
+	}
+	for _, m := range nodes {
+		for i, g := range m.report.Groups {
+			if g.Members < newest[i] {
+				all = append(all, finding{m.Node,
+					fmt.Sprintf("node %d has not learned the latest membership change of group %d", m.Node, i+1),
+					"fix its other problems, if any are listed, and check again when it has caught up"})
+				break
+			}
+		}
+	}
+	if n := len(s.Members); n > smallCluster && s.needed() >= n && len(all) == 0 {
+		all = append(all, finding{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", n),
+			Do: "--quorum is fixed at bootstrap, so move the data to a new cluster: 'paxbench backup', then " +
+				"'paxbench restore' with --quorum majority"})
+	}
+	return all
+}
+
+// readinessFindings returns the nodes that are not ready for a reason that no finding in known explains.
+func (s *statusAnswer) readinessFindings(known []finding) (all []finding) {
+	for _, m := range s.all() {
+		add := func(do, what string, args ...any) {
+			all = append(all, finding{m.Node, fmt.Sprintf("node %d ", m.Node) + fmt.Sprintf(what, args...), do})
+		}
+		switch {
+		case m.reportErr != nil:
+			add("check again. If it still fails, see the node's log", "could not be checked: %s", cluster.Why(m.reportErr))
+		case m.report != nil && m.report.Waits != "" && !m.foreign:
+			add("start all members, and fix the links listed above. If it still waits, do as its message says",
+				"does not take part yet: %s", m.report.Waits)
+		case m.report == nil || s.Leader == 0 || concerns(known, m.Node):
+		case busyGroup(&m) != "":
+			add(busyRemedy, "has not returned from %s for a second or more", busyGroup(&m))
+		case m.report.NotReady != "":
+			add("leave it running, and check again. If it makes no progress, see its log", "is not ready: %s",
+				m.report.NotReady)
+		}
+	}
+	return all
+}
+
+// busyGroup names the first state machine call that hangs on a node, and its group. It returns "" if there is none.
+func busyGroup(m *statusMember) string {
+	for i, g := range m.report.Groups {
+		if g.Busy != "" {
+			return fmt.Sprintf("%s in group %d", g.Busy, i+1)
+		}
+	}
+	return ""
+}
+
+// concerns reports whether any of the findings is about the given node.
+func concerns(findings []finding, id wire.NodeID) bool {
+	return slices.ContainsFunc(findings, func(f finding) bool { return f.Node == id })
+}
+
+// canRecover reports whether a member that has lost its votes can recover them from the others.
+func (s *statusAnswer) canRecover() bool {
+	return len(s.Members) > smallCluster &&
+		!slices.ContainsFunc(s.inspectedNodes(), func(m statusMember) bool { return m.report != nil && m.report.Changed })
+}
+
+// discardRemedy returns advice for a running node whose data is unusable.
+func (s *statusAnswer) discardRemedy(id wire.NodeID) string {
+	const empty = "stop it, move its data directory aside, and start it "
+	switch {
+	case s.isReadReplica(id):
+		return empty + "like a new read replica, with --join --start auto"
+	case len(s.Members) <= smallCluster:
+		return "stop all nodes, and create a new cluster from the other member's directory: paxbench refound --from DIR"
+	case s.canRecover():
+		return empty + "with --start auto while the others are running"
+	}
+	return "replace it: " + s.replacement(id)
+}
+
+func (s *statusAnswer) isReadReplica(id wire.NodeID) bool {
+	return slices.ContainsFunc(s.ReadReplicas, func(m statusMember) bool { return m.Node == id })
+}
+
+// nodeList returns text such as "node 2" or "nodes 1, 3".
+func nodeList(ids []wire.NodeID) string {
+	text := strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ", ")
+	if len(ids) == 1 {
+		return "node " + text
+	}
+	return "nodes " + text
+}

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// linkFindings returns one finding for each pair of nodes that is not connected in both directions. Two followers
+// exchange almost nothing, but they need their link as soon as the leader stops.
+func (s *statusAnswer) linkFindings() (all []finding) {
+	nodes := s.inspectedNodes()
+	for i := range nodes {
+		for j := range i {
+			a, b := &nodes[j], &nodes[i]
+			if s.isReadReplica(a.Node) && s.isReadReplica(b.Node) {
+				continue
+			}
+			var f finding
+			var problems []string
+			for _, pair := range [][2]*statusMember{{a, b}, {b, a}} {
+				from, to := pair[0], pair[1]
+				l := linkBetween(from, to)
+				if l.Error == "" {
+					continue
+				}
+				problems = append(problems, fmt.Sprintf("node %d cannot reach node %d: %s", from.Node, to.Node, l.Error))
+				// A node refuses a peer that it cannot call back, so the other direction has the cause.
+				if f.Do == "" || !refusedFor(l, transport.RejectTwin, transport.RejectUnconfirmed) {
+					f.Node, f.Do = s.linkRemedy(from, to, l)
+				}
+			}
+			if f.What = strings.Join(problems, "\n"); f.What != "" {
+				all = append(all, f)
+			}
+		}
+	}
+	return all
+}
+
+// linkBetween returns the state of the connection from one node to another. Each end must confirm it, unless its build
+// has no health report.
+func linkBetween(from, to *statusMember) health.Link {
+	out, known := from.link(to.Node)
+	switch in, told := to.link(from.Node); {
+	case from.report != nil && !known:
+		out.Error = "it does not know that node yet"
+	case out.Error == "" && told && !in.Inbound:
+		out.Error = "no connection from it delivers data there"
+	}
+	return out
+}
+
+func (m *statusMember) link(peer wire.NodeID) (health.Link, bool) {
+	if i := slices.IndexFunc(m.Links, func(l health.Link) bool { return l.Peer == peer }); i >= 0 {
+		return m.Links[i], true
+	}
+	return health.Link{}, false
+}
+
+// refusedFor reports whether either end refuses the link for one of the given reasons.
+func refusedFor(l health.Link, reasons ...transport.Reject) bool {
+	return slices.ContainsFunc(reasons, func(r transport.Reject) bool { return r.String() == l.Reason })
+}
+
+// linkRemedy returns the node to repair and the advice, for the broken link l between two nodes.
+func (s *statusAnswer) linkRemedy(from, to *statusMember, l health.Link) (wire.NodeID, string) {
+	is := func(reasons ...transport.Reject) bool { return refusedFor(l, reasons...) }
+	behind := from // in a refusal, the node that the cluster runs without
+	if to.Status.Applied < from.Status.Applied || from.Status.Leader != 0 && to.Status.Leader == 0 {
+		behind = to
+	}
+	switch {
+	case is(transport.RejectForgotten) && s.canRecover():
+		return behind.Node, "start all members and leave them running: a node that has lost its data recovers from the others"
+	case is(transport.RejectForgotten):
+		return behind.Node, fmt.Sprintf("start node %d on its latest data directory. If that is lost, %s", behind.Node,
+			s.discardRemedy(behind.Node))
+	case is(transport.RejectPlain, transport.RejectNoCert, transport.RejectExpired, transport.RejectAuthority,
+		transport.RejectIdentity):
+		return from.Node, "give each of the two nodes its own valid certificate from the cluster's authority (--tls)"
+	case is(transport.RejectSettings):
+		return behind.Node, fmt.Sprintf("restart the node whose setting differs, probably node %d, with the value that "+
+			"the others have. If it refuses to start with that value, %s", behind.Node, s.discardRemedy(behind.Node))
+	case is(transport.RejectTwin, transport.RejectUnconfirmed):
+		return from.Node, fmt.Sprintf("if two processes run as node %d, stop the copy. If it has just restarted at a "+
+			"new IP address, wait for its name to resolve. Otherwise correct its address in --peers on node %d, and "+
+			"restart node %[2]d", from.Node, to.Node)
+	case l.Reason != "" && !is(transport.RejectNode, transport.RejectCluster):
+		return behind.Node, fmt.Sprintf("fix the cause of the refusal, probably on node %d, and restart that node. "+
+			"The logs of both nodes have the details (reason=%s)", behind.Node, l.Reason)
+	}
+	do := fmt.Sprintf("check the network, firewalls and proxies between the two nodes; the log of node %d names the "+
+		"peers that it cannot reach", from.Node)
+	if l.Addr != "" && l.Addr != to.Addr {
+		do = fmt.Sprintf("node %d dials node %d at %s, but node %[2]d answers this machine at %[4]s. If the first "+
+			"address is wrong, correct --peers or --peer-addrs on node %[1]d and restart it", from.Node, to.Node, l.Addr,
+			to.Addr)
+		if s.changeable() {
+			do += fmt.Sprintf(". If node %d has moved, run 'paxbench members move %[1]d=%s'", to.Node, to.Addr)
+		}
+		do += ". Otherwise check the network between the two nodes"
+	}
+	return from.Node, do
+}
+
+// uncheckedNodes says what could not be checked on nodes whose build has no health report.
+func (s *statusAnswer) uncheckedNodes() (all []string) {
+	var older []wire.NodeID
+	for _, m := range s.inspectedNodes() {
+		if m.report == nil {
+			older = append(older, m.Node)
+		}
+	}
+	if len(older) > 0 {
+		all = append(all, "the readiness and the loaded certificates of "+nodeList(older)+", because of an older build")
+	}
+	if len(older) > 1 {
+		all = append(all, "the links between "+nodeList(older)+", because of an older build")
+	}
+	return all
+}

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// divergenceFindings returns the replicas whose state hashes differ at the same slot. Groups in which the same nodes
+// disagree share a finding.
+func (s *statusAnswer) divergenceFindings() (all []finding) {
+	if s.seen == nil {
+		return nil
+	}
+	type conflict struct {
+		groups []wire.GroupID
+		slot   wire.Slot // in the first group
+		sides  [][]wire.NodeID
+	}
+	conflicts := map[string]*conflict{}
+	for i := range s.seen.states {
+		slot, sides := s.seen.states[i].Conflict()
+		if sides == nil {
+			continue
+		}
+		key := fmt.Sprint(sides)
+		if conflicts[key] == nil {
+			conflicts[key] = &conflict{slot: slot, sides: sides}
+		}
+		conflicts[key].groups = append(conflicts[key].groups, wire.GroupID(i+1))
+	}
+	for _, key := range slices.Sorted(maps.Keys(conflicts)) {
+		c := conflicts[key]
+		var sides []string
+		for _, nodes := range c.sides {
+			sides = append(sides, nodeList(nodes))
+		}
+		f := finding{What: fmt.Sprintf("%s diverged: at slot %d, the state hash of %s", groupList(c.groups), c.slot,
+			strings.Join(sides, " differs from that of ")),
+			Do: "all nodes must run the same deterministic state machine: fix that first. "}
+		voters := slices.DeleteFunc(slices.Clone(c.sides[0]), s.isReadReplica)
+		if odd := slices.Concat(c.sides[1:]...); 2*len(voters) > s.stateHolders() {
+			f.Node = odd[0]
+			f.Do += fmt.Sprintf("If the majority's state is the right one, discard the state of node %d: %s", odd[0],
+				s.discardRemedy(odd[0]))
+		} else {
+			f.Do += "No majority agrees, so decide which node's state is right. Then stop all nodes, and create a " +
+				"new cluster from that node's directory: paxbench refound --from DIR"
+			s.unsettled = true // a node that has not sampled this slot yet may complete a majority
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// stateHolders returns the number of members that run the state machine.
+func (s *statusAnswer) stateHolders() (n int) {
+	for _, m := range s.Members {
+		if !m.auxiliary {
+			n++
+		}
+	}
+	return n
+}
+
+// uncomparedFindings returns the nodes whose state could not be compared with the others', unless a finding in known
+// explains why. If the cause is an older build or a state machine without a hash, it adds to s.Unchecked instead.
+func (s *statusAnswer) uncomparedFindings(known []finding) (all []finding) {
+	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m statusMember) bool { return m.auxiliary })
+	if len(nodes) < 2 {
+		return nil
+	}
+	groups := map[wire.NodeID][]wire.GroupID{}
+	for i := range s.seen.states {
+		for _, id := range s.seen.states[i].Uncompared() {
+			groups[id] = append(groups[id], wire.GroupID(i+1))
+		}
+	}
+	older := slices.ContainsFunc(nodes, func(m statusMember) bool { return m.report == nil })
+	var noHash, noSlot []wire.NodeID
+	for _, m := range nodes {
+		switch {
+		case concerns(known, m.Node):
+		case !s.seen.states[0].Has(m.Node):
+			noHash = append(noHash, m.Node)
+		case groups[m.Node] == nil:
+		case older:
+			noSlot, s.unsettled = append(noSlot, m.Node), true
+		default:
+			all = append(all, finding{m.Node, fmt.Sprintf("node %d has not reached the same slot as the others, so %s "+
+				"not checked for divergence", m.Node, groupList(groups[m.Node])),
+				"check again when it has caught up. If it does not, its disk, network or state machine is too slow"})
+		}
+	}
+	if noHash != nil {
+		s.Unchecked = append(s.Unchecked, "the state of "+nodeList(noHash)+", because the state machine has no hash "+
+			"(engine.Hasher)")
+	}
+	if noSlot != nil {
+		s.Unchecked = append(s.Unchecked, "the state of "+nodeList(noSlot)+", because an older build can be compared "+
+			"only while the cluster is idle")
+	}
+	return all
+}

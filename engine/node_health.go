@@ -1,0 +1,102 @@
+package engine
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/internal/health"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// linkCheckTimeout is how long a health report waits for a peer to answer on a new connection.
+const linkCheckTimeout = time.Second
+
+// healthReportsMax limits the health reports in progress, because each one opens a connection to every peer.
+const healthReportsMax = 4
+
+// serveHealth handles the "health" admin operation. It calls answer exactly once.
+func (n *Node) serveHealth(answer func(wire.Status, any)) {
+	inProgress := &n.groups[0].healthReports
+	if inProgress.Inc() > healthReportsMax {
+		inProgress.Dec()
+		answer(wire.StatusBusy, map[string]string{"error": "too many health reports are in progress"})
+		return
+	}
+	if !n.groups[0].spawn(func() {
+		r := n.health()
+		inProgress.Dec()
+		answer(wire.StatusOK, r)
+	}) {
+		answer(wire.StatusClosed, map[string]string{"error": ErrClosed.Error()})
+	}
+}
+
+// health checks the node's links and samples its state hashes. It takes about a second if a peer or a state machine
+// hangs.
+func (n *Node) health() *health.Report {
+	peers := n.peers()
+	r := &health.Report{Run: n.tcp.Life(), Waits: n.unconfirmed(), Links: make([]health.Link, len(peers)),
+		Groups: make([]health.Group, len(n.groups))}
+	ctx, cancel := n.within(linkCheckTimeout)
+	defer cancel()
+	var wait sync.WaitGroup
+	for i, id := range peers {
+		wait.Go(func() {
+			s := n.tcp.CheckLink(ctx, id)
+			r.Links[i] = health.Link{Peer: id, Addr: s.Addr, Reason: s.Reason, Inbound: s.Inbound}
+			if s.Err != nil {
+				r.Links[i].Error = strings.ReplaceAll(s.Err.Error(), "transport: ", "")
+			}
+		})
+	}
+	for i, g := range n.groups {
+		of, p := &r.Groups[i], g.members.Load()
+		of.Members, of.Changing = p.newest().Slot, len(p.configs) > 1 || g.changing.Load()
+		r.Changed = r.Changed || p.changed && p.newest().Has(n.c.Node) // a read replica always assumes a change
+		wait.Add(1)
+		g.readApplied(func(st *applyState, busy string) {
+			defer wait.Done()
+			if of.Busy = busy; st != nil && st.hashed && !n.c.auxiliary() {
+				of.Samples = g.applier.status.hashes.Request(health.Sample{Slot: st.applied, Hash: st.hash})
+			}
+		})
+	}
+	wait.Wait()
+	if err := n.Ready(); err != nil {
+		r.NotReady = err.Error()
+	}
+	return r
+}
+
+// peers returns the other members and read replicas of all groups, in ascending order.
+func (n *Node) peers() (ids []wire.NodeID) {
+	add := func(members []wire.Member) {
+		for _, m := range members {
+			if i, found := slices.BinarySearch(ids, m.Node); !found && m.Node != n.c.Node {
+				ids = slices.Insert(ids, i, m.Node)
+			}
+		}
+	}
+	for _, g := range n.groups {
+		for _, c := range g.members.Load().configs {
+			add(c.Members)
+			add(c.ReadReplicas)
+		}
+	}
+	return ids
+}
+
+// measurePeers appends the metrics from which an alert can tell that a node or a link is missing.
+func (n *Node) measurePeers(m *measurements) {
+	peers, unreachable := n.peers(), 0
+	for _, id := range peers {
+		if n.tcp != nil && n.tcp.PeerAddr(id) == "" {
+			unreachable++
+		}
+	}
+	m.gauge("peers_expected", float64(len(peers)), "Other members and read replicas that this node knows of.")
+	m.gauge("peers_unreachable", float64(unreachable),
+		"Other members and read replicas to which this node has no connection.")
+}

@@ -1,0 +1,141 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Sample is a replica's state hash after a slot.
+type Sample struct {
+	Slot wire.Slot `json:"slot"`
+	Hash uint64    `json:"hash"`
+}
+
+// samplesMax keeps the Report of a node with 4,096 groups below wire.ControlBytesMax.
+const samplesMax = 16
+
+// A Sampler makes replicas hash their states at the same slots, without coordination.
+//
+// Under load, two replicas are rarely at the same slot when they are asked. So after each request, a replica also
+// samples the next multiple of 1, of 2, of 4, and so on. Two replicas that were asked d slots apart usually share a
+// sample within 2d slots. The gaps double, so the sampling needs no end: it costs at most 64 hashes per request.
+type Sampler struct {
+	next    wire.Slot // 0 before the first request
+	samples []Sample
+}
+
+// Due reports whether the caller must pass the hash after this slot to Add.
+func (s *Sampler) Due(slot wire.Slot) bool { return slot == s.next }
+
+// Add records a sample that was due.
+func (s *Sampler) Add(x Sample) {
+	s.record(x)
+	s.next = x.Slot + x.Slot&-x.Slot
+}
+
+// Request records the current state, restarts the sampling, and returns a copy of the recent samples.
+func (s *Sampler) Request(now Sample) []Sample {
+	s.record(now)
+	s.next = now.Slot + 1
+	return slices.Clone(s.samples)
+}
+
+func (s *Sampler) record(x Sample) {
+	if n := len(s.samples); n > 0 && s.samples[n-1].Slot == x.Slot {
+		s.samples = s.samples[:n-1]
+	} else if n == samplesMax {
+		s.samples = slices.Delete(s.samples, 0, 1)
+	}
+	s.samples = append(s.samples, x)
+}
+
+// A Comparison collects the samples of one group's replicas over several requests. The zero value is empty.
+type Comparison struct {
+	first  map[wire.NodeID]wire.Slot // each replica's slot when it was first asked
+	hashes map[wire.Slot]map[wire.NodeID]uint64
+}
+
+// Add adds a replica's samples. It ignores those from before the replica was first asked, because the states may have
+// diverged, or been repaired, since then.
+func (c *Comparison) Add(node wire.NodeID, samples []Sample) {
+	if len(samples) == 0 {
+		return
+	}
+	if c.first == nil {
+		c.first, c.hashes = map[wire.NodeID]wire.Slot{}, map[wire.Slot]map[wire.NodeID]uint64{}
+	}
+	if _, asked := c.first[node]; !asked {
+		c.first[node] = samples[len(samples)-1].Slot
+	}
+	for _, x := range samples {
+		if x.Slot < c.first[node] {
+			continue
+		}
+		if c.hashes[x.Slot] == nil {
+			c.hashes[x.Slot] = map[wire.NodeID]uint64{}
+		}
+		c.hashes[x.Slot][node] = x.Hash
+	}
+}
+
+// Has reports whether the node has contributed a sample.
+func (c *Comparison) Has(node wire.NodeID) bool {
+	_, ok := c.first[node]
+	return ok
+}
+
+// Conflict returns a slot at which the hashes differ, and the nodes that have each hash, largest set first. It picks
+// the slot that the most nodes have sampled. It returns no sets if there is no such slot.
+func (c *Comparison) Conflict() (slot wire.Slot, sides [][]wire.NodeID) {
+	most := 0
+	for _, s := range slices.Sorted(maps.Keys(c.hashes)) {
+		byHash := map[uint64][]wire.NodeID{}
+		for node, hash := range c.hashes[s] {
+			byHash[hash] = append(byHash[hash], node)
+		}
+		if len(byHash) > 1 && len(c.hashes[s]) > most {
+			slot, sides, most = s, largestFirst(byHash), len(c.hashes[s])
+		}
+	}
+	return slot, sides
+}
+
+// Uncompared returns the nodes that share no sampled slot with most of the others, directly or through another node.
+func (c *Comparison) Uncompared() []wire.NodeID {
+	set := map[wire.NodeID]wire.NodeID{} // nodes with the same value have been compared
+	for node := range c.first {
+		set[node] = node
+	}
+	for _, nodes := range c.hashes {
+		var into wire.NodeID
+		for node := range nodes {
+			from := set[node]
+			into = cmp.Or(into, from)
+			for n := range set {
+				if set[n] == from {
+					set[n] = into
+				}
+			}
+		}
+	}
+	sets := map[wire.NodeID][]wire.NodeID{}
+	for node, s := range set {
+		sets[s] = append(sets[s], node)
+	}
+	if len(sets) < 2 {
+		return nil
+	}
+	return slices.Concat(largestFirst(sets)[1:]...)
+}
+
+func largestFirst[K comparable](sets map[K][]wire.NodeID) [][]wire.NodeID {
+	for _, nodes := range sets {
+		slices.Sort(nodes)
+	}
+	return slices.SortedFunc(maps.Values(sets), func(a, b []wire.NodeID) int {
+		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a[0], b[0]))
+	})
+}

@@ -1,0 +1,79 @@
+package health
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// replica is a state machine whose hash is its slot plus an error.
+type replica struct {
+	Sampler
+	slot   wire.Slot
+	wrong  uint64
+	hashed int
+}
+
+func (r *replica) now() Sample {
+	r.hashed++
+	return Sample{r.slot, uint64(r.slot) + r.wrong}
+}
+
+func (r *replica) apply(slots int) {
+	for range slots {
+		if r.slot++; r.Due(r.slot) {
+			r.Add(r.now())
+		}
+	}
+}
+
+// TestComparisonUnderLoad checks that replicas that are never at the same slot when they are asked are still compared
+// within a few requests, that only a diverged one is blamed, and that few slots are hashed.
+func TestComparisonUnderLoad(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for i := range 400 {
+		start := wire.Slot(1<<20 - rng.IntN(600))
+		replicas := []*replica{{slot: start}, {slot: start + 1 + wire.Slot(rng.IntN(200)), wrong: uint64(i % 2)},
+			{slot: start + 300}}
+		var c Comparison
+		for range 3 {
+			for id, r := range replicas {
+				c.Add(wire.NodeID(id+1), r.Request(r.now()))
+				r.apply(2000)
+			}
+		}
+		want := []string{"[]", "[[1 3] [2]]"}[i%2]
+		if _, sides := c.Conflict(); fmt.Sprint(sides) != want || c.Uncompared() != nil || replicas[0].hashed > 45 {
+			t.Fatalf("run %d: sides %v, not compared %v, %d hashes", i, sides, c.Uncompared(), replicas[0].hashed)
+		}
+	}
+}
+
+// TestComparisonIgnoresOldSamples checks that agreement during an earlier run of status does not count as a comparison.
+func TestComparisonIgnoresOldSamples(t *testing.T) {
+	var c Comparison
+	c.Add(1, []Sample{{4, 1}, {9, 2}})
+	c.Add(2, []Sample{{4, 1}, {9, 2}})
+	c.Add(3, []Sample{{4, 1}, {7, 5}})
+	if got := c.Uncompared(); !slices.Equal(got, []wire.NodeID{3}) {
+		t.Errorf("not compared: %v", got)
+	}
+}
+
+// TestLargestReportFits checks that a node with the most groups can send its report.
+func TestLargestReportFits(t *testing.T) {
+	var s Sampler
+	g := Group{Members: 1 << 50, Changing: true}
+	for i := range wire.Slot(100) {
+		g.Samples = s.Request(Sample{1<<50 + i, math.MaxUint64})
+	}
+	text, err := json.Marshal(g)
+	if size := 4096 * (len(text) + 1); err != nil || size > wire.ControlBytesMax-wire.NodesMax<<11 {
+		t.Errorf("%d bytes, %v", size, err)
+	}
+}

@@ -1,0 +1,41 @@
+// Package health defines what a node reports to "paxbench status" beyond its engine.Status, and compares the state
+// hashes in the reports of several nodes.
+package health
+
+import "github.com/paxbench/paxbench/wire"
+
+// Op is the administrative operation that returns a Report. Older builds reject it as invalid.
+const Op = "health"
+
+// Report is a node's answer to Op, in JSON. Fields may be added, but never renamed or removed.
+type Report struct {
+	Run      uint64  `json:"run"`                 // distinguishes two processes that use the same node ID
+	NotReady string  `json:"not_ready,omitempty"` // the error from Node.Ready
+	Waits    string  `json:"waits,omitempty"`     // why the node waits for its peers before it takes part, with the remedy
+	Links    []Link  `json:"links"`               // one for each other member and read replica
+	Groups   []Group `json:"groups"`              // starting with group 1
+
+	// Changed reports whether the membership has changed since bootstrap. A member that loses its votes must then be
+	// replaced.
+	Changed bool `json:"changed,omitempty"`
+}
+
+// Link is the state of the two connections between the reporting node and a peer.
+type Link struct {
+	Peer    wire.NodeID `json:"peer"`
+	Addr    string      `json:"addr"`             // where the node dials the peer
+	Error   string      `json:"error,omitempty"`  // why the node cannot send to the peer
+	Reason  string      `json:"reason,omitempty"` // the reason= value, if one side refuses the other
+	Inbound bool        `json:"inbound"`          // the peer has a connection to the node
+}
+
+// Group is the state of one of the node's groups.
+type Group struct {
+	Members  wire.Slot `json:"members,omitempty"`  // the slot of the newest membership change that the node knows
+	Changing bool      `json:"changing,omitempty"` // a membership change is in progress
+	Busy     string    `json:"busy,omitempty"`     // see engine.Status.Busy
+
+	// Samples holds recent state hashes, oldest first. The last one is the current state. It is empty if the state
+	// machine is busy or is not a Hasher.
+	Samples []Sample `json:"samples,omitempty"`
+}
