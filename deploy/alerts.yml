@@ -10,13 +10,30 @@ groups:
         annotations:
           summary: Cluster {{ $labels.cluster }} has no leader and accepts no writes
           description: "Run 'paxbench status' to see which nodes are down, and start them."
+      # When a pod is gone, its series end, and up never becomes 0. The next two rules therefore look for missing nodes.
       - alert: PaxbenchAllDown
-        expr: max(up{job="paxbench"}) == 0
+        expr: |
+          absent(paxbench_ready)
+          or (group by (cluster) (max_over_time(paxbench_ready[6h])) unless on (cluster) paxbench_ready)
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: All nodes are unreachable
+          summary: All nodes {{ with $labels.cluster }}of cluster {{ . }} {{ end }}are unreachable
           description: Start the nodes, or find out why Prometheus cannot reach them.
+      # Older builds do not report how many nodes to expect, so their count is compared with that of the last hour.
+      - alert: PaxbenchNodesMissing
+        expr: |
+          count by (cluster) (
+            group by (cluster, node) (paxbench_ready) unless on (cluster, node) paxbench_groups_removed > 0
+          ) < (
+            1 + max by (cluster) (paxbench_peers_expected unless on (cluster, node) paxbench_groups_removed > 0)
+            or max_over_time(count by (cluster) (group by (cluster, node) (paxbench_ready))[1h:1m])
+          )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Only {{ $value }} of the nodes of cluster {{ $labels.cluster }} report metrics
+          description: "Run 'paxbench status' to see which nodes are down. If none is, add the missing ones to Prometheus."
       - alert: PaxbenchNodeDown
         expr: up{job="paxbench"} == 0
         for: 1m
@@ -31,6 +48,13 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} is not ready
           description: "The node's /readyz endpoint gives the reason. Until the node is ready, the cluster may not survive the loss of another node."
+      - alert: PaxbenchPeerUnreachable
+        expr: paxbench_peers_unreachable > 0 unless on (cluster, node) paxbench_groups_removed > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} cannot reach {{ $value }} of its peers
+          description: "Run 'paxbench status' to see which link is down and why. Until it is up, the cluster may not survive the loss of a node."
       - alert: PaxbenchNodeLags
         expr: paxbench_lag_slots > 1000
         for: 5m
@@ -73,7 +97,7 @@ groups:
           summary: The leader of cluster {{ $labels.cluster }} changes frequently
           description: Writes pause during every leader change. Look for process pauses, slow disks and dropped connections.
       - alert: PaxbenchPeerRefused
-        expr: sum by (cluster, node, reason) (increase(paxbench_connections_rejected_total{reason=~"wrong_cluster|wrong_founding|twin|forgotten_votes|wrong_version"}[5m])) > 0
+        expr: sum by (cluster, node, reason) (increase(paxbench_connections_rejected_total{reason=~"wrong_cluster|wrong_founding|wrong_settings|twin|forgotten_votes|wrong_version"}[5m])) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -1,17 +1,18 @@
 # A three-node cluster on one machine, for trying paxbench out: docker compose -f deploy/compose.yaml up -d
 # The machine is a single point of failure. To use several machines, see kubernetes.yaml and paxbench.service.
+# Reach it from this machine: paxbench status --cluster-id 7 --targets 127.0.0.1:7001
 name: paxbench
 
 x-node: &node
   image: paxbench
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  pull_policy: never # n1 builds the image, and the other nodes use it
   command:
     - serve
     - --start=auto
     - --cluster-id=7
-    - --peers=1=n1:7001,2=n2:7001,3=n3:7001
+    # Clients are redirected to the addresses in --peers, so those are the published ports. The nodes use --peer-addrs.
+    - --peers=1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
+    - --peer-addrs=1=n1:7001,2=n2:7001,3=n3:7001
     - --listen=0.0.0.0:7001
     - --http=0.0.0.0:7002
     - --data-dir=/data
@@ -23,15 +24,21 @@ x-node: &node
 services:
   n1:
     <<: *node
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     environment: {PAXBENCH_NODE: "1"}
+    ports: ["127.0.0.1:7001:7001", "127.0.0.1:7101:7002"]
     volumes: ["n1:/data"]
   n2:
     <<: *node
     environment: {PAXBENCH_NODE: "2"}
+    ports: ["127.0.0.1:7002:7001", "127.0.0.1:7102:7002"]
     volumes: ["n2:/data"]
   n3:
     <<: *node
     environment: {PAXBENCH_NODE: "3"}
+    ports: ["127.0.0.1:7003:7001", "127.0.0.1:7103:7002"]
     volumes: ["n3:/data"]
 
 volumes: {n1: {}, n2: {}, n3: {}}

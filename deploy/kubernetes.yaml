@@ -34,6 +34,11 @@ spec:
   replicas: 3
   # Bootstrapping a cluster requires all nodes to be running at the same time.
   podManagementPolicy: Parallel
+  # With Parallel, a RollingUpdate may delete a pod while another is not ready, and it ignores the disruption budget.
+  # After a change, restart the pods yourself, one at a time: see "Kubernetes" in docs/operating.md.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null # clears the default of an existing StatefulSet, which OnDelete does not allow
   # Node IDs start at 1 and are taken from the pod ordinals.
   ordinals: {start: 1}
   selector:
@@ -71,6 +76,8 @@ spec:
             - --listen=0.0.0.0:7001
             - --http=0.0.0.0:7002
             - --data-dir=/data
+            # For TLS, create the secret paxbench-certs and enable the next line. Each node needs its own certificate.
+            # - --tls=/certs/node-$(PAXBENCH_NODE)
           env:
             - name: PAXBENCH_NODE
               valueFrom:
@@ -96,6 +103,10 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: certs, mountPath: /certs, readOnly: true}
+      volumes:
+        - name: certs
+          secret: {secretName: paxbench-certs, optional: true}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -60,6 +60,10 @@ func main() {
 		!service.Spec.PublishNotReadyAddresses {
 		fail(fmt.Errorf("the StatefulSet needs a headless service that publishes the addresses of pods that are not ready"))
 	}
+	if set.Spec.PodManagementPolicy == apps.ParallelPodManagement &&
+		set.Spec.UpdateStrategy.Type != apps.OnDeleteStatefulSetStrategyType {
+		fail(fmt.Errorf("with podManagementPolicy Parallel, only updateStrategy OnDelete keeps a majority running"))
+	}
 }
 
 func fail(err error) {

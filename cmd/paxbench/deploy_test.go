@@ -25,6 +25,8 @@ type deployment struct {
 	env   func(int) []string // returns the environment of node 1, 2 or 3
 	hosts [3]string          // host names of the nodes
 	stop  time.Duration      // grace period between SIGTERM and SIGKILL
+
+	published bool // clients reach the nodes through published ports, which this test's network lacks
 }
 
 var peersFlag = regexp.MustCompile(`1=([^:,]+):7001,2=([^:,]+):7001,3=([^:,]+):7001`)
@@ -63,6 +65,8 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 			Services map[string]struct {
 				Command     []string
 				Environment map[string]string
+				Ports       []string
+				Build       any
 			}
 		}
 		if err := yaml.Unmarshal(raw, &compose); err != nil {
@@ -73,6 +77,15 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 			if d.args = s.Command; s.Environment["PAXBENCH_NODE"] != fmt.Sprint(i) {
 				t.Errorf("service n%d is node %s", i, s.Environment["PAXBENCH_NODE"])
 			}
+			if (s.Build != nil) != (i == 1) {
+				t.Errorf("service n%d: n1, and only n1, must build the image", i)
+			}
+			// Clients are redirected to the node's address in --peers, so that port must be published.
+			if len(s.Ports) == 0 || !strings.Contains(strings.Join(s.Command, " "),
+				fmt.Sprintf("%d=%s", i, strings.TrimSuffix(s.Ports[0], ":7001"))) {
+				t.Errorf("service n%d publishes %q, but runs %q", i, s.Ports, s.Command)
+			}
+			d.published = true
 		}
 		d.stop = seconds(`stop_grace_period: (\d+)s`)
 	case "kubernetes.yaml":
@@ -236,18 +249,24 @@ func TestDeployedCommandLines(t *testing.T) {
 					t.Errorf("node %d took %v to stop, and is killed after %v", i+1, took, d.stop)
 				}
 			}
+			healthy := func(first string) {
+				if d.published {
+					first += ":7001," + at[d.hosts[1]] + ":7001," + at[d.hosts[2]]
+				}
+				n.waitHealthy(first + ":7001")
+			}
 			for i := range nodes {
 				dirs[i] = filepath.Join(t.TempDir(), "data")
 				start(i)
 			}
 			time.Sleep(time.Second) // let the nodes run while no name resolves
 			n.names(at)
-			n.waitHealthy("10.77.0.1:7001")
+			healthy("10.77.0.1")
 			stop(1)
 			start(1)
 			time.Sleep(time.Second) // let the node run while its name resolves to its old address
 			n.names(at)
-			n.waitHealthy(at[d.hosts[0]] + ":7001")
+			healthy(at[d.hosts[0]])
 			for i := range nodes {
 				stop(i)
 			}
@@ -255,7 +274,7 @@ func TestDeployedCommandLines(t *testing.T) {
 				start(i)
 			}
 			n.names(at)
-			n.waitHealthy(at[d.hosts[0]] + ":7001")
+			healthy(at[d.hosts[0]])
 			for i := range nodes {
 				stop(i)
 			}

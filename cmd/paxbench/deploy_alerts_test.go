@@ -1,0 +1,70 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestDeployedAlertsSeeMissingPods checks that an alert fires when Prometheus drops the targets of pods that are gone,
+// and that none fires for a member that was removed on purpose.
+func TestDeployedAlertsSeeMissingPods(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip("SKIPPED: no promtool on this machine: 'apt install prometheus' has it")
+	}
+	rules, err := filepath.Abs("../../deploy/alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "rule_files: [%q]\nevaluation_interval: 1m\ntests:\n", rules)
+	for _, x := range []struct {
+		name      string
+		left      int // pods of cluster 7 after five minutes
+		expected  int // paxbench_peers_expected from then on, or 0 for an older build
+		neighbour bool
+		alert     string
+	}{
+		{"all is well", 3, 2, false, ""},
+		{"a member was removed", 2, 1, false, ""},
+		{"one pod is gone", 2, 2, false, "PaxbenchNodesMissing"},
+		{"one pod of an older build is gone", 2, 0, false, "PaxbenchNodesMissing"},
+		{"all pods are gone", 0, 2, false, "PaxbenchAllDown"},
+		{"only another cluster is left", 0, 2, true, "PaxbenchAllDown"},
+	} {
+		fmt.Fprintf(&b, "- name: %s\n  interval: 1m\n  input_series:\n", x.name)
+		series := func(name string, cluster, node, before, after int) {
+			values := fmt.Sprintf("%d+0x5 %d+0x10", before, after)
+			if cluster == 7 && node > x.left {
+				values = fmt.Sprintf("%d+0x5 stale", before)
+			}
+			fmt.Fprintf(&b, "  - {series: 'paxbench_%s{job=\"pods\",cluster=\"%d\",node=\"%d\"}', values: %s}\n", name,
+				cluster, node, values)
+		}
+		for node := 1; node <= 3; node++ {
+			if series("ready", 7, node, 1, 1); x.expected > 0 {
+				series("peers_expected", 7, node, 2, x.expected)
+			}
+		}
+		if x.neighbour {
+			series("ready", 8, 1, 1, 1)
+		}
+		want := ""
+		if x.alert != "" {
+			want = fmt.Sprintf(`{labels: '{alertname="%s"}', value: 1}`, x.alert)
+		}
+		fmt.Fprintf(&b, "  promql_expr_test:\n  - {expr: 'group by (alertname) (ALERTS{alertstate=\"firing\"})', "+
+			"eval_time: 12m, exp_samples: [%s]}\n", want)
+	}
+	file := filepath.Join(t.TempDir(), "test.yml")
+	if err := os.WriteFile(file, []byte(b.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("promtool", "test", "rules", file).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
