@@ -96,6 +96,8 @@ groups:
         annotations:
           summary: The leader of cluster {{ $labels.cluster }} changes frequently
           description: Writes pause during every leader change. Look for process pauses, slow disks and dropped connections.
+      # unconfirmed_address is left out, because every restart at a new IP address causes it until the name resolves again.
+      # If it lasts, PaxbenchPeerUnreachable fires.
       - alert: PaxbenchPeerRefused
         expr: sum by (cluster, node, reason) (increase(paxbench_connections_rejected_total{reason=~"wrong_cluster|wrong_founding|wrong_settings|twin|forgotten_votes|wrong_version"}[5m])) > 0
         for: 2m
@@ -109,6 +111,19 @@ groups:
         annotations:
           summary: The certificate of node {{ $labels.node }} of cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}
           description: Replace the certificate files given by the node's --tls flag. No restart is needed.
+      - alert: PaxbenchAuthorityExpires
+        expr: (paxbench_certificate_authority_until_seconds > 0) - time() < 30 * 24 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate authority of node {{ $labels.node }} of cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}
+          description: Follow "Replace the authority" in docs/security.md. No restart is needed.
+      - alert: PaxbenchCertificateProblem
+        expr: paxbench_certificate_problem == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} has an invalid certificate, or refuses its renewal
+          description: "Run 'paxbench status' to see why, and correct the files. Do not restart the node before that."
       - alert: PaxbenchBusy
         expr: sum by (cluster) (rate(paxbench_busy_total[5m])) > 0
         for: 10m

@@ -99,8 +99,9 @@ func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	case legacy(err):
 		there.Life = legacyRunID
 	case err != nil:
-		return Refuse(RejectUnconfirmed, "a process claims to be node %d, but that node does not answer at its address %s: "+
-			"if it has moved, tell the cluster (paxbench members move %[1]d=host:port): %[3]w",
+		return Refuse(RejectUnconfirmed,
+			"a process claims to be node %d, but that node does not answer at its address %s: "+
+				"if it has moved, tell the cluster (paxbench members move %[1]d=host:port): %[3]w",
 			id, l.route.Load(), err)
 	}
 	if there.Life != runID {
