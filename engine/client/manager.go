@@ -140,6 +140,9 @@ func (s *manager) step() (again int64) {
 		s.end(current)
 	case s.active && now >= s.roundAt:
 		s.ask(now)
+	case s.active && s.confirmed && s.aside != nil: // the last round is long enough to try a balancer several times
+		s.askAll(s.book.given, now)
+		again = min(again, now+int64(roundPauseMax))
 	}
 	if s.active {
 		again = min(again, s.roundAt)
@@ -361,7 +364,12 @@ func (s *manager) ask(now int64) {
 	if s.aside != nil {
 		s.aside.hello()
 	}
-	for _, a := range s.book.all() {
+	s.askAll(s.book.all(), now)
+}
+
+// askAll is like askOne for each address, but first reconnects wherever a load balancer may pick another node.
+func (s *manager) askAll(addrs []string, now int64) {
+	for _, a := range addrs {
 		if p := s.contacts[a]; p != nil && s.redial(a, p, now) {
 			delete(s.contacts, a)
 		}
