@@ -26,9 +26,9 @@ type CertificateStatus struct {
 	AuthorityFrom  int64 `json:"authority_from,omitempty"`
 	AuthorityUntil int64 `json:"authority_until,omitempty"`
 
-	// Chain and Trusts hold fingerprints of names and public keys. Chain covers the certificate and its authorities, and
-	// Trusts covers the authorities that the node trusts. One node accepts another's certificate if its Trusts and the
-	// other's Chain overlap. Trusts is empty unless Config.TLS is from certs.Files.
+	// Chain and Trusts hold fingerprints of names and public keys. Chain covers the certificate and its authorities,
+	// and Trusts covers the authorities that the node trusts. One node accepts another's certificate if its Trusts and
+	// the other's Chain overlap. Trusts is empty unless Config.TLS is from certs.Files.
 	Chain  []string `json:"chain,omitempty"`
 	Trusts []string `json:"trusts,omitempty"`
 }
@@ -80,8 +80,8 @@ func (n *Node) watchCertificate() {
 	}
 }
 
-// ReloadCertificate checks immediately for a renewed certificate in Config.TLS; see certs.Files. The node also does this
-// once a second. The error says why the renewal was refused, or why the certificate in use is invalid. Established
+// ReloadCertificate checks immediately for a renewed certificate in Config.TLS; see certs.Files. The node also does
+// this once a second. The error says why the renewal was refused, or why the certificate in use is invalid. Established
 // connections are not affected. Without TLS, ReloadCertificate does nothing.
 func (n *Node) ReloadCertificate() error {
 	if n.c.TLS == nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/paxbench/paxbench/internal/testcluster"
 )
 
-// TestCertSaysWhatItDoes checks that cert neither creates an authority nor shortens a certificate without saying so, and
-// that it refuses a directory whose authority is incomplete, missing or expired.
+// TestCertSaysWhatItDoes checks that cert neither creates an authority nor shortens a certificate without saying so,
+// and that it refuses a directory whose authority is incomplete, missing or expired.
 func TestCertSaysWhatItDoes(t *testing.T) {
 	t.Parallel()
 	dir, expired := t.TempDir(), t.TempDir()
@@ -72,8 +72,8 @@ func TestCertificateFindings(t *testing.T) {
 	}
 }
 
-// TestServeRefusesBadRenewal gives a running node the certificate of another node and sends it SIGHUP. The node must keep
-// serving with its own certificate, and both its log and status must give the reason.
+// TestServeRefusesBadRenewal gives a running node the certificate of another node and sends it SIGHUP. The node must
+// keep serving with its own certificate, and both its log and status must give the reason.
 func TestServeRefusesBadRenewal(t *testing.T) {
 	t.Parallel()
 	dir, addr := t.TempDir(), freeAddrs(t, 1)[0]

@@ -23,11 +23,12 @@ type addressBook struct {
 
 // entry is what the client has learned about an address in Config.Addrs.
 type entry struct {
-	node     wire.NodeID // the node that answered last, or 0 if a connection has failed since
-	direct   bool        // the cluster advertises this address for that node alone
-	balanced bool        // different nodes have answered, as they do behind a load balancer
-	repeats  int         // consecutive redials that reached the same node
-	silences int         // consecutive connections on which no node answered
+	node       wire.NodeID // the node that answered last, or 0
+	advertised string      // the address that this node advertised for itself
+	direct     bool        // the cluster advertises this address for that node alone
+	balanced   bool        // different nodes have answered, as they do behind a load balancer
+	repeats    int         // consecutive redials that reached the same node
+	silences   int         // consecutive connections on which no node answered
 }
 
 // reportedMax limits addressBook.reported, and the answers that a search keeps.
@@ -59,7 +60,8 @@ func (b *addressBook) note(addr string, w *Welcome) {
 	if e.node != w.Node {
 		e.balanced, e.repeats = e.balanced || e.node != 0, 0
 	}
-	e.node, e.direct, e.silences = w.Node, owners == 1 && w.Members[w.Node] == addr, 0
+	e.node, e.advertised, e.silences = w.Node, w.Members[w.Node], 0
+	e.direct = e.advertised == addr && owners == 1
 }
 
 // adopt replaces all advertised addresses, which drops those of moved and removed nodes.
@@ -68,23 +70,17 @@ func (b *addressBook) adopt(members map[wire.NodeID]string) {
 	clear(b.reported)
 }
 
-// failed records that addr led to no node. It no longer overrides an advertised address, because the node may have moved.
-func (b *addressBook) failed(addr string) {
-	if e := b.entries[addr]; e != nil {
-		e.node = 0
-	}
-}
-
 // mayBalance reports whether addr is a given address at which a new connection may reach another node.
 func (b *addressBook) mayBalance(addr string) bool {
 	e := b.entries[addr]
 	return e != nil && !e.direct
 }
 
-// prefer returns the given address that is known to lead to node id, or else the advertised one.
+// prefer returns the given address that is known to lead to node id, or else the advertised one. A given address does
+// not count once the node has moved.
 func (b *addressBook) prefer(id wire.NodeID, advertised string) string {
 	for _, a := range b.given {
-		if e := b.entries[a]; id != 0 && e.node == id && !e.direct && !e.balanced {
+		if e := b.entries[a]; id != 0 && e.node == id && e.advertised == advertised && !e.balanced {
 			return a
 		}
 	}
@@ -137,16 +133,15 @@ func (s *manager) redial(addr string, p *contact, now int64) bool {
 		e.repeats++
 	} else {
 		e.silences++
-		s.book.failed(addr)
 	}
 	s.poll.disconnected(p.link)
 	p.link.close()
 	return true
 }
 
-// A client asks its node for the members once per refreshInterval. Otherwise it would know no address if all members were
-// replaced while it stayed connected. Until it has the cluster UUID, it asks sooner, starting after refreshMin. All
-// clients of a process together ask about once per refreshMin at most.
+// A client asks its node for the members once per refreshInterval. Otherwise it would know no address if all members
+// were replaced while it stayed connected. Until it has the cluster UUID, it asks sooner, starting after refreshMin.
+// All clients of a process together ask about once per refreshMin at most.
 const (
 	refreshMin      = 10 * time.Millisecond
 	refreshInterval = time.Second

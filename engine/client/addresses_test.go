@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/paxbench/paxbench/internal/testcluster"
@@ -39,6 +40,18 @@ func TestMovedNodeIsFound(t *testing.T) {
 	}
 }
 
+// TestGivenAddressOverrides checks that a client does not bypass a proxy in Config.Addrs. A benchmark cuts such a proxy
+// to separate the clients from a node.
+func TestGivenAddressOverrides(t *testing.T) {
+	b := newAddressBook([]string{"proxy:1"})
+	members := map[wire.NodeID]string{1: "node:1", 2: "node:2"}
+	b.note("proxy:1", &Welcome{Node: 1, Members: members})
+	b.adopt(members)
+	if all := b.all(); !slices.Equal(all, []string{"proxy:1", "node:2"}) {
+		t.Errorf("the client would dial %v", all)
+	}
+}
+
 // TestAllMembersAreReplaced checks that an idle client keeps its list of members up to date. Otherwise it would know no
 // address once the node that it is connected to has stopped.
 func TestAllMembersAreReplaced(t *testing.T) {
@@ -73,9 +86,10 @@ func TestRemovedNodeIsLeft(t *testing.T) {
 	eventually(t, "the client has moved", func() bool { return c.Stats().Attaches == 2 })
 }
 
-// TestBalancerHidesFaultyNodes checks that a client that reaches the nodes only through a load balancer finds the leader,
-// even if the balancer also passes connections to a hung node, a stopped node and a node of an earlier cluster.
+// TestBalancerHidesFaultyNodes checks that a client that reaches the nodes only through a load balancer finds the
+// leader, even if the balancer also passes connections to a hung node, a stopped node and a node of an earlier cluster.
 func TestBalancerHidesFaultyNodes(t *testing.T) {
+	testcluster.Long(t)
 	for name, shared := range map[string]*Connections{"own connections": nil, "shared connections": {}} {
 		t.Run(name, func(t *testing.T) {
 			f, old := clusterOf(t, 5, "new"), clusterOf(t, 1, "old")

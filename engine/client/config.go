@@ -18,8 +18,8 @@ type Config struct {
 	// Group is the replicated log to use. The default is 1.
 	Group wire.GroupID
 	// Addrs lists node addresses as host:port. One address is enough, because the client discovers the others, and
-	// follows the members as they change. While an address given here works, it overrides the address that the cluster
-	// advertises for the same node. It may also be the address of a TCP load balancer in front of the nodes.
+	// follows the members as they change. An address given here overrides the address that the cluster advertises for
+	// the same node, until that node moves. It may also be the address of a TCP load balancer in front of the nodes.
 	Addrs []string
 
 	// BlockBytes and BlockCommands limit the size of a block. The defaults are 64 KiB and 4096, and the maximums are

@@ -61,8 +61,8 @@
 // balancer is enough.
 //
 // Dial joins the cluster that most of the nodes belong to, and the client then uses only nodes with that cluster UUID.
-// It ignores any other node, such as one left over from an earlier cluster. If another cluster answers while its own has
-// no majority, it fails with ErrFoundedAnew within a few seconds.
+// It ignores any other node, such as one left over from an earlier cluster. If another cluster answers while its own
+// has no majority, it fails with ErrFoundedAnew within a few seconds.
 //
 // # Callbacks
 //

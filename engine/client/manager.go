@@ -428,7 +428,7 @@ func (s *manager) handle(e event) {
 	case eventClosed:
 		if p := s.contacts[e.addr]; p != nil && p.link == e.link {
 			delete(s.contacts, e.addr)
-			s.unreachable(e.addr)
+			s.poll.fail(e.addr)
 		}
 		s.poll.disconnected(e.link)
 		s.noteDenied(e.addr, e.err)
@@ -436,18 +436,12 @@ func (s *manager) handle(e event) {
 	}
 }
 
-// unreachable records that a connection to addr failed or ended during a search.
-func (s *manager) unreachable(addr string) {
-	s.book.failed(addr)
-	s.poll.fail(addr)
-}
-
 func (s *manager) dialed(e event) {
 	p := s.contacts[e.addr]
 	if e.err != nil {
 		if p != nil && p.link == nil {
 			delete(s.contacts, e.addr)
-			s.unreachable(e.addr)
+			s.poll.fail(e.addr)
 		}
 		s.c.mu.Lock()
 		s.c.noteErr(e.err)
@@ -470,7 +464,7 @@ func (s *manager) dialed(e event) {
 		// The connection was reset right after the dial, and its close event arrived first. Drop it so that the address
 		// is redialed. Otherwise, if this is the leader's address, the search would never end.
 		delete(s.contacts, e.addr)
-		s.unreachable(e.addr)
+		s.poll.fail(e.addr)
 		return
 	}
 	p.link, p.asked, p.since = e.link, s.round, Now()

@@ -21,8 +21,8 @@ type poll struct {
 	answers []answer // in the order in which the nodes first answered
 	failed  []string // addresses at which a connection has failed
 
-	// since and round are the time and the round at which the poll started. A long search starts new polls, so that nodes
-	// that have stopped answering no longer count.
+	// since and round are the time and the round at which the poll started. A long search starts new polls, so that
+	// nodes that have stopped answering no longer count.
 	since int64
 	round int
 
@@ -192,7 +192,8 @@ func (c *Client) boundUUID() string {
 	return c.clusterUUID
 }
 
-// join makes the cluster of w the client's cluster, and reports false if the client is bound to another. mu must be held.
+// join makes the cluster of w the client's cluster, and reports false if the client is bound to another. mu must be
+// held.
 func (c *Client) join(w *Welcome) bool {
 	switch {
 	case w.Founding == c.clusterUUID:

@@ -33,8 +33,8 @@ func (c *fakeCluster) bootstrapAgain(uuid string) {
 	}
 }
 
-// TestRefusedNodeIsIgnored checks that a node of another cluster at a member's address neither ends a client nor gets its
-// commands, in whichever order the nodes answer. The other node would execute them, so the test would notice.
+// TestRefusedNodeIsIgnored checks that a node of another cluster at a member's address neither ends a client nor gets
+// its commands, in whichever order the nodes answer. The other node would execute them, so the test would notice.
 func TestRefusedNodeIsIgnored(t *testing.T) {
 	for _, kind := range []string{"leaderless", "claims to lead", "alone"} {
 		for first := range 3 {

@@ -13,8 +13,8 @@ import (
 	"syscall"
 )
 
-// OpenFile is like os.OpenFile. If root creates the file, it gets the owner and group of its directory. An existing file
-// keeps its owner.
+// OpenFile is like os.OpenFile. If root creates the file, it gets the owner and group of its directory. An existing
+// file keeps its owner.
 func OpenFile(name string, flag int, mode fs.FileMode) (*os.File, error) {
 	if flag&os.O_CREATE != 0 {
 		if dir := openForeign(filepath.Dir(name)); dir != nil {

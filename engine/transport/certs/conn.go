@@ -13,8 +13,8 @@ import (
 )
 
 // resolve returns the configuration that applies to a connection: the result of c.GetConfigForClient, or else c. The
-// verification callbacks of c stay in effect unless that result has its own. Otherwise a revocation check that a program
-// adds to the result of Files.Load would never run.
+// verification callbacks of c stay in effect unless that result has its own. Otherwise a revocation check that a
+// program adds to the result of Files.Load would never run.
 func resolve(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if c.GetConfigForClient == nil {
 		return c, nil

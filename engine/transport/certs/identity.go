@@ -15,8 +15,8 @@
 //
 // The VerifyPeerCertificate and VerifyConnection callbacks of a tls.Config run for every new connection, accepted or
 // dialed, and receive the verified chains. Use them to reject revoked certificates. GetConfigForClient supplies the
-// current configuration, and an error from it fails the connection. Unlike crypto/tls, this package also calls it before
-// dialing and to inspect the certificate. Only the Conn field of its argument is set then.
+// current configuration, and an error from it fails the connection. Unlike crypto/tls, this package also calls it
+// before dialing and to inspect the certificate. Only the Conn field of its argument is set then.
 package certs
 
 import (

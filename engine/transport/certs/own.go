@@ -45,8 +45,8 @@ type Report struct {
 	Trusted []*x509.Certificate
 }
 
-// Inspect checks the certificate that a new connection of the given node would present. The node is 0 for a client. If c
-// is from Files.Load, Inspect first reloads the files.
+// Inspect checks the certificate that a new connection of the given node would present. The node is 0 for a client. If
+// c is from Files.Load, Inspect first reloads the files.
 func Inspect(c *tls.Config, node wire.NodeID) Report {
 	in := &inspection{node: node}
 	now, err := resolve(c, &tls.ClientHelloInfo{Conn: in})
@@ -72,8 +72,8 @@ func Inspect(c *tls.Config, node wire.NodeID) Report {
 	return r
 }
 
-// Authority returns the authority whose expiry will invalidate the certificate, or nil if there is no verified chain. It
-// is the first authority to expire in the chain that lasts longest.
+// Authority returns the authority whose expiry will invalidate the certificate, or nil if there is no verified chain.
+// It is the first authority to expire in the chain that lasts longest.
 func (r *Report) Authority() (last *x509.Certificate) {
 	for _, chain := range r.Chains {
 		signers := chain[min(1, len(chain)-1):] // a self-signed certificate is its own authority

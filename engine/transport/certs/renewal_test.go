@@ -73,8 +73,8 @@ func connect(t *testing.T, server, client *tls.Config) (serverErr, clientErr err
 	return serverErr, clientErr
 }
 
-// TestBadRenewalIsRefused checks that a node keeps its certificate if the new one would not have been good enough to start
-// with, that Inspect names the cause, and that a good renewal is accepted afterwards.
+// TestBadRenewalIsRefused checks that a node keeps its certificate if the new one would not have been good enough to
+// start with, that Inspect names the cause, and that a good renewal is accepted afterwards.
 func TestBadRenewalIsRefused(t *testing.T) {
 	a := newAuthority(t)
 	files, good := issue(t, a, "own", Identity{Node: 3, Role: Read}, time.Hour), issue(t, a, "good", Identity{Node: 3}, time.Hour)
@@ -103,8 +103,8 @@ func TestBadRenewalIsRefused(t *testing.T) {
 	}
 }
 
-// TestRollover follows "Replace the authority" in docs/security.md. Two nodes must accept each other after every change to
-// either node's files.
+// TestRollover follows "Replace the authority" in docs/security.md. Two nodes must accept each other after every change
+// to either node's files.
 func TestRollover(t *testing.T) {
 	old, next := newAuthority(t), newAuthority(t)
 	var files, renewed [2]Files
@@ -172,8 +172,8 @@ func TestCallbacksGetVerifiedChains(t *testing.T) {
 	}
 }
 
-// TestNameConstraints checks that an authority with name constraints works with URIs that have a host, and that the error
-// for a URI without one says what to use instead.
+// TestNameConstraints checks that an authority with name constraints works with URIs that have a host, and that the
+// error for a URI without one says what to use instead.
 func TestNameConstraints(t *testing.T) {
 	for name, constrain := range map[string]func(*x509.Certificate){
 		"DNS":        func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"corp.example"} },
@@ -218,8 +218,8 @@ func TestEncryptedKeyIsNamed(t *testing.T) {
 	}
 }
 
-// TestAuthorityEnds checks that no certificate outlives its authority, that an expired authority signs nothing, and that
-// it is named as the reason why its certificates are invalid.
+// TestAuthorityEnds checks that no certificate outlives its authority, that an expired authority signs nothing, and
+// that it is named as the reason why its certificates are invalid.
 func TestAuthorityEnds(t *testing.T) {
 	a := newAuthority(t)
 	files := issue(t, a, "node", Identity{Node: 1}, 24*time.Hour)

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestRootKeepsOwner checks that everything that root creates in a user's data directory belongs to that user. Otherwise
-// the node could not start after "wal repair".
+// TestRootKeepsOwner checks that everything that root creates in a user's data directory belongs to that user.
+// Otherwise the node could not start after "wal repair".
 func TestRootKeepsOwner(t *testing.T) {
 	const user = 61234
 	top, fsys := t.TempDir(), OS()
