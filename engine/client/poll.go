@@ -196,7 +196,7 @@ func (c *Client) boundUUID() string {
 // held.
 func (c *Client) join(w *Welcome) bool {
 	switch {
-	case w.Founding == c.clusterUUID:
+	case w.Founding == c.clusterUUID && (w.Founding != "" || w.legacy()):
 	case !c.isReady():
 		c.clusterUUID, c.openID = w.Founding, 0 // a session that the previous node may still open is of no use
 	case c.clusterUUID == "" || w.legacy():

@@ -85,6 +85,7 @@ func TestReplacedClusterIsReported(t *testing.T) {
 		{"new UUID behind a balancer", "old", "new", true},
 		{"no UUID yet", "old", "", false},
 		{"no UUID before", "", "new", false},
+		{"no UUID at all", "", "", false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			f, left := clusterOf(t, 3, x.before), clusterOf(t, 1, x.before)
