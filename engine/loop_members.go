@@ -90,8 +90,11 @@ func (l *loop) membersEvent(e *paxos.Event) bool {
 			l.changed(&MembersError{e.Reason})
 		}
 	case paxos.EventRemoved:
-		g.log.Warn("removed from the cluster: this node is no member any more and can be stopped", "slot",
-			uint64(e.Slot), "from", uint64(e.To))
+		log := g.log
+		if e.Slot != 0 { // the slot is unknown if the node was told in the handshake
+			log = log.With("slot", uint64(e.Slot), "from", uint64(e.To))
+		}
+		log.Warn("removed from the cluster: this node is no member any more and can be stopped")
 	default:
 		return false
 	}

@@ -225,7 +225,6 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		return
 	}
 	if n.ignores(g, h, f) {
-		n.invalid.Inc()
 		f.Release()
 		return
 	}

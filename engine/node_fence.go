@@ -47,8 +47,8 @@ func (c clusterView) Rival(peer wire.NodeID, serving bool) {
 	n, v := c.n, c.View()
 	isNew := n.c.Bootstrap && !n.c.Join && n.driver == nil // the simulator has no clock for Node.started
 	if (v.Alone(n.c.Node) || isNew && time.Since(n.started) < newFor) && (serving || isNew && n.c.Unattended) {
-		n.stopAsSecond(fmt.Sprintf("node %d belongs to a cluster with another UUID in which node %d at this address is a "+
-			"voter, so this data directory is not that voter's", peer, n.c.Node))
+		n.stopAsSecond(fmt.Sprintf("node %d belongs to a cluster with another UUID in which node %d at this address is "+
+			"or was a member, but this data directory is not that member's", peer, n.c.Node))
 	}
 }
 

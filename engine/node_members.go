@@ -92,11 +92,8 @@ func (n *Node) ignores(g *Group, h wire.Header, f *wire.Buffer) bool {
 			return true
 		}
 	}
-	switch h.Kind {
-	case wire.KindSnapChunk:
-		return !g.hears(h.From)
-	case wire.KindMembers:
-		return reg != nil && !g.hears(h.From) && !reg.Belongs(h.From)
+	if h.Kind != wire.KindSnapChunk && h.Kind != wire.KindMembers || g.hears(h.From) {
+		return false
 	}
-	return false
+	return h.Kind == wire.KindSnapChunk || reg != nil && !reg.Belongs(h.From)
 }

@@ -257,7 +257,8 @@ func recoveryQuorum(n int, q Quorums, m Mode) int {
 // by one node, so some other node Y in that vote's quorum is also in the recovery quorum. If Y voted before the
 // recovery request arrived, it knew of C and did not reply. If Y votes afterwards, case 2 of the safety argument
 // applies. A second change must be chosen by a quorum of C, so the same reasoning covers it. Adding read replicas does
-// not change the quorums.
+// not change the quorums. If voters were added and removed again, a node that replies has either learned every slot
+// that they decided, and X learns those slots from it, or has voted in none of them.
 //
 // In ModeBasic, in ModeFast and with auxiliary nodes, the membership never changes, so the replica may always reply,
 // however far above the chosen prefix it has voted.

@@ -67,8 +67,9 @@ func (b *Registry) Copied() bool {
 // witnesses returns the voters that have compared this directory with their records, and whether they are enough.
 func (b *Registry) witnesses(v *View) (ids []wire.NodeID, enough bool) {
 	for id, s := range b.heard {
+		kept := hasData(s) || b.empty || b.own.met[id].directory == s.Directory // an auxiliary node may never have voted
 		if s.Flags&transport.Judges != 0 && s.Flags&(transport.Suspect|transport.Older) == 0 && !b.foreign(s) &&
-			(hasData(s) || b.empty) && (v.Members.Has(id) || len(v.Members.Members) == 0) {
+			kept && (v.Members.Has(id) || len(v.Members.Members) == 0) {
 			ids = append(ids, id)
 		}
 	}

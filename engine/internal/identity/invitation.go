@@ -39,10 +39,20 @@ const startsPerSlot = 16 * startsSkipped
 func (b *Registry) Invited(peer wire.NodeID, directory uint64, slot wire.Slot) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if directory != b.own.directory && b.heard[peer].Flags&flagInvites != 0 {
+	if directory != b.own.directory && (b.heard[peer].Flags&flagInvites != 0 || b.joinsNative()) {
 		return false
 	}
 	return b.put(func(r *record) { r.cleared, r.starts = true, r.starts+uint64(slot)*startsPerSlot }) == nil
+}
+
+// joinsNative reports whether a member has said that its cluster refuses the builds that send no invitations.
+func (b *Registry) joinsNative() bool {
+	for _, s := range b.heard {
+		if s.Details.Get(nativeKey) != "" && hasData(s) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkInvitation starts recovery if this node is uninvited and a member knows it as a voter. The node can then learn

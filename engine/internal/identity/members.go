@@ -16,7 +16,7 @@ const (
 	flagUninvited                                    // the node is joining, and is waiting for an invitation
 	flagCopy                                         // the node runs on a copy that is not confirmed yet (copy.go)
 	flagIntact                                       // the node could help another one to recover its votes
-	flagClaims                                       // the node belongs to a cluster in which the receiver votes
+	flagClaims                                       // the node belongs to a cluster that has used the receiver's ID
 	flagVotes                                        // the node votes in that cluster too
 	flagServing                                      // that cluster has a leader other than the receiver
 	flagRemoved                                      // a verdict: the connecting node has been removed
@@ -39,8 +39,8 @@ type Cluster interface {
 	Dismiss()
 	// Invite is called when a joining peer is waiting for an invitation to the given directory.
 	Invite(peer wire.NodeID, directory uint64)
-	// Rival is called when an unknown peer of another cluster has this node as a voter. serving reports whether that
-	// cluster has a leader.
+	// Rival is called when an unknown peer of another cluster takes this node for a present or former member.
+	// serving reports whether that cluster has a leader.
 	Rival(peer wire.NodeID, serving bool)
 	// Outgrown is called when a peer of this cluster claims to be a voter, although this node is the only one.
 	Outgrown(peer wire.NodeID)
@@ -78,7 +78,7 @@ func (b *Registry) memberFlags(peer wire.NodeID) (f transport.Flags) {
 	set(b.uninvited(), flagUninvited)
 	set(b.copied, flagCopy)
 	set(v.Unchanged && !b.empty && !b.recovering && !b.copied, flagIntact)
-	set(v.Members.Has(peer) && (votes || v.Members.HasReadReplica(b.c.Node)), flagClaims)
+	set(peer <= v.Members.Last && (votes || v.Members.HasReadReplica(b.c.Node)), flagClaims)
 	set(votes, flagVotes)
 	set(v.Leader != 0 && v.Leader != peer, flagServing)
 	return f

@@ -341,11 +341,11 @@ func (b *Registry) Waits() string {
 			"voting member before, remove it and add a node with a new ID"
 	case len(missing) > 0:
 		return fmt.Sprintf("this node's data directory is empty: it is waiting for nodes %v to report whether they have "+
-			"data", missing)
+			"data; if the members have changed since bootstrap, remove it and add a node with a new ID", missing)
 	case b.unverified() && b.knowsOfData(b.c.InitialMembers != nil):
 		return fmt.Sprintf("this node's data directory is empty, but the cluster has data: %d other nodes must respond "+
-			"before it votes; if that cluster was restored or recovered without this node, start this node with --join "+
-			"on an empty directory and add it", b.c.RecoveryQuorum)
+			"before it votes; if that cluster was restored without this node, or its members have changed, start a node "+
+			"with --join on an empty directory and add it", b.c.RecoveryQuorum)
 	}
 	return ""
 }
@@ -371,7 +371,7 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	}
 	if !s.Tells() {
 		delete(b.heard, peer)
-		if b.c.InitialMembers != nil && b.unverified() {
+		if b.c.InitialMembers != nil && b.unverified() && b.knows(peer) {
 			return b.startRecovery(fmt.Sprintf("its data directory is empty, and the build of node %d does not tell whether it has data", peer))
 		}
 		if b.own.confirmed {

@@ -1,0 +1,179 @@
+package identity
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// fakeCluster is a Cluster whose view the test sets, and that records the calls it gets.
+type fakeCluster struct {
+	view  View
+	calls []string
+}
+
+func (f *fakeCluster) View() View                  { return f.view }
+func (f *fakeCluster) Knows(id wire.NodeID) bool   { return f.view.Members.Has(id) }
+func (f *fakeCluster) Removed(id wire.NodeID) bool { return f.view.Members.Removes(id) }
+func (f *fakeCluster) Dismiss()                    { f.calls = append(f.calls, "dismiss") }
+func (f *fakeCluster) Invite(wire.NodeID, uint64)  { f.calls = append(f.calls, "invite") }
+func (f *fakeCluster) Rival(wire.NodeID, bool)     { f.calls = append(f.calls, "rival") }
+func (f *fakeCluster) Outgrown(wire.NodeID)        { f.calls = append(f.calls, "outgrown") }
+
+// sees makes the node believe that the given nodes vote.
+func (p *testNode) sees(ids ...wire.NodeID) *fakeCluster {
+	f := &fakeCluster{view: View{Members: wire.Membership{Last: slices.Max(ids)}, Witnesses: 2}}
+	for _, id := range ids {
+		f.view.Members.Members = append(f.view.Members.Members, wire.Member{Node: id})
+	}
+	p.c.Cluster, p.c.Member = f, f.Knows
+	return f
+}
+
+func joins(c *Config) { c.Joining = true }
+
+// TestInvitation checks that an empty joining node listens to no peer, however much that peer lags, until it gets an
+// invitation for its own directory.
+func TestInvitation(t *testing.T) {
+	w := newTestNet(t)
+	a, _, lagging := w.three()
+	a.sees(1, 2, 3, 4)
+	lagging.sees(1, 2, 3)
+	d := w.start("d", 4, nil, joins)
+	d.sees(1, 2, 3)
+	w.together(d, lagging, true)
+	if !d.Uninvited() || d.Invited(3, 0, 0) || d.Invited(3, d.own.directory+1, 5) {
+		t.Fatal("the node listens to a peer that has not invited it")
+	}
+	if w.call(d, a); len(d.recoveries) != 1 {
+		t.Errorf("a member knows the node as a voter, but its recoveries are %q", d.recoveries)
+	}
+
+	e := w.start("e", 5, nil, joins)
+	e.sees(1, 2, 3)
+	w.together(e, lagging, true)
+	if !e.Invited(3, e.own.directory, 5) || w.start("e", 5, e.disk, joins).Uninvited() {
+		t.Error("the invitation is refused, or is forgotten in a restart")
+	}
+}
+
+// TestAbandonedReplicaDirectory checks that a promoted read replica cannot vote on a directory that it had given up.
+func TestAbandonedReplicaDirectory(t *testing.T) {
+	w := newTestNet(t)
+	a, _, _ := w.three()
+	var disks []vfs.FS
+	for _, slot := range []wire.Slot{10, 20} {
+		d := w.start("d", 4, nil, joins)
+		d.Invited(1, d.own.directory, slot)
+		w.meet(a, d)
+		disks = append(disks, d.disk)
+	}
+	a.sees(1, 2, 3, 4)
+	d := w.start("d", 4, disks[0], joins)
+	d.Voted()
+	if w.call(d, a); len(d.recoveries) != 1 {
+		t.Errorf("recoveries %q", d.recoveries)
+	}
+}
+
+// TestEmptyBesideConfirmedCluster checks that empty nodes do not take themselves for late members of a cluster that has
+// never met them, such as one restored on a single node.
+func TestEmptyBesideConfirmedCluster(t *testing.T) {
+	w := newTestNet(t)
+	a := w.start("a", 1, nil, func(c *Config) { c.RecoveryQuorum = 0 })
+	a.Voted()
+	if err := a.Learned(wire.FoundingMin+1, true, true); err != nil {
+		t.Fatal(err)
+	}
+	b, c := w.start("b", 2, nil, unattended), w.start("c", 3, nil, unattended)
+	w.meet(a, b, c)
+	w.together(b, c, false)
+	if b.Own().Founding != 0 || !strings.Contains(b.Waits(), "--join") {
+		t.Errorf("UUID %x, waits because %q", b.Own().Founding, b.Waits())
+	}
+}
+
+// TestOutsiderVerdicts checks that a node that is no member can neither start a member's recovery nor remove it.
+func TestOutsiderVerdicts(t *testing.T) {
+	w := newTestNet(t)
+	a, _, _ := w.three()
+	f := a.sees(1, 2, 3)
+	s := transport.Standing{Founding: a.Own().Founding, Directory: 9, Starts: 1, Life: 9, Flags: verdicts}
+	if a.Check(9, s); len(a.recoveries)+len(f.calls) > 0 || a.own.met[9] != (meeting{}) {
+		t.Errorf("recoveries %q, calls %q, met %v", a.recoveries, f.calls, a.own.met)
+	}
+}
+
+// TestJudgedAgain checks that a peer that was admitted as a non-member is disconnected when it turns out to be a voter
+// that has lost its data, or not to be the process at the member's address.
+func TestJudgedAgain(t *testing.T) {
+	for _, fault := range []string{"", "empty", "twin", "absent"} {
+		w := newTestNet(t)
+		a, _, _ := w.three()
+		a.sees(1, 2, 3)
+		d := w.start("d", 4, nil, joins)
+		w.together(a, d, true)
+		if fault == "twin" {
+			d = w.start("twin", 4, d.disk, joins)
+		}
+		if fault != "empty" {
+			d.Voted()
+		}
+		a.sees(1, 2, 3, 4)
+		a.JudgeAgain(4)
+		parted := false
+		a.Review(func(wire.NodeID) (transport.Standing, error) {
+			if fault == "absent" {
+				return transport.Standing{}, errors.New("no answer")
+			}
+			return d.IdentityFor(1, a.Own()), nil
+		}, func(wire.NodeID) { parted = true })
+		if parted != (fault != "") {
+			t.Errorf("with fault %q: disconnected: %v", fault, parted)
+		}
+	}
+}
+
+// TestCopyWaits checks that an older copy does not vote with a peer that missed its later start, however often it is
+// restarted, and that a copy that is up to date votes once enough peers have answered.
+func TestCopyWaits(t *testing.T) {
+	home := filepath.Join(t.TempDir(), "home")
+	if markHome(home); isCopy(home) {
+		t.Fatal("the original is taken for a copy")
+	}
+	if _, ok := created(home); !ok {
+		t.Skip("the file system does not record when a file was created")
+	}
+	for _, older := range []bool{true, false} {
+		w := newTestNet(t)
+		a, b, lagging := w.three()
+		disk := b.disk.(*vfs.Mem).Clone()
+		if older {
+			b = w.start("b", 2, b.disk, nil)
+			b.Voted()
+			w.meet(a, b)
+		}
+		if err := os.WriteFile(home, []byte("1\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			b = w.start("b", 2, disk, func(c *Config) { c.Home = home })
+			b.sees(1, 2, 3)
+			b.Voted()
+			w.meet(b, lagging)
+			w.together(b, lagging, false)
+		}
+		w.meet(a, b, lagging)
+		w.together(b, lagging, true)
+		if (len(b.recoveries) > 0) != older || isCopy(home) {
+			t.Errorf("older: %v: recoveries %q, still a copy: %v", older, b.recoveries, isCopy(home))
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// halt stops a node and returns the settings with which to start it again.
+func (c *cluster) halt(id wire.NodeID) Config {
+	cfg := c.Nodes[id].c
+	c.Stop(id)
+	cfg.Listener, cfg.Bootstrap, cfg.Rejoin = nil, false, false
+	return cfg
+}
+
+// emptied stops a node and returns the settings with which a supervisor would start it on an empty directory.
+func (c *cluster) emptied(id wire.NodeID) Config {
+	cfg := c.halt(id)
+	cfg.Dir, cfg.Unattended, cfg.Bootstrap = c.T.TempDir(), true, len(cfg.Members) == 1
+	return cfg
+}
+
+// copied returns cfg with a copy of its directory.
+func (c *cluster) copied(cfg Config) Config {
+	from := os.DirFS(cfg.Dir)
+	cfg.Dir = filepath.Join(c.T.TempDir(), "copy")
+	c.must(os.CopyFS(cfg.Dir, from))
+	return cfg
+}
+
+func (c *cluster) resume(cfg Config) *Node {
+	c.T.Helper()
+	n, err := Open(cfg)
+	c.must(err)
+	c.Nodes[cfg.Node] = n
+	return n
+}
+
+// awaitUUID waits until every running node knows that the cluster UUID is confirmed.
+func (c *cluster) awaitUUID() {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		eventually(c.T, "a confirmed UUID", n.Group(1).uuidConfirmed.Load)
+	}
+}
+
+// awaitRecovered waits until n has recovered its votes.
+func (c *cluster) awaitRecovered(n *Node) {
+	c.T.Helper()
+	eventually(c.T, "recovery", func() bool { s := n.Group(1).Status(); return s.Incarnation != 0 && s.Suspect == "" })
+}
+
+// TestEmptiedJoinedNode empties a member that joined while node 3 was down. It must ignore node 3, which knows nothing
+// against it, and must report its loss once it meets a member that does.
+func TestEmptiedJoinedNode(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.awaitUUID()
+	lagging := c.halt(3)
+	c.must(c.add(4))
+	c.equal(1)
+	first, _, empty := c.halt(1), c.halt(2), c.emptied(4)
+	c.resume(lagging)
+	n := c.resume(empty)
+	eventually(t, "the nodes have met", func() bool { return n.uuidText() != "" })
+	m := wire.Message{Kind: wire.KindPrepare, Group: 1, From: 3, Ballot: wire.NewBallot(99, 3), Slot: 1}
+	n.receive(3, m.Encode(n.c.Cluster))
+	c.resume(first)
+	eventually(t, "it reports its loss", func() bool { return n.Group(1).Status().Suspect != "" })
+	if s := n.Group(1).Status(); s.Promised != 0 {
+		t.Errorf("it has promised %v", s.Promised)
+	}
+}
+
+// TestSecondClusterStops starts the first node of a grown cluster on an empty directory, and on a copy from the time
+// when it was alone. It must stop and stay stopped, and the real cluster must go on.
+func TestSecondClusterStops(t *testing.T) {
+	testcluster.Long(t)
+	c := newCluster(t, 1, true, nil)
+	c.awaitUUID()
+	cfg := c.halt(1)
+	older := c.copied(cfg)
+	c.resume(cfg)
+	c.must(c.add(2))
+	c.must(c.add(3))
+	c.equal(1)
+	for _, cfg := range []Config{c.emptied(1), older} {
+		n, err := Open(cfg)
+		if err == nil { // on a slow machine, the members may call only after Open has stopped listening for them
+			eventually(t, "the node stops", func() bool { return n.Err() != nil })
+			err = n.Close()
+		}
+		if _, again := Open(cfg); !errors.Is(err, ErrSecondCluster) || !errors.Is(again, ErrSecondCluster) {
+			t.Errorf("%v, and after a restart: %v", err, again)
+		}
+		c.propose("a")
+	}
+}
+
+// TestWarnsWhenGrown checks that a node that would bootstrap alone says so, once, when its cluster grows.
+func TestWarnsWhenGrown(t *testing.T) {
+	var log bytes.Buffer
+	n := &Node{log: slog.New(slog.NewTextHandler(&log, nil)), fence: fence{alone: true}}
+	for size, want := range []int{0, 0, 1, 1} {
+		n.warnIfGrown(&wire.Membership{Members: make([]wire.Member, size)})
+		if got := strings.Count(log.String(), "--start alone"); got != want {
+			t.Errorf("%d warnings with %d members, want %d", got, size, want)
+		}
+	}
+}
+
+// TestRivalSparesHealthyCluster checks that a leftover node or a mistyped address does not stop a cluster that an
+// operator has asked for, or one that has been running for a while.
+func TestRivalSparesHealthyCluster(t *testing.T) {
+	for size, serving := range map[int]bool{1: false, 3: true} {
+		c := newCluster(t, size, false, nil)
+		n := c.leader()
+		if size > 1 {
+			n = c.Start(c.halt(n.c.Node).Node)
+		}
+		if (clusterView{n}).Rival(9, serving); n.Err() != nil {
+			t.Errorf("cluster of %d: %v", size, n.Err())
+		}
+		c.Close()
+	}
+}
+
+// TestCopyRecovers checks that a member on a copy waits for both peers and then recovers, although no start count shows
+// that the copy is older.
+func TestCopyRecovers(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.awaitUUID()
+	cfg, other := c.copied(c.halt(2)), c.halt(1)
+	if home, _ := os.ReadFile(filepath.Join(cfg.Dir, homeFile)); len(home) == 0 {
+		t.Skip("the file system does not record when a file was created")
+	}
+	n := c.resume(cfg)
+	eventually(t, "it waits for node 1", func() bool { return strings.Contains(n.unconfirmed(), "and 1 have") })
+	c.resume(other)
+	c.awaitRecovered(n)
+}
+
+// TestRemovedNodeIsTold starts a removed node when no member has its address any more.
+func TestRemovedNodeIsTold(t *testing.T) {
+	c := newCluster(t, 1, true, smallSnapshots)
+	c.must(c.join(10, paxos.Change{ReadReplica: true}))
+	removed := c.halt(10)
+	c.must(c.change(paxos.Change{Remove: 10}))
+	at := c.leader().Group(1).Status().Applied
+	eventually(t, "a later snapshot", func() bool {
+		c.propose(strings.Repeat("x", 10_000))
+		return c.leader().Group(1).snapshots.Newest() > at
+	})
+	c.resume(c.halt(1))
+	n := c.resume(removed)
+	eventually(t, "it knows of its removal", func() bool { return n.Group(1).Status().Removed })
+}
+
+// TestRecoveryBesideDistantReplicaID checks that a gap before a read replica's ID does not prevent recovery.
+func TestRecoveryBesideDistantReplicaID(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.awaitUUID()
+	c.must(c.join(10, paxos.Change{ReadReplica: true}))
+	n := c.resume(c.emptied(3))
+	c.awaitRecovered(n)
+}
+
+// TestOutsiderFrames checks that snapshot chunks and configurations from a node that is no member never reach a group.
+func TestOutsiderFrames(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.awaitUUID()
+	n := c.Nodes[1]
+	for _, kind := range []wire.Kind{wire.KindSnapChunk, wire.KindMembers} {
+		for from, want := range map[wire.NodeID]bool{2: false, 4: true} {
+			if got := n.ignores(n.Group(1), wire.Header{Kind: kind, From: from}, nil); got != want {
+				t.Errorf("%v from node %d: ignored: %v", kind, from, got)
+			}
+		}
+	}
+}
+
+// TestDivergenceIsAnError tells a node that all its peers have learned other values. It must stop with an error that
+// names the remedy, instead of ending the process.
+func TestDivergenceIsAnError(t *testing.T) {
+	c := newCluster(t, 3, false, nil)
+	c.propose("a")
+	n := c.followers(c.leader())[0]
+	eventually(t, "the node stops", func() bool {
+		for _, peer := range c.followers(n) {
+			m := wire.Message{Kind: wire.KindSum, Group: 1, From: peer.c.Node, Slot: 1, Round: 1}
+			n.receive(m.From, m.Encode(n.c.Cluster))
+		}
+		return n.Err() != nil
+	})
+	if err := n.Wait(); !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "--rejoin") {
+		t.Error(err)
+	}
+}

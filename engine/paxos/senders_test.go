@@ -1,0 +1,102 @@
+package paxos
+
+import (
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// withoutNode4 returns a cluster of four whose leader, node 1, has removed node 4.
+func withoutNode4(t *testing.T) *simCluster {
+	c := newTestCluster(t, 4, Config{Window: 2, Alpha: 2, Seed: 1, Compares: true})
+	tr := &trace{c: c, quiet: true}
+	run := func() {
+		for range 20 {
+			for _, nd := range c.nodes {
+				c.tick(nd)
+			}
+			tr.settle()
+		}
+	}
+	tr.elect(t, c.node(1))
+	run()
+	if _, err := c.change(c.node(1), Change{Remove: 4}); err != nil {
+		t.Fatal(err)
+	}
+	run()
+	return c
+}
+
+// TestOutsidersHaveNoEffect sends the members every kind of message that could change their state, from a removed node,
+// from a node whose addition was aborted and from an unknown node. Nothing may change or be recorded.
+func TestOutsidersHaveNoEffect(t *testing.T) {
+	c := withoutNode4(t)
+	accept := testAccept("forged")
+	wire.SealAccept(accept, testCluster, 1, 4, wire.NewBallot(9, 4), 1, 0)
+	defer accept.Release()
+	for _, nd := range c.nodes[:3] {
+		r := nd.r
+		r.members.contact(wire.Member{Node: 5}, true)
+		r.Output()
+		for from := wire.NodeID(4); from <= 6; from++ {
+			b, next := wire.NewBallot(9, from), r.learner.chosen+1
+			alone := wire.Membership{Slot: 900, From: 902, Last: 9, Members: []wire.Member{{Node: from}}}
+			all := alone
+			all.Members = []wire.Member{{Node: 1}, {Node: 2}, {Node: 3}, {Node: from}}
+			lost := wire.AppendIncarnation(nil, wire.Incarnation{Node: nd.id, Number: 7 << 32})
+			for _, m := range []wire.Message{
+				{Kind: wire.KindMembers, Slot: 900, Members: wire.AppendMembership(nil, &alone)},
+				{Kind: wire.KindMembers, Slot: 900, Members: wire.AppendMembership(nil, &all)},
+				{Kind: wire.KindPrepare, Ballot: b, Slot: next},
+				{Kind: wire.KindAccept, Ballot: b, Slot: next, Value: wire.TrustedValue(accept)},
+				{Kind: wire.KindLearn, Ballot: b, Slot: next, Value: wire.TrustedValue(accept)},
+				{Kind: wire.KindHeartbeat, Ballot: b, Slot: 900},
+				{Kind: wire.KindReject, Ballot: r.acceptor.promised, Promised: b},
+				{Kind: wire.KindSum, Slot: 1, Round: 1},
+				{Kind: wire.KindBack, Incarnations: lost},
+				{Kind: wire.KindHealRequest, Slot: 1, Incarnations: lost},
+				{Kind: wire.KindFetch, Slot: 1, Until: 2},
+			} {
+				m.Group, m.From = 1, from
+				m.Frame = m.Encode(testCluster)
+				was := r.Status()
+				r.Step(&m)
+				m.Frame.Release()
+				now, out := r.Status(), r.Output()
+				if now.Ignored = was.Ignored; now != was || len(out.Records)+len(out.Events) > 0 {
+					t.Fatalf("%v from node %d changes node %d: %+v, was %+v", m.Kind, from, nd.id, now, was)
+				}
+				for _, sent := range out.Messages {
+					if mustDecode(sent.Frame).Kind != wire.KindMembers || from != 4 {
+						t.Errorf("%v from node %d is answered: %s", m.Kind, from, describe(sent.Frame.Bytes()))
+					}
+					sent.Frame.Release()
+				}
+			}
+		}
+	}
+}
+
+// TestFoundedWithGaps checks that the IDs of read replicas do not decide whether a node can recover its votes.
+func TestFoundedWithGaps(t *testing.T) {
+	nodes := func(ids ...wire.NodeID) (list []wire.Member) {
+		for _, id := range ids {
+			list = append(list, wire.Member{Node: id})
+		}
+		return list
+	}
+	c := Config{Nodes: []wire.NodeID{2, 5, 7}}
+	for _, test := range []struct {
+		m    wire.Membership
+		want bool
+	}{
+		{wire.Membership{Last: 7, Members: nodes(2, 5, 7)}, true},
+		{wire.Membership{Last: 90, Members: nodes(2, 5, 7), ReadReplicas: nodes(20, 90)}, true},
+		{wire.Membership{Last: 90, Members: nodes(2, 5, 20), ReadReplicas: nodes(90)}, false},
+		{wire.Membership{Last: 7, Members: nodes(2, 7)}, false},
+	} {
+		if got := c.Founded(&test.m); got != test.want {
+			t.Errorf("%v: %v, want %v", test.m, got, test.want)
+		}
+	}
+}
