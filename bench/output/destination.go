@@ -20,6 +20,8 @@ type destination struct {
 	fd   int         // the open descriptor that path names (as /dev/stdout does), or -1
 	info fs.FileInfo // nil if the file does not exist yet
 	mode fs.FileMode // permissions to create the file with
+
+	keepLinks bool // other hard links to the file get the new contents too
 }
 
 // resolve follows the symbolic links in path. It returns an error if the destination cannot take output.

@@ -1,11 +1,13 @@
 // Package output is plumbing for the benchmark: it writes results to the path that the user chose.
 //
-// A regular file is replaced atomically where possible, and keeps its owner and permissions. Symbolic links are
-// followed. Other files, such as a pipe or /dev/null, are written to and never replaced.
+// A regular file is not touched until its new contents are complete. It is then replaced atomically where possible, and
+// keeps its owner and permissions. Symbolic links are followed. Other files, such as a pipe or /dev/null, are written
+// to and never replaced.
 package output
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -25,9 +27,17 @@ const readerLimit = 10 * time.Second
 func Write(path string, data []byte) error { return Copy(path, bytes.NewReader(data), 0o644) }
 
 // Copy writes all of src to path. If it creates the file, the permissions are mode before the umask.
-func Copy(path string, src io.Reader, mode fs.FileMode) error {
+func Copy(path string, src io.Reader, mode fs.FileMode) error { return copyTo(path, src, mode, true) }
+
+// Replace is like Copy, but other hard links to the file keep the old contents. Such a file can then be replaced
+// atomically too.
+func Replace(path string, src io.Reader, mode fs.FileMode) error {
+	return copyTo(path, src, mode, false)
+}
+
+func copyTo(path string, src io.Reader, mode fs.FileMode, keepLinks bool) error {
 	p, err := resolve(path)
-	p.mode = mode
+	p.mode, p.keepLinks = mode, keepLinks
 	if err == nil {
 		err = p.write(src)
 	}
@@ -53,8 +63,6 @@ func (p *destination) write(src io.Reader) error {
 			return err
 		}
 		return copyAndClose(f, src)
-	case p.mustOverwrite():
-		return p.overwrite(src)
 	}
 	return p.replace(src)
 }
@@ -68,38 +76,58 @@ func copyAndClose(f *os.File, src io.Reader) error {
 	return err
 }
 
-// replace writes a temporary file and renames it to p.path. If permissions or a mount prevent that, it overwrites the
-// existing file in place.
+// replace writes a temporary file and renames it to p.path. If hard links, permissions or a mount prevent that, it
+// copies the temporary file over the existing file.
 func (p *destination) replace(src io.Reader) error {
-	f, err := createTemp(p.path, p.mode)
-	if err == nil && p.info != nil {
-		if err = p.inherit(f); err != nil {
-			discardTemp(f)
-		}
+	exists := p.info != nil
+	mode := p.mode
+	if exists {
+		mode = 0o600 // the existing file may be private
+	}
+	f, err := createTemp(p.path, mode)
+	rename := err == nil
+	if err != nil && exists { // only the file is writable, not its directory
+		f, err = os.CreateTemp("", "paxbench-*.tmp")
 	}
 	if err != nil {
-		if p.info == nil {
-			return err
-		}
-		return p.overwrite(src)
+		return err
 	}
-	_, err = io.Copy(f, src)
+	defer discardTemp(f)
+	if exists && rename {
+		rename = !(p.keepLinks && p.info.Sys().(*syscall.Stat_t).Nlink > 1) && p.inherit(f) == nil
+	}
+	size, err := io.Copy(f, src)
 	if err == nil {
 		err = f.Sync() // otherwise a power loss could leave an empty file under the new name
 	}
-	if err == nil {
-		err = os.Rename(f.Name(), p.path)
-		if err != nil && p.info != nil { // for example, the file is bind-mounted into a container
-			if _, err = f.Seek(0, io.SeekStart); err == nil {
-				err = p.overwrite(f)
-			}
+	if err != nil {
+		return err
+	}
+	if rename {
+		if err = os.Rename(f.Name(), p.path); err == nil {
+			return syncDir(filepath.Dir(p.path))
+		}
+		if !exists { // an existing file may be bind-mounted into a container, and can still be overwritten
+			return err
 		}
 	}
-	discardTemp(f)
-	return err
+	return p.overwrite(f, size)
 }
 
-// inherit gives f the owner and permissions of the file that f will replace.
+// syncDir makes a rename in dir durable. It succeeds if the directory is unreadable or cannot be synced at all.
+func syncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return nil
+	}
+	defer d.Close()
+	if err := d.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
+}
+
+// inherit gives f the owner, permissions and access control list of the file that f will replace.
 func (p *destination) inherit(f *os.File) error {
 	own, err := f.Stat()
 	if err != nil {
@@ -111,22 +139,44 @@ func (p *destination) inherit(f *os.File) error {
 			return err
 		}
 	}
-	return f.Chmod(p.info.Mode())
+	if err := f.Chmod(p.info.Mode()); err != nil {
+		return err
+	}
+	const aclName, aclMax = "system.posix_acl_access", 64 << 10
+	acl := make([]byte, aclMax)
+	if n, err := unix.Getxattr(p.path, aclName, acl); err == nil && n > 0 {
+		return unix.Fsetxattr(int(f.Fd()), aclName, acl[:n], 0)
+	}
+	return nil
 }
 
-// mustOverwrite reports whether the file has other hard links or an access control list. Replacing the file would lose
-// both.
-func (p *destination) mustOverwrite() bool {
-	list, err := unix.Getxattr(p.path, "system.posix_acl_access", nil)
-	return p.info.Sys().(*syscall.Stat_t).Nlink > 1 || err == nil && list > 0
-}
-
-func (p *destination) overwrite(src io.Reader) error {
-	f, err := os.OpenFile(p.path, os.O_WRONLY|os.O_TRUNC, 0)
+// overwrite copies size bytes from src over the existing file. It first appends the part that makes the file longer, so
+// that a full disk is noticed while the old contents are still intact.
+func (p *destination) overwrite(src io.ReaderAt, size int64) error {
+	f, err := os.OpenFile(p.path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	return copyAndClose(f, src)
+	defer f.Close()
+	old, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	copyRange := func(from, to int64) error {
+		if _, err := io.Copy(io.NewOffsetWriter(f, from), io.NewSectionReader(src, from, to-from)); err != nil {
+			return err
+		}
+		return f.Sync()
+	}
+	if size > old {
+		if err := copyRange(old, size); err != nil {
+			return errors.Join(err, f.Truncate(old))
+		}
+	}
+	if err := copyRange(0, min(old, size)); err != nil {
+		return fmt.Errorf("the file is partly overwritten: %w", err)
+	}
+	return errors.Join(f.Truncate(size), f.Sync())
 }
 
 // createTemp creates an empty file in the directory of path. Unlike os.CreateTemp, it uses the given mode and the

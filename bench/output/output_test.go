@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"golang.org/x/sys/unix"
 )
@@ -259,4 +260,39 @@ func TestSame(t *testing.T) {
 			t.Errorf("%s and %s: %v", c.a, c.b, got)
 		}
 	}
+}
+
+// TestFailureKeepsFile checks that a file keeps its contents if producing the new ones fails, whatever links it has.
+// It also checks that an overwritten file gets exactly the new contents, and that Replace spares other hard links.
+func TestFailureKeepsFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	at := func(name string) string { return filepath.Join(dir, name) }
+	put(t, at("a"), "good", 0o600)
+	put(t, at("single"), "good", 0o600)
+	if err := errors.Join(os.Link(at("a"), at("hard")), os.Symlink("a", at("soft"))); err != nil {
+		t.Fatal(err)
+	}
+	broken := errors.New("broken")
+	for _, write := range []func(string, io.Reader, fs.FileMode) error{Copy, Replace} {
+		for _, name := range []string{"a", "single", "soft"} {
+			src := io.MultiReader(strings.NewReader("half of it"), iotest.ErrReader(broken))
+			if err := write(at(name), src, 0o600); !errors.Is(err, broken) {
+				t.Errorf("%s: %v", name, err)
+			}
+			want(t, at(name), "good")
+		}
+	}
+	for _, text := range []string{"much longer", "short"} {
+		if err := Write(at("soft"), []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+		want(t, at("hard"), text)
+	}
+	if err := Replace(at("soft"), strings.NewReader("new"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want(t, at("a"), "new")
+	want(t, at("hard"), "short")
+	wantFiles(t, dir, "a", "hard", "single", "soft")
 }
