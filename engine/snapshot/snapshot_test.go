@@ -259,7 +259,7 @@ func TestWriteReportsEveryFailure(t *testing.T) {
 		if _, _, err := Write(fs, "d", testMeta, writeBody([]byte("x"))); !errors.Is(err, boom) {
 			t.Fatalf("%s fails: %v", op, err)
 		}
-		if f, err := Latest(fs, "d", testMeta.Cluster, testMeta.Group); err == nil && op != "syncdir" {
+		if f, err := Latest(fs, "d", testMeta.Cluster, testMeta.Group); err == nil {
 			t.Fatalf("%s failed, yet there is %s", op, f.Path)
 		}
 	}
@@ -317,7 +317,7 @@ func TestCleanMakesDurableWhatLatestFound(t *testing.T) {
 	fs := newMemFS()
 	mustWrite(t, fs, "d", metaOf(1), bodyOf(1))
 	fs.SetHook(func(op vfs.Op) error {
-		if op.Kind == "syncdir" {
+		if op.Kind == "syncdir" || op.Kind == "remove" { // a crashed process cannot clean up
 			return vfs.ErrCrashed
 		}
 		return nil

@@ -2,9 +2,11 @@ package snapshot
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"hash"
 	"io"
+	"os"
 	"path/filepath"
 
 	"github.com/paxbench/paxbench/wire/plant"
@@ -16,7 +18,8 @@ const syncBytes = 8 << 20
 
 // Write creates the snapshot described by m in dir, with the content that body writes. It returns the file's path and
 // size in bytes. On success, the file is complete and durable under its final name. On error, the directory is
-// unchanged, except for a temporary file that Clean removes.
+// unchanged, except for a temporary file that Clean removes. If a snapshot of the same slot existed, it may have been
+// replaced by the complete new file.
 //
 // Write calls body once, on the calling goroutine. It streams the output, so memory use depends on the compression
 // window and not on the snapshot's size.
@@ -38,10 +41,23 @@ func Write(fs FS, dir string, m Meta, body func(io.Writer) error) (path string, 
 		_ = fs.Remove(tmp) // best effort: a leftover temporary file is never read
 		return "", 0, err
 	}
+	isNew := absent(fs, path)
 	if err := install(fs, dir, tmp, path); err != nil {
+		if isNew { // otherwise the log may already have been trimmed up to this snapshot
+			_ = fs.Remove(path) // best effort: the file is complete, only its name may not be durable
+		}
 		return "", 0, err
 	}
 	return path, size, nil
+}
+
+// absent reports whether the file certainly does not exist.
+func absent(fs FS, path string) bool {
+	f, err := fs.Open(path)
+	if err == nil {
+		_ = f.Close()
+	}
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // install durably renames a complete, synced temporary file to its final name.
