@@ -43,7 +43,7 @@ var layers = map[string]layer{
 		closed: true},
 	"engine": {imports: []string{"engine/internal", "engine/internal/commit",
 		"engine/internal/session", "engine/internal/snapshotter", "engine/paxos", "engine/wal", "engine/snapshot",
-		"engine/transport", "engine/internal/transient", "internal/health", "batching", "wire"}},
+		"engine/transport", "engine/internal/transient", "internal/health", "internal/newdir", "batching", "wire"}},
 	"engine/kv":      {imports: []string{"internal/huge", "engine", "batching", "wire"}},
 	"engine/prom":    {imports: []string{"engine"}},
 	"engine/client":  {imports: []string{"engine/transport", "batching", "wire"}},
@@ -58,6 +58,7 @@ var layers = map[string]layer{
 	"internal/testalloc":   {closed: true},
 	"internal/testlong":    {closed: true},
 	"internal/bounded":     {closed: true},
+	"internal/newdir":      {imports: []string{"engine/wal", "internal/owner"}, closed: true},
 	"internal/plaintext":   {},
 	"internal/health":      {imports: []string{"wire"}, closed: true},
 	"internal/testlog":     {closed: true},
@@ -70,7 +71,8 @@ var layers = map[string]layer{
 	"cmd": {imports: []string{
 		"bench", "engine", "engine/prom", "engine/wal", "engine/snapshot", "engine/transport", "engine/kv",
 		"engine/client", "engine/history",
-		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/plaintext"}},
+		"engine/sim", "batching", "wire", "internal/bounded", "internal/health", "internal/newdir",
+		"internal/plaintext"}},
 
 	"deploy":   {},                                                  // manifests.go has modules of its own
 	"examples": {imports: []string{"engine", "wire"}, closed: true}, // users copy these, so they must be self-contained

@@ -74,6 +74,8 @@ type Group struct {
 
 	voted bool // the node's identity already records that it has voted; used only by the loop
 
+	restoredSlot wire.Slot // the slots up to this one came from a backup, so they are not this node's votes
+
 	statusMu sync.Mutex
 	status   paxos.Status // the core's status at the last tick or state transition
 	catchUp  catchUp      // guarded by statusMu
@@ -153,7 +155,8 @@ func (g *Group) publish(st paxos.Status) {
 	g.changing.Store(g.loop.changing != nil)
 	// Record in the node's identity file that the node has voted. A node that joined the cluster later also records
 	// this after a promise, because it can become a member before it has accepted any value.
-	if reg := g.node.registry.Load(); reg != nil && !g.voted && (st.Voted || g.node.c.Join && st.Promised != 0) {
+	voted := st.Voted && max(st.Chosen, st.Last) > g.restoredSlot
+	if reg := g.node.registry.Load(); reg != nil && !g.voted && (voted || g.node.c.Join && st.Promised != 0) {
 		g.voted = true
 		reg.Voted()
 	}

@@ -50,6 +50,7 @@ type Node struct {
 	syncNanos        aligned.Int64  // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
 	recoveringGroups atomic.Int32   // number of groups that are recovering
 	snapshotting     atomic.Int32   // snapshots being written
+	backupOpens      gauge          // backup requests that are waiting for a slot or a snapshot
 	invalid          aligned.Uint64 // peer frames that were malformed or misaddressed
 	fewer            atomic.Bool    // set after logging, once, that a peer has more groups than this node
 	clientInvalid    aligned.Uint64 // malformed frames from clients
@@ -82,6 +83,7 @@ type Node struct {
 //   - from another node or cluster, or used with other settings: *wal.IdentityError
 //   - damaged: *wal.CorruptError or *MissingError
 //   - a second cluster in the place of an existing cluster's member: ErrSecondCluster
+//   - left incomplete by an interrupted [Refounding.Write]
 func Open(c Config) (*Node, error) {
 	c = c.withDefaults()
 	c.Logger = PatientLogger(c.Logger)
@@ -94,7 +96,7 @@ func Open(c Config) (*Node, error) {
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
-	err := c.validate()
+	err := errors.Join(c.validate(), checkFinished(c.Dir))
 	if err == nil {
 		err = n.checkFirstCertificate()
 	}
@@ -175,6 +177,7 @@ func (n *Node) start(cores []*core) {
 	for i, g := range n.groups {
 		g.loop = newLoop(g, cores[i])
 		g.receiver = g.snapshots.Receiver()
+		g.restoredSlot = g.applier.restoredSlot()
 		g.publish(cores[i].Status())
 		g.publishMembers(cores[i].Memberships())
 		go g.applier.serve()

@@ -182,12 +182,6 @@ func writeOrigin(dir string, origin uint64, stateMachine string) error {
 	return identity.Stored{Descriptor: d, Restored: true}.Write(vfs.OS(), dir)
 }
 
-// storedStateMachine returns the state machine's name that a data directory records, or "" if it is unknown.
-func storedStateMachine(dir string) string {
-	s, _ := identity.ReadDescriptor(vfs.OS(), dir)
-	return s.Descriptor[identity.StateMachine]
-}
-
 // reconnect repeats the handshakes with all members.
 func (n *Node) reconnect() {
 	if n.tcp != nil {

@@ -51,6 +51,7 @@ func init() {
 // fail with a deliberate bug enabled and to pass without the bug.
 func TestPlantedMistakes(t *testing.T) {
 	for bug, test := range map[plant.Bug]string{
+		plant.BackupBehind:         "TestBackupWaitsForSlot",
 		plant.FoundersAdvised:      "TestSituation",
 		plant.RecordsOfWireVersion: "TestReleasedNextWireVersion",
 		plant.SessionsAlike:        "TestSessionsOfTwoClusters",

@@ -4,18 +4,25 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // A backup is a snapshot that a client downloads while the group keeps running. The client sends "backup SLOT" and
 // receives the description of a snapshot that covers at least that slot. It then repeats "backup next" until the
-// response is empty. The responses are the raw bytes of the snapshot file.
+// response is empty. The responses are the raw bytes of the snapshot file. A group that has applied nothing has no
+// snapshot, and its description has slot 0 and size 0.
+//
+// The node does not know whether it is up to date. The client gets SLOT from a linearizable query.
 
 // Backup is the JSON response to the "backup SLOT" admin operation. Founders lists the cluster's initial members.
 type Backup struct {
@@ -29,6 +36,11 @@ type Backup struct {
 	Size     uint64         `json:"size"` // the snapshot's size in bytes
 
 	GroupsFixed bool `json:"groups_fixed,omitempty"` // see Config.GroupsFixed
+
+	// Older builds omit the following fields.
+	Quorums      string `json:"quorums,omitempty"`       // Config.Quorums, in the syntax of paxos.ParseQuorums
+	Auxiliary    string `json:"auxiliary,omitempty"`     // Config.Auxiliary, in the syntax of paxos.ParseAuxiliary
+	StateMachine string `json:"state_machine,omitempty"` // Config.StateMachineName
 }
 
 // backupTimeout is how long a backup waits for this node to apply the requested slot.
@@ -37,11 +49,33 @@ const backupTimeout = 10 * time.Second
 // backupPollInterval is how often a backup checks whether its slot is applied and its snapshot is written.
 const backupPollInterval = 5 * time.Millisecond
 
+// Limits on backup requests in progress. Each request has a goroutine, and further requests get "busy".
+const (
+	backupOpensMax  = 8 // "backup SLOT" requests per node; a connection may have one
+	backupChunksMax = 4 // "backup next" requests per connection
+)
+
+// gauge counts requests in progress.
+type gauge struct{ n atomic.Int32 }
+
+// enter counts one more request, unless there already are limit requests.
+func (g *gauge) enter(limit int32) bool {
+	if g.n.Add(1) > limit {
+		g.leave()
+		return false
+	}
+	return true
+}
+
+func (g *gauge) leave() { g.n.Add(-1) }
+
 // backupRead is a snapshot that a client is downloading.
 type backupRead struct {
-	mu     sync.Mutex
-	s      *snapshot.Sender
-	closed bool
+	opens, chunks gauge
+	closed        atomic.Bool // the client's connection has ended
+
+	mu sync.Mutex
+	s  *snapshot.Sender
 }
 
 // open makes s the snapshot being downloaded and closes the previous one.
@@ -51,7 +85,7 @@ func (b *backupRead) open(s *snapshot.Sender) {
 	if b.s != nil {
 		b.s.Close()
 	}
-	if b.s = s; b.closed && s != nil {
+	if b.s = s; b.closed.Load() && s != nil {
 		s.Close()
 		b.s = nil
 	}
@@ -59,9 +93,7 @@ func (b *backupRead) open(s *snapshot.Sender) {
 
 // close releases the snapshot when the client's connection ends.
 func (b *backupRead) close() {
-	b.mu.Lock()
-	b.closed = true
-	b.mu.Unlock()
+	b.closed.Store(true)
 	b.open(nil)
 }
 
@@ -81,55 +113,111 @@ func (b *backupRead) next() ([]byte, error) {
 // backup handles "backup SLOT" and "backup next". It responds exactly once, through either reply (JSON) or chunk (raw
 // bytes).
 func (l *port) backup(g *Group, op string, reply func(wire.Status, any), chunk func([]byte)) {
-	refuse := func(err error) { reply(wire.StatusInvalid, map[string]string{"error": err.Error()}) }
+	refuse := func(s wire.Status, err error) { reply(s, map[string]string{"error": err.Error()}) }
+	at, err := strconv.ParseUint(op, 10, 64)
+	if err != nil && op != "next" {
+		refuse(wire.StatusInvalid, fmt.Errorf("backup %.20q: need a slot, or next", op))
+		return
+	}
+	leave := l.admitBackup(op)
+	if leave == nil {
+		refuse(wire.StatusBusy, errors.New("too many backup requests are in progress: try again later"))
+		return
+	}
 	work := func() {
+		var p []byte
+		var b Backup
 		if op == "next" {
-			p, err := l.copies.next()
-			if err != nil {
-				refuse(err)
-				return
-			}
+			p, err = l.copies.next()
+		} else {
+			b, err = l.openBackup(g, wire.Slot(at))
+		}
+		leave() // before the reply, so that the client's next request is not refused
+		switch {
+		case err != nil:
+			refuse(wire.StatusInvalid, err)
+		case op == "next":
 			chunk(p)
-			return
+		default:
+			reply(wire.StatusOK, b)
 		}
-		at, err := strconv.ParseUint(op, 10, 64)
-		if err != nil {
-			refuse(fmt.Errorf("backup %.20q: need a slot, or next", op))
-			return
-		}
-		s, err := g.copyOf(wire.Slot(at))
-		if err != nil {
-			refuse(err)
-			return
-		}
-		l.copies.open(s)
-		c := &l.node.c
-		reply(wire.StatusOK, Backup{
-			Cluster: c.Cluster, Group: g.id, Groups: c.Groups, Node: c.Node, Mode: c.Mode.String(), Founders: c.nodes(),
-			Slot: s.Slot(), Size: s.Total(),
-			GroupsFixed: c.GroupsFixed,
-		})
 	}
 	if !g.spawn(work) {
-		reply(wire.StatusClosed, map[string]string{"error": "the node is stopping"})
+		leave()
+		refuse(wire.StatusClosed, errors.New("the node is stopping"))
 	}
 }
 
-// copyOf opens a snapshot that covers at least the given slot, writing a new one if necessary.
-func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
+// admitBackup counts a request against its limits, and returns the function to call when the request ends. It returns
+// nil if a limit is reached.
+func (l *port) admitBackup(op string) (leave func()) {
+	switch b := &l.copies; {
+	case op == "next":
+		if b.chunks.enter(backupChunksMax) {
+			return b.chunks.leave
+		}
+	case b.opens.enter(1):
+		if l.node.backupOpens.enter(backupOpensMax) {
+			return func() { l.node.backupOpens.leave(); b.opens.leave() }
+		}
+		b.opens.leave()
+	}
+	return nil
+}
+
+// openBackup starts the download of a snapshot that covers at least the given slot.
+func (l *port) openBackup(g *Group, at wire.Slot) (Backup, error) {
+	s, err := g.copyOf(at, func() bool { return l.node.sleep(backupPollInterval) && !l.copies.closed.Load() })
+	if err != nil {
+		return Backup{}, err
+	}
+	c := &l.node.c
+	b := Backup{
+		Cluster: c.Cluster, Group: g.id, Groups: c.Groups, Node: c.Node, Mode: c.Mode.String(), Founders: c.nodes(),
+		GroupsFixed: c.GroupsFixed, Quorums: c.Quorums.String(),
+		Auxiliary:    paxos.FormatAuxiliary(slices.Sorted(slices.Values(c.Auxiliary))),
+		StateMachine: c.StateMachineName,
+	}
+	if s != nil {
+		b.Slot, b.Size = s.Slot(), s.Total()
+	}
+	l.copies.open(s)
+	return b, nil
+}
+
+// copyOf opens a snapshot that covers at least the given slot, writing a new one if necessary. Slot 0 stands for the
+// applied slot. The result is nil if nothing has been applied. copyOf calls wait whenever it has to wait, and gives up
+// if that returns false.
+func (g *Group) copyOf(at wire.Slot, wait func() bool) (*snapshot.Sender, error) {
 	if g.node.c.auxiliary() {
 		return nil, errors.New("this auxiliary node keeps no state: use another node")
+	}
+	if at == 0 || plant.Is(plant.BackupBehind) {
+		if at = wire.Slot(g.applied.Load()); at == 0 {
+			return nil, nil
+		}
 	}
 	for begun := time.Now(); wire.Slot(g.applied.Load()) < at; {
 		if time.Since(begun) > backupTimeout {
 			return nil, fmt.Errorf("this node is at slot %d, behind the requested slot %d: use another node",
 				g.applied.Load(), at)
 		}
-		if !g.node.sleep(backupPollInterval) {
+		if !wait() {
 			return nil, ErrClosed
 		}
 	}
-	at = wire.Slot(g.applied.Load())
+	f, err := g.snapshotOf(at, wait)
+	if applied := wire.Slot(g.applied.Load()); err != nil && applied > g.snapshots.Newest() {
+		f, err = g.snapshotOf(applied, wait) // the newest snapshot may be damaged
+	}
+	if err != nil {
+		return nil, err
+	}
+	return snapshot.NewSender(f, math.MaxInt)
+}
+
+// snapshotOf returns a valid snapshot that covers at least the given slot, which must be applied.
+func (g *Group) snapshotOf(at wire.Slot, wait func() bool) (*snapshot.File, error) {
 	for tried := false; g.snapshots.Newest() < at; tried = true {
 		if !g.snapshots.Busy() {
 			if why := g.snapshots.Fault(); why != "" && tried {
@@ -137,15 +225,16 @@ func (g *Group) copyOf(at wire.Slot) (*snapshot.Sender, error) {
 			}
 			g.applier.put(applyItem{kind: applySnapshot, asked: true})
 		}
-		if !g.node.sleep(backupPollInterval) {
+		if !wait() {
 			return nil, ErrClosed
 		}
 	}
 	f, err := g.snapshots.Latest()
-	if err != nil {
-		return nil, err
+	if err == nil && f.Meta.Slot < at { // Latest has fallen back to an older file
+		return nil, fmt.Errorf("the snapshot of slot %d is damaged or missing: use another node, or try again later",
+			g.snapshots.Newest())
 	}
-	return snapshot.NewSender(f, math.MaxInt)
+	return f, err
 }
 
 // sleep waits for d. It returns false if the node stops first.

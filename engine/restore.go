@@ -1,9 +1,14 @@
 package engine
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
-	"strconv"
+	"maps"
+	"slices"
 
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -11,25 +16,80 @@ import (
 )
 
 // PlanRestore is like PlanRefounding, but restores from a backup. It takes one Backup and one snapshot file per group,
-// with the files named by snapshot.Name. c.From is ignored. The new cluster contains the snapshots' state and no later
-// commands.
+// with the files named by snapshot.Name. The file is "" for a group whose slot is 0. c.From is ignored. The new cluster
+// contains the snapshots' state and no later commands.
+//
+// If c.Members lists several nodes, restore the same backup on each of them. They then bootstrap like nodes with empty
+// directories, except that they start from the backup's state, and refuse any peer that does not. The cluster UUID is
+// chosen during that bootstrap. If it were derived from the backup instead, a node that is restored a second time would
+// pass for the member whose votes it has lost.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
 	if len(backups) == 0 || len(backups) != len(files) || len(backups) != backups[0].Groups {
 		return nil, fmt.Errorf("engine: got %d backup descriptions and %d files: need one of each for every group",
 			len(backups), len(files))
 	}
+	s, err := readBackup(backups, files)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := c.Members[c.Node]; !ok && len(c.Members) > 0 {
+		return nil, fmt.Errorf("engine: node %d is not among the members of the new cluster", c.Node)
+	}
+	p := &Refounding{c: c, Cluster: c.Cluster, Node: c.Node, From: []wire.NodeID{s.id.Node}, dirs: []*source{s}}
+	def(&p.Cluster, s.id.Cluster)
+	def(&p.Node, s.id.Node)
+	if err = p.plan(); err == nil {
+		err = p.planSettings(&backups[0])
+	}
+	if err != nil {
+		_ = p.Close() // cannot fail, because no directory is locked
+		return nil, err
+	}
+	p.Missing = ""
+	return p, nil
+}
+
+// planSettings sets and validates the new cluster's quorums and auxiliary nodes. The old ones refer to particular
+// members, so they are kept only if the members are the same.
+func (p *Refounding) planSettings(b *Backup) (err error) {
+	quorums, auxiliary := p.c.Quorums, p.c.Auxiliary
+	if slices.Equal(slices.Sorted(maps.Keys(p.c.Members)), b.Founders) {
+		def(&quorums, b.Quorums)
+		def(&auxiliary, b.Auxiliary)
+	}
+	if p.Quorums, err = paxos.ParseQuorums(cmp.Or(quorums, "majority")); err != nil {
+		return err
+	}
+	if p.Auxiliary, err = paxos.ParseAuxiliary(cmp.Or(auxiliary, "none")); err != nil {
+		return err
+	}
+	c := p.newConfig()
+	return c.paxos(1).Validate()
+}
+
+// readBackup verifies the snapshots, and that they are the groups of one cluster.
+func readBackup(backups []Backup, files []string) (*source, error) {
 	of := &backups[0]
-	s := &source{
-		dir: "the backup", states: map[wire.GroupID]*paxos.State{}, snaps: map[wire.GroupID]*snapshot.File{},
-		id: wal.Identity{Cluster: of.Cluster, Node: of.Node, Members: of.Founders},
+	mode, err := paxos.ParseMode(of.Mode)
+	if err != nil {
+		return nil, fmt.Errorf("engine: the backup: %w", err)
 	}
-	if of.Mode != paxos.ModeMulti.String() || of.GroupsFixed {
-		s.id.Protocol = of.Mode
-	}
-	if of.GroupsFixed && of.Groups > 1 {
-		s.id.Protocol += " " + protocolGroups + strconv.Itoa(of.Groups)
-	}
+	old := Config{Mode: mode, Groups: of.Groups, GroupsFixed: of.GroupsFixed}
+	s := newSource("the backup")
+	s.id = wal.Identity{Cluster: of.Cluster, Node: of.Node, Members: of.Founders, Protocol: old.protocol()}
+	s.settings[identity.StateMachine] = of.StateMachine
+	var confirmed uint64 // the first confirmed cluster UUID in the snapshots
 	for i, b := range backups {
+		if b.Group != wire.GroupID(i+1) {
+			return nil, fmt.Errorf("engine: the backup has group %d where group %d belongs", b.Group, i+1)
+		}
+		s.states[b.Group] = paxos.NewState(b.Slot)
+		if files[i] == "" {
+			if b.Slot != 0 {
+				return nil, fmt.Errorf("engine: the backup lacks the snapshot of group %d", b.Group)
+			}
+			continue
+		}
 		f, err := snapshot.Verify(nil, files[i])
 		if err != nil {
 			return nil, err
@@ -39,15 +99,35 @@ func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding
 				"but the backup describes slot %d of group %d of cluster %d",
 				files[i], f.Meta.Slot, f.Meta.Group, f.Meta.Cluster, b.Slot, b.Group, of.Cluster)
 		}
-		s.snaps[b.Group], s.states[b.Group] = f, paxos.NewState(b.Slot)
+		_, uuid, err := snapshotMembers(f)
+		if err != nil {
+			return nil, err
+		}
+		if confirmed = cmp.Or(confirmed, uuid.number); uuid.number != 0 && uuid.number != confirmed {
+			return nil, fmt.Errorf("engine: the groups in the backup are from different clusters: group %d has "+
+				"cluster UUID %016x, and an earlier group has %016x", b.Group, uuid.number, confirmed)
+		}
+		s.snaps[b.Group] = f
 	}
-	p := &Refounding{c: c, Cluster: c.Cluster, Node: c.Node, From: []wire.NodeID{of.Node}, dirs: []*source{s}}
-	def(&p.Cluster, of.Cluster)
-	def(&p.Node, of.Node)
-	if err := p.plan(); err != nil {
-		_ = p.Close() // cannot fail, because no directory is locked
-		return nil, err
+	return s, nil
+}
+
+// origin returns a nonzero digest of the backup. Nodes form a cluster only if their origins are equal.
+func (p *Refounding) origin() uint64 {
+	h := sha256.New()
+	for _, g := range p.Groups {
+		if f := p.snapshot(g.Group); f != nil {
+			h.Write(f.Sum[:])
+		}
 	}
-	p.Missing = ""
-	return p, nil
+	return binary.LittleEndian.Uint64(h.Sum(nil)) | 1
+}
+
+// restoredSlot returns the slot of the loaded snapshot if PlanRestore wrote it for a cluster of several nodes, and
+// otherwise 0. Only such a snapshot has no ballot. It must be called before the applier runs.
+func (a *applier) restoredSlot() wire.Slot {
+	if a.ballot != 0 || a.clusterUUID.number != 0 {
+		return 0
+	}
+	return a.applied
 }

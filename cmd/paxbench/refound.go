@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/newdir"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -48,7 +49,7 @@ members add'.
                   add'.
 
 The nodes that own the directories must be stopped. refound only reads the directories. It prints what may be missing,
-and asks for confirmation before it writes anything.`,
+and asks for confirmation before it writes anything. If it is interrupted, run it again.`,
 		Example: `  paxbench refound --copy --from backup/node1 --to staging/1
   paxbench refound --from data/2 --to data/new \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
@@ -79,6 +80,9 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	}
 	a.begin()
 	c.Node, c.Cluster = wire.NodeID(c.node), wire.ClusterID(c.clusterID)
+	if err := newdir.CheckEmpty(c.Dir); err != nil {
+		return fmt.Errorf("--to: %w", err)
+	}
 	p, err := engine.PlanRefounding(c.RefoundConfig)
 	if err != nil {
 		return explainDir(err)
@@ -102,18 +106,22 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	return nil
 }
 
-// printNextSteps prints how to start the newly created cluster.
+// printNextSteps prints how to start the newly created single-node cluster.
 func (a *app) printNextSteps(p *engine.Refounding, dir string) {
-	mode := ""
+	fmt.Fprintln(a.stdout(), "done. Start the new cluster, and then add members ('paxbench members --help'):")
+	a.printServe(p, dir, fmt.Sprintf("%d=HOST:PORT", p.Node), "")
+}
+
+// printServe prints the command that starts a newly created node. more holds further flags, each after a space.
+func (a *app) printServe(p *engine.Refounding, dir, peers, more string) {
 	if p.Mode != "multi" {
-		mode = " --mode " + p.Mode
+		more += " --mode " + p.Mode
 	}
 	if p.Fixed > 1 {
-		mode += fmt.Sprintf(" --groups %d", p.Fixed)
+		more += fmt.Sprintf(" --groups %d", p.Fixed)
 	}
-	fmt.Fprintf(a.stdout(), "done. Start the new cluster, and then add members ('paxbench members --help'):\n  "+
-		"paxbench serve --node %d --cluster-id %d --peers %d=HOST:PORT --data-dir %s%s\n",
-		p.Node, p.Cluster, p.Node, quoted([]string{dir}), mode)
+	fmt.Fprintf(a.stdout(), "  paxbench serve --node %d --cluster-id %d --peers %s --data-dir %s%s\n",
+		p.Node, p.Cluster, peers, quoted([]string{dir}), more)
 	fmt.Fprintf(a.stdout(), "TLS is not stored in the data directory: add --tls with a certificate for node %d, or "+
 		"anyone can connect.\n", p.Node)
 }

@@ -1,0 +1,201 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/wire"
+)
+
+const (
+	backupStall  = 10 * time.Second // how long a backup waits for an answer before it asks another node
+	electionWait = 10 * time.Second // how long a backup waits for a group without a quorum
+)
+
+// copier downloads the groups of a running cluster.
+type copier struct {
+	dial       func(context.Context) ([]*backupSource, error)
+	warnf      func(format string, args ...any)
+	stall      time.Duration
+	quorumWait time.Duration
+
+	uuid    string          // the cluster that is being copied, or "" if it has no UUID yet
+	sources []*backupSource // its nodes, except those that have failed since the last dial
+}
+
+// copyAll writes every group to w, and ends the archive.
+func (c *copier) copyAll(ctx context.Context, w *archiveWriter) error {
+	defer c.disconnect()
+	groups := 1
+	for g := 1; g <= groups; g++ {
+		t := &groupTransfer{copier: c, group: wire.GroupID(g), w: w, limit: c.stall}
+		b, err := t.run(ctx)
+		if err == nil && g > 1 && b.Groups != groups {
+			err = fmt.Errorf("node %d has %d groups, but another node has %d", b.Node, b.Groups, groups)
+		}
+		if err != nil {
+			return fmt.Errorf("backup of group %d: %w", g, err)
+		}
+		groups = b.Groups
+		c.warnf("group %d: slot %d, %d bytes, from node %d", g, b.Slot, b.Size, b.Node)
+	}
+	return w.end(groups)
+}
+
+// connect dials the nodes, and keeps those that belong to the cluster.
+func (c *copier) connect(ctx context.Context) (err error) {
+	if c.sources, err = c.dial(ctx); err != nil {
+		return err
+	}
+	if c.uuid != "" {
+		c.drop(func(s *backupSource) bool { return s.Founding != c.uuid })
+		return nil
+	}
+	if c.uuid, err = chooseCluster(ctx, c.stall, c.sources); err != nil {
+		return err
+	}
+	c.drop(func(s *backupSource) bool {
+		if s.Founding != c.uuid && s.Founding != "" {
+			c.warnf("%v is ignored, because it belongs to another cluster with the same ID", s)
+		}
+		return s.Founding != c.uuid
+	})
+	return nil
+}
+
+func (c *copier) disconnect() { c.drop(func(*backupSource) bool { return true }) }
+
+// drop disconnects from the sources that match.
+func (c *copier) drop(match func(*backupSource) bool) {
+	c.sources = slices.DeleteFunc(c.sources, func(s *backupSource) bool {
+		if !match(s) {
+			return false
+		}
+		s.conn.Close()
+		return true
+	})
+}
+
+// readPoint takes a read point for group g. It waits for a quorum, because the group may be electing a leader.
+func (c *copier) readPoint(ctx context.Context, g wire.GroupID) (p readPoint, err error) {
+	for begun := time.Now(); ; time.Sleep(retryInterval) {
+		if err = nil; len(c.sources) == 0 {
+			err = c.connect(ctx)
+		}
+		if err == nil {
+			if p, err = takeReadPoint(ctx, c.stall, c.sources, g); err == nil {
+				return p, nil
+			}
+		}
+		c.disconnect()
+		transient := errors.Is(err, errNoQuorum) || errors.Is(err, errSeveralClusters) // nodes may be learning the UUID
+		if !transient || ctx.Err() != nil || time.Since(begun) >= c.quorumWait {
+			return p, err
+		}
+	}
+}
+
+// groupTransfer is the download of one group.
+type groupTransfer struct {
+	*copier
+	group wire.GroupID
+	w     *archiveWriter
+
+	limit   time.Duration // how long to wait for an answer; doubles in each round
+	started bool          // the archive has an entry of this group
+	slow    bool          // in this round, a source was still writing its snapshot when the limit was reached
+}
+
+// transferRounds is how many times each source may fail before the backup does.
+const transferRounds = 2
+
+// run tries the sources in turn until one delivers. A large snapshot may take a node any time to write, so a round in
+// which a node was merely slow does not count. The nodes keep writing, and a later round finds the snapshot ready.
+func (t *groupTransfer) run(ctx context.Context) (b engine.Backup, err error) {
+	var first readPoint
+	for failed := 0; failed < transferRounds; t.limit *= 2 {
+		p, noPoint := t.readPoint(ctx, t.group)
+		if noPoint != nil {
+			return b, noPoint
+		}
+		if first.by == nil || first.by.Founding == "" {
+			first = p
+		}
+		p.slot = first.slot // a later slot would need a new snapshot
+		t.slow = false
+		if b, err = t.round(ctx, p); err == nil || t.w.err != nil || ctx.Err() != nil {
+			return b, err
+		}
+		if !t.slow {
+			failed++
+		}
+		t.disconnect()
+	}
+	return b, err
+}
+
+// errOtherLog means that a source is not known to follow the node that confirmed the read point.
+var errOtherLog = errors.New("it does not follow the leader")
+
+// round tries each source once.
+func (t *groupTransfer) round(ctx context.Context, p readPoint) (b engine.Backup, err error) {
+	order := slices.Clone(t.sources)
+	slices.SortStableFunc(order, func(a, b *backupSource) int { return p.rank(a) - p.rank(b) })
+	for _, s := range order {
+		if b, err = t.download(ctx, p, s); err == errOtherLog {
+			continue
+		}
+		if err == nil || t.w.err != nil {
+			return b, t.w.err
+		}
+		if ctx.Err() != nil {
+			return b, fmt.Errorf("waiting for %v: %w", s, ctx.Err())
+		}
+		err = fmt.Errorf("%v: %w", s, err)
+		t.warnf("group %d: no copy from %v", t.group, err)
+		t.drop(func(o *backupSource) bool { return o == s })
+	}
+	return b, err
+}
+
+// download writes the group's entries from the source s, if s has the read point.
+func (t *groupTransfer) download(ctx context.Context, p readPoint, s *backupSource) (b engine.Backup, err error) {
+	var status engine.Status
+	if err := s.askJSON(ctx, t.stall, t.group, "status", &status); err != nil {
+		return b, err
+	}
+	if !p.sameLog(s, &status) {
+		return b, errOtherLog
+	}
+	if err := s.askJSON(ctx, t.limit, t.group, fmt.Sprintf("backup %d", p.slot), &b); err != nil {
+		t.slow = t.slow || errors.Is(err, errNoAnswer)
+		return b, err
+	}
+	if b.Group != t.group || b.Slot < p.slot {
+		return b, fmt.Errorf("it offers slot %d of group %d, but the backup needs slot %d", b.Slot, b.Group, p.slot)
+	}
+	t.w.beginGroup(&b, t.started)
+	t.started = true
+	if b.Size == 0 {
+		return b, t.w.err
+	}
+	check := snapshot.NewCheck()
+	for t.w.left > 0 && t.w.err == nil {
+		piece, err := s.ask(ctx, t.limit, t.group, "backup next")
+		if err != nil {
+			return b, err
+		}
+		if len(piece) == 0 || int64(len(piece)) > t.w.left {
+			return b, io.ErrUnexpectedEOF
+		}
+		check.Write(piece)
+		t.w.write(piece)
+	}
+	return b, check.Err()
+}

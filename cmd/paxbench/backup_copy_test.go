@@ -1,0 +1,165 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// fakeNode is a node with two groups that answers the requests of a backup. It offers the state that it has, whichever
+// slot is requested.
+type fakeNode struct {
+	uuid     string
+	slots    [2]wire.Slot // the applied slot of each group
+	confirms bool         // it answers linearizable queries
+	follows  wire.NodeID  // its leader; the default is node 3
+	hangs    string       // the start of the request that it never answers
+	slowOnce bool         // it does not answer the first request for a snapshot
+
+	t    *testing.T
+	id   wire.NodeID
+	mode string
+	left []byte // the rest of the snapshot that is being downloaded
+	sent int
+}
+
+func (n *fakeNode) Close() error { return nil }
+
+func (n *fakeNode) QueryOf(_ context.Context, g wire.GroupID, _ []byte, mode wire.QueryMode) ([]byte, wire.Slot, error) {
+	if mode == wire.QueryLinearizable && !n.confirms {
+		return nil, 0, client.ErrNotLeader
+	}
+	return nil, n.slots[g-1], client.ErrInvalid
+}
+
+func (n *fakeNode) AdminOf(ctx context.Context, g wire.GroupID, op string) ([]byte, error) {
+	next := op == "backup next"
+	if n.hangs != "" && strings.HasPrefix(op, n.hangs) && (!next || n.sent > 0) || n.slowOnce && op != "status" {
+		n.slowOnce = false
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	if op == "status" {
+		return json.Marshal(engine.Status{Node: n.id, Mode: n.mode, Leader: cmp.Or(n.follows, 3)})
+	}
+	if next {
+		piece := n.left[:min(len(n.left), 50)]
+		n.left, n.sent = n.left[len(piece):], n.sent+1
+		return piece, nil
+	}
+	b := engine.Backup{Cluster: 7, Group: g, Groups: 2, Node: n.id, Mode: n.mode, Slot: n.slots[g-1]}
+	if b.Slot > 0 {
+		file, _, err := snapshot.Write(nil, n.t.TempDir(), snapshot.Meta{Cluster: 7, Group: g, Slot: b.Slot},
+			func(io.Writer) error { return nil })
+		if err != nil {
+			return nil, err
+		}
+		if n.left, err = os.ReadFile(file); err != nil {
+			return nil, err
+		}
+		b.Size = uint64(len(n.left))
+	}
+	return json.Marshal(b)
+}
+
+// copyFakes takes a backup of the nodes and reads it back. It returns the node and slot of each group, or the error.
+func copyFakes(t *testing.T, mode string, nodes []fakeNode) string {
+	nodes = append([]fakeNode(nil), nodes...)
+	for i := range nodes {
+		nodes[i].t, nodes[i].id, nodes[i].mode = t, wire.NodeID(i+1), mode
+	}
+	c := &copier{warnf: t.Logf, stall: 100 * time.Millisecond}
+	c.dial = func(context.Context) (sources []*backupSource, _ error) {
+		for i := range nodes {
+			n := &nodes[i]
+			sources = append(sources, &backupSource{conn: n, addr: "fake", target: true,
+				Welcome: client.Welcome{Node: n.id, Groups: 2, Founding: n.uuid}})
+		}
+		return sources, nil
+	}
+	var file bytes.Buffer
+	err := c.copyAll(t.Context(), &archiveWriter{w: tar.NewWriter(&file)})
+	backups, files, _, unpackErr := unpackBackup(&file, t.TempDir())
+	if err != nil {
+		if unpackErr == nil {
+			t.Error("a failed backup looks complete")
+		}
+		return err.Error()
+	}
+	got := ""
+	for i, b := range backups {
+		if b.Slot > 0 {
+			_, err = snapshot.Verify(nil, files[i])
+		}
+		unpackErr = errors.Join(unpackErr, err)
+		got += fmt.Sprintf("node %d slot %d;", b.Node, b.Slot)
+	}
+	if unpackErr != nil {
+		t.Error(unpackErr)
+	}
+	return got
+}
+
+// TestBackupSources checks which node a backup copies, in every mode. It must never take a state that is behind the
+// quorum's or belongs to another cluster, and must get past a node that hangs.
+func TestBackupSources(t *testing.T) {
+	t.Parallel()
+	type slots = [2]wire.Slot
+	now := slots{9, 5}
+	follower, leader := fakeNode{uuid: "a", slots: now}, fakeNode{uuid: "a", slots: now, confirms: true}
+	stranger := fakeNode{uuid: "b", slots: slots{99, 99}}
+	alone := fakeNode{uuid: "b", slots: slots{99, 99}, confirms: true}
+	const (
+		from1 = "node 1 slot 9;node 1 slot 5;"
+		from2 = "node 2 slot 9;node 2 slot 5;"
+		from3 = "node 3 slot 9;node 3 slot 5;"
+	)
+	for name, c := range map[string]struct {
+		nodes []fakeNode
+		want  string
+	}{
+		"healthy":           {[]fakeNode{follower, follower, leader}, from1},
+		"behind":            {[]fakeNode{{uuid: "a", slots: slots{8, 5}}, follower, leader}, from2},
+		"behind in group 2": {[]fakeNode{{uuid: "a", slots: slots{9, 4}}, follower, leader}, "node 2 slot 5;"},
+		"no quorum":         {[]fakeNode{follower, follower}, errNoQuorum.Error()},
+		"no UUID":           {[]fakeNode{{slots: slots{99, 99}}, {slots: now}, {slots: now, confirms: true}}, from3},
+		"empty group":       {[]fakeNode{{slots: slots{9, 0}, confirms: true}}, "node 1 slot 9;node 1 slot 0;"},
+
+		"another cluster's node": {[]fakeNode{stranger, follower, leader}, from2},
+		"two working clusters":   {[]fakeNode{alone, follower, leader}, errSeveralClusters.Error()},
+		"only the other works":   {[]fakeNode{alone, follower}, errSeveralClusters.Error()},
+
+		"hangs at once":  {[]fakeNode{{uuid: "a", slots: now, hangs: "status"}, follower, leader}, from2},
+		"hangs in state": {[]fakeNode{{uuid: "a", slots: now, hangs: "backup 9"}, follower, leader}, from2},
+		"hangs half way": {[]fakeNode{{uuid: "a", slots: now, hangs: "backup next"}, follower, leader}, from2},
+		"all hang":       {[]fakeNode{{uuid: "a", slots: now, confirms: true, hangs: "backup next"}}, "no answer within"},
+		"slow snapshot":  {[]fakeNode{{uuid: "a", slots: now, confirms: true, slowOnce: true}}, from1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for _, mode := range []string{"multi", "basic", "fast"} {
+				if got := copyFakes(t, mode, c.nodes); !strings.Contains(got, c.want) {
+					t.Errorf("mode %s: got %q, want %q", mode, got, c.want)
+				}
+			}
+		})
+	}
+	otherLeader := fakeNode{uuid: "a", slots: slots{99, 99}, follows: 1}
+	if got := copyFakes(t, "multi", []fakeNode{otherLeader, follower, leader}); got != from2 {
+		t.Errorf("a node that follows another leader: %s", got)
+	}
+}

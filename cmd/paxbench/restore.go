@@ -1,0 +1,141 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/newdir"
+	"github.com/paxbench/paxbench/wire"
+	"github.com/spf13/cobra"
+)
+
+// restoreConfig holds the flags of the restore command.
+type restoreConfig struct {
+	to        string
+	node      uint32
+	clusterID uint64
+	peers     map[wire.NodeID]string
+	quorums   string
+	auxiliary string
+}
+
+func newRestore(a *app) *cobra.Command {
+	c := &restoreConfig{}
+	cmd := &cobra.Command{
+		Use:   "restore FILE --to NEWDIR",
+		Short: "Create a new cluster from a backup",
+		Long: `restore creates a data directory for a new cluster from a file written by 'paxbench backup'. The new
+cluster gets its own cluster UUID, so the old cluster may keep running: their nodes never form a quorum together, and
+clients of the old cluster get an error from the new one.
+
+  with --peers     Run restore on every node, with the same backup and the --node and --peers of that node's 'serve'
+                   command. Then start the nodes as usual. They refuse any node that was not restored from this backup.
+  without --peers  The new cluster has a single node. Add more with 'paxbench members add'.
+
+If restore is interrupted, run it again.`,
+		Example: `  paxbench restore monday.backup --to data/1 --node 1 \
+    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
+  paxbench restore monday.backup --to data/new
+  paxbench restore - --to data/new < monday.backup`,
+		Args: oneArg("one file that 'paxbench backup' has written"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if err := c.check(); err != nil {
+				return err
+			}
+			a.begin()
+			return a.restore(c, args[0])
+		},
+	}
+	fs := cmd.Flags()
+	fs.StringVar(&c.to, "to", "", "data directory for the new node; must be empty or not exist")
+	fs.Uint32Var(&c.node, "node", 0,
+		"ID of the new node; required with --peers (default: the node that the backup came from)")
+	fs.Var(&parsed[map[wire.NodeID]string]{kind: "peers", value: &c.peers, parse: cluster.ParsePeers}, "peers",
+		"members of the new cluster; same format as serve --peers (default: only this node)")
+	fs.Var(&parsed[uint64]{kind: "id", value: &c.clusterID, parse: parseClusterID}, "cluster-id",
+		"ID of the new cluster (default: the old cluster's ID)")
+	fs.Var(&parsed[string]{kind: "sizes", value: &c.quorums, parse: cluster.ParseQuorums}, "quorum",
+		"quorum sizes; same format as serve --quorum (default: those in the backup, if the member IDs are the same)")
+	fs.Var(&parsed[string]{kind: "ids", value: &c.auxiliary, parse: cluster.ParseAuxiliary}, "auxiliary",
+		"auxiliary nodes; same format as serve --auxiliary (default: those in the backup, if the member IDs are "+
+			"the same)")
+	return cmd
+}
+
+func (c *restoreConfig) check() error {
+	switch {
+	case c.to == "":
+		return usagef("restore needs --to: a new data directory")
+	case len(c.peers) == 0 && (c.quorums != "" || c.auxiliary != ""):
+		return usagef("--quorum and --auxiliary need --peers: the members of the new cluster")
+	case len(c.peers) == 0:
+	case c.node == 0:
+		return usagef("restore with --peers needs --node: the ID of the node that will run on this directory")
+	case c.peers[wire.NodeID(c.node)] == "":
+		return usagef("--node %d is not among --peers %s", c.node, cluster.FormatPeers(c.peers))
+	}
+	return nil
+}
+
+func (a *app) restore(c *restoreConfig, name string) error {
+	in := a.in
+	if name != "-" {
+		f, err := os.Open(name)
+		if err != nil {
+			return fmt.Errorf("restore: %w", err)
+		}
+		defer f.Close()
+		in = f
+	}
+	stage, err := newdir.Begin(c.to)
+	if err != nil {
+		return fmt.Errorf("--to: %w", err)
+	}
+	defer stage.Close()
+	backups, files, end, err := unpackBackup(in, stage.Scratch())
+	if err != nil {
+		return fmt.Errorf("restore: %s: %w", name, err)
+	}
+	rc := engine.RefoundConfig{Dir: stage.Data(), Node: wire.NodeID(c.node), Cluster: wire.ClusterID(c.clusterID),
+		Members: c.peers, Quorums: c.quorums, Auxiliary: c.auxiliary}
+	p, err := engine.PlanRestore(rc, backups, files)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	if err := p.Write(); err != nil {
+		return err
+	}
+	if err := stage.Commit(); err != nil {
+		return fmt.Errorf("--to: %w", err)
+	}
+	for _, b := range backups {
+		fmt.Fprintf(a.stdout(), "group %d: restored up to slot %d, including every write acknowledged before %s\n",
+			b.Group, b.Slot, end.Time.Format(time.RFC3339))
+	}
+	c.printNextSteps(a, p)
+	return nil
+}
+
+func (c *restoreConfig) printNextSteps(a *app, p *engine.Refounding) {
+	if len(c.peers) == 0 {
+		a.printNextSteps(p, c.to)
+		fmt.Fprintln(a.stdout(), "This directory is for a single node. To restore several nodes as one cluster, "+
+			"run restore with --node and --peers on each.")
+		return
+	}
+	more := ""
+	if p.Quorums.Accept != 0 {
+		more += " --quorum " + p.Quorums.String()
+	}
+	if len(p.Auxiliary) > 0 {
+		more += " --auxiliary " + strings.ReplaceAll(strings.Trim(fmt.Sprint(p.Auxiliary), "[]"), " ", ",")
+	}
+	fmt.Fprintln(a.stdout(), "done. When every node of --peers is restored from this backup, start them as usual, "+
+		"but without --bootstrap:")
+	a.printServe(p, c.to, cluster.FormatPeers(c.peers), more)
+}

@@ -1,0 +1,55 @@
+# Creates the volume of one node of kubernetes.yaml, and restores a backup into it from standard input. Replace @NODE@
+# with the node's ID. For the commands, see "Restore a cluster" in docs/recovery.md.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  # The StatefulSet uses an existing claim that has this name.
+  name: data-paxbench-@NODE@
+  labels: {app: paxbench}
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests:
+      storage: 20Gi
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  name: paxbench-restore-@NODE@
+  labels: {app: paxbench-restore}
+spec:
+  restartPolicy: Never
+  enableServiceLinks: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    fsGroup: 65532
+    seccompProfile: {type: RuntimeDefault}
+  # A volume may be tied to the machine on which it is first used, so spread these pods like the nodes.
+  topologySpreadConstraints:
+    - maxSkew: 1
+      topologyKey: kubernetes.io/hostname
+      whenUnsatisfiable: DoNotSchedule
+      labelSelector:
+        matchLabels: {app: paxbench-restore}
+  containers:
+    - name: restore
+      image: paxbench
+      args:
+        - restore
+        - "-"
+        - --to=/data
+        - --node=@NODE@
+        - --peers=1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
+      stdin: true
+      stdinOnce: true
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: {drop: [ALL]}
+      volumeMounts:
+        - {name: data, mountPath: /data}
+  volumes:
+    - name: data
+      persistentVolumeClaim: {claimName: data-paxbench-@NODE@}

@@ -1,0 +1,38 @@
+package identity
+
+import (
+	"math/rand/v2"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Saved is the identity of a stopped node, for tools that work on data directories.
+type Saved struct {
+	UUID           uint64 // 0 if the node has not learned one
+	Confirmed      bool
+	RecoveryReason string
+	Start                                // the node's last start
+	Met            map[wire.NodeID]Start // the start of each peer at the last handshake with it
+}
+
+// Start identifies a start of a node by its directory ID and start count.
+type Start struct{ Directory, Count uint64 }
+
+// ReadSaved reads an identity file. It returns the zero value if the file does not exist.
+func ReadSaved(fsys vfs.FS, file string) (Saved, error) {
+	r, err := read(fsys, file)
+	s := Saved{UUID: r.uuid, Confirmed: r.confirmed, RecoveryReason: r.recoveryReason,
+		Start: Start{r.directory, r.starts}, Met: map[wire.NodeID]Start{}}
+	for id, m := range r.met {
+		s.Met[id] = Start{m.directory, m.starts}
+	}
+	return s, err
+}
+
+// Create writes the identity file for the only member of a cluster that is made from old data. Without the file, the
+// node would present the old cluster's UUID until it has applied its log.
+func Create(fsys vfs.FS, file string, uuid uint64) error {
+	r := record{uuid: uuid, confirmed: true, directory: rand.Uint64() | 1, cleared: true}
+	return vfs.ReplaceSmall(fsys, file, r.encode())
+}

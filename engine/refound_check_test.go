@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// copyDir returns a copy of a data directory, without the named entries.
+func copyDir(t *testing.T, dir string, without ...string) string {
+	t.Helper()
+	to := filepath.Join(t.TempDir(), "copy")
+	err := os.CopyFS(to, os.DirFS(dir))
+	for _, name := range without {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(to, name)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return to
+}
+
+// planOf returns the error or else the Missing field of a plan for the given directories.
+func planOf(from ...string) string {
+	p, err := PlanRefounding(RefoundConfig{From: from})
+	if err != nil {
+		return err.Error()
+	}
+	defer p.Close()
+	return p.Missing
+}
+
+// TestRefoundingOfTwoBootstraps checks that the directories of two clusters with the same ID and members are not
+// merged. That must also hold for copies without the identity file, and for clusters without a UUID.
+func TestRefoundingOfTwoBootstraps(t *testing.T) {
+	for _, tcp := range []bool{true, false} { // without TCP, there is no handshake and no UUID
+		var dirs []string
+		for i, command := range []string{"old", "new"} {
+			c := newCluster(t, 3, tcp, nil)
+			if tcp {
+				c.waitConfirmed()
+			}
+			for range 3 {
+				c.propose(command)
+			}
+			c.equal(1)
+			c.Close()
+			dirs = append(dirs, c.dirOf(wire.NodeID(i+1)))
+		}
+		want := map[bool]string{true: "their cluster UUIDs are", false: "different values in slot"}[tcp]
+		for _, from := range [][]string{dirs, {dirs[0], copyDir(t, dirs[1], identityFile)}} {
+			if got := planOf(from...); !strings.Contains(got, "from different clusters") || !strings.Contains(got, want) {
+				t.Errorf("want %q, got %q", want, got)
+			}
+		}
+	}
+}
+
+// TestRefoundingOfDoubtfulDirectories checks that a plan does not claim to be complete if it relies on a directory that
+// may have lost votes.
+func TestRefoundingOfDoubtfulDirectories(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.waitConfirmed()
+	c.propose("a")
+	c.equal(1)
+	c.stopAll()
+	older := copyDir(t, c.dirOf(2))
+	c.startAll()
+	c.propose("b")
+	eventually(t, "nodes 2 and 3 have met again", func() bool { return c.Nodes[3].tcp.Stats().Connects >= 2 })
+	c.equal(1)
+	c.Stop(3)
+	c.propose("precious")
+	c.stopAll()
+
+	damaged := copyDir(t, c.dirOf(2))
+	rep, err := wal.Inspect(filepath.Join(damaged, "wal"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := rep.Segments[len(rep.Segments)-1]
+	p, err := os.ReadFile(last.File)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p[len(bytes.TrimRight(p[:last.Used], "\x00"))-1] ^= 0x80
+	if err := errors.Join(os.WriteFile(last.File, p, 0o600), os.Rename(c.dirOf(2), c.dirOf(2)+".intact")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Open(2, true, nil); err != nil {
+		t.Fatal(err)
+	}
+	c.Close()
+
+	if got := planOf(c.dirOf(2)+".intact", c.dirOf(3)); got != "" {
+		t.Errorf("intact directories: %s", got)
+	}
+	for dir, want := range map[string]string{
+		damaged: "torn or damaged", older: "older copy", c.dirOf(2): "remembers it on a different data directory",
+		copyDir(t, c.dirOf(2), identityFile): "holds no votes",
+	} {
+		if got := planOf(dir, c.dirOf(3)); !strings.Contains(got, want) {
+			t.Errorf("want %q, got %q", want, got)
+		}
+	}
+}
