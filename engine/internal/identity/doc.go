@@ -29,14 +29,22 @@
 //     back with an empty directory may have lost votes, so it must recover (see package paxos) before it votes.
 //  4. An outdated copy of a directory. Its start count is lower than its peers remember, or is equal but belongs to a
 //     different run ID. That node must recover too. A copy taken since the last start is detected in package paxos
-//     instead, from the votes that its peers have seen.
+//     instead, from the votes that its peers have seen. If the file system shows that the directory is a copy, the
+//     node waits for enough peers to make these checks (copy.go).
+//  5. A joined node on an empty directory. It ignores its peers until a leader has invited it (invitation.go).
+//  6. A second cluster in a member's place. The members of the first cluster keep dialing that address, and the node
+//     there stops (members.go).
+//
+// The cluster's settings are compared before these checks (agreement.go). A node that is not a member may connect, but
+// its verdicts do not count, and it is judged again if it becomes one.
 //
 // # Bootstrap
 //
 // At bootstrap there is no UUID and no node has met another. A node with an empty directory may vote once a recovery
 // quorum of peers has responded, because one of them would have counted any vote that the node has lost. In a normal
 // bootstrap this takes milliseconds. If the peers already have data, the node is either starting late or has lost its
-// data. It has lost its data if a peer remembers it on a different directory, and it then enters recovery.
+// data. It has lost its data if a peer remembers it on a different directory or has a confirmed UUID, and it then
+// enters recovery.
 //
 // The exception is a cluster that is deliberately bootstrapped again while one old node is overlooked. The empty nodes
 // form the new cluster among themselves, even though the old node remembers them. The old node is kept out by check 3
