@@ -71,7 +71,8 @@ command again.
 UNDER A SUPERVISOR. --start auto lets you use the same command for every start. A node that has data continues with
 it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
 with --rejoin. A node that was added with --join must be replaced instead. A single-node cluster has no peers to ask,
-so it uses --start alone, which always bootstraps an empty directory.
+so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, use --start
+auto instead.
 
 TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
 shows it as "suspect"). It serves chosen values, but only votes again once a majority of the other nodes has sent it
@@ -340,7 +341,8 @@ func explainOpen(err error, c *serveConfig) error {
 	case hint != "":
 	case errors.Is(err, engine.ErrAlone):
 		hint = "if this node has never run, or may start over without its data, start it with --start alone; if it " +
-			"has data elsewhere, check --data-dir"
+			"has data elsewhere, check --data-dir\n  if it was a member of a larger cluster, leave it stopped: " +
+			replaceRemedy(wire.NodeID(c.node))
 	case errors.Is(err, syscall.EADDRINUSE) && c.http == c.listen:
 		hint = "--http uses the same address: give it another port"
 	case errors.Is(err, syscall.EADDRINUSE):
