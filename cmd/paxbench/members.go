@@ -31,7 +31,8 @@ type membersConfig struct {
 	timeout   time.Duration
 	format    string
 
-	replica bool
+	replica   bool
+	allGroups bool // --group was not given
 
 	// change is the requested operation: "add N=HOST:PORT" (optionally followed by replicaSuffix), "promote N", "remove
 	// N" or "move N=HOST:PORT". It is empty for a listing.
@@ -50,12 +51,14 @@ const (
 
 // membersAnswer is the JSON output of the members command. Change and Outcome are empty for a listing.
 type membersAnswer struct {
-	SchemaVersion int         `json:"schema_version"`
-	Change        string      `json:"change,omitempty"`
-	Outcome       string      `json:"outcome,omitempty"` // "done", "not done" or "unknown"
-	Error         string      `json:"error,omitempty"`
-	Node          wire.NodeID `json:"node"`   // the node that answered, or 0 if none did
-	Leader        wire.NodeID `json:"leader"` // the leader according to Node, or 0 if it knows none
+	SchemaVersion int          `json:"schema_version"`
+	Change        string       `json:"change,omitempty"`
+	Outcome       string       `json:"outcome,omitempty"`   // "done", "not done" or "unknown"
+	Unchanged     bool         `json:"unchanged,omitempty"` // the change was already in effect, so this command did nothing
+	Error         string       `json:"error,omitempty"`
+	Group         wire.GroupID `json:"group,omitempty"` // set if --group selected one of several groups
+	Node          wire.NodeID  `json:"node"`            // the node that answered, or 0 if none did
+	Leader        wire.NodeID  `json:"leader"`          // the leader according to Node, or 0 if it knows none
 	// Configurations holds the configuration in effect for the next slot. If a change is chosen but not yet in effect,
 	// the new configuration follows.
 	Configurations []engine.Membership `json:"configurations"`
@@ -84,9 +87,9 @@ everything that was chosen before it.
 
   add      First start the new node with 'paxbench serve --join --bootstrap', an empty data directory, and an ID
            higher than any used before. Then add it with the address at which members and clients reach it. It copies
-           the log from the others and votes once it has caught up. With --replica it becomes a read replica, which
-           follows the log and serves reads from its own state, but never votes or leads. Losing a read replica does
-           not affect the others.
+           the log from the others and votes once it has caught up. It is refused if its settings, such as --groups,
+           differ from the cluster's. With --replica it becomes a read replica, which follows the log and serves reads
+           from its own state, but never votes or leads. Losing a read replica does not affect the others.
   promote  Turn a read replica into a voting member.
   remove   Remove a node, even the leader, and then stop its process. To replace a dead node, add the new one first.
   move     First start the node at its new address, with its own entry in --peers updated. The leader contacts it
@@ -176,20 +179,12 @@ func (a *app) members(c *membersConfig) error {
 	defer release()
 	ctx, cancel := context.WithTimeout(signals, c.timeout)
 	defer cancel()
-	groups := 1
-	if c.group == 0 {
+	if c.allGroups = c.group == 0; c.allGroups {
 		c.group = 1
-		if node, w, err := c.leader(ctx); err == nil {
-			groups = w.Groups
-			node.Close()
-		}
 	}
-	var answer *membersAnswer
-	var err error
-	if groups > 1 {
-		answer, err = c.askAllGroups(signals, groups, a.warnf)
-	} else {
-		answer, err = c.ask(ctx)
+	answer, err := c.ask(ctx)
+	if answer.Groups > 1 {
+		answer, err = c.askAllGroups(signals, answer.Groups, a.warnf)
 	}
 	if c.format == "json" {
 		if err := table.JSON(a.out, answer); err != nil {
@@ -204,7 +199,7 @@ func (a *app) members(c *membersConfig) error {
 }
 
 // ask lists or changes the members of one group. It retries a change only if the previous attempt certainly had no
-// effect.
+// effect. If the request is for all groups and there are several, ask only sets the answer's Groups.
 func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
 	if err := c.checkAddress(ctx); err != nil {
 		answer := &membersAnswer{SchemaVersion: 1, Change: c.change, Outcome: outcomeNotDone}
@@ -249,6 +244,22 @@ func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, aga
 	}
 	defer node.Close()
 	answer.Node = w.Node
+	switch {
+	case w.Groups <= 1:
+	case !c.allGroups:
+		answer.Group = wire.GroupID(c.group)
+	case c.change != "" && w.Leader != w.Node: // a node that the others refuse may have another number of groups
+		return answer, true, errors.New("group 1 has no leader")
+	default:
+		answer.Groups = w.Groups
+		return answer, false, nil
+	}
+	var before groupMembers
+	if strings.HasPrefix(c.change, "move ") { // a move to the current address succeeds, but changes nothing
+		if before, err = listMembers(ctx, node, wire.GroupID(c.group)); err != nil {
+			return answer, !errors.Is(err, client.ErrInvalid), err
+		}
+	}
 	body, err := node.Admin(ctx, strings.TrimSpace("members "+c.change))
 	switch {
 	case errors.Is(err, client.ErrNotLeader), errors.Is(err, client.ErrBusy):
@@ -264,6 +275,7 @@ func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, aga
 	}
 	if c.change != "" {
 		answer.Outcome = outcomeDone
+		answer.Unchanged = err == nil && sameConfiguration(before.Configurations, answer.Configurations)
 		if err != nil {
 			answer.Outcome = outcomeUnknown
 		}
@@ -306,6 +318,10 @@ func refusal(body []byte, err error) error {
 func (m *membersAnswer) text(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	switch {
+	case m.Unchanged:
+		fmt.Fprintf(t, "%s: nothing was changed, because it is already in effect\n", m.Change)
+	case m.Change != "" && m.Group != 0:
+		fmt.Fprintf(t, "%s: done in group %d only\n", m.Change, m.Group)
 	case m.Change != "" && m.Groups > 1:
 		fmt.Fprintf(t, "%s: done in all %d groups\n", m.Change, m.Groups)
 	case m.Change != "":

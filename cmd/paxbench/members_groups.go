@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,10 @@ type groupsChange struct {
 	id   wire.NodeID // the node that the change is about
 	addr string      // the node's new address; empty for promote and remove
 
+	changed atomic.Bool // a group has received the change during this run
+	unsure  atomic.Bool // a group may have the change although its request failed
+	initial atomic.Bool // a group still has its initial members
+
 	mu    sync.Mutex
 	nodes map[string]*client.Node // open connections, by address
 	known map[wire.NodeID]string  // addresses of the members seen so far
@@ -40,19 +45,18 @@ const groupsChangeWorkers = 16
 // outcomePartly is the outcome of a change that succeeded in only some groups.
 const outcomePartly = "partly done"
 
-// changeAllGroups applies the change to every group and returns the number of groups that now have it. It calls report
-// periodically with the number done so far.
-func (c *membersConfig) changeAllGroups(ctx context.Context, groups int, report func(done int)) (done int, err error) {
-	if err := c.checkAddress(ctx); err != nil {
-		return 0, err
-	}
+func newGroupsChange(c *membersConfig) *groupsChange {
 	s := &groupsChange{c: c, nodes: map[string]*client.Node{}, known: map[wire.NodeID]string{}}
 	op, place, _ := strings.Cut(strings.TrimSuffix(c.change, replicaSuffix), " ")
-	s.op = op
-	if _, err := fmt.Sscan(place, &s.id); err != nil {
-		return 0, fmt.Errorf("members %s: %w", c.change, err)
-	}
-	_, s.addr, _ = strings.Cut(place, "=")
+	id, addr, _ := strings.Cut(place, "=")
+	n, _ := strconv.ParseUint(id, 10, 32) // parseMembersArgs has checked it
+	s.op, s.id, s.addr = op, wire.NodeID(n), addr
+	return s
+}
+
+// run applies the change to every group and returns the number of groups that now have it. It calls report periodically
+// with the number done so far.
+func (s *groupsChange) run(ctx context.Context, groups int, report func(done int)) (done int, err error) {
 	defer func() {
 		for _, n := range s.nodes {
 			n.Close()
@@ -62,7 +66,7 @@ func (c *membersConfig) changeAllGroups(ctx context.Context, groups int, report 
 	for i := range order {
 		order[i] = wire.GroupID(i + 1)
 	}
-	if op == "remove" { // change group 1 last, because nodes use its members to decide who belongs to the cluster
+	if s.op == "remove" { // change group 1 last, because nodes use its members to decide who belongs to the cluster
 		order = append(order[1:], 1)
 	}
 	// Change a single group first. If it rejects the change, all the others would too.
@@ -101,7 +105,25 @@ func (c *membersConfig) changeAllGroups(ctx context.Context, groups int, report 
 	if err != nil {
 		return int(count.Load()), err
 	}
+	if err := s.checkHappened(); err != nil {
+		return 0, err
+	}
 	return groups, nil
+}
+
+// checkHappened returns an error if no group needed the change, and nothing shows that it was ever made. A mistyped
+// node ID would otherwise look like a change that is complete.
+func (s *groupsChange) checkHappened() error {
+	switch {
+	case s.changed.Load():
+	case s.op == "remove":
+		return fmt.Errorf("node %d is not a member", s.id)
+	case s.op == "promote":
+		return fmt.Errorf("node %d is not a read replica", s.id)
+	case s.op == "add" && s.initial.Load():
+		return fmt.Errorf("node %d is a member already", s.id)
+	}
+	return nil
 }
 
 // groupMembers is a node's response to the "members" admin request.
@@ -110,33 +132,69 @@ type groupMembers struct {
 	Configurations []engine.Membership
 }
 
+// listMembers asks a node for the members of group g.
+func listMembers(ctx context.Context, n *client.Node, g wire.GroupID) (m groupMembers, err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodeReplyTimeout)
+	defer cancel()
+	body, err := n.AdminOf(ctx, g, "members")
+	if errors.Is(err, client.ErrInvalid) {
+		return m, fmt.Errorf("%w: %w", err, refusal(body, err))
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &m)
+	}
+	return m, err
+}
+
+// sameConfiguration reports whether two listings of a group end with the same configuration.
+func sameConfiguration(a, b []engine.Membership) bool {
+	return len(a) > 0 && len(b) > 0 && a[len(a)-1].Slot == b[len(b)-1].Slot
+}
+
 // change applies the change to group g and returns once it is in effect. It also retries when the outcome of an attempt
 // is unknown. That is safe because each attempt first checks whether the group already has the change.
-func (s *groupsChange) change(ctx context.Context, g wire.GroupID) error {
+func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.c.timeout)
 	defer cancel()
 	var why, refused error
+	begun := false // the change may be under way in this group
+	defer func() {
+		if begun && err == nil {
+			s.changed.Store(true)
+		} else if begun {
+			s.unsure.Store(true)
+		}
+	}()
 	for {
 		node, m, err := s.leader(ctx, g)
 		if err == nil {
 			switch now := m.Configurations; {
 			case s.has(now[len(now)-1]):
+				if now[0].Slot == 0 {
+					s.initial.Store(true)
+				}
 				if len(now) == 1 {
 					return nil
 				}
-				err = errors.New("the change is chosen but not in effect yet")
+				begun = begun || !s.has(now[0])
+				err = errors.New("a change is chosen but not in effect yet")
 			case refused != nil: // the leader rejected the change, and no earlier request had made it
+				begun = false
 				return refused
 			default:
 				var body []byte
 				body, err = node.AdminOf(ctx, g, "members "+s.c.change)
 				switch {
 				case err == nil:
+					var after groupMembers
+					begun = begun || json.Unmarshal(body, &after) != nil || !sameConfiguration(now, after.Configurations)
 					return nil
 				case errors.Is(err, client.ErrInvalid), errors.Is(err, client.ErrTooLarge),
 					errors.Is(err, client.ErrForbidden):
 					refused = s.c.explainOlderLeader(refusal(body, err))
 					continue
+				case !errors.Is(err, client.ErrNotLeader) && !errors.Is(err, client.ErrBusy):
+					begun = true
 				}
 				err = refusal(body, err)
 			}
@@ -147,7 +205,8 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) error {
 	}
 }
 
-// has reports whether configuration m already contains the change.
+// has reports whether configuration m already contains the change. It is false for a move, because the address in a
+// listing may come from the node's --peers instead of the log. Repeating a move is harmless.
 func (s *groupsChange) has(m engine.Membership) bool {
 	at, votes := m.Members[s.id]
 	readsAt, reads := m.ReadReplicas[s.id]
@@ -156,10 +215,10 @@ func (s *groupsChange) has(m engine.Membership) bool {
 		return !votes && !reads
 	case s.op == "promote":
 		return votes
-	case s.op == "add" && !s.c.replica:
-		return votes && at == s.addr
+	case s.op == "add" && s.c.replica:
+		return reads && readsAt == s.addr
 	}
-	return (votes || reads) && cmp.Or(at, readsAt) == s.addr
+	return s.op == "add" && votes && at == s.addr
 }
 
 // leader finds the leader of group g. It starts with the leader that it found last, because that node probably leads
@@ -174,13 +233,7 @@ func (s *groupsChange) leader(ctx context.Context, g wire.GroupID) (*client.Node
 		var m groupMembers
 		n, err := s.node(ctx, addr)
 		if err == nil {
-			ask, cancel := context.WithTimeout(ctx, nodeReplyTimeout)
-			defer cancel()
-			var body []byte
-			if body, err = n.AdminOf(ask, g, "members"); err == nil {
-				err = json.Unmarshal(body, &m)
-			}
-			if err != nil {
+			if m, err = listMembers(ctx, n, g); err != nil {
 				s.drop(addr, n)
 			}
 		}
@@ -261,15 +314,16 @@ func (s *groupsChange) drop(addr string, n *client.Node) {
 // askAllGroups is like ask for a cluster with several groups. It changes all groups, and lists the members of group 1.
 func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report func(string, ...any)) (*membersAnswer, error) {
 	list := *c
-	list.change = ""
+	list.change, list.allGroups = "", false
 	var done int
 	var err error
+	change := newGroupsChange(c)
 	if c.change != "" {
-		done, err = c.changeAllGroups(ctx, groups,
+		done, err = change.run(ctx, groups,
 			func(done int) { report("members %s: done in %d of %d groups", c.change, done, groups) })
 	}
 	answer, _, listErr := list.attempt(ctx)
-	answer.Groups = groups
+	answer.Group, answer.Groups = 0, groups
 	if node, _, e := list.leader(ctx); e == nil {
 		var s engine.GroupsStatus
 		if body, e := node.Admin(ctx, "groups"); e == nil && json.Unmarshal(body, &s) == nil {
@@ -283,10 +337,14 @@ func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report fun
 	answer.Change, answer.GroupsDone, answer.Nodes = c.change, done, nil
 	switch {
 	case err == nil:
-		answer.Outcome, answer.Error = outcomeDone, ""
+		answer.Outcome, answer.Unchanged, answer.Error = outcomeDone, !change.changed.Load(), ""
 		return answer, nil
-	case done == 0:
-		answer.Outcome = outcomeNotDone
+	case done == 0 || !change.changed.Load() && change.op == "remove":
+		// A group without the node does not show that the node was ever a member.
+		answer.Outcome, answer.GroupsDone = outcomeNotDone, 0
+		if change.unsure.Load() {
+			answer.Outcome = outcomeUnknown
+		}
 		return answer, c.explain(answer, err)
 	}
 	answer.Outcome, answer.Error = outcomePartly, err.Error()

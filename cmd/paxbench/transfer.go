@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -40,34 +43,49 @@ before stopping a node with SIGTERM, because the others then elect a new leader 
 		defer release()
 		ctx, cancel := context.WithTimeout(signals, c.timeout)
 		defer cancel()
-		if err := c.transfer(ctx, wire.NodeID(to)); err != nil {
+		groups, err := c.transfer(ctx, wire.NodeID(to))
+		switch {
+		case err != nil:
 			return interrupted(signals, fmt.Errorf("transfer: %w", err))
+		case groups > 1:
+			fmt.Fprintf(a.stdout(), "node %d leads group %d; the other groups are unchanged\n", to, max(c.group, 1))
+		default:
+			fmt.Fprintf(a.stdout(), "node %d leads\n", to)
 		}
-		fmt.Fprintf(a.stdout(), "node %d leads\n", to)
 		return nil
 	})
 	return cmd
 }
 
 // transfer asks the current leader to transfer leadership, and retries until node to leads. Retries are needed because
-// another node may win the election, and a newly elected leader cannot transfer immediately.
-func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
+// another node may win the election, and a newly elected leader cannot transfer immediately. It returns the
+// number of groups in the cluster.
+func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) (groups int, _ error) {
 	var why error
 	for {
 		node, w, err := c.leader(ctx)
 		if err == nil {
 			var body []byte
-			if w.Leader == to && w.Node == to {
-				return node.Close()
+			var s engine.Status
+			if body, err = node.Admin(ctx, "status"); err == nil {
+				err = json.Unmarshal(body, &s)
+			}
+			switch {
+			case err != nil:
+			case s.Mode != "" && s.Mode != paxos.ModeMulti.String(): // every node calls itself the leader
+				node.Close()
+				return 0, fmt.Errorf("in mode %s every node takes commands, so there is no leadership to transfer", s.Mode)
+			case w.Leader == to && w.Node == to:
+				return w.Groups, node.Close()
 			}
 			body, err = node.Admin(ctx, fmt.Sprintf("transfer %d", to))
 			node.Close()
 			if err == nil && w.Leader == w.Node {
 				// trust only the leader's answer; a follower may report a leader that is gone
-				return nil
+				return w.Groups, nil
 			}
 			if errors.Is(err, client.ErrForbidden) {
-				return err
+				return 0, err
 			}
 			switch {
 			case w.Leader != w.Node && !errors.Is(err, client.ErrInvalid):
@@ -80,7 +98,7 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) error {
 			}
 		}
 		if !retry(ctx, err, &why) {
-			return why
+			return 0, why
 		}
 	}
 }

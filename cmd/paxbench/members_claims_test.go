@@ -1,0 +1,48 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestMembersClaimsOnlyChanges checks that members and transfer do not report a change that did not happen. After a
+// false "done", the operator would stop a node that is still a member.
+func TestMembersClaimsOnlyChanges(t *testing.T) {
+	t.Parallel()
+	for _, groups := range []string{"1", "3"} {
+		t.Run(groups, func(t *testing.T) {
+			t.Parallel()
+			c := founders(t, 1, 1)
+			c.start(1, "--bootstrap", "--groups", groups)
+			self := "1=" + c.addrs[1]
+			for change, want := range map[string]string{
+				"remove 33":                  "node 33 is not a member",
+				"move 33=127.0.0.1:1":        "node 33 is not a member",
+				"promote 1":                  "node 1 is not a read replica",
+				"add " + self:                "node 1 is a member already",
+				"add " + self + " --replica": "node 1 is a member already",
+			} {
+				code, m, errs := c.members(strings.Fields(change)...)
+				if code != exitRuntime || m.Outcome != outcomeNotDone || m.GroupsDone != 0 || !strings.Contains(errs, want) {
+					t.Errorf("%s: exit %d, %+v\n%s", change, code, m, errs)
+				}
+			}
+			c.change("[1]", "move", self) // the first move records the address in the log
+			if code, out, errs := c.admin("members", "move", self); code != exitOK || strings.Contains(out, "done") ||
+				!strings.Contains(out, "nothing was changed") {
+				t.Errorf("a second move: exit %d\n%s%s", code, out, errs)
+			}
+			if _, out, errs := c.admin("transfer", "--to", "1"); strings.Contains(out, "group 1") != (groups != "1") {
+				t.Errorf("transfer:\n%s%s", out, errs)
+			}
+		})
+	}
+	t.Run("basic", func(t *testing.T) {
+		t.Parallel()
+		c := founders(t, 1, 1)
+		c.start(1, "--bootstrap", "--mode", "basic")
+		if code, out, errs := c.admin("transfer", "--to", "1"); code != exitRuntime || !strings.Contains(errs, "mode basic") {
+			t.Errorf("exit %d\n%s%s", code, out, errs)
+		}
+	})
+}
