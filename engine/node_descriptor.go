@@ -91,7 +91,7 @@ func (n *Node) compareDescriptor() (*identity.Agreement, error) {
 		d := logged.descriptor()
 		was[identity.Mode], was[identity.Quorums] = d[identity.Mode], d[identity.Quorums]
 		was[identity.Auxiliary] = d[identity.Auxiliary]
-		if !logged.Join {
+		if !logged.Join || !c.Join { // if Join was dropped, the log's error says so
 			was[identity.Members] = d[identity.Members]
 		}
 		if _, differs := was.Differs(a.Own); !differs {

@@ -3,15 +3,18 @@ package main
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/internal/testlong"
 	"github.com/paxbench/paxbench/internal/testrelease"
 	"github.com/paxbench/paxbench/wire"
@@ -21,6 +24,9 @@ var upgradeLong = flag.Bool("upgrade.long", false, "upgrade clusters of every mo
 
 // beforeReadReplicas is a commit that shares this build's identity handshake but does not support read replicas.
 const beforeReadReplicas = "76e9426"
+
+// withGroups is the first release that has serve --groups and the identity file.
+const withGroups = "ba983e5"
 
 // upgradeCluster is a cluster whose nodes may run different builds.
 type upgradeCluster struct {
@@ -61,7 +67,7 @@ func TestUpgrade(t *testing.T) {
 	modes := [][]string{{"--mode", "multi"}}
 	if *upgradeLong {
 		modes = append(modes, []string{"--lease", "200ms"}, []string{"--mode", "basic"}, []string{"--mode", "fast"},
-			[]string{"--auxiliary", "3"}, []string{"--compress", "s2"})
+			[]string{"--auxiliary", "3"}, []string{"--compress", "s2"}, []string{"--quorum", "p1=2,p2=2"})
 	}
 	commits := testrelease.Commits
 	if *upgradeLong {
@@ -71,6 +77,10 @@ func TestUpgrade(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			old := testrelease.Build(t, commit)
+			modes := modes
+			if *upgradeLong && commit == withGroups {
+				modes = append(slices.Clip(modes), []string{"--groups", "3"})
+			}
 			for _, flags := range modes {
 				t.Run(strings.Join(flags, " "), func(t *testing.T) {
 					c := &upgradeCluster{founders(t, 3, 3), old, flags}
@@ -87,6 +97,7 @@ func TestUpgrade(t *testing.T) {
 						c.swap(program, id)
 						l.goesOn(t)
 					}
+					c.awaitRequired()
 					replicas := []wire.NodeID{1, 2, 3}
 					if slices.Contains(flags, "--auxiliary") {
 						replicas = replicas[:2]
@@ -99,6 +110,51 @@ func TestUpgrade(t *testing.T) {
 				})
 			}
 		})
+	}
+}
+
+// awaitRequired waits until every running node has stored that all members have the descriptor.
+func (c *upgradeCluster) awaitRequired() {
+	c.t.Helper()
+	for id := range c.servers {
+		testcluster.Eventually(c.t, fmt.Sprintf("node %d requires the descriptor", id), func() bool {
+			p, _ := os.ReadFile(filepath.Join(c.dirs[id], "descriptor"))
+			return bytes.Contains(p, []byte("\ninitial_members 1,2,3\n")) && bytes.Contains(p, []byte("\nrequired yes\n"))
+		})
+	}
+}
+
+// TestUpgradeEnds checks that a released build is refused once every member has the descriptor, because its settings
+// cannot be compared. It must not start at all in a cluster that this build bootstrapped, whose log it would misread.
+func TestUpgradeEnds(t *testing.T) {
+	if !*upgradeLong {
+		t.Skip("make upgrade-test runs it")
+	}
+	t.Parallel()
+	old := testrelease.Build(t, withGroups)
+	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: old}
+	l := c.bootstrapOld()
+	for _, id := range []wire.NodeID{1, 2, 3} {
+		c.swap(program, id)
+		l.goesOn(t)
+	}
+	c.awaitRequired()
+	c.swap(old, 3)
+	testcluster.Eventually(t, "status reports the older build", func() bool {
+		code, out, _ := c.admin("status")
+		return code != exitOK && strings.Contains(out, "does not compare settings")
+	})
+	l.goesOn(t)
+	c.swap(program, 3)
+	l.goesOn(t)
+	c.audit(l, 1, 2, 3)
+
+	native := founders(t, 1, 1)
+	native.start(1, "--bootstrap")
+	native.servers[1].end(t)
+	if out, err := exec.Command(old, native.args(1)...).CombinedOutput(); err == nil ||
+		!strings.Contains(string(out), "run the build that") {
+		t.Errorf("the released build on a directory of a new cluster: %v\n%s", err, out)
 	}
 }
 
@@ -194,6 +250,10 @@ func TestUpgradeRepairs(t *testing.T) {
 				c.peers[4] = c.format(1, 2, 3, 4)
 				c.run(builds[4], 4, "--join", "--bootstrap")
 				c.change("[1 2 3 4]", "add", "4="+c.addrs[4])
+				l.goesOn(t)
+				c.swap(old, 4, "--join") // a node that was created during the upgrade can be rolled back too
+				l.goesOn(t)
+				c.swap(builds[4], 4, "--join")
 				l.goesOn(t)
 				c.kill(1) // a quorum is three of four, so every remaining node must vote
 				l.goesOn(t)

@@ -107,8 +107,11 @@ func (b *Registry) checkDescribed(peer wire.NodeID, s transport.Standing) error 
 	if a == nil {
 		return b.checkPeer(peer, s)
 	}
-	delete(a.peers, peer)
+	if !described(s) {
+		delete(a.peers, peer)
+	}
 	if err := b.compare(peer, s); err != nil {
+		delete(a.peers, peer)
 		if b.foreign(s) {
 			return cmp.Or(b.checkPeer(peer, s), err)
 		}

@@ -1,0 +1,191 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/testcluster"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// differences returns the label of each settings_mismatch gauge that is set on n.
+func differences(n *Node) (all string) {
+	for _, m := range n.Measurements() {
+		if m.Name == "settings_mismatch" && m.Value == 1 {
+			all += m.LabelValue + "\n"
+		}
+	}
+	return all
+}
+
+// TestWrongSettingIsRefused starts one initial member with a wrong setting. If the others counted its votes, writes
+// could be lost. Both sides must refuse and name both values, and correcting the setting must be enough to repair it.
+func TestWrongSettingIsRefused(t *testing.T) {
+	for _, test := range []struct {
+		setting, wrong, right string
+		edit                  func(*Config)
+	}{
+		{"quorums", "p1=3,p2=1", "majority", func(c *Config) { c.Quorums = paxos.Quorums{Prepare: 3, Accept: 1} }},
+		{"quorums", "p1=1,p2=3", "majority", func(c *Config) { c.Quorums = paxos.Quorums{Prepare: 1, Accept: 3} }},
+		{"mode", "fast", "multi", func(c *Config) { c.Mode = paxos.ModeFast }},
+		{"auxiliary nodes", "3", "none", func(c *Config) { c.Auxiliary = []wire.NodeID{3} }},
+		{"groups", "2", "1", func(c *Config) { c.Groups, c.GroupsFixed = 2, true }},
+		{"lease", "1h0m0s", "0s", func(c *Config) { c.Lease = time.Hour }},
+		{"state machine", "other", "tally", func(c *Config) { c.StateMachineName = "other" }},
+		{"initial members", "1,3", "1,2,3", func(c *Config) {
+			c.Members = map[wire.NodeID]string{1: c.Members[1], 3: c.Members[3]}
+		}},
+	} {
+		t.Run(test.setting+" "+test.wrong, func(t *testing.T) {
+			mistaken := true
+			c := newCluster(t, 3, true, func(c *Config) {
+				if c.StateMachineName = "tally"; c.Node == 3 && mistaken {
+					test.edit(c)
+				}
+			})
+			eventually(t, "both sides report the difference", func() bool {
+				const format = "node %d has %s %s, but node %d has %s"
+				s := c.Nodes[1].tcp.Stats()
+				return s.Rejections()[transport.RejectSettings] > 0 &&
+					strings.Contains(differences(c.Nodes[1]), fmt.Sprintf(format, 3, test.setting, test.wrong, 1, test.right)) &&
+					strings.Contains(differences(c.Nodes[3]), fmt.Sprintf(format, 1, test.setting, test.right, 3, test.wrong))
+			})
+			if s := c.Nodes[3].tcp.Stats(); s.Connects != 0 || s.FramesReceived != 0 {
+				t.Errorf("node 3 was connected: %+v", s)
+			}
+			c.Stop(3)
+			c.propose("a")
+			mistaken = false
+			c.Start(3)
+			c.propose("b")
+			c.equal(1)
+			eventually(t, "the report ends", func() bool { return differences(c.Nodes[1]) == "" })
+		})
+	}
+}
+
+// TestSettingsAreKept checks that a node that has voted does not start with other settings, under which its votes would
+// mean something else. Another spelling of the same quorums must be accepted, and so must a new lease.
+func TestSettingsAreKept(t *testing.T) {
+	edit := func(*Config) {}
+	c := newCluster(t, 3, true, func(c *Config) { c.StateMachineName = "tally"; edit(c) })
+	c.propose("a")
+	c.equal(1)
+	c.Stop(3)
+	for want, wrong := range map[string]func(*Config){
+		"quorums majority on disk, but is started with p1=3,p2=1": func(c *Config) {
+			c.Quorums = paxos.Quorums{Prepare: 3, Accept: 1}
+		},
+		"state machine tally on disk, but is started with other": func(c *Config) { c.StateMachineName = "other" },
+	} {
+		edit = wrong
+		if _, err := c.Open(3, false, nil); !errors.As(err, new(*wal.IdentityError)) || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want %q", err, want)
+		}
+	}
+	edit = func(c *Config) { c.Quorums = paxos.Quorums{Prepare: 2, Accept: 2} }
+	c.Start(3)
+	c.propose("b")
+	c.equal(1)
+
+	const lease = 200 * time.Millisecond
+	c.Close()
+	edit = func(c *Config) { c.Lease = lease }
+	for id := range c.Members {
+		c.Start(id)
+	}
+	c.propose("c")
+	c.equal(1)
+	c.Stop(3)
+	edit = func(*Config) {}
+	began := time.Now()
+	if c.Start(3); time.Since(began) < lease {
+		t.Error("the node started without a lease while one that it had granted could still be valid")
+	}
+}
+
+// TestExplicitMajorityGrows checks that quorums that spell out a majority follow a membership change. Two of four nodes
+// would otherwise choose a value that the other two never see.
+func TestExplicitMajorityGrows(t *testing.T) {
+	c := newCluster(t, 3, true, func(c *Config) {
+		if c.Node == 1 {
+			c.Quorums = paxos.Quorums{Prepare: 2, Accept: 2}
+		}
+	})
+	c.grow(4)
+	c.propose("a")
+	c.equal(1)
+	if s := c.Nodes[1].Group(1).Status(); s.Needed != 3 {
+		t.Errorf("node 1 needs %d of 4 nodes", s.Needed)
+	}
+}
+
+// TestAddRefusesOtherSettings checks that a node with a wrong setting does not become a member, and that the error
+// names the setting. Once corrected, the node must adopt the initial members, which it cannot know.
+func TestAddRefusesOtherSettings(t *testing.T) {
+	ln, groups := testcluster.Listen(t), 2
+	add := paxos.Change{Add: wire.Member{Node: 2, Addr: ln.Addr().String()}}
+	c := newCluster(t, 1, true, func(c *Config) {
+		if c.Node == 2 {
+			c.Join, c.Groups, c.GroupsFixed = true, groups, true
+			c.Members = map[wire.NodeID]string{1: c.Members[1], 2: add.Add.Addr}
+		}
+	})
+	c.propose("a")
+	if _, err := c.Open(2, true, ln); err != nil {
+		t.Fatal(err)
+	}
+	g := c.Nodes[1].Group(1)
+	eventually(t, "the change is refused", func() bool {
+		err := g.ChangeMembers(context.Background(), add)
+		if err == nil {
+			t.Fatal("the node was added")
+		}
+		return errors.Is(err, ErrMembers) && strings.Contains(err.Error(), "node 2 has groups 2, but node 1 has 1")
+	})
+	c.Stop(2)
+	groups = 1
+	c.Start(2)
+	eventually(t, "the node is added", func() bool {
+		_ = g.ChangeMembers(context.Background(), add) // the members show the outcome
+		return len(g.Members()[0].Members) == 2
+	})
+	if p, _ := os.ReadFile(filepath.Join(c.Dir, "2", "descriptor")); !strings.Contains(string(p), "initial_members 1\n") {
+		t.Errorf("node 2 has stored\n%s", p)
+	}
+}
+
+// TestEarlySessionsOfTwoClusters checks that session IDs are unique even without a cluster UUID, which is not chosen
+// while an initial member is missing. A client that outlives its cluster would otherwise share a new client's session.
+func TestEarlySessionsOfTwoClusters(t *testing.T) {
+	given := map[wire.SessionID]bool{}
+	for range 2 {
+		missing := testcluster.Listen(t)
+		missing.Close()
+		c := newCluster(t, 2, true, func(c *Config) {
+			c.Groups, c.Members = 2, map[wire.NodeID]string{1: c.Members[1], 2: c.Members[2], 3: missing.Addr().String()}
+		})
+		for g := wire.GroupID(1); g <= 2; g++ {
+			var o outcome
+			eventually(t, "a session", func() bool {
+				o = proposeBlock(t, c.leaderOf(g).Group(g), 0, 0, 0)
+				return o.Status == wire.StatusOK
+			})
+			if given[o.Session] || o.Session == wire.NewSessionID(o.Slot, int(o.Index)) {
+				t.Errorf("group %d: session %x depends only on its place in the log", g, uint64(o.Session))
+			}
+			given[o.Session] = true
+			c.equal(g)
+		}
+		c.Close()
+	}
+}

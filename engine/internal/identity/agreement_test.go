@@ -1,0 +1,104 @@
+package identity
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
+)
+
+var usual = Descriptor{"1,2,3", "multi", Majority, "none", "1", "0s", "kv", NoOrigin}
+
+// from returns a configuration with the usual settings and the given origin.
+func from(origin string) func(*Config) {
+	return func(c *Config) {
+		d := usual
+		d[Origin] = origin
+		c.Descriptor = &Agreement{Dir: "data", Own: d, Stored: Stored{Descriptor: d, Restored: origin != NoOrigin}}
+	}
+}
+
+// TestOrigins checks that only nodes restored from the same backup form a cluster. Empty nodes could otherwise outvote
+// the restored one. Once that cluster has data, an empty node must be able to take its origin.
+func TestOrigins(t *testing.T) {
+	w := newTestNet(t)
+	a, b := w.start("a", 1, nil, from("a1")), w.start("b", 2, nil, from("a1"))
+	other, empty := w.start("other", 3, nil, from("b2")), w.start("empty", 3, nil, from(NoOrigin))
+	w.together(a, b, true)
+	for _, p := range []*testNode{other, empty} {
+		if atA, atP := w.call(a, p); atA == nil || atP == nil || !strings.Contains(atP.Error(), "node 1 has origin a1") {
+			t.Errorf("got %v and %v, want a refusal on both sides", atA, atP)
+		}
+	}
+	a.Voted()
+	b.Voted()
+	w.together(a, other, false)
+	w.meet(a, b, empty)
+	w.together(a, empty, true)
+	if s, err := ReadDescriptor(empty.disk, "data"); err != nil || s.Descriptor[Origin] != "a1" || s.Restored {
+		t.Errorf("the empty node has stored %+v, %v", s, err)
+	}
+}
+
+// TestBuildsWithoutDescriptor checks when a build without a descriptor is accepted. Refusing it too early breaks a rolling upgrade,
+// and accepting it later lets it take part with unchecked settings and a log that it misreads.
+func TestBuildsWithoutDescriptor(t *testing.T) {
+	w, members := newTestNet(t), []wire.NodeID{1, 2, 3}
+	old := w.start("old", 3, nil, nil)
+	a, b := w.start("a", 1, nil, from(NoOrigin)), w.start("b", 2, nil, from(NoOrigin))
+	w.meet(a, b)
+	a.Voted()
+	w.together(a, old, false) // the cluster has never had an older build
+
+	a, b = w.start("a", 1, nil, from(NoOrigin)), w.start("b", 2, nil, from(NoOrigin))
+	old = w.start("old", 3, nil, nil)
+	w.meet(a, b, old)
+	a.Voted()
+	w.together(a, old, true)
+	if native, _ := a.Native(1); native || a.AllDescribed(members) {
+		t.Error("node 1 overlooks the older build")
+	}
+	if p, _ := vfs.ReadSmall(a.disk, "data/standing", recordMax); !strings.HasPrefix(string(p), "paxbench-standing 1\n") {
+		t.Errorf("node 1 cannot be rolled back:\n%s", p)
+	}
+	w.together(a, w.start("upgraded", 3, old.disk, from(NoOrigin)), true)
+	if !a.AllDescribed(members) || a.RequireDescriptor() != nil {
+		t.Fatal("every member has the descriptor, but node 1 does not require it")
+	}
+	w.together(a, w.start("rolled back", 3, old.disk, nil), false)
+	if a.Check(3, transport.Standing{}) == nil {
+		t.Error("a build without identities was accepted")
+	}
+}
+
+// TestJoiningNodeSpellsMajority checks quorum sizes that a joining node cannot interpret without the initial members.
+func TestJoiningNodeSpellsMajority(t *testing.T) {
+	for sizes, want := range map[string]bool{"p1=2,p2=2": false, "p1=3,p2=3": true} {
+		if _, differs := (Descriptor{Quorums: sizes}).Differs(usual); differs != want {
+			t.Errorf("%s differs from a majority of three: %v", sizes, differs)
+		}
+	}
+}
+
+// TestFormats checks that the sample files stay readable, and that a damaged or newer descriptor is not used.
+func TestFormats(t *testing.T) {
+	if r, err := read(vfs.OS(), "testdata/standing"); err != nil || !r.native || r.starts != 12 {
+		t.Errorf("got %+v, %v", r, err)
+	}
+	if s, err := ReadDescriptor(vfs.OS(), "testdata"); err != nil || s != (Stored{Descriptor: usual, Required: true}) {
+		t.Errorf("got %+v, %v", s, err)
+	}
+	sample, _ := os.ReadFile("testdata/descriptor")
+	for want, change := range map[string][2]string{
+		"is damaged": {"groups 1", "groups 2"}, "run the build that wrote it": {"descriptor 1", "descriptor 2"},
+	} {
+		dir := t.TempDir()
+		os.WriteFile(dir+"/descriptor", []byte(strings.Replace(string(sample), change[0], change[1], 1)), 0o644)
+		if _, err := ReadDescriptor(vfs.OS(), dir); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

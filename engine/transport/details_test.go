@@ -1,0 +1,53 @@
+package transport
+
+import (
+	"bytes"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// TestDetails checks that both sides see each other's Details, and that a node without any still connects. Sending them
+// to a released build would corrupt the stream of frames.
+func TestDetails(t *testing.T) {
+	for _, second := range []Details{Details("").With("key", "b c"), ""} {
+		own := map[wire.NodeID]Details{1: Details("").With("other", "x").With("key", "a"), 2: second}
+		var seen sync.Map
+		a, _, _, inB := pair(t, func(c *Config) {
+			self := c.Self
+			c.Standing = func(wire.NodeID, Standing) Standing { return Standing{Flags: Empty, Details: own[self]} }
+			c.Admit = func(peer wire.NodeID, s Standing) error {
+				if s.Flags != Empty {
+					t.Errorf("flags %x", s.Flags)
+				}
+				seen.Store(peer, s.Details.Get("key"))
+				return nil
+			}
+		})
+		a.Send(2, newFrame(1, 100, 7))
+		inB.next(t)
+		for id, want := range map[wire.NodeID]string{1: "a", 2: "b c"} {
+			if second == "" {
+				want = ""
+			}
+			if got, _ := seen.Load(id); got != want {
+				t.Errorf("node %d presented %q, want %q", id, got, want)
+			}
+		}
+	}
+}
+
+// TestBadDetails checks that Details that are damaged, too long or unfit for a log line are refused.
+func TestBadDetails(t *testing.T) {
+	good := appendDetails(nil, "key value\n")
+	for _, p := range [][]byte{
+		good[:len(good)-1], bytes.Replace(good, []byte("key"), []byte("kez"), 1), appendDetails(nil, "key \x1b[2J\n"),
+		appendDetails(nil, Details(strings.Repeat("x", detailsMax+1))),
+	} {
+		if d, err := readDetails(bytes.NewReader(p)); err == nil {
+			t.Errorf("accepted %.40q", d)
+		}
+	}
+}

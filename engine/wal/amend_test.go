@@ -1,0 +1,39 @@
+package wal
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+)
+
+// TestAmend checks that a log's protocol can be corrected only until its first vote, and never while a node runs on it.
+// It also checks that the protocol is compared even if Config.Members is nil.
+func TestAmend(t *testing.T) {
+	c := memConfig(vfs.NewMem())
+	l := bootstrapped(t, c)
+	other := c
+	other.Protocol = "fast"
+	if err := Amend(other); !errors.Is(err, ErrInUse) {
+		t.Errorf("amending an open log: %v", err)
+	}
+	l.Close()
+	if err := Amend(other); err != nil {
+		t.Fatal(err)
+	}
+	anyMembers := c
+	anyMembers.Members = nil
+	if _, _, err := openReplay(anyMembers); !errors.As(err, new(*IdentityError)) {
+		t.Fatalf("opening with the old protocol: %v", err)
+	}
+	l, _, err := openReplay(other)
+	if err != nil {
+		t.Fatal(err)
+	}
+	appendVotes(t, l, 10, 1)
+	mustSync(t, l)
+	l.Close()
+	if err := Amend(c); !errors.Is(err, ErrHistory) {
+		t.Errorf("amending after a vote: %v", err)
+	}
+}
