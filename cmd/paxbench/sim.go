@@ -39,6 +39,8 @@ func newSim(a *app) *cobra.Command {
 produces one schedule of events. After every event, sim checks that no acknowledged write was lost, executed twice or
 contradicted. At the end of each schedule, it checks that a fault-free quorum makes progress.
 
+After several schedules, a table shows how often each fault met each feature. EMPTY marks a pair that was not tested.
+
 With --beyond, each schedule ends with more data loss than the protocol can survive: all logs are torn, a quorum's
 logs are corrupted, emptied or swapped, or the same slot is corrupted on every node. After that, no new value may be
 chosen and no chosen value may be contradicted. Every node that lost data must notice: it either enters recovery, or
@@ -154,6 +156,9 @@ func (a *app) simMany(c *simConfig) error {
 	fmt.Fprintf(a.stdout(), "%d schedules, %d events, %v simulated in %v: %.0f schedules/s on %d workers\n%v\n",
 		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers,
 		s.Counts)
+	if !c.beyond {
+		fmt.Fprintf(a.stdout(), "\n%v\n", s.Pairs)
+	}
 	if len(s.Found) > 1 {
 		for _, v := range s.Found[1:] {
 			fmt.Fprintf(a.stdout(), "VIOLATED %v\nagain: %s\n", v, c.reproCommand(v))

@@ -36,9 +36,8 @@ import (
 //   - Every value chosen at a lower ballot is in a slot before the barrier, and the lease is not used until the barrier
 //     is chosen.
 //
-// A Resign ends the grants for its ballot and all lower ones, however late it arrives. A node therefore sends Resign only
-// for a ballot at which it can never lead again, which means one that it has already promised. The ballot of a pre-vote
-// does not qualify, because the node may use it in a later election.
+// A Resign ends the grants for its ballot and all lower ones, however late it arrives. A node therefore sends Resign
+// only for a ballot that it has led at, because it never leads at that ballot again.
 //
 // A follower that restarts has forgotten its grant. It makes no promise, not even to itself, until the longest grant it
 // could have given has expired (Grant.Wait), so grants need not be stored on disk. The follower may also have forgotten

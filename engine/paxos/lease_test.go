@@ -159,7 +159,7 @@ func TestGrantBinds(t *testing.T) {
 	}
 }
 
-// TestNoResignForPreVote checks that a node never resigns a ballot that it has not promised. It could lead at that
+// TestNoResignForPreVote checks that a node never resigns a ballot that it has not led at. It could lead at that
 // ballot later, and the delayed Resign would end the grants of its lease. The trace lease_late_resign shows the steps.
 func TestNoResignForPreVote(t *testing.T) { noResignForPreVote(t) }
 

@@ -29,9 +29,10 @@ type proposer struct {
 	reads        *reads
 	mode         interface{ lead(found []foundVote) }
 
-	grants  tally    // granted pre-votes while Probing, then promises
-	prepLSN wire.LSN // LSN of our own promise
-	leading *leader  // nil unless the role is Leader
+	grants  tally       // granted pre-votes while Probing, then promises
+	prepLSN wire.LSN    // LSN of our own promise
+	leading *leader     // nil unless the role is Leader
+	led     wire.Ballot // with Config.Spread, the last ballot that we have led at; see repeatResignTick
 }
 
 // campaign starts an election when the election timeout expires, and resends the requests of an election in progress.
@@ -102,9 +103,11 @@ func (p *proposer) onPreVoteAck(m *wire.Message, from int) {
 	}
 }
 
-// countPreVote counts a granted pre-vote and starts phase 1 once a quorum has granted it.
+// countPreVote counts a granted pre-vote and starts phase 1 once a quorum has granted it. The grants must form a phase 2
+// quorum too, which may be larger. A node that cannot reach one would win the election and then get nothing chosen,
+// and would keep deposing a leader that can.
 func (p *proposer) countPreVote(b wire.Ballot, from int) {
-	if p.election.role == Probing && p.countGrant(b, from) {
+	if p.election.role == Probing && p.countGrant(b, from) && p.members.canChoose(p.grants.nodes) {
 		p.startPrepare()
 	}
 }
@@ -264,6 +267,9 @@ func (p *proposer) countPromise(i int) {
 func (p *proposer) newLeader(found int) *leader {
 	l := &leader{proposer: p, began: p.now, next: p.promises.from, inherited: p.members.newest().Slot == 0}
 	p.election.role, p.election.leader, p.leading = Leader, p.c.Self, l
+	if p.c.Spread {
+		p.led = p.election.ballot
+	}
 	for i := range p.peers {
 		l.followers[i] = follower{seen: p.now, needsHeartbeat: true}
 	}

@@ -99,12 +99,12 @@ const repeatResignTicks = 2 * resignDelayTicks
 // repeatResignTick tells quiescent followers again that this replica no longer leads. The first message may have been
 // lost, and the followers would not notice by themselves while this node is up.
 //
-// After a failed pre-vote, election.ballot is above our promise. We may still lead at that ballot, so a Resign for it
-// could arrive late and end the grants that our lease then relies on.
+// Only a ballot that we have led at may be resigned. We may still lead at the ballot of a failed election, and a Resign
+// for it could arrive late and end the grants that our lease then relies on.
 func (p *proposer) repeatResignTick() {
 	e := p.election
-	used := e.ballot.Node() == e.c.Self && (e.ballot <= p.acceptor.promised || plant.Is(plant.PreVoteResigned))
-	if e.c.Spread && e.role == Follower && e.leader == 0 && used && e.now-e.beat >= repeatResignTicks {
+	used := e.ballot != 0 && e.ballot == p.led || e.ballot.Node() == e.c.Self && plant.Is(plant.PreVoteResigned)
+	if used && e.role == Follower && e.leader == 0 && e.now-e.beat >= repeatResignTicks {
 		e.beat = e.now
 		e.members.broadcast(&wire.Message{Kind: wire.KindResign, Ballot: e.ballot}, 0)
 	}

@@ -36,6 +36,7 @@ type Summary struct {
 	SimTime   time.Duration
 	Elapsed   time.Duration
 	Counts    Counts
+	Pairs     Pairs
 	Violation *Violation   // the violation with the lowest seed
 	Found     []*Violation // all violations, sorted by seed
 	// Missing names the required events (see Vital) that did not occur in VitalSpan consecutive schedules. If the batch
@@ -138,6 +139,7 @@ func (r *batchRun) add(of *Result) {
 	s.Events += uint64(of.Events)
 	s.SimTime += of.SimTime
 	s.Counts.Add(of.Counts)
+	s.Pairs.Add(of.Pairs)
 	r.span.Add(of.Counts)
 	if of.Counts[copyStopped] > 0 {
 		r.panicked = append(r.panicked, of.Seed)

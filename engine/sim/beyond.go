@@ -207,7 +207,7 @@ func (w *world) stabilize() {
 		p.disk.clearFaults()
 		p.clientsCutUntil = 0
 		p.disk.mem.CrashAt(0)
-		p.pausedUntil, p.stalledUntil, p.slow = 0, 0, 0
+		p.resume()
 		if p.lossState.recovering != 0 {
 			p.acceptTornTail()
 		}

@@ -57,7 +57,7 @@ type operation struct {
 }
 
 func newClient(w *world, i int) *client {
-	c := &client{w: w, o: w.oracles[i%len(w.oracles)], id: i, next: 1, guess: wire.NodeID(1 + w.rng.IntN(w.k.Nodes))}
+	c := &client{w: w, o: w.oracles[i%len(w.oracles)], id: i, next: 1, guess: w.anyProc().id}
 	c.acts = c.act
 	return c
 }
@@ -178,7 +178,7 @@ func (op *operation) send() {
 	attempt, to := op.attempt, op.c.guess
 	if op.kind == opRead && !w.net.calm && w.chance(2) {
 		// a random node may be a deposed leader that would serve stale data
-		to = wire.NodeID(1 + w.rng.IntN(len(w.procs)))
+		to = w.anyProc().id
 	}
 	if w.net.calm || !w.percent(w.k.Drop) {
 		w.net.carry(func() { op.arrive(to) })
@@ -189,7 +189,7 @@ func (op *operation) send() {
 	timeout := 2*time.Duration(w.k.ElectionTicks)*w.k.Tick + 4*w.k.Delay
 	w.after(w.between(timeout/2, timeout), func() {
 		if !op.done && op.attempt == attempt {
-			op.c.guess = wire.NodeID(1 + w.rng.IntN(len(w.procs)))
+			op.c.guess = w.anyProc().id
 			op.send()
 		}
 	})
@@ -197,7 +197,7 @@ func (op *operation) send() {
 
 // arrive delivers the operation to a node.
 func (op *operation) arrive(to wire.NodeID) {
-	w, p := op.c.w, op.c.w.procs[to-1]
+	w, p := op.c.w, op.c.w.proc(to)
 	if p.d == nil || p.clientsCutUntil > w.now {
 		return
 	}
@@ -209,10 +209,14 @@ func (op *operation) arrive(to wire.NodeID) {
 	w.add(entry{node: to, group: op.c.o.g, what: "request", a: uint64(op.c.id), b: uint64(op.first),
 		c: uint64(op.attempt), op: op})
 	if op.kind == opRead {
-		gone := p.port
+		gone, at := p.port, r.o.arrival()
 		answered := func(a *wire.Answers) {
-			if !gone.dead {
-				op.answer(to, a)
+			if gone.dead {
+				return
+			}
+			op.answer(to, a)
+			if a.Status == wire.StatusOK && op.mode == wire.QueryLinearizable {
+				r.o.checkConfirmed(p, at)
 			}
 		}
 		var reqs [][]byte
@@ -319,7 +323,7 @@ func (op *operation) complete(by wire.NodeID, r *wire.Reply) {
 	}
 	kept := *r
 	kept.Results = bytes.Clone(r.Results)
-	if !w.net.calm && (w.percent(w.k.Drop) || w.procs[by-1].clientsCutUntil > w.now) {
+	if !w.net.calm && (w.percent(w.k.Drop) || w.proc(by).clientsCutUntil > w.now) {
 		return
 	}
 	w.net.carry(func() { op.replied(by, &kept) })
@@ -389,7 +393,7 @@ func (op *operation) backoff(leader wire.NodeID) {
 	if leader != 0 {
 		op.c.guess = leader
 	} else {
-		op.c.guess = wire.NodeID(1 + w.rng.IntN(len(w.procs)))
+		op.c.guess = w.anyProc().id
 	}
 	attempt := op.attempt
 	w.after(w.between(w.k.Delay, 4*w.k.Delay+w.k.Tick), func() {
@@ -403,7 +407,7 @@ func (op *operation) backoff(leader wire.NodeID) {
 // read under its lease.
 func (op *operation) countLease(by wire.NodeID) {
 	w := op.c.w
-	r := w.procs[by-1].reps[op.c.o.g-1]
+	r := w.proc(by).reps[op.c.o.g-1]
 	if n := r.d.LeaseReads(); n != r.leaseReads {
 		r.leaseReads = n
 		w.counts["reads by lease"]++

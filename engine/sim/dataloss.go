@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -12,13 +13,23 @@ import (
 
 // This file injects data loss: sectors that go bad under a running node, and directories that are wiped. It also
 // simulates the operator who makes such a node rejoin. The number of damaged nodes is limited, so that the intact nodes
-// can always restore the lost data (see damagedNodes).
+// can always restore the lost data (see tolerates).
 
 // cannotLoseData reports whether a data-loss fault must skip p, because p has already lost data or the cluster could
 // not survive another loss.
 func (n *nemesis) cannotLoseData(p *proc) bool {
-	return p.lossState.lostData || p.lossState.recovering != 0 || n.w.damagedNodes() >= n.w.k.spare() ||
-		n.w.relaxed() || n.w.k.Changes
+	return p.lossState.lostData || p.lossState.doomed || p.lossState.recovering != 0 || !n.w.survivesLossOf(p)
+}
+
+// survivesLossOf reports whether the cluster can carry on if p loses its data now.
+func (w *world) survivesLossOf(p *proc) bool {
+	// After a membership change the node is replaced, and an initial member that missed the bootstrap may need it.
+	return w.tolerates(p) && !(w.k.Changes && w.awaitsBootstrap())
+}
+
+// awaitsBootstrap reports whether an initial member still needs its peers to confirm that it has never voted.
+func (w *world) awaitsBootstrap() bool {
+	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.awaitsPeers && !p.joined() && !p.lost })
 }
 
 // markDataLoss records that p's disk may have lost acknowledged records. It also clears acceptTorn, because the node
@@ -38,7 +49,7 @@ func (n *nemesis) wipeDir(p *proc) {
 	p.restartLater()
 	p.empty(n.w.chance(2))
 	p.markDataLoss()
-	n.w.counts["directories emptied for good"]++
+	n.w.injected("directories emptied for good")
 }
 
 // empty deletes the log of a stopped node. If its argument is true, it also deletes the snapshots.
@@ -62,7 +73,7 @@ func (p *proc) empty(everything bool) {
 // damageLiveDisk damages one sector of a running node's log or snapshots (docs/faults.md F16-F19). The node notices the
 // damage at its next start or when it sends the snapshot to a peer. It never notices if the sector is no longer needed.
 func (n *nemesis) damageLiveDisk(p *proc) {
-	if n.cannotLoseData(p) {
+	if n.w.relaxed() || n.cannotLoseData(p) {
 		return
 	}
 	var files []string
@@ -80,7 +91,7 @@ func (n *nemesis) damageLiveDisk(p *proc) {
 	if !n.damageSector(p, name) {
 		return
 	}
-	n.w.counts["sectors decayed under a running node"]++
+	n.w.injected("sectors decayed under a running node")
 	p.markDataLoss()
 	if n.w.chance(2) {
 		runID := p.runID
@@ -146,7 +157,8 @@ func allZero(p []byte) bool {
 // tryRejoin arranges for it to restart with the Rejoin option, and checks that its directory allows that. It returns
 // false if err has another cause.
 func (p *proc) tryRejoin(err error) bool {
-	if !p.hasDamage() || !isRefusal(err) {
+	torn := errors.As(err, new(*wal.TornError)) || errors.Is(err, engine.ErrMembersChanged)
+	if !p.hasDamage() || !isRefusal(err) && !(torn && !p.mayRecover()) {
 		return false
 	}
 	p.markDataLoss()
@@ -154,14 +166,27 @@ func (p *proc) tryRejoin(err error) bool {
 		p.refusedBeyond(err)
 		return true
 	}
-	p.w.counts["refused logs told to rejoin"]++
-	p.rejoin = true
 	p.disk.mem.Reboot()
 	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk}
-	if s := engine.Examine(p.config(false)); !s.CanRejoin() {
+	p.rejoin = true
+	switch s := engine.Examine(p.config(false)); {
+	case s.CanRejoin() && !torn:
+		p.w.counts["refused logs told to rejoin"]++
+	case !p.mayVote():
+		p.startAsNew()
+	case !p.mayRecover():
+		p.rejoin, p.staysDown, p.lossState.doomed = false, true, true
+	default:
 		p.w.fail("S15", p.id, 0, "refused to start, and its directory does not allow a rejoin: %+v: %v", s, err)
 	}
 	return true
+}
+
+// bootstrapSoon starts a stopped node in the same way as the first time, after a short delay.
+func (p *proc) bootstrapSoon() {
+	p.runID++ // cancel any pending restart
+	p.bootstraps = true
+	p.restartWithin(100 * time.Millisecond)
 }
 
 // isRefusal reports whether err means that the node refused to start because its directory is damaged, incomplete or

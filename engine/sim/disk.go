@@ -143,16 +143,16 @@ func (d *disk) hook(op vfs.Op) error {
 	switch {
 	case inSnaps && d.failSnaps > 0 && is("create", "writev", "sync"):
 		d.failSnaps--
-		d.w.counts["failed writes of snapshots"]++
+		d.w.injected("failed writes of snapshots")
 		return errFull
 	case inLog && d.failSyncs > 0 && is("datasync"):
 		d.failSyncs--
-		d.w.counts["failed syncs"]++
+		d.w.injected("failed syncs")
 		d.injected = true
 		return errSync
 	case inLog && d.fullFor > 0 && is("preallocate", "writev"):
 		d.fullFor--
-		d.w.counts["full disks"]++
+		d.w.injected("full disks")
 		d.held = true
 		if d.fullFor%2 == 1 {
 			return errQuota
@@ -160,7 +160,7 @@ func (d *disk) hook(op vfs.Op) error {
 		return errFull
 	case d.interrupts > 0 && is("preallocate"):
 		d.interrupts--
-		d.w.counts["interrupted preallocations"]++
+		d.w.injected("interrupted preallocations")
 		d.held = true
 		return errBroken
 	}
@@ -207,7 +207,7 @@ func (f *diskFS) descriptor(op, name string) error {
 	}
 	if d := f.d; d.filesFor > 0 && !f.calm {
 		d.filesFor--
-		d.w.counts["missing file descriptors"]++
+		d.w.injected("missing file descriptors")
 		d.held = true
 		return &iofs.PathError{Op: op, Path: name, Err: errFiles}
 	}

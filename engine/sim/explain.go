@@ -40,7 +40,7 @@ func (o *oracle) disksOf(s wire.Slot, m *wire.Membership) string {
 		if i > 0 {
 			b.WriteString("; ")
 		}
-		fmt.Fprintf(&b, "node %d: %s", n.Node, o.diskOf(o.w.procs[n.Node-1], s))
+		fmt.Fprintf(&b, "node %d: %s", n.Node, o.diskOf(o.w.proc(n.Node), s))
 	}
 	return b.String()
 }

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -99,11 +100,12 @@ func (p *proc) pollPeers(runID, round int) {
 	}
 	p.awaitsPeers = p.d.Asks()
 	ask := func(id wire.NodeID) (transport.Standing, error) {
-		if int(id) > len(p.w.procs) || p.w.procs[id-1].d == nil || p.w.net.cut[p.id-1][id-1] ||
+		q := p.w.proc(id)
+		if q == nil || q.d == nil || p.w.net.cut[p.id-1][id-1] ||
 			p.w.net.cut[id-1][p.id-1] {
 			return transport.Standing{}, errors.New("no answer")
 		}
-		return p.w.procs[id-1].identityFor(p, p.d.Tell(id, transport.Standing{})), nil
+		return q.identityFor(p, p.d.Tell(id, transport.Standing{})), nil
 	}
 	if p.pausedUntil <= p.w.now {
 		for _, q := range p.w.procs { // a node connects to every peer when it starts
@@ -181,9 +183,9 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	}
 	q.d = d
 	if foreign {
-		w.counts["nodes of other clusters met"]++
+		w.injected("nodes of other clusters met")
 	} else {
-		w.counts["copies of directories started"]++
+		w.injected("copies of directories started")
 	}
 	p.copy = q
 	end := w.now + int64(w.between(0, time.Second))
@@ -232,30 +234,36 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 
 // bootstrapAgain empties a node's directory and bootstraps the node again, as a supervisor that always passes
 // --bootstrap would. The peers remember the node's previous directory, so the node must recover before it votes.
+//
+// An initial member is wiped only if the other initial members remember it, because otherwise the fault is a new
+// bootstrap. A node that joined later must not vote, whatever its peers know.
 func (n *nemesis) bootstrapAgain(p *proc) {
-	if n.cannotLoseData(p) || len(n.w.procs) < 3 || p.oldBuild {
+	w := n.w
+	if w.k.Changes && w.chance(2) {
+		p = w.procs[len(w.procs)-1-w.rng.IntN(min(2, len(w.procs)))] // prefer the nodes that joined last
+	}
+	if p.d == nil || n.cannotLoseData(p) || w.upgrading() || !p.joined() && w.k.Nodes < 3 {
 		return
 	}
-	for _, q := range n.w.procs {
-		if q != p && (q.d == nil || q.hasDamage() || q.lossState.recovering != 0 || !q.remembers(p)) {
+	if !all && w.k.Changes && p.mayVote() {
+		return
+	}
+	for _, q := range w.procs[:w.k.Nodes] {
+		if !p.joined() && q != p && (q.d == nil || q.hasDamage() || !q.remembers(p)) {
 			return
 		}
 	}
-	p.crash(false)
-	p.empty(true)
-	if err := p.disk.mem.Remove(filepath.Join(p.disk.dir(), "standing")); err != nil {
-		panic("BUG: sim: " + err.Error())
+	w.injected("directories founded again by mistake")
+	if !p.mayVote() {
+		p.startAsNew()
+		return
 	}
+	p.crash(false)
+	p.disk = newDisk(p.w, p.id)
 	p.markDataLoss()
-	p.lossState.unaware = true
-	n.w.counts["directories founded again by mistake"]++
-	runID := p.runID
-	n.w.after(n.w.between(time.Millisecond, 100*time.Millisecond), func() {
-		if p.runID == runID && p.d == nil {
-			p.disk.armed = 0
-			p.start(true)
-		}
-	})
+	// A node whose change is still pending has cast no vote, but the members may refuse it once the change is chosen.
+	p.lossState.unaware, p.lossState.doomed = p.hasVoted(), p.joined()
+	p.bootstrapSoon()
 }
 
 // remembers reports whether p would notice that the other node's directory was replaced by an empty one.
@@ -273,7 +281,12 @@ const upgradeStream = 0x094
 // pickUpgrade decides at random whether the schedule simulates a rolling upgrade from a version without the identity
 // handshake.
 func (k *Knobs) pickUpgrade(seed uint64) {
-	k.Upgrade = k.Standing && !k.Changes && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
+	k.Upgrade = k.Standing && !k.ReplicaFirst && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
+}
+
+// upgrading reports whether any node runs the old build.
+func (w *world) upgrading() bool {
+	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.oldBuild })
 }
 
 // upgrade simulates a rolling upgrade by deciding whether the node next starts on the old or the new version of the
@@ -289,7 +302,7 @@ func (p *proc) upgrade() {
 	k := &p.disk.known[0]
 	p.oldBuild = p.oldBuild && (p.w.chance(2) || len(k.votes) == 0 && k.snap == 0)
 	for _, q := range p.w.procs {
-		if q != p && q.oldBuild && !oldBuild && p.w.chance(4) {
+		if q != p && q.oldBuild && !oldBuild && !p.joined() && !p.w.votersChanged && !p.w.changing() && p.w.chance(4) {
 			p.oldBuild = true
 			break
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sort"
 	"strings"
@@ -36,8 +37,11 @@ type Knobs struct {
 	Suspect   int  // ticks that the leader waits for an unresponsive node before it asks auxiliary nodes to vote
 	Standing  bool // whether nodes exchange identities in a handshake when they connect
 	Upgrade   bool // whether nodes start on a version without the identity handshake and are then upgraded
-	Rollbacks bool // whether directories are rolled back to older copies; set only by tests
+	Rollbacks bool // whether directories are rolled back to older copies
 	Most      int  // maximum number of nodes, including those that join later
+
+	IDs          []wire.NodeID // the IDs of those nodes in ascending order; the default is 1 to Most
+	ReplicaFirst bool          // whether a read replica is added before the faults begin
 
 	// Node settings.
 	Tick            time.Duration
@@ -172,12 +176,33 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 	}
 	k.StallTicks = max(k.StallTicks, int(10*k.Sync/k.Tick))
 	k.Alpha, k.Most = max(k.Window, pick(r, 1, k.Window+1, 16, 64)), k.Nodes
-	if r.IntN(3) == 0 && k.Mode == paxos.ModeMulti && k.Groups == 1 {
-		k.Changes, k.Most = true, k.Nodes+3
-		k.Learn, k.Quorums = paxos.LearnOne, paxos.Quorums{}
+	if r.IntN(5) < 2 && k.Mode == paxos.ModeMulti {
+		k.Changes, k.Most, k.Learn = true, k.Nodes+3, paxos.LearnOne
 	}
 	return k
 }
+
+// all is temporary.
+var all = os.Getenv("SIM_ALL") != ""
+
+// pickOperations picks the node IDs, which have gaps in a third of the schedules. It also decides whether directories
+// are rolled back, and whether a read replica is added before the faults begin.
+func (k *Knobs) pickOperations(seed uint64) {
+	r := rand.New(rand.NewPCG(seed, operationsStream))
+	step := pick(r, 1, 1, 4)
+	for id := wire.NodeID(0); len(k.IDs) < k.Most; {
+		id += wire.NodeID(1 + r.IntN(step))
+		k.IDs = append(k.IDs, id)
+	}
+	k.Rollbacks = k.Standing && r.IntN(2) == 0
+	k.ReplicaFirst = k.Changes && r.IntN(2) == 0
+}
+
+// operationsStream selects the random stream that pickOperations uses.
+const operationsStream = 0x09e5
+
+// hasGaps reports whether the node IDs are not simply 1, 2, 3 and so on.
+func (k *Knobs) hasGaps() bool { return int(k.IDs[len(k.IDs)-1]) != len(k.IDs) }
 
 // pickAuxiliary adds auxiliary nodes to a quarter of the Multi-Paxos schedules. Just enough nodes for an accept quorum
 // remain main nodes, and the others become auxiliary. pickAuxiliary uses its own random stream, so that it does not
@@ -188,9 +213,10 @@ func (k *Knobs) pickAuxiliary(seed uint64) {
 	if r.IntN(4) > 0 || k.Mode != paxos.ModeMulti || accept == 1 || accept == k.Nodes {
 		return
 	}
-	k.Changes, k.Most, k.Learn, k.Lease = false, k.Nodes, paxos.LearnOne, 0
+	k.Changes, k.ReplicaFirst, k.Learn, k.Lease = false, false, paxos.LearnOne, 0
+	k.Most, k.IDs = k.Nodes, k.IDs[:k.Nodes]
 	for _, i := range r.Perm(k.Nodes)[:k.Nodes-accept] {
-		k.Auxiliary = append(k.Auxiliary, wire.NodeID(i+1))
+		k.Auxiliary = append(k.Auxiliary, k.IDs[i])
 	}
 	slices.Sort(k.Auxiliary)
 	k.Suspect = 2*k.HeartbeatTicks + r.IntN(k.ElectionTicks)
@@ -281,7 +307,8 @@ var Vital = []string{
 	"leaders beside votes of auxiliaries",
 	"changes of members", "changes refused or given up", "changes with an unknown end",
 	"leaders that removed themselves", "nodes told that they were removed",
-	"read replicas added",
+	"read replicas added", "read replicas promoted", "nodes that could not recover", "nodes without a vote started as new",
+	"directories rolled back",
 	"copies of directories started", "nodes of other clusters met", "directories founded again by mistake",
 	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
 }

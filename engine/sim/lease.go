@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -16,17 +17,23 @@ func (w *world) checkLeases() {
 	for g, o := range w.oracles {
 		holder := wire.NodeID(0)
 		for _, p := range w.procs {
-			from, holds := p.holdsLease(g)
+			l, holds := p.holdsLease(g)
 			if !holds {
 				continue
 			}
-			if from < o.acked {
-				w.fail("S12", p.id, from, "would serve a lease read at slot %d in group %d, but clients have seen slot %d", from, o.g, o.acked)
+			if l.From < o.acked {
+				w.fail("S12", p.id, l.From, "would serve a lease read at slot %d in group %d, but clients have seen slot %d",
+					l.From, o.g, o.acked)
 			}
 			if holder != 0 {
 				w.fail("S12", p.id, 0, "holds a lease in group %d while node %d also holds one", o.g, holder)
 			}
 			holder = p.id
+			if now := (checkedLease{l.Ballot, l.Until, len(o.configs)}); now != o.checked {
+				o.checked = now
+				o.checkGrants(p, l, o.decides(o.prefix+1))
+				o.checkGrants(p, l, o.newest())
+			}
 			if o.leased != p.id {
 				o.leased = p.id
 				w.counts["leases"]++
@@ -35,14 +42,26 @@ func (w *world) checkLeases() {
 	}
 }
 
-// holdsLease reports whether p may currently serve lease reads for the group with index g. It also returns the lowest
-// slot that such a read could observe.
-func (p *proc) holdsLease(g int) (from wire.Slot, holds bool) {
-	if p.d == nil || p.d.Err() != nil {
-		return 0, false
+// checkedLease identifies the last lease whose grants were checked, and the number of configurations at that time.
+type checkedLease struct {
+	ballot  wire.Ballot
+	until   int64
+	configs int
+}
+
+// holdsLease returns p's lease for the group with index g, and reports whether p may currently serve reads under it.
+func (p *proc) holdsLease(g int) (l paxos.Lease, holds bool) {
+	l, holds = p.publishedLease(g)
+	return l, holds && p.d.Err() == nil
+}
+
+// publishedLease is like holdsLease, but it includes a node that is shutting down.
+func (p *proc) publishedLease(g int) (l paxos.Lease, holds bool) {
+	if p.d == nil || p.reps[g].d == nil {
+		return l, false
 	}
-	l := p.reps[g].d.Lease()
-	return l.From, l.Ballot != 0 && p.clock() < l.Until
+	l = p.reps[g].d.Lease()
+	return l, l.Ballot != 0 && p.clock() < l.Until
 }
 
 // checkNoOlderLease is called when p wins an election at ballot b. It checks that no other node holds a lease for a
@@ -53,12 +72,68 @@ func (w *world) checkNoOlderLease(p *proc, o *oracle, b wire.Ballot) {
 		if q == p {
 			continue
 		}
-		if _, holds := q.holdsLease(int(o.g) - 1); !holds {
-			continue
-		}
-		if held := q.reps[o.g-1].d.Lease().Ballot; held < b {
+		if l, holds := q.holdsLease(int(o.g) - 1); holds && l.Ballot < b {
 			w.fail("S12", p.id, 0, "leads group %d at ballot %v while node %d holds the lease of ballot %v", o.g, b,
-				q.id, held)
+				q.id, l.Ballot)
+		}
+	}
+}
+
+// grant is the latest lease that a node has granted.
+type grant struct {
+	ballot wire.Ballot
+	until  float64 // in virtual time
+}
+
+// checkGrants checks that grants cover p's lease l in configuration m: every phase 1 quorum includes p, or a voter whose
+// grant lasts at least as long as the lease.
+func (o *oracle) checkGrants(p *proc, l paxos.Lease, m *wire.Membership) {
+	const rounding = 1000 // nanoseconds
+	end, free := (float64(l.Until)-float64(p.origin))/p.rate, 0
+	for _, x := range m.Members {
+		if g := o.grants[x.Node]; x.Node != p.id && (g.ballot != l.Ballot || g.until+rounding < end) {
+			free++
+		}
+	}
+	if prepare, _ := o.sizes(m); free >= prepare {
+		o.w.fail("S12", p.id, m.From, "holds a lease in group %d, but %d of the voters %v could elect another leader before it ends",
+			o.g, free, memberIDs(m))
+	}
+}
+
+// checkLeaseOnSend checks a message that p is sending against the leases. The simulator runs a loop iteration as one
+// step, but on a real node a lease read can run at any point in it. So the lease that p has published must already
+// account for the message.
+func (o *oracle) checkLeaseOnSend(p *proc, m *wire.Message) {
+	if promised := o.known(p.disk).promise; m.Kind == wire.KindResign && m.Ballot > promised {
+		o.w.fail("S12", p.id, 0, "resigns ballot %v, at which it may still lead: its promise is %v", m.Ballot, promised)
+	}
+	if o.w.k.Lease == 0 {
+		return
+	}
+	g := o.grants[p.id]
+	switch {
+	case m.Kind == wire.KindHeartbeatAck && m.Span != 0 && m.Ballot >= g.ballot && !p.lossState.unaware:
+		o.grants[p.id] = grant{m.Ballot, float64(o.w.now) + float64(m.Span)/p.rate}
+	case (m.Kind == wire.KindPromise || m.Kind == wire.KindPrepare) && m.Ballot > g.ballot && float64(o.w.now) < g.until:
+		holder := o.w.proc(g.ballot.Node())
+		if l, holds := holder.holdsLease(int(o.g) - 1); holds && l.Ballot == g.ballot && m.Ballot.Node() != holder.id {
+			o.w.fail("S12", p.id, 0, "sends %v at ballot %v, but its grant for the lease of ballot %v has not expired",
+				m.Kind, m.Ballot, g.ballot)
+		}
+	}
+	l, holds := p.publishedLease(int(o.g) - 1)
+	switch {
+	case !holds:
+	case m.Chosen > l.From:
+		o.w.fail("S12", p.id, m.Chosen, "%v reports the slot as chosen, but a lease read would still be served at slot %d",
+			m.Kind, l.From)
+	case m.Kind == wire.KindResign && m.Ballot >= l.Ballot, m.Kind == wire.KindHeartbeatAck:
+		o.w.fail("S12", p.id, 0, "sends %v at ballot %v while it still serves reads under the lease of ballot %v", m.Kind,
+			m.Ballot, l.Ballot)
+	case m.Kind == wire.KindAccept && m.Value.IsMembers() && m.Ballot == l.Ballot && m.Slot > o.prefix:
+		if next := m.Value.Membership(); next.Base == o.newest().Slot && m.Slot >= o.newest().From {
+			o.checkGrants(p, l, &next)
 		}
 	}
 }

@@ -23,12 +23,11 @@ func (w *world) endFaults() {
 	w.nemesis.over, w.allReachable = true, true
 	w.net.calm = true
 	w.net.heal()
-	lost := max(0, min(w.rng.IntN(w.k.spare()+1), w.k.spare()-w.damagedNodes()))
-	needAll := w.k.Changes || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.awaitsPeers })
-	if needAll {
-		// Keep all nodes up. A pending membership change may need every node. An initial member that missed the
-		// bootstrap may also need an answer from every peer.
-		lost = 0
+	w.retireUnrecoverable()
+	w.sampleFeatures()
+	toLose := w.rng.IntN(w.k.spare() + 1)
+	if w.awaitsBootstrap() {
+		toLose = 0 // an initial member that missed the bootstrap may need an answer from every peer
 	}
 	order := w.rng.Perm(len(w.procs))
 	for i, at := range order { // often move the leader to the front, among the nodes that stay down
@@ -36,25 +35,29 @@ func (w *world) endFaults() {
 			order[0], order[i] = order[i], order[0]
 		}
 	}
-	for i, at := range order {
+	for _, at := range order {
 		p := w.procs[at]
 		p.disk.clearFaults()
 		p.clientsCutUntil = 0
 		p.disk.mem.CrashAt(0)
-		p.lost = i < lost
+		if p.lost {
+			continue
+		}
+		if toLose > 0 && w.tolerates(p) {
+			p.lost, toLose = true, toLose-1
+		}
+		p.resume()
 		switch {
-		case i < lost && w.chance(2) && p.d != nil:
+		case p.lost && w.chance(2) && p.d != nil:
 			p.stalledUntil = int64(1 << 62) // the process stays up, but its disk hangs forever
-			p.pausedUntil, p.slow = 0, 0
-			w.counts["disks stalled for ever"]++
-		case i < lost:
+			w.injected("disks stalled for ever")
+		case p.lost:
 			p.runID++ // cancel any pending restart
 			if p.d != nil {
 				p.crash(false)
 			}
-			w.counts["nodes lost for ever"]++
+			w.injected("nodes lost for ever")
 		default:
-			p.pausedUntil, p.stalledUntil, p.slow = 0, 0, 0
 			if p.lossState.recovering != 0 {
 				p.acceptTornTail()
 			}
@@ -66,14 +69,9 @@ func (w *world) endFaults() {
 		}
 		p.poke()
 	}
-	// Sometimes leave only some links up. Never do so with auxiliary nodes: if all remaining links led to an auxiliary
-	// node, the main nodes could not reach each other.
-	partial := lost == 0 && !needAll && len(w.k.Auxiliary) == 0 &&
-		// Also keep all links up if a node has lost data, because it needs a majority of its peers to recover.
-		w.k.Quorums == (paxos.Quorums{}) && w.damagedNodes() == 0 && w.k.Nodes > 2 && w.chance(3)
-	if partial {
-		w.net.partial()
-	}
+	// Sometimes leave only some links up. A node that has lost data needs a majority of its peers to recover.
+	partial := !slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost }) && !w.awaitsBootstrap() &&
+		w.damagedNodes() == 0 && len(w.procs) > 2 && w.chance(3) && w.net.partial()
 	// Keep the clients busy in only half of the schedules. Recovery must be tested under load, but load makes the
 	// simulation much slower.
 	w.clientsActive = w.chance(2)
@@ -110,10 +108,21 @@ func (w *world) allUp() bool {
 // partial cuts most links but leaves at least one node connected to a quorum (docs/faults.md F4). The remaining links
 // form a star, a star with random extra links, or a chain. In a star only the center reaches a quorum, so a leader on
 // any other node has to step down.
-func (n *network) partial() {
-	size := n.w.k.Nodes
-	order, kind := n.w.rng.Perm(size), n.w.rng.IntN(3)
-	n.w.counts["partial connectivity at the end"]++
+//
+// The center must be able to lead every group. partial reports whether there is such a node.
+func (n *network) partial() bool {
+	k, size := &n.w.k, len(n.w.procs)
+	order, kind := slices.Clone(n.w.procs), n.w.rng.IntN(3)
+	n.w.rng.Shuffle(size, func(i, j int) { order[i], order[j] = order[j], order[i] })
+	center := slices.IndexFunc(order, (*proc).mayLeadAll)
+	if center < 0 {
+		return false
+	}
+	order[0], order[center] = order[center], order[0]
+	if kind == 1 && (k.Changes || len(k.Auxiliary) > 0 || k.Quorums != paxos.Quorums{}) {
+		kind = 0 // a majority of all nodes may not be a quorum
+	}
+	n.w.injected("partial connectivity at the end")
 	for i := range size {
 		for j := range i {
 			up := j == 0
@@ -123,10 +132,22 @@ func (n *network) partial() {
 			case 2:
 				up = j == 0 || n.w.chance(3)
 			}
-			a, b := order[i], order[j]
+			a, b := order[i].id-1, order[j].id-1
 			n.cut[a][b], n.cut[b][a] = !up, !up
 		}
 	}
+	return true
+}
+
+// mayLeadAll reports whether p may lead every group, however the pending membership changes end.
+func (p *proc) mayLeadAll() bool {
+	for _, o := range p.w.oracles {
+		if slices.ContainsFunc(o.needed(), func(m wire.Membership) bool { return !m.Has(p.id) }) ||
+			slices.ContainsFunc(o.openRequests(), func(q *request) bool { return q.Remove == p.id }) {
+			return false
+		}
+	}
+	return !p.auxiliary()
 }
 
 // timeout returns the longest possible election timeout, as measured by the slowest clock.
@@ -223,7 +244,7 @@ func (w *world) checkReplies() {
 func (w *world) checkCaughtUp() {
 	same := func() bool {
 		for _, p := range w.procs {
-			if working := w.working(p); !working && !p.lost || working && w.member(p) && p.behind() != nil {
+			if working := w.working(p); !working && !p.lost || working && p.behind() != nil {
 				return false
 			}
 		}
@@ -237,7 +258,7 @@ func (w *world) checkCaughtUp() {
 				}
 				continue
 			}
-			if r := p.behind(); r != nil && w.member(p) {
+			if r := p.behind(); r != nil {
 				w.fail("L5", p.id, r.applied, "group %d is still at slot %d, but the chosen prefix is %d: %s %+v",
 					r.o.g, r.applied, r.o.prefix, w.roles(), r.d.Status())
 			}
@@ -327,6 +348,9 @@ func (p *proc) leads() bool {
 // behind returns a replica of p that has not applied every chosen slot, or nil if there is none.
 func (p *proc) behind() *replica {
 	for _, r := range p.reps {
+		if !r.member() {
+			continue
+		}
 		if p.auxiliary() { // an auxiliary node does not learn values
 			if r.d.Status().Suspect != "" && !p.w.mainLost() {
 				return r
@@ -359,7 +383,7 @@ func (w *world) checkEnd() {
 		for _, r := range p.reps {
 			if p.auxiliary() {
 				w.checkStateless(r)
-			} else {
+			} else if r.member() {
 				w.compareState(r)
 			}
 		}

@@ -16,10 +16,9 @@ import (
 
 // initialMembers returns the cluster's first configuration.
 func (w *world) initialMembers() wire.Membership {
-	m := wire.Membership{From: 1, Last: wire.NodeID(w.k.Nodes)}
-	for i := range w.k.Nodes {
-		id := wire.NodeID(i + 1)
-		m.Members = append(m.Members, wire.Member{Node: id, Addr: initialAddr(id)})
+	m := wire.Membership{From: 1}
+	for _, id := range w.k.IDs[:w.k.Nodes] {
+		m.Members, m.Last = append(m.Members, wire.Member{Node: id, Addr: initialAddr(id)}), id
 	}
 	return m
 }
@@ -31,9 +30,9 @@ func initialAddr(id wire.NodeID) string { return fmt.Sprintf("node-%d", id) }
 // member knows all initial members, and a joining node knows one of them.
 func (p *proc) peers() (members map[wire.NodeID]string, join bool) {
 	members = map[wire.NodeID]string{}
-	join = int(p.id) > p.w.k.Nodes
-	for i := range p.w.k.Nodes {
-		if id := wire.NodeID(i + 1); !join || i == int(p.id)%p.w.k.Nodes {
+	join = p.joined()
+	for i, id := range p.w.k.IDs[:p.w.k.Nodes] {
+		if !join || i == int(p.id)%p.w.k.Nodes {
 			members[id] = initialAddr(id)
 		}
 	}
@@ -59,7 +58,8 @@ func (t *port) dials(to wire.NodeID, addr string) bool {
 
 // reaches reports whether this process dials the given node at that node's current address.
 func (t *port) reaches(to wire.NodeID) bool {
-	return t.p.w.allReachable || to == 0 || int(to) > len(t.p.w.procs) || t.dials(to, t.p.w.procs[to-1].addr)
+	q := t.p.w.proc(to)
+	return t.p.w.allReachable || q == nil || t.dials(to, q.addr)
 }
 
 // decides returns the membership configuration whose nodes vote on slot s. If earlier slots are still undecided, it
@@ -80,8 +80,10 @@ func (o *oracle) sizes(m *wire.Membership) (prepare, accept int) {
 	return k.quorums()
 }
 
-// member reports whether p is a voter or a read replica in the newest configuration.
-func (w *world) member(p *proc) bool { return belongs(w.oracles[0].newest(), p.id) }
+// member reports whether p is a voter or a read replica in the newest configuration of any group.
+func (w *world) member(p *proc) bool {
+	return slices.ContainsFunc(w.oracles, func(o *oracle) bool { return belongs(o.newest(), p.id) })
+}
 
 func belongs(m *wire.Membership, id wire.NodeID) bool { return m.Has(id) || m.HasReadReplica(id) }
 
@@ -94,11 +96,7 @@ func (o *oracle) changeChosen(s wire.Slot) {
 	if !ok {
 		return
 	}
-	b, err := wire.ParseBatch(v)
-	if err != nil {
-		panic("BUG: sim: " + err.Error())
-	}
-	change, last := b.Membership(), o.newest()
+	change, last := membershipIn(v), o.newest()
 	next := &change
 	if o.decides(s) != last || next.Base != last.Slot {
 		o.w.counts["changes that came too late"]++
@@ -132,9 +130,19 @@ func (o *oracle) changeChosen(s wire.Slot) {
 		p2+a1 <= all {
 		o.w.fail("S13", 0, s, "configuration %v cannot safely follow %v", next, last)
 	}
+	o.promoted = o.promoted || slices.ContainsFunc(last.ReadReplicas, func(x wire.Member) bool { return next.Has(x.Node) })
 	o.configs = append(o.configs, *next)
 	o.w.note(0, o.g, "members chosen", uint64(s), uint64(next.From), uint64(len(next.Members)))
 	o.w.counts["members chosen"]++
+}
+
+// membershipIn decodes a value that is a membership change.
+func membershipIn(value []byte) wire.Membership {
+	b, err := wire.ParseBatch(value)
+	if err != nil {
+		panic("BUG: sim: " + err.Error())
+	}
+	return b.Membership()
 }
 
 // checkMembership checks that a replica that has just learned a membership change has the same configuration as the
@@ -164,88 +172,15 @@ func (r *round) within(m *wire.Membership) round {
 	return in
 }
 
-// change asks a node that believes it is the leader to add, remove, promote or move one node, possibly itself.
-func (n *nemesis) change(*proc) { n.w.change() }
-
-// moves restarts node p at a new address. A later membership change tells the other nodes about that address. moves
-// does nothing while another node is still waiting for such a change.
-func (n *nemesis) moves(p *proc) {
-	m := n.w.oracles[0].newest()
-	for _, x := range m.All() {
-		if n.w.procs[x.Node-1].addr != x.Addr {
-			return
-		}
-	}
-	if !belongs(m, p.id) || len(m.Members) < 3 {
-		return
-	}
-	p.addr = fmt.Sprintf("%s-%c", initialAddr(p.id), 'a'+rune(n.w.rng.IntN(3)))
-	p.crash(false)
-	p.restartWithin(10 * time.Millisecond)
-}
-
-// moved returns a member that no longer runs at the address that m lists, with its new address.
-func (w *world) moved(m *wire.Membership) (wire.Member, bool) {
-	for _, x := range m.All() {
-		if p := w.procs[x.Node-1]; p.addr != x.Addr {
-			return wire.Member{Node: x.Node, Addr: p.addr}, true
-		}
-	}
-	return wire.Member{}, false
-}
-
-func (w *world) change() bool {
-	first := w.rng.IntN(len(w.procs)) // start at a random node, because two may believe that they lead
-	for i := range w.procs {
-		p := w.procs[(first+i)%len(w.procs)]
-		if !p.leads() || p.pausedUntil > w.now {
-			continue
-		}
-		d := p.reps[0].d
-		h := d.Memberships()
-		m := &h[len(h)-1]
-		all := m.All()
-		var ch paxos.Change
-		if x, ok := w.moved(m); ok && w.chance(2) {
-			ch.Move = x
-		} else if !w.allReachable && w.chance(8) { // the operator mistypes an address
-			ch.Move = wire.Member{Node: all[w.rng.IntN(len(all))].Node, Addr: "nowhere"}
-		} else if len(m.ReadReplicas) > 0 && !w.chance(4) {
-			ch.Promote = m.ReadReplicas[w.rng.IntN(len(m.ReadReplicas))].Node
-		} else if next := m.Last + 1; int(next) <= w.k.Most && (len(m.Members) <= 2 || w.chance(2)) && len(all) < 6 {
-			if int(next) > len(w.procs) {
-				q := newProc(w, next)
-				w.procs = append(w.procs, q)
-				q.start(true)
-			}
-			ch.Add, ch.ReadReplica = wire.Member{Node: next, Addr: initialAddr(next)}, w.chance(2)
-		} else if len(all) > 1 {
-			ch.Remove = all[w.rng.IntN(len(all))].Node
-		} else {
-			return false
-		}
-		w.note(p.id, 1, "change", uint64(ch.Add.Node+ch.Promote), uint64(ch.Remove), uint64(ch.Move.Node))
-		w.changing++
-		err := d.ChangeMembers(ch, func(err error) { w.changeEnded(p, ch, err) })
-		if err != nil {
-			w.changeEnded(p, ch, err)
-		}
-		p.poke()
-		return true
-	}
-	return false
-}
-
 // changeEnded receives the result of a membership change from p, the leader that was asked to make it.
-func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
-	w.changing--
+func (o *oracle) changeEnded(p *proc, ch paxos.Change, err error) {
+	w := o.w
 	w.changeErr = err
-	o := w.oracles[0]
 	switch {
 	case err == nil:
-		w.counts["changes of members"]++
+		w.injected("changes of members")
 		if ch.Move.Node != 0 {
-			w.counts["members that moved"]++
+			w.injected("members that moved")
 		}
 		if ch.ReadReplica {
 			w.counts["read replicas added"]++
@@ -261,6 +196,7 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 			if c.From <= o.prefix+1 && (ch.ReadReplica && c.HasReadReplica(ch.Add.Node) ||
 				!ch.ReadReplica && c.Has(ch.Add.Node) || c.Has(ch.Promote) ||
 				ch.Remove != 0 && !belongs(c, ch.Remove) && c.Last >= ch.Remove || slices.Contains(c.All(), ch.Move)) {
+				o.completed = max(o.completed, i)
 				return
 			}
 		}
@@ -275,9 +211,12 @@ func (w *world) changeEnded(p *proc, ch paxos.Change, err error) {
 	}
 }
 
+// changing reports whether a membership change is in progress in any group.
+func (w *world) changing() bool { return slices.ContainsFunc(w.oracles, (*oracle).changing) }
+
 // checkChangesEnd checks that every pending membership change completes or is abandoned (L8).
 func (w *world) checkChangesEnd() {
-	if !w.runUntil(w.now+int64(time.Minute), func() bool { return w.changing == 0 }) {
+	if !w.runUntil(w.now+int64(time.Minute), func() bool { return !w.changing() }) {
 		w.fail("L8", 0, w.oracles[0].prefix,
 			"a membership change is still pending a minute after the faults stopped: %s", w.roles())
 	}
@@ -285,18 +224,18 @@ func (w *world) checkChangesEnd() {
 
 // checkChangeSucceeds checks that a membership change succeeds once the faults have ended (L8).
 func (w *world) checkChangeSucceeds() {
-	if !w.k.Changes || len(w.oracles[0].newest().Members) < 2 && len(w.procs) >= w.k.Most {
+	if !w.k.Changes {
 		return
 	}
 	made := w.counts["changes of members"]
-	asked := int64(0)
+	o, asked := pick(w.rng, w.oracles...), int64(0)
 	done := func() bool {
 		if w.counts["changes of members"] > made {
 			return true
 		}
-		if w.changing == 0 && w.now >= asked {
-			asked = w.now + int64(5*w.k.Tick)
-			w.change()
+		if w.now >= asked && !w.changing() {
+			asked = w.now + int64(w.k.Tick)
+			w.change(o)
 		}
 		return false
 	}
@@ -313,11 +252,16 @@ func (w *world) checkAddresses() {
 	if !w.k.Changes {
 		return
 	}
-	m := w.oracles[0].newest()
+	for _, o := range w.oracles {
+		w.checkAddressesOf(o.newest())
+	}
+}
+
+func (w *world) checkAddressesOf(m *wire.Membership) {
 	known := func() bool {
 		for _, x := range m.All() {
 			for _, y := range m.All() {
-				if p := w.procs[x.Node-1]; x != y && (p.d == nil || !p.port.dials(y.Node, y.Addr)) {
+				if p := w.proc(x.Node); x != y && !p.lost && (p.d == nil || !p.port.dials(y.Node, y.Addr)) {
 					return false
 				}
 			}

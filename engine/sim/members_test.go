@@ -56,8 +56,7 @@ func TestNewMemberCrashesWithoutValues(t *testing.T) {
 		w.nemesis.over = true
 		second := func(until func() bool) { w.runUntil(w.now+int64(time.Second), until) }
 		second(nil)
-		q := newProc(w, 4)
-		w.procs = append(w.procs, q)
+		q := w.addProc(4)
 		q.start(true)
 		for _, p := range w.procs {
 			if p.leads() {

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -19,6 +20,7 @@ type nemesis struct {
 	w      *world
 	faults []fault
 	total  int
+	extra  int // number of faults that soon has added
 	over   bool
 }
 
@@ -38,21 +40,23 @@ var faults = []fault{
 	{"orderly stop", 1, func(n *nemesis, p *proc) { p.restartCleanly() }},
 	{"partition", 4, (*nemesis).partition},
 	{"heal", 4, func(n *nemesis, _ *proc) { n.w.net.heal() }},
-	{"clogged link", 1, func(n *nemesis, p *proc) { n.w.net.slow[p.id-1] = n.w.between(0, 300*time.Millisecond) }},
+	{"clogged link", 1, (*nemesis).clog},
 	{"pause", 3, (*nemesis).pause},
 	{"leader asleep", 3, (*nemesis).pauseLeader},
 	{"failed sync", 2, func(n *nemesis, p *proc) { p.disk.failSyncs++ }},
 	{"snapshots fail", 2, func(n *nemesis, p *proc) { p.disk.failSnaps += 1 + n.w.rng.IntN(5) }},
-	{"clock jumps", 1, func(n *nemesis, p *proc) { p.skew += int64(n.w.between(0, 30*time.Second)) }},
-	{"lead handed over", 2, (*nemesis).transferLeadership},
+	{"clock jumps", 1, (*nemesis).jumpClock},
+	{"lead handed over", 4, (*nemesis).transferLeadership},
 	{"leader's clients cut off", 1, (*nemesis).cutOffClients},
 	{"full disk", 1, func(n *nemesis, p *proc) { p.disk.fullFor += 1 + n.w.rng.IntN(30) }},
 	{"descriptors run out", 2, func(n *nemesis, p *proc) { p.disk.filesFor += 1 + n.w.rng.IntN(20) }},
 	{"interrupted preallocation", 1, func(n *nemesis, p *proc) { p.disk.interrupts++ }},
 	{"disk stall", 2, (*nemesis).stall},
-	{"slow machine", 1, func(n *nemesis, p *proc) { p.slow = n.w.between(0, 10*time.Millisecond) }},
-	{"false report of a death", 1,
-		func(n *nemesis, p *proc) { p.notifyDown(n.w.procs[n.w.rng.IntN(len(n.w.procs))].id) }},
+	{"slow machine", 1, (*nemesis).slowDown},
+	{"false report of a death", 1, (*nemesis).reportDeath},
+	{"long absence", 2, (*nemesis).keepDown},
+	{"forgetful followers", 1, (*nemesis).restartFollowers},
+	{"state machine hangs", 2, (*nemesis).hang},
 	{"late replay", 6, func(n *nemesis, _ *proc) { n.w.net.replay() }},
 	{"senseless frame", 3, (*nemesis).sendBogusFrame},
 	{"emptied directory", 1, (*nemesis).tryEmptyDir},
@@ -67,32 +71,32 @@ func (n *nemesis) init(w *world) {
 	n.w = w
 	for _, f := range faults {
 		f.weight *= pick(w.rng, 0, 1, 1, 4)
-		n.total += f.weight
-		n.faults = append(n.faults, f)
+		n.add(f)
 	}
 	if w.k.Standing {
 		for _, f := range operatorFaults {
 			f.weight *= pick(w.rng, 0, 1, 1, 4)
-			n.total += f.weight
-			n.faults = append(n.faults, f)
+			n.add(f)
 		}
 	}
 	if w.k.Rollbacks {
-		n.faults = append(n.faults, fault{"directory copied for a rollback", 30, (*nemesis).rollBack})
-		n.total += 30
+		n.add(fault{"directory copied for a rollback", 8, (*nemesis).rollBack})
 	}
 	if w.k.Changes {
-		n.faults = append(n.faults, fault{"change of members", 8, (*nemesis).change},
-			fault{"move", 2, (*nemesis).moves})
-		n.total += 10
+		n.add(fault{"move", 2, (*nemesis).moves})
+		// Lost disks need several preconditions when the membership changes, so try them more often.
+		n.add(fault{"directory gone", pick(w.rng, 0, 4), (*nemesis).wipeDir})
+	}
+	if w.k.Changes && w.k.Standing {
+		n.add(fault{"founded again by mistake", pick(w.rng, 0, 8, 24), (*nemesis).bootstrapAgain})
 	}
 	if w.k.Lease > 0 {
-		f := fault{"forgetful followers", pick(w.rng, 0, 2, 6), (*nemesis).restartFollowers}
-		n.total += f.weight
-		n.faults = append(n.faults, f)
+		n.add(fault{"forgetful followers", pick(w.rng, 0, 2, 6), (*nemesis).restartFollowers})
 	}
 	n.later()
 }
+
+func (n *nemesis) add(f fault) { n.faults, n.total = append(n.faults, f), n.total+f.weight }
 
 // restartFollowers tests leases. It pauses the leader and restarts all other nodes, so that they forget the lease they
 // granted while the leader still relies on it. A network partition would not create this situation, because a
@@ -102,6 +106,7 @@ func (n *nemesis) restartFollowers(*proc) {
 		if !p.leads() {
 			continue
 		}
+		n.w.injected("restarts of all followers")
 		n.w.net.heal()
 		p.until(&p.pausedUntil, n.w.between(0, 4*time.Duration(n.w.k.ElectionTicks)*n.w.k.Tick), "awake")
 		for _, q := range n.w.procs {
@@ -115,19 +120,77 @@ func (n *nemesis) restartFollowers(*proc) {
 	}
 }
 
+func (n *nemesis) clog(p *proc) {
+	n.w.injected("clogged links")
+	n.w.net.slow[p.id-1] = n.w.between(0, 300*time.Millisecond)
+}
+
+func (n *nemesis) jumpClock(p *proc) {
+	n.w.injected("clock jumps")
+	p.skew += int64(n.w.between(0, 30*time.Second))
+}
+
+func (n *nemesis) slowDown(p *proc) {
+	n.w.injected("slow machines")
+	p.slow = n.w.between(0, 10*time.Millisecond)
+}
+
+func (n *nemesis) reportDeath(p *proc) {
+	n.w.injected("false reports of a death")
+	p.notifyDown(n.w.anyProc().id)
+}
+
+// keepDown crashes a node and keeps it down for so long that it may miss several membership changes and snapshots.
+func (n *nemesis) keepDown(p *proc) {
+	n.w.injected("long absences")
+	p.crash(false)
+	p.restartWithin(3 * time.Second)
+}
+
+// hang blocks the state machines of one node, or sometimes of all nodes.
+func (n *nemesis) hang(p *proc) {
+	n.w.injected("hung state machines")
+	everywhere, d := n.w.chance(5), n.w.between(50*time.Millisecond, pick(n.w.rng, 500*time.Millisecond, 3*time.Second))
+	for _, q := range n.w.procs {
+		if q == p || everywhere && q.d != nil {
+			q.until(&q.hungUntil, d, "applies again")
+		}
+	}
+}
+
 func (n *nemesis) later() { n.w.after(n.w.between(0, 2*n.w.k.Every), n.act) }
 
+// soon injects an extra fault within a few milliseconds, with probability 1/odds. It is called when a short-lived state
+// begins, such as a snapshot transfer, which the periodic faults would rarely meet.
+func (n *nemesis) soon(odds int) {
+	if n.w != nil && !n.over && n.extra < extraFaultsMax && n.w.chance(odds) {
+		n.extra++
+		n.w.after(n.w.between(0, 2*n.w.k.Delay+n.w.k.Sync), n.inject)
+	}
+}
+
+// extraFaultsMax limits the faults that soon adds to a schedule, because each may cause another short-lived state.
+const extraFaultsMax = 8
+
 func (n *nemesis) act() {
+	if n.inject(); !n.over {
+		n.later()
+	}
+}
+
+// inject injects a random fault at a random node.
+func (n *nemesis) inject() {
 	if n.over || n.total == 0 {
 		return
 	}
-	p := n.w.procs[n.w.rng.IntN(len(n.w.procs))]
+	p := n.w.anyProc()
 	roll := n.w.rng.IntN(n.total)
 	for i := range n.faults {
 		if f := &n.faults[i]; roll < f.weight {
 			if p.d != nil {
 				n.w.note(p.id, 0, f.name, 0, 0, 0)
 				n.w.counts["fault: "+f.name]++
+				n.w.sampleFeatures()
 				f.do(n, p)
 				p.poke()
 			}
@@ -135,7 +198,6 @@ func (n *nemesis) act() {
 		}
 		roll -= n.faults[i].weight
 	}
-	n.later()
 }
 
 // arm makes the process crash in one of its next file operations. Sometimes it restarts the process first, so that the
@@ -157,7 +219,9 @@ func (n *nemesis) arm(p *proc) {
 }
 
 func (n *nemesis) blackout(*proc) {
-	n.w.counts["power losses of all"]++
+	if !n.w.relaxed() {
+		n.w.injected("power losses of all")
+	}
 	for _, p := range n.w.procs {
 		if p.d != nil {
 			p.crash(true)
@@ -183,29 +247,30 @@ func (p *proc) restartCleanly() {
 // partition cuts links, each direction separately. It picks one of these patterns: one node isolated in one or both
 // directions, a split into two sides, random links, a chain, or a star in which only one node reaches all others.
 func (n *nemesis) partition(p *proc) {
-	cut, size := n.w.net.cut, len(n.w.procs)
-	n.w.counts["partitions"]++
+	size := len(n.w.procs)
+	n.w.injected("partitions")
 	n.w.net.heal()
-	me := int(p.id) - 1
+	me := slices.Index(n.w.procs, p)
 	kind := n.w.rng.IntN(7)
 	side := n.w.rng.IntN(1 << size)
-	for i := range size {
-		for j := range size {
+	for i, from := range n.w.procs {
+		for j, to := range n.w.procs {
+			cut := &n.w.net.cut[from.id-1][to.id-1]
 			switch kind {
 			case 0:
-				cut[i][j] = i == me || j == me
+				*cut = i == me || j == me
 			case 1:
-				cut[i][j] = i == me // p can receive but not send
+				*cut = i == me // p can receive but not send
 			case 2:
-				cut[i][j] = j == me // p can send but not receive
+				*cut = j == me // p can send but not receive
 			case 3:
-				cut[i][j] = side>>i&1 != side>>j&1
+				*cut = side>>i&1 != side>>j&1
 			case 4:
-				cut[i][j] = n.w.chance(3)
+				*cut = n.w.chance(3)
 			case 5:
-				cut[i][j] = i-j > 1 || j-i > 1
+				*cut = i-j > 1 || j-i > 1
 			case 6:
-				cut[i][j] = i != me && j != me
+				*cut = i != me && j != me
 			}
 		}
 	}
@@ -224,7 +289,7 @@ func (p *proc) until(end *int64, d time.Duration, over string) {
 }
 
 func (n *nemesis) pause(p *proc) {
-	n.w.counts["pauses"]++
+	n.w.injected("pauses")
 	p.until(&p.pausedUntil, n.w.between(10*time.Millisecond, pick(n.w.rng, 100*time.Millisecond, 2*time.Second)),
 		"awake")
 }
@@ -232,10 +297,12 @@ func (n *nemesis) pause(p *proc) {
 // pauseLeader pauses the leader for longer than an election takes and keeps it partitioned after it resumes. The node
 // then wrongly believes that it still leads, and clients can still reach it.
 func (n *nemesis) pauseLeader(*proc) {
-	for i, p := range n.w.procs {
+	for _, p := range n.w.procs {
 		if !p.leads() {
 			continue
 		}
+		n.w.injected("leaders paused")
+		i := p.id - 1
 		timeout := time.Duration(2*n.w.k.ElectionTicks) * n.w.k.Tick
 		p.until(&p.pausedUntil, n.w.between(timeout, 3*timeout), "awake")
 		n.w.net.heal()
@@ -250,7 +317,7 @@ func (n *nemesis) pauseLeader(*proc) {
 func (n *nemesis) transferLeadership(*proc) {
 	for _, p := range n.w.procs {
 		if p.leads() {
-			to := n.w.procs[n.w.rng.IntN(len(n.w.procs))].id
+			to := n.w.anyProc().id
 			for _, r := range p.reps {
 				r.d.HandOver(to)
 			}
@@ -264,13 +331,14 @@ func (n *nemesis) transferLeadership(*proc) {
 func (n *nemesis) cutOffClients(*proc) {
 	for _, p := range n.w.procs {
 		if p.leads() {
+			n.w.injected("leaders cut off from clients")
 			p.until(&p.clientsCutUntil, n.w.between(10*time.Millisecond, time.Second), "clients reach it")
 		}
 	}
 }
 
 func (n *nemesis) stall(p *proc) {
-	n.w.counts["disk stalls"]++
+	n.w.injected("disk stalls")
 	p.until(&p.stalledUntil, n.w.between(50*time.Millisecond, pick(n.w.rng, 500*time.Millisecond, 3*time.Second)),
 		"disk works again")
 }
@@ -282,14 +350,14 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	if p.pausedUntil > n.w.now || n.w.k.Nodes == 1 {
 		return
 	}
-	n.w.counts["senseless frames"]++
+	n.w.injected("senseless frames")
 	r := p.reps[n.w.rng.IntN(len(p.reps))]
 	r.d.Turn(false)
 	if p.d.Err() != nil {
 		return
 	}
 	before := r.d.Status()
-	from := wire.NodeID(int(p.id)%n.w.k.Nodes + 1)
+	from := n.w.procs[(slices.Index(n.w.procs, p)+1)%n.w.k.Nodes].id
 	far := wire.NewBallot(1<<31, from)
 	m := []wire.Message{
 		{Kind: wire.KindPrepare, Ballot: far, Slot: 1},
@@ -337,7 +405,7 @@ func (n *nemesis) tryEmptyDir(p *proc) {
 	}
 	n.expectRefusal(p, empty, "an emptied directory",
 		func(err error) bool { return errors.Is(err, wal.ErrNotBootstrapped) })
-	n.w.counts["emptied directories refused"]++
+	n.w.injected("emptied directories refused")
 	p.restartLater()
 }
 
@@ -363,6 +431,7 @@ func (n *nemesis) tryDamagedLog(p *proc) {
 		return nil
 	})
 	if err == nil && len(places) > 0 {
+		n.w.injected("starts on a damaged log")
 		at := places[n.w.rng.IntN(len(places))]
 		image.Corrupt(filepath.Join(p.disk.walDir(), filepath.Base(at.file)), func(b []byte) []byte {
 			n.damage(b, at.from, at.to)
@@ -423,6 +492,7 @@ func (n *nemesis) tryDamagedSnapshot(p *proc) {
 		}
 	}
 	if newest != "" {
+		n.w.injected("starts on a damaged snapshot")
 		image.Corrupt(filepath.Join(p.disk.snapDir(), newest), func(b []byte) []byte {
 			if len(b) > 0 { // a power loss may have left the file empty
 				b[n.w.rng.IntN(len(b))] ^= 1 << n.w.rng.IntN(8)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -28,10 +29,11 @@ type packet struct {
 
 func (n *network) init(w *world) {
 	n.w = w
-	n.slow = make([]time.Duration, w.k.Most)
-	for range w.k.Most {
-		n.cut = append(n.cut, make([]bool, w.k.Most))
-		n.handshakes = append(n.handshakes, make([]handshake, w.k.Most))
+	size := slices.Max(w.k.IDs)
+	n.slow = make([]time.Duration, size)
+	for range size {
+		n.cut = append(n.cut, make([]bool, size))
+		n.handshakes = append(n.handshakes, make([]handshake, size))
 	}
 }
 
@@ -61,8 +63,8 @@ func (n *network) carry(arrive func()) {
 // send sends a frame, subject to the network's faults. It takes over the caller's reference to f.
 func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 	k := &n.w.k
-	if to == 0 || int(to) > len(n.w.procs) || n.cut[from-1][to-1] || !n.calm && n.w.percent(k.Drop) {
-		n.w.counts["frames lost"]++
+	if n.w.proc(to) == nil || n.cut[from-1][to-1] || !n.calm && n.w.percent(k.Drop) {
+		n.w.injected("frames lost")
 		f.Release()
 		return true // the sender does not notice the loss
 	}
@@ -70,7 +72,7 @@ func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 		n.old = append(n.old, packet{from, to, f.Retain()})
 	}
 	if !n.calm && n.w.percent(k.Repeat) {
-		n.w.counts["frames repeated"]++
+		n.w.injected("frames repeated")
 		n.transmit(packet{from, to, f.Retain()})
 	}
 	if !n.calm && n.w.percent(k.Corrupt) {
@@ -123,28 +125,37 @@ func (n *network) arrive(at *packet) {
 	p := *at
 	*at = packet{}
 	n.idle = append(n.idle, at)
-	to := n.w.procs[p.to-1]
-	if to.d == nil || n.cut[p.from-1][p.to-1] || to.lossState.unaware && !to.lossState.rolledBack {
-		// Drop the frame if the receiver is down or the link is cut. Also drop it if the receiver was wiped and
-		// bootstrapped again by mistake, and has not noticed yet: such a node accepts no frames from peers that have
-		// data.
+	to := n.w.proc(p.to)
+	if to.d == nil || n.cut[p.from-1][p.to-1] || !n.accepts(to, p.from) {
 		p.frame.Release()
 		return
 	}
 	h, err := wire.CheckFrame(p.frame.Bytes())
 	if err != nil || h.Size() != p.frame.Len() || h.Cluster != clusterID || h.From != p.from {
 		n.w.note(p.to, 0, "damaged frame", uint64(p.from), uint64(p.frame.Len()), 0)
-		n.w.counts["frames damaged"]++
+		n.w.injected("frames damaged")
 		p.frame.Release()
 		return
 	}
 	n.w.add(entry{node: p.to, group: h.Group, what: "<", a: uint64(p.from), b: word(p.frame.Bytes(), 0),
 		c: word(p.frame.Bytes(), 8) ^ uint64(h.Kind)<<56, frame: p.frame.Retain()})
-	if c := to.copy; c != nil && c.d.Err() == nil && (!c.foreign || n.connected(n.w.procs[p.from-1], c)) {
+	if c := to.copy; c != nil && c.d.Err() == nil && (!c.foreign || n.connected(n.w.proc(p.from), c)) {
 		c.handler(p.from, p.frame.Retain())
 	}
 	to.handler(p.from, p.frame)
 	to.poke()
+}
+
+// accepts reports whether a frame that is already in flight may reach a process that has just started on a wiped
+// directory. A real frame would have been lost with the connection to the previous process.
+func (n *network) accepts(to *proc, from wire.NodeID) bool {
+	switch s := &to.lossState; {
+	case to.joined() && (s.unaware || s.doomed):
+		return n.connected(n.w.proc(from), to)
+	case s.unaware:
+		return s.rolledBack // an initial member that was bootstrapped again accepts no frames from peers that have data
+	}
+	return true
 }
 
 // replay resends a random past frame.
@@ -153,7 +164,7 @@ func (n *network) replay() {
 		return
 	}
 	p := n.old[n.w.rng.IntN(len(n.old))]
-	n.w.counts["frames replayed late"]++
+	n.w.injected("frames replayed late")
 	n.transmit(packet{p.from, p.to, p.frame.Retain()})
 }
 
@@ -192,7 +203,8 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		t.p.w.fail("S18", t.p.id, 0, "sends a malformed frame: %v", err)
 	}
 	discards := t.discards
-	from, rejected := t.p, int(to) <= len(t.p.w.procs) && to != 0 && !t.p.w.net.connected(t.p, t.p.w.procs[to-1])
+	peer := t.p.w.proc(to)
+	from, rejected := t.p, peer != nil && !t.p.w.net.connected(t.p, peer)
 	if discards != t.discards || rejected && (from.duplicate || from.lossState.unaware) {
 		// Drop the frame without checking it, because it may be invalid but is never delivered. This covers a frame
 		// that the engine discarded during the handshake. It also covers a rejected sender that is a copy of a node, or
@@ -203,14 +215,14 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	if from.duplicate {
 		// A copy of a node gets past the handshake only if a bug was planted on purpose (package plant). Check the
 		// frame as if the real node had sent it, so that the oracle reports a violation.
-		from = t.p.w.procs[t.p.id-1]
+		from = t.p.w.proc(t.p.id)
 	}
-	t.p.w.oracles[m.Group-1].sent(from, &m)
+	t.p.w.oracles[m.Group-1].sent(from, to, &m)
 	if rejected {
 		f.Release()
 		return true
 	}
-	if m.Kind == wire.KindLearn && t.p.w.working(t.p.w.procs[to-1]) {
+	if m.Kind == wire.KindLearn && t.p.w.working(peer) {
 		t.p.w.learnFrames++
 	}
 	if !t.reaches(to) {

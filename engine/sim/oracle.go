@@ -36,6 +36,15 @@ type oracle struct {
 	acked  wire.Slot
 	epoch  wire.Ballot // highest epoch that any client has seen
 	leased wire.NodeID // most recent lease holder
+
+	grants    map[wire.NodeID]grant // by grantor
+	checked   checkedLease
+	promisers map[wire.Ballot]nodeSet // the nodes that have sent a promise for each ballot
+	confirmed map[link]int            // number of the last event in which a node confirmed another node's reads
+
+	requests  []*request // see openRequests
+	completed int        // index of the newest configuration whose change was reported as done
+	promoted  bool       // a read replica has become a voter
 }
 
 // owned identifies a ballot for which a node sent Prepare. slot is 0 if the Prepare covered all slots.
@@ -65,6 +74,7 @@ type round struct {
 func newOracle(w *world, g wire.GroupID) *oracle {
 	o := &oracle{w: w, g: g, owners: map[owned]int{}, recorder: newRecorder()}
 	o.configs, o.changes = []wire.Membership{w.initialMembers()}, map[uint64][]byte{}
+	o.grants, o.promisers, o.confirmed = map[wire.NodeID]grant{}, map[wire.Ballot]nodeSet{}, map[link]int{}
 	if w.k.Mode == paxos.ModeFast {
 		o.fast, o.tagged = w.k.Quorums.Of(w.k.Nodes).Fast, map[uint64]uint64{}
 	}
@@ -117,7 +127,11 @@ func (o *oracle) round(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) 
 // vote counts a durable vote, and marks the slot as chosen if the vote completes a quorum.
 func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 	r := o.round(by, s, b, hash)
-	r.cast(by, o.known(o.w.procs[by-1].disk).incarnationMap)
+	p := o.w.proc(by)
+	if p.lossState.unaware {
+		return // the node has lost votes without knowing it, so no node may count this one
+	}
+	r.cast(by, o.known(p.disk).incarnationMap)
 	m := o.decides(s)
 	_, quorum := o.sizes(m)
 	if o.isFast(b) {
@@ -210,6 +224,7 @@ func (o *oracle) remember(d *disk, r *witnessed) {
 	k := o.known(d)
 	if r.change != nil {
 		o.changes[r.hash] = r.change
+		o.w.noteProposed(membershipIn(r.change))
 	}
 	if r.single {
 		k.single[r.slot] = max(k.single[r.slot], r.ballot)
@@ -322,8 +337,8 @@ func (o *oracle) checkDurability() {
 func (o *oracle) held(s wire.Slot, m *wire.Membership) bool {
 	without := 0
 	for _, n := range m.Members {
-		p := o.w.procs[n.Node-1]
-		if k := o.known(p.disk); !p.lossState.lostData && k.snap < s && !k.holds(s, o.slots[s].hash) {
+		p := o.w.proc(n.Node)
+		if k := o.known(p.disk); !p.lossState.lostData && !p.lossState.doomed && k.snap < s && !k.holds(s, o.slots[s].hash) {
 			without++
 		}
 	}
@@ -341,7 +356,9 @@ func (d *durable) holds(s wire.Slot, hash uint64) bool {
 }
 
 // sent checks a frame that node p is sending.
-func (o *oracle) sent(p *proc, m *wire.Message) {
+func (o *oracle) sent(p *proc, to wire.NodeID, m *wire.Message) {
+	o.noteAnswer(p, to, m)
+	o.checkLeaseOnSend(p, m)
 	k := o.known(p.disk)
 	if m.Chosen > o.prefix {
 		o.w.fail("S7", p.id, m.Chosen, "%v reports slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s",

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -36,12 +37,14 @@ type proc struct {
 
 	pausedUntil     int64
 	stalledUntil    int64 // the disk completes no operation before this time
+	hungUntil       int64 // the state machines return from no call before this time
 	clientsCutUntil int64 // clients cannot reach the node before this time
 	slow            time.Duration
 	awaitsPeers     bool // the node started empty and is waiting for peers to confirm that it has never voted
 	lost            bool // the node stays down, or its disk stays stalled, until the schedule ends
 	acceptTorn      bool // whether the next start sets Config.AcceptTornTail
 	rejoin          bool // whether the next start sets Config.Rejoin, because the log is lost or corrupt
+	bootstraps      bool // whether the next start sets Config.Bootstrap, because the directory was wiped
 	staysDown       bool // the node refused to start, and the operator will not make it rejoin
 	lossState       lossState
 	oldBuild        bool  // the node runs an old build, which has no identity handshake
@@ -105,20 +108,19 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease,
 		LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes,
 		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
-		// Schedules with membership changes do not test recovery from peers, so their nodes always accept a log whose
-		// last write was interrupted (a torn tail).
-		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: (p.acceptTorn || k.Changes) &&
-			!p.rejoin, Rejoin: p.rejoin,
+		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
+		Rejoin: p.rejoin,
 	}
 }
 
 // start starts a process on the node. The process may crash during startup or refuse to start.
 func (p *proc) start(bootstrap bool) {
 	w := p.w
+	bootstrap = bootstrap || p.bootstraps
 	p.runID++
 	p.due = [stages]bool{}
 	p.lossState.recovering = 0
-	p.pausedUntil, p.stalledUntil, p.slow = 0, 0, 0
+	p.resume()
 	p.reps = p.newReplicas()
 	p.disk.injected, p.disk.held = false, false
 	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk}
@@ -143,7 +145,7 @@ func (p *proc) start(bootstrap bool) {
 	if d.Verdict().Torn {
 		w.counts["torn tails"]++
 	}
-	p.rejoin = false
+	p.rejoin, p.bootstraps = false, false
 	p.checkRecovered()
 	p.acceptTornLater()
 	for _, r := range p.reps {
@@ -171,9 +173,7 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			c.RetransmitTicks, c.StallTicks, c.PromiseBytes, c.ApplyLagMax = w.k.RetransmitTicks, w.k.StallTicks,
 				w.k.PromiseBytes, w.k.ApplyLagMax
 			c.SuspectTicks, c.SilenceTicks = w.k.Suspect, w.k.SilenceTicks
-			if w.o.Seed%8 == 1 && w.k.Mode == paxos.ModeMulti && !w.auxiliary(1) {
-				c.Prefer = 1
-			}
+			c.Prefer = w.preferred()
 			c.Compares = w.o.Seed%4 != 0 // Sometimes disable log checksum comparison, as in a cluster with old builds.
 			if p.auxiliary() {
 				// An auxiliary node cannot discard any vote while a main node is permanently down, so give its log
@@ -188,22 +188,38 @@ func (p *proc) driverConfig() engine.DriverConfig {
 	}
 }
 
+// preferred returns the preferred leader of all groups, or 0 if there is none.
+func (w *world) preferred() wire.NodeID {
+	if id := w.k.IDs[0]; w.o.Seed%8 == 1 && w.k.Mode == paxos.ModeMulti && !w.auxiliary(id) {
+		return id
+	}
+	return 0
+}
+
+// resume ends the faults that pause or slow down the process.
+func (p *proc) resume() { p.pausedUntil, p.stalledUntil, p.hungUntil, p.slow = 0, 0, 0, 0 }
+
 // notStarted handles an error from NewDriver. It reports a violation if no injected fault explains the error, and
 // otherwise schedules a restart.
 func (p *proc) notStarted(err error) {
 	p.fs.dead, p.port.dead = true, true
 	var torn *wal.TornError
 	switch {
-	case errors.As(err, &torn) && p.w.k.Nodes < 3:
-		// The last write to the log is incomplete, and there are too few peers to recover it from. Act as the operator
-		// and confirm that the write was never acknowledged, which is always true in such a small simulated cluster.
+	case errors.As(err, &torn) && (p.w.k.Nodes < 3 || !p.mayRecover()) && !p.lossState.lostData:
+		// The last write to the log is incomplete, and the node cannot recover it from its peers. Act as the operator
+		// and confirm that the write was never acknowledged.
 		p.w.counts["torn tails accepted by an operator"]++
 		p.acceptTorn = true
 		p.disk.mem.Reboot()
+		p.restartWithin(50 * time.Millisecond)
+		return
 	case errors.Is(err, vfs.ErrCrashed):
 		p.w.counts["crashes while starting"]++
 		p.powerLoss()
 	case p.disk.injected || p.disk.held:
+		p.disk.mem.Reboot()
+	case p.bootstraps && errors.Is(err, wal.ErrHistory): // an interrupted start has already created the log
+		p.bootstraps = false
 		p.disk.mem.Reboot()
 	case p.tryRejoin(err):
 	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
@@ -248,6 +264,7 @@ func (p *proc) tick(runID int) {
 	for _, r := range p.reps {
 		if r.d.Rests() {
 			w.counts["ticks of resting groups left out"]++
+			w.nemesis.soon(10)
 		}
 		r.turn(true)
 	}
@@ -277,7 +294,7 @@ func (p *proc) poke() {
 		return
 	}
 	if p.disk.armed > 0 && p.disk.mem.Ops() >= p.disk.armed || errors.Is(d.Err(), vfs.ErrCrashed) {
-		p.w.counts["crashes inside a file operation"]++
+		p.w.injected("crashes inside a file operation")
 		p.w.note(p.id, 0, "crash in file op", uint64(p.disk.armed), 0, 0)
 		p.kill()
 		p.powerLoss()
@@ -327,7 +344,7 @@ func (p *proc) step(a action) {
 	if p.runID != a.runID || p.d == nil {
 		return
 	}
-	if wait := max(p.pausedUntil, p.waitDisk(s)) - w.now; wait > 0 {
+	if wait := max(p.pausedUntil, p.waitDisk(s), p.waitStateMachine(s)) - w.now; wait > 0 {
 		w.step(min(time.Duration(wait), recheck), a)
 		return
 	}
@@ -355,6 +372,14 @@ func (p *proc) waitDisk(s stage) int64 {
 	return 0
 }
 
+// waitStateMachine returns the time until which a hung state machine blocks stage s.
+func (p *proc) waitStateMachine(s stage) int64 {
+	if s == stageApply || s == stageReceive {
+		return p.hungUntil
+	}
+	return 0
+}
+
 // event traces and counts an event from the Paxos core.
 func (p *proc) event(g wire.GroupID, e paxos.Event) {
 	c := p.w.counts
@@ -368,7 +393,14 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 		}
 		c["votes proposed again"] += e.Reproposed
 		p.w.checkNoOlderLease(p, p.w.oracles[g-1], e.Ballot)
+		p.w.oracles[g-1].checkElected(p, e.Ballot)
 		p.w.countAuxiliaryVotes(g)
+	case paxos.EventLost:
+		if strings.Contains(e.Reason, "transferring leadership") {
+			p.w.injected("leadership transfers")
+		}
+	case paxos.EventPeerBehind:
+		p.w.nemesis.soon(2)
 	case paxos.EventEngaged:
 		c["auxiliaries engaged"]++
 	case paxos.EventReleased:
@@ -439,7 +471,7 @@ func (p *proc) notifyDown(gone wire.NodeID) {
 
 // crash kills the process. If power is true, the machine also loses power.
 func (p *proc) crash(power bool) {
-	p.w.counts["crashes"]++
+	p.w.injected("crashes")
 	p.w.note(p.id, 0, "crash", 0, 0, 0)
 	if p.d != nil {
 		p.kill()
@@ -461,6 +493,7 @@ func (p *proc) powerLoss() {
 	}
 	losses := vfs.Losses()
 	loss := losses[p.w.rng.IntN(len(losses))]
+	p.w.injected("power losses")
 	p.w.note(p.id, 0, "power loss", uint64(loss), 0, 0)
 	p.disk.mem.PowerLoss(loss, p.w.rng.Uint64())
 	clear(p.disk.dirty)
@@ -473,7 +506,7 @@ func (w *world) relaxed() bool { return w.k.Fsync.Mode != wal.Always }
 // stop shuts the process down cleanly. Pending replies are still delivered.
 func (p *proc) stop() {
 	p.w.note(p.id, 0, "stop", 0, 0, 0)
-	p.w.counts["orderly stops"]++
+	p.w.injected("orderly stops")
 	d := p.d
 	err := d.Close()
 	p.fs.dead, p.port.dead = true, true

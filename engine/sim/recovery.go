@@ -26,12 +26,14 @@ type lossState struct {
 	rolledBack bool // the votes were lost by restoring an older copy of the directory; set only with unaware
 	// the node gave up its damaged log and must recover from its peers, so AcceptTornTail is not allowed
 	logSetAside bool
+	// doomed means that the node has to be replaced, because the membership has changed or is changing
+	doomed bool
 }
 
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
 // one more damaged node would be more than the cluster can recover from.
 func (n *nemesis) damageLogTail(p *proc) {
-	if n.w.damagedNodes() >= n.w.k.spare() || n.w.relaxed() || n.w.k.Changes {
+	if n.w.relaxed() || !n.w.survivesLossOf(p) {
 		return
 	}
 	p.crash(false)
@@ -59,8 +61,8 @@ func (n *nemesis) damageLogTail(p *proc) {
 		n.w.fail("S15", p.id, 0, "a flipped bit in the last log record was not detected: %v", rep.Verdict)
 	}
 	p.disk.mem.Corrupt(name, flip)
-	p.lossState.lostData, p.lossState.newLoss = true, true
-	n.w.counts["logs damaged at the end"]++
+	p.markDataLoss()
+	n.w.injected("logs damaged at the end")
 }
 
 // damagedNodes returns the number of nodes for which hasDamage is true.
@@ -75,7 +77,9 @@ func (w *world) damagedNodes() (n int) {
 
 // hasDamage reports whether the node has lost acknowledged records, or would refuse to start or need recovery if it
 // restarted now. An unreadable sector counts even if the log has not reached it yet.
-func (p *proc) hasDamage() bool { return p.lossState.lostData || p.hasLostMarker() || p.disk.mem.Bad() }
+func (p *proc) hasDamage() bool {
+	return p.lossState.lostData || p.lossState.doomed || p.hasLostMarker() || p.disk.mem.Bad()
+}
 
 // hasLostMarker reports whether the log directory contains the marker file that a node writes when it gives up a
 // damaged log. The marker can be left behind if the node crashes just as it finishes recovery.
@@ -144,7 +148,7 @@ func (p *proc) acceptTornTail() {
 func (w *world) awaitRecovery() {
 	recoveringNode := func() *proc {
 		for _, p := range w.procs {
-			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) {
+			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) && (all || p.mayVote()) {
 				return p
 			}
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,7 +19,9 @@ type replica struct {
 	applied wire.Slot    // highest applied slot, as last read from d
 	retries bool         // whether the retry timer for snapshot transfers is running
 
-	leaseReads uint64 // value of d.LeaseReads when it was last read
+	evicted    int64       // bytes that were evicted from memory after the last loop iteration
+	candidacy  wire.Ballot // the ballot that the replica was preparing at that time, or 0
+	leaseReads uint64      // value of d.LeaseReads when it was last read
 }
 
 func (p *proc) newReplicas() (reps []*replica) {
@@ -27,6 +30,9 @@ func (p *proc) newReplicas() (reps []*replica) {
 	}
 	return reps
 }
+
+// member reports whether the node is a voter or a read replica in the group's newest configuration.
+func (r *replica) member() bool { return belongs(r.o.newest(), r.p.id) }
 
 // poke schedules the replica's pending work, such as event loop iterations, applying slots and snapshot transfers.
 func (r *replica) poke() {
@@ -87,7 +93,9 @@ func (r *replica) step(s stage) {
 // turn runs one iteration of the group's event loop.
 func (r *replica) turn(tick bool) {
 	r.d.Turn(tick)
-	r.promised()
+	st := r.d.Status()
+	r.checkPromise(&st)
+	r.checkEviction(&st)
 	if r.p.d.Err() == nil && r.d.Overlooked() {
 		r.p.w.fail("L10", r.p.id, 0, "group %d: a value could be proposed now but waits for the next tick", r.o.g)
 	}
@@ -119,10 +127,22 @@ func (r *replica) checkApplied() {
 	}
 }
 
-// promised checks that the core's promise is not lower than the promise on its disk (S5).
-func (r *replica) promised() {
-	if st, k := r.d.Status(), r.o.known(r.p.disk); st.Promised < k.promise {
+// checkPromise checks that the core's promise is not lower than the promise on its disk (S5).
+func (r *replica) checkPromise(st *paxos.Status) {
+	if k := r.o.known(r.p.disk); st.Promised < k.promise {
 		r.p.w.fail("S5", r.p.id, 0, "the promise in memory, %v, is lower than the promise on disk, %v", st.Promised,
 			k.promise)
 	}
+}
+
+// checkEviction checks that a candidate evicts no value during phase 1, which needs the candidate's own votes (S4).
+func (r *replica) checkEviction(st *paxos.Status) {
+	candidacy := wire.Ballot(0)
+	if st.Role == paxos.Preparing {
+		candidacy = st.Ballot
+	}
+	if candidacy != 0 && candidacy == r.candidacy && st.EvictedBytes > r.evicted {
+		r.p.w.fail("S4", r.p.id, st.Applied, "evicts its own votes during phase 1 of ballot %v", st.Ballot)
+	}
+	r.evicted, r.candidacy = st.EvictedBytes, candidacy
 }

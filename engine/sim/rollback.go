@@ -17,16 +17,18 @@ func (n *nemesis) rollBack(p *proc) {
 	copied := p.d.Tell(p.id, transport.Standing{})
 	p.crash(false)
 	image, dirty, named := p.disk.mem.Clone(), maps.Clone(p.disk.dirty), maps.Clone(p.disk.named)
+	disk := p.disk
 	p.restartWithin(50 * time.Millisecond)
 	n.w.after(n.w.between(100*time.Millisecond, time.Second), func() {
-		if n.over || p.d == nil || n.cannotLoseData(p) || !n.w.knownAsOlder(p, copied) {
+		if n.over || p.d == nil || p.disk != disk || n.cannotLoseData(p) || !n.w.knownAsOlder(p, copied) {
 			return
 		}
+		n.w.sampleFeatures()
 		p.crash(false)
 		p.disk.mem, p.disk.dirty, p.disk.named = image, dirty, named
 		p.markDataLoss()
 		p.lossState.unaware, p.lossState.rolledBack = true, true
-		n.w.counts["directories rolled back"]++
+		n.w.injected("directories rolled back")
 		p.restartWithin(100 * time.Millisecond)
 	})
 }
@@ -35,7 +37,7 @@ func (n *nemesis) rollBack(p *proc) {
 // identity that p had when the copy was made. A peer notices only if it has seen p start since then.
 func (w *world) knownAsOlder(p *proc, copied transport.Standing) bool {
 	for _, q := range w.procs {
-		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() || q.lossState.recovering != 0 ||
+		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() ||
 			q.d.Tell(p.id, copied).Flags&transport.Older == 0) {
 			return false
 		}

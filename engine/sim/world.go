@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -30,6 +31,7 @@ type Result struct {
 	SimTime   time.Duration // in virtual time
 	Hash      uint64        // hash of the trace; equal options produce equal hashes
 	Counts    Counts
+	Pairs     Pairs
 	Violation *Violation // nil if every property held
 }
 
@@ -65,19 +67,23 @@ type world struct {
 	queue timeline
 	seq   uint64 // sequence number of the most recently scheduled event
 
-	procs        []*proc // indexed by node ID - 1
-	changing     int     // number of membership changes in progress
-	allReachable bool    // if true, frames reach a node even if the sender has a stale address
-	changeErr    error   // result of the last completed membership change
-	net          network
-	clients      []*client
-	oracles      []*oracle // indexed by group ID - 1
-	nemesis      nemesis
+	procs         []*proc // in the order of Knobs.IDs
+	byID          []*proc // indexed by node ID; nil for an unused ID
+	votersChanged bool    // a node has voted for a change after which lost votes cannot be recovered
+	allReachable  bool    // if true, frames reach a node even if the sender has a stale address
+	changeErr     error   // result of the last completed membership change
+	net           network
+	clients       []*client
+	oracles       []*oracle // indexed by group ID - 1
+	nemesis       nemesis
 
 	events        int
 	hash          uint64
 	ring          [128]entry
 	counts        Counts
+	pairs         Pairs
+	features      feature // the features that were in use at sampledAt
+	sampledAt     int64
 	clientsActive bool // whether clients start new operations
 	faultsOver    bool // the fault phase has ended and its in-flight frames have arrived
 	unsurvivable  bool // more data has been destroyed than the cluster can recover (see beyond.go)
@@ -109,7 +115,7 @@ func Run(o Options) (r *Result) {
 
 func (w *world) result() *Result {
 	return &Result{Seed: w.o.Seed, Knobs: w.k, Events: w.events, SimTime: time.Duration(w.now - epoch), Hash: w.hash,
-		Counts: w.counts}
+		Counts: w.counts, Pairs: w.pairs}
 }
 
 // violation converts a recovered panic value into a Violation.
@@ -142,6 +148,7 @@ func newWorld(o Options) *world {
 	}
 	w.k = pickKnobs(w.rng, o.Nodes)
 	if o.Knobs == nil && !o.Beyond { // these random settings could conflict with a caller's settings or with Beyond
+		w.k.pickOperations(o.Seed)
 		w.k.pickAuxiliary(o.Seed)
 		w.k.pickAdaptive(o.Seed)
 		w.k.pickUpgrade(o.Seed)
@@ -153,24 +160,44 @@ func newWorld(o Options) *world {
 		o.Knobs(&w.k)
 		k := &w.k // Make the random settings consistent with the caller's changes.
 		k.Alpha, k.Most = max(k.Alpha, k.Window), max(k.Most, k.Nodes)
-		k.Changes = k.Changes && k.Mode == paxos.ModeMulti && k.Learn == paxos.LearnOne && k.Groups == 1 &&
-			k.Quorums == (paxos.Quorums{})
+		k.Changes = k.Changes && k.Mode == paxos.ModeMulti && k.Learn == paxos.LearnOne
 	}
+	for id := len(w.k.IDs); id < w.k.Most; id++ {
+		w.k.IDs = append(w.k.IDs, wire.NodeID(id+1))
+	}
+	w.byID = make([]*proc, slices.Max(w.k.IDs)+1)
 	w.counts = Counts{}
 	w.k.Limits.Frame = frameMax(&w.k)
 	for g := range w.k.Groups {
 		w.oracles = append(w.oracles, newOracle(w, wire.GroupID(g+1)))
 	}
 	w.net.init(w)
-	for i := range w.k.Nodes {
-		w.procs = append(w.procs, newProc(w, wire.NodeID(i+1)))
-		w.procs[i].oldBuild = w.k.Upgrade
+	for _, id := range w.k.IDs[:w.k.Nodes] {
+		w.addProc(id).oldBuild = w.k.Upgrade
 	}
 	for i := range w.k.Clients {
 		w.clients = append(w.clients, newClient(w, i))
 	}
 	return w
 }
+
+// addProc creates a node without starting it.
+func (w *world) addProc(id wire.NodeID) *proc {
+	p := newProc(w, id)
+	w.procs, w.byID[id] = append(w.procs, p), p
+	return p
+}
+
+// proc returns the node with the given ID, or nil if there is none.
+func (w *world) proc(id wire.NodeID) *proc {
+	if int(id) >= len(w.byID) {
+		return nil
+	}
+	return w.byID[id]
+}
+
+// anyProc returns a random node.
+func (w *world) anyProc() *proc { return pick(w.rng, w.procs...) }
 
 // frameMax returns the buffer capacity of the largest frame that carries a batch. A batch holds up to BatchBytes, or a
 // single block if that is larger.
@@ -186,11 +213,17 @@ func (w *world) start() {
 	for _, p := range w.procs {
 		p.start(true)
 	}
+	if w.k.ReplicaFirst {
+		w.addReplicaFirst()
+	}
 	w.clientsActive = true
 	for _, c := range w.clients {
 		c.wake(w.between(0, 50*time.Millisecond))
 	}
 	w.nemesis.init(w)
+	if w.k.Changes {
+		w.after(0, w.operate)
+	}
 }
 
 // chaos runs the fault phase.

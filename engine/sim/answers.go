@@ -1,0 +1,92 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file checks whose answers a node counts when it wins an election or confirms a read. Counting the wrong node
+// rarely loses a write or returns a stale value within one schedule, so the oracle checks the quorums themselves.
+
+// nodeSet is a set of node IDs below 64.
+type nodeSet uint64
+
+func (s nodeSet) with(id wire.NodeID) nodeSet { return s | 1<<id }
+
+// voters returns how many of m's voting members are in the set.
+func (s nodeSet) voters(m *wire.Membership) (n int) {
+	for _, x := range m.Members {
+		n += int(s >> x.Node & 1)
+	}
+	return n
+}
+
+// link is one direction of the connection between two nodes.
+type link struct{ from, to wire.NodeID }
+
+// noteAnswer notes the promises and read confirmations that p sends. The answers of a node that has lost votes without
+// knowing it are left out, so that counting one is a violation.
+func (o *oracle) noteAnswer(p *proc, to wire.NodeID, m *wire.Message) {
+	switch {
+	case p.lossState.unaware:
+	case m.Kind == wire.KindPromise && o.w.k.Mode == paxos.ModeMulti:
+		o.promisers[m.Ballot] = o.promisers[m.Ballot].with(p.id)
+	case m.Kind == wire.KindHeartbeatAck:
+		if r := p.reps[o.g-1]; p.lossState.recovering>>o.g&1 == 1 && r.d != nil && r.d.Status().Suspect != "" {
+			o.w.fail("S10", p.id, 0, "answers a heartbeat while it is recovering")
+		}
+		if m.Round != 0 {
+			o.confirmed[link{p.id, to}] = o.w.events
+		}
+	}
+}
+
+// checkElected checks that a new leader has the promises of a phase 1 quorum of voters (S13).
+func (o *oracle) checkElected(p *proc, b wire.Ballot) {
+	r := p.reps[o.g-1]
+	if o.w.k.Mode != paxos.ModeMulti || r.d == nil {
+		return
+	}
+	promised := o.promisers[b]
+	if !p.lossState.unaware {
+		promised = promised.with(p.id)
+	}
+	for _, m := range r.d.Memberships() {
+		if need, _ := o.sizes(&m); promised.voters(&m) < need {
+			o.w.fail("S13", p.id, m.From, "leads at ballot %v with the promises of %d intact nodes of %v, but needs %d", b,
+				promised.voters(&m), memberIDs(&m), need)
+		}
+	}
+}
+
+// arrival is the state of a group when a read reached a node.
+type arrival struct {
+	event  int
+	config int // index of the newest configuration
+}
+
+func (o *oracle) arrival() arrival { return arrival{o.w.events, len(o.configs) - 1} }
+
+// checkConfirmed checks that a quorum of voters has answered node p since a linearizable read arrived there (S10). The
+// quorum must be one of the newest configuration at that time, or of a later one.
+func (o *oracle) checkConfirmed(p *proc, at arrival) {
+	answered := nodeSet(0).with(p.id)
+	for _, q := range o.w.procs {
+		if o.confirmed[link{q.id, p.id}] >= at.event {
+			answered = answered.with(q.id)
+		}
+	}
+	if !slices.ContainsFunc(o.configs[at.config:], func(m wire.Membership) bool {
+		prepare, need := o.sizes(&m)
+		if o.w.k.Mode != paxos.ModeMulti {
+			need = prepare
+		}
+		return answered.voters(&m) >= need
+	}) {
+		m := &o.configs[at.config]
+		o.w.fail("S10", p.id, 0, "answers a linearizable read that only %d of the voters %v have confirmed",
+			answered.voters(m), memberIDs(m))
+	}
+}

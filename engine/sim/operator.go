@@ -1,0 +1,302 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file simulates the operator who changes the membership (Knobs.Changes) and replaces nodes that cannot recover.
+// Each group's membership changes independently. members.go checks the changes.
+
+// request is a membership change that the operator has asked for and that may still take effect.
+type request struct {
+	paxos.Change
+	ended   bool // the leader has reported that the outcome is unknown
+	configs int  // number of configurations that were chosen at that time
+}
+
+// openRequests returns the group's requests that may still take effect.
+func (o *oracle) openRequests() []*request {
+	// A change that was proposed for an older configuration no longer counts.
+	o.requests = slices.DeleteFunc(o.requests, func(q *request) bool { return q.ended && q.configs < len(o.configs) })
+	return o.requests
+}
+
+// changing reports whether a leader is working on a membership change.
+func (o *oracle) changing() bool {
+	return slices.ContainsFunc(o.requests, func(q *request) bool { return !q.ended })
+}
+
+// operate runs periodically. It changes the membership during the fault phase, and afterwards stops the nodes that
+// cannot recover.
+func (w *world) operate() {
+	if w.nemesis.over {
+		w.retireUnrecoverable()
+	} else if o := pick(w.rng, w.oracles...); !o.changing() || w.chance(10) {
+		w.change(o)
+	}
+	w.after(w.between(0, 100*time.Millisecond), w.operate)
+}
+
+// addReplicaFirst adds a read replica to every group before the faults and the clients start. A node that joins under
+// faults often takes most of the schedule to catch up, so few faults would meet a read replica otherwise.
+func (w *world) addReplicaFirst() {
+	w.net.calm = true
+	for end := w.now + int64(5*time.Second); w.now < end; w.runUntil(w.now+int64(2*w.k.Tick), nil) {
+		i := slices.IndexFunc(w.oracles, func(o *oracle) bool { return len(o.newest().ReadReplicas) == 0 })
+		if i < 0 {
+			break
+		}
+		if o := w.oracles[i]; !o.changing() {
+			if p := w.leaderOf(o); p != nil {
+				w.request(p, o, paxos.Change{Add: w.newcomer(o.newest()), ReadReplica: true})
+			}
+		}
+	}
+	w.net.calm = false
+}
+
+// leaderOf returns a running node that believes that it leads the group, or nil if there is none.
+func (w *world) leaderOf(o *oracle) *proc {
+	first := w.rng.IntN(len(w.procs)) // start at a random node, because two may believe that they lead
+	for i := range w.procs {
+		p := w.procs[(first+i)%len(w.procs)]
+		if p.d != nil && p.pausedUntil <= w.now && p.reps[o.g-1].d.Status().Role == paxos.Leader {
+			return p
+		}
+	}
+	return nil
+}
+
+// change asks the group's leader to add, remove, promote or move one node, possibly itself.
+func (w *world) change(o *oracle) {
+	p := w.leaderOf(o)
+	if p == nil {
+		return
+	}
+	h := p.reps[o.g-1].d.Memberships()
+	if ch := w.pickChange(&h[len(h)-1]); ch != (paxos.Change{}) && o.tolerates(nil, &request{Change: ch}) {
+		w.request(p, o, ch)
+	}
+}
+
+// pickChange picks a change to configuration m. It returns the zero Change if it finds nothing to do this time.
+func (w *world) pickChange(m *wire.Membership) (ch paxos.Change) {
+	all := m.All()
+	x := w.proc(pick(w.rng, all...).Node)
+	moved, hasMoved := w.moved(m)
+	upgrading := w.upgrading()
+	switch roll := w.rng.IntN(40); {
+	case x.lost || x.hasDamage() && w.chance(2):
+		ch.Remove = x.id
+	case hasMoved && w.chance(2):
+		ch.Move = moved
+	case roll == 0 && !w.allReachable: // the operator mistypes an address
+		ch.Move = wire.Member{Node: x.id, Addr: "nowhere"}
+	case roll == 0: // this change is possible whatever the quorum sizes
+		ch.Move = wire.Member{Node: x.id, Addr: x.addr}
+	case roll < 12 && len(all) < 6:
+		// An old build supports no read replicas, and the operator knows that.
+		ch.Add, ch.ReadReplica = w.newcomer(m), w.chance(2) && !upgrading
+		ch.ReadReplica = ch.ReadReplica && ch.Add.Node != 0
+	case roll < 18 && len(m.ReadReplicas) > 0:
+		ch.Promote = pick(w.rng, m.ReadReplicas...).Node
+	case roll >= 36 || roll >= 28 && len(m.Members) > 3:
+		ch.Remove = x.id
+	}
+	if ch.Remove != 0 && (len(all) == 1 || x.oldBuild) {
+		// An old build that has left group 1 is refused once the other nodes confirm the cluster UUID, although the
+		// other groups may still need it.
+		return paxos.Change{}
+	}
+	return ch
+}
+
+// newcomer returns the next node to add to configuration m, and starts it if it is new. It returns the zero Member if
+// all IDs are used up.
+func (w *world) newcomer(m *wire.Membership) wire.Member {
+	for _, id := range w.k.IDs {
+		p := w.proc(id)
+		if p == nil {
+			p = w.addProc(id)
+			p.start(true)
+		}
+		if id > m.Last && !p.lost && !p.lossState.doomed && !p.lossState.unaware {
+			return wire.Member{Node: id, Addr: p.addr}
+		}
+	}
+	return wire.Member{}
+}
+
+// request asks node p for a membership change.
+func (w *world) request(p *proc, o *oracle, ch paxos.Change) {
+	w.note(p.id, o.g, "change", uint64(ch.Add.Node+ch.Promote), uint64(ch.Remove), uint64(ch.Move.Node))
+	q := &request{Change: ch}
+	w.nemesis.soon(4)
+	o.requests = append(o.requests, q)
+	ended := func(err error) {
+		if q.ended, q.configs = true, len(o.configs); !errors.Is(err, engine.ErrUnknown) {
+			o.requests = slices.DeleteFunc(o.requests, func(other *request) bool { return other == q })
+		}
+		o.changeEnded(p, ch, err)
+	}
+	if err := p.reps[o.g-1].d.ChangeMembers(ch, ended); err != nil {
+		ended(err)
+	}
+	p.poke()
+}
+
+// moves restarts node p at a new address. Later membership changes tell the other nodes about that address. moves does
+// nothing while another node is still waiting for such a change.
+func (n *nemesis) moves(p *proc) {
+	for _, o := range n.w.oracles {
+		if _, waiting := n.w.moved(o.newest()); waiting || !belongs(o.newest(), p.id) || len(o.newest().Members) < 3 {
+			return
+		}
+	}
+	p.addr = fmt.Sprintf("%s-%c", initialAddr(p.id), 'a'+rune(n.w.rng.IntN(3)))
+	p.crash(false)
+	p.restartWithin(10 * time.Millisecond)
+}
+
+// moved returns a member that no longer runs at the address that m lists, with its new address.
+func (w *world) moved(m *wire.Membership) (wire.Member, bool) {
+	for _, x := range m.All() {
+		if p := w.proc(x.Node); p.addr != x.Addr && !p.lost {
+			return wire.Member{Node: x.Node, Addr: p.addr}, true
+		}
+	}
+	return wire.Member{}, false
+}
+
+// tolerates reports whether every group survives if p fails for good, in addition to the nodes that already have.
+func (w *world) tolerates(p *proc) bool {
+	return !slices.ContainsFunc(w.oracles, func(o *oracle) bool { return !o.tolerates(p, nil) })
+}
+
+// tolerates reports whether each configuration that the group needs, or may come to need, survives the loss of the nodes
+// that are damaged or permanently down. It assumes that node p fails as well, and that q is requested. Both may be nil.
+func (o *oracle) tolerates(p *proc, q *request) bool {
+	failed := func(id wire.NodeID) (n int) {
+		x := o.w.proc(id)
+		if x.lost || x.hasDamage() {
+			n++
+		}
+		if x == p {
+			n++
+		}
+		return n
+	}
+	survives := func(nodes, down int) bool {
+		k := Knobs{Nodes: nodes, Quorums: o.w.k.Quorums}
+		return down == 0 || down <= k.spare()
+	}
+	down := 0
+	for _, m := range o.needed() {
+		down = 0
+		for _, x := range m.Members {
+			down += failed(x.Node)
+		}
+		if !survives(len(m.Members), down) {
+			return false
+		}
+	}
+	fewest, most := len(o.newest().Members), len(o.newest().Members)
+	for _, q := range append(slices.Clip(o.openRequests()), q) {
+		switch {
+		case q == nil:
+		case q.Remove != 0 && failed(q.Remove) == 0:
+			fewest--
+		case q.voter() != 0:
+			most, down = most+1, down+failed(q.voter())
+		}
+	}
+	for n := fewest; n <= most; n++ {
+		if !survives(n, down) {
+			return false
+		}
+	}
+	return true
+}
+
+// voter returns the node that the request gives a vote, or 0 if there is none.
+func (q *request) voter() wire.NodeID {
+	if q.ReadReplica {
+		return 0
+	}
+	return q.Add.Node + q.Promote
+}
+
+// needed returns the configurations whose members the group still depends on. A configuration is no longer needed once
+// the change that replaced it is complete, which the next change implies.
+func (o *oracle) needed() []wire.Membership { return o.configs[max(o.completed, len(o.configs)-2):] }
+
+// hasVoted reports whether p is or was a voter in any group.
+func (p *proc) hasVoted() bool {
+	return slices.ContainsFunc(p.w.oracles, func(o *oracle) bool {
+		return slices.ContainsFunc(o.configs, func(m wire.Membership) bool { return m.Has(p.id) })
+	})
+}
+
+// mayVote reports whether p has been a voter or may be about to become one.
+func (p *proc) mayVote() bool {
+	return p.hasVoted() || slices.ContainsFunc(p.w.oracles, func(o *oracle) bool {
+		return slices.ContainsFunc(o.openRequests(), func(q *request) bool { return q.voter() == p.id })
+	})
+}
+
+// joined reports whether p is not an initial member.
+func (p *proc) joined() bool { return p.id > p.w.k.IDs[p.w.k.Nodes-1] }
+
+// mayRecover reports whether the engine promises that p can recover lost votes from its peers. Otherwise the node has to
+// be replaced.
+func (p *proc) mayRecover() bool { return !p.joined() && !p.w.votersChanged }
+
+// noteProposed is called for every configuration that a node has voted for. Nodes recover their votes only while every
+// change has merely added a read replica or moved a node.
+func (w *world) noteProposed(m wire.Membership) {
+	for i, id := range w.k.IDs {
+		if initial := i < w.k.Nodes; id <= m.Last && (initial && !m.Has(id) || !initial && !m.HasReadReplica(id)) {
+			w.votersChanged = true
+		}
+	}
+	if !all && w.k.hasGaps() {
+		w.votersChanged = true
+	}
+}
+
+// retireUnrecoverable stops the nodes that have lost votes and cannot recover them. The cluster must carry on without
+// them. A node that has never had a vote starts again on an empty directory instead.
+func (w *world) retireUnrecoverable() {
+	for _, p := range w.procs {
+		s := &p.lossState
+		stuck := s.doomed || s.unaware || s.recovering != 0 && (s.lostData || s.logSetAside)
+		switch {
+		case p.lost || !stuck || p.mayRecover():
+		case !p.mayVote():
+			p.startAsNew()
+		default:
+			p.lost = true
+			if p.runID++; p.d != nil { // the new runID cancels any pending restart
+				p.crash(false)
+			}
+			w.counts["nodes that could not recover"]++
+		}
+	}
+}
+
+// startAsNew empties the directory of a node that has never had a vote, such as a read replica, and starts the node in
+// the same way as the first time.
+func (p *proc) startAsNew() {
+	p.crash(false)
+	p.disk = newDisk(p.w, p.id)
+	p.lossState, p.rejoin, p.acceptTorn, p.staysDown = lossState{}, false, false, false
+	p.w.counts["nodes without a vote started as new"]++
+	p.bootstrapSoon()
+}

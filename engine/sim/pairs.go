@@ -1,0 +1,279 @@
+package sim
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// This file counts how often each fault meets each feature. A fault counts when it takes effect, and a feature counts
+// only while it is in use. A pair that never occurs is a blind spot of the simulator.
+
+// feature is a set of the features that are in use.
+type feature uint32
+
+const (
+	modeMulti feature = 1 << iota
+	modeBasic
+	modeFast
+	flexibleQuorums
+	manyLearners
+	auxiliaries
+	leaseHeld
+	severalGroups
+	quiescent
+	preferredLeader
+	compression
+	changeUnderWay
+	votersChanged
+	readReplica
+	promotion
+	gapsInIDs
+	mixedBuilds
+	relaxedFsync
+	evictedValues
+	snapshotTransfer
+	recoveringNode
+)
+
+// features holds the heading and the meaning of each feature, in the order of the constants.
+var features = [...]struct{ heading, meaning string }{
+	{"multi", "mode multi"},
+	{"basic", "mode basic"},
+	{"fast", "mode fast"},
+	{"quorums", "flexible quorums"},
+	{"learn", "more than one learner"},
+	{"aux", "auxiliary nodes"},
+	{"lease", "a lease is held"},
+	{"groups", "several groups"},
+	{"quiesce", "a group is quiescent"},
+	{"prefer", "a preferred leader is set"},
+	{"compr", "compressed batches"},
+	{"change", "a membership change is in progress"},
+	{"changed", "the voters are not the initial ones"},
+	{"replica", "there is a read replica"},
+	{"promote", "a read replica is being promoted or has been"},
+	{"id gaps", "member IDs are not consecutive"},
+	{"upgrade", "a node runs an old build"},
+	{"no sync", "fsync policy interval or never"},
+	{"evicted", "values are evicted from memory"},
+	{"snap", "a snapshot is being sent"},
+	{"recover", "a node is recovering"},
+}
+
+// fixedMembers are the features with which the engine refuses membership changes.
+const fixedMembers = modeBasic | modeFast | manyLearners | auxiliaries
+
+// faultRow is a fault, named by its counter, and the features that it is not meant to meet.
+type faultRow struct {
+	name       string
+	refused    feature // the engine refuses the operation
+	unsurvived feature // docs/faults.md lists the combination as not survived
+}
+
+// faultRows lists every name that is passed to world.injected.
+var faultRows = []faultRow{
+	{name: "frames lost"},
+	{name: "frames repeated"},
+	{name: "frames damaged"},
+	{name: "frames replayed late"},
+	{name: "senseless frames"},
+	{name: "partitions"},
+	{name: "partial connectivity at the end"},
+	{name: "clogged links"},
+	{name: "leaders cut off from clients"},
+	{name: "false reports of a death"},
+	{name: "pauses"},
+	{name: "leaders paused"},
+	{name: "slow machines"},
+	{name: "clock jumps"},
+	{name: "hung state machines"},
+	{name: "crashes"},
+	{name: "crashes inside a file operation"},
+	{name: "orderly stops"},
+	{name: "long absences"},
+	{name: "restarts of all followers"},
+	{name: "nodes lost for ever"},
+	{name: "power losses", unsurvived: relaxedFsync},
+	{name: "power losses of all", unsurvived: relaxedFsync},
+	{name: "failed syncs"},
+	{name: "full disks"},
+	{name: "missing file descriptors"},
+	{name: "interrupted preallocations"},
+	{name: "failed writes of snapshots"},
+	{name: "disk stalls"},
+	{name: "disks stalled for ever"},
+	{name: "emptied directories refused"},
+	{name: "starts on a damaged log"},
+	{name: "starts on a damaged snapshot"},
+	// Without a sync after every write, damage cannot be told from a write that a power loss has cut short.
+	{name: "logs damaged at the end", unsurvived: relaxedFsync},
+	{name: "sectors decayed under a running node", unsurvived: relaxedFsync},
+	{name: "directories emptied for good"},
+	// An old build has no identity handshake, so it notices none of the next three mistakes.
+	{name: "directories founded again by mistake", unsurvived: mixedBuilds},
+	{name: "directories rolled back", unsurvived: mixedBuilds},
+	{name: "nodes of other clusters met", unsurvived: mixedBuilds},
+	{name: "copies of directories started"},
+	{name: "leadership transfers", refused: modeBasic | modeFast | changeUnderWay},
+	{name: "changes of members", refused: fixedMembers},
+	{name: "members that moved", refused: fixedMembers},
+}
+
+// faultIndex maps a fault's name to its index in faultRows.
+var faultIndex = func() map[string]int {
+	index := map[string]int{}
+	for i, row := range faultRows {
+		index[row.name] = i
+	}
+	return index
+}()
+
+// Pairs counts how often each fault took effect while each feature was in use. The zero value has no counts.
+type Pairs struct{ rows [][len(features)]int }
+
+func (p *Pairs) row(i int) *[len(features)]int {
+	if p.rows == nil {
+		p.rows = make([][len(features)]int, len(faultRows))
+	}
+	return &p.rows[i]
+}
+
+// Add adds the counts in o to p.
+func (p *Pairs) Add(o Pairs) {
+	for i := range o.rows {
+		for j, n := range o.rows[i] {
+			p.row(i)[j] += n
+		}
+	}
+}
+
+// emptyCell marks a pair that should occur but never did.
+const emptyCell = "EMPTY"
+
+func (p *Pairs) cell(fault, column int) string {
+	switch row, n := faultRows[fault], p.row(fault)[column]; {
+	case n >= 1_000_000:
+		return fmt.Sprintf("%dM", n/1_000_000)
+	case n >= 10_000:
+		return fmt.Sprintf("%dk", n/1000)
+	case n > 0:
+		return fmt.Sprint(n)
+	case row.refused>>column&1 == 1:
+		return "refused"
+	case row.unsurvived>>column&1 == 1:
+		return "unsafe"
+	}
+	return emptyCell
+}
+
+// Empty names the pairs that never occurred, although the engine supports them.
+func (p Pairs) Empty() (pairs []string) {
+	for i, row := range faultRows {
+		for j, f := range features {
+			if p.cell(i, j) == emptyCell {
+				pairs = append(pairs, row.name+" x "+f.heading)
+			}
+		}
+	}
+	return pairs
+}
+
+// String formats the counts as a table with a row for each fault, split into two parts to fit a terminal.
+func (p Pairs) String() string {
+	const perPart = (len(features) + 1) / 2
+	var b strings.Builder
+	b.WriteString("how often each fault took effect while a feature was in use:\n")
+	for first := 0; first < len(features); first += perPart {
+		part := features[first:min(first+perPart, len(features))]
+		fmt.Fprintf(&b, "\n%-36s", "")
+		for _, f := range part {
+			fmt.Fprintf(&b, "%8s", f.heading)
+		}
+		for i, row := range faultRows {
+			fmt.Fprintf(&b, "\n%-36s", row.name)
+			for j := range part {
+				fmt.Fprintf(&b, "%8s", p.cell(i, first+j))
+			}
+		}
+		b.WriteString("\n\n")
+		for _, f := range part {
+			fmt.Fprintf(&b, "  %-8s %s\n", f.heading, f.meaning)
+		}
+	}
+	fmt.Fprintf(&b, "\nrefused: the engine refuses this by design. unsafe: not survived, see docs/faults.md.\n"+
+		"%d of %d pairs never occurred (%s)", len(p.Empty()), len(faultRows)*len(features), emptyCell)
+	return b.String()
+}
+
+// injected counts a fault that has taken effect, together with the features that are in use.
+func (w *world) injected(name string) {
+	i, ok := faultIndex[name]
+	if !ok {
+		panic("BUG: sim: faultRows lacks " + name)
+	}
+	w.counts[name]++
+	if w.now >= w.sampledAt+int64(samplePeriod) {
+		w.sampleFeatures()
+	}
+	row := w.pairs.row(i)
+	for set := uint32(w.features); set != 0; set &= set - 1 {
+		row[bits.TrailingZeros32(set)]++
+	}
+}
+
+// samplePeriod is how old the sample of the features may be when a fault is counted. Frames are lost too often to take a
+// new sample each time.
+const samplePeriod = 10 * time.Millisecond
+
+// sampleFeatures notes which features are in use. Call it before a fault that may end their use, such as a crash.
+func (w *world) sampleFeatures() {
+	k := &w.k
+	w.features, w.sampledAt = 0, w.now
+	use := func(f feature, on bool) {
+		if on {
+			w.features |= f
+		}
+	}
+	use(modeMulti, k.Mode == paxos.ModeMulti)
+	use(modeBasic, k.Mode == paxos.ModeBasic)
+	use(modeFast, k.Mode == paxos.ModeFast)
+	use(flexibleQuorums, k.Quorums != paxos.Quorums{})
+	use(manyLearners, k.Learn != paxos.LearnOne)
+	use(auxiliaries, len(k.Auxiliary) > 0)
+	use(severalGroups, k.Groups > 1)
+	use(preferredLeader, w.preferred() != 0)
+	use(compression, k.Compress)
+	use(mixedBuilds, w.upgrading())
+	use(relaxedFsync, w.relaxed())
+	for _, o := range w.oracles {
+		m := o.newest()
+		use(changeUnderWay, o.changing())
+		use(votersChanged, !slices.EqualFunc(m.Members, o.configs[0].Members,
+			func(a, b wire.Member) bool { return a.Node == b.Node }))
+		use(readReplica, len(m.ReadReplicas) > 0)
+		use(promotion, o.promoted || slices.ContainsFunc(o.requests, func(q *request) bool { return q.Promote != 0 }))
+		use(gapsInIDs, int(m.Last) > len(m.Members)+len(m.ReadReplicas) && k.hasGaps())
+	}
+	for _, p := range w.procs {
+		if p.d == nil {
+			continue
+		}
+		use(recoveringNode, p.lossState.recovering != 0)
+		for g, r := range p.reps {
+			if r.d == nil {
+				continue
+			}
+			_, holds := p.holdsLease(g)
+			use(leaseHeld, holds)
+			use(quiescent, r.d.Rests())
+			use(evictedValues, r.evicted > 0)
+			use(snapshotTransfer, r.d.Transfers() > 0)
+		}
+	}
+}
