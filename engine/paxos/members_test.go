@@ -213,3 +213,31 @@ func TestAnswersRecoveryOnlyWithKnownMembers(t *testing.T) {
 		}
 	}
 }
+
+// TestLeaderCountsItsOwnPromise checks that a leader whose peers' promises arrived before the news that its own is
+// durable can still make a change whose quorum needs it. Otherwise every such change fails until the next election.
+func TestLeaderCountsItsOwnPromise(t *testing.T) {
+	c := newTestCluster(t, 3, Config{Seed: 1})
+	defer c.close()
+	nd := c.node(1)
+	nd.r.begin()
+	nd.r.proposer.startPreVote()
+	nd.r.proposer.startPrepare()
+	c.collect(nd)
+	nd.synced = len(nd.disk) // the syncer sends the Prepare, and its notice to the replica is late
+	for _, g := range nd.waiting {
+		c.emit(nd, g.to, g.frame)
+	}
+	nd.waiting = nil
+	for _, n := range []wire.NodeID{2, 3} {
+		c.to(wire.KindPrepare, 1, n)
+	}
+	for len(c.net) > 0 {
+		c.deliver(0)
+	}
+	if nd.r.proposer.leading == nil {
+		t.Fatal("node 1 does not lead")
+	}
+	c.stepUntil("the barrier is chosen", func() bool { return nd.applied > 0 })
+	c.changeUpTo(Change{Remove: 3}, changeInForce)
+}

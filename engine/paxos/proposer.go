@@ -267,6 +267,9 @@ func (p *proposer) countPromise(i int) {
 func (p *proposer) newLeader(found int) *leader {
 	l := &leader{proposer: p, began: p.now, next: p.promises.from, inherited: p.members.newest().Slot == 0}
 	p.election.role, p.election.leader, p.leading = Leader, p.c.Self, l
+	// The peers' promises may have completed the quorum before we heard that ours is durable. It is, because the Prepare
+	// waited for it, and a membership change may need it for the next configuration's quorum.
+	p.grants.add(p.election.ballot, p.self)
 	if p.c.Spread {
 		p.led = p.election.ballot
 	}

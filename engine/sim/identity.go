@@ -34,7 +34,7 @@ const handshakeRetry = int64(5 * time.Millisecond)
 // connected reports whether frames may pass from one process to another. It performs a handshake if one is due.
 func (n *network) connected(from, to *proc) bool {
 	switch {
-	case !n.w.k.Standing:
+	case !n.w.k.Standing, from == to:
 		return true
 	case from.d == nil || to.d == nil, from.duplicate && !from.foreign && !plant.Is(plant.TwinCounts):
 		return false
@@ -245,15 +245,17 @@ func (n *nemesis) bootstrapAgain(p *proc) {
 	if p.d == nil || n.cannotLoseData(p) || w.upgrading() || !p.joined() && w.k.Nodes < 3 {
 		return
 	}
-	if !all && w.k.Changes && p.mayVote() {
-		return
-	}
 	for _, q := range w.procs[:w.k.Nodes] {
 		if !p.joined() && q != p && (q.d == nil || q.hasDamage() || !q.remembers(p)) {
 			return
 		}
 	}
-	w.injected("directories founded again by mistake")
+	p.wipeAndBootstrap()
+}
+
+// wipeAndBootstrap replaces the node's disk, and starts the node in the same way as the first time.
+func (p *proc) wipeAndBootstrap() {
+	p.w.injected("directories founded again by mistake")
 	if !p.mayVote() {
 		p.startAsNew()
 		return
@@ -281,7 +283,7 @@ const upgradeStream = 0x094
 // pickUpgrade decides at random whether the schedule simulates a rolling upgrade from a version without the identity
 // handshake.
 func (k *Knobs) pickUpgrade(seed uint64) {
-	k.Upgrade = k.Standing && !k.ReplicaFirst && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
+	k.Upgrade = k.Standing && !k.ReplicaFirst && !k.MissedJoin && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
 }
 
 // upgrading reports whether any node runs the old build.

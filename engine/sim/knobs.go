@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"sort"
 	"strings"
@@ -42,6 +41,7 @@ type Knobs struct {
 
 	IDs          []wire.NodeID // the IDs of those nodes in ascending order; the default is 1 to Most
 	ReplicaFirst bool          // whether a read replica is added before the faults begin
+	MissedJoin   bool          // whether the faults begin with a member that has missed the addition of a voter
 
 	// Node settings.
 	Tick            time.Duration
@@ -178,15 +178,15 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 	k.Alpha, k.Most = max(k.Window, pick(r, 1, k.Window+1, 16, 64)), k.Nodes
 	if r.IntN(5) < 2 && k.Mode == paxos.ModeMulti {
 		k.Changes, k.Most, k.Learn = true, k.Nodes+3, paxos.LearnOne
+		if most := k.Nodes/2 + 1; k.Quorums.Prepare == most && k.Quorums.Accept == most {
+			k.Quorums = paxos.Quorums{} // the engine takes these sizes to mean a majority of any later members
+		}
 	}
 	return k
 }
 
-// all is temporary.
-var all = os.Getenv("SIM_ALL") != ""
-
 // pickOperations picks the node IDs, which have gaps in a third of the schedules. It also decides whether directories
-// are rolled back, and whether a read replica is added before the faults begin.
+// are rolled back, and which membership change is made before the faults begin.
 func (k *Knobs) pickOperations(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, operationsStream))
 	step := pick(r, 1, 1, 4)
@@ -196,6 +196,8 @@ func (k *Knobs) pickOperations(seed uint64) {
 	}
 	k.Rollbacks = k.Standing && r.IntN(2) == 0
 	k.ReplicaFirst = k.Changes && r.IntN(2) == 0
+	k.MissedJoin = k.Changes && k.Standing && !k.ReplicaFirst && k.Nodes > 2 && k.Quorums == paxos.Quorums{} &&
+		r.IntN(2) == 0
 }
 
 // operationsStream selects the random stream that pickOperations uses.
@@ -213,7 +215,7 @@ func (k *Knobs) pickAuxiliary(seed uint64) {
 	if r.IntN(4) > 0 || k.Mode != paxos.ModeMulti || accept == 1 || accept == k.Nodes {
 		return
 	}
-	k.Changes, k.ReplicaFirst, k.Learn, k.Lease = false, false, paxos.LearnOne, 0
+	k.Changes, k.ReplicaFirst, k.MissedJoin, k.Learn, k.Lease = false, false, false, paxos.LearnOne, 0
 	k.Most, k.IDs = k.Nodes, k.IDs[:k.Nodes]
 	for _, i := range r.Perm(k.Nodes)[:k.Nodes-accept] {
 		k.Auxiliary = append(k.Auxiliary, k.IDs[i])
@@ -244,6 +246,9 @@ const adaptiveStream = 0x511e
 
 // auxiliaryStream selects the random stream that pickAuxiliary uses.
 const auxiliaryStream = 0xa0c
+
+// hangTicks returns how long a leader waits for its state machine before it steps down.
+func (k *Knobs) hangTicks() int { return 2 * k.ElectionTicks }
 
 // quorums returns the quorum sizes in effect.
 func (k *Knobs) quorums() (prepare, accept int) {
@@ -308,7 +313,7 @@ var Vital = []string{
 	"changes of members", "changes refused or given up", "changes with an unknown end",
 	"leaders that removed themselves", "nodes told that they were removed",
 	"read replicas added", "read replicas promoted", "nodes that could not recover", "nodes without a vote started as new",
-	"directories rolled back",
+	"directories rolled back", "wiped voters beside a member that missed their addition",
 	"copies of directories started", "nodes of other clusters met", "directories founded again by mistake",
 	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
 }

@@ -48,6 +48,9 @@ func (w *world) endFaults() {
 		}
 		p.resume()
 		switch {
+		case p.lost && w.chance(4) && p.d != nil:
+			p.hungUntil = int64(1 << 62)
+			w.injected("state machines hung for ever")
 		case p.lost && w.chance(2) && p.d != nil:
 			p.stalledUntil = int64(1 << 62) // the process stays up, but its disk hangs forever
 			w.injected("disks stalled for ever")
@@ -80,6 +83,7 @@ func (w *world) endFaults() {
 	w.runUntil(w.now+int64(time.Second), w.allUp)
 	w.awaitRecovery()
 	w.faultsOver, w.clientsActive = true, true
+	w.checkHungLeader()
 	if partial {
 		w.checkProgress("L2", 12)
 		w.net.heal()
@@ -192,12 +196,23 @@ func (w *world) checkProgress(property string, timeouts int) {
 // heartbeats (L4).
 func (w *world) checkStalledLeader() {
 	for _, p := range w.procs {
-		if p.d == nil || w.working(p) {
+		if p.d == nil || p.stalledUntil <= w.now {
 			continue
 		}
 		limit := 2*w.timeout() + time.Duration(float64(w.k.StallTicks)*float64(w.k.Tick)/0.95) + 2*w.k.Think
 		if !w.runUntil(w.now+int64(limit), func() bool { return !p.leads() }) {
 			w.fail("L4", p.id, 0, "still leads %v after its disk stalled", limit)
+		}
+	}
+}
+
+// checkHungLeader checks that a leader whose state machine hangs forever loses leadership (L4). The engine waits up to
+// eight times as long if that has happened before.
+func (w *world) checkHungLeader() {
+	for _, p := range w.procs {
+		limit := time.Duration(float64(8*w.k.hangTicks())*float64(w.k.Tick)/0.95) + 4*w.timeout()
+		if p.hungUntil > w.now && !w.runUntil(w.now+int64(limit), func() bool { return !p.leads() }) {
+			w.fail("L4", p.id, 0, "still leads %v after its state machine began to hang: %s", limit, w.roles())
 		}
 	}
 }
@@ -367,7 +382,7 @@ func (p *proc) behind() *replica {
 	return nil
 }
 
-func (w *world) working(p *proc) bool { return p.d != nil && p.stalledUntil <= w.now }
+func (w *world) working(p *proc) bool { return p.d != nil && max(p.stalledUntil, p.hungUntil) <= w.now }
 
 // checkEnd compares the final state with the reference model (S11) and checks for leftover files (S17).
 func (w *world) checkEnd() {

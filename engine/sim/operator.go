@@ -46,20 +46,38 @@ func (w *world) operate() {
 
 // addReplicaFirst adds a read replica to every group before the faults and the clients start. A node that joins under
 // faults often takes most of the schedule to catch up, so few faults would meet a read replica otherwise.
-func (w *world) addReplicaFirst() {
+func (w *world) addReplicaFirst() { w.addCalmly(true) }
+
+// missJoin adds a voter to every group while an initial member is down. The new voter then loses its disk, and both
+// nodes start again. The member that was down cannot know that the other one has ever voted.
+func (w *world) missJoin() {
 	w.net.calm = true
+	w.runUntil(w.now+int64(5*time.Second), func() bool { return w.oracles[0].prefix > 2 && !w.awaitsBootstrap() })
+	absent := w.anyProc()
+	absent.crash(false)
+	if added := w.addCalmly(false); added != nil && !w.awaitsBootstrap() && w.tolerates(added) {
+		w.counts["wiped voters beside a member that missed their addition"]++
+		added.wipeAndBootstrap()
+	}
+	absent.restartWithin(100 * time.Millisecond)
+}
+
+// addCalmly adds one node to every group, on a network without faults. It returns the node, or nil if it gives up.
+func (w *world) addCalmly(readReplica bool) *proc {
+	w.net.calm = true
+	defer func() { w.net.calm = false }()
 	for end := w.now + int64(5*time.Second); w.now < end; w.runUntil(w.now+int64(2*w.k.Tick), nil) {
-		i := slices.IndexFunc(w.oracles, func(o *oracle) bool { return len(o.newest().ReadReplicas) == 0 })
-		if i < 0 {
-			break
-		}
-		if o := w.oracles[i]; !o.changing() {
-			if p := w.leaderOf(o); p != nil {
-				w.request(p, o, paxos.Change{Add: w.newcomer(o.newest()), ReadReplica: true})
-			}
+		i := slices.IndexFunc(w.oracles, func(o *oracle) bool { return len(o.configs) == 1 })
+		switch {
+		case w.changing():
+		case i < 0:
+			return w.procs[w.k.Nodes]
+		case w.leaderOf(w.oracles[i]) != nil:
+			o := w.oracles[i]
+			w.request(w.leaderOf(o), o, paxos.Change{Add: w.newcomer(o.newest()), ReadReplica: readReplica})
 		}
 	}
-	w.net.calm = false
+	return nil
 }
 
 // leaderOf returns a running node that believes that it leads the group, or nil if there is none.
@@ -211,9 +229,9 @@ func (o *oracle) tolerates(p *proc, q *request) bool {
 	for _, q := range append(slices.Clip(o.openRequests()), q) {
 		switch {
 		case q == nil:
-		case q.Remove != 0 && failed(q.Remove) == 0:
+		case o.newest().Has(q.Remove) && failed(q.Remove) == 0:
 			fewest--
-		case q.voter() != 0:
+		case q.voter() != 0 && !o.newest().Has(q.voter()):
 			most, down = most+1, down+failed(q.voter())
 		}
 	}
@@ -265,9 +283,6 @@ func (w *world) noteProposed(m wire.Membership) {
 		if initial := i < w.k.Nodes; id <= m.Last && (initial && !m.Has(id) || !initial && !m.HasReadReplica(id)) {
 			w.votersChanged = true
 		}
-	}
-	if !all && w.k.hasGaps() {
-		w.votersChanged = true
 	}
 }
 

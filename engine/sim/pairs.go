@@ -93,6 +93,7 @@ var faultRows = []faultRow{
 	{name: "slow machines"},
 	{name: "clock jumps"},
 	{name: "hung state machines"},
+	{name: "state machines hung for ever"},
 	{name: "crashes"},
 	{name: "crashes inside a file operation"},
 	{name: "orderly stops"},

@@ -173,7 +173,7 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			c.RetransmitTicks, c.StallTicks, c.PromiseBytes, c.ApplyLagMax = w.k.RetransmitTicks, w.k.StallTicks,
 				w.k.PromiseBytes, w.k.ApplyLagMax
 			c.SuspectTicks, c.SilenceTicks = w.k.Suspect, w.k.SilenceTicks
-			c.Prefer = w.preferred()
+			c.Prefer, c.HangTicks = w.preferred(), w.k.hangTicks()
 			c.Compares = w.o.Seed%4 != 0 // Sometimes disable log checksum comparison, as in a cluster with old builds.
 			if p.auxiliary() {
 				// An auxiliary node cannot discard any vote while a main node is permanently down, so give its log

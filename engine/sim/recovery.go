@@ -148,7 +148,7 @@ func (p *proc) acceptTornTail() {
 func (w *world) awaitRecovery() {
 	recoveringNode := func() *proc {
 		for _, p := range w.procs {
-			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) && (all || p.mayVote()) {
+			if w.working(p) && p.lossState.recovering != 0 && !(p.auxiliary() && w.mainLost()) {
 				return p
 			}
 		}

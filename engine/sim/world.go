@@ -216,6 +216,9 @@ func (w *world) start() {
 	if w.k.ReplicaFirst {
 		w.addReplicaFirst()
 	}
+	if w.k.MissedJoin {
+		w.missJoin()
+	}
 	w.clientsActive = true
 	for _, c := range w.clients {
 		c.wake(w.between(0, 50*time.Millisecond))
