@@ -9,6 +9,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -29,6 +31,10 @@ func (s *statusAnswer) identityFindings() (all []finding) {
 		case errors.As(n.err, &denied) && denied.Reason == transport.RejectCluster:
 			all = append(all, finding{What: addr + " belongs to another cluster: it has a different --cluster-id",
 				Do: dropTarget})
+		case denied != nil || errors.Is(n.err, transport.ErrNoTLS) || errors.Is(n.err, certs.ErrAuthority):
+			if !slices.ContainsFunc(nodes, func(m statusMember) bool { return m.Addr == addr }) {
+				all = append(all, finding{What: addr + " may belong to another cluster: " + cluster.Why(n.err), Do: dropTarget})
+			}
 		case n.foreign(s.uuid):
 			f := finding{What: fmt.Sprintf("node %d at %s belongs to another cluster: its cluster UUID is %s, not %s",
 				n.Node, addr, n.Founding, s.uuid), Do: dropTarget}
@@ -42,6 +48,9 @@ func (s *statusAnswer) identityFindings() (all []finding) {
 				Do: dropTarget})
 		case i >= 0 && n.report != nil && nodes[i].report != nil && n.report.Run != nodes[i].report.Run &&
 			nodes[i].Addr != addr:
+			s.Notes = slices.DeleteFunc(slices.Clone(s.Notes), func(note string) bool {
+				return strings.HasPrefix(note, addr+" ") // Find takes the two processes for one
+			})
 			all = append(all, finding{n.Node,
 				fmt.Sprintf("two processes run as node %d, at %s and at %s", n.Node, nodes[i].Addr, addr),
 				"stop the one that is not at the address that the other nodes have in --peers"})
@@ -93,12 +102,39 @@ func (s *statusAnswer) quorumFindings() (all []finding) {
 			}
 		}
 	}
-	if n := len(s.Members); n > smallCluster && s.needed() >= n && len(all) == 0 {
-		all = append(all, finding{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", n),
-			Do: "--quorum is fixed at bootstrap, so move the data to a new cluster: 'paxbench backup', then " +
-				"'paxbench restore' with --quorum majority"})
+	if len(all) > 0 {
+		return all
 	}
-	return all
+	return s.quorumSizeFindings()
+}
+
+// quorumSizeFindings reports quorums that need every member, and members that disagree on the size of a quorum.
+func (s *statusAnswer) quorumSizeFindings() []finding {
+	needed := s.needed()
+	var strictest []wire.NodeID
+	agree := true
+	for _, m := range s.Members {
+		switch {
+		case slices.ContainsFunc(m.Links, func(l health.Link) bool { return refusedFor(l, transport.RejectSettings) }):
+			return nil // linkFindings names the setting that differs
+		case !m.Answers || m.foreign || m.Status.Needed == 0:
+		case m.Status.Needed == needed:
+			strictest = append(strictest, m.Node)
+		default:
+			agree = false
+		}
+	}
+	switch {
+	case !agree && strictest != nil: // older builds do not refuse each other for this
+		return []finding{{What: fmt.Sprintf("the members disagree on the size of a quorum: it is %d only on %s", needed,
+			nodeList(strictest)), Do: "check again if the members are being changed. Otherwise compare --quorum on all " +
+			"nodes, and restart the node that differs on an empty directory, with the others' value and --start auto"}}
+	case len(s.Members) > smallCluster && needed >= len(s.Members):
+		return []finding{{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", len(s.Members)),
+			Do: "--quorum is fixed at bootstrap, so move the data to a new cluster: 'paxbench backup', then " +
+				"'paxbench restore' with --quorum majority"}}
+	}
+	return nil
 }
 
 // readinessFindings returns the nodes that are not ready for a reason that no finding in known explains.

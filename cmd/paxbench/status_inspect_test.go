@@ -65,6 +65,15 @@ func TestStatusMayStopOne(t *testing.T) {
 		{1, stateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
 		{2, stateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
 		{3, stateAttention, "a quorum needs all 3 members", func(m members, _ nodes, _ *inspection) { m[0].Status.Needed = 3 }},
+		{3, stateAttention, "it is 3 only on node 3", func(m members, _ nodes, _ *inspection) {
+			m[0].Status.Needed, m[2].Status.Needed = 2, 3
+		}},
+		{3, stateAttention, "the node whose setting differs", func(m members, n nodes, _ *inspection) {
+			m[2].Status.Needed, n[2].report.Links[0] = 3, health.Link{Peer: 1, Error: "no", Reason: "wrong_settings"}
+		}},
+		{3, stateAttention, "x:1 may belong to another cluster", func(_ members, _ nodes, in *inspection) {
+			in.nodes["x:1"] = &inspected{err: transport.ErrNoTLS}
+		}},
 		{5, stateOK, "any one node may", func(m members, _ nodes, _ *inspection) { m[0].Status.Needed = 4 }},
 		{3, stateAttention, "node 3 dials node 2 at n9:1, but node 2 answers this machine at n2:7001", func(_ members, n nodes, _ *inspection) {
 			n[2].report.Links[1] = health.Link{Peer: 2, Addr: "n9:1", Error: "refused"}
@@ -223,7 +232,7 @@ func TestStatusComparesStatesUnderLoad(t *testing.T) {
 	}
 	pollUntil(t, c, mayStopOne)
 	propose(ctx, "new")
-	if s := pollUntil(t, c, "nodes 1, 2 differs from that of node 3"); !strings.Contains(s.text(), "group 2 is diverged") {
+	if s := pollUntil(t, c, "nodes 1, 2 differs from that of node 3"); !strings.Contains(s.text(), "group 2 is inconsistent") {
 		t.Error(s.text())
 	}
 }

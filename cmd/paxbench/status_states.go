@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -38,7 +39,7 @@ func (s *statusAnswer) divergenceFindings() (all []finding) {
 		for _, nodes := range c.sides {
 			sides = append(sides, nodeList(nodes))
 		}
-		f := finding{What: fmt.Sprintf("%s diverged: at slot %d, the state hash of %s", groupList(c.groups), c.slot,
+		f := finding{What: fmt.Sprintf("%s inconsistent: the states have diverged. At slot %d, the state hash of %s", groupList(c.groups), c.slot,
 			strings.Join(sides, " differs from that of ")),
 			Do: "all nodes must run the same deterministic state machine: fix that first. "}
 		voters := slices.DeleteFunc(slices.Clone(c.sides[0]), s.isReadReplica)
@@ -84,7 +85,7 @@ func (s *statusAnswer) uncomparedFindings(known []finding) (all []finding) {
 	for _, m := range nodes {
 		switch {
 		case concerns(known, m.Node):
-		case !s.seen.states[0].Has(m.Node):
+		case slices.ContainsFunc(s.seen.states, func(c health.Comparison) bool { return !c.Has(m.Node) }):
 			noHash = append(noHash, m.Node)
 		case groups[m.Node] == nil:
 		case older:
@@ -97,7 +98,7 @@ func (s *statusAnswer) uncomparedFindings(known []finding) (all []finding) {
 	}
 	if noHash != nil {
 		s.Unchecked = append(s.Unchecked, "the state of "+nodeList(noHash)+", because the state machine has no hash "+
-			"(engine.Hasher)")
+			"(engine.Hasher) or did not report it in every group")
 	}
 	if noSlot != nil {
 		s.Unchecked = append(s.Unchecked, "the state of "+nodeList(noSlot)+", because an older build can be compared "+
