@@ -33,7 +33,8 @@ func (s *statusAnswer) identityFindings() (all []finding) {
 				Do: dropTarget})
 		case denied != nil || errors.Is(n.err, transport.ErrNoTLS) || errors.Is(n.err, certs.ErrAuthority):
 			if !slices.ContainsFunc(nodes, func(m statusMember) bool { return m.Addr == addr }) {
-				all = append(all, finding{What: addr + " may belong to another cluster: " + cluster.Why(n.err), Do: dropTarget})
+				all = append(all, finding{What: addr + " may belong to another cluster: " + cluster.Why(n.err),
+					Do: dropTarget})
 			}
 		case n.foreign(s.uuid):
 			f := finding{What: fmt.Sprintf("node %d at %s belongs to another cluster: its cluster UUID is %s, not %s",
