@@ -114,8 +114,12 @@ func (n *Node) compareDescriptor() (*identity.Agreement, error) {
 		if setting == identity.Mode && hasLog {
 			why = fmt.Sprintf("this log was written by protocol %q, not by %q", was[setting], a.Own[setting])
 		}
-		return nil, &wal.IdentityError{Dir: c.Dir,
-			Reason: why + ": the setting cannot change any more, so correct " + setting.Source()}
+		remedy := "the setting cannot change any more, so correct " + setting.Source()
+		if setting == identity.Members && stored.Restored {
+			remedy = "if you are restoring a cluster of several nodes, empty this directory and run 'paxbench restore' " +
+				"with --node and --peers on every node; otherwise correct " + setting.Source()
+		}
+		return nil, &wal.IdentityError{Dir: c.Dir, Reason: why + ": " + remedy}
 	}
 	return a, nil // any remaining difference is in the log's identity, and opening the log reports it
 }
