@@ -161,6 +161,7 @@ func (l *leader) beginChange(ch Change) (Outcome, error) {
 	if g.join >= 0 {
 		l.peers[g.join].chosen, l.followers[g.join].seen = 0, 0
 		l.members.joining = nodeSet(0).with(g.join)
+		l.grants.nodes = l.grants.nodes.without(g.join) // it may have promised on a directory that it has since given up
 	}
 	l.change = g
 	l.driveChange()
@@ -276,7 +277,10 @@ func (l *leader) driveChange() {
 		return
 	}
 	learned := l.learned(l.members.current().From-1, g.mark)
-	if !(c.prepared(l.grants.nodes) && c.chooses(learned)) && !plant.Is(plant.ChangeUncovered) {
+	// A read replica that has started over learns its earlier incarnation from our Prepare, and must do so before it
+	// is a voter (see recovery.onOwnIncarnation).
+	informed := g.join < 0 || !c.nodes.has(g.join) || l.incarnations.numbers[g.join] == 0 || l.grants.nodes.has(g.join)
+	if !(informed && c.prepared(l.grants.nodes) && c.chooses(learned)) && !plant.Is(plant.ChangeUncovered) {
 		l.askLate(c.nodes&^(l.grants.nodes&learned), l.members.current().From-1)
 		if l.changeStalled() {
 			l.abortChange("too few members of the new configuration have promised and caught up")

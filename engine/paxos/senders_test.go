@@ -10,20 +10,8 @@ import (
 func withoutNode4(t *testing.T) *simCluster {
 	c := newTestCluster(t, 4, Config{Window: 2, Alpha: 2, Seed: 1, Compares: true})
 	tr := &trace{c: c, quiet: true}
-	run := func() {
-		for range 20 {
-			for _, nd := range c.nodes {
-				c.tick(nd)
-			}
-			tr.settle()
-		}
-	}
 	tr.elect(t, c.node(1))
-	run()
-	if _, err := c.change(c.node(1), Change{Remove: 4}); err != nil {
-		t.Fatal(err)
-	}
-	run()
+	tr.change(t, Change{Remove: 4})
 	return c
 }
 
@@ -98,5 +86,37 @@ func TestFoundedWithGaps(t *testing.T) {
 		if got := c.Founded(&test.m); got != test.want {
 			t.Errorf("%v: %v, want %v", test.m, got, test.want)
 		}
+	}
+}
+
+// TestEmptiedReplicaKeepsIncarnation promotes a read replica that had recovered once and then started over. It must
+// adopt its earlier incarnation, or the members would never count its votes.
+func TestEmptiedReplicaKeepsIncarnation(t *testing.T) {
+	c := newTestCluster(t, 3, Config{Window: 2, Alpha: 2, Seed: 1})
+	tr := &trace{c: c, quiet: true}
+	tr.elect(t, c.node(1))
+	replica := c.join(0)
+	tr.change(t, Change{Add: wire.Member{Node: 4}, ReadReplica: true})
+	const earlier = 3 << 32
+	leader := c.node(1).r
+	leader.incarnations.set(leader.index(4), earlier)
+	tr.change(t, Change{Promote: 4})
+	if st := replica.r.Status(); st.Replica || st.Suspect != "" || st.Incarnation != earlier {
+		t.Errorf("%+v", st)
+	}
+}
+
+// change has node 1 change the members, and runs the cluster before and afterwards.
+func (tr *trace) change(t *testing.T, ch Change) {
+	for tick := range 60 {
+		if tick == 20 {
+			if o, err := tr.c.change(tr.c.node(1), ch); o != Taken {
+				t.Fatal(o, err)
+			}
+		}
+		for _, nd := range tr.c.nodes {
+			tr.c.tick(nd)
+		}
+		tr.settle()
 	}
 }

@@ -175,6 +175,10 @@ func (rc *recovery) onOwnIncarnation(number uint64, from wire.NodeID) {
 	switch {
 	case own != 0 && number>>32 == own>>32 && (!rc.state.on || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
+	case rc.c.Join && !rc.state.on && !rc.members.voters.has(rc.self):
+		// A read replica may start over on an empty directory, and then has to catch up with its earlier number. It has
+		// no votes to lose. If this is an older copy from before a promotion, its start count gives it away.
+		rc.adoptIncarnation(number)
 	case rc.state.on && number != rc.state.attempt && number>>32 >= rc.state.attempt>>32:
 		rc.beginAttempt(number)
 	case !rc.state.on:
