@@ -345,7 +345,8 @@ func (b *Registry) Waits() string {
 	case b.unverified() && b.knowsOfData(b.c.InitialMembers != nil):
 		return fmt.Sprintf("this node's data directory is empty, but the cluster has data: %d other nodes must respond "+
 			"before it votes; if that cluster was restored without this node, or its members have changed, start a node "+
-			"with --join on an empty directory and add it", b.c.RecoveryQuorum)
+			"with --join on an empty directory and add it; if a majority has lost its data, use 'paxbench refound'",
+			b.c.RecoveryQuorum)
 	}
 	return ""
 }
