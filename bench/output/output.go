@@ -87,7 +87,9 @@ func (p *destination) replace(src io.Reader) error {
 	f, err := createTemp(p.path, mode)
 	rename := err == nil
 	if err != nil && exists { // only the file is writable, not its directory
-		f, err = os.CreateTemp("", "paxbench-*.tmp")
+		if f, err = os.CreateTemp("", "paxbench-*.tmp"); err != nil {
+			return p.overwriteFromMemory(src)
+		}
 	}
 	if err != nil {
 		return err
@@ -148,6 +150,15 @@ func (p *destination) inherit(f *os.File) error {
 		return unix.Fsetxattr(int(f.Fd()), aclName, acl[:n], 0)
 	}
 	return nil
+}
+
+// overwriteFromMemory is for when no temporary file can be made, as in a container with a read-only root.
+func (p *destination) overwriteFromMemory(src io.Reader) error {
+	data, err := io.ReadAll(src)
+	if err != nil {
+		return err
+	}
+	return p.overwrite(bytes.NewReader(data), int64(len(data)))
 }
 
 // overwrite copies size bytes from src over the existing file. It first appends the part that makes the file longer, so
