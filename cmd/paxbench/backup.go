@@ -68,12 +68,12 @@ func (a *app) backup(c *backupConfig) error {
 			return fmt.Errorf("--output %s: %w", c.output, err)
 		}
 	}
+	begun := time.Now()
 	ctx, cancel := signaled, func() {}
 	if c.timeout > 0 {
 		ctx, cancel = context.WithTimeout(signaled, c.timeout)
 	}
 	defer cancel()
-	begun := time.Now()
 	done := make(chan error, 1)
 	go func() { done <- a.saveBackup(ctx, nodes, c.output) }()
 	select {
@@ -88,7 +88,7 @@ func (a *app) backup(c *backupConfig) error {
 	switch {
 	case err == nil:
 		a.warnf("the backup contains every write acknowledged before %s", begun.UTC().Format(time.RFC3339))
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+	case c.timeout > 0 && time.Since(begun) >= c.timeout: // a connection may notice the deadline before ctx does
 		err = fmt.Errorf("the backup was not complete after --timeout %v: %w", c.timeout, err)
 	}
 	return interrupted(signaled, err)

@@ -122,9 +122,8 @@ func TestRestoreKilled(t *testing.T) {
 	if code, out, errs := call(nil, "restore", "testdata/version2.backup", "--to", dir, "--node", "1"); code != exitOK {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
-	c.peers[1] = c.format(1, 2, 3)
 	if code, _, errs := spawn(t, c.args(1, "--start", "auto", "--groups", "2")...); code != exitRuntime ||
-		!strings.Contains(errs, "members [1]") {
+		!strings.Contains(errs, "initial members 1 on disk") {
 		t.Errorf("a single node's directory was started as one of three: exit %d\n%s", code, errs)
 	}
 }
