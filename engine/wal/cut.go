@@ -17,7 +17,7 @@ import (
 // system even an overwrite needs space.
 //
 // The log therefore leaves a note, whose file name says that no record from a certain LSN on was acknowledged. A name
-// needs no disk block. The note is removed, durably, before a later write is reported as done, so it never excuses
+// needs no data block. The note is removed, durably, before a later write is reported as done, so it never excuses
 // damage to acknowledged records. It counts as a temporary file, so builds that do not know it remove it too.
 //
 // The note is not synced. If it is lost or cannot be made, the tail counts as torn, which is safe.
@@ -27,10 +27,39 @@ const cutFormat = "cut-%016x-%016x" + tmpSuffix // the segment's ID, and the fir
 // noteCut leaves a note that a write at the end of the log has failed. It is best effort.
 func (l *Log) noteCut() {
 	name := l.cutName()
-	err := vfs.AddName(l.c.FS, filepath.Join(l.c.Dir, name), filepath.Join(l.c.Dir, lockName))
-	if err == nil && !slices.Contains(l.cuts, name) {
+	if (l.addName(name) || l.freePlace() && l.addName(name)) && !slices.Contains(l.cuts, name) {
 		l.cuts = append(l.cuts, name)
 	}
+}
+
+// addName makes sure that the log's directory has a file of the given name, and reports whether it has succeeded.
+func (l *Log) addName(name string) bool {
+	name = filepath.Join(l.c.Dir, name)
+	err := vfs.Link(l.c.FS, filepath.Join(l.c.Dir, lockName), name)
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		var f vfs.File
+		if f, err = l.c.FS.Create(name); err == nil {
+			f.Close()
+		}
+	}
+	return err == nil || errors.Is(err, fs.ErrExist)
+}
+
+// cutPlace is the name of a note about no segment. While the log is open, it holds a place in the directory for a real
+// note, because a directory cannot grow on a full disk.
+var cutPlace = fmt.Sprintf(cutFormat, 0, 0)
+
+// holdPlace creates the file cutPlace. It is best effort.
+func (l *Log) holdPlace() {
+	err := vfs.Link(l.c.FS, filepath.Join(l.c.Dir, lockName), filepath.Join(l.c.Dir, cutPlace))
+	l.placeHeld = err == nil || errors.Is(err, fs.ErrExist)
+}
+
+// freePlace removes the file cutPlace, and reports whether there was one.
+func (l *Log) freePlace() bool {
+	held := l.placeHeld
+	l.placeHeld = false
+	return held && l.c.FS.Remove(filepath.Join(l.c.Dir, cutPlace)) == nil
 }
 
 // clearCuts durably removes the notes of failed writes.
@@ -47,6 +76,7 @@ func (l *Log) clearCuts() error {
 		return err
 	}
 	l.cuts = nil
+	l.holdPlace()
 	return nil
 }
 
@@ -60,7 +90,7 @@ func (l *Log) renewCuts(incomplete bool) error {
 	l.noteCut()
 	l.cuts = slices.DeleteFunc(l.cuts, func(n string) bool { return n == name })
 	err := l.clearCuts()
-	l.cuts = append(l.cuts, name)
+	l.noteCut() // the directory may have space for the name only now
 	return err
 }
 

@@ -151,6 +151,31 @@ func TestCutExcusesNoDamage(t *testing.T) {
 	}
 }
 
+// TestNoteInFullDirectory checks that the note is replaced, not lost, if the directory has no space for a second one.
+func TestNoteInFullDirectory(t *testing.T) {
+	t.Parallel()
+	m, c, l := cutLog(t, 5120, true) // the record is complete, but its end marker is missing
+	l.Close()
+	places := 0
+	m.SetHook(func(op vfs.Op) error {
+		switch {
+		case op.Kind == "remove":
+			places++
+		case op.Kind == "create" && places > 0:
+			places--
+		case op.Kind == "create", op.Kind == "writev":
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	for range 2 {
+		l, slots := reopenClean(t, c)
+		if l.Close(); len(slots) != 2 {
+			t.Fatalf("the restart found slots %v", slots)
+		}
+	}
+}
+
 // TestTornTailOnFullDisk checks that a log with a torn tail opens on a full disk, and stays suspect across restarts
 // although it cannot write that down.
 func TestTornTailOnFullDisk(t *testing.T) {

@@ -35,7 +35,7 @@
 //	lock                         flocked while a process has the log open; holds the process ID
 //	seg-0000000000000001.wal     segments; IDs count up from 1 without gaps
 //	spare-000000000000000a.wal   spares
-//	cut-*.tmp                    a note that a full disk cut the last write short; see "Errors"
+//	cut-*.tmp                    a note that a full disk cut a write short, or the placeholder for one; see "Errors"
 //	*.lost                       moved aside by Rejoin or Repair; never read by a node
 //	*.tmp                        under construction; discarded after a crash
 //

@@ -48,6 +48,7 @@ type Log struct {
 
 	postponed []func() error // steps of Replay that wait for disk space; see mend
 	cuts      []string       // file names of the notes of failed writes; see noteCut
+	placeHeld bool           // the file cutPlace exists
 
 	sealed []segment // the finished segments that are still needed, oldest first
 	oldest uint64    // ID of the oldest segment still needed
@@ -302,6 +303,7 @@ func (l *Log) ready() error {
 // start starts the background goroutines after a successful Replay.
 func (l *Log) start() {
 	l.state = running
+	l.holdPlace()
 	if l.c.Foreground {
 		return
 	}
@@ -350,6 +352,7 @@ func (l *Log) Close() error {
 	if l.rotation != nil { // The switch to a new segment is unfinished. The next Replay completes it.
 		err = errors.Join(err, l.rotation.file.Close())
 	}
+	l.freePlace()
 	l.state = closed
 	l.groups.release()
 	return errors.Join(err, l.lock.Close())

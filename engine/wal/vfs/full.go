@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"bytes"
+	"errors"
 	"os"
 )
 
@@ -14,18 +15,13 @@ type linker interface {
 
 func (osFS) link(existing, name string) error { return os.Link(existing, name) }
 
-// AddName creates a file whose content does not matter, and fails with fs.ErrExist if it exists. Where possible, the
-// file is a hard link to existing, because a full disk may have no space for an inode. The name is durable after
-// SyncDir.
-func AddName(fsys FS, name, existing string) error {
-	if l, ok := fsys.(linker); ok && l.link(existing, name) == nil {
-		return nil
+// Link makes name a hard link to an existing file. Unlike a new file, a link needs no inode, for which a full disk may
+// have no space. The name is durable after SyncDir. Link returns errors.ErrUnsupported if fsys has no hard links.
+func Link(fsys FS, existing, name string) error {
+	if l, ok := fsys.(linker); ok {
+		return l.link(existing, name)
 	}
-	f, err := fsys.Create(name)
-	if err != nil {
-		return err
-	}
-	return f.Close()
+	return errors.ErrUnsupported
 }
 
 // storedReader is a file that can be read without the operating system's cache.

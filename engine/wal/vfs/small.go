@@ -51,11 +51,12 @@ func ReplaceSmall(fsys FS, name string, content []byte) error {
 		return err
 	}
 	// Keep the old file until a new reserve exists. On a full disk, the old file becomes the reserve.
-	old, kept := name+".old.tmp", false
-	if l, ok := fsys.(linker); ok {
-		_ = fsys.Remove(old) // a crash may have left it behind
-		kept = l.link(name, old) == nil
+	old := name + ".old.tmp"
+	err = Link(fsys, name, old)
+	if errors.Is(err, fs.ErrExist) && fsys.Remove(old) == nil { // a crash has left it behind
+		err = Link(fsys, name, old)
 	}
+	kept := err == nil
 	if err := fsys.Rename(tmp, name); err != nil {
 		return err
 	}
