@@ -45,12 +45,15 @@ func (l *Log) addName(name string) bool {
 	return err == nil || errors.Is(err, fs.ErrExist)
 }
 
-// cutPlace is the name of a note about no segment. While the log is open, it holds a place in the directory for a real
-// note, because a directory cannot grow on a full disk.
+// cutPlace is the name of a note about no segment. It holds a place in the directory for a real note, because a
+// directory cannot grow on a full disk. The file outlives the process, since the next start may find the disk full.
 var cutPlace = fmt.Sprintf(cutFormat, 0, 0)
 
 // holdPlace creates the file cutPlace. It is best effort.
 func (l *Log) holdPlace() {
+	if l.placeHeld {
+		return
+	}
 	err := vfs.Link(l.c.FS, filepath.Join(l.c.Dir, lockName), filepath.Join(l.c.Dir, cutPlace))
 	l.placeHeld = err == nil || errors.Is(err, fs.ErrExist)
 }
@@ -67,6 +70,7 @@ func (l *Log) clearCuts() error {
 	if len(l.cuts) == 0 {
 		return nil
 	}
+	l.holdPlace() // try this first too, because XFS shrinks a directory when a name is removed
 	for _, name := range l.cuts {
 		if err := l.c.FS.Remove(filepath.Join(l.c.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -127,7 +127,7 @@ func TestCutExcusesNoDamage(t *testing.T) {
 	for _, when := range []string{"before", "retried", "complete"} {
 		space := int64(1024)
 		if when == "complete" {
-			space = 5120 + sectorSize // only the padding does not fit, so a restart finds the record
+			space = 5120 + sectorSize // only the end marker does not fit, so a restart finds the record
 		}
 		m, c, l := cutLog(t, space, true)
 		switch when {
@@ -154,7 +154,7 @@ func TestCutExcusesNoDamage(t *testing.T) {
 // TestNoteInFullDirectory checks that the note is replaced, not lost, if the directory has no space for a second one.
 func TestNoteInFullDirectory(t *testing.T) {
 	t.Parallel()
-	m, c, l := cutLog(t, 5120, true) // the record is complete, but its end marker is missing
+	m, c, l := cutLog(t, 5120+sectorSize, true) // the record is complete, but its end marker is missing
 	l.Close()
 	places := 0
 	m.SetHook(func(op vfs.Op) error {

@@ -135,6 +135,8 @@ func (h *history) list(fsys FS, dir string) ([]uint64, error) {
 			ids = append(ids, id)
 		} else if _, ok := parseName(n, sparePrefix); ok {
 			h.spares = append(h.spares, n)
+		} else if n == cutPlace {
+			continue
 		} else if _, _, ok := parseCut(n); ok {
 			h.cuts = append(h.cuts, n)
 		} else if strings.HasSuffix(n, tmpSuffix) {

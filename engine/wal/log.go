@@ -303,7 +303,6 @@ func (l *Log) ready() error {
 // start starts the background goroutines after a successful Replay.
 func (l *Log) start() {
 	l.state = running
-	l.holdPlace()
 	if l.c.Foreground {
 		return
 	}
@@ -352,7 +351,6 @@ func (l *Log) Close() error {
 	if l.rotation != nil { // The switch to a new segment is unfinished. The next Replay completes it.
 		err = errors.Join(err, l.rotation.file.Close())
 	}
-	l.freePlace()
 	l.state = closed
 	l.groups.release()
 	return errors.Join(err, l.lock.Close())

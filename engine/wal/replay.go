@@ -82,6 +82,7 @@ func (l *Log) recover(h *history) error {
 	if err := fsys.SyncDir(dir); err != nil {
 		return fmt.Errorf("wal: sync directory %s: %w", dir, err)
 	}
+	l.holdPlace()
 	if s := h.lastSeal; s != nil {
 		if err := l.mend(func() error { return l.finishRotation(s) }); err != nil {
 			return err
