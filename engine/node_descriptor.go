@@ -109,6 +109,7 @@ func (n *Node) compareDescriptor() (*identity.Agreement, error) {
 	case a.Amended:
 		n.log.Info("the settings differ from those of the last start; accepted, because this node has never voted")
 		a.Stored = identity.Stored{}
+	case c.Rejoin && Examine(*c).Changed: // no setting would help, and Node.rejoin says so
 	case differs:
 		why := fmt.Sprintf("this node has %v %s on disk, but is started with %s", setting, was[setting], a.Own[setting])
 		if setting == identity.Mode && hasLog {

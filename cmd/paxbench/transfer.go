@@ -9,7 +9,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -72,7 +71,7 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) (groups in
 			}
 			switch {
 			case err != nil:
-			case s.Mode != "" && s.Mode != paxos.ModeMulti.String(): // every node calls itself the leader
+			case s.Mode != "" && s.Mode != "multi": // every node calls itself the leader
 				node.Close()
 				return 0, fmt.Errorf("in mode %s every node takes commands, so there is no leadership to transfer", s.Mode)
 			case w.Leader == to && w.Node == to:
