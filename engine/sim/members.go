@@ -24,7 +24,15 @@ func (w *world) initialMembers() wire.Membership {
 }
 
 // initialAddr returns the address at which a node first runs.
-func initialAddr(id wire.NodeID) string { return fmt.Sprintf("node-%d", id) }
+func initialAddr(id wire.NodeID) string { return initialAddrs[id] }
+
+// initialAddrs is indexed by node ID. Every frame that is sent needs an address.
+var initialAddrs = func() (addrs [wire.NodesMax]string) {
+	for id := range addrs {
+		addrs[id] = fmt.Sprintf("node-%d", id)
+	}
+	return addrs
+}()
 
 // peers returns the addresses that the node is configured with, and whether it joins an existing cluster. An initial
 // member knows all initial members, and a joining node knows one of them.

@@ -92,7 +92,10 @@ func (r *replica) step(s stage) {
 
 // turn runs one iteration of the group's event loop.
 func (r *replica) turn(tick bool) {
-	r.d.Turn(tick)
+	idle := r.d.Rests() && !r.d.TurnDue()
+	if r.d.Turn(tick); idle && r.d.Rests() {
+		return // nothing has changed
+	}
 	st := r.d.Status()
 	r.checkPromise(&st)
 	r.checkEviction(&st)
