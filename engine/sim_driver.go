@@ -236,6 +236,13 @@ func (d *GroupDriver) Apply() {
 	}
 }
 
+// Hang sets whether the applier is stuck in a call to the state machine. The caller must not call Apply meanwhile.
+func (d *GroupDriver) Hang(stuck bool) {
+	if d.g.applier.turn.Store(0); stuck {
+		d.g.applier.turn.Store(1)
+	}
+}
+
 // applyAll handles all of the applier's queued items. A simulation has no applier goroutine, so code that waits for a
 // snapshot to be restored calls applyAll instead.
 func (d *GroupDriver) applyAll() {

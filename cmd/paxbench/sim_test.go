@@ -18,6 +18,7 @@ func TestSimCommand(t *testing.T) {
 		want string
 	}{
 		{"sim --seeds 2 --workers 1", exitOK, "2 schedules"},
+		{"sim --seeds 1 --workers 1", exitOK, "pairs never occurred (EMPTY)"},
 		{"sim --seed 7 --nodes 1", exitOK, "seed 7: {Nodes:1"},
 		{"sim --seeds 3 --seed 100 --nodes 1", exitOK, "schedules played twice 1"},
 		{"sim --seeds 2 --beyond --nodes 3", exitOK, "beyond: "},

@@ -249,7 +249,7 @@ func (op *operation) arrive(to wire.NodeID) {
 			op.backoff(0)
 		}
 	}
-	p.poke()
+	p.pokeGroup(r.o.g)
 }
 
 // readDone is a callback that receives the answer to a single read.

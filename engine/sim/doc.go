@@ -30,7 +30,10 @@
 //	rollback.go   directories restored from older copies
 //	beyond.go     unsurvivable data loss
 //	identity.go   identity handshake and operator mistakes
-//	members.go    membership changes
+//	operator.go   requests for membership changes, and replacing nodes
+//	members.go    checks of membership changes
+//	answers.go    checks of the quorums that elect leaders and confirm reads
+//	pairs.go      how often each fault meets each feature
 //	auxiliary.go  acceptors without a state machine
 //	trace.go      trace formatting
 //	explain.go    evidence for violation messages
@@ -44,8 +47,9 @@
 // inside file operations, failed syncs and full disks. It also decides which unsynced writes survive a power loss:
 // none, all, a prefix, some sectors, or garbage.
 //
-// To add a fault, add a line to the faults list and increment a counter when the fault fires. If every large batch must
-// exercise the fault, add the counter to Vital.
+// To add a fault, add a line to the faults list and a row to faultRows, and call world.injected when the fault takes
+// effect. "paxbench sim" prints how often each fault met each feature, and marks the pairs that never occurred. A
+// short-lived state, such as a snapshot transfer, meets few faults unless it asks for one with nemesis.soon.
 //
 // By default, every fault is one that the protocol promises to survive. Disks may lose synced data (a damaged log tail,
 // a bad sector in a log or snapshot, a wiped directory), but never on more nodes at a time than the others can recover.
@@ -54,9 +58,12 @@
 // tail. Some damage is applied to a copy of the disk, on which the node must either refuse to start or work without the
 // damaged data.
 //
-// The fault phase lasts 0.5 to 4 seconds of virtual time. Short phases are more common, because many short schedules
+// Once the voters have changed, a node that has lost data cannot recover. The operator then removes it or leaves it
+// down, and requests only changes that leave every configuration with enough intact nodes.
+//
+// The fault phase lasts 0.5 to 3 seconds of virtual time. Short phases are more common, because many short schedules
 // find more bugs per hour than a few long ones. Afterwards no new faults are injected, but a minority of nodes may stay
-// down or keep a hung disk. Sometimes all nodes are up instead, but only some links work. The liveness checks begin
+// down or keep a hung disk or state machine. Sometimes all nodes are up instead, but only some links work. The liveness checks begin
 // once the in-flight messages have arrived. In half of the schedules, clients stay busy during that wait.
 //
 // With Options.Beyond, a schedule ends with more data loss than the cluster can survive. The cluster must then choose
@@ -85,7 +92,7 @@
 //   - F20, F32 (a lost file, a lost directory, another node's directory): wal, for each file; sim (directory gone,
 //     emptied directory); processes (ServeRejoin).
 //   - F21 (a directory rolled back): engine/paxos (the traces rollback_detected_by_heartbeat and startup_check*, and
-//     planted bugs); sim (OlderDirectories).
+//     planted bugs); sim (directory copied for a rollback).
 //   - F22 (a disk stall): sim (disk stall, and a permanent stall for L4); processes (stall-fsync).
 //   - F23 (power loss on all nodes): sim.
 //   - F24 (different damage on every node): sim --beyond checks the refusal; wal (Repair) and processes (ServeRepair)
@@ -121,20 +128,23 @@
 //   - S8, S14: replicas have the same state and sessions at the same slot, also after installing a snapshot (applied).
 //   - S9: each block executes once, and every reply to it matches the reference model's slot and result (replied).
 //   - S10: a reply or linearizable read observes every slot that any client had seen before the request (replied,
-//     answered, linearizable).
+//     answered, linearizable). A quorum of voters has confirmed each such read, and no recovering node answers a
+//     heartbeat (checkConfirmed, noteAnswer).
 //   - S11: every node's final state matches the reference model (compareState).
 //   - S12: at most one node holds a lease at any instant, no other node is elected during the lease, and the holder's
-//     state is current (checkLeases, checkNoOlderLease).
+//     state is current (checkLeases, checkNoOlderLease). Grants cover the lease in every configuration and are kept
+//     (checkGrants), and the published lease agrees with each message that is sent (checkLeaseOnSend).
 //   - S13: each slot's votes are counted under the configuration that governs the slot, quorums of consecutive
-//     configurations intersect, and a change that is reported as done is in force (vote, decides, changeChosen).
+//     configurations intersect, and a change that is reported as done is in force (vote, decides, changeChosen). A leader has
+//     the promises of a quorum (checkElected). The votes and promises of a node that is unaware of a loss do not count.
 //   - S15: a restarted node has all of its durable data, or reports the loss (checkRestart, notStarted).
 //   - S16: a seed always produces the same trace (Batch).
 //   - S17: every queue, buffer and table in GroupDriver.Usage stays within its limit, and no files leak (checkBounds,
 //     checkFiles).
 //   - S18: a frame with impossible content changes nothing (sendBogusFrame).
 //   - epoch: a reply's epoch is at least as high as any that clients had seen before the request (checkEpoch).
-//   - L1, L4: a slot is chosen within 4 election timeouts, even if a disk is stalled (checkProgress,
-//     checkStalledLeader).
+//   - L1, L4: a slot is chosen within 4 election timeouts, even if a disk or a state machine hangs (checkProgress,
+//     checkStalledLeader, checkHungLeader).
 //   - L2: a slot is chosen within 12 election timeouts if only a star or chain of links is up (partial, checkProgress).
 //   - L3: few ballots are used after the faults end (countBallot).
 //   - L5, L6: every node catches up and every request completes (checkCaughtUp, checkReplies).
@@ -184,14 +194,14 @@
 // # Limitations
 //
 //   - Auxiliary nodes appear in a quarter of the Multi-Paxos schedules, and never with Beyond. For them, S11 checks
-//     that they have no state, and S6 checks that they discard only votes that every main node holds. These schedules
-//     skip L2, because a star centered on an auxiliary node would separate the main nodes.
-//   - In schedules with membership changes, no disk loses durable data, no node stays down permanently, the operator
-//     accepts every torn tail, and all links are up at the end. These schedules do not exercise recovery.
+//     that they have no state, and S6 checks that they discard only votes that every main node holds.
+//   - Beyond is not combined with membership changes.
+//   - A wiped initial member is bootstrapped again only if at least two other initial members remember it. Otherwise it
+//     would start a second cluster, which the tests of package engine cover.
 //   - Clocks never drift more than leases allow for (F8), and machines never lose power under the fsync policies
 //     "interval" and "never". The protocol makes no promise in those cases.
 //   - Clients are a model. Package client is not used, because it starts goroutines.
-//   - Directories are rolled back only with Knobs.Rollbacks, and only if every peer has seen a later start of the node.
+//   - Directories are rolled back only if every voter has seen a later start of the node.
 //     Whether the engine detects other rollbacks depends on what each peer has been told (engine/paxos/startup.go),
 //     which the oracle does not track. Starting nodes do wait for their peers' answers.
 //   - When every node has damage in a different place (F24), the simulator only checks the refusal to start. The tests

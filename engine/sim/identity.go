@@ -116,7 +116,7 @@ func (p *proc) pollPeers(runID, round int) {
 		if round%10 == 0 {
 			p.d.Inquire(round/10, ask, func(id wire.NodeID) { p.w.net.disconnect(p.id, id) })
 		}
-		p.poke()
+		p.schedule()
 	}
 	p.w.after(10*time.Millisecond, func() { p.pollPeers(runID, round+1) })
 }

@@ -23,8 +23,8 @@ func (w *world) endFaults() {
 	w.nemesis.over, w.allReachable = true, true
 	w.net.calm = true
 	w.net.heal()
-	w.retireUnrecoverable()
 	w.sampleFeatures()
+	w.retireUnrecoverable()
 	toLose := w.rng.IntN(w.k.spare() + 1)
 	if w.awaitsBootstrap() {
 		toLose = 0 // an initial member that missed the bootstrap may need an answer from every peer
@@ -47,11 +47,13 @@ func (w *world) endFaults() {
 			p.lost, toLose = true, toLose-1
 		}
 		p.resume()
+		// A leader waits for an hour for a joining node that still answers, so the operator stops such a node.
+		halfAlive := p.lost && p.d != nil && !p.joining()
 		switch {
-		case p.lost && w.chance(4) && p.d != nil:
+		case halfAlive && w.chance(4):
 			p.hungUntil = int64(1 << 62)
 			w.injected("state machines hung for ever")
-		case p.lost && w.chance(2) && p.d != nil:
+		case halfAlive && w.chance(2):
 			p.stalledUntil = int64(1 << 62) // the process stays up, but its disk hangs forever
 			w.injected("disks stalled for ever")
 		case p.lost:

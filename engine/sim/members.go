@@ -235,6 +235,8 @@ func (w *world) checkChangeSucceeds() {
 	if !w.k.Changes {
 		return
 	}
+	w.clientsActive = w.chance(4) // load makes a change that has to time out slow to simulate
+	defer func() { w.clientsActive = true }()
 	made := w.counts["changes of members"]
 	o, asked := pick(w.rng, w.oracles...), int64(0)
 	done := func() bool {

@@ -80,7 +80,7 @@ func (n *nemesis) init(w *world) {
 		}
 	}
 	if w.k.Rollbacks {
-		n.add(fault{"directory copied for a rollback", 8, (*nemesis).rollBack})
+		n.add(fault{"directory copied for a rollback", pick(w.rng, 4, 16), (*nemesis).rollBack})
 	}
 	if w.k.Changes {
 		n.add(fault{"move", 2, (*nemesis).moves})

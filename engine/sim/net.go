@@ -143,7 +143,7 @@ func (n *network) arrive(at *packet) {
 		c.handler(p.from, p.frame.Retain())
 	}
 	to.handler(p.from, p.frame)
-	to.poke()
+	to.pokeGroup(h.Group)
 }
 
 // accepts reports whether a frame that is already in flight may reach a process that has just started on a wiped

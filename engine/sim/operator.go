@@ -128,6 +128,9 @@ func (w *world) pickChange(m *wire.Membership) (ch paxos.Change) {
 	case roll >= 36 || roll >= 28 && len(m.Members) > 3:
 		ch.Remove = x.id
 	}
+	if ch.Promote != 0 && w.proc(ch.Promote).lost {
+		return paxos.Change{Remove: ch.Promote}
+	}
 	if ch.Remove != 0 && (len(all) == 1 || x.oldBuild) {
 		// An old build that has left group 1 is refused once the other nodes confirm the cluster UUID, although the
 		// other groups may still need it.
@@ -266,6 +269,13 @@ func (p *proc) hasVoted() bool {
 func (p *proc) mayVote() bool {
 	return p.hasVoted() || slices.ContainsFunc(p.w.oracles, func(o *oracle) bool {
 		return slices.ContainsFunc(o.openRequests(), func(q *request) bool { return q.voter() == p.id })
+	})
+}
+
+// joining reports whether a leader may be waiting for p to catch up, in order to add or promote it.
+func (p *proc) joining() bool {
+	return slices.ContainsFunc(p.w.oracles, func(o *oracle) bool {
+		return slices.ContainsFunc(o.requests, func(q *request) bool { return q.Add.Node+q.Promote == p.id })
 	})
 }
 

@@ -289,9 +289,25 @@ func (p *proc) flush(runID int) {
 // poke must be called after anything happens to the node. It handles a crash or fatal error, and otherwise schedules a
 // step for each stage that has work to do.
 func (p *proc) poke() {
+	if p.schedule() {
+		for _, r := range p.reps {
+			r.checkBounds()
+		}
+	}
+}
+
+// pokeGroup is like poke, after an event that can have added to the queues of only one group.
+func (p *proc) pokeGroup(g wire.GroupID) {
+	if p.schedule() && g != 0 && int(g) <= len(p.reps) {
+		p.reps[g-1].checkBounds()
+	}
+}
+
+// schedule does the work of poke, except for the check of the bounds. It reports whether the process is still running.
+func (p *proc) schedule() bool {
 	d := p.d
 	if d == nil {
-		return
+		return false
 	}
 	if p.disk.armed > 0 && p.disk.mem.Ops() >= p.disk.armed || errors.Is(d.Err(), vfs.ErrCrashed) {
 		p.w.injected("crashes inside a file operation")
@@ -299,11 +315,11 @@ func (p *proc) poke() {
 		p.kill()
 		p.powerLoss()
 		p.restartLater()
-		return
+		return false
 	}
 	if err := d.Err(); err != nil {
 		p.failed(err)
-		return
+		return false
 	}
 	k := &p.w.k
 	if !p.due[stageWrite] && d.WriteDue() {
@@ -313,9 +329,9 @@ func (p *proc) poke() {
 		p.arm(nil, stageSync, k.Sync)
 	}
 	for _, r := range p.reps {
-		r.checkBounds()
 		r.poke()
 	}
+	return true
 }
 
 // arm schedules the next step of stage s after a random delay. The step belongs to replica r, or to the node as a whole
@@ -344,7 +360,12 @@ func (p *proc) step(a action) {
 	if p.runID != a.runID || p.d == nil {
 		return
 	}
-	if wait := max(p.pausedUntil, p.waitDisk(s), p.waitStateMachine(s)) - w.now; wait > 0 {
+	hungUntil := int64(0)
+	if s == stageApply || s == stageReceive { // these stages call the state machine
+		hungUntil = p.hungUntil
+		a.r.d.Hang(hungUntil > w.now)
+	}
+	if wait := max(p.pausedUntil, p.waitDisk(s), hungUntil) - w.now; wait > 0 {
 		w.step(min(time.Duration(wait), recheck), a)
 		return
 	}
@@ -352,30 +373,23 @@ func (p *proc) step(a action) {
 		w.note(p.id, a.r.o.g, stageNames[s], uint64(a.r.applied), 0, 0)
 		a.r.due[s] = false
 		a.r.step(s)
-	} else {
-		w.note(p.id, 0, stageNames[s], 0, 0, 0)
-		p.due[s] = false
-		if s == stageWrite {
-			p.d.Write()
-		} else {
-			p.d.Sync()
-		}
+		p.pokeGroup(a.r.o.g)
+		return
 	}
-	p.poke()
+	w.note(p.id, 0, stageNames[s], 0, 0, 0)
+	p.due[s] = false
+	if s == stageWrite {
+		p.d.Write()
+	} else {
+		p.d.Sync()
+	}
+	p.schedule() // the disk only drains the queues, so their bounds need no check
 }
 
 // waitDisk returns the time until which a stalled disk blocks stage s.
 func (p *proc) waitDisk(s stage) int64 {
 	if s == stageSync || s == stageJob || s == stageReceive {
 		return p.stalledUntil
-	}
-	return 0
-}
-
-// waitStateMachine returns the time until which a hung state machine blocks stage s.
-func (p *proc) waitStateMachine(s stage) int64 {
-	if s == stageApply || s == stageReceive {
-		return p.hungUntil
 	}
 	return 0
 }

@@ -92,13 +92,12 @@ func (r *replica) step(s stage) {
 
 // turn runs one iteration of the group's event loop.
 func (r *replica) turn(tick bool) {
-	idle := r.d.Rests() && !r.d.TurnDue()
-	if r.d.Turn(tick); idle && r.d.Rests() {
-		return // nothing has changed
+	events := r.d.TurnDue()
+	if r.d.Turn(tick); events { // a tick alone changes neither the promise nor the log, and Status is costly
+		st := r.d.Status()
+		r.checkPromise(&st)
+		r.checkEviction(&st)
 	}
-	st := r.d.Status()
-	r.checkPromise(&st)
-	r.checkEviction(&st)
 	if r.p.d.Err() == nil && r.d.Overlooked() {
 		r.p.w.fail("L10", r.p.id, 0, "group %d: a value could be proposed now but waits for the next tick", r.o.g)
 	}

@@ -11,7 +11,7 @@ import (
 // restore a backup (docs/faults.md F21). The node has then lost its recent votes and must recover before it votes
 // again.
 func (n *nemesis) rollBack(p *proc) {
-	if n.cannotLoseData(p) || p.hasDamage() || p.oldBuild {
+	if n.cannotLoseData(p) || p.hasDamage() || n.w.upgrading() {
 		return
 	}
 	copied := p.d.Tell(p.id, transport.Standing{})
@@ -19,8 +19,13 @@ func (n *nemesis) rollBack(p *proc) {
 	image, dirty, named := p.disk.mem.Clone(), maps.Clone(p.disk.dirty), maps.Clone(p.disk.named)
 	disk := p.disk
 	p.restartWithin(50 * time.Millisecond)
-	n.w.after(n.w.between(100*time.Millisecond, time.Second), func() {
-		if n.over || p.d == nil || p.disk != disk || n.cannotLoseData(p) || !n.w.knownAsOlder(p, copied) {
+	var restore func()
+	restore = func() {
+		if n.over || p.disk != disk {
+			return
+		}
+		if p.d == nil || n.cannotLoseData(p) || !n.w.knownAsOlder(p, copied) {
+			n.w.after(50*time.Millisecond, restore)
 			return
 		}
 		n.w.sampleFeatures()
@@ -30,14 +35,15 @@ func (n *nemesis) rollBack(p *proc) {
 		p.lossState.unaware, p.lossState.rolledBack = true, true
 		n.w.injected("directories rolled back")
 		p.restartWithin(100 * time.Millisecond)
-	})
+	}
+	n.w.after(n.w.between(50*time.Millisecond, 500*time.Millisecond), restore)
 }
 
-// knownAsOlder reports whether every peer would notice if p restarted from an old copy of its directory. copied is the
+// knownAsOlder reports whether every voter would notice if p restarted from an old copy of its directory. copied is the
 // identity that p had when the copy was made. A peer notices only if it has seen p start since then.
 func (w *world) knownAsOlder(p *proc, copied transport.Standing) bool {
 	for _, q := range w.procs {
-		if q != p && (q.d == nil || q.oldBuild || q.hasDamage() ||
+		if q != p && q.hasVoted() && (q.d == nil || q.oldBuild || q.hasDamage() ||
 			q.d.Tell(p.id, copied).Flags&transport.Older == 0) {
 			return false
 		}

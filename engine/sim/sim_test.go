@@ -173,7 +173,7 @@ func TestViolationIsReported(t *testing.T) {
 	w.close()
 }
 
-// TestChanges runs schedules that change the membership under faults, which only one default schedule in nine does. It
+// TestChanges runs schedules that change the membership under faults, which only one default schedule in six does. It
 // checks that only members' votes count, that every node adopts the new configuration, and that every change finishes.
 func TestChanges(t *testing.T) {
 	seeds := uint64(200)
