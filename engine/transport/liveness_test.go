@@ -130,6 +130,19 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 	}
 }
 
+// TestChecksRunByThemselves checks that a serving transport runs its checks without being asked.
+func TestChecksRunByThemselves(t *testing.T) {
+	var p *lossyProxy
+	a, _, _, _ := pair(t, func(c *Config) {
+		if c.checkEvery = 20 * time.Millisecond; c.Self == 1 {
+			p = newLossyProxy(t, c.Peers[2], false)
+			c.Peers = map[wire.NodeID]string{2: p.addr}
+		}
+	})
+	p.deadUpTo[0].Store(p.accepted.Load())
+	eventually(t, "a new connection", func() bool { return a.Stats().Connects > 1 })
+}
+
 // TestReceiverClosesDeadConnection checks that the receiver frees a dead connection that the sender cannot close.
 func TestReceiverClosesDeadConnection(t *testing.T) {
 	_, b, p, _ := proxiedPair(t, "plain")
