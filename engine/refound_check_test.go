@@ -110,3 +110,36 @@ func TestRefoundingOfDoubtfulDirectories(t *testing.T) {
 		}
 	}
 }
+
+// TestRefoundedClusterKeepsUUID checks that no node takes an earlier cluster's UUID from the snapshot or the log of a
+// cluster that was recovered twice. Its peers would refuse it, so it would never learn the current one.
+func TestRefoundedClusterKeepsUUID(t *testing.T) {
+	c := newCluster(t, 1, true, func(*Config) {})
+	c.waitConfirmed()
+	c.backUp("a") // writes a snapshot with the first UUID
+	uuids := []uint64{c.Nodes[1].registry.Load().Own().Founding}
+	for range 2 {
+		c.Close()
+		c, _ = c.refounded(1)
+		c.propose("b")
+		uuids = append(uuids, c.Nodes[1].registry.Load().Own().Founding)
+		if len(uuids) == 2 { // refounded expects the directory under the node's ID, and sets its own
+			c.Close()
+			c.config = func(*Config) {}
+			if err := os.Rename(filepath.Join(c.Dir, "new"), c.dirOf(1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	c.grow(2)
+	c.propose("c")
+	c.equal(1)
+	for id, n := range c.Nodes {
+		reg := n.registry.Load()
+		for i, old := range uuids[:2] { // as when the node applies its log after a restart
+			if err := reg.Learned(old, true, i > 0); err != nil || reg.Own().Founding != uuids[2] {
+				t.Errorf("node %d has UUID %x of %x: %v", id, reg.Own().Founding, uuids, err)
+			}
+		}
+	}
+}

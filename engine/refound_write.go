@@ -86,6 +86,7 @@ func (p *Refounding) writeDir(c *Config) error {
 	if !p.alone() {
 		return writeOrigin(c.Dir, p.origin(), stateMachine)
 	}
+	// The origin equals the UUID, which tells every later member to ignore the older UUIDs in the log.
 	return errors.Join(writeOrigin(c.Dir, uuid, stateMachine),
 		identity.Create(vfs.OS(), filepath.Join(c.Dir, identityFile), uuid))
 }

@@ -258,6 +258,9 @@ const startsSkipped = 1 << 20
 func (b *Registry) Learned(uuid uint64, confirmed, newCluster bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.outlived(uuid) {
+		return nil
+	}
 	if b.own.uuid != 0 && b.own.uuid != uuid && !newCluster && (b.own.confirmed || !confirmed) {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"fmt"
 	"math/rand/v2"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -35,4 +36,19 @@ func ReadSaved(fsys vfs.FS, file string) (Saved, error) {
 func Create(fsys vfs.FS, file string, uuid uint64) error {
 	r := record{uuid: uuid, confirmed: true, directory: rand.Uint64() | 1, cleared: true}
 	return vfs.ReplaceSmall(fsys, file, r.encode())
+}
+
+// outlived reports whether a UUID from the log or a snapshot must not replace this node's. The log of a cluster that
+// was made from old data still holds the UUIDs of the earlier clusters. A node that took one of them would be refused
+// by its peers before it could fetch the slot with the current UUID.
+//
+// Such a cluster has its UUID as its origin, unless an older build created it. A joining node therefore also keeps the
+// UUID that it got from its peers, until the log confirms it. If the peers change theirs, agree follows them.
+func (b *Registry) outlived(uuid uint64) bool {
+	if b.own.uuid == 0 || b.own.uuid == uuid {
+		return false
+	}
+	a := b.c.Descriptor
+	return a != nil && a.Stored.Descriptor[Origin] == fmt.Sprintf("%016x", b.own.uuid) ||
+		b.c.Joining && !b.own.confirmed
 }

@@ -1,0 +1,25 @@
+package identity
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
+)
+
+// TestJoinerKeepsUUID checks that a joining node keeps its peers' UUID while it applies slots of an earlier cluster,
+// even if the cluster has no origin because an older build recovered it.
+func TestJoinerKeepsUUID(t *testing.T) {
+	b, err := Open(Config{Node: 2, Joining: true, FS: vfs.OS(), File: filepath.Join(t.TempDir(), "standing")}, 1, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const first, second, current = 1, 2, 3
+	b.own.uuid = current
+	for _, uuid := range []uint64{first, second, current} {
+		err := b.Learned(uuid, true, uuid != first)
+		if err != nil || b.own.uuid != current || b.own.confirmed != (uuid == current) {
+			t.Errorf("after UUID %d: %+v, %v", uuid, b.own, err)
+		}
+	}
+}
