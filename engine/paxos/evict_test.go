@@ -144,6 +144,12 @@ func TestWhatIsEvicted(t *testing.T) {
 	if s := r.Lacks(&wire.Message{Kind: wire.KindPrepare, From: 3, Ballot: wire.NewBallot(0, 3), Slot: 1}); s != 0 {
 		t.Errorf("a Prepare that will be rejected waits for slot %d", s)
 	}
+	r.Trim(1)
+	for _, kind := range []wire.Kind{wire.KindFetch, wire.KindHealRequest} {
+		if s := r.Lacks(&wire.Message{Kind: kind, From: 3, Slot: 1, Until: 3}); s != 0 {
+			t.Errorf("%v that gets a snapshot waits for slot %d", kind, s)
+		}
+	}
 	nd := c.node(3)
 	c.crash(nd, 0)
 	c.start(nd)

@@ -196,3 +196,40 @@ func noResignForPreVote(t testing.TB) {
 		t.Fatalf("a former leader does not repeat its Resign")
 	}
 }
+
+// TestRestartedNodeAndItsLeader checks that a restarted node promises nothing before it knows the time, but answers the
+// node that already leads. A leader asks for promises during a membership change, which must not wait for a lease.
+func TestRestartedNodeAndItsLeader(t *testing.T) {
+	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Lease: testLease}, nil)
+	defer r.Close()
+	for range r.c.ElectionTicks/2 + 1 { // wait for the startup check to time out
+		r.Tick()
+	}
+	prepare := wire.Message{Kind: wire.KindPrepare, From: 1, Ballot: wire.NewBallot(1, 1), Slot: 1}
+	if _, ok := answer(r, prepare, wire.KindPromise); ok {
+		t.Error("it promises without knowing the time")
+	}
+	r.Clock(5 * testLease)
+	r.Clock(1) // a clock that goes back must not shorten the grant
+	answer(r, wire.Message{Kind: wire.KindHeartbeat, From: 1, Ballot: prepare.Ballot, Span: testLease}, 0)
+	if _, until := r.lease.grant.Holder(0); until != 6*testLease {
+		t.Errorf("the grant lasts until %d", until)
+	}
+	if _, ok := answer(r, prepare, wire.KindPromise); !ok {
+		t.Error("it does not answer its leader")
+	}
+}
+
+// TestGrantStopsOwnElection checks that a node does not promise its own ballot while a grant binds it, even if its
+// pre-vote has succeeded.
+func TestGrantStopsOwnElection(t *testing.T) {
+	c, leader := ledCluster(t, 3)
+	defer c.close()
+	nd := c.node(2)
+	nd.r.begin()
+	nd.r.election.role, nd.r.election.ballot = Probing, wire.NewBallot(5, 2)
+	nd.r.proposer.startPrepare()
+	if c.collect(nd); nd.r.acceptor.promised != leader.r.election.ballot {
+		t.Errorf("it has promised %v", nd.r.acceptor.promised)
+	}
+}

@@ -138,7 +138,7 @@ func whoseAnswersCount(t testing.TB) {
 			leader := c.changeUpTo(s.changes[last], s.stage)
 			sets = 1 << (len(c.nodes) - 1)
 			answer := []wire.NodeID{leader.id}
-			for i, nd := range slices.DeleteFunc(slices.Clone(c.nodes), func(nd *testNode) bool { return nd == leader }) {
+			for i, nd := range c.others(leader) {
 				if set>>i&1 == 1 {
 					answer = append(answer, nd.id)
 				}
@@ -220,17 +220,14 @@ func TestPassiveNodesConfirmNothing(t *testing.T) {
 			"restarted":  func(c *simCluster, nd *testNode) { c.crash(nd, 0); c.start(nd) },
 			"diverged":   func(_ *simCluster, nd *testNode) { nd.r.audit.divergence.on = true },
 		} {
-			c := newTestCluster(t, 3, Config{Seed: 1, Mode: mode})
-			c.settle(100, func() bool { return false })
-			reader := c.leader()
-			other := c.node(reader.id%3 + 1)
+			c, reader := runningCluster(t, 3, Config{Mode: mode})
+			other := c.others(reader)[0]
 			if spoil != nil {
 				spoil(c, other)
 			}
 			c.net = nil
 			c.read(reader)
-			c.to(wire.KindHeartbeat, reader.id, other.id)
-			c.to(wire.KindHeartbeatAck, other.id, reader.id)
+			c.confirmBy(reader, other)
 			if got := c.answers[c.token].OK; got != (spoil == nil) {
 				t.Errorf("mode %v, %s node: read confirmed: %v", mode, name, got)
 			}
@@ -265,5 +262,114 @@ func TestReadsFailWithTheLeadership(t *testing.T) {
 			t.Errorf("the leader %s: read ended: %v, %+v; lease %+v", name, ok, a, leader.r.Lease())
 		}
 		c.close()
+	}
+}
+
+// runningCluster returns a cluster in which the returned node takes reads. No message is in flight.
+func runningCluster(t testing.TB, nodes int, cfg Config) (c *simCluster, reader *testNode) {
+	cfg.Seed = 1
+	c = newTestCluster(t, nodes, cfg)
+	c.settle(100, func() bool { return false })
+	c.net = nil
+	return c, c.leader()
+}
+
+// confirmBy delivers the reader's question to the given node, and that node's answer.
+func (c *simCluster) confirmBy(reader, other *testNode) {
+	c.to(wire.KindHeartbeat, reader.id, other.id)
+	c.to(wire.KindHeartbeatAck, other.id, reader.id)
+}
+
+// others returns all nodes but nd.
+func (c *simCluster) others(nd *testNode) []*testNode {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(other *testNode) bool { return other == nd })
+}
+
+// TestRecoveringNodeServesNoReads checks, in every mode, that a node which starts to recover fails its waiting reads and
+// takes no new ones. It would count itself toward their quorum.
+func TestRecoveringNodeServesNoReads(t *testing.T) {
+	for _, mode := range []Mode{ModeMulti, ModeBasic, ModeFast} {
+		c, reader := runningCluster(t, 3, Config{Mode: mode})
+		if mode == ModeFast {
+			reader = c.others(reader)[0] // the coordinator's reads also fail because it steps down
+		}
+		c.read(reader)
+		reader.r.Doubt("the test says so")
+		c.collect(reader)
+		if a, ok := c.answers[c.token]; !ok || a.OK {
+			t.Errorf("mode %v: the waiting read has ended: %v, %+v", mode, ok, a)
+		}
+		if o := reader.r.Read(99); o != NotLeader {
+			t.Errorf("mode %v: a new read is %v", mode, o)
+		}
+		c.close()
+	}
+}
+
+// TestReadQuorumSizes checks that a read waits for a quorum that intersects the ones that could have overtaken it: a
+// phase 2 quorum for a leader, and a phase 1 quorum in the modes in which any node can get a value chosen. A delayed
+// answer to an earlier round must not undo a node's answer.
+func TestReadQuorumSizes(t *testing.T) {
+	for _, s := range []struct {
+		mode    Mode
+		quorums Quorums
+		need    int
+	}{
+		{ModeMulti, Quorums{Prepare: 2, Accept: 4}, 4},
+		{ModeMulti, Quorums{Prepare: 4, Accept: 2}, 2},
+		{ModeBasic, Quorums{Prepare: 2, Accept: 4}, 2},
+		{ModeBasic, Quorums{Prepare: 4, Accept: 2}, 4},
+		{ModeFast, Quorums{Prepare: 4, Accept: 2}, 4},
+	} {
+		c, reader := runningCluster(t, 5, Config{Mode: s.mode, Quorums: s.quorums})
+		c.read(reader)
+		for _, other := range c.others(reader) {
+			c.to(wire.KindHeartbeat, reader.id, other.id)
+		}
+		delayed := c.net
+		c.net = nil
+		c.read(reader)
+		for i, other := range c.others(reader) {
+			if c.confirmBy(reader, other); c.answers[c.token].OK != (i+2 >= s.need) {
+				t.Errorf("%+v: with %d answers, confirmed: %v", s, i+2, c.answers[c.token].OK)
+			}
+			for _, p := range delayed {
+				c.hand(p)
+			}
+		}
+		c.close()
+	}
+}
+
+// TestReadCoversOwnVotes checks that a read waits for a slot that the reader has voted in, wherever other nodes may learn
+// first that the slot is chosen. One of them may already have acknowledged the write.
+func TestReadCoversOwnVotes(t *testing.T) {
+	for _, cfg := range []Config{{Learn: LearnAll}, {Mode: ModeFast}, {Mode: ModeBasic}} {
+		c, reader := runningCluster(t, 3, cfg)
+		others := c.others(reader)
+		s, _ := c.propose(reader, "a")
+		c.sync(reader, 1<<30)
+		c.to(wire.KindPrepare, reader.id, others[0].id)
+		c.to(wire.KindPromise, others[0].id, reader.id)
+		c.net = nil
+		c.read(reader)
+		if c.confirmBy(reader, others[1]); c.answers[c.token].Slot < s {
+			t.Errorf("mode %v: the read is answered with %+v, after a vote in slot %d", cfg.Mode, c.answers[c.token], s)
+		}
+		c.close()
+	}
+}
+
+// TestReadReplicaVotesLeaveNoTrace checks that a leader ignores the vote of a read replica entirely. If it remembered the
+// vote, the replica would have to recover after starting again on an empty directory.
+func TestReadReplicaVotesLeaveNoTrace(t *testing.T) {
+	c, leader := ledCluster(t, 3)
+	defer c.close()
+	c.changeUpTo(Change{Add: wire.Member{Node: 4}, ReadReplica: true}, changeInForce)
+	s, _ := c.propose(leader, "a")
+	c.sync(leader, 1<<30)
+	c.inject(leader, wire.Message{Kind: wire.KindAccepted, From: 4, Ballot: leader.r.election.ballot, Slot: s, Count: 1})
+	if voted := leader.r.peers[leader.r.index(4)].voted; leader.applied >= s || voted != 0 {
+		t.Errorf("applied slot %d of %d, and noted a vote in slot %d", leader.applied, s, voted)
 	}
 }

@@ -76,7 +76,8 @@ func (w *world) endFaults() {
 	}
 	// Sometimes leave only some links up. A node that has lost data needs a majority of its peers to recover.
 	partial := !slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost }) && !w.awaitsBootstrap() &&
-		w.damagedNodes() == 0 && len(w.procs) > 2 && w.chance(3) && w.net.partial()
+		w.damagedNodes() == 0 && len(w.procs) > 2 && (w.chance(3) || w.features&recoveringNode != 0) &&
+		w.net.partial()
 	// Keep the clients busy in only half of the schedules. Recovery must be tested under load, but load makes the
 	// simulation much slower.
 	w.clientsActive = w.chance(2)

@@ -61,7 +61,7 @@ var faults = []fault{
 	{"senseless frame", 3, (*nemesis).sendBogusFrame},
 	{"emptied directory", 1, (*nemesis).tryEmptyDir},
 	{"damaged log", 1, (*nemesis).tryDamagedLog},
-	{"damaged snapshot", 1, (*nemesis).tryDamagedSnapshot},
+	{"damaged snapshot", 2, (*nemesis).tryDamagedSnapshot},
 	{"damaged end of the log", 3, (*nemesis).damageLogTail},
 	{"directory gone", 1, (*nemesis).wipeDir},
 	{"decayed sector", 3, (*nemesis).damageLiveDisk},
