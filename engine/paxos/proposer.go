@@ -253,6 +253,13 @@ func (p *proposer) countPromise(i int) {
 		return
 	}
 	if p.members.findChanges(found, p.promises.from, p.learner.chosen) && !p.hasQuorum(p.members.proposed, 0) {
+		if j := p.knowsChosen(p.members.proposed[0].From); j >= 0 {
+			// The missing promises may be those of nodes that have been removed since, and are gone for good.
+			p.stepDown("it has missed a membership change")
+			p.election.letOthersLead()
+			p.learner.ask(p.nodes[j], min(p.peers[j].prefix, p.learner.chosen+fetchSlots))
+			return
+		}
 		for j := range p.peers {
 			if p.members.voters.has(j) && p.promises.parts[j].asked == 0 {
 				p.askPromise(j)
@@ -261,6 +268,16 @@ func (p *proposer) countPromise(i int) {
 		return
 	}
 	p.mode.lead(found)
+}
+
+// knowsChosen returns the index of a peer that has promised and has learned slot s, or -1 if there is none.
+func (p *proposer) knowsChosen(s wire.Slot) int {
+	for i := range p.peers {
+		if i != p.self && p.grants.nodes.has(i) && p.peers[i].prefix >= s {
+			return i
+		}
+	}
+	return -1
 }
 
 // newLeader makes this replica the leader. found is the number of slots that phase 1 has reported.
