@@ -137,11 +137,5 @@ func (l *Log) catchUp() error {
 			return l.failWrite(err)
 		}
 	}
-	if len(l.cuts) > 0 {
-		// Close the open commit group. A write that extended it could not be taken back if clearCuts failed.
-		if err := l.flush(); err != nil {
-			return err
-		}
-	}
 	return l.finishRotating()
 }

@@ -215,7 +215,7 @@
 //	crash during recovery, at every operation             15900     1729        0         0           0
 //	power loss at every operation, LoseAll                  506        0        0         0           0
 //	power lost right after recovery                       12034        0        0         0           0
-//	used after recovery, power lost again                  9862     2172        0         0           0
+//	used after recovery, power lost again                  9865     2169        0         0           0
 //	power loss at every operation, LoseNone                 484       22        0         0           0
 //	power loss at every operation, KeepPrefix               902      110        0         0           0
 //	power loss at every operation, KeepSectors              744      268        0         0           0
@@ -224,9 +224,9 @@
 //	power loss at every operation, KeepContents             484       22        0         0           0
 //	process crash at every operation                        484       22        0         0           0
 //	EIO                                                     559       85        0         0           0
-//	ENOSPC, temporary or permanent                         1053      155        0         0           0
-//	EDQUOT, temporary or permanent                         1128      160        0         0           0
-//	short write, temporary or permanent                     717      283        0         0           0
+//	ENOSPC, temporary or permanent                         1051      157        0         0           0
+//	EDQUOT, temporary or permanent                         1126      162        0         0           0
+//	short write, temporary or permanent                     893      107        0         0           0
 //	short write inside a sector                             323      177        0         0           0
 //	EIO in one sync                                         396        0        0         0           0
 //	ENOSPC or EINTR in one sync                             792        0        0         0           0
