@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -8,12 +9,14 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // TestRunGroups checks that a run with several groups passes the audit, both with a killed leader and with several
 // generators, and that the result records the number of groups.
 func TestRunGroups(t *testing.T) {
-	// Not parallel: the nodes' counters must be read close to the edges of the window.
+	// Not parallel: other clusters can stall this one for its entire short window.
 	const groups = 5
 	kill, err := cluster.ParseFault("kill:leader@300ms+500ms")
 	if err != nil {
@@ -31,12 +34,43 @@ func TestRunGroups(t *testing.T) {
 		if r.Config.Groups != groups || r.Safety.Linearizable != result.OK {
 			t.Errorf("%v: %d groups, %+v", machine, r.Config.Groups, r.Safety)
 		}
-		commands := uint64(0)
-		for _, n := range r.Nodes {
-			commands = max(commands, n.Commands)
+	}
+}
+
+// TestCommandsOfAllGroups checks that each node's command count covers every group. All writes happen between the two
+// readings of the counters, so the count is exact. In a run it is not, because the load continues during the readings.
+func TestCommandsOfAllGroups(t *testing.T) {
+	t.Parallel()
+	const groups, writes = 5, 7
+	ctx, settings := t.Context(), quick(t).Engine
+	settings.Groups, settings.StateMachine = groups, load.Null.String()
+	c, err := cluster.Start(ctx, cluster.Config{Nodes: 3, Dir: t.TempDir(), InProcess: true, Settings: settings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	counters := collector{nodes: c.Nodes(), shared: true}
+	counters.begin(ctx)
+	for g := range wire.GroupID(groups) {
+		cl, err := client.Dial(ctx, client.Config{Cluster: c.ID(), Group: g + 1, Addrs: c.ClientAddrs()})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if machine == load.Null && commands < r.Throughput.Ops {
-			t.Errorf("a node has executed %d commands of all groups, %d were acknowledged", commands, r.Throughput.Ops)
+		defer cl.Close()
+		for range writes {
+			if _, err := cl.Do(ctx, []byte("write")); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	wrong := func(n result.Node) bool { return n.Commands != groups*writes }
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) { // until followers apply
+		nodes := counters.end(ctx).nodes
+		if len(nodes) == 3 && !slices.ContainsFunc(nodes, wrong) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%d commands were acknowledged, but the nodes report %+v", groups*writes, nodes)
 		}
 	}
 }
