@@ -19,6 +19,8 @@ RESULTFLAGS ?=
 SIMFLAGS    ?=
 SEEDS       ?= 10000
 SEED        ?=
+SEQUENCES   ?= 50
+MONKEYFLAGS ?=
 BASE        ?=
 TIMES       ?= 10
 COMPAREFLAGS ?=
@@ -31,7 +33,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross test quick long compat race invariants lint actionlint compare compare-demo fuzz sim planted upgrade-test explore bench run check results report groups peers peers-vet peers-quick peers-failover curve clean
+.PHONY: help build cross test quick long compat race invariants lint actionlint compare compare-demo fuzz sim monkey planted upgrade-test explore bench run check results report groups peers peers-vet peers-quick peers-failover curve clean
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-12s %s\n", $$1, $$2}'
@@ -114,6 +116,10 @@ fuzz: ## every fuzz target for FUZZTIME=30s each
 
 sim: ## simulated clusters with faults: SEEDS=10000 new schedules, or those from SEED=n on, or SEED=n REPLAY=1 one again with its trace; SIMFLAGS=--beyond for losses beyond survival
 	$(GO) run ./cmd/paxbench sim $(if $(REPLAY),--trace --seed $(or $(SEED),1),--seeds $(SEEDS) $(if $(SEED),--seed $(SEED),--fresh)) $(SIMFLAGS)
+
+monkey: ## an operator's commands and mistakes against real processes: SEQUENCES=50 new ones, or those from SEED=n on; see internal/monkey
+	TEST_LONG=1 $(GO) test -count 1 -timeout 0 -parallel 6 -v -run '^TestMonkey$$' ./internal/monkey \
+	  -args -monkey.sequences=$(SEQUENCES) -monkey.seed=$(or $(SEED),0) $(MONKEYFLAGS) | grep --line-buffered -v '^=== '
 
 planted: ## known bugs, one at a time, that the simulator, the core's schedules and the enumerations of disk faults must find
 	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted' -v ./engine ./engine/transport ./engine/paxos ./engine/paxos/conform ./engine/wal ./engine/snapshot

@@ -53,7 +53,9 @@ var layers = map[string]layer{
 		"engine/history",
 		"batching", "wire"}},
 
-	"internal/compat":      {imports: []string{"internal/testrelease"}, closed: true},
+	"internal/compat": {imports: []string{"internal/testrelease"}, closed: true},
+	"internal/monkey": {imports: []string{"engine/client", "engine/kv", "engine/transport", "wire",
+		"internal/testbin", "internal/testrelease"}, closed: true},
 	"internal/testrelease": {closed: true},
 	"internal/testalloc":   {closed: true},
 	"internal/testlong":    {closed: true},

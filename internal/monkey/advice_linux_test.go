@@ -1,0 +1,184 @@
+package monkey
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A mistake is something that the operator did wrong, and undoes only if the product points to it.
+type mistake struct {
+	node *node
+	clue *regexp.Regexp // matches advice that would lead an operator to the mistake
+	undo func()
+}
+
+func (s *site) blunder(n *node, clue string, undo func()) {
+	s.mistakes = append(s.mistakes, &mistake{n, regexp.MustCompile("(?i)" + clue), undo})
+}
+
+// heal follows the advice of status and of nodes that have exited, until status exits with 0.
+func (s *site) heal() {
+	for remedies := 0; ; remedies++ {
+		var st status
+		healthy := func() bool { return st.code == 0 && s.pending == nil }
+		if !s.eventually(func() bool { st = s.status(); return healthy() || s.follow(st) }) || remedies > 30 {
+			s.fail(4, "following the advice does not make the cluster healthy\n%s", s.describe())
+		}
+		if healthy() {
+			s.damaged = s.damaged && len(s.mistakes) > 0
+			return
+		}
+	}
+}
+
+// follow carries out one piece of advice. It reports whether there was any that the operator could act on.
+func (s *site) follow(st status) bool {
+	for _, n := range s.those(isDown) {
+		beingAdded := slices.Contains(s.pending, peersFlag([]*node{n}))
+		if (isMember(n) || beingAdded) && (n.process == nil || n.signalled) { // not tried since it was stopped
+			s.start(n)
+			return true
+		}
+	}
+	advice := map[*node]string{}
+	everything := st.text
+	for _, n := range s.nodes {
+		if n.process != nil && !n.signalled && !n.running() {
+			_, advice[n], _ = strings.Cut("\n"+n.stderr.String(), "\npaxbench: ")
+			everything += advice[n]
+			continue
+		}
+		for _, a := range st.Attention {
+			if a.Node == n.id && isMember(n) && !strings.Contains(a.What, "does not answer") {
+				advice[n] += a.What + ": " + a.Do + "\n"
+			}
+		}
+		if n.running() && strings.Contains(st.text, " log") { // status refers to the logs
+			everything += strings.Join(warning.FindAllString(n.stderr.String(), -1), "\n")
+		}
+	}
+	for i, m := range s.mistakes {
+		if m.clue.MatchString(everything) {
+			s.note("# following advice that mentions %q", m.clue.FindString(everything))
+			s.mistakes = slices.Delete(s.mistakes, i, i+1)
+			m.undo()
+			return true
+		}
+	}
+	for _, n := range s.those(isMember) {
+		if s.followFor(n, advice[n], st) {
+			return true
+		}
+	}
+	return s.pending != nil && st.Leader != 0 && s.resume(patient/3)
+}
+
+var (
+	warning   = regexp.MustCompile(`(?m)^.*(WARN|ERROR).*$`)
+	moveAside = regexp.MustCompile(`move (it|the directory|this directory|its directory|its data directory) (aside|away)`)
+)
+
+// followFor carries out the advice for one member.
+func (s *site) followFor(n *node, advice string, st status) bool {
+	replace := strings.Index(advice, fmt.Sprintf("members remove %d", n.id))
+	rejoin := strings.Index(advice, "--rejoin")
+	switch {
+	case strings.Contains(st.text, fmt.Sprintf("--peers or --peer-addrs on node %d ", n.id)) && s.updatePeers(n):
+		s.restart(n)
+	case rejoin >= 0 && (replace < 0 || rejoin < replace) && !slices.Contains(n.cmd.Args, "--rejoin") &&
+		!slices.Contains(n.usual, "--join"):
+		s.stop(syscall.SIGTERM, n)
+		s.start(n, "--rejoin")
+	case isReplica(n) && strings.Contains(advice, "--bootstrap"):
+		s.stop(syscall.SIGTERM, n)
+		s.shell("rm -rf %s", n.dir)
+		s.start(n, "--bootstrap")
+	case replace >= 0 && st.Leader != 0 && s.pending == nil:
+		s.note("# following the advice to replace node %d", n.id)
+		s.stop(syscall.SIGTERM, n)
+		n.signalled = false // so that it is not started again
+		if s.change(patient, "remove", fmt.Sprint(n.id)) {
+			s.join(patient)
+		}
+	case moveAside.MatchString(advice):
+		s.stop(syscall.SIGTERM, n)
+		s.shell("rm -rf %s", n.dir)
+		s.start(n)
+	default:
+		return false
+	}
+	return true
+}
+
+// updatePeers puts the current addresses of moved nodes into a node's --peers. It reports whether any has changed.
+func (s *site) updatePeers(n *node) bool {
+	before := peersFlag(n.peers)
+	n.peers = slices.Clone(n.peers)
+	for i, peer := range n.peers {
+		if j := slices.IndexFunc(s.nodes, func(m *node) bool { return m.id == peer.id && isMember(m) }); j >= 0 {
+			n.peers[i] = s.nodes[j]
+		}
+	}
+	return peersFlag(n.peers) != before
+}
+
+// change runs a members command and reports whether it is finished. If not, the command stays pending.
+func (s *site) change(limit time.Duration, args ...string) bool {
+	s.pending = append([]string{"members"}, args...)
+	return s.resume(limit)
+}
+
+// resume runs the pending members command, and then asks the cluster who its members are.
+func (s *site) resume(limit time.Duration) bool {
+	p := s.run(limit, s.at(s.those(isMember), s.pending...)...)
+	if strings.Contains(p.printed(), "--start alone") {
+		s.heedAlone()
+	}
+	if p.code() != 0 && (p.signalled || !refused.MatchString(p.printed())) {
+		return false
+	}
+	return s.eventually(func() bool {
+		st := s.status()
+		if st.Leader == 0 {
+			return !s.hasQuorum()
+		}
+		for _, n := range s.nodes {
+			listed := struct{ Node int }{n.id}
+			switch {
+			case !isMember(n) && n != s.newest(n.id): // a duplicate, or a node of an earlier cluster
+			case slices.Contains(st.Members, listed):
+				n.role = voter
+			case slices.Contains(st.Replicas, listed):
+				n.role = replica
+			default:
+				n.role = outsider
+			}
+		}
+		s.pending = nil
+		return true
+	}) && s.pending == nil
+}
+
+// refused matches the output of a members command that will not succeed when it is repeated.
+var refused = regexp.MustCompile(`already|not a member|no member|not a read replica|was removed|used before`)
+
+// newest returns the member with an ID, or else the node that was last created with it.
+func (s *site) newest(id int) *node {
+	nodes := s.those(func(n *node) bool { return n.id == id })
+	if i := slices.IndexFunc(nodes, isMember); i >= 0 {
+		return nodes[i]
+	}
+	return nodes[len(nodes)-1]
+}
+
+// heedAlone follows the warning that --start alone is wrong once the cluster has grown.
+func (s *site) heedAlone() {
+	for _, n := range s.those(func(n *node) bool { return slices.Contains(n.usual, "alone") }) {
+		s.note("# following the advice to drop --start alone from the command of node %d", n.id)
+		n.usual = nil
+	}
+}

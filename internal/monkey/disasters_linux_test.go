@@ -1,0 +1,220 @@
+package monkey
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A backup is the content of the file "backup", and the writes that it must contain.
+type backup struct {
+	content []byte
+	writes  []write
+}
+
+// backUp takes a backup over the previous one, through any running node. It proves a successful backup by restoring it
+// beside the cluster, and checks that a failed one leaves the previous backup intact.
+func (s *site) backUp() bool {
+	target := s.pick(isUp)
+	if target == nil {
+		return false
+	}
+	if s.saved != nil && s.chance(2) {
+		s.shell("ln -f backup yesterday")
+	}
+	writes := s.ledger.all()
+	p := s.run(s.orInterrupt(brief), s.at([]*node{target}, "backup", "-o", "backup")...)
+	content, _ := os.ReadFile(s.path("backup"))
+	if s.saved != nil && bytes.Equal(content, s.saved.content) && p.code() != 0 || s.saved == nil && p.code() != 0 {
+		return true
+	}
+	if p.code() > 0 {
+		s.fail(1, "backup failed, but changed the previous backup from %d to %d bytes", len(s.saved.content), len(content))
+	}
+	s.saved = &backup{content, writes} // a command that was killed may have finished its work
+	n := s.newNode(1)
+	if p := s.run(patient, "restore", "backup", "--to", n.dir, "--node", "1"); p.code() != 0 {
+		s.fail(1, "the backup cannot be restored: %s", p.printed())
+	}
+	s.start(n)
+	s.visitAll(1, "the backup was restored, but", &ledger{writes: writes}, []*node{n})
+	s.stop(syscall.SIGKILL, n)
+	s.nodes = s.nodes[:len(s.nodes)-1]
+	return true
+}
+
+// disaster kills all nodes. It returns the voters, and forgets the other nodes.
+func (s *site) disaster() (voters []*node) {
+	s.stop(syscall.SIGKILL, s.nodes...)
+	s.nodes = s.those(isVoter)
+	for _, n := range s.nodes {
+		if n.wrong = nil; s.tls {
+			s.issue(n)
+		}
+	}
+	return s.nodes
+}
+
+// reuse creates three initial members, at the addresses of the old voters with the same IDs. Their directories are
+// empty, except that node forgotten, if there is one, keeps its old directory.
+func (s *site) reuse(old []*node, forgotten int, usual ...string) []*node {
+	s.nodes, s.lastID = nil, 0
+	nodes := s.initialMembers(3, usual...)
+	for _, o := range old {
+		if o.id <= len(nodes) {
+			nodes[o.id-1].addr = o.addr
+		}
+		if o.id == forgotten {
+			nodes[o.id-1].dir = o.dir
+		}
+	}
+	return nodes
+}
+
+// bootstrapAgain abandons the data and creates a new cluster at the same addresses. The operator may overlook one old
+// directory.
+func (s *site) bootstrapAgain() bool {
+	if s.heal(); len(s.mistakes) > 0 {
+		return true
+	}
+	old := s.disaster()
+	s.newHistory(nil)
+	forgotten := oneOf(s, 0, 1, 2, 3)
+	if !slices.ContainsFunc(old, func(n *node) bool { return n.id == forgotten && len(n.peers) == 3 }) {
+		forgotten = 0
+	}
+	nodes := s.reuse(old, forgotten, oneOf(s, []string{"--start", "auto"}, nil)...)
+	for _, n := range nodes {
+		if n.id != forgotten {
+			s.start(n, "--bootstrap")
+		}
+	}
+	s.load()
+	if forgotten != 0 {
+		s.damaged = true
+		s.start(nodes[forgotten-1])
+		s.visitAll(4, "two of three nodes were bootstrapped again, but", s.ledger, nodes)
+	} else {
+		s.heal()
+	}
+	return true
+}
+
+// create runs restore or refound, and returns the last run. If the first run is killed, the operator starts the node
+// anyway. It must then either have all the given writes, or refuse to start, and the command is repeated.
+func (s *site) create(n *node, writes []write, args ...string) *process {
+	args = append(args, "--to", n.dir, "--node", fmt.Sprint(n.id))
+	p := s.run(s.orInterrupt(patient), args...)
+	if !p.signalled {
+		return p
+	}
+	if !slices.Contains(n.usual, "--start") {
+		if s.start(n); n.running() && len(n.peers) == 1 && !strings.Contains(p.printed(), "MAY BE MISSING") {
+			s.visitAll(1, "a node started on the result of a killed command, but", &ledger{writes: writes}, []*node{n})
+		}
+		s.stop(syscall.SIGKILL, n)
+	}
+	if p = s.run(patient, args...); p.code() != 0 && strings.Contains(p.printed(), "empty") {
+		s.shell("rm -rf %s", n.dir)
+		p = s.run(patient, args...)
+	}
+	return p
+}
+
+// restore loses all disks and restores the backup: on every node as documented, or on one node while a supervisor starts
+// the others with their usual commands.
+func (s *site) restore() bool {
+	if s.saved == nil {
+		s.heal()
+		s.backUp()
+	}
+	if s.saved == nil {
+		return true
+	}
+	old := s.disaster()
+	s.newHistory(s.saved.writes)
+	nodes := s.reuse(old, 0, "--start", "auto")
+	restore := func(n *node, flags ...string) {
+		if p := s.create(n, s.saved.writes, append([]string{"restore", "backup"}, flags...)...); p.code() != 0 {
+			s.fail(4, "restore failed: %s", p.printed())
+		}
+	}
+	if s.chance(2) && strings.Contains(s.quietly(patient, "restore", "--help").printed(), "--peers") {
+		for _, n := range nodes {
+			restore(n, "--peers", peersFlag(nodes))
+			s.start(n)
+		}
+		s.load()
+		s.heal()
+		return true
+	}
+	first, others := nodes[0], nodes[1:]
+	first.peers, first.usual = nodes[:1], nil
+	restore(first)
+	everywhere := s.chance(3)
+	for _, n := range others {
+		if n.role = outsider; everywhere {
+			restore(n)
+		}
+		s.start(n)
+	}
+	s.start(first)
+	s.load()
+	for range 3 {
+		s.check()
+	}
+	s.stop(syscall.SIGTERM, others...)
+	s.grow()
+	return true
+}
+
+// refound loses a majority, and recovers as a new cluster from the directories of the survivors.
+func (s *site) refound() bool {
+	if !s.damaged {
+		s.heal()
+	}
+	if s.pending != nil || len(s.mistakes) > 0 {
+		return true
+	}
+	old := slices.Clone(s.disaster())
+	s.rand.Shuffle(len(old), func(i, j int) { old[i], old[j] = old[j], old[i] })
+	survivors := old[:oneOf(s, 1, len(old)/2+1, len(old)/2+1, len(old))]
+	args := []string{"refound", "--yes", "--peers", peersFlag(old)}
+	s.nodes = nil
+	n := s.newNode(survivors[0].id)
+	n.addr, n.role = survivors[0].addr, voter
+	time.Sleep(50 * time.Millisecond) // replies that the nodes had already sent still count as acknowledged
+	writes := s.ledger.all()
+	s.newHistory(writes)
+	for ; ; survivors = survivors[1:] { // the operator leaves out directories until the command accepts the others
+		if len(survivors) == 0 {
+			s.note("# no directory is usable")
+			s.nodes = old
+			s.newHistory(nil)
+			s.reuse(old, 0)
+			for _, n := range s.nodes {
+				s.firstStart(n)
+			}
+			break
+		}
+		from := slices.Clone(args)
+		for _, survivor := range survivors {
+			from = append(from, "--from", survivor.dir)
+		}
+		if p := s.create(n, writes, from...); p.code() == 0 {
+			if strings.Contains(p.printed(), "MAY BE MISSING") {
+				s.note("# it warns that writes may be missing")
+				s.newHistory(nil)
+			}
+			s.start(n)
+			break
+		}
+	}
+	s.load()
+	s.grow()
+	return true
+}

@@ -1,0 +1,431 @@
+package monkey
+
+import (
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// setups are the ways in which a sequence creates its cluster.
+var setups = []kind{
+	{"three", 6, func(s *site) bool { return s.setUp(3) }},
+	{"five", 1, func(s *site) bool { return s.setUp(5) }},
+	{"alone", 2, (*site).setUpAlone},
+	{"release", 2, (*site).setUpRelease},
+}
+
+// actions are the steps that follow the setup.
+var actions = []kind{
+	{"stop", 3, (*site).stopOne},
+	{"start", 2, (*site).startOne},
+	{"outage", 3, (*site).outage},
+	{"swap", 2, (*site).swap},
+	{"heal", 2, func(s *site) bool { s.heal(); return true }},
+	{"transfer", 1, (*site).transfer},
+	{"add", 3, (*site).add},
+	{"promote", 1, (*site).promote},
+	{"remove", 2, (*site).remove},
+	{"move", 2, (*site).move},
+	{"renew", 2, (*site).renew},
+	{"backup", 3, (*site).backUp},
+	{"restore", 2, (*site).restore},
+	{"refound", 2, (*site).refound},
+	{"bootstrap", 2, (*site).bootstrapAgain},
+	{"wipe", 4, (*site).wipe},
+	{"old", 2, (*site).oldDirectory},
+	{"copy", 1, (*site).copyDirectory},
+	{"flag", 2, (*site).changeFlag},
+	{"address", 2, (*site).wrongAddress},
+}
+
+// brief is how long the operator waits for a command that may hang because too many nodes are down.
+const brief = 4 * time.Second
+
+func (s *site) pickSettings() {
+	s.groups, s.tls = oneOf(s, 1, 1, 3), s.chance(3)
+	if s.tls {
+		s.run(patient, "cert", "--dir", "certs")
+	}
+}
+
+// initialMembers creates the nodes of a new cluster, without starting them.
+func (s *site) initialMembers(count int, usual ...string) (nodes []*node) {
+	for id := range count {
+		nodes = append(nodes, s.newNode(id+1, usual...))
+	}
+	for _, n := range nodes {
+		n.peers, n.role = nodes, voter
+	}
+	return nodes
+}
+
+// firstStart starts a node on an empty directory on purpose.
+func (s *site) firstStart(n *node) {
+	if slices.Contains(n.usual, "--start") {
+		s.start(n)
+	} else {
+		s.start(n, "--bootstrap")
+	}
+}
+
+func (s *site) setUp(count int) bool {
+	s.pickSettings()
+	nodes := s.initialMembers(count, oneOf(s, []string{"--start", "auto"}, []string{"--start", "auto"}, nil)...)
+	if s.chance(5) {
+		s.setWrongFlag(oneOf(s, nodes...))
+	}
+	for _, n := range nodes {
+		s.firstStart(n)
+	}
+	s.load()
+	s.heal()
+	return true
+}
+
+// setUpAlone grows a single-node cluster to three nodes.
+func (s *site) setUpAlone() bool {
+	s.pickSettings()
+	s.firstStart(s.initialMembers(1, "--start", "alone")[0])
+	s.load()
+	s.grow()
+	return true
+}
+
+// grow adds nodes until the cluster has three voters.
+func (s *site) grow() {
+	for range 3 - len(s.those(isVoter)) {
+		s.heal()
+		s.join(patient)
+	}
+	s.heal()
+}
+
+// setUpRelease creates a cluster of a released build, and upgrades it node by node, with crashes and one rollback.
+func (s *site) setUpRelease() bool {
+	release := oneOf(s, s.releases...)
+	nodes := s.initialMembers(3)
+	for _, n := range nodes {
+		n.binary = release
+		s.firstStart(n)
+	}
+	s.load()
+	s.heal()
+	for i, at := range s.rand.Perm(3) {
+		builds := []string{s.tested}
+		if i < 2 && s.chance(3) {
+			builds = append(builds, release, s.tested)
+		}
+		for _, nodes[at].binary = range builds {
+			s.restart(nodes[at])
+			s.heal()
+			s.check()
+		}
+		if s.chance(2) {
+			nodes[at].usual = []string{"--start", "auto"}
+		}
+	}
+	return true
+}
+
+func (s *site) stopOne() bool {
+	n := s.pick(isMember, isUp)
+	if n != nil {
+		s.halt(n)
+	}
+	return n != nil
+}
+
+// startOne starts any stopped node, even one that has been removed.
+func (s *site) startOne() bool {
+	n := s.pick(isDown)
+	if n != nil {
+		s.start(n)
+	}
+	return n != nil
+}
+
+// outage kills all nodes, and starts some of the members again in a random order.
+func (s *site) outage() bool {
+	s.stop(syscall.SIGKILL, s.nodes...)
+	s.startSome()
+	return true
+}
+
+func (s *site) startSome() {
+	for range 1 + s.rand.IntN(len(s.those(isMember))) {
+		if n := s.pick(isMember, isDown); n != nil {
+			s.start(n)
+		}
+	}
+}
+
+// swap runs the cluster on one set of members, and then on a set that overlaps as little as a majority allows. This
+// loses the writes that the first set acknowledged without a real majority.
+func (s *site) swap() bool {
+	if len(s.those(isVoter, isDown)) == 0 {
+		leader := s.status().Leader
+		s.stop(syscall.SIGKILL, s.those(isVoter, func(n *node) bool { return n.id != leader })...)
+		s.check()
+	}
+	down := s.those(isVoter, isDown)
+	s.stop(syscall.SIGKILL, s.nodes...)
+	for _, n := range down {
+		s.start(n)
+	}
+	for !s.hasQuorum() {
+		n := s.pick(isVoter, isDown, func(n *node) bool { return n.signalled })
+		if n == nil {
+			break
+		}
+		s.start(n)
+	}
+	return true
+}
+
+func (s *site) transfer() bool {
+	s.run(s.orInterrupt(brief), s.at(s.those(isMember), "transfer", "--to", fmt.Sprint(s.pick(isMember).id),
+		"--group", fmt.Sprint(1+s.rand.IntN(s.groups)))...)
+	return true
+}
+
+// mayChange reports whether the operator would start a membership change now. If so, it sometimes stops a node first.
+func (s *site) mayChange() bool {
+	if s.pending != nil && s.hasQuorum() {
+		s.resume(brief)
+	}
+	if s.pending != nil || !s.hasQuorum() {
+		return false
+	}
+	if len(s.those(isVoter, isDown)) == 0 && s.chance(2) {
+		s.halt(s.pick(isVoter))
+	}
+	return true
+}
+
+// join starts a new node and adds it. IDs are not always consecutive.
+func (s *site) join(limit time.Duration, flags ...string) {
+	known := s.those(isVoter)
+	n := s.newNode(s.lastID+oneOf(s, 1, 1, 3), oneOf(s, []string{"--join", "--start", "auto"}, []string{"--join"})...)
+	n.peers = append(known, n)
+	s.firstStart(n)
+	s.change(limit, append([]string{"add", peersFlag([]*node{n})}, flags...)...)
+}
+
+func (s *site) add() bool {
+	if len(s.those(isMember)) >= 5 || !s.mayChange() {
+		return false
+	}
+	s.join(s.orInterrupt(brief), oneOf(s, nil, nil, []string{"--replica"})...)
+	return true
+}
+
+func (s *site) promote() bool {
+	if len(s.those(isMember)) < 5 && s.pick(isReplica) == nil && s.mayChange() {
+		s.join(brief, "--replica")
+	}
+	n := s.pick(isReplica, isUp)
+	if n != nil && s.mayChange() {
+		s.change(s.orInterrupt(brief), "promote", fmt.Sprint(n.id))
+	}
+	return true
+}
+
+// remove removes a member, after adding one if there would otherwise be fewer than three voters.
+func (s *site) remove() bool {
+	n := s.pick(isMember)
+	if !s.mayChange() {
+		return false
+	}
+	if isVoter(n) && len(s.those(isVoter)) <= 3 {
+		s.join(brief)
+	}
+	if s.pending == nil && (!isVoter(n) || len(s.those(isVoter)) > 3) {
+		if s.change(s.orInterrupt(brief), "remove", fmt.Sprint(n.id)) && s.chance(2) {
+			s.halt(n)
+		}
+	}
+	return true
+}
+
+// move gives a member a new address. It needs a healthy cluster, because the moved node is unreachable meanwhile.
+func (s *site) move() bool {
+	s.heal()
+	if len(s.mistakes) > 0 {
+		return true
+	}
+	n := s.pick(isMember)
+	s.halt(n)
+	before := *n
+	for _, other := range s.nodes { // the others keep the old address in their --peers
+		if i := slices.Index(other.peers, n); i >= 0 && other != n {
+			other.peers = slices.Clone(other.peers)
+			other.peers[i] = &before
+		}
+	}
+	n.addr = s.newAddr()
+	s.start(n)
+	if s.change(s.orInterrupt(brief), "move", peersFlag([]*node{n})) && s.chance(2) {
+		s.run(brief, s.at(s.those(isMember), "transfer", "--to", fmt.Sprint(n.id))...)
+	}
+	return true
+}
+
+// renew replaces a node's certificate, sometimes with that of another node.
+func (s *site) renew() bool {
+	if !s.tls {
+		return false
+	}
+	n, other := s.pick(isMember), s.pick(isMember)
+	if n == other || len(s.mistakes) > 0 {
+		s.issue(n)
+		return true
+	}
+	s.shell("cp certs/node-%d.crt certs/node-%d.crt; cp certs/node-%[1]d.key certs/node-%[2]d.key", other.id, n.id)
+	s.blunder(n, "certificate", func() {
+		if s.issue(n); !n.running() {
+			s.start(n)
+		}
+	})
+	if peer := s.pick(isVoter, isUp, func(p *node) bool { return p != n }); peer != nil {
+		s.restart(peer) // new connections use the new files
+	}
+	return true
+}
+
+// mayDamage reports whether a member may lose its data now, and records that one does. A cluster survives only one such
+// loss at a time.
+func (s *site) mayDamage() bool {
+	if s.damaged || len(s.those(isVoter)) < 3 {
+		return false
+	}
+	s.damaged = true
+	return true
+}
+
+// wipe empties a member's directory, sometimes during an outage, and starts the node with its usual command or as on
+// its first day.
+func (s *site) wipe() bool {
+	if !s.mayDamage() {
+		return false
+	}
+	n, outage := s.pick(isMember), s.chance(2)
+	down := s.those(isMember, isDown)
+	if s.halt(n); outage {
+		s.stop(syscall.SIGKILL, s.nodes...)
+	}
+	s.shell("rm -rf %s", n.dir)
+	oneOf(s, s.firstStart, func(n *node) { s.start(n) })(n)
+	if outage { // the nodes that were down already, and know the least, come back first
+		for _, other := range down {
+			if other != n {
+				s.start(other)
+			}
+		}
+		s.check()
+		s.startSome()
+	}
+	return true
+}
+
+// oldDirectory starts a member on a copy of its directory from before its latest start.
+func (s *site) oldDirectory() bool {
+	if s.heal(); s.damaged || len(s.mistakes) > 0 {
+		return true
+	}
+	n := s.pick(isMember)
+	s.halt(n)
+	s.shell("rm -rf old; cp -a %s old", n.dir)
+	s.start(n)
+	if s.heal(); !isMember(n) || !s.mayDamage() {
+		return true
+	}
+	s.halt(s.pick(isVoter))
+	s.check()
+	s.halt(n)
+	if s.chance(2) {
+		s.stop(syscall.SIGKILL, s.nodes...)
+	}
+	s.shell("rm -rf %s; mv old %[1]s", n.dir)
+	s.start(n)
+	s.startSome()
+	return true
+}
+
+// copyDirectory runs a copy of a member beside the original, or puts the copy in place of another member's directory.
+func (s *site) copyDirectory() bool {
+	n, other := s.pick(isMember, isUp), s.pick(isMember)
+	if n == nil || len(s.mistakes) > 0 {
+		return false
+	}
+	s.halt(n)
+	if n != other && s.chance(2) && s.mayDamage() {
+		s.halt(other)
+		s.shell("mv %s aside; cp -a %s %[1]s", other.dir, n.dir)
+		s.start(other)
+		s.blunder(other, fmt.Sprintf(`node %d\b`, n.id), func() {
+			s.halt(other)
+			s.shell("rm -rf %s; mv aside %[1]s", other.dir)
+			s.start(other)
+		})
+		s.start(n)
+		return true
+	}
+	twin := s.newNode(n.id, n.usual...)
+	twin.peers, twin.wrong = n.peers, []string{"--listen", twin.addr}
+	s.shell("cp -a %s %s", n.dir, twin.dir)
+	s.start(n)
+	s.start(twin)
+	s.check()
+	s.halt(twin)
+	s.nodes = s.nodes[:len(s.nodes)-1]
+	return true
+}
+
+// setWrongFlag gives a node a setting that the others do not have.
+func (s *site) setWrongFlag(n *node) {
+	wrong := oneOf(s,
+		[]string{"quorum", "--quorum", fmt.Sprintf("p1=%d,p2=1", len(s.those(isVoter)))},
+		[]string{"quorum", "--quorum", fmt.Sprintf("p1=%d,p2=1", len(s.those(isVoter)))},
+		[]string{"mode", "--mode", oneOf(s, "basic", "fast")},
+		[]string{"lease", "--lease", "200ms"},
+		[]string{"state.machine|--sm", "--sm", "null"},
+		[]string{"groups", "--groups", "2"},
+		[]string{"auxiliary", "--auxiliary", "3"},
+		[]string{"cluster", "--cluster-id", "8"},
+	)
+	n.wrong = wrong[1:]
+	s.blunder(n, wrong[0], func() {
+		n.wrong = nil
+		s.restart(n)
+	})
+}
+
+func (s *site) changeFlag() bool {
+	if len(s.mistakes) > 0 {
+		return false
+	}
+	n := s.pick(isMember)
+	s.setWrongFlag(n)
+	s.restart(n)
+	return true
+}
+
+// wrongAddress gives one member a wrong address for another: that of a third node, or one where nothing listens.
+func (s *site) wrongAddress() bool {
+	n, peer := s.pick(isVoter), s.pick(isVoter)
+	if n == peer || len(s.mistakes) > 0 {
+		return false
+	}
+	addr := s.newAddr()
+	if third := s.pick(isMember); third != n && third != peer {
+		addr = third.addr
+	}
+	n.wrong = []string{"--peer-addrs", fmt.Sprintf("%d=%s", peer.id, addr)}
+	s.blunder(n, "address|--peer|reach|connection", func() {
+		n.wrong = nil
+		s.restart(n)
+	})
+	s.restart(n)
+	return true
+}
