@@ -122,7 +122,7 @@ monkey: ## an operator's commands and mistakes against real processes: SEQUENCES
 	  -args -monkey.sequences=$(SEQUENCES) -monkey.seed=$(or $(SEED),0) $(MONKEYFLAGS) | grep --line-buffered -v '^=== '
 
 planted: ## known bugs, one at a time, that the simulator, the core's schedules and the enumerations of disk faults must find
-	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted' -v ./engine ./engine/transport ./engine/paxos ./engine/paxos/conform ./engine/wal ./engine/snapshot
+	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted' -v ./engine ./engine/transport ./engine/paxos ./engine/paxos/conform ./engine/wal ./engine/snapshot ./cmd/paxbench
 	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted$$' -v ./engine/sim -args -sim.seeds=10000
 	$(GO) test -count 1 -tags planted -timeout 60m -run '^TestPlanted$$' -v ./engine/sim/explore
 
