@@ -179,8 +179,12 @@ func (p *proposer) askPromise(i int) {
 // complete. Otherwise that node could time out and start its own election while we are still collecting large promises
 // from the others.
 func (p *proposer) repeatPrepare() {
+	onlyProposed := p.members.voters &^ (p.members.current().nodes | p.members.newest().nodes)
 	for i := range p.peers {
 		answer := &p.promises.parts[i]
+		if onlyProposed.has(i) && !answer.complete && (p.now-answer.asked)%uint64(p.c.HeartbeatTicks) == 0 {
+			p.members.tell(p.nodes[i]) // a joining node that has restarted may not know this candidate
+		}
 		switch {
 		case i == p.self || !p.members.voters.has(i):
 		case p.disk.durable < p.prepLSN:

@@ -120,3 +120,32 @@ func (tr *trace) change(t *testing.T, ch Change) {
 		tr.settle()
 	}
 }
+
+// TestCandidateIntroducesItself has a candidate find an addition in phase 1, and need the promise of the joining node.
+// That node has restarted and knows only a member that is down.
+func TestCandidateIntroducesItself(t *testing.T) {
+	c := newTestCluster(t, 3, Config{Window: 2, Alpha: 2, Seed: 1})
+	tr := &trace{c: c, quiet: true}
+	tr.elect(t, c.node(1))
+	c.crash(c.node(2), 0)
+	c.join(2)
+	for _, id := range []wire.NodeID{1, 3} { // both have voted for the addition, but have not learned it
+		nd := c.node(id)
+		next := wire.Membership{Last: 4, Members: []wire.Member{{Node: 1}, {Node: 2}, {Node: 3}, {Node: 4}}}
+		f := wire.NewMembersAccept(&next)
+		b := nd.r.acceptor.promised
+		wire.SealAccept(f, testCluster, 1, 1, b, 2, 1)
+		nd.r.Resign("the test says so")
+		nd.r.log.put(nd.r.log.ensure(2), f, b)
+		c.collect(nd)
+	}
+	for range 400 {
+		for _, id := range []wire.NodeID{1, 3, 4} {
+			c.tick(c.node(id))
+		}
+		tr.settle()
+	}
+	if st := c.node(4).r.Status(); st.Leader == 0 || st.Members == 0 {
+		t.Errorf("%+v", st)
+	}
+}
