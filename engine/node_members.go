@@ -53,7 +53,8 @@ func (c clusterView) Invite(peer wire.NodeID, directory uint64) {
 	}
 	g := n.groups[i]
 	g.whenCurrent(func() {
-		if !slices.ContainsFunc(n.groups, func(g *Group) bool { return slices.Contains(g.members.Load().voters, peer) }) {
+		votes := func(g *Group) bool { return slices.Contains(g.members.Load().voters, peer) }
+		if !slices.ContainsFunc(n.groups, votes) {
 			m := wire.Message{Kind: wire.KindSeen, Group: g.id, From: n.c.Node, Round: directory,
 				Chosen: wire.Slot(g.applied.Load())}
 			n.net.Send(peer, m.Encode(n.c.Cluster))

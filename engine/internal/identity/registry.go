@@ -343,13 +343,13 @@ func (b *Registry) Waits() string {
 		return "this node's data directory is empty: it is waiting to be added ('paxbench members add'); if it was a " +
 			"voting member before, remove it and add a node with a new ID"
 	case len(missing) > 0:
-		return fmt.Sprintf("this node's data directory is empty: it is waiting for nodes %v to report whether they have "+
-			"data; if the members have changed since bootstrap, remove it and add a node with a new ID", missing)
+		return fmt.Sprintf("this node's data directory is empty: it is waiting for nodes %v to report whether they "+
+			"have data; if the members have changed since bootstrap, remove it and add a node with a new ID", missing)
 	case b.unverified() && b.knowsOfData(b.c.InitialMembers != nil):
 		return fmt.Sprintf("this node's data directory is empty, but the cluster has data: %d other nodes must respond "+
-			"before it votes; if that cluster was restored without this node, or its members have changed, start a node "+
-			"with --join on an empty directory and add it; if a majority has lost its data, use 'paxbench refound'",
-			b.c.RecoveryQuorum)
+			"before it votes; if that cluster was restored without this node, or its members have changed, start a "+
+			"node with --join on an empty directory and add it; if a majority has lost its data, use "+
+			"'paxbench refound'", b.c.RecoveryQuorum)
 	}
 	return ""
 }
@@ -495,7 +495,7 @@ func (b *Registry) witness() (aware bool) {
 	return aware
 }
 
-// knewEarlier reports whether a peer's answer shows that this node, whose directory is empty, is not just starting late.
+// knewEarlier reports whether a peer's answer shows that this node, whose directory is empty, is not starting late.
 // Either the peer has met it on another directory, or every member of the peer's cluster has stored the UUID before.
 func knewEarlier(s transport.Standing) bool {
 	return s.Flags&(transport.Forgotten|transport.Closed) != 0
