@@ -25,8 +25,8 @@ func TestKubernetes(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if out, err := exec.Command(program, "kubernetes.yaml").CombinedOutput(); err != nil ||
-		strings.Count(string(out), "ok: ") != 3 {
+	if out, err := exec.Command(program, "kubernetes.yaml", "kubernetes-restore.yaml").CombinedOutput(); err != nil ||
+		strings.Count(string(out), "ok: ") != 5 {
 		t.Errorf("%v\n%s", err, out)
 	}
 	text, err := os.ReadFile("kubernetes.yaml")

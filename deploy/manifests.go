@@ -3,7 +3,7 @@
 // Command manifests validates Kubernetes manifests against the types in k8s.io/api, and treats unknown fields as
 // errors. It is built with kubernetes.mod, which keeps those dependencies out of the main module:
 //
-//	go run -modfile kubernetes.mod manifests.go kubernetes.yaml
+//	go run -modfile kubernetes.mod manifests.go kubernetes.yaml kubernetes-restore.yaml
 package main
 
 import (
@@ -18,15 +18,21 @@ import (
 )
 
 func main() {
-	text, err := os.ReadFile(os.Args[1])
-	if err != nil {
-		fail(err)
+	var documents [][]byte
+	for _, file := range os.Args[1:] {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			fail(err)
+		}
+		text = bytes.ReplaceAll(text, []byte("@NODE@"), []byte("1"))
+		documents = append(documents, bytes.Split(text, []byte("\n---\n"))...)
 	}
 	kinds := map[string]any{
 		"v1 Service": &core.Service{}, "policy/v1 PodDisruptionBudget": &policy.PodDisruptionBudget{},
-		"apps/v1 StatefulSet": &apps.StatefulSet{},
+		"apps/v1 StatefulSet": &apps.StatefulSet{}, "v1 Pod": &core.Pod{},
+		"v1 PersistentVolumeClaim": &core.PersistentVolumeClaim{},
 	}
-	for _, document := range bytes.Split(text, []byte("\n---\n")) {
+	for _, document := range documents {
 		var head struct{ APIVersion, Kind string }
 		if err := yaml.Unmarshal(document, &head); err != nil {
 			fail(err)
@@ -63,6 +69,11 @@ func main() {
 	if set.Spec.PodManagementPolicy == apps.ParallelPodManagement &&
 		set.Spec.UpdateStrategy.Type != apps.OnDeleteStatefulSetStrategyType {
 		fail(fmt.Errorf("with podManagementPolicy Parallel, only updateStrategy OnDelete keeps a majority running"))
+	}
+	claim, pod := kinds["v1 PersistentVolumeClaim"].(*core.PersistentVolumeClaim), kinds["v1 Pod"].(*core.Pod)
+	want := set.Spec.VolumeClaimTemplates[0].Name + "-" + set.Name + "-1"
+	if claim.Name != want || pod.Spec.Volumes[0].PersistentVolumeClaim.ClaimName != want {
+		fail(fmt.Errorf("the restore must write to the claim %s, or the node starts on an empty volume", want))
 	}
 }
 
