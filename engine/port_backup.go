@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/wire"
@@ -177,6 +178,12 @@ func (l *port) openBackup(g *Group, at wire.Slot) (Backup, error) {
 		GroupsFixed: c.GroupsFixed, Quorums: c.Quorums.String(),
 		Auxiliary:    paxos.FormatAuxiliary(slices.Sorted(slices.Values(c.Auxiliary))),
 		StateMachine: c.StateMachineName,
+	}
+	if c.Join { // Config.Members lists the nodes that it contacted, but restore needs the initial members
+		stored, _ := identity.ReadDescriptor(c.dirFS(), c.Dir)
+		if ids, _ := paxos.ParseAuxiliary(stored.Descriptor[identity.Members]); len(ids) > 0 {
+			b.Founders = ids
+		}
 	}
 	if s != nil {
 		b.Slot, b.Size = s.Slot(), s.Total()

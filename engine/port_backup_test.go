@@ -77,6 +77,19 @@ func TestBackupWaitsForSlot(t *testing.T) {
 	}
 }
 
+// TestBackupFromJoinedNode checks that a read replica, the preferred source, names the cluster's initial members.
+// Otherwise a restore on those members would drop the cluster's quorums.
+func TestBackupFromJoinedNode(t *testing.T) {
+	c := newCluster(t, 3, true, nil)
+	c.propose("a")
+	c.must(c.join(4, paxos.Change{ReadReplica: true}))
+	c.Members = c.Nodes[4].c.Members
+	b, err := askBackup(t, c.dialNode(4), 1, 1)
+	if err != nil || fmt.Sprint(b.Founders) != "[1 2 3]" {
+		t.Errorf("initial members %v, error %v", b.Founders, err)
+	}
+}
+
 // TestBackupOfDamagedSnapshot checks that a node does not fall back to an older snapshot if its newest one is damaged.
 func TestBackupOfDamagedSnapshot(t *testing.T) {
 	c := newCluster(t, 1, true, nil)
