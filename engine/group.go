@@ -70,8 +70,6 @@ type Group struct {
 	syncBacklog  aligned.Int64 // see Limits
 	applyBacklog aligned.Int64 // see Limits
 
-	healthReports atomic.Int32 // in group 1: the node's health reports in progress
-
 	voted bool // the node's identity already records that it has voted; used only by the loop
 
 	restoredSlot wire.Slot // the slots up to this one came from a backup, so they are not this node's votes

@@ -51,6 +51,7 @@ type Node struct {
 	recoveringGroups atomic.Int32   // number of groups that are recovering
 	snapshotting     atomic.Int32   // snapshots being written
 	backupOpens      gauge          // backup requests that are waiting for a slot or a snapshot
+	healthReports    gauge          // health reports in progress
 	invalid          aligned.Uint64 // peer frames that were malformed or misaddressed
 	fewer            atomic.Bool    // set after logging, once, that a peer has more groups than this node
 	clientInvalid    aligned.Uint64 // malformed frames from clients

@@ -256,12 +256,17 @@ func (g *Group) checkGrowth() error {
 	return nil
 }
 
-// measureMismatches reports the peers that this node refuses because of a different setting.
-func (n *Node) measureMismatches(m *measurements) {
-	var list []identity.Mismatch
+// mismatches returns the peers that this node refuses because of a different setting.
+func (n *Node) mismatches() []identity.Mismatch {
 	if reg := n.registry.Load(); reg != nil {
-		list = reg.Mismatches()
+		return reg.Mismatches()
 	}
+	return nil
+}
+
+// measureMismatches appends a metric for each of the mismatches.
+func (n *Node) measureMismatches(m *measurements) {
+	list := n.mismatches()
 	add := func(difference string, v float64) {
 		*m = append(*m, Measurement{Name: "settings_mismatch", Kind: Gauge, Label: "difference", LabelValue: difference,
 			Value: v, Help: "1 for each peer that is refused because one of its settings differs."})

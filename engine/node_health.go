@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -18,15 +19,13 @@ const healthReportsMax = 4
 
 // serveHealth handles the "health" admin operation. It calls answer exactly once.
 func (n *Node) serveHealth(answer func(wire.Status, any)) {
-	inProgress := &n.groups[0].healthReports
-	if inProgress.Inc() > healthReportsMax {
-		inProgress.Dec()
+	if !n.healthReports.enter(healthReportsMax) {
 		answer(wire.StatusBusy, map[string]string{"error": "too many health reports are in progress"})
 		return
 	}
 	if !n.groups[0].spawn(func() {
 		r := n.health()
-		inProgress.Dec()
+		n.healthReports.leave()
 		answer(wire.StatusOK, r)
 	}) {
 		answer(wire.StatusClosed, map[string]string{"error": ErrClosed.Error()})
@@ -64,6 +63,11 @@ func (n *Node) health() *health.Report {
 		})
 	}
 	wait.Wait()
+	for _, m := range n.mismatches() {
+		if i := slices.Index(peers, m.Peer); i >= 0 && m.Setting == identity.Origin {
+			r.Links[i].Origin = m.Own
+		}
+	}
 	if err := n.Ready(); err != nil {
 		r.NotReady = err.Error()
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/internal/newdir"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -159,6 +160,12 @@ func TestRestoredNodesRefuseOthers(t *testing.T) {
 			c.startAll()
 			eventually(t, "the restored node refuses both peers",
 				func() bool { return len(c.Nodes[1].registry.Load().Mismatches()) == 2 })
+			if other == "nothing" {
+				eventually(t, "the health reports show which node is not restored", func() bool {
+					own := c.Nodes[1].health().Links[0].Origin
+					return own != "" && own != health.NoOrigin && c.Nodes[2].health().Links[0].Origin == health.NoOrigin
+				})
+			}
 			for id, n := range c.Nodes {
 				if (id == 1 || other != "old data") && n.registry.Load().Own().Flags&transport.Empty == 0 {
 					t.Errorf("node %d has voted", id)

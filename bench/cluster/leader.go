@@ -18,13 +18,19 @@ func (f *Found) Leader() (leader wire.NodeID, answers bool) {
 	var latest wire.Ballot
 	for i, m := range f.Members {
 		all[i], errs[i] = m.Status, m.Err
-		if m.Err == nil && m.Status.Leader != 0 && m.Status.Ballot > latest {
+		// A recovering node has no election timeout, so it may name a leader that has long stepped down.
+		outdated := m.Status.Suspect != "" && f.answers(m.Status.Leader)
+		if m.Err == nil && !outdated && m.Status.Leader != 0 && m.Status.Ballot > latest {
 			leader, latest = m.Status.Leader, m.Status.Ballot
 		}
 	}
 	if sure := leaderOf(all, errs); sure != 0 {
 		leader = sure
 	}
-	i := slices.IndexFunc(f.Members, func(m Replica) bool { return m.Node == leader })
-	return leader, i >= 0 && errs[i] == nil
+	return leader, f.answers(leader)
+}
+
+// answers reports whether the node is a member that has responded.
+func (f *Found) answers(id wire.NodeID) bool {
+	return slices.ContainsFunc(f.Members, func(m Replica) bool { return m.Node == id && m.Err == nil })
 }

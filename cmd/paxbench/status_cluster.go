@@ -10,7 +10,6 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -116,7 +115,7 @@ func (s *statusAnswer) quorumSizeFindings() []finding {
 	agree := true
 	for _, m := range s.Members {
 		switch {
-		case slices.ContainsFunc(m.Links, func(l health.Link) bool { return refusedFor(l, transport.RejectSettings) }):
+		case m.mismatches() > 0:
 			return nil // linkFindings names the setting that differs
 		case !m.Answers || m.foreign || m.Status.Needed == 0:
 		case m.Status.Needed == needed:
@@ -133,7 +132,7 @@ func (s *statusAnswer) quorumSizeFindings() []finding {
 	case len(s.Members) > smallCluster && needed >= len(s.Members):
 		return []finding{{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", len(s.Members)),
 			Do: "--quorum is fixed at bootstrap, so move the data to a new cluster: 'paxbench backup', then " +
-				"'paxbench restore' with --quorum majority"}}
+				"'paxbench restore' on every node, with --node, --peers and --quorum majority"}}
 	}
 	return nil
 }
@@ -147,9 +146,14 @@ func (s *statusAnswer) readinessFindings(known []finding) (all []finding) {
 		switch {
 		case m.reportErr != nil:
 			add("check again. If it still fails, see the node's log", "could not be checked: %s", cluster.Why(m.reportErr))
-		case m.report != nil && m.report.Waits != "" && !m.foreign:
-			add("start all members, and fix the links listed above. If it still waits, do as its message says",
-				"does not take part yet: %s", m.report.Waits)
+		case m.waits() && !m.foreign:
+			do := "start the members that do not answer, and fix the problems listed above. If it still waits, "
+			if s.canRecover() || s.Leader == 0 {
+				do += "do as its message says"
+			} else {
+				do += s.discardRemedy(m.Node)
+			}
+			add(do, "does not take part yet: %s", m.report.Waits)
 		case m.report == nil || s.Leader == 0 || concerns(known, m.Node):
 		case busyGroup(&m) != "":
 			add(busyRemedy, "has not returned from %s for a second or more", busyGroup(&m))

@@ -70,8 +70,7 @@ func (s *statusAnswer) all() []statusMember { return slices.Concat(s.Members, s.
 func (s *statusAnswer) leaderless() finding {
 	voters, needed := 0, s.needed()
 	for _, m := range s.Members {
-		if m.Answers && !m.foreign && m.Status.Suspect == "" && m.Status.Waiting == "" &&
-			(m.report == nil || m.report.Waits == "") {
+		if m.Answers && !m.foreign && m.Status.Suspect == "" && m.Status.Waiting == "" && !m.waits() {
 			voters++
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -46,6 +47,76 @@ func healthyAnswers(size int, change func(m []cluster.Replica, n []*inspected, i
 		}
 	}
 	return diagnose(&statusConfig{clusterID: 7, seen: in}, found)
+}
+
+// TestStatusBlamesOddNode checks that the advice for nodes that refuse each other is about the node with the mistake,
+// and never about the only node that has data.
+func TestStatusBlamesOddNode(t *testing.T) {
+	type (
+		members = []cluster.Replica
+		nodes   = []*inspected
+	)
+	// differs makes the first node and each of the others refuse each other, as seen from both ends.
+	differs := func(origin, others string, n ...*inspected) {
+		set := func(from, to *inspected, origin string) {
+			i := slices.IndexFunc(from.report.Links, func(l health.Link) bool { return l.Peer == to.Node })
+			from.report.Links[i] = health.Link{Peer: to.Node, Error: "no", Reason: "wrong_settings", Origin: origin}
+		}
+		for _, other := range n[1:] {
+			set(n[0], other, origin)
+			set(other, n[0], others)
+		}
+	}
+	leaderless := func(m members, applied ...wire.Slot) {
+		for i := range m {
+			m[i].Status.Role, m[i].Status.Leader, m[i].Status.Applied = "follower", 0, applied[i]
+		}
+	}
+	for _, x := range []struct {
+		want   string
+		blamed []wire.NodeID // by the findings that contain want
+		change func(members, nodes)
+	}{
+		{"whose setting differs", []wire.NodeID{1, 1}, func(m members, n nodes) {
+			leaderless(m, 0, 0, 0)
+			differs("", "", n...)
+		}},
+		{"whose setting differs", []wire.NodeID{0, 0}, func(m members, n nodes) { // only node 1 has data
+			leaderless(m, 9, 0, 0)
+			differs("", "", n...)
+		}},
+		{"same backup as on node", []wire.NodeID{3, 3}, func(m members, n nodes) {
+			leaderless(m, 9, 9, 0)
+			differs("none", "aa", n[2], n[0], n[1])
+		}},
+		{"same backup as on node 1", []wire.NodeID{2, 3}, func(m members, n nodes) {
+			leaderless(m, 9, 0, 0)
+			differs("aa", "none", n...)
+		}},
+		{"same backup as on node", []wire.NodeID{1, 1}, func(m members, n nodes) {
+			leaderless(m, 12, 9, 9)
+			differs("bb", "aa", n...)
+		}},
+		{"To keep the cluster's data", []wire.NodeID{3, 3}, func(m members, n nodes) {
+			m[2].Status.Leader = 0
+			differs("aa", "none", n[2], n[0], n[1])
+		}},
+		{"members remove 3", []wire.NodeID{3}, func(_ members, n nodes) {
+			n[0].report.Changed, n[2].report.Waits = true, "why"
+			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Reason: "forgotten_votes"}
+		}},
+	} {
+		s := healthyAnswers(3, func(m members, n nodes, _ *inspection) { x.change(m, n) })
+		var blamed []wire.NodeID
+		for _, f := range s.Attention {
+			if strings.Contains(f.Do, x.want) {
+				blamed = append(blamed, f.Node)
+			}
+		}
+		if !slices.Equal(blamed, x.blamed) {
+			t.Errorf("want %q for nodes %v, got it for %v:\n%s", x.want, x.blamed, blamed, s.text())
+		}
+	}
 }
 
 // TestStatusMayStopOne checks that status claims that a node may be stopped only if nothing in the nodes' reports
@@ -122,6 +193,17 @@ func TestStatusMayStopOne(t *testing.T) {
 			s.MayStopOne != (x.state == stateOK && x.size > 2) {
 			t.Errorf("want %s and %q:\n%s", x.state, x.want, s.text())
 		}
+	}
+}
+
+// TestStatusIgnoresOutdatedLeader checks that status does not say that a cluster works only because a recovering node
+// still names the leader that has stepped down.
+func TestStatusIgnoresOutdatedLeader(t *testing.T) {
+	s := healthyAnswers(2, func(m []cluster.Replica, _ []*inspected, _ *inspection) {
+		m[0].Status.Role, m[0].Status.Leader, m[1].Status.Suspect = "probing", 0, "its data directory is empty"
+	})
+	if s.State != stateNoWrites {
+		t.Error(s.text())
 	}
 }
 

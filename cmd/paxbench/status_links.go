@@ -25,8 +25,8 @@ func (s *statusAnswer) linkFindings() (all []finding) {
 			for _, pair := range [][2]*statusMember{{a, b}, {b, a}} {
 				from, to := pair[0], pair[1]
 				l := linkBetween(from, to)
-				if l.Error == "" {
-					continue
+				if l.Error == "" || refusedFor(l, transport.RejectForgotten) && (a.waits() || b.waits()) {
+					continue // readinessFindings says what a waiting node needs
 				}
 				problems = append(problems, fmt.Sprintf("node %d cannot reach node %d: %s", from.Node, to.Node, l.Error))
 				// A node refuses a peer that it cannot call back, so the other direction has the cause.
@@ -84,8 +84,7 @@ func (s *statusAnswer) linkRemedy(from, to *statusMember, l health.Link) (wire.N
 		transport.RejectIdentity):
 		return from.Node, "give each of the two nodes its own valid certificate from the cluster's authority (--tls)"
 	case is(transport.RejectSettings):
-		return behind.Node, fmt.Sprintf("restart the node whose setting differs, probably node %d, with the value that "+
-			"the others have. If it refuses to start with that value, %s", behind.Node, s.discardRemedy(behind.Node))
+		return s.settingsRemedy(from, to)
 	case is(transport.RejectTwin, transport.RejectUnconfirmed):
 		return from.Node, fmt.Sprintf("if two processes run as node %d, stop the copy. If it has just restarted at a "+
 			"new IP address, wait for its name to resolve. Otherwise correct its address in --peers on node %d, and "+
@@ -107,6 +106,61 @@ func (s *statusAnswer) linkRemedy(from, to *statusMember, l health.Link) (wire.N
 	}
 	return from.Node, do
 }
+
+// settingsRemedy returns the node to repair, or 0 if that is unclear, and the advice for two nodes that refuse each
+// other for a different setting.
+func (s *statusAnswer) settingsRemedy(a, b *statusMember) (wire.NodeID, string) {
+	ab, _ := a.link(b.Node)
+	ba, _ := b.link(a.Node)
+	odd, other := oddOneOut(a, b)
+	switch {
+	case ab.Origin == "" && ba.Origin == "":
+		if odd == nil {
+			return 0, "compare the command lines of all nodes, and restart the node whose setting differs from the " +
+				"cluster's"
+		}
+		return odd.Node, fmt.Sprintf("restart the node whose setting differs, probably node %d, with the value that "+
+			"the others have. If it refuses to start with that value, %s", odd.Node, s.discardRemedy(odd.Node))
+	case odd != nil && other.Status.Leader != 0:
+		return odd.Node, fmt.Sprintf("node %d has other data than the running cluster. To keep the cluster's data, %s. "+
+			"To return to a backup instead, stop all nodes and restore it on each", odd.Node, s.discardRemedy(odd.Node))
+	case ab.Origin == health.NoOrigin: // even if most nodes are not restored yet
+		odd, other = a, b
+	case ba.Origin == health.NoOrigin:
+		odd, other = b, a
+	case odd == nil:
+		return 0, "decide which backup is the right one, stop all nodes, and restore it on each"
+	}
+	return odd.Node, fmt.Sprintf("to finish the restore, stop node %d, move its data directory aside, and run 'paxbench "+
+		"restore' there with --node, --peers and the same backup as on node %d", odd.Node, other.Node)
+}
+
+// oddOneOut returns the node of a pair whose setting is probably wrong, and the other one. That is the node that is
+// refused by more peers. It returns nil if there is no such node, or if only that node has data: several empty nodes
+// with the same mistake must not lead the operator to discard the only copy.
+func oddOneOut(a, b *statusMember) (odd, other *statusMember) {
+	if a.mismatches() < b.mismatches() {
+		a, b = b, a
+	}
+	empty := b.Status.Applied == 0 && b.Status.Leader == 0 && !b.auxiliary
+	if a.mismatches() == b.mismatches() || empty && a.Status.Applied > 0 {
+		return nil, nil
+	}
+	return a, b
+}
+
+// mismatches returns the number of peers whose settings differ from the node's.
+func (m *statusMember) mismatches() (n int) {
+	for _, l := range m.Links {
+		if refusedFor(l, transport.RejectSettings) {
+			n++
+		}
+	}
+	return n
+}
+
+// waits reports whether the node waits for its peers before it takes part, because its directory is empty or a copy.
+func (m *statusMember) waits() bool { return m.report != nil && m.report.Waits != "" }
 
 // uncheckedNodes says what could not be checked on nodes whose build has no health report.
 func (s *statusAnswer) uncheckedNodes() (all []string) {

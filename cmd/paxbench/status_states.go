@@ -71,7 +71,7 @@ func (s *statusAnswer) stateHolders() (n int) {
 // explains why. If the cause is an older build or a state machine without a hash, it adds to s.Unchecked instead.
 func (s *statusAnswer) uncomparedFindings(known []finding) (all []finding) {
 	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m statusMember) bool { return m.auxiliary })
-	if len(nodes) < 2 {
+	if len(nodes) < 2 || s.Leader == 0 { // without a leader, no node can catch up
 		return nil
 	}
 	groups := map[wire.NodeID][]wire.GroupID{}

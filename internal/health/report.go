@@ -27,7 +27,14 @@ type Link struct {
 	Error   string      `json:"error,omitempty"`  // why the node cannot send to the peer
 	Reason  string      `json:"reason,omitempty"` // the reason= value, if one side refuses the other
 	Inbound bool        `json:"inbound"`          // the peer has a connection to the node
+
+	// Origin is set if the two nodes refuse each other because they started from different data. It is a digest of the
+	// backup that the reporting node was restored from, or NoOrigin.
+	Origin string `json:"origin,omitempty"`
 }
+
+// NoOrigin is the origin of a node that was not restored from a backup.
+const NoOrigin = "none"
 
 // Group is the state of one of the node's groups.
 type Group struct {
