@@ -54,6 +54,8 @@ func TestPlantedMistakes(t *testing.T) {
 		plant.BackupBehind:         "TestBackupWaitsForSlot",
 		plant.FoundersAdvised:      "TestSituation",
 		plant.RecordsOfWireVersion: "TestReleasedNextWireVersion",
+		plant.LeasePublishedLate:   "TestLeaseIsPublishedBeforeMessages",
+		plant.LeaseNotRechecked:    "TestLeaseIsCheckedAfterTheRead",
 		plant.SessionsAlike:        "TestSessionsOfTwoClusters",
 	} {
 		for _, planted := range []plant.Bug{bug, plant.None} {

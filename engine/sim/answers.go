@@ -44,11 +44,12 @@ func (o *oracle) noteAnswer(p *proc, to wire.NodeID, m *wire.Message) {
 }
 
 // checkElected checks that a new leader has the promises of a phase 1 quorum of voters (S13).
-func (o *oracle) checkElected(p *proc, b wire.Ballot) {
+func (o *oracle) checkElected(p *proc, b wire.Ballot, barrier wire.Slot) {
 	r := p.reps[o.g-1]
 	if o.w.k.Mode != paxos.ModeMulti || r.d == nil {
 		return
 	}
+	o.barriers[b] = barrier
 	promised := o.promisers[b]
 	if !p.lossState.unaware {
 		promised = promised.with(p.id)
@@ -63,11 +64,25 @@ func (o *oracle) checkElected(p *proc, b wire.Ballot) {
 
 // arrival is the state of a group when a read reached a node.
 type arrival struct {
-	event  int
-	config int // index of the newest configuration
+	event   int
+	config  int       // index of the newest configuration
+	applied wire.Slot // highest slot that any node had applied
 }
 
-func (o *oracle) arrival() arrival { return arrival{o.w.events, len(o.configs) - 1} }
+func (o *oracle) arrival() arrival { return arrival{o.w.events, len(o.configs) - 1, o.model.slot} }
+
+// checkRead checks a read that node p has answered in a linearizable mode (S10). The answer must include every slot
+// that any node had applied when the read arrived, because a client may have seen it. It must also include the first slot
+// of the leader that answers, because that leader cannot know which earlier slots were applied. Unless
+// a lease covers the read, a quorum must have confirmed it.
+func (o *oracle) checkRead(p *proc, at arrival, a *wire.Answers, mode wire.QueryMode) {
+	if need := max(at.applied, o.barriers[a.Epoch]); a.Slot < need {
+		o.w.fail("S10", p.id, a.Slot, "answers a read from slot %d, but it must wait for slot %d", a.Slot, need)
+	}
+	if _, holds := p.publishedLease(int(o.g) - 1); mode != wire.QueryLease || !holds {
+		o.checkConfirmed(p, at)
+	}
+}
 
 // checkConfirmed checks that a quorum of voters has answered node p since a linearizable read arrived there (S10). The
 // quorum must be one of the newest configuration at that time, or of a later one.

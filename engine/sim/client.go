@@ -215,8 +215,8 @@ func (op *operation) arrive(to wire.NodeID) {
 				return
 			}
 			op.answer(to, a)
-			if a.Status == wire.StatusOK && op.mode == wire.QueryLinearizable {
-				r.o.checkConfirmed(p, at)
+			if a.Status == wire.StatusOK && op.mode != wire.QueryStale {
+				r.o.checkRead(p, at, a, op.mode)
 			}
 		}
 		var reqs [][]byte

@@ -186,6 +186,11 @@ func (p *proc) tryRejoin(err error) bool {
 func (p *proc) bootstrapSoon() {
 	p.runID++ // cancel any pending restart
 	p.bootstraps = true
+	for _, o := range p.w.oracles {
+		if !o.hasVoter(p.id) {
+			delete(o.grants, p.id) // no lease has relied on its grant
+		}
+	}
 	p.restartWithin(100 * time.Millisecond)
 }
 

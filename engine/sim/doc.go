@@ -129,7 +129,7 @@
 //   - S9: each block executes once, and every reply to it matches the reference model's slot and result (replied).
 //   - S10: a reply or linearizable read observes every slot that any client had seen before the request (replied,
 //     answered, linearizable). A quorum of voters has confirmed each such read, and no recovering node answers a
-//     heartbeat (checkConfirmed, noteAnswer).
+//     heartbeat (checkRead, noteAnswer).
 //   - S11: every node's final state matches the reference model (compareState).
 //   - S12: at most one node holds a lease at any instant, no other node is elected during the lease, and the holder's
 //     state is current (checkLeases, checkNoOlderLease). Grants cover the lease in every configuration and are kept

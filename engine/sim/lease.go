@@ -85,10 +85,12 @@ type grant struct {
 	until  float64 // in virtual time
 }
 
+// rounding is the error, in nanoseconds, allowed for converting between the clocks of nodes.
+const rounding = 1000
+
 // checkGrants checks that grants cover p's lease l in configuration m: every phase 1 quorum includes p, or a voter whose
 // grant lasts at least as long as the lease.
 func (o *oracle) checkGrants(p *proc, l paxos.Lease, m *wire.Membership) {
-	const rounding = 1000 // nanoseconds
 	end, free := (float64(l.Until)-float64(p.origin))/p.rate, 0
 	for _, x := range m.Members {
 		if g := o.grants[x.Node]; x.Node != p.id && (g.ballot != l.Ballot || g.until+rounding < end) {
@@ -104,7 +106,7 @@ func (o *oracle) checkGrants(p *proc, l paxos.Lease, m *wire.Membership) {
 // checkLeaseOnSend checks a message that p is sending against the leases. The simulator runs a loop iteration as one
 // step, but on a real node a lease read can run at any point in it. So the lease that p has published must already
 // account for the message.
-func (o *oracle) checkLeaseOnSend(p *proc, m *wire.Message) {
+func (o *oracle) checkLeaseOnSend(p *proc, to wire.NodeID, m *wire.Message) {
 	if promised := o.known(p.disk).promise; m.Kind == wire.KindResign && m.Ballot > promised {
 		o.w.fail("S12", p.id, 0, "resigns ballot %v, at which it may still lead: its promise is %v", m.Ballot, promised)
 	}
@@ -115,6 +117,13 @@ func (o *oracle) checkLeaseOnSend(p *proc, m *wire.Message) {
 	switch {
 	case m.Kind == wire.KindHeartbeatAck && m.Span != 0 && m.Ballot >= g.ballot && !p.lossState.unaware:
 		o.grants[p.id] = grant{m.Ballot, float64(o.w.now) + float64(m.Span)/p.rate}
+	case m.Kind == wire.KindResign:
+		o.resigned[p.id] = max(o.resigned[p.id], m.Ballot)
+	case m.Kind == wire.KindProbe, m.Kind == wire.KindProbeAck && m.Granted && to != g.ballot.Node():
+		if float64(o.w.now)+rounding < g.until && o.resigned[g.ballot.Node()] < g.ballot && !p.lossState.unaware {
+			o.w.fail("S12", p.id, 0, "supports an election with %v, but its grant for the lease of ballot %v has not expired",
+				m.Kind, g.ballot)
+		}
 	case (m.Kind == wire.KindPromise || m.Kind == wire.KindPrepare) && m.Ballot > g.ballot && float64(o.w.now) < g.until:
 		holder := o.w.proc(g.ballot.Node())
 		if l, holds := holder.holdsLease(int(o.g) - 1); holds && l.Ballot == g.ballot && m.Ballot.Node() != holder.id {

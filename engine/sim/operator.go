@@ -260,9 +260,12 @@ func (o *oracle) needed() []wire.Membership { return o.configs[max(o.completed, 
 
 // hasVoted reports whether p is or was a voter in any group.
 func (p *proc) hasVoted() bool {
-	return slices.ContainsFunc(p.w.oracles, func(o *oracle) bool {
-		return slices.ContainsFunc(o.configs, func(m wire.Membership) bool { return m.Has(p.id) })
-	})
+	return slices.ContainsFunc(p.w.oracles, func(o *oracle) bool { return o.hasVoter(p.id) })
+}
+
+// hasVoter reports whether the node is or was a voter in the group.
+func (o *oracle) hasVoter(id wire.NodeID) bool {
+	return slices.ContainsFunc(o.configs, func(m wire.Membership) bool { return m.Has(id) })
 }
 
 // mayVote reports whether p has been a voter or may be about to become one.

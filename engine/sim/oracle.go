@@ -39,8 +39,10 @@ type oracle struct {
 
 	grants    map[wire.NodeID]grant // by grantor
 	checked   checkedLease
-	promisers map[wire.Ballot]nodeSet // the nodes that have sent a promise for each ballot
-	confirmed map[link]int            // number of the last event in which a node confirmed another node's reads
+	promisers map[wire.Ballot]nodeSet     // the nodes that have sent a promise for each ballot
+	barriers  map[wire.Ballot]wire.Slot   // the first slot that each leader proposed after phase 1
+	resigned  map[wire.NodeID]wire.Ballot // the highest ballot that each node has resigned
+	confirmed map[link]int                // number of the last event in which a node confirmed another node's reads
 
 	requests  []*request // see openRequests
 	completed int        // index of the newest configuration whose change was reported as done
@@ -74,6 +76,7 @@ type round struct {
 func newOracle(w *world, g wire.GroupID) *oracle {
 	o := &oracle{w: w, g: g, owners: map[owned]int{}, recorder: newRecorder()}
 	o.configs, o.changes = []wire.Membership{w.initialMembers()}, map[uint64][]byte{}
+	o.barriers, o.resigned = map[wire.Ballot]wire.Slot{}, map[wire.NodeID]wire.Ballot{}
 	o.grants, o.promisers, o.confirmed = map[wire.NodeID]grant{}, map[wire.Ballot]nodeSet{}, map[link]int{}
 	if w.k.Mode == paxos.ModeFast {
 		o.fast, o.tagged = w.k.Quorums.Of(w.k.Nodes).Fast, map[uint64]uint64{}
@@ -358,7 +361,7 @@ func (d *durable) holds(s wire.Slot, hash uint64) bool {
 // sent checks a frame that node p is sending.
 func (o *oracle) sent(p *proc, to wire.NodeID, m *wire.Message) {
 	o.noteAnswer(p, to, m)
-	o.checkLeaseOnSend(p, m)
+	o.checkLeaseOnSend(p, to, m)
 	k := o.known(p.disk)
 	if m.Chosen > o.prefix {
 		o.w.fail("S7", p.id, m.Chosen, "%v reports slots up to %d as chosen, but the chosen prefix is %d; slot %d: %s",

@@ -26,6 +26,9 @@ func TestPlanted(t *testing.T) {
 			if bug == plant.RestsBesideDead { // this bug needs idle groups, which are rare by default
 				o.Knobs = withIdleGroups(3)
 			}
+			if bug == plant.UninvitedVotes { // the default schedules take a few hundred seeds
+				o.Knobs = withMissedJoin
+			}
 			s := Batch{knobs: o.Knobs, First: 1, Seeds: min(*seedsFlag, most), Again: 1 << 62}.Run()
 			plant.Choose(plant.None)
 			v := s.Violation

@@ -407,7 +407,7 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 		}
 		c["votes proposed again"] += e.Reproposed
 		p.w.checkNoOlderLease(p, p.w.oracles[g-1], e.Ballot)
-		p.w.oracles[g-1].checkElected(p, e.Ballot)
+		p.w.oracles[g-1].checkElected(p, e.Ballot, e.Slot)
 		p.w.countAuxiliaryVotes(g)
 	case paxos.EventLost:
 		if strings.Contains(e.Reason, "transferring leadership") {

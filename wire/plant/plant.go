@@ -37,7 +37,7 @@
 //	lease without drift                          LeaseWithoutDrift                          core
 //	lease ignores a membership change            LeaseIgnoresProposed, LeaseIgnoresUpcoming sim, core
 //	lease counts grants of non-voters            LeaseFromAnyNode                           sim, core
-//	messages sent before the lease is published  LeasePublishedLate                         sim
+//	messages sent before the lease is published  LeasePublishedLate                         sim, engine
 //	a late Resign ends a later lease             PreVoteResigned                            core
 //	a shorter timeout shortens leases too        GrantOutwaited                             sim
 //	a timeout that is not adapted to delays      PatienceForgotten                          core
@@ -50,6 +50,7 @@
 //	repair skips the group's checksum            RepairUnproven                             wal
 //	fsync error retried                          SyncRetried                                sim, wal
 //	wiped acceptor votes as new                  EmptyDirectoryVotes, RejoinVotes           sim, wal; wal
+//	wiped node that had joined votes as new      UninvitedVotes                             sim
 //	node votes from a damaged or outdated log    SuspectVotes; BackAtOnce, VoteNoPromise    sim, core; core
 //	configuration active at proposal             ConfigAtProposal                           core
 //	today's quorum for an old slot               TodaysQuorum                               core
@@ -153,6 +154,7 @@ const (
 	LeasePublishedLate
 	CandidateEvicts
 	ReadConfirmedByAnyNode
+	UninvitedVotes
 	simulated
 
 	// The following bugs need a fault that the simulated disks lack, or a fault at one exact operation. The exhaustive
@@ -245,6 +247,7 @@ var names = [bugs]string{
 	"lease ignores a proposed configuration", "lease ignores a configuration that is not in force yet",
 	"lease granted by nodes without a vote", "lease published after the messages are sent",
 	"candidate evicts during phase 1", "read confirmed by nodes without a vote",
+	"wiped member that had joined votes as new",
 	"", "zeros taken for the end of the log", "segment's name not synced", "segment reused before the trim is durable",
 	"recovered records not made durable", "torn tail not wiped", "snapshot's name not synced",
 	"received part kept after a failed sync", "segments given up by a mark that found no room",

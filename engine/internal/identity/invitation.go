@@ -5,6 +5,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // A joining node with an empty directory cannot tell whether it is new or was a voter that has lost its data. Its peers
@@ -13,7 +14,9 @@ import (
 // the directory, so the leader's check is known to be more recent than any loss.
 
 // uninvited reports whether this node is waiting for an invitation.
-func (b *Registry) uninvited() bool { return b.c.Joining && b.empty && !b.recovering && !b.own.cleared }
+func (b *Registry) uninvited() bool {
+	return b.c.Joining && b.empty && !b.recovering && !b.own.cleared && !plant.Is(plant.UninvitedVotes)
+}
 
 // Uninvited reports whether this node must ignore its peers' frames, except as Invited allows. It is cheap once it has
 // returned false.
