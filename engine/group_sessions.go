@@ -3,6 +3,7 @@ package engine
 import (
 	"math/rand/v2"
 
+	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,6 +16,22 @@ import (
 
 // saltMark, as the first sequence number of a block that opens a session, says that the Acked field holds a salt.
 const saltMark wire.Seq = 0x544c415342585000 // "\x00PXBSALT"
+
+// logMarker returns a function that sets whether older builds refuse this node's log, which they must do before it can
+// hold a salt. The function writes only if the value changes. logMarker returns nil if the node never uses salts.
+func (n *Node) logMarker() func(salted bool) error {
+	if net, ok := n.net.(handshaker); !ok || net.Life() == 0 || n.driver != nil {
+		return nil
+	}
+	var known, marked bool
+	return func(salted bool) (err error) {
+		if !known || marked != salted {
+			err = wal.RefuseOlderBuilds(n.fileSystem(), n.c.walDir(), salted)
+			known, marked = err == nil, salted
+		}
+		return err
+	}
+}
 
 // opensSession reports whether blk asks for a new session.
 func opensSession(blk wire.Block) bool { return blk.Count() == 0 && blk.Session() == 0 }

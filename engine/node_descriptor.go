@@ -78,7 +78,8 @@ func (n *Node) compareDescriptor() (*identity.Agreement, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &identity.Agreement{Dir: c.Dir, Own: c.descriptor(), Stored: stored, Reconnect: n.reconnect}
+	a := &identity.Agreement{Dir: c.Dir, Own: c.descriptor(), Stored: stored, Reconnect: n.reconnect,
+		MarkLog: n.logMarker()}
 	was := stored.Descriptor
 	was[identity.Lease], was[identity.Groups] = "", "" // these may change; checkGroups enforces Config.GroupsFixed
 	id, hasLog := wal.Whose(c.FS, c.walDir())
@@ -150,6 +151,11 @@ func (n *Node) storeDescriptor(a *identity.Agreement) error {
 	if c.Bootstrap { // the log is new, so the file is left over from an earlier one
 		a.Stored = identity.Stored{}
 	}
+	if (c.Bootstrap || a.Amended) && a.MarkLog != nil { // the first peer undoes this if the cluster is not native
+		if err := a.MarkLog(true); err != nil {
+			return err
+		}
+	}
 	a.Own.Fill(a.Stored.Descriptor, identity.Members, identity.StateMachine, identity.Origin)
 	if !c.Join {
 		a.Own.Fill(identity.Descriptor{identity.Origin: identity.NoOrigin}, identity.Origin)
@@ -183,6 +189,9 @@ func (n *Node) storeDescriptor(a *identity.Agreement) error {
 // writeOrigin marks a new data directory as restored from the data whose digest is origin. The state machine's name may
 // be empty. The node adds the other settings at its first start.
 func writeOrigin(dir string, origin uint64, stateMachine string) error {
+	if err := wal.RefuseOlderBuilds(vfs.OS(), (&Config{Dir: dir}).walDir(), true); err != nil {
+		return err
+	}
 	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine}
 	return identity.Stored{Descriptor: d, Restored: true}.Write(vfs.OS(), dir)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"fmt"
 	"maps"
@@ -152,9 +153,12 @@ func TestUpgradeEnds(t *testing.T) {
 	native := founders(t, 1, 1)
 	native.start(1, "--bootstrap")
 	native.servers[1].end(t)
-	if out, err := exec.Command(old, native.args(1)...).CombinedOutput(); err == nil ||
-		!strings.Contains(string(out), "run the build that") {
-		t.Errorf("the released build on a directory of a new cluster: %v\n%s", err, out)
+	for _, commit := range testrelease.Commits {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a build that does start would run for ever
+		out, err := exec.CommandContext(ctx, testrelease.Build(t, commit), native.args(1)...).CombinedOutput()
+		if cancel(); err == nil || !strings.Contains(string(out), "needs a newer build") {
+			t.Errorf("%s on a directory of a new cluster: %v\n%s", commit, err, out)
+		}
 	}
 }
 

@@ -2,6 +2,8 @@ package wal
 
 import (
 	"fmt"
+	"path/filepath"
+	"strings"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -35,4 +37,26 @@ func Amend(c Config) error {
 		return voted
 	}
 	return writeIdentity(c.FS, c.Dir, Identity{Cluster: c.Cluster, Node: c.Node, Members: c.Members, Protocol: c.Protocol})
+}
+
+// newerMark ends the protocol in the identity file of a log that needs a newer build than ba983e5. Older builds refuse
+// the log because its protocol differs from theirs, and quote the mark in their error.
+const newerMark = "(needs a newer build)"
+
+// RefuseOlderBuilds durably sets whether builds up to ba983e5 refuse the log in dir. Use it if they could read the
+// records but would execute them differently. No other process may have the log open. Rejoin and Amend reset it.
+func RefuseOlderBuilds(fsys FS, dir string, refuse bool) error {
+	name := filepath.Join(dir, identityName)
+	text, err := readSmall(fsys, name, 4096)
+	if err != nil {
+		return fmt.Errorf("wal: read %s: %w", name, err)
+	}
+	id, err := decodeIdentity(name, text)
+	if refuse {
+		id.Protocol = strings.TrimSpace(id.Protocol + " " + newerMark)
+	}
+	if err != nil || string(id.encode()) == string(text) {
+		return err
+	}
+	return writeIdentity(fsys, dir, id)
 }

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"errors"
+	"path/filepath"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -35,5 +36,29 @@ func TestAmend(t *testing.T) {
 	l.Close()
 	if err := Amend(c); !errors.Is(err, ErrHistory) {
 		t.Errorf("amending after a vote: %v", err)
+	}
+}
+
+// TestRefuseOlderBuilds checks that the mark changes the protocol that an older build compares, but not the one that
+// this build sees, and that it can be removed without a trace.
+func TestRefuseOlderBuilds(t *testing.T) {
+	for _, protocol := range []string{"", "fast"} {
+		c := memConfig(vfs.NewMem())
+		c.Protocol = protocol
+		bootstrapped(t, c).Close()
+		for _, refuse := range []bool{true, true, false} {
+			if err := RefuseOlderBuilds(c.FS, c.Dir, refuse); err != nil {
+				t.Fatal(err)
+			}
+			text, _ := readSmall(c.FS, filepath.Join(c.Dir, identityName), 4096)
+			if (parseProtocolLine(string(text)) != protocol) != refuse {
+				t.Errorf("refuse=%v:\n%s", refuse, text)
+			}
+			l, _, err := openReplay(c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			l.Close()
+		}
 	}
 }

@@ -58,6 +58,9 @@ func decodeIdentity(name string, p []byte) (Identity, error) {
 	if string(id.encode()) != text {
 		return id, &CorruptError{File: name, Reason: "the identity file is damaged"}
 	}
+	if p, marked := strings.CutSuffix(id.Protocol, newerMark); marked {
+		id.Protocol = strings.TrimSuffix(p, " ")
+	}
 	return id, nil
 }
 

@@ -26,6 +26,8 @@ type Agreement struct {
 	Amended bool       // this start has corrected a setting of an earlier one
 	// Reconnect repeats the handshakes with all peers. It may be nil.
 	Reconnect func()
+	// MarkLog durably records in the log whether the cluster is native. It may be nil.
+	MarkLog func(native bool) error
 
 	details    transport.Details
 	peers      map[wire.NodeID]bool // for each admitted peer, whether it has a descriptor
@@ -196,6 +198,9 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 		err = b.put(func(r *record) { r.native = native })
 		stale = stale || err == nil
 	}
+	if err == nil && a.MarkLog != nil && !b.closed {
+		err = a.MarkLog(b.own.native)
+	}
 	b.publishDescriptor()
 	if stale && len(a.peers) > 0 && a.Reconnect != nil { // the peers admitted so far rely on the earlier values
 		a.Reconnect()
@@ -261,6 +266,13 @@ func (b *Registry) RequireDescriptor() error {
 		s.Fill(a.Own, StateMachine)
 	}
 	return b.store(s)
+}
+
+// InitialMembers returns the IDs of the cluster's initial members, or "" if this node has not learned them.
+func (b *Registry) InitialMembers() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.c.Descriptor.Own[Members]
 }
 
 // RefusesOlderBuilds reports whether a peer needs a descriptor.

@@ -102,3 +102,19 @@ func TestFormats(t *testing.T) {
 		}
 	}
 }
+
+// TestLogIsMarked checks that a node's log refuses older builds only in a native cluster. Without the mark they would
+// misread the log, and with it a node that joins during an upgrade could not be rolled back.
+func TestLogIsMarked(t *testing.T) {
+	w, marked := newTestNet(t), false
+	a := w.start("a", 1, nil, func(c *Config) {
+		from(NoOrigin)(c)
+		c.Descriptor.MarkLog = func(native bool) error { marked = native; return nil }
+	})
+	if w.meet(a, w.start("b", 2, nil, from(NoOrigin))); !marked {
+		t.Error("the log is not marked in a new cluster")
+	}
+	if w.meet(a, w.start("old", 3, nil, nil)); marked {
+		t.Error("the log is still marked in a cluster with an older build")
+	}
+}
