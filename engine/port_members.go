@@ -14,7 +14,8 @@ import (
 // change described by args (see parseChange). It calls answer exactly once.
 func (l *port) members(g *Group, args []string, answer func(wire.Status, any)) {
 	if len(args) == 0 {
-		answer(wire.StatusOK, map[string]any{"leader": g.leader.Load(), "configurations": g.Members()})
+		answer(wire.StatusOK, map[string]any{"leader": g.leader.Load(), "configurations": g.Members(),
+			"initial": g.node.initialMembers(), "highest": g.members.Load().newest().Last})
 		return
 	}
 	ch, err := parseChange(args)
@@ -32,6 +33,19 @@ func (l *port) members(g *Group, args []string, answer func(wire.Status, any)) {
 	if err := g.changeMembers(ch, done); err != nil {
 		done(err)
 	}
+}
+
+// initialMembers returns the IDs of the cluster's initial members, or nil if this node has joined and not learned them.
+func (n *Node) initialMembers() []wire.NodeID {
+	reg := n.registry.Load()
+	switch {
+	case !n.c.Join:
+		return n.c.nodes()
+	case reg == nil:
+		return nil
+	}
+	ids, _ := paxos.ParseAuxiliary(reg.InitialMembers())
+	return ids
 }
 
 // changeStatus converts the error from a membership change to a wire status.

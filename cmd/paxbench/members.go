@@ -69,6 +69,8 @@ type membersAnswer struct {
 	Groups     int            `json:"groups,omitempty"`
 	GroupsDone int            `json:"groups_done,omitempty"` // number of groups in which the change is done
 	Unfinished []wire.GroupID `json:"unfinished,omitempty"`  // groups with a different membership than most groups
+
+	welcome client.Welcome // how Node identified itself
 }
 
 // retryInterval is the pause between attempts to reach a leader.
@@ -184,7 +186,7 @@ func (a *app) members(c *membersConfig) error {
 	}
 	answer, err := c.ask(ctx)
 	if answer.Groups > 1 {
-		answer, err = c.askAllGroups(signals, answer.Groups, a.warnf)
+		answer, err = c.askAllGroups(signals, answer.welcome, a.warnf)
 	}
 	if c.format == "json" {
 		if err := table.JSON(a.out, answer); err != nil {
@@ -199,7 +201,7 @@ func (a *app) members(c *membersConfig) error {
 }
 
 // ask lists or changes the members of one group. It retries a change only if the previous attempt certainly had no
-// effect. If the request is for all groups and there are several, ask only sets the answer's Groups.
+// effect. If the request is for all groups and there are several, ask only sets the answer's Groups and welcome.
 func (c *membersConfig) ask(ctx context.Context) (*membersAnswer, error) {
 	if err := c.checkAddress(ctx); err != nil {
 		answer := &membersAnswer{SchemaVersion: 1, Change: c.change, Outcome: outcomeNotDone}
@@ -251,7 +253,7 @@ func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, aga
 	case c.change != "" && w.Leader != w.Node: // a node that the others refuse may have another number of groups
 		return answer, true, errors.New("group 1 has no leader")
 	default:
-		answer.Groups = w.Groups
+		answer.Groups, answer.welcome = w.Groups, w
 		return answer, false, nil
 	}
 	var before groupMembers

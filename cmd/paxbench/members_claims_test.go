@@ -41,8 +41,40 @@ func TestMembersClaimsOnlyChanges(t *testing.T) {
 		t.Parallel()
 		c := founders(t, 1, 1)
 		c.start(1, "--bootstrap", "--mode", "basic")
-		if code, out, errs := c.admin("transfer", "--to", "1"); code != exitRuntime || !strings.Contains(errs, "mode basic") {
+		if code, out, errs := c.admin("transfer", "--to", "1"); code != exitOK || !strings.Contains(out, "mode basic") ||
+			strings.Contains(out, "leads") {
 			t.Errorf("exit %d\n%s%s", code, out, errs)
 		}
+		if code, out, errs := c.admin("transfer", "--to", "2"); code != exitRuntime || !strings.Contains(errs, "not a member") {
+			t.Errorf("to an unknown node: exit %d\n%s%s", code, out, errs)
+		}
 	})
+}
+
+// TestMembersRepeated checks that a change to several groups can be repeated. The operator cannot know whether an
+// interrupted command had reached the last group, and a script would never get past a repetition that fails.
+func TestMembersRepeated(t *testing.T) {
+	t.Parallel()
+	c := founders(t, 2, 1)
+	c.start(1, "--bootstrap", "--groups", "2")
+	c.peers[2] = c.format(1, 2)
+	c.start(2, "--join", "--bootstrap", "--groups", "2")
+	refused := func(change ...string) {
+		t.Helper()
+		if code, m, errs := c.members(change...); code != exitRuntime || m.Outcome != outcomeNotDone {
+			t.Errorf("%v: exit %d, %+v\n%s", change, code, m, errs)
+		}
+	}
+	twice := func(ids string, change ...string) {
+		t.Helper()
+		c.change(ids, change...)
+		if code, m, errs := c.members(change...); code != exitOK || !m.Unchanged {
+			t.Errorf("%v again: exit %d, %+v\n%s", change, code, m, errs)
+		}
+	}
+	twice("[1]", "add", "2="+c.addrs[2], "--replica")
+	refused("promote", "1")
+	twice("[1 2]", "promote", "2")
+	twice("[2]", "remove", "1")
+	refused("remove", "3")
 }

@@ -30,7 +30,7 @@ type groupsChange struct {
 
 	changed atomic.Bool // a group has received the change during this run
 	unsure  atomic.Bool // a group may have the change although its request failed
-	initial atomic.Bool // a group still has its initial members
+	earlier atomic.Bool // a group may have received the change from an earlier command
 
 	mu    sync.Mutex
 	nodes map[string]*client.Node // open connections, by address
@@ -45,8 +45,10 @@ const groupsChangeWorkers = 16
 // outcomePartly is the outcome of a change that succeeded in only some groups.
 const outcomePartly = "partly done"
 
-func newGroupsChange(c *membersConfig) *groupsChange {
-	s := &groupsChange{c: c, nodes: map[string]*client.Node{}, known: map[wire.NodeID]string{}}
+// newGroupsChange prepares the change that c asks for. The search for each group's leader starts from the answer of
+// group 1's leader, so that a member that hangs does not delay it.
+func newGroupsChange(c *membersConfig, leader client.Welcome) *groupsChange {
+	s := &groupsChange{c: c, nodes: map[string]*client.Node{}, known: maps.Clone(leader.Members), last: leader.Node}
 	op, place, _ := strings.Cut(strings.TrimSuffix(c.change, replicaSuffix), " ")
 	id, addr, _ := strings.Cut(place, "=")
 	n, _ := strconv.ParseUint(id, 10, 32) // parseMembersArgs has checked it
@@ -111,25 +113,36 @@ func (s *groupsChange) run(ctx context.Context, groups int, report func(done int
 	return groups, nil
 }
 
-// checkHappened returns an error if no group needed the change, and nothing shows that it was ever made. A mistyped
-// node ID would otherwise look like a change that is complete.
+// checkHappened returns an error if no group needed the change, and no earlier command can have made it. A mistyped
+// node ID would otherwise pass for the repetition of an interrupted command.
 func (s *groupsChange) checkHappened() error {
 	switch {
-	case s.changed.Load():
+	case s.changed.Load() || s.earlier.Load() || s.op == "move":
+		return nil
 	case s.op == "remove":
 		return fmt.Errorf("node %d is not a member", s.id)
 	case s.op == "promote":
 		return fmt.Errorf("node %d is not a read replica", s.id)
-	case s.op == "add" && s.initial.Load():
-		return fmt.Errorf("node %d is a member already", s.id)
 	}
-	return nil
+	return fmt.Errorf("node %d is a member already", s.id)
+}
+
+// couldBeEarlier reports whether an earlier command can be the reason why group m already has the change.
+func (s *groupsChange) couldBeEarlier(m groupMembers) bool {
+	initial := slices.Contains(m.Initial, s.id)
+	if s.op != "remove" {
+		return !initial && m.Configurations[0].Slot != 0
+	}
+	// An added node has a higher ID than all nodes before it.
+	return initial || s.id <= m.Highest && (len(m.Initial) == 0 || s.id > slices.Max(m.Initial))
 }
 
 // groupMembers is a node's response to the "members" admin request.
 type groupMembers struct {
 	Leader         wire.NodeID
 	Configurations []engine.Membership
+	Initial        []wire.NodeID // the initial members; empty if the node does not know them
+	Highest        wire.NodeID   // the highest ID that the group has ever had; 0 if the node runs an older build
 }
 
 // listMembers asks a node for the members of group g.
@@ -170,8 +183,8 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (err error) {
 		if err == nil {
 			switch now := m.Configurations; {
 			case s.has(now[len(now)-1]):
-				if now[0].Slot == 0 {
-					s.initial.Store(true)
+				if s.couldBeEarlier(m) {
+					s.earlier.Store(true)
 				}
 				if len(now) == 1 {
 					return nil
@@ -270,11 +283,6 @@ func (s *groupsChange) leader(ctx context.Context, g wire.GroupID) (*client.Node
 			queue = append([]wire.NodeID{m.Leader}, queue...)
 		}
 	}
-	if len(ids) == 0 {
-		for _, addr := range s.c.targets { // learn the members from the targets, for the next attempt
-			try(0, addr)
-		}
-	}
 	return nil, groupMembers{}, cmp.Or(errors.Join(errs...), errors.New("the group has no leader"))
 }
 
@@ -312,12 +320,13 @@ func (s *groupsChange) drop(addr string, n *client.Node) {
 }
 
 // askAllGroups is like ask for a cluster with several groups. It changes all groups, and lists the members of group 1.
-func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report func(string, ...any)) (*membersAnswer, error) {
-	list := *c
+func (c *membersConfig) askAllGroups(ctx context.Context, leader client.Welcome,
+	report func(string, ...any)) (*membersAnswer, error) {
+	list, groups := *c, leader.Groups
 	list.change, list.allGroups = "", false
 	var done int
 	var err error
-	change := newGroupsChange(c)
+	change := newGroupsChange(c, leader)
 	if c.change != "" {
 		done, err = change.run(ctx, groups,
 			func(done int) { report("members %s: done in %d of %d groups", c.change, done, groups) })
@@ -339,7 +348,7 @@ func (c *membersConfig) askAllGroups(ctx context.Context, groups int, report fun
 	case err == nil:
 		answer.Outcome, answer.Unchanged, answer.Error = outcomeDone, !change.changed.Load(), ""
 		return answer, nil
-	case done == 0 || !change.changed.Load() && change.op == "remove":
+	case done == 0 || change.op == "remove" && change.checkHappened() != nil:
 		// A group without the node does not show that the node was ever a member.
 		answer.Outcome, answer.GroupsDone = outcomeNotDone, 0
 		if change.unsure.Load() {

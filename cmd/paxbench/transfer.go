@@ -42,49 +42,44 @@ before stopping a node with SIGTERM, because the others then elect a new leader 
 		defer release()
 		ctx, cancel := context.WithTimeout(signals, c.timeout)
 		defer cancel()
-		groups, err := c.transfer(ctx, wire.NodeID(to))
-		switch {
-		case err != nil:
+		result, err := c.transfer(ctx, wire.NodeID(to))
+		if err != nil {
 			return interrupted(signals, fmt.Errorf("transfer: %w", err))
-		case groups > 1:
-			fmt.Fprintf(a.stdout(), "node %d leads group %d; the other groups are unchanged\n", to, max(c.group, 1))
-		default:
-			fmt.Fprintf(a.stdout(), "node %d leads\n", to)
 		}
+		fmt.Fprintln(a.stdout(), result)
 		return nil
 	})
 	return cmd
 }
 
 // transfer asks the current leader to transfer leadership, and retries until node to leads. Retries are needed because
-// another node may win the election, and a newly elected leader cannot transfer immediately. It returns the
-// number of groups in the cluster.
-func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) (groups int, _ error) {
+// another node may win the election, and a newly elected leader cannot transfer immediately. It returns the line
+// to print.
+func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) (string, error) {
 	var why error
 	for {
 		node, w, err := c.leader(ctx)
 		if err == nil {
-			var body []byte
-			var s engine.Status
-			if body, err = node.Admin(ctx, "status"); err == nil {
-				err = json.Unmarshal(body, &s)
+			leads := fmt.Sprintf("node %d leads", to)
+			if w.Groups > 1 {
+				leads += fmt.Sprintf(" group %d; the other groups are unchanged", max(c.group, 1))
 			}
-			switch {
-			case err != nil:
-			case s.Mode != "" && s.Mode != "multi": // every node calls itself the leader
+			if mode := modeOf(ctx, node); mode != "multi" { // every node calls itself the leader
 				node.Close()
-				return 0, fmt.Errorf("in mode %s every node takes commands, so there is no leadership to transfer", s.Mode)
-			case w.Leader == to && w.Node == to:
-				return w.Groups, node.Close()
+				return c.withoutLeader(ctx, w, to, mode)
 			}
+			if w.Leader == to && w.Node == to {
+				return leads, node.Close()
+			}
+			var body []byte
 			body, err = node.Admin(ctx, fmt.Sprintf("transfer %d", to))
 			node.Close()
 			if err == nil && w.Leader == w.Node {
 				// trust only the leader's answer; a follower may report a leader that is gone
-				return w.Groups, nil
+				return leads, nil
 			}
 			if errors.Is(err, client.ErrForbidden) {
-				return 0, err
+				return "", err
 			}
 			switch {
 			case w.Leader != w.Node && !errors.Is(err, client.ErrInvalid):
@@ -97,7 +92,31 @@ func (c *membersConfig) transfer(ctx context.Context, to wire.NodeID) (groups in
 			}
 		}
 		if !retry(ctx, err, &why) {
-			return 0, why
+			return "", why
 		}
 	}
+}
+
+// modeOf returns the node's mode. It assumes the default if the node does not say.
+func modeOf(ctx context.Context, node *client.Node) string {
+	var s engine.Status
+	if body, err := node.Admin(ctx, "status"); err != nil || json.Unmarshal(body, &s) != nil || s.Mode == "" {
+		return "multi"
+	}
+	return s.Mode
+}
+
+// withoutLeader is transfer for a mode that has no leader. It succeeds if node to answers, so that one script can
+// prepare a node's restart in every mode. w is the answer of any member.
+func (c *membersConfig) withoutLeader(ctx context.Context, w client.Welcome, to wire.NodeID, mode string) (string, error) {
+	addr, member := w.Members[to]
+	if !member {
+		return "", fmt.Errorf("node %d is not a member", to)
+	}
+	for _, a := range append([]string{addr}, c.targets...) {
+		if r := c.identify(ctx, a); r.err == nil && r.node.Close() == nil && r.Node == to {
+			return fmt.Sprintf("nothing was changed: in mode %s every node takes commands, including node %d", mode, to), nil
+		}
+	}
+	return "", fmt.Errorf("node %d does not answer at %s", to, addr)
 }
