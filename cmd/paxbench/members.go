@@ -33,6 +33,7 @@ type membersConfig struct {
 
 	replica   bool
 	allGroups bool // --group was not given
+	noStates  bool // a listing does not check which members answer, which takes long if one hangs
 
 	// change is the requested operation: "add N=HOST:PORT" (optionally followed by replicaSuffix), "promote N", "remove
 	// N" or "move N=HOST:PORT". It is empty for a listing.
@@ -281,7 +282,7 @@ func (c *membersConfig) attempt(ctx context.Context) (answer *membersAnswer, aga
 		if err != nil {
 			answer.Outcome = outcomeUnknown
 		}
-	} else if err == nil {
+	} else if err == nil && !c.noStates {
 		answer.Nodes = c.states(ctx, answer.Configurations)
 	}
 	return answer, false, err

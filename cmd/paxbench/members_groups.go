@@ -323,7 +323,7 @@ func (s *groupsChange) drop(addr string, n *client.Node) {
 func (c *membersConfig) askAllGroups(ctx context.Context, leader client.Welcome,
 	report func(string, ...any)) (*membersAnswer, error) {
 	list, groups := *c, leader.Groups
-	list.change, list.allGroups = "", false
+	list.change, list.allGroups, list.noStates = "", false, c.change != ""
 	var done int
 	var err error
 	change := newGroupsChange(c, leader)
@@ -343,7 +343,7 @@ func (c *membersConfig) askAllGroups(ctx context.Context, leader client.Welcome,
 	if c.change == "" {
 		return answer, c.explain(answer, listErr)
 	}
-	answer.Change, answer.GroupsDone, answer.Nodes = c.change, done, nil
+	answer.Change, answer.GroupsDone = c.change, done
 	switch {
 	case err == nil:
 		answer.Outcome, answer.Unchanged, answer.Error = outcomeDone, !change.changed.Load(), ""
