@@ -83,7 +83,7 @@ func (n *nemesis) init(w *world) {
 		n.add(fault{"directory copied for a rollback", pick(w.rng, 4, 16), (*nemesis).rollBack})
 	}
 	if w.k.Changes {
-		n.add(fault{"move", 2, (*nemesis).moves})
+		n.add(fault{"move", 4, (*nemesis).moves})
 		// Lost disks need several preconditions when the membership changes, so try them more often.
 		n.add(fault{"directory gone", pick(w.rng, 0, 4), (*nemesis).wipeDir})
 	}

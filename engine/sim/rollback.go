@@ -32,7 +32,11 @@ func (n *nemesis) rollBack(p *proc) {
 		p.crash(false)
 		p.disk.mem, p.disk.dirty, p.disk.named = image, dirty, named
 		p.markDataLoss()
-		p.lossState.unaware, p.lossState.rolledBack = true, true
+		if p.hasVoted() {
+			p.lossState.unaware, p.lossState.rolledBack = true, true
+		} else { // a node that has never had a vote has lost none, and may be promoted later
+			p.disk.known, p.lossState.doomed = n.w.newDurable(), p.mayVote()
+		}
 		n.w.injected("directories rolled back")
 		p.restartWithin(100 * time.Millisecond)
 	}
