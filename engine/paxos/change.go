@@ -84,6 +84,14 @@ const (
 	changeLong  = 12_000
 )
 
+// A node whose disk has completed no write for diskHung election timeouts sets diskHungFlag in the Chain field of its
+// heartbeat replies. The leader then gives up adding it. The limit is generous, because writing a large snapshot can
+// delay the log's writes.
+const (
+	diskHung     = 100
+	diskHungFlag = 2 // 1 is learner.behindFlag
+)
+
 // ChangeError explains why ChangeMembers refused a change. The membership is unchanged.
 type ChangeError struct{ Reason string }
 
@@ -265,6 +273,10 @@ func (l *leader) driveChange() {
 	g.waits = false
 	if g.join >= 0 {
 		p, f := &l.peers[g.join], &l.followers[g.join]
+		if f.diskHung && f.seen > g.since {
+			l.abortChange(fmt.Sprintf("node %d cannot write to its disk, which hangs or is full", l.nodes[g.join]))
+			return
+		}
 		if p.chosen > g.best || f.seen > g.since && l.now-f.seen < uint64(l.c.ElectionTicks) {
 			g.best, g.progressed = max(g.best, p.chosen), l.now
 		}

@@ -59,7 +59,7 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 }
 
 // onHeartbeat resets a follower's election timer. The reply confirms reads, grants the lease and reports whether our
-// log is full and whether our state machine is behind.
+// log is full, our state machine is behind or our disk hangs.
 func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	if !r.acceptor.admits(m, m.Ballot) {
 		return
@@ -75,6 +75,9 @@ func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 		r.peers[from].behind = m.Stamp != 0
 	}
 	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round, Chain: r.learner.behindFlag()}
+	if r.disk.busy() && r.now-r.disk.moved >= diskHung*uint64(r.c.ElectionTicks) {
+		ack.Chain |= diskHungFlag
+	}
 	if !r.learner.hasSpace() {
 		ack.Slot = r.learner.chosen + 1
 	}

@@ -41,6 +41,7 @@ type leader struct {
 type follower struct {
 	seen           uint64    // tick of the node's last reply at the leader's ballot
 	logFull        bool      // the node reports that its log is full
+	diskHung       bool      // the node reports that its disk has completed no write for a long time
 	leased         int64     // time until which the leader may rely on the node's lease grant
 	learned        wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
 	needsHeartbeat bool      // the node may not know the leader, so it needs a heartbeat
@@ -309,6 +310,7 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 	p, f := &l.peers[from], &l.followers[from]
 	p.chosen, p.behind = max(p.chosen, m.Chosen), m.Chain != 0
 	f.seen, f.logFull, f.needsHeartbeat = l.now, m.Slot != 0, false
+	f.diskHung = m.Chain&diskHungFlag != 0
 	l.leaseGranted(m, from)
 	if m.Round > p.round && m.Round <= l.round {
 		p.round = m.Round

@@ -241,3 +241,31 @@ func TestLeaderCountsItsOwnPromise(t *testing.T) {
 	c.stepUntil("the barrier is chosen", func() bool { return nd.applied > 0 })
 	c.changeUpTo(Change{Remove: 3}, changeInForce)
 }
+
+// TestJoinerWithHungDisk checks that the leader gives up adding a node that answers heartbeats but completes no write.
+// Otherwise the node would block all other changes for an hour.
+func TestJoinerWithHungDisk(t *testing.T) {
+	c := newTestCluster(t, 1, Config{Seed: 1})
+	defer c.close()
+	nd := c.node(1)
+	c.settle(200, func() bool { return nd.applied > 0 })
+	joiner := c.join(0)
+	if o, err := c.change(nd, Change{Add: wire.Member{Node: joiner.id}}); o != Taken {
+		t.Fatal(o, err)
+	}
+	ticks, limit := 0, diskHung*nd.r.c.ElectionTicks
+	for ; nd.r.proposer.leading.change.on && ticks < 2*limit; ticks++ {
+		for len(c.net) > 0 {
+			c.deliver(0)
+		}
+		c.sync(nd, 1<<30)
+		c.tick(nd)
+		if joiner.synced == 0 { // the disk hangs after the first promise, for which all replies wait
+			c.sync(joiner, 1)
+		}
+		c.tick(joiner)
+	}
+	if ticks < limit || ticks == 2*limit || nd.r.members.newest().Has(joiner.id) {
+		t.Errorf("after %d ticks the members are %v", ticks, nd.r.Memberships())
+	}
+}
