@@ -183,7 +183,11 @@ func (n *Node) storeDescriptor(a *identity.Agreement) error {
 	if err := c.dirFS().MkdirAll(c.Dir); err != nil {
 		return fmt.Errorf("engine: make directory: %w", err)
 	}
-	return a.Stored.Write(c.dirFS(), c.Dir)
+	err := a.Stored.Write(c.dirFS(), c.Dir)
+	if vfs.IsFull(err) && !c.Bootstrap && !a.Amended {
+		return nil // the log records the settings that safety depends on, and the next start tries again
+	}
+	return err
 }
 
 // writeOrigin marks a new data directory as restored from the data whose digest is origin. The state machine's name may

@@ -7,9 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -203,4 +205,27 @@ func TestDivergenceIsAnError(t *testing.T) {
 	if err := n.Wait(); !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "--rejoin") {
 		t.Error(err)
 	}
+}
+
+// TestUpgradeOnFullDisk starts a node on a directory without a descriptor, as a release leaves it, while no small file
+// can be written. The node must start, and must take part once there is space.
+func TestUpgradeOnFullDisk(t *testing.T) {
+	disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
+	c := newCluster(t, 3, true, func(c *Config) { c.FS = disks[c.Node] })
+	c.awaitUUID()
+	cfg := c.halt(3)
+	c.must(disks[3].Remove(filepath.Join(cfg.Dir, "descriptor")))
+	disks[3].SetHook(func(op vfs.Op) error {
+		if op.Kind == "writev" && filepath.Dir(op.Name) == cfg.Dir {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	n := c.resume(cfg)
+	if why := n.unconfirmed(); !strings.Contains(why, "the disk is full") {
+		t.Errorf("it waits because %q", why)
+	}
+	disks[3].SetHook(nil)
+	c.propose("a")
+	c.equal(1)
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
@@ -70,10 +71,7 @@ func isTransient(err error) bool {
 }
 
 // isFull reports whether err is transient and means that the disk or a quota is full.
-func isFull(err error) bool {
-	cause := transient.Of(err)
-	return (cause == transient.Disk || cause == transient.Quota) && isTransient(err)
-}
+func isFull(err error) bool { return vfs.IsFull(err) && isTransient(err) }
 
 // syncDir syncs the directory dir. A failure to open the directory may be transient, because no sync was attempted and
 // nothing was lost. Any other failure is fatal.

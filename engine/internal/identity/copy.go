@@ -33,6 +33,9 @@ func isCopy(file string) bool {
 
 // markHome creates the file again. It ignores errors, because a node must be able to start on a full disk.
 func markHome(file string) {
+	if file == "" {
+		return
+	}
 	_ = os.Remove(file)
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -47,12 +50,9 @@ func markHome(file string) {
 // openHome finds out whether the directory is a copy. A start on a copy is not counted until the copy is confirmed, or
 // repeated starts would catch up with the count that the peers remember.
 func (b *Registry) openHome(fresh bool) {
-	switch {
-	case b.c.Home == "":
-	case !fresh && b.own.starts > 1 && isCopy(b.c.Home):
-		b.copied = true
-		b.own.starts--
-	default:
+	if b.copied = !fresh && b.own.starts > 1 && isCopy(b.c.Home); b.copied {
+		b.postponeCount()
+	} else {
 		markHome(b.c.Home)
 	}
 }
@@ -76,8 +76,7 @@ func (b *Registry) witnesses(v *View) (ids []wire.NodeID, enough bool) {
 	return ids, len(ids) >= v.Witnesses
 }
 
-// confirmCopy ends the wait of a node that runs on a copy, if enough voters have answered or the node is recovering. If
-// it cannot save the outcome, the node keeps waiting and the next call tries again.
+// confirmCopy ends the wait of a node that runs on a copy, if enough voters have answered or the node is recovering.
 func (b *Registry) confirmCopy() {
 	if !b.copied {
 		return
@@ -93,10 +92,7 @@ func (b *Registry) confirmCopy() {
 			return
 		}
 	}
-	if b.put(func(r *record) { r.starts++ }) == nil {
-		b.copied = false
-		markHome(b.c.Home)
-	}
+	b.countStart()
 }
 
 func (b *Registry) copyWaits() string {

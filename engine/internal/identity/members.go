@@ -14,7 +14,7 @@ import (
 const (
 	flagInvites   transport.Flags = 1 << (20 + iota) // the build invites joining nodes (invitation.go)
 	flagUninvited                                    // the node is joining, and is waiting for an invitation
-	flagCopy                                         // the node runs on a copy that is not confirmed yet (copy.go)
+	flagUncounted                                    // the node has not counted its start yet (see postponeCount)
 	flagIntact                                       // the node could help another one to recover its votes
 	flagClaims                                       // the node belongs to a cluster that has used the receiver's ID
 	flagVotes                                        // the node votes in that cluster too
@@ -76,8 +76,8 @@ func (b *Registry) memberFlags(peer wire.NodeID) (f transport.Flags) {
 	}
 	set(true, flagInvites)
 	set(b.uninvited(), flagUninvited)
-	set(b.copied, flagCopy)
-	set(v.Unchanged && !b.empty && !b.recovering && !b.copied, flagIntact)
+	set(b.uncounted, flagUncounted)
+	set(v.Unchanged && !b.empty && !b.recovering && !b.uncounted, flagIntact)
 	set(peer <= v.Members.Last && (votes || v.Members.HasReadReplica(b.c.Node)), flagClaims)
 	set(votes, flagVotes)
 	set(v.Leader != 0 && v.Leader != peer, flagServing)
@@ -146,12 +146,16 @@ type reviewed struct {
 func (b *Registry) toReview() (list []reviewed) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.confirmCopy() // a node without peers has no handshake in which to do this
+	if b.copied {
+		b.confirmCopy() // a node without peers has no handshake in which to do this
+	} else {
+		b.countStart()
+	}
 	for id, s := range b.heard {
 		if s.Founding == b.own.uuid {
 			b.checkClaim(id, s) // the check has no effect until this node leads
 		}
-		if s.Flags&(flagUninvited|flagCopy) != 0 && !b.refused[id] && !b.again[id] && b.knows(id) {
+		if s.Flags&(flagUninvited|flagUncounted) != 0 && !b.refused[id] && !b.again[id] && b.knows(id) {
 			b.again[id] = false
 		}
 	}

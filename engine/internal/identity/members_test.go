@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -175,5 +176,53 @@ func TestCopyWaits(t *testing.T) {
 		if (len(b.recoveries) > 0) != older || isCopy(home) {
 			t.Errorf("older: %v: recoveries %q, still a copy: %v", older, b.recoveries, isCopy(home))
 		}
+	}
+}
+
+// TestStartOnFullDisk checks that a node starts, repeatedly, although it cannot save its start count. It must wait
+// until there is space, and must then not be taken for an older copy.
+func TestStartOnFullDisk(t *testing.T) {
+	w := newTestNet(t)
+	a, b, _ := w.three()
+	disk := b.disk.(*vfs.Mem)
+	disk.SetHook(func(op vfs.Op) error {
+		if op.Kind == "writev" {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	for range 3 {
+		b = w.start("b", 2, disk, nil)
+		b.sees(1, 2, 3)
+		b.Voted()
+		b.Review(nil, nil)
+		if w.together(a, b, false); !strings.Contains(b.Waits(), "the disk is full") {
+			t.Errorf("it waits because %q", b.Waits())
+		}
+	}
+	disk.SetHook(nil)
+	b.Review(nil, nil)
+	if w.together(a, b, true); len(b.recoveries) > 0 {
+		t.Errorf("recoveries %q", b.recoveries)
+	}
+}
+
+// TestOnlyDialingRivalCounts checks that a node does not stop because it has dialed a node of another cluster, as it
+// keeps doing after a failed addition with a wrong address.
+func TestOnlyDialingRivalCounts(t *testing.T) {
+	w := newTestNet(t)
+	_, other, _ := w.three()
+	other.sees(1, 2, 3)
+	alone := w.start("alone", 1, nil, func(c *Config) { c.RecoveryQuorum = 0 })
+	alone.Voted()
+	if err := alone.Learned(wire.FoundingMin+1, true, true); err != nil {
+		t.Fatal(err)
+	}
+	f := alone.sees(1)
+	if w.call(alone, other); len(f.calls) > 0 {
+		t.Errorf("after dialing: %q", f.calls)
+	}
+	if w.call(other, alone); !slices.Equal(f.calls, []string{"rival"}) {
+		t.Errorf("after being dialed: %q", f.calls)
 	}
 }

@@ -58,6 +58,7 @@ type Registry struct {
 	older      bool   // the directory was created by a build without identity files
 	recovering bool
 	copied     bool                               // the directory is a copy, and the peers have not confirmed it yet
+	uncounted  bool                               // this start is not saved yet (see postponeCount)
 	heard      map[wire.NodeID]transport.Standing // the identities that peers have presented during this process run
 	refused    map[wire.NodeID]bool               // whether each peer's last handshake was rejected
 	again      map[wire.NodeID]bool               // the peers that Review must judge again
@@ -89,7 +90,29 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	b.openHome(fresh)
 	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
-	return b, b.save()
+	if err = b.save(); !fresh && vfs.IsFull(err) { // the reserved space is of no use while a copy shares it
+		b.postponeCount()
+		return b, nil
+	}
+	return b, err
+}
+
+// postponeCount takes back this start until countStart saves it. A node does that on a copy and on a full disk.
+// Meanwhile it exchanges no frames, and its peers do not record the start. Otherwise they would see the same count
+// again after a restart, and take the directory for an older copy.
+func (b *Registry) postponeCount() {
+	if !b.uncounted {
+		b.uncounted = true
+		b.own.starts--
+	}
+}
+
+// countStart saves a start that was postponed. If it cannot, the node keeps waiting and the next call tries again.
+func (b *Registry) countStart() {
+	if b.uncounted && b.put(func(r *record) { r.starts++ }) == nil {
+		b.uncounted, b.copied = false, false
+		markHome(b.c.Home)
+	}
 }
 
 // Close prevents further writes, because another node may be started on the directory afterwards.
@@ -144,8 +167,8 @@ func (b *Registry) identity() transport.Standing {
 			s.Flags |= f
 		}
 	}
-	if b.copied {
-		s.Starts++ // see openHome
+	if b.uncounted {
+		s.Starts++
 	}
 	set(b.empty, transport.Empty)
 	set(b.recovering, transport.Suspect)
@@ -162,6 +185,9 @@ func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) trans
 	defer b.mu.Unlock()
 	s := b.identity()
 	s.Flags |= b.memberFlags(peer)
+	if asker.Tells() {
+		s.Flags &^= flagClaims // only a node that dials expects a member at the other address
+	}
 	if asker.Tells() && !b.foreign(asker) {
 		s.Flags |= transport.Judges | b.checkHistory(peer, asker)
 		if b.c.Cluster != nil && b.c.Cluster.Removed(peer) {
@@ -339,6 +365,8 @@ func (b *Registry) Waits() string {
 	switch missing := b.missing(); {
 	case b.copied:
 		return b.copyWaits()
+	case b.uncounted:
+		return "the disk is full, so this node cannot record its start: free space on the disk that holds its data"
 	case b.uninvited():
 		return "this node's data directory is empty: it is waiting to be added ('paxbench members add'); if it was a " +
 			"voting member before, remove it and add a node with a new ID"
@@ -405,7 +433,7 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if err := b.checkInvitation(peer, s); err != nil {
 		return err
 	}
-	if b.confirmCopy(); b.copied {
+	if b.confirmCopy(); b.uncounted {
 		return ErrWait
 	}
 	if b.unverified() {
@@ -422,8 +450,8 @@ func (b *Registry) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if err := b.checkUUID(peer, s); err != nil {
 		return err
 	}
-	if s.Flags&flagCopy != 0 || !b.knows(peer) && !b.c.Joining {
-		return nil // Review records the peer once it is confirmed or has become a member
+	if s.Flags&flagUncounted != 0 || !b.knows(peer) && !b.c.Joining {
+		return nil // Review records the peer once it has counted its start or has become a member
 	}
 	m := meeting{s.Directory, s.Starts, s.Life}
 	if b.own.met[peer] == m && (b.own.uuid != 0 || s.Founding == 0) {

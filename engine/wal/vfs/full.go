@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"os"
+
+	"github.com/paxbench/paxbench/engine/internal/transient"
 )
 
 // This file holds the operations that let a node work on a full disk. Each is optional for a file system.
@@ -35,4 +37,10 @@ func Stored(f File, p []byte, off int64) bool {
 	r, ok := f.(storedReader)
 	got := make([]byte, len(p))
 	return ok && r.readStored(got, off) == nil && bytes.Equal(got, p)
+}
+
+// IsFull reports whether err means that the disk or a quota is full.
+func IsFull(err error) bool {
+	cause := transient.Of(err)
+	return cause == transient.Disk || cause == transient.Quota
 }
