@@ -60,7 +60,7 @@ func (s *site) check() {
 		return
 	}
 	s.damaged = s.damaged && len(s.mistakes) > 0
-	if len(st.Members) < 3 {
+	if s.checkWriters(); len(st.Members) < 3 {
 		return
 	}
 	n := s.pick(isVoter, isUp)
@@ -73,10 +73,8 @@ func (s *site) check() {
 	s.must(n.cmd.Process.Signal(syscall.SIGCONT))
 }
 
-// finish ends a sequence. The operator makes the cluster healthy, and then restarts its nodes one at a time.
-func (s *site) finish() {
-	s.heal()
-	s.visitAll(4, "the cluster is healthy, but", s.ledger, s.those(isMember))
+// checkWriters checks that the running clients of a healthy cluster can write, if they were given a member's address.
+func (s *site) checkWriters() {
 	for _, w := range s.writers {
 		canFind := slices.ContainsFunc(s.those(isMember), func(n *node) bool { return slices.Contains(w.addrs, n.addr) })
 		before := w.acks.Load()
@@ -84,6 +82,13 @@ func (s *site) finish() {
 			s.fail(4, "the cluster is healthy, but a running client of group %d cannot write: %v", w.group, w.err.Load())
 		}
 	}
+}
+
+// finish ends a sequence. The operator makes the cluster healthy, and then restarts its nodes one at a time.
+func (s *site) finish() {
+	s.heal()
+	s.visitAll(4, "the cluster is healthy, but", s.ledger, s.those(isMember))
+	s.checkWriters()
 	if voters := s.those(isVoter); len(voters) >= 3 {
 		for _, n := range voters {
 			s.halt(n)

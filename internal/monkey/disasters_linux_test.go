@@ -98,6 +98,7 @@ func (s *site) bootstrapAgain() bool {
 		s.damaged = true
 		s.start(nodes[forgotten-1])
 		s.visitAll(4, "two of three nodes were bootstrapped again, but", s.ledger, nodes)
+		oneOf(s, s.backUp, s.refound, s.startOne)() // before the operator notices the old node
 	} else {
 		s.heal()
 	}

@@ -26,7 +26,10 @@ var (
 
 var program string
 
-func TestMain(m *testing.M) { testbin.Main(m, &program) }
+func TestMain(m *testing.M) {
+	flag.DurationVar(&patient, "monkey.deadline", patient, "time after which the cluster counts as stuck")
+	testbin.Main(m, &program)
+}
 
 // fixedSeeds are the sequences that 'make check' runs.
 var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6}

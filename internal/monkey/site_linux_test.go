@@ -19,7 +19,7 @@ import (
 )
 
 // patient is the deadline for everything that must eventually happen. It is long so that a busy machine does not fail.
-const patient = 45 * time.Second
+var patient = 45 * time.Second
 
 // builds holds the paths of paxbench binaries.
 type builds struct {

@@ -72,14 +72,16 @@ func (s *site) firstStart(n *node) {
 func (s *site) setUp(count int) bool {
 	s.pickSettings()
 	nodes := s.initialMembers(count, oneOf(s, []string{"--start", "auto"}, []string{"--start", "auto"}, nil)...)
-	if s.chance(5) {
+	if s.chance(4) {
 		s.setWrongFlag(oneOf(s, nodes...))
 	}
 	for _, n := range nodes {
 		s.firstStart(n)
 	}
 	s.load()
-	s.heal()
+	if s.heal(); len(s.mistakes) > 0 { // nothing has pointed to the wrong flag
+		s.swap()
+	}
 	return true
 }
 
@@ -165,6 +167,10 @@ func (s *site) startSome() {
 func (s *site) swap() bool {
 	if len(s.those(isVoter, isDown)) == 0 {
 		leader := s.status().Leader
+		if len(s.mistakes) > 0 { // a node with a wrong setting does the most harm as the leader
+			leader = s.mistakes[0].node.id
+			s.run(brief, s.at(s.those(isMember), "transfer", "--to", fmt.Sprint(leader))...)
+		}
 		s.stop(syscall.SIGKILL, s.those(isVoter, func(n *node) bool { return n.id != leader })...)
 		s.check()
 	}
@@ -309,7 +315,9 @@ func (s *site) wipe() bool {
 	if !s.mayDamage() {
 		return false
 	}
-	n, outage := s.pick(isMember), s.chance(2)
+	members := s.those(isMember)
+	n := oneOf(s, members[0], members[len(members)-1], s.pick(isMember)) // the oldest and the newest are special
+	outage := s.chance(2)
 	down := s.those(isMember, isDown)
 	if s.halt(n); outage {
 		s.stop(syscall.SIGKILL, s.nodes...)
