@@ -96,7 +96,7 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 		Groups:  pick(r, 1, 1, 1, 1, 1, 1, 2, 3),
 		Clients: 1 + r.IntN(4),
 		// Prefer short schedules, because many short ones find more bugs than a few long ones.
-		Chaos: time.Duration(500*math.Pow(6, r.Float64())) * time.Millisecond,
+		Chaos: time.Duration(500*math.Pow(8, r.Float64())) * time.Millisecond,
 
 		Mode: pick(r, paxos.ModeMulti, paxos.ModeMulti, paxos.ModeBasic, paxos.ModeFast),
 		// BackoffNone is left out because it can livelock.
