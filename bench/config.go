@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,6 +41,8 @@ type Config struct {
 	Procs  int
 	Engine cluster.Settings
 	Load   load.Config
+	// Fill selects whether the keys of a KV load are written before the warm-up. It is one of Fills; "" means FillAuto.
+	Fill string
 	// Generators is the number of processes that generate load. If it is 0 or 1, this process generates the load. The
 	// histories of several generators are merged.
 	Generators int
@@ -103,7 +106,7 @@ type hooks struct {
 // blocks.
 func DefaultConfig() Config {
 	return Config{
-		Cluster: Process, Nodes: 3, Engine: cluster.DefaultSettings(), DataDir: DefaultDataDir,
+		Cluster: Process, Nodes: 3, Fill: FillAuto, Engine: cluster.DefaultSettings(), DataDir: DefaultDataDir,
 		Load: load.Config{
 			Clients: 4, Inflight: 1024, Duration: 15 * time.Second, Warmup: 3 * time.Second, Keys: 100_000,
 			HistoryKeys: HistoryKeysDefault,
@@ -129,6 +132,7 @@ func (c *Config) Validate() error {
 		"--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, GeneratorsMax)
 	bad(c.Generators > 1 && c.Load.Settle > 0,
 		"--settle: several generators cannot see each other's rate; use a longer --warmup")
+	bad(c.Fill != "" && !slices.Contains(Fills, c.Fill), "--fill %s: want one of %s", c.Fill, strings.Join(Fills, ", "))
 	if c.Cluster == Remote {
 		bad(len(c.Targets) == 0, "--targets: give the cluster's addresses, host:port,...")
 		bad(c.ClusterID == 0, "--cluster-id: give the id that the cluster's nodes were started with")
@@ -217,8 +221,19 @@ func (c *Config) recorded(r *result.Config) {
 	for _, s := range c.SLOs {
 		r.SLOs = append(r.SLOs, s.Text)
 	}
+	c.forgetIneffective(r)
+	r.Extra = map[string]string{}
+	if c.Load.Conflict.On {
+		r.Extra["conflict"] = c.Load.Conflict.String()
+	}
+	if c.Load.OneNode {
+		r.Extra["one_node"] = "true"
+	}
+	if c.Load.SM == load.KV && cmp.Or(c.Fill, FillAuto) != FillAuto {
+		r.Extra["fill"] = c.Fill
+	}
 	if c.Cluster == Remote {
-		r.Extra = map[string]string{"targets": strings.Join(c.Targets, ",")}
+		r.Extra["targets"] = strings.Join(c.Targets, ",")
 		if c.TLS != "" {
 			r.Extra["encrypt"] = "true"
 		}
@@ -228,7 +243,7 @@ func (c *Config) recorded(r *result.Config) {
 	r.Fsync, r.BatchBytes, r.BatchDelay, r.Window, r.Compress = e.Fsync, e.BatchBytes, int64(e.BatchDelay), e.Window,
 		e.Compress
 	r.SnapshotBytes, r.RetainBytes = e.SnapshotBytes, e.RetainBytes
-	r.Extra = map[string]string{"segment_bytes": strconv.FormatInt(e.SegmentBytes, 10)}
+	r.Extra["segment_bytes"] = strconv.FormatInt(e.SegmentBytes, 10)
 	if c.Encrypt {
 		r.Extra["encrypt"] = "true"
 	}
@@ -238,15 +253,33 @@ func (c *Config) recorded(r *result.Config) {
 	if len(e.AuxiliaryNodes()) > 0 {
 		r.Extra["auxiliary"] = e.Auxiliary
 	}
-	if c.Load.Conflict.On {
-		r.Extra["conflict"] = c.Load.Conflict.String()
-	}
 	if e.Lease > 0 {
 		r.Extra["lease"] = e.Lease.String()
 	}
 	if r.Mode != "multi" || e.Learn != "one" {
 		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn,
 			strconv.FormatBool(c.Load.OneNode)
+		if r.Mode == "multi" { // a leader has no rival to back off from
+			r.Extra["backoff"] = cluster.DefaultSettings().Backoff
+		}
+	}
+}
+
+// forgetIneffective resets the load settings in r that have no effect on this run, so that no report claims them.
+func (c *Config) forgetIneffective(r *result.Config) {
+	defaults := DefaultConfig()
+	usual := result.ConfigOf(&defaults.Load)
+	if c.Load.Rate == 0 {
+		r.Arrival = usual.Arrival
+	}
+	if c.Load.Reads == 0 {
+		r.ReadMode = usual.ReadMode
+	}
+	if c.Load.SM == load.Null {
+		r.Keys, r.Dist, r.HistoryKeys = usual.Keys, usual.Dist, usual.HistoryKeys
+	}
+	if c.Load.Values.Sizes.Max() <= 16 { // the first 16 bytes of a value are never compressible
+		r.ValueRatio = usual.ValueRatio
 	}
 }
 

@@ -176,7 +176,7 @@ func TestRunRestarts(t *testing.T) {
 	r, c, _ := runWithFaults(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s",
 		"rolling@9500ms+3s")
 	// Expect 300 operations per second for 16 s plus 200 ms of warm-up, and 600 extra from the burst.
-	if n := r.Safety.Acked + r.Throughput.Failed + r.Throughput.Unknown + r.Throughput.Unsent; n < 5400 || n > 5500 {
+	if n := r.Safety.Acked - r.Store.Filled + r.Throughput.Failed + r.Throughput.Unknown + r.Throughput.Unsent; n < 5400 || n > 5500 {
 		t.Errorf("%d operations, want about 5460", n)
 	}
 	if f := &r.Faults[0]; outage(f) < 400*time.Millisecond || len(f.Nodes) != 3 {

@@ -39,7 +39,7 @@ type recording struct {
 // record starts recording the run's history.
 func (r *run) record() (rec *recording, err error) {
 	head := historyHead(&r.config.Load)
-	head.Fresh = r.cluster != nil
+	head.Fresh = r.cluster != nil && r.filled.keys == 0
 	if rec, err = newRecording(filepath.Join(r.dir, "history"), head, historyOps); err == nil {
 		rec.wanted = r.config.History
 	}

@@ -24,6 +24,7 @@ func (r *run) result() *result.Result {
 		r.cluster == nil && len(r.spent.downtimes) > 0})
 	out.Name = c.Name
 	c.recorded(&out.Config)
+	r.describeStore(out)
 	out.Env = r.env
 	out.Env.StealNanos, out.Env.OthersNanos, out.Env.ThrottledNanos = int64(r.spent.stolen), int64(r.others()),
 		int64(r.span.Throttled)

@@ -45,6 +45,7 @@ type run struct {
 	env         env.Info
 	limits      Limits
 
+	filled    filled
 	measuring time.Time // the end of warm-up
 	loaded    *load.Result
 	resent    uint64 // number of resends by the clients
@@ -107,10 +108,13 @@ func (r *run) all(user context.Context) (*result.Result, error) {
 	}
 	ctx, release = AfterStop(ctx, r.config.Stop, stoppedChecks)
 	defer release()
-	if err = r.drive(ctx, targets); err == nil {
+	if err = r.drive(ctx, targets); r.loaded != nil {
+		err = errors.Join(err, r.filled.addTo(r.loaded.Ledger))
 		for key, version := range base {
 			r.loaded.Ledger.Baseline(key, version)
 		}
+	}
+	if err == nil {
 		err = r.check(ctx)
 	}
 	if err != nil {
@@ -131,9 +135,12 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-// connect reads the keys' initial versions and opens the load's sessions.
+// connect reads the keys' initial versions, fills the store and opens the load's sessions.
 func (r *run) connect(ctx context.Context) (base map[uint32]uint64, targets []load.Target, err error) {
 	if base, err = r.baseline(ctx); err != nil {
+		return nil, nil, err
+	}
+	if err = r.fill(ctx, base); err != nil {
 		return nil, nil, err
 	}
 	if r.config.Generators <= 1 { // separate generator processes open their own sessions

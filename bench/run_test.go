@@ -227,7 +227,8 @@ func TestRunGenerators(t *testing.T) {
 		var seen uint64
 		c.Progress = func(i load.Interval) { seen += i.Ops }
 		r := mustRun(t, c)
-		if r.Config.Generators != 3 || r.Latency.Response.Count != 1200 || r.Safety.Acked != seen || seen < 1600-1 {
+		filled := map[load.SM]uint64{load.KV: uint64(c.Load.Keys)}[machine]
+		if r.Config.Generators != 3 || r.Latency.Response.Count != 1200 || r.Safety.Acked != seen+filled || seen < 1600-1 {
 			t.Errorf("%v: %d generators, %d latencies of 1200 operations due, %d acknowledged, %d seen in intervals", machine, r.Config.Generators, r.Latency.Response.Count, r.Safety.Acked, seen)
 		}
 		if h, err := r.Distribution("response"); err != nil || h.TotalCount() != 1200 {

@@ -153,6 +153,9 @@ func (r *run) slice(ctx context.Context, number int, targets []load.Target) (Sli
 	} else if err := r.loaded.Ledger.Merge(loaded.Ledger); err != nil {
 		return Slice{}, err
 	}
+	if err := r.filled.addTo(r.loaded.Ledger); err != nil {
+		return Slice{}, err
+	}
 	r.loaded.Intervals = loaded.Intervals
 	s := Slice{
 		Ops: loaded.Ops, OpsPerSec: loaded.OpsPerSecond, P50: loaded.Response.ValueAtQuantile(50),

@@ -49,7 +49,7 @@ func (c Conflict) String() string {
 	if !c.On {
 		return "off"
 	}
-	return strconv.FormatFloat(100*c.Share, 'g', -1, 64) + "%"
+	return strconv.FormatFloat(100*c.Share, 'g', 12, 64) + "%"
 }
 
 // perBlock returns the probability q with which the rival client matches a block. For each block of the first client,

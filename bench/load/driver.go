@@ -135,8 +135,7 @@ func (d *driver) issueOpen(now int64) int64 {
 			return never
 		}
 		if r.giveUp.Load() {
-			d.unsent, _ = d.due.skip(stop, 0)
-			d.ended = true
+			d.giveUp()
 			return never
 		}
 		if maxWait := int64(r.config.Patience); maxWait > 0 && d.due.at < now-maxWait {
@@ -154,6 +153,14 @@ func (d *driver) issueOpen(now int64) int64 {
 		}
 		now = r.now()
 	}
+}
+
+// giveUp stops the client from issuing operations. In an open loop, it counts the measured operations that remain.
+func (d *driver) giveUp() {
+	if r := d.worker.run; r.open && !d.ended {
+		_, d.unsent = d.due.skip(r.stop.Load(), r.measure.Load())
+	}
+	d.ended = true
 }
 
 // send issues up to want operations and returns how many it issued. It issues fewer if it reaches an in-flight limit
@@ -181,7 +188,7 @@ func (d *driver) send(want int, now int64) int {
 			d.fill(to)
 			to.block, to.submission = to.target.NewBlock(), d.getSubmission(&d.free)
 		}
-		if !to.block.Add(d.cmds.bytes) {
+		if d.cmds.read && to.submission.reads == r.readsFit || !to.block.Add(d.cmds.bytes) {
 			d.cmds.hold()
 			if to.submission.count == 0 {
 				panic("BUG: load: an empty block rejected a command")
@@ -332,6 +339,9 @@ func (d *driver) load(f *submission) {
 	switch {
 	case d.cmds.read:
 		f.reads++
+		if !f.query {
+			f.readAt = append(f.readAt, uint32(f.count))
+		}
 	case f.writes() == 0:
 		f.stamp = d.cmds.stamp
 		fallthrough
@@ -385,7 +395,7 @@ func (d *driver) finishSubmission(f *submission) {
 	}
 	f.state.Store(idle)
 	f.query, f.count, f.reads, f.err = false, 0, 0, nil
-	f.keys, f.ops, f.intended = f.keys[:0], f.ops[:0], f.intended[:0]
+	f.keys, f.ops, f.intended, f.readAt = f.keys[:0], f.ops[:0], f.intended[:0], f.readAt[:0]
 }
 
 // backOff makes a closed loop pause after a failure. Otherwise it would retry rejected operations millions of times a

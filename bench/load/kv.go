@@ -34,18 +34,26 @@ func appendRead(dst []byte, key uint32, inLog bool) []byte {
 }
 
 // results inspects the results in reply r, and stores those for the history's sampled keys in f.ops.
+// It also counts the lookups of the operations from position measured on.
 //
 // refused is the number of results with a status other than OK or NotFound. It is 0 if the reply carries no results, as
 // with the null state machine. hasResults reports whether every operation in f.ops got its result.
-func (f *submission) results(r *Reply) (refused int, hasResults bool) {
+func (f *submission) results(r *Reply, measured uint32) (refused int, hasResults bool) {
 	ops := f.ops
 	switch {
 	case r.Answers != nil:
-		return f.answers(r.Answers)
+		return f.answers(r.Answers, measured)
 	case f.query:
+		if measured == 0 {
+			f.lookups.count(r.Result, true)
+		}
 		return 0, len(ops) == 1 && ops[0].TakeAnswer(r.Result)
 	}
+	kinds := f.readCursor()
 	one := func(at uint32, result []byte) {
+		if read := kinds.isRead(at); at >= measured {
+			f.lookups.count(result, read)
+		}
 		if !expected(result) {
 			refused++
 		}
@@ -67,12 +75,15 @@ func (f *submission) results(r *Reply) (refused int, hasResults bool) {
 
 // answers is like submission.results for the answers to a list of queries. hasResults is also false if the sampled keys
 // were read at different slots, because the history can record only one slot for the entire list.
-func (f *submission) answers(from Answers) (refused int, hasResults bool) {
+func (f *submission) answers(from Answers, measured uint32) (refused int, hasResults bool) {
 	ops, hasResults := f.ops, true
 	for at := uint32(0); ; at++ {
 		answer, slot, ok := from.Next()
 		if !ok {
 			return refused, hasResults && len(ops) == 0 && len(f.ops) > 0
+		}
+		if at >= measured {
+			f.lookups.count(answer, true)
 		}
 		if !expected(answer) {
 			refused++
@@ -84,6 +95,36 @@ func (f *submission) answers(from Answers) (refused int, hasResults bool) {
 		hasResults = hasResults && ops[0].TakeAnswer(answer) && (len(ops) == len(f.ops) || place == f.place)
 		f.place, ops = place, ops[1:]
 	}
+}
+
+// Lookups counts acknowledged operations by whether their key existed. It counts only operations whose result the
+// target reported.
+type Lookups struct {
+	Hits, Misses     uint64 // reads
+	Updates, Inserts uint64 // writes
+}
+
+// count adds one operation. Its result begins with the status and the key's version, which is 1 after the first write.
+func (l *Lookups) count(result []byte, read bool) {
+	if len(result) < 2 {
+		return
+	}
+	switch status := kv.Status(result[0]); {
+	case status == kv.StatusNotFound:
+		l.Misses++
+	case status != kv.StatusOK:
+	case read:
+		l.Hits++
+	case result[1] == 1:
+		l.Inserts++
+	default:
+		l.Updates++
+	}
+}
+
+func (l *Lookups) add(o Lookups) {
+	l.Hits, l.Misses = l.Hits+o.Hits, l.Misses+o.Misses
+	l.Updates, l.Inserts = l.Updates+o.Updates, l.Inserts+o.Inserts
 }
 
 func expected(result []byte) bool {

@@ -19,9 +19,12 @@ type Outage struct {
 	LongestGap int64
 	GapAt      int64
 
-	// Recovered is the time from the fault until the throughput is back at 95% of RateBefore, or 0 if it never dropped.
-	// Throughput is measured over a sliding window of length RateWindow, and the start of the first such window that
-	// reaches 95% counts as the moment of recovery.
+	// Recovered is the time from the fault until the throughput is back at 95% of RateBefore. It is never less than
+	// FirstSuccess, which it equals if the throughput did not drop.
+	//
+	// Throughput is measured over a sliding window of length RateWindow, or longer at rates below 200 operations per
+	// second. The first window that reaches 95% may still begin during the outage, because the backlog is acknowledged
+	// in a burst. The moment of recovery is therefore the point in that window at which the throughput picks up.
 	//
 	// A fault may take effect late. If the throughput falls below half of RateBefore within FallWithin of the fault,
 	// the search for that window starts at the drop. A later drop is not attributed to this fault.
@@ -45,6 +48,7 @@ const (
 	beforeMax      = 5 * time.Second // how far back RateBefore looks
 	recoveredShare = 0.95
 	fallenShare    = 0.5
+	windowOpsMin   = 20 // with fewer operations in a window, a single one is more than 5% of the throughput
 )
 
 // Outage returns the effect of a fault that was injected at time at. It ignores everything after until, which is
@@ -122,6 +126,7 @@ func (t *Timeline) recovered(o *Outage, at, until int64) {
 	if measure := t.bucket(0); from-measure >= 10*width {
 		back = max(back, measure)
 	}
+	width = t.widen(width, back, from)
 	before := t.windows(back, from-width, width)
 	if len(before) == 0 {
 		return
@@ -129,23 +134,52 @@ func (t *Timeline) recovered(o *Outage, at, until int64) {
 	slices.Sort(before)
 	median := before[len(before)/2]
 	o.RateBefore = float64(median) / (float64(width) * float64(t.Width) / 1e9)
-	if median == 0 {
+	if median == 0 || o.FirstSuccess == Never {
 		return
 	}
 	after := t.windows(from, to-width, width)
 	early := after[:min(len(after), int(int64(FallWithin)/t.Width))]
 	start := slices.IndexFunc(early, func(n uint64) bool { return float64(n) < fallenShare*float64(median) })
-	start = max(start, 0)
-	for i, n := range after[start:] {
-		if float64(n) >= recoveredShare*float64(median) {
-			if start+i == 0 {
-				o.Recovered = 0
-			} else {
-				o.Recovered = t.start(from+start+i) - at
+	start = max(start, t.bucket(at+o.FirstSuccess+1)-1-from, 0)
+	if o.GapAt < at+int64(FallWithin) && o.LongestGap >= int64(width)*t.Width { // the service may have failed twice
+		start = max(start, t.bucket(o.GapAt)+1-from)
+	}
+	for i := start; i < len(after); i++ {
+		if float64(after[i]) >= recoveredShare*float64(median) {
+			o.Recovered = o.FirstSuccess
+			if end, shortfall := t.pickUp(from+i, width, float64(median)); i > start || shortfall > 1-recoveredShare {
+				o.Recovered = max(o.Recovered, end-at)
 			}
 			return
 		}
 	}
+}
+
+// widen returns a window width, in buckets, that holds windowOpsMin operations at the mean rate of the buckets in
+// [from, to). The result is at least width, and otherwise at most half of that period.
+func (t *Timeline) widen(width, from, to int) int {
+	var ops int64
+	for _, n := range t.Done[from:to] {
+		ops += int64(n)
+	}
+	return max(width, int(min(windowOpsMin*int64(to-from)/max(ops, 1), int64(to-from)/2)))
+}
+
+// pickUp returns the time at which the throughput picks up within the window that begins at bucket from. That is when
+// the acknowledgements are furthest behind 95% of the usual number per window. shortfall is how far they are behind,
+// as a fraction of usual.
+func (t *Timeline) pickUp(from, width int, usual float64) (at int64, shortfall float64) {
+	at = t.start(from)
+	behind := 0.0
+	for i := from; i < from+width; i++ {
+		if behind += recoveredShare/float64(width) - float64(t.Done[i])/usual; behind > shortfall {
+			at, shortfall = t.start(i+1), behind
+			if t.Done[i] == 0 {
+				at += t.Width // the next acknowledgement may have come at the very end of its bucket
+			}
+		}
+	}
+	return at, shortfall
 }
 
 // windows returns the number of acknowledgements in each window of width buckets that begins in [from, to].

@@ -51,9 +51,9 @@ func TestOutageOfLeaderLoss(t *testing.T) {
 	if o.GapAt != 4999*ms {
 		t.Errorf("gap at %v", time.Duration(o.GapAt))
 	}
-	// The entire backlog is acknowledged at 5700 ms. Recovery is dated to the start of the first 100 ms window that
-	// includes that moment. That is 5601 ms, or 601 ms after the fault.
-	within(t, "recovered", o.Recovered, 601*ms)
+	// The entire backlog is acknowledged at 5700 ms. Windows that begin up to 100 ms earlier include that burst, but
+	// the throughput cannot be back before the first acknowledgement.
+	within(t, "recovered", o.Recovered, 700*ms)
 	if o.RateBefore != 3000 {
 		t.Errorf("rate before %g", o.RateBefore)
 	}
@@ -75,7 +75,25 @@ func TestOutageThatComesLate(t *testing.T) {
 	o := series(10_000, constant(2), [2]int64{5300, 5800}).Outage(5000*ms, 10_000*ms)
 	within(t, "first success", o.FirstSuccess, 0)
 	within(t, "longest gap", o.LongestGap, 500*ms)
-	within(t, "recovered", o.Recovered, 701*ms)
+	within(t, "recovered", o.Recovered, 800*ms)
+}
+
+// TestRecoveryFollowsOutage checks that recovery is dated to the end of the outage, whatever its length and the rate.
+func TestRecoveryFollowsOutage(t *testing.T) {
+	sparse := func(i int64) uint32 { return map[bool]uint32{true: 1}[i%200 == 0] }
+	for _, c := range []struct {
+		name  string
+		perMs func(int64) uint32
+		holes [][2]int64
+		want  int64
+	}{
+		{"shorter than the window", constant(3), [][2]int64{{5000, 5014}}, 14},
+		{"short, and after a few successes", constant(3), [][2]int64{{5003, 5030}}, 30},
+		{"twice", constant(3), [][2]int64{{5000, 5060}, {5500, 5900}}, 900},
+		{"five operations per second", sparse, [][2]int64{{5000, 6000}}, 1000},
+	} {
+		within(t, c.name, series(20_000, c.perMs, c.holes...).Outage(5000*ms, 20_000*ms).Recovered, c.want*ms)
+	}
 }
 
 func TestOutageWithoutEffect(t *testing.T) {

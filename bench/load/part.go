@@ -95,8 +95,9 @@ type Share struct {
 	Expired  uint64
 	OutRange uint64
 	Refused  uint64
+	Lookups  Lookups
 
-	Response, Service, Lag, Reads, OwnLag Packed
+	Response, Service, Lag, Reads, Writes, OwnLag Packed
 
 	Timeline    Timeline
 	Ledger      []byte
@@ -120,7 +121,7 @@ func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 		Expired:  r.Expired,
 		OutRange: r.OutOfRange, Refused: r.Refused,
 		Response: Pack(r.Response), Service: Pack(r.Service), Lag: Pack(r.Lag), Reads: Pack(r.Reads),
-		OwnLag:   Pack(r.OwnLag),
+		Writes: Pack(r.Writes), OwnLag: Pack(r.OwnLag), Lookups: r.Lookups,
 		Timeline: *r.Timeline, Ledger: ledger, Outstanding: r.OutstandingMean, BacklogPeak: r.BacklogPeak,
 		BacklogEnd: r.BacklogEnd,
 		Errors:     r.Errors, CPU: cpu, Cores: cores,
@@ -162,7 +163,7 @@ func NewGather(c Config, parts []Part, started time.Time) *Gather {
 		config: c, parts: parts,
 		out: &Result{
 			Config: c, Started: started, Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(),
-			Reads: NewHistogram(), OwnLag: NewHistogram(),
+			Reads: NewHistogram(), Writes: NewHistogram(), OwnLag: NewHistogram(),
 		},
 	}
 }
@@ -202,9 +203,7 @@ func (g *Gather) endInterval() {
 		g.out.Intervals = append(g.out.Intervals, i)
 		g.stretches.add(i, o.response)
 	}
-	if g.config.Progress != nil {
-		g.config.Progress(i)
-	}
+	g.config.report(i, o.response)
 }
 
 // End returns the combined result. shares must hold one Share for each part, in the order of the parts.
@@ -237,12 +236,13 @@ func (g *Gather) add(i int, s *Share) error {
 	out.Ops, out.Failed, out.Unknown, out.Unsent, out.Expired = out.Ops+s.Ops, out.Failed+s.Failed,
 		out.Unknown+s.Unknown, out.Unsent+s.Unsent, out.Expired+s.Expired
 	out.OutOfRange, out.Refused = out.OutOfRange+s.OutRange, out.Refused+s.Refused
+	out.Lookups.add(s.Lookups)
 	out.OutstandingMean, out.BacklogEnd = out.OutstandingMean+s.Outstanding, out.BacklogEnd+s.BacklogEnd
 	for _, h := range []struct {
 		packed Packed
 		into   *hdrhistogram.Histogram
 	}{{s.Response, out.Response}, {s.Service, out.Service}, {s.Lag, out.Lag}, {s.Reads, out.Reads},
-		{s.OwnLag, out.OwnLag}} {
+		{s.Writes, out.Writes}, {s.OwnLag, out.OwnLag}} {
 		if err := h.packed.unpackInto(h.into); err != nil {
 			return err
 		}

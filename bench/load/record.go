@@ -2,7 +2,6 @@ package load
 
 import (
 	"runtime"
-	"sort"
 	"sync/atomic"
 	"time"
 
@@ -36,7 +35,8 @@ type recorder struct {
 	response *hdrhistogram.Histogram // time from due to acknowledged, for operations due within the measurement window
 	service  *hdrhistogram.Histogram // time from sent to acknowledged
 	lag      *hdrhistogram.Histogram // time from due to sent; open loop only
-	read     *hdrhistogram.Histogram // response times of reads; nil until the first read
+	read     *hdrhistogram.Histogram // response times of reads; nil if the load has none
+	write    *hdrhistogram.Histogram // response times of writes; nil if the load has no reads
 	own      *hdrhistogram.Histogram // the part of lag that the generator caused itself; open loop only
 
 	ops      uint64 // operations acknowledged within the window
@@ -45,7 +45,8 @@ type recorder struct {
 	unknown  uint64 // operations with an unknown outcome that were due within the window
 	outRange uint64 // clamped samples
 	refused  uint64 // commands that the state machine rejected
-	errors   map[string]uint64
+	lookups  Lookups
+	errors   map[string]uint64 // covers the operations in failed and unknown
 
 	// live holds the statistics for the current interval. Two goroutines share it without a lock, and each takes
 	// ownership by swapping the pointer. The worker leaves nil here while it records completions, and then puts the
@@ -76,6 +77,9 @@ func newRecorder(r *run) *recorder {
 	rec := &recorder{run: r, response: NewHistogram(), service: NewHistogram(), errors: make(map[string]uint64)}
 	if r.open {
 		rec.lag, rec.own = NewHistogram(), NewHistogram()
+	}
+	if r.config.Reads > 0 {
+		rec.read, rec.write = NewHistogram(), NewHistogram()
 	}
 	rec.live.Store(newIntervalStats())
 	return rec
@@ -111,31 +115,26 @@ func (r *recorder) record(f *submission) {
 		r.held.unknown += uint64(f.count)
 		r.unknown += r.measured(f)
 	}
-	if f.err != nil {
+	if n := r.measured(f); f.err != nil && n > 0 {
 		text := f.err.Error()
 		if _, known := r.errors[text]; known || len(r.errors) < errorsMax {
-			r.errors[text] += uint64(f.count)
+			r.errors[text] += n
 		}
 	}
+}
+
+// abandoned adds a submission that was still in flight when the run ended.
+func (r *recorder) abandoned(f *submission) {
+	r.begin()
+	r.held.unknown += uint64(f.count)
+	r.unknown += r.measured(f)
+	r.end()
 }
 
 // measured returns how many of a submission's operations were due within the window.
-func (r *recorder) measured(f *submission) uint64 {
-	if len(f.intended) == 0 {
-		if f.round >= r.run.measure.Load() {
-			return uint64(f.count)
-		}
-		return 0
-	}
-	return uint64(len(f.intended) - r.firstMeasured(f))
-}
+func (r *recorder) measured(f *submission) uint64 { return uint64(f.count - r.firstMeasured(f)) }
 
-func (r *recorder) firstMeasured(f *submission) int {
-	if f.intended[0] >= r.run.measure.Load() {
-		return 0
-	}
-	return sort.Search(len(f.intended), func(i int) bool { return f.intended[i] >= r.run.measure.Load() })
-}
+func (r *recorder) firstMeasured(f *submission) int { return f.firstMeasured(r.run.measure.Load()) }
 
 func (r *recorder) recordDone(f *submission) {
 	r.held.ops += uint64(f.count)
@@ -144,6 +143,7 @@ func (r *recorder) recordDone(f *submission) {
 		r.ops += uint64(f.count)
 	}
 	r.refused += uint64(f.refused)
+	r.lookups.add(f.lookups)
 	r.run.timeline.add(f.done, f.count)
 	if r.run.open {
 		r.recordOpen(f)
@@ -156,38 +156,35 @@ func (r *recorder) recordDone(f *submission) {
 	}
 	r.keep(r.response, f.done-f.sent, f.count)
 	r.keep(r.service, f.done-f.sent, f.count)
-	r.recordReads(f, f.sent, f.reads)
+	if r.read != nil {
+		put(r.read, f.done-f.sent, f.reads)
+		put(r.write, f.done-f.sent, f.writes())
+	}
 }
 
 // recordOpen records an open-loop submission, in which each operation has its own due time.
 func (r *recorder) recordOpen(f *submission) {
-	from := r.firstMeasured(f)
+	from, kinds := r.firstMeasured(f), f.readCursor()
 	for i, due := range f.intended {
 		if i == 0 || !r.run.timeline.sameBucket(due, f.intended[i-1]) {
 			r.run.timeline.due(due, f.done)
 		}
 		put(r.held.response, f.done-due, 1)
+		kind := r.write
+		if kinds.isRead(uint32(i)) {
+			kind = r.read
+		}
 		if i >= from {
 			r.keep(r.response, f.done-due, 1)
 			r.keep(r.lag, f.sent-due, 1)
+			if kind != nil {
+				put(kind, f.done-due, 1)
+			}
 		}
 	}
 	if n := f.count - from; n > 0 {
 		r.keep(r.service, f.done-f.sent, n)
-		r.recordReads(f, f.intended[f.count-1], min(f.reads, n))
 	}
-}
-
-// recordReads records n reads of a submission, all with the same due time. This is exact for a single query. Otherwise
-// it is an approximation, because a submission does not track which of its operations are reads.
-func (r *recorder) recordReads(f *submission, due int64, n int) {
-	if n == 0 {
-		return
-	}
-	if r.read == nil {
-		r.read = NewHistogram()
-	}
-	r.keep(r.read, f.done-due, n)
 }
 
 // ownLag records the delay that the generator itself added to a submission's operations, which is the time from when an

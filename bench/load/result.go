@@ -43,6 +43,9 @@ type Result struct {
 	Service  *hdrhistogram.Histogram
 	Lag      *hdrhistogram.Histogram
 	Reads    *hdrhistogram.Histogram // response times of reads, which Response also includes
+	Writes   *hdrhistogram.Histogram // response times of writes; empty if the load has no reads, because Response has them
+
+	Lookups Lookups // covers the same operations as Response; KV only
 
 	// OwnLag is the part of Lag that the generator caused itself. It excludes the time that an operation waited for
 	// replies because its client had reached the in-flight limit.
@@ -60,7 +63,7 @@ type Result struct {
 	BacklogPeak     uint64  // peak number of due operations without an outcome, sampled per interval
 	BacklogEnd      uint64  // number of due operations without an outcome when the window ended
 
-	Errors []ErrorCount // most frequent first
+	Errors []ErrorCount // the causes of Failed and Unknown, most frequent first
 
 	Generators []Generator // set only if several processes generated the load
 }
@@ -80,7 +83,7 @@ func (r *run) result() *Result {
 		Config: *r.config, Partial: r.partial, Started: r.base.Add(time.Duration(r.measure.Load())),
 		Settled: r.settling.after, Unsettled: r.config.Settle > 0 && r.settling.after == 0,
 		Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(), Reads: NewHistogram(),
-		OwnLag:    NewHistogram(),
+		Writes: NewHistogram(), OwnLag: NewHistogram(),
 		Intervals: r.intervals, Stretches: r.stretches.done, Timeline: r.timeline.export(r.measure.Load()),
 		Ledger:          r.ledger,
 		OutstandingMean: r.outstanding.value(), BacklogPeak: max(r.backlogPeak, r.backlogEnd), BacklogEnd: r.backlogEnd,
@@ -99,6 +102,8 @@ func (r *run) result() *Result {
 		merge(out.Service, rec.service)
 		merge(out.Lag, rec.lag)
 		merge(out.Reads, rec.read)
+		merge(out.Writes, rec.write)
+		out.Lookups.add(rec.lookups)
 		merge(out.OwnLag, rec.own)
 		for text, n := range rec.errors {
 			errs[text] += n

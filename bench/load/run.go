@@ -36,6 +36,7 @@ type run struct {
 	blockLimit int
 	minRefill  int // see Config.minRefill
 	answersFit int // the number of query answers that fit in one frame
+	readsFit   int // the number of reads in one block; with more, their values might not fit in the reply
 
 	workers  []*worker
 	timeline *timeline
@@ -110,6 +111,7 @@ func newRun(c *Config, targets []Target) *run {
 		config: c, origin: int64(c.Warmup + c.Settle), open: c.Rate > 0, limited: c.Ops > 0,
 		blockSize: c.blockSize(), blockLimit: c.blockLimit(), minRefill: c.minRefill(),
 		answersFit: max(wire.AnswersBytes/(c.Values.Sizes.Max()+32), 1),
+		readsFit:   max(wire.BlockBytesMax/(c.Values.Sizes.Max()+32), 1),
 		timeline:   newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: NewLedger(c.SM, c.Values, c.Keys),
 		aborted: make(chan struct{}), over: make(chan struct{}), spare: newIntervalStats(), sum: newIntervalStats(),
 	}
@@ -297,6 +299,8 @@ type Interval struct {
 
 	Outstanding int    // operations in flight at the end of the interval
 	Waiting     uint64 // operations due but not yet sent at the end of the interval; open loop only
+
+	responses *hdrhistogram.Histogram // set only in the copy that Config.Progress gets
 }
 
 // describe sets the interval's response time statistics from h.
@@ -337,11 +341,21 @@ func (r *run) interval(end int64) {
 	if !r.known {
 		r.checkWarmUp(i, end)
 	}
-	if r.config.Progress != nil {
-		r.config.Progress(i)
-	}
+	r.config.report(i, r.sum.response)
 	if r.config.Pulse != nil {
 		r.config.Pulse(&Pulse{Interval: i, Backlog: backlog, Response: Pack(r.sum.response)})
+	}
+}
+
+// Responses returns the response times of the interval's acknowledged operations, from which the caller can compute
+// percentiles over several intervals. The histogram is available only during a call to Config.Progress.
+func (i *Interval) Responses() *hdrhistogram.Histogram { return i.responses }
+
+// report passes a completed interval to Progress.
+func (c *Config) report(i Interval, responses *hdrhistogram.Histogram) {
+	if c.Progress != nil {
+		i.responses = responses
+		c.Progress(i)
 	}
 }
 

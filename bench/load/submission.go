@@ -1,6 +1,7 @@
 package load
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/history"
@@ -15,11 +16,14 @@ type submission struct {
 	// The worker sets these fields before it calls the target.
 	group wire.GroupID
 	query bool
-	count int          // number of operations
-	reads int          // how many of the operations are reads
-	stamp Stamp        // the first write's stamp; the other writes follow consecutively
-	keys  []uint32     // for KV, the keys of the writes, in order
-	ops   []history.Op // the operations that the history records in full, in order; Complete fills in their results
+	count int // number of operations
+	reads int // how many of the operations are reads
+	// readAt holds the positions of the reads among the commands of a block, in ascending order. It is empty for
+	// queries, which are all reads.
+	readAt []uint32
+	stamp  Stamp        // the first write's stamp; the other writes follow consecutively
+	keys   []uint32     // for KV, the keys of the writes, in order
+	ops    []history.Op // the operations that the history records in full, in order; Complete fills in their results
 	// round is the time at which the client began to build the submission. In a closed loop, it decides whether the
 	// operations belong to the warm-up or are measured.
 	round    int64
@@ -33,8 +37,9 @@ type submission struct {
 	place      uint64 // the block's position in the log: slot<<16 | index within the slot's batch
 	session    uint64
 	first      uint64
-	refused    int  // commands that the state machine rejected
-	hasResults bool // every entry of ops has its result
+	refused    int     // commands that the state machine rejected
+	hasResults bool    // every entry of ops has its result
+	lookups    Lookups // covers the measured operations only
 
 	state atomic.Uint32
 	next  *submission // next entry in the inbox
@@ -63,11 +68,40 @@ func (f *submission) Complete(r *Reply) {
 	f.outcome, f.err = r.Outcome, r.Err
 	f.place = uint64(r.Slot)<<16 | uint64(r.Index)&0xffff
 	f.session, f.first = uint64(r.Session), uint64(r.First)
-	f.refused, f.hasResults = 0, false
-	if (f.query || len(f.keys)+len(f.ops) > 0) && r.Outcome == Done {
-		f.refused, f.hasResults = f.results(r)
+	f.refused, f.hasResults, f.lookups = 0, false, Lookups{}
+	if (f.query || len(f.keys)+f.reads > 0) && r.Outcome == Done {
+		f.refused, f.hasResults = f.results(r, uint32(f.firstMeasured(w.run.measure.Load())))
 	}
 	w.inbox.put(f)
+}
+
+// firstMeasured returns the position of the first operation that was due at or after measure, the start of the
+// measurement window. It returns f.count if there is none.
+func (f *submission) firstMeasured(measure int64) int {
+	switch {
+	case len(f.intended) > 0:
+		i, _ := slices.BinarySearch(f.intended, measure)
+		return i
+	case f.round >= measure:
+		return 0
+	}
+	return f.count
+}
+
+// readCursor tells a submission's reads from its writes. Call isRead once for each position, in ascending order.
+type readCursor struct {
+	all  bool
+	rest []uint32
+}
+
+func (f *submission) readCursor() readCursor { return readCursor{f.query, f.readAt} }
+
+func (c *readCursor) isRead(at uint32) bool {
+	if len(c.rest) > 0 && c.rest[0] == at {
+		c.rest = c.rest[1:]
+		return true
+	}
+	return c.all
 }
 
 // writes returns the number of writes in the submission.

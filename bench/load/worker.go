@@ -123,7 +123,7 @@ func (w *worker) closeTargets() {
 	}
 	w.gaveUp = true
 	for _, d := range w.drivers {
-		d.ended = true
+		d.giveUp()
 		if d.outstanding > 0 {
 			for i := range d.groups {
 				go d.groups[i].target.Close()
@@ -138,7 +138,7 @@ func (w *worker) abandon() {
 	for _, d := range w.drivers {
 		for _, f := range d.submissions {
 			if f.state.CompareAndSwap(inFlight, abandoned) {
-				w.rec.unknown += w.rec.measured(f)
+				w.rec.abandoned(f)
 				w.historyRecorder.abandoned(f, w.run.now())
 				if !f.query {
 					// Record the writes as unknown. Their keys are known, but their sequence numbers are not, because
@@ -152,8 +152,6 @@ func (w *worker) abandon() {
 				w.collect()
 			}
 		}
-		if w.run.open && !d.ended {
-			d.unsent, _ = d.due.skip(w.run.stop.Load(), 0)
-		}
+		d.giveUp()
 	}
 }

@@ -62,9 +62,9 @@ var families = []family{
 		func(c *result.Config) string { return result.Count(c.Rate) + "/s" },
 		func(c *result.Config) float64 { return c.Rate }},
 	{"reads", "Reads", "Closed loop. The operations that are not reads are writes.",
-		func(c *result.Config) string { return fmt.Sprintf("%g%% %s", 100*c.Reads, c.ReadMode) },
+		func(c *result.Config) string { return fmt.Sprintf("%.6g%% %s", 100*c.Reads, c.ReadMode) },
 		func(c *result.Config) float64 { return c.Reads }},
-	{"keys", "Size of the state", "The store starts empty and grows under the load.",
+	{"keys", "Size of the state", "Closed loop of writes to keys that are picked at random.",
 		func(c *result.Config) string { return result.Count(float64(c.Keys)) + " keys" },
 		func(c *result.Config) float64 { return float64(c.Keys) }},
 	{"fault", "Failures", "Open loop with an injected fault. Each row comes from a single run, so it is one sample, not a distribution.",
@@ -250,7 +250,7 @@ func (f *family) section(b *strings.Builder, runs []Run, where string, plots map
 	response := &rows{title: f.title + ": response time", unit: nanos, log: true, spans: true}
 	for _, run := range runs {
 		r := run.Result
-		if r.Voided {
+		if r.Voided || readsNothing(r) {
 			continue
 		}
 		invalid := r.Validity.Verdict == result.Invalid
@@ -284,6 +284,9 @@ func (f *family) section(b *strings.Builder, runs []Run, where string, plots map
 func (f *family) name(run Run) string {
 	if f.label == nil {
 		return run.Name
+	}
+	if readsNothing(run.Result) {
+		return f.label(&run.Result.Config) + ", empty store: every read missed"
 	}
 	return f.label(&run.Result.Config)
 }

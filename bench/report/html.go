@@ -158,6 +158,9 @@ func keyFigures(r *result.Result) []figure {
 			fmt.Sprintf("%s failed, %s unknown", result.Count(float64(p.Failed)), result.Count(float64(p.Unknown)))},
 		duration("p50", l.P50), duration("p99", l.P99), duration("p99.9", l.P999), duration("max", l.Max),
 	}
+	if l.Count == 0 {
+		all = all[:1] // without samples, the percentiles would read 0
+	}
 	if p.LongestGap > 0 {
 		gap := duration("longest gap", p.LongestGap)
 		gap.Note = "without an acknowledgement"

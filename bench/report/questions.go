@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/plaintext"
@@ -63,7 +64,7 @@ var questions = []question{
 		"These runs write to a key-value store at a fixed rate. Latency is measured from the time a write was due.",
 		"rate", "Rate"},
 	{"How fast are reads?", "These runs use a key-value store with `run --reads SHARE --read-mode MODE`. All modes except `stale` are linearizable.", "reads", "Reads"},
-	{"What does a large state cost?", "These runs use `run --keys N` on a key-value store that starts empty.", "keys",
+	{"What does a large state cost?", "These runs use `run --keys N` on a key-value store.", "keys",
 		"Keys"},
 	{"What does durability cost?",
 		"With `always`, the default, an acknowledged write survives a power loss of all nodes. The other policies can lose acknowledged writes in that case.", "fsync", "Policy"},
@@ -71,7 +72,8 @@ var questions = []question{
 		"Size"},
 	{"What happens when something breaks?",
 		"Each fault is injected once into a cluster under load, and repaired a few seconds later. " +
-			"The table shows the longest time without an acknowledged write, and the time until throughput was back to 95%.", "fault", ""},
+			"The first two times count from the fault. The longest time without an acknowledged write counts from the last write before it, " +
+			"and a short one may be an ordinary pause of the machine.", "fault", ""},
 	{"Which settings matter?", "The defaults are a window of 32 slots and batches of up to 1 MiB.", "window", ""},
 	{"", "", "batch", ""},
 }
@@ -114,29 +116,50 @@ func (q *question) section(b *strings.Builder, all []Run, where string, plots ma
 		}
 	}
 	if q.column != "" {
-		t := table.Table{Head: []string{q.column, "operations/s", "p50", "p99"}}
-		for _, run := range runs {
-			if !run.Result.Voided {
-				t.Add(append([]string{f.name(run)}, columnsOf(run.Result, "ops/s", "p50", "p99")...)...)
-			}
-		}
-		b.WriteString(t.Markdown() + "\n")
+		q.table(b, f, runs)
 	}
 	fmt.Fprintf(b, "[Full table](%s/%s#%s)\n\n", plaintext.Path(where), runsPage,
 		strings.ToLower(strings.ReplaceAll(f.title, " ", "-")))
+}
+
+// table writes the section's figures. If some runs began with an empty store, it also shows how many of each run's
+// operations found their key.
+func (q *question) table(b *strings.Builder, f *family, runs []Run) {
+	runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return r.Result.Voided || readsNothing(r.Result) })
+	t := table.Table{Head: []string{q.column, "operations/s", "p50", "p99"}}
+	empty := slices.ContainsFunc(runs, func(r Run) bool { return r.Result.StartedEmpty() })
+	if empty {
+		t.Head = append(t.Head, "key existed")
+	}
+	for _, run := range runs {
+		cells := append([]string{f.name(run)}, columnsOf(run.Result, "ops/s", "p50", "p99")...)
+		if empty {
+			cells = append(cells, keysFound(run.Result))
+		}
+		t.Add(cells...)
+	}
+	b.WriteString(t.Markdown() + "\n")
+	if empty {
+		b.WriteString(emptyStoreNote)
+	}
 }
 
 func faultTable(b *strings.Builder, runs []Run, where string, plots map[string]string) {
 	if file := "fault-kill-time.svg"; plots[file] != "" {
 		b.WriteString(image("The leader's process is killed: response time over time", where, file) + "\n")
 	}
-	t := table.Table{Head: []string{"Fault", "longest time without a write", "time to 95% of throughput"}}
+	t := table.Table{Head: []string{"Fault", "first new write after", "95% of throughput after",
+		"longest time without a write"}}
 	lost := uint64(0)
 	for _, run := range runs {
 		lost += run.Result.Safety.Lost
 		for _, f := range run.Result.Faults {
-			t.Add(cmp.Or(faultDescriptions[f.Kind], f.Kind+" "+f.Target), result.Duration(f.LongestGap),
-				result.Duration(f.Recovered))
+			gap := result.Duration(f.LongestGap)
+			if late := f.GapAt - f.At; late > int64(load.RateWindow) {
+				gap += ", starting " + result.Duration(late) + " after the fault"
+			}
+			t.Add(cmp.Or(faultDescriptions[f.Kind], f.Kind+" "+f.Target), result.Duration(f.Unavailable),
+				result.Duration(f.Recovered), gap)
 		}
 	}
 	fmt.Fprintf(b, "%s\nAcknowledged writes lost in all these runs: %d.\n\n", t.Markdown(), lost)

@@ -3,6 +3,7 @@ package result
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -40,6 +41,9 @@ func (r *Result) load() string {
 		api = "one completion per command"
 	}
 	clients := plural(uint64(c.Clients), "client")
+	if c.Generators > 1 {
+		api += fmt.Sprintf(", %d generators", c.Generators)
+	}
 	if c.Rate == 0 {
 		return fmt.Sprintf("closed loop, %s x %s in flight, %s", clients, Count(float64(c.Inflight)), api)
 	}
@@ -64,10 +68,11 @@ func (r *Result) data() string {
 	if c.SM != "null" {
 		parts = append(parts, fmt.Sprintf("%s keys %s", Count(float64(c.Keys)), c.Dist))
 		if c.Reads > 0 {
-			parts = append(parts, fmt.Sprintf("%g%% reads (%s)", 100*c.Reads, c.ReadMode))
+			parts = append(parts, fmt.Sprintf("%.6g%% reads (%s)", 100*c.Reads, c.ReadMode))
 		} else {
 			parts = append(parts, "no reads")
 		}
+		parts = append(parts, r.storeWords()...)
 	}
 	return strings.Join(parts, ", ")
 }
@@ -80,7 +85,7 @@ func (r *Result) engine() string {
 		parts = append(parts, plural(uint64(c.Groups), "group"))
 	}
 	if c.BatchBytes == 0 {
-		return strings.Join(append(parts, "settings of the running cluster"), ", ")
+		return strings.Join(slices.Concat(parts, []string{"settings of the running cluster"}, c.otherSettings()), ", ")
 	}
 	parts = append(parts, fmt.Sprintf("batches up to %s", Bytes(float64(c.BatchBytes))))
 	if c.BatchDelay > 0 {
@@ -90,7 +95,7 @@ func (r *Result) engine() string {
 	if c.Procs > 0 {
 		parts = append(parts, fmt.Sprintf("GOMAXPROCS %d per node", c.Procs))
 	}
-	return strings.Join(parts, ", ")
+	return strings.Join(append(parts, c.otherSettings()...), ", ")
 }
 
 // span describes the length of the measurement and its seed.
@@ -98,6 +103,12 @@ func (r *Result) span() string {
 	s := Duration(r.Throughput.Window)
 	if r.Config.Warmup > 0 {
 		s += " after " + Duration(r.Config.Warmup) + " of warm-up"
+	}
+	if r.Config.Settle > 0 {
+		s += ", extended by up to " + Duration(r.Config.Settle) + " to settle"
+	}
+	if r.Config.Ops > 0 {
+		s += ", limited to " + plural(r.Config.Ops, "operation")
 	}
 	if r.Partial {
 		s += ", interrupted"
@@ -300,7 +311,15 @@ func faultRow(f *Fault) []string {
 		afterRepair = Duration(f.UnavailableAfterHeal)
 	}
 	return []string{name, Duration(f.At), Duration(f.Healed), Duration(f.Unavailable), Duration(f.LongestGap),
-		Duration(f.Recovered), afterRepair}
+		f.recovery(f.Recovered), afterRepair}
+}
+
+// recovery formats a recovery time. It returns "-" if there was no throughput before the fault to compare with.
+func (f *Fault) recovery(nanos int64) string {
+	if nanos == Never && f.RateBefore == 0 {
+		return "-"
+	}
+	return Duration(nanos)
 }
 
 var faultHead = []string{"injected at", "repaired at", "unavailable", "longest gap", "95% of rate after",

@@ -46,6 +46,9 @@ func (r *Result) GoBench(w io.Writer) error {
 			fmt.Fprintf(&b, "# invalid: %s\n", oneLine(reason))
 		}
 		b.WriteString("Unit ops/s better=higher\n")
+		if _, ok := r.Store.HitRate(); ok {
+			b.WriteString("Unit hits/read better=higher\n")
+		}
 		fmt.Fprintf(&b, "Benchmark%s %d", r.benchName(), max(r.Throughput.Ops, 1))
 		for _, m := range r.benchValues() {
 			fmt.Fprintf(&b, " %s %s", strconv.FormatFloat(m.value, 'g', -1, 64), m.unit)
@@ -66,9 +69,10 @@ var comparedSettings = []string{
 	"cluster", "nodes", "mode", "fsync", "sm", "batch-bytes", "batch-delay-ns", "window", "compress", "clients",
 	"inflight", "rate", "arrival", "value-size",
 	"value-ratio", "keys", "dist", "reads", "read-mode", "api", "procs", "generators", "snapshot-bytes", "retain-bytes",
-	"faults", "groups",
+	"faults", "groups", "duration", "warmup", "settle", "ops", "history-keys",
 	// The following settings come from Config.Extra.
-	"segment-bytes", "quorum", "auxiliary", "conflict", "lease", "backoff", "learn", "one-node", "targets",
+	"segment-bytes", "quorum", "auxiliary", "conflict", "lease", "backoff", "learn", "one-node", "targets", "encrypt",
+	"fill",
 }
 
 // benchConfig returns the configuration lines for the machine and the settings. The format requires lower-case keys.
@@ -128,10 +132,8 @@ func (r *Result) benchValues() []benchValue {
 		add(1e9/p.OpsPerSec, "ns/op")
 	}
 	add(p.OpsPerSec, "ops/s")
-	for _, l := range []struct {
-		name string
-		Latency
-	}{{"response", r.Latency.Response}, {"service", r.Latency.Service}, {"lag", r.Latency.Lag}} {
+	for _, name := range Series {
+		l := r.LatencyOf(name)
 		if l.Count == 0 {
 			continue
 		}
@@ -139,8 +141,11 @@ func (r *Result) benchValues() []benchValue {
 			name string
 			v    int64
 		}{{"p50", l.P50}, {"p90", l.P90}, {"p99", l.P99}, {"p999", l.P999}, {"max", l.Max}} {
-			add(float64(q.v), l.name+"-"+q.name+"-ns")
+			add(float64(q.v), name+"-"+q.name+"-ns")
 		}
+	}
+	if rate, ok := r.Store.HitRate(); ok {
+		add(rate, "hits/read")
 	}
 	if c := &r.Cost; *c != (Cost{}) {
 		add(c.CPU, "cpu-ns/op")
@@ -161,5 +166,8 @@ func (r *Result) benchValues() []benchValue {
 	}
 	add(float64(p.Failed), "failed")
 	add(float64(p.Unknown), "unknown")
+	if n := p.Unsent + p.Expired; n > 0 {
+		add(float64(n), "unsent")
+	}
 	return out
 }

@@ -21,6 +21,7 @@ type Histograms struct {
 	Service  Histogram `json:"service,omitempty"`
 	Lag      Histogram `json:"lag,omitempty"`
 	Reads    Histogram `json:"reads,omitempty"`
+	Writes   Histogram `json:"writes,omitempty"`
 
 	// Stretches splits the run into consecutive periods. Each holds the response times of the operations acknowledged
 	// in that period, regardless of when they were due. Together they cover every acknowledgement in Result.Intervals.
@@ -76,7 +77,7 @@ func (h Histogram) Decode() (*hdrhistogram.Histogram, error) {
 func histogramsOf(l *load.Result) *Histograms {
 	h := &Histograms{
 		Response: NewHistogram(l.Response), Service: NewHistogram(l.Service), Lag: NewHistogram(l.Lag),
-		Reads: NewHistogram(l.Reads),
+		Reads: NewHistogram(l.Reads), Writes: NewHistogram(l.Writes),
 	}
 	if h.Response == "" {
 		return nil
@@ -91,18 +92,19 @@ func histogramsOf(l *load.Result) *Histograms {
 }
 
 // Series lists the names of a run's latency distributions.
-var Series = []string{"response", "service", "lag", "reads"}
+var Series = []string{"response", "service", "lag", "reads", "writes"}
 
 // series returns the run's latency summaries and histograms, keyed by series name.
 func (r *Result) series() (map[string]*Latency, map[string]Histogram) {
 	l := &r.Latency
-	summaries := map[string]*Latency{"response": &l.Response, "service": &l.Service, "lag": &l.Lag, "reads": l.Reads}
+	summaries := map[string]*Latency{"response": &l.Response, "service": &l.Service, "lag": &l.Lag, "reads": l.Reads,
+		"writes": l.Writes}
 	h := r.Histograms
 	if h == nil {
 		return summaries, nil
 	}
 	return summaries, map[string]Histogram{"response": h.Response, "service": cmp.Or(h.Service, h.Response),
-		"lag": h.Lag, "reads": h.Reads}
+		"lag": h.Lag, "reads": h.Reads, "writes": h.Writes}
 }
 
 // Distribution returns the distribution with the given name, which must be in Series. It returns nil if that

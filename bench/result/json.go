@@ -43,7 +43,8 @@ func orEmpty[T any](s []T) []T {
 }
 
 // Decode reads one result as JSON and validates it. It ignores unknown fields, which a later version may have added to
-// the schema. It rejects input that is larger than 64 MiB or nested more than 32 levels deep.
+// the schema. It rejects input that is larger than 64 MiB or nested more than 32 levels deep. It corrects
+// the recovery times of old records, which can precede the end of the outage.
 func Decode(src io.Reader) (*Result, error) {
 	text, err := input.Read(src)
 	if err != nil {
@@ -66,6 +67,11 @@ func Decode(src io.Reader) (*Result, error) {
 	}
 	if err := r.Validate(); err != nil {
 		return nil, err
+	}
+	if !r.Voided {
+		for i := range r.Faults {
+			r.Faults[i].boundRecovery()
+		}
 	}
 	return &r, nil
 }

@@ -3,7 +3,9 @@ package result
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/paxbench/paxbench/bench/load"
@@ -53,9 +55,14 @@ func New(l *load.Result, limits load.Limits) *Result {
 	if l.Timeline != nil {
 		r.Throughput.LongestGap, r.Throughput.GapAt = l.Timeline.LongestGap(0, int64(l.Window))
 	}
-	if l.Reads.TotalCount() > 0 {
-		reads := FromHistogram(l.Reads)
+	if reads := FromHistogram(l.Reads); reads.Count > 0 {
 		r.Latency.Reads = &reads
+	}
+	if writes := FromHistogram(l.Writes); writes.Count > 0 {
+		r.Latency.Writes = &writes
+	}
+	if k := l.Lookups; k != (load.Lookups{}) {
+		r.Store = &Store{Hits: k.Hits, Misses: k.Misses, Updates: k.Updates, Inserts: k.Inserts}
 	}
 	reasons, notes := l.Judge(limits)
 	for _, reason := range reasons {
@@ -94,9 +101,41 @@ func MeasureFaults(faults []Fault, l *load.Result) {
 				f.RecoveredAfterHeal = max(f.At+o.Recovered-f.Healed, 0)
 			}
 		}
+		f.boundRecovery()
+		if i+1 == len(faults) {
+			until = math.MaxInt64 // the operations that the last fault delayed may end only during the drain
+		} else if k := slices.IndexFunc(l.Intervals, func(v load.Interval) bool { return v.Start+v.Length > until }); k >= 0 {
+			until = min(until, l.Intervals[k].Start) // that interval counts toward the next fault, and only once
+		}
 		f.count(l.Intervals, until)
 	}
 }
+
+// boundRecovery makes Recovered consistent with the fault's other figures: the throughput cannot be back before the
+// first acknowledgement, or just before a gap. Old records need this, because they give the start of the first window
+// with enough throughput, which is up to load.RateWindow too early.
+func (f *Fault) boundRecovery() {
+	if f.Recovered == Never {
+		return
+	}
+	recovered := max(f.Recovered, f.Unavailable)
+	gapEnd := f.GapAt + f.LongestGap - f.At
+	if f.LongestGap > 0 && gapEnd <= f.Recovered+int64(load.RateWindow)+gapSlack {
+		recovered = max(recovered, gapEnd)
+	}
+	if f.Unavailable == Never {
+		recovered = Never
+	}
+	if recovered != f.Recovered && f.FaultCost != nil && f.RecoveredAfterHeal != Never {
+		if f.RecoveredAfterHeal = max(f.At+recovered-f.Healed, 0); recovered == Never {
+			f.RecoveredAfterHeal = Never
+		}
+	}
+	f.Recovered = recovered
+}
+
+// gapSlack is the time by which rounding to the timeline's buckets can delay the end of a gap.
+const gapSlack = int64(time.Millisecond)
 
 // count fills in Failed, Unknown and ExtraLatency from the intervals between f.At and until.
 func (f *Fault) count(all []load.Interval, until int64) {

@@ -115,10 +115,14 @@ func (r *Result) throughput() []string {
 	if t.Unsent > 0 {
 		lines[0] += fmt.Sprintf(", %s due but never sent", Count(float64(t.Unsent)))
 	}
+	if t.Expired > 0 {
+		lines[0] += fmt.Sprintf(", %s dropped before they were sent", Count(float64(t.Expired)))
+	}
 	if t.LongestGap > 0 { // 0 means not recorded, or too short to measure
 		lines = append(lines, fmt.Sprintf("longest time without an acknowledgement: %s, starting at %s",
 			Duration(t.LongestGap), Duration(t.GapAt)))
 	}
+	lines = append(lines, r.Store.lookups()...)
 	for _, e := range r.Errors {
 		lines = append(lines, fmt.Sprintf("%s x %s", Count(float64(e.Count)), e.Text))
 	}
@@ -174,7 +178,7 @@ func (r *Result) faults(p *table.Page) {
 		}
 		back := "-"
 		if f.Healed != Never {
-			back = Duration(f.RecoveredAfterHeal)
+			back = f.recovery(f.RecoveredAfterHeal)
 		}
 		cost.Add(row[0], back, Count(float64(f.Failed)), Count(float64(f.Unknown)), lost, Duration(f.ExtraLatency))
 	}
@@ -188,10 +192,14 @@ func (r *Result) faults(p *table.Page) {
 func (r *Result) nodes(p *table.Page) {
 	t := table.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "GC cycles", "disk max",
 		"elections won"}}
+	span := r.Throughput.Window
+	if n := len(r.Intervals); n > 0 { // the counters also cover the drain
+		span = max(span, r.Intervals[n-1].Start+r.Intervals[n-1].Length)
+	}
 	for _, n := range r.Nodes {
 		cores := "-"
-		if r.Throughput.Window > 0 {
-			cores = significant(float64(n.CPU)/float64(r.Throughput.Window)) + " cores"
+		if span > 0 {
+			cores = significant(float64(n.CPU)/float64(span)) + " cores"
 		}
 		name := fmt.Sprintf("node %d", n.Node)
 		if n.Auxiliary {
@@ -215,7 +223,7 @@ func (r *Result) limits(p *table.Page) {
 	}
 	if l.PipeOpsPerSec > 0 {
 		text := Count(l.PipeOpsPerSec) + " operations/s"
-		if r.Throughput.OpsPerSec > 0 {
+		if r.Throughput.OpsPerSec > 0 && r.Config.Reads == 0 { // the pipe only writes
 			text += fmt.Sprintf("; this run reaches %s%%", significant(100*r.Throughput.OpsPerSec/l.PipeOpsPerSec))
 		}
 		t.Add("bare replicated pipe", text)

@@ -30,6 +30,7 @@ type Result struct {
 	Safety     Safety     `json:"safety"`
 	Throughput Throughput `json:"throughput"`
 	Latency    Latencies  `json:"latency_ns"`
+	Store      *Store     `json:"store,omitempty"` // nil for the null state machine and in old records
 	Stages     Stages     `json:"stages_ns"`
 	Cost       Cost       `json:"cost_per_op"`
 	Nodes      []Node     `json:"nodes,omitempty"`
@@ -192,7 +193,8 @@ type Latencies struct {
 	Response Latency  `json:"response"`
 	Service  Latency  `json:"service"`
 	Lag      Latency  `json:"lag"`
-	Reads    *Latency `json:"reads,omitempty"` // response times of reads, which Response also includes
+	Reads    *Latency `json:"reads,omitempty"`  // response times of reads, which Response also includes
+	Writes   *Latency `json:"writes,omitempty"` // response times of writes; nil unless the load also has reads
 }
 
 // Stages holds the time that batches spend in each stage inside the cluster.
@@ -245,7 +247,7 @@ type Fault struct {
 
 	// Unavailable is the time from At to the first acknowledgement of an operation that was due after At.
 	// UnavailableAfterHeal is measured in the same way from Healed. Recovered is the time from At until throughput is
-	// back to 95% of its earlier level, or 0 if it never fell below that.
+	// back to 95% of its earlier level. It is never less than Unavailable. It is Never if RateBefore is 0.
 	Unavailable          int64 `json:"unavailable_ns"`
 	Recovered            int64 `json:"recovered_95pct_ns"`
 	UnavailableAfterHeal int64 `json:"unavailable_after_heal_ns"`
@@ -265,8 +267,8 @@ type FaultCost struct {
 	// before the repair.
 	RecoveredAfterHeal int64 `json:"recovered_95pct_after_heal_ns"`
 
-	// Failed and Unknown count the operations that ended with those outcomes during the fault. Lost writes are counted
-	// only in Safety.Lost, because the audit covers the entire run and cannot attribute them to one fault.
+	// Failed and Unknown count the operations that ended with those outcomes before the next fault, or by the end of
+	// the run. Lost writes are counted only in Safety.Lost, because the audit cannot attribute them to one fault.
 	Failed  uint64 `json:"failed"`
 	Unknown uint64 `json:"unknown"`
 
@@ -334,6 +336,7 @@ func (r *Result) Shown() *Result {
 	v.Voided = true
 	v.Throughput, v.Latency, v.Stages, v.Cost = Throughput{Window: r.Throughput.Window}, Latencies{}, Stages{}, Cost{}
 	v.Intervals, v.SLOs, v.Nodes, v.Histograms = []Interval{}, nil, nil, nil
+	v.Store = nil
 	v.Faults = make([]Fault, len(r.Faults))
 	for i, f := range r.Faults {
 		v.Faults[i] = Fault{

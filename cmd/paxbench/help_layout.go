@@ -27,7 +27,7 @@ func section(title, flags string) flagGroup { return flagGroup{title, strings.Fi
 
 var (
 	loadSection = section("Load", `rate duration clients inflight value-size reads keys dist read-mode warmup settle ops
-		arrival value-ratio seed generators api one-node conflict`)
+		fill arrival value-ratio seed generators api one-node conflict`)
 	clusterSection  = section("Cluster", "nodes mode fsync groups sm encrypt cluster procs")
 	faultsSection   = section("Faults and checks", "fault slo history history-keys")
 	outputSection   = section("Output", "output format quiet verbose no-color profile")

@@ -36,6 +36,7 @@ those writes as duplicates.`,
 	loadFlags(fs, &c.Load)
 	fs.IntVar(&c.Load.Groups, "groups", 0,
 		"fail unless the cluster has this many groups; by default the load uses all groups that it finds")
+	fillFlag(fs, &c.Config)
 	generatorsFlag(fs, &c.Config)
 	sloFlag(fs, &c.Config)
 	historyFlag(fs, &c.Config)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
@@ -31,13 +32,15 @@ type progress struct {
 	// These fields accumulate the intervals since the last update.
 	since       time.Duration
 	ops, failed uint64
-	p50, p99    int64
+	responses   *hdrhistogram.Histogram
+	next        int64 // the start of the next interval, unless another run begins
 	unknown     uint64
 	every       time.Duration
 }
 
 func (a *app) newProgress(o *outputConfig, c *bench.Config) *progress {
-	p := &progress{w: a.err, quiet: o.quiet, verbose: o.verbose, total: c.Load.Duration, every: plainEvery}
+	p := &progress{w: a.err, quiet: o.quiet, verbose: o.verbose, total: c.Load.Duration, every: plainEvery,
+		responses: load.NewHistogram()}
 	if isTerminal(a.err) && a.getenv("TERM") != "dumb" {
 		p.live, p.every = true, liveEvery
 	}
@@ -87,16 +90,22 @@ func (p *progress) interval(i load.Interval) {
 	if i.Start < 0 && i.Start+i.Length >= 0 {
 		end = 0
 	}
+	if i.Start < p.next {
+		p.reset()
+	}
+	p.next = i.Start + i.Length
 	p.since += time.Duration(i.Length)
 	p.ops += i.Ops
 	p.failed += i.Failed
 	p.unknown += i.Unknown
-	p.p50, p.p99 = max(p.p50, i.P50), max(p.p99, i.P99)
+	if h := i.Responses(); h != nil {
+		p.responses.Merge(h)
+	}
 	if p.since < p.every && !(i.Start < 0 && end >= 0) {
 		return
 	}
 	line := p.line(i.Start < 0, end)
-	p.since, p.ops, p.failed, p.unknown, p.p50, p.p99 = 0, 0, 0, 0, 0, 0
+	p.reset()
 	if !p.live {
 		fmt.Fprintln(p.w, line)
 		return
@@ -105,20 +114,27 @@ func (p *progress) interval(i load.Interval) {
 	p.shown = true
 }
 
-// line formats the statistics since the last update. Each percentile is the maximum over the intervals in that time.
+// reset forgets the accumulated intervals. The caller must hold mu.
+func (p *progress) reset() {
+	p.since, p.ops, p.failed, p.unknown = 0, 0, 0, 0
+	p.responses.Reset()
+}
+
+// line formats the statistics of all operations that completed since the last update.
 func (p *progress) line(warming bool, end time.Duration) string {
 	var b strings.Builder
 	switch {
 	case warming:
 		b.WriteString("warm-up   ")
 	case p.total > 0:
-		fmt.Fprintf(&b, "%5.1f/%.0fs ", end.Seconds(), p.total.Seconds())
+		fmt.Fprintf(&b, "%5.1f/%gs ", end.Seconds(), p.total.Seconds())
 	default:
 		fmt.Fprintf(&b, "%5.1fs    ", end.Seconds())
 	}
 	fmt.Fprintf(&b, "%12s ops/s", result.Count(float64(p.ops)/p.since.Seconds()))
 	if p.ops > 0 {
-		fmt.Fprintf(&b, "   p50 %s  p99 %s", result.Duration(p.p50), result.Duration(p.p99))
+		fmt.Fprintf(&b, "   p50 %s  p99 %s", result.Duration(p.responses.ValueAtQuantile(50)),
+			result.Duration(p.responses.ValueAtQuantile(99)))
 	}
 	if p.failed > 0 {
 		fmt.Fprintf(&b, "   %s failed", result.Count(float64(p.failed)))

@@ -79,6 +79,7 @@ func settingFlags(fs *pflag.FlagSet, c *bench.Config) {
 			"share cores, 1 saves CPU time but costs some peak throughput")
 	engineFlags(fs, &c.Engine)
 	loadFlags(fs, &c.Load)
+	fillFlag(fs, c)
 	generatorsFlag(fs, c)
 	fs.Var(&repeated[cluster.Fault]{kind: "fault", value: &c.Faults, parse: cluster.ParseFault,
 		continues: faultContinues}, "fault",
@@ -118,6 +119,12 @@ func deriveSettings(fs *pflag.FlagSet, c *bench.Config) {
 	if c.Load.Ops > 0 && !fs.Changed("duration") {
 		c.Load.Duration = 0 // the default duration must not end the run before --ops is reached
 	}
+}
+
+func fillFlag(fs *pflag.FlagSet, c *bench.Config) {
+	fs.Var(&choice{value: &c.Fill, choices: bench.Fills}, "fill",
+		"whether to write the missing keys before the warm-up; auto does so if all keys and values take at most "+
+			load.FormatBytes(bench.FillBytesMax)+", but on a running cluster only for a load with --reads")
 }
 
 func generatorsFlag(fs *pflag.FlagSet, c *bench.Config) {

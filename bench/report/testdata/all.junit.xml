@@ -29,8 +29,8 @@
   <testsuite name="faulty" tests="4" failures="0" errors="1" skipped="2" time="2.000" timestamp="2026-03-01T12:00:00" hostname="host">
     <properties>
       <property name="load" value="open loop, 2,000 operations/s, uniform arrivals, 4 clients, at most 1,024 in flight each, one completion per block"></property>
-      <property name="data" value="16-byte values, 1,000 keys uniform, no reads"></property>
-      <property name="engine" value="batches up to 1.00 MiB, window 32 slots, compression none"></property>
+      <property name="data" value="16-byte values, 1,000 keys uniform, no reads, store empty at the start"></property>
+      <property name="engine" value="batches up to 1.00 MiB, window 32 slots, compression none, --history-keys 0"></property>
       <property name="measured" value="2.00 s, seed 42"></property>
       <property name="machine" value="2 cores, Example CPU @ 2.30GHz, linux 6.8.0, logs on ext4, go1.26"></property>
     </properties>
@@ -49,7 +49,7 @@
     <properties>
       <property name="load" value="open loop, 2,000 operations/s, uniform arrivals, 4 clients, at most 1,024 in flight each, one completion per block"></property>
       <property name="data" value="16-byte values, 1,000 keys uniform, no reads"></property>
-      <property name="engine" value="batches up to 1.00 MiB, window 32 slots, compression none"></property>
+      <property name="engine" value="batches up to 1.00 MiB, window 32 slots, compression none, --history-keys 0"></property>
       <property name="measured" value="2.00 s, seed 42"></property>
       <property name="machine" value="2 cores, Example CPU @ 2.30GHz, linux 6.8.0, logs on ext4, go1.26"></property>
     </properties>
