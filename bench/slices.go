@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -162,10 +163,12 @@ func (r *run) slice(ctx context.Context, number int, targets []load.Target) (Sli
 		P99:  loaded.Response.ValueAtQuantile(99),
 		Cost: spent.perOp(r.counted()),
 	}
-	if reasons, _ := loaded.Judge(load.Limits{Samples: 100}); len(reasons) > 0 {
-		s.Invalid = reasons[0]
-	} else if bad := loaded.Failed + loaded.Unknown; bad > 0 {
+	// Failures come first, so that a disturbance cannot hide them. Package compare reads their number from the text.
+	if bad := loaded.Failed + loaded.Unknown; bad > 0 {
 		s.Invalid = fmt.Sprintf("%d operations failed or have an unknown outcome", bad)
+	} else if reasons, _ := loaded.Judge(load.Limits{Samples: 100}); len(reasons) > 0 {
+		v := result.Validity{Reasons: reasons}
+		s.Invalid = cmp.Or(v.Reason(result.BySystem), reasons[0])
 	}
 	return s, ctx.Err()
 }

@@ -1,7 +1,8 @@
 name: compare
 
 # A pull request against its base: both built and measured in one job, on one machine. The exact counts (fsyncs, messages,
-# bytes, allocations per command) come first; then the times of both, interleaved. A regression fails the job.
+# bytes, allocations per command) come first; then the times of both, interleaved. A regression fails the job,
+# and so does a side that crashes, does not start or cannot keep up with the load.
 on:
   pull_request:
 
@@ -32,9 +33,9 @@ jobs:
           code=$?
           cat compare.md >> "$GITHUB_STEP_SUMMARY"
           cat compare.md
-          # 6, too few usable runs, is the machine's fault and not the change's.
-          if [ "$code" = 6 ]; then
-            echo "::warning::the comparison is inconclusive: this machine was too busy"
+          # 6 means inconclusive. That passes only if the machine was the cause, and not if a side failed the load.
+          if [ "$code" = 6 ] && [ "$(jq -r .cause compare.json)" = machine ]; then
+            echo "::warning::the comparison is inconclusive: the machine disturbed too many runs"
             exit 0
           fi
           exit "$code"

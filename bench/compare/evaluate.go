@@ -27,6 +27,16 @@ type Options struct {
 	Threshold float64
 	// Gates names the timing metrics that can fail a comparison. If it is nil, DefaultGates is used.
 	Gates []string
+	// SLOs are the objectives that side B must meet. Run and Recorded check them. They need full runs, not slices.
+	SLOs []result.SLO
+}
+
+// gates returns the names of the timing metrics that can fail a comparison with these runs of side A.
+func (o *Options) gates(a []*result.Result) []string {
+	if o.Gates != nil {
+		return o.Gates
+	}
+	return DefaultGates(len(a) > 0 && a[0].Config.Rate > 0)
 }
 
 // DefaultOptions returns options with a threshold of 3%.
@@ -78,10 +88,7 @@ func Evaluate(s Sets, o Options) *Report {
 			r.Metrics = append(r.Metrics, m)
 		}
 	}
-	gates := o.Gates
-	if gates == nil {
-		gates = DefaultGates(len(s.A) > 0 && s.A[0].Config.Rate > 0)
-	}
+	gates := o.gates(s.A)
 	level := s.level(len(gates))
 	for i := range timings {
 		if m, ok := s.timed(&timings[i], level, o.Threshold); ok {

@@ -90,6 +90,10 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 	if err := d.violated(name, pair); err != nil {
 		return pair, err
 	}
+	if pair[0].Throughput.OpsPerSec == 0 || pair[0].Cost.CPU == 0 {
+		d.log("%s: the slices have no figures to compare", name)
+		return pair, nil
+	}
 	d.log("%s: A %s ops/s, cpu %s; B %s ops/s, cpu %s; B/A %.3f and %.3f", name,
 		result.Count(pair[0].Throughput.OpsPerSec), result.Duration(int64(pair[0].Cost.CPU)),
 		result.Count(pair[1].Throughput.OpsPerSec), result.Duration(int64(pair[1].Cost.CPU)),
@@ -122,7 +126,7 @@ func (d *driver) failed(ctx context.Context, side int, err error) error {
 	if ctx.Err() != nil {
 		return bench.ErrInterrupted
 	}
-	return fmt.Errorf("side %c: %w", 'A'+side, err)
+	return d.sideError(side, err)
 }
 
 // endBoth ends and audits both sessions concurrently.
@@ -141,23 +145,49 @@ func (d *driver) endBoth(ctx context.Context, sessions [2]Session) (safety [2]*r
 	return safety, nil
 }
 
+// assess returns a side's result without its timings. The result is invalid if the side failed the load in more than a
+// third of its slices.
+func (d *driver) assess(own, other []bench.Slice) *result.Result {
+	r := &result.Result{SchemaVersion: result.SchemaVersion, Validity: result.Validity{Verdict: result.Valid}}
+	failed, why := 0, ""
+	for i, s := range own {
+		r.Throughput.Ops += s.Ops
+		// Builds of all releases report the number of failed operations in this text only.
+		var n uint64
+		if _, err := fmt.Sscanf(s.Invalid, "%d operations failed", &n); err == nil {
+			r.Throughput.Failed += n
+		}
+		if result.CauseOf(s.Invalid) == result.BySystem {
+			failed, why = failed+1, s.Invalid
+		} else if starved(s.Invalid, s.OpsPerSec, other[i].OpsPerSec, d.gates(nil)) {
+			failed, why = failed+1, starvedReason
+		}
+	}
+	if 3*failed > len(own) {
+		r.Invalidate("%d of %d slices failed: %s", failed, len(own), why)
+	}
+	return r
+}
+
 // center reduces the slices to one result per side. It drops every pair that contains an invalid slice. If more than a
-// third of the pairs are dropped, the round is invalid.
+// third of the pairs are dropped, the round is invalid: for the side that failed the load, or else for both.
 func (d *driver) center(all [2][]bench.Slice) (pair [2]*result.Result) {
 	why, usable := "", [2][]bench.Slice{}
 	for i := range all[0] {
 		if bad := cmp.Or(all[0][i].Invalid, all[1][i].Invalid); bad != "" {
-			why = bad
+			if why == "" || result.CauseOf(bad) != result.BySystem { // assess counts the failures
+				why = bad
+			}
 			continue
 		}
 		usable[0], usable[1] = append(usable[0], all[0][i]), append(usable[1], all[1][i])
 	}
-	for side := range pair {
-		r := &result.Result{SchemaVersion: result.SchemaVersion, Validity: result.Validity{Verdict: result.Valid}}
-		if 3*len(usable[0]) < 2*len(all[0]) {
+	pair = [2]*result.Result{d.assess(all[0], all[1]), d.assess(all[1], all[0])}
+	blamed := pair[0].Validity.Verdict == result.Invalid || pair[1].Validity.Verdict == result.Invalid
+	if !blamed && 3*len(usable[0]) < 2*len(all[0]) {
+		for _, r := range pair {
 			r.Invalidate("%d of %d slices are invalid: %s", len(all[0])-len(usable[0]), len(all[0]), why)
 		}
-		pair[side] = r
 	}
 	if len(usable[0]) == 0 {
 		return pair
@@ -210,7 +240,7 @@ func Open(binary string, args, env []string) (Session, error) {
 	cmd.Stderr, cmd.Env = &s.stderr, env
 	p, err := cluster.StartPiped(cmd)
 	if err != nil {
-		return nil, fmt.Errorf("compare: %w", err)
+		return nil, crashError{fmt.Errorf("compare: %w", err)}
 	}
 	s.binary, s.cmd, s.orders, s.out, s.answers, s.ended = named(binary), cmd, p.In, p.Out,
 		bufio.NewReader(p.Out), p.Ended
@@ -252,18 +282,22 @@ func (s *spawned) End() (*result.Safety, error) {
 		return nil, errors.New("compare: expected a verdict, got a slice")
 	}
 	s.over = true
-	return a.Safety, <-s.ended
+	if err := <-s.ended; err != nil {
+		return nil, crashError{fmt.Errorf("compare: %s slices: %w\n%s", s.binary, err,
+			strings.TrimSpace(s.stderr.String()))}
+	}
+	return a.Safety, nil
 }
 
 func (s *spawned) answer() (a Answer, err error) {
 	line, err := s.answers.ReadBytes('\n')
 	if err != nil { // the process has exited
 		s.over = true
-		return a, fmt.Errorf("compare: %s slices: %w\n%s", s.binary, errors.Join(<-s.ended, errNoResult),
-			strings.TrimSpace(s.stderr.String()))
+		return a, crashError{fmt.Errorf("compare: %s slices: %w\n%s", s.binary, errors.Join(<-s.ended, errNoResult),
+			strings.TrimSpace(s.stderr.String()))}
 	}
 	if err := json.Unmarshal(line, &a); err != nil {
-		return a, fmt.Errorf("compare: %s slices: %w", s.binary, err)
+		return a, crashError{fmt.Errorf("compare: %s slices: %w", s.binary, err)}
 	}
 	return a, nil
 }

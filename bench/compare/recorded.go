@@ -94,6 +94,10 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	s := Sets{A: valid(a, "A", &notes), B: valid(b, "B", &notes)}
 	r := Evaluate(s, o)
 	r.Notes = notes
+	complete := func(runs []*result.Result) []*result.Result {
+		return slices.DeleteFunc(slices.Clone(runs), func(r *result.Result) bool { return r.Partial })
+	}
+	r.conclude(s, attempts{complete(a), complete(b)}, o)
 	return r, nil
 }
 
@@ -118,18 +122,22 @@ func hosts(runs []*result.Result) int {
 
 func valid(runs []*result.Result, side string, notes *[]string) []*result.Result {
 	var out []*result.Result
+	invalid, why := 0, ""
 	for _, r := range runs {
 		switch {
 		case r.Violates():
 			out = append(out, r)
 		case r.Validity.Verdict == result.Invalid:
-			*notes = append(*notes, fmt.Sprintf("an invalid run of %s is left out: %s", side,
-				strings.Join(r.Validity.Reasons, "; ")))
+			invalid, why = invalid+1, strings.Join(r.Validity.Reasons, "; ")
 		case r.Partial:
 			*notes = append(*notes, fmt.Sprintf("an interrupted run of %s is left out", side))
 		default:
 			out = append(out, r)
 		}
+	}
+	if invalid > 0 {
+		*notes = append(*notes, fmt.Sprintf("invalid runs of %s left out of the timings: %d; last reason: %s", side,
+			invalid, why))
 	}
 	return out
 }

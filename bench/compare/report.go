@@ -14,10 +14,10 @@ const (
 	Kind          = "compare"
 )
 
-// Verdicts of a comparison.
+// Verdicts of a comparison. The verdict can also be result.Missed.
 const (
 	OK           = "ok"           // no regression was shown; one smaller than Metric.Detectable may be missed
-	Regression   = "regression"   // a metric got worse by more than the threshold
+	Regression   = "regression"   // a metric got worse by more than the threshold, or B failed or crashed
 	Inconclusive = "inconclusive" // too few usable runs
 	Violated     = "violated"     // a run violated safety, which overrides all other verdicts
 )
@@ -59,6 +59,10 @@ type Report struct {
 	Threshold     float64  `json:"threshold"`
 	Seed          uint64   `json:"seed,omitempty"`
 	Metrics       []Metric `json:"metrics"`
+
+	// Cause says why the verdict is Inconclusive. It is empty for other verdicts.
+	Cause      result.Cause `json:"cause,omitempty"`
+	Objectives []Objective  `json:"slos,omitempty"`
 }
 
 // Metric compares one measurement between the sides. Ratios are B/A, and durations are in nanoseconds.
@@ -98,6 +102,16 @@ func (r *Report) Page() *table.Page {
 	p := &table.Page{Name: "paxbench compare", Title: r.title(),
 		Setup: []table.Line{{Name: "A", Text: r.LabelA}, {Name: "B", Text: r.LabelB}, {Text: r.design()}}}
 	r.tables(p)
+	for _, o := range r.Objectives {
+		word := "MISSED"
+		if o.Met {
+			word = "met"
+		} else if r.RunsB == 0 {
+			word = "not measured"
+		}
+		p.Say("SLO", "%s: %s holds in %d of %d runs of B, and in %d of %d runs of A", word, o.Text, o.MetB, r.RunsB,
+			o.MetA, r.RunsA)
+	}
 	p.Say("VERDICT", "%s", r.sentence())
 	for _, reason := range append(slices.Clone(r.Reasons), r.better()...) {
 		p.Say("", "%s", reason)
@@ -130,6 +144,8 @@ func (r *Report) title() string {
 		return "no regression is shown"
 	case r.Verdict == Regression:
 		return "B is worse"
+	case r.Verdict == result.Missed:
+		return "B misses an objective"
 	}
 	return r.Verdict
 }
@@ -152,7 +168,9 @@ func (r *Report) sentence() string {
 		}
 		return "ok: no regression is shown. 'detects' is the smallest regression that would be detected, with 80% power"
 	case Regression:
-		return "REGRESSION: the interval lies entirely beyond the threshold, or an exact count has grown:"
+		return "REGRESSION:"
+	case result.Missed:
+		return "OBJECTIVE MISSED:"
 	case Inconclusive:
 		return "INCONCLUSIVE:"
 	}

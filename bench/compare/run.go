@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
@@ -55,8 +56,8 @@ func (c *Config) roundsMax() int { return max(c.Rounds, c.RoundsMax) }
 func (c *Config) triesMax() int  { return c.roundsMax()*3/2 + 2 }
 
 // Run performs the runs in the order A B, B A, A B and so on, so that drift in the machine affects both sides equally,
-// and evaluates them. A pair with an invalid run is discarded and repeated. If Run returns an error, there is no
-// report.
+// and evaluates them. A pair with an invalid run is left out of the timings and repeated. It is a regression if B fails
+// the load where A does not, or if B's process crashes or does not start. If Run returns an error, there is no report.
 func Run(ctx context.Context, c Config) (*Report, error) {
 	d := &driver{Config: c}
 	err := d.all(ctx)
@@ -65,23 +66,47 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 	}
 	r := Evaluate(d.sets, c.Options)
 	r.Paired, r.LabelA, r.LabelB, r.Seed, r.Notes = true, c.Labels[0], c.Labels[1], c.Seed, d.notes
+	r.conclude(d.sets, d.attempts, c.Options)
+	if d.crash != nil && r.Verdict != Violated {
+		r.Cause = ""
+		r.fail(Regression, "B crashed or did not start:")
+		lines := strings.Split(strings.TrimSpace(strings.TrimPrefix(d.crash.Error(), "compare: ")), "\n")
+		r.Reasons = append(r.Reasons, lines[:min(len(lines), crashLinesMax)]...)
+	}
 	if r.Partial = err != nil; r.Partial {
 		r.Notes = append(r.Notes, fmt.Sprintf("interrupted after %d of at least %d pairs", len(d.sets.A), c.Rounds))
 	}
 	return r, nil
 }
 
+// crashLinesMax limits how much of a crashed process's output the report quotes.
+const crashLinesMax = 40
+
 type driver struct {
 	Config
-	sets    Sets
-	notes   []string
-	begun   bool
-	invalid [2]int
-	why     string // reason why the most recent invalid run was invalid
+	attempts attempts
+	crash    error // how B crashed, or nil
+	sets     Sets
+	notes    []string
+	begun    bool
+	invalid  [2]int
+	why      string // reason why the most recent invalid run was invalid
 }
 
 // errViolated stops the comparison after a safety violation.
 var errViolated = errors.New("compare: safety violated")
+
+// sideError names the side in the error of one of its runs. It also records a crash of B, which is a verdict. A crash
+// of A remains an error, because there is then no baseline.
+func (d *driver) sideError(side int, err error) error {
+	if side == 1 && errors.As(err, new(crashError)) {
+		if d.stopped() { // the signal may have reached the child too
+			return bench.ErrInterrupted
+		}
+		d.crash = err
+	}
+	return fmt.Errorf("side %c: %w", 'A'+side, err)
+}
 
 func (d *driver) all(ctx context.Context) error {
 	d.sets.Paired = true
@@ -90,7 +115,7 @@ func (d *driver) all(ctx context.Context) error {
 		d.notes = append(d.notes, fmt.Sprintf("invalid runs left out with their pairs: %d of A, %d of B; last reason: %s",
 			d.invalid[0], d.invalid[1], d.why))
 	}
-	if errors.Is(err, errViolated) {
+	if errors.Is(err, errViolated) || d.crash != nil {
 		return nil
 	}
 	return err
@@ -130,8 +155,11 @@ func (d *driver) pairs(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		d.attempts = attempts{append(d.attempts[0], pair[0]), append(d.attempts[1], pair[1])}
 		if d.usable(pair) {
 			d.sets.A, d.sets.B = append(d.sets.A, pair[0]), append(d.sets.B, pair[1])
+		} else if t := d.attempts.failedLoad(true, d.gates(d.attempts[0])); significant(t[0], t[1]) {
+			break // B has failed, and more pairs would not change that
 		}
 	}
 	return nil
@@ -176,8 +204,8 @@ func (d *driver) usable(pair [2]*result.Result) bool {
 		if r.Validity.Verdict == result.Invalid {
 			ok = false
 			d.invalid[side]++
-			d.why = fmt.Sprint(r.Validity.Reasons)
-			d.log("  %c is invalid, the pair is left out: %s", 'A'+side, r.Validity.Reasons)
+			d.why = strings.Join(r.Validity.Reasons, "; ")
+			d.log("  %c is invalid, the pair is left out: %s", 'A'+side, d.why)
 		}
 	}
 	return ok
@@ -192,7 +220,7 @@ func (d *driver) pair(ctx context.Context, name string, round int, lockstep bool
 			if errors.Is(err, bench.ErrInterrupted) {
 				return pair, err
 			}
-			return pair, fmt.Errorf("side %c: %w", 'A'+side, err)
+			return pair, d.sideError(side, err)
 		}
 		d.begun = true
 		pair[side] = r

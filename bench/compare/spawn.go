@@ -57,7 +57,7 @@ func Spawn(ctx context.Context, stop <-chan struct{}, binary string, args, env [
 	cmd.Stdout, cmd.Stderr, cmd.Env = &out, &errs, env
 	ended, err := cluster.StartProcess(cmd)
 	if err != nil {
-		return nil, fmt.Errorf("compare: %w", err)
+		return nil, crashError{fmt.Errorf("compare: %w", err)}
 	}
 	select {
 	case err = <-ended:
@@ -78,7 +78,7 @@ func read(binary string, err error, stdout []byte, stderr string) (*result.Resul
 	if len(bytes.TrimSpace(stdout)) > 0 {
 		r, wrong := result.Decode(bytes.NewReader(stdout))
 		if wrong != nil {
-			return nil, fmt.Errorf("compare: %s run: %w", named(binary), wrong)
+			return nil, crashError{fmt.Errorf("compare: %s run: %w", named(binary), wrong)}
 		}
 		return r, nil
 	}
@@ -86,8 +86,8 @@ func read(binary string, err error, stdout []byte, stderr string) (*result.Resul
 	if errors.As(err, &exit) && exit.ExitCode() == exitInterrupted {
 		return nil, bench.ErrInterrupted
 	}
-	return nil, fmt.Errorf("compare: %s run: %w\n%s", named(binary), errors.Join(err, errNoResult),
-		strings.TrimSpace(stderr))
+	return nil, crashError{fmt.Errorf("compare: %s run: %w\n%s", named(binary), errors.Join(err, errNoResult),
+		strings.TrimSpace(stderr))}
 }
 
 var errNoResult = errors.New("no result")

@@ -26,7 +26,8 @@ type Info struct {
 	Go          string `json:"go"`
 	Version     string `json:"version,omitempty"` // the module version, if the program was built from a release
 	Commit      string `json:"commit,omitempty"`
-	Modified    bool   `json:"modified"` // the source had uncommitted changes
+	Modified    bool   `json:"modified"`        // the source had uncommitted changes
+	Build       string `json:"build,omitempty"` // identifies the executable; see Build
 	Disk        Disk   `json:"disk"`
 	// CPUQuota is the cgroup CPU limit for this process and its children, in cores. It is 0 if there is no limit.
 	CPUQuota float64 `json:"cpu_quota,omitempty"`
@@ -60,6 +61,7 @@ func Collect(dataDir string) Info {
 		i.Kernel = unix.ByteSliceToString(name.Release[:])
 	}
 	i.Version, i.Commit, i.Modified = Version()
+	i.Build = Build()
 	i.Disk, _ = DiskOf(dataDir)
 	return i
 }

@@ -1,9 +1,14 @@
 package env
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"os"
 	"regexp"
 	"runtime/debug"
 	"strings"
+	"sync"
 )
 
 const modulePath = "github.com/paxbench/paxbench"
@@ -18,6 +23,26 @@ func Version() (version, revision string, modified bool) {
 	}
 	return builtFrom(info)
 }
+
+// Build returns a hash of the running executable, or "" if it cannot be read. Unlike Version, it tells apart builds with
+// different uncommitted changes, and builds without version information.
+func Build() string { return build() }
+
+var build = sync.OnceValue(func() string {
+	f, err := os.Open("/proc/self/exe") // still the running file after a rebuild has replaced its path
+	if err != nil {
+		path, _ := os.Executable()
+		if f, err = os.Open(path); err != nil {
+			return ""
+		}
+	}
+	defer f.Close()
+	h := sha256.New()
+	if _, err := io.Copy(h, f); err != nil {
+		return ""
+	}
+	return hex.EncodeToString(h.Sum(nil)[:8])
+})
 
 // pseudo matches the pseudo-versions that the go command gives to untagged commits: a timestamp and a hash prefix.
 var pseudo = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})(\+dirty)?$`)

@@ -291,6 +291,9 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 		// Check whether the objectives would have been met without the queueing delay in the generator.
 		sent := *r
 		sent.Latency.Response = r.Latency.Service
+		if h := r.Histograms; h != nil && h.Service != "" {
+			sent.Histograms = &result.Histograms{Response: h.Service}
+		}
 		m.Generator = sent.Check(slos) && r.Latency.Lag.P99 > r.Latency.Service.P99
 	}
 	return m

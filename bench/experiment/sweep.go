@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
@@ -25,6 +27,8 @@ type Sweep struct {
 	Points []Point
 	Dir    string // directory for the result files; created if necessary
 	Again  bool   // also measure points that already have a result file
+	// SameSeed makes the sweep reuse a result only if it has the point's seed.
+	SameSeed bool
 }
 
 // pointsMax is the maximum number of points in a sweep.
@@ -192,10 +196,14 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 	name := fmt.Sprintf("%d/%d %s", i+1, len(s.Points), p)
 	if !s.Again {
 		if r := recorded(file); r != nil {
-			l.Log("%s: already recorded (--again measures it again)", name)
-			row.Recorded = true
-			row.set(r)
-			return row, false, nil
+			why := s.outdated(p, r)
+			if why == "" {
+				l.Log("%s: already recorded (--again measures it again)", name)
+				row.Recorded = true
+				row.set(r)
+				return row, false, nil
+			}
+			l.Log("%s: replacing the record, because %s", name, why)
 		}
 	}
 	l.Log("%s", name)
@@ -217,6 +225,7 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 		return row, false, nil
 	}
 	r.Check(c.SLOs)
+	r.Env.Build = cmp.Or(r.Env.Build, customBuild())
 	row.set(r)
 	var b bytes.Buffer
 	if err = r.Encode(&b); err == nil {
@@ -227,6 +236,27 @@ func (s *Sweep) point(ctx context.Context, l *Lab, i int) (row SweepRow, partial
 	}
 	l.Log("%s: %s", name, row.summary())
 	return row, r.Partial, nil
+}
+
+// customBuild identifies a run that this executable made with a custom Lab.Bench, which may describe another program.
+func customBuild() string { return "via " + env.Build() }
+
+// outdated says why the recorded run r cannot stand for p. It returns "" if it can. This build's safety violations are
+// kept, because a repetition could hide them.
+func (s *Sweep) outdated(p *Point, r *result.Result) string {
+	_, commit, _ := env.Version()
+	own := r.Env.Build != "" && r.Env.Build == env.Build() && r.Env.Commit == commit
+	switch {
+	case !own && r.Env.Build != customBuild():
+		return "another build measured it"
+	case r.Violates():
+		return ""
+	case r.Validity.Busy || r.Validity.Reason(result.ByMachine) != "":
+		return "the machine disturbed that run"
+	case s.SameSeed && r.Seed != p.Config.Load.Seed:
+		return "it has another seed"
+	}
+	return ""
 }
 
 // recorded returns the run stored in file, or nil unless the file holds exactly one complete run.
@@ -341,6 +371,9 @@ func (r *SweepRecord) Page() *table.Page {
 		}
 		if row.Validity == result.Invalid {
 			p.Say("NOTE", "%s: invalid: %s", point.String(), strings.Join(row.Reasons, "; "))
+			if v := (result.Validity{Reasons: row.Reasons}); v.Disturbed() {
+				p.Say("", "%s; the same command repeats this run", v.Affected())
+			}
 		}
 	}
 	return p

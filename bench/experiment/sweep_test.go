@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -123,6 +124,45 @@ func TestSweepOutcome(t *testing.T) {
 			if got, _ := (&SweepRecord{Rows: r}).Outcome(); got != want {
 				t.Errorf("%d rows: %s, want %s", i+1, got, want)
 			}
+		}
+	}
+}
+
+// TestResumeReplaces checks which records a resumed sweep measures again. Keeping a disturbed run would fail the sweep
+// forever, and keeping another build's run would show its figures as this build's.
+func TestResumeReplaces(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*result.Result)
+		again  bool
+	}{
+		"valid":         {func(*result.Result) {}, false},
+		"overloaded":    {func(r *result.Result) { r.Invalidate("the rate was not sustained") }, false},
+		"busy":          {func(r *result.Result) { r.Invalidate("the machine was busy") }, true},
+		"late":          {func(r *result.Result) { r.Invalidate("generator late") }, true},
+		"other build":   {func(r *result.Result) { r.Env.Build = "other" }, true},
+		"other commit":  {func(r *result.Result) { r.Env.Commit = "other" }, true},
+		"unknown build": {func(r *result.Result) { r.Env.Build = "" }, true},
+		"other seed":    {func(r *result.Result) { r.Seed++ }, true},
+	} {
+		p := &Sweep{Points: []Point{{Repeat: 1}}, Dir: t.TempDir(), SameSeed: true}
+		p.Points[0].Config.Load.Seed = valid().Seed
+		run := func(context.Context, bench.Config) (*result.Result, error) {
+			r := valid()
+			r.Env = env.Collect(p.Dir)
+			return r, nil
+		}
+		if _, err := try[*SweepRecord](t, p, bench.Config{}, run); err != nil {
+			t.Fatal(err)
+		}
+		file := filepath.Join(p.Dir, p.Points[0].File())
+		old := recorded(file)
+		c.change(old)
+		var text strings.Builder
+		if err := errors.Join(old.Encode(&text), os.WriteFile(file, []byte(text.String()), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		if r, err := try[*SweepRecord](t, p, bench.Config{}, run); err != nil || r.Rows[0].Recorded == c.again {
+			t.Errorf("%s: %+v, %v", name, r, err)
 		}
 	}
 }

@@ -23,8 +23,12 @@ func (r *Result) Page() *table.Page {
 		p.Setup = append(p.Setup, table.Line{Name: f[0], Text: f[1]})
 	}
 	if r.Validity.Verdict == Invalid && !r.Voided {
-		p.Parts = append(p.Parts, table.Part{Name: "INVALID", Words: "do not use these numbers",
-			Text: r.Validity.Reasons})
+		banner := table.Part{Name: "INVALID", Words: "do not use these numbers", Text: r.Validity.Reasons}
+		if r.Validity.Disturbed() {
+			banner.Words = "do not use these numbers where the disturbance affects them"
+			banner.Text = append(slices.Clone(banner.Text), r.Validity.Affected())
+		}
+		p.Parts = append(p.Parts, banner)
 	}
 	p.Parts = append(p.Parts, r.Parts()...)
 	r.Say(p)
@@ -83,6 +87,9 @@ func (r *Result) Say(to any) {
 	p.Say("VALIDITY", "%s", r.Validity.Verdict)
 	for _, reason := range r.Validity.Reasons {
 		p.Say("", "%s", reason)
+	}
+	if r.Validity.Disturbed() {
+		p.Say("", "%s", r.Validity.Affected())
 	}
 }
 

@@ -326,7 +326,7 @@ func TestSLO(t *testing.T) {
 	if s, _ := ParseSLO("p99<1h"); (&Result{}).Check([]SLO{s}) {
 		t.Error("a run without an acknowledgement meets a latency objective")
 	}
-	for _, text := range []string{"", "p99", "p99=5ms", "p98<5ms", "p99<5", "p99<", "ops_per_s>5ms", "failed<-1",
+	for _, text := range []string{"", "p99", "p99=5ms", "p101<5ms", "p99<5", "p99<", "ops_per_s>5ms", "failed<-1",
 		"p99<-1ms", "ops_per_s>NaN"} {
 		if _, err := ParseSLO(text); err == nil || !strings.Contains(err.Error(), "--slo") {
 			t.Errorf("%q: %v", text, err)

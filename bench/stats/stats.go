@@ -104,35 +104,57 @@ func signedRank(n int) []float64 {
 	return p
 }
 
-// rankSum returns the distribution of the Mann-Whitney statistic for samples of m and n values. It uses the following
-// recurrence, which has one term for each sample that could hold the largest value:
+// exactMax is the largest size of the smaller sample for which rankSum is exact. Beyond it, rounding errors would add
+// up, and the normal approximation is close.
+const exactMax = 50
+
+// rankSum returns the distribution of the Mann-Whitney statistic for samples of m and n values. The probabilities are
+// the coefficients of this polynomial in q, which takes no more memory than the result:
 //
-//	P(u; m, n) = m/(m+n) P(u-n; m-1, n) + n/(m+n) P(u; m, n-1)
+//	the product over i = 1..m of i/(n+i) * (1 - q^(n+i)) / (1 - q^i)
 func rankSum(m, n int) []float64 {
-	row := make([][]float64, n+1) // row[j] is the distribution for samples of i-1 and j values
-	for j := range row {
-		row[j] = make([]float64, m*n+1)
-		row[j][0] = 1
-	}
-	for i := 1; i <= m; i++ {
-		next := make([][]float64, n+1)
-		for j := range next {
-			next[j] = make([]float64, m*n+1)
-			if j == 0 {
-				next[j][0] = 1
-				continue
+	m, n = min(m, n), max(m, n)
+	p := make([]float64, m*n+1)
+	half := p[:m*n/2+1] // the distribution is symmetric
+	if m > exactMax {
+		mean, deviation := float64(m*n)/2, math.Sqrt(float64(m*n)*float64(m+n+1)/12)
+		below := func(u float64) float64 { return math.Erfc((mean-u)/deviation/math.Sqrt2) / 2 }
+		for u := range half {
+			half[u] = below(float64(u)+0.5) - below(float64(u)-0.5)
+		}
+	} else {
+		half[0] = 1
+		for i := 1; i <= m; i++ {
+			for u := len(half) - 1; u >= n+i; u-- {
+				half[u] -= half[u-n-i]
 			}
-			share := float64(i) / float64(i+j)
-			for u := 0; u <= i*j; u++ {
-				next[j][u] = (1 - share) * next[j-1][u]
-				if u >= j {
-					next[j][u] += share * row[j][u-j]
-				}
+			for u := i; u < len(half); u++ {
+				half[u] += half[u-i]
+			}
+			for u := range half {
+				half[u] *= float64(i) / float64(n+i)
 			}
 		}
-		row = next
 	}
-	return row[n]
+	for u, v := range half {
+		p[m*n-u] = v
+	}
+	return p
+}
+
+// MoreOften returns the p-value of Fisher's one-sided exact test. An event occurred in a of na trials on one side and
+// in b of nb trials on the other. A small value means that it is more likely on the second side.
+func MoreOften(a, na, b, nb int) float64 {
+	logFactorial := func(n int) float64 {
+		v, _ := math.Lgamma(float64(n + 1))
+		return v
+	}
+	logChoose := func(n, k int) float64 { return logFactorial(n) - logFactorial(k) - logFactorial(n-k) }
+	p := 0.0
+	for k := b; k <= min(nb, a+b); k++ {
+		p += math.Exp(logChoose(nb, k) + logChoose(na, a+b-k) - logChoose(na+nb, a+b))
+	}
+	return min(p, 1)
 }
 
 // Median returns the median of sorted values, or NaN if there are none.

@@ -128,3 +128,27 @@ func TestDetectable(t *testing.T) {
 		t.Error("an infinite interval detects something")
 	}
 }
+
+// TestLargeRankSum checks the total and the variance of large distributions, on both sides of exactMax. With memory
+// that grows cubically, the last one would take gigabytes.
+func TestLargeRankSum(t *testing.T) {
+	for _, size := range [][2]int{{50, 50}, {50, 2000}, {5000, 3}, {51, 51}, {1000, 1000}} {
+		m, n := float64(size[0]), float64(size[1])
+		total, variance := 0.0, 0.0
+		for u, p := range rankSum(size[0], size[1]) {
+			total, variance = total+p, variance+p*math.Pow(float64(u)-m*n/2, 2)
+		}
+		if want := m * n * (m + n + 1) / 12; math.Abs(total-1) > 1e-9 || math.Abs(variance/want-1) > 1e-4 {
+			t.Errorf("%v: total %v, variance %v, want %v", size, total, variance, want)
+		}
+	}
+}
+
+// TestMoreOften checks Fisher's test against values that can be counted by hand.
+func TestMoreOften(t *testing.T) {
+	for c, want := range map[[4]int]float64{{0, 4, 4, 4}: 1.0 / 70, {1, 4, 3, 4}: 17.0 / 70, {4, 4, 0, 4}: 1, {}: 1} {
+		if got := MoreOften(c[0], c[1], c[2], c[3]); math.Abs(got-want) > 1e-9 {
+			t.Errorf("%v: %v, want %v", c, got, want)
+		}
+	}
+}

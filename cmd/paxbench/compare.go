@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"debug/elf"
 	"errors"
@@ -21,6 +22,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // compareConfig holds the flags of the compare command.
@@ -64,8 +66,9 @@ configuration). A file may hold several records.
 
 Measurements come in pairs. For each pair, both clusters run at the same time, and the load alternates between them in
 the order A B, B A, A B, and so on. Each side gets --slices slices of length --slice, so background noise affects both
-sides equally. The pair's result is the median ratio of adjacent slices. With --slices 0 or --fault, a pair is two
-full runs, one after the other, and the first pair is discarded as a warm-up.
+sides equally. The pair's result is the median ratio of adjacent slices. With --slices 0, a pair is two
+full runs, one after the other, and the first pair is discarded as a warm-up. Flags that only a full run can follow
+have the same effect: --fault, --ops, --slo, --generators, --duration, --warmup, --settle, --history-keys and --profile.
 
 After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
 or --limit. Ctrl-C stops it after the current slices and reports what was measured.
@@ -81,12 +84,17 @@ the Wilcoxon signed-rank test. Given enough pairs, the intervals of all gates ho
 regression only if its whole interval lies beyond --threshold. The 'detects' column is the minimum detectable effect.
 With fewer than 6 usable runs per side, the result is inconclusive.
 
+A run that the machine disturbed is left out, and its pair is repeated. But it is a regression if B fails the load
+where A does not, has more failed or unknown operations, crashes or does not start. More than half of B's usable runs
+must meet each --slo.
+
 Recorded sets are not paired, so they use the interval of the Mann-Whitney test. They may come from several hosts or
 containers of one type: the same system, CPU, number of cores, memory and kind of disk.
 
 All run flags apply to both sides, unless --a or --b overrides them.
 
-Exit codes: 0 no regression detected, 4 regression, 5 safety violated, 6 inconclusive, 130 interrupted.`,
+Exit codes: 0 no regression detected, 1 side A crashed or did not start, 3 objective missed, 4 regression, 5 safety
+violated, 6 inconclusive, 130 interrupted.`,
 		Example: `  paxbench compare --a '--window 8' --b '--window 32' --rounds 10
   paxbench compare --binary-a ./paxbench.base --binary-b ./paxbench --threshold 5% --format markdown
   paxbench compare --rate 2000 --gate p50,p99 --a '--fsync always' --b '--fsync interval=10ms'
@@ -162,11 +170,10 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 		// Remote skips the check of the data directory, which is not needed here
 		return err
 	}
-	for _, name := range []string{"a", "b", "binary-a", "binary-b", "rounds"} {
-		if c.fs.Changed(name) {
-			return usagef("compare: --%s cannot be used when comparing recorded files", name)
-		}
+	if err := a.checkRecordedFlags(c.fs); err != nil {
+		return err
 	}
+	c.options.SLOs = c.SLOs
 	if err := checkRendered(c.output.file, "", paths); err != nil {
 		return err
 	}
@@ -186,8 +193,27 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 	if err != nil {
 		return err
 	}
-	r.LabelA, r.LabelB = paths[0], paths[1]
+	r.LabelA, r.LabelB = cmp.Or(c.names[0], paths[0]), cmp.Or(c.names[1], paths[1])
 	return a.finish(r, &c.output, false)
+}
+
+// recordedFlags lists the flags that apply to a comparison of recorded files.
+var recordedFlags = strings.Fields("name-a name-b threshold gate slo force output format quiet no-color config")
+
+// checkRecordedFlags refuses the flags that describe a measurement. If they come from the environment or a file, which
+// other commands may share, it only warns.
+func (a *app) checkRecordedFlags(fs *pflag.FlagSet) (err error) {
+	fs.Visit(func(f *pflag.Flag) { // visits only the flags on the command line
+		if !slices.Contains(recordedFlags, f.Name) && f.Name != "verbose" {
+			err = usagef("compare: --%s cannot be used when comparing recorded files", f.Name)
+		}
+	})
+	fs.VisitAll(func(f *pflag.Flag) {
+		if err == nil && f.Changed && !slices.Contains(recordedFlags, f.Name) {
+			a.ignore(f.Name, "nothing is measured when comparing recorded files")
+		}
+	})
+	return err
 }
 
 // A side describes how to run side A or side B of a comparison.
@@ -198,6 +224,8 @@ type side struct {
 	sliced         []string // arguments for sliced mode, or nil if the side's settings require full runs
 	profiles       string   // directory for CPU profiles, or empty for no profiles
 	settings       bench.Config
+	flags          *pflag.FlagSet // the parsed settings
+	fullRun        []string       // the given flags that only a full run can follow
 	label          string
 	runs           int // number of profiled runs so far
 }
@@ -213,7 +241,7 @@ func (a *app) compareRuns(c *compareConfig) error {
 	if err := checkSlices(c.slices, c.slice); err != nil {
 		return usagef("%v", err)
 	}
-	p := comparison{compareConfig: c, env: plainEnv(a.environ), warnf: a.warnf}
+	p := comparison{compareConfig: c, env: plainEnv(a.environ)}
 	defer func() {
 		for _, f := range c.pinned {
 			f.Close()
@@ -225,7 +253,36 @@ func (a *app) compareRuns(c *compareConfig) error {
 			return err
 		}
 	}
+	if len(p.sides[0].settings.SLOs) > len(c.SLOs) {
+		return usagef("--a: objectives are checked on side B; give --slo on its own, or in --b")
+	}
+	if err := checkObjectives(&p.sides[1].settings); err != nil {
+		return err
+	}
+	p.sides[0].settings.SLOs, c.options.SLOs = nil, p.sides[1].settings.SLOs
+	a.runFlags = []*pflag.FlagSet{p.sides[0].flags, p.sides[1].flags}
+	a.chooseSlices(&p)
 	return a.runPlan(c.experimentConfig, &p)
+}
+
+// chooseSlices sets p.slices to 0 if the flags ask for full runs. If they ask for both slices and full runs, it warns
+// about the flags that lose.
+func (a *app) chooseSlices(p *comparison) {
+	full := slices.Concat(p.sides[0].fullRun, p.sides[1].fullRun)
+	if p.slices == 0 || len(full) == 0 {
+		return
+	}
+	asked := slices.DeleteFunc([]string{"slices", "slice"}, func(name string) bool { return !p.fs.Changed(name) })
+	if len(asked) > 0 && p.sides[0].sliced != nil && p.sides[1].sliced != nil {
+		for _, name := range full {
+			a.ignore(name, "it applies to full runs, and --"+asked[0]+" asks for slices; use --slices 0")
+		}
+		return
+	}
+	for _, name := range asked {
+		a.ignore(name, "--"+full[0]+" needs full runs")
+	}
+	p.slices = 0
 }
 
 // comparison is the experiment.Plan that measures two sides and compares them.
@@ -233,7 +290,6 @@ type comparison struct {
 	*compareConfig
 	sides [2]side
 	env   []string
-	warnf func(format string, args ...any)
 }
 
 // First implements experiment.Plan.
@@ -263,9 +319,6 @@ func (p *comparison) Run(ctx context.Context, l *experiment.Lab) (experiment.Rec
 			args := append(slices.Clone(s.sliced), "--seed="+strconv.FormatUint(seed, 10))
 			l.Config.Debug("%s slices %s", s.program, strings.Join(args, " "))
 			return compare.Open(s.binary, args, p.env)
-		}
-		if a.profiles+b.profiles != "" {
-			p.warnf("--profile: sliced runs cannot be profiled; use --slices 0")
 		}
 	}
 	l.Log("this takes up to about %s", p.estimate(plan.Live != nil))
@@ -338,7 +391,7 @@ func (s *side) sliceable(env []string, log func(string, ...any)) bool {
 
 // lockstepOverrides lists the flags that a lockstep run does not take from the user.
 var lockstepOverrides = []string{"clients", "inflight", "rate", "arrival", "duration", "warmup", "ops", "fault", "slo",
-	"seed", "profile"}
+	"seed", "profile", "generators", "conflict"}
 
 // side builds the arguments for side i. It parses them as the run command would, so that mistakes are reported before
 // anything starts. It only accepts flags that this binary knows, even if the side uses another binary.
@@ -377,7 +430,29 @@ func (c *compareConfig) side(i int) (side, error) {
 		return s, usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, c.flags[i], err)
 	}
 	s.args, s.profiles, s.settings = settingArgs(fs, "seed", "profile"), settings.ProfileDir, *settings
-	if len(settings.Faults) == 0 && settings.Load.Ops == 0 {
+	if i == 0 {
+		s.args = settingArgs(fs, "seed", "profile", "slo") // an older baseline may not know the objective's metric
+	}
+	own := runSettings()
+	_ = own.Parse(given) // cannot fail: parseSettings has accepted these arguments
+	if own.Changed("seed") {
+		return s, usagef("--%s: both runs of a pair share their seed; give --seed on its own", name)
+	}
+	s.flags = fs
+	needs := map[string]bool{"fault": len(settings.Faults) > 0, "ops": settings.Load.Ops > 0,
+		"slo": len(settings.SLOs) > 0, "generators": settings.Generators > 1}
+	for _, flag := range []string{"fault", "ops", "slo", "generators"} {
+		if needs[flag] {
+			s.fullRun = append(s.fullRun, flag)
+		}
+	}
+	canSlice := len(s.fullRun) == 0
+	for _, flag := range []string{"duration", "warmup", "settle", "history-keys", "profile"} {
+		if c.fs.Changed(flag) || own.Changed(flag) {
+			s.fullRun = append(s.fullRun, flag)
+		}
+	}
+	if canSlice {
 		s.sliced = append(settingArgs(fs, "seed", "duration", "warmup", "slo", "profile"),
 			"--duration="+c.slice.String())
 	}

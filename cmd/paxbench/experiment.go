@@ -55,8 +55,14 @@ func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 	if err == nil {
 		err = first.Validate()
 	}
+	if err == nil {
+		err = checkObjectives(&first)
+	}
 	if err != nil {
 		return &codeError{exitUsage, err}
+	}
+	if a.planned != nil {
+		a.planned(&c.runConfig, plan)
 	}
 	var r experiment.Record
 	stopped, err := a.supervise(&c.runConfig, &first, c.many, func(ctx context.Context, p *progress) (err error) {
@@ -100,6 +106,12 @@ func (a *app) finish(r experiment.Record, o *outputConfig, stopped bool) error {
 		return err
 	}
 	verdict, partial := r.Outcome()
+	switch r := r.(type) {
+	case *experiment.FailoverRecord:
+		verdict = a.runVerdict(r.Run, o)
+	case *experiment.SweepRecord:
+		verdict = a.sweepVerdict(r, o)
+	}
 	return verdictCode(verdict, partial || stopped)
 }
 

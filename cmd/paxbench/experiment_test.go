@@ -146,18 +146,25 @@ func TestScenarios(t *testing.T) {
 	}
 	dir, profiles := filepath.Join(t.TempDir(), "sweep"), t.TempDir()
 	code, out, errs := 0, "", ""
-	for range 2 {
+	kept := 0 // the runs of the first sweep that the machine did not disturb
+	for round := range 2 {
 		code, out, errs = spawn(t, append([]string{"sweep", "--vary", "window=8,16", "-o", dir, "--profile", profiles},
 			smallLoad(t)...)...)
 		files, _ := os.ReadDir(dir)
 		if code != exitOK && code != exitInvalid || len(files) != 2 || !strings.Contains(out, `"kind": "sweep"`) {
 			t.Errorf("sweep: exit %d, %d files\n%s%s", code, len(files), out, errs)
 		}
+		for _, f := range files {
+			r, err := readAny(filepath.Join(dir, f.Name()))
+			if round == 0 && err == nil && r.run.Validity.Reason(result.ByMachine) == "" {
+				kept++
+			}
+		}
 	}
 	if all, err := filepath.Glob(filepath.Join(profiles, "window=*", "node1.pprof")); err != nil || len(all) != 2 {
 		t.Errorf("the profiles of two runs: %v, %v", all, err)
 	}
-	if strings.Count(out, `"recorded": true`) != 2 {
+	if strings.Count(out, `"recorded": true`) != kept {
 		t.Errorf("sweep measured again what it had:\n%s", out)
 	}
 	code, out, errs = spawn(t, append([]string{"search", "--slo", "p99<1ns", "--from", "2", "--to", "2", "--repeats",

@@ -38,6 +38,7 @@ distributions with a confidence interval for the median. At the end it reads bac
 	fs.IntVar(&p.Kills, "kills", p.Kills, "number of failures to inject")
 	fs.DurationVar(&p.Down, "down", p.Down, "time from each failure to its repair")
 	fs.DurationVar(&p.Gap, "gap", p.Gap, "time from a repair to the next failure; up to 25% is added at random")
+	allowDisturbedFlag(fs, &c.output)
 	a.experiment(cmd, c, "write the full record to this file, as JSON", func() (experiment.Plan, error) {
 		switch {
 		case fs.Changed("duration"), fs.Changed("ops"):

@@ -29,7 +29,7 @@ var (
 	loadSection = section("Load", `rate duration clients inflight value-size reads keys dist read-mode warmup settle ops
 		fill arrival value-ratio seed generators api one-node conflict`)
 	clusterSection  = section("Cluster", "nodes mode fsync groups sm encrypt cluster procs")
-	faultsSection   = section("Faults and checks", "fault slo history history-keys")
+	faultsSection   = section("Faults and checks", "fault slo allow-disturbed history history-keys")
 	outputSection   = section("Output", "output format quiet verbose no-color profile")
 	machineSection  = section("This machine", "data-dir keep-data allow-tmpfs no-probe")
 	protocolSection = section("Protocol options", "quorum lease auxiliary learn backoff")

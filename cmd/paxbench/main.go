@@ -15,6 +15,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -34,6 +35,14 @@ type app struct {
 	environ []string
 	ran     bool   // the command line was accepted and the command started its work
 	begun   func() // optional hook that begin calls; tests use it to stop a command before it does any work
+
+	// planned is an optional hook with which tests inspect what a command is about to measure. plan is nil for a single
+	// run.
+	planned func(c *runConfig, plan experiment.Plan)
+
+	cmd      *cobra.Command   // the command that is being executed
+	runFlags []*pflag.FlagSet // the settings of each run, if the command derives several from its flags
+	ignored  map[string]bool  // the flags that the user has been told are ignored
 
 	fullHelp bool // help was requested with --help rather than -h
 
@@ -104,6 +113,7 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 130 i
 		Args:          noSuchCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
+			a.cmd = cmd
 			known := []string{"config", "max-input-mib"} // the second is bounded.LimitVariable
 			for _, sub := range cmd.Root().Commands() {
 				known = append(known, settingNames(sub.Flags())...)
@@ -217,6 +227,7 @@ func explainFlagError(err error) error {
 // exit code is a usage error before this call and a runtime error after it.
 func (a *app) begin() {
 	a.ran = true
+	a.warnIgnored()
 	if a.begun != nil {
 		a.begun()
 	}

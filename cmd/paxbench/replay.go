@@ -33,6 +33,7 @@ The exit codes are the same as for run.`,
 	}
 	fs := cmd.Flags()
 	pageFlags(fs, &c.output, "write the full record of the new run to this file, as JSON")
+	allowDisturbedFlag(fs, &c.output)
 	c.DataDir = bench.DefaultDataDir
 	machineFlags(fs, &c.Config)
 	historyFlag(fs, &c.Config)
@@ -76,7 +77,7 @@ func (a *app) replay(file string, c *runConfig, printOnly bool) error {
 	if err := writePage(a.out, compare.Replayed(rec.run, again, left), c.output.format, c.output.noColor); err != nil {
 		return err
 	}
-	return verdictCode(again.Outcome(), stopped)
+	return verdictCode(a.runVerdict(again, &c.output), stopped)
 }
 
 // replayArgs returns the flags of the run command that repeat a recorded run. left lists the recorded settings for

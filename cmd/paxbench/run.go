@@ -29,6 +29,8 @@ type outputConfig struct {
 	quiet   bool
 	verbose bool
 	noColor bool
+
+	allowDisturbed bool
 }
 
 func newRun(a *app) *cobra.Command {
@@ -135,8 +137,19 @@ func generatorsFlag(fs *pflag.FlagSet, c *bench.Config) {
 
 func sloFlag(fs *pflag.FlagSet, c *bench.Config) {
 	fs.Var(&repeated[result.SLO]{kind: "slo", value: &c.SLOs, parse: result.ParseSLO}, "slo",
-		"objective to check, as in 'p99<5ms' (repeatable); another example is 'ops_per_s>100000'. A missed "+
-			"objective exits with code 3")
+		"objective to check, as in 'p99<5ms' (repeatable); the metric is any percentile (p95, p99.9), max, mean, "+
+			"ops_per_s, failed, unknown, unavailable or recovered. A missed objective exits with code 3")
+}
+
+// checkObjectives refuses an objective that a run with these settings cannot measure.
+func checkObjectives(c *bench.Config) error {
+	for _, s := range c.SLOs {
+		if s.NeedsFault() && len(c.Faults) == 0 {
+			return usagef("--slo %s: recovery is timed from an injected fault, and this run has none; 'unavailable' "+
+				"limits any outage", s.Text)
+		}
+	}
+	return nil
 }
 
 func outputFlags(fs *pflag.FlagSet, o *outputConfig) {
@@ -144,6 +157,7 @@ func outputFlags(fs *pflag.FlagSet, o *outputConfig) {
 	fs.StringVarP(&o.file, "output", "o", "", "write the full record to this file, as JSON")
 	fs.Var(&choice{value: &o.format, choices: formats}, "format",
 		"report format; go is the input format of benchstat")
+	allowDisturbedFlag(fs, o)
 	progressFlags(fs, o)
 }
 
@@ -161,6 +175,12 @@ func (a *app) measure(c *runConfig) error {
 	if err := c.Validate(); err != nil {
 		return &codeError{exitUsage, err}
 	}
+	if err := checkObjectives(&c.Config); err != nil {
+		return err
+	}
+	if a.planned != nil {
+		a.planned(c, nil)
+	}
 	out, stopped, err := a.runOnce(c)
 	if err != nil {
 		return err
@@ -168,7 +188,7 @@ func (a *app) measure(c *runConfig) error {
 	if err := render(a.out, out, c.output.format, c.output.noColor); err != nil {
 		return err
 	}
-	return verdictCode(out.Outcome(), stopped)
+	return verdictCode(a.runVerdict(out, &c.output), stopped)
 }
 
 // runOnce performs one run, checks its SLOs and writes its record. It reports whether a signal stopped the load.

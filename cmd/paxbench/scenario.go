@@ -45,13 +45,17 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 		if fs.Changed("fault") || fs.Changed("duration") && p.Name != experiment.Duel {
 			return nil, usagef("scenario %s: the scenario determines the faults and the duration; use --rounds", p.Name)
 		}
+		if fs.Changed("slo") {
+			return nil, usagef("scenario: --slo cannot be used, because a scenario has its own verdict; use 'paxbench " +
+				"run --fault' to check an objective")
+		}
 		return p, nil
 	})
 	mode := fs.Lookup("mode")
 	mode.Value, mode.DefValue = &choice{value: &c.Engine.Mode, choices: []string{"multi", "basic"}}, ""
 	mode.Usage = "protocol variant (default: run both); multi has a stable leader that prepares once, and basic " +
 		"lets every node propose and runs both phases for every slot"
-	hideFlags(fs, "fault")
+	hideFlags(fs, "fault", "slo")
 	return cmd
 }
 

@@ -16,6 +16,8 @@ type sweepConfig struct {
 	*experimentConfig
 	axes    []experiment.Axis
 	repeats int
+
+	runFlags []*pflag.FlagSet // the settings of each point
 }
 
 func newSweep(a *app) *cobra.Command {
@@ -27,8 +29,9 @@ func newSweep(a *app) *cobra.Command {
 --vary accepts any setting of run. If the values contain commas, separate them with semicolons, as in
 'value-size=16;list:16,64'.
 
-An interrupted sweep resumes where it stopped: it skips the combinations that already have a record with the same
-settings, unless you give --again. If one combination fails, the others still run.`,
+An interrupted sweep resumes where it stopped: it skips the combinations that this build has already recorded with
+the same settings, unless you give --again. It replaces the records of other builds, and of runs that the machine
+disturbed. If one combination fails, the others still run.`,
 		Example: `  paxbench sweep --vary nodes=1,3,5 --vary batch-bytes=64KiB,1MiB
   paxbench sweep --vary fsync=always,never --repeats 5 --duration 5s -o results/fsync
   paxbench sweep --rate 1000 --vary value-size=16,1KiB,16KiB --format markdown`,
@@ -44,12 +47,20 @@ settings, unless you give --again. If one combination fails, the others still ru
 	fs.IntVar(&c.repeats, "repeats", c.repeats, "number of runs per combination")
 	fs.StringVarP(&p.Dir, "output", "o", p.Dir, "directory for the records")
 	fs.BoolVar(&p.Again, "again", false, "also rerun the combinations that already have a record")
+	allowDisturbedFlag(fs, &c.output)
 	dir := fs.Lookup("output")
 	dir.Value = pathValue{dir.Value, "dir"} // in other commands --output is a file
 	return a.experiment(cmd, c.experimentConfig, "", func() (_ experiment.Plan, err error) {
+		p.SameSeed = c.Load.Seed != 0
 		if p.Points, err = c.points(); err != nil {
 			return nil, err
 		}
+		for _, axis := range c.axes {
+			if _, list := fs.Lookup(axis.Name).Value.(pflag.SliceValue); !list && fs.Changed(axis.Name) {
+				a.ignore(axis.Name, "--vary sets it")
+			}
+		}
+		a.runFlags = c.runFlags
 		if err := output.CheckDir(p.Dir); err != nil {
 			return nil, usagef("--output %s: %v", p.Dir, err)
 		}
@@ -103,6 +114,10 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 		if err != nil {
 			return nil, usagef("--vary, at %s: %v", p, err)
 		}
+		if err := checkObjectives(config); err != nil {
+			return nil, usagef("--vary, at %s: %v", p, err)
+		}
+		c.runFlags = append(c.runFlags, fs)
 		p.Config = *config
 		p.Config.Name = "run"
 		p.All = allSettings(fs, p)

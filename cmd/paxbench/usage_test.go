@@ -113,7 +113,7 @@ func TestUsageErrors(t *testing.T) {
 		{"run --slo p99", "paxbench: run: --slo p99: want a metric, a comparison and a bound, as in p99<5ms"},
 		{"help rum", `unknown command "rum"; did you mean "run"?`},
 		{"wal verfy", "See 'paxbench wal --help' for usage."},
-		{"run --slo p98<5ms", "there is no metric"},
+		{"run --slo p101<5ms", "there is no metric"},
 		{"run --fault kill:leader", "paxbench: run: --fault kill:leader: no '@' and time"},
 		{"run --fault explode:leader@1s+1s", "there are kill, power, pause"},
 		{"run --fault partition:leader:how=maybe@1s+1s", "there are hold, swallow, refuse"},

@@ -1,0 +1,214 @@
+package compare
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/bench/stats"
+)
+
+// This file judges what the timings cannot show: runs that failed the load, failed operations, and objectives. Leaving
+// such runs out as noise would let the worst regressions pass.
+
+// significance is the one-sided error rate that corresponds to the two-sided confidence.
+const significance = (1 - confidence) / 2
+
+// crashError means that a side's process did not start, or ended without a result.
+type crashError struct{ error }
+
+func (e crashError) Unwrap() error { return e.error }
+
+// attempts holds all complete runs of each side, including the invalid ones.
+type attempts [2][]*result.Result
+
+// A tally counts the runs of one side in which something went wrong.
+type tally struct {
+	runs, bad int
+	certain   int    // bad runs that neither a busy machine nor an injected fault can explain
+	why       string // describes the last bad run
+}
+
+// worse reports whether B goes wrong more often than A. If A never does, that needs no statistics: it is enough that
+// B certainly does twice, or in every run.
+func worse(a, b tally) bool {
+	return a.runs > 0 && a.bad == 0 && b.certain > 0 && (b.certain >= 2 || b.certain == b.runs) || significant(a, b)
+}
+
+func significant(a, b tally) bool {
+	return stats.MoreOften(a.bad, a.runs, b.bad, b.runs) <= significance
+}
+
+// failedLoad counts the runs in which each side failed the load. On a busy machine, a failure only counts if the sides
+// were paired, because only then did the other side face the same conditions.
+func (all attempts) failedLoad(paired bool, gates []string) (t [2]tally) {
+	for side, runs := range all {
+		other := stats.Median(slices.Sorted(slices.Values(values(all[1-side], timings[0].value))))
+		for _, r := range runs {
+			why := r.Validity.Reason(result.BySystem)
+			if setup := r.Validity.Reason(result.BySetup); why == "" &&
+				starved(setup, r.Throughput.OpsPerSec, other, gates) {
+				why = starvedReason
+			}
+			if why != "" && r.Validity.Busy && !paired {
+				continue
+			}
+			t[side].runs++
+			if why != "" {
+				t[side].bad, t[side].why = t[side].bad+1, why
+				if !r.Validity.Busy {
+					t[side].certain++
+				}
+			}
+		}
+	}
+	return t
+}
+
+const starvedReason = "the rate was not sustained: less than half of the other side's throughput, and too few " +
+	"operations for a measurement"
+
+// starved reports whether a measurement has too few samples because its side is much slower than the other one.
+func starved(reason string, rate, other float64, gates []string) bool {
+	return strings.Contains(reason, "too few samples") && rate < other/2 && slices.Contains(gates, throughput)
+}
+
+// failedOps describes how B has more failed or unknown operations than A. It returns "" if it does not.
+func (all attempts) failedOps(threshold float64) string {
+	var t [2]tally
+	var shares [2][]float64
+	var bad, total [2]uint64
+	for side, runs := range all {
+		for _, r := range runs {
+			n := r.Throughput.Failed + r.Throughput.Unknown
+			bad[side], total[side] = bad[side]+n, total[side]+n+r.Throughput.Ops
+			shares[side] = append(shares[side], float64(n)/float64(max(n+r.Throughput.Ops, 1)))
+			t[side].runs++
+			if n > 0 {
+				t[side].bad++
+				if !r.Validity.Busy && len(r.Faults) == 0 {
+					t[side].certain++
+				}
+			}
+		}
+	}
+	share := func(side int) float64 { return float64(bad[side]) / float64(max(total[side], 1)) }
+	more := stats.Unpaired(shares[0], shares[1], confidence).Lo > threshold*share(0)
+	if share(1) <= share(0) || !more && !worse(t[0], t[1]) {
+		return ""
+	}
+	return fmt.Sprintf("operations that failed or have an unknown outcome: %.3g%% of B's, in %d of %d runs; "+
+		"%.3g%% of A's, in %d of %d runs", 100*share(1), t[1].bad, t[1].runs, 100*share(0), t[0].bad, t[0].runs)
+}
+
+// conclude completes the verdict that Evaluate reached from the usable runs in s.
+func (r *Report) conclude(s Sets, all attempts, o Options) {
+	if r.Verdict == Violated {
+		return
+	}
+	gates := o.gates(all[0])
+	t := all.failedLoad(s.Paired, gates)
+	counts := fmt.Sprintf("B failed the load in %d of %d runs, and A in %d of %d", t[1].bad, t[1].runs, t[0].bad,
+		t[0].runs)
+	if worse(t[0], t[1]) {
+		r.fail(Regression, counts+": "+t[1].why)
+	}
+	if why := all.failedOps(o.Threshold); why != "" {
+		r.fail(Regression, why)
+	}
+	r.checkObjectives(s, o.SLOs)
+	for _, gate := range gates {
+		measured := slices.ContainsFunc(r.Metrics, func(m Metric) bool { return m.Name == gate })
+		if !measured && r.Verdict == OK {
+			r.Notes = append(r.Notes, fmt.Sprintf("%s is not compared, because some runs did not measure it", gate))
+		}
+	}
+	if r.Verdict == OK && !slices.ContainsFunc(r.Metrics, func(m Metric) bool { return m.Gate && m.Tolerance == 0 }) &&
+		len(gates) > 0 {
+		r.Verdict = Inconclusive
+		r.reason("the runs measured none of the gates (%s); choose others with --gate", strings.Join(gates, ", "))
+	}
+	if r.Verdict == Inconclusive {
+		r.explain(all, t, counts)
+	}
+}
+
+// fail adds a reason for the verdict Regression or Missed. Regression takes precedence.
+func (r *Report) fail(verdict, reason string) {
+	if r.Verdict == Inconclusive {
+		r.Reasons = nil // more runs are no longer the remedy
+	}
+	if r.Verdict != Regression {
+		r.Verdict = verdict
+	}
+	r.Reasons = append(r.Reasons, reason)
+}
+
+// explain sets the cause of an inconclusive comparison. If runs were invalid, it says why.
+func (r *Report) explain(all attempts, t [2]tally, counts string) {
+	var disturbed, unfit []string
+	for _, run := range slices.Concat(all[0], all[1]) {
+		switch v := &run.Validity; {
+		case v.Verdict != result.Invalid:
+		case v.Busy || v.Disturbed():
+			disturbed = append(disturbed, strings.Join(v.Reasons, "; "))
+		default:
+			unfit = append(unfit, strings.Join(v.Reasons, "; "))
+		}
+	}
+	var why string
+	switch {
+	case t[0].certain+t[1].certain > 0:
+		if r.Cause, why = result.BySystem, t[1].why; why == "" {
+			why = t[0].why
+		}
+		why = counts + ": " + why
+	case len(unfit) > len(disturbed):
+		r.Cause, why = result.BySetup, fmt.Sprintf("%d runs were invalid: %s", len(unfit), unfit[0])
+	case len(disturbed) > 0:
+		r.Cause, why = result.ByMachine, fmt.Sprintf("the machine disturbed %d runs: %s", len(disturbed), disturbed[0])
+	default:
+		r.Cause = result.BySetup
+		return
+	}
+	if min(r.RunsA, r.RunsB) == 0 {
+		r.Reasons = nil // more rounds would not help
+		r.reason("%d and %d usable runs, so no timings can be compared", r.RunsA, r.RunsB)
+	}
+	r.Reasons = append(r.Reasons, why)
+}
+
+// Objective says how many usable runs of each side met an objective.
+type Objective struct {
+	Text string `json:"slo"`
+	MetA int    `json:"runs_met_a"`
+	MetB int    `json:"runs_met_b"`
+	// Met is true if more than half of B's runs met the objective. A is only shown for comparison, so that a change
+	// that repairs a missed objective passes.
+	Met bool `json:"met"`
+}
+
+func (r *Report) checkObjectives(s Sets, slos []result.SLO) {
+	for _, slo := range slos {
+		count := func(runs []*result.Result) (met int, missed string) {
+			for _, run := range runs {
+				checked := *run // Check overwrites the run's own objectives
+				if checked.Check([]result.SLO{slo}) {
+					met++
+				} else {
+					missed = checked.SLOs[0].Shown()
+				}
+			}
+			return met, missed
+		}
+		a, _ := count(s.A)
+		b, missed := count(s.B)
+		o := Objective{Text: slo.Text, MetA: a, MetB: b, Met: 2*b > len(s.B)}
+		r.Objectives = append(r.Objectives, o)
+		if !o.Met && len(s.B) > 0 {
+			r.fail(result.Missed, fmt.Sprintf("B missed %s in %d of %d runs; the last of them measured %s", slo.Text,
+				len(s.B)-b, len(s.B), missed))
+		}
+	}
+}

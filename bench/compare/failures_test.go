@@ -1,0 +1,140 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+const (
+	behind = "the rate was not sustained: 2 s behind"
+	late   = "generator late: by 3ms"
+)
+
+// TestFailures checks that a side that fails the load is never mistaken for noise, and that noise is never a
+// regression. Each case runs as recorded sets and as interleaved pairs.
+func TestFailures(t *testing.T) {
+	type change func(run int, r *result.Result)
+	every := func(n int, reason string) change {
+		return func(run int, r *result.Result) {
+			if run%n == 0 {
+				r.Invalidate("%s", reason)
+			}
+		}
+	}
+	fails := func(share float64) change {
+		return func(_ int, r *result.Result) { r.Throughput.Unknown = uint64(share * float64(r.Throughput.Ops)) }
+	}
+	fine := func(int, *result.Result) {}
+	busy := func(_ int, r *result.Result) {
+		r.Validity.Busy = true
+		r.Invalidate(behind)
+		r.Invalidate("the machine was busy")
+	}
+	crawls := func(_ int, r *result.Result) {
+		r.Throughput.OpsPerSec = 10
+		r.Invalidate("too few samples: 40")
+	}
+	for name, c := range map[string]struct {
+		a, b    change
+		slo     string
+		verdict string
+		cause   result.Cause
+		says    string
+	}{
+		"B cannot keep up":        {fine, every(1, behind), "", Regression, "", "B failed the load"},
+		"B sometimes cannot":      {fine, every(3, behind), "", Regression, "", behind},
+		"B crawls":                {fine, crawls, "", Regression, "", "less than half"},
+		"A cannot keep up":        {every(1, behind), fine, "", Inconclusive, result.BySystem, behind},
+		"neither keeps up":        {every(1, behind), every(1, behind), "", Inconclusive, result.BySystem, behind},
+		"busy machine":            {busy, busy, "", Inconclusive, result.ByMachine, "machine was busy"},
+		"late generator":          {fine, every(1, late), "", Inconclusive, result.ByMachine, late},
+		"runs too short":          {every(1, "too few samples"), fine, "", Inconclusive, result.BySetup, "too few"},
+		"B fails operations":      {fine, fails(0.01), "", Regression, "", "0.99% of B's"},
+		"B fails more operations": {fails(0.001), fails(0.01), "", Regression, "", "unknown outcome"},
+		"both fail as many":       {fails(0.01), fails(0.01), "", OK, "", ""},
+		"B fails fewer":           {fails(0.01), fine, "", OK, "", ""},
+		"objective missed":        {fine, fine, "p99<1us", result.Missed, "", "B missed p99<1us"},
+		"objective met":           {fine, fine, "p99<1h", OK, "", ""},
+		"objective not measured":  {fine, fine, "p95<1h", result.Missed, "", "no histogram"},
+	} {
+		o := DefaultOptions()
+		if c.slo != "" {
+			slo, err := result.ParseSLO(c.slo)
+			if err != nil {
+				t.Fatal(err)
+			}
+			o.SLOs = []result.SLO{slo}
+		}
+		measure := func(side, run int) *result.Result {
+			r := synthetic(rand.New(rand.NewPCG(uint64(run), 1)), 1)
+			[]change{c.a, c.b}[side](run, r)
+			return r
+		}
+		var sets attempts
+		for run := range 8 {
+			sets = attempts{append(sets[0], measure(0, run)), append(sets[1], measure(1, run))}
+		}
+		recorded, err := Recorded(sets[0], sets[1], false, o)
+		paired, err2 := Run(t.Context(), Config{Options: o, Rounds: 8,
+			Run: func(_ context.Context, _ <-chan struct{}, o Order) (*result.Result, error) {
+				return measure(o.Side, int(o.Seed)), nil
+			}})
+		if err := errors.Join(err, err2); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range []*Report{recorded, paired} {
+			if r.Verdict != c.verdict || r.Cause != c.cause || !strings.Contains(strings.Join(r.Reasons, "\n"), c.says) {
+				t.Errorf("%s, paired %t: %s, cause %q: %q", name, r.Paired, r.Verdict, r.Cause, r.Reasons)
+			}
+		}
+	}
+}
+
+// fixedSession is a Session whose slices are all the same.
+type fixedSession struct {
+	slice bench.Slice
+	err   error
+}
+
+func (s fixedSession) Slice() (bench.Slice, error)  { return s.slice, s.err }
+func (s fixedSession) End() (*result.Safety, error) { return &result.Safety{Verdict: result.OK}, nil }
+func (s fixedSession) Kill()                        {}
+
+// TestLiveFailures checks that failed slices count against their own side only, and that a comparison without usable
+// slices says why instead of printing NaN.
+func TestLiveFailures(t *testing.T) {
+	session := func(invalid string) fixedSession {
+		return fixedSession{slice: bench.Slice{Ops: 990, OpsPerSec: 4000, P50: 1, P99: 2, Cost: result.Cost{CPU: 3},
+			Invalid: invalid}}
+	}
+	failed := func(n int) fixedSession {
+		return session(fmt.Sprintf("%d operations failed or have an unknown outcome", n))
+	}
+	for _, c := range []struct {
+		sides         [2]fixedSession
+		verdict, says string
+	}{
+		{[2]fixedSession{session(""), session(behind)}, Regression, "and A in 0 of"},
+		{[2]fixedSession{session(late), failed(10)}, Regression, "1% of B's"},
+		{[2]fixedSession{failed(1), failed(10)}, Regression, "1% of B's"},
+		{[2]fixedSession{session(""), {err: crashError{errors.New("signal: killed")}}}, Regression, "signal: killed"},
+		{[2]fixedSession{session(behind), session("")}, Inconclusive, behind},
+		{[2]fixedSession{session(late), session("")}, Inconclusive, "the machine disturbed"},
+	} {
+		var log strings.Builder
+		r, err := Run(t.Context(), Config{Options: DefaultOptions(), Rounds: 6, Slices: 3,
+			Live: func(_ context.Context, side int, _ uint64) (Session, error) { return c.sides[side], nil },
+			Log:  func(format string, args ...any) { fmt.Fprintf(&log, format+"\n", args...) }})
+		if err != nil || r.Verdict != c.verdict || !strings.Contains(strings.Join(r.Reasons, "\n"), c.says) ||
+			strings.Contains(log.String(), "NaN") {
+			t.Errorf("%+v: %+v, %v\n%s", c, r, err, &log)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package result
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/load"
+)
+
+// TestCauses checks that the reasons that the load generator gives are recognized. A reworded reason would otherwise
+// turn a regression into an inconclusive comparison.
+func TestCauses(t *testing.T) {
+	for name, c := range map[string]struct {
+		change   func(*load.Result)
+		cause    Cause
+		affected string
+	}{
+		"silent":  {func(l *load.Result) { l.Response.Reset() }, BySystem, ""},
+		"unsent":  {func(l *load.Result) { l.Unsent = 1 }, BySystem, ""},
+		"backlog": {func(l *load.Result) { l.BacklogPeak = 1 }, BySystem, ""},
+		"behind":  {func(l *load.Result) { l.BacklogEnd = 900 }, BySystem, ""},
+		"refused": {func(l *load.Result) { l.Refused = 1 }, BySystem, ""},
+		"clamped": {func(l *load.Result) { l.OutOfRange = 1 }, BySetup, ""},
+		"late": {func(l *load.Result) { l.OwnLag.RecordValue(int64(time.Second)) }, ByMachine,
+			"affected: latencies; not affected: throughput, CPU time, exact counts, safety verdict"},
+	} {
+		l := &load.Result{Config: load.Config{Rate: 1000}, Response: load.NewHistogram(), Service: load.NewHistogram(),
+			OwnLag: load.NewHistogram(), Ledger: load.NewLedger(load.Null, load.Values{}, 0)}
+		l.Response.RecordValues(1e6, 1000)
+		c.change(l)
+		var v Validity
+		if v.Reasons, _ = l.Judge(load.Limits{}); v.Reason(c.cause) == "" || v.Affected() != c.affected {
+			t.Errorf("%s: %q: %q", name, v.Reasons, v.Affected())
+		}
+	}
+}
+
+// TestObjectivesNeedData checks that any percentile can be an objective, and that no objective is met without a
+// measurement.
+func TestObjectivesNeedData(t *testing.T) {
+	h := load.NewHistogram()
+	for ms := range int64(1000) {
+		h.RecordValue((ms + 1) * 1e6)
+	}
+	r := &Result{Latency: Latencies{Response: FromHistogram(h)}, Histograms: &Histograms{Response: NewHistogram(h)},
+		Throughput: Throughput{LongestGap: 3e9}}
+	check := func(text string, met bool, shown string) {
+		t.Helper()
+		s, err := ParseSLO(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Check([]SLO{s}) != met || !strings.Contains(r.SLOs[0].Shown(), shown) {
+			t.Errorf("%s: %+v, measured %s", text, r.SLOs[0], r.SLOs[0].Shown())
+		}
+	}
+	check("p95<960ms", true, "950 ms")
+	check("p95<940ms", false, "950 ms")
+	check("p99.9<990ms", false, "999 ms")
+	check("p999<2s", true, "999 ms")
+	check("p99.99<1h", false, "needs 10,000 operations")
+	check("unavailable<1s", false, "3.00 s")
+	check("unavailable<4s", true, "3.00 s")
+	check("recovered<1h", false, "no fault")
+	r.Faults = []Fault{{Unavailable: 1e6}}
+	check("unavailable<1s", false, "3.00 s")
+	check("recovered<1h", false, "before a fault")
+	r.Faults, r.Histograms, r.Throughput = nil, nil, Throughput{}
+	check("unavailable<1h", false, "nothing")
+	check("p95<1h", false, "no histogram")
+	for _, name := range []string{"p0", "p101", "p9999", "p99.", "p1e1", "p-5"} {
+		if _, err := ParseSLO(name + "<1s"); err == nil {
+			t.Errorf("%s was accepted", name)
+		}
+	}
+}

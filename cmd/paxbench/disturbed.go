@@ -1,0 +1,41 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/spf13/pflag"
+)
+
+func allowDisturbedFlag(fs *pflag.FlagSet, o *outputConfig) {
+	fs.BoolVar(&o.allowDisturbed, "allow-disturbed", false,
+		"if a busy machine or a late generator disturbed a run, print a warning instead of exiting with code 6; a run "+
+			"that is invalid for another reason still exits with 6")
+}
+
+// runVerdict returns the verdict that decides the exit code of a run. With --allow-disturbed it disregards a
+// disturbance. The record still says that the run is invalid.
+func (a *app) runVerdict(r *result.Result, o *outputConfig) string {
+	if !o.allowDisturbed || r.Outcome() != result.Invalid || !r.Validity.Disturbed() {
+		return r.Outcome()
+	}
+	a.warnf("warning: the machine disturbed the run; %s", r.Validity.Affected())
+	if !r.Met() {
+		return result.Missed
+	}
+	return result.OK
+}
+
+// sweepVerdict is like runVerdict for the runs of a sweep.
+func (a *app) sweepVerdict(r *experiment.SweepRecord, o *outputConfig) string {
+	allowed := experiment.SweepRecord{Rows: slices.Clone(r.Rows)}
+	for i, row := range r.Rows {
+		if v := (result.Validity{Reasons: row.Reasons}); o.allowDisturbed && v.Disturbed() {
+			a.warnf("warning: the machine disturbed the run in %s; %s", row.File, v.Affected())
+			allowed.Rows[i].Validity = result.Valid
+		}
+	}
+	verdict, _ := allowed.Outcome()
+	return verdict
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+// No flag is silently ignored. A command refuses a flag that it can never follow, and warns about one that other flags
+// leave without effect. That is only a warning, because scripts share one set of flags among different runs.
+// TestEveryFlagHasAnEffect checks this for every command.
+
+// flagValues gives a condition access to a command's flags.
+type flagValues struct{ *pflag.FlagSet }
+
+// text returns the value of a flag, or "" if the command has no such flag.
+func (v flagValues) text(name string) string {
+	if f := v.Lookup(name); f != nil {
+		return f.Value.String()
+	}
+	return ""
+}
+
+func (v flagValues) number(name string) float64 {
+	n, _ := strconv.ParseFloat(v.text(name), 64)
+	return n
+}
+
+// A noEffect rule names flags that have no effect under a condition.
+type noEffect struct {
+	commands string // the commands that the rule is for; empty for all that have the flags
+	flags    string
+	when     func(flagValues) bool
+	why      string
+}
+
+func flagIs(name, value string) func(flagValues) bool {
+	return func(v flagValues) bool { return v.text(name) == value }
+}
+
+func flagIsNot(name, value string) func(flagValues) bool {
+	return func(v flagValues) bool { return v.text(name) != value }
+}
+
+func always(flagValues) bool { return true }
+
+var noEffects = []noEffect{
+	{"run load compare sweep groups", "arrival", flagIs("rate", "0"), "a closed loop has no schedule; give --rate"},
+	{"", "read-mode", flagIs("reads", "0"), "the load has no reads; give --reads"},
+	{"", "keys dist history-keys fill", flagIs("sm", "null"), "--sm null has no keys"},
+	{"run serve compare sweep search failover metastability groups", "backoff", flagIsNot("mode", "basic"),
+		"it applies to --mode basic"},
+	{"", "verbose", flagIs("quiet", "true"), "--quiet turns progress off"},
+
+	{"compare", "force", func(v flagValues) bool { return v.NArg() == 0 }, "it applies to recorded files"},
+	{"compare", "slice", flagIs("slices", "0"), "with --slices 0, a pair is two full runs"},
+	{"compare", "detect limit", func(v flagValues) bool {
+		return v.Changed("rounds") && !v.Changed("rounds-max") || v.number("rounds-max") <= v.number("rounds")
+	}, "no pairs are added unless --rounds-max is given and is above --rounds"},
+	{"compare", "rounds-max", func(v flagValues) bool { return v.number("rounds-max") < v.number("rounds") },
+		"--rounds asks for more pairs"},
+	{"groups", "profile history-keys", always, "groups records no profiles and no history"},
+	{"scenario", "backoff", func(v flagValues) bool { return v.Arg(0) == "duel" }, "duel tries every kind of backoff"},
+	{"scenario", "backoff", func(v flagValues) bool { return v.Changed("mode") && v.text("mode") == "multi" },
+		"it applies to --mode basic"},
+	{"scenario", "arrival", func(v flagValues) bool { return v.Arg(0) != "holes" && v.text("rate") == "0" },
+		"a closed loop has no schedule; give --rate"},
+	{"replay", "output format data-dir keep-data allow-tmpfs no-probe history allow-disturbed",
+		flagIs("print-command", "true"), "--print-command runs nothing"},
+	{"report", "series", flagIsNot("format", "hgrm"), "it applies to --format hgrm"},
+	{"cert", "nodes clients", flagIsNot("node", "0"), "--node creates only that node's certificate"},
+	{"sim", "explore-memory explore-ends", flagIs("explore", ""), "it requires --explore"},
+	{"sim", "seeds seed nodes workers findings", flagIsNot("explore", ""), "--explore replaces the random schedules"},
+	{"sim", "workers findings", func(v flagValues) bool { return v.Changed("seed") && !v.Changed("seeds") },
+		"--seed without --seeds runs one schedule"},
+}
+
+// warnIgnored warns about the given flags that have no effect. A setting of several runs counts only if it has no
+// effect on any of them.
+func (a *app) warnIgnored() {
+	if a.cmd == nil || (flagValues{a.cmd.Flags()}).text("print-config") == "true" {
+		return
+	}
+	for _, rule := range noEffects {
+		if rule.commands != "" && !slices.Contains(strings.Fields(rule.commands), a.cmd.Name()) {
+			continue
+		}
+		for name := range strings.FieldsSeq(rule.flags) {
+			sets := []*pflag.FlagSet{a.cmd.Flags()}
+			if len(a.runFlags) > 0 && a.runFlags[0].Lookup(name) != nil {
+				sets = a.runFlags
+			}
+			given := slices.ContainsFunc(sets, func(fs *pflag.FlagSet) bool { return fs.Changed(name) })
+			used := slices.ContainsFunc(sets, func(fs *pflag.FlagSet) bool {
+				return fs.Changed(name) && !rule.when(flagValues{fs})
+			})
+			if given && !used {
+				a.ignore(name, rule.why)
+			}
+		}
+	}
+}
+
+// ignore tells the user, once, that a flag has no effect.
+func (a *app) ignore(flag, why string) {
+	if a.ignored[flag] {
+		return
+	}
+	if a.ignored == nil {
+		a.ignored = map[string]bool{}
+	}
+	a.ignored[flag] = true
+	a.warnf("--%s is ignored: %s", flag, why)
+}

@@ -1,0 +1,214 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
+	"github.com/spf13/pflag"
+)
+
+// intent runs a command line until it would start its work. It returns a description of what the command would measure,
+// and its messages. The description is empty if the command measures nothing or refuses the command line.
+func intent(args ...string) (work, messages string) {
+	type begun struct{}
+	var errs strings.Builder
+	a := &app{in: strings.NewReader(""), out: io.Discard, err: &errs, begun: func() { panic(begun{}) }}
+	a.planned = func(c *runConfig, plan experiment.Plan) {
+		work = address.ReplaceAllString(describePlan(c, plan), "")
+	}
+	defer func() {
+		if r := recover(); r != nil && r != (begun{}) {
+			panic(r)
+		}
+		messages = errs.String()
+	}()
+	execute(a, args)
+	return work, ""
+}
+
+// address matches a printed pointer, which differs between two executions of the same command line.
+var address = regexp.MustCompile(`0x[0-9a-f]+`)
+
+// describePlan describes the settings that reach the runs, as opposed to those that were parsed.
+func describePlan(c *runConfig, plan experiment.Plan) string {
+	text := fmt.Sprintf("%+v", c.output)
+	switch p := plan.(type) {
+	case nil, *experiment.Groups:
+		return text + fmt.Sprintf("%+v %+v", c.Config, p)
+	case *comparison:
+		for _, s := range p.sides {
+			args := slices.Concat(s.args, []string{s.profiles})
+			if p.slices > 0 && s.sliced != nil {
+				args = s.sliced
+			}
+			text += fmt.Sprint(s.program, s.label, args)
+		}
+		return text + fmt.Sprint(p.options, p.rounds, p.roundsMax, p.limit, p.detect, p.slices, p.lockstep, p.seed())
+	}
+	lab := experiment.NewLab(c.Config, func(string, ...any) {})
+	lab.Bench = func(_ context.Context, run bench.Config) (*result.Result, error) {
+		text += fmt.Sprintf("%+v", run)
+		return nil, bench.ErrInterrupted
+	}
+	_, _ = plan.Run(context.Background(), lab)
+	return text + fmt.Sprintf("%+v", plan)
+}
+
+// measuring holds a valid command line for each command that makes runs.
+var measuring = map[string]string{
+	"run": "", "load": "--targets 127.0.0.1:1 --cluster-id 7", "compare": "--a=--nodes=1 --b=",
+	"sweep": "--vary nodes=1,3", "search": "--slo p99<5ms", "failover": "", "metastability": "--peak 1000",
+	"scenario": "split-brain", "groups": "",
+}
+
+// otherValues holds a value other than the default for the flags whose type does not suggest one.
+var otherValues = map[string]string{
+	"learn": "all", "quorum": "p1=3,p2=1", "auxiliary": "3", "fsync": "never", "conflict": "10%", "arrival": "poisson",
+	"value-size": "32", "dist": "zipf:0.9", "read-mode": "stale", "api": "call", "fault": "kill:leader@1s+1s",
+	"slo": "p95<1s", "targets": "127.0.0.1:2", "cluster-id": "8", "a": "--nodes=5", "b": "--nodes=5", "gate": "p50",
+	"vary": "window=1,2", "counts": "2", "binary-a": "./other", "binary-b": "./other", "generators": "2",
+	"clients": "6", "fill": "never", "rounds": "9", "rounds-max": "30", "slices": "5", "repeats": "5", "nodes": "5",
+	"rate": "123", "from": "123", "to": "12345", "peak": "123", "overload": "3", "lease": "300ms",
+	"failover fault": "pause:leader", "scenario mode": "basic",
+}
+
+func otherValue(command string, f *pflag.Flag) string {
+	for _, key := range []string{command + " " + f.Name, f.Name} {
+		if v, ok := otherValues[key]; ok {
+			return v
+		}
+	}
+	if c, ok := f.Value.(*choice); ok {
+		return c.choices[slices.IndexFunc(c.choices, func(v string) bool { return v != f.DefValue })]
+	}
+	kind := f.Value.Type()
+	if strings.Contains(kind, "int") {
+		return "7"
+	}
+	for kinds, v := range map[string]string{"bool": "true", "duration": "7s", "size": "2MiB", "float64 share": "0.5"} {
+		if strings.Contains(kinds, kind) {
+			return v
+		}
+	}
+	return "elsewhere"
+}
+
+// reviewed lists the flags of the commands that make no runs of their own. Each one either always applies, or the
+// command refuses it or warns when it does not. Check that before you add a flag here, and add a rule to noEffects if
+// one is needed.
+var reviewed = map[string]string{
+	"paxbench": "version",
+	"replay":   "output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history print-command",
+	"probe":    "data-dir quick format quiet",
+	"report":   "format output series no-color",
+	"verify":   "limit format",
+	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin bootstrap start join prefer tls
+		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
+		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups segment-bytes`,
+	"status":     "targets cluster-id tls watch format",
+	"members":    "targets cluster-id tls group replica timeout format",
+	"transfer":   "to targets cluster-id tls group timeout",
+	"subscribe":  "node cluster-id tls group from count format",
+	"cert":       "dir nodes node clients valid",
+	"backup":     "targets cluster-id tls output timeout",
+	"restore":    "to node peers cluster-id quorum auxiliary",
+	"refound":    "from to node cluster-id peers copy yes",
+	"inspect":    "records format",
+	"repair":     "from dry-run",
+	"sim":        "seeds seed fresh nodes workers findings explore explore-only explore-memory explore-ends beyond trace",
+	"benchmarks": "output readme family",
+}
+
+// TestEveryFlagHasAnEffect walks all commands and flags. Setting a flag of a command that makes runs must change what
+// the command would do, or produce a message that names the flag. The flags of other commands must be in reviewed.
+func TestEveryFlagHasAnEffect(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("other", nil, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, cmd := range allCommands() {
+		name := cmd.Name()
+		line, measures := measuring[name]
+		base := append(commandLine(cmd, strings.Fields(line)...), "--seed=1")
+		var usual string
+		if measures {
+			var messages string
+			usual, messages = intent(base...)
+			if again, _ := intent(base...); usual == "" || again != usual || messages != "" {
+				t.Fatalf("%q is not a repeatable baseline: %s\n%s\n%s", base, messages, usual, again)
+			}
+		}
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			switch {
+			case notSettings[f.Name] || name == "slices": // only compare starts slices
+			case !measures:
+				if !slices.Contains(strings.Fields(reviewed[name]), f.Name) {
+					t.Errorf("%s --%s: check that it is never silently ignored, and add it to reviewed", name, f.Name)
+				}
+			default:
+				arg := "--" + f.Name + "=" + otherValue(name, f)
+				work, messages := intent(append(slices.Clone(base), arg)...)
+				named := strings.Contains(messages, "--"+f.Name)
+				if work == "" && !f.Hidden && !named {
+					t.Errorf("%s %s is refused without naming the flag: %s", name, arg, messages)
+				} else if work == usual && !named {
+					t.Errorf("%s %s is silently ignored", name, arg)
+				}
+			}
+		})
+	}
+}
+
+// TestIgnoredFlags checks the flags whose effect depends on other flags: they get a message exactly when they have
+// none.
+func TestIgnoredFlags(t *testing.T) {
+	record, err := filepath.Abs("../../results/nodes-3.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	const sides = "compare --a=--nodes=1 --b= "
+	for line, want := range map[string]string{
+		"run --arrival poisson":                         "--arrival is ignored",
+		"run --arrival poisson --rate 10":               "",
+		"run --sm null --keys 5":                        "--keys is ignored",
+		"run --slo recovered<1s":                        "this run has none",
+		"run --slo p99.9<1s --slo unavailable<1s":       "",
+		"search --slo p95<1s --arrival poisson":         "",
+		"sweep --vary rate=0,10 --arrival poisson":      "",
+		"sweep --vary read-mode=log,stale":              "--read-mode is ignored",
+		"sweep --vary nodes=1,3 --nodes 5":              "--nodes is ignored",
+		"scenario duel --slo p99<1s":                    "--slo cannot be used",
+		"scenario duel --backoff none":                  "--backoff is ignored",
+		sides + "--duration 9s --warmup 2s":             "",
+		sides + "--duration 9s --slices 3":              "--duration is ignored",
+		sides + "--slo p99<1s --slices 3":               "--slices is ignored",
+		sides + "--rounds 9 --detect 5%":                "--detect is ignored",
+		"compare --a=--slo=p99<1s --b=":                 "checked on side B",
+		"compare --a=--seed=4 --b=":                     "share their seed",
+		"compare --duration 9s RECORD RECORD":           "--duration cannot be used",
+		"compare --slo p99<1s --name-a x RECORD RECORD": "",
+		"report --series lag RECORD":                    "--series is ignored",
+		"replay --print-command -o x RECORD":            "--output is ignored",
+		"cert --node 2 --nodes 5":                       "--nodes is ignored",
+		"sim --explore list --seeds 5":                  "--seeds is ignored",
+	} {
+		args := strings.Fields(line)
+		for i := range args {
+			args[i] = strings.Replace(args[i], "RECORD", record, 1)
+		}
+		if _, got := intent(args...); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
