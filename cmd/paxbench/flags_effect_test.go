@@ -77,7 +77,7 @@ var otherValues = map[string]string{
 	"value-size": "32", "dist": "zipf:0.9", "read-mode": "stale", "api": "call", "fault": "kill:leader@1s+1s",
 	"slo": "p95<1s", "targets": "127.0.0.1:2", "cluster-id": "8", "a": "--nodes=5", "b": "--nodes=5", "gate": "p50",
 	"vary": "window=1,2", "counts": "2", "binary-a": "./other", "binary-b": "./other", "generators": "2",
-	"clients": "6", "fill": "never", "rounds": "9", "rounds-max": "30", "slices": "5", "repeats": "5", "nodes": "5",
+	"clients": "10", "fill": "never", "rounds": "9", "rounds-max": "30", "slices": "5", "repeats": "5", "nodes": "5",
 	"rate": "123", "from": "123", "to": "12345", "peak": "123", "overload": "3", "lease": "300ms",
 	"failover fault": "pause:leader", "scenario mode": "basic",
 }
@@ -108,24 +108,26 @@ func otherValue(command string, f *pflag.Flag) string {
 // one is needed.
 var reviewed = map[string]string{
 	"paxbench": "version",
-	"replay":   "output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history print-command",
-	"probe":    "data-dir quick format quiet",
-	"report":   "format output series no-color",
-	"verify":   "limit format",
+	"replay": `output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history
+		print-command`,
+	"probe":  "data-dir quick format quiet",
+	"report": "format output series no-color",
+	"verify": "limit format",
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin bootstrap start join prefer tls
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups segment-bytes`,
-	"status":     "targets cluster-id tls watch format",
-	"members":    "targets cluster-id tls group replica timeout format",
-	"transfer":   "to targets cluster-id tls group timeout",
-	"subscribe":  "node cluster-id tls group from count format",
-	"cert":       "dir nodes node clients valid",
-	"backup":     "targets cluster-id tls output timeout",
-	"restore":    "to node peers cluster-id quorum auxiliary",
-	"refound":    "from to node cluster-id peers copy yes",
-	"inspect":    "records format",
-	"repair":     "from dry-run",
-	"sim":        "seeds seed fresh nodes workers findings explore explore-only explore-memory explore-ends beyond trace",
+	"status":    "targets cluster-id tls watch format",
+	"members":   "targets cluster-id tls group replica timeout format",
+	"transfer":  "to targets cluster-id tls group timeout",
+	"subscribe": "node cluster-id tls group from count format",
+	"cert":      "dir nodes node clients valid",
+	"backup":    "targets cluster-id tls output timeout",
+	"restore":   "to node peers cluster-id quorum auxiliary",
+	"refound":   "from to node cluster-id peers copy yes",
+	"inspect":   "records format",
+	"repair":    "from dry-run",
+	"sim":       "seeds seed fresh nodes workers findings explore explore-only explore-memory explore-ends beyond trace",
+	"bash":      "no-descriptions", "zsh": "no-descriptions", "fish": "no-descriptions", "powershell": "no-descriptions",
 	"benchmarks": "output readme family",
 }
 

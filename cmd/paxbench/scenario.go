@@ -43,7 +43,7 @@ of Multi-Paxos: independent instances (--mode basic), and a leader that prepares
 			p.Rounds = experiment.DefaultRounds(p.Name)
 		}
 		if fs.Changed("fault") || fs.Changed("duration") && p.Name != experiment.Duel {
-			return nil, usagef("scenario %s: the scenario determines the faults and the duration; use --rounds", p.Name)
+			return nil, usagef("scenario %s: the scenario determines --fault and --duration; use --rounds", p.Name)
 		}
 		if fs.Changed("slo") {
 			return nil, usagef("scenario: --slo cannot be used, because a scenario has its own verdict; use 'paxbench " +
