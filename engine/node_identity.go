@@ -49,7 +49,7 @@ func (n *Node) openIdentity() error {
 		Node: n.c.Node, Joining: n.c.Join, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1), FS: fsys,
 		File:           filepath.Join(n.c.Dir, identityFile),
 		InitialMembers: initialMembers, Member: n.isMember, ReadReplicas: n.hasReadReplicas,
-		StartRecovery: n.startRecovery, Descriptor: n.descriptor,
+		StartRecovery: n.startRecovery, Descriptor: n.descriptor, Loading: true,
 	}
 	c.Cluster = clusterView{n}
 	if n.c.Join { // Config.Members need not list the cluster's members, so it does not show that there are no peers

@@ -62,6 +62,9 @@ func (n *Node) recover() ([]*core, error) {
 				i+1, paxos.LearnOne, n.c.Learn)
 		}
 	}
+	if err == nil {
+		err = n.registry.Load().Started()
+	}
 	if err != nil {
 		for _, c := range cores {
 			if c != nil {

@@ -14,8 +14,8 @@
 //     member, and older builds are rejected.
 //   - The directory ID is a random number picked when the data directory is created. A copy of the directory has the
 //     same ID.
-//   - The start count is the number of times that a node has been started on the directory. It jumps ahead when the
-//     node completes recovery.
+//   - The start count is the number of times that a node has been started on the directory. A start that fails to
+//     load the data does not count. The count jumps ahead when the node completes recovery.
 //   - The run ID is a random number that identifies the process. The transport owns it, and verifies it by dialing the
 //     peer's known address.
 //
@@ -30,7 +30,8 @@
 //  4. An outdated copy of a directory. Its start count is lower than its peers remember, or is equal but belongs to a
 //     different run ID. That node must recover too. A copy taken since the last start is detected in package paxos
 //     instead, from the votes that its peers have seen. If the file system shows that the directory is a copy, the
-//     node waits for enough peers to make these checks (copy.go).
+//     node waits for enough peers to make these checks (copy.go). A member whose copy lacks the confirmed UUID
+//     recovers whatever its start count is.
 //  5. A joined node on an empty directory. It ignores its peers until a leader has invited it (invitation.go).
 //  6. A second cluster in a member's place. The members of the first cluster keep dialing that address, and the node
 //     there stops (members.go).

@@ -27,6 +27,9 @@ type Config struct {
 	Home           string        // path of the file that reveals a copy (copy.go), or "" to skip that check
 	Random         func() uint64 // source of random IDs; the default is rand.Uint64
 
+	// Loading means that the node may still fail to start. Open then leaves it to Started to count the start.
+	Loading bool
+
 	// Descriptor holds the settings that peers must share. If it is nil, they are not compared.
 	Descriptor *Agreement
 
@@ -90,6 +93,9 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	b.openHome(fresh)
 	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
+	if c.Loading && b.own.starts > 1 {
+		b.postponeCount()
+	}
 	if err = b.save(); !fresh && vfs.IsFull(err) { // the reserved space is of no use while a copy shares it
 		b.postponeCount()
 		return b, nil
@@ -97,9 +103,28 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 	return b, err
 }
 
-// postponeCount takes back this start until countStart saves it. A node does that on a copy and on a full disk.
-// Meanwhile it exchanges no frames, and its peers do not record the start. Otherwise they would see the same count
-// again after a restart, and take the directory for an older copy.
+// Started counts the start of a node that was opened with Config.Loading. If failed starts were counted too, an older
+// copy of the directory could overtake the count that the peers remember, and they would not notice the rollback. On a
+// copy and on a full disk, the count stays postponed.
+func (b *Registry) Started() error {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.uncounted || b.copied {
+		return nil
+	}
+	err := b.put(func(r *record) { r.starts++ })
+	if b.uncounted = err != nil; vfs.IsFull(err) {
+		return nil
+	}
+	return err
+}
+
+// postponeCount takes back this start until Started or countStart saves it. A node does that while it loads, on a copy
+// and on a full disk. Meanwhile it exchanges no frames, and its peers do not record the start. Otherwise they would see
+// the same count again after a restart, and take the directory for an older copy.
 func (b *Registry) postponeCount() {
 	if !b.uncounted {
 		b.uncounted = true
@@ -613,6 +638,10 @@ func (b *Registry) checkUUID(peer wire.NodeID, s transport.Standing) error {
 			"node %d remembers this node on another data directory: "+fromElsewhere, peer)
 	case s.Founding == 0 && b.own.confirmed:
 		return none(fmt.Sprintf("node %d", peer), b.c.Node, b.own.uuid)
+	case lacks && s.Flags&(transport.Judges|flagRemoved) == transport.Judges && b.own.met[peer].directory == s.Directory:
+		// This node has met the peer before, so it belongs to the cluster, and it must once have stored the UUID.
+		return b.startRecovery(fmt.Sprintf("node %d knows that this node has stored the cluster UUID, which it now "+
+			"lacks: its data directory is an older copy", peer))
 	case lacks:
 		return none("this node", peer, s.Founding)
 	case s.Founding != 0 && b.own.uuid == 0 && s.Flags&transport.Judges == 0:
