@@ -40,9 +40,13 @@ type Receiver struct {
 
 // After a transient error, the receiver backs off exponentially from pauseMin to pauseMax. pauseMax is short enough
 // that the sender does not give up.
+//
+// An attempt that fails at its first chunk has taken almost no space from the log, and a quorum may be waiting for this
+// node. The receiver then pauses only for pauseFirst, so that it accepts the sender's next retransmission.
 const (
-	pauseMin = Retry
-	pauseMax = giveUp / 2
+	pauseFirst = Retry / 2
+	pauseMin   = Retry
+	pauseMax   = giveUp / 2
 )
 
 // Receiver creates the keeper's only Receiver. Recovered must have been called first.
@@ -127,7 +131,7 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 	}
 	r.progress()
 	if cause := transient.Of(err); cause != transient.None {
-		r.wait(cause, err)
+		r.wait(cause, err, m.Offset)
 		return
 	}
 	if err != nil {
@@ -143,14 +147,19 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 	}
 }
 
-// wait postpones the transfer after a transient error. The data received so far may have been discarded.
-func (r *Receiver) wait(cause transient.Cause, err error) {
+// wait postpones the transfer after a transient error in the chunk at offset. The data received so far may have been
+// discarded.
+func (r *Receiver) wait(cause transient.Cause, err error, offset uint64) {
 	if r.short != cause {
 		r.k.c.Log.Error("a snapshot that this node needs cannot be received: "+cause.String(), "err", err, "do",
 			cause.Remedy())
 	}
-	r.short, r.pause = cause, min(max(2*r.pause, pauseMin), pauseMax)
-	r.next = r.k.host.Now() + int64(r.pause)
+	pause := pauseFirst
+	if offset > 0 {
+		r.pause = min(max(2*r.pause, pauseMin), pauseMax)
+		pause = r.pause
+	}
+	r.short, r.next = cause, r.k.host.Now()+int64(pause)
 }
 
 // progress records the current time if the partial snapshot has changed.
