@@ -19,7 +19,7 @@ func named(name string) Bug {
 	if name == "" {
 		return None
 	}
-	for b := None + 1; b <= SlowApply; b++ {
+	for b := None + 1; b <= SlowApply+Bug(len(newer)); b++ {
 		if b.String() == name {
 			return b
 		}

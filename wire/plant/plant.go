@@ -148,13 +148,6 @@ const (
 	GrantOutwaited
 	RestsBesideDead
 	EvictedIsNoVote
-	LeaseIgnoresProposed
-	LeaseIgnoresUpcoming
-	LeaseFromAnyNode
-	LeasePublishedLate
-	CandidateEvicts
-	ReadConfirmedByAnyNode
-	UninvitedVotes
 	simulated
 
 	// The following bugs need a fault that the simulated disks lack, or a fault at one exact operation. The exhaustive
@@ -175,8 +168,6 @@ const (
 	FoundersAdvised
 	RecordsOfWireVersion
 	SessionsAlike
-	BackupBehind
-	BackupUnconfirmed
 
 	// The tests in engine/transport find this bug.
 	LengthBelieved
@@ -193,7 +184,6 @@ const (
 	VotesSurviveInstall
 	MostCommonWins
 	PatienceForgotten
-	PreVoteResigned
 	// The following bugs affect modes other than Multi-Paxos.
 	SlotPromiseNotRecorded
 	SlotBallotsAnnounce
@@ -208,7 +198,6 @@ const (
 	ChangeUncovered
 	ChangeFromAnyBase
 	ReadReplicaVotes
-	ReadConfirmedByOldMembers
 	// The following bugs affect Fast Paxos rounds.
 	FastMajority
 	FastQuorumSmall
@@ -244,31 +233,26 @@ var names = [bugs]string{
 	"nodes of another founding count", "missing file descriptors taken for a broken disk",
 	"follower out of patience breaks its grant of a lease",
 	"group rests although its leader is dead", "promise leaves out evicted votes",
-	"lease ignores a proposed configuration", "lease ignores a configuration that is not in force yet",
-	"lease granted by nodes without a vote", "lease published after the messages are sent",
-	"candidate evicts during phase 1", "read confirmed by nodes without a vote",
-	"wiped member that had joined votes as new",
 	"", "zeros taken for the end of the log", "segment's name not synced", "segment reused before the trim is durable",
 	"recovered records not made durable", "torn tail not wiped", "snapshot's name not synced",
 	"received part kept after a failed sync", "segments given up by a mark that found no room",
 	"rotten snapshot never replaced", "rejoined node votes",
 	"repair takes what fits by its length",
 	"founders counted, not members", "log records have the network's version", "session ids alike in two foundings",
-	"backup from a source that lags", "backup's read point not confirmed by a quorum",
 	"memory given for a length on the wire",
 	"incarnation ignored", "lease without drift", "ballots left out by a healed node are used after a restart",
 	"restarted node votes before others have told what they saw of it", "vote is no promise to who asks what was seen",
 	"promise from before a healing counts", "read confirmed by answers to an earlier leadership",
 	"read rounds go on from an earlier leadership",
 	"losing votes stay below an installed snapshot", "most common vote wins",
-	"silence that was survived starts an election", "Resign names the ballot of a pre-vote",
+	"silence that was survived starts an election",
 	"promise for one slot not recorded", "watermark taken with a ballot of one slot",
 	"word of a choice taken for a vote at another ballot",
 	"vote told for a slot that was trimmed", "refused vote raises the promise",
 	"quorums that need not intersect",
 	"configuration active at proposal", "today's quorum for an old slot", "configuration not in the snapshot",
 	"change proposed without promises of the new members", "of two changes made at once both count",
-	"read replica's vote counts", "read confirmed by the old members alone",
+	"read replica's vote counts",
 	"fast value by a majority of all nodes", "fast quorum is a majority", "two votes at one fast ballot",
 	"any-message before the promises", "fast read confirmed by acks alone",
 }
@@ -279,9 +263,45 @@ const SlowApply = bugs
 
 const slowApply = "slow apply"
 
+// Released constants keep their values, so newer bugs are numbered after SlowApply. Add a bug at the end.
+const (
+	LeaseIgnoresProposed = SlowApply + 1 + iota
+	LeaseIgnoresUpcoming
+	LeaseFromAnyNode
+	LeasePublishedLate
+	CandidateEvicts
+	ReadConfirmedByAnyNode
+	UninvitedVotes
+	BackupBehind
+	BackupUnconfirmed
+	PreVoteResigned
+	ReadConfirmedByOldMembers
+)
+
+// newer describes the bugs after SlowApply, in order.
+var newer = []struct {
+	name      string
+	simulated bool // the simulator must find it
+}{
+	{"lease ignores a proposed configuration", true},
+	{"lease ignores a configuration that is not in force yet", true},
+	{"lease granted by nodes without a vote", true},
+	{"lease published after the messages are sent", true},
+	{"candidate evicts during phase 1", true},
+	{"read confirmed by nodes without a vote", true},
+	{"wiped member that had joined votes as new", true},
+	{"backup from a source that lags", false},
+	{"backup's read point not confirmed by a quorum", false},
+	{"Resign names the ballot of a pre-vote", false},
+	{"read confirmed by the old members alone", false},
+}
+
 func (b Bug) String() string {
-	if b == SlowApply {
+	switch {
+	case b == SlowApply:
 		return slowApply
+	case b > SlowApply:
+		return newer[b-SlowApply-1].name
 	}
 	return names[b]
 }
@@ -290,6 +310,11 @@ func (b Bug) String() string {
 func All() (all []Bug) {
 	for b := None + 1; b < simulated; b++ {
 		all = append(all, b)
+	}
+	for i, bug := range newer {
+		if bug.simulated {
+			all = append(all, SlowApply+1+Bug(i))
+		}
 	}
 	return all
 }
